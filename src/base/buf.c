@@ -85,6 +85,13 @@ void buf_drop_read(struct buf *b, size_t *at)
     }
 }
 
+void buf_wipe(struct buf *b)
+{
+    if (b->p != NULL)
+        explicit_bzero(b->p, b->cap);
+    buf_fini(b);
+}
+
 void buf_fini(struct buf *b)
 {
     free(b->p);

@@ -6,6 +6,7 @@
 #define HARBINGER_BASE_BUF_H
 
 #include "base/compiler.h"
+#include "base/text.h"
 
 #include <stddef.h>
 
@@ -28,6 +29,15 @@ void buf_reset(struct buf *b);
 /* For who reads a buffer from *at on while it grows at its end: drops what was read when that is
  * all, or so much more than the rest that each byte moves once at most. Changes *at. */
 void buf_drop_read(struct buf *b, size_t *at);
+
+/* The content, which is valid until the buffer changes. */
+static inline struct text buf_text(const struct buf *b)
+{
+    return (struct text){b->p, b->n};
+}
+
+/* As buf_fini, for a secret: the memory is overwritten first. */
+void buf_wipe(struct buf *b);
 
 /* Frees the memory; the buffer is empty and usable again. */
 void buf_fini(struct buf *b);

@@ -51,6 +51,22 @@ static inline void list_remove(struct list *node)
     list_init(node);
 }
 
+/* Takes a node out of whatever list it is in, and appends it to this one. */
+static inline void list_move_back(struct list *head, struct list *node)
+{
+    list_remove(node);
+    list_push_back(head, node);
+}
+
+/* It walks the whole list. */
+static inline size_t list_length(const struct list *head)
+{
+    size_t n = 0;
+    for (const struct list *node = head->next; node != head; node = node->next)
+        n++;
+    return n;
+}
+
 /* The first node, or NULL when the list is empty. It stays in the list. */
 static inline struct list *list_first(struct list *head)
 {

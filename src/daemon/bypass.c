@@ -191,9 +191,9 @@ static void on_closed(void *ctx, const struct loss *why)
 static int send_question(struct bypasses *all, const char *marker)
 {
     struct channel_options options = {.on_closed = on_closed, .ctx = all};
-    amqp_exchange_delete_t unused = {.exchange = lib_bytes(text_of(marker)), .if_unused = true};
+    amqp_exchange_delete_t unused = {.exchange = lib_string(marker), .if_unused = true};
     amqp_exchange_declare_t declare = {.exchange = unused.exchange,
-                                       .type = lib_bytes(text_of("fanout")),
+                                       .type = lib_string("fanout"),
                                        .durable = true,
                                        .internal = true,
                                        .passive = !is_about_pauses(all) ||

@@ -42,6 +42,11 @@ static const struct log_sink *log_of(struct daemon *d)
 
 /* ---- stopping ---- */
 
+static bool is_stopping(const struct daemon *d)
+{
+    return d->sm.state != DAEMON_STARTING && d->sm.state != DAEMON_RUNNING;
+}
+
 static void start_closing(void *ctx)
 {
     struct daemon *d = ctx;
@@ -86,7 +91,7 @@ static void on_deadline(evutil_socket_t fd, short what, void *ctx)
 static void on_stop_signal(evutil_socket_t signal, short what, void *ctx)
 {
     struct daemon *d = ctx;
-    if (d->sm.state == DAEMON_STARTING || d->sm.state == DAEMON_RUNNING) {
+    if (!is_stopping(d)) {
         d->stop_signaled_at = clock_now();
         start_draining(d, signal == SIGTERM ? "SIGTERM" : "SIGINT", false);
         return;
@@ -152,7 +157,7 @@ static void give_way(struct daemon *d, const char *why)
     FOR_EACH_MEMBER (m, &d->roster)
         snapshots_stop(m->queue->snapshots);
     pause_journals(d, true);
-    if (d->sm.state == DAEMON_STARTING || d->sm.state == DAEMON_RUNNING)
+    if (!is_stopping(d))
         start_draining(d, why, true);
     else
         listeners_drain(&d->listeners);
@@ -171,7 +176,7 @@ static void on_aborted(void *ctx)
 static void on_upgrade_signal(evutil_socket_t signal, short what, void *ctx)
 {
     struct daemon *d = ctx;
-    if (d->sm.state == DAEMON_STARTING || d->sm.state == DAEMON_RUNNING)
+    if (!is_stopping(d))
         takeover_spawn(&d->takeover);
 }
 
@@ -408,15 +413,10 @@ void daemon_free(struct daemon *d)
     replays_free(d->replays);
     recorder_free(d->recorder);
     takeover_fini(&d->takeover);
-    struct event *const events[] = {d->tick,
-                                    d->deadline,
-                                    d->signals[ON_TERM],
-                                    d->signals[ON_INT],
-                                    d->signals[ON_HUP],
-                                    d->signals[ON_USR2]};
-    for (size_t i = 0; i < ARRAY_SIZE(events); i++)
-        if (events[i] != NULL)
-            event_free(events[i]);
+    timer_free(d->tick);
+    timer_free(d->deadline);
+    for (int i = 0; i < N_SIGNALS; i++)
+        timer_free(d->signals[i]);
     if (d->base != NULL)
         event_base_free(d->base);
     buf_fini(&d->restart_keys);

@@ -61,7 +61,7 @@ static size_t print_text(const struct logfile *f, enum log_level level, const ch
                               f->n_dropped - f->n_dropped_told);
     n += (size_t)snprintf(line + n, LINE_BYTES - n, " level=%s event=%s%s%s", log_level_name(level),
                           event, fields[0] != '\0' ? " " : "", fields);
-    return n < LINE_BYTES ? n : LINE_BYTES - 1;
+    return minimum(n, LINE_BYTES - 1);
 }
 
 /* ---- JSON ---- */

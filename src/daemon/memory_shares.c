@@ -9,7 +9,7 @@
 
 static uint64_t wish_of(const struct memory_claim *c, bool everything)
 {
-    uint64_t twice = 2 * c->held > LEAST_WISH ? 2 * c->held : LEAST_WISH;
+    uint64_t twice = maximum(2 * c->held, LEAST_WISH);
     return everything ? c->most : minimum(twice, c->most);
 }
 

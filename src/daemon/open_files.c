@@ -15,9 +15,8 @@ enum {
 static uint64_t n_needed(const struct roster *r)
 {
     const struct conf *c = r->options.conf;
-    uint64_t n = PER_PROCESS + (uint64_t)PER_QUEUE * r->n_members;
-    for (const struct list *node = r->vhosts.next; node != &r->vhosts; node = node->next)
-        n += PER_VHOST;
+    uint64_t n =
+        PER_PROCESS + (uint64_t)PER_QUEUE * r->n_members + PER_VHOST * list_length(&r->vhosts);
     if (!conf_uses_backend(c, CONF_BACKEND_HARBINGER))
         return n;
     if (c->proxy.listen[0] != '\0')

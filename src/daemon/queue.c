@@ -7,6 +7,7 @@
 #include "daemon/stock.h"
 #include "io/amqp/uri.h"
 #include "io/os/clock.h"
+#include "base/num.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -328,7 +329,7 @@ void queue_reload(struct queue *q)
 
 void queue_set_window_bytes(struct queue *q, uint64_t bytes)
 {
-    q->window_bytes = bytes > LEAST_WINDOW_BYTES ? bytes : LEAST_WINDOW_BYTES;
+    q->window_bytes = maximum(bytes, LEAST_WINDOW_BYTES);
     if (q->intake != NULL)
         intake_set_window_bytes(q->intake, q->window_bytes);
 }

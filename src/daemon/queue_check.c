@@ -282,12 +282,6 @@ static void finish_preparing(struct queue_check *c)
     c->options.on_prepared(c->options.ctx);
 }
 
-static bool set_timer(struct queue_check *c, mono_t after)
-{
-    struct timeval limit = mono_timeval(after);
-    return evtimer_add(c->prepare_timer, &limit) == 0;
-}
-
 static bool may_create_heir(const struct conf *conf)
 {
     return conf->backend == CONF_BACKEND_RABBITMQ && conf->work.exchange[0] == '\0' &&
@@ -307,14 +301,14 @@ static void on_prepare_answered(void *ctx, bool lost)
     struct queue_check *c = ctx;
     stop(c);
     bool has_time = clock_now() - c->prepare_started_at < AWAIT_POLICIES_FOR;
-    if (!has_time || !heir_awaits_policies(c) || !set_timer(c, POLICY_PAUSE))
+    if (!has_time || !heir_awaits_policies(c) || !timer_in(c->prepare_timer, POLICY_PAUSE))
         finish_preparing(c);
 }
 
 static bool ask_before_topology(struct queue_check *c, uint64_t trials)
 {
     mono_t limit = may_create_heir(c->options.conf) ? PREPARE_HEIR_FOR : PREPARE_FOR;
-    return set_timer(c, limit) && start(c, trials, on_prepare_answered);
+    return timer_in(c->prepare_timer, limit) && start(c, trials, on_prepare_answered);
 }
 
 /* The queues of a vhost take turns, so the API may be working through the questions of others. */
@@ -329,7 +323,7 @@ static bool api_is_busy(const struct queue_check *c)
 static void on_prepare_timer(evutil_socket_t fd, short what, void *ctx)
 {
     struct queue_check *c = ctx;
-    if (api_is_busy(c) && set_timer(c, MONO_S))
+    if (api_is_busy(c) && timer_in(c->prepare_timer, MONO_S))
         return;
     c->management_is_slow = c->inquiry != NULL;
     if (c->inquiry != NULL || !ask_before_topology(c, 0))

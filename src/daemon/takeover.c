@@ -43,8 +43,7 @@ static struct event *link_on(struct takeover *t, int fd, event_callback_fn on_re
     struct event *link = event_new(t->options.base, fd, EV_READ, on_readable, t);
     if (link != NULL && event_add(link, NULL) == 0)
         return link;
-    if (link != NULL)
-        event_free(link);
+    timer_free(link);
     close(fd);
     return NULL;
 }

@@ -246,8 +246,7 @@ void vhost_renew_logins(struct vhost *v)
     link_renew_login(v->publish, text);
     for (struct list *node = v->own_links.next; node != &v->own_links; node = node->next)
         link_renew_login(own_link_at(node)->link, text);
-    explicit_bzero(password.p, password.cap);
-    buf_fini(&password);
+    buf_wipe(&password);
 }
 
 void vhost_reload(struct vhost *v)

@@ -13,7 +13,7 @@ static void on_count(void *ctx, const void *decoded)
 /* RabbitMQ also answers 404 for a queue whose node is down. Such a queue may well hold jobs. */
 bool ask_count(struct rabbit *r, const char *queue, struct queue_count *out)
 {
-    amqp_queue_declare_t declare = {.queue = lib_bytes(text_of(queue)), .passive = true};
+    amqp_queue_declare_t declare = {.queue = lib_string(queue), .passive = true};
     *out = (struct queue_count){0};
     return rabbit_call(r, AMQP_QUEUE_DECLARE_METHOD, &declare, on_count, out) ||
            (r->refused_with == AMQP_NOT_FOUND && strstr(r->why.msg, "- no queue '") != NULL);

@@ -80,8 +80,7 @@ static void print_lines(const char *prefix, const struct buf *lines)
 static void print_progress(struct switching *s)
 {
     struct buf lines = {0};
-    if (describe(s, &lines) == 0 &&
-        !text_equal((struct text){lines.p, lines.n}, (struct text){s->told.p, s->told.n}))
+    if (describe(s, &lines) == 0 && !text_equal(buf_text(&lines), buf_text(&s->told)))
         print_lines("waiting: ", &lines);
     buf_fini(&s->told);
     s->told = lines;

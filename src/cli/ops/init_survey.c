@@ -165,7 +165,7 @@ static void on_declared(void *ctx, const void *decoded)
 
 static void look_up(struct rabbit *r, const json_t *answers, struct found_queue *q)
 {
-    amqp_queue_declare_t declare = {.queue = lib_bytes(text_of(q->name)), .passive = true};
+    amqp_queue_declare_t declare = {.queue = lib_string(q->name), .passive = true};
     if (!rabbit_call(r, AMQP_QUEUE_DECLARE_METHOD, &declare, on_declared, q)) {
         if (r->refused_with == AMQP_RESOURCE_LOCKED)
             q->left_out = "it is exclusive to one connection";

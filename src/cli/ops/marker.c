@@ -9,13 +9,13 @@ enum { MAX_ATTEMPTS = 20 };
  * deletes the marker, and so can the end of another queue's bypass. */
 static bool declare_bound(struct rabbit *r, const char *source, const char *destination)
 {
-    amqp_exchange_declare_t declare = {.exchange = lib_bytes(text_of(source)),
-                                       .type = lib_bytes(text_of("fanout")),
+    amqp_exchange_declare_t declare = {.exchange = lib_string(source),
+                                       .type = lib_string("fanout"),
                                        .durable = true,
                                        .auto_delete = source != destination,
                                        .internal = true};
     amqp_exchange_bind_t bind = {.source = declare.exchange,
-                                 .destination = lib_bytes(text_of(destination))};
+                                 .destination = lib_string(destination)};
     for (unsigned attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
         if (rabbit_call(r, AMQP_EXCHANGE_DECLARE_METHOD, &declare, NULL, NULL) &&
             rabbit_call(r, AMQP_EXCHANGE_BIND_METHOD, &bind, NULL, NULL))
@@ -28,7 +28,7 @@ static bool declare_bound(struct rabbit *r, const char *source, const char *dest
 
 static bool delete_exchange(struct rabbit *r, const char *name, bool if_unused)
 {
-    amqp_exchange_delete_t request = {.exchange = lib_bytes(text_of(name)), .if_unused = if_unused};
+    amqp_exchange_delete_t request = {.exchange = lib_string(name), .if_unused = if_unused};
     return rabbit_call(r, AMQP_EXCHANGE_DELETE_METHOD, &request, NULL, NULL);
 }
 
@@ -36,9 +36,9 @@ static bool delete_exchange(struct rabbit *r, const char *name, bool if_unused)
  * replicas would find. Removing a binding that does not exist changes nothing, and needs the same permissions as adding it. */
 static bool set_named(struct rabbit *r, const char *name)
 {
-    amqp_exchange_unbind_t trial = {.source = lib_bytes(text_of(CONF_BYPASS_MARKER)),
-                                    .destination = lib_bytes(text_of(name)),
-                                    .routing_key = lib_bytes(text_of("trial"))};
+    amqp_exchange_unbind_t trial = {.source = lib_string(CONF_BYPASS_MARKER),
+                                    .destination = lib_string(name),
+                                    .routing_key = lib_string("trial")};
     return rabbit_call(r, AMQP_EXCHANGE_UNBIND_METHOD, &trial, NULL, NULL) &&
            (delete_exchange(r, CONF_BYPASS_MARKER, true) ||
             r->refused_with == AMQP_PRECONDITION_FAILED) &&
@@ -63,10 +63,10 @@ bool marker_remove(struct rabbit *r, const char *queue)
 static bool declare_plain(struct rabbit *r, const char *name, bool passive, const char *part)
 {
     amqp_table_entry_t argument = {
-        .key = lib_bytes(text_of(PAUSE_ARGUMENT)),
-        .value = {.kind = AMQP_FIELD_KIND_UTF8, .value.bytes = lib_bytes(text_of(part))}};
-    amqp_exchange_declare_t declare = {.exchange = lib_bytes(text_of(name)),
-                                       .type = lib_bytes(text_of("fanout")),
+        .key = lib_string(PAUSE_ARGUMENT),
+        .value = {.kind = AMQP_FIELD_KIND_UTF8, .value.bytes = lib_string(part)}};
+    amqp_exchange_declare_t declare = {.exchange = lib_string(name),
+                                       .type = lib_string("fanout"),
                                        .passive = passive,
                                        .durable = true,
                                        .internal = true,

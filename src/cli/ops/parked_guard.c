@@ -38,7 +38,7 @@ static bool is_surely_quorum(struct parked *p)
                                 .on_delivery = on_trial_delivery,
                                 .ctx = &attempt};
     amqp_basic_qos_t qos = {.prefetch_count = 1, .global = true};
-    amqp_basic_consume_t consume = {.queue = lib_bytes(text_of(p->conf.parked.queue))};
+    amqp_basic_consume_t consume = {.queue = lib_string(p->conf.parked.queue)};
     struct conn *conn = link_conn(p->rabbit.link);
     struct channel *ch = NULL;
     if (conn != NULL && channel_new(conn, &o, &ch) == 0 &&

@@ -214,16 +214,16 @@ static void name_detour(struct redrive *r)
 
 static bool delete_detour(struct redrive *r)
 {
-    amqp_exchange_delete_t gone = {.exchange = lib_bytes(text_of(r->detour_name))};
+    amqp_exchange_delete_t gone = {.exchange = lib_string(r->detour_name)};
     return rabbit_call(&r->p.rabbit, AMQP_EXCHANGE_DELETE_METHOD, &gone, NULL, NULL);
 }
 
 static bool make_detour(struct redrive *r)
 {
-    amqp_exchange_declare_t declare = {.exchange = lib_bytes(text_of(r->detour_name)),
-                                       .type = lib_bytes(text_of("fanout"))};
-    amqp_queue_bind_t bind = {.queue = lib_bytes(text_of(r->p.conf.intake.queue)),
-                              .exchange = lib_bytes(text_of(r->detour_name))};
+    amqp_exchange_declare_t declare = {.exchange = lib_string(r->detour_name),
+                                       .type = lib_string("fanout")};
+    amqp_queue_bind_t bind = {.queue = lib_string(r->p.conf.intake.queue),
+                              .exchange = lib_string(r->detour_name)};
     /* A redrive that was interrupted has left its own, which may lead to another intake as well. */
     if (!delete_detour(r))
         return false;
@@ -234,8 +234,8 @@ static bool make_detour(struct redrive *r)
 /* Removing a binding that does not exist needs the read and write permissions, and changes nothing. */
 static bool may_use(struct redrive *r, const char *exchange)
 {
-    amqp_exchange_unbind_t probe = {.destination = lib_bytes(text_of(exchange)),
-                                    .source = lib_bytes(text_of(exchange))};
+    amqp_exchange_unbind_t probe = {.destination = lib_string(exchange),
+                                    .source = lib_string(exchange)};
     return rabbit_call(&r->p.rabbit, AMQP_EXCHANGE_UNBIND_METHOD, &probe, NULL, NULL) ||
            r->p.rabbit.refused_with == AMQP_NOT_FOUND;
 }

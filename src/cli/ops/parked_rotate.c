@@ -80,8 +80,8 @@ static bool take(struct rotation *r, uint16_t count)
     char tag[40];
     snprintf(tag, sizeof tag, "parked-%" PRIu64, r->n_taken);
     amqp_basic_qos_t qos = {.prefetch_count = count};
-    amqp_basic_consume_t consume = {.queue = lib_bytes(text_of(r->p->conf.parked.queue)),
-                                    .consumer_tag = lib_bytes(text_of(tag))};
+    amqp_basic_consume_t consume = {.queue = lib_string(r->p->conf.parked.queue),
+                                    .consumer_tag = lib_string(tag)};
     amqp_basic_cancel_t cancel = {.consumer_tag = consume.consumer_tag};
     r->n_wanted = r->n + count;
     if (channel_call(r->ch, AMQP_BASIC_QOS_METHOD, &qos, NULL) < 0 ||
@@ -173,10 +173,10 @@ static bool was_nacked(const struct rotation *r)
 static bool declare_overflow(struct rotation *r)
 {
     amqp_table_entry_t type = {
-        .key = lib_bytes(text_of("x-queue-type")),
-        .value = {.kind = AMQP_FIELD_KIND_UTF8, .value.bytes = lib_bytes(text_of("classic"))}};
+        .key = lib_string("x-queue-type"),
+        .value = {.kind = AMQP_FIELD_KIND_UTF8, .value.bytes = lib_string("classic")}};
     amqp_queue_declare_t declare = {
-        .queue = lib_bytes(text_of(r->overflow)), .durable = true, .arguments = {1, &type}};
+        .queue = lib_string(r->overflow), .durable = true, .arguments = {1, &type}};
     return rabbit_call(&r->p->rabbit, AMQP_QUEUE_DECLARE_METHOD, &declare, NULL, NULL);
 }
 

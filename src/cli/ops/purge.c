@@ -86,7 +86,7 @@ static void on_purged(void *ctx, const void *decoded)
 /* Adds the number of dropped jobs to *total. */
 static bool purge_queue(struct purge *p, const char *queue, uint64_t *total)
 {
-    amqp_queue_purge_t purge = {.queue = lib_bytes(text_of(queue))};
+    amqp_queue_purge_t purge = {.queue = lib_string(queue)};
     return rabbit_call(&p->rabbit, AMQP_QUEUE_PURGE_METHOD, &purge, on_purged, total);
 }
 

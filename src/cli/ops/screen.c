@@ -23,7 +23,6 @@ static volatile sig_atomic_t ended;
 
 static void on_signal(int number)
 {
-    (void)number;
     ended = 1;
 }
 

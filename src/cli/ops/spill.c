@@ -42,7 +42,7 @@ static bool delete_if_empty(struct rabbit *r, const char *name)
     struct queue_facts facts = {0};
     bool conditional = ask_facts(r, name, &facts) && facts.type == TOPOLOGY_CLASSIC;
     amqp_queue_delete_t request = {
-        .queue = lib_bytes(text_of(name)), .if_unused = conditional, .if_empty = conditional};
+        .queue = lib_string(name), .if_unused = conditional, .if_empty = conditional};
     struct queue_count count;
     if (!ask_count(r, name, &count))
         return false;

@@ -51,11 +51,8 @@ static struct message *readdressed(const struct message *m, const char *intake)
 {
     struct message_address address = {text_of(""), text_of(intake)};
     struct props props = message_props(m);
-    struct text body = message_body(m);
-    struct message *out = message_new(0, &address, (struct text){props.raw, props.n_raw}, body.n);
-    if (out != NULL && body.n > 0)
-        memcpy(message_body_at(out, 0), body.p, body.n);
-    return out;
+
+    return message_with_body(0, &address, props_raw(&props), message_body(m));
 }
 
 /* Takes `m`. The result has no message if memory is short. */
@@ -196,7 +193,7 @@ static int send_ack(const struct lane *l, size_t job, bool multiple)
 /* The passive declaration follows the acks on their channel, and also counts the consumers. */
 static int acknowledge(struct lane *l)
 {
-    amqp_queue_declare_t count = {.queue = lib_bytes(text_of(l->name)), .passive = true};
+    amqp_queue_declare_t count = {.queue = lib_string(l->name), .passive = true};
     size_t n_in_a_row = 0;
     while (n_in_a_row < l->n_taken && l->jobs[n_in_a_row].is_moved)
         n_in_a_row++;
@@ -232,8 +229,8 @@ static int subscribe(struct lane *l)
                                 .on_cancel = on_cancel,
                                 .ctx = l};
     amqp_basic_qos_t qos = {.prefetch_count = l->reader->batch};
-    amqp_basic_consume_t consume = {.queue = lib_bytes(text_of(l->name)),
-                                    .consumer_tag = lib_bytes(text_of("harbinger.restore")),
+    amqp_basic_consume_t consume = {.queue = lib_string(l->name),
+                                    .consumer_tag = lib_string("harbinger.restore"),
                                     .exclusive = true};
     struct conn *conn = link_conn(l->reader->rabbit->link);
     l->jobs = calloc(l->reader->batch, sizeof *l->jobs);

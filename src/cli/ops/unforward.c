@@ -47,14 +47,12 @@ struct message *unforward_message(const struct message *m, const char *intake, c
 {
     struct props props = message_props(m);
     struct message_address address = address_of(&props, intake);
-    struct text body = message_body(m);
+
     struct text user = props_header_text(&props, text_of(X_HARBINGER_USER_ID));
     struct buf raw = {0};
     struct message *out = NULL;
     if (unforward_props(&props, login == NULL || text_equal(user, text_of(login)), &raw) == 0)
-        out = message_new(0, &address, (struct text){raw.p, raw.n}, body.n);
+        out = message_with_body(0, &address, buf_text(&raw), message_body(m));
     buf_fini(&raw);
-    if (out != NULL && body.n > 0)
-        memcpy(message_body_at(out, 0), body.p, body.n);
     return out;
 }

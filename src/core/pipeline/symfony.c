@@ -7,6 +7,7 @@
  * search for that name therefore finds the message without parsing the stamps.
  */
 #include "core/pipeline/symfony.h"
+#include "base/num.h"
 
 static const char envelope[] = "O:36:\\\"Symfony\\\\Component\\\\Messenger\\\\Envelope\\\"";
 static const char property[] = "Envelope\\0message\\\";O:";
@@ -47,8 +48,7 @@ struct text symfony_message_class(struct text body, char out[SYMFONY_CLASS_BYTES
     const struct text absent = {NULL, 0};
     if (!begins_with(body, envelope))
         return absent;
-    if (body.n > SYMFONY_BODY_BYTES)
-        body.n = SYMFONY_BODY_BYTES;
+    body.n = minimum(body.n, SYMFONY_BODY_BYTES);
 
     size_t at = find_message(body), n = 0;
     while (at < body.n && body.p[at] >= '0' && body.p[at] <= '9')

@@ -405,8 +405,7 @@ static void hand_over(struct limits *l, struct gate *from)
     to->usage.n_gated += from->usage.n_gated;
     while (!list_empty(&from->waiting)) {
         struct policy_msg *m = message_at(from->waiting.next);
-        list_remove(&m->link);
-        list_push_back(&to->waiting, &m->link);
+        list_move_back(&to->waiting, &m->link);
         m->has_pass = to == l->spare;
     }
 }

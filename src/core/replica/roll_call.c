@@ -1,6 +1,7 @@
 #include "core/replica/roll_call.h"
 
 #include "base/bytes.h"
+#include "base/num.h"
 
 #define CALL_MAGIC   "HBRC"
 #define ANSWER_MAGIC "HBRA"
@@ -109,7 +110,7 @@ static bool get_string(struct reader *r, size_t length_bytes, char *out, size_t 
     const unsigned char *p = get_bytes(r, n);
     if (r->short_ || memchr(p, '\0', n) != NULL)
         return false;
-    n = n < size ? n : size - 1;
+    n = minimum(n, size - 1);
     memcpy(out, p, n);
     out[n] = '\0';
     return true;

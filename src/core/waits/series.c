@@ -1,4 +1,5 @@
 #include "core/waits/series.h"
+#include "base/num.h"
 
 static size_t slot_of(int64_t step)
 {
@@ -42,7 +43,7 @@ void series_add_backlog(struct series *s, uint64_t backlog, mono_t now)
 {
     struct series_point *p = advance(s, now);
     if (backlog > p->backlog)
-        p->backlog = backlog < UINT32_MAX ? (uint32_t)backlog : UINT32_MAX;
+        p->backlog = clamped(backlog);
 }
 
 size_t series_length(const struct series *s)

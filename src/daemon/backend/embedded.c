@@ -73,7 +73,7 @@ static void on_tick(evutil_socket_t fd, short what, void *ctx)
     }
     hb_broker_stats(broker_of(b), &s);
     if (s.waiting + s.in_flight > 0)
-        arm(b, next > now ? next - now : 0);
+        arm(b, next - now);
 }
 
 void embedded_start_ticking(struct embedded *b)
@@ -355,9 +355,7 @@ static void log_lost(const struct embedded *b)
 {
     struct hb_broker_stats s;
     hb_broker_stats(broker_of(b), &s);
-    size_t lost = s.waiting + s.in_flight;
-    for (const struct list *node = b->all.next; node != &b->all; node = node->next)
-        lost--;
+    size_t lost = s.waiting + s.in_flight - list_length(&b->all);
     if (lost + s.dead > 0)
         log_event(b->context.log, LOG_WARN, "memory.lost", "messages=%zu dead=%zu reason=" LOG_Q,
                   lost, s.dead, "they were submitted over gRPC and were only in memory");

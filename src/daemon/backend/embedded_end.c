@@ -125,13 +125,11 @@ void embedded_park_passed(void *ctx, const struct message *m)
         return;
     struct message_address address = {message_exchange(m), message_routing_key(m)};
     struct props props = message_props(m);
-    struct text body = message_body(m);
-    struct message *own =
-        message_new(offsetof(struct delivery, message), &address, props_raw(&props), body.n);
+
+    struct message *own = message_with_body(offsetof(struct delivery, message), &address,
+                                            props_raw(&props), message_body(m));
     if (own == NULL)
         return;
-    if (body.n > 0)
-        memcpy(message_body_at(own, 0), body.p, body.n);
     if (!embedded_park(b, delivery_of(own), rejected_misrouted, END_REJECTED))
         message_free(own);
 }

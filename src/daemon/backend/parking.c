@@ -50,8 +50,7 @@ static struct parking_job *job_of(struct list *lane)
 
 static void put(struct list *lane, struct parking_job *job)
 {
-    list_remove(&job->lane);
-    list_push_back(lane, &job->lane);
+    list_move_back(lane, &job->lane);
 }
 
 static void arm(struct parking *p, mono_t for_ns)
@@ -325,24 +324,16 @@ void parking_drop_useless(struct parking *p)
     drop_useless(p, &p->stuck);
 }
 
-static size_t count(const struct list *lane)
-{
-    size_t n = 0;
-    for (const struct list *node = lane->next; node != lane; node = node->next)
-        n++;
-    return n;
-}
-
 void parking_stats(const struct parking *p, struct parking_stats *out)
 {
-    size_t waiting = count(&p->waiting) + publisher_pending(p->publisher);
+    size_t waiting = list_length(&p->waiting) + publisher_pending(p->publisher);
     size_t late = publisher_is_late(p->publisher) ? waiting : 0;
     *out = (struct parking_stats){
         .parked = p->n_parked,
         .failed = p->n_failed,
         .without_headers = p->n_without_headers,
         .n_waiting = waiting - late,
-        .n_stuck = count(&p->stuck) + late,
+        .n_stuck = list_length(&p->stuck) + late,
         .reasons = p->reasons,
         .n_reasons = p->n_reasons,
     };

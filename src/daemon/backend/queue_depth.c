@@ -86,7 +86,7 @@ static void on_closed(void *ctx, const struct loss *why)
 static int ask(struct queue_depth *q)
 {
     struct channel_options o = {.on_closed = on_closed, .ctx = q};
-    amqp_queue_declare_t declare = {.queue = lib_bytes(text_of(q->queue)), .passive = true};
+    amqp_queue_declare_t declare = {.queue = lib_string(q->queue), .passive = true};
     struct conn *conn = link_conn(q->link);
     if (conn == NULL)
         return ERR_LOST;

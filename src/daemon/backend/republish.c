@@ -112,8 +112,8 @@ static void stats(const struct backend *backend, struct backend_stats *out)
     work->failing = work->reason[0] != '\0';
     work->pauses = b->breaker.n_pauses;
     work->without_headers += out->parking.without_headers;
-    work->n_resend = lane_count(&b->resend) + lane_count(&b->later) + lane_count(&b->nacked);
-    work->n_suspects = lane_count(&b->suspects) + out->parking.n_waiting;
+    work->n_resend = list_length(&b->resend) + list_length(&b->later) + list_length(&b->nacked);
+    work->n_suspects = list_length(&b->suspects) + out->parking.n_waiting;
     work->unconfirmed = publisher_pending(b->main) + publisher_pending(b->single);
     work->depth_known = work_room_depth(b->room, &work->depth);
     work->full = work_room_is_full(b->room);

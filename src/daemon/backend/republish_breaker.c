@@ -2,6 +2,7 @@
 
 #include "io/os/clock.h"
 #include "io/os/random.h"
+#include "io/os/timer.h"
 
 #include <event2/event.h>
 #include <stdio.h>
@@ -47,8 +48,7 @@ void breaker_retry(struct breaker *b)
     if (now - b->next_try >= RETRY_MAX)
         b->backoff.n_failures = 0;
     mono_t delay = backoff_down(&b->backoff, now, rng_unit(&b->rng));
-    struct timeval tv = mono_timeval(delay);
-    event_add(b->retry, &tv);
+    timer_in(b->retry, delay);
     b->next_try = now + delay;
 }
 

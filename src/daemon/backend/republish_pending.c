@@ -52,8 +52,7 @@ void pending_settle(struct pending *job, enum delivery_reason why)
 
 void lane_put(struct list *lane, struct pending *job)
 {
-    list_remove(&job->lane);
-    list_push_back(lane, &job->lane);
+    list_move_back(lane, &job->lane);
 }
 
 struct pending *lane_first(struct list *lane)
@@ -101,12 +100,4 @@ void lane_move_like(struct list *from, struct list *to, const struct pending *li
     struct pending *job = find_like(from, like);
     if (!list_empty(from))
         lane_put(to, job != NULL ? job : lane_first(from));
-}
-
-size_t lane_count(const struct list *lane)
-{
-    size_t n = 0;
-    for (const struct list *node = lane->next; node != lane; node = node->next)
-        n++;
-    return n;
 }

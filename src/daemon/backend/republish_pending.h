@@ -76,6 +76,4 @@ void lane_move_one_of_each(struct list *from, struct list *to);
 /* Moves the first job that has the routing key of `like`, or the first job of all if none has. */
 void lane_move_like(struct list *from, struct list *to, const struct pending *like);
 
-size_t lane_count(const struct list *lane);
-
 #endif

@@ -4,6 +4,7 @@
 #include "io/amqp/link.h"
 #include "io/os/clock.h"
 #include "io/os/timer.h"
+#include "base/num.h"
 
 #include <stdlib.h>
 
@@ -37,11 +38,11 @@ static uint64_t limit_of(const struct work_room *r)
     uint64_t limit = facts->max_length.is_set ? (uint64_t)facts->max_length.value : UINT64_MAX;
     if (facts->max_length_bytes.is_set && r->typical_bytes >= 1) {
         uint64_t fit = (uint64_t)((double)facts->max_length_bytes.value / r->typical_bytes);
-        limit = fit < limit ? fit : limit;
+        limit = minimum(fit, limit);
     }
     if (r->learned_limit > 0 && r->learned_limit < limit)
         limit = r->learned_limit;
-    return limit > 0 ? limit : 1;
+    return maximum(limit, 1);
 }
 
 void work_room_look(struct work_room *r, bool hurry)
@@ -67,7 +68,7 @@ static void look_soon(struct work_room *r)
     if (evtimer_pending(r->timer, NULL))
         return;
     timer_in(r->timer, r->pause);
-    r->pause = r->pause < LONGEST_PAUSE / 2 ? 2 * r->pause : LONGEST_PAUSE;
+    r->pause = mono_min(2 * r->pause, LONGEST_PAUSE);
 }
 
 static void watch_refusal(struct work_room *r, uint32_t waiting)
@@ -125,7 +126,7 @@ void work_room_published(struct work_room *r, size_t body_bytes)
     if (r == NULL)
         return;
     r->n_published++;
-    uint64_t n = r->n_published < TYPICAL_OF ? r->n_published : TYPICAL_OF;
+    uint64_t n = minimum(r->n_published, TYPICAL_OF);
     r->typical_bytes += ((double)body_bytes - r->typical_bytes) / (double)n;
     r->pause = FIRST_PAUSE;
 }

@@ -2,6 +2,7 @@
 
 #include "base/num.h"
 #include "io/amqp/deaths.h"
+#include "io/amqp/copy.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -31,18 +32,14 @@ static void set_priority(struct job_rules *rules, const struct props *props, str
 }
 
 /* The TTL that RabbitMQ would apply in the work queue to the unchanged job; UINT64_MAX for none. */
-static uint64_t ttl_in_work_queue_ms(const struct work_view *v, const struct props *props)
+static uint64_t ttl_in_work_queue_ms(const struct work_view *v, const struct message *m)
 {
-    struct text own = props_text(props, PROP_EXPIRATION);
     struct queue_number queue = v->work->message_ttl_ms;
-    uint64_t ms;
-    if (own.n == 0 || num_parse_u64(own.p, own.n, &ms) < 0)
-        ms = UINT64_MAX;
+    uint64_t ms = copy_expiration_ms(m);
     return queue.is_set && (uint64_t)queue.value < ms ? (uint64_t)queue.value : ms;
 }
 
-static void set_expiration(struct job_rules *rules, const struct props *props, mono_t lives_for,
-                           struct rewrite *o)
+static void set_expiration(struct job_rules *rules, mono_t lives_for, struct rewrite *o)
 {
     if (lives_for == MONO_NEVER)
         return;
@@ -50,7 +47,7 @@ static void set_expiration(struct job_rules *rules, const struct props *props, m
     uint64_t left_ms = (uint64_t)((lives_for - 1) / MONO_MS + 1);
     if (intake.is_set && (uint64_t)intake.value < left_ms) /* a TTL of 0 has a moment of grace */
         left_ms = (uint64_t)intake.value;
-    uint64_t ttl_ms = ttl_in_work_queue_ms(&rules->view, props);
+    uint64_t ttl_ms = ttl_in_work_queue_ms(&rules->view, o->message);
     if (ttl_ms - ttl_ms / NEGLIGIBLE_PART <= left_ms)
         return;
     snprintf(rules->expiration, sizeof rules->expiration, "%" PRIu64, left_ms);
@@ -64,13 +61,13 @@ int job_rules_apply(struct job_rules *rules, bool keep_priority, mono_t lives_fo
     o->priority = -1;
     if (!keep_priority)
         set_priority(rules, &props, o);
-    set_expiration(rules, &props, lives_for, o);
+    set_expiration(rules, lives_for, o);
     /* The intake has counted Harbinger's returns, which are no failures of the job. */
     o->drop_delivery_count = rules->view.intake->type != TOPOLOGY_CLASSIC;
     if (!server_version_at_least(rules->view.version, 4, 0))
         return 0;
     int r = deaths_of(&props, &rules->deaths);
-    o->deaths = (struct text){rules->deaths.p, rules->deaths.n};
+    o->deaths = buf_text(&rules->deaths);
     return r;
 }
 

@@ -1,4 +1,5 @@
 #include "daemon/backend/retries.h"
+#include "base/num.h"
 
 enum { MOST_STREAK_FAILURES = 3 }; /* what the field can hold */
 
@@ -8,7 +9,7 @@ struct retry_rules retry_rules_of(const struct conf *c, const struct queue_facts
                                   struct server_version v)
 {
     /* A delivery cannot count further, and would never reach a higher limit. */
-    uint64_t attempts = c->broker.max_attempts < UINT16_MAX ? c->broker.max_attempts : UINT16_MAX;
+    uint64_t attempts = minimum(c->broker.max_attempts, UINT16_MAX);
     struct retry_rules rules = {.max_attempts = (uint32_t)attempts,
                                 .in_order = c->mode == CONF_MODE_SHADOW || facts->single_active};
     bool from_4 = server_version_at_least(v, 4, 0);
@@ -56,8 +57,7 @@ static void join_streak(struct retries *r, struct delivery *d)
     if (d->in_streak)
         return;
     d->in_streak = true;
-    list_remove(&d->link);
-    list_push_back(&r->streak, &d->link);
+    list_move_back(&r->streak, &d->link);
     if (r->n_failing < OUTAGE_JOBS && ++r->n_failing == OUTAGE_JOBS)
         forgive_streak(r);
 }
@@ -102,8 +102,7 @@ static void let_go(struct retries *r, struct list *to)
         struct delivery *d = LIST_ENTRY(node, struct delivery, link);
         next = node->next;
         if (!d->in_streak && !d->deferred) {
-            list_remove(node);
-            list_push_back(to, node);
+            list_move_back(to, node);
         }
     }
 }

@@ -12,8 +12,7 @@
 
 static struct header header_int32(const char *name, uint32_t value, char big_endian[4])
 {
-    for (int i = 0; i < 4; i++)
-        big_endian[i] = (char)(value >> (24 - 8 * i));
+    wire_put32(big_endian, value);
     return (struct header){text_of(name), 'I', {big_endian, 4}};
 }
 

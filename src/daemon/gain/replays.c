@@ -2,6 +2,7 @@
 
 #include "base/err.h"
 #include "io/os/clock.h"
+#include "io/os/timer.h"
 
 #include <event2/event.h>
 #include <pthread.h>
@@ -141,8 +142,7 @@ void replays_free(struct replays *r)
         return;
     if (r->has_thread)
         join(r);
-    if (r->ended != NULL)
-        event_free(r->ended);
+    timer_free(r->ended);
     if (r->ended_fd >= 0)
         close(r->ended_fd);
     free(r);

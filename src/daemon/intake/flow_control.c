@@ -25,7 +25,7 @@ static uint32_t whole_window(const struct intake *i)
     uint32_t whole = intake_whole_window(&i->options);
     if (intake_uses_one_channel(i) && whole > UINT16_MAX)
         whole = UINT16_MAX;
-    return i->order.depth > whole ? i->order.depth : whole;
+    return maximum(i->order.depth, whole);
 }
 
 uint32_t intake_largest_limit(const struct intake *i)
@@ -35,8 +35,7 @@ uint32_t intake_largest_limit(const struct intake *i)
 
 uint64_t intake_counted_bytes(const struct intake *i)
 {
-    uint64_t in_hand = i->stats.in_hand_bytes, most = i->options.worker_bytes;
-    return i->stats.unacked_bytes - (in_hand < most ? in_hand : most);
+    return i->stats.unacked_bytes - minimum(i->stats.in_hand_bytes, i->options.worker_bytes);
 }
 
 uint16_t intake_share(const struct intake *i, const struct intake_channel *c)
@@ -74,12 +73,12 @@ static uint32_t bounded_limit(const struct intake *i)
     if (q->max_length_bytes.is_set) {
         uint64_t n =
             i->typical_bytes > 0 ? (uint64_t)q->max_length_bytes.value / i->typical_bytes : 1;
-        most = n < most ? n : most;
+        most = minimum(n, most);
     }
-    most = most + i->order.worker_slots > 0 ? most + i->order.worker_slots : 1;
+    most = maximum(most + i->order.worker_slots, 1);
     bool counts_workers = i->order.is_exact && i->order.limit < whole_window(i);
     uint32_t limit = i->order.limit + (counts_workers ? 0 : i->for_workers + i->transit);
-    return most < limit ? (uint32_t)most : limit;
+    return minimum(most, limit);
 }
 
 /* An auto-delete queue would be deleted with its jobs if the sleeping intake cancelled its last subscription. */
@@ -95,11 +94,11 @@ uint32_t intake_ceiling(const struct intake *i)
         return stays_subscribed(i);
     uint32_t limit = bounded_limit(i);
     uint32_t wanted = i->recovering > limit && !i->order.is_exact ? i->recovering : limit;
-    wanted = wanted < intake_largest_limit(i) ? wanted : intake_largest_limit(i);
+    wanted = minimum(wanted, intake_largest_limit(i));
     if (wanted <= UINT16_MAX)
         return wanted;
     struct prefetch_layout layout = layout_of(i);
-    return wanted < prefetch_capacity(&layout) ? wanted : prefetch_capacity(&layout);
+    return minimum(wanted, prefetch_capacity(&layout));
 }
 
 static uint32_t n_unsettled(const struct intake *i)
@@ -237,7 +236,7 @@ void intake_unpause(struct intake *i)
     i->paused_for_bytes = false;
     uint32_t next = prefetch_with(i, UINT32_MAX),
              useful = intake_whole_window(&i->options) + (uint32_t)i->stats.unacked;
-    next = next < useful ? next : useful;
+    next = minimum(next, useful);
     if (next > i->stats.prefetch && !i->order.is_frozen)
         set_prefetch(i, next);
 }
@@ -361,8 +360,7 @@ void intake_steer(struct intake *i, const struct intake_order *order)
     uint32_t before = intake_ceiling(i);
     i->order = *order;
     i->lean = needs_slots ? order->lean : i->lean;
-    if (order->limit > whole_window(i))
-        i->order.limit = whole_window(i);
+    i->order.limit = minimum(order->limit, whole_window(i));
     if (i->stats.awaiting_redelivery == 0)
         i->recovering = 0;
     intake_flow_fit(i);

@@ -1,4 +1,5 @@
 #include "daemon/intake/prefetch.h"
+#include "base/num.h"
 
 /* The last wide channel takes as much as AMQP allows. The others stay smaller, because an ack costs RabbitMQ time in
  * proportion to the deliveries before it. */
@@ -33,7 +34,7 @@ static uint64_t messages_that_fit(const struct prefetch_load *load)
 uint32_t prefetch_that_fits(const struct prefetch_load *load, uint32_t most_more)
 {
     uint64_t fit = messages_that_fit(load);
-    uint32_t more = fit < most_more ? (uint32_t)fit : most_more;
+    uint32_t more = minimum(fit, most_more);
     uint32_t before = 0;
     for (unsigned k = 0; k < load->layout.channels + load->layout.wide_channels; k++) {
         uint32_t window = prefetch_window(&load->layout, k);
@@ -49,7 +50,7 @@ uint32_t prefetch_that_fits(const struct prefetch_load *load, uint32_t most_more
 uint64_t prefetch_typical(uint64_t before, uint64_t bytes)
 {
     uint64_t decayed = before - before / 8;
-    return bytes > decayed ? bytes : decayed;
+    return maximum(bytes, decayed);
 }
 
 uint16_t prefetch_share(uint32_t prefetch, const struct prefetch_layout *layout, unsigned channel)
@@ -57,5 +58,5 @@ uint16_t prefetch_share(uint32_t prefetch, const struct prefetch_layout *layout,
     uint16_t window = prefetch_window(layout, channel);
     uint32_t before = prefetch_before(layout, channel);
     uint32_t left = prefetch > before ? prefetch - before : 0;
-    return left < window ? (uint16_t)left : window;
+    return minimum(left, window);
 }

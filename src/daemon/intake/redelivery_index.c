@@ -174,8 +174,7 @@ void redelivery_settle(struct redelivery_index *ix, struct awaited *a, enum deli
 void redelivery_touch(struct redelivery_index *ix, struct awaited *a, mono_t now)
 {
     a->since = now;
-    list_remove(&a->order);
-    list_push_back(&ix->order, &a->order);
+    list_move_back(&ix->order, &a->order);
 }
 
 static bool is_equal(const struct awaited *a, const uint64_t digest[2], uint8_t generation)

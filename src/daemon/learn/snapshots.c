@@ -218,8 +218,7 @@ void snapshots_free(struct snapshots *s)
         return;
     bool finished = finish(s);
     timer_free(s->timer);
-    if (s->saved != NULL)
-        event_free(s->saved);
+    timer_free(s->saved);
     if (finished) { /* else its thread has these until the process ends */
         saver_free(s->saver);
         free(s->path);

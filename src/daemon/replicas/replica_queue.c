@@ -31,9 +31,7 @@ static uint64_t keys_hash(const struct replica_queue *q)
 {
     struct buf context = {0};
     int r = rules_snapshot_context(q->conf, &context);
-    uint64_t hash =
-        r == 0 ? hash_of((struct text){context.p, context.n}, q->conf->policy == CONF_POLICY_SEPT)
-               : 0;
+    uint64_t hash = r == 0 ? hash_of(buf_text(&context), q->conf->policy == CONF_POLICY_SEPT) : 0;
     buf_fini(&context);
     return hash;
 }
@@ -141,7 +139,7 @@ static int put_summary(const struct replica_queue *q, struct buf *out, mono_t no
     if (r == 0)
         r = snapshot_encode_within(pipeline_predictor(q->pipeline), context.p,
                                    BULLETIN_SUMMARY_BYTES - out->n, now, &snapshot);
-    summary.snapshot = (struct text){snapshot.p, snapshot.n};
+    summary.snapshot = buf_text(&snapshot);
     mark_peers(q, &summary);
     if (r == 0)
         r = bulletin_put_summary(out, &summary);
@@ -159,7 +157,7 @@ bool replica_queue_send_summary(struct replica_queue *q, mono_t now)
         q->views[i].wants_summary = false;
         if (put_summary(q, &records, now) == 0)
             q->stats.summaries_sent +=
-                replicas_send(q->replicas, q->views[i].id, (struct text){records.p, records.n});
+                replicas_send(q->replicas, q->views[i].id, buf_text(&records));
         buf_fini(&records);
         return true;
     }
@@ -456,7 +454,7 @@ static void say_gone(struct replica_queue *q)
     struct bulletin_queue record = {.name = text_of(name_of(q)), .gone = true};
     replica_queue_put_news(q, &records, clock_now());
     if (bulletin_put_queue(&records, &record) == 0)
-        (void)replicas_send(q->replicas, MAILBOX_ALL, (struct text){records.p, records.n});
+        (void)replicas_send(q->replicas, MAILBOX_ALL, buf_text(&records));
     buf_fini(&records);
 }
 

@@ -179,7 +179,7 @@ static bool answer_call(struct replicas *r, const struct message *m)
     (void)snprintf(answer.instance, sizeof answer.instance, "%s", r->instance);
     if (r->listener.on_call != NULL && r->listener.on_call(r->listener.ctx, &call, &answer) &&
         mailbox_can_send(&r->mailbox) && roll_answer_put(&out, &answer) == 0)
-        (void)mailbox_send(&r->mailbox, call.caller, (struct text){out.p, out.n});
+        (void)mailbox_send(&r->mailbox, call.caller, buf_text(&out));
     buf_fini(&out);
     return true;
 }
@@ -221,7 +221,7 @@ static bool send_bulletin(struct replicas *r, uint64_t to, struct text records, 
     };
     bool sent = bulletin_put_head(&bytes, &head) == 0 &&
                 (records.n == 0 || buf_append(&bytes, records.p, records.n) == 0) &&
-                mailbox_send(&r->mailbox, to, (struct text){bytes.p, bytes.n});
+                mailbox_send(&r->mailbox, to, buf_text(&bytes));
     buf_fini(&bytes);
     r->n_sent += sent;
     return sent;
@@ -237,14 +237,14 @@ static void send_news(struct replicas *r, mono_t now)
     struct buf records = {0};
     for (struct list *node = r->queues.next; node != &r->queues; node = node->next) {
         if (records.n >= BATCH_BYTES) {
-            (void)replicas_send(r, MAILBOX_ALL, (struct text){records.p, records.n});
+            (void)replicas_send(r, MAILBOX_ALL, buf_text(&records));
             buf_reset(&records);
         }
         if (r->n_peers > 0)
             replica_queue_put_news(queue_at(node), &records, now);
     }
     if (records.n > 0 || now >= r->heartbeat_at) {
-        (void)replicas_send(r, MAILBOX_ALL, (struct text){records.p, records.n});
+        (void)replicas_send(r, MAILBOX_ALL, buf_text(&records));
         r->heartbeat_at =
             now + (r->n_peers > 0 || now < r->expects_until ? HEARTBEAT : HEARTBEAT_ALONE);
     }

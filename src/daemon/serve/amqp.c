@@ -15,6 +15,7 @@
 #include "io/amqp/queue_facts.h"
 #include "io/amqp/copy.h"
 #include "config/queues.h"
+#include "io/amqp/wire.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -37,12 +38,6 @@ static struct hb_broker *broker_of(const struct serve_amqp *w)
 
 /* ---- jobs that were submitted over gRPC ---- */
 
-static void put_u32(char *p, size_t v)
-{
-    for (int i = 0; i < 4; i++)
-        p[i] = (char)(v >> (24 - 8 * i));
-}
-
 static int put_header(struct buf *out, struct text name, struct text value)
 {
     char *p = buf_extend(out, 1 + name.n + 1 + 4 + value.n);
@@ -52,7 +47,7 @@ static int put_header(struct buf *out, struct text name, struct text value)
     memcpy(p, name.p, name.n);
     p += name.n;
     *p++ = 'S';
-    put_u32(p, value.n);
+    wire_put32(p, (uint32_t)value.n);
     if (value.n > 0)
         memcpy(p + 4, value.p, value.n);
     return 0;
@@ -70,7 +65,7 @@ int serve_amqp_props(struct text headers, struct buf *out)
         if (name.n > 0 && name.n <= 255)
             r = put_header(out, name, value);
     if (r == 0) {
-        put_u32(out->p + at + 2, out->n - at - sizeof flags);
+        wire_put32(out->p + at + 2, (uint32_t)(out->n - at - sizeof flags));
         r = buf_append(out, persistent, sizeof persistent);
     }
     return r;
@@ -126,14 +121,14 @@ static void correct_delivery_count(struct serve_amqp *w, const struct delivery *
     uint16_t n = out->is_judged ? delivery_attempts(d) : d->returns;
     if (!counts || props->opaque || n == copy_delivery_count(&d->message))
         return;
-    char value[8] = {0};
-    put_u32(value + 4, n);
+    char value[8];
+    wire_put64(value, n);
     struct header count = {name, 'l', {value, sizeof value}};
     struct props_edit edit = {
         .priority = -1, .strip = &name, .n_strip = 1, .add = &count, .n_add = 1};
     buf_reset(&w->props);
     if (props_edit(props, &edit, &w->props) == 0)
-        out->props = (struct text){w->props.p, w->props.n};
+        out->props = buf_text(&w->props);
 }
 
 static void from_delivery(struct serve_amqp *w, const struct delivery *h,
@@ -162,7 +157,7 @@ static void from_submission(struct serve_amqp *w, const struct hb_delivery *d,
     out->not_celery = true;
     out->exchange = text_of("");
     out->routing_key = text_of(w->source->conf->work.queue);
-    out->props = whole ? (struct text){w->props.p, w->props.n} : (struct text){none, sizeof none};
+    out->props = whole ? buf_text(&w->props) : (struct text){none, sizeof none};
     out->body = (struct text){d->payload.p, d->payload.n};
 }
 

@@ -160,8 +160,7 @@ static bool publish(struct durable *d, struct pending *p)
     if (r == 0) {
         p->is_published = true;
         buf_fini(&p->content);
-        list_remove(&p->node);
-        list_push_back(&d->published, &p->node);
+        list_move_back(&d->published, &p->node);
         return true;
     }
     if (r == PUBLISHER_TOO_BIG)

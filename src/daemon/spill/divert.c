@@ -2,6 +2,7 @@
 
 #include "core/broker/owner.h"
 #include "core/predict/value_key.h"
+#include "base/num.h"
 
 /* How long redelivered jobs wait for the oldest spilled jobs to show. */
 #define CATCH_UP_FOR (2 * MONO_S)
@@ -103,7 +104,7 @@ static bool are_quotas_used(const struct spill *s)
 {
     uint32_t n = 0;
     for (unsigned k = 0; k < SPILL_LANES; k++)
-        n += intake_tally(s->intake, k) < SPILL_QUOTA ? intake_tally(s->intake, k) : SPILL_QUOTA;
+        n += minimum(intake_tally(s->intake, k), SPILL_QUOTA);
     return n >= spill_quotas(conf_intake_window(s->o.conf));
 }
 
@@ -161,7 +162,7 @@ static enum intake_turn send_to(struct lane *lane, struct delivery *d, const str
     if (copier_put(lane->writer, &item) < 0)
         return INTAKE_SUBMIT;
     s->n_unconfirmed++;
-    lane->newest_at = job->arrived_at > lane->newest_at ? job->arrived_at : lane->newest_at;
+    lane->newest_at = mono_max(job->arrived_at, lane->newest_at);
     note_estimate(lane, job->estimate_ms);
     delivery_move(d, PLACE_SPILLING);
     return INTAKE_DIVERTED;

@@ -3,6 +3,7 @@
 #include "core/inventory/inventory.h"
 #include "io/os/clock.h"
 #include "io/os/timer.h"
+#include "base/num.h"
 
 #include <event2/event.h>
 
@@ -162,8 +163,7 @@ static void on_reader_idle(void *ctx)
 
 static uint64_t lane_bytes(const struct spill *s)
 {
-    uint64_t bytes = s->window_bytes / LANE_BYTES_DIVISOR;
-    return bytes > LEAST_LANE_BYTES ? bytes : LEAST_LANE_BYTES;
+    return maximum(s->window_bytes / LANE_BYTES_DIVISOR, LEAST_LANE_BYTES);
 }
 
 /* Another replica may have spilled jobs since the latest count. */
@@ -175,7 +175,7 @@ static bool awaits_count(const struct spill *s)
 static void note_own_readers(struct lane *lane)
 {
     uint32_t n = lane->reader != NULL ? intake_counted_consumers(lane->reader) : 0;
-    lane->own_readers = n > lane->own_readers ? n : lane->own_readers;
+    lane->own_readers = maximum(n, lane->own_readers);
 }
 
 /* A consumer tells `harbinger pause` that the lane is not free for another kind. */

@@ -133,7 +133,7 @@ static int ask(struct store *s, const struct store_lane *lane)
         return declare(s, lane,
                        lane->exists || lane->differs || !may_declare(s) || !intake_is_there);
     }
-    amqp_queue_purge_t purge = {.queue = lib_bytes(text_of(lane->name))};
+    amqp_queue_purge_t purge = {.queue = lib_string(lane->name)};
     s->request = STORE_PURGES;
     return channel_call(s->channel, AMQP_QUEUE_PURGE_METHOD, &purge, on_purged);
 }

@@ -5,6 +5,7 @@
 #include "base/sm.h"
 #include "io/amqp/conn.h"
 #include "io/amqp/life.h"
+#include "base/num.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -134,7 +135,7 @@ struct loss channel_refusal(const struct conn *c, int code)
 static void say_close(struct channel *ch)
 {
     amqp_channel_close_t close = {.reply_code = AMQP_REPLY_SUCCESS,
-                                  .reply_text = lib_bytes(text_of("bye"))};
+                                  .reply_text = lib_string("bye")};
     sm_move(&ch->sm, CLOSING);
     if (codec_put_method(conn_output(ch->conn), ch->number, AMQP_CHANNEL_CLOSE_METHOD, &close) <
         0) {
@@ -309,7 +310,7 @@ int channel_publish(struct channel *ch, struct text exchange, struct text routin
 
 static size_t keep(amqp_bytes_t from, char to[256])
 {
-    size_t n = from.len < 256 ? from.len : 255;
+    size_t n = minimum(from.len, 255);
     if (n > 0)
         memcpy(to, from.bytes, n);
     return n;

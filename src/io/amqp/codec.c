@@ -3,6 +3,7 @@
 #include "base/err.h"
 #include "io/amqp/header.h"
 #include "io/amqp/wire.h"
+#include "base/num.h"
 
 #include <string.h>
 
@@ -185,7 +186,7 @@ static int put_body(struct buf *out, uint32_t frame_max, uint16_t channel, struc
     static const char end = (char)AMQP_FRAME_END;
     size_t most = frame_max - CODEC_FRAME_OVERHEAD;
     for (size_t at = 0; at < body.n;) {
-        size_t n = body.n - at < most ? body.n - at : most;
+        size_t n = minimum(body.n - at, most);
         char head[HEAD];
         put_head(head, AMQP_FRAME_BODY, channel, n);
         int r = buf_append(out, head, sizeof head);

@@ -1,6 +1,7 @@
 #include "io/amqp/confirms.h"
 
 #include "base/err.h"
+#include "base/num.h"
 
 #include <stdlib.h>
 
@@ -102,8 +103,7 @@ static void take(struct confirms *c, struct confirm *s, struct confirm *out)
     list_push_front(&c->free, &s->order);
     c->n_open--;
     c->open_bytes -= s->bytes;
-    if (s->tag > c->answered)
-        c->answered = s->tag;
+    c->answered = maximum(c->answered, s->tag);
 }
 
 int confirms_take(struct confirms *c, uint64_t tag, bool multiple, struct confirm *out)

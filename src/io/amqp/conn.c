@@ -45,8 +45,7 @@ static const struct sm_state states[] = {
 
 static void drop_socket(struct conn *c)
 {
-    if (c->readable != NULL)
-        event_free(c->readable);
+    timer_free(c->readable);
     c->readable = NULL;
     timer_free(c->poll);
     c->poll = NULL;
@@ -56,32 +55,20 @@ static void drop_socket(struct conn *c)
     conn_stop_connecting(c);
 }
 
-static void free_events(struct conn *c)
-{
-    struct event *events[] = {c->deadline, c->beat, c->turn, c->late};
-    for (size_t i = 0; i < ARRAY_SIZE(events); i++)
-        if (events[i] != NULL)
-            event_free(events[i]);
-}
-
-void conn_wipe_login(struct conn *c)
-{
-    if (c->login.p != NULL)
-        explicit_bzero(c->login.p, c->login.cap);
-    buf_fini(&c->login);
-}
-
 static void release(struct conn *c)
 {
     for (unsigned i = 1; i <= CONN_CHANNELS; i++)
         if (c->channels[i] != NULL)
             channel_orphan(c->channels[i]);
     drop_socket(c);
-    free_events(c);
+    timer_free(c->deadline);
+    timer_free(c->beat);
+    timer_free(c->turn);
+    timer_free(c->late);
     empty_amqp_pool(&c->pool);
     buf_fini(&c->tx);
     free(c->rx);
-    conn_wipe_login(c);
+    buf_wipe(&c->login);
     free(c);
 }
 
@@ -114,7 +101,7 @@ void conn_finish(struct conn *c, const struct loss *why)
     evtimer_del(c->beat);
     event_del(c->turn);
     evtimer_del(c->late);
-    conn_wipe_login(c);
+    buf_wipe(&c->login);
     for (unsigned i = 1; i <= CONN_CHANNELS && !c->life.dead; i++)
         if (c->channels[i] != NULL)
             channel_lost(c->channels[i], &kept);
@@ -243,8 +230,6 @@ static void flush_channels(struct conn *c)
 static void on_turn(evutil_socket_t fd, short what, void *arg)
 {
     struct conn *c = arg;
-    (void)fd;
-    (void)what;
     life_enter(&c->life);
     c->turn_pending = false;
     if (c->abort_pending)
@@ -262,8 +247,6 @@ static void on_turn(evutil_socket_t fd, short what, void *arg)
 static void on_deadline(evutil_socket_t fd, short what, void *arg)
 {
     struct conn *c = arg;
-    (void)fd;
-    (void)what;
     life_enter(&c->life);
     if (c->sm.state == CONN_IDLE) {
         timer_in(c->deadline, c->timeout_for);
@@ -285,8 +268,6 @@ static void on_deadline(evutil_socket_t fd, short what, void *arg)
 static void on_beat(evutil_socket_t fd, short what, void *arg)
 {
     struct conn *c = arg;
-    (void)fd;
-    (void)what;
     life_enter(&c->life);
     c->n_silent = c->heard ? 0 : c->n_silent + 1;
     c->heard = false;

@@ -83,7 +83,6 @@ struct conn {
 /* Ends the connection and tells everyone; inside life_enter only. */
 void conn_fail(struct conn *c, enum loss_kind kind, const char *fmt, ...) PRINTF_LIKE(3, 4);
 void conn_finish(struct conn *c, const struct loss *why);
-void conn_wipe_login(struct conn *c);
 void conn_push_output(struct conn *c);
 void conn_start_beat(struct conn *c);
 /* After life_enter: frees it when that was asked for meanwhile. */

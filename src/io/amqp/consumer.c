@@ -139,7 +139,7 @@ static void consumer_step_soon(struct consumer *c)
 static amqp_bytes_t tag_of(const struct subscription *sub, char out[32])
 {
     snprintf(out, 32, CONSUMER_TAG_PREFIX "%u", sub->serial);
-    return lib_bytes(text_of(out));
+    return lib_string(out);
 }
 
 /* NULL for a tag that is not, or no longer, one of ours. */
@@ -223,7 +223,7 @@ static int subscribe(struct consumer *c, const struct subscription *sub)
     char tag[32];
     amqp_basic_qos_t qos = {.prefetch_count = sub->prefetch};
     amqp_basic_consume_t consume = {
-        .queue = lib_bytes(text_of(c->queue)),
+        .queue = lib_string(c->queue),
         .consumer_tag = tag_of(sub, tag),
     };
     int r = channel_call(c->ch, AMQP_BASIC_QOS_METHOD, &qos, NULL);
@@ -553,8 +553,6 @@ static void open_channel(struct consumer *c)
 static void on_timer(evutil_socket_t fd, short what, void *arg)
 {
     struct consumer *c = arg;
-    (void)fd;
-    (void)what;
     life_enter(&c->life);
     if (c->vacating && c->subs.n == 0) {
         close_channel(c);
@@ -581,7 +579,6 @@ static void on_link_down(struct link_user *u, const struct loss *why)
 {
     /* The channel has told already; the next up starts it again. */
     struct consumer *c = CONTAINER_OF(u, struct consumer, user);
-    (void)why;
     evtimer_del(c->timer);
 }
 

@@ -174,13 +174,12 @@ static void declare_exchange(struct copier *c)
 {
     struct channel_options options = {.on_closed = on_setup_closed, .ctx = c};
     amqp_exchange_declare_t declare = {
-        .exchange = lib_bytes(text_of(c->exchange)),
-        .type = lib_bytes(text_of("fanout")),
+        .exchange = lib_string(c->exchange),
+        .type = lib_string("fanout"),
         .durable = true,
         .auto_delete = true,
     };
-    amqp_queue_bind_t bind = {.queue = lib_bytes(text_of(c->o.queue)),
-                              .exchange = declare.exchange};
+    amqp_queue_bind_t bind = {.queue = lib_string(c->o.queue), .exchange = declare.exchange};
     c->exchange_state = EXCHANGE_DECLARING;
     if (!c->o.may_declare || channel_new(link_conn(c->o.link), &options, &c->setup) < 0 ||
         channel_call(c->setup, AMQP_EXCHANGE_DECLARE_METHOD, &declare, NULL) < 0 ||
@@ -352,8 +351,7 @@ static bool send_next(struct copier *c, struct entry *e, mono_t now)
         return false;
     int r = publish_copy(c, e);
     if (r == 0) {
-        list_remove(&e->link);
-        list_push_back(&c->sent, &e->link);
+        list_move_back(&c->sent, &e->link);
         c->trial = alone ? e : NULL;
         e->is_doubted = false;
     } else if (r != PUBLISHER_TOO_BIG) {

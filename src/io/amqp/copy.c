@@ -4,6 +4,7 @@
 #include "base/num.h"
 #include "io/amqp/deaths.h"
 #include "io/amqp/header_names.h"
+#include "io/amqp/wire.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -118,8 +119,7 @@ static void add_number(struct additions *a, const char *name, int64_t value)
     char *big_endian = a->numbers[a->n];
     if (value == 0)
         return;
-    for (int i = 0; i < 8; i++)
-        big_endian[i] = (char)((uint64_t)value >> (56 - 8 * i));
+    wire_put64(big_endian, (uint64_t)value);
     a->headers[a->n++] = (struct header){text_of(name), 'l', {big_endian, 8}};
 }
 
@@ -303,14 +303,10 @@ int copy_restore(const struct message *m, const struct copy_route *route, struct
             number_of(&props, REJECTED, LARGEST_EXACT) == rejection_mark(&props);
     }
     struct buf raw = {0};
-    struct text body = message_body(m);
+
     int r = restored_props(&props, route, in_place, &raw);
     if (r == 0)
-        out->message = message_new(m->room, &address, (struct text){raw.p, raw.n}, body.n);
+        out->message = message_with_body(m->room, &address, buf_text(&raw), message_body(m));
     buf_fini(&raw);
-    if (out->message == NULL)
-        return r < 0 ? r : ERR_NOMEM;
-    if (body.n > 0)
-        memcpy(message_body_at(out->message, 0), body.p, body.n);
-    return 0;
+    return r == 0 && out->message == NULL ? ERR_NOMEM : r;
 }

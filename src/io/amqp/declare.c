@@ -6,10 +6,10 @@ enum { MAX_ARGS = DECLARE_ARGS + SHAPE_EXTRAS + 2 /* probes */ };
 
 static void fill_arg(amqp_table_entry_t *e, const struct topology_arg *a)
 {
-    e->key = lib_bytes(text_of(a->name));
+    e->key = lib_string(a->name);
     if (a->text != NULL) {
         e->value.kind = AMQP_FIELD_KIND_UTF8;
-        e->value.value.bytes = lib_bytes(text_of(a->text));
+        e->value.value.bytes = lib_string(a->text);
     } else {
         e->value.kind = AMQP_FIELD_KIND_I64;
         e->value.value.i64 = a->number;
@@ -61,7 +61,7 @@ static int declare_queue(struct channel *ch, const struct declaration *d,
 {
     amqp_table_entry_t entries[MAX_ARGS];
     amqp_queue_declare_t declare = {
-        .queue = lib_bytes(text_of(d->object->name)),
+        .queue = lib_string(d->object->name),
         .passive = d->passive,
         .durable = !d->object->transient && !d->shape->transient,
         .auto_delete = d->shape->auto_delete,
@@ -77,8 +77,8 @@ static int declare_exchange(struct channel *ch, const struct declaration *d,
     const char *type = d->object->type != NULL ? d->object->type : d->shape->type;
     amqp_table_entry_t entries[MAX_ARGS];
     amqp_exchange_declare_t declare = {
-        .exchange = lib_bytes(text_of(d->object->name)),
-        .type = lib_bytes(text_of(type)),
+        .exchange = lib_string(d->object->name),
+        .type = lib_string(type),
         .passive = d->passive,
         .durable = !d->object->transient && !d->shape->transient,
         .auto_delete = d->object->auto_delete || d->shape->auto_delete,
@@ -93,9 +93,9 @@ static int bind_queue(struct channel *ch, const struct topology_object *o,
                       void (*answered)(void *ctx, const amqp_method_t *reply))
 {
     amqp_queue_bind_t bind = {
-        .queue = lib_bytes(text_of(o->name)),
-        .exchange = lib_bytes(text_of(o->type)),
-        .routing_key = lib_bytes(text_of("")),
+        .queue = lib_string(o->name),
+        .exchange = lib_string(o->type),
+        .routing_key = lib_string(""),
     };
     return channel_call(ch, AMQP_QUEUE_BIND_METHOD, &bind, answered);
 }
@@ -108,9 +108,9 @@ static int probe_exchange(struct channel *ch, const struct topology_object *o,
                           void (*answered)(void *ctx, const amqp_method_t *reply))
 {
     amqp_exchange_unbind_t unbind = {
-        .destination = lib_bytes(text_of(o->name)),
-        .source = lib_bytes(text_of(o->name)),
-        .routing_key = lib_bytes(text_of(NO_SUCH_BINDING)),
+        .destination = lib_string(o->name),
+        .source = lib_string(o->name),
+        .routing_key = lib_string(NO_SUCH_BINDING),
     };
     return channel_call(ch, AMQP_EXCHANGE_UNBIND_METHOD, &unbind, answered);
 }
@@ -119,9 +119,9 @@ static int probe_queue(struct channel *ch, const struct topology_object *o,
                        void (*answered)(void *ctx, const amqp_method_t *reply))
 {
     amqp_queue_unbind_t unbind = {
-        .queue = lib_bytes(text_of(o->name)),
-        .exchange = lib_bytes(text_of(o->type)),
-        .routing_key = lib_bytes(text_of(NO_SUCH_BINDING)),
+        .queue = lib_string(o->name),
+        .exchange = lib_string(o->type),
+        .routing_key = lib_string(NO_SUCH_BINDING),
     };
     return channel_call(ch, AMQP_QUEUE_UNBIND_METHOD, &unbind, answered);
 }

@@ -3,6 +3,7 @@
 
 #include "base/err.h"
 #include "io/amqp/wire.h"
+#include "base/num.h"
 
 #include <event2/event.h>
 
@@ -18,7 +19,7 @@ static int say(struct conn *c, amqp_method_number_t id, void *decoded)
 static amqp_table_entry_t flag(const char *name)
 {
     return (amqp_table_entry_t){
-        .key = lib_bytes(text_of(name)),
+        .key = lib_string(name),
         .value = {.kind = AMQP_FIELD_KIND_BOOLEAN, .value = {.boolean = 1}},
     };
 }
@@ -26,22 +27,17 @@ static amqp_table_entry_t flag(const char *name)
 static amqp_table_entry_t words(const char *name, const char *value)
 {
     return (amqp_table_entry_t){
-        .key = lib_bytes(text_of(name)),
-        .value = {.kind = AMQP_FIELD_KIND_UTF8, .value = {.bytes = lib_bytes(text_of(value))}},
+        .key = lib_string(name),
+        .value = {.kind = AMQP_FIELD_KIND_UTF8, .value = {.bytes = lib_string(value)}},
     };
 }
 
 /* True when `word` is one of the space-separated mechanisms. */
 static bool offers(struct text mechanisms, struct text word)
 {
-    for (size_t at = 0; at < mechanisms.n;) {
-        size_t n = 0;
-        while (at + n < mechanisms.n && mechanisms.p[at + n] != ' ')
-            n++;
-        if (text_equal((struct text){mechanisms.p + at, n}, word))
+    while (mechanisms.n > 0)
+        if (text_equal(text_cut(&mechanisms, ' '), word))
             return true;
-        at += n + 1;
-    }
     return false;
 }
 
@@ -58,7 +54,7 @@ static int say_start_ok(struct conn *c, struct text mechanism)
         words("version", HARBINGER_VERSION),
         words("platform", "C"),
         words("connection_name", c->name),
-        {.key = lib_bytes(text_of("capabilities")),
+        {.key = lib_string("capabilities"),
          .value = {.kind = AMQP_FIELD_KIND_TABLE,
                    .value = {.table = {ARRAY_SIZE(capabilities), capabilities}}}},
     };
@@ -68,14 +64,14 @@ static int say_start_ok(struct conn *c, struct text mechanism)
         .client_properties = {ARRAY_SIZE(properties), properties},
         .mechanism = lib_bytes(mechanism),
         .response = lib_bytes(response),
-        .locale = lib_bytes(text_of("en_US")),
+        .locale = lib_string("en_US"),
     };
     size_t before = c->tx.n;
     conn_wake(c);
     int r = codec_put_long_method(&c->tx, AMQP_CONNECTION_START_OK_METHOD, &ok,
                                   CODEC_FRAME_MIN + response.n);
     c->login_bytes = c->tx.n - before;
-    conn_wipe_login(c);
+    buf_wipe(&c->login);
     return r;
 }
 
@@ -150,8 +146,7 @@ static int on_tune(struct conn *c, const amqp_connection_tune_t *tune)
     uint32_t ours = c->o.frame_max > 0 ? c->o.frame_max : CODEC_FRAME_MAX;
     if (c->uri.frame_max > 0)
         ours = (uint32_t)c->uri.frame_max;
-    if (ours < server_version_frame_min(c->version))
-        ours = server_version_frame_min(c->version);
+    ours = maximum(ours, server_version_frame_min(c->version));
     c->frame_max = smaller(ours, tune->frame_max);
     c->frames_are_largest = c->frame_max == tune->frame_max;
     unsigned channels = c->o.has_many_channels ? CONN_CHANNELS : CONN_USUAL_CHANNELS;
@@ -165,8 +160,8 @@ static int on_tune(struct conn *c, const amqp_connection_tune_t *tune)
         .heartbeat = (uint16_t)c->heartbeat_s,
     };
     amqp_connection_open_t open = {
-        .virtual_host = lib_bytes(text_of(c->uri.vhost)),
-        .capabilities = lib_bytes(text_of("")),
+        .virtual_host = lib_string(c->uri.vhost),
+        .capabilities = lib_string(""),
     };
     sm_move(&c->sm, CONN_OPEN);
     conn_start_beat(c);
@@ -252,7 +247,7 @@ int conn_say_close(struct conn *c)
 {
     amqp_connection_close_t close = {
         .reply_code = AMQP_REPLY_SUCCESS,
-        .reply_text = lib_bytes(text_of("goodbye")),
+        .reply_text = lib_string("goodbye"),
     };
     return say(c, AMQP_CONNECTION_CLOSE_METHOD, &close);
 }

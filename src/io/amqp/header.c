@@ -138,7 +138,7 @@ void header_print(const struct header *h, char *out, size_t size)
     switch (h->type) {
     case 'S':
     case 'x': {
-        int n = h->value.n < size ? (int)h->value.n : (int)size;
+        int n = (int)minimum(h->value.n, size);
         snprintf(out, size, "%.*s", n, h->value.p);
         return;
     }

@@ -75,7 +75,7 @@ static void on_bound(void *ctx, const amqp_method_t *reply)
 
 static amqp_table_entry_t number_argument(const char *name, int32_t value)
 {
-    return (amqp_table_entry_t){.key = lib_bytes(text_of(name)),
+    return (amqp_table_entry_t){.key = lib_string(name),
                                 .value = {.kind = AMQP_FIELD_KIND_I32, .value.i32 = value}};
 }
 
@@ -89,7 +89,7 @@ static int declare_queue(struct inbox *in)
     };
     (void)snprintf(in->queue, sizeof in->queue, "%s.%016" PRIx64, in->o.prefix, random_seed());
     amqp_queue_declare_t declare = {
-        .queue = lib_bytes(text_of(in->queue)),
+        .queue = lib_string(in->queue),
         .exclusive = true,
         .auto_delete = true,
         .arguments = {.num_entries = ARRAY_SIZE(arguments), .entries = arguments},
@@ -115,24 +115,24 @@ static int open_queue(struct inbox *in, struct conn *conn)
         r = declare_queue(in);
     if (r == 0)
         r = channel_call(in->channel, AMQP_BASIC_QOS_METHOD, &qos, NULL);
-    amqp_basic_consume_t consume = {.queue = lib_bytes(text_of(in->queue))};
+    amqp_basic_consume_t consume = {.queue = lib_string(in->queue)};
     return r < 0 ? r : channel_call(in->channel, AMQP_BASIC_CONSUME_METHOD, &consume, NULL);
 }
 
 static int bind_queue(struct inbox *in)
 {
     amqp_exchange_declare_t declare = {
-        .exchange = lib_bytes(text_of(in->o.exchange)),
-        .type = lib_bytes(text_of("direct")),
+        .exchange = lib_string(in->o.exchange),
+        .type = lib_string("direct"),
         .durable = true,
         .auto_delete = true,
     };
-    amqp_queue_bind_t bind = {.queue = lib_bytes(text_of(in->queue)), .exchange = declare.exchange};
+    amqp_queue_bind_t bind = {.queue = lib_string(in->queue), .exchange = declare.exchange};
     int r = 0;
     if (in->o.declares_exchange)
         r = channel_call(in->channel, AMQP_EXCHANGE_DECLARE_METHOD, &declare, NULL);
     for (const char *const *key = in->o.keys; r == 0 && *key != NULL; key++) {
-        bind.routing_key = lib_bytes(text_of(*key));
+        bind.routing_key = lib_string(*key);
         r = channel_call(in->channel, AMQP_QUEUE_BIND_METHOD, &bind,
                          key[1] == NULL ? on_bound : NULL);
     }

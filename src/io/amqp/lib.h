@@ -28,6 +28,11 @@ static inline amqp_bytes_t lib_bytes(struct text t)
     return (amqp_bytes_t){.len = t.n, .bytes = p.out};
 }
 
+static inline amqp_bytes_t lib_string(const char *s)
+{
+    return lib_bytes(text_of(s));
+}
+
 static inline struct text lib_text(amqp_bytes_t b)
 {
     return (struct text){b.len > 0 ? b.bytes : "", b.len};

@@ -311,16 +311,12 @@ static void attempt(struct link *l)
         sm_move(&l->sm, CONNECTING);
         conn_start(l->conn);
     }
-    if (password.p != NULL)
-        explicit_bzero(password.p, password.cap);
-    buf_fini(&password);
+    buf_wipe(&password);
 }
 
 static void on_timer(evutil_socket_t fd, short what, void *arg)
 {
     struct link *l = arg;
-    (void)fd;
-    (void)what;
     life_enter(&l->life);
     if (l->sm.state == WAITING)
         attempt(l);
@@ -330,8 +326,6 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
 static void on_kick(evutil_socket_t fd, short what, void *arg)
 {
     struct link *l = arg;
-    (void)fd;
-    (void)what;
     life_enter(&l->life);
     tell_users(l, NULL);
     if (l->sm.state == STOPPED && !l->stop_told && !l->life.dead) {

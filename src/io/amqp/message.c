@@ -37,6 +37,15 @@ struct message *message_new(size_t room, const struct message_address *address, 
     return (void *)(block + room);
 }
 
+struct message *message_with_body(size_t room, const struct message_address *address,
+                                  struct text props, struct text body)
+{
+    struct message *m = message_new(room, address, props, body.n);
+    if (m != NULL)
+        put(message_body_at(m, 0), body);
+    return m;
+}
+
 void message_free(struct message *m)
 {
     if (m != NULL)

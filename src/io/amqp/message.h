@@ -53,6 +53,9 @@ struct message_address {
  * it opaque, never a failure. */
 struct message *message_new(size_t room, const struct message_address *address, struct text props,
                             size_t body_bytes);
+/* The same with a copy of a whole body. */
+struct message *message_with_body(size_t room, const struct message_address *address,
+                                  struct text props, struct text body);
 /* With the room before it. */
 void message_free(struct message *m);
 /* Where byte `at` of the body is written while it arrives. */

@@ -85,20 +85,15 @@ static void on_deadline(evutil_socket_t fd, short what, void *ctx)
     finish(ctx, PROBE_UNANSWERED);
 }
 
-static amqp_bytes_t bytes_of(const char *text)
-{
-    return lib_bytes(text_of(text));
-}
-
 static int send_method(struct channel *ch, const struct probe *p)
 {
-    amqp_bytes_t name = bytes_of(p->name), key = bytes_of(NO_SUCH_BINDING);
+    amqp_bytes_t name = lib_string(p->name), key = lib_string(NO_SUCH_BINDING);
     amqp_table_entry_t invalid = {.value = {.kind = AMQP_FIELD_KIND_UTF8, .value.bytes = key}};
     amqp_table_t arguments = {1, &invalid};
     switch (p->kind) {
     case PROBE_READ_QUEUE: {
         amqp_basic_consume_t m = {.queue = name, .arguments = arguments};
-        invalid.key = bytes_of("x-priority");
+        invalid.key = lib_string("x-priority");
         return channel_call(ch, AMQP_BASIC_CONSUME_METHOD, &m, on_reply);
     }
     case PROBE_WRITE_EXCHANGE: {
@@ -107,19 +102,21 @@ static int send_method(struct channel *ch, const struct probe *p)
     }
     case PROBE_CONFIGURE_QUEUE: {
         amqp_queue_declare_t m = {.queue = name, .durable = true, .arguments = arguments};
-        invalid.key = bytes_of("x-expires");
+        invalid.key = lib_string("x-expires");
         return channel_call(ch, AMQP_QUEUE_DECLARE_METHOD, &m, on_reply);
     }
     case PROBE_CONFIGURE_EXCHANGE: {
-        amqp_exchange_declare_t m = {
-            .exchange = name, .type = bytes_of("fanout"), .durable = true, .arguments = arguments};
+        amqp_exchange_declare_t m = {.exchange = name,
+                                     .type = lib_string("fanout"),
+                                     .durable = true,
+                                     .arguments = arguments};
         invalid =
-            (amqp_table_entry_t){bytes_of("alternate-exchange"), {.kind = AMQP_FIELD_KIND_I32}};
+            (amqp_table_entry_t){lib_string("alternate-exchange"), {.kind = AMQP_FIELD_KIND_I32}};
         return channel_call(ch, AMQP_EXCHANGE_DECLARE_METHOD, &m, on_reply);
     }
     case PROBE_BIND: {
         amqp_queue_unbind_t m = {
-            .queue = name, .exchange = bytes_of(p->exchange), .routing_key = key};
+            .queue = name, .exchange = lib_string(p->exchange), .routing_key = key};
         return channel_call(ch, AMQP_QUEUE_UNBIND_METHOD, &m, on_reply);
     }
     case PROBE_COUNT: break;
@@ -135,9 +132,9 @@ static int send_quietly(struct channel *ch, const struct probe *p, const char *r
 {
     bool reads = p->kind == PROBE_READ_QUEUE;
     amqp_exchange_unbind_t m = {
-        .destination = bytes_of(reads || p->name[0] == '\0' ? DEFAULT_EXCHANGE : p->name),
-        .source = bytes_of(reads ? p->name : readable),
-        .routing_key = bytes_of(NO_SUCH_BINDING)};
+        .destination = lib_string(reads || p->name[0] == '\0' ? DEFAULT_EXCHANGE : p->name),
+        .source = lib_string(reads ? p->name : readable),
+        .routing_key = lib_string(NO_SUCH_BINDING)};
     return channel_call(ch, AMQP_EXCHANGE_UNBIND_METHOD, &m, on_reply);
 }
 

@@ -2,6 +2,7 @@
 
 #include "base/err.h"
 #include "io/amqp/wire.h"
+#include "base/num.h"
 
 #include <string.h>
 #include <strings.h>
@@ -28,11 +29,9 @@ static unsigned flag_of(unsigned prop)
 /* The length prefix in front of a property's content. */
 static size_t prefix_of(unsigned prop)
 {
-    switch (shapes[prop]) {
-    case SHORT_TEXT: return 1;
-    case TABLE: return 4;
-    default: return 0;
-    }
+    static const unsigned char bytes[] = {
+        [SHORT_TEXT] = 1, [TABLE] = 4, [OCTET] = 0, [LONGLONG] = 0};
+    return bytes[shapes[prop]];
 }
 
 /* The content's bytes, its prefix being at `p` with `n` bytes left; SIZE_MAX when that is not
@@ -113,7 +112,7 @@ int64_t props_number(const struct props *p, enum prop which)
     if (shapes[which] != LONGLONG)
         return -1;
     uint64_t v = wire_get64(at);
-    return v > INT64_MAX ? INT64_MAX : (int64_t)v;
+    return (int64_t)minimum(v, INT64_MAX);
 }
 
 bool props_header_next(const struct props *p, size_t *at, struct header *out)
@@ -216,7 +215,7 @@ static int copy_property(const struct props *p, const bool keep[PROP_COUNT], uns
     return buf_append(out, field.p - prefix, field.n + prefix);
 }
 
-static int put_short_text(struct text t, struct buf *out)
+int props_put_short_text(struct buf *out, struct text t)
 {
     char n = (char)t.n;
     int r = t.n <= 255 ? buf_append(out, &n, 1) : ERR_INVALID;
@@ -234,9 +233,9 @@ static int put_list(const struct props *p, const struct props_edit *edit,
         else if (i == PROP_PRIORITY && edit->priority >= 0)
             r = buf_append(out, &priority, 1);
         else if (i == PROP_USER_ID && edit->user_id.p != NULL)
-            r = put_short_text(edit->user_id, out);
+            r = props_put_short_text(out, edit->user_id);
         else if (i == PROP_EXPIRATION && edit->expiration.p != NULL)
-            r = put_short_text(edit->expiration, out);
+            r = props_put_short_text(out, edit->expiration);
         else
             r = copy_property(p, keep, i, out);
     }

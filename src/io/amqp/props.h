@@ -93,4 +93,7 @@ struct props_edit {
  * unchanged. Whether it fits a frame is the publisher's check. */
 int props_edit(const struct props *p, const struct props_edit *edit, struct buf *out) MUST_CHECK;
 
+/* Appends a short string with its length. Returns 0, ERR_NOMEM, or ERR_INVALID for more than 255 bytes. */
+int props_put_short_text(struct buf *out, struct text t) MUST_CHECK;
+
 #endif

@@ -241,7 +241,6 @@ static void on_closed(void *ctx, const struct loss *why)
 static void selected(void *ctx, const amqp_method_t *reply)
 {
     struct publisher *p = ctx;
-    (void)reply;
     life_enter(&p->life);
     sm_move(&p->sm, UP);
     evtimer_del(p->timer);
@@ -284,8 +283,6 @@ static void open_channel(struct publisher *p)
 static void on_timer(evutil_socket_t fd, short what, void *arg)
 {
     struct publisher *p = arg;
-    (void)fd;
-    (void)what;
     life_enter(&p->life);
     if (p->sm.state == DOWN) {
         open_channel(p);
@@ -303,7 +300,6 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
 static void on_taken(void *ctx, const amqp_method_t *reply)
 {
     struct publisher *p = ctx;
-    (void)reply;
     p->asking = false;
     p->window.answered = p->window.next - 1;
     got_through(p);
@@ -335,8 +331,6 @@ static void cut_link(struct publisher *p)
 static void on_watch(evutil_socket_t fd, short what, void *arg)
 {
     struct publisher *p = arg;
-    (void)fd;
-    (void)what;
     uint64_t oldest = confirms_oldest(&p->window), answers = link_answers(p->link);
     size_t waiting = link_pending_bytes(p->link);
     bool waits = oldest != 0 && oldest == p->watched_tag && !link_is_blocked(p->link);
@@ -371,7 +365,6 @@ static void on_link_up(struct link_user *u)
 static void on_link_down(struct link_user *u, const struct loss *why)
 {
     struct publisher *p = CONTAINER_OF(u, struct publisher, user);
-    (void)why;
     evtimer_del(p->timer);
 }
 

@@ -34,7 +34,7 @@ static const struct removal_item *current(const struct removal *r)
 
 static amqp_bytes_t queue_of(const struct removal *r)
 {
-    return lib_bytes(text_of(current(r)->queue));
+    return lib_string(current(r)->queue);
 }
 
 static void stop_asking(struct removal *r)

@@ -191,7 +191,6 @@ static void on_readable(evutil_socket_t fd, short what, void *arg)
 {
     struct conn *c = arg;
     bool more = true;
-    (void)what;
     life_enter(&c->life);
     for (int i = 0; more && i < READS_PER_TURN && may_go_on(c); i++) {
         size_t room = c->rx_bytes - c->n_rx; /* never 0: see fit_frame */
@@ -234,7 +233,6 @@ static void start_protocol(struct conn *c)
 static void on_event(struct bufferevent *bev, short what, void *arg)
 {
     struct conn *c = arg;
-    (void)bev;
     life_enter(&c->life);
     if ((what & BEV_EVENT_CONNECTED) != 0) /* the TLS handshake is complete */
         start_protocol(c);

@@ -46,13 +46,6 @@ static int by_name(const void *left, const void *right)
     return order != 0 ? order : (a->position > b->position) - (a->position < b->position);
 }
 
-static int put_short_text(struct buf *out, struct text t)
-{
-    char n = (char)t.n;
-    int r = t.n <= UINT8_MAX ? buf_append(out, &n, 1) : ERR_INVALID;
-    return r < 0 ? r : buf_append(out, t.p, t.n);
-}
-
 static int put_element(struct buf *out, struct text t)
 {
     char head[5] = {'S'};
@@ -70,10 +63,10 @@ static int put_fixed(const struct submitted *s, struct buf *out)
     wire_put64(timestamp, (uint64_t)s->unix_s);
     int r = buf_append(out, head, sizeof head);
     if (r == 0)
-        r = put_short_text(out, s->id);
+        r = props_put_short_text(out, s->id);
     if (r == 0)
         r = buf_append(out, timestamp, sizeof timestamp);
-    return r < 0 ? r : put_short_text(out, s->producer);
+    return r < 0 ? r : props_put_short_text(out, s->producer);
 }
 
 /* Fills `table`, which has room for one header more than were submitted. `array` holds the bytes of the last. */
@@ -113,7 +106,7 @@ int submitted_props(const struct submitted *s, struct buf *out)
     if (r == 0)
         r = put_fixed(s, &fixed);
     if (r == 0) {
-        props_parse(&props, (struct text){fixed.p, fixed.n});
+        props_parse(&props, buf_text(&fixed));
         r = props_edit(&props, &edit, out);
     }
     buf_fini(&fixed);

@@ -634,8 +634,6 @@ static void ask(struct topology *t)
 static void on_deadline(evutil_socket_t fd, short what, void *arg)
 {
     struct topology *t = arg;
-    (void)fd;
-    (void)what;
     life_enter(&t->life);
     if (channel_is_open(t->ch) && current(t)->kind != TOPOLOGY_EXCHANGE) {
         channel_free(t->ch);
@@ -651,8 +649,6 @@ static void on_deadline(evutil_socket_t fd, short what, void *arg)
 static void on_kick(evutil_socket_t fd, short what, void *arg)
 {
     struct topology *t = arg;
-    (void)fd;
-    (void)what;
     life_enter(&t->life);
     if (t->job.mode == TOPOLOGY_OFF)
         finish(t, TOPOLOGY_OK);

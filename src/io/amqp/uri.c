@@ -139,17 +139,15 @@ static int parse_parameter(struct text t, struct uri *out, struct err *e)
             return err_set(e, ERR_CONFIG, "frame_max must be at least 4096");
         return r;
     }
-    return err_set(e, ERR_CONFIG, "unknown parameter '%.*s'", name.n < 64 ? (int)name.n : 64,
-                   name.p);
+    return err_set(e, ERR_CONFIG, "unknown parameter '%.*s'", (int)minimum(name.n, 64), name.p);
 }
 
 static int parse_query(struct text t, struct uri *out, struct err *e)
 {
     while (t.n > 0) {
-        struct text one = until(t, "&");
+        struct text one = text_cut(&t, '&');
         if (one.n > 0 && parse_parameter(one, out, e) < 0)
             return ERR_CONFIG;
-        t = behind(t, one.n < t.n ? one.n + 1 : one.n);
     }
     return 0;
 }

@@ -58,23 +58,16 @@ int http_credentials_read(const struct http_options *o, struct http_credentials 
     return r;
 }
 
-static void wipe(struct buf *b)
-{
-    if (b->p != NULL)
-        explicit_bzero(b->p, b->n);
-    buf_fini(b);
-}
-
 void http_credentials_fini(struct http_credentials *c)
 {
-    wipe(&c->token);
-    wipe(&c->certificate);
-    wipe(&c->key);
+    buf_wipe(&c->token);
+    buf_wipe(&c->certificate);
+    buf_wipe(&c->key);
 }
 
 static bool same(const struct buf *a, const struct buf *b)
 {
-    return text_equal((struct text){a->p, a->n}, (struct text){b->p, b->n});
+    return text_equal(buf_text(a), buf_text(b));
 }
 
 bool http_credentials_same_tls(const struct http_credentials *a, const struct http_credentials *b)

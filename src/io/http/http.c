@@ -95,8 +95,7 @@ static void connection_free(struct connection *c)
     list_remove(&c->node);
     stop_waiting(c);
     timer_free(c->deadline);
-    if (c->linger != NULL)
-        event_free(c->linger);
+    timer_free(c->linger);
     (void)shutdown(c->fd, SHUT_RDWR);
     close(c->fd);
     free(c->target);
@@ -303,8 +302,7 @@ static void on_ready(evutil_socket_t fd, short what, void *ctx)
 
 static void engine_stop(struct engine *engine)
 {
-    if (engine->ready != NULL)
-        event_free(engine->ready);
+    timer_free(engine->ready);
     if (engine->mhd != NULL)
         MHD_stop_daemon(engine->mhd);
     *engine = (struct engine){0};
@@ -348,8 +346,6 @@ static int engine_start(struct http *h, const struct http_credentials *with, str
 
 static void on_deadline(evutil_socket_t fd, short what, void *ctx)
 {
-    (void)fd;
-    (void)what;
     struct connection *c = ctx;
     c->http->stats.timed_out++;
     connection_free(c);
@@ -364,8 +360,6 @@ static void pause_accepting(struct http *h, mono_t duration)
 
 static void on_resume(evutil_socket_t fd, short what, void *ctx)
 {
-    (void)fd;
-    (void)what;
     struct http *h = ctx;
     for (struct list *node = h->connections.next; node != &h->connections; node = node->next)
         LIST_ENTRY(node, struct connection, node)->had_time = true;

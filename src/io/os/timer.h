@@ -32,7 +32,7 @@ static inline void timer_soon(struct event *timer)
     event_active(timer, EV_TIMEOUT, 0);
 }
 
-/* Stops and frees the timer. Accepts NULL. */
+/* Stops and frees a timer, or any other event. Accepts NULL. */
 static inline void timer_free(struct event *timer)
 {
     if (timer != NULL)

@@ -27,12 +27,6 @@ static enum side other(enum side side)
     return side == SIDE_CLIENT ? SIDE_UPSTREAM : SIDE_CLIENT;
 }
 
-static void arm(struct event *e, mono_t t)
-{
-    struct timeval wait = mono_timeval(t);
-    (void)evtimer_add(e, &wait);
-}
-
 /* ---- the end ---- */
 
 /* After close-ok, RabbitMQ leaves it to the client to close the socket. It waits for one heartbeat interval, and
@@ -54,7 +48,7 @@ static void end(struct proxy_conn *c, enum proxy_outcome outcome)
     hosts_give_up(c);
     (void)event_del(c->beat);
     c->lingering = c->session.closed_cleanly && !c->server->context.shut;
-    arm(c->deadline, c->lingering ? linger_time(c) : END_WITHIN);
+    timer_in(c->deadline, c->lingering ? linger_time(c) : END_WITHIN);
 }
 
 static void broken(struct proxy_conn *c, enum side side, int r)
@@ -72,8 +66,8 @@ static void broken(struct proxy_conn *c, enum side side, int r)
 static void await_goodbye(struct proxy_conn *c)
 {
     if (!evtimer_pending(c->deadline, NULL))
-        arm(c->deadline,
-            c->session.in_flight > 0 ? c->server->context.options.goodbye_timeout : END_WITHIN);
+        timer_in(c->deadline, c->session.in_flight > 0 ? c->server->context.options.goodbye_timeout
+                                                       : END_WITHIN);
 }
 
 /* A socket ended by itself. A worker that went without a goodbye may have failed at its job;
@@ -215,6 +209,8 @@ static void on_io(struct proxy_conn *c, enum side side)
     read_in(c, side);
 }
 
+/* These also serve a socket that has become writable. Its room is used at the end of the turn, and a handshake that could
+ * not write goes on. */
 static void on_client_io(evutil_socket_t fd, short what, void *ctx)
 {
     on_io(ctx, SIDE_CLIENT);
@@ -225,20 +221,9 @@ static void on_upstream_io(evutil_socket_t fd, short what, void *ctx)
     on_io(ctx, SIDE_UPSTREAM);
 }
 
-/* Room in the socket is used at the end of the turn; a handshake that could not write goes on. */
-static void on_client_writable(evutil_socket_t fd, short what, void *ctx)
-{
-    on_io(ctx, SIDE_CLIENT);
-}
-
-static void on_upstream_writable(evutil_socket_t fd, short what, void *ctx)
-{
-    on_io(ctx, SIDE_UPSTREAM);
-}
-
 int proxy_conn_join(struct proxy_conn *c, int fd, SSL *ssl)
 {
-    struct stream_events events = {c->server->base, on_upstream_io, on_upstream_writable, c};
+    struct stream_events events = {c->server->base, on_upstream_io, on_upstream_io, c};
     return stream_open(&c->stream[SIDE_UPSTREAM], fd, ssl, &events);
 }
 
@@ -302,12 +287,12 @@ static void on_beat(evutil_socket_t fd, short what, void *ctx)
 static void opened(struct proxy_conn *c)
 {
     mono_t half = (mono_t)c->session.heartbeat_s * MONO_S / 2;
-    struct timeval every = mono_timeval(half);
+
     c->was_open = true;
     if (session_state(&c->session) != SESSION_CLOSING) /* it may never have been let in */
         (void)evtimer_del(c->deadline);
     if (half > 0)
-        (void)event_add(c->beat, &every);
+        timer_in(c->beat, half);
 }
 
 /* ---- out ---- */
@@ -444,7 +429,7 @@ void proxy_conn_shut(struct proxy_conn *c)
     enum session_state state = session_state(&c->session);
     if (c->lingering) {
         c->lingering = false;
-        arm(c->deadline, END_WITHIN);
+        timer_in(c->deadline, END_WITHIN);
         session_touch(&c->session);
     }
     if (is_beside_work(c) || session_begun(&c->session) > 0 || workers_is_busy(&c->session))
@@ -465,7 +450,7 @@ static int start(struct proxy_conn *c, int fd)
 {
     struct proxy_server *s = c->server;
     SSL *ssl = s->tls != NULL ? tls_accept(s->tls) : NULL;
-    struct stream_events events = {s->base, on_client_io, on_client_writable, c};
+    struct stream_events events = {s->base, on_client_io, on_client_io, c};
     if (s->tls != NULL && ssl == NULL) {
         evutil_closesocket(fd);
         return ERR_NOMEM;
@@ -475,7 +460,7 @@ static int start(struct proxy_conn *c, int fd)
     c->beat = event_new(s->base, -1, EV_PERSIST, on_beat, c);
     if (r < 0 || c->deadline == NULL || c->beat == NULL)
         return ERR_NOMEM;
-    arm(c->deadline, s->context.options.handshake_timeout);
+    timer_in(c->deadline, s->context.options.handshake_timeout);
     return 0;
 }
 

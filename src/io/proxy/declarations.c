@@ -46,7 +46,7 @@ static void tell_or_keep(struct proxy_queue *q, struct text arguments)
 void declarations_catch_up(struct proxy_queue *q)
 {
     if (q->arguments.n > 0 && q->service.declared != NULL)
-        q->service.declared(q->service.ctx, (struct text){q->arguments.p, q->arguments.n});
+        q->service.declared(q->service.ctx, buf_text(&q->arguments));
     buf_fini(&q->arguments);
 }
 

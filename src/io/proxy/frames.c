@@ -3,6 +3,7 @@
 #include "base/err.h"
 #include "io/amqp/codec.h"
 #include "io/amqp/wire.h"
+#include "base/num.h"
 
 #include <string.h>
 
@@ -58,7 +59,7 @@ static char *put_end(char *w)
 
 static struct text cut_short(struct text t)
 {
-    return (struct text){t.p, t.n < SHORT_MAX ? t.n : SHORT_MAX};
+    return (struct text){t.p, minimum(t.n, SHORT_MAX)};
 }
 
 /* ---- content ---- */
@@ -87,7 +88,7 @@ static char *put_content(char *w, const struct frames_place *at, const struct pr
     w = put_content_header(w, at->channel, d->props, d->body.n);
     struct text left = d->body;
     while (left.n > 0) {
-        size_t part = body_part(at->frame_max), n = left.n < part ? left.n : part;
+        size_t n = minimum(left.n, body_part(at->frame_max));
         w = put_head(w, AMQP_FRAME_BODY, at->channel, n);
         w = put_end(put_bytes(w, (struct text){left.p, n}));
         left = (struct text){left.p + n, left.n - n};

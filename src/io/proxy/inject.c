@@ -20,6 +20,7 @@
 #include "base/err.h"
 #include "io/proxy/capacity.h"
 #include "io/proxy/frames.h"
+#include "base/num.h"
 
 enum { PUMP_MOST = 4096 /* deliveries in one go */ };
 
@@ -434,7 +435,7 @@ bool proxy_context_pump(struct proxy_context *w)
 static uint32_t messages_left(const struct proxy_queue *q)
 {
     uint64_t n = proxy_queue_waiting(q);
-    return n < UINT32_MAX ? (uint32_t)n : UINT32_MAX;
+    return clamped(n);
 }
 
 /* Who sends gets without reading the answers finds the queue empty when his memory here is full. */

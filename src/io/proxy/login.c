@@ -3,6 +3,7 @@
 #include "io/amqp/codec.h"
 #include "io/amqp/header.h"
 #include "io/proxy/chan.h"
+#include "base/num.h"
 
 #include <string.h>
 
@@ -10,7 +11,7 @@ enum { ACCESS_REFUSED = 403 };
 
 static void keep(char *out, size_t size, struct text t)
 {
-    size_t n = t.n < size - 1 ? t.n : size - 1;
+    size_t n = minimum(t.n, size - 1);
     if (n > 0)
         memcpy(out, t.p, n);
     out[n] = '\0';

@@ -146,7 +146,7 @@ static int check_v2(struct preamble *p)
 /* Judges the bytes that were consumed so far. */
 static int check(struct preamble *p)
 {
-    struct text head = {p->head, p->n < sizeof p->head ? p->n : sizeof p->head};
+    struct text head = {p->head, minimum(p->n, sizeof p->head)};
     if (starts_with(head, v1_signature))
         return check_v1(p);
     if (starts_with(head, v2_signature))

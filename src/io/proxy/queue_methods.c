@@ -46,8 +46,8 @@ static uint32_t count_elsewhere(const struct chan *ch, const struct proxy_queue 
     struct subscriptions_count now = proxy_queue_describe(q).own_consumers;
     bool was_noted = ch->declared.kind == QUEUE_INTAKE && ch->declared.use->queue == q;
     struct subscriptions_count before = was_noted ? ch->own_at_declare : now;
-    uint32_t least = without(all, before.most > now.most ? before.most : now.most);
-    uint32_t most = without(all, before.least < now.least ? before.least : now.least);
+    uint32_t least = without(all, maximum(before.most, now.most));
+    uint32_t most = without(all, minimum(before.least, now.least));
     return q->n_elsewhere < least ? least : q->n_elsewhere > most ? most : q->n_elsewhere;
 }
 

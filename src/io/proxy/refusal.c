@@ -10,15 +10,15 @@
 static int put_start(struct buf *out)
 {
     amqp_table_entry_t product = {
-        .key = lib_bytes(text_of("product")),
-        .value = {.kind = AMQP_FIELD_KIND_UTF8, .value.bytes = lib_bytes(text_of("Harbinger"))},
+        .key = lib_string("product"),
+        .value = {.kind = AMQP_FIELD_KIND_UTF8, .value.bytes = lib_string("Harbinger")},
     };
     amqp_connection_start_t start = {
         .version_major = AMQP_PROTOCOL_VERSION_MAJOR,
         .version_minor = AMQP_PROTOCOL_VERSION_MINOR,
         .server_properties = {.num_entries = 1, .entries = &product},
-        .mechanisms = lib_bytes(text_of("PLAIN AMQPLAIN ANONYMOUS")),
-        .locales = lib_bytes(text_of("en_US")),
+        .mechanisms = lib_string("PLAIN AMQPLAIN ANONYMOUS"),
+        .locales = lib_string("en_US"),
     };
     return codec_put_method(out, 0, AMQP_CONNECTION_START_METHOD, &start);
 }

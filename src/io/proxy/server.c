@@ -83,8 +83,7 @@ static void on_end_of_turn(evutil_socket_t fd, short what, void *ctx)
     wake_at(s, mono_min(next, pacing_next_tick(&s->context)));
     list_init(&now);
     while ((node = list_first(&s->context.dirty)) != NULL) {
-        list_remove(node);
-        list_push_back(&now, node);
+        list_move_back(&now, node);
     }
     while ((node = list_first(&now)) != NULL) {
         struct session *session = LIST_ENTRY(node, struct session, dirty);

@@ -239,7 +239,7 @@ static void read_event(struct session *s, uint16_t channel)
     if (s->event_channel != channel)
         return;
     s->event_channel = 0;
-    runtimes_match(&w->runtimes, (struct text){s->event.p, s->event.n},
+    runtimes_match(&w->runtimes, buf_text(&s->event),
                    &(struct runtimes_sender){s, learn_runtime, may_tell, w->now, &s->pulse});
     buf_fini(&s->event);
 }

@@ -3,6 +3,7 @@
 #include "base/err.h"
 #include "io/amqp/codec.h"
 #include "io/amqp/wire.h"
+#include "base/num.h"
 
 #include <string.h>
 
@@ -41,7 +42,7 @@ static int broken(struct split *s, const char *error)
 static size_t measure(struct split *s, const char *p, size_t n)
 {
     if (s->greeting) {
-        if (memcmp(p, "AMQP", n < 4 ? n : 4) == 0)
+        if (memcmp(p, "AMQP", minimum(n, 4)) == 0)
             return SPLIT_GREETING;
         s->error = "does not begin with a protocol header";
         return 0;
@@ -87,7 +88,7 @@ static int cut_out(struct split *s, char *p, size_t n, struct frame *out)
 /* Takes the bytes that the cut frame lacks to be whole, or to tell its size. */
 static int take(struct split *s, size_t whole, char **at, size_t *n)
 {
-    size_t lacks = whole - s->held.n, m = lacks < *n ? lacks : *n;
+    size_t lacks = whole - s->held.n, m = minimum(lacks, *n);
     int r = buf_append(&s->held, *at, m);
     if (r < 0)
         return r;

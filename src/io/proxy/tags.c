@@ -1,6 +1,7 @@
 #include "io/proxy/tags.h"
 
 #include "base/err.h"
+#include "base/num.h"
 
 #include <stdlib.h>
 
@@ -105,17 +106,15 @@ void tags_return(struct tags *t, struct tag *tag)
     tag->kind = TAG_RETURNED;
     if (t->n_returned++ == 0)
         t->returned_first = t->returned_last = tag->client;
-    if (tag->client < t->returned_first)
-        t->returned_first = tag->client;
-    if (tag->client > t->returned_last)
-        t->returned_last = tag->client;
+    t->returned_first = minimum(t->returned_first, tag->client);
+    t->returned_last = maximum(t->returned_last, tag->client);
 }
 
 struct tag *tags_returned_from(struct tags *t, uint64_t client)
 {
     if (t->n_returned == 0)
         return NULL;
-    size_t i = place_of(t, client > t->returned_first ? client : t->returned_first);
+    size_t i = place_of(t, maximum(client, t->returned_first));
     for (; i < t->end && t->v[i].client <= t->returned_last; i++)
         if (t->v[i].kind == TAG_RETURNED)
             return &t->v[i];
@@ -126,7 +125,7 @@ struct tag *tags_returned_up_to(struct tags *t, uint64_t client)
 {
     if (t->n_returned == 0)
         return NULL;
-    uint64_t last = client < t->returned_last ? client : t->returned_last;
+    uint64_t last = minimum(client, t->returned_last);
     for (size_t i = place_of(t, last + 1); i > t->first; i--) {
         if (t->v[i - 1].client < t->returned_first)
             return NULL;

@@ -12,6 +12,7 @@
 #include "io/proxy/trial.h"
 #include "io/proxy/tx.h"
 #include "io/proxy/workers.h"
+#include "base/num.h"
 
 /* ---- connection ---- */
 
@@ -275,7 +276,7 @@ static void note_overtaking(struct chan *ch, struct proxy_queue *q, struct args 
         return;
     permission_owe_get(ch, q);
     waiting += wire_get32(count);
-    wire_put32(count, waiting < UINT32_MAX ? (uint32_t)waiting : UINT32_MAX);
+    wire_put32(count, clamped(waiting));
 }
 
 static int on_get_ok(struct call *c)
