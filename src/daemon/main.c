@@ -86,50 +86,44 @@ static bool parse_descriptor(const char *text, int *out)
 
 static struct arguments parse(int argc, char **argv)
 {
-    static const struct option options[] = {
+    int action = RUN; /* getopt_long sets it for the options that choose one */
+    const struct option options[] = {
         {"config", required_argument, NULL, 'c'},
         {"set", required_argument, NULL, 's'},
         {"takeover", no_argument, NULL, 't'},
         {"takeover-fd", required_argument, NULL, 'f'},
-        {"check", no_argument, NULL, 'k'},
-        {"print-config", no_argument, NULL, 'p'},
-        {"print-defaults", no_argument, NULL, 'd'},
+        {"check", no_argument, &action, CHECK},
+        {"print-config", no_argument, &action, PRINT_CONFIG},
+        {"print-defaults", no_argument, &action, PRINT_DEFAULTS},
         {"help", no_argument, NULL, 'h'},
-        {"version", no_argument, NULL, 'v'},
-        {"help-config", no_argument, NULL, 'o'},
+        {"version", no_argument, &action, VERSION},
+        {"help-config", no_argument, &action, HELP_CONFIG},
         {NULL, 0, NULL, 0},
     };
-    struct arguments a = {.action = RUN, .from = {.environment = environ}, .name = argv[0]};
+    struct arguments a = {.from = {.environment = environ}, .name = argv[0]};
     int c;
-    while ((c = getopt_long(argc, argv, "c:h", options, NULL)) != -1) {
+    while (action != USAGE && (c = getopt_long(argc, argv, "c:h", options, NULL)) != -1) {
         switch (c) {
+        case 0: break;
         case 'c': a.from.path = a.config = optarg; break;
         case 't': a.takeover.is_wanted = true; break;
         case 'f':
-            if (!parse_descriptor(optarg, &a.takeover.fd)) {
-                a.action = USAGE;
-                return a;
-            }
+            if (!parse_descriptor(optarg, &a.takeover.fd))
+                action = USAGE;
             break;
         case 's':
-            if (!keep_set(&a, optarg)) {
-                a.action = USAGE;
-                return a;
-            }
+            if (!keep_set(&a, optarg))
+                action = USAGE;
             break;
-        case 'k': a.action = CHECK; break;
-        case 'p': a.action = PRINT_CONFIG; break;
-        case 'd': a.action = PRINT_DEFAULTS; break;
-        case 'h': a.action = HELP; break;
-        case 'o': a.action = HELP_CONFIG; break;
-        case 'v': a.action = VERSION; break;
-        default: a.action = USAGE; return a;
+        case 'h': action = HELP; break;
+        default: action = USAGE;
         }
     }
-    if (optind < argc) {
+    if (action != USAGE && optind < argc) {
         fprintf(stderr, "harbingerd: unexpected argument '%s'\n", argv[optind]);
-        a.action = USAGE;
+        action = USAGE;
     }
+    a.action = (enum action)action;
     return a;
 }
 
@@ -252,10 +246,10 @@ static int with_configuration(struct arguments *a)
         return run(a, &c);
     tell_strays(a); /* when it runs the log says so */
     int status = a->action == PRINT_CONFIG ? print_made(conf_print_origins, &c) : EXIT_SUCCESS;
-    if (a->action == CHECK)
+    if (a->action == CHECK) {
         printf("%s: ok\n", a->from.path != NULL ? a->from.path : "built-in defaults");
-    if (a->action == CHECK)
         print_entries(&c);
+    }
     conf_fini(&c);
     return status;
 }

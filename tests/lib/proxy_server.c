@@ -115,7 +115,7 @@ static void available(void *ctx)
 {
     struct program *p = ctx;
     if (p->server != NULL)
-        proxy_server_pump(p->server);
+        proxy_server_wake(p->server);
 }
 
 /* ---- commands ---- */
@@ -187,7 +187,7 @@ static void obey(struct program *p)
         print_stats(p);
     } else if (sscanf(p->line, "drain %llu", &count) == 1) {
         p->draining = count != 0;
-        proxy_server_pump(p->server);
+        proxy_server_wake(p->server);
         printf("ok\n");
     } else if (strcmp(p->line, "shut") == 0) {
         proxy_server_shut(p->server);

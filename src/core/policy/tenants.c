@@ -39,55 +39,47 @@ static bool grow(struct tenants *t)
     return true;
 }
 
-static struct tenant *find(const struct tenants *t, struct text name, uint64_t hash)
+static uint64_t hash_of(const struct tenants *t, struct text name)
 {
-    struct tenant *tenant = t->n > 0 ? *bucket_of(t, hash) : NULL;
+    return hash_bytes(&t->seed, name.p, name.n);
+}
+
+static struct tenant *find(const struct tenants *t, struct text name)
+{
+    struct tenant *tenant = t->n > 0 ? *bucket_of(t, hash_of(t, name)) : NULL;
     while (tenant != NULL && !text_equal((struct text){tenant->name, tenant->n_name}, name))
         tenant = tenant->next;
     return tenant;
 }
 
-/* Where the jobs of a name belong. */
-struct place {
-    struct tenant *tenant; /* NULL if there is none yet */
-    struct text name;
-    uint64_t hash;
-    char pool[sizeof "(pool 4294967295)"];
-};
+enum { POOL_BYTES = sizeof "(pool 4294967295)" };
 
-static void look_up(const struct tenants *t, struct text name, struct place *out)
+/* Returns the tenant that the jobs of *name belong to, or NULL if there is none yet. If that is a pool, *name becomes the
+ * pool's name, which is written to `pool`. */
+static struct tenant *find_place(const struct tenants *t, struct text *name, char pool[POOL_BYTES])
 {
-    out->name = name;
-    out->hash = hash_bytes(&t->seed, name.p, name.n);
-    out->tenant = find(t, name, out->hash);
-}
-
-static void find_place(const struct tenants *t, struct text name, struct place *out)
-{
-    look_up(t, name, out);
-    if (out->tenant != NULL || t->n < TENANTS_MOST)
-        return;
-    snprintf(out->pool, sizeof out->pool, "(pool %u)", (unsigned)(out->hash % TENANTS_POOLS));
-    look_up(t, text_of(out->pool), out);
+    struct tenant *tenant = find(t, *name);
+    if (tenant != NULL || t->n < TENANTS_MOST)
+        return tenant;
+    snprintf(pool, POOL_BYTES, "(pool %u)", (unsigned)(hash_of(t, *name) % TENANTS_POOLS));
+    *name = text_of(pool);
+    return find(t, *name);
 }
 
 struct tenant *tenants_find(const struct tenants *t, struct text name)
 {
-    struct place place;
-    find_place(t, name, &place);
-    return place.tenant;
+    char pool[POOL_BYTES];
+    return find_place(t, &name, pool);
 }
 
 struct tenant *tenants_join(struct tenants *t, struct text name)
 {
-    struct place place;
-    find_place(t, name, &place);
-    struct tenant *tenant = place.tenant;
-    name = place.name;
+    char pool[POOL_BYTES];
+    struct tenant *tenant = find_place(t, &name, pool);
     if (tenant == NULL) {
         if ((t->first_free == 0 && !grow(t)) || (tenant = malloc(sizeof *tenant + name.n)) == NULL)
             return NULL;
-        *tenant = (struct tenant){.hash = place.hash, .id = t->first_free, .n_name = name.n};
+        *tenant = (struct tenant){.hash = hash_of(t, name), .id = t->first_free, .n_name = name.n};
         memcpy(tenant->name, name.p, name.n);
         t->first_free = t->cells[tenant->id].next_free;
         t->cells[tenant->id].tenant = tenant;

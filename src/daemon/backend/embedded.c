@@ -26,6 +26,11 @@ enum { MOST_LISTED = 50000 };
 /* A gRPC connection may have this much unsent when the next message is added, including frame headers. */
 #define UNSENT_BYTES ((1 << 20) + (32 << 10))
 
+static bool waits(const struct delivery *d)
+{
+    return d->cookie != NULL && hb_broker_waits(d->cookie);
+}
+
 /* ---- new keys ---- */
 
 /* When a kind chooses a field, the jobs that already wait get their new keys, or a first burst would gain nothing. A pass
@@ -41,7 +46,7 @@ static void renew_keys(struct embedded *b, mono_t now)
     size_t n = 0;
     for (struct list *node = b->all.next; node != &b->all; node = node->next) {
         struct delivery *d = LIST_ENTRY(node, struct delivery, link);
-        if (d->cookie == NULL || !hb_broker_waits(d->cookie) || broker_job_of(d->cookie).id < from)
+        if (!waits(d) || broker_job_of(d->cookie).id < from)
             continue;
         if (n++ > 0 && clock_now() - now > 5 * MONO_MS) {
             b->next_to_renew = broker_job_of(d->cookie).id;
@@ -179,13 +184,13 @@ static void on_pulled(void *ctx, void *owner)
 
 static bool is_waiting(struct backend *backend, const struct delivery *d)
 {
-    return d->cookie != NULL && hb_broker_waits(d->cookie);
+    return waits(d);
 }
 
 /* Takes a waiting job out of the scheduler. Returns false if a worker has started it. */
 static bool embedded_withdraw(struct backend *backend, struct delivery *d)
 {
-    if (!is_waiting(backend, d))
+    if (!waits(d))
         return false;
     (void)hb_broker_withdraw(broker_of(embedded_of(backend)), d->cookie);
     retries_forget(d);
@@ -239,10 +244,10 @@ size_t embedded_end_waiting(struct embedded *b, enum delivery_reason why)
 }
 
 /* A job that has failed here stays, or its attempts would be forgotten. */
-static bool can_move(struct embedded *b, const struct delivery *d)
+static bool can_move(const struct delivery *d)
 {
-    return is_waiting(&b->backend, d) && !d->deferred && !has_failed_here(d) &&
-           !broker_is_gated(d->cookie) && delivery_exit_for(d, END_GIVEN_AWAY) != EXIT_KEEP;
+    return waits(d) && !d->deferred && !has_failed_here(d) && !broker_is_gated(d->cookie) &&
+           delivery_exit_for(d, END_GIVEN_AWAY) != EXIT_KEEP;
 }
 
 /* An even spread leaves both replicas the same mix of kinds and ages, so both order as one daemon would. */
@@ -250,11 +255,11 @@ static size_t give_away(struct embedded *b, size_t n)
 {
     size_t n_movable = 0, n_requeued = 0, credit = 0;
     for (struct list *node = b->all.next; node != &b->all; node = node->next)
-        n_movable += can_move(b, LIST_ENTRY(node, struct delivery, link));
+        n_movable += can_move(LIST_ENTRY(node, struct delivery, link));
     for (struct list *node = b->all.next, *next; node != &b->all && n_requeued < n; node = next) {
         struct delivery *d = LIST_ENTRY(node, struct delivery, link);
         next = node->next;
-        if (!can_move(b, d))
+        if (!can_move(d))
             continue;
         credit += n;
         if (credit < n_movable || !embedded_withdraw(&b->backend, d))
@@ -298,7 +303,7 @@ static void take_stock(const struct backend *backend, struct inventory *inv)
         for (struct list *node = lists[i]->next; node != lists[i] && n < MOST_LISTED;
              node = node->next) {
             const struct delivery *d = LIST_ENTRY(node, struct delivery, link);
-            if (d->cookie == NULL || !hb_broker_waits(d->cookie))
+            if (!waits(d))
                 continue;
             struct broker_job job = broker_job_of(d->cookie);
             n++;

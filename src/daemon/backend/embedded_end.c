@@ -80,12 +80,19 @@ bool embedded_park(struct embedded *b, struct delivery *d, const char *why,
     return true;
 }
 
+/* If memory is short, the job stays with RabbitMQ. */
+static void park_or_abandon(struct embedded *b, struct delivery *d, const char *why,
+                            enum delivery_reason once_parked)
+{
+    if (!embedded_park(b, d, why, once_parked))
+        delivery_end(d, END_ABANDONED);
+}
+
 static void park_dead(struct embedded *b, struct delivery *d, const struct hb_end *end)
 {
     char why[1400];
     snprintf(why, sizeof why, "%s: %s", hb_dead_reason_name(end->reason), end->details);
-    if (!embedded_park(b, d, why, END_DONE))
-        delivery_end(d, END_ABANDONED);
+    park_or_abandon(b, d, why, END_DONE);
 }
 
 /* RabbitMQ would dead-letter or drop the job. Unless it is certain to arrive somewhere, a copy is parked first. */
@@ -95,8 +102,8 @@ static void end_at_delivery_limit(struct embedded *b, struct delivery *d)
     snprintf(why, sizeof why, "delivery_limit: workers have returned it %u times", d->returns);
     if (b->context.facts->has_dead_letters && !d->misrouted)
         delivery_end(d, END_REJECTED);
-    else if (!embedded_park(b, d, why, END_REJECTED))
-        delivery_end(d, END_ABANDONED);
+    else
+        park_or_abandon(b, d, why, END_REJECTED);
 }
 
 /* A dead-letter exchange may find no route for a copy that has lost its routing key, and would drop it. */
@@ -108,8 +115,8 @@ void embedded_reject(struct embedded *b, struct delivery *d)
 {
     if (!d->misrouted)
         delivery_end(d, END_REJECTED);
-    else if (!embedded_park(b, d, rejected_misrouted, END_REJECTED))
-        delivery_end(d, END_ABANDONED);
+    else
+        park_or_abandon(b, d, rejected_misrouted, END_REJECTED);
 }
 
 /* RabbitMQ has the worker's reject already, so there is no delivery to settle, and no prefetch that would bound these jobs. */

@@ -275,12 +275,15 @@ static int handle_reply(struct channel *ch, const amqp_method_t *reply)
 
 /* Asynchronous methods. */
 
-int channel_send(struct channel *ch, amqp_method_number_t id, void *decoded)
+static int put_method(struct channel *ch, amqp_method_number_t id, void *decoded)
 {
-    if (ch->sm.state != OPEN)
-        return ERR_LOST;
     conn_wake(ch->conn);
     return codec_put_method(conn_output(ch->conn), ch->number, id, decoded);
+}
+
+int channel_send(struct channel *ch, amqp_method_number_t id, void *decoded)
+{
+    return ch->sm.state == OPEN ? put_method(ch, id, decoded) : ERR_LOST;
 }
 
 int channel_publish(struct channel *ch, struct text exchange, struct text routing_key,
@@ -408,12 +411,6 @@ static int handle_body(struct channel *ch, const struct codec_frame *frame)
 
 /* What the broker says. */
 
-static int answer(struct channel *ch, amqp_method_number_t id, void *decoded)
-{
-    conn_wake(ch->conn);
-    return codec_put_method(conn_output(ch->conn), ch->number, id, decoded);
-}
-
 static int handle_close(struct channel *ch, const amqp_channel_close_t *close)
 {
     struct loss why = {.kind = LOSS_CHANNEL, .code = close->reply_code};
@@ -422,7 +419,7 @@ static int handle_close(struct channel *ch, const amqp_channel_close_t *close)
              (char *)close->reply_text.bytes);
     if (loss_is_refusal(&why))
         conn_note_refusal(ch->conn);
-    int r = answer(ch, AMQP_CHANNEL_CLOSE_OK_METHOD, &ok);
+    int r = put_method(ch, AMQP_CHANNEL_CLOSE_OK_METHOD, &ok);
     /* Ours crossed it: RabbitMQ answers that one as well, and until then the number is taken. */
     if (ch->sm.state == CLOSING)
         return r;
@@ -459,7 +456,7 @@ static int handle_open_method(struct channel *ch, const amqp_method_t *m)
         /* RabbitMQ does not send it; the answer keeps the protocol, and the window bounds us
          * anyway. */
         amqp_channel_flow_ok_t ok = {.active = ((amqp_channel_flow_t *)m->decoded)->active};
-        return answer(ch, AMQP_CHANNEL_FLOW_OK_METHOD, &ok);
+        return put_method(ch, AMQP_CHANNEL_FLOW_OK_METHOD, &ok);
     }
     default: return handle_reply(ch, m);
     }

@@ -112,33 +112,39 @@ static int write_death(const struct death *d, bool mark, struct buf *out)
     return r;
 }
 
+static void add_history(struct history *h, const struct history *earlier)
+{
+    for (size_t i = 0; i < earlier->n; i++)
+        add_earlier(h, &earlier->v[i]);
+}
+
+static int write_history(const struct history *h, bool marks_first, struct buf *out)
+{
+    int r = 0;
+    for (size_t i = 0; r == 0 && i < h->n; i++)
+        r = write_death(&h->v[i], marks_first && i == 0, out);
+    return r;
+}
+
 int deaths_of(const struct props *props, struct buf *out)
 {
     struct history now, carried;
-    int r = 0;
     buf_reset(out);
     if (!read_history(props, X_DEATH, &now))
         return 0;
     if (!now.v[0].marked && read_history(props, X_HARBINGER_DEATHS, &carried))
-        for (size_t i = 0; i < carried.n; i++)
-            add_earlier(&now, &carried.v[i]);
-    for (size_t i = 0; r == 0 && i < now.n; i++)
-        r = write_death(&now.v[i], i == 0, out);
-    return r;
+        add_history(&now, &carried);
+    return write_history(&now, true, out);
 }
 
 int deaths_joined(const struct props *props, const char *earlier, struct buf *out)
 {
     struct history now, carried;
-    int r = 0;
     buf_reset(out);
     if (!read_history(props, X_DEATH, &now) || !read_history(props, earlier, &carried))
         return 0;
-    for (size_t i = 0; i < carried.n; i++)
-        add_earlier(&now, &carried.v[i]);
-    for (size_t i = 0; r == 0 && i < now.n; i++)
-        r = write_death(&now.v[i], false, out);
-    return r;
+    add_history(&now, &carried);
+    return write_history(&now, false, out);
 }
 
 uint64_t deaths_count(const struct props *props)

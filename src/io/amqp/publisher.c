@@ -406,7 +406,7 @@ int publisher_new(struct link *l, const struct publisher_options *options, struc
 
 int publisher_publish(struct publisher *p, const struct publish *what)
 {
-    if (p->sm.state != UP || !channel_is_open(p->ch))
+    if (!publisher_is_up(p))
         return PUBLISHER_DOWN;
     if (what->exchange.n > 255 || what->routing_key.n > 255)
         return ERR_INVALID;

@@ -97,17 +97,20 @@ static const struct topology_object *current(const struct topology *t)
 
 static const char *kind_name(const struct topology_object *o)
 {
-    switch (o->kind) {
-    case TOPOLOGY_QUEUE: return "queue";
-    case TOPOLOGY_EXCHANGE: return "exchange";
-    case TOPOLOGY_EXCHANGE_ACCESS: return "access to exchange";
-    case TOPOLOGY_QUEUE_ACCESS:
-    case TOPOLOGY_BINDING: break;
-    }
-    return "binding of queue";
+    static const char *const names[] = {[TOPOLOGY_QUEUE] = "queue",
+                                        [TOPOLOGY_EXCHANGE] = "exchange",
+                                        [TOPOLOGY_EXCHANGE_ACCESS] = "access to exchange",
+                                        [TOPOLOGY_QUEUE_ACCESS] = "binding of queue",
+                                        [TOPOLOGY_BINDING] = "binding of queue"};
+    return names[o->kind];
 }
 
 /* The result. */
+
+static const char *lines_of(const struct buf *b)
+{
+    return b->p != NULL ? b->p : "";
+}
 
 static void finish(struct topology *t, enum topology_result result)
 {
@@ -119,10 +122,10 @@ static void finish(struct topology *t, enum topology_result result)
     t->ch = NULL;
     struct topology_report report = {
         .result = t->no_memory ? TOPOLOGY_LOST : result,
-        .problems = t->problems.p != NULL ? t->problems.p : "",
-        .warnings = t->warnings.p != NULL ? t->warnings.p : "",
-        .notes = t->notes.p != NULL ? t->notes.p : "",
-        .unmet = t->unmet.p != NULL ? t->unmet.p : "",
+        .problems = lines_of(&t->problems),
+        .warnings = lines_of(&t->warnings),
+        .notes = lines_of(&t->notes),
+        .unmet = lines_of(&t->unmet),
         .postponed = t->postponed,
     };
     t->job.done(t->job.ctx, &report);

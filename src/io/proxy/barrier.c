@@ -1,6 +1,8 @@
 #include "io/proxy/barrier.h"
 
 #include "base/err.h"
+#include "base/array.h"
+#include "base/num.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -28,13 +30,7 @@ static int make_room(struct barrier *b)
         b->first = 0;
         return 0;
     }
-    size_t cap = b->cap > 0 ? 2 * b->cap : FIRST_CAP;
-    struct barrier_held *v = realloc(b->v, cap * sizeof *v);
-    if (v == NULL)
-        return ERR_NOMEM;
-    b->v = v;
-    b->cap = cap;
-    return 0;
+    return array_reserve(&b->v, &b->cap, maximum(b->cap + 1, FIRST_CAP), sizeof *b->v);
 }
 
 int barrier_hold(struct barrier *b, const struct barrier_held *held)

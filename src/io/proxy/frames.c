@@ -142,14 +142,24 @@ int frames_put_readdressed(struct buf *out, struct text front, const struct prox
 
 /* ---- methods ---- */
 
+/* Returns where the `n` bytes of arguments go, or NULL if memory is short. The frame's end is written. */
+static char *put_method(struct buf *out, uint16_t channel, uint32_t method, size_t n)
+{
+    char *w = buf_extend(out, 4 + n + CODEC_FRAME_OVERHEAD);
+    if (w == NULL)
+        return NULL;
+    w = put32(put_head(w, AMQP_FRAME_METHOD, channel, 4 + n), method);
+    put_end(w + n);
+    return w;
+}
+
 /* A method with one byte behind its number. */
 static int put_small(struct buf *out, uint16_t channel, uint32_t method, uint8_t byte)
 {
-    char *w = buf_extend(out, 4 + 1 + CODEC_FRAME_OVERHEAD);
+    char *w = put_method(out, channel, method, 1);
     if (w == NULL)
         return ERR_NOMEM;
-    w = put32(put_head(w, AMQP_FRAME_METHOD, channel, 4 + 1), method);
-    put_end(put8(w, byte));
+    put8(w, byte);
     return 0;
 }
 
@@ -166,13 +176,10 @@ int frames_put_flow(struct buf *out, uint16_t channel)
 /* Its bits are all 0. */
 static int put_settlement(struct buf *out, uint16_t channel, uint32_t method, uint64_t tag)
 {
-    char *w = buf_extend(out, 4 + 8 + 1 + CODEC_FRAME_OVERHEAD);
+    char *w = put_method(out, channel, method, 8 + 1);
     if (w == NULL)
         return ERR_NOMEM;
-    w = put32(put_head(w, AMQP_FRAME_METHOD, channel, 4 + 8 + 1), method);
-    wire_put64(w, tag);
-    w[8] = 0;
-    put_end(w + 9);
+    put8(put64(w, tag), 0);
     return 0;
 }
 
@@ -191,30 +198,17 @@ int frames_put_channel_close(struct buf *out, uint16_t channel, uint16_t code, c
                              uint32_t method)
 {
     struct text words = cut_short(text_of(text));
-    size_t n = 4 + 2 + 1 + words.n + 4;
-    char *w = buf_extend(out, n + CODEC_FRAME_OVERHEAD);
+    uint32_t close = channel > 0 ? AMQP_CHANNEL_CLOSE_METHOD : AMQP_CONNECTION_CLOSE_METHOD;
+    char *w = put_method(out, channel, close, 2 + 1 + words.n + 4);
     if (w == NULL)
         return ERR_NOMEM;
-    w = put32(put_head(w, AMQP_FRAME_METHOD, channel, n),
-              channel > 0 ? AMQP_CHANNEL_CLOSE_METHOD : AMQP_CONNECTION_CLOSE_METHOD);
-    put_end(put32(put_short(put16(w, code), words), method));
+    put32(put_short(put16(w, code), words), method);
     return 0;
 }
 
 int frames_put_close(struct buf *out, uint16_t code, const char *text, uint32_t method)
 {
     return frames_put_channel_close(out, 0, code, text, method);
-}
-
-/* Returns where the `n` bytes of arguments go, or NULL if memory is short. The frame's end is written. */
-static char *put_method(struct buf *out, uint16_t channel, uint32_t method, size_t n)
-{
-    char *w = buf_extend(out, 4 + n + CODEC_FRAME_OVERHEAD);
-    if (w == NULL)
-        return NULL;
-    w = put32(put_head(w, AMQP_FRAME_METHOD, channel, 4 + n), method);
-    put_end(w + n);
-    return w;
 }
 
 int frames_put_purge_ok(struct buf *out, uint16_t channel, uint32_t count)

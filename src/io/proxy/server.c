@@ -31,11 +31,6 @@ void proxy_server_look_at_clock(struct proxy_server *s)
     s->context.now = s->context.host.now(s->context.host.ctx);
 }
 
-void proxy_server_pump(struct proxy_server *s)
-{
-    proxy_server_wake(s);
-}
-
 static void on_due(evutil_socket_t fd, short what, void *ctx)
 {
     proxy_server_wake(ctx);

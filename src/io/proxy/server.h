@@ -119,7 +119,7 @@ void proxy_server_free(struct proxy_server *s);
 const char *proxy_server_address(const struct proxy_server *s);
 
 /* Messages have become available: hands them to those who wait, later in this turn. Cheap. */
-void proxy_server_pump(struct proxy_server *s);
+void proxy_server_wake(struct proxy_server *s);
 
 /* Call it once a second. It reviews each queue, enforces the consumer timeouts, gives up lost tasks, and checks that
  * RabbitMQ can be reached. */

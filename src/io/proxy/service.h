@@ -1,7 +1,7 @@
 /*
  * What the AMQP proxy needs from the rest of the daemon: for each queue, someone who hands out the next message for
  * a worker and takes its settlement. All functions run on the loop, must not free the server nor
- * call it, proxy_server_pump excepted, and may be called at any time between proxy_server_new and
+ * call it, proxy_server_wake excepted, and may be called at any time between proxy_server_new and
  * the end of proxy_server_free.
  */
 #ifndef HARBINGER_IO_PROXY_SERVICE_H
@@ -134,7 +134,7 @@ struct proxy_host {
 struct proxy_service {
     void *ctx;
 
-    /* Notifies when a message becomes available. If it is NULL, call proxy_server_pump instead. */
+    /* Notifies when a message becomes available. If it is NULL, call proxy_server_wake instead. */
     struct notifier *available;
 
     /* The names are borrowed. A queue's name may be NULL or "" if there is no such queue. */

@@ -2,6 +2,7 @@
 
 #include "base/err.h"
 #include "base/num.h"
+#include "base/array.h"
 
 #include <stdlib.h>
 
@@ -28,14 +29,10 @@ static int make_room(struct tags *t)
 {
     if (t->end < t->cap)
         return 0;
-    if (t->n_live > t->cap / 2 || t->cap == 0) {
-        size_t cap = t->cap > 0 ? 2 * t->cap : FIRST_CAP;
-        struct tag *v = realloc(t->v, cap * sizeof *v);
-        if (v == NULL)
-            return ERR_NOMEM;
-        t->v = v;
-        t->cap = cap;
-    }
+    bool must_grow = t->n_live > t->cap / 2 || t->cap == 0;
+    if (must_grow &&
+        array_reserve(&t->v, &t->cap, maximum(t->cap + 1, FIRST_CAP), sizeof *t->v) < 0)
+        return ERR_NOMEM;
     compact(t);
     return 0;
 }
