@@ -8,12 +8,6 @@
 
 #include <stdlib.h>
 
-/* If a request stays unanswered this long, the previous answer is too old. */
-#define ANSWER_FOR (10 * MONO_S)
-
-/* The pause after RabbitMQ has refused a request. Each refusal is an error in RabbitMQ's log. */
-#define REFUSED_FOR (30 * MONO_S)
-
 struct queue_depth {
     struct link *link;
     const char *queue;
@@ -79,7 +73,7 @@ static void on_closed(void *ctx, const struct loss *why)
         return;
     q->not_found = why->code == AMQP_NOT_FOUND;
     q->is_away = loss_says_away(why);
-    q->not_before = clock_now() + REFUSED_FOR;
+    q->not_before = clock_now() + CHANNEL_REFUSED_FOR;
     tell(q);
 }
 
@@ -96,8 +90,8 @@ static int ask(struct queue_depth *q)
 
 bool queue_depth_look(struct queue_depth *q, mono_t now)
 {
-    if (q->asking && now - q->asked_at >= ANSWER_FOR)
-        q->known = false;
+    if (q->asking && now - q->asked_at >= CHANNEL_ANSWER_FOR)
+        q->known = false; /* the previous answer is too old */
     if (q->asking || now < q->not_before || ask(q) < 0)
         return false;
     q->asking = true;

@@ -4,14 +4,13 @@
 #include "io/amqp/lib.h"
 #include "io/os/clock.h"
 #include "io/os/timer.h"
+#include "io/amqp/channel.h"
 
 #include <event2/event.h>
 
 #include <stdio.h>
 
-/* Each refusal is an error in RabbitMQ's log. */
-#define REFUSED_FOR (30 * MONO_S)
-#define AWAY_FOR    (3 * MONO_S)
+#define AWAY_FOR (3 * MONO_S)
 
 static void go_on(struct store *s, unsigned lane)
 {
@@ -66,7 +65,7 @@ static void note_missing(struct store *s, struct store_lane *lane, const struct 
     bool was_deleted = lane->exists && !is_away && may_declare(s);
     lane->exists = lane->differs = false;
     lane->ready = is_away ? lane->ready : 0;
-    lane->not_before = was_deleted ? 0 : clock_now() + (is_away ? AWAY_FOR : REFUSED_FOR);
+    lane->not_before = was_deleted ? 0 : clock_now() + (is_away ? AWAY_FOR : CHANNEL_REFUSED_FOR);
     bool is_spare = !is_needed(s, s->asking) && !is_away;
     if (is_spare && s->asking >= SPILL_FIRST_PAUSED) {
         lane->not_before = MONO_NEVER; /* until the pauses change */

@@ -8,9 +8,6 @@
 
 #define CLEAR_FOR (100 * MONO_MS)
 
-/* Each refusal is an error in RabbitMQ's log. Meanwhile the jobs go without a canary. */
-#define REFUSED_FOR (30 * MONO_S)
-
 struct canary {
     struct link *link;
     struct channel *ch; /* NULL while closed */
@@ -60,12 +57,13 @@ static void on_selected(void *ctx, const amqp_method_t *reply)
     c->on_clear(c->ctx);
 }
 
+/* After a refusal, the jobs go without a canary for a while. */
 static void close_channel(struct canary *c, bool is_refused)
 {
     channel_free(c->ch);
     c->ch = NULL;
     c->is_asking = false;
-    c->clear_until = is_refused ? clock_now() + REFUSED_FOR : 0;
+    c->clear_until = is_refused ? clock_now() + CHANNEL_REFUSED_FOR : 0;
 }
 
 void canary_start_over(struct canary *c)

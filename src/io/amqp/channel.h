@@ -21,10 +21,17 @@
 #include "io/amqp/codec.h"
 #include "io/amqp/loss.h"
 #include "io/amqp/message.h"
+#include "base/mono.h"
 
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+
+/* How long a question on a channel may wait for RabbitMQ's answer. */
+#define CHANNEL_ANSWER_FOR (10 * MONO_S)
+
+/* The pause before a request that RabbitMQ has refused is sent again. Each refusal is an error in RabbitMQ's log. */
+#define CHANNEL_REFUSED_FOR (30 * MONO_S)
 
 struct channel;
 struct conn;

@@ -9,8 +9,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define ANSWER_FOR (10 * MONO_S)
-
 #define NO_SUCH_BINDING "harbinger.permission-probe"
 
 struct probe_call {
@@ -160,7 +158,7 @@ int probe_send(struct link *l, struct probe *p, const char *readable, void (*don
         return ERR_NOMEM;
     *c = (struct probe_call){.probe = p, .link = l, .done = done, .ctx = ctx};
     c->deadline = timer_new(link_base(l), on_deadline, c);
-    int r = c->deadline != NULL && timer_in(c->deadline, ANSWER_FOR) ? 0 : ERR_NOMEM;
+    int r = c->deadline != NULL && timer_in(c->deadline, CHANNEL_ANSWER_FOR) ? 0 : ERR_NOMEM;
     if (r == 0)
         r = ask(c, readable);
     if (r < 0)

@@ -16,8 +16,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define ANSWER_FOR (10 * MONO_S)
-
 /* What is being asked about the current object. A refused question costs its channel, so each may
  * need a new one. */
 enum step {
@@ -576,7 +574,7 @@ static int ask_current(struct topology *t)
     int r = open_channel(t);
     if (r < 0)
         return r;
-    timer_in(t->deadline, ANSWER_FOR);
+    timer_in(t->deadline, CHANNEL_ANSWER_FOR);
     if (o->kind == TOPOLOGY_BINDING)
         t->step = BIND;
     if (o->kind == TOPOLOGY_EXCHANGE_ACCESS || o->kind == TOPOLOGY_QUEUE_ACCESS)
