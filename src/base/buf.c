@@ -85,15 +85,15 @@ void buf_drop_read(struct buf *b, size_t *at)
     }
 }
 
+void buf_fini(struct buf *b)
+{
+    free(b->p);
+    *b = (struct buf){0};
+}
+
 void buf_wipe(struct buf *b)
 {
     if (b->p != NULL)
         explicit_bzero(b->p, b->cap);
     buf_fini(b);
-}
-
-void buf_fini(struct buf *b)
-{
-    free(b->p);
-    *b = (struct buf){0};
 }

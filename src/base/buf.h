@@ -36,10 +36,10 @@ static inline struct text buf_text(const struct buf *b)
     return (struct text){b->p, b->n};
 }
 
-/* As buf_fini, for a secret: the memory is overwritten first. */
-void buf_wipe(struct buf *b);
-
 /* Frees the memory; the buffer is empty and usable again. */
 void buf_fini(struct buf *b);
+
+/* As buf_fini, for a secret: overwrites the memory first. */
+void buf_wipe(struct buf *b);
 
 #endif

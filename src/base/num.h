@@ -43,6 +43,12 @@ static inline uint64_t maximum(uint64_t a, uint64_t b)
     return a > b ? a : b;
 }
 
+/* A difference that stops at 0. */
+static inline uint64_t without(uint64_t all, uint64_t some)
+{
+    return all > some ? all - some : 0;
+}
+
 static inline uint32_t clamped(uint64_t n)
 {
     return (uint32_t)minimum(n, UINT32_MAX);

@@ -26,6 +26,17 @@ static inline bool text_equal(struct text a, struct text b)
  * without two hexadecimal digits. */
 int text_unescape(struct text t, size_t *at);
 
+static inline bool text_is(struct text t, const char *word)
+{
+    return text_equal(t, text_of(word));
+}
+
+/* Whether it is an ASCII letter or digit, in any locale. */
+static inline bool text_is_alnum(char c)
+{
+    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9');
+}
+
 /* Cuts the next part off a list, with the separator that ends it. Returns {NULL, 0} when nothing is left. */
 static inline struct text text_cut(struct text *list, char separator)
 {

@@ -172,8 +172,8 @@ static bool is_paused_by_table(const struct conf *conf, const char *kind)
     struct key key;
     for (size_t i = 0; i < conf->max_running.n; i++) {
         const struct conf_label *row = &conf->max_running.v[i];
-        if (row->level == 0 && (strcmp(row->label, kind) == 0 ||
-                                text_equal(key_name_kind(row->label, &key), text_of(kind))))
+        if (row->level == 0 &&
+            (strcmp(row->label, kind) == 0 || text_is(key_name_kind(row->label, &key), kind)))
             return true;
     }
     return false;

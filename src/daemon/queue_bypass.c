@@ -57,8 +57,7 @@ static void obey(struct queue *q, const struct roll_call *call, struct roll_answ
     struct listeners *l = q->options.listeners;
     char login[256];
     uri_login(q->options.conf->amqp.uri.v[0], login);
-    bool is_stranger =
-        call->n_to > 0 && login[0] != '\0' && !text_equal(call->user, text_of(login));
+    bool is_stranger = call->n_to > 0 && login[0] != '\0' && !text_is(call->user, login);
     a->is_guarded =
         is_stranger || (l->conf->rpc.listen[0] != '\0' && l->conf->admin.token_file[0] != '\0');
     if (a->is_guarded || !roll_call_binds(call, a->sender, (mono_t)a->clock))

@@ -8,11 +8,6 @@
 
 #define LAST_COPIES_TAKE (3 * MONO_S)
 
-static uint64_t without(uint64_t all, uint64_t some)
-{
-    return all > some ? all - some : 0;
-}
-
 /* Behind a flood or a limited kind, the jobs that can start may lie anywhere in the window. */
 static uint32_t per_worker_of(const struct queue *q)
 {

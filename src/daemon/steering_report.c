@@ -21,7 +21,7 @@ struct words {
     const char *first, *detail;
 };
 
-/* For the obstacles whose words do not depend on the queue. */
+/* An obstacle needs a row here, or a case in words_for if its words depend on the queue. */
 static const struct words fixed_words[HOLD_N_OBSTACLES] = {
     [HOLD_NO_OBSTACLE] = {"", ""},
     [HOLD_STOPPING] = {"the daemon is stopping", ""},

@@ -48,7 +48,7 @@ int parked_copy_props(const struct message *m, enum parked_copy_form form, struc
         .priority = -1,
         /* RabbitMQ refuses both of these from any other publisher. */
         .drop_user_id = true,
-        .drop_reply_to = text_equal(props_text(&props, PROP_REPLY_TO), text_of(DIRECT_REPLY_TO)),
+        .drop_reply_to = text_is(props_text(&props, PROP_REPLY_TO), DIRECT_REPLY_TO),
         .strip = strip,
         .n_strip = form == PARKED_COPY_LEAST ? ARRAY_SIZE(strip) : PARKED_COPY_N_STRIPPED,
         .add = kept,

@@ -140,7 +140,7 @@ static bool publish(struct redrive *r, const struct message *parked, struct job 
     const struct conf *conf = &r->p.conf;
     struct props props = message_props(parked);
     struct text key = props_header_text(&props, text_of(X_HARBINGER_ROUTING_KEY));
-    bool has_own_key = key.p != NULL && !text_equal(key, text_of(job->intake));
+    bool has_own_key = key.p != NULL && !text_is(key, job->intake);
     bool needs_key = !goes_elsewhere(r, job) && (has_own_key || conf->work.exchange[0] != '\0');
     struct copier_item item = {.history = {.generation = 1, .is_fresh = true}, .cookie = job};
     if (needs_key && r->detour_usable) {

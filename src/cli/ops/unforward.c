@@ -51,7 +51,7 @@ struct message *unforward_message(const struct message *m, const char *intake, c
     struct text user = props_header_text(&props, text_of(X_HARBINGER_USER_ID));
     struct buf raw = {0};
     struct message *out = NULL;
-    if (unforward_props(&props, login == NULL || text_equal(user, text_of(login)), &raw) == 0)
+    if (unforward_props(&props, login == NULL || text_is(user, login), &raw) == 0)
         out = message_with_body(0, &address, buf_text(&raw), message_body(m));
     buf_fini(&raw);
     return out;

@@ -1,6 +1,7 @@
 /* Options of the broker, and the words that go with its enums. */
 #include "base/mono.h"
 #include "harbinger/broker.h"
+#include "base/compiler.h"
 
 #include <stdio.h>
 
@@ -101,11 +102,10 @@ bool hb_broker_options_valid(const struct hb_broker_options *o, char *why, size_
         {o->dead_overflow == HB_DEAD_DROP_OLDEST || (o->max_dead > 0 && o->max_dead_bytes > 0),
          "dead_overflow can refuse submits only with max_dead and max_dead_bytes above 0"},
     };
-    for (size_t i = 0; i < sizeof rules / sizeof rules[0]; i++) {
+    for (size_t i = 0; i < ARRAY_SIZE(rules); i++) {
         if (rules[i].holds)
             continue;
-        if (size > 0)
-            snprintf(why, size, "%s", rules[i].text);
+        snprintf(why, size, "%s", rules[i].text);
         return false;
     }
     return true;

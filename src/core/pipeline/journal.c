@@ -56,7 +56,7 @@ static bool cut(struct text line, struct text out[FIELDS])
 static int number(struct text t, double *out)
 {
     *out = -1;
-    if (text_equal(t, text_of("-")))
+    if (text_is(t, "-"))
         return 0;
     int r = num_parse_double(t.p, t.n, out);
     return r == 0 && *out < 0 ? ERR_INVALID : r;
@@ -65,7 +65,7 @@ static int number(struct text t, double *out)
 static int event_of(struct text word, enum journal_event *out)
 {
     for (size_t i = 0; i < ARRAY_SIZE(words); i++)
-        if (text_equal(word, text_of(words[i]))) {
+        if (text_is(word, words[i])) {
             *out = (enum journal_event)i;
             return 0;
         }

@@ -252,5 +252,5 @@ struct text json_scan_text(struct json_scan s, char scratch[JSON_SCAN_TEXT_BYTES
     if (json_scan_peek(&s) == '"')
         return read_string(&s, &t) ? json_scan_unescape(t, scratch, JSON_SCAN_TEXT_BYTES) : absent;
     t = json_scan_whole(s);
-    return t.n <= JSON_SCAN_TEXT_BYTES && !text_equal(t, text_of("null")) ? t : absent;
+    return t.n <= JSON_SCAN_TEXT_BYTES && !text_is(t, "null") ? t : absent;
 }

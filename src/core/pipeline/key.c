@@ -61,8 +61,7 @@ void key_of(const struct key_rules *rules, const struct job *job, struct key *ou
 /* The unreserved characters of RFC 3986; everything else is escaped, '/' and '%' among it. */
 static bool is_plain(unsigned char c)
 {
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '-' ||
-           c == '_' || c == '.' || c == '~';
+    return text_is_alnum((char)c) || c == '-' || c == '_' || c == '.' || c == '~';
 }
 
 struct text key_cut_part(struct text *key)

@@ -619,7 +619,7 @@ static enum addressee addressee_of(const struct pipeline *pl, const struct repor
     if (pl->queue == NULL)
         return FOR_US;
     if (r != NULL && r->queue.n > 0)
-        return text_equal(r->queue, text_of(pl->queue)) ? FOR_US : FOR_ANOTHER;
+        return text_is(r->queue, pl->queue) ? FOR_US : FOR_ANOTHER;
     if (r == NULL || id_parse(r->id, &id) < 0)
         return FOR_ANY;
     return id_same_queue(id.instance, pl->instance) ? FOR_US : FOR_ANOTHER;

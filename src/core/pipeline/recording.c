@@ -118,7 +118,7 @@ static bool has_field(const struct recording_layout *l, const struct key_source 
 {
     for (size_t i = 0; i < l->n_fields; i++) {
         const struct key_source *known = &l->fields[i].source;
-        if (known->kind == s->kind && text_equal(text_of(known->name), text_of(s->name)))
+        if (known->kind == s->kind && text_is(text_of(known->name), s->name))
             return true;
     }
     return false;

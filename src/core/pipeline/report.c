@@ -10,7 +10,7 @@ static bool outcome_of(struct text t, enum report_outcome *out)
     static const char *const names[] = {
         [REPORT_OK] = "ok", [REPORT_ERROR] = "error", [REPORT_TIMEOUT] = "timeout"};
     for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
-        if (text_equal(t, text_of(names[i]))) {
+        if (text_is(t, names[i])) {
             *out = (enum report_outcome)i;
             return true;
         }

@@ -1,5 +1,6 @@
 /* Options of the predictor, and the words and labels that go with its enums. */
 #include "harbinger/predictor.h"
+#include "base/compiler.h"
 
 #include <math.h>
 #include <stdio.h>
@@ -151,11 +152,10 @@ bool hb_predictor_options_valid(const struct hb_predictor_options *o, char *why,
         {within(o->overrun, 0, 100), "overrun must be 0..100"},
         {within(o->min_dial, 0, 1), "min_dial must be 0..1"},
     };
-    for (size_t i = 0; i < sizeof rules / sizeof rules[0]; i++) {
+    for (size_t i = 0; i < ARRAY_SIZE(rules); i++) {
         if (rules[i].holds)
             continue;
-        if (size > 0)
-            snprintf(why, size, "%s", rules[i].text);
+        snprintf(why, size, "%s", rules[i].text);
         return false;
     }
     return true;

@@ -1,4 +1,5 @@
 #include "core/replica/share.h"
+#include "base/num.h"
 
 #include <math.h>
 
@@ -87,7 +88,7 @@ static uint32_t fair_share(const struct share_view *v, const struct totals *t)
 /* Returns the waiting jobs above the share, or 0 if they are too few to act on. */
 static uint32_t excess_of(const struct replica_load *own, uint32_t fair, const struct totals *t)
 {
-    uint32_t excess = own->held > fair ? own->held - fair : 0;
+    uint32_t excess = without(own->held, fair);
     if (excess > own->waiting)
         excess = own->waiting;
     double per_s = own->busy_s > 0 ? own->slots * own->done / own->busy_s : 0;

@@ -389,7 +389,7 @@ static size_t n_kept(const struct intake *i)
 /* A few jobs at workers take their places from the window (intake_flow_taken). */
 bool intake_is_crowded(const struct intake *i)
 {
-    size_t in_window = i->stats.in_hand > i->for_workers ? i->stats.in_hand - i->for_workers : 0;
+    size_t in_window = without(i->stats.in_hand, i->for_workers);
     return !i->order.is_exact && n_kept(i) + in_window >= whole_window(i);
 }
 

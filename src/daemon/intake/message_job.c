@@ -38,7 +38,7 @@ struct job message_job(const struct message *m, const char *queue, const char *w
     return (struct job){
         .user_id = props_text(&props, PROP_USER_ID),
         .app_id = props_text(&props, PROP_APP_ID),
-        .type = text_equal(type, text_of(ENCODED_BODY)) ? (struct text){NULL, 0} : type,
+        .type = text_is(type, ENCODED_BODY) ? (struct text){NULL, 0} : type,
         .exchange = message_exchange(m),
         .routing_key = submitted_is(&props) ? (struct text){NULL, 0} : message_routing_key(m),
         .queue = text_of(queue),

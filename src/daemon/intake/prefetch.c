@@ -38,7 +38,7 @@ uint32_t prefetch_that_fits(const struct prefetch_load *load, uint32_t most_more
     uint32_t before = 0;
     for (unsigned k = 0; k < load->layout.channels + load->layout.wide_channels; k++) {
         uint32_t window = prefetch_window(&load->layout, k);
-        uint32_t room = load->unsettled[k] < window ? window - load->unsettled[k] : 0;
+        uint32_t room = without(window, load->unsettled[k]);
         if (more < room)
             return before + load->unsettled[k] + more;
         more -= room;
@@ -57,6 +57,6 @@ uint16_t prefetch_share(uint32_t prefetch, const struct prefetch_layout *layout,
 {
     uint16_t window = prefetch_window(layout, channel);
     uint32_t before = prefetch_before(layout, channel);
-    uint32_t left = prefetch > before ? prefetch - before : 0;
+    uint32_t left = without(prefetch, before);
     return minimum(left, window);
 }

@@ -29,8 +29,7 @@ static void add(struct digesting *d, uint64_t kind, const void *p, size_t n)
 /* Whether this is a header that RabbitMQ adds or changes on redelivery. */
 static bool counts_deliveries(struct text name)
 {
-    return text_equal(name, text_of("x-delivery-count")) ||
-           text_equal(name, text_of("x-acquired-count"));
+    return text_is(name, "x-delivery-count") || text_is(name, "x-acquired-count");
 }
 
 /* The order of the headers does not count. RabbitMQ 3 sorts them when it adds one, and a restored copy has CC elsewhere. */

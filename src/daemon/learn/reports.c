@@ -44,7 +44,7 @@ static void on_delivery(void *ctx, struct delivery_id id, bool redelivered, stru
 {
     struct reports *r = ctx;
     r->received++;
-    if (m->body_cut || !text_equal(message_exchange(m), text_of(r->options.exchange)))
+    if (m->body_cut || !text_is(message_exchange(m), r->options.exchange))
         pipeline_report(r->options.pipeline, NULL, clock_now());
     else if (message_body(m).n > 0)
         pipeline_report_body(r->options.pipeline, message_body(m).p, message_body(m).n,

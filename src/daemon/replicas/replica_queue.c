@@ -210,7 +210,7 @@ struct demand replica_queue_demand_of_peers(const struct replica_queue *q,
     struct demand sum = {0};
     for (const struct peer_view *v = q->views; v != NULL && v < q->views + q->n_views; v++) {
         struct demand counted = demand_of_waiting(v->load.waiting, mean_job);
-        counted.running = v->load.held > v->load.waiting ? v->load.held - v->load.waiting : 0;
+        counted.running = without(v->load.held, v->load.waiting);
         demand_add(&sum, v->tells_demand ? v->demand : counted);
     }
     return sum;
@@ -329,7 +329,7 @@ void replica_queue_forget(struct replica_queue *q, uint64_t peer)
 void replica_queue_hear(struct replica_queue *q, const struct peer *from,
                         const struct bulletin_queue *record, struct queue_source *source)
 {
-    if (!text_equal(record->name, text_of(name_of(q)))) {
+    if (!text_is(record->name, name_of(q))) {
         check_work_queue(q, from, record);
         return;
     }

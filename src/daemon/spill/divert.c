@@ -182,7 +182,7 @@ static struct lane *pause_lane_of(struct spill *s, const struct delivery *d, con
     struct text kind = scheduler_kind_of((struct hb_key){decision.key.raw, decision.key.n});
     for (unsigned k = SPILL_FIRST_PAUSED; k < SPILL_QUEUES; k++) {
         const char *paused = s->o.pauses->kinds[k - SPILL_FIRST_PAUSED];
-        if (s->swept & spill_pause_bit(k) && paused != NULL && text_equal(kind, text_of(paused)))
+        if (s->swept & spill_pause_bit(k) && paused != NULL && text_is(kind, paused))
             return &s->lanes[k];
     }
     return NULL;

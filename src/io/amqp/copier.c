@@ -238,7 +238,7 @@ static struct text user_id_of(const struct entry *e)
 /* Our own user_id needs no header. A bare copy has none for it, and a command's copy may reach a worker directly. */
 static bool keeps_own_user(const struct copier *c, const struct entry *e)
 {
-    return (e->item.is_bare || serves_command(c)) && text_equal(user_id_of(e), text_of(c->o.login));
+    return (e->item.is_bare || serves_command(c)) && text_is(user_id_of(e), c->o.login);
 }
 
 static bool loses_user(const struct copier *c, const struct entry *e)
@@ -248,8 +248,7 @@ static bool loses_user(const struct copier *c, const struct entry *e)
 
 static bool loses_key(const struct copier *c, const struct entry *e)
 {
-    return !e->via_exchange &&
-           !text_equal(message_routing_key(e->item.message), text_of(c->o.queue));
+    return !e->via_exchange && !text_is(message_routing_key(e->item.message), c->o.queue);
 }
 
 /* Whether RabbitMQ may refuse the copy for the way in which it treats the user_id, and there is another way. */
@@ -573,7 +572,6 @@ int copier_put(struct copier *c, const struct copier_item *item)
     if (e == NULL)
         return ERR_NOMEM;
     *e = (struct entry){.item = *item, .number = c->n_put++};
-    list_init(&e->link);
     list_push_back(&c->unsent, &e->link);
     if (c->n_pending++ == 0) {
         c->waiting_since = clock_now();

@@ -86,7 +86,7 @@ static int64_t last_death(const struct props *props)
         for (size_t in = 0;
              death.type == 'F' && header_next(death.value, true, &in, &field) == 0;) {
             int64_t time = number_within(&field, LARGEST_EXACT);
-            if (text_equal(field.name, text_of("time")) && time > last)
+            if (text_is(field.name, "time") && time > last)
                 last = time;
         }
     }
@@ -140,7 +140,7 @@ static struct text time_left(uint64_t ms, const struct copy_request *request, ch
         return (struct text){NULL, 0};
     int64_t age = request->now_ms - request->history.received_ms;
     uint64_t used = age > 0 ? (uint64_t)age : 0;
-    snprintf(out, 24, "%" PRIu64, ms > used ? ms - used : 0);
+    snprintf(out, 24, "%" PRIu64, without(ms, used));
     return text_of(out);
 }
 
@@ -170,7 +170,7 @@ int copy_props(const struct message *m, const struct copy_request *request, stru
     char left[24];
     struct props_edit edit = {
         .priority = -1,
-        .drop_reply_to = text_equal(props_text(&props, PROP_REPLY_TO), text_of(DIRECT_REPLY_TO)),
+        .drop_reply_to = text_is(props_text(&props, PROP_REPLY_TO), DIRECT_REPLY_TO),
         .drop_user_id = moves_user,
         .drop_expiration = request->is_stored,
         .expiration = request->is_stored ? (struct text){NULL, 0}

@@ -42,13 +42,13 @@ static bool read_death(struct text table, struct death *out)
     int r;
     *out = (struct death){.table = table};
     while ((r = header_next(table, true, &at, &h)) == 0) {
-        if (text_equal(h.name, text_of("queue")) && h.type == 'S')
+        if (text_is(h.name, "queue") && h.type == 'S')
             out->queue = h.value;
-        else if (text_equal(h.name, text_of("reason")) && h.type == 'S')
+        else if (text_is(h.name, "reason") && h.type == 'S')
             out->reason = h.value;
-        else if (text_equal(h.name, text_of(DEATHS_MARK)))
+        else if (text_is(h.name, DEATHS_MARK))
             out->marked = true;
-        else if (text_equal(h.name, text_of("count")) && !header_number(&h, &count))
+        else if (text_is(h.name, "count") && !header_number(&h, &count))
             return false;
     }
     if (r != HEADER_END || out->queue.p == NULL || out->reason.p == NULL || !(count >= 0))
@@ -96,7 +96,7 @@ static int write_fields(const struct death *d, bool mark, struct buf *out)
     wire_put64(count_field + 7, minimum(d->count, MAX_COUNT));
     int r = buf_append(out, count_field, sizeof count_field);
     for (size_t at = 0, from = 0; r == 0 && header_next(d->table, true, &at, &h) == 0; from = at)
-        if (!text_equal(h.name, text_of("count")) && !text_equal(h.name, text_of(DEATHS_MARK)))
+        if (!text_is(h.name, "count") && !text_is(h.name, DEATHS_MARK))
             r = buf_append(out, d->table.p + from, at - from);
     return r == 0 && mark ? buf_append(out, mark_field, sizeof mark_field - 1) : r;
 }

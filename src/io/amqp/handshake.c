@@ -90,7 +90,7 @@ static struct text property(const amqp_table_t *properties, const char *name)
 {
     for (int i = 0; i < properties->num_entries; i++) {
         const amqp_table_entry_t *e = &properties->entries[i];
-        if (e->value.kind == AMQP_FIELD_KIND_UTF8 && text_equal(lib_text(e->key), text_of(name)))
+        if (e->value.kind == AMQP_FIELD_KIND_UTF8 && text_is(lib_text(e->key), name))
             return lib_text(e->value.value.bytes);
     }
     return text_of("");

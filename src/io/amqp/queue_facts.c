@@ -2,24 +2,24 @@
 
 enum topology_queue_type queue_type_named(struct text name)
 {
-    return text_equal(name, text_of("classic"))  ? TOPOLOGY_CLASSIC
-           : text_equal(name, text_of("quorum")) ? TOPOLOGY_QUORUM
-           : text_equal(name, text_of("stream")) ? TOPOLOGY_STREAM
-                                                 : TOPOLOGY_UNKNOWN;
+    return text_is(name, "classic")  ? TOPOLOGY_CLASSIC
+           : text_is(name, "quorum") ? TOPOLOGY_QUORUM
+           : text_is(name, "stream") ? TOPOLOGY_STREAM
+                                     : TOPOLOGY_UNKNOWN;
 }
 
 bool queue_probe_take(enum queue_probe *probe, const struct difference *d, struct shape *shape,
                       enum topology_queue_type *type)
 {
-    if (*probe == QUEUE_PROBE_TYPE && text_equal(d->arg, text_of("x-queue-type"))) {
+    if (*probe == QUEUE_PROBE_TYPE && text_is(d->arg, "x-queue-type")) {
         if (!shape_take(shape, d))
             return false;
         *type = queue_type_named(d->exists);
-        *probe = text_equal(d->exists, text_of("none")) ? QUEUE_PROBE_UNTYPED : QUEUE_PROBE_NONE;
+        *probe = text_is(d->exists, "none") ? QUEUE_PROBE_UNTYPED : QUEUE_PROBE_NONE;
         return true;
     }
-    bool quorum = text_equal(d->arg, text_of(QUEUE_PROBE_QUORUM_ARG));
-    bool stream = text_equal(d->arg, text_of(QUEUE_PROBE_STREAM_ARG));
+    bool quorum = text_is(d->arg, QUEUE_PROBE_QUORUM_ARG);
+    bool stream = text_is(d->arg, QUEUE_PROBE_STREAM_ARG);
     if (*probe != QUEUE_PROBE_UNTYPED || (!quorum && !stream))
         return false;
     *type = quorum ? TOPOLOGY_QUORUM : TOPOLOGY_STREAM;

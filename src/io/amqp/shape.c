@@ -31,7 +31,7 @@ static bool is_complete(struct text value)
 {
     const char *open = value.n > 0 ? memchr(value.p, '\'', value.n) : NULL;
     return open != NULL ? memchr(open + 1, '\'', value.n - (size_t)(open + 1 - value.p)) != NULL
-                        : text_equal(value, text_of("none"));
+                        : text_is(value, "none");
 }
 
 bool difference_read(const char *words, struct difference *out)
@@ -75,7 +75,7 @@ static bool is_number_type(struct text type)
     static const char *const names[] = {"byte",         "short",         "signedint",  "long",
                                         "unsignedbyte", "unsignedshort", "unsignedint"};
     for (size_t i = 0; i < ARRAY_SIZE(names); i++)
-        if (text_equal(type, text_of(names[i])))
+        if (text_is(type, names[i]))
             return true;
     return false;
 }
@@ -84,7 +84,7 @@ static bool is_number_type(struct text type)
  * RabbitMQ takes it for equal to one that says so. */
 static bool is_untyped(const struct difference *d)
 {
-    return text_equal(d->arg, text_of("x-queue-type")) && text_equal(d->exists, text_of("none"));
+    return text_is(d->arg, "x-queue-type") && text_is(d->exists, "none");
 }
 
 static bool take_extra(struct shape *s, const struct difference *d)
@@ -98,14 +98,14 @@ static bool take_extra(struct shape *s, const struct difference *d)
     for (size_t i = 0; i < s->n_extra; i++)
         if (strcmp(s->extra[i].name, e.name) == 0)
             return false;
-    if (text_equal(d->exists_type, text_of("bool"))) {
+    if (text_is(d->exists_type, "bool")) {
         e.kind = SHAPE_BOOL;
-        e.number = text_equal(d->exists, text_of("true"));
+        e.number = text_is(d->exists, "true");
     } else if (is_number_type(d->exists_type)) {
         e.kind = SHAPE_NUMBER;
         if (num_parse_i64(d->exists.p, d->exists.n, &e.number) < 0)
             return false;
-    } else if (d->exists_type.n > 0 && !text_equal(d->exists_type, text_of("longstr"))) {
+    } else if (d->exists_type.n > 0 && !text_is(d->exists_type, "longstr")) {
         return false; /* without a type: a queue's own, by the words of RabbitMQ 4 */
     }
     s->extra[s->n_extra++] = e;
@@ -114,16 +114,16 @@ static bool take_extra(struct shape *s, const struct difference *d)
 
 bool shape_take(struct shape *s, const struct difference *d)
 {
-    bool set = text_equal(d->exists, text_of("true"));
-    if (text_equal(d->arg, text_of("durable")))
+    bool set = text_is(d->exists, "true");
+    if (text_is(d->arg, "durable"))
         return take_flag(&s->transient, !set);
-    if (text_equal(d->arg, text_of("auto_delete")))
+    if (text_is(d->arg, "auto_delete"))
         return take_flag(&s->auto_delete, set);
-    if (text_equal(d->arg, text_of("internal")))
+    if (text_is(d->arg, "internal"))
         return take_flag(&s->internal, set);
-    if (!text_equal(d->arg, text_of("type")))
+    if (!text_is(d->arg, "type"))
         return take_extra(s, d);
-    if (!fits(d->exists, sizeof s->type) || text_equal(d->exists, text_of(s->type)))
+    if (!fits(d->exists, sizeof s->type) || text_is(d->exists, s->type))
         return false;
     copy(s->type, d->exists);
     return true;

@@ -25,7 +25,7 @@ static bool is_reserved(struct text name)
                                         SUBMITTED_HEADER};
     static const char *const prefixes[] = {X_HARBINGER_PREFIX, "x-first-death-", "x-last-death-"};
     for (size_t i = 0; i < ARRAY_SIZE(names); i++)
-        if (text_equal(name, text_of(names[i])))
+        if (text_is(name, names[i]))
             return true;
     for (size_t i = 0; i < ARRAY_SIZE(prefixes); i++)
         if (name.n >= strlen(prefixes[i]) &&

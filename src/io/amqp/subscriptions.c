@@ -1,4 +1,5 @@
 #include "io/amqp/subscriptions.h"
+#include "base/num.h"
 
 #include <stddef.h>
 #include <string.h>
@@ -31,7 +32,7 @@ static uint32_t prefetch_to_add(const struct subscriptions *s,
                                 const struct subscriptions_goal *goal, uint32_t kept,
                                 uint32_t committed)
 {
-    uint32_t room = goal->prefetch > committed ? goal->prefetch - committed : 0;
+    uint32_t room = without(goal->prefetch, committed);
     if (replaces(s))
         return kept == 0 ? goal->prefetch : 0;
     if (room == 0)

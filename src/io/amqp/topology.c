@@ -160,7 +160,7 @@ static bool is_users_own(const struct topology_object *o)
 static bool has_arg(const struct topology_object *o, struct text name)
 {
     for (size_t i = 0; i < o->n_args; i++)
-        if (text_equal(name, text_of(o->args[i].name)))
+        if (text_is(name, o->args[i].name))
             return true;
     return false;
 }
@@ -200,7 +200,7 @@ static void report_difference(struct topology *t, const char *words)
 static bool report_alternate(struct topology *t, const struct difference *d)
 {
     char said[512];
-    if (!text_equal(d->arg, text_of("alternate-exchange")))
+    if (!text_is(d->arg, "alternate-exchange"))
         return false;
     (void)shape_take(&t->shape, d);
     snprintf(said, sizeof said,
@@ -238,9 +238,8 @@ static bool judge_type(struct topology *t)
 static bool refutes_guess(const struct topology *t, const char *words)
 {
     struct difference d;
-    return t->is_guessed &&
-           (t->probe != QUEUE_PROBE_TYPE || !difference_read(words, &d) ||
-            !text_equal(d.arg, text_of("x-queue-type")) || !text_equal(d.exists, text_of("none")));
+    return t->is_guessed && (t->probe != QUEUE_PROBE_TYPE || !difference_read(words, &d) ||
+                             !text_is(d.arg, "x-queue-type") || !text_is(d.exists, "none"));
 }
 
 /* 406 to a declaration as configured, or as it has turned out to be so far. True: ask again. */

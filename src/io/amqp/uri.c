@@ -119,21 +119,21 @@ static int parse_parameter(struct text t, struct uri *out, struct err *e)
     struct text name = until(t, "=");
     struct text value = name.n < t.n ? behind(t, name.n + 1) : (struct text){t.p + t.n, 0};
     int64_t v = 0;
-    if (text_equal(name, text_of("auth_mechanism")))
+    if (text_is(name, "auth_mechanism"))
         return parse_mechanism(value, out, e);
-    if (text_equal(name, text_of("heartbeat"))) {
+    if (text_is(name, "heartbeat")) {
         int r = number_of(name, value, 65535, &v, e);
         out->heartbeat_s = r < 0 ? -1 : (int)v;
         return r;
     }
-    if (text_equal(name, text_of("channel_max"))) {
+    if (text_is(name, "channel_max")) {
         int r = number_of(name, value, 65535, &v, e);
         out->channel_max = r < 0 ? -1 : (int)v;
         return r;
     }
-    if (text_equal(name, text_of("connection_timeout")))
+    if (text_is(name, "connection_timeout"))
         return number_of(name, value, 3600000, &out->connection_timeout_ms, e);
-    if (text_equal(name, text_of("frame_max"))) {
+    if (text_is(name, "frame_max")) {
         int r = number_of(name, value, 16 << 20, &out->frame_max, e);
         if (r == 0 && out->frame_max < 4096)
             return err_set(e, ERR_CONFIG, "frame_max must be at least 4096");
@@ -161,7 +161,7 @@ static struct text scheme_cut(const char *text, const char *scheme)
 /* "amqp://host/" and Celery's "amqp://host//" both mean the default virtual host. */
 static int parse_vhost(struct text t, struct uri *out, struct err *e)
 {
-    if (t.n == 0 || text_equal(t, text_of("/")))
+    if (t.n == 0 || text_is(t, "/"))
         return 0;
     if (memchr(t.p, '/', t.n) != NULL)
         return err_set(e, ERR_CONFIG, "a / in the virtual host's name is written %%2f");
@@ -208,8 +208,7 @@ static size_t encode(const char *in, char *out, size_t size, size_t n)
     static const char hex[] = "0123456789abcdef";
     for (; *in != '\0' && n + 4 < size; in++) {
         unsigned char c = (unsigned char)*in;
-        bool plain = (c >= '0' && c <= '9') || ((c | 0x20) >= 'a' && (c | 0x20) <= 'z') ||
-                     strchr("-._~:", c) != NULL;
+        bool plain = text_is_alnum(*in) || strchr("-._~:", c) != NULL;
         if (plain) {
             out[n++] = (char)c;
         } else {

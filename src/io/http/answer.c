@@ -14,7 +14,7 @@ static bool only_reads(const struct http_ask *ask)
 
 static bool has_path(const struct http_ask *ask, const char *path)
 {
-    return text_equal((struct text){ask->target, strcspn(ask->target, "?")}, text_of(path));
+    return text_is((struct text){ask->target, strcspn(ask->target, "?")}, path);
 }
 
 static struct text query_of(const struct http_ask *ask)

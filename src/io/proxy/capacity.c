@@ -1,4 +1,5 @@
 #include "io/proxy/capacity.h"
+#include "base/num.h"
 
 #include <string.h>
 
@@ -95,7 +96,7 @@ struct proxy_slots proxy_queue_slots(const struct proxy_queue *q)
         all.known += own.known;
         all.trial += own.trial;
         all.n_unseen += hides_its_runs(c);
-        all.idle += own.known > c->unsettled ? own.known - c->unsettled : 0;
+        all.idle += without(own.known, c->unsettled);
         all.acks_early = all.acks_early || own.acks_early;
         all.is_partial = all.is_partial || own.is_partial;
         has_waiting = has_waiting || (own.known > 0 && c->pacing != NULL &&

@@ -103,7 +103,6 @@ struct proxy_consumer *chan_consumer_new(struct chan *ch)
     list_init(&c->stalled);
     list_init(&c->watched);
     list_init(&c->of_queue);
-    list_init(&c->node);
     list_push_back(&ch->consumers, &c->node);
     ch->session->n_consumers++;
     return c;

@@ -175,7 +175,7 @@ static double priority_of(struct text arguments)
     size_t at = 0;
     double priority;
     while (header_next(arguments, true, &at, &h) == 0)
-        if (text_equal(h.name, text_of("x-priority")) && header_number(&h, &priority))
+        if (text_is(h.name, "x-priority") && header_number(&h, &priority))
             return priority;
     return 0;
 }

@@ -27,6 +27,13 @@ static enum side other(enum side side)
     return side == SIDE_CLIENT ? SIDE_UPSTREAM : SIDE_CLIENT;
 }
 
+void proxy_conn_touch(struct proxy_conn *c)
+{
+    proxy_server_look_at_clock(c->server);
+    session_touch(&c->session);
+    proxy_server_wake(c->server);
+}
+
 /* ---- the end ---- */
 
 /* After close-ok, RabbitMQ leaves it to the client to close the socket. It waits for one heartbeat interval, and
@@ -194,9 +201,7 @@ static bool read_preamble(struct proxy_conn *c)
 static void on_io(struct proxy_conn *c, enum side side)
 {
     struct stream *s = &c->stream[side];
-    proxy_server_look_at_clock(c->server);
-    session_touch(&c->session);
-    proxy_server_wake(c->server);
+    proxy_conn_touch(c);
     if (c->preamble_due && !c->ending && !read_preamble(c))
         return;
     if (s->state == STREAM_SHAKING) {
@@ -233,9 +238,7 @@ int proxy_conn_join(struct proxy_conn *c, int fd, SSL *ssl)
 static void on_deadline(evutil_socket_t fd, short what, void *ctx)
 {
     struct proxy_conn *c = ctx;
-    proxy_server_look_at_clock(c->server);
-    session_touch(&c->session);
-    proxy_server_wake(c->server);
+    proxy_conn_touch(c);
     if (c->ending || c->excess || session_state(&c->session) == SESSION_REFUSED) {
         session_end(&c->session, PROXY_ABANDON);
         stream_close(&c->stream[SIDE_CLIENT]);
@@ -267,9 +270,7 @@ static bool is_silent(struct proxy_conn *c, enum side side)
 static void on_beat(evutil_socket_t fd, short what, void *ctx)
 {
     struct proxy_conn *c = ctx;
-    proxy_server_look_at_clock(c->server);
-    session_touch(&c->session);
-    proxy_server_wake(c->server);
+    proxy_conn_touch(c);
     if (is_silent(c, SIDE_CLIENT)) {
         lost(c, SIDE_CLIENT);
         return;

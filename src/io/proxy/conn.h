@@ -52,6 +52,9 @@ void proxy_conn_new(struct proxy_server *s, int fd, const union address *peer, b
 int proxy_conn_join(struct proxy_conn *c, int fd, SSL *ssl) MUST_CHECK;
 /* Cuts it; what was in flight is put back. */
 void proxy_conn_free(struct proxy_conn *c);
+
+/* Begins the handling of an event: reads the clock, and has the connection flushed at the end of the turn. */
+void proxy_conn_touch(struct proxy_conn *c);
 /* The end of a turn: sends what can be sent, goes on with an end. The connection may be gone. */
 void proxy_conn_flush(struct proxy_conn *c);
 /* The server is shut: says goodbye to a client with nothing in flight, and to one that only publishes when nobody has
@@ -87,8 +90,6 @@ struct proxy_server {
     char bytes[PROXY_READ_BYTES]; /* what is being read: each read is handled before the next */
 };
 
-/* Something is to be done at the end of this turn. */
-void proxy_server_wake(struct proxy_server *s);
 /* The time of this turn. */
 void proxy_server_look_at_clock(struct proxy_server *s);
 /* Before a name is asked for: as the system's files say by now. */

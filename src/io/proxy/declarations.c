@@ -70,7 +70,6 @@ int declarations_note(struct call *c, struct named_queue named)
                               .n = arguments.n};
     if (arguments.n > 0)
         memcpy(d->arguments, arguments.p, arguments.n);
-    list_init(&d->node);
     list_push_back(&c->ch->declarations, &d->node);
     c->s->declaration_bytes += sizeof *d + d->n;
     *bits = (char)(*bits & ~NOWAIT);

@@ -114,7 +114,7 @@ int chan_tell_unknown_tag(struct chan *ch, struct args *close)
     uint32_t method = args_u32(close);
     char text[sizeof words + 24];
     snprintf(text, sizeof text, "%s %" PRIu64, words, NO_TAG);
-    if (close->cut || !text_equal(said, text_of(text)))
+    if (close->cut || !text_is(said, text))
         return FORWARD;
     snprintf(text, sizeof text, "%s %" PRIu64, words, ch->unknown_tag);
     session_touch(ch->session);

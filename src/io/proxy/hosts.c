@@ -71,9 +71,7 @@ static void on_connected(void *ctx, const struct connector_result *result)
     struct proxy_server *s = c->server;
     SSL *ssl = NULL;
     c->connector = NULL;
-    proxy_server_look_at_clock(s);
-    session_touch(&c->session);
-    proxy_server_wake(s);
+    proxy_conn_touch(c);
     if (fd < 0) {
         failed(c, host, result->error);
         return;

@@ -19,7 +19,7 @@ enum { MOST_ARGUMENT_BYTES = 1024 };
 static bool find_argument(struct text arguments, const char *name, struct header *out)
 {
     for (size_t at = 0; header_next(arguments, true, &at, out) == 0;)
-        if (text_equal(out->name, text_of(name)))
+        if (text_is(out->name, name))
             return true;
     return false;
 }
@@ -130,7 +130,7 @@ int local_get(struct chan *ch, struct proxy_queue *q, bool no_ack)
 
 bool local_is_sync(struct text consumer_tag)
 {
-    return text_equal(consumer_tag, text_of(SYNC_TAG));
+    return text_is(consumer_tag, SYNC_TAG);
 }
 
 /* ---- changes from the service's side; what cannot be sent now is tried again at the next review ---- */

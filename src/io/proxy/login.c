@@ -22,7 +22,7 @@ static struct text find(struct text table, const char *name)
 {
     struct header h;
     for (size_t at = 0; header_next(table, true, &at, &h) == 0;)
-        if (text_equal(h.name, text_of(name)) && h.type == 'S')
+        if (text_is(h.name, name) && h.type == 'S')
             return h.value;
     return (struct text){NULL, 0};
 }
@@ -31,10 +31,10 @@ static bool has_capability(struct text properties, const char *name)
 {
     struct header table, h;
     for (size_t at = 0; header_next(properties, true, &at, &table) == 0;) {
-        if (table.type != 'F' || !text_equal(table.name, text_of("capabilities")))
+        if (table.type != 'F' || !text_is(table.name, "capabilities"))
             continue;
         for (size_t in = 0; header_next(table.value, true, &in, &h) == 0;)
-            if (text_equal(h.name, text_of(name)))
+            if (text_is(h.name, name))
                 return h.type == 't' && h.value.p[0] != 0;
     }
     return false;
@@ -58,11 +58,11 @@ static struct text plain_user(struct text response)
 /* Who logs in without a name is guest to RabbitMQ 4, unless it is told otherwise. */
 static struct text user_of(struct text mechanism, struct text response)
 {
-    if (text_equal(mechanism, text_of("ANONYMOUS")))
+    if (text_is(mechanism, "ANONYMOUS"))
         return text_of("guest");
-    if (text_equal(mechanism, text_of("PLAIN")))
+    if (text_is(mechanism, "PLAIN"))
         return plain_user(response);
-    if (text_equal(mechanism, text_of("AMQPLAIN")))
+    if (text_is(mechanism, "AMQPLAIN"))
         return find(response, "LOGIN");
     return (struct text){NULL, 0};
 }
@@ -82,8 +82,8 @@ int login_start_ok(struct call *c)
     keep(s->product, sizeof s->product, product);
     keep(s->name, sizeof s->name, find(properties, "connection_name"));
     s->hears_cancel = has_capability(properties, "consumer_cancel_notify");
-    s->acks_early = text_equal(product, text_of(CELERY)) && !s->context->options.celery_acks_late;
-    if (s->local || s->context->options.guest_anyone || !text_equal(user, text_of("guest")))
+    s->acks_early = text_is(product, CELERY) && !s->context->options.celery_acks_late;
+    if (s->local || s->context->options.guest_anyone || !text_is(user, "guest"))
         return FORWARD;
     s->context->stats.refused_guest++;
     int r = session_refuse(s, ACCESS_REFUSED,

@@ -42,7 +42,7 @@ int permission_on_start(struct call *c)
     args_u16(&c->a);
     struct text properties = args_long(&c->a);
     for (size_t at = 0; !c->a.cut && header_next(properties, true, &at, &h) == 0;) {
-        if (h.type != 'S' || !text_equal(h.name, text_of("version")))
+        if (h.type != 'S' || !text_is(h.name, "version"))
             continue;
         struct server_version v = server_version_parse(h.value);
         c->s->may_ignore_global = server_version_at_least(v, 4, 3);

@@ -66,12 +66,12 @@ static bool parse_port(struct text word, uint64_t *out)
 static int parse_line(struct preamble *p, struct text line)
 {
     struct text protocol = next_word(&line);
-    if (text_equal(protocol, text_of("UNKNOWN"))) {
+    if (text_is(protocol, "UNKNOWN")) {
         p->origin = PREAMBLE_UNKNOWN;
         return 0;
     }
-    int family = text_equal(protocol, text_of("TCP4")) ? AF_INET : AF_INET6;
-    if (family == AF_INET6 && !text_equal(protocol, text_of("TCP6")))
+    int family = text_is(protocol, "TCP4") ? AF_INET : AF_INET6;
+    if (family == AF_INET6 && !text_is(protocol, "TCP6"))
         return fail(p, "the PROXY protocol header names a protocol other than TCP4 or TCP6");
     struct in6_addr source;
     struct in6_addr destination;

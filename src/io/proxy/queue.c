@@ -53,7 +53,7 @@ static struct queue_name *find_name(struct proxy_context *w, const char *vhost, 
     struct list *bucket = bucket_of(w, vhost, name);
     for (struct list *node = bucket->next; node != bucket; node = node->next) {
         struct queue_name *n = LIST_ENTRY(node, struct queue_name, bucket);
-        if ((n->kind == QUEUE_INTAKE || !only_intakes) && text_equal(name, text_of(n->text)) &&
+        if ((n->kind == QUEUE_INTAKE || !only_intakes) && text_is(name, n->text) &&
             strcmp(vhost, n->queue->vhost) == 0)
             return n;
     }
@@ -224,7 +224,6 @@ static struct queue_use *use_new(struct chan *ch, struct proxy_queue *q)
     if (use == NULL)
         return NULL;
     use->queue = q;
-    list_init(&use->node);
     list_push_front(&ch->uses, &use->node);
     ch->n_uses++;
     q->n_uses++;

@@ -34,11 +34,6 @@ int queue_on_declare(struct call *c)
     return declarations_note(c, c->ch->declared);
 }
 
-static uint32_t without(uint32_t all, uint32_t some)
-{
-    return all > some ? all - some : 0;
-}
-
 /* Takes the service's subscriptions out of RabbitMQ's count. If they have changed since the request, RabbitMQ may have
  * counted before or after that. The result is then the possible number that is nearest to the last one. */
 static uint32_t count_elsewhere(const struct chan *ch, const struct proxy_queue *q, uint32_t all)

@@ -397,13 +397,11 @@ size_t proxy_server_clients(const struct proxy_server *s, size_t offset, size_t 
                             void (*each)(void *ctx, const struct proxy_client_row *row), void *ctx)
 {
     size_t i = 0, n = 0;
-    for (const struct list *node = s->conns.next; node != &s->conns && n < limit;
+    for (struct list *node = s->conns.next; node != &s->conns && n < limit;
          node = node->next, i++) {
         if (i < offset)
             continue;
-        struct proxy_client_row row =
-            row_of((const struct proxy_conn *)(const void *)((const char *)node -
-                                                             offsetof(struct proxy_conn, node)));
+        struct proxy_client_row row = row_of(LIST_ENTRY(node, struct proxy_conn, node));
         each(ctx, &row);
         n++;
     }

@@ -118,7 +118,7 @@ void proxy_server_free(struct proxy_server *s);
 /* "127.0.0.1:5673", with the port that the system chose. */
 const char *proxy_server_address(const struct proxy_server *s);
 
-/* Messages have become available: hands them to those who wait, later in this turn. Cheap. */
+/* Something is to be done at the end of this turn, such as handing new messages to those who wait. Cheap. */
 void proxy_server_wake(struct proxy_server *s);
 
 /* Call it once a second. It reviews each queue, enforces the consumer timeouts, gives up lost tasks, and checks that

@@ -2,6 +2,7 @@
 #include "io/proxy/conn.h"
 #include "io/proxy/hosts.h"
 #include "io/proxy/local.h"
+#include "base/num.h"
 
 int proxy_server_serve(struct proxy_server *s, const struct proxy_service *service,
                        struct proxy_queue **out)
@@ -85,7 +86,7 @@ void proxy_server_offer_again(struct proxy_server *s)
 
 static uint32_t room_in(uint32_t window, uint32_t used)
 {
-    return window > used ? window - used : 0;
+    return without(window, used);
 }
 
 uint64_t proxy_queue_free_slots(const struct proxy_queue *q)

@@ -28,7 +28,7 @@ struct proxy_consumer *trial_find(struct chan *ch, struct text tag)
 {
     for (struct list *node = ch->consumers.next; node != &ch->consumers; node = node->next) {
         struct proxy_consumer *c = LIST_ENTRY(node, struct proxy_consumer, node);
-        if (c->trial.stage != TRIAL_NONE && text_equal(tag, text_of(c->trial.tag)))
+        if (c->trial.stage != TRIAL_NONE && text_is(tag, c->trial.tag))
             return c;
     }
     return NULL;

@@ -8,6 +8,7 @@
 #include "io/amqp/queue_facts.h"
 #include "io/os/clock.h"
 #include "live.h"
+#include "daemon/serve/listeners.h"
 
 #define INTAKE "b.intake"
 #define PARKED "b.parked"
