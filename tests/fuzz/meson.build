@@ -6,14 +6,14 @@ if fuzz_engine and cc.get_id() != 'clang'
 endif
 
 # A server with one connection, for the targets that speak to it.
-rpc_world_lib = static_library('rpc_world', 'rpc_world.c', dependencies: [rpc_dep, broker_dep],
+rpc_world_lib = static_library('rpc_world', 'rpc_world.c', dependencies: [rpc_dep, broker_check_dep],
   include_directories: tests_inc)
-rpc_world_dep = declare_dependency(link_with: rpc_world_lib, dependencies: [rpc_dep, broker_dep])
+rpc_world_dep = declare_dependency(link_with: rpc_world_lib, dependencies: [rpc_dep, broker_check_dep])
 
 # name: the archives it exercises
 fuzz_targets = {
   'amqp': amqp_dep,
-  'broker': broker_dep,
+  'broker': broker_check_dep,
   'bulletin': replica_dep,
   'config': config_dep,
   'copy': amqp_dep, # not the whole daemon

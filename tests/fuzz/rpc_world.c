@@ -1,6 +1,6 @@
 #include "fuzz/rpc_world.h"
 
-#include "core/broker/broker_check.h"
+#include "lib/broker_check.h"
 
 #include <fcntl.h>
 #include <stdlib.h>

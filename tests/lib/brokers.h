@@ -2,7 +2,7 @@
 #ifndef HARBINGER_TESTS_BROKERS_H
 #define HARBINGER_TESTS_BROKERS_H
 
-#include "core/broker/broker_check.h"
+#include "lib/broker_check.h"
 #include "harbinger/broker.h"
 #include "lib/keys.h"
 

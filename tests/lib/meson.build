@@ -28,6 +28,10 @@ rpc_client = executable('rpc_client', 'rpc_client.c', dependencies: client_dep,
 broker_model_lib = static_library('broker_model', 'broker_model.c', include_directories: [tests_inc, public_inc])
 broker_model_dep = declare_dependency(link_with: broker_model_lib, include_directories: tests_inc)
 
+# The broker's invariants.
+broker_check_lib = static_library('broker_check', 'broker_check.c', include_directories: tests_inc, dependencies: broker_dep)
+broker_check_dep = declare_dependency(link_with: broker_check_lib, include_directories: tests_inc, dependencies: broker_dep)
+
 worker = executable('worker', 'worker.c', dependencies: client_dep)
 
 slowsync = shared_module('slowsync', 'slowsync.c', name_prefix: 'lib', override_options: 'b_sanitize=none')

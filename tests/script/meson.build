@@ -8,7 +8,7 @@ foreach name : ['boundaries', 'eviction', 'hysteresis', 'prediction', 'size_bins
     args: [run_predictor, meson.current_source_dir() / name + '.script'], suite: 'script')
 endforeach
 
-run_broker = executable('run_broker', 'run_broker.c', dependencies: [broker_dep],
+run_broker = executable('run_broker', 'run_broker.c', dependencies: [broker_check_dep],
   include_directories: tests_inc)
 
 foreach name : [

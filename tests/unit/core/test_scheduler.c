@@ -1,6 +1,6 @@
 #include "core/pipeline/scheduler.h"
 
-#include "core/broker/broker_check.h"
+#include "lib/broker_check.h"
 #include "lib/testmain.h"
 
 #include <string.h>

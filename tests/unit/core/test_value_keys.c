@@ -2,7 +2,7 @@
 #include "core/predict/value_key.h"
 
 #include "base/rng.h"
-#include "core/broker/broker_check.h"
+#include "lib/broker_check.h"
 #include "core/broker/owner.h"
 #include "core/pipeline/saved.h"
 #include "core/pipeline/scheduler.h"

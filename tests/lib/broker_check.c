@@ -1,4 +1,4 @@
-#include "core/broker/broker_check.h"
+#include "lib/broker_check.h"
 
 #include "core/broker/broker_internal.h"
 
