@@ -9,7 +9,7 @@ const struct command commands[] = {
      "Over HTTP, the command prints one screen of 'harbinger top', or /status with --json. It "
      "uses\n"
      "gRPC with --connect, or if the daemon has that port at its default address. Then it shows\n"
-     "one queue, with these columns:\n"
+     "each queue's totals, and one queue with these columns:\n"
      "waiting     jobs on the level\n"
      "promoted    those of them that aging has moved up\n"
      "oldest      how long the level's next job has waited since its arrival\n"
@@ -59,7 +59,8 @@ const struct command commands[] = {
      "keeps each of the intake's rules. Changes nothing. Policies and consumers are checked only\n"
      "with management.uri. With a list of queues, it checks all named entries, or the one that\n"
      "--queue selects. It also warns about public ports that have no token or TLS, about a\n"
-     "running daemon that does not order a queue's jobs, and about Celery's task events.\n"
+     "running daemon that does not order a queue's jobs, about jobs that wait without a consumer,\n"
+     "and about Celery's task events.\n"
      "Exit status: 0 no problem, 1 a problem was found, 3 no problem was found, but the check is\n"
      "incomplete. Warnings do not change it.\n",
      cli_check_options, cli_check, true, .operands = OPERANDS_NONE},
@@ -93,11 +94,10 @@ const struct command commands[] = {
      cli_jobs_options, cli_jobs, true, .operands = OPERANDS_NONE},
     {"keys", "[-c FILE] [--queue NAME] [--sort FIELD] [--limit N] [--json | --export static]",
      "list the keys with their durations, waits and levels",
-     "Without --queue, the table covers all queues, and --json and --export the first one.\n"
+     "Without --queue, the table and --json cover all queues, and --export the first one. --json\n"
+     "and 'harbinger why' show more of each key.\n"
      "samples   durations learned\n"
-     "wait      the median and the p99 of its recent jobs' waits\n"
-     "jobs      jobs that have arrived since the daemon started\n"
-     "source    where the label was found\n"
+     "wait      the median of its recent jobs' waits\n"
      "p99       the duration at the quantile predictor.spread_quantile\n"
      "level     the level that the key's next job would get in mode: predictive, and why\n"
      "--export static prints the levels as the section static of the configuration, for mode: "

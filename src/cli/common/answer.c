@@ -53,6 +53,14 @@ void answer_print_name(const json_t *queue)
     answer_write_name(stdout, answer_text(queue, "queue"), answer_text(queue, "vhost"));
 }
 
+void answer_print_time(const json_t *key, const char *member)
+{
+    char text[32] = "-";
+    if (json_is_number(json_object_get(key, member)) && answer_number(key, "samples") > 0)
+        cli_format_ms(answer_number(key, member), text);
+    printf(" %7s", text);
+}
+
 void answer_print_field(const char *before, const json_t *field)
 {
     char shortest[32], longest[32];

@@ -88,32 +88,22 @@ int server_set_queue(struct server *s, const char *vhost, const char *queue)
     return CLI_OK;
 }
 
-/* A call that names no queue goes to the first named one with backend: harbinger. */
-static void name_other_queues(const struct conf *c)
+json_t *server_queues(const HarbingerRpc__StatsResponse *stats)
 {
-    const struct conf_entry *first = NULL;
-    size_t n = 0;
-    for (size_t i = 0; i < c->queues.n; i++) {
-        const struct conf_entry *e = &c->queues.v[i];
-        if (conf_entry_backend(c, e) == CONF_BACKEND_HARBINGER && e->name != NULL && first == NULL)
-            first = e;
-        else
-            n++;
+    json_t *all = json_array();
+    for (size_t i = 0; i < stats->n_queues; i++) {
+        const HarbingerRpc__QueueStats *q = stats->queues[i];
+        json_array_append_new(all, json_pack("{s:s, s:s, s:I, s:I}", "name", q->name, "vhost",
+                                             q->vhost, "waiting", (json_int_t)q->waiting,
+                                             "in_flight", (json_int_t)q->in_flight));
     }
-    if (first == NULL || n == 0)
-        return;
-    fprintf(stderr,
-            "harbinger: the answer is only about the queue '%s'; add --queue NAME for another\n",
-            first->name);
-    queue_print_entries(c);
+    return all;
 }
 
 int server_open_for_queue(struct server *s, const struct daemon_port *port)
 {
     const struct args *w = s->words;
     int code = server_open(s, port);
-    if (code == CLI_OK && port != NULL && !args_given(w, "queue") && !args_given(w, "vhost"))
-        name_other_queues(&w->daemon->conf);
     return code != CLI_OK
                ? code
                : server_set_queue(s, args_text(w, "vhost", NULL), args_text(w, "queue", NULL));

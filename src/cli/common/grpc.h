@@ -4,7 +4,10 @@
 
 #include "cli/common/daemon_ports.h"
 #include "cli/common/queue_choice.h"
+#include "client/admin.h"
 #include "client/peer.h"
+
+#include <jansson.h>
 
 /* The rows of such a command. */
 #define SERVER_OPTIONS                                                                        \
@@ -33,7 +36,7 @@ struct server {
 /* Prepares the connection. `port` applies where neither the command line nor the environment says otherwise, and must
  * outlive `s`. With NULL, the default address applies. */
 int server_open(struct server *s, const struct daemon_port *port) MUST_CHECK;
-/* The same, for the queue of --queue and --vhost. Without --queue it names the queues that are left out. */
+/* The same, for the queue of --queue and --vhost. */
 int server_open_for_queue(struct server *s, const struct daemon_port *port) MUST_CHECK;
 /* Without -c and --set, a daemon that answers at the default address comes before that of the default file, because
  * scripts rely on reaching it. Opens that daemon, or leaves s->peer NULL if the configuration decides. */
@@ -46,6 +49,10 @@ void server_close(struct server *s);
 /* Names the queue in all further calls. Either text may be NULL, and both must outlive `s`. Returns CLI_OK,
  * or an exit code after printing the reason. */
 int server_set_queue(struct server *s, const char *vhost, const char *queue) MUST_CHECK;
+
+/* Returns a new array of the daemon's queues, with `name`, `vhost`, `waiting` and `in_flight`. The first is the one that
+ * answers the calls. It is empty for a daemon of an older release. */
+json_t *server_queues(const HarbingerRpc__StatsResponse *stats);
 
 /* Whether --connect or HARBINGER_CONNECT gives the address. */
 bool server_is_named(const struct args *w);

@@ -21,7 +21,8 @@ int queue_options_check(const struct args *w)
     return CLI_OK;
 }
 
-void queue_print_entries(const struct conf *c)
+/* Follows a message about the choice with what there is to choose from. */
+static int show_entries(const struct conf *c)
 {
     const struct conf_entries *list = &c->queues;
     fprintf(stderr, "%s lists%s\n", c->name, list->n > 0 ? ":" : " no queue");
@@ -32,12 +33,6 @@ void queue_print_entries(const struct conf *c)
     }
     if (list->n > MAX_SHOWN)
         fprintf(stderr, "  and %zu more\n", list->n - MAX_SHOWN);
-}
-
-/* Follows a message about the choice with what there is to choose from. */
-static int show_entries(const struct conf *c)
-{
-    queue_print_entries(c);
     return CLI_USAGE;
 }
 

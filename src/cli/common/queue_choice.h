@@ -44,9 +44,6 @@ int queue_choose_one(const struct args *w, const struct conf *c, struct conf *ou
 /* The same, but it first loads the configuration as rabbit_conf does. */
 int queue_load_one(const struct args *w, bool files, struct conf *out) MUST_CHECK;
 
-/* Lists the entries of `queues:` on standard error. */
-void queue_print_entries(const struct conf *c);
-
 /* Prints "queue 'NAME' in vhost 'VHOST'" on standard output. */
 void queue_print(const struct chosen_queue *q);
 

@@ -54,6 +54,12 @@ json_t *served_queue_get(const struct args *w, const json_t *queue, const char *
     return http_get(&about, path, code);
 }
 
+void served_queue_tag(const json_t *queue, json_t *answer)
+{
+    (void)json_object_set(answer, "queue", json_object_get(queue, "name"));
+    (void)json_object_set(answer, "vhost", json_object_get(queue, "vhost"));
+}
+
 static void print_name(FILE *f, const char *before, const json_t *queue, const char *after)
 {
     fputs(before, f);

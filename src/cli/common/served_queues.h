@@ -12,6 +12,9 @@ json_t *served_queues(const struct args *w, int *code);
 /* As http_get, about an element of that array. */
 json_t *served_queue_get(const struct args *w, const json_t *queue, const char *path, int *code);
 
+/* Gives an answer about an element the members `queue` and `vhost`. Does nothing for null. */
+void served_queue_tag(const json_t *queue, json_t *answer);
+
 /* Prints a line "queue 'NAME' in vhost 'VHOST':" on standard output. Prints nothing for null. */
 void served_queue_print(const json_t *queue);
 /* Says on standard error that the output is only about the first of the queues, and names the others, if there are any. */

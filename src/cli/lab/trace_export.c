@@ -16,8 +16,9 @@ const struct command_option cli_trace_export_options[] = {
 static bool is_formula(struct text name)
 {
     double number;
-    return strchr("=+-@", name.p[0]) != NULL && value_plain(name, &number) < 0 &&
-           !text_equal(text_cut(&name, '/'), text_of("-"));
+    if (name.p[0] == '-' && (name.n == 1 || name.p[1] == '/'))
+        return false;
+    return strchr("=+-@", name.p[0]) != NULL && value_plain(name, &number) < 0;
 }
 
 /* Names are always quoted. They contain no control characters, so each job stays on one line. */

@@ -31,6 +31,7 @@ struct hold_report {
     json_t *states;                 /* objects: instance, state, obstacle, reason */
     json_t *warnings;               /* objects: where, what, fix */
     char unknown[704];              /* why some daemon's state is missing, or "" */
+    size_t n_queues;                /* that were checked */
 };
 
 static void append(json_t *to, json_t *entry, const struct conf *c)
@@ -133,6 +134,19 @@ static void propose_events(struct rabbit *r, const struct evidence *e, json_t *w
     json_decref(warning);
 }
 
+/* This is only a warning, because the workers may not have started yet, or may be scaled to zero. Harbinger stops
+ * consuming a queue that has no workers, except with the sidecar, whose work queue then gets a finding. */
+static void warn_of_backlog(struct rabbit *r, const struct evidence *e, struct hold_report *h)
+{
+    struct queue_count count;
+    char what[80];
+    if (e->found[0].away || link_is_blocked(r->link) ||
+        !ask_count(r, r->conf->intake.queue, &count) || count.ready == 0 || count.consumers > 0)
+        return;
+    (void)snprintf(what, sizeof what, "has no consumer, and jobs wait (%" PRIu32 ")", count.ready);
+    warn(h, r->conf, what, "start the workers, or look at their autoscaler");
+}
+
 /* Returns whether RabbitMQ could be reached. */
 static bool check(const struct conf *c, struct verdict *v, struct hold_report *hold)
 {
@@ -155,6 +169,7 @@ static bool check(const struct conf *c, struct verdict *v, struct hold_report *h
     bool reached = r.up || r.why.code == ERR_REFUSED;
     if (is_collected) {
         propose_events(&r, &e, hold->warnings);
+        warn_of_backlog(&r, &e, hold);
         hold_report_add(hold, &r);
     }
     rabbit_close(&r);
@@ -169,56 +184,71 @@ struct column {
     const char *before, *member;
 };
 
-/* The last column has no member. */
-static void print_entries(const json_t *entries, const struct column *columns)
+static bool is_same_line(const json_t *a, const json_t *b, const struct column *c)
 {
-    for (size_t i = 0; i < json_array_size(entries); i++) {
+    while (c->member != NULL && strcmp(answer_text(a, c->member), answer_text(b, c->member)) == 0)
+        c++;
+    return c->member == NULL;
+}
+
+/* The last column has no member. A line that several entries have is printed once. If more than one queue was checked,
+ * it ends with the queues that it is about. */
+static void print_entries(const json_t *entries, const struct column *columns, size_t n_queues)
+{
+    size_t i, k;
+    const json_t *entry, *other;
+    json_array_foreach(entries, i, entry)
+    {
+        size_t n_same = 0, n_before = 0;
+        json_array_foreach(entries, k, other)
+        {
+            n_same += is_same_line(entry, other, columns);
+            n_before = k < i ? n_same : n_before;
+        }
+        if (n_before > 0)
+            continue;
         for (const struct column *c = columns; c->member != NULL; c++)
-            answer_print_text(c->before, json_array_get(entries, i), c->member);
+            answer_print_text(c->before, entry, c->member);
+        if (n_queues > 1 && n_same == n_queues)
+            printf("; for all %zu queues", n_queues);
+        else if (n_queues > 1)
+            json_array_foreach(entries, k, other) if (is_same_line(entry, other, columns))
+                answer_print_text(k == i ? "; for " : ", ", other, "queue");
         puts("");
     }
 }
 
-static void print_states(const struct hold_report *h)
+/* The findings are printed already. */
+static void print_rest(const struct verdict *v, const struct hold_report *h, const json_t *warnings)
 {
-    static const struct column state[] = {{"state: ", "state"},
-                                          {", queue ", "queue"},
-                                          {", daemon ", "instance"},
-                                          {", obstacle ", "obstacle"},
-                                          {0}};
-    print_entries(h->states, state);
+    static const struct column unseen[] = {{"not checked: ", "what"}, {": ", "why"}, {0}};
+    static const struct column rule[] = {
+        {"rule: ", "rule"}, {": ", "state"}, {": ", "detail"}, {0}};
+    static const struct column state[] = {
+        {"state: ", "state"}, {", daemon ", "instance"}, {", obstacle ", "obstacle"}, {0}};
+    static const struct column warning[] = {
+        {"warning: ", "where"}, {": ", "what"}, {"; fix: ", "fix"}, {0}};
+    print_entries(v->unseen, unseen, h->n_queues);
+    print_entries(v->rules, rule, h->n_queues);
+    print_entries(h->states, state, h->n_queues);
     if (h->unknown[0] != '\0') {
         fputs("state: unknown, see 'harbinger top': ", stdout);
         cli_print_string(h->unknown, SIZE_MAX);
         puts("");
     }
+    print_entries(warnings, warning, 1);
 }
 
-static void print(const struct verdict *v)
-{
-    static const struct column finding[] = {{"", "where"}, {": ", "what"}, {"; fix: ", "fix"}, {0}};
-    static const struct column unseen[] = {{"not checked: ", "what"}, {": ", "why"}, {0}};
-    static const struct column rule[] = {
-        {"rule: ", "rule"}, {": ", "state"}, {": ", "detail"}, {0}};
-    print_entries(v->findings, finding);
-    print_entries(v->unseen, unseen);
-    print_entries(v->rules, rule);
-}
-
-static void print_conclusion(const struct verdict *v, const char *configuration)
+static void print_conclusion(const struct verdict *v, const json_t *warnings,
+                             const char *configuration)
 {
     if (!verdict_is_complete(v))
         printf("%s: %sthe check is incomplete; each \"not checked\" line says what it needs\n",
                configuration, json_array_size(v->findings) == 0 ? "no finding so far, but " : "");
     else if (json_array_size(v->findings) == 0)
-        printf("%s: nothing wrong found\n", configuration);
-}
-
-static void print_warnings(const json_t *warnings)
-{
-    static const struct column warning[] = {
-        {"warning: ", "where"}, {": ", "what"}, {"; fix: ", "fix"}, {0}};
-    print_entries(warnings, warning);
+        printf("%s: %s\n", configuration,
+               json_array_size(warnings) > 0 ? "no finding, but see each \"warning\" line"
+                                             : "nothing wrong found");
 }
 
 static void print_json(const struct verdict *v, json_t *hold, json_t *warnings,
@@ -246,21 +276,19 @@ static void add_entries(struct verdict *all, json_t *to, json_t *entries,
     all->incomplete |= json_array_extend(to, entries) < 0;
 }
 
-/* Moves a verdict into `all`, and prints it unless JSON is wanted. `q` is the listed queue that it is about,
+/* Moves a verdict into `all`, and prints its findings unless JSON is wanted. `q` is the listed queue that it is about,
  * or NULL. */
 static void report(const struct args *w, struct verdict *v, const struct chosen_queue *q,
                    struct verdict *all)
 {
-    size_t n =
-        json_array_size(v->findings) + json_array_size(v->unseen) + json_array_size(v->rules);
-    if (!args_given(w, "json")) {
+    static const struct column finding[] = {{"", "where"}, {": ", "what"}, {"; fix: ", "fix"}, {0}};
+    if (!args_given(w, "json") && json_array_size(v->findings) > 0) {
         if (q != NULL) {
             queue_print(q);
-            puts(n > 0 ? ":" : ": ok");
+            puts(":");
         }
-        print(v);
-        if (q != NULL && n > 0)
-            puts("");
+        print_entries(v->findings, finding, 1);
+        fputs(q != NULL ? "\n" : "", stdout);
     }
     add_entries(all, all->findings, v->findings, q);
     add_entries(all, all->unseen, v->unseen, q);
@@ -299,10 +327,9 @@ static int check_queues(const struct args *w, const struct conf *c, struct verdi
 {
     struct queue_choice choice;
     int code = queue_choose(w, c, &choice);
-    size_t n_checked = 0;
-    for (bool reached = code == CLI_OK; reached && n_checked < choice.n; n_checked++)
-        reached = check_queue(w, c, &choice.v[n_checked], all, hold);
-    if (n_checked < choice.n)
+    for (bool reached = code == CLI_OK; reached && hold->n_queues < choice.n; hold->n_queues++)
+        reached = check_queue(w, c, &choice.v[hold->n_queues], all, hold);
+    if (hold->n_queues < choice.n)
         verdict_unseen(general, "the other queues", "RabbitMQ cannot be reached");
     if (choice.omits_globs)
         verdict_unseen(general, "the queues that only a match entry covers",
@@ -323,9 +350,8 @@ static int conclude(const struct args *w, const struct verdict *all, const struc
     if (args_given(w, "json")) {
         print_json(all, hold->states, warnings, configuration);
     } else {
-        print_states(hold);
-        print_warnings(warnings);
-        print_conclusion(all, configuration);
+        print_rest(all, hold, warnings);
+        print_conclusion(all, warnings, configuration);
     }
     return json_array_size(all->findings) > 0 ? CLI_FAILED
            : verdict_is_complete(all)         ? CLI_OK
@@ -337,7 +363,7 @@ int cli_check(struct args *w)
     struct conf conf;
     struct conf_errors errors = {0};
     struct verdict general, all;
-    struct hold_report hold = {&conf, json_array(), json_array(), ""};
+    struct hold_report hold = {&conf, json_array(), json_array(), "", 0};
     verdict_init(&general);
     verdict_init(&all);
 

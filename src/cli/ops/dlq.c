@@ -5,6 +5,7 @@
 #include "base/num.h"
 #include "cli/common/cli.h"
 #include "cli/common/grpc.h"
+#include "cli/common/served_queues.h"
 #include "cli/ops/commands.h"
 #include "client/admin.h"
 #include "io/grpc/harbinger.pb-c.h"
@@ -29,9 +30,24 @@ static const char *choice(const struct args *w, int n_options)
     return one && (n_options == 1 || id[0] != '\0') ? id : NULL;
 }
 
+/* A call that names no queue is about the daemon's default queue. A failure is left to the command's own call. */
+static void name_other_queues(const struct server *s)
+{
+    HarbingerRpc__StatsResponse *stats;
+    struct hb_rpc_error e;
+    if (args_given(s->words, "queue") || admin_stats(s->peer, &stats, &e) != HB_RPC_OK)
+        return;
+    json_t *queues = server_queues(stats);
+    served_queues_name_others(queues);
+    json_decref(queues);
+    harbinger_rpc__stats_response__free_unpacked(stats, NULL);
+}
+
 static int find_daemon(struct server *s)
 {
     int code = server_find(s);
+    if (code == CLI_OK && s->peer != NULL)
+        name_other_queues(s);
     if (code != CLI_OK || s->peer != NULL)
         return code;
     fprintf(

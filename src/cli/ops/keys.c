@@ -23,6 +23,7 @@ const struct command_option cli_keys_options[] = {
 };
 
 enum { USUAL = 1000, MOST = 10000 }; /* what /keys has unasked, and at all */
+enum { KEY_WIDTH = 29 };             /* with it, the table fits 80 columns */
 
 /* What can be sorted by, and in which direction. */
 static const struct field {
@@ -38,9 +39,7 @@ static const struct field *sorted_by;
 
 static int compare_texts(const json_t *x, const json_t *y, const char *member)
 {
-    const char *text_x = json_string_value(json_object_get(x, member));
-    const char *text_y = json_string_value(json_object_get(y, member));
-    return text_x != NULL && text_y != NULL ? strcmp(text_x, text_y) : 0;
+    return strcmp(answer_text(x, member), answer_text(y, member));
 }
 
 static int compare(const void *a, const void *b)
@@ -77,36 +76,22 @@ static json_t *sort(const json_t *keys)
     return out;
 }
 
-static void print_wait(const json_t *k, const char *member)
-{
-    if (json_is_number(json_object_get(k, member)))
-        printf(" %12.1f", answer_number(k, member));
-    else
-        printf(" %12s", "-");
-}
-
-/* `rank`: the member that says who goes first, level or class. */
+/* `rank`: the member that says who goes first, level or class. A long key gets a line of its own instead of being cut,
+ * because other commands take it as an argument. */
 static void print_key(const json_t *k, const char *rank)
 {
-    const char *key = http_key_name(k);
-    const char *source = json_string_value(json_object_get(k, "source"));
-    const char *reason = json_string_value(json_object_get(k, "reason"));
-    char age[32];
-    cli_format_age((int64_t)(answer_number(k, "age_s") * 1000), age);
-    size_t columns = cli_print_string(key, 60);
-    printf("%*s %9.0f ", (int)(columns < 32 ? 32 - columns : 0), "", answer_number(k, "samples"));
-    if (answer_number(k, "samples") > 0)
-        printf("%12.1f %12.1f", answer_number(k, "median_ms"), answer_number(k, "tail_ms"));
-    else
-        printf("%12s %12s", "-", "-");
-    printf(" %12.1f %5.0f  %-12s %8s", answer_number(k, "estimate_ms"), answer_number(k, rank),
-           reason, age);
-    print_wait(k, "wait_median_ms");
-    print_wait(k, "wait_p99_ms");
-    printf(" %9.0f  ", answer_number(k, "jobs"));
-    source = source != NULL ? source : "-";
-    cli_print_string(source, 80);
-    answer_print_field("; split by ", json_object_get(k, "field"));
+    size_t columns = cli_print_string(http_key_name(k), SIZE_MAX);
+    if (columns > KEY_WIDTH) {
+        puts("");
+        columns = 0;
+    }
+    printf("%*s %8.0f", KEY_WIDTH - (int)columns, "", answer_number(k, "samples"));
+    answer_print_time(k, "median_ms");
+    answer_print_time(k, "tail_ms");
+    answer_print_time(k, "wait_median_ms");
+    printf(" %5.0f", answer_number(k, rank));
+    answer_print_text(" ", k, "reason");
+    answer_print_field("\n  split by ", json_object_get(k, "field"));
     puts("");
 }
 
@@ -117,7 +102,7 @@ static void print_ignored_labels(const json_t *ignored)
         return;
     printf("The labels of %.0f jobs were ignored because ", answer_number(ignored, "jobs"));
     cli_print_string(source, 80);
-    puts(" keeps producing new values. Set key.label to a source without ids.");
+    puts(" keeps producing new values.\nSet key.label to a source without ids.");
 }
 
 /* ---- --export static: what was learned, as a map that could be written by hand ---- */
@@ -196,53 +181,67 @@ static int export_static(const json_t *keys)
 
 /* ---- the command ---- */
 
-static int print(const struct args *w, const json_t *all, const json_t *keys)
+static void print_table(const json_t *all, const json_t *keys)
 {
-    if (args_given(w, "export"))
-        return export_static(keys);
-    if (args_given(w, "json")) {
-        answer_dump(keys, JSON_INDENT(2));
-        return CLI_OK;
-    }
     const char *rank = http_says_by_keys(all) ? "class" : "level";
-    printf("%-32s %9s %12s %12s %12s %5s  %-12s %8s %12s %12s %9s  %s\n", "key", "samples",
-           "median ms", "p99 ms", "estimate ms", rank, "why", "active", "wait ms", "p99 wait ms",
-           "jobs", "source");
+    printf("%-*s  samples  median     p99    wait %s why\n", KEY_WIDTH, "key", rank);
     for (size_t i = 0; i < json_array_size(keys); i++)
         print_key(json_array_get(keys, i), rank);
     size_t there = (size_t)json_integer_value(json_object_get(all, "total"));
     if (there > json_array_size(keys))
         printf("and %zu more\n", there - json_array_size(keys));
     print_ignored_labels(json_object_get(all, "ignored_labels"));
-    return CLI_OK;
 }
 
-static int print_queue(const struct args *w, const json_t *queue, const char *path)
+/* Of several queues, each key says which one it belongs to. */
+static int add_rows(json_t *rows, json_t *keys, const json_t *queue)
+{
+    for (size_t i = 0; i < json_array_size(keys); i++)
+        served_queue_tag(queue, json_array_get(keys, i));
+    return json_array_extend(rows, keys) == 0 ? CLI_OK : cli_no_memory();
+}
+
+/* With --json, the keys are only added to `rows`. */
+static int print_queue(const struct args *w, const json_t *queue, const char *path, json_t *rows)
 {
     int code;
     json_t *all = served_queue_get(w, queue, path, &code);
     if (all == NULL)
         return code;
     json_t *keys = sort(json_object_get(all, "keys"));
-    code = keys != NULL ? print(w, all, keys) : CLI_FAILED;
+    if (keys == NULL)
+        code = cli_no_memory();
+    else if (args_given(w, "export"))
+        code = export_static(keys);
+    else if (args_given(w, "json"))
+        code = add_rows(rows, keys, queue);
+    else
+        print_table(all, keys);
     json_decref(keys);
     json_decref(all);
     return code;
 }
 
-/* The JSON and the export have room for one queue. */
+/* The export has room for one queue. */
 static int print_queues(const struct args *w, const json_t *queues, const char *path)
 {
-    int code = CLI_OK;
-    if (args_given(w, "json") || args_given(w, "export")) {
+    if (args_given(w, "export")) {
         served_queues_name_others(queues);
-        return print_queue(w, json_array_get(queues, 0), path);
+        return print_queue(w, json_array_get(queues, 0), path, NULL);
     }
+    int code = CLI_OK;
+    bool is_json = args_given(w, "json");
+    json_t *rows = json_array();
     for (size_t i = 0; i < json_array_size(queues) && code == CLI_OK; i++) {
-        fputs(i > 0 ? "\n" : "", stdout);
-        served_queue_print(json_array_get(queues, i));
-        code = print_queue(w, json_array_get(queues, i), path);
+        if (!is_json) {
+            fputs(i > 0 ? "\n" : "", stdout);
+            served_queue_print(json_array_get(queues, i));
+        }
+        code = print_queue(w, json_array_get(queues, i), path, rows);
     }
+    if (is_json && code == CLI_OK)
+        answer_dump(rows, JSON_INDENT(2));
+    json_decref(rows);
     return code;
 }
 

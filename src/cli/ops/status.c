@@ -65,6 +65,7 @@ static int print_json(const HarbingerRpc__StatsResponse *s)
                   "in_flight", (json_int_t)s->in_flight, "dead", (json_int_t)s->dead, "draining",
                   (int)s->draining, "levels", levels, "totals", totals, "amqp_connections",
                   (json_int_t)s->amqp_connections, "amqp_clients", clients);
+    json_object_set_new(all, "queues", server_queues(s));
     if (s->hold_state[0] != '\0')
         json_object_set_new(all, "hold",
                             json_pack("{s:s, s:s, s:s}", "state", s->hold_state, "obstacle",
@@ -127,8 +128,20 @@ static void print_line(const char *label, const char *text, const char *obstacle
     puts("");
 }
 
+static void print_queues(const HarbingerRpc__StatsResponse *s)
+{
+    for (size_t i = 0; i < s->n_queues; i++) {
+        const HarbingerRpc__QueueStats *q = s->queues[i];
+        answer_write_name(stdout, q->name, q->vhost);
+        printf(": %" PRIu64 " waiting, %" PRIu64 " in flight\n", q->waiting, q->in_flight);
+    }
+    puts("The details are about the first queue; --queue NAME chooses another.\n");
+}
+
 static int print_table(const struct server *server, const HarbingerRpc__StatsResponse *s)
 {
+    if (s->n_queues > 1 && !args_given(server->words, "queue"))
+        print_queues(s);
     printf("%s: %" PRIu64 " waiting, %" PRIu64 " in flight, %" PRIu64 " dead%s\n",
            server->client.address, s->waiting, s->in_flight, s->dead,
            s->draining ? ", draining" : "");

@@ -1,4 +1,5 @@
 /* harbinger top: what a running harbingerd does, redrawn once a second. */
+#include "cli/common/answer.h"
 #include "cli/common/cli.h"
 #include "cli/common/http_get.h"
 #include "cli/ops/commands.h"
@@ -373,13 +374,32 @@ static bool draw_queue_of(struct top *t, const json_t *consumer, int columns)
     return true;
 }
 
+/* /status lists the proxy's connections for all queues. --queue leaves out the consumers of the others. */
+static bool is_shown(const struct top *t, const json_t *consumer)
+{
+    return !args_given(t->words, "queue") ||
+           (json_equal(at(consumer, "queue"), at(t->now.status, "intake.queue")) &&
+            json_equal(at(consumer, "vhost"), at(t->now.status, "vhost")));
+}
+
+static bool has_shown_consumer(const struct top *t, const json_t *client)
+{
+    const json_t *all = at(client, "subscriptions");
+    size_t i = 0;
+    while (i < json_array_size(all) && !is_shown(t, json_array_get(all, i)))
+        i++;
+    return is_shown(t, json_array_get(all, i)); /* past the end, only without --queue */
+}
+
 static bool draw_consumers(struct top *t, const json_t *client)
 {
     const json_t *one;
-    size_t i;
+    size_t i, n_shown = 0;
     json_array_foreach(at(client, "subscriptions"), i, one)
     {
-        if (i == CONSUMERS_MAX)
+        if (!is_shown(t, one))
+            continue;
+        if (n_shown++ == CONSUMERS_MAX)
             break;
         int columns = printf("    ");
         columns += print_count(one, "prefetch", "unlimited");
@@ -412,16 +432,19 @@ static void print_client(const json_t *client)
 static bool draw_workers(struct top *t)
 {
     const json_t *s = t->now.status, *clients = at(s, "broker.proxy.clients"), *one;
-    size_t i;
+    size_t i, n_shown = 0;
     if (!json_is_object(at(s, "broker")))
         return true;
     screen_line(&t->screen);
-    printf("workers     %.0f connections over gRPC, %.0f over AMQP",
-           value(s, "broker.rpc.connections"), value(s, "broker.proxy.connections"));
+    printf("workers     %.0f connections over gRPC, %.0f over AMQP%s",
+           value(s, "broker.rpc.connections"), value(s, "broker.proxy.connections"),
+           has_list(t) ? ", for all queues" : "");
     bool room = screen_line(&t->screen);
     json_array_foreach(clients, i, one)
     {
-        if (i == CLIENTS_MAX || !room)
+        if (!has_shown_consumer(t, one))
+            continue;
+        if (n_shown++ == CLIENTS_MAX || !room)
             break;
         print_client(one);
         room = screen_line(&t->screen) && draw_consumers(t, one);
@@ -449,24 +472,16 @@ static double samples_before(const struct top *t, const char *key)
     return 0;
 }
 
-static void print_time(const json_t *k, const char *member)
-{
-    char text[32] = "-";
-    if (json_is_number(at(k, member)) && value(k, "samples") > 0)
-        cli_format_ms(value(k, member), text);
-    printf(" %7s", text);
-}
-
 /* `rank`: the member that says who goes first, level or class. */
 static void draw_key(const struct top *t, const json_t *k, double all, const char *rank)
 {
     double per_second = rate(t, value(k, "samples"), samples_before(t, word(k, "key")));
     cli_print_column(http_key_name(k), KEY_WIDTH);
     printf(" %5.1f %% %8.1f", all > 0 ? 100 * work(k) / all : 0, per_second);
-    print_time(k, "median_ms");
-    print_time(k, "tail_ms");
-    print_time(k, "wait_median_ms");
-    print_time(k, "wait_p99_ms");
+    answer_print_time(k, "median_ms");
+    answer_print_time(k, "tail_ms");
+    answer_print_time(k, "wait_median_ms");
+    answer_print_time(k, "wait_p99_ms");
     printf(" %5.0f", value(k, rank));
 }
 

@@ -229,71 +229,49 @@ static bool has_seen_key(const json_t *answer)
     return json_is_true(json_object_get(answer, "known")) || answer_number(answer, "jobs") > 0;
 }
 
-/* Adds each queue's answer to it as the member `why`, and appends those that have seen the key to `seen`. */
+/* Appends the answers of the queues that have seen the key to `seen`, or else the first queue's answer. */
 static int ask_all(const struct args *w, const json_t *queues, const char *path, json_t *seen)
 {
     int code = CLI_OK;
-    for (size_t i = 0; i < json_array_size(queues); i++) {
-        json_t *queue = json_array_get(queues, i);
-        json_t *answer = served_queue_get(w, queue, path, &code);
-        if (answer == NULL)
-            break;
-        if (json_object_set_new(queue, "why", answer) < 0 ||
-            (has_seen_key(answer) && json_array_append(seen, queue) < 0))
-            return cli_no_memory();
-    }
-    return code;
-}
-
-static void print_answer(const struct args *w, const json_t *answer)
-{
-    if (args_given(w, "json"))
-        answer_dump(answer, JSON_INDENT(2));
-    else
-        print(answer);
-}
-
-/* The JSON has room for one queue. A key that no queue has seen gets only the first queue's answer, too. */
-static void print_queues(const struct args *w, const json_t *all, const json_t *seen)
-{
-    bool is_json = args_given(w, "json"), is_seen = json_array_size(seen) > 0;
-    const json_t *queues = is_seen ? seen : all;
-    size_t n = is_seen && !is_json ? json_array_size(seen) : 1;
-    if (!is_seen)
-        fprintf(stderr, "harbinger: none of the %zu queues has seen this key\n",
-                json_array_size(all));
-    if (n == 1)
-        served_queues_name_others(queues);
-    for (size_t i = 0; i < n; i++) {
+    for (size_t i = 0; i < json_array_size(queues) && code == CLI_OK; i++) {
         const json_t *queue = json_array_get(queues, i);
-        json_t *answer = json_object_get(queue, "why");
-        (void)json_object_set(answer, "queue", json_object_get(queue, "name"));
-        (void)json_object_set(answer, "vhost", json_object_get(queue, "vhost"));
-        fputs(i > 0 ? "\n" : "", stdout);
-        if (!is_json)
-            served_queue_print(queue);
-        print_answer(w, answer);
+        json_t *answer = served_queue_get(w, queue, path, &code);
+        served_queue_tag(queue, answer);
+        if (answer != NULL && (i == 0 || has_seen_key(answer)) &&
+            json_array_append(seen, answer) < 0)
+            code = cli_no_memory();
+        json_decref(answer);
     }
-}
-
-static int explain_in_all(const struct args *w, const json_t *queues, const char *path)
-{
-    json_t *seen = json_array();
-    int code = seen != NULL ? ask_all(w, queues, path, seen) : cli_no_memory();
-    if (code == CLI_OK)
-        print_queues(w, queues, seen);
-    json_decref(seen);
+    if (json_array_size(seen) > 1 && !has_seen_key(json_array_get(seen, 0)))
+        (void)json_array_remove(seen, 0);
     return code;
 }
 
-static int explain_in_one(const struct args *w, const char *path)
+/* The JSON's top level is the first answer, as if there were only one queue. */
+static void print_answers(const struct args *w, const json_t *queues, json_t *answers)
 {
-    int code;
-    json_t *answer = http_get(w, path, &code);
-    if (answer != NULL)
-        print_answer(w, answer);
-    json_decref(answer);
-    return code;
+    bool are_several = json_array_size(queues) > 1;
+    if (are_several && !has_seen_key(json_array_get(answers, 0))) {
+        fprintf(stderr, "harbinger: none of the %zu queues has seen this key\n",
+                json_array_size(queues));
+        served_queues_name_others(queues);
+    }
+    if (args_given(w, "json")) {
+        json_t *first = json_copy(json_array_get(answers, 0));
+        if (are_several)
+            (void)json_object_set(first, "queues", answers);
+        answer_dump(first, JSON_INDENT(2));
+        json_decref(first);
+        return;
+    }
+    for (size_t i = 0; i < json_array_size(answers); i++) {
+        fputs(i > 0 ? "\n" : "", stdout);
+        if (are_several) {
+            answer_print_name(json_array_get(answers, i));
+            puts(":");
+        }
+        print(json_array_get(answers, i));
+    }
 }
 
 int cli_why(struct args *w)
@@ -307,10 +285,12 @@ int cli_why(struct args *w)
     free(key);
     if (n >= (int)sizeof path || w->operands[0][0] == '\0')
         return args_usage(w, "a key has 1 to 1000 characters");
-    json_t *queues = served_queues(w, &code);
-    if (queues != NULL)
-        code =
-            json_array_size(queues) > 1 ? explain_in_all(w, queues, path) : explain_in_one(w, path);
+    json_t *queues = served_queues(w, &code), *answers = json_array();
+    if (code == CLI_OK)
+        code = ask_all(w, queues, path, answers);
+    if (code == CLI_OK)
+        print_answers(w, queues, answers);
+    json_decref(answers);
     json_decref(queues);
     return code;
 }

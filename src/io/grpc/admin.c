@@ -227,6 +227,41 @@ static struct amqp_rows *fill_amqp_clients(const struct rpc_host *s, HarbingerRp
     return all;
 }
 
+enum { QUEUE_ROWS = 2000 }; /* as many as a daemon can serve */
+
+struct queue_rows {
+    HarbingerRpc__QueueStats rows[QUEUE_ROWS], *pointers[QUEUE_ROWS];
+};
+
+/* Protobuf's strings must be UTF-8, and a worker chooses the name of a queue that a glob matches. */
+static char *valid_name(const char *name)
+{
+    return (char *)(name != NULL && utf8_is_valid(text_of(name)) ? name : "");
+}
+
+/* The call's own queue comes first. */
+static void fill_queues(const struct rpc_call *c, struct queue_rows *all,
+                        HarbingerRpc__StatsResponse *r)
+{
+    struct list *queues = &c->conn->server->queues;
+    r->queues = all->pointers;
+    for (struct list *node = &c->queue->node; r->n_queues < QUEUE_ROWS;) {
+        const struct rpc_service *q = &LIST_ENTRY(node, struct rpc_queue, node)->service;
+        HarbingerRpc__QueueStats *row = &all->rows[r->n_queues];
+        struct hb_broker_stats stats;
+        hb_broker_stats(q->broker, &stats);
+        harbinger_rpc__queue_stats__init(row);
+        row->name = valid_name(q->queue);
+        row->vhost = valid_name(q->vhost);
+        row->waiting = stats.waiting;
+        row->in_flight = stats.in_flight;
+        all->pointers[r->n_queues++] = row;
+        node = node->next != queues ? node->next : queues->next;
+        if (node == &c->queue->node)
+            break;
+    }
+}
+
 void rpc_stats_now(struct rpc_call *c, const ProtobufCMessage *m)
 {
     struct rpc_server *s = c->conn->server;
@@ -255,6 +290,8 @@ void rpc_stats_now(struct rpc_call *c, const ProtobufCMessage *m)
         fill_level(&levels[i], &level);
         pointers[i] = &levels[i];
     }
+    struct queue_rows queues;
+    fill_queues(c, &queues, &r);
     struct amqp_rows *clients = fill_amqp_clients(&s->host, &r);
     rpc_call_answer(c, &r.base);
     free(clients);

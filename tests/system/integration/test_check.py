@@ -79,6 +79,21 @@ def check_reassures_only_when_it_has_seen_everything():
         wait_until(lambda: "nothing wrong found" in v.cli("check", code=None, settings=_managed(PROXY)))
 
 
+def jobs_without_a_consumer_are_a_warning():
+    for settings in _managed(), _managed(PROXY):
+        with Vhost() as v:
+            v.declare(INTAKE)
+            wait_until(lambda: "nothing wrong found" in v.cli("check", code=None, settings=settings))
+            v.channel.basic_publish("", INTAKE, b"job")
+            v.wait_depth(INTAKE, 1)
+            said = v.cli("check", code=0, settings=settings)
+            assert "has no consumer, and jobs wait (1)" in said and "nothing wrong" not in said, said
+            v.channel.basic_qos(prefetch_count=1)
+            v.channel.basic_consume(INTAKE, print)
+            v.channel.basic_publish("", INTAKE, b"job")
+            equal(_check(v, settings=settings)["warnings"], [])
+
+
 def check_finds_a_mistyped_name_and_jobs_without_workers():
     with Vhost() as v:
         assert "does not exist" in v.findings("jbos", settings={"intake.queue": "jbos"})

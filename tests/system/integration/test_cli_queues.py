@@ -88,6 +88,15 @@ def check_covers_all_named_queues():
             _run("check", config, "--queue=other", code=2)
 
 
+def check_prints_what_queues_have_in_common_once():
+    with Vhost() as v:
+        entries = [{"name": v.declare(name, {"x-max-priority": 2} if name in "bd" else None)} for name in "abcd"]
+        with _configuration(v, *entries, **PROXY) as config:
+            lines = _run("check", config, code=3).splitlines()
+        equal([line.rpartition("; for ")[2] for line in lines if line.startswith("rule: ")], ["all 4 queues"] * 2 + ["b, d"], lines)
+        equal(len(lines), 6, lines)
+
+
 def a_parked_job_goes_back_to_where_it_came_from():
     with Vhost() as v:
         v.declare("orders")
@@ -139,6 +148,35 @@ def a_running_daemon_answers_for_the_named_queue():
             assert "no such queue" in _run("keys", web, "--queue=c", code=1)
             equal([_run("status", "--json", connect, f"--queue={name}")["waiting"] for name in ("a", "b c")], [0, 1])
             assert "no such queue" in _run("status", connect, "--queue=c", code=4)
+            status = _run("status", "--json", connect)
+            equal((status["waiting"], [(one["name"], one["waiting"]) for one in status["queues"]]), (0, [("a", 0), ("b c", 1)]))
+            assert f"queue 'b c' in vhost '{v.name}': 1 waiting" in _run("status", connect)
+            assert "queue 'a'" not in _run("status", connect, "--queue=b c")
+            assert re.search("only about queue 'a'.*\n  queue 'b c'", _run("dlq", "list", connect))
+            assert "only about" not in _run("dlq", "list", connect, "--queue=a")
+
+
+def keys_why_and_top_tell_the_queues_apart():
+    kind = "a_kind_whose_name_is_wider_than_its_column"
+    with Vhost() as v, _configuration(v, *({"name": v.declare(name)} for name in "abc"), **PROXY) as config, \
+            Daemon(uri=v.uri(), config=config.removeprefix("--config=")) as daemon, contextlib.ExitStack() as stack:
+        ports = dict(re.findall(r"event=(http|proxy)\.up address=\S*:(\d+)", daemon.log().replace('"', "")))
+        web = f"--http=127.0.0.1:{ports['http']}"
+        for name in "bc":
+            parameters = pika.URLParameters(v.uri(port=int(ports["proxy"])))
+            parameters.client_properties, parameters.heartbeat = {"connection_name": f"worker-of-{name}"}, 0
+            stack.enter_context(pika.BlockingConnection(parameters)).channel().basic_consume(name, print)
+            v.channel.basic_publish("", name, b"job", pika.BasicProperties(type=kind))
+
+        def queues_with_the_kind():
+            return [key["queue"] for key in _run("keys", "--json", web) if key["name"] == f"-/{kind}"]
+        harness.wait_until(lambda: queues_with_the_kind() == ["b", "c"], what=queues_with_the_kind)
+        table = _run("keys", web)
+        assert table.count(f"-/{kind}\n") == 2 and max(map(len, table.splitlines())) <= 80, table
+        why = _run("why", f"-/{kind}", "--json", web)
+        equal((why["queue"], [one["queue"] for one in why["queues"]]), ("b", ["b", "c"]))
+        said = _run("status", web, "--queue=c")  # one screen of top
+        assert "worker-of-c" in said and "worker-of-b" not in said, said
 
 
 def the_queue_is_sent_over_http():

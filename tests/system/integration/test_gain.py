@@ -94,8 +94,8 @@ def _check_waits(daemon: Daemon, n_jobs: int) -> None:
     assert abs(waits["points"][-1]["at"] - time.time()) < 3600, waits
     short = json.loads(_cli(daemon, "why", "--json", "shop/short"))
     assert 0 < short["wait_median_ms"] <= short["wait_p99_ms"] and short["latency_median_ms"] > 0, short
-    assert "\nwaits       median " in _cli(daemon, "why", "shop/short")
-    assert f" {short['wait_median_ms']:.1f} " in _cli(daemon, "keys", "--sort", "wait")
+    median = re.search(r"\nwaits +median (.*?),", _cli(daemon, "why", "shop/short"))[1]
+    assert re.search(rf"^shop/short .* {median} +\d+ \w+$", _cli(daemon, "keys", "--sort", "wait"), re.M)
     picture = _cli(daemon, "status")
     assert re.search(r"^shop/short .* %( +[\d.]+)( +[\d.]+ m?s){4} +\d+$", picture, re.M), picture
     assert "\nshop/Billing::VeryLon... " in picture and max(map(len, picture.splitlines())) <= 80, picture

@@ -114,7 +114,7 @@ def the_harbinger_backend_serves_the_short_ones_within_the_budget():
             assert said.startswith("shop/quick: class 4\n") and "class       4: 3.375 to 5.062 ms" in said, said
             rows = [line.split() for line in _cli(daemon, "keys", "--sort", "median").splitlines()]
             equal([row[0] for row in rows[1:]], ["shop/slow", "shop/", "shop/quick"], "keys")
-            equal((rows[0][8], rows[3][5]), ("class", "4"), "class in the list of keys")
+            equal((rows[0][-2], rows[3][-2]), ("class", "4"), "class in the list of keys")
             assert re.search("^key, by work .* class$", _cli(daemon, "status"), re.M), "class in the picture"
             assert "levels" not in said and "dial" in said and "cap" in said and "budget" in said, said
             for _ in range(400 - overtakers):

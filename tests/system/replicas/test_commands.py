@@ -98,8 +98,8 @@ def _both_queues_are_shown(s, c):
     equal(s.json("why", "p/invoice", *c)["queue"], "orders")
     said = s.run("why", "p/unknown", *c)
     assert "none of the 2 queues" in said and "'orders'" in said, said
-    for form in ["--json"], ["--export", "static"]:
-        assert re.search(r"only about queue 'media'.*\n  queue 'orders'", s.call("keys", *form, *c).stderr), form
+    assert re.search(r"only about queue 'media'.*\n  queue 'orders'", s.call("keys", "--export", "static", *c).stderr)
+    assert {("media", "p/thumbnail"), ("orders", "p/invoice")} <= {(key["queue"], key["name"]) for key in s.json("keys", *c)}
     assert "p/invoice" in {key["name"] for key in s.json("keys", "--queue=orders", *c)}
     for command in "purge --yes", "parked show 1", "parked redrive all", "spill restore", "work restore", "pause x":
         said = s.run(*command.split(), *c, code=2)
@@ -362,7 +362,7 @@ def the_file_leads_to_the_grpc_port():
         s.edit('  listen: ""', f"  listen: {workers.free_address()}\nadmin:\n  socket: ''\n  token_file: {s.folder}/token")
         daemon = s.start()
         said = s.run("dlq", "list", *FILE)
-        assert "0 dead letters" in said and "only about the queue 'media'" in said and "'orders'" in said, said
+        assert "0 dead letters" in said and "only about queue 'media'" in said and "'orders'" in said, said
         equal(s.run("dlq", "purge", "--all", "--yes", "--queue=orders", *FILE), "purged: 0\n")
         assert "from harbingerd at" in s.run("purge", "--yes", "--queue=orders", *FILE)
         s.run("drain", *FILE)
