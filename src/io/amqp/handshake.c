@@ -35,8 +35,8 @@ static amqp_table_entry_t words(const char *name, const char *value)
 /* True when `word` is one of the space-separated mechanisms. */
 static bool offers(struct text mechanisms, struct text word)
 {
-    while (mechanisms.n > 0)
-        if (text_equal(text_cut(&mechanisms, ' '), word))
+    for (struct text one; (one = text_cut(&mechanisms, ' ')).p != NULL;)
+        if (text_equal(one, word))
             return true;
     return false;
 }
