@@ -1,6 +1,7 @@
 #include "base/buf.h"
 
 #include "base/err.h"
+#include "base/bytes.h"
 
 #include <stdarg.h>
 #include <stdint.h>
@@ -49,14 +50,13 @@ int buf_append(struct buf *b, const void *data, size_t n)
     return 0;
 }
 
-int buf_printf(struct buf *b, const char *fmt, ...)
+static int append_formatted(struct buf *b, const char *fmt, va_list ap) PRINTF_LIKE(2, 0);
+
+static int append_formatted(struct buf *b, const char *fmt, va_list ap)
 {
-    va_list ap;
-    va_start(ap, fmt);
     va_list again;
     va_copy(again, ap);
     int n = vsnprintf(NULL, 0, fmt, ap);
-    va_end(ap);
     int r = n < 0 ? ERR_INVALID : buf_reserve(b, (size_t)n);
     if (r == 0) {
         vsnprintf(b->p + b->n, (size_t)n + 1, fmt, again);
@@ -64,6 +64,24 @@ int buf_printf(struct buf *b, const char *fmt, ...)
     }
     va_end(again);
     return r;
+}
+
+int buf_printf(struct buf *b, const char *fmt, ...)
+{
+    va_list ap;
+    va_start(ap, fmt);
+    int r = append_formatted(b, fmt, ap);
+    va_end(ap);
+    return r;
+}
+
+void put_format(struct writer *w, const char *fmt, ...)
+{
+    va_list ap;
+    va_start(ap, fmt);
+    if (w->failed == 0)
+        w->failed = append_formatted(w->out, fmt, ap);
+    va_end(ap);
 }
 
 void buf_reset(struct buf *b)

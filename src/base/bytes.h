@@ -1,4 +1,5 @@
-/* Numbers as little-endian bytes, for snapshots and for the messages between replicas. */
+/* Writing and reading with one check at the end: texts, and numbers as little-endian bytes for snapshots and for the
+ * messages between replicas. */
 #ifndef HARBINGER_BASE_BYTES_H
 #define HARBINGER_BASE_BYTES_H
 
@@ -19,6 +20,8 @@ static inline void put_bytes(struct writer *w, const void *data, size_t n)
     if (w->failed == 0)
         w->failed = buf_append(w->out, data, n);
 }
+
+void put_format(struct writer *w, const char *fmt, ...) PRINTF_LIKE(2, 3);
 
 static inline void put_uint(struct writer *w, uint64_t v, size_t n)
 {

@@ -3,6 +3,7 @@
 #define HARBINGER_CONFIG_CONF_INTERNAL_H
 
 #include "config/conf_table.h"
+#include "base/bytes.h"
 
 /* A value as a person wrote it: one scalar, or the items of a list. Everything is borrowed. */
 struct conf_scalar {
@@ -42,11 +43,11 @@ int conf_value_set_label(const struct conf_option *o, struct conf *c,
 
 /* The value as the file would say it, on one line; not for CONF_T_LABELS. `redact` replaces
  * passwords in URIs. */
-int conf_value_print(const struct conf_option *o, const struct conf *c, bool redact,
-                     struct buf *out) MUST_CHECK;
+void conf_value_print(struct writer *w, const struct conf_option *o, const struct conf *c,
+                      bool redact);
 
 /* A text as a YAML scalar: plain where that reads back as itself, else in double quotes. */
-int conf_text_print(const char *text, struct buf *out) MUST_CHECK;
+void conf_text_print(struct writer *w, const char *text);
 
 /* Where the option's value is. */
 static inline void *conf_field(const struct conf_option *o, const struct conf *c)
@@ -81,6 +82,16 @@ const char *conf_syntax_problem(enum conf_syntax syntax, const struct conf_scala
 
 /* Where an option was set. `key` must be in the table. */
 const struct conf_place *conf_place_of(const struct conf *c, const char *key);
+
+/* A name as its first `n` bytes and the text behind them. */
+struct conf_short_name {
+    int n;
+    char hash[18]; /* "~" and 16 digits, or "" if the name is whole */
+};
+
+/* A name of more than `limit` bytes keeps at most `kept`, and a hash of the whole name follows. The seed is fixed,
+ * because every replica and every release must arrive at the same name. */
+struct conf_short_name conf_shorten(const char *name, size_t limit, size_t kept);
 
 void conf_entry_fini(struct conf_entry *e);
 void conf_entries_fini(struct conf_entries *list);

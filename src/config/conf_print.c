@@ -2,22 +2,25 @@
 #include "config/conf_doc.h"
 #include "config/conf_internal.h"
 
+#include "base/err.h"
 #include "base/num.h"
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
-static int print_uri(const char *uri, bool redact, struct buf *out)
+static void print_uri(struct writer *w, const char *uri, bool redact)
 {
-    struct buf shown = {0};
-    int r = buf_printf(&shown, "%s", uri);
-    if (r == 0 && redact)
-        conf_hide_passwords(shown.p);
-    if (r == 0)
-        r = conf_text_print(shown.p, out);
-    buf_fini(&shown);
-    return r;
+    char *shown = strdup(uri);
+    if (shown == NULL) {
+        w->failed = ERR_NOMEM;
+        return;
+    }
+    if (redact)
+        conf_hide_passwords(shown);
+    conf_text_print(w, shown);
+    free(shown);
 }
 
 /* The built-in URI is in the manual: its password is no secret, and the sample file must read back.
@@ -27,81 +30,82 @@ static bool is_preset(const struct conf_option *o, const struct conf_texts *t)
     return t->n == 1 && strcmp(t->v[0], o->preset) == 0;
 }
 
-static int print_texts(const struct conf_texts *t, bool redact, struct buf *out)
+static void print_texts(struct writer *w, const struct conf_texts *t, bool redact)
 {
-    if (t->n == 1)
-        return print_uri(t->v[0], redact, out);
-    int r = buf_append(out, "[", 1);
-    for (size_t i = 0; r == 0 && i < t->n; i++) {
-        r = i > 0 ? buf_append(out, ", ", 2) : 0;
-        if (r == 0)
-            r = print_uri(t->v[i], redact, out);
+    if (t->n == 1) {
+        print_uri(w, t->v[0], redact);
+        return;
     }
-    return r < 0 ? r : buf_append(out, "]", 1);
-}
-
-static int print_source(const struct conf_source *s, struct buf *out)
-{
-    struct buf text = {0};
-    int r = buf_printf(&text, "%s%s", conf_source_words[s->kind], s->name != NULL ? s->name : "");
-    if (r == 0)
-        r = conf_text_print(text.p, out);
-    buf_fini(&text);
-    return r;
-}
-
-static int print_sources(const struct conf_sources *s, struct buf *out)
-{
-    int r = buf_append(out, "[", 1);
-    for (size_t i = 0; r == 0 && i < s->n; i++) {
-        r = i > 0 ? buf_append(out, ", ", 2) : 0;
-        if (r == 0)
-            r = print_source(&s->v[i], out);
+    put_format(w, "[");
+    for (size_t i = 0; i < t->n; i++) {
+        put_format(w, "%s", i > 0 ? ", " : "");
+        print_uri(w, t->v[i], redact);
     }
-    return r < 0 ? r : buf_append(out, "]", 1);
+    put_format(w, "]");
 }
 
-static int print_numbers(const struct conf_numbers *v, struct buf *out)
+static void print_source(struct writer *w, const struct conf_source *s)
 {
-    int r = buf_append(out, "[", 1);
-    for (size_t i = 0; r == 0 && i < v->n; i++)
-        r = buf_printf(out, "%s%u", i > 0 ? ", " : "", v->v[i]);
-    return r < 0 ? r : buf_append(out, "]", 1);
+    char text[300]; /* a name has at most 255 bytes */
+    snprintf(text, sizeof text, "%s%s", conf_source_words[s->kind], s->name != NULL ? s->name : "");
+    conf_text_print(w, text);
 }
 
-int conf_value_print(const struct conf_option *o, const struct conf *c, bool redact,
-                     struct buf *out)
+static void print_sources(struct writer *w, const struct conf_sources *s)
+{
+    put_format(w, "[");
+    for (size_t i = 0; i < s->n; i++) {
+        put_format(w, "%s", i > 0 ? ", " : "");
+        print_source(w, &s->v[i]);
+    }
+    put_format(w, "]");
+}
+
+static void print_numbers(struct writer *w, const struct conf_numbers *v)
+{
+    put_format(w, "[");
+    for (size_t i = 0; i < v->n; i++)
+        put_format(w, "%s%u", i > 0 ? ", " : "", v->v[i]);
+    put_format(w, "]");
+}
+
+void conf_value_print(struct writer *w, const struct conf_option *o, const struct conf *c,
+                      bool redact)
 {
     const void *at = conf_field(o, c);
     char text[32] = "";
     switch (o->type) {
     case CONF_T_TEXT:
-        return print_uri(*(char *const *)at, redact && o->syntax == CONF_S_HTTP_URI, out);
+        print_uri(w, *(char *const *)at, redact && o->syntax == CONF_S_HTTP_URI);
+        break;
     case CONF_T_TEXTS:
-        return print_texts(at, redact && o->syntax == CONF_S_URI && !is_preset(o, at), out);
-    case CONF_T_BOOL: return buf_printf(out, "%s", *(const bool *)at ? "true" : "false");
-    case CONF_T_UNSIGNED: return buf_printf(out, "%u", *(const unsigned *)at);
-    case CONF_T_U64: return buf_printf(out, "%" PRIu64, *(const uint64_t *)at);
+        print_texts(w, at, redact && o->syntax == CONF_S_URI && !is_preset(o, at));
+        break;
+    case CONF_T_BOOL: put_format(w, *(const bool *)at ? "true" : "false"); break;
+    case CONF_T_UNSIGNED: put_format(w, "%u", *(const unsigned *)at); break;
+    case CONF_T_U64: put_format(w, "%" PRIu64, *(const uint64_t *)at); break;
     case CONF_T_DOUBLE: num_format_double(*(const double *)at, text, sizeof text); break;
     case CONF_T_DURATION: num_format_duration(*(const mono_t *)at, text, sizeof text); break;
     case CONF_T_SIZE: num_format_size(*(const uint64_t *)at, text, sizeof text); break;
-    case CONF_T_ENUM: return buf_printf(out, "%s", o->names[*(const int *)at]);
+    case CONF_T_ENUM: put_format(w, "%s", o->names[*(const int *)at]); break;
     case CONF_T_LEVEL:
         if (*(const int *)at == CONF_LEVEL_AUTO)
-            return buf_printf(out, "auto");
-        return buf_printf(out, "%d", *(const int *)at);
-    case CONF_T_NUMBERS: return print_numbers(at, out);
-    case CONF_T_SOURCE: return print_source(at, out);
-    case CONF_T_SOURCES: return print_sources(at, out);
+            put_format(w, "auto");
+        else
+            put_format(w, "%d", *(const int *)at);
+        break;
+    case CONF_T_NUMBERS: print_numbers(w, at); break;
+    case CONF_T_SOURCE: print_source(w, at); break;
+    case CONF_T_SOURCES: print_sources(w, at); break;
     case CONF_T_LABELS: break;
     }
-    return buf_printf(out, "%s", text);
+    put_format(w, "%s", text);
 }
 
 #define WIDTH 100
 
 /* Words as comment lines of at most WIDTH columns. */
-static int print_comment(const char *text, int indent, struct buf *out)
+static void print_comment(struct writer *w, const char *text, int indent)
 {
     while (*text != '\0') {
         size_t n = strlen(text), room = (size_t)(WIDTH - 2 - indent);
@@ -112,132 +116,117 @@ static int print_comment(const char *text, int indent, struct buf *out)
             if (n == 0)
                 n = strcspn(text, " ");
         }
-        int r = buf_printf(out, "%*s# %.*s\n", indent, "", (int)n, text);
-        if (r < 0)
-            return r;
+        put_format(w, "%*s# %.*s\n", indent, "", (int)n, text);
         text += n;
         text += strspn(text, " ");
     }
-    return 0;
 }
 
-static int print_help(const struct conf_option *o, int indent, struct buf *out)
+static void print_help(struct writer *w, const struct conf_option *o, int indent)
 {
     char text[768], range[192];
     conf_table_range(o, range, sizeof range);
     const char *open = range[0] != '\0' ? " (" : "", *close = range[0] != '\0' ? ")" : "";
     snprintf(text, sizeof text, "%s%s%s%s%s%s", o->help, open, range, close,
              o->reloadable ? " (R)" : "", conf_table_scope(o) == CONF_SCOPE_QUEUE ? " (Q)" : "");
-    return print_comment(text, indent, out);
+    print_comment(w, text, indent);
 }
 
 /* What else stands in the file besides the values. */
 enum style { WITH_HELP, MINIMAL, WITH_ORIGINS };
 
-static int print_origin(const struct conf_option *o, const struct conf *c, struct buf *out)
+static void print_origin(struct writer *w, const struct conf_option *o, const struct conf *c)
 {
-    const struct conf_place *at = &c->place[conf_table_find(o->key, strlen(o->key))];
+    const struct conf_place *at = conf_place_of(c, o->key);
     char variable[CONF_VARIABLE_BYTES];
     conf_variable(o->key, variable);
     switch (at->by) {
-    case CONF_BY_FILE: return buf_printf(out, " # %s:%u", c->name, at->line);
-    case CONF_BY_ENVIRONMENT: return buf_printf(out, " # %s", variable);
-    case CONF_BY_SET: return buf_printf(out, " # --set");
-    case CONF_BY_DEFAULT: break;
+    case CONF_BY_FILE: put_format(w, " # %s:%u", c->name, at->line); break;
+    case CONF_BY_ENVIRONMENT: put_format(w, " # %s", variable); break;
+    case CONF_BY_SET: put_format(w, " # --set"); break;
+    case CONF_BY_DEFAULT: put_format(w, " # default"); break;
     }
-    return buf_printf(out, " # default");
 }
 
-static int print_labels(const struct conf_option *o, const struct conf *c, enum style style,
-                        int indent, struct buf *out)
+static void print_labels(struct writer *w, const struct conf_option *o, const struct conf *c,
+                         enum style style, int indent)
 {
     const struct conf_labels *l = conf_field(o, c);
-    int r = buf_printf(out, "%*s%s:", indent, "", o->key);
-    if (r == 0 && style == WITH_ORIGINS)
-        r = print_origin(o, c, out);
-    if (r == 0)
-        r = buf_append(out, "\n", 1);
-    if (r == 0 && l->n == 0 && style == WITH_HELP)
-        r = buf_printf(out, "  # %s\n", o->example);
-    for (size_t i = 0; r == 0 && i < l->n; i++) {
-        r = buf_printf(out, "%*s", indent + 2, "");
-        if (r == 0)
-            r = conf_text_print(l->v[i].label, out);
-        if (r == 0)
-            r = buf_printf(out, ": %u\n", l->v[i].level);
+    if (l->n == 0 && style == WITH_HELP)
+        put_format(w, "  # %s\n", o->example);
+    for (size_t i = 0; i < l->n; i++) {
+        put_format(w, "%*s", indent + 2, "");
+        conf_text_print(w, l->v[i].label);
+        put_format(w, ": %u\n", l->v[i].level);
     }
-    return r;
 }
 
-static int print_line(const struct conf_option *o, const struct conf *c, enum style style,
-                      int indent, struct buf *out)
+static void print_line(struct writer *w, const struct conf_option *o, const struct conf *c,
+                       enum style style, int indent)
 {
     const char *dot = strchr(o->key, '.');
+    put_format(w, "%*s%s:", indent + (dot != NULL ? 2 : 0), "", dot != NULL ? dot + 1 : o->key);
+    if (o->type != CONF_T_LABELS) {
+        put_format(w, " ");
+        conf_value_print(w, o, c, true);
+    }
+    if (style == WITH_ORIGINS)
+        print_origin(w, o, c);
+    put_format(w, "\n");
     if (o->type == CONF_T_LABELS)
-        return print_labels(o, c, style, indent, out);
-    int r = buf_printf(out, "%*s%s: ", indent + (dot != NULL ? 2 : 0), "",
-                       dot != NULL ? dot + 1 : o->key);
-    if (r == 0)
-        r = conf_value_print(o, c, true, out);
-    if (r == 0 && style == WITH_ORIGINS)
-        r = print_origin(o, c, out);
-    return r < 0 ? r : buf_append(out, "\n", 1);
+        print_labels(w, o, c, style, indent);
 }
 
 /* The section's heading when the option is the first one in it. */
-static int print_section(const struct conf_option *o, const struct conf_option *before, bool help,
-                         int indent, struct buf *out)
+static void print_section(struct writer *w, const struct conf_option *o,
+                          const struct conf_option *before, bool help, int indent)
 {
     size_t n = strcspn(o->key, ".");
-    bool same = before != NULL && strncmp(before->key, o->key, n + 1) == 0;
+    if (before != NULL && strncmp(before->key, o->key, n + 1) == 0)
+        return;
+    if (help)
+        put_format(w, "\n");
     if (o->key[n] == '\0')
-        return help ? buf_append(out, "\n", 1) : 0;
-    if (same)
-        return 0;
-    int r = help ? buf_append(out, "\n", 1) : 0;
-    if (r == 0 && help)
-        r = print_comment(conf_table_section_help(conf_table_section(o->key, n)), 0, out);
-    return r < 0 ? r : buf_printf(out, "%*s%.*s:\n", indent, "", (int)n, o->key);
+        return;
+    if (help)
+        print_comment(w, conf_table_section_help(conf_table_section(o->key, n)), 0);
+    put_format(w, "%*s%.*s:\n", indent, "", (int)n, o->key);
 }
 
 #define ENTRY_INDENT 4
 
-static int print_overrides(const struct conf *c, const struct conf_entry *e, enum style style,
-                           struct buf *out)
+static void print_overrides(struct writer *w, const struct conf *c, const struct conf_entry *e,
+                            enum style style)
 {
     size_t n;
     const struct conf_option *rows = conf_table(&n), *before = NULL;
     struct conf named = *e->overrides; /* borrowed */
     named.name = c->name;
-    int r = 0;
-    for (size_t i = 0; r == 0 && i < n; i++) {
+    for (size_t i = 0; i < n; i++) {
         if (!named.place[i].in_entry)
             continue;
-        r = print_section(&rows[i], before, false, ENTRY_INDENT, out);
-        if (r == 0)
-            r = print_line(&rows[i], &named, style == WITH_ORIGINS ? style : MINIMAL, ENTRY_INDENT,
-                           out);
+        print_section(w, &rows[i], before, false, ENTRY_INDENT);
+        print_line(w, &rows[i], &named, style == WITH_ORIGINS ? style : MINIMAL, ENTRY_INDENT);
         before = &rows[i];
     }
-    return r;
 }
 
-static int print_entry(const struct conf *c, const struct conf_entry *e, enum style style,
-                       struct buf *out)
+static void print_entry(struct writer *w, const struct conf *c, const struct conf_entry *e,
+                        enum style style)
 {
-    int r = buf_printf(out, "  - %s: ", e->name != NULL ? "name" : "match");
-    r = r < 0 ? r : conf_text_print(e->name != NULL ? e->name : e->match, out);
-    if (r == 0 && style == WITH_ORIGINS)
-        r = buf_printf(out, " # %s:%u", c->name, e->line);
-    if (r == 0 && e->has_vhost) {
-        r = buf_printf(out, "\n%*svhost: ", ENTRY_INDENT, "");
-        r = r < 0 ? r : conf_text_print(e->vhost, out);
+    put_format(w, "  - %s: ", e->name != NULL ? "name" : "match");
+    conf_text_print(w, e->name != NULL ? e->name : e->match);
+    if (style == WITH_ORIGINS)
+        put_format(w, " # %s:%u", c->name, e->line);
+    if (e->has_vhost) {
+        put_format(w, "\n%*svhost: ", ENTRY_INDENT, "");
+        conf_text_print(w, e->vhost);
     }
-    r = r < 0 ? r : buf_append(out, "\n", 1);
-    return r < 0 ? r : print_overrides(c, e, style, out);
+    put_format(w, "\n");
+    print_overrides(w, c, e, style);
 }
 
-static int print_queues(const struct conf *c, enum style style, struct buf *out)
+static void print_queues(struct writer *w, const struct conf *c, enum style style)
 {
     static const char example[] = "# queues:\n"
                                   "#   - name: orders\n"
@@ -246,38 +235,38 @@ static int print_queues(const struct conf *c, enum style style, struct buf *out)
                                   "#     mode: shadow\n"
                                   "#   - match: \"reports.*\"\n";
     const struct conf_entries *list = &c->queues;
-    int r = 0;
     if (style == WITH_HELP) {
-        r = buf_append(out, "\n", 1);
-        r = r < 0 ? r : print_comment(CONF_QUEUES_HELP " (R)", 0, out);
+        put_format(w, "\n");
+        print_comment(w, CONF_QUEUES_HELP " (R)", 0);
     }
-    if (r == 0 && list->present)
-        r = buf_printf(out, "queues:%s\n", list->n == 0 ? " []" : "");
-    else if (r == 0 && style == WITH_HELP)
-        r = buf_printf(out, "%s", example);
-    for (size_t i = 0; r == 0 && i < list->n; i++)
-        r = print_entry(c, &list->v[i], style, out);
-    return r;
+    if (list->present)
+        put_format(w, "queues:%s\n", list->n == 0 ? " []" : "");
+    else if (style == WITH_HELP)
+        put_format(w, "%s", example);
+    for (size_t i = 0; i < list->n; i++)
+        print_entry(w, c, &list->v[i], style);
 }
 
-static int print_options(const struct conf *c, enum style style, struct buf *out)
+static int print_options(const struct conf *c, enum style style, const char *head, struct buf *out)
 {
+    struct writer w = {.out = out};
     size_t n;
     const struct conf_option *rows = conf_table(&n), *before = NULL;
-    int r = 0;
-    for (size_t i = 0; r == 0 && i < n; i++) {
+    print_comment(&w, head, 0);
+    for (size_t i = 0; i < n; i++) {
         const struct conf_option *o = &rows[i];
         if ((style == MINIMAL && !o->minimal) ||
             (c->queues.present && strcmp(o->key, "intake.queue") == 0))
             continue;
-        r = print_section(o, before, style == WITH_HELP, 0, out);
-        if (r == 0 && style == WITH_HELP)
-            r = print_help(o, strchr(o->key, '.') != NULL ? 2 : 0, out);
-        if (r == 0)
-            r = print_line(o, c, style, 0, out);
+        print_section(&w, o, before, style == WITH_HELP, 0);
+        if (style == WITH_HELP)
+            print_help(&w, o, strchr(o->key, '.') != NULL ? 2 : 0);
+        print_line(&w, o, c, style, 0);
         before = o;
     }
-    return r < 0 || style == MINIMAL ? r : print_queues(c, style, out);
+    if (style != MINIMAL)
+        print_queues(&w, c, style);
+    return w.failed;
 }
 
 int conf_print(const struct conf *c, struct buf *out)
@@ -287,18 +276,17 @@ int conf_print(const struct conf *c, struct buf *out)
         "boolean is true or false. An omitted option has its default. (R): SIGHUP applies a "
         "change; other changes need a restart. (Q): an entry of queues can override the option. "
         "Environment variables override the file, as in HARBINGER_INTAKE_WINDOW=100.";
-    int r = print_comment(head, 0, out);
-    return r < 0 ? r : print_options(c, WITH_HELP, out);
+    return print_options(c, WITH_HELP, head, out);
 }
 
 int conf_print_origins(const struct conf *c, struct buf *out)
 {
-    return print_options(c, WITH_ORIGINS, out);
+    return print_options(c, WITH_ORIGINS, "", out);
 }
 
 int conf_doc_minimal(const struct conf *c, struct buf *out)
 {
-    int r = print_comment(
-        "A minimal configuration of harbingerd. harbinger.yaml(5) describes all options.", 0, out);
-    return r < 0 ? r : print_options(c, MINIMAL, out);
+    return print_options(
+        c, MINIMAL,
+        "A minimal configuration of harbingerd. harbinger.yaml(5) describes all options.", out);
 }

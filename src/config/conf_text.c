@@ -28,11 +28,6 @@ const char *conf_text_problem(const char *p, size_t n)
     return NULL;
 }
 
-static bool is_alnum(char c)
-{
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9');
-}
-
 /* Narrow on purpose: what looks like a name, a path, an address or a URI stays plain, all else is
  * quoted. */
 static bool is_plain(const char *text)
@@ -42,10 +37,10 @@ static bool is_plain(const char *text)
         return false;
     if (strcmp(text, "null") == 0 || strcmp(text, "Null") == 0 || strcmp(text, "NULL") == 0)
         return false;
-    if (!is_alnum(text[0]) && strchr("/_.", text[0]) == NULL)
+    if (!text_is_alnum(text[0]) && strchr("/_.", text[0]) == NULL)
         return false;
     for (size_t i = 0; i < n; i++)
-        if (!is_alnum(text[i]) && strchr("-_./:@%+=&?*", text[i]) == NULL)
+        if (!text_is_alnum(text[i]) && strchr("-_./:@%+=&?*", text[i]) == NULL)
             return false;
     return true;
 }
@@ -68,16 +63,14 @@ void conf_hide_passwords(char *text)
     }
 }
 
-int conf_text_print(const char *text, struct buf *out)
+void conf_text_print(struct writer *w, const char *text)
 {
-    if (is_plain(text))
-        return buf_printf(out, "%s", text);
-    int r = buf_append(out, "\"", 1);
-    for (; r == 0 && *text != '\0'; text++) {
-        if (*text == '"' || *text == '\\')
-            r = buf_append(out, "\\", 1);
-        if (r == 0)
-            r = buf_append(out, text, 1);
+    if (is_plain(text)) {
+        put_format(w, "%s", text);
+        return;
     }
-    return r < 0 ? r : buf_append(out, "\"", 1);
+    put_format(w, "\"");
+    for (; *text != '\0'; text++)
+        put_format(w, "%s%c", strchr("\"\\", *text) != NULL ? "\\" : "", *text);
+    put_format(w, "\"");
 }

@@ -20,7 +20,7 @@
 #define MAX_STEPS      1000000
 #define BYTES_PER_STEP 16
 
-struct reader {
+struct conf_reader {
     struct conf *c;
     struct conf_errors *errors;
     size_t n_steps;
@@ -45,10 +45,10 @@ struct pairs {
     const struct node *key, *value;
 };
 
-static void fail_at(struct reader *r, const struct node *at, const char *fmt, ...)
+static void fail_at(struct conf_reader *r, const struct node *at, const char *fmt, ...)
     PRINTF_LIKE(3, 4);
 
-static void fail_at(struct reader *r, const struct node *at, const char *fmt, ...)
+static void fail_at(struct conf_reader *r, const struct node *at, const char *fmt, ...)
 {
     char text[CONF_WHY + 64];
     va_list ap;
@@ -62,7 +62,7 @@ static void fail_at(struct reader *r, const struct node *at, const char *fmt, ..
 }
 
 /* Reports the result of setting a value. */
-static void note(struct reader *r, const struct node *at, int result, const char *why)
+static void note(struct conf_reader *r, const struct node *at, int result, const char *why)
 {
     if (result == ERR_NOMEM)
         r->result = ERR_NOMEM;
@@ -70,13 +70,13 @@ static void note(struct reader *r, const struct node *at, int result, const char
         fail_at(r, at, "%s", why);
 }
 
-static bool has_stopped(const struct reader *r)
+static bool has_stopped(const struct conf_reader *r)
 {
     return r->result == ERR_NOMEM || r->n_steps > MAX_STEPS;
 }
 
 /* Resolves an alias and pays for the node. NULL if there is nothing to read; the reason has been reported. */
-static const struct node *visit(struct reader *r, const struct node *written)
+static const struct node *visit(struct conf_reader *r, const struct node *written)
 {
     const struct node *n = node_resolve(written);
     if (has_stopped(r))
@@ -99,7 +99,7 @@ static bool is_nothing(const struct node *n)
     return !n->scalar.quoted && (is_word(n, "") || is_word(n, "~") || is_word(n, "null"));
 }
 
-static void push_merge(struct reader *r, struct pairs *p, const struct node *n)
+static void push_merge(struct conf_reader *r, struct pairs *p, const struct node *n)
 {
     if (n == NULL)
         return;
@@ -111,7 +111,7 @@ static void push_merge(struct reader *r, struct pairs *p, const struct node *n)
         p->pending[p->n_pending++] = n;
 }
 
-static void push_merges(struct reader *r, struct pairs *p, const struct node *value)
+static void push_merges(struct conf_reader *r, struct pairs *p, const struct node *value)
 {
     if (value->kind != NODE_LIST) {
         push_merge(r, p, value);
@@ -129,7 +129,7 @@ static void push_merges(struct reader *r, struct pairs *p, const struct node *va
 }
 
 /* Moves to the next pair whose key is a scalar. Returns false at the end. */
-static bool next_pair(struct reader *r, struct pairs *p)
+static bool next_pair(struct conf_reader *r, struct pairs *p)
 {
     while (!has_stopped(r)) {
         const struct node *key = p->next;
@@ -156,7 +156,7 @@ static bool next_pair(struct reader *r, struct pairs *p)
 }
 
 /* Whether the pair's key is new. *line remembers where it was first seen. */
-static bool is_first(struct reader *r, const struct pairs *p, const char *key, unsigned *line)
+static bool is_first(struct conf_reader *r, const struct pairs *p, const char *key, unsigned *line)
 {
     if (*line == 0) {
         *line = p->key->line;
@@ -168,7 +168,7 @@ static bool is_first(struct reader *r, const struct pairs *p, const char *key, u
 }
 
 /* The pairs of a section. A section without any is fine: its lines may all be comments. */
-static struct pairs pairs_of(struct reader *r, const struct node *n, const char *name)
+static struct pairs pairs_of(struct conf_reader *r, const struct node *n, const char *name)
 {
     if (n->kind == NODE_MAPPING)
         return (struct pairs){.next = n->first};
@@ -177,7 +177,7 @@ static struct pairs pairs_of(struct reader *r, const struct node *n, const char 
     return (struct pairs){0};
 }
 
-static void read_labels(struct reader *r, struct conf *to, const struct conf_option *o,
+static void read_labels(struct conf_reader *r, struct conf *to, const struct conf_option *o,
                         const struct node *n)
 {
     for (struct pairs p = pairs_of(r, n, o->key); next_pair(r, &p);) {
@@ -196,7 +196,7 @@ static void read_labels(struct reader *r, struct conf *to, const struct conf_opt
 }
 
 /* Returns whether the option has got the value. */
-static bool read_value(struct reader *r, struct conf *to, const struct conf_option *o,
+static bool read_value(struct conf_reader *r, struct conf *to, const struct conf_option *o,
                        const struct node *n)
 {
     struct conf_scalar items[MAX_ITEMS] = {n->scalar};
@@ -222,7 +222,8 @@ static bool read_value(struct reader *r, struct conf *to, const struct conf_opti
     return result == 0;
 }
 
-static void fail_unknown(struct reader *r, struct block *b, const struct node *at, const char *key)
+static void fail_unknown(struct conf_reader *r, struct block *b, const struct node *at,
+                         const char *key)
 {
     const char *problem = conf_text_problem(key, strlen(key));
     /* The search is slow, and only the first errors are shown. */
@@ -243,7 +244,7 @@ static void fail_unknown(struct reader *r, struct block *b, const struct node *a
         fail_at(r, at, "unknown key '%s'", key);
 }
 
-static void fail_scope(struct reader *r, const struct node *at, const struct conf_option *o)
+static void fail_scope(struct conf_reader *r, const struct node *at, const struct conf_option *o)
 {
     if (strcmp(o->key, "intake.queue") == 0)
         fail_at(r, at, "intake.queue: an entry of queues names its queue with name or match");
@@ -255,7 +256,8 @@ static void fail_scope(struct reader *r, const struct node *at, const struct con
                 conf_table_scope(o) == CONF_SCOPE_VHOST ? "every vhost" : "the whole daemon");
 }
 
-static void read_option(struct reader *r, struct block *b, const struct pairs *p, const char *key)
+static void read_option(struct conf_reader *r, struct block *b, const struct pairs *p,
+                        const char *key)
 {
     size_t n;
     int row = conf_table_find(key, strlen(key));
@@ -283,7 +285,7 @@ static void read_option(struct reader *r, struct block *b, const struct pairs *p
 
 /* A section, or an option outside the sections. Keys longer than any option's are cut: they are unknown
  * either way. */
-static void read_pair(struct reader *r, struct block *b, const struct pairs *p)
+static void read_pair(struct conf_reader *r, struct block *b, const struct pairs *p)
 {
     char name[MAX_KEY + 1], key[2 * sizeof name];
     snprintf(name, sizeof name, "%.*s", MAX_KEY, p->key->scalar.p);
@@ -303,7 +305,7 @@ static void read_pair(struct reader *r, struct block *b, const struct pairs *p)
 }
 
 /* An entry's `name`, `match` or `vhost`. */
-static void read_name(struct reader *r, const struct pairs *p, unsigned *line, char **out)
+static void read_name(struct conf_reader *r, const struct pairs *p, unsigned *line, char **out)
 {
     const char *key = p->key->scalar.p;
     const struct conf_scalar *s = &p->value->scalar;
@@ -322,7 +324,7 @@ static void read_name(struct reader *r, const struct pairs *p, unsigned *line, c
 }
 
 /* Returns whether the entry says which queues it covers. */
-static bool read_entry(struct reader *r, const struct node *n, struct conf_entry *e)
+static bool read_entry(struct conf_reader *r, const struct node *n, struct conf_entry *e)
 {
     struct block b = {.to = e->overrides, .is_entry = true};
     unsigned name_line = 0, match_line = 0, vhost_line = 0;
@@ -348,7 +350,7 @@ static bool read_entry(struct reader *r, const struct node *n, struct conf_entry
     return (e->name != NULL || e->match != NULL) && e->has_vhost == (vhost_line != 0);
 }
 
-static void add_entry(struct reader *r, const struct node *at, const struct node *n)
+static void add_entry(struct conf_reader *r, const struct node *at, const struct node *n)
 {
     struct conf_entries *list = &r->c->queues;
     struct conf_entry e = {.line = at->line, .column = at->column};
@@ -366,7 +368,7 @@ static void add_entry(struct reader *r, const struct node *at, const struct node
         conf_entry_fini(&e);
 }
 
-static void read_queues(struct reader *r, const struct pairs *p)
+static void read_queues(struct conf_reader *r, const struct pairs *p)
 {
     struct conf_entries *list = &r->c->queues;
     size_t n = 0;
@@ -393,7 +395,7 @@ static void read_queues(struct reader *r, const struct pairs *p)
     }
 }
 
-static void read_top(struct reader *r, const struct node *root)
+static void read_top(struct conf_reader *r, const struct node *root)
 {
     struct block b = {.to = r->c};
     /* A scalar before a syntax error is only a symptom of that error. */
@@ -416,7 +418,7 @@ static void read_top(struct reader *r, const struct node *root)
 
 int conf_yaml_read(struct conf *c, const char *text, size_t n, struct conf_errors *errors)
 {
-    struct reader r = {.c = c, .errors = errors};
+    struct conf_reader r = {.c = c, .errors = errors};
     struct tree tree;
     c->cut = n > CONF_MAX_BYTES;
     if (c->cut)

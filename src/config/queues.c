@@ -2,6 +2,7 @@
 
 #include "base/err.h"
 #include "base/hash.h"
+#include "base/text.h"
 #include "config/queues_internal.h"
 #include "io/amqp/uri.h"
 
@@ -133,28 +134,38 @@ const char *own_base(const struct conf *c, const struct conf_entry *e, enum own 
     return override != NULL ? override : *own_field(c, which);
 }
 
-/* If more than `limit` bytes follow `start`, replaces their end by a hash of them all. The seed is fixed,
- * because every replica and every release must arrive at the same name. */
-static int shorten(struct buf *b, size_t start, size_t limit)
+struct conf_short_name conf_shorten(const char *name, size_t limit, size_t kept)
 {
-    if (b->n - start <= limit)
-        return 0;
-    uint64_t hash = hash_bytes(&(struct hash_seed){0}, b->p + start, b->n - start);
-    b->n = start + limit - HASH_BYTES;
-    for (int i = 0; i < 3 && ((unsigned char)b->p[b->n] & 0xc0) == 0x80; i++)
-        b->n--; /* do not split a UTF-8 character */
-    return buf_printf(b, "~%016" PRIx64, hash);
+    size_t n = strlen(name);
+    struct conf_short_name out = {.n = (int)n};
+    if (n <= limit)
+        return out;
+    snprintf(out.hash, sizeof out.hash, "~%016" PRIx64,
+             hash_bytes(&(struct hash_seed){0}, name, n));
+    out.n = (int)kept;
+    for (int i = 0; i < 3 && ((unsigned char)name[out.n] & 0xc0) == 0x80; i++)
+        out.n--; /* do not split a UTF-8 character */
+    return out;
 }
 
-static int percent_encode(const char *text, bool keep_dots, struct buf *out)
+/* Makes what follows `start` fit into `limit` bytes. */
+static void shorten(struct writer *w, size_t start, size_t limit)
 {
-    int r = 0;
-    for (const unsigned char *p = (const unsigned char *)text; r == 0 && *p != '\0'; p++) {
-        bool plain = (*p >= 'a' && *p <= 'z') || (*p >= 'A' && *p <= 'Z') ||
-                     (*p >= '0' && *p <= '9') || *p == '-' || *p == '_' || (*p == '.' && keep_dots);
-        r = plain ? buf_append(out, p, 1) : buf_printf(out, "%%%02X", *p);
+    if (w->failed != 0)
+        return;
+    struct conf_short_name name = conf_shorten(w->out->p + start, limit, limit - HASH_BYTES);
+    w->out->n = start + (size_t)name.n;
+    put_format(w, "%s", name.hash);
+}
+
+static void percent_encode(struct writer *w, const char *text, bool keep_dots)
+{
+    for (const char *p = text; *p != '\0'; p++) {
+        if (text_is_alnum(*p) || *p == '-' || *p == '_' || (*p == '.' && keep_dots))
+            put_bytes(w, p, 1);
+        else
+            put_format(w, "%%%02X", (unsigned char)*p);
     }
-    return r;
 }
 
 /* The vhost keeps no dot, so two queues never get the same name. Without an extension the queue keeps none
@@ -165,20 +176,24 @@ int conf_queue_path(const char *path, const char *vhost, const char *name, struc
     const char *file = slash != NULL ? slash + 1 : path;
     const char *dot = strrchr(file, '.');
     const char *extension = dot != NULL && dot != file ? dot : file + strlen(file);
-    int r = buf_printf(out, "%.*s.", (int)(extension - path), path);
+    struct writer w = {.out = out};
+    put_format(&w, "%.*s.", (int)(extension - path), path);
     size_t start = out->n;
-    r = r < 0 ? r : percent_encode(vhost, false, out);
-    r = r < 0 ? r : buf_append(out, ".", 1);
-    r = r < 0 ? r : percent_encode(name, extension[0] != '\0', out);
-    r = r < 0 ? r : shorten(out, start, MAX_FILE_PART);
-    return r < 0 ? r : buf_printf(out, "%s", extension);
+    percent_encode(&w, vhost, false);
+    put_format(&w, ".");
+    percent_encode(&w, name, extension[0] != '\0');
+    shorten(&w, start, MAX_FILE_PART);
+    put_format(&w, "%s", extension);
+    return w.failed;
 }
 
 int conf_derived_name(const char *base, const char *name, struct buf *out)
 {
     size_t start = out->n;
-    int r = buf_printf(out, "%s.%s", base, name);
-    return r < 0 ? r : shorten(out, start, MAX_NAME);
+    struct writer w = {.out = out};
+    put_format(&w, "%s.%s", base, name);
+    shorten(&w, start, MAX_NAME);
+    return w.failed;
 }
 
 /* An entry with `match` covers many queues, so what it sets is a base for theirs, like a top-level value. */
@@ -239,11 +254,8 @@ static bool is_own_of(const struct conf_entry *e, const char *vhost, const char 
 {
     for (int which = 0; which < N_OWN_QUEUES; which++) {
         const char *own = own_override(e, (enum own)which);
-        if (own == NULL)
-            continue;
-        if (e->name != NULL ? strcmp(name, own) == 0 && strcmp(e->vhost, vhost) == 0
-                            : derives_from(name, own) && fnmatch(e->vhost, vhost, 0) == 0)
-            return true;
+        if (own != NULL && (e->name != NULL ? strcmp(name, own) == 0 : derives_from(name, own)))
+            return conf_entry_in_vhost(e, vhost);
     }
     return false;
 }
@@ -332,10 +344,11 @@ static int set_uri_vhost(char **uri, const char *vhost)
     const char *authority = strstr(*uri, "://") + 3;
     const char *path = authority + strcspn(authority, "/?");
     struct buf text = {0};
-    int r = buf_printf(&text, "%.*s/", (int)(path - *uri), *uri);
-    r = r < 0 ? r : percent_encode(vhost, true, &text);
-    r = r < 0 ? r : buf_printf(&text, "%s", path + strcspn(path, "?"));
-    return replace_text(uri, &text, r);
+    struct writer w = {.out = &text};
+    put_format(&w, "%.*s/", (int)(path - *uri), *uri);
+    percent_encode(&w, vhost, true);
+    put_format(&w, "%s", path + strcspn(path, "?"));
+    return replace_text(uri, &text, w.failed);
 }
 
 int conf_set_vhost(struct conf *c, const char *vhost)

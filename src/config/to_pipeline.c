@@ -2,6 +2,7 @@
 
 #include "io/os/clock.h"
 #include "io/os/random.h"
+#include "base/bytes.h"
 
 struct key_source rules_source(const struct conf_source *s)
 {
@@ -100,30 +101,29 @@ void rules_pipeline_options(const struct conf *c, struct pipeline_options *out)
 
 /* `auto` is recorded as the three sources that it tries first, which are the default of release 0.1.0. Its other
  * sources only label jobs that have none of these, so a snapshot of either setting is valid for the other. */
-static int print_source(struct buf *out, const struct conf_source *s)
+static void print_source(struct writer *w, const struct conf_source *s)
 {
     if (s->kind == CONF_SOURCE_AUTO)
-        return buf_printf(out, " header:job_type header:task type");
-    return buf_printf(out, " %s%s", key_source_word(rules_source(s).kind),
-                      s->name != NULL ? s->name : "");
+        put_format(w, " header:job_type header:task type");
+    else
+        put_format(w, " %s%s", key_source_word(rules_source(s).kind),
+                   s->name != NULL ? s->name : "");
 }
 
-static int print_sources(struct buf *out, const char *name, const struct conf_source *v, size_t n)
+static void print_sources(struct writer *w, const char *name, const struct conf_source *v, size_t n)
 {
-    int r = buf_printf(out, "%s", name);
-    for (size_t i = 0; i < n && r == 0; i++)
-        r = print_source(out, &v[i]);
-    return r;
+    put_format(w, "%s", name);
+    for (size_t i = 0; i < n; i++)
+        print_source(w, &v[i]);
 }
 
 static int print_context(const struct conf *c, const struct conf_source *size, struct buf *out)
 {
-    int r = print_sources(out, "key.producer", c->key.producer.v, c->key.producer.n);
-    if (r == 0)
-        r = print_sources(out, "; key.label", c->key.label.v, c->key.label.n);
-    if (r == 0)
-        r = print_sources(out, "; key.size", size, 1);
-    return r;
+    struct writer w = {.out = out};
+    print_sources(&w, "key.producer", c->key.producer.v, c->key.producer.n);
+    print_sources(&w, "; key.label", c->key.label.v, c->key.label.n);
+    print_sources(&w, "; key.size", size, 1);
+    return w.failed;
 }
 
 int rules_snapshot_context(const struct conf *c, struct buf *out)

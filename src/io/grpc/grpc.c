@@ -3,6 +3,7 @@
 #include "base/err.h"
 #include "base/num.h"
 #include "base/text.h"
+#include "base/bytes.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -117,19 +118,15 @@ int grpc_timeout_parse(const char *text, size_t n, mono_t *out_ns)
 
 int grpc_percent_encode(struct buf *out, const char *text, size_t n)
 {
-    size_t from = 0; /* what needs no code goes in pieces */
+    struct writer w = {.out = out};
     for (size_t i = 0; i < n; i++) {
         unsigned char c = (unsigned char)text[i];
         if (c >= ' ' && c <= '~' && c != '%')
-            continue;
-        int r = i > from ? buf_append(out, text + from, i - from) : 0;
-        if (r == 0)
-            r = buf_printf(out, "%%%02X", c);
-        if (r < 0)
-            return r;
-        from = i + 1;
+            put_bytes(&w, &c, 1);
+        else
+            put_format(&w, "%%%02X", c);
     }
-    return n > from ? buf_append(out, text + from, n - from) : 0;
+    return w.failed;
 }
 
 size_t grpc_percent_decode(char *text, size_t n)

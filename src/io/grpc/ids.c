@@ -81,12 +81,9 @@ bool ids_token_is_well_formed(struct text token)
 {
     if (token.n == 0 || token.n > IDS_TOKEN_MAX)
         return false;
-    for (size_t i = 0; i < token.n; i++) {
-        char c = token.p[i];
-        bool ok = (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
-        if (!ok && c != '-')
+    for (size_t i = 0; i < token.n; i++)
+        if (!text_is_alnum(token.p[i]) && token.p[i] != '-')
             return false;
-    }
     return true;
 }
 
