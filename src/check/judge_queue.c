@@ -11,12 +11,6 @@
  * process, and Spring's is 250. */
 #define LARGE_PREFETCH 10
 
-static void found(const struct judge *j, const struct judged_queue *q, const char *fix,
-                  const char *what)
-{
-    verdict_found(j->verdict, q->where, fix, "%s", what);
-}
-
 /* What a full queue throws away. */
 static const char *victims(enum judged_role role)
 {
@@ -42,12 +36,10 @@ static void judge_length(const struct judge *j, const struct judged_queue *q)
                           : "remove it, or set overflow to reject-publish";
     for (size_t i = 0; i < ARRAY_SIZE(bounds); i++) {
         struct setting s = settings_get(&q->settings, bounds[i]);
-        char what[400];
-        if (s.value == NULL)
-            continue;
-        snprintf(what, sizeof what, "when it is full, %s with drop-head throws away %s", s.words,
-                 victims(q->role));
-        found(j, q, fix, what);
+        if (s.value != NULL)
+            verdict_found(j->verdict, q->where, fix,
+                          "when it is full, %s with drop-head throws away %s", s.words,
+                          victims(q->role));
     }
 }
 
@@ -55,59 +47,53 @@ static void judge_life(const struct judge *j, const struct judged_queue *q)
 {
     struct setting expires = settings_get(&q->settings, "expires"),
                    ttl = settings_get(&q->settings, "message-ttl");
-    char what[400];
     if (q->settings.transient)
-        found(j, q, "declare it durable", "is not durable: a restart of RabbitMQ deletes it");
+        verdict_found(j->verdict, q->where, "declare it durable",
+                      "is not durable: a restart of RabbitMQ deletes it");
     if (q->settings.auto_delete)
-        found(j, q, "declare it without auto-delete",
-              q->role == JUDGED_INTAKE && j->conf->backend == CONF_BACKEND_RABBITMQ
-                  ? "is deleted when its last consumer leaves: with backend rabbitmq that is "
-                    "harbingerd, so the queue and its jobs do not survive a restart of the daemon"
-                  : "is deleted when its last consumer leaves");
-    if (expires.value != NULL) {
-        snprintf(what, sizeof what,
-                 "%s: the queue is deleted when it has been unused for that many ms",
-                 expires.words);
-        found(j, q, "remove it", what);
-    }
+        verdict_found(
+            j->verdict, q->where, "declare it without auto-delete",
+            q->role == JUDGED_INTAKE && j->conf->backend == CONF_BACKEND_RABBITMQ
+                ? "is deleted when its last consumer leaves: with backend rabbitmq that is "
+                  "harbingerd, so the queue and its jobs do not survive a restart of the daemon"
+                : "is deleted when its last consumer leaves");
+    if (expires.value != NULL)
+        verdict_found(j->verdict, q->where, "remove it",
+                      "%s: the queue is deleted when it has been unused for that many ms",
+                      expires.words);
     /* Old reports may go. */
-    if (ttl.value != NULL && q->role != JUDGED_REPORTS && !q->facts.has_dead_letters) {
-        snprintf(what, sizeof what, "%s: messages that wait longer than that many ms are dropped",
-                 ttl.words);
-        found(j, q, "remove it, or set a dead-letter-exchange", what);
-    }
+    if (ttl.value != NULL && q->role != JUDGED_REPORTS && !q->facts.has_dead_letters)
+        verdict_found(j->verdict, q->where, "remove it, or set a dead-letter-exchange",
+                      "%s: messages that wait longer than that many ms are dropped", ttl.words);
 }
 
 /* Any limit from LEAST_DELIVERY_LIMIT up counts only the workers' failures, as without Harbinger. */
 static void judge_intake_limit(const struct judge *j, const struct judged_queue *q, int64_t limit)
 {
-    char what[400];
-    if (limit >= LEAST_DELIVERY_LIMIT)
-        return;
-    snprintf(what, sizeof what,
-             "is a quorum queue with a delivery limit of %" PRId64
-             ": harbingerd takes only the jobs that workers can start at once, and a restart or "
-             "crash costs such a job one of its few deliveries",
-             limit);
-    found(j, q, "raise the delivery limit to 3 or more, in the argument and in any policy", what);
+    if (limit < LEAST_DELIVERY_LIMIT)
+        verdict_found(
+            j->verdict, q->where,
+            "raise the delivery limit to 3 or more, in the argument and in any policy",
+            "is a quorum queue with a delivery limit of %" PRId64
+            ": harbingerd takes only the jobs that workers can start at once, and a restart or "
+            "crash costs such a job one of its few deliveries",
+            limit);
 }
 
 static void judge_parked_limit(const struct judge *j, const struct judged_queue *q, int64_t limit)
 {
-    char what[400];
     if (q->facts.has_dead_letters)
         return;
-    snprintf(what, sizeof what,
-             "is a quorum queue that drops a message after %" PRId64
-             " deliveries%s; 'harbinger parked' avoids that, but other tools that look at messages "
-             "do not",
-             limit, q->settings.policy == NULL ? ", unless a policy changes that" : "");
-    found(j, q,
-          server_version_at_least(j->evidence->version, 4, 0)
-              ? "set delivery-limit -1 by a policy; an x-delivery-limit of 0 or more overrides it "
-                "and must be removed"
-              : "remove the delivery limit from its arguments and policies",
-          what);
+    verdict_found(
+        j->verdict, q->where,
+        server_version_at_least(j->evidence->version, 4, 0)
+            ? "set delivery-limit -1 by a policy; an x-delivery-limit of 0 or more overrides it "
+              "and must be removed"
+            : "remove the delivery limit from its arguments and policies",
+        "is a quorum queue that drops a message after %" PRId64
+        " deliveries%s; 'harbinger parked' avoids that, but other tools that look at messages "
+        "do not",
+        limit, q->settings.policy == NULL ? ", unless a policy changes that" : "");
 }
 
 /* Returns false if the quorum queue has no limit, as far as is known. */
@@ -131,9 +117,10 @@ static void judge_quorum(const struct judge *j, const struct judged_queue *q)
     if (!delivery_limit(q, &limit))
         return;
     if (limit < 0)
-        found(j, q, "remove the delivery limit from its arguments and policies",
-              "has a negative delivery limit, which before RabbitMQ 4.0 drops a message at its "
-              "first return");
+        verdict_found(
+            j->verdict, q->where, "remove the delivery limit from its arguments and policies",
+            "has a negative delivery limit, which before RabbitMQ 4.0 drops a message at its "
+            "first return");
     else if (q->role == JUDGED_INTAKE && j->aside == NULL)
         judge_intake_limit(j, q, limit);
     else if (q->role == JUDGED_PARKED)
@@ -144,8 +131,8 @@ static void judge_type(const struct judge *j, const struct judged_queue *q)
 {
     bool steps_aside = q->role == JUDGED_INTAKE && j->aside != NULL;
     if (q->facts.type == TOPOLOGY_STREAM && !steps_aside)
-        found(j, q, "use a classic or a quorum queue",
-              "is a stream, where an ack means nothing and a restart skips messages");
+        verdict_found(j->verdict, q->where, "use a classic or a quorum queue",
+                      "is a stream, where an ack means nothing and a restart skips messages");
     else if (q->facts.type == TOPOLOGY_QUORUM)
         judge_quorum(j, q);
 }
@@ -171,19 +158,18 @@ static void judge_consumers(const struct judge *j, const struct judged_queue *q)
     }
     if (n_wide == 0)
         return;
-    char what[400], largest[40] = "without a limit";
+    char largest[40] = "without a limit";
     if (widest > 0)
         snprintf(largest, sizeof largest, "%" JSON_INTEGER_FORMAT, widest);
-    snprintf(what, sizeof what,
-             "%zu of %zu consumers have a large prefetch (up to %s): the jobs that they hold "
-             "cannot be reordered",
-             n_wide, json_array_size(q->settings.consumers), largest);
-    found(j, q,
-          j->conf->backend == CONF_BACKEND_HARBINGER
-              ? "let the workers ack each job after the work, and keep proxy.narrow_windows on"
-              : "prefetch 1 and manual acks (Celery: worker_prefetch_multiplier = 1, "
-                "task_acks_late)",
-          what);
+    verdict_found(
+        j->verdict, q->where,
+        j->conf->backend == CONF_BACKEND_HARBINGER
+            ? "let the workers ack each job after the work, and keep proxy.narrow_windows on"
+            : "prefetch 1 and manual acks (Celery: worker_prefetch_multiplier = 1, "
+              "task_acks_late)",
+        "%zu of %zu consumers have a large prefetch (up to %s): the jobs that they hold "
+        "cannot be reordered",
+        n_wide, json_array_size(q->settings.consumers), largest);
 }
 
 void judge_queue(const struct judge *j, const struct judged_queue *q)
@@ -240,7 +226,7 @@ void judge_lost_keys(const struct judge *j, const struct judged_queue *work, con
     }
     if (facts->has_dead_letter_key || (facts->policies_known && !facts->has_dead_letters))
         return;
-    snprintf(text, sizeof text, ROUTE_EFFECT ", and is lost if no binding matches (%s)", reason);
-    found(j, work, ROUTE_FIX, text);
+    verdict_found(j->verdict, work->where, ROUTE_FIX,
+                  ROUTE_EFFECT ", and is lost if no binding matches (%s)", reason);
     verdict_blame(j->verdict, "dead-letter-routing-key");
 }

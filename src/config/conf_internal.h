@@ -102,6 +102,13 @@ void conf_resolve_vhosts(struct conf *c);
 /* Some options have another default in a file with `queues:`. */
 void conf_apply_list_defaults(struct conf *c);
 
+/* A check in progress. It goes on after a failure, so that all errors are told at once. */
+struct conf_checker {
+    const struct conf *c;
+    struct conf_errors *errors;
+    size_t n_failures;
+};
+
 /* The rules of conf_check that an entry's overrides can break, apart from those about names. */
 bool conf_queue_options_agree(const struct conf *c, const struct conf *presets,
                               struct conf_errors *errors);

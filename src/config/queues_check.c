@@ -8,12 +8,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-struct checker {
-    const struct conf *c;
-    struct conf_errors *errors;
-    size_t n_failures;
-};
-
 enum claim_kind { CLAIM_QUEUE, CLAIM_GLOB, CLAIM_FILE };
 
 /* A name that only one entry may use, and only for one purpose. */
@@ -31,12 +25,12 @@ struct claims {
     size_t n;
 };
 
-static void fail(struct checker *k, const struct conf_entry *e, const char *key, const char *fmt,
-                 ...) PRINTF_LIKE(4, 5);
+static void fail(struct conf_checker *k, const struct conf_entry *e, const char *key,
+                 const char *fmt, ...) PRINTF_LIKE(4, 5);
 
 /* Reports an error at the entry's option `key` if the entry sets it, or else at the entry. */
-static void fail(struct checker *k, const struct conf_entry *e, const char *key, const char *fmt,
-                 ...)
+static void fail(struct conf_checker *k, const struct conf_entry *e, const char *key,
+                 const char *fmt, ...)
 {
     const struct conf_place *at = key != NULL ? conf_place_of(e->overrides, key) : NULL;
     bool is_set = at != NULL && at->in_entry;
@@ -51,18 +45,18 @@ static void fail(struct checker *k, const struct conf_entry *e, const char *key,
 }
 
 /* Further errors would not be shown, and a long list can have very many. */
-static bool has_enough(const struct checker *k)
+static bool has_enough(const struct conf_checker *k)
 {
     return k->n_failures >= CONF_MAX_ERRORS;
 }
 
-static void refuse_option(struct checker *k, const char *key, const char *text)
+static void refuse_option(struct conf_checker *k, const char *key, const char *text)
 {
     k->n_failures++;
     (void)conf_refuse(k->c, key, text, k->errors);
 }
 
-static void check_top_level(struct checker *k)
+static void check_top_level(struct conf_checker *k)
 {
     if (conf_place_of(k->c, "intake.queue")->by != CONF_BY_DEFAULT)
         refuse_option(k, "intake.queue",
@@ -73,7 +67,7 @@ static void check_top_level(struct checker *k)
                       "intake.create: Harbinger never creates a listed queue; remove this option");
 }
 
-static void check_entry(struct checker *k, const struct conf_entry *e)
+static void check_entry(struct conf_checker *k, const struct conf_entry *e)
 {
     const struct conf *c = k->c;
     if (e->name != NULL && strncmp(e->name, "amq.", 4) == 0)
@@ -89,7 +83,8 @@ static void check_entry(struct checker *k, const struct conf_entry *e)
             "queue when a worker consumes it through the proxy; otherwise list each queue by name");
 }
 
-static void check_options(struct checker *k, const struct conf_entry *e, const struct conf *presets)
+static void check_options(struct conf_checker *k, const struct conf_entry *e,
+                          const struct conf *presets)
 {
     struct conf view;
     conf_entry_view(k->c, e, &view);
@@ -150,7 +145,8 @@ static int compare_claims(const void *x, const void *y)
     return order != 0 ? order : strcmp(a->key != NULL ? a->key : "", b->key != NULL ? b->key : "");
 }
 
-static void fail_shared(struct checker *k, const struct claim *first, const struct claim *second)
+static void fail_shared(struct conf_checker *k, const struct claim *first,
+                        const struct claim *second)
 {
     const struct conf_entry *a = first->entry, *b = second->entry;
     if (first->key == NULL && second->key == NULL) {
@@ -169,7 +165,7 @@ static void fail_shared(struct checker *k, const struct claim *first, const stru
 }
 
 /* A queue that a person named must not be one that an entry with `match` would derive later. */
-static void check_against_glob(struct checker *k, const struct claim *claim,
+static void check_against_glob(struct conf_checker *k, const struct claim *claim,
                                const struct conf_entry *glob)
 {
     for (int which = 0; which < N_OWN_QUEUES; which++) {
@@ -188,7 +184,7 @@ static void check_against_glob(struct checker *k, const struct claim *claim,
     }
 }
 
-static void check_claims(struct checker *k, struct claims *all)
+static void check_claims(struct conf_checker *k, struct claims *all)
 {
     qsort(all->v, all->n, sizeof *all->v, compare_claims);
     for (size_t i = 1; i < all->n && !has_enough(k); i++)
@@ -202,7 +198,7 @@ static void check_claims(struct checker *k, struct claims *all)
     }
 }
 
-static int check_names(struct checker *k)
+static int check_names(struct conf_checker *k)
 {
     const struct conf_entries *list = &k->c->queues;
     struct claims all = {.v = calloc(list->n * (N_OWN + 1) + 1, sizeof *all.v)};
@@ -222,7 +218,7 @@ static int check_names(struct checker *k)
 int conf_check_list(const struct conf *c, const struct conf *presets, bool top_level_agrees,
                     struct conf_errors *errors)
 {
-    struct checker k = {.c = c, .errors = errors};
+    struct conf_checker k = {.c = c, .errors = errors};
     check_top_level(&k);
     for (size_t i = 0; i < c->queues.n && !has_enough(&k); i++) {
         check_entry(&k, &c->queues.v[i]);

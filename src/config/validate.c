@@ -11,6 +11,15 @@
 #include <stdio.h>
 #include <string.h>
 
+/* Reports `e` at the option `key` if `r`, the result of a check, is an error. */
+static int refuse_if(int r, const struct conf *c, const char *key, const struct err *e,
+                     struct conf_errors *errors)
+{
+    char text[sizeof e->msg + 64];
+    snprintf(text, sizeof text, "%s: %s", key, e->msg);
+    return r < 0 ? conf_refuse(c, key, text, errors) : 0;
+}
+
 static int check_uris(const struct conf *c, struct conf_errors *errors)
 {
     int r = 0;
@@ -32,11 +41,10 @@ static int check_upstream(const struct conf *c, struct conf_errors *errors)
 {
     struct err e = {0};
     struct uri ignored;
-    char text[sizeof e.msg + 64];
-    if (c->proxy.upstream[0] == '\0' || conf_parse_upstream(c->proxy.upstream, &ignored, &e) == 0)
+    if (c->proxy.upstream[0] == '\0')
         return 0;
-    snprintf(text, sizeof text, "proxy.upstream: %s", e.msg);
-    return conf_refuse(c, "proxy.upstream", text, errors);
+    int r = conf_parse_upstream(c->proxy.upstream, &ignored, &e);
+    return refuse_if(r, c, "proxy.upstream", &e, errors);
 }
 
 /* Where we listen ourselves; "" = nowhere. */
@@ -80,15 +88,13 @@ static int check_secret(const struct conf *c, const char *key, const char *path,
 {
     struct buf secret = {0};
     struct err e = {0};
-    char text[sizeof e.msg + 64];
     if (path[0] == '\0')
         return 0;
     int r = secret_read(path, &secret, &e);
     if (secret.p != NULL)
         explicit_bzero(secret.p, secret.cap);
     buf_fini(&secret);
-    snprintf(text, sizeof text, "%s: %s", key, e.msg);
-    return r < 0 ? conf_refuse(c, key, text, errors) : 0;
+    return refuse_if(r, c, key, &e, errors);
 }
 
 static int check_trust(const struct conf *c, const struct tls_trust *trust, const char *key,
@@ -96,11 +102,9 @@ static int check_trust(const struct conf *c, const struct tls_trust *trust, cons
 {
     struct tls_caller caller = {.trust = *trust};
     struct err e = {0};
-    char text[sizeof e.msg + 64];
     int r = tls_caller_read(&caller, &e);
     tls_caller_fini(&caller);
-    snprintf(text, sizeof text, "%s: %s", key, e.msg);
-    return r < 0 ? conf_refuse(c, key, text, errors) : 0;
+    return refuse_if(r, c, key, &e, errors);
 }
 
 static int check_tls_files(const struct conf *c, struct conf_errors *errors)
@@ -127,11 +131,9 @@ static int check_shown(const struct conf *c, const char *option, const char *cer
 {
     SSL_CTX *ctx = NULL;
     struct err e = {0};
-    char text[sizeof e.msg + 64];
     int r = tls_listener(certificate, key, &ctx, &e);
     SSL_CTX_free(ctx);
-    snprintf(text, sizeof text, "%s: %s", option, e.msg);
-    return r < 0 ? conf_refuse(c, option, text, errors) : 0;
+    return refuse_if(r, c, option, &e, errors);
 }
 
 /* What the harbinger backend reads before anybody may connect to it. */
