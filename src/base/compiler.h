@@ -2,6 +2,8 @@
 #ifndef HARBINGER_BASE_COMPILER_H
 #define HARBINGER_BASE_COMPILER_H
 
+#include <stdint.h>
+
 #define MUST_CHECK        __attribute__((warn_unused_result))
 #define FOR_ASSERT        __attribute__((unused)) /* a release build has no asserts */
 #define PRINTF_LIKE(f, a) __attribute__((format(printf, f, a)))
@@ -9,5 +11,11 @@
 
 /* The object of type `type` whose member `member` is at `ptr`. */
 #define CONTAINER_OF(ptr, type, member) ((type *)(void *)((char *)(ptr)-offsetof(type, member)))
+
+/* For a library whose types lack const although it only reads, such as protobuf-c and nghttp2. */
+static inline void *unconst(const void *p)
+{
+    return (void *)(uintptr_t)p;
+}
 
 #endif

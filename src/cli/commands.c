@@ -109,7 +109,7 @@ const struct command commands[] = {
      "both Harbinger backends, on Harbinger's gRPC broker, and on Redis. All runs together take "
      "about\n"
      "90 minutes. Finished runs are kept.\n",
-     cli_lab_cost_options, cli_lab_cost},
+     cli_lab_cost_options, cli_lab_program},
     {"lab hol", "[OPTION]...", "measure head-of-line blocking on a real RabbitMQ",
      "One-time passwords (OTPs) arrive behind a bulk mailing. A is a plain queue, B has "
      "priorities\n"
@@ -118,7 +118,7 @@ const struct command commands[] = {
      "static levels, with learned levels, and with equal durations, where there is nothing to "
      "learn.\n"
      "The command prints and saves the latencies. A full run takes about four minutes.\n",
-     cli_lab_hol_options, cli_lab_hol},
+     cli_lab_hol_options, cli_lab_program},
     {"lab judge", "EXPERIMENT DIR [OPTION]...",
      "evaluate an experiment's criteria and gates on measured runs",
      "DIR is the output folder of 'harbinger lab prodflow' or 'harbinger lab replay'. EXPERIMENT "
@@ -133,25 +133,25 @@ const struct command commands[] = {
      "are\n"
      "global_mean, job_mean, job_ewma, linear_raw, linear_log, tree_raw, tree_log and\n"
      "adaptive_tree_raw. The last five need River. Harbinger's own predictor runs beside them.\n",
-     cli_lab_learners_options, cli_lab_learners},
+     cli_lab_learners_options, cli_lab_program},
     {"lab paper", "DIR...", "print the paper's figures beside the measured ones",
      "Each DIR is a folder of 'lab prodflow'. Prints the rows of the paper's Tables 14 and 15, as\n"
      "measured and at equal CPU speed. If several folders have a row, the first counts.\n",
-     cli_lab_paper_options, cli_lab_paper},
+     cli_lab_paper_options, cli_lab_program},
     {"lab prodflow", "[OPTION]...", "run the production flow on real servers, in several orders",
      "Five producers and four workers do the same real CPU work in each arm: on plain RabbitMQ, "
      "on\n"
      "both Harbinger backends, on Harbinger's gRPC broker, and on Redis. A run takes five "
      "minutes.\n"
      "Finished runs are kept, so you can stop the command and resume it later.\n",
-     cli_lab_prodflow_options, cli_lab_prodflow},
+     cli_lab_prodflow_options, cli_lab_program},
     {"lab replay", "[TRACE] [OPTION]...", "replay a trace on real servers, in several orders",
      "Shows what Harbinger would do with your jobs. Workers sleep for as long as each job took. "
      "TRACE\n"
      "is a file from 'harbinger trace convert'. Its first part only trains the predictor. A run "
      "takes\n"
      "twenty minutes, plus the time to clear its backlog. Finished runs are kept.\n",
-     cli_lab_replay_options, cli_lab_replay},
+     cli_lab_replay_options, cli_lab_program},
     {"lab report", "DIR [OPTION]...", "write an HTML report from the results of 'lab run --out'",
      "Writes one self-contained HTML file with each arm against FIFO, the criteria and gates, the\n"
      "latencies by class and by window, and the parameters. The plots need gnuplot.\n",
@@ -170,13 +170,13 @@ const struct command commands[] = {
      "JOBS is a recording's folder or a trace; without it, seven real handlers are timed.\n"
      "Compares the median of each key with size bins, with each recorded field and with gradient\n"
      "boosting, on jobs that they did not learn from. Needs scikit-learn.\n",
-     cli_lab_signal_options, cli_lab_signal},
+     cli_lab_signal_options, cli_lab_program},
     {"lab simcheck", "[JOBS] [OPTION]...",
      "compare the simulator with a real RabbitMQ on the same jobs",
      "JOBS is a recording's folder or a trace; without it, the production flow is used. Workers\n"
      "sleep for as long as each job took. Two arms have a window of 250 jobs, with and without\n"
      "spilling. The defaults take about four minutes.\n",
-     cli_lab_simcheck_options, cli_lab_simcheck},
+     cli_lab_simcheck_options, cli_lab_program},
     {"parked list", "[-c FILE] [--set KEY=VALUE]... [--limit N] [--json] [--yes]",
      "list the jobs in parked.queue, oldest first, with their reasons",
      "Prints each job's number, id, key and reason. No job is removed, but RabbitMQ marks them as\n"

@@ -26,22 +26,12 @@ int admin_inspect(struct peer *p, int32_t limit, int32_t offset,
     return ask(p, "InspectDlq", &r.base, &harbinger_rpc__inspect_dlq_response__descriptor, out, e);
 }
 
-/* The generated structs do not know const; packing reads only. */
-static char *borrowed(const char *text)
-{
-    union {
-        const char *from;
-        char *to;
-    } u = {.from = text};
-    return u.to;
-}
-
 int admin_redrive(struct peer *p, const char *id, uint32_t limit, uint64_t *n,
                   struct hb_rpc_error *e)
 {
     HarbingerRpc__RedriveDlqRequest r = HARBINGER_RPC__REDRIVE_DLQ_REQUEST__INIT;
     HarbingerRpc__RedriveDlqResponse *answer;
-    r.message_id = borrowed(id);
+    r.message_id = unconst(id);
     r.limit = limit;
     int status =
         ask(p, "RedriveDlq", &r.base, &harbinger_rpc__redrive_dlq_response__descriptor, &answer, e);
@@ -56,7 +46,7 @@ int admin_purge(struct peer *p, const char *id, uint64_t *n, struct hb_rpc_error
 {
     HarbingerRpc__PurgeDlqRequest r = HARBINGER_RPC__PURGE_DLQ_REQUEST__INIT;
     HarbingerRpc__PurgeDlqResponse *answer;
-    r.message_id = borrowed(id);
+    r.message_id = unconst(id);
     int status =
         ask(p, "PurgeDlq", &r.base, &harbinger_rpc__purge_dlq_response__descriptor, &answer, e);
     if (status != HB_RPC_OK)
@@ -76,7 +66,7 @@ int admin_purge_intake(struct peer *p, const char *queue, uint64_t *n, struct hb
 {
     HarbingerRpc__PurgeRequest r = HARBINGER_RPC__PURGE_REQUEST__INIT;
     HarbingerRpc__PurgeResponse *answer;
-    r.queue = borrowed(queue);
+    r.queue = unconst(queue);
     int status = ask(p, "Purge", &r.base, &harbinger_rpc__purge_response__descriptor, &answer, e);
     if (status != HB_RPC_OK)
         return status;

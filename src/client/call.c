@@ -47,11 +47,7 @@ int call_error(const struct call *c, int status, struct hb_rpc_error *e)
 /* `name` lives for ever; `value` is copied. */
 static inline nghttp2_nv field(const char *name, const char *value)
 {
-    union {
-        const char *text;
-        uint8_t *bytes;
-    } n = {.text = name}, v = {.text = value}; /* nghttp2 does not write to them */
-    return (nghttp2_nv){n.bytes, v.bytes, strlen(name), strlen(value),
+    return (nghttp2_nv){unconst(name), unconst(value), strlen(name), strlen(value),
                         NGHTTP2_NV_FLAG_NO_COPY_NAME};
 }
 

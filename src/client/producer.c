@@ -99,22 +99,12 @@ struct request {
     submit_header **headers;
 };
 
-/* The generated structs do not know const; packing reads only. */
-static void *mutable(const void *p)
-{
-    union {
-        const void *from;
-        void *to;
-    } u = {.from = p};
-    return u.to;
-}
-
 static bool request_init(struct request *r, const struct hb_producer *p,
                          const struct hb_outgoing *m)
 {
     *r = (struct request){.pb = HARBINGER_RPC__SUBMIT_REQUEST__INIT};
     r->pb.producer_id = p->id;
-    r->pb.payload = (ProtobufCBinaryData){m->n_payload, mutable(m->payload)};
+    r->pb.payload = (ProtobufCBinaryData){m->n_payload, unconst(m->payload)};
     if (m->ttl_ms != HB_RPC_NO_TTL) {
         r->pb.ttl_case = HARBINGER_RPC__SUBMIT_REQUEST__TTL_TTL_MS;
         r->pb.ttl_ms = m->ttl_ms;
@@ -127,8 +117,8 @@ static bool request_init(struct request *r, const struct hb_producer *p,
     submit_header *entries = (submit_header *)(void *)(r->headers + m->n_headers);
     for (size_t i = 0; i < m->n_headers; i++) {
         entries[i] = (submit_header)HARBINGER_RPC__SUBMIT_REQUEST__HEADERS_ENTRY__INIT;
-        entries[i].key = mutable(m->headers[i].name);
-        entries[i].value = mutable(m->headers[i].value);
+        entries[i].key = unconst(m->headers[i].name);
+        entries[i].value = unconst(m->headers[i].value);
         r->headers[i] = &entries[i];
     }
     r->pb.n_headers = m->n_headers;

@@ -617,54 +617,51 @@ static void append_sources(unsigned allowed, char *out, size_t size)
     append_names(names, out, size);
 }
 
-static const char *syntax_words(enum conf_syntax syntax)
+static const char *const syntax_words[] = {
+    [CONF_S_ANY] = "a text",
+    [CONF_S_NAME] = "a name of 1 to 255 bytes",
+    [CONF_S_NAME_OR_EMPTY] = "a name of at most 255 bytes, or \"\"",
+    [CONF_S_INSTANCE] = "at most 64 letters, digits, '.', '_' or '-'",
+    [CONF_S_URI] = "an amqp:// or amqps:// URI, or a list of them",
+    [CONF_S_LISTEN] = "ADDRESS:PORT, or \"\"",
+    [CONF_S_HTTP_URI] = "an http:// or https:// URI, or \"\"",
+};
+
+static const char *const type_words[] = {
+    [CONF_T_BOOL] = "true or false",
+    [CONF_T_ENUM] = "",
+    [CONF_T_SOURCE] = "",
+    [CONF_T_SOURCES] = "a list of ",
+    [CONF_T_UNSIGNED] = "an integer, ",
+    [CONF_T_U64] = "an integer, ",
+    [CONF_T_DOUBLE] = "a number, ",
+    [CONF_T_DURATION] = "a duration with a unit (ns, us, ms, s, min, h, d), ",
+    [CONF_T_SIZE] = "a size with a unit (B, KiB, MiB, GiB), ",
+    [CONF_T_LEVEL] = "auto or an integer, ",
+    [CONF_T_NUMBERS] = "a list of integers, each ",
+    [CONF_T_LABELS] = "labels with integers, each ",
+};
+
+static void append_allowed(const struct conf_option *o, char *out, size_t size)
 {
-    switch (syntax) {
-    case CONF_S_ANY: return "a text";
-    case CONF_S_NAME: return "a name of 1 to 255 bytes";
-    case CONF_S_NAME_OR_EMPTY: return "a name of at most 255 bytes, or \"\"";
-    case CONF_S_INSTANCE: return "at most 64 letters, digits, '.', '_' or '-'";
-    case CONF_S_URI: return "an amqp:// or amqps:// URI, or a list of them";
-    case CONF_S_LISTEN: return "ADDRESS:PORT, or \"\"";
-    case CONF_S_HTTP_URI: return "an http:// or https:// URI, or \"\"";
-    }
-    return "";
+    if (o->names != NULL)
+        append_names(o->names, out, size);
+    else if (o->sources != 0)
+        append_sources(o->sources, out, size);
+    else if (o->min != NULL)
+        append_range(o, out, size);
 }
 
 void conf_table_range(const struct conf_option *o, char *out, size_t size)
 {
     out[0] = '\0';
-    if (o->names != NULL)
-        append_names(o->names, out, size);
-    else if (o->sources != 0)
-        append_sources(o->sources, out, size);
-    else if (o->min != NULL && o->type != CONF_T_LABELS)
-        append_range(o, out, size);
+    if (o->type != CONF_T_LABELS)
+        append_allowed(o, out, size);
 }
 
 void conf_table_expected(const struct conf_option *o, char *out, size_t size)
 {
-    out[0] = '\0';
-    switch (o->type) {
-    case CONF_T_TEXT:
-    case CONF_T_TEXTS: append(out, size, syntax_words(o->syntax)); return;
-    case CONF_T_BOOL: append(out, size, "true or false"); return;
-    case CONF_T_ENUM: append_names(o->names, out, size); return;
-    case CONF_T_SOURCE: append_sources(o->sources, out, size); return;
-    case CONF_T_SOURCES:
-        append(out, size, "a list of ");
-        append_sources(o->sources, out, size);
-        return;
-    case CONF_T_UNSIGNED:
-    case CONF_T_U64: append(out, size, "an integer, "); break;
-    case CONF_T_DOUBLE: append(out, size, "a number, "); break;
-    case CONF_T_DURATION:
-        append(out, size, "a duration with a unit (ns, us, ms, s, min, h, d), ");
-        break;
-    case CONF_T_SIZE: append(out, size, "a size with a unit (B, KiB, MiB, GiB), "); break;
-    case CONF_T_LEVEL: append(out, size, "auto or an integer, "); break;
-    case CONF_T_NUMBERS: append(out, size, "a list of integers, each "); break;
-    case CONF_T_LABELS: append(out, size, "labels with integers, each "); break;
-    }
-    append_range(o, out, size);
+    bool is_text = o->type == CONF_T_TEXT || o->type == CONF_T_TEXTS;
+    snprintf(out, size, "%s", is_text ? syntax_words[o->syntax] : type_words[o->type]);
+    append_allowed(o, out, size);
 }

@@ -69,13 +69,7 @@ static int compare_u64(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-static int compare_i64(const void *a, const void *b)
-{
-    int64_t x = *(const int64_t *)a, y = *(const int64_t *)b;
-    return (x > y) - (x < y);
-}
-
-/* The kinds of number; each is 64 bits wide. */
+/* The kinds of number; each is 64 bits wide, and no duration is negative. */
 struct number_kind {
     int (*parse)(const char *text, size_t n, void *out);
     int (*compare)(const void *a, const void *b);
@@ -85,7 +79,7 @@ struct number_kind {
 static const struct number_kind integer_kind = {parse_u64, compare_u64, "is not an integer"};
 static const struct number_kind double_kind = {parse_double, num_compare_doubles,
                                                "is not a number"};
-static const struct number_kind duration_kind = {parse_duration, compare_i64, "is not a duration"};
+static const struct number_kind duration_kind = {parse_duration, compare_u64, "is not a duration"};
 static const struct number_kind size_kind = {parse_size, compare_u64, "is not a size"};
 
 union number {
@@ -134,12 +128,10 @@ static int set_number(const struct conf_option *o, struct conf *c, const struct 
     if (r < 0)
         return r;
     void *to = conf_field(o, c);
-    switch (o->type) {
-    case CONF_T_DOUBLE: *(double *)to = v.d; break;
-    case CONF_T_DURATION: *(mono_t *)to = v.ns; break;
-    case CONF_T_UNSIGNED: *(unsigned *)to = (unsigned)v.u; break;
-    default: *(uint64_t *)to = v.u; break;
-    }
+    if (o->type == CONF_T_UNSIGNED)
+        *(unsigned *)to = (unsigned)v.u;
+    else
+        memcpy(to, &v, sizeof v);
     return 0;
 }
 

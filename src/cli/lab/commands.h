@@ -5,17 +5,10 @@
 #include "cli/common/args.h"
 
 int cli_advise(struct args *w);
-int cli_lab_cost(struct args *w);
-int cli_lab_hol(struct args *w);
 int cli_lab_judge(struct args *w);
-int cli_lab_learners(struct args *w);
-int cli_lab_paper(struct args *w);
-int cli_lab_prodflow(struct args *w);
-int cli_lab_replay(struct args *w);
+int cli_lab_program(struct args *w); /* each command that lab_programs.c lists as a script */
 int cli_lab_report(struct args *w);
 int cli_lab_run(struct args *w);
-int cli_lab_signal(struct args *w);
-int cli_lab_simcheck(struct args *w);
 int cli_replay(struct args *w);
 int cli_simulate(struct args *w);
 int cli_trace_convert(struct args *w);
@@ -43,9 +36,5 @@ extern const struct command_option cli_trace_generate_options[];
 extern const struct command_option cli_trace_info_options[];
 
 enum { LAB_MOST_OPERANDS = 8 };
-
-/* Replaces this process with a script of scripts/lab, which gets the options and up to n_operands operands.
- * Returns an exit code only if that fails. */
-int cli_lab_run_program(const struct args *w, const char *name, int n_operands);
 
 #endif

@@ -9,6 +9,7 @@
 #include <stdint.h>
 #include <stdlib.h>
 #include <unistd.h>
+#include <string.h>
 
 /* ---- running them ---- */
 
@@ -41,14 +42,27 @@ static int run(const char *const argv[])
     return cli_failed_file(path);
 }
 
-/* The same with the options and up to n_operands operands as they came: what they may be is the program's to say. */
-static int run_options(const struct args *w, const char *name, int n_operands)
+static const struct lab_program {
+    const char *command, *name;
+    int n_operands; /* at most */
+} programs[] = {
+    {"lab cost", "lab-cost", 0},         {"lab hol", "lab-hol", 0},
+    {"lab learners", "lab-learners", 1}, {"lab paper", "lab-paper", LAB_MOST_OPERANDS},
+    {"lab prodflow", "lab-prodflow", 0}, {"lab replay", "lab-replay", 1},
+    {"lab signal", "lab-signal", 1},     {"lab simcheck", "lab-simcheck", 1},
+};
+
+/* Passes the options and operands on as they came: what they may be is the program's to say. */
+int cli_lab_program(struct args *w)
 {
+    const struct lab_program *program = programs;
+    while (strcmp(program->command, w->command->name) != 0)
+        program++;
     char words[ARGS_OPTIONS_MAX][32];
-    const char *argv[2 * ARGS_OPTIONS_MAX + LAB_MOST_OPERANDS + 3] = {name};
+    const char *argv[2 * ARGS_OPTIONS_MAX + LAB_MOST_OPERANDS + 3] = {program->name};
     int n = 1;
-    if (w->n_operands > n_operands)
-        return args_usage(w, "unexpected argument '%s'", w->operands[n_operands]);
+    if (w->n_operands > program->n_operands)
+        return args_usage(w, "unexpected argument '%s'", w->operands[program->n_operands]);
     for (int i = 0; w->command->options[i].name != NULL; i++) {
         if (w->values[i] == NULL)
             continue;
@@ -62,11 +76,6 @@ static int run_options(const struct args *w, const char *name, int n_operands)
     for (int i = 0; i < w->n_operands; i++)
         argv[n++] = w->operands[i];
     return run(argv);
-}
-
-int cli_lab_run_program(const struct args *w, const char *name, int n_operands)
-{
-    return run_options(w, name, n_operands);
 }
 
 /* ---- the commands ---- */
@@ -83,11 +92,6 @@ const struct command_option cli_lab_cost_options[] = {
     {0},
 };
 
-int cli_lab_cost(struct args *w)
-{
-    return run_options(w, "lab-cost", 0);
-}
-
 const struct command_option cli_lab_hol_options[] = {
     {"uri", "URI",
      "the RabbitMQ to use; its queues lab.hol.* are deleted and created [a private node]"},
@@ -102,11 +106,6 @@ const struct command_option cli_lab_hol_options[] = {
     {0},
 };
 
-int cli_lab_hol(struct args *w)
-{
-    return run_options(w, "lab-hol", 0);
-}
-
 const struct command_option cli_lab_prodflow_options[] = {
     {"uri", "URI",
      "the RabbitMQ to use; its queues lab.prodflow* are deleted and created [a private node]"},
@@ -119,11 +118,6 @@ const struct command_option cli_lab_prodflow_options[] = {
     {"workers", "N", "number of worker processes [4]"},
     {0},
 };
-
-int cli_lab_prodflow(struct args *w)
-{
-    return run_options(w, "lab-prodflow", 0);
-}
 
 const struct command_option cli_lab_replay_options[] = {
     {"uri", "URI",
@@ -140,11 +134,6 @@ const struct command_option cli_lab_replay_options[] = {
     {"seed", "N", "seed of the trace that is generated if no TRACE is given [1]"},
     {0},
 };
-
-int cli_lab_replay(struct args *w)
-{
-    return run_options(w, "lab-replay", 1);
-}
 
 const struct command_option cli_lab_report_options[] = {
     {"out", "FILE", "the HTML file to write [DIR/report.html]"},

@@ -17,17 +17,7 @@ const struct command_option cli_lab_learners_options[] = {
     {0},
 };
 
-int cli_lab_learners(struct args *w)
-{
-    return cli_lab_run_program(w, "lab-learners", 1);
-}
-
 const struct command_option cli_lab_paper_options[] = {{0}};
-
-int cli_lab_paper(struct args *w)
-{
-    return cli_lab_run_program(w, "lab-paper", LAB_MOST_OPERANDS);
-}
 
 const struct command_option cli_lab_signal_options[] = {
     {"size", "FIELD[,FIELD]...", "a job's size is the first of these fields that it has [size]"},
@@ -36,11 +26,6 @@ const struct command_option cli_lab_signal_options[] = {
     STUDY_OPTIONS,
     {0},
 };
-
-int cli_lab_signal(struct args *w)
-{
-    return cli_lab_run_program(w, "lab-signal", 1);
-}
 
 const struct command_option cli_lab_simcheck_options[] = {
     {"uri", "URI",
@@ -59,8 +44,3 @@ const struct command_option cli_lab_simcheck_options[] = {
     STUDY_OPTIONS,
     {0},
 };
-
-int cli_lab_simcheck(struct args *w)
-{
-    return cli_lab_run_program(w, "lab-simcheck", 1);
-}

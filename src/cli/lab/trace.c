@@ -76,34 +76,29 @@ const char *cli_trace_load_option(const struct args *w)
     return NULL;
 }
 
-/* An option that only makes sense for some formats. */
-static int check_given(const struct args *w, bool wrong, const char *option, const char *format)
-{
-    if (wrong && args_given(w, option))
-        return args_usage(w, "--format %s does not take --%s", format, option);
-    return CLI_OK;
-}
-
+/* Some options only make sense for some formats. */
 static int check_options(const struct args *w, const char *format)
 {
-    static const char *const tables[] = {"arrival",  "start",     "end",           "cost",
-                                         "duration", "unit",      "duration-unit", "separator",
-                                         "decimal",  "date-order"};
-    static const char *const names[] = {"key", "producer", "tenant", "fields", "size"};
-    static const char *const all[] = {"encoding", "strict", "force"};
     bool native = strcmp(format, "trace") == 0, swf = strcmp(format, "swf") == 0;
     bool celery = strcmp(format, "celery-log") == 0;
+    const struct {
+        bool is_refused;
+        const char *options[11]; /* NULL follows the last */
+    } groups[] = {
+        {strcmp(format, "json") == 0 || strcmp(format, "logfmt") == 0, {"separator"}},
+        {native || swf || celery,
+         {"arrival", "start", "end", "cost", "duration", "unit", "duration-unit", "separator",
+          "decimal", "date-order"}},
+        {native || celery, {"key", "producer", "tenant", "fields", "size"}},
+        {native, {"encoding", "strict", "force"}},
+    };
     if (!swf && args_given(w, "serial"))
         return args_usage(w, "--serial needs --format swf");
-    int code = check_given(w, strcmp(format, "json") == 0 || strcmp(format, "logfmt") == 0,
-                           "separator", format);
-    for (size_t i = 0; code == CLI_OK && i < ARRAY_SIZE(tables); i++)
-        code = check_given(w, native || swf || celery, tables[i], format);
-    for (size_t i = 0; code == CLI_OK && i < ARRAY_SIZE(names); i++)
-        code = check_given(w, native || celery, names[i], format);
-    for (size_t i = 0; code == CLI_OK && i < ARRAY_SIZE(all); i++)
-        code = check_given(w, native, all[i], format);
-    return code;
+    for (size_t i = 0; i < ARRAY_SIZE(groups); i++)
+        for (const char *const *option = groups[i].options; *option != NULL; option++)
+            if (groups[i].is_refused && args_given(w, *option))
+                return args_usage(w, "--format %s does not take --%s", format, *option);
+    return CLI_OK;
 }
 
 static int take_unit(const struct args *w, const char *option, enum convert_unit *inout)

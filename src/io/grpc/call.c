@@ -83,11 +83,7 @@ void rpc_call_free(struct rpc_call *c)
 /* `name` lives for ever; so does `value`, unless the flags are changed. */
 static inline nghttp2_nv field(const char *name, const char *value, size_t n_value)
 {
-    union {
-        const char *text;
-        uint8_t *bytes;
-    } n = {.text = name}, v = {.text = value}; /* nghttp2 does not write to them */
-    return (nghttp2_nv){n.bytes, v.bytes, strlen(name), n_value,
+    return (nghttp2_nv){unconst(name), unconst(value), strlen(name), n_value,
                         NGHTTP2_NV_FLAG_NO_COPY_NAME | NGHTTP2_NV_FLAG_NO_COPY_VALUE};
 }
 

@@ -289,9 +289,13 @@ void rpc_receipts_answer(struct rpc_server *s);
 /* The consumer's number; false when the call was finished because there is no such consumer. */
 bool rpc_consumer(struct rpc_call *c, const char *id, uint64_t *out);
 
-/* The words of a settlement's outcome, and the status for it. */
-int rpc_outcome_status(int outcome);
-const char *rpc_outcome_text(int outcome);
+struct rpc_refusal {
+    int status;
+    const char *text;
+};
+
+/* What a consumer is told about a settlement whose outcome is not HB_BROKER_OK. */
+struct rpc_refusal rpc_refusal_of(int outcome);
 
 /* PulledMessage: its size and its bytes. */
 struct rpc_pulled {

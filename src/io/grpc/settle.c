@@ -25,26 +25,19 @@ bool rpc_consumer(struct rpc_call *c, const char *id, uint64_t *out)
     return false;
 }
 
-int rpc_outcome_status(int outcome)
+struct rpc_refusal rpc_refusal_of(int outcome)
 {
     switch (outcome) {
-    case HB_BROKER_OK: return GRPC_OK;
-    case HB_BROKER_UNKNOWN: return GRPC_NOT_FOUND;
-    case HB_BROKER_FOREIGN: return GRPC_PERMISSION_DENIED;
-    case HB_BROKER_STALE: return GRPC_FAILED_PRECONDITION;
-    default: return GRPC_INTERNAL;
-    }
-}
-
-const char *rpc_outcome_text(int outcome)
-{
-    switch (outcome) {
-    case HB_BROKER_OK: return "";
-    case HB_BROKER_UNKNOWN: return "the message is not in flight";
-    case HB_BROKER_FOREIGN: return "the delivery belongs to another consumer";
+    case HB_BROKER_UNKNOWN:
+        return (struct rpc_refusal){GRPC_NOT_FOUND, "the message is not in flight"};
+    case HB_BROKER_FOREIGN:
+        return (struct rpc_refusal){GRPC_PERMISSION_DENIED,
+                                    "the delivery belongs to another consumer"};
     case HB_BROKER_STALE:
-        return "this attempt is over: settled otherwise, replaced, or out of lease";
-    default: return "the broker failed";
+        return (struct rpc_refusal){
+            GRPC_FAILED_PRECONDITION,
+            "this attempt is over: settled otherwise, replaced, or out of lease"};
+    default: return (struct rpc_refusal){GRPC_INTERNAL, "the broker failed"};
     }
 }
 
@@ -69,11 +62,12 @@ static bool settlement(struct rpc_call *c, const char *consumer, const char *id,
 
 static void finish(struct rpc_call *c, int outcome, const ProtobufCMessage *answer)
 {
+    struct rpc_refusal refusal = rpc_refusal_of(outcome);
     rpc_queue_pump(c->queue);
     if (outcome == HB_BROKER_OK)
         rpc_call_answer(c, answer);
     else
-        rpc_call_finish(c, rpc_outcome_status(outcome), "%s", rpc_outcome_text(outcome));
+        rpc_call_finish(c, refusal.status, "%s", refusal.text);
 }
 
 void rpc_ack(struct rpc_call *c, const ProtobufCMessage *m)

@@ -116,18 +116,16 @@ bool rpc_work_serve(struct rpc_queue *q)
 /* ---- up ---- */
 
 /* Only what was not OK is reported. */
-static void report(struct rpc_call *c, const HarbingerRpc__Settlement *x, int status,
-                   const char *text)
+static void report(struct rpc_call *c, const HarbingerRpc__Settlement *x,
+                   struct rpc_refusal refusal)
 {
-    char error[96];
     HarbingerRpc__SettlementResult one = HARBINGER_RPC__SETTLEMENT_RESULT__INIT;
     HarbingerRpc__SettlementResult *list[] = {&one};
     HarbingerRpc__WorkResponse r = HARBINGER_RPC__WORK_RESPONSE__INIT;
-    snprintf(error, sizeof error, "%s", text);
     one.message_id = x->message_id;
     one.attempt_token = x->attempt_token;
-    one.status = (uint32_t)status;
-    one.error = error;
+    one.status = (uint32_t)refusal.status;
+    one.error = unconst(refusal.text);
     r.n_results = 1;
     r.results = list;
     rpc_call_send_more(c, &r.base);
@@ -137,7 +135,8 @@ static void settle(struct rpc_call *c, const HarbingerRpc__Settlement *x)
 {
     struct rpc_server *s = c->conn->server;
     if (!ids_token_is_well_formed(text_of(x->attempt_token))) {
-        report(c, x, GRPC_INVALID_ARGUMENT, "attempt_token is not well-formed");
+        report(c, x,
+               (struct rpc_refusal){GRPC_INVALID_ARGUMENT, "attempt_token is not well-formed"});
         return;
     }
     struct ids_attempt attempt = ids_parse_attempt(
@@ -153,7 +152,7 @@ static void settle(struct rpc_call *c, const HarbingerRpc__Settlement *x)
                             : hb_broker_ack(c->queue->service.broker, &settled, rpc_now(s));
     forget(c, settled.token);
     if (outcome != HB_BROKER_OK)
-        report(c, x, rpc_outcome_status(outcome), rpc_outcome_text(outcome));
+        report(c, x, rpc_refusal_of(outcome));
 }
 
 static bool open_stream(struct rpc_call *c, const char *consumer_id)

@@ -1,6 +1,7 @@
 #include "io/net/tls_setup.h"
 
 #include "base/err.h"
+#include "base/compiler.h"
 
 #include <arpa/inet.h>
 #include <openssl/err.h>
@@ -36,12 +37,9 @@ int tls_setup_client(const char *ca_file, SSL_CTX **out)
 bool tls_setup_expect(SSL *ssl, const char *name)
 {
     unsigned char address[sizeof(struct in6_addr)];
-    union { /* SSL_ctrl takes a non-const pointer, but only reads the name */
-        const char *in;
-        void *out;
-    } sent = {.in = name};
     if (inet_pton(AF_INET, name, address) == 1 || inet_pton(AF_INET6, name, address) == 1)
         return X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), name) == 1;
-    long named = SSL_ctrl(ssl, SSL_CTRL_SET_TLSEXT_HOSTNAME, TLSEXT_NAMETYPE_host_name, sent.out);
+    long named =
+        SSL_ctrl(ssl, SSL_CTRL_SET_TLSEXT_HOSTNAME, TLSEXT_NAMETYPE_host_name, unconst(name));
     return named == 1 && SSL_set1_host(ssl, name) == 1;
 }

@@ -13,9 +13,11 @@ struct reader {
     struct err *e;
 };
 
+/* An entry of the file is one value, or a mapping whose pairs are taken one by one. */
 struct entry {
     const char *key;
-    int (*take)(struct reader *r, yaml_node_t *key, yaml_node_t *value);
+    int (*take)(struct reader *r, yaml_node_t *value);
+    int (*take_pair)(struct reader *r, yaml_node_t *key, yaml_node_t *value, void *ctx);
 };
 
 /* ---- nodes ---- */
@@ -95,24 +97,24 @@ static int each_pair(struct reader *r, yaml_node_t *n,
 
 /* ---- the sections ---- */
 
-static int take_name(struct reader *r, yaml_node_t *key, yaml_node_t *value)
+static int take_name(struct reader *r, yaml_node_t *value)
 {
     return take_text(r, value, &r->x->name);
 }
 
-static int take_trace(struct reader *r, yaml_node_t *key, yaml_node_t *value)
+static int take_trace(struct reader *r, yaml_node_t *value)
 {
     return take_text(r, value, &r->x->trace);
 }
 
-static int take_measured(struct reader *r, yaml_node_t *key, yaml_node_t *value)
+static int take_measured(struct reader *r, yaml_node_t *value)
 {
     const char *text = text_in(value);
     r->x->measured = text != NULL && strcmp(text, "true") == 0;
     return r->x->measured ? 0 : fail(r, value, "true is expected");
 }
 
-static int take_unit(struct reader *r, yaml_node_t *key, yaml_node_t *value)
+static int take_unit(struct reader *r, yaml_node_t *value)
 {
     const char *text = text_in(value);
     if (text == NULL || (strcmp(text, "seed") != 0 && strcmp(text, "window") != 0))
@@ -126,7 +128,7 @@ static int add_seed(struct reader *r, yaml_node_t *item, void *ctx)
     return take_whole(r, item, INT64_MAX, &r->x->seeds[r->x->n_seeds++]);
 }
 
-static int take_seeds(struct reader *r, yaml_node_t *key, yaml_node_t *value)
+static int take_seeds(struct reader *r, yaml_node_t *value)
 {
     r->x->n_seeds = 0;
     return each_item(r, value, LAB_SEEDS_MAX, add_seed, NULL);
@@ -140,13 +142,13 @@ static int add_load(struct reader *r, yaml_node_t *item, void *ctx)
     return *load > 0 && *load <= 10 ? 0 : fail(r, item, "a load is above 0 and at most 10");
 }
 
-static int take_loads(struct reader *r, yaml_node_t *key, yaml_node_t *value)
+static int take_loads(struct reader *r, yaml_node_t *value)
 {
     r->x->n_loads = 0;
     return each_item(r, value, SIMULATE_LIST_MAX, add_load, NULL);
 }
 
-static int take_workers(struct reader *r, yaml_node_t *key, yaml_node_t *value)
+static int take_workers(struct reader *r, yaml_node_t *value)
 {
     uint64_t n;
     if (take_whole(r, value, 1000000, &n) < 0)
@@ -155,12 +157,12 @@ static int take_workers(struct reader *r, yaml_node_t *key, yaml_node_t *value)
     return 0;
 }
 
-static int take_history(struct reader *r, yaml_node_t *key, yaml_node_t *value)
+static int take_history(struct reader *r, yaml_node_t *value)
 {
     return take_number(r, value, &r->x->split.history);
 }
 
-static int take_windows(struct reader *r, yaml_node_t *key, yaml_node_t *value)
+static int take_windows(struct reader *r, yaml_node_t *value)
 {
     uint64_t n;
     if (take_whole(r, value, SIM_WINDOWS_MAX, &n) < 0)
@@ -169,7 +171,7 @@ static int take_windows(struct reader *r, yaml_node_t *key, yaml_node_t *value)
     return 0;
 }
 
-static int take_split(struct reader *r, yaml_node_t *key, yaml_node_t *value)
+static int take_split(struct reader *r, yaml_node_t *value)
 {
     const char *text = text_in(value);
     if (text == NULL || (strcmp(text, "rows") != 0 && strcmp(text, "time") != 0))
@@ -189,11 +191,6 @@ static int set_option(struct reader *r, yaml_node_t *key, yaml_node_t *value, vo
     return 0;
 }
 
-static int take_set(struct reader *r, yaml_node_t *key, yaml_node_t *value)
-{
-    return each_pair(r, value, set_option, NULL);
-}
-
 static int map_key(struct reader *r, yaml_node_t *key, yaml_node_t *value, void *ctx)
 {
     uint64_t level;
@@ -201,11 +198,6 @@ static int map_key(struct reader *r, yaml_node_t *key, yaml_node_t *value, void 
         return ERR_CONFIG;
     int code = simulate_keys_map(&r->x->keys, text_of(text_in(key)), (uint8_t)level);
     return code < 0 ? fail(r, key, "this is not a valid key") : 0;
-}
-
-static int take_map(struct reader *r, yaml_node_t *key, yaml_node_t *value)
-{
-    return each_pair(r, value, map_key, NULL);
 }
 
 static int add_to_group(struct reader *r, yaml_node_t *item, void *ctx)
@@ -223,11 +215,6 @@ static int add_group(struct reader *r, yaml_node_t *key, yaml_node_t *value, voi
         return fail(r, key, "the name is too long");
     strcpy(name, text_in(key)); /* NOLINT: it fits */
     return each_item(r, value, 1000, add_to_group, name);
-}
-
-static int take_groups(struct reader *r, yaml_node_t *key, yaml_node_t *value)
-{
-    return each_pair(r, value, add_group, NULL);
 }
 
 static int set_interval(struct reader *r, yaml_node_t *key, yaml_node_t *value, void *ctx)
@@ -248,11 +235,6 @@ static int set_interval(struct reader *r, yaml_node_t *key, yaml_node_t *value, 
     else
         return fail(r, key, "one of resamples, seed, confidence and block is expected");
     return 0;
-}
-
-static int take_interval(struct reader *r, yaml_node_t *key, yaml_node_t *value)
-{
-    return each_pair(r, value, set_interval, NULL);
 }
 
 /* ---- criteria, gates, variants ---- */
@@ -340,11 +322,6 @@ static int add_criterion(struct reader *r, yaml_node_t *key, yaml_node_t *value,
     return 0;
 }
 
-static int take_criteria(struct reader *r, yaml_node_t *key, yaml_node_t *value)
-{
-    return each_pair(r, value, add_criterion, NULL);
-}
-
 static int add_to_gate(struct reader *r, yaml_node_t *item, void *ctx)
 {
     struct lab_gate *g = ctx;
@@ -364,11 +341,6 @@ static int add_gate(struct reader *r, yaml_node_t *key, yaml_node_t *value, void
     struct lab_gate *g = &r->x->gates[r->x->n_gates++];
     g->name = text_in(key);
     return each_item(r, value, LAB_CRITERIA_MAX, add_to_gate, g);
-}
-
-static int take_gates(struct reader *r, yaml_node_t *key, yaml_node_t *value)
-{
-    return each_pair(r, value, add_gate, NULL);
 }
 
 static int add_variant(struct reader *r, yaml_node_t *item, void *ctx)
@@ -391,27 +363,34 @@ static int add_option(struct reader *r, yaml_node_t *key, yaml_node_t *value, vo
     return each_item(r, value, LAB_VARIANTS_MAX, add_variant, key->data.scalar.value);
 }
 
-static int take_sweep(struct reader *r, yaml_node_t *key, yaml_node_t *value)
-{
-    return each_pair(r, value, add_option, NULL);
-}
-
 /* ---- the file ---- */
 
 static const struct entry entries[] = {
-    {"name", take_name},         {"trace", take_trace},       {"seeds", take_seeds},
-    {"unit", take_unit},         {"workers", take_workers},   {"loads", take_loads},
-    {"history", take_history},   {"split", take_split},       {"windows", take_windows},
-    {"set", take_set},           {"map", take_map},           {"groups", take_groups},
-    {"criteria", take_criteria}, {"gates", take_gates},       {"interval", take_interval},
-    {"sweep", take_sweep},       {"measured", take_measured},
+    {"name", take_name},
+    {"trace", take_trace},
+    {"seeds", take_seeds},
+    {"unit", take_unit},
+    {"workers", take_workers},
+    {"loads", take_loads},
+    {"history", take_history},
+    {"split", take_split},
+    {"windows", take_windows},
+    {"set", .take_pair = set_option},
+    {"map", .take_pair = map_key},
+    {"groups", .take_pair = add_group},
+    {"criteria", .take_pair = add_criterion},
+    {"gates", .take_pair = add_gate},
+    {"interval", .take_pair = set_interval},
+    {"sweep", .take_pair = add_option},
+    {"measured", take_measured},
 };
 
 static int take_entry(struct reader *r, yaml_node_t *key, yaml_node_t *value, void *ctx)
 {
     for (size_t i = 0; i < ARRAY_SIZE(entries); i++)
         if (strcmp(entries[i].key, text_in(key)) == 0)
-            return entries[i].take(r, key, value);
+            return entries[i].take != NULL ? entries[i].take(r, value)
+                                           : each_pair(r, value, entries[i].take_pair, NULL);
     return fail(r, key, "an experiment has no such entry");
 }
 
