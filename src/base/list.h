@@ -67,6 +67,13 @@ static inline size_t list_length(const struct list *head)
     return n;
 }
 
+/* Makes `to`, which need not be initialised, the head of all nodes of `from`, and leaves that empty. */
+static inline void list_move_all(struct list *to, struct list *from)
+{
+    list_insert_before(from, to);
+    list_remove(from);
+}
+
 /* The first node, or NULL when the list is empty. It stays in the list. */
 static inline struct list *list_first(struct list *head)
 {

@@ -224,7 +224,7 @@ static void store(struct evidence *e, const struct management_path *question, js
 {
     char key[KEY_BYTES];
     if (json_object_set_new_nocheck(e->answers, key_of(question, key), entry) < 0)
-        err_set(&e->no_management, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+        err_plain(&e->no_management, ERR_NOMEM);
 }
 
 /* Returns a copy of `answer` with this member of `from`, if that has it. */

@@ -115,7 +115,7 @@ static void ask_next_question(struct inquiry *i)
         return;
     int r = management_ask(i->job.management, &i->question, on_answer, i, &i->call);
     if (r < 0)
-        err_set(&e->no_management, r, "%s", err_name(r));
+        err_plain(&e->no_management, r);
 }
 
 /* ---- life cycle ---- */

@@ -48,13 +48,6 @@ struct management_call {
     void *ctx;
 };
 
-static void wipe(struct buf *b)
-{
-    if (b->p != NULL)
-        explicit_bzero(b->p, b->n);
-    buf_fini(b);
-}
-
 /* ---- the login ---- */
 
 /* The file is read for every request, so that a rotated password needs no restart. */
@@ -98,7 +91,7 @@ static int authorize(const struct conf *c, struct buf *out, struct err *e)
     char *encoded = r == 0 ? buf_extend(out, (n + 2) / 3 * 4 + 1) : NULL;
     if (encoded != NULL)
         EVP_EncodeBlock((unsigned char *)encoded, (const unsigned char *)login.p, (int)n);
-    wipe(&login);
+    buf_wipe(&login);
     return r == 0 && encoded == NULL ? ERR_NOMEM : r;
 }
 
@@ -215,7 +208,7 @@ void management_call_free(struct management_call *call)
     http_request_free(call->request);
     list_remove(&call->node);
     buf_fini(&call->path);
-    wipe(&call->authorization);
+    buf_wipe(&call->authorization);
     free(call);
 }
 
@@ -231,7 +224,7 @@ mono_t management_answered_at(const struct management *m)
 
 mono_t management_reserve(struct management *m, mono_t earliest)
 {
-    mono_t at = earliest > m->reserved_until ? earliest : m->reserved_until;
+    mono_t at = mono_max(earliest, m->reserved_until);
     m->reserved_until = at + POLL_SPACING;
     return at;
 }

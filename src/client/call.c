@@ -2,6 +2,7 @@
 #include "client/connect.h"
 #include "client/peer_internal.h"
 #include "io/os/clock.h"
+#include "base/num.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -62,8 +63,7 @@ static inline nghttp2_nv constant(const char *name, const char *value)
 static void put_path(char *out, size_t size, const char *method)
 {
     size_t n = strlen(method), n_service = method[0] == '/' ? 0 : sizeof SERVICE - 1;
-    if (n > size - 1 - n_service)
-        n = size - 1 - n_service;
+    n = minimum(n, size - 1 - n_service);
     memcpy(out, SERVICE, n_service);
     memcpy(out + n_service, method, n);
     out[n_service + n] = '\0';
@@ -97,8 +97,7 @@ static ssize_t read_body(nghttp2_session *s, int32_t stream_id, uint8_t *out, si
     size_t left = c->out.n - c->out_at;
     if (left == 0 && !c->out_ends)
         return NGHTTP2_ERR_DEFERRED;
-    if (n > left)
-        n = left;
+    n = minimum(n, left);
     if (n > 0)
         memcpy(out, c->out.p + c->out_at, n);
     c->out_at += n;

@@ -78,8 +78,7 @@ const char *connect_unix_path(const char *address)
 static int connect_socket(const char *path, mono_t until, int *out, char *why, size_t size)
 {
     struct sockaddr_un at = {.sun_family = AF_UNIX};
-    mono_t now = clock_now(), left = until > now + MONO_MS ? until - now : MONO_MS;
-    struct timeval wait = mono_timeval(left);
+    struct timeval wait = mono_timeval(mono_max(until - clock_now(), MONO_MS));
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
     snprintf(at.sun_path, sizeof at.sun_path, "%s", path);
     if (fd >= 0 && setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &wait, sizeof wait) == 0 &&

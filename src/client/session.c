@@ -10,11 +10,6 @@ static struct call *call_of(nghttp2_session *s, int32_t stream_id)
     return nghttp2_session_get_stream_user_data(s, stream_id);
 }
 
-static bool is_name(const uint8_t *p, size_t n, const char *name)
-{
-    return n == strlen(name) && memcmp(p, name, n) == 0;
-}
-
 /* What a proxy or another kind of server may answer instead (gRPC's own table). */
 static int status_of_http(uint64_t http)
 {
@@ -34,21 +29,22 @@ static int status_of_http(uint64_t http)
 static int on_header(nghttp2_session *s, const nghttp2_frame *frame, const uint8_t *name,
                      size_t n_name, const uint8_t *value, size_t n_value, uint8_t flags, void *ctx)
 {
+    struct text field = {(const char *)name, n_name}, text = {(const char *)value, n_value};
     uint64_t number;
     if (name[0] != ':' && name[0] != 'g')
         return 0; /* content-type and what else is not looked at */
     struct call *c = call_of(s, frame->hd.stream_id);
     if (c == NULL)
         return 0;
-    if (is_name(name, n_name, "grpc-message")) {
+    if (text_is(field, "grpc-message")) {
         buf_reset(&c->text);
         if (buf_append(&c->text, value, n_value) == 0)
             c->text.n = grpc_percent_decode(c->text.p, c->text.n);
-    } else if (is_name(name, n_name, "grpc-status")) {
-        bool known = num_parse_u64((const char *)value, n_value, &number) == 0 && number <= 16;
+    } else if (text_is(field, "grpc-status")) {
+        bool known = num_parse_u64(text.p, text.n, &number) == 0 && number <= 16;
         c->status = known ? (int)number : GRPC_UNKNOWN;
-    } else if (is_name(name, n_name, ":status") && !is_name(value, n_value, "200")) {
-        if (num_parse_u64((const char *)value, n_value, &number) == 0)
+    } else if (text_is(field, ":status") && !text_is(text, "200")) {
+        if (num_parse_u64(text.p, text.n, &number) == 0)
             c->status = status_of_http(number);
     }
     return 0;

@@ -2,6 +2,7 @@
 
 #include "base/err.h"
 #include "config/conf_internal.h"
+#include "base/num.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -257,7 +258,6 @@ unsigned conf_highest_priority(const struct conf *c)
 {
     unsigned highest = 0;
     for (unsigned level = 0; level < c->levels; level++)
-        if (conf_priority(c, level) > highest)
-            highest = conf_priority(c, level);
+        highest = maximum(highest, conf_priority(c, level));
     return highest;
 }

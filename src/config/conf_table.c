@@ -499,7 +499,7 @@ const struct conf_option *conf_table(size_t *n_out)
 int conf_table_find(const char *key, size_t n)
 {
     for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
-        if (strlen(rows[i].key) == n && memcmp(rows[i].key, key, n) == 0)
+        if (text_is((struct text){key, n}, rows[i].key))
             return (int)i;
     return -1;
 }
@@ -507,7 +507,7 @@ int conf_table_find(const char *key, size_t n)
 int conf_table_section(const char *name, size_t n)
 {
     for (size_t i = 0; i < ARRAY_SIZE(sections); i++)
-        if (strlen(sections[i].name) == n && memcmp(sections[i].name, name, n) == 0)
+        if (text_is((struct text){name, n}, sections[i].name))
             return (int)i;
     return -1;
 }

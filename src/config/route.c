@@ -45,7 +45,7 @@ struct route route_of(const struct conf *c, const char *fanout, struct text key)
 
 bool route_is_echo(const struct conf *c, const struct message *m)
 {
-    if (message_exchange(m).n > 0 || !text_equal(message_routing_key(m), text_of(c->work.queue)))
+    if (message_exchange(m).n > 0 || !text_is(message_routing_key(m), c->work.queue))
         return false;
     struct props props = message_props(m);
     struct header h;

@@ -91,9 +91,7 @@ static int check_secret(const struct conf *c, const char *key, const char *path,
     if (path[0] == '\0')
         return 0;
     int r = secret_read(path, &secret, &e);
-    if (secret.p != NULL)
-        explicit_bzero(secret.p, secret.cap);
-    buf_fini(&secret);
+    buf_wipe(&secret);
     return refuse_if(r, c, key, &e, errors);
 }
 

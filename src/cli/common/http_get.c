@@ -178,7 +178,7 @@ json_t *http_try_queue(const struct args *w, const char *path, int *code, struct
     r = r < 0 ? r : add_parameter(w, "vhost", &whole);
     *code = CLI_FAILED;
     if (r < 0)
-        err_set(e, r, "%s", err_name(r));
+        err_plain(e, r);
     else
         answer = http_try(w, whole.p, code, e);
     buf_fini(&whole);

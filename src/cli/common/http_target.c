@@ -24,7 +24,7 @@ static int read_token(struct http_target *t, const struct args *w, const char *c
     if (path == NULL || path[0] == '\0')
         return 0;
     if (buf_printf(&t->authorization, "Bearer ") < 0)
-        return err_set(e, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+        return err_plain(e, ERR_NOMEM);
     if (said != NULL)
         return secret_read(path, &t->authorization, e) < 0 ? err_prefix(e, "--token-file") : 0;
     if (secret_read(path, &t->authorization, &t->token_problem) < 0)
@@ -77,8 +77,6 @@ int http_target_refused(const struct http_target *t, const char *why, struct err
 
 void http_target_fini(struct http_target *t)
 {
-    if (t->authorization.p != NULL)
-        explicit_bzero(t->authorization.p, t->authorization.n);
-    buf_fini(&t->authorization);
+    buf_wipe(&t->authorization);
     tls_caller_fini(&t->tls);
 }

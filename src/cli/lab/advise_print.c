@@ -2,6 +2,7 @@
 #include "cli/lab/advise.h"
 #include "cli/lab/simulate.h"
 #include "cli/lab/trace.h"
+#include "cli/common/answer.h"
 
 #include <inttypes.h>
 
@@ -55,11 +56,8 @@ static const char *name_of(const struct advise *a, int column)
 
 static void print_heading(const struct advise *a, const struct recorded_name *queue)
 {
-    printf("queue '");
-    cli_print_text(queue->queue, strlen(queue->queue), SIZE_MAX);
-    printf("' in vhost '");
-    cli_print_text(queue->vhost, strlen(queue->vhost), SIZE_MAX);
-    printf("': %zu jobs, %" PRIu32 " worker%s, ", a->table->n, a->workers,
+    answer_write_name(stdout, queue->queue, queue->vhost);
+    printf(": %zu jobs, %" PRIu32 " worker%s, ", a->table->n, a->workers,
            a->workers == 1 ? "" : "s");
     if (a->loads[0] == 0)
         printf("arrivals as recorded");

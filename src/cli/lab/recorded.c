@@ -87,19 +87,18 @@ int cli_recording_size_column(const struct job_table *t, const struct conf *conf
 static int take_part(const struct args *w, const struct job_table *t, const char *flag, int most,
                      struct job_part *part)
 {
-    const char *list = option_of(w, flag + strlen("--"));
-    if (list == NULL)
+    struct text list = text_of(option_of(w, flag + strlen("--")));
+    if (list.p == NULL)
         return CLI_OK;
     *part = (struct job_part){0};
-    while (*list != '\0') {
-        struct text name = {list, strcspn(list, ",")};
+    while (list.n > 0) {
+        struct text name = text_cut(&list, ',');
         int column = job_table_find(t, name);
         if (column == JOB_TABLE_NONE)
             return refuse_field(t, flag, name);
         if (part->n == most)
             return args_usage(w, "%s: too many fields; the limit is %d", flag, most);
         part->columns[part->n++] = column;
-        list += name.n + (list[name.n] == ',');
     }
     return CLI_OK;
 }

@@ -47,36 +47,32 @@ const struct command_option cli_simulate_options[] = {
 
 /* ---- lists ---- */
 
-/* Cuts the text at commas, in place. False when there are too many parts or an empty one. */
-static bool cut(char *text, const char **out, unsigned *n)
+/* The number of parts between commas, or 0 if there are too many or one is empty. */
+static unsigned count_parts(const char *list)
 {
-    for (*n = 0; *n < SIMULATE_LIST_MAX; text++) {
-        char *comma = strchr(text, ',');
-        out[(*n)++] = text;
-        if (comma != NULL)
-            *comma = '\0';
-        if (*text == '\0')
-            return false;
-        if (comma == NULL)
-            return true;
-        text = comma;
-    }
-    return false;
+    unsigned n = 0;
+    do {
+        size_t length = strcspn(list, ",");
+        if (length == 0 || ++n > SIMULATE_LIST_MAX)
+            return 0;
+        list += length;
+    } while (*list++ == ',');
+    return n;
 }
 
-static int take_loads(const struct args *w, struct simulate *s, char *text)
+static int take_loads(const struct args *w, struct simulate *s)
 {
-    const char *parts[SIMULATE_LIST_MAX] = {NULL};
-    s->n_loads = 1;
-    if (text == NULL)
-        return CLI_OK;
-    if (!cut(text, parts, &s->n_loads))
+    struct text list = text_of(args_text(w, "load", NULL));
+    s->n_loads = list.p != NULL ? count_parts(list.p) : 1;
+    if (s->n_loads == 0)
         return args_usage(w, "--load: expected 1 to %d numbers, separated by commas",
                           SIMULATE_LIST_MAX);
-    for (unsigned i = 0; i < s->n_loads && parts[i] != NULL; i++)
-        if (num_parse_double(parts[i], strlen(parts[i]), &s->loads[i]) < 0 || s->loads[i] <= 0 ||
-            s->loads[i] > 10)
-            return args_usage(w, "--load: '%s' is not a number above 0 and at most 10", parts[i]);
+    for (double *load = s->loads; list.n > 0; load++) {
+        struct text part = text_cut(&list, ',');
+        if (num_parse_double(part.p, part.n, load) < 0 || *load <= 0 || *load > 10)
+            return args_usage(w, "--load: '%.*s' is not a number above 0 and at most 10",
+                              (int)part.n, part.p);
+    }
     return CLI_OK;
 }
 
@@ -91,51 +87,33 @@ static bool has_daemon_arm(const struct simulate *s)
 static bool is_simulator_option(struct text name)
 {
     for (size_t i = 0; sim_option_name(i) != NULL; i++)
-        if (text_equal(name, text_of(sim_option_name(i))))
+        if (text_is(name, sim_option_name(i)))
             return true;
     return false;
 }
 
 /* The arm daemon reads --set for itself, and knows more options than the other arms. */
-static int set_all(const struct args *w, const struct simulate *s, struct sim_options *o,
-                   char *text)
+static int take_settings(const struct args *w, const struct simulate *s, struct sim_options *o)
 {
-    const char *parts[SIMULATE_LIST_MAX] = {NULL};
-    unsigned n;
-    if (!cut(text, parts, &n))
+    struct text list = text_of(s->settings);
+    if (list.p != NULL && count_parts(list.p) == 0)
         return args_usage(w, "--set: expected 1 to %d of NAME=VALUE, separated by commas",
                           SIMULATE_LIST_MAX);
-    for (unsigned i = 0; i < n && parts[i] != NULL; i++) {
+    while (list.n > 0) {
         struct err e;
-        size_t k = strcspn(parts[i], "=");
-        if (parts[i][k] == '\0')
-            return args_usage(w, "--set: '%s' is not of the form NAME=VALUE", parts[i]);
-        struct text name = {parts[i], k};
-        if (sim_option_set(o, name, text_of(parts[i] + k + 1), &e) == 0)
+        struct text value = text_cut(&list, ','), name = text_cut(&value, '=');
+        if (value.p == NULL)
+            return args_usage(w, "--set: '%.*s' is not of the form NAME=VALUE", (int)name.n,
+                              name.p);
+        if (sim_option_set(o, name, value, &e) == 0)
             continue;
         if (!daemon_arm_knows(name) || is_simulator_option(name))
             return args_usage(w, "--set: %s", e.msg);
         if (!has_daemon_arm(s))
             return args_usage(w, "--set: %.*s applies only to the arm daemon; add that to --arms",
-                              (int)k, name.p);
+                              (int)name.n, name.p);
     }
     return CLI_OK;
-}
-
-/* What --set says. False when it is wrong, which has been said then. */
-static bool take_settings(const struct args *w, const struct simulate *s, struct sim_options *o)
-{
-    const char *given = args_text(w, "set", NULL);
-    if (given == NULL)
-        return true;
-    char *text = strdup(given);
-    if (text == NULL) {
-        cli_no_memory();
-        return false;
-    }
-    int code = set_all(w, s, o, text);
-    free(text);
-    return code == CLI_OK;
 }
 
 static int print_arms(void)
@@ -197,7 +175,7 @@ static int take_base(const struct args *w, const struct simulate *s, struct sim_
     o->prefetch = (uint32_t)prefetch;
     o->seed = seed;
     o->broker.max_messages = most;
-    return take_settings(w, s, o) ? CLI_OK : CLI_USAGE;
+    return take_settings(w, s, o);
 }
 
 /* ---- the log ---- */
@@ -284,11 +262,8 @@ static int offer_fair_share(struct simulate *s, struct sim_options *base)
     return simulate_make_runs(s, base, &e) < 0 ? cli_failed(&e) : CLI_OK;
 }
 
-struct lists {
-    char *arms, *loads; /* copies, to be cut */
-};
-
-static int read_options(const struct args *w, struct simulate *s, const struct lists *lists,
+/* `arms` is a copy of the list, which is cut in place. */
+static int read_options(const struct args *w, struct simulate *s, char *arms,
                         struct simulate_keys *keys)
 {
     struct sim_options base;
@@ -299,13 +274,16 @@ static int read_options(const struct args *w, struct simulate *s, const struct l
     if (!args_number(w, "threads", 1, 1024, &threads))
         return CLI_USAGE;
     s->n_threads = (unsigned)threads;
-    if (!cut(lists->arms, s->arms, &s->n_arms))
+    s->n_arms = count_parts(arms);
+    if (s->n_arms == 0)
         return args_usage(w, "--arms: expected 1 to %d arms, separated by commas",
                           SIMULATE_LIST_MAX);
+    for (unsigned i = 0; i < s->n_arms; i++)
+        s->arms[i] = strsep(&arms, ",");
     if (s->conf != NULL && !has_daemon_arm(s))
         fputs("harbinger: --config applies only to the arm daemon, which --arms does not name\n",
               stderr);
-    int code = take_loads(w, s, lists->loads);
+    int code = take_loads(w, s);
     if (code == CLI_OK)
         code = take_base(w, s, &base);
     if (code == CLI_OK && !args_given(w, "arms"))
@@ -324,11 +302,11 @@ static int read_options(const struct args *w, struct simulate *s, const struct l
     return code == CLI_OK ? take_split(w, s) : code;
 }
 
-static int simulate(const struct args *w, struct simulate *s, const struct lists *lists,
+static int simulate(const struct args *w, struct simulate *s, char *arms,
                     struct simulate_keys *keys)
 {
     struct err e;
-    int code = read_options(w, s, lists, keys);
+    int code = read_options(w, s, arms, keys);
     if (code == CLI_OK && simulate_make_plan(s, &e) < 0)
         code = cli_failed(&e);
     if (code == CLI_OK && !args_given(w, "workers"))
@@ -350,21 +328,12 @@ static int simulate_with(const struct args *w, const struct conf *conf)
     struct simulate s = {
         .conf = conf, .settings = args_text(w, "set", NULL), .applies_limits = true};
     struct simulate_keys keys = {0};
-    const char *loads = args_text(w, "load", NULL);
-    struct lists lists = {
-        .arms = strdup(args_text(w, "arms", "fifo," DAEMON_ARM)),
-        .loads = loads != NULL ? strdup(loads) : NULL,
-    };
-    int code;
-    if (lists.arms == NULL || (loads != NULL && lists.loads == NULL))
-        code = cli_no_memory();
-    else
-        code = simulate(w, &s, &lists, &keys);
+    char *arms = strdup(args_text(w, "arms", "fifo," DAEMON_ARM));
+    int code = arms != NULL ? simulate(w, &s, arms, &keys) : cli_no_memory();
     simulate_fini(&s);
     simulate_keys_fini(&keys);
     simulate_input_fini(&s.input);
-    free(lists.arms);
-    free(lists.loads);
+    free(arms);
     return code;
 }
 

@@ -76,22 +76,17 @@ int simulate_input_open(const struct args *w, struct simulate_input *in)
 /* ---- keys with a meaning ---- */
 
 /* NAME=KEY,KEY */
-static int take_group(struct simulate_keys *k, struct text t)
+static int take_group(struct simulate_keys *k, struct text keys)
 {
-    const char *equals = memchr(t.p, '=', t.n);
+    struct text given = text_cut(&keys, '=');
     char name[SIMULATE_GROUP_BYTES] = "";
-    if (equals == NULL || equals == t.p || equals - t.p >= SIMULATE_GROUP_BYTES)
+    if (keys.p == NULL || given.n == 0 || given.n >= sizeof name)
         return ERR_INVALID;
-    memcpy(name, t.p, (size_t)(equals - t.p));
-    t = (struct text){equals + 1, t.n - (size_t)(equals + 1 - t.p)};
-    for (size_t from = 0, to; from < t.n; from = to + 1) {
-        const char *comma = memchr(t.p + from, ',', t.n - from);
-        to = comma != NULL ? (size_t)(comma - t.p) : t.n;
-        int r = simulate_keys_group(k, name, (struct text){t.p + from, to - from});
-        if (r < 0)
-            return r;
-    }
-    return 0;
+    memcpy(name, given.p, given.n);
+    int r = 0;
+    while (r == 0 && keys.n > 0)
+        r = simulate_keys_group(k, name, text_cut(&keys, ','));
+    return r;
 }
 
 /* Groups between semicolons. */

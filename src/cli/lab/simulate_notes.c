@@ -25,8 +25,7 @@ static uint64_t most_beyond_window(const struct simulate *s, unsigned first)
 {
     uint64_t most = 0;
     for (unsigned i = first; i < s->n_runs; i += s->n_arms)
-        if (s->runs[i].result.max_beyond_window > most)
-            most = s->runs[i].result.max_beyond_window;
+        most = maximum(most, s->runs[i].result.max_beyond_window);
     return most;
 }
 

@@ -46,8 +46,7 @@ static size_t arm_width(const struct simulate *s)
 {
     size_t width = 10;
     for (unsigned i = 0; i < s->n_arms; i++)
-        if (strlen(s->arms[i]) > width)
-            width = strlen(s->arms[i]);
+        width = maximum(width, strlen(s->arms[i]));
     return width;
 }
 

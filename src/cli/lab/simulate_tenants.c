@@ -1,6 +1,8 @@
 /* harbinger simulate: the waits by tenant, as a table and as JSON. */
 #include "cli/lab/simulate.h"
 
+#include "base/num.h"
+
 #include <inttypes.h>
 #include <string.h>
 
@@ -15,8 +17,7 @@ static int name_width(const struct simulate *s)
 {
     size_t width = strlen(OTHERS);
     for (unsigned i = 0; i < s->info.n_top_tenants; i++)
-        if (strlen(name_of(s, i)) > width)
-            width = strlen(name_of(s, i));
+        width = maximum(width, strlen(name_of(s, i)));
     return (int)width;
 }
 

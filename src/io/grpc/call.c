@@ -9,6 +9,7 @@
 #include "io/grpc/arena.h"
 #include "io/grpc/rpc_internal.h"
 #include "io/os/timer.h"
+#include "base/num.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -45,9 +46,7 @@ static void rpc_call_clear_timer(struct rpc_call *c)
 
 void rpc_call_set_timer(struct rpc_call *c, mono_t at, event_callback_fn on_timer)
 {
-    mono_t left = at - rpc_now(c->conn->server);
-    if (left < 0)
-        left = 0;
+    mono_t left = mono_max(at - rpc_now(c->conn->server), 0);
     rpc_call_clear_timer(c);
     c->timer = timer_new(c->conn->server->base, on_timer, c);
     if (c->timer == NULL || !timer_in(c->timer, mono_add(left, MONO_US))) /* never too early */
@@ -117,8 +116,7 @@ static ssize_t on_read(nghttp2_session *s, int32_t stream_id, uint8_t *out, size
     size_t left = rpc_call_unsent(c);
     if (left == 0 && !c->finished)
         return NGHTTP2_ERR_DEFERRED;
-    if (n > left)
-        n = left;
+    n = minimum(n, left);
     if (n > 0)
         memcpy(out, c->out.p + c->out_at, n);
     count_sent(c, n);
@@ -271,11 +269,6 @@ void rpc_call_answer(struct rpc_call *c, const ProtobufCMessage *m)
 
 /* ---- in ---- */
 
-static bool is(struct text t, const char *word)
-{
-    return text_equal(t, text_of(word));
-}
-
 static bool begins(struct text t, const char *word)
 {
     size_t n = strlen(word);
@@ -288,7 +281,8 @@ static bool is_grpc(struct text type)
     size_t n = sizeof CONTENT_TYPE - 1;
     if (!begins(type, CONTENT_TYPE))
         return false;
-    return type.n == n || type.p[n] == ';' || is((struct text){type.p + n, type.n - n}, "+proto");
+    return type.n == n || type.p[n] == ';' ||
+           text_is((struct text){type.p + n, type.n - n}, "+proto");
 }
 
 static bool is_token(const char *token, struct text value)
@@ -332,21 +326,21 @@ int rpc_call_header(struct rpc_call *c, struct text name, struct text value)
     struct rpc_server *s = c->conn->server;
     mono_t timeout;
     c->header_bytes += name.n + value.n;
-    if (is(name, ":path"))
+    if (text_is(name, ":path"))
         c->method = rpc_method_find(value);
-    else if (is(name, ":method"))
-        c->head.post = is(value, "POST");
-    else if (is(name, "content-type"))
+    else if (text_is(name, ":method"))
+        c->head.post = text_is(value, "POST");
+    else if (text_is(name, "content-type"))
         c->head.grpc = is_grpc(value);
-    else if (is(name, "grpc-encoding"))
-        c->head.compressed = !is(value, "identity");
-    else if (is(name, "authorization"))
+    else if (text_is(name, "grpc-encoding"))
+        c->head.compressed = !text_is(value, "identity");
+    else if (text_is(name, "authorization"))
         authorize(c, value);
-    else if (is(name, "harbinger-queue"))
+    else if (text_is(name, "harbinger-queue"))
         return take_name(c, &c->wanted_queue, value);
-    else if (is(name, "harbinger-vhost"))
+    else if (text_is(name, "harbinger-vhost"))
         return take_name(c, &c->wanted_vhost, value);
-    else if (is(name, "grpc-timeout")) {
+    else if (text_is(name, "grpc-timeout")) {
         c->head.bad_timeout = grpc_timeout_parse(value.p, value.n, &timeout) < 0;
         if (!c->head.bad_timeout)
             c->deadline = mono_add(rpc_now(s), timeout);

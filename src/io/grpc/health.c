@@ -9,7 +9,7 @@ typedef Grpc__Health__V1__HealthCheckResponse check_response;
 static bool is_known(const check_request *r)
 {
     struct text name = text_of(r->service);
-    return name.n == 0 || text_equal(name, text_of("harbinger_rpc.Broker"));
+    return name.n == 0 || text_is(name, "harbinger_rpc.Broker");
 }
 
 static Grpc__Health__V1__HealthCheckResponse__ServingStatus status_now(const struct rpc_server *s)

@@ -35,7 +35,7 @@ static const struct rpc_method methods[] = {
 const struct rpc_method *rpc_method_find(struct text path)
 {
     for (size_t i = 0; i < ARRAY_SIZE(methods); i++)
-        if (text_equal(path, text_of(methods[i].path)))
+        if (text_is(path, methods[i].path))
             return &methods[i];
     return NULL;
 }

@@ -80,8 +80,7 @@ const struct rpc_stats *rpc_queue_stats(const struct rpc_queue *q)
 
 static bool is_wanted(const struct buf *wanted, const char *name)
 {
-    return wanted->n == 0 ||
-           text_equal((struct text){wanted->p, wanted->n}, text_of(name != NULL ? name : ""));
+    return wanted->n == 0 || text_is((struct text){wanted->p, wanted->n}, name != NULL ? name : "");
 }
 
 /* Returns the number of queues that fit the call's metadata. */

@@ -120,11 +120,7 @@ static void answer(struct rpc_call *c)
 void rpc_receipts_answer(struct rpc_server *s)
 {
     struct list now, *node;
-    list_init(&now);
-    while ((node = list_first(&s->answerable)) != NULL) {
-        list_remove(node);
-        list_push_back(&now, node);
-    }
+    list_move_all(&now, &s->answerable);
     while ((node = list_first(&now)) != NULL) {
         list_remove(node);
         answer(LIST_ENTRY(node, struct rpc_call, wait));

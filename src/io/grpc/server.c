@@ -28,11 +28,7 @@ mono_t rpc_now(const struct rpc_server *s)
 static void serve_queues(struct rpc_server *s)
 {
     struct list now, *node;
-    list_init(&now);
-    while ((node = list_first(&s->pending)) != NULL) {
-        list_remove(node);
-        list_push_back(&now, node);
-    }
+    list_move_all(&now, &s->pending);
     while ((node = list_first(&now)) != NULL) {
         struct rpc_queue *q = LIST_ENTRY(node, struct rpc_queue, pending);
         list_remove(node);
@@ -75,12 +71,7 @@ static void on_end_of_turn(evutil_socket_t fd, short what, void *ctx)
     if (s->sends_away)
         send_away_idle(s);
     struct list now;
-    list_init(&now);
-    while (!list_empty(&s->dirty)) {
-        struct list *node = list_first(&s->dirty);
-        list_remove(node);
-        list_push_back(&now, node);
-    }
+    list_move_all(&now, &s->dirty);
     while (!list_empty(&now))
         rpc_conn_flush(LIST_ENTRY(list_first(&now), struct rpc_conn, dirty));
 }
@@ -264,7 +255,7 @@ int rpc_server_new(struct event_base *base, const struct rpc_options *o,
 {
     struct rpc_server *s = calloc(1, sizeof *s);
     if (s == NULL)
-        return err_set(e, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+        return err_plain(e, ERR_NOMEM);
     s->base = base;
     s->options = *o;
     s->host = *host;
@@ -280,7 +271,7 @@ int rpc_server_new(struct event_base *base, const struct rpc_options *o,
     s->resume = timer_new(base, on_resume, s);
     int r = s->arena != NULL && s->end_of_turn != NULL && s->resume != NULL ? 0 : ERR_NOMEM;
     if (r < 0)
-        err_set(e, r, "%s", err_name(r));
+        err_plain(e, r);
     else
         r = rpc_server_reload(s, e);
     if (r == 0)

@@ -54,7 +54,7 @@ int submission_headers(struct text request, struct text producer, struct buf *ou
             continue;
         if (!read_entry(f.bytes, &name, &value))
             return ERR_INVALID;
-        if (!text_equal(name, text_of(by)) && rpc_put_header(out, name, value) < 0)
+        if (!text_is(name, by) && rpc_put_header(out, name, value) < 0)
             return ERR_NOMEM;
     }
     return rpc_put_header(out, text_of(by), producer);

@@ -117,5 +117,5 @@ int address_listen(const char *where, const struct port_events *events, struct e
                            errno == EADDRINUSE ? PORT_IN_USE_FIX : "");
         r = port_open(name, fd, events, out);
     }
-    return r < 0 ? err_set(e, r, "%s", err_name(r)) : 0;
+    return r < 0 ? err_plain(e, r) : 0;
 }

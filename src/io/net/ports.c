@@ -106,7 +106,7 @@ int port_open_path(const char *path, int type, unsigned mode, const struct port_
         }
         r = port_open(path, fd, events, out);
     }
-    return r < 0 ? err_set(e, r, "%s", err_name(r)) : 0;
+    return r < 0 ? err_plain(e, r) : 0;
 }
 
 /* A released listener has an unbound socket, which has no path. */

@@ -61,7 +61,7 @@ int tls_listener(const char *certificate, const char *key, SSL_CTX **out, struct
         return 0;
     SSL_CTX *ctx = tls_setup_context(TLS_server_method());
     if (ctx == NULL)
-        return err_set(e, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+        return err_plain(e, ERR_NOMEM);
     tune(ctx);
     int r = present(ctx, certificate, key, e);
     if (r == 0)
@@ -84,7 +84,7 @@ int tls_caller_read(struct tls_caller *c, struct err *e)
     SSL_CTX *ctx = NULL;
     int r = tls_setup_client(ca_file, &ctx);
     if (r == ERR_NOMEM)
-        return err_set(e, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+        return err_plain(e, ERR_NOMEM);
     if (r < 0)
         return refuse(NULL, "authorities", ca_file != NULL ? ca_file : "of the system", e);
     tune(ctx);

@@ -1,10 +1,10 @@
 #include "io/os/saver.h"
 
 #include "io/os/store.h"
+#include "io/os/thread.h"
 
 #include <poll.h>
 #include <pthread.h>
-#include <signal.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -54,24 +54,13 @@ static void *save(void *ctx)
     return NULL;
 }
 
-/* Signals are for the loop's thread: each one sent would wake this one as well. */
-static int start_thread(struct saver *s)
-{
-    sigset_t all, before;
-    sigfillset(&all);
-    pthread_sigmask(SIG_SETMASK, &all, &before);
-    int code = pthread_create(&s->thread, NULL, save, s);
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
-    return code;
-}
-
 int saver_begin(struct saver *s, const char *path, const void *bytes, size_t n, struct err *err)
 {
     s->path = path;
     s->bytes = bytes;
     s->n = n;
     s->err = (struct err){0};
-    int code = start_thread(s);
+    int code = thread_start(&s->thread, save, s);
     if (code != 0)
         return err_set(err, ERR_SYSTEM, "%s: no thread to save it: %s", path, strerror(code));
     s->runs = true;

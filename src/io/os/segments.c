@@ -168,7 +168,7 @@ static int open_segment(struct segments *s, int64_t now_ms)
 /* The bytes of the whole lines among the first `most`. */
 static size_t whole_lines(struct text lines, uint64_t most)
 {
-    const char *end = memrchr(lines.p, '\n', most < lines.n ? (size_t)most : lines.n);
+    const char *end = memrchr(lines.p, '\n', minimum(most, lines.n));
     return end != NULL ? (size_t)(end - lines.p) + 1 : 0;
 }
 

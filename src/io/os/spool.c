@@ -1,9 +1,10 @@
 #include "io/os/spool.h"
 
 #include "io/os/clock.h"
+#include "io/os/thread.h"
+#include "base/num.h"
 
 #include <pthread.h>
-#include <signal.h>
 #include <stdlib.h>
 
 /* So much is worth a write. Waking the thread early also keeps the used part of the buffer in the CPU's cache. */
@@ -104,17 +105,6 @@ static void *run(void *ctx)
     return NULL;
 }
 
-/* Signals are for the loop's thread. With SIGXFSZ blocked, a file size limit is also just a failed write. */
-static int start_thread(struct spool *s)
-{
-    sigset_t all, before;
-    sigfillset(&all);
-    pthread_sigmask(SIG_SETMASK, &all, &before);
-    int code = pthread_create(&s->thread, NULL, run, s);
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
-    return code;
-}
-
 /* ---- the loop's side ---- */
 
 void spool_put(struct spool *s, struct text line)
@@ -159,9 +149,10 @@ static int start(struct spool *s, struct segments_options o, struct err *err)
     s->writing.p = malloc(s->half_bytes);
     o.path = s->path = strdup(o.path);
     if (s->filling.p == NULL || s->writing.p == NULL || s->path == NULL)
-        return err_set(err, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+        return err_plain(err, ERR_NOMEM);
     int r = segments_init(&s->segments, &o, err);
-    int code = r == 0 ? start_thread(s) : 0;
+    /* The thread has SIGXFSZ blocked, so a file size limit is just a failed write. */
+    int code = r == 0 ? thread_start(&s->thread, run, s) : 0;
     return code != 0 ? err_set(err, ERR_SYSTEM, "no thread to write: %s", strerror(code)) : r;
 }
 
@@ -170,10 +161,10 @@ int spool_new(const struct segments_options *o, size_t buffer_bytes, struct spoo
 {
     struct spool *s = calloc(1, sizeof *s);
     if (s == NULL)
-        return err_set(err, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+        return err_plain(err, ERR_NOMEM);
     init_locks(s);
     s->half_bytes = buffer_bytes / 2;
-    s->wake_bytes = s->half_bytes / 4 < WAKE_BYTES ? s->half_bytes / 4 : WAKE_BYTES;
+    s->wake_bytes = minimum(s->half_bytes / 4, WAKE_BYTES);
     int r = start(s, *o, err);
     if (r < 0)
         destroy(s);

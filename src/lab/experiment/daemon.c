@@ -9,7 +9,7 @@
 
 bool daemon_arm_is(const char *spec)
 {
-    return text_equal((struct text){spec, strcspn(spec, ":")}, text_of(DAEMON_ARM));
+    return text_is((struct text){spec, strcspn(spec, ":")}, DAEMON_ARM);
 }
 
 bool daemon_arm_knows(struct text name)
@@ -88,12 +88,6 @@ static int first_error(const struct conf_errors *errors, int code, struct err *e
     return err_set(e, code, "%s", errors->n > 0 ? errors->line[0] : err_name(code));
 }
 
-static struct text name_of(struct text setting)
-{
-    const char *equals = memchr(setting.p, '=', setting.n);
-    return (struct text){setting.p, equals != NULL ? (size_t)(equals - setting.p) : setting.n};
-}
-
 static int set_in_conf(struct conf *c, struct text setting, struct err *e)
 {
     struct conf_errors errors = {0};
@@ -106,20 +100,19 @@ static int set_in_conf(struct conf *c, struct text setting, struct err *e)
 /* The simulator writes weights without commas, and its lease cuts off every job and not only those over gRPC. */
 static bool is_for_simulator(struct text name)
 {
-    return !daemon_arm_knows(name) || text_equal(name, text_of("broker.weights")) ||
-           text_equal(name, text_of("broker.lease"));
+    return !daemon_arm_knows(name) || text_is(name, "broker.weights") ||
+           text_is(name, "broker.lease");
 }
 
-static int take_list(struct settings *s, const char *list, const char *separator, struct err *e)
+static int take_list(struct settings *s, struct text list, char separator, struct err *e)
 {
-    for (size_t n; list != NULL && *list != '\0'; list += n + (list[n] != '\0')) {
-        n = strcspn(list, separator);
-        struct text setting = {list, n};
-        if (n == 0)
+    while (list.n > 0) {
+        struct text setting = text_cut(&list, separator), value = setting;
+        if (setting.n == 0)
             continue;
         if (s->n_later == SETTINGS_MAX)
             return err_set(e, ERR_INVALID, "more than %d options", SETTINGS_MAX);
-        if (is_for_simulator(name_of(setting)))
+        if (is_for_simulator(text_cut(&value, '=')))
             s->later[s->n_later++] = setting;
         else if (set_in_conf(s->conf, setting, e) < 0)
             return e->code;
@@ -132,7 +125,8 @@ static int apply(struct sim_options *o, struct conf *c, const char *settings, co
 {
     struct settings s = {.conf = c};
     struct conf_errors errors = {0};
-    if (take_list(&s, settings, ",", e) < 0 || take_list(&s, spec + strlen(DAEMON_ARM), ":", e) < 0)
+    if (take_list(&s, text_of(settings), ',', e) < 0 ||
+        take_list(&s, text_of(spec + strlen(DAEMON_ARM)), ':', e) < 0)
         return e->code;
     int code = conf_check(c, &errors);
     if (code < 0)

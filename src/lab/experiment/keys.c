@@ -95,7 +95,7 @@ static int take_map(struct simulate_keys *k, struct input *in, struct err *e)
     while ((code = lines_next(&lines, &line, e)) == 1) {
         code = take_map_line(k, value_trim(line));
         if (code == ERR_NOMEM)
-            return err_set(e, code, "%s", err_name(code));
+            return err_plain(e, code);
         if (code < 0)
             return err_set(e, code,
                            "%s:%" PRIu64 ": not of the form KEY: LEVEL, with a level from 0 to %d",

@@ -75,22 +75,22 @@ static int take_header(struct table *t, char *line, struct err *e)
 
 static int take_values(struct table *t, char *const *fields, struct row *r)
 {
-    const char *texts[N_COLUMNS];
+    struct text texts[N_COLUMNS];
     uint32_t type;
     double handler_ms;
     uint64_t phase, done;
     for (int c = 0; c < N_COLUMNS; c++)
-        texts[c] = fields[t->places[c]];
-    if (num_parse_u64(texts[PHASE], strlen(texts[PHASE]), &phase) < 0 || phase >= t->n_windows ||
-        num_parse_u64(texts[DONE], strlen(texts[DONE]), &done) < 0 || done != 1 ||
-        num_parse_double(texts[PLANNED_MS], strlen(texts[PLANNED_MS]), &r->planned_ms) < 0 ||
-        num_parse_double(texts[HANDLER_MS], strlen(texts[HANDLER_MS]), &handler_ms) < 0 ||
-        num_parse_i64(texts[SUBMIT_NS], strlen(texts[SUBMIT_NS]), &r->submitted_at) < 0 ||
-        num_parse_i64(texts[FIRST_START_NS], strlen(texts[FIRST_START_NS]), &r->started_at) < 0 ||
-        num_parse_i64(texts[END_NS], strlen(texts[END_NS]), &r->ended_at) < 0 ||
-        names_add(&t->types, text_of(texts[JOB_TYPE]), &type, NULL) < 0)
+        texts[c] = text_of(fields[t->places[c]]);
+    if (num_parse_u64(texts[PHASE].p, texts[PHASE].n, &phase) < 0 || phase >= t->n_windows ||
+        num_parse_u64(texts[DONE].p, texts[DONE].n, &done) < 0 || done != 1 ||
+        num_parse_double(texts[PLANNED_MS].p, texts[PLANNED_MS].n, &r->planned_ms) < 0 ||
+        num_parse_double(texts[HANDLER_MS].p, texts[HANDLER_MS].n, &handler_ms) < 0 ||
+        num_parse_i64(texts[SUBMIT_NS].p, texts[SUBMIT_NS].n, &r->submitted_at) < 0 ||
+        num_parse_i64(texts[FIRST_START_NS].p, texts[FIRST_START_NS].n, &r->started_at) < 0 ||
+        num_parse_i64(texts[END_NS].p, texts[END_NS].n, &r->ended_at) < 0 ||
+        names_add(&t->types, texts[JOB_TYPE], &type, NULL) < 0)
         return ERR_INVALID;
-    uint32_t key = names_find(&t->keys->grouped, text_of(texts[JOB_TYPE]));
+    uint32_t key = names_find(&t->keys->grouped, texts[JOB_TYPE]);
     r->group = key != UINT32_MAX ? t->keys->groups[key] : 0;
     r->phase = (unsigned)phase;
     r->duration = (mono_t)(handler_ms * (double)MONO_MS);

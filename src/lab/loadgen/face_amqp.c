@@ -4,6 +4,7 @@
 #include "io/os/clock.h"
 #include "lab/loadgen/face.h"
 #include "lab/loadgen/worker.h"
+#include "base/array.h"
 
 #define HARBINGER_REPORTS "lab.prodflow.reports"
 #include <harbinger_report.h>
@@ -25,8 +26,9 @@ struct link {
     amqp_connection_state_t c;
     const char *queue;
     /* Of a producer: messages sent and confirmed; which of them were, from 1 on. */
-    uint64_t n_sent, n_confirmed, all_up_to, room;
+    uint64_t n_sent, n_confirmed, all_up_to;
     bool *confirmed;
+    size_t room;
 };
 
 /* ---- the connection ---- */
@@ -157,33 +159,19 @@ static amqp_basic_properties_t properties(const struct face_message *m, amqp_tab
     return p;
 }
 
-static int make_room(struct link *l, struct err *e)
-{
-    if (l->n_sent + 1 < l->room)
-        return 0;
-    uint64_t room = l->room > 0 ? 2 * l->room : 1024;
-    bool *more = realloc(l->confirmed, room * sizeof *more);
-    if (more == NULL)
-        return err_set(e, ERR_NOMEM, "no memory for confirms");
-    memset(more + l->room, 0, (room - l->room) * sizeof *more);
-    l->confirmed = more;
-    l->room = room;
-    return 0;
-}
-
 /* The confirm is taken later: RabbitMQ may need some milliseconds, in which the next message is due. */
 static int send_one(void *link, const struct face_message *m, struct err *e)
 {
     struct link *l = link;
     amqp_table_entry_t entries[HEADERS_MAX];
     amqp_basic_properties_t p = properties(m, entries);
-    if (make_room(l, e) < 0)
-        return e->code;
+    if (array_reserve(&l->confirmed, &l->room, l->n_sent + 2, sizeof *l->confirmed) < 0)
+        return err_set(e, ERR_NOMEM, "no memory for confirms");
     int status = amqp_basic_publish(l->c, 1, amqp_empty_bytes, amqp_cstring_bytes(l->queue), 1, 0,
                                     &p, amqp_cstring_bytes(m->body));
     if (status != AMQP_STATUS_OK)
         return failed(e, "publish", status);
-    l->n_sent++;
+    l->confirmed[++l->n_sent] = false;
     int got = 1;
     while (got == 1)
         got = take_confirm(l, (struct timeval){0}, e);

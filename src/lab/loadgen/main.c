@@ -47,16 +47,14 @@ struct words {
 
 /* ---- what the words say ---- */
 
-static int take_level(int levels[PRODFLOW_N_TYPES], const char *text, size_t n)
+static int take_level(int levels[PRODFLOW_N_TYPES], struct text text)
 {
-    const char *colon = memchr(text, ':', n);
+    struct text type = text_cut(&text, ':');
     uint64_t level;
-    if (colon == NULL || num_parse_u64(colon + 1, n - (size_t)(colon + 1 - text), &level) < 0 ||
-        level >= LIVE_LEVELS)
+    if (num_parse_u64(text.p, text.n, &level) < 0 || level >= LIVE_LEVELS)
         return ERR_INVALID;
     for (int t = 0; t < PRODFLOW_N_TYPES; t++) {
-        const char *name = prodflow_type_name((enum prodflow_type)t);
-        if (strlen(name) == (size_t)(colon - text) && memcmp(name, text, strlen(name)) == 0) {
+        if (text_is(type, prodflow_type_name((enum prodflow_type)t))) {
             levels[t] = (int)level;
             return 0;
         }
@@ -71,81 +69,62 @@ static int take_levels(struct words *w, const char *text)
     w->levels_in_turn = strcmp(text, "turn") == 0;
     if (w->flow.oracle || w->levels_in_turn)
         return 0;
-    while (code == 0 && *text != '\0') {
-        size_t n = strcspn(text, ",");
-        code = take_level(w->flow.levels, text, n);
-        text += n + (text[n] == ',');
-    }
+    for (struct text list = text_of(text); code == 0 && list.n > 0;)
+        code = take_level(w->flow.levels, text_cut(&list, ','));
     return code;
 }
 
-static bool take_flag(struct words *w, const char *name, const char *value)
-{
-    const struct {
-        const char *name;
-        bool *flag;
-    } flags[] = {{"reports", &w->run.from.reports},
-                 {"requeues", &w->run.from.requeues},
-                 {"streams", &w->run.from.streams}};
-    for (size_t i = 0; i < ARRAY_SIZE(flags); i++)
-        if (strcmp(name, flags[i].name) == 0) {
-            *flags[i].flag = *value == '1';
-            return true;
-        }
-    return false;
-}
+/* A word that sets one field: a text, a flag, or a number within bounds. */
+struct live_field {
+    const char *name, **text;
+    bool *flag;
+    double *number, min, max;
+};
 
-static bool take_text(struct words *w, const char *name, const char *value)
+static int set_field(const struct live_field *f, const char *value)
 {
-    const struct {
-        const char *name, **text;
-    } texts[] = {{"to", &w->run.to.uri},     {"to_queue", &w->run.to.queue},
-                 {"from", &w->run.from.uri}, {"from_queue", &w->run.from.queue},
-                 {"table", &w->run.table},   {"trace", &w->trace_path},
-                 {"snapshot", &w->snapshot}};
-    for (size_t i = 0; i < ARRAY_SIZE(texts); i++)
-        if (strcmp(name, texts[i].name) == 0) {
-            *texts[i].text = value;
-            return true;
-        }
-    return false;
-}
-
-static int take_number(struct words *w, const char *name, const char *value)
-{
-    const struct {
-        const char *name;
-        double *number, min, max;
-    } numbers[] = {{"seconds", &w->trace.seconds, 0.1, 86400},
-                   {"workers", &w->workers, 1, LIVE_WORKERS_MAX},
-                   {"drain", &w->run.drain_s, 1, 86400},
-                   {"rate_scale", &w->flow.flow.rate_scale, 0.01, 1000},
-                   {"history", &w->trace.history, 0, 0.9},
-                   {"load", &w->trace.load, 0, 10},
-                   {"speed", &w->trace.speed, 0.001, 1e6},
-                   {"windows", &w->windows, 1, LIVE_PARTS_MAX},
-                   {"rate", &w->rate, 1, 1e6},
-                   {"every", &w->every, 1, 1e9}};
-    for (size_t i = 0; i < ARRAY_SIZE(numbers); i++)
-        if (strcmp(name, numbers[i].name) == 0) {
-            double *n = numbers[i].number;
-            int code = num_parse_double(value, strlen(value), n);
-            return code == 0 && (*n < numbers[i].min || *n > numbers[i].max) ? ERR_INVALID : code;
-        }
-    return ERR_INVALID;
+    if (f->text != NULL)
+        *f->text = value;
+    else if (f->flag != NULL)
+        *f->flag = *value == '1';
+    else if (num_parse_double(value, strlen(value), f->number) < 0 || *f->number < f->min ||
+             *f->number > f->max)
+        return ERR_INVALID;
+    return 0;
 }
 
 static int take(struct words *w, const char *name, const char *value)
 {
-    if (take_text(w, name, value) || take_flag(w, name, value))
-        return 0;
+    const struct live_field fields[] = {
+        {"to", &w->run.to.uri},
+        {"to_queue", &w->run.to.queue},
+        {"from", &w->run.from.uri},
+        {"from_queue", &w->run.from.queue},
+        {"table", &w->run.table},
+        {"trace", &w->trace_path},
+        {"snapshot", &w->snapshot},
+        {"reports", .flag = &w->run.from.reports},
+        {"requeues", .flag = &w->run.from.requeues},
+        {"streams", .flag = &w->run.from.streams},
+        {"seconds", .number = &w->trace.seconds, 0.1, 86400},
+        {"workers", .number = &w->workers, 1, LIVE_WORKERS_MAX},
+        {"drain", .number = &w->run.drain_s, 1, 86400},
+        {"rate_scale", .number = &w->flow.flow.rate_scale, 0.01, 1000},
+        {"history", .number = &w->trace.history, 0, 0.9},
+        {"load", .number = &w->trace.load, 0, 10},
+        {"speed", .number = &w->trace.speed, 0.001, 1e6},
+        {"windows", .number = &w->windows, 1, LIVE_PARTS_MAX},
+        {"rate", .number = &w->rate, 1, 1e6},
+        {"every", .number = &w->every, 1, 1e9},
+    };
+    for (size_t i = 0; i < ARRAY_SIZE(fields); i++)
+        if (strcmp(name, fields[i].name) == 0)
+            return set_field(&fields[i], value);
     if (strcmp(name, "seed") == 0)
         return num_parse_u64(value, strlen(value), &w->flow.flow.seed);
     if (strcmp(name, "levels") == 0)
         return take_levels(w, value);
-    if (strcmp(name, "set") != 0)
-        return take_number(w, name, value);
-    if (w->n_settings == SETTINGS_MAX)
+    if (strcmp(name, "set") != 0 || w->n_settings == SETTINGS_MAX)
         return ERR_INVALID;
     w->settings[w->n_settings++] = value;
     return 0;

@@ -264,10 +264,10 @@ static int take_outcome(struct reading *r, const struct line *l, uint64_t id)
     char scratch[JSON_SCAN_TEXT_BYTES];
     struct text word = text_at(l->at[OUTCOME], scratch);
     struct outcome o = {.id = id, .duration_us = -1};
-    enum rank rank = text_equal(word, text_of("ok")) ? SUCCEEDED : FAILED;
+    enum rank rank = text_is(word, "ok") ? SUCCEEDED : FAILED;
     if (word.n == 0)
         return skip(r, ROW_DAMAGED);
-    if (text_equal(word, text_of("withdrawn")))
+    if (text_is(word, "withdrawn"))
         rank = WITHDRAWN;
     else if (!microseconds_at(l->at[DURATION], &o.duration_us))
         return 0;
@@ -294,8 +294,8 @@ static int take_line(struct reading *r, struct text text)
     struct text id = text_at(l.at[ID], scratch);
     uint64_t hash = id.n > 0 ? hash_bytes(&seed, id.p, id.n) : 0;
     struct text event = text_at(l.at[EVENT], scratch);
-    bool is_arrival = text_equal(event, text_of("arrival"));
-    if (event.n > 0 && !is_arrival && !text_equal(event, text_of("outcome")))
+    bool is_arrival = text_is(event, "arrival");
+    if (event.n > 0 && !is_arrival && !text_is(event, "outcome"))
         return 0; /* a later release may add events */
     if (event.n == 0 || id.n == 0)
         return skip(r, ROW_DAMAGED);

@@ -165,7 +165,7 @@ const char *sim_option_name(size_t i)
 static bool take_word(const struct setting *s, struct text value, void *field)
 {
     for (int i = 0; s->words[i] != NULL; i++)
-        if (text_equal(text_of(s->words[i]), value)) {
+        if (text_is(value, s->words[i])) {
             *(int *)field = i;
             return true;
         }
@@ -174,8 +174,8 @@ static bool take_word(const struct setting *s, struct text value, void *field)
 
 static bool take_bool(struct text value, bool *field)
 {
-    *field = text_equal(value, text_of("true"));
-    return *field || text_equal(value, text_of("false"));
+    *field = text_is(value, "true");
+    return *field || text_is(value, "false");
 }
 
 static bool take_u32(struct text value, uint32_t *field)
@@ -190,16 +190,11 @@ static bool take_u32(struct text value, uint32_t *field)
 static bool take_reserve(struct text value, int *field)
 {
     uint32_t n = 0;
-    bool is_auto = text_equal(value, text_of("auto"));
+    bool is_auto = text_is(value, "auto");
     if (!is_auto && !take_u32(value, &n))
         return false;
     *field = is_auto ? SIM_RESERVE_AUTO : (int)n;
     return true;
-}
-
-static bool take_u64(struct text value, uint64_t *field)
-{
-    return num_parse_u64(value.p, value.n, field) == 0;
 }
 
 static bool take_ms(struct text value, double *field)
@@ -243,11 +238,10 @@ static bool take_weights(struct text value, struct sim_options *o)
 {
     uint16_t weights[HB_LEVELS_MAX];
     unsigned n = 0;
-    for (size_t from = 0, to; from < value.n && n < HB_LEVELS_MAX; from = to + 1) {
+    while (value.n > 0 && n < HB_LEVELS_MAX) {
+        struct text part = text_cut(&value, '/');
         uint64_t weight;
-        for (to = from; to < value.n && value.p[to] != '/'; to++)
-            ;
-        if (num_parse_u64(value.p + from, to - from, &weight) < 0 || weight < 1 || weight > 1000)
+        if (num_parse_u64(part.p, part.n, &weight) < 0 || weight < 1 || weight > 1000)
             return false;
         weights[n++] = (uint16_t)weight;
     }
@@ -263,7 +257,7 @@ static bool take_value(const struct setting *s, struct text value, struct sim_op
     switch (s->type) {
     case T_BOOL: return take_bool(value, field);
     case T_U32: return take_u32(value, field);
-    case T_U64: return take_u64(value, field);
+    case T_U64: return num_parse_u64(value.p, value.n, field) == 0;
     case T_SIZE: return num_parse_size(value.p, value.n, field) == 0;
     case T_DOUBLE: return num_parse_double(value.p, value.n, field) == 0;
     case T_DURATION: return num_parse_duration(value.p, value.n, field) == 0;
@@ -315,8 +309,7 @@ int sim_option_set(struct sim_options *o, struct text name, struct text value, s
 {
     struct nearest nearest = {.wanted = name};
     for (const struct setting *s = settings; s < settings + ARRAY_SIZE(settings); s++) {
-        if (!text_equal(text_of(s->name), name) &&
-            !text_equal(text_of(short_name(s->name)), name)) {
+        if (!text_is(name, s->name) && !text_is(name, short_name(s->name))) {
             consider(&nearest, s->name, s->name);
             consider(&nearest, s->name, short_name(s->name));
             continue;
@@ -333,21 +326,18 @@ int sim_option_set(struct sim_options *o, struct text name, struct text value, s
 
 int sim_option_assign(struct sim_options *o, struct text setting, struct err *e)
 {
-    const char *equals = memchr(setting.p, '=', setting.n);
-    if (equals == NULL)
+    struct text value = setting, name = text_cut(&value, '=');
+    if (value.p == NULL)
         return err_set(e, ERR_INVALID, "'%.*s' is not of the form NAME=VALUE",
                        (int)minimum(setting.n, NAME_MAX_BYTES), setting.p);
-    struct text name = {setting.p, (size_t)(equals - setting.p)};
-    return sim_option_set(o, name, (struct text){equals + 1, setting.n - name.n - 1}, e);
+    return sim_option_set(o, name, value, e);
 }
 
 /* Each NAME=VALUE of `list`, which `separator` parts. */
 static int set_all(struct sim_options *o, struct text list, char separator, struct err *e)
 {
-    for (size_t from = 0, to; from < list.n; from = to + 1) {
-        const char *end = memchr(list.p + from, separator, list.n - from);
-        to = end != NULL ? (size_t)(end - list.p) : list.n;
-        struct text one = {list.p + from, to - from};
+    while (list.n > 0) {
+        struct text one = text_cut(&list, separator);
         if (one.n > 0 && sim_option_assign(o, one, e) < 0)
             return e->code;
     }
@@ -361,7 +351,7 @@ int sim_arm_apply(struct sim_options *o, const char *spec, struct err *e)
     struct err ignored = {0};
     e = e != NULL ? e : &ignored;
     for (const struct sim_arm *arm = sim_arms; arm->name != NULL; arm++) {
-        if (!text_equal(text_of(arm->name), name)) {
+        if (!text_is(name, arm->name)) {
             consider(&nearest, arm->name, arm->name);
             continue;
         }

@@ -222,8 +222,7 @@ int backlog_advance(struct backlog *b, mono_t now)
         if (outcome == HB_BROKER_OK)
             outcome = fill_heads(b, now);
     }
-    if (b->intake.n > b->most_in_intake)
-        b->most_in_intake = b->intake.n;
+    b->most_in_intake = maximum(b->most_in_intake, b->intake.n);
     tell_scheduler(b);
     return outcome;
 }

@@ -50,10 +50,8 @@ static int measure_extent(const struct sim_source *s, struct extent *x, struct e
         if (x->n++ == 0)
             x->first_us = job.arrival_us;
         x->last_us = job.arrival_us;
-        if (job.key >= x->n_keys)
-            x->n_keys = job.key + 1;
-        if (job.tenant > x->n_tenants)
-            x->n_tenants = job.tenant;
+        x->n_keys = maximum(x->n_keys, job.key + 1);
+        x->n_tenants = maximum(x->n_tenants, job.tenant);
         x->n_with_fields += job.fields != 0;
     }
     return r;
@@ -204,8 +202,7 @@ unsigned plan_window(const struct sim_plan *p, uint64_t row, int64_t arrival_us)
     if (p->split.windows_by == SIM_BY_ROWS || p->last_us == p->first_us)
         return (unsigned)(row * p->split.windows / p->info.n_evaluation);
     uint64_t at = (uint64_t)(arrival_us - p->first_us), span = (uint64_t)(p->last_us - p->first_us);
-    unsigned w = (unsigned)(at * p->split.windows / span);
-    return w < p->split.windows ? w : p->split.windows - 1;
+    return minimum(at * p->split.windows / span, p->split.windows - 1);
 }
 
 /* ---- life ---- */

@@ -80,12 +80,12 @@ static bool same_estimate(double a, double b)
 /* A reload can change the mode within a journal. A job that kept its producer's priority does not show the mode. */
 static void follow_mode(struct sim_replay *r, struct text reason)
 {
-    if (r->mode_is_set || text_equal(reason, text_of(PIPELINE_REASON_PRODUCER)))
+    if (r->mode_is_set || text_is(reason, PIPELINE_REASON_PRODUCER))
         return;
     r->mode = PIPELINE_PREDICTIVE;
-    if (text_equal(reason, text_of(PIPELINE_REASON_SHADOW)))
+    if (text_is(reason, PIPELINE_REASON_SHADOW))
         r->mode = PIPELINE_SHADOW;
-    if (text_equal(reason, text_of(PIPELINE_REASON_STATIC)))
+    if (text_is(reason, PIPELINE_REASON_STATIC))
         r->mode = PIPELINE_STATIC;
 }
 
@@ -97,7 +97,7 @@ static int submit_again(struct sim_replay *r, const struct journal_entry *e)
     decide_again(r, e, &decision);
     now.level = decision.level;
     now.ms = decision.estimate_ms;
-    if (!text_equal(e->reason, text_of(PIPELINE_REASON_PRODUCER)))
+    if (!text_is(e->reason, PIPELINE_REASON_PRODUCER))
         now.reason = text_of(decision.reason);
     bool other_level = now.level != e->level;
     bool other_estimate = !same_estimate(now.ms, e->ms);
@@ -157,7 +157,7 @@ int sim_replay_line(struct sim_replay *r, struct text line, struct buf *out, str
         if (!is_head(line))
             return err_set(e, ERR_INVALID, "this is not a journal of harbingerd (journal.path)");
         return out != NULL && buf_append(out, JOURNAL_HEAD, strlen(JOURNAL_HEAD)) < 0
-                   ? err_set(e, ERR_NOMEM, "%s", err_name(ERR_NOMEM))
+                   ? err_plain(e, ERR_NOMEM)
                    : 0;
     }
     if (journal_parse(line, r->families, &entry) < 0)
@@ -168,7 +168,7 @@ int sim_replay_line(struct sim_replay *r, struct text line, struct buf *out, str
                        "part by itself");
     r->last = entry.at;
     int code = take(r, &entry);
-    return code == 0 ? 0 : err_set(e, code, "%s", err_name(code));
+    return code == 0 ? 0 : err_plain(e, code);
 }
 
 void sim_replay_counts(const struct sim_replay *r, struct sim_replay_counts *out)
@@ -182,7 +182,7 @@ struct sim_replay *sim_replay_new(const struct hb_predictor_options *o, struct e
 {
     struct sim_replay *r = calloc(1, sizeof *r);
     if (r == NULL) {
-        err_set(e, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+        err_plain(e, ERR_NOMEM);
         return NULL;
     }
     r->mode = PIPELINE_PREDICTIVE;

@@ -260,10 +260,9 @@ static uint16_t look_at_key(const struct router *r, uint32_t i)
 {
     const struct sim_options *o = r->options;
     struct text key = r->source->key(r->source->ctx, i);
-    unsigned level = level_by_key(r, i, key);
+    unsigned level = minimum(level_by_key(r, i, key), o->predictor.levels - 1);
     unsigned group = o->group != NULL ? o->group(o->ctx, key) % SIM_GROUPS : 0;
-    if (level >= o->predictor.levels)
-        level = o->predictor.levels - 1;
+
     return (uint16_t)(group << GROUP_SHIFT | level);
 }
 

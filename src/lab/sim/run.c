@@ -142,8 +142,7 @@ static int let_in(struct run *r, struct err *e)
     while (r->outside.n > 0 && !is_full(r))
         if (enter(r, line_pop(&r->outside), e) < 0)
             return e->code;
-    if (r->outside.n > r->most_outside)
-        r->most_outside = r->outside.n;
+    r->most_outside = maximum(r->most_outside, r->outside.n);
     return has_intake(r) ? advance_backlog(r, e) : 0;
 }
 
@@ -167,8 +166,7 @@ static int arrive(struct run *r, struct err *e)
         line_push(&r->outside, job);
     uint64_t all = r->n_waiting + r->n_prefetched + r->outside.n + backlog_size(&r->backlog) +
                    split_size(&r->split);
-    if (all > r->max_waiting)
-        r->max_waiting = all;
+    r->max_waiting = maximum(r->max_waiting, all);
     return look_ahead(r, e);
 }
 
@@ -331,7 +329,7 @@ static int restart(struct run *r, struct err *e)
     struct buf bytes = {0};
     int done = other != NULL ? snapshot_encode(other, "", r->now, &bytes) : ERR_NOMEM;
     if (done < 0)
-        err_set(e, done, "%s", err_name(done));
+        err_plain(e, done);
     else
         done = snapshot_decode(p, "", r->now, bytes.p, bytes.n, &loaded, e);
     buf_fini(&bytes);
@@ -362,8 +360,7 @@ static void age_until(struct run *r, mono_t t)
         mono_t due_at = hb_broker_tick(r->broker, r->now);
         if (due_at >= t)
             return;
-        if (due_at > r->now)
-            r->now = due_at;
+        r->now = mono_max(r->now, due_at);
     }
 }
 
