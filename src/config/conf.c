@@ -43,10 +43,8 @@ int conf_fail_memory(struct conf_errors *errors)
 
 void conf_values_fini(struct conf *c)
 {
-    size_t n;
-    const struct conf_option *rows = conf_table(&n);
-    for (size_t i = 0; i < n; i++)
-        conf_value_fini(&rows[i], c);
+    for (size_t i = 0; i < conf_n_options; i++)
+        conf_value_fini(&conf_options[i], c);
 }
 
 void conf_fini(struct conf *c)
@@ -61,14 +59,12 @@ void conf_fini(struct conf *c)
 static int conf_init_named(struct conf *c, const char *name)
 {
     *c = (struct conf){0};
-    size_t n;
-    const struct conf_option *rows = conf_table(&n);
     c->name = strdup(name);
     bool whole = c->name != NULL;
-    for (size_t i = 0; whole && i < n; i++) {
+    for (size_t i = 0; whole && i < conf_n_options; i++) {
         char why[CONF_WHY];
-        whole = rows[i].type == CONF_T_LABELS ||
-                conf_value_set_text(&rows[i], c, rows[i].preset, why) == 0;
+        whole = conf_options[i].type == CONF_T_LABELS ||
+                conf_value_set_text(&conf_options[i], c, conf_options[i].preset, why) == 0;
     }
     if (!whole) {
         conf_fini(c);
@@ -165,23 +161,20 @@ int conf_load_text(const char *name, const char *text, size_t n, struct conf *c,
 size_t conf_diff(const struct conf *a, const struct conf *b,
                  struct conf_change out[CONF_MAX_OPTIONS])
 {
-    size_t n, n_out = 0;
-    const struct conf_option *rows = conf_table(&n);
-    for (size_t i = 0; i < n; i++)
-        if (!conf_value_equal(&rows[i], a, b))
-            out[n_out++] = (struct conf_change){rows[i].key, rows[i].reloadable};
+    size_t n_out = 0;
+    for (size_t i = 0; i < conf_n_options; i++)
+        if (!conf_value_equal(&conf_options[i], a, b))
+            out[n_out++] = (struct conf_change){conf_options[i].key, conf_options[i].reloadable};
     return n_out;
 }
 
 /* An exchange undoes itself, so a mix that does not agree is taken back by a second one. */
 static void swap_reloadable(struct conf *a, struct conf *b)
 {
-    size_t n;
-    const struct conf_option *rows = conf_table(&n);
-    for (size_t i = 0; i < n; i++) {
-        if (!rows[i].reloadable)
+    for (size_t i = 0; i < conf_n_options; i++) {
+        if (!conf_options[i].reloadable)
             continue;
-        conf_value_swap(&rows[i], a, b);
+        conf_value_swap(&conf_options[i], a, b);
         struct conf_place place = a->place[i];
         a->place[i] = b->place[i];
         b->place[i] = place;

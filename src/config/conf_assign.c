@@ -103,8 +103,7 @@ static int fail_unknown(struct conf *c, const char *key, struct conf_errors *err
 
 int conf_set(struct conf *c, const char *assignment, struct conf_errors *errors)
 {
-    size_t n_rows, n = strcspn(assignment, "=");
-    const struct conf_option *rows = conf_table(&n_rows);
+    size_t n = strcspn(assignment, "=");
     if (assignment[n] == '\0')
         return conf_errors_add(errors, ERR_CONFIG, "--set: '%.*s' has no '='; expected KEY=VALUE",
                                (int)strcspn(assignment, " :"), assignment);
@@ -112,16 +111,16 @@ int conf_set(struct conf *c, const char *assignment, struct conf_errors *errors)
     char why[CONF_WHY];
     size_t n_table = strcspn(assignment, ".=");
     int row = conf_table_find(assignment, n_table);
-    bool is_label = n_table < n && row >= 0 && rows[row].type == CONF_T_LABELS;
+    bool is_label = n_table < n && row >= 0 && conf_options[row].type == CONF_T_LABELS;
     row = is_label ? row : conf_table_find(assignment, n);
     if (row < 0) {
         char key[128];
         snprintf(key, sizeof key, "%.*s", (int)minimum(n, sizeof key), assignment);
         return fail_unknown(c, key, errors);
     }
-    int r = is_label
-                ? set_label(&rows[row], c, assignment + n_table + 1, n - n_table - 1, value, why)
-                : conf_value_set_text(&rows[row], c, value, why);
+    int r = is_label ? set_label(&conf_options[row], c, assignment + n_table + 1, n - n_table - 1,
+                                 value, why)
+                     : conf_value_set_text(&conf_options[row], c, value, why);
     if (r == ERR_NOMEM)
         return conf_fail_memory(errors);
     if (r < 0)
@@ -144,12 +143,11 @@ void conf_variable(const char *key, char out[CONF_VARIABLE_BYTES])
  * them. */
 static int row_of(const char *variable, size_t n)
 {
-    size_t n_rows;
-    const struct conf_option *rows = conf_table(&n_rows);
-    for (size_t i = 0; i < n_rows; i++) {
+    for (size_t i = 0; i < conf_n_options; i++) {
         char name[CONF_VARIABLE_BYTES];
-        conf_variable(rows[i].key, name);
-        if (rows[i].type != CONF_T_LABELS && strlen(name) == n && memcmp(name, variable, n) == 0)
+        conf_variable(conf_options[i].key, name);
+        if (conf_options[i].type != CONF_T_LABELS && strlen(name) == n &&
+            memcmp(name, variable, n) == 0)
             return (int)i;
     }
     return -1;
@@ -157,8 +155,6 @@ static int row_of(const char *variable, size_t n)
 
 int conf_read_environment(struct conf *c, char *const *environment, struct conf_errors *errors)
 {
-    size_t n_rows;
-    const struct conf_option *rows = conf_table(&n_rows);
     int result = 0;
     for (; environment != NULL && *environment != NULL; environment++) {
         const char *variable = *environment;
@@ -167,7 +163,7 @@ int conf_read_environment(struct conf *c, char *const *environment, struct conf_
         if (row < 0 || variable[n] == '\0')
             continue;
         char why[CONF_WHY];
-        int r = conf_value_set_text(&rows[row], c, variable + n + 1, why);
+        int r = conf_value_set_text(&conf_options[row], c, variable + n + 1, why);
         if (r == ERR_NOMEM)
             return conf_fail_memory(errors);
         if (r < 0)

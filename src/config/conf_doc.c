@@ -11,10 +11,8 @@
 int conf_doc_help(const struct conf *defaults, struct buf *out)
 {
     struct writer w = {.out = out};
-    size_t n;
-    const struct conf_option *rows = conf_table(&n);
     put_format(&w, "  (R): SIGHUP applies a change; other changes need a restart.\n\n");
-    for (const struct conf_option *o = rows; o < rows + n; o++) {
+    for (const struct conf_option *o = conf_options; o < conf_options + conf_n_options; o++) {
         if (o->type == CONF_T_LABELS) {
             put_format(&w, "  %s.LABEL=LEVEL", o->key);
         } else {
@@ -113,12 +111,11 @@ static void man_option(struct writer *w, const struct conf_option *o, const stru
 int conf_doc_man(const struct conf *defaults, struct buf *out)
 {
     struct writer w = {.out = out};
-    size_t n;
-    const struct conf_option *rows = conf_table(&n), *before = NULL;
-    for (size_t i = 0; i < n; i++) {
-        man_section(&w, &rows[i], before);
-        man_option(&w, &rows[i], defaults);
-        before = &rows[i];
+    const struct conf_option *before = NULL;
+    for (size_t i = 0; i < conf_n_options; i++) {
+        man_section(&w, &conf_options[i], before);
+        man_option(&w, &conf_options[i], defaults);
+        before = &conf_options[i];
     }
     put_format(&w, ".El\n");
     return w.failed;

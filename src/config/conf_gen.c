@@ -11,11 +11,9 @@
 static int print_keys(const struct conf *c, struct buf *out)
 {
     (void)c;
-    size_t n;
-    const struct conf_option *rows = conf_table(&n);
     int r = 0;
-    for (size_t i = 0; r == 0 && i < n; i++)
-        r = buf_printf(out, "%s\n", rows[i].key);
+    for (size_t i = 0; r == 0 && i < conf_n_options; i++)
+        r = buf_printf(out, "%s\n", conf_options[i].key);
     return r;
 }
 

@@ -198,16 +198,16 @@ static void print_section(struct writer *w, const struct conf_option *o,
 static void print_overrides(struct writer *w, const struct conf *c, const struct conf_entry *e,
                             enum style style)
 {
-    size_t n;
-    const struct conf_option *rows = conf_table(&n), *before = NULL;
+    const struct conf_option *before = NULL;
     struct conf named = *e->overrides; /* borrowed */
     named.name = c->name;
-    for (size_t i = 0; i < n; i++) {
+    for (size_t i = 0; i < conf_n_options; i++) {
         if (!named.place[i].in_entry)
             continue;
-        print_section(w, &rows[i], before, false, ENTRY_INDENT);
-        print_line(w, &rows[i], &named, style == WITH_ORIGINS ? style : MINIMAL, ENTRY_INDENT);
-        before = &rows[i];
+        print_section(w, &conf_options[i], before, false, ENTRY_INDENT);
+        print_line(w, &conf_options[i], &named, style == WITH_ORIGINS ? style : MINIMAL,
+                   ENTRY_INDENT);
+        before = &conf_options[i];
     }
 }
 
@@ -250,11 +250,10 @@ static void print_queues(struct writer *w, const struct conf *c, enum style styl
 static int print_options(const struct conf *c, enum style style, const char *head, struct buf *out)
 {
     struct writer w = {.out = out};
-    size_t n;
-    const struct conf_option *rows = conf_table(&n), *before = NULL;
+    const struct conf_option *before = NULL;
     print_comment(&w, head, 0);
-    for (size_t i = 0; i < n; i++) {
-        const struct conf_option *o = &rows[i];
+    for (size_t i = 0; i < conf_n_options; i++) {
+        const struct conf_option *o = &conf_options[i];
         if ((style == MINIMAL && !o->minimal) ||
             (c->queues.present && strcmp(o->key, "intake.queue") == 0))
             continue;

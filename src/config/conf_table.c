@@ -38,7 +38,7 @@ static const char *const format_names[] = {"text", "json", NULL};
 #define MINIMAL                .minimal = true
 #define HELP(text)             .help = (text)
 
-static const struct conf_option rows[] = {
+const struct conf_option conf_options[] = {
     {ROW("instance", TEXT, instance, ""), .syntax = CONF_S_INSTANCE, .example = "replica-1",
      HELP("Name of this replica in message ids, connection names and the log. Empty means the host name.")},
     {ROW("backend", ENUM, backend, "rabbitmq"), .names = backend_names, SCOPE(QUEUE),
@@ -487,19 +487,16 @@ static const struct {
 };
 /* clang-format on */
 
-_Static_assert(ARRAY_SIZE(rows) <= CONF_MAX_OPTIONS, "struct conf has a place for each row");
+_Static_assert(ARRAY_SIZE(conf_options) <= CONF_MAX_OPTIONS,
+               "struct conf has a place for each row");
 _Static_assert(ARRAY_SIZE(sections) <= CONF_MAX_SECTIONS, "the reader remembers each section");
 
-const struct conf_option *conf_table(size_t *n_out)
-{
-    *n_out = ARRAY_SIZE(rows);
-    return rows;
-}
+const size_t conf_n_options = ARRAY_SIZE(conf_options);
 
 int conf_table_find(const char *key, size_t n)
 {
-    for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
-        if (text_is((struct text){key, n}, rows[i].key))
+    for (size_t i = 0; i < ARRAY_SIZE(conf_options); i++)
+        if (text_is((struct text){key, n}, conf_options[i].key))
             return (int)i;
     return -1;
 }
@@ -528,9 +525,10 @@ enum conf_scope conf_table_scope(const struct conf_option *o)
 const struct conf_option *conf_table_first_of(int section)
 {
     size_t n = strlen(sections[section].name);
-    for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
-        if (strncmp(rows[i].key, sections[section].name, n) == 0 && rows[i].key[n] == '.')
-            return &rows[i];
+    for (size_t i = 0; i < ARRAY_SIZE(conf_options); i++)
+        if (strncmp(conf_options[i].key, sections[section].name, n) == 0 &&
+            conf_options[i].key[n] == '.')
+            return &conf_options[i];
     return NULL;
 }
 
@@ -544,14 +542,14 @@ const char *conf_table_nearest(const char *key)
 {
     const char *nearest = NULL;
     size_t best = strlen(key) / 3 + 1; /* farther is a guess, not help */
-    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+    for (size_t i = 0; i < ARRAY_SIZE(conf_options); i++) {
         /* The right name in the wrong section is as good as one letter off. */
-        size_t d = strcmp(last_part(rows[i].key), last_part(key)) == 0
+        size_t d = strcmp(last_part(conf_options[i].key), last_part(key)) == 0
                        ? 1
-                       : text_distance(text_of(key), rows[i].key);
+                       : text_distance(text_of(key), conf_options[i].key);
         if (d <= best && (nearest == NULL || d < best)) {
             best = d;
-            nearest = rows[i].key;
+            nearest = conf_options[i].key;
         }
     }
     for (size_t i = 0; i < ARRAY_SIZE(sections); i++) {

@@ -73,8 +73,9 @@ struct conf_option {
     "and reports.queue become prefixes for the queue's name. Harbinger never creates a listed "   \
     "queue."
 
-/* The rows in the file's order; *n_out = their number, at most CONF_MAX_OPTIONS. */
-const struct conf_option *conf_table(size_t *n_out);
+/* The rows in the order of the file, at most CONF_MAX_OPTIONS. */
+extern const struct conf_option conf_options[];
+extern const size_t conf_n_options;
 
 /* The row's index, or -1. `key` need not be terminated. */
 int conf_table_find(const char *key, size_t n);

@@ -433,13 +433,10 @@ int conf_static_level(const struct conf *c, const char *label, size_t n)
 static int labels_insert(struct conf_labels *l, size_t at, const char *label, size_t n,
                          unsigned level)
 {
-    /* Capacity is the next power of two: grow exactly when n is one. */
-    if ((l->n & (l->n - 1)) == 0) {
-        struct conf_label *v = realloc(l->v, (l->n == 0 ? 1 : 2 * l->n) * sizeof *v);
-        if (v == NULL)
-            return ERR_NOMEM;
-        l->v = v;
-    }
+    struct conf_label *v = reallocarray(l->v, l->n + 1, sizeof *v);
+    if (v == NULL)
+        return ERR_NOMEM;
+    l->v = v;
     char *copy = strndup(label, n);
     if (copy == NULL)
         return ERR_NOMEM;

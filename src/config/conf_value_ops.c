@@ -118,10 +118,7 @@ static int sources_copy(struct conf_sources *to, const struct conf_sources *from
 
 static int labels_copy(struct conf_labels *to, const struct conf_labels *from)
 {
-    size_t capacity = 1; /* a power of two, as conf_value_set_label expects */
-    while (capacity < from->n)
-        capacity *= 2;
-    to->v = calloc(capacity, sizeof *to->v);
+    to->v = calloc(from->n + 1, sizeof *to->v);
     int r = to->v != NULL ? 0 : ERR_NOMEM;
     for (; r == 0 && to->n < from->n; to->n++) {
         to->v[to->n].level = from->v[to->n].level;

@@ -259,13 +259,12 @@ static void fail_scope(struct conf_reader *r, const struct node *at, const struc
 static void read_option(struct conf_reader *r, struct block *b, const struct pairs *p,
                         const char *key)
 {
-    size_t n;
     int row = conf_table_find(key, strlen(key));
     if (row < 0) {
         fail_unknown(r, b, p->key, key);
         return;
     }
-    const struct conf_option *o = &conf_table(&n)[row];
+    const struct conf_option *o = &conf_options[row];
     if (b->is_entry && conf_table_scope(o) != CONF_SCOPE_QUEUE) {
         fail_scope(r, p->key, o);
         return;

@@ -298,15 +298,13 @@ const struct conf_entry *conf_entry_for(const struct conf *c, const char *vhost,
 
 void conf_entry_view(const struct conf *c, const struct conf_entry *e, struct conf *out)
 {
-    size_t n;
-    const struct conf_option *rows = conf_table(&n);
     *out = *c;
     out->queues = (struct conf_entries){0};
     out->is_listed = true;
-    for (size_t i = 0; i < n; i++) {
+    for (size_t i = 0; i < conf_n_options; i++) {
         const struct conf_place *at = &e->overrides->place[i];
         if (at->in_entry && !at->wrong)
-            conf_value_borrow(&rows[i], out, e->overrides);
+            conf_value_borrow(&conf_options[i], out, e->overrides);
         if (at->in_entry || at->wrong)
             out->place[i] = *at;
     }
@@ -315,14 +313,12 @@ void conf_entry_view(const struct conf *c, const struct conf_entry *e, struct co
 /* Copies everything but the list into raw memory. On error *out still needs conf_fini. */
 static int copy_options(const struct conf *c, struct conf *out)
 {
-    size_t n;
-    const struct conf_option *rows = conf_table(&n);
     *out = (struct conf){.name = strdup(c->name), .is_listed = c->is_listed};
     memcpy(out->place, c->place, sizeof out->place);
     memcpy(out->vhost, c->vhost, sizeof out->vhost);
     int r = out->name != NULL ? 0 : ERR_NOMEM;
-    for (size_t i = 0; r == 0 && i < n; i++)
-        r = conf_value_copy(&rows[i], out, c);
+    for (size_t i = 0; r == 0 && i < conf_n_options; i++)
+        r = conf_value_copy(&conf_options[i], out, c);
     return r;
 }
 

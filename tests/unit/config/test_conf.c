@@ -58,8 +58,8 @@ END_TEST
  * meaning. */
 START_TEST(rows_are_consistent)
 {
-    size_t n;
-    const struct conf_option *rows = conf_table(&n);
+    size_t n = conf_n_options;
+    const struct conf_option *rows = conf_options;
     struct conf c;
     ck_assert_int_eq(conf_init_defaults(&c), 0);
     for (size_t i = 0; i < n; i++) {
@@ -335,8 +335,8 @@ START_TEST(generated_texts_are_complete)
 {
     struct conf defaults;
     struct buf minimal = {0}, help = {0};
-    size_t n;
-    const struct conf_option *rows = conf_table(&n);
+    size_t n = conf_n_options;
+    const struct conf_option *rows = conf_options;
     ck_assert_int_eq(conf_init_defaults(&defaults), 0);
     ck_assert_int_eq(conf_doc_minimal(&defaults, &minimal), 0);
     struct conf c = load(minimal.p);

@@ -132,8 +132,8 @@ END_TEST
 /* No two options share a variable, and none is cut. */
 START_TEST(each_option_has_its_variable)
 {
-    size_t n;
-    const struct conf_option *rows = conf_table(&n);
+    size_t n = conf_n_options;
+    const struct conf_option *rows = conf_options;
     for (size_t i = 0; i < n; i++) {
         char one[CONF_VARIABLE_BYTES], other[CONF_VARIABLE_BYTES];
         conf_variable(rows[i].key, one);
