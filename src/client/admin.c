@@ -1,20 +1,11 @@
 #include "client/admin.h"
 
 #include "client/unary.h"
-#include "io/grpc/health.pb-c.h"
-#include "io/os/clock.h"
-
-static int ask(struct peer *p, const char *method, const ProtobufCMessage *request,
-               const ProtobufCMessageDescriptor *type, void *out, struct hb_rpc_error *e)
-{
-    ProtobufCMessage **answer = out;
-    return unary_call(p, method, request, type, clock_now() + peer_timeout(p), answer, e);
-}
 
 int admin_stats(struct peer *p, HarbingerRpc__StatsResponse **out, struct hb_rpc_error *e)
 {
     HarbingerRpc__StatsRequest r = HARBINGER_RPC__STATS_REQUEST__INIT;
-    return ask(p, "Stats", &r.base, &harbinger_rpc__stats_response__descriptor, out, e);
+    return unary_call(p, "Stats", &r.base, &harbinger_rpc__stats_response__descriptor, out, e);
 }
 
 int admin_inspect(struct peer *p, int32_t limit, int32_t offset,
@@ -23,7 +14,8 @@ int admin_inspect(struct peer *p, int32_t limit, int32_t offset,
     HarbingerRpc__InspectDlqRequest r = HARBINGER_RPC__INSPECT_DLQ_REQUEST__INIT;
     r.limit = limit;
     r.offset = offset;
-    return ask(p, "InspectDlq", &r.base, &harbinger_rpc__inspect_dlq_response__descriptor, out, e);
+    return unary_call(p, "InspectDlq", &r.base, &harbinger_rpc__inspect_dlq_response__descriptor,
+                      out, e);
 }
 
 int admin_redrive(struct peer *p, const char *id, uint32_t limit, uint64_t *n,
@@ -33,8 +25,8 @@ int admin_redrive(struct peer *p, const char *id, uint32_t limit, uint64_t *n,
     HarbingerRpc__RedriveDlqResponse *answer;
     r.message_id = unconst(id);
     r.limit = limit;
-    int status =
-        ask(p, "RedriveDlq", &r.base, &harbinger_rpc__redrive_dlq_response__descriptor, &answer, e);
+    int status = unary_call(p, "RedriveDlq", &r.base,
+                            &harbinger_rpc__redrive_dlq_response__descriptor, &answer, e);
     if (status != HB_RPC_OK)
         return status;
     *n = answer->redriven;
@@ -47,8 +39,8 @@ int admin_purge(struct peer *p, const char *id, uint64_t *n, struct hb_rpc_error
     HarbingerRpc__PurgeDlqRequest r = HARBINGER_RPC__PURGE_DLQ_REQUEST__INIT;
     HarbingerRpc__PurgeDlqResponse *answer;
     r.message_id = unconst(id);
-    int status =
-        ask(p, "PurgeDlq", &r.base, &harbinger_rpc__purge_dlq_response__descriptor, &answer, e);
+    int status = unary_call(p, "PurgeDlq", &r.base, &harbinger_rpc__purge_dlq_response__descriptor,
+                            &answer, e);
     if (status != HB_RPC_OK)
         return status;
     *n = answer->purged;
@@ -59,7 +51,7 @@ int admin_purge(struct peer *p, const char *id, uint64_t *n, struct hb_rpc_error
 int admin_drain(struct peer *p, HarbingerRpc__DrainResponse **out, struct hb_rpc_error *e)
 {
     HarbingerRpc__DrainRequest r = HARBINGER_RPC__DRAIN_REQUEST__INIT;
-    return ask(p, "Drain", &r.base, &harbinger_rpc__drain_response__descriptor, out, e);
+    return unary_call(p, "Drain", &r.base, &harbinger_rpc__drain_response__descriptor, out, e);
 }
 
 int admin_purge_intake(struct peer *p, const char *queue, uint64_t *n, struct hb_rpc_error *e)
@@ -67,23 +59,11 @@ int admin_purge_intake(struct peer *p, const char *queue, uint64_t *n, struct hb
     HarbingerRpc__PurgeRequest r = HARBINGER_RPC__PURGE_REQUEST__INIT;
     HarbingerRpc__PurgeResponse *answer;
     r.queue = unconst(queue);
-    int status = ask(p, "Purge", &r.base, &harbinger_rpc__purge_response__descriptor, &answer, e);
+    int status =
+        unary_call(p, "Purge", &r.base, &harbinger_rpc__purge_response__descriptor, &answer, e);
     if (status != HB_RPC_OK)
         return status;
     *n = answer->purged;
     harbinger_rpc__purge_response__free_unpacked(answer, NULL);
-    return HB_RPC_OK;
-}
-
-int admin_health(struct peer *p, bool *serving, struct hb_rpc_error *e)
-{
-    Grpc__Health__V1__HealthCheckRequest r = GRPC__HEALTH__V1__HEALTH_CHECK_REQUEST__INIT;
-    Grpc__Health__V1__HealthCheckResponse *answer;
-    int status = ask(p, "/grpc.health.v1.Health/Check", &r.base,
-                     &grpc__health__v1__health_check_response__descriptor, &answer, e);
-    if (status != HB_RPC_OK)
-        return status;
-    *serving = answer->status == GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVING;
-    grpc__health__v1__health_check_response__free_unpacked(answer, NULL);
     return HB_RPC_OK;
 }

@@ -7,8 +7,6 @@
 #include "client/peer.h"
 #include "io/grpc/harbinger.pb-c.h"
 
-#include <stdbool.h>
-
 int admin_stats(struct peer *p, HarbingerRpc__StatsResponse **out,
                 struct hb_rpc_error *e) MUST_CHECK;
 int admin_inspect(struct peer *p, int32_t limit, int32_t offset,
@@ -23,7 +21,5 @@ int admin_drain(struct peer *p, HarbingerRpc__DrainResponse **out,
 /* Drops the waiting jobs that the daemon holds from its intake, which must be named `queue`. */
 int admin_purge_intake(struct peer *p, const char *queue, uint64_t *n,
                        struct hb_rpc_error *e) MUST_CHECK;
-/* gRPC's own health service, of the server as a whole. */
-int admin_health(struct peer *p, bool *serving, struct hb_rpc_error *e) MUST_CHECK;
 
 #endif

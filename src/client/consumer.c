@@ -106,8 +106,7 @@ int consumer_enroll(struct hb_consumer *c, struct hb_rpc_error *e)
     HarbingerRpc__RegisterConsumerRequest request = HARBINGER_RPC__REGISTER_CONSUMER_REQUEST__INIT;
     ProtobufCMessage *answer;
     int status = unary_call(c->peer, "RegisterConsumer", &request.base,
-                            &harbinger_rpc__register_consumer_response__descriptor,
-                            clock_now() + peer_timeout(c->peer), &answer, e);
+                            &harbinger_rpc__register_consumer_response__descriptor, &answer, e);
     if (status != HB_RPC_OK)
         return status;
     c->id = strdup(((HarbingerRpc__RegisterConsumerResponse *)answer)->consumer_id);
@@ -166,8 +165,7 @@ int hb_consumer_extend(struct hb_consumer *c, int64_t *lease_ms, struct hb_rpc_e
     request.attempt_token = c->current->attempt_token;
     peer_set_wake(c->peer, -1);
     int status = unary_call(c->peer, "ExtendLease", &request.base,
-                            &harbinger_rpc__extend_lease_response__descriptor,
-                            clock_now() + peer_timeout(c->peer), &answer, error);
+                            &harbinger_rpc__extend_lease_response__descriptor, &answer, error);
     peer_set_wake(c->peer, c->stop_fd);
     if (status != HB_RPC_OK)
         return status;

@@ -84,8 +84,7 @@ static int enroll(struct hb_producer *p, struct hb_rpc_error *e)
     HarbingerRpc__RegisterProducerRequest request = HARBINGER_RPC__REGISTER_PRODUCER_REQUEST__INIT;
     ProtobufCMessage *answer;
     int status = unary_call(p->peer, "RegisterProducer", &request.base,
-                            &harbinger_rpc__register_producer_response__descriptor,
-                            clock_now() + peer_timeout(p->peer), &answer, e);
+                            &harbinger_rpc__register_producer_response__descriptor, &answer, e);
     if (status != HB_RPC_OK)
         return status;
     p->id = strdup(((HarbingerRpc__RegisterProducerResponse *)answer)->producer_id);
@@ -137,7 +136,7 @@ int hb_producer_submit(struct hb_producer *p, const struct hb_outgoing *m, char 
         return no_memory("Submit", error);
     ProtobufCMessage *answer;
     status = unary_call(p->peer, "Submit", &r.pb.base, &harbinger_rpc__submit_response__descriptor,
-                        clock_now() + peer_timeout(p->peer), &answer, error);
+                        &answer, error);
     free(r.headers);
     if (status == HB_RPC_PERMISSION_DENIED)
         forget(p);

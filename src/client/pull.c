@@ -127,8 +127,11 @@ static int pull(struct hb_consumer *c, struct settling *out, struct hb_rpc_error
     request.consumer_id = c->id;
     request.timeout_ms = c->options.pull_timeout_ms;
     mono_t until = clock_now() + c->options.pull_timeout_ms * MONO_MS + PULL_GRACE;
-    int status = unary_call(c->peer, "Pull", &request.base,
-                            &harbinger_rpc__pull_response__descriptor, until, &out->answer, e);
+    struct call call;
+    int status = unary_start(&call, c->peer, "Pull", &request.base, until, e);
+    if (status == HB_RPC_OK)
+        status =
+            unary_end(&call, &harbinger_rpc__pull_response__descriptor, until, &out->answer, e);
     if (status != HB_RPC_OK)
         return status;
     out->connection = peer_connections(c->peer);

@@ -1,5 +1,7 @@
 #include "client/unary.h"
 
+#include "io/os/clock.h"
+
 int unary_start(struct call *c, struct peer *p, const char *method, const ProtobufCMessage *request,
                 mono_t until, struct hb_rpc_error *e)
 {
@@ -40,10 +42,10 @@ int unary_end(struct call *c, const ProtobufCMessageDescriptor *answer_type, mon
 }
 
 int unary_call(struct peer *p, const char *method, const ProtobufCMessage *request,
-               const ProtobufCMessageDescriptor *answer_type, mono_t until,
-               ProtobufCMessage **answer, struct hb_rpc_error *e)
+               const ProtobufCMessageDescriptor *answer_type, void *answer, struct hb_rpc_error *e)
 {
     struct call c;
+    mono_t until = clock_now() + peer_timeout(p);
     int status = unary_start(&c, p, method, request, until, e);
     return status == HB_RPC_OK ? unary_end(&c, answer_type, until, answer, e) : status;
 }

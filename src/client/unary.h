@@ -15,9 +15,9 @@ int unary_start(struct call *c, struct peer *p, const char *method, const Protob
 int unary_end(struct call *c, const ProtobufCMessageDescriptor *answer_type, mono_t until,
               ProtobufCMessage **answer, struct hb_rpc_error *e) MUST_CHECK;
 
-/* Both. */
+/* Both, within the peer's usual time. `answer` is the address of a pointer to a message of answer_type. */
 int unary_call(struct peer *p, const char *method, const ProtobufCMessage *request,
-               const ProtobufCMessageDescriptor *answer_type, mono_t until,
-               ProtobufCMessage **answer, struct hb_rpc_error *e) MUST_CHECK;
+               const ProtobufCMessageDescriptor *answer_type, void *answer,
+               struct hb_rpc_error *e) MUST_CHECK;
 
 #endif

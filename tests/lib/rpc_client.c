@@ -10,7 +10,9 @@
  *
  * With -1, handle_ms and pause_ms last until standard input ends.
  */
-#include "client/admin.h"
+
+#include "client/unary.h"
+#include "io/grpc/health.pb-c.h"
 
 #include <harbinger/client.h>
 
@@ -217,6 +219,20 @@ static int submit(const char *address, struct keys k)
     return end(status, &e);
 }
 
+static int ask_health(struct peer *p, bool *serving, struct hb_rpc_error *e)
+{
+    Grpc__Health__V1__HealthCheckRequest r;
+    grpc__health__v1__health_check_request__init(&r);
+    Grpc__Health__V1__HealthCheckResponse *answer;
+    int status = unary_call(p, "/grpc.health.v1.Health/Check", &r.base,
+                            &grpc__health__v1__health_check_response__descriptor, &answer, e);
+    if (status != HB_RPC_OK)
+        return status;
+    *serving = answer->status == GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVING;
+    grpc__health__v1__health_check_response__free_unpacked(answer, NULL);
+    return HB_RPC_OK;
+}
+
 static int health(const char *address, struct keys k)
 {
     struct hb_client_options o = client_options(address, k);
@@ -225,7 +241,7 @@ static int health(const char *address, struct keys k)
     struct peer *p = peer_new(&o);
     if (p == NULL)
         errx(1, "out of memory");
-    int status = admin_health(p, &serving, &e);
+    int status = ask_health(p, &serving, &e);
     peer_free(p);
     printf("serving=%d\n", serving);
     return end(status, &e);

@@ -1,8 +1,8 @@
 #include "cli/common/daemon_ports.h"
 
 #include "config/queues.h"
+#include "io/net/tls.h"
 
-#include <arpa/inet.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
@@ -11,22 +11,6 @@
 
 /* ---- the name in a certificate ---- */
 
-/* A wildcard becomes a name that it matches. */
-static void copy_name(const GENERAL_NAME *name, char *out, size_t size)
-{
-    if (name->type == GEN_DNS) {
-        snprintf(out, size, "%.*s", ASN1_STRING_length(name->d.dNSName),
-                 (const char *)ASN1_STRING_get0_data(name->d.dNSName));
-        if (out[0] == '*')
-            out[0] = 'x';
-    } else if (name->type == GEN_IPADD) {
-        int n = ASN1_STRING_length(name->d.iPAddress);
-        if (n == 4 || n == 16)
-            (void)inet_ntop(n == 4 ? AF_INET : AF_INET6, ASN1_STRING_get0_data(name->d.iPAddress),
-                            out, (socklen_t)size);
-    }
-}
-
 /* The daemon listens at an IP address, but its certificate is usually for the name by which other machines know it. */
 static void read_server_name(struct daemon_port *p)
 {
@@ -34,7 +18,9 @@ static void read_server_name(struct daemon_port *p)
     X509 *x = file != NULL ? PEM_read_bio_X509(file, NULL, NULL, NULL) : NULL;
     GENERAL_NAMES *names = x != NULL ? X509_get_ext_d2i(x, NID_subject_alt_name, NULL, NULL) : NULL;
     for (int i = 0; i < sk_GENERAL_NAME_num(names) && p->server_name[0] == '\0'; i++)
-        copy_name(sk_GENERAL_NAME_value(names, i), p->server_name, sizeof p->server_name);
+        tls_print_name(sk_GENERAL_NAME_value(names, i), p->server_name, sizeof p->server_name);
+    if (p->server_name[0] == '*') /* a wildcard becomes a name that it matches */
+        p->server_name[0] = 'x';
     if (x != NULL && p->server_name[0] == '\0')
         (void)X509_NAME_get_text_by_NID(X509_get_subject_name(x), NID_commonName, p->server_name,
                                         sizeof p->server_name);

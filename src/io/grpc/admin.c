@@ -31,12 +31,6 @@ static int32_t reason_of(enum hb_dead_reason reason)
     }
 }
 
-static uint8_t *put_number(uint8_t *at, unsigned field, uint64_t v)
-{
-    *at++ = PB_VARINT(field);
-    return pb_put_varint(at, v);
-}
-
 static void list_one(void *ctx, const struct hb_dead *d)
 {
     struct listing *l = ctx;
@@ -46,24 +40,23 @@ static void list_one(void *ctx, const struct hb_dead *d)
     size_t n = pb_field_bytes(n_id) + pb_field_bytes(d->payload.n) + d->headers.n + 1 +
                pb_varint_bytes(reason) + pb_field_bytes(n_details) + 1 + pb_varint_bytes(age_ms) +
                1 + pb_varint_bytes(d->failures);
-    size_t framed = 1 + pb_varint_bytes(n) + n;
+    size_t framed = pb_field_bytes(n);
     l->full = l->full || (l->out.n > 0 && l->out.n + framed > l->max_bytes);
     uint8_t *at = l->full ? NULL : (uint8_t *)buf_extend(&l->out, framed);
     if (at == NULL) {
         l->full = true;
         return;
     }
-    *at++ = PB_BYTES(1);
-    at = pb_put_varint(at, n);
+    at = pb_put_tagged(at, PB_BYTES(1), n);
     at = pb_put_field(at, PB_BYTES(1), id, n_id);
     at = pb_put_field(at, PB_BYTES(2), d->payload.p, d->payload.n);
     if (d->headers.n > 0)
         memcpy(at, d->headers.p, d->headers.n);
-    at = put_number(at + d->headers.n, 4, reason);
+    at = pb_put_tagged(at + d->headers.n, PB_VARINT(4), reason);
     at = pb_put_field(at, PB_BYTES(5), d->details, n_details);
     utf8_repair((char *)at - n_details, n_details); /* a reason may be any bytes, and is cut off */
-    at = put_number(at, 6, age_ms);
-    put_number(at, 7, d->failures);
+    at = pb_put_tagged(at, PB_VARINT(6), age_ms);
+    pb_put_tagged(at, PB_VARINT(7), d->failures);
 }
 
 /* Entries that together exceed a message's size are cut off; the client asks again with an offset.
@@ -82,7 +75,7 @@ void rpc_inspect_dlq(struct rpc_call *c, const ProtobufCMessage *m)
     if (at != NULL) {
         if (l.out.n > 0)
             memcpy(at, l.out.p, l.out.n);
-        put_number(at + l.out.n, 2, stats.dead);
+        pb_put_tagged(at + l.out.n, PB_VARINT(2), stats.dead);
         rpc_call_finish_ok(c);
     }
     buf_fini(&l.out);
@@ -205,7 +198,7 @@ static void add_amqp_client(void *ctx, const struct rpc_amqp_client *c)
     row->message.peer = copy_text(row->peer, c->peer);
     row->message.user = copy_text(row->user, c->user);
     row->message.product = copy_text(row->product, c->product);
-    row->message.state = (char *)(uintptr_t)c->state; /* only read */
+    row->message.state = unconst(c->state);
     row->message.channels = c->channels;
     row->message.consumers = c->consumers;
     row->message.window = c->window;
@@ -303,7 +296,7 @@ void rpc_drain(struct rpc_call *c, const ProtobufCMessage *m)
     struct hb_broker_stats stats;
     HarbingerRpc__DrainResponse r = HARBINGER_RPC__DRAIN_RESPONSE__INIT;
     s->host.drain(s->host.ctx);
-    rpc_health_tell(s);
+    rpc_server_draining(s);
     hb_broker_stats(c->queue->service.broker, &stats);
     r.waiting = stats.waiting;
     r.in_flight = stats.in_flight;

@@ -59,7 +59,7 @@ void rpc_call_free(struct rpc_call *c)
         return;
     struct rpc_conn *conn = c->conn;
     rpc_call_clear_timer(c);
-    if (c->method != NULL && c->method->gone != NULL && (c->queue != NULL || c->method->is_open))
+    if (c->method != NULL && c->method->gone != NULL && c->queue != NULL)
         c->method->gone(c);
     conn->server->stats.calls[c->finished ? c->status : GRPC_CANCELLED]++;
     conn->in_bytes -= c->in.buf.n;
@@ -132,26 +132,27 @@ static ssize_t on_read(nghttp2_session *s, int32_t stream_id, uint8_t *out, size
 
 #define CONTENT_TYPE "application/grpc"
 
+/* If the call has finished with nothing of ours out, status and words go in this block of headers, and no data follows. */
 static void start(struct rpc_call *c)
-{
-    nghttp2_nv headers[] = {field(":status", "200", 3),
-                            field("content-type", CONTENT_TYPE, sizeof CONTENT_TYPE - 1)};
-    nghttp2_data_provider body = {.source.ptr = c, .read_callback = on_read};
-    c->started = true;
-    if (nghttp2_submit_response(c->conn->session, c->stream_id, headers, ARRAY_SIZE(headers),
-                                &body) != 0)
-        c->conn->broken = true;
-}
-
-/* Nothing of ours is out yet: status and words go in one block of headers, and no data follows. */
-static void start_with_trailers(struct rpc_call *c)
 {
     nghttp2_nv headers[4] = {field(":status", c->head.grpc ? "200" : "415", 3),
                              field("content-type", CONTENT_TYPE, sizeof CONTENT_TYPE - 1)};
-    size_t n = 2 + status_fields(c, headers + 2);
+    nghttp2_data_provider body = {.source.ptr = c, .read_callback = on_read};
+    size_t n = c->finished ? 2 + status_fields(c, headers + 2) : 2;
     c->started = true;
-    if (nghttp2_submit_response(c->conn->session, c->stream_id, headers, n, NULL) != 0)
+    if (nghttp2_submit_response(c->conn->session, c->stream_id, headers, n,
+                                c->finished ? NULL : &body) != 0)
         c->conn->broken = true;
+}
+
+/* There is more to send. */
+static void go_on(struct rpc_call *c)
+{
+    if (!c->started)
+        start(c);
+    else
+        nghttp2_session_resume_data(c->conn->session, c->stream_id);
+    rpc_conn_touch(c->conn);
 }
 
 uint8_t *rpc_call_extend(struct rpc_call *c, size_t n)
@@ -167,11 +168,7 @@ uint8_t *rpc_call_extend(struct rpc_call *c, size_t n)
     c->last = c->queued;
     c->conn->out_bytes += GRPC_PREFIX + n;
     c->queued += GRPC_PREFIX + n;
-    if (!c->started)
-        start(c);
-    else
-        nghttp2_session_resume_data(c->conn->session, c->stream_id);
-    rpc_conn_touch(c->conn);
+    go_on(c);
     return p + GRPC_PREFIX;
 }
 
@@ -229,11 +226,7 @@ static void finish(struct rpc_call *c, int status)
     c->status = status;
     rpc_call_clear_timer(c);
     list_remove(&c->wait);
-    if (!c->started)
-        start_with_trailers(c);
-    else
-        nghttp2_session_resume_data(c->conn->session, c->stream_id);
-    rpc_conn_touch(c->conn);
+    go_on(c);
 }
 
 void rpc_call_finish(struct rpc_call *c, int status, const char *fmt, ...)

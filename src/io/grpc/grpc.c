@@ -80,16 +80,11 @@ static const struct unit {
 void grpc_timeout_format(mono_t for_ns, char out[12])
 {
     size_t i = for_ns > 0 && for_ns < MONO_MS ? 0 : 2;
-    mono_t n = 0;
-    for (; i < ARRAY_SIZE(units); i++) {
-        n = for_ns / units[i].ns + (for_ns % units[i].ns != 0);
-        if (n <= 99999999)
-            break;
-    }
-    if (i == ARRAY_SIZE(units)) { /* 11,000 years: cannot be with mono_t */
-        i--;
-        n = 99999999;
-    }
+    mono_t n;
+    /* Every mono_t fits as hours. */
+    while ((n = for_ns / units[i].ns + (for_ns % units[i].ns != 0)) > 99999999 &&
+           i + 1 < ARRAY_SIZE(units))
+        i++;
     char digits[12];
     size_t n_digits = 0, at = 0;
     do

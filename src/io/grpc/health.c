@@ -19,22 +19,21 @@ static Grpc__Health__V1__HealthCheckResponse__ServingStatus status_now(const str
                : GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVING;
 }
 
-void rpc_health_check(struct rpc_call *c, const ProtobufCMessage *m)
-{
-    check_response r = GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__INIT;
-    if (!is_known((const check_request *)m)) {
-        rpc_call_finish(c, GRPC_NOT_FOUND, "there is no such service");
-        return;
-    }
-    r.status = status_now(c->conn->server);
-    rpc_call_answer(c, &r.base);
-}
-
 static void tell(struct rpc_call *c)
 {
     check_response r = GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__INIT;
     r.status = status_now(c->conn->server);
     rpc_call_send(c, &r.base);
+}
+
+void rpc_health_check(struct rpc_call *c, const ProtobufCMessage *m)
+{
+    if (!is_known((const check_request *)m)) {
+        rpc_call_finish(c, GRPC_NOT_FOUND, "there is no such service");
+        return;
+    }
+    tell(c);
+    rpc_call_finish_ok(c);
 }
 
 /* Answers now and at each change; an unknown service stays unknown. */
@@ -60,12 +59,7 @@ void rpc_health_client_ended(struct rpc_call *c)
         rpc_call_finish(c, GRPC_INTERNAL, "the request has no message");
 }
 
-void rpc_health_gone(struct rpc_call *c)
-{
-    list_remove(&c->wait);
-}
-
-void rpc_health_tell(struct rpc_server *s)
+void rpc_server_draining(struct rpc_server *s)
 {
     struct list *next;
     for (struct list *node = s->watchers.next; node != &s->watchers; node = next) {

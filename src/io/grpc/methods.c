@@ -29,7 +29,7 @@ static const struct rpc_method methods[] = {
     {BROKER "Purge", REQUEST(purge), .changes = true, .message = rpc_purge},
     {HEALTH "Check", CHECK, .is_open = true, .message = rpc_health_check},
     {HEALTH "Watch", CHECK, .is_open = true, .is_stream = true, .message = rpc_health_watch,
-     .client_ended = rpc_health_client_ended, .gone = rpc_health_gone},
+     .client_ended = rpc_health_client_ended},
 };
 
 const struct rpc_method *rpc_method_find(struct text path)

@@ -31,6 +31,5 @@ void rpc_pull_gone(struct rpc_call *c);
 void rpc_work_client_ended(struct rpc_call *c);
 void rpc_work_gone(struct rpc_call *c);
 void rpc_health_client_ended(struct rpc_call *c);
-void rpc_health_gone(struct rpc_call *c);
 
 #endif

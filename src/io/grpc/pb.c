@@ -15,8 +15,9 @@ size_t pb_varint_bytes(uint64_t v)
     return n;
 }
 
-uint8_t *pb_put_varint(uint8_t *p, uint64_t v)
+uint8_t *pb_put_tagged(uint8_t *p, uint8_t tag, uint64_t v)
 {
+    *p++ = tag;
     while (v >= 0x80) {
         *p++ = (uint8_t)(v | 0x80);
         v >>= 7;
@@ -32,8 +33,7 @@ size_t pb_field_bytes(size_t n)
 
 uint8_t *pb_put_field(uint8_t *p, uint8_t tag, const void *data, size_t n)
 {
-    *p++ = tag;
-    p = pb_put_varint(p, n);
+    p = pb_put_tagged(p, tag, n);
     if (n > 0)
         memcpy(p, data, n);
     return p + n;
@@ -43,11 +43,10 @@ uint8_t *pb_put_field(uint8_t *p, uint8_t tag, const void *data, size_t n)
 int rpc_put_header(struct buf *out, struct text name, struct text value)
 {
     size_t entry = pb_field_bytes(name.n) + pb_field_bytes(value.n);
-    uint8_t *p = (uint8_t *)buf_extend(out, 1 + pb_varint_bytes(entry) + entry);
+    uint8_t *p = (uint8_t *)buf_extend(out, pb_field_bytes(entry));
     if (p == NULL)
         return ERR_NOMEM;
-    *p++ = PB_HEADERS_TAG;
-    p = pb_put_varint(p, entry);
+    p = pb_put_tagged(p, PB_HEADERS_TAG, entry);
     p = pb_put_field(p, PB_BYTES(1), name.p, name.n);
     pb_put_field(p, PB_BYTES(2), value.p, value.n);
     return 0;

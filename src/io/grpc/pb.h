@@ -20,7 +20,6 @@
 #define PB_HEADERS_TAG PB_BYTES(3)
 
 size_t pb_varint_bytes(uint64_t v);
-uint8_t *pb_put_varint(uint8_t *p, uint64_t v);
 /* Tag, length and bytes of one field. */
 size_t pb_field_bytes(size_t n);
 uint8_t *pb_put_field(uint8_t *p, uint8_t tag, const void *data, size_t n);
@@ -37,5 +36,8 @@ enum pb_next pb_next_field(struct text *rest, struct pb_field *out) MUST_CHECK;
 
 /* One header of a run of them: advances *rest; false at the end (or at what is no header). */
 bool pb_next_header(struct text *rest, struct text *name, struct text *value);
+
+/* A tag and a varint: a field that is a number, or the start of one that has v bytes. */
+uint8_t *pb_put_tagged(uint8_t *p, uint8_t tag, uint64_t v);
 
 #endif

@@ -18,16 +18,8 @@ static void answer_timed_out(struct rpc_call *c)
 /* PullResponse with its message = 2. */
 static void answer_delivery(struct rpc_call *c, const struct hb_delivery *d)
 {
-    struct rpc_pulled pulled;
-    rpc_pulled_of(c->queue, d, &pulled);
-    c->delivered = (struct rpc_held){.id = d->id, .token = d->token};
-    size_t n = rpc_pulled_bytes(&pulled);
-    uint8_t *at = rpc_call_extend_delivery(c, 1 + pb_varint_bytes(n) + n, &c->delivered);
-    if (at == NULL)
+    if (!rpc_call_deliver(c, PB_BYTES(2), d, &c->delivered))
         return;
-    *at++ = PB_BYTES(2);
-    at = pb_put_varint(at, n);
-    rpc_pulled_put(at, &pulled);
     c->conn->n_pulled++;
     rpc_call_finish_ok(c);
 }

@@ -8,7 +8,16 @@
 
 #define USUAL_CLIENT_BYTES (4 << 20) /* the default receive limit of gRPC's libraries */
 
-void rpc_pulled_of(const struct rpc_queue *q, const struct hb_delivery *d, struct rpc_pulled *out)
+/* PulledMessage: its size and its bytes. */
+struct rpc_pulled {
+    char id[IDS_BYTES], token[IDS_LONG_TOKEN_BYTES];
+    size_t n_id, n_token;
+    struct rpc_view view;
+    uint64_t lease_ms;
+};
+
+static void pulled_of(const struct rpc_queue *q, const struct hb_delivery *d,
+                      struct rpc_pulled *out)
 {
     out->n_id = ids_print(q->service.instance, d->id, out->id);
     out->n_token = ids_print(q->service.instance, d->token, out->token);
@@ -25,7 +34,7 @@ void rpc_pulled_of(const struct rpc_queue *q, const struct hb_delivery *d, struc
     out->lease_ms = (uint64_t)((d->lease_ns + MONO_MS - 1) / MONO_MS);
 }
 
-size_t rpc_pulled_bytes(const struct rpc_pulled *p)
+static size_t pulled_bytes(const struct rpc_pulled *p)
 {
     size_t n = pb_field_bytes(p->n_id) + p->view.headers.n + pb_field_bytes(p->n_token);
     if (p->view.payload.n > 0)
@@ -35,7 +44,7 @@ size_t rpc_pulled_bytes(const struct rpc_pulled *p)
     return n;
 }
 
-uint8_t *rpc_pulled_put(uint8_t *at, const struct rpc_pulled *p)
+static void pulled_put(uint8_t *at, const struct rpc_pulled *p)
 {
     at = pb_put_field(at, PB_BYTES(1), p->id, p->n_id);
     if (p->view.payload.n > 0)
@@ -44,11 +53,21 @@ uint8_t *rpc_pulled_put(uint8_t *at, const struct rpc_pulled *p)
         memcpy(at, p->view.headers.p, p->view.headers.n);
     at += p->view.headers.n;
     at = pb_put_field(at, PB_BYTES(4), p->token, p->n_token);
-    if (p->lease_ms > 0) {
-        *at++ = PB_VARINT(5);
-        at = pb_put_varint(at, p->lease_ms);
-    }
-    return at;
+    if (p->lease_ms > 0)
+        pb_put_tagged(at, PB_VARINT(5), p->lease_ms);
+}
+
+bool rpc_call_deliver(struct rpc_call *c, uint8_t tag, const struct hb_delivery *d,
+                      struct rpc_held *h)
+{
+    struct rpc_pulled pulled;
+    pulled_of(c->queue, d, &pulled);
+    *h = (struct rpc_held){.id = d->id, .token = d->token};
+    size_t n = pulled_bytes(&pulled);
+    uint8_t *at = rpc_call_extend_delivery(c, pb_field_bytes(n), h);
+    if (at != NULL)
+        pulled_put(pb_put_tagged(at, tag, n), &pulled);
+    return at != NULL;
 }
 
 bool rpc_call_may_be_refused(const struct rpc_call *c, const struct rpc_held *h)

@@ -269,10 +269,7 @@ bool rpc_work_serve(struct rpc_queue *q);
 /* Answers all parked pulls as timed out. */
 void rpc_pull_release(struct rpc_server *s);
 void rpc_pull_release_conn(struct rpc_conn *conn);
-/* Tells watchers what is; when the server is shut, that ends them. */
-void rpc_health_tell(struct rpc_server *s);
 /* Ends the Work streams that have nothing to settle. */
-void rpc_work_release(struct rpc_server *s);
 void rpc_work_release_conn(struct rpc_conn *conn);
 
 /* ---- the services ---- */
@@ -297,15 +294,8 @@ struct rpc_refusal {
 /* What a consumer is told about a settlement whose outcome is not HB_BROKER_OK. */
 struct rpc_refusal rpc_refusal_of(int outcome);
 
-/* PulledMessage: its size and its bytes. */
-struct rpc_pulled {
-    char id[IDS_BYTES], token[IDS_LONG_TOKEN_BYTES];
-    size_t n_id, n_token;
-    struct rpc_view view;
-    uint64_t lease_ms;
-};
-void rpc_pulled_of(const struct rpc_queue *q, const struct hb_delivery *d, struct rpc_pulled *out);
-size_t rpc_pulled_bytes(const struct rpc_pulled *p);
-uint8_t *rpc_pulled_put(uint8_t *at, const struct rpc_pulled *p);
+/* Sends the delivery as the answer's field with this tag, and fills in *h. False if the call has finished instead. */
+bool rpc_call_deliver(struct rpc_call *c, uint8_t tag, const struct hb_delivery *d,
+                      struct rpc_held *h);
 
 #endif

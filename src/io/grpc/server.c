@@ -307,11 +307,6 @@ void rpc_server_free(struct rpc_server *s)
     free(s);
 }
 
-void rpc_server_draining(struct rpc_server *s)
-{
-    rpc_health_tell(s);
-}
-
 void rpc_server_send_away(struct rpc_server *s)
 {
     s->sends_away = true;
@@ -327,10 +322,12 @@ void rpc_server_shut(struct rpc_server *s)
     s->shut = true;
     stop_listening(s);
     rpc_pull_release(s);
-    rpc_work_release(s);
-    rpc_health_tell(s);
-    for (struct list *node = s->conns.next; node != &s->conns; node = node->next)
-        rpc_conn_shut(LIST_ENTRY(node, struct rpc_conn, node));
+    rpc_server_draining(s);
+    for (struct list *node = s->conns.next; node != &s->conns; node = node->next) {
+        struct rpc_conn *c = LIST_ENTRY(node, struct rpc_conn, node);
+        rpc_work_release_conn(c);
+        rpc_conn_shut(c);
+    }
 }
 
 const char *rpc_server_address(const struct rpc_server *s)

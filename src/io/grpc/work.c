@@ -82,23 +82,6 @@ static void give_back(struct rpc_call *c, bool lost)
 
 /* ---- down ---- */
 
-/* WorkResponse with one delivery = 1. */
-static void deliver(struct rpc_call *c, const struct hb_delivery *d)
-{
-    struct rpc_pulled pulled;
-    rpc_pulled_of(c->queue, d, &pulled);
-    struct rpc_held *held = &c->held[c->n_held++];
-    *held = (struct rpc_held){.id = d->id, .token = d->token};
-    set_credit(c, c->credit - 1);
-    size_t n = rpc_pulled_bytes(&pulled);
-    uint8_t *at = rpc_call_extend_delivery(c, 1 + pb_varint_bytes(n) + n, held);
-    if (at == NULL)
-        return;
-    *at++ = PB_BYTES(1);
-    at = pb_put_varint(at, n);
-    rpc_pulled_put(at, &pulled);
-}
-
 bool rpc_work_serve(struct rpc_queue *q)
 {
     struct hb_delivery d;
@@ -108,7 +91,8 @@ bool rpc_work_serve(struct rpc_queue *q)
             HB_BROKER_OK)
         return false;
     leave_ring(c);
-    deliver(c, &d);
+    set_credit(c, c->credit - 1);
+    (void)rpc_call_deliver(c, PB_BYTES(1), &d, &c->held[c->n_held++]); /* WorkResponse.deliveries */
     join_ring(c);
     return true;
 }
@@ -202,12 +186,6 @@ void rpc_work_release_conn(struct rpc_conn *conn)
         if (c->opened && c->method->message == rpc_work)
             end_when_shut(c);
     }
-}
-
-void rpc_work_release(struct rpc_server *s)
-{
-    for (struct list *node = s->conns.next; node != &s->conns; node = node->next)
-        rpc_work_release_conn(LIST_ENTRY(node, struct rpc_conn, node));
 }
 
 static bool is_sending_large(const struct rpc_call *c)

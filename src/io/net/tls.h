@@ -13,6 +13,7 @@
 
 #include <openssl/ssl.h>
 #include <stdbool.h>
+#include <openssl/x509v3.h>
 
 /* ---- the end that is connected to ---- */
 
@@ -63,5 +64,8 @@ SSL *tls_connect(const struct tls_caller *c, const char *host, struct tls_peer *
 
 /* Why a connection has failed: `code` is OpenSSL's latest error, 0 when it had none. */
 void tls_explain(const struct tls_peer *peer, unsigned long code, char out[TLS_WHY]);
+
+/* Writes a certificate's alternative name if it is a host name or an IP address, and otherwise "". */
+void tls_print_name(const GENERAL_NAME *name, char *out, size_t size);
 
 #endif

@@ -24,7 +24,7 @@ static void print_subject(const X509_NAME *name, char *out, size_t size)
         X509_NAME_oneline(name, out, (int)size);
 }
 
-static void print_general(const GENERAL_NAME *name, char *out, size_t size)
+void tls_print_name(const GENERAL_NAME *name, char *out, size_t size)
 {
     const ASN1_STRING *text = name->d.ia5;
     const unsigned char *p = ASN1_STRING_get0_data(text);
@@ -44,7 +44,7 @@ static void print_names(X509 *certificate, char *out, size_t size)
     out[0] = '\0';
     for (int i = 0; i < sk_GENERAL_NAME_num(names); i++) {
         char one[256];
-        print_general(sk_GENERAL_NAME_value(names, i), one, sizeof one);
+        tls_print_name(sk_GENERAL_NAME_value(names, i), one, sizeof one);
         if (one[0] == '\0' || n + strlen(one) + 3 > size)
             continue;
         n += (size_t)snprintf(out + n, size - n, "%s%s", n > 0 ? ", " : "", one);
