@@ -54,16 +54,24 @@ static int64_t day_number(int year, int month, int day)
     return days + month_starts[month - 1] + (month > 2 && is_leap(year) ? 1 : 0) + day - 1;
 }
 
+struct day {
+    int year, month, day; /* year 0: it follows the time of day */
+};
+
+/* Adds the start of the day to *us. False if there is no such day. */
+static bool add_day(struct day d, int64_t *us)
+{
+    if (d.year < 1 || d.month < 1 || d.month > 12 || d.day < 1 || d.day > days_in(d.year, d.month))
+        return false;
+    *us += day_number(d.year, d.month, d.day) * 86400 * US_PER_S;
+    return true;
+}
+
 static bool take_day(struct text *t, int64_t *us)
 {
-    int year, month, day;
-    if (!take_number(t, 4, &year) || !take_one_of(t, '-', '-') || !take_number(t, 2, &month) ||
-        !take_one_of(t, '-', '-') || !take_number(t, 2, &day))
-        return false;
-    if (year < 1 || month < 1 || month > 12 || day < 1 || day > days_in(year, month))
-        return false;
-    *us = day_number(year, month, day) * 86400 * US_PER_S;
-    return true;
+    struct day d;
+    return take_number(t, 4, &d.year) && take_one_of(t, '-', '-') && take_number(t, 2, &d.month) &&
+           take_one_of(t, '-', '-') && take_number(t, 2, &d.day) && add_day(d, us);
 }
 
 static bool take_fraction(struct text *t, int64_t *us)
@@ -112,7 +120,7 @@ static bool take_offset(struct text *t, int64_t *us)
 
 int date_parse(struct text t, int64_t *out)
 {
-    int64_t us;
+    int64_t us = 0;
     if (!take_day(&t, &us) || !take_one_of(&t, 'T', ' ') || !take_time_of_day(&t, &us) ||
         !take_offset(&t, &us) || t.n > 0)
         return ERR_INVALID;
@@ -194,10 +202,6 @@ static void skip_weekday(struct text *t)
     if (take_name(t, names, 7) > 0)
         skip(t, " ,.");
 }
-
-struct day {
-    int year, month, day; /* year 0: it follows the time of day */
-};
 
 static bool take_year(struct text *t, int *year)
 {
@@ -306,10 +310,8 @@ int date_parse_any(struct text t, enum date_order order, int64_t *out)
     if (!take_any_time(&t, &us) || !take_any_zone(&t, &us))
         return ERR_INVALID;
     skip(&t, " ");
-    if ((d.year == 0 && !take_number(&t, 4, &d.year)) || t.n > 0)
+    if ((d.year == 0 && !take_number(&t, 4, &d.year)) || t.n > 0 || !add_day(d, &us))
         return ERR_INVALID;
-    if (d.year < 1 || d.month < 1 || d.month > 12 || d.day < 1 || d.day > days_in(d.year, d.month))
-        return ERR_INVALID;
-    *out = day_number(d.year, d.month, d.day) * 86400 * US_PER_S + us;
+    *out = us;
     return 0;
 }

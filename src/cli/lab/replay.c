@@ -108,12 +108,9 @@ static struct sim_replay *replay_for(const struct conf *c, struct err *e)
     conf_predictor_options(c, &o);
     rules_of(c, &rules);
     struct sim_replay *r = sim_replay_new(&o, e);
-    if (r == NULL)
-        return NULL;
-    sim_replay_set_chain(r, rules.key.chain);
-    sim_replay_set_levels(r, rules.static_level, rules.static_ctx);
-    if (c->place[conf_table_find("mode", strlen("mode"))].by != CONF_BY_DEFAULT)
-        sim_replay_set_mode(r, rules.mode);
+    bool sets_mode = c->place[conf_table_find("mode", strlen("mode"))].by != CONF_BY_DEFAULT;
+    if (r != NULL)
+        sim_replay_set_rules(r, &rules, sets_mode);
     return r;
 }
 
@@ -128,11 +125,8 @@ int cli_replay(struct args *w)
     if (code != CLI_OK)
         return code;
     struct sim_replay *r = replay_for(&conf, &e);
-    if (r == NULL) {
-        conf_fini(&conf);
-        return cli_failed(&e);
-    }
-    code = input_open(&f.in, w->operands[0], &e) == 0 ? replay(w, r, &f) : cli_failed(&e);
+    code =
+        r != NULL && input_open(&f.in, w->operands[0], &e) == 0 ? replay(w, r, &f) : cli_failed(&e);
     input_close(f.in);
     sim_replay_free(r);
     conf_fini(&conf);

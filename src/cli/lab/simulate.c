@@ -231,7 +231,7 @@ int simulate_run_shown(struct simulate *s)
 static int print_results(const struct args *w, const struct simulate *s)
 {
     if (args_given(w, "json"))
-        return simulate_print_json(s);
+        return cli_trace_print_json(simulate_json(s));
     return args_given(w, "csv") ? simulate_print_csv(s) : simulate_print_table(s);
 }
 

@@ -44,7 +44,6 @@ void simulate_print_tenants(const struct simulate *s, const struct simulate_run 
 void simulate_add_tenants_json(json_t *run, const struct simulate *s, const struct simulate_run *r);
 
 int simulate_print_table(const struct simulate *s);
-int simulate_print_json(const struct simulate *s);
 json_t *simulate_json(const struct simulate *s); /* NULL: no memory */
 int simulate_print_csv(const struct simulate *s);
 

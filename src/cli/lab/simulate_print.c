@@ -227,11 +227,6 @@ json_t *simulate_json(const struct simulate *s)
                      workers_from[s->workers_from], "runs", runs);
 }
 
-int simulate_print_json(const struct simulate *s)
-{
-    return cli_trace_print_json(simulate_json(s));
-}
-
 /* ---- CSV ---- */
 
 static void print_csv_row(const struct simulate_run *r, const char *scope,

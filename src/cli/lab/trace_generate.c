@@ -79,17 +79,25 @@ static int add_key(struct trace_set *s, const char *name)
     return names_add(&s->keys, text_of(name), &at, NULL) < 0 ? cli_no_memory() : CLI_OK;
 }
 
-static int add_prodflow_job(struct trace_set *s, const struct prodflow_job *j,
-                            const struct prodflow_calibration *c, bool timeouts)
+/* Adds an attempt at j, which has the key `type`. */
+static int add_job(struct trace_set *s, const struct prodflow_job *j, const char *type, double ms,
+                   uint64_t size)
 {
-    struct trace_job job = {.arrival_us = j->arrival_us, .size = TRACE_NO_SIZE};
-    double ms = prodflow_planned_ms(j, c) + (timeouts && j->fails ? PRODFLOW_TIMEOUT_MS : 0);
-    job.duration_us = (int64_t)llround(ms * 1000);
-    prodflow_size_hint(j, &job.size);
-    int r = names_add(&s->keys, text_of(prodflow_type_name(j->type)), &job.key, NULL);
+    struct trace_job job = {
+        .arrival_us = j->arrival_us, .duration_us = (int64_t)llround(ms * 1000), .size = size};
+    int r = names_add(&s->keys, text_of(type), &job.key, NULL);
     if (r == 0)
         r = names_add(&s->producers, text_of(prodflow_service_name(j->type)), &job.producer, NULL);
     return r == 0 ? trace_set_add(s, &job) : r;
+}
+
+static int add_prodflow_job(struct trace_set *s, const struct prodflow_job *j,
+                            const struct prodflow_calibration *c, bool timeouts)
+{
+    uint64_t size = TRACE_NO_SIZE;
+    double ms = prodflow_planned_ms(j, c) + (timeouts && j->fails ? PRODFLOW_TIMEOUT_MS : 0);
+    prodflow_size_hint(j, &size);
+    return add_job(s, j, prodflow_type_name(j->type), ms, size);
 }
 
 static void tell_prodflow(const struct prodflow_job *jobs, size_t n, const double boundaries[2],
@@ -114,21 +122,6 @@ static void tell_prodflow(const struct prodflow_job *jobs, size_t n, const doubl
                         json_pack("[f, f]", boundaries[0], boundaries[1]));
 }
 
-/* A first attempt that fails occupies a worker and teaches nothing about its type: a job of its own,
- * of a type of its own. */
-static int add_attempt(struct trace_set *s, const struct prodflow_job *j)
-{
-    struct trace_job job = {
-        .arrival_us = j->arrival_us,
-        .duration_us = (int64_t)(PRODFLOW_TIMEOUT_MS * 1000),
-        .size = TRACE_NO_SIZE,
-    };
-    int r = names_add(&s->keys, text_of("timeout"), &job.key, NULL);
-    if (r == 0)
-        r = names_add(&s->producers, text_of(prodflow_service_name(j->type)), &job.producer, NULL);
-    return r == 0 ? trace_set_add(s, &job) : r;
-}
-
 static int make_prodflow(const struct args *w, uint64_t seed, bool attempts, struct trace_set *out,
                          json_t *summary)
 {
@@ -151,8 +144,10 @@ static int make_prodflow(const struct args *w, uint64_t seed, bool attempts, str
     if (n > 0)
         r = prodflow_boundaries(jobs, n, c, boundaries);
     for (size_t i = 0; r == 0 && i < n; i++) {
+        /* A first attempt that fails occupies a worker and teaches nothing about its type: a job of its own,
+ * of a type of its own. */
         if (attempts && jobs[i].fails)
-            r = add_attempt(out, &jobs[i]);
+            r = add_job(out, &jobs[i], "timeout", PRODFLOW_TIMEOUT_MS, TRACE_NO_SIZE);
         if (r == 0)
             r = add_prodflow_job(out, &jobs[i], c, args_given(w, "timeouts"));
     }

@@ -82,15 +82,15 @@ static double value_of(const struct lab *lab, const struct lab_criterion *c,
     return value < c->floor_ms ? c->floor_ms : value;
 }
 
-static void take_criterion(struct lab *lab, const struct simulate *s, unsigned seed, size_t at[3])
+static void take_criterion(struct lab *lab, const struct simulate *s, unsigned seed,
+                           unsigned variant, unsigned criterion, unsigned load)
 {
     const struct lab_experiment *x = lab->x;
-    const struct lab_criterion *c = &x->criteria[at[1]];
-    const struct lab_variant *v = &x->variants[at[0]];
-    unsigned load = (unsigned)at[2];
+    const struct lab_criterion *c = &x->criteria[criterion];
+    const struct lab_variant *v = &x->variants[variant];
     const struct sim_result *arm = result_of(s, v, c->arm, load),
                             *base = result_of(s, v, c->base, load);
-    size_t to = lab_place(lab, (unsigned)at[0], (unsigned)at[1], load) * lab->n_units;
+    size_t to = lab_place(lab, variant, criterion, load) * lab->n_units;
     unsigned n = x->by_window ? lab->n_units : 1;
     for (unsigned u = 0; u < n; u++) {
         int window = x->by_window ? (int)u : -1;
@@ -102,11 +102,10 @@ static void take_criterion(struct lab *lab, const struct simulate *s, unsigned s
 void lab_take(struct lab *lab, const struct simulate *s, unsigned seed)
 {
     const struct lab_experiment *x = lab->x;
-    size_t at[3];
-    for (at[0] = 0; at[0] < x->n_variants; at[0]++)
-        for (at[1] = 0; at[1] < x->n_criteria; at[1]++)
-            for (at[2] = 0; at[2] < x->n_loads; at[2]++)
-                take_criterion(lab, s, seed, at);
+    for (unsigned v = 0; v < x->n_variants; v++)
+        for (unsigned c = 0; c < x->n_criteria; c++)
+            for (unsigned load = 0; load < x->n_loads; load++)
+                take_criterion(lab, s, seed, v, c, load);
 }
 
 /* Measured runs come one by one, and a log may have no jobs for most of the time: what counts are

@@ -176,16 +176,15 @@ static void make_run(struct member *m)
 
 static void *work(void *arg)
 {
-    struct member *m = arg;
-    struct crew *c = m->crew;
+    struct crew *c = arg;
     pthread_mutex_lock(&c->lock);
     while (c->next < c->s->n_runs && !c->stop) {
-        m->run = &c->s->runs[c->next++];
+        struct member m = {c, &c->s->runs[c->next++]};
         pthread_mutex_unlock(&c->lock);
-        make_run(m);
+        make_run(&m);
         pthread_mutex_lock(&c->lock);
         c->n_ended++;
-        if (m->run->code != 0)
+        if (m.run->code != 0)
             c->stop = true;
         pthread_cond_signal(&c->changed);
     }
@@ -246,14 +245,9 @@ int simulate_run_all(struct simulate *s, struct err *e)
     struct crew c = {
         .s = s, .lock = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER};
     unsigned n = minimum(s->n_threads, s->n_runs), n_begun = 0;
-    struct member *members = calloc(n, sizeof *members);
     pthread_t *threads = calloc(n, sizeof *threads);
-    if (members != NULL && threads != NULL)
-        for (; n_begun < n; n_begun++) {
-            members[n_begun].crew = &c;
-            if (pthread_create(&threads[n_begun], NULL, work, &members[n_begun]) != 0)
-                break;
-        }
+    while (threads != NULL && n_begun < n && pthread_create(&threads[n_begun], NULL, work, &c) == 0)
+        n_begun++;
     if (n_begun > 0) {
         pthread_mutex_lock(&c.lock);
         wait_for_all(&c);
@@ -261,7 +255,6 @@ int simulate_run_all(struct simulate *s, struct err *e)
     }
     for (unsigned i = 0; i < n_begun; i++)
         pthread_join(threads[i], NULL);
-    free(members);
     free(threads);
     if (n_begun > 0)
         return first_failure(s, e);

@@ -1,7 +1,8 @@
 #include "lab/sim/backlog.h"
 
 #include "base/num.h"
-#include "lab/sim/crowding.h"
+#include "core/spill/crowds.h"
+#include "core/broker/owner.h"
 
 #define JUDGE_EVERY MONO_S
 
@@ -70,12 +71,96 @@ void backlog_release(struct backlog *b, struct routed_job *job)
     job->held_from = RELEASED;
 }
 
+/* ---- crowds: the facts for core/spill/crowds.h ---- */
+
+/* The job at hand counts as waiting. */
+static bool window_is_filling(const struct backlog *b)
+{
+    return spill_is_filling(b->window.n + 1, b->limits->window);
+}
+
+static bool is_crowded_by_bytes(const struct backlog *b)
+{
+    return b->window.n > 0 && b->window.bytes >= b->limits->bytes / 2;
+}
+
+static const struct hb_broker *broker_of(const struct backlog *b)
+{
+    return scheduler_broker(b->router->scheduler);
+}
+
+static void view_lanes(const struct backlog *b, struct crowds_view *view)
+{
+    for (unsigned i = 0; i < SPILL_QUEUES; i++) {
+        uint64_t n_queued = b->lanes[i].queue.n;
+        crowds_add_lane(
+            view, i,
+            (struct crowd_lane){b->lanes[i].owner, n_queued + b->lanes[i].head.n, n_queued > 0});
+    }
+}
+
+/* Whether the run has fair share or a limit for a kind. */
+static bool has_crowds(const struct backlog *b)
+{
+    return b->router->options->fair || b->router->options->n_limits > 0;
+}
+
+/* `from` is the job's lane, or SPILL_NOWHERE for the intake. */
+static struct crowd_job crowd_job_of(const struct backlog *b, const struct sim_job *job,
+                                     unsigned from)
+{
+    const struct sim_source *source = b->router->source;
+    struct crowd_job out = {.from = from};
+    struct kind_usage usage;
+    char scratch[JOB_SCRATCH_BYTES];
+    if (!has_crowds(b))
+        return out;
+    out.blocks_lane = from != SPILL_NOWHERE && b->lanes[from].queue.n > 0;
+    if (broker_limit_of(broker_of(b), source->key(source->ctx, job->key), &usage)) {
+        out.kind = (uint64_t)job->key + 1;
+        out.n_gated = usage.n_gated;
+    }
+    if (b->router->options->fair) {
+        const struct tenant *t =
+            tenants_find(broker_tenants(broker_of(b)), router_tenant(job, scratch));
+        out.tenant = (uint64_t)job->tenant + 1;
+        out.n_of_tenant = t != NULL ? t->n_jobs - t->n_running : 0;
+    }
+    return out;
+}
+
+static unsigned choose_by_crowd(const struct backlog *b, const struct crowd_job *job)
+{
+    if (!has_crowds(b))
+        return SPILL_BY_SIZE;
+    struct hb_broker_stats jobs;
+    hb_broker_stats(broker_of(b), &jobs);
+    struct crowds_view view = {
+        .is_filling = window_is_filling(b),
+        .is_full = b->view.is_crowded,
+        .n_waiting = jobs.waiting,
+        .n_tenants = broker_tenants(broker_of(b))->n,
+    };
+    view_lanes(b, &view);
+    return crowds_choose(&view, job);
+}
+
+/* Remembers who owns the lane, before the job enters it. */
+static void claim_lane(struct backlog *b, unsigned lane, const struct crowd_job *job)
+{
+    if (job->kind == 0 && job->tenant == 0)
+        return;
+    struct crowds_view view = {0};
+    view_lanes(b, &view);
+    b->lanes[crowds_group_of(lane)].owner = crowds_next_owner(&view, lane, job);
+}
+
 /* ---- lanes ---- */
 
 /* The job at hand counts as waiting. A window that is crowded by bytes has no room for the quota. */
 static void look(struct backlog *b)
 {
-    bool by_bytes = backlog_is_crowded_by_bytes(b);
+    bool by_bytes = is_crowded_by_bytes(b);
     b->view.is_crowded = by_bytes || b->window.n + 1 >= b->limits->window;
     for (unsigned i = 0; i < SPILL_LANES; i++) {
         b->view.lanes[i].n_kept = by_bytes ? SPILL_QUOTA : b->lanes[i].n_kept;
@@ -87,11 +172,11 @@ static void look(struct backlog *b)
 static unsigned choose(struct backlog *b, struct routed_job *job, unsigned from, mono_t now)
 {
     look(b);
-    bool is_filling = backlog_is_filling(b);
+    bool is_filling = window_is_filling(b);
     if (!b->view.is_crowded && !is_filling && b->n_in_lanes == 0)
         return SPILL_NOWHERE;
-    struct crowd_job crowd = sim_crowd_job(b, &job->job, from);
-    unsigned to = sim_crowd_choose(b, &crowd);
+    struct crowd_job crowd = crowd_job_of(b, &job->job, from);
+    unsigned to = choose_by_crowd(b, &crowd);
     /* A flood leaves the last quarter of the window to the other tenants. */
     b->view.is_crowded =
         b->view.is_crowded || (is_filling && crowd.tenant != 0 && from == SPILL_NOWHERE);
@@ -103,7 +188,7 @@ static unsigned choose(struct backlog *b, struct routed_job *job, unsigned from,
             job->kept_as = (uint8_t)spill_lane_of(judged.estimate_ms);
     }
     if (to != SPILL_NOWHERE || crowd.blocks_lane)
-        sim_crowd_claim(b, to != SPILL_NOWHERE ? to : from, &crowd);
+        claim_lane(b, to != SPILL_NOWHERE ? to : from, &crowd);
     return to;
 }
 
@@ -186,7 +271,7 @@ static bool window_has_room(const struct backlog *b)
     if (b->intake.n == 0)
         return false;
     if (b->limits->spills &&
-        sim_has_crowds(b)) /* the jobs of small tenants stay, so the window can fill up */
+        has_crowds(b)) /* the jobs of small tenants stay, so the window can fill up */
         return has_room(&b->window, b->limits->window + spill_quotas(b->limits->window),
                         b->limits->bytes);
     if (b->limits->spills)

@@ -51,17 +51,6 @@ int backlog_advance(struct backlog *b, mono_t now) MUST_CHECK;
 /* A worker has got the job, so it no longer counts against a limit. */
 void backlog_release(struct backlog *b, struct routed_job *job);
 
-/* The job at hand counts as waiting. */
-static inline bool backlog_is_filling(const struct backlog *b)
-{
-    return spill_is_filling(b->window.n + 1, b->limits->window);
-}
-
-static inline bool backlog_is_crowded_by_bytes(const struct backlog *b)
-{
-    return b->window.n > 0 && b->window.bytes >= b->limits->bytes / 2;
-}
-
 /* The jobs that are not in the scheduler. */
 static inline uint64_t backlog_size(const struct backlog *b)
 {

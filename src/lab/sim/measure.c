@@ -26,28 +26,6 @@ void measure_fini(struct measure *m)
     *m = (struct measure){0};
 }
 
-static void count(struct measure_sums *s, const struct measured_job *job)
-{
-    double latency_ms = mono_to_ms(job->latency), wait_ms = mono_to_ms(job->wait);
-    s->n++;
-    s->latency_ms += latency_ms;
-    s->wait_ms += wait_ms;
-    s->slowdown += latency_ms / (job->duration > MONO_MS ? mono_to_ms(job->duration) : 1);
-    if (wait_ms > s->max_wait_ms)
-        s->max_wait_ms = wait_ms;
-}
-
-void measure_add(struct measure *m, const struct measured_job *job)
-{
-    int64_t us = job->latency / MONO_US;
-    uint64_t latency = (uint64_t)(us < LATENCY_MAX_US ? us : LATENCY_MAX_US);
-    m->latencies[job->row] = latency << LATENCY_SHIFT | job->class << GROUP_BITS | job->group;
-    count(&m->by_window[(size_t)job->window * SIM_CLASSES + job->class], job);
-    count(&m->by_group[job->group], job);
-}
-
-/* ---- the end ---- */
-
 static void merge(struct measure_sums *into, const struct measure_sums *s)
 {
     into->n += s->n;
@@ -57,6 +35,24 @@ static void merge(struct measure_sums *into, const struct measure_sums *s)
     if (s->max_wait_ms > into->max_wait_ms)
         into->max_wait_ms = s->max_wait_ms;
 }
+
+void measure_add(struct measure *m, const struct measured_job *job)
+{
+    int64_t us = job->latency / MONO_US;
+    uint64_t latency = (uint64_t)(us < LATENCY_MAX_US ? us : LATENCY_MAX_US);
+    m->latencies[job->row] = latency << LATENCY_SHIFT | job->class << GROUP_BITS | job->group;
+    double latency_ms = mono_to_ms(job->latency), wait_ms = mono_to_ms(job->wait);
+    struct measure_sums one = {.n = 1,
+                               .latency_ms = latency_ms,
+                               .wait_ms = wait_ms,
+                               .max_wait_ms = wait_ms,
+                               .slowdown =
+                                   latency_ms / mono_to_ms(mono_max(job->duration, MONO_MS))};
+    merge(&m->by_window[(size_t)job->window * SIM_CLASSES + job->class], &one);
+    merge(&m->by_group[job->group], &one);
+}
+
+/* ---- the end ---- */
 
 /* The words a[0..s->n) are those that were summed up. */
 static void figure(struct sim_figures *f, const struct measure_sums *s, uint64_t *a)

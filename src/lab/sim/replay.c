@@ -195,24 +195,16 @@ struct sim_replay *sim_replay_new(const struct hb_predictor_options *o, struct e
     return NULL;
 }
 
-void sim_replay_set_mode(struct sim_replay *r, enum pipeline_mode mode)
+void sim_replay_set_rules(struct sim_replay *r, const struct pipeline_rules *given, bool sets_mode)
 {
-    r->mode = mode;
-    r->mode_is_set = true;
-}
-
-void sim_replay_set_chain(struct sim_replay *r, bool chain)
-{
-    r->chain = chain;
+    r->chain = given->key.chain;
     struct pipeline_rules rules = rules_for(r, false); /* a journal may begin with a duration */
     pipeline_set_rules(r->pipeline, &rules);
-}
-
-void sim_replay_set_levels(struct sim_replay *r, int (*level)(const void *ctx, struct text label),
-                           const void *ctx)
-{
-    r->static_level = level;
-    r->static_ctx = ctx;
+    r->static_level = given->static_level;
+    r->static_ctx = given->static_ctx;
+    r->mode_is_set = sets_mode;
+    if (sets_mode)
+        r->mode = given->mode;
 }
 
 void sim_replay_free(struct sim_replay *r)

@@ -31,13 +31,9 @@ struct sim_replay_counts {
 struct sim_replay *sim_replay_new(const struct hb_predictor_options *o, struct err *e) MUST_CHECK;
 void sim_replay_free(struct sim_replay *r);
 
-/* Each job is decided in the mode that its line shows, unless this sets one for all. */
-void sim_replay_set_mode(struct sim_replay *r, enum pipeline_mode mode);
-/* Sets the option key.chain. */
-void sim_replay_set_chain(struct sim_replay *r, bool chain);
-/* The levels of static mode, as in struct pipeline_rules. `ctx` is borrowed. */
-void sim_replay_set_levels(struct sim_replay *r, int (*level)(const void *ctx, struct text label),
-                           const void *ctx);
+/* Takes key.chain and the levels of static mode, whose context is borrowed. Each job is decided in the mode that its
+ * line shows, unless `sets_mode` makes that of the rules count for all. */
+void sim_replay_set_rules(struct sim_replay *r, const struct pipeline_rules *given, bool sets_mode);
 
 /* Takes the next line, without its newline; the first one is the header. `out` gets the line as it is
  * now; NULL: nobody asks. 0, or negative with `e` set, without the line's number. */

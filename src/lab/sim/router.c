@@ -171,21 +171,15 @@ int router_init(struct router *r, const struct sim_plan *plan, const struct sim_
         &(struct scheduler_options){
             .pipeline = r->pipeline, .broker = o->broker, .ended = ended, .ctx = r},
         e);
-    if (r->scheduler != NULL) {
-        r->by_key = malloc(plan->info.n_keys * sizeof r->by_key[0]);
-        if (r->by_key == NULL)
-            err_set(e, ERR_NOMEM, "no memory for %lu keys", (unsigned long)plan->info.n_keys);
-    }
-    if (r->by_key == NULL) {
-        router_fini(r);
+    if (r->scheduler == NULL)
         return e->code;
-    }
+    r->by_key = malloc(plan->info.n_keys * sizeof r->by_key[0]);
+    if (r->by_key == NULL)
+        return err_set(e, ERR_NOMEM, "no memory for %lu keys", (unsigned long)plan->info.n_keys);
     for (uint32_t i = 0; i < plan->info.n_keys; i++)
         r->by_key[i] = ROUTER_NEW;
-    if (set_limits(r->scheduler, o) < 0) {
-        router_fini(r);
+    if (set_limits(r->scheduler, o) < 0)
         return err_set(e, ERR_NOMEM, "no memory for the limits of max_running");
-    }
     return 0;
 }
 

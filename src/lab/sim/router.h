@@ -48,7 +48,7 @@ struct routed_job {
  * option. */
 int router_adjust(const struct sim_plan *plan, struct sim_options *o, struct err *e) MUST_CHECK;
 
-/* Borrows all; `o` has been adjusted. 0, or negative with `e` set and nothing to free. */
+/* Borrows all; `o` has been adjusted. 0, or negative with `e` set. Call router_fini in either case. */
 int router_init(struct router *r, const struct sim_plan *plan, const struct sim_source *source,
                 const struct sim_options *o, struct err *e) MUST_CHECK;
 void router_fini(struct router *r);
