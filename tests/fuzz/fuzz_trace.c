@@ -8,6 +8,7 @@
 #include "fuzz/target.h"
 #include "lab/trace/convert.h"
 #include "lab/trace/info.h"
+#include "lab/trace/input.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -54,7 +55,8 @@ static void read_trace(const uint8_t *data, size_t size)
     struct trace_reader *r;
     struct err e;
     uint64_t sum, again;
-    if (trace_open_bytes(&r, "input", data, size, &e) < 0)
+    struct input *in;
+    if (input_open_bytes(&in, "input", data, size, &e) < 0 || trace_open_input(&r, in, &e) < 0)
         return;
     int f = read_all(r, &sum);
     must(trace_rewind(r, &e) == 0);

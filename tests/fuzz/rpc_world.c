@@ -57,8 +57,8 @@ static bool draining(void *ctx)
 static void available(void *ctx)
 {
     struct rpc_world *w = ctx;
-    if (w->server != NULL)
-        rpc_server_pump(w->server);
+    if (w->server != NULL && w->server->default_queue != NULL)
+        rpc_queue_pump(w->server->default_queue);
 }
 
 /* ---- the world ---- */

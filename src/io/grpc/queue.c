@@ -12,12 +12,6 @@ void rpc_queue_pump(struct rpc_queue *q)
     timer_soon(q->server->end_of_turn);
 }
 
-void rpc_server_pump(struct rpc_server *s)
-{
-    for (struct list *node = s->queues.next; node != &s->queues; node = node->next)
-        rpc_queue_pump(LIST_ENTRY(node, struct rpc_queue, node));
-}
-
 static void on_available(void *ctx)
 {
     rpc_queue_pump(ctx);

@@ -72,9 +72,6 @@ const struct rpc_stats *rpc_queue_stats(const struct rpc_queue *q);
 /* "127.0.0.1:50051", with the port that the system chose. */
 const char *rpc_server_address(const struct rpc_server *s);
 
-/* Messages have become available: hands them to those who wait, later in this turn. Cheap. */
-void rpc_server_pump(struct rpc_server *s);
-
 /* What rpc_host.draining says has changed: tells those who watch the server's health. */
 void rpc_server_draining(struct rpc_server *s);
 

@@ -2,7 +2,7 @@
  * What the gRPC server needs from the rest of the daemon: for each queue, a broker from which it pulls messages and
  * at which it settles them, and a function that schedules submitted messages. All callbacks run on
  * the event loop. They must not free the server or call any of its functions except
- * rpc_server_pump and rpc_receipt_settle.
+ * rpc_receipt_settle.
  */
 #ifndef HARBINGER_IO_GRPC_SERVICE_H
 #define HARBINGER_IO_GRPC_SERVICE_H
@@ -80,7 +80,7 @@ struct rpc_service {
     const char *vhost,
         *queue; /* borrowed; a call selects the service by these names. NULL means "" */
 
-    /* Notifies when a message becomes available. If it is NULL, call rpc_server_pump instead. */
+    /* Notifies when a message becomes available. It may be NULL. */
     struct notifier *available;
 
     struct hb_broker *broker;

@@ -29,22 +29,12 @@ bool row_reason_bad(enum row_reason r)
     return reasons[r].bad;
 }
 
-static uint64_t sum(const struct rows *r, bool bad)
+uint64_t rows_bad(const struct rows *r)
 {
     uint64_t n = 0;
     for (int i = 0; i < ROW_N_REASONS; i++)
-        n += reasons[i].bad == bad ? r->skipped[i] : 0;
+        n += reasons[i].bad ? r->skipped[i] : 0;
     return n;
-}
-
-uint64_t rows_bad(const struct rows *r)
-{
-    return sum(r, true);
-}
-
-uint64_t rows_left_out(const struct rows *r)
-{
-    return sum(r, false);
 }
 
 static void go_on(struct rows *r)

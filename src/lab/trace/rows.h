@@ -60,7 +60,6 @@ const char *row_reason_name(enum row_reason r); /* "NEVER_RAN" */
 const char *row_reason_text(enum row_reason r);
 bool row_reason_bad(enum row_reason r);
 uint64_t rows_bad(const struct rows *r);
-uint64_t rows_left_out(const struct rows *r);
 
 /* Counts a row that was taken. */
 void rows_take(struct rows *r);

@@ -53,10 +53,6 @@ int trace_open_input(struct trace_reader **out, struct input *in, struct err *e)
 /* Opens a trace; "-" is standard input. 0 with *out, to be closed with trace_close; or negative, *e
  * naming the file: ERR_SYSTEM, ERR_NOMEM, ERR_CORRUPT (it is no trace, or of another version). */
 int trace_open(struct trace_reader **out, const char *path, struct err *e) MUST_CHECK;
-/* The same over bytes in memory, plain or gzip, which must outlive the reader; `name` stands in
- * messages. */
-int trace_open_bytes(struct trace_reader **out, const char *name, const void *bytes, size_t n,
-                     struct err *e) MUST_CHECK;
 void trace_close(struct trace_reader *r);
 
 /* 1 with the next job in *out; 0 at the end, as often as asked; or negative, *e naming file, byte

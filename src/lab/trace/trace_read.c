@@ -296,14 +296,6 @@ int trace_open(struct trace_reader **out, const char *path, struct err *e)
     return f < 0 ? f : trace_open_input(out, in, e);
 }
 
-int trace_open_bytes(struct trace_reader **out, const char *name, const void *bytes, size_t n,
-                     struct err *e)
-{
-    struct input *in;
-    int f = input_open_bytes(&in, name, bytes, n, e);
-    return f < 0 ? f : trace_open_input(out, in, e);
-}
-
 void trace_close(struct trace_reader *r)
 {
     if (r == NULL)

@@ -7,6 +7,14 @@
 #include <string.h>
 #include <zlib.h>
 
+static uint64_t rows_left_out(const struct rows *r)
+{
+    uint64_t n = 0;
+    for (int i = 0; i < ROW_N_REASONS; i++)
+        n += r->skipped[i];
+    return n - rows_bad(r);
+}
+
 static struct trace_set set;
 static struct rows rows;
 static struct err error;

@@ -2,6 +2,7 @@
 
 #include "base/buf.h"
 #include "lib/testmain.h"
+#include "lab/trace/input.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -126,7 +127,10 @@ static int read_all(const void *bytes, size_t n, struct err *e)
 {
     struct trace_reader *r;
     struct trace_job j;
-    int f = trace_open_bytes(&r, "input", bytes, n, e);
+    struct input *in;
+    int f = input_open_bytes(&in, "input", bytes, n, e);
+    if (f == 0)
+        f = trace_open_input(&r, in, e);
     if (f < 0)
         return f;
     do
