@@ -1,7 +1,7 @@
 #include "base/buf.h"
 
-#include "base/err.h"
 #include "base/bytes.h"
+#include "base/err.h"
 
 #include <stdarg.h>
 #include <stdint.h>

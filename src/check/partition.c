@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-struct walk {
+struct partition_walk {
     const struct evidence *evidence;
     struct partition_search result;
     const char *exchanges[PARTITION_MAX_EXCHANGES]; /* without repeats, the nearest first */
@@ -15,7 +15,7 @@ static const char *member(const json_t *object, const char *name)
     return text != NULL ? text : "";
 }
 
-static const json_t *answer_to(struct walk *w, struct management_path question)
+static const json_t *answer_to(struct partition_walk *w, struct management_path question)
 {
     const char *why;
     const json_t *answer = evidence_answer(w->evidence, question, &why);
@@ -26,7 +26,7 @@ static const json_t *answer_to(struct walk *w, struct management_path question)
     return answer;
 }
 
-static void add_exchange(struct walk *w, const char *name)
+static void add_exchange(struct partition_walk *w, const char *name)
 {
     for (size_t i = 0; i < w->n_exchanges; i++)
         if (strcmp(w->exchanges[i], name) == 0)
@@ -35,7 +35,7 @@ static void add_exchange(struct walk *w, const char *name)
         w->exchanges[w->n_exchanges++] = name;
 }
 
-static void add_sources(struct walk *w, struct management_path question)
+static void add_sources(struct partition_walk *w, struct management_path question)
 {
     const json_t *bindings = answer_to(w, question);
     for (size_t i = 0; i < json_array_size(bindings); i++) {
@@ -56,7 +56,7 @@ static const char *routing_type(const json_t *exchange)
 
 struct partition_search partition_search(const struct evidence *e)
 {
-    struct walk w = {.evidence = e};
+    struct partition_walk w = {.evidence = e};
     add_sources(&w, QUESTION_QUEUE_SOURCES(e->conf->intake.queue));
     size_t n_direct = w.n_exchanges;
     for (size_t i = 0; i < w.n_exchanges; i++) {

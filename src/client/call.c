@@ -1,8 +1,8 @@
 /* One gRPC call of a peer: how it is asked for, its messages both ways, and how it ends. */
+#include "base/num.h"
 #include "client/connect.h"
 #include "client/peer_internal.h"
 #include "io/os/clock.h"
-#include "base/num.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -1,8 +1,8 @@
 #include "config/conf.h"
 
 #include "base/err.h"
-#include "config/conf_internal.h"
 #include "base/num.h"
+#include "config/conf_internal.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -9,9 +9,9 @@
 #include <harbinger/broker.h>
 #include <harbinger/predictor.h>
 
+#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
-#include <stdarg.h>
 
 const struct conf_place *conf_place_of(const struct conf *c, const char *key)
 {

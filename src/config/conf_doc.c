@@ -1,8 +1,8 @@
 #include "config/conf_doc.h"
 
 #include "base/buf.h"
-#include "config/conf_internal.h"
 #include "base/text.h"
+#include "config/conf_internal.h"
 
 #include <string.h>
 

@@ -2,8 +2,8 @@
 #ifndef HARBINGER_CONFIG_CONF_INTERNAL_H
 #define HARBINGER_CONFIG_CONF_INTERNAL_H
 
-#include "config/conf_table.h"
 #include "base/bytes.h"
+#include "config/conf_table.h"
 
 /* A value as a person wrote it: one scalar, or the items of a list. Everything is borrowed. */
 struct conf_scalar {

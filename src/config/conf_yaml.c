@@ -28,7 +28,7 @@ struct conf_reader {
 };
 
 /* The file's top level, or one entry of `queues:`. */
-struct block {
+struct conf_block {
     struct conf *to;
     bool is_entry;
     unsigned option_line[CONF_MAX_OPTIONS]; /* 0 = not seen yet */
@@ -222,7 +222,7 @@ static bool read_value(struct conf_reader *r, struct conf *to, const struct conf
     return result == 0;
 }
 
-static void fail_unknown(struct conf_reader *r, struct block *b, const struct node *at,
+static void fail_unknown(struct conf_reader *r, struct conf_block *b, const struct node *at,
                          const char *key)
 {
     const char *problem = conf_text_problem(key, strlen(key));
@@ -256,7 +256,7 @@ static void fail_scope(struct conf_reader *r, const struct node *at, const struc
                 conf_table_scope(o) == CONF_SCOPE_VHOST ? "every vhost" : "the whole daemon");
 }
 
-static void read_option(struct conf_reader *r, struct block *b, const struct pairs *p,
+static void read_option(struct conf_reader *r, struct conf_block *b, const struct pairs *p,
                         const char *key)
 {
     int row = conf_table_find(key, strlen(key));
@@ -284,7 +284,7 @@ static void read_option(struct conf_reader *r, struct block *b, const struct pai
 
 /* A section, or an option outside the sections. Keys longer than any option's are cut: they are unknown
  * either way. */
-static void read_pair(struct conf_reader *r, struct block *b, const struct pairs *p)
+static void read_pair(struct conf_reader *r, struct conf_block *b, const struct pairs *p)
 {
     char name[MAX_KEY + 1], key[2 * sizeof name];
     snprintf(name, sizeof name, "%.*s", MAX_KEY, p->key->scalar.p);
@@ -325,7 +325,7 @@ static void read_name(struct conf_reader *r, const struct pairs *p, unsigned *li
 /* Returns whether the entry says which queues it covers. */
 static bool read_entry(struct conf_reader *r, const struct node *n, struct conf_entry *e)
 {
-    struct block b = {.to = e->overrides, .is_entry = true};
+    struct conf_block b = {.to = e->overrides, .is_entry = true};
     unsigned name_line = 0, match_line = 0, vhost_line = 0;
     for (struct pairs p = {.next = n->first}; next_pair(r, &p);) {
         if (is_word(p.key, "name"))
@@ -396,7 +396,7 @@ static void read_queues(struct conf_reader *r, const struct pairs *p)
 
 static void read_top(struct conf_reader *r, const struct node *root)
 {
-    struct block b = {.to = r->c};
+    struct conf_block b = {.to = r->c};
     /* A scalar before a syntax error is only a symptom of that error. */
     if (root == NULL || is_nothing(root) || (r->c->cut && root->kind == NODE_SCALAR))
         return;

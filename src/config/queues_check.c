@@ -11,7 +11,7 @@
 enum claim_kind { CLAIM_QUEUE, CLAIM_GLOB, CLAIM_FILE };
 
 /* A name that only one entry may use, and only for one purpose. */
-struct claim {
+struct conf_claim {
     enum claim_kind kind;
     const char *vhost; /* "" for a file */
     char *name;
@@ -20,8 +20,8 @@ struct claim {
     bool is_derived;
 };
 
-struct claims {
-    struct claim *v;
+struct conf_claims {
+    struct conf_claim *v;
     size_t n;
 };
 
@@ -93,7 +93,7 @@ static void check_options(struct conf_checker *k, const struct conf_entry *e,
 }
 
 static int claim_own(const struct conf *c, const struct conf_entry *e, enum own which,
-                     struct claims *all)
+                     struct conf_claims *all)
 {
     const char *base = own_base(c, e, which);
     bool is_file = which == OWN_SNAPSHOT || which == OWN_JOURNAL;
@@ -104,31 +104,31 @@ static int claim_own(const struct conf *c, const struct conf_entry *e, enum own 
         buf_fini(&name);
         return ERR_NOMEM;
     }
-    all->v[all->n++] = (struct claim){.kind = is_file ? CLAIM_FILE : CLAIM_QUEUE,
-                                      .vhost = is_file ? "" : e->vhost,
-                                      .name = name.p,
-                                      .entry = e,
-                                      .key = own_key(which),
-                                      .is_derived = own_override(e, which) == NULL};
+    all->v[all->n++] = (struct conf_claim){.kind = is_file ? CLAIM_FILE : CLAIM_QUEUE,
+                                           .vhost = is_file ? "" : e->vhost,
+                                           .name = name.p,
+                                           .entry = e,
+                                           .key = own_key(which),
+                                           .is_derived = own_override(e, which) == NULL};
     return 0;
 }
 
-static int claim_all(const struct conf *c, const struct conf_entry *e, struct claims *all)
+static int claim_all(const struct conf *c, const struct conf_entry *e, struct conf_claims *all)
 {
     char *name = strdup(e->name != NULL ? e->name : e->match);
     if (name == NULL)
         return ERR_NOMEM;
-    all->v[all->n++] = (struct claim){.kind = e->name != NULL ? CLAIM_QUEUE : CLAIM_GLOB,
-                                      .vhost = e->vhost,
-                                      .name = name,
-                                      .entry = e};
+    all->v[all->n++] = (struct conf_claim){.kind = e->name != NULL ? CLAIM_QUEUE : CLAIM_GLOB,
+                                           .vhost = e->vhost,
+                                           .name = name,
+                                           .entry = e};
     int r = 0;
     for (int which = 0; r == 0 && e->name != NULL && which < N_OWN; which++)
         r = claim_own(c, e, (enum own)which, all);
     return r;
 }
 
-static int compare_names(const struct claim *a, const struct claim *b)
+static int compare_names(const struct conf_claim *a, const struct conf_claim *b)
 {
     int order = (int)a->kind - (int)b->kind;
     order = order != 0 ? order : strcmp(a->vhost, b->vhost);
@@ -138,15 +138,15 @@ static int compare_names(const struct claim *a, const struct claim *b)
 /* Among equal names a derived one comes first, so that the error is reported where a person wrote the name. */
 static int compare_claims(const void *x, const void *y)
 {
-    const struct claim *a = x, *b = y;
+    const struct conf_claim *a = x, *b = y;
     int order = compare_names(a, b);
     order = order != 0 ? order : (int)b->is_derived - (int)a->is_derived;
     order = order != 0 ? order : (a->entry > b->entry) - (a->entry < b->entry);
     return order != 0 ? order : strcmp(a->key != NULL ? a->key : "", b->key != NULL ? b->key : "");
 }
 
-static void fail_shared(struct conf_checker *k, const struct claim *first,
-                        const struct claim *second)
+static void fail_shared(struct conf_checker *k, const struct conf_claim *first,
+                        const struct conf_claim *second)
 {
     const struct conf_entry *a = first->entry, *b = second->entry;
     if (first->key == NULL && second->key == NULL) {
@@ -165,7 +165,7 @@ static void fail_shared(struct conf_checker *k, const struct claim *first,
 }
 
 /* A queue that a person named must not be one that an entry with `match` would derive later. */
-static void check_against_glob(struct conf_checker *k, const struct claim *claim,
+static void check_against_glob(struct conf_checker *k, const struct conf_claim *claim,
                                const struct conf_entry *glob)
 {
     for (int which = 0; which < N_OWN_QUEUES; which++) {
@@ -184,7 +184,7 @@ static void check_against_glob(struct conf_checker *k, const struct claim *claim
     }
 }
 
-static void check_claims(struct conf_checker *k, struct claims *all)
+static void check_claims(struct conf_checker *k, struct conf_claims *all)
 {
     qsort(all->v, all->n, sizeof *all->v, compare_claims);
     for (size_t i = 1; i < all->n && !has_enough(k); i++)
@@ -201,7 +201,7 @@ static void check_claims(struct conf_checker *k, struct claims *all)
 static int check_names(struct conf_checker *k)
 {
     const struct conf_entries *list = &k->c->queues;
-    struct claims all = {.v = calloc(list->n * (N_OWN + 1) + 1, sizeof *all.v)};
+    struct conf_claims all = {.v = calloc(list->n * (N_OWN + 1) + 1, sizeof *all.v)};
     if (all.v == NULL)
         return ERR_NOMEM;
     int r = 0;

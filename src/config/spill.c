@@ -1,7 +1,7 @@
 #include "config/spill.h"
 
-#include "core/spill/lanes.h"
 #include "config/conf_internal.h"
+#include "core/spill/lanes.h"
 
 #include <stdio.h>
 

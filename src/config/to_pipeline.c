@@ -1,8 +1,8 @@
 #include "config/to_pipeline.h"
 
+#include "base/bytes.h"
 #include "io/os/clock.h"
 #include "io/os/random.h"
-#include "base/bytes.h"
 
 struct key_source rules_source(const struct conf_source *s)
 {

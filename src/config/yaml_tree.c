@@ -12,7 +12,7 @@
 #define MAX_DEPTH 16
 #define MAX_NODES 250000
 
-struct builder {
+struct tree_builder {
     struct tree *tree;
     const char *name;
     struct conf_errors *errors;
@@ -29,10 +29,11 @@ struct builder {
     int result;
 };
 
-static void stop(struct builder *b, const yaml_mark_t *at, const char *fmt, ...) PRINTF_LIKE(3, 4);
+static void stop(struct tree_builder *b, const yaml_mark_t *at, const char *fmt, ...)
+    PRINTF_LIKE(3, 4);
 
 /* Ends the reading. */
-static void stop(struct builder *b, const yaml_mark_t *at, const char *fmt, ...)
+static void stop(struct tree_builder *b, const yaml_mark_t *at, const char *fmt, ...)
 {
     struct tree *t = b->tree;
     va_list ap;
@@ -47,7 +48,7 @@ static void stop(struct builder *b, const yaml_mark_t *at, const char *fmt, ...)
 }
 
 /* Reports an error, and the reading goes on. */
-static void refuse(struct builder *b, const yaml_mark_t *at, const char *before,
+static void refuse(struct tree_builder *b, const yaml_mark_t *at, const char *before,
                    const yaml_char_t *word, const char *after)
 {
     b->result = conf_errors_add(b->errors, ERR_CONFIG, "%s:%zu:%zu: %s%.100s%s", b->name,
@@ -55,7 +56,7 @@ static void refuse(struct builder *b, const yaml_mark_t *at, const char *before,
 }
 
 /* Appends a node to the open collection. A scalar's text lives behind its node. NULL ends the reading. */
-static struct node *add_node(struct builder *b, const yaml_event_t *e, enum node_kind kind,
+static struct node *add_node(struct tree_builder *b, const yaml_event_t *e, enum node_kind kind,
                              size_t text_bytes)
 {
     if (++b->n_nodes > MAX_NODES) {
@@ -88,7 +89,7 @@ static bool tag_is(const yaml_char_t *tag, const char *standard)
 
 /* An option's row decides its type, so the standard tags change nothing. Any other tag asks for something
  * that this reader cannot do. */
-static void check_tag(struct builder *b, const yaml_event_t *e, const yaml_char_t *tag)
+static void check_tag(struct tree_builder *b, const yaml_event_t *e, const yaml_char_t *tag)
 {
     static const char *const known[] = {YAML_STR_TAG,  YAML_INT_TAG, YAML_FLOAT_TAG,
                                         YAML_BOOL_TAG, YAML_SEQ_TAG, YAML_MAP_TAG};
@@ -99,7 +100,7 @@ static void check_tag(struct builder *b, const yaml_event_t *e, const yaml_char_
         refuse(b, &e->start_mark, "tags (", tag, ") are not used here");
 }
 
-static void add_anchor(struct builder *b, const yaml_event_t *e, const yaml_char_t *anchor,
+static void add_anchor(struct tree_builder *b, const yaml_event_t *e, const yaml_char_t *anchor,
                        const struct node *n)
 {
     if (anchor == NULL)
@@ -116,7 +117,7 @@ static void add_anchor(struct builder *b, const yaml_event_t *e, const yaml_char
         b->n_anchors++;
 }
 
-static void on_scalar(struct builder *b, const yaml_event_t *e)
+static void on_scalar(struct tree_builder *b, const yaml_event_t *e)
 {
     size_t length = e->data.scalar.length;
     check_tag(b, e, e->data.scalar.tag);
@@ -129,7 +130,7 @@ static void on_scalar(struct builder *b, const yaml_event_t *e)
     add_anchor(b, e, e->data.scalar.anchor, n);
 }
 
-static void on_start(struct builder *b, const yaml_event_t *e, enum node_kind kind,
+static void on_start(struct tree_builder *b, const yaml_event_t *e, enum node_kind kind,
                      const yaml_char_t *anchor, const yaml_char_t *tag)
 {
     if (b->depth == MAX_DEPTH) {
@@ -147,7 +148,7 @@ static void on_start(struct builder *b, const yaml_event_t *e, enum node_kind ki
 }
 
 /* The latest anchor of a name counts. */
-static void on_alias(struct builder *b, const yaml_event_t *e)
+static void on_alias(struct tree_builder *b, const yaml_event_t *e)
 {
     const yaml_char_t *name = e->data.alias.anchor;
     struct node *n = add_node(b, e, NODE_ALIAS, 0);
@@ -165,7 +166,7 @@ static void on_alias(struct builder *b, const yaml_event_t *e)
         n->target = b->anchors[i - 1].node;
 }
 
-static void on_event(struct builder *b, const yaml_event_t *e)
+static void on_event(struct tree_builder *b, const yaml_event_t *e)
 {
     switch (e->type) {
     case YAML_SCALAR_EVENT: on_scalar(b, e); break;
@@ -198,7 +199,8 @@ static char character_at(const char *text, size_t n, size_t index)
     return i < n ? text[i] : '\0';
 }
 
-static void on_syntax_error(struct builder *b, const yaml_parser_t *p, const char *text, size_t n)
+static void on_syntax_error(struct tree_builder *b, const yaml_parser_t *p, const char *text,
+                            size_t n)
 {
     if (p->error == YAML_MEMORY_ERROR) {
         b->result = ERR_NOMEM;
@@ -226,7 +228,7 @@ static bool is_forbidden(uint32_t cp)
 
 /* Finds the first byte that YAML cannot hold, for which libyaml would name no line. It also refuses %TAG,
  * because libyaml compares each such line with all earlier ones before it returns an event. */
-static void check_bytes(struct builder *b, const char *text, size_t n)
+static void check_bytes(struct tree_builder *b, const char *text, size_t n)
 {
     yaml_mark_t at = {0};
     bool starts_line = true;
@@ -247,7 +249,7 @@ static void check_bytes(struct builder *b, const char *text, size_t n)
     }
 }
 
-static void read_events(struct builder *b, const char *text, size_t n)
+static void read_events(struct tree_builder *b, const char *text, size_t n)
 {
     yaml_parser_t p;
     if (!yaml_parser_initialize(&p)) {
@@ -273,7 +275,7 @@ int tree_read(struct tree *t, const char *name, const char *text, size_t n,
               struct conf_errors *errors)
 {
     static const char byte_order_mark[] = "\xef\xbb\xbf";
-    struct builder b = {.tree = t, .name = name, .errors = errors};
+    struct tree_builder b = {.tree = t, .name = name, .errors = errors};
     size_t skip = n >= 3 && memcmp(text, byte_order_mark, 3) == 0 ? 3 : 0;
     *t = (struct tree){0};
     check_bytes(&b, text + skip, n - skip);

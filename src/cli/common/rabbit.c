@@ -92,7 +92,7 @@ bool rabbit_run(struct rabbit *r, const bool *done, mono_t limit_for)
     return *done;
 }
 
-struct call {
+struct rabbit_call {
     struct rabbit *rabbit;
     void (*reply)(void *ctx, const void *decoded);
     void *ctx;
@@ -101,7 +101,7 @@ struct call {
 
 static void on_reply(void *ctx, const amqp_method_t *reply)
 {
-    struct call *call = ctx;
+    struct rabbit_call *call = ctx;
     if (call->reply != NULL)
         call->reply(call->ctx, reply->decoded);
     call->done = true;
@@ -109,7 +109,7 @@ static void on_reply(void *ctx, const amqp_method_t *reply)
 
 static void on_closed(void *ctx, const struct loss *why)
 {
-    struct call *call = ctx;
+    struct rabbit_call *call = ctx;
     err_set(&call->rabbit->why, ERR_REFUSED, "%s", why->text);
     call->rabbit->refused_with = why->code;
     call->done = call->refused = true;
@@ -118,7 +118,7 @@ static void on_closed(void *ctx, const struct loss *why)
 bool rabbit_call(struct rabbit *r, amqp_method_number_t id, void *decoded,
                  void (*reply)(void *ctx, const void *decoded), void *ctx)
 {
-    struct call call = {.rabbit = r, .reply = reply, .ctx = ctx};
+    struct rabbit_call call = {.rabbit = r, .reply = reply, .ctx = ctx};
     struct channel_options o = {.on_closed = on_closed, .ctx = &call};
     struct channel *ch = NULL;
     struct conn *conn = link_conn(r->link);

@@ -1,8 +1,8 @@
+#include "cli/common/answer.h"
 #include "cli/common/cli.h"
 #include "cli/lab/advise.h"
 #include "cli/lab/simulate.h"
 #include "cli/lab/trace.h"
-#include "cli/common/answer.h"
 
 #include <inttypes.h>
 

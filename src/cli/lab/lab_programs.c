@@ -8,8 +8,8 @@
 #include <libgen.h>
 #include <stdint.h>
 #include <stdlib.h>
-#include <unistd.h>
 #include <string.h>
+#include <unistd.h>
 
 /* ---- running them ---- */
 

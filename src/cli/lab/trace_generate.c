@@ -31,7 +31,7 @@ const struct command_option cli_trace_generate_options[] = {
 };
 
 /* A kind of trace: which options it takes, and who makes it. */
-struct kind {
+struct trace_kind {
     const char *name, *options;
     int (*generate)(const struct args *w, uint64_t seed, struct trace_set *out, json_t *summary);
 };
@@ -242,7 +242,7 @@ static int generate_serverless(const struct args *w, uint64_t seed, struct trace
     return code;
 }
 
-static const struct kind kinds[] = {
+static const struct trace_kind kinds[] = {
     {"prodflow", "seconds rate-scale calibration timeouts", generate_prodflow},
     {"prodflow-attempts", "seconds rate-scale calibration", generate_prodflow_attempts},
     {"mg1", "jobs load short-share ratio service", generate_mg1},
@@ -260,7 +260,7 @@ static bool has_word(const char *list, const char *word)
     return false;
 }
 
-static int check_options(const struct args *w, const struct kind *k)
+static int check_options(const struct args *w, const struct trace_kind *k)
 {
     for (const struct command_option *o = w->command->options; o->name != NULL; o++)
         if (args_given(w, o->name) && !has_word("seed out json", o->name) &&
@@ -269,7 +269,7 @@ static int check_options(const struct args *w, const struct kind *k)
     return CLI_OK;
 }
 
-static int generate(const struct args *w, const struct kind *k, uint64_t seed)
+static int generate(const struct args *w, const struct trace_kind *k, uint64_t seed)
 {
     bool json = args_given(w, "json");
     struct trace_set set;
@@ -287,7 +287,7 @@ static int generate(const struct args *w, const struct kind *k, uint64_t seed)
     return code;
 }
 
-static const struct kind *find_kind(const struct args *w, const char *name)
+static const struct trace_kind *find_kind(const struct args *w, const char *name)
 {
     for (size_t i = 0; i < ARRAY_SIZE(kinds); i++)
         if (strcmp(kinds[i].name, name) == 0)
@@ -302,7 +302,7 @@ int cli_trace_from_seed(const struct args *w, const char *kind, uint64_t seed,
 {
     static const struct command plain = {.options = cli_trace_generate_options};
     const struct args defaults = {.command = &plain};
-    const struct kind *k = find_kind(w, kind);
+    const struct trace_kind *k = find_kind(w, kind);
     json_t *summary = json_object();
     int code = k == NULL ? CLI_USAGE : summary == NULL ? cli_no_memory() : CLI_OK;
     if (code == CLI_OK)
@@ -316,7 +316,7 @@ int cli_trace_generate(struct args *w)
     uint64_t seed = 1;
     if (w->n_operands != 1)
         return args_usage(w, "name a kind: prodflow, prodflow-attempts, mg1, toy or serverless");
-    const struct kind *k = find_kind(w, w->operands[0]);
+    const struct trace_kind *k = find_kind(w, w->operands[0]);
     if (k == NULL)
         return CLI_USAGE;
     if (!args_number(w, "seed", 0, INT64_MAX, &seed))

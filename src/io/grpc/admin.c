@@ -14,7 +14,7 @@
 /* ---- InspectDlq ---- */
 
 /* The answer as it grows: entries = 1, written by hand since their headers are spliced. */
-struct listing {
+struct rpc_listing {
     const struct rpc_queue *queue;
     struct buf out;
     size_t max_bytes;
@@ -33,7 +33,7 @@ static int32_t reason_of(enum hb_dead_reason reason)
 
 static void list_one(void *ctx, const struct hb_dead *d)
 {
-    struct listing *l = ctx;
+    struct rpc_listing *l = ctx;
     char id[IDS_BYTES];
     size_t n_id = ids_print(l->queue->service.instance, d->id, id), n_details = strlen(d->details);
     uint64_t reason = (uint64_t)reason_of(d->reason), age_ms = (uint64_t)(d->age_ns / MONO_MS);
@@ -65,7 +65,7 @@ void rpc_inspect_dlq(struct rpc_call *c, const ProtobufCMessage *m)
 {
     const HarbingerRpc__InspectDlqRequest *r = (const HarbingerRpc__InspectDlqRequest *)m;
     struct rpc_server *s = c->conn->server;
-    struct listing l = {.queue = c->queue, .max_bytes = s->options.max_message_bytes - 16};
+    struct rpc_listing l = {.queue = c->queue, .max_bytes = s->options.max_message_bytes - 16};
     size_t limit = r->limit <= 0 ? LIST_DEFAULT : r->limit > LIST_MAX ? LIST_MAX : (size_t)r->limit;
     hb_broker_dead(c->queue->service.broker, r->offset > 0 ? (size_t)r->offset : 0, limit,
                    rpc_now(s), list_one, &l);

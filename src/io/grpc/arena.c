@@ -8,14 +8,14 @@
 #define FIRST_BYTES (16 << 10)
 #define MOST_BYTES  (64 << 20) /* two bytes of a request can ask for a hundred */
 
-struct block {
-    struct block *next;
+struct arena_block {
+    struct arena_block *next;
     alignas(max_align_t) unsigned char bytes[];
 };
 
 struct arena {
     ProtobufCAllocator allocator;
-    struct block *extra;
+    struct arena_block *extra;
     size_t extra_bytes;
     size_t used;
     alignas(max_align_t) unsigned char first[FIRST_BYTES];
@@ -33,7 +33,7 @@ static void *take(void *ctx, size_t n)
         a->used += rounded;
         return p;
     }
-    struct block *b = n <= MOST_BYTES - a->extra_bytes ? malloc(sizeof *b + n) : NULL;
+    struct arena_block *b = n <= MOST_BYTES - a->extra_bytes ? malloc(sizeof *b + n) : NULL;
     if (b == NULL)
         return NULL;
     a->extra_bytes += n;
@@ -65,7 +65,7 @@ ProtobufCAllocator *arena_allocator(struct arena *a)
 void arena_reset(struct arena *a)
 {
     while (a->extra != NULL) {
-        struct block *next = a->extra->next;
+        struct arena_block *next = a->extra->next;
         free(a->extra);
         a->extra = next;
     }

@@ -6,10 +6,10 @@
  * An error before any message of ours is sent as trailers alone. Whatever is wrong with a request
  * is found when its headers are complete; what comes after a decision is read and dropped.
  */
+#include "base/num.h"
 #include "io/grpc/arena.h"
 #include "io/grpc/rpc_internal.h"
 #include "io/os/timer.h"
-#include "base/num.h"
 
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,9 +1,9 @@
 #include "io/grpc/grpc.h"
 
+#include "base/bytes.h"
 #include "base/err.h"
 #include "base/num.h"
 #include "base/text.h"
-#include "base/bytes.h"
 
 #include <stdio.h>
 #include <string.h>

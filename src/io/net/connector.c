@@ -15,7 +15,7 @@
 #include <unistd.h>
 
 /* A question to the resolver outlives who asked it. */
-struct question {
+struct connector_question {
     struct connector *connector; /* NULL: given up */
 };
 
@@ -23,7 +23,7 @@ struct connector {
     struct connector_options o;
     size_t host; /* the one that is tried */
     struct evutil_addrinfo *addresses, *address;
-    struct question *question;
+    struct connector_question *question;
     int fd;
     struct event *event;  /* the socket is connected, has failed or has timed out */
     struct event *resume; /* continues from the loop: at the start, and after a lookup */
@@ -181,7 +181,7 @@ static void try_addresses(struct connector *c)
  * from the loop, so that `done` may free the resolver. */
 static void on_resolved(int r, struct evutil_addrinfo *addresses, void *ctx)
 {
-    struct question *q = ctx;
+    struct connector_question *q = ctx;
     struct connector *c = q->connector;
     free(q);
     if (c == NULL) {
@@ -212,7 +212,7 @@ static void try_host(struct connector *c)
     c->addresses = NULL;
     hints.ai_flags = EVUTIL_AI_NUMERICSERV;
     struct evdns_base *dns = c->o.resolver(c->o.ctx);
-    struct question *q = malloc(sizeof *q);
+    struct connector_question *q = malloc(sizeof *q);
     if (q == NULL || dns == NULL) {
         free(q);
         note_failure(c, CONNECTOR_NO_RESOLVER, "no resolver");

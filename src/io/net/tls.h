@@ -12,8 +12,8 @@
 #include "base/err.h"
 
 #include <openssl/ssl.h>
-#include <stdbool.h>
 #include <openssl/x509v3.h>
+#include <stdbool.h>
 
 /* ---- the end that is connected to ---- */
 

@@ -1,7 +1,7 @@
 #include "io/net/tls_setup.h"
 
-#include "base/err.h"
 #include "base/compiler.h"
+#include "base/err.h"
 
 #include <arpa/inet.h>
 #include <openssl/err.h>

@@ -1,8 +1,8 @@
 #include "io/os/spool.h"
 
+#include "base/num.h"
 #include "io/os/clock.h"
 #include "io/os/thread.h"
-#include "base/num.h"
 
 #include <pthread.h>
 #include <stdlib.h>

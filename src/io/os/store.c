@@ -12,7 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-struct names {
+struct store_names {
     char path[PATH_MAX], prev[PATH_MAX], tmp[PATH_MAX], prev_tmp[PATH_MAX];
 };
 
@@ -21,7 +21,7 @@ static int fail(struct err *err, const char *path, const char *step)
     return err_set(err, ERR_SYSTEM, "%s: %s: %s", path, step, strerror(errno));
 }
 
-static int names_init(struct names *n, const char *path, struct err *err)
+static int names_init(struct store_names *n, const char *path, struct err *err)
 {
     size_t length = strlen(path);
     if (length == 0 || length + sizeof ".prev.tmp" > PATH_MAX) {
@@ -86,7 +86,7 @@ static int write_tmp(const char *tmp, const void *bytes, size_t n, struct err *e
 
 /* Gives the current content a second name, then lets that replace the rollback copy: PATH stays in
  * place throughout. On a file system without hard links the older rollback copy stays. */
-static int keep_previous(const struct names *n, struct err *err)
+static int keep_previous(const struct store_names *n, struct err *err)
 {
     if (unlink(n->prev_tmp) < 0 && errno != ENOENT)
         return fail(err, n->prev_tmp, "cannot remove the left-over");
@@ -116,7 +116,7 @@ static int sync_directory_of(const char *path, struct err *err)
     return r;
 }
 
-static int save(const struct names *n, const void *bytes, size_t n_bytes, struct err *err)
+static int save(const struct store_names *n, const void *bytes, size_t n_bytes, struct err *err)
 {
     int r = check_replaceable(n->path, err);
     if (r == 0)
@@ -162,7 +162,7 @@ static int lock_current(const char *path)
 
 int store_save(const char *path, const void *bytes, size_t n, struct err *err)
 {
-    struct names names;
+    struct store_names names;
     int r = names_init(&names, path, err);
     if (r < 0)
         return r;
@@ -232,7 +232,7 @@ static int offer(const char *path, store_take_fn take, void *ctx, struct err *er
 
 void store_load(const char *path, store_take_fn take, void *ctx, struct store_loaded *out)
 {
-    struct names names;
+    struct store_names names;
     struct err err = {0}, prev_err = {0};
     *out = (struct store_loaded){.source = STORE_REFUSED};
     int r = names_init(&names, path, &err);

@@ -77,7 +77,7 @@ static void take_limits(struct sim_options *o, const struct conf *c)
 
 enum { SETTINGS_MAX = 512 };
 
-struct settings {
+struct daemon_arm_settings {
     struct conf *conf;
     struct text later[SETTINGS_MAX]; /* the simulator's own, which override the configuration */
     size_t n_later;
@@ -104,7 +104,7 @@ static bool is_for_simulator(struct text name)
            text_is(name, "broker.lease");
 }
 
-static int take_list(struct settings *s, struct text list, char separator, struct err *e)
+static int take_list(struct daemon_arm_settings *s, struct text list, char separator, struct err *e)
 {
     while (list.n > 0) {
         struct text setting = text_cut(&list, separator), value = setting;
@@ -123,7 +123,7 @@ static int take_list(struct settings *s, struct text list, char separator, struc
 static int apply(struct sim_options *o, struct conf *c, const char *settings, const char *spec,
                  struct err *e)
 {
-    struct settings s = {.conf = c};
+    struct daemon_arm_settings s = {.conf = c};
     struct conf_errors errors = {0};
     if (take_list(&s, text_of(settings), ',', e) < 0 ||
         take_list(&s, text_of(spec + strlen(DAEMON_ARM)), ':', e) < 0)

@@ -7,29 +7,29 @@
 #include <stdio.h>
 #include <string.h>
 
-struct reader {
+struct experiment_reader {
     struct lab_experiment *x;
     const char *path;
     struct err *e;
 };
 
 /* An entry of the file is one value, or a mapping whose pairs are taken one by one. */
-struct entry {
+struct experiment_entry {
     const char *key;
-    int (*take)(struct reader *r, yaml_node_t *value);
-    int (*take_pair)(struct reader *r, yaml_node_t *key, yaml_node_t *value, void *ctx);
+    int (*take)(struct experiment_reader *r, yaml_node_t *value);
+    int (*take_pair)(struct experiment_reader *r, yaml_node_t *key, yaml_node_t *value, void *ctx);
 };
 
 /* ---- nodes ---- */
 
-static int fail(const struct reader *r, const yaml_node_t *n, const char *what)
+static int fail(const struct experiment_reader *r, const yaml_node_t *n, const char *what)
 {
     err_set(r->e, ERR_CONFIG, "%s:%zu:%zu: %s", r->path, n->start_mark.line + 1,
             n->start_mark.column + 1, what);
     return ERR_CONFIG;
 }
 
-static yaml_node_t *node(const struct reader *r, int i)
+static yaml_node_t *node(const struct experiment_reader *r, int i)
 {
     return yaml_document_get_node(&r->x->document, i);
 }
@@ -43,13 +43,13 @@ static const char *text_in(const yaml_node_t *n)
     return (const char *)n->data.scalar.value;
 }
 
-static int take_text(const struct reader *r, const yaml_node_t *n, const char **out)
+static int take_text(const struct experiment_reader *r, const yaml_node_t *n, const char **out)
 {
     *out = text_in(n);
     return *out != NULL && **out != '\0' ? 0 : fail(r, n, "a text is expected");
 }
 
-static int take_number(const struct reader *r, const yaml_node_t *n, double *out)
+static int take_number(const struct experiment_reader *r, const yaml_node_t *n, double *out)
 {
     const char *text = text_in(n);
     if (text == NULL || num_parse_double(text, strlen(text), out) < 0)
@@ -57,7 +57,8 @@ static int take_number(const struct reader *r, const yaml_node_t *n, double *out
     return 0;
 }
 
-static int take_whole(const struct reader *r, const yaml_node_t *n, uint64_t max, uint64_t *out)
+static int take_whole(const struct experiment_reader *r, const yaml_node_t *n, uint64_t max,
+                      uint64_t *out)
 {
     const char *text = text_in(n);
     if (text == NULL || num_parse_u64(text, strlen(text), out) < 0 || *out > max)
@@ -65,8 +66,9 @@ static int take_whole(const struct reader *r, const yaml_node_t *n, uint64_t max
     return 0;
 }
 
-static int each_item(struct reader *r, yaml_node_t *n, unsigned max,
-                     int (*take)(struct reader *r, yaml_node_t *item, void *ctx), void *ctx)
+static int each_item(struct experiment_reader *r, yaml_node_t *n, unsigned max,
+                     int (*take)(struct experiment_reader *r, yaml_node_t *item, void *ctx),
+                     void *ctx)
 {
     if (n->type != YAML_SEQUENCE_NODE || n->data.sequence.items.start == n->data.sequence.items.top)
         return fail(r, n, "a list is expected");
@@ -79,8 +81,9 @@ static int each_item(struct reader *r, yaml_node_t *n, unsigned max,
     return code;
 }
 
-static int each_pair(struct reader *r, yaml_node_t *n,
-                     int (*take)(struct reader *r, yaml_node_t *key, yaml_node_t *value, void *ctx),
+static int each_pair(struct experiment_reader *r, yaml_node_t *n,
+                     int (*take)(struct experiment_reader *r, yaml_node_t *key, yaml_node_t *value,
+                                 void *ctx),
                      void *ctx)
 {
     if (n->type != YAML_MAPPING_NODE)
@@ -97,24 +100,24 @@ static int each_pair(struct reader *r, yaml_node_t *n,
 
 /* ---- the sections ---- */
 
-static int take_name(struct reader *r, yaml_node_t *value)
+static int take_name(struct experiment_reader *r, yaml_node_t *value)
 {
     return take_text(r, value, &r->x->name);
 }
 
-static int take_trace(struct reader *r, yaml_node_t *value)
+static int take_trace(struct experiment_reader *r, yaml_node_t *value)
 {
     return take_text(r, value, &r->x->trace);
 }
 
-static int take_measured(struct reader *r, yaml_node_t *value)
+static int take_measured(struct experiment_reader *r, yaml_node_t *value)
 {
     const char *text = text_in(value);
     r->x->measured = text != NULL && strcmp(text, "true") == 0;
     return r->x->measured ? 0 : fail(r, value, "true is expected");
 }
 
-static int take_unit(struct reader *r, yaml_node_t *value)
+static int take_unit(struct experiment_reader *r, yaml_node_t *value)
 {
     const char *text = text_in(value);
     if (text == NULL || (strcmp(text, "seed") != 0 && strcmp(text, "window") != 0))
@@ -123,18 +126,18 @@ static int take_unit(struct reader *r, yaml_node_t *value)
     return 0;
 }
 
-static int add_seed(struct reader *r, yaml_node_t *item, void *ctx)
+static int add_seed(struct experiment_reader *r, yaml_node_t *item, void *ctx)
 {
     return take_whole(r, item, INT64_MAX, &r->x->seeds[r->x->n_seeds++]);
 }
 
-static int take_seeds(struct reader *r, yaml_node_t *value)
+static int take_seeds(struct experiment_reader *r, yaml_node_t *value)
 {
     r->x->n_seeds = 0;
     return each_item(r, value, LAB_SEEDS_MAX, add_seed, NULL);
 }
 
-static int add_load(struct reader *r, yaml_node_t *item, void *ctx)
+static int add_load(struct experiment_reader *r, yaml_node_t *item, void *ctx)
 {
     double *load = &r->x->loads[r->x->n_loads++];
     if (take_number(r, item, load) < 0)
@@ -142,13 +145,13 @@ static int add_load(struct reader *r, yaml_node_t *item, void *ctx)
     return *load > 0 && *load <= 10 ? 0 : fail(r, item, "a load is above 0 and at most 10");
 }
 
-static int take_loads(struct reader *r, yaml_node_t *value)
+static int take_loads(struct experiment_reader *r, yaml_node_t *value)
 {
     r->x->n_loads = 0;
     return each_item(r, value, SIMULATE_LIST_MAX, add_load, NULL);
 }
 
-static int take_workers(struct reader *r, yaml_node_t *value)
+static int take_workers(struct experiment_reader *r, yaml_node_t *value)
 {
     uint64_t n;
     if (take_whole(r, value, 1000000, &n) < 0)
@@ -157,12 +160,12 @@ static int take_workers(struct reader *r, yaml_node_t *value)
     return 0;
 }
 
-static int take_history(struct reader *r, yaml_node_t *value)
+static int take_history(struct experiment_reader *r, yaml_node_t *value)
 {
     return take_number(r, value, &r->x->split.history);
 }
 
-static int take_windows(struct reader *r, yaml_node_t *value)
+static int take_windows(struct experiment_reader *r, yaml_node_t *value)
 {
     uint64_t n;
     if (take_whole(r, value, SIM_WINDOWS_MAX, &n) < 0)
@@ -171,7 +174,7 @@ static int take_windows(struct reader *r, yaml_node_t *value)
     return 0;
 }
 
-static int take_split(struct reader *r, yaml_node_t *value)
+static int take_split(struct experiment_reader *r, yaml_node_t *value)
 {
     const char *text = text_in(value);
     if (text == NULL || (strcmp(text, "rows") != 0 && strcmp(text, "time") != 0))
@@ -180,7 +183,7 @@ static int take_split(struct reader *r, yaml_node_t *value)
     return 0;
 }
 
-static int set_option(struct reader *r, yaml_node_t *key, yaml_node_t *value, void *ctx)
+static int set_option(struct experiment_reader *r, yaml_node_t *key, yaml_node_t *value, void *ctx)
 {
     struct err e;
     const char *text = text_in(value);
@@ -191,7 +194,7 @@ static int set_option(struct reader *r, yaml_node_t *key, yaml_node_t *value, vo
     return 0;
 }
 
-static int map_key(struct reader *r, yaml_node_t *key, yaml_node_t *value, void *ctx)
+static int map_key(struct experiment_reader *r, yaml_node_t *key, yaml_node_t *value, void *ctx)
 {
     uint64_t level;
     if (take_whole(r, value, HB_LEVELS_MAX - 1, &level) < 0)
@@ -200,7 +203,7 @@ static int map_key(struct reader *r, yaml_node_t *key, yaml_node_t *value, void 
     return code < 0 ? fail(r, key, "this is not a valid key") : 0;
 }
 
-static int add_to_group(struct reader *r, yaml_node_t *item, void *ctx)
+static int add_to_group(struct experiment_reader *r, yaml_node_t *item, void *ctx)
 {
     const char *text = text_in(item);
     if (text == NULL || simulate_keys_group(&r->x->keys, ctx, text_of(text)) < 0)
@@ -208,7 +211,7 @@ static int add_to_group(struct reader *r, yaml_node_t *item, void *ctx)
     return 0;
 }
 
-static int add_group(struct reader *r, yaml_node_t *key, yaml_node_t *value, void *ctx)
+static int add_group(struct experiment_reader *r, yaml_node_t *key, yaml_node_t *value, void *ctx)
 {
     char name[SIMULATE_GROUP_BYTES];
     if (strlen(text_in(key)) >= sizeof name)
@@ -217,7 +220,8 @@ static int add_group(struct reader *r, yaml_node_t *key, yaml_node_t *value, voi
     return each_item(r, value, 1000, add_to_group, name);
 }
 
-static int set_interval(struct reader *r, yaml_node_t *key, yaml_node_t *value, void *ctx)
+static int set_interval(struct experiment_reader *r, yaml_node_t *key, yaml_node_t *value,
+                        void *ctx)
 {
     struct stats_bootstrap *b = &r->x->bootstrap;
     const char *name = text_in(key);
@@ -262,7 +266,7 @@ static const struct {
     {"band", STATS_BAND},
 };
 
-static int set_metric(struct reader *r, yaml_node_t *value, struct lab_criterion *c)
+static int set_metric(struct experiment_reader *r, yaml_node_t *value, struct lab_criterion *c)
 {
     const char *text = text_in(value);
     for (size_t i = 0; text != NULL && i < ARRAY_SIZE(metrics); i++)
@@ -275,7 +279,8 @@ static int set_metric(struct reader *r, yaml_node_t *value, struct lab_criterion
                 "one of mean, p50, p95, p99, mean_wait, max_wait, mean_slowdown is expected");
 }
 
-static int set_criterion(struct reader *r, yaml_node_t *key, yaml_node_t *value, void *ctx)
+static int set_criterion(struct experiment_reader *r, yaml_node_t *key, yaml_node_t *value,
+                         void *ctx)
 {
     struct lab_criterion *c = ctx;
     const char *name = text_in(key);
@@ -304,7 +309,8 @@ static int set_criterion(struct reader *r, yaml_node_t *key, yaml_node_t *value,
                 "limit_ms is expected");
 }
 
-static int add_criterion(struct reader *r, yaml_node_t *key, yaml_node_t *value, void *ctx)
+static int add_criterion(struct experiment_reader *r, yaml_node_t *key, yaml_node_t *value,
+                         void *ctx)
 {
     struct lab_experiment *x = r->x;
     struct sim_options o = x->options;
@@ -322,7 +328,7 @@ static int add_criterion(struct reader *r, yaml_node_t *key, yaml_node_t *value,
     return 0;
 }
 
-static int add_to_gate(struct reader *r, yaml_node_t *item, void *ctx)
+static int add_to_gate(struct experiment_reader *r, yaml_node_t *item, void *ctx)
 {
     struct lab_gate *g = ctx;
     const char *name = text_in(item);
@@ -334,7 +340,7 @@ static int add_to_gate(struct reader *r, yaml_node_t *item, void *ctx)
     return fail(r, item, "there is no such criterion above");
 }
 
-static int add_gate(struct reader *r, yaml_node_t *key, yaml_node_t *value, void *ctx)
+static int add_gate(struct experiment_reader *r, yaml_node_t *key, yaml_node_t *value, void *ctx)
 {
     if (r->x->n_gates == LAB_GATES_MAX)
         return fail(r, key, "there are too many gates");
@@ -343,7 +349,7 @@ static int add_gate(struct reader *r, yaml_node_t *key, yaml_node_t *value, void
     return each_item(r, value, LAB_CRITERIA_MAX, add_to_gate, g);
 }
 
-static int add_variant(struct reader *r, yaml_node_t *item, void *ctx)
+static int add_variant(struct experiment_reader *r, yaml_node_t *item, void *ctx)
 {
     struct sim_options o = r->x->options;
     struct err e;
@@ -358,14 +364,14 @@ static int add_variant(struct reader *r, yaml_node_t *item, void *ctx)
     return 0;
 }
 
-static int add_option(struct reader *r, yaml_node_t *key, yaml_node_t *value, void *ctx)
+static int add_option(struct experiment_reader *r, yaml_node_t *key, yaml_node_t *value, void *ctx)
 {
     return each_item(r, value, LAB_VARIANTS_MAX, add_variant, key->data.scalar.value);
 }
 
 /* ---- the file ---- */
 
-static const struct entry entries[] = {
+static const struct experiment_entry entries[] = {
     {"name", take_name},
     {"trace", take_trace},
     {"seeds", take_seeds},
@@ -385,7 +391,7 @@ static const struct entry entries[] = {
     {"measured", take_measured},
 };
 
-static int take_entry(struct reader *r, yaml_node_t *key, yaml_node_t *value, void *ctx)
+static int take_entry(struct experiment_reader *r, yaml_node_t *key, yaml_node_t *value, void *ctx)
 {
     for (size_t i = 0; i < ARRAY_SIZE(entries); i++)
         if (strcmp(entries[i].key, text_in(key)) == 0)
@@ -394,7 +400,7 @@ static int take_entry(struct reader *r, yaml_node_t *key, yaml_node_t *value, vo
     return fail(r, key, "an experiment has no such entry");
 }
 
-static int check(const struct reader *r)
+static int check(const struct experiment_reader *r)
 {
     const struct lab_experiment *x = r->x;
     if (x->n_criteria == 0)
@@ -413,7 +419,7 @@ static int check(const struct reader *r)
     return 0;
 }
 
-static int load(struct reader *r, FILE *f)
+static int load(struct experiment_reader *r, FILE *f)
 {
     yaml_parser_t parser;
     if (yaml_parser_initialize(&parser) == 0)
@@ -431,7 +437,7 @@ static int load(struct reader *r, FILE *f)
 
 int lab_experiment_read(struct lab_experiment *x, const char *path, struct err *e)
 {
-    struct reader r = {x, path, e};
+    struct experiment_reader r = {x, path, e};
     *x = (struct lab_experiment){
         .name = path,
         .seeds = {1},

@@ -36,7 +36,7 @@ struct row {
     mono_t duration;
 };
 
-struct table {
+struct measured_table {
     const char *path;
     const struct simulate_keys *keys;
     unsigned n_windows;
@@ -58,7 +58,7 @@ static unsigned split(char *line, char *fields[FIELDS_MAX])
     return n;
 }
 
-static int take_header(struct table *t, char *line, struct err *e)
+static int take_header(struct measured_table *t, char *line, struct err *e)
 {
     char *fields[FIELDS_MAX];
     unsigned n = split(line, fields);
@@ -73,7 +73,7 @@ static int take_header(struct table *t, char *line, struct err *e)
     return 0;
 }
 
-static int take_values(struct table *t, char *const *fields, struct row *r)
+static int take_values(struct measured_table *t, char *const *fields, struct row *r)
 {
     struct text texts[N_COLUMNS];
     uint32_t type;
@@ -97,7 +97,7 @@ static int take_values(struct table *t, char *const *fields, struct row *r)
     return 0;
 }
 
-static int take_row(struct table *t, char *line, struct err *e)
+static int take_row(struct measured_table *t, char *line, struct err *e)
 {
     char *fields[FIELDS_MAX];
     unsigned n = split(line, fields);
@@ -115,7 +115,7 @@ static int take_row(struct table *t, char *line, struct err *e)
     return 0;
 }
 
-static int read_table(struct table *t, FILE *f, struct err *e)
+static int read_table(struct measured_table *t, FILE *f, struct err *e)
 {
     char line[4096]; /* the rest of a longer line is refused as a row of its own */
     int code = fgets(line, sizeof line, f) != NULL
@@ -131,7 +131,7 @@ static int read_table(struct table *t, FILE *f, struct err *e)
 /* ---- figures ---- */
 
 /* Short, medium and long are a third of the messages each, by what they were planned to cost. */
-static int find_classes(const struct table *t, double bounds[SIM_CLASSES - 1])
+static int find_classes(const struct measured_table *t, double bounds[SIM_CLASSES - 1])
 {
     double *ms = reallocarray(NULL, t->n, sizeof *ms);
     if (ms == NULL)
@@ -145,7 +145,7 @@ static int find_classes(const struct table *t, double bounds[SIM_CLASSES - 1])
     return 0;
 }
 
-static void describe(const struct table *t, const double bounds[SIM_CLASSES - 1],
+static void describe(const struct measured_table *t, const double bounds[SIM_CLASSES - 1],
                      struct sim_plan_info *info)
 {
     assert(t->rows != NULL && t->n > 0);
@@ -161,7 +161,7 @@ static void describe(const struct table *t, const double bounds[SIM_CLASSES - 1]
 }
 
 /* The run's length and the workers' part in it, as a simulated run has them. */
-static void measure_use(const struct table *t, double work_us, struct sim_result *out)
+static void measure_use(const struct measured_table *t, double work_us, struct sim_result *out)
 {
     for (size_t i = 0; i < t->n; i++) {
         mono_t ended_at = t->rows[i].ended_at - t->rows->submitted_at;
@@ -171,7 +171,7 @@ static void measure_use(const struct table *t, double work_us, struct sim_result
         out->utilisation = work_us * (double)MONO_US / ((double)out->ended_at * t->workers);
 }
 
-static void measure_rows(const struct table *t, const double bounds[SIM_CLASSES - 1],
+static void measure_rows(const struct measured_table *t, const double bounds[SIM_CLASSES - 1],
                          struct measure *m)
 {
     for (size_t i = 0; i < t->n; i++) {
@@ -189,8 +189,8 @@ static void measure_rows(const struct table *t, const double bounds[SIM_CLASSES 
     }
 }
 
-static int figures_of(const struct table *t, struct sim_result *out, struct sim_plan_info *info,
-                      struct err *e)
+static int figures_of(const struct measured_table *t, struct sim_result *out,
+                      struct sim_plan_info *info, struct err *e)
 {
     struct measure m = {0};
     double bounds[SIM_CLASSES - 1];
@@ -215,10 +215,10 @@ int lab_read_run(const char *folder, const struct lab_experiment *x, struct sim_
 {
     char path[4096];
     snprintf(path, sizeof path, "%s/messages.tsv", folder);
-    struct table t = {.path = path,
-                      .keys = &x->keys,
-                      .n_windows = x->by_window ? x->split.windows : PHASES,
-                      .workers = x->options.workers};
+    struct measured_table t = {.path = path,
+                               .keys = &x->keys,
+                               .n_windows = x->by_window ? x->split.windows : PHASES,
+                               .workers = x->options.workers};
     FILE *f = fopen(path, "re");
     if (f == NULL)
         return err_set(e, ERR_SYSTEM, "%s: %s", path, strerror(errno));

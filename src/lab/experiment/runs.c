@@ -95,7 +95,7 @@ void simulate_fini(struct simulate *s)
 
 /* A simulation that uses less memory than one per core is still a simulation: so threads, as many
  * as cores, each with a reader and a core of its own. They share the plan, which nobody changes. */
-struct crew {
+struct simulate_crew {
     struct simulate *s;
     pthread_mutex_t lock;
     pthread_cond_t changed;
@@ -103,14 +103,14 @@ struct crew {
     atomic_bool stop;
 };
 
-struct member {
-    struct crew *crew;
+struct simulate_member {
+    struct simulate_crew *crew;
     struct simulate_run *run;
 };
 
 static int map(void *ctx, struct text key)
 {
-    const struct member *m = ctx;
+    const struct simulate_member *m = ctx;
     const struct simulate_keys *k = m->run->all->keys;
     if (m->run->conf != NULL)
         return conf_static_level(m->run->conf, key.p, key.n);
@@ -125,7 +125,7 @@ static bool has_limits(const struct simulate_run *r)
 
 static uint32_t limit(void *ctx, size_t i, struct text *kind)
 {
-    const struct member *m = ctx;
+    const struct simulate_member *m = ctx;
     const struct conf_label *row = &m->run->conf->max_running.v[i];
     *kind = text_of(row->label);
     return row->level;
@@ -133,7 +133,7 @@ static uint32_t limit(void *ctx, size_t i, struct text *kind)
 
 static unsigned group(void *ctx, struct text key)
 {
-    const struct member *m = ctx;
+    const struct simulate_member *m = ctx;
     const struct simulate_keys *k = m->run->all->keys;
     uint32_t i = names_find(&k->grouped, key);
     return i != UINT32_MAX ? k->groups[i] : 0;
@@ -141,18 +141,18 @@ static unsigned group(void *ctx, struct text key)
 
 static void decided(void *ctx, const struct sim_decision *d)
 {
-    const struct member *m = ctx;
+    const struct simulate_member *m = ctx;
     m->run->all->decided(m->run->all->log, d);
 }
 
 static bool progress(void *ctx, uint64_t n_done)
 {
-    struct member *m = ctx;
+    struct simulate_member *m = ctx;
     atomic_store_explicit(&m->run->n_done, n_done, memory_order_relaxed);
     return !atomic_load_explicit(&m->crew->stop, memory_order_relaxed);
 }
 
-static void make_run(struct member *m)
+static void make_run(struct simulate_member *m)
 {
     struct simulate_run *r = m->run;
     struct simulate_source source;
@@ -176,10 +176,10 @@ static void make_run(struct member *m)
 
 static void *work(void *arg)
 {
-    struct crew *c = arg;
+    struct simulate_crew *c = arg;
     pthread_mutex_lock(&c->lock);
     while (c->next < c->s->n_runs && !c->stop) {
-        struct member m = {c, &c->s->runs[c->next++]};
+        struct simulate_member m = {c, &c->s->runs[c->next++]};
         pthread_mutex_unlock(&c->lock);
         make_run(&m);
         pthread_mutex_lock(&c->lock);
@@ -197,7 +197,7 @@ static double now_s(void)
     return (double)clock_now() / (double)MONO_S;
 }
 
-static void tell_progress(const struct crew *c, double since)
+static void tell_progress(const struct simulate_crew *c, double since)
 {
     const struct simulate *s = c->s;
     uint64_t done = 0, all = s->n_runs * s->info.n_evaluation;
@@ -211,7 +211,7 @@ static void tell_progress(const struct crew *c, double since)
 }
 
 /* Until all that have begun are done. The lock is held. */
-static void wait_for_all(struct crew *c)
+static void wait_for_all(struct simulate_crew *c)
 {
     double since = now_s();
     while (c->stop ? c->n_ended < c->next : c->n_ended < c->s->n_runs) {
@@ -242,7 +242,7 @@ static int first_failure(const struct simulate *s, struct err *e)
 
 int simulate_run_all(struct simulate *s, struct err *e)
 {
-    struct crew c = {
+    struct simulate_crew c = {
         .s = s, .lock = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER};
     unsigned n = minimum(s->n_threads, s->n_runs), n_begun = 0;
     pthread_t *threads = calloc(n, sizeof *threads);

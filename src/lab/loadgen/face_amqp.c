@@ -1,10 +1,10 @@
 /* RabbitMQ, and Harbinger's AMQP proxy, with librabbitmq's blocking client: nothing of what is measured
  * takes part. */
+#include "base/array.h"
 #include "io/amqp/uri.h"
 #include "io/os/clock.h"
 #include "lab/loadgen/face.h"
 #include "lab/loadgen/worker.h"
-#include "base/array.h"
 
 #define HARBINGER_REPORTS "lab.prodflow.reports"
 #include <harbinger_report.h>
@@ -22,7 +22,7 @@
 
 enum { HEADERS_MAX = 8, SILENT_S = 120 };
 
-struct link {
+struct face_amqp_link {
     amqp_connection_state_t c;
     const char *queue;
     /* Of a producer: messages sent and confirmed; which of them were, from 1 on. */
@@ -93,7 +93,7 @@ static amqp_connection_state_t connect_to(const char *uri, struct err *e)
 
 static void *open_link(const struct face_options *o, const char *producer, struct err *e)
 {
-    struct link *l = calloc(1, sizeof *l);
+    struct face_amqp_link *l = calloc(1, sizeof *l);
     if (l == NULL) {
         err_set(e, ERR_NOMEM, "no memory for a producer");
         return NULL;
@@ -110,7 +110,7 @@ static void *open_link(const struct face_options *o, const char *producer, struc
     return NULL;
 }
 
-static void confirm(struct link *l, uint64_t tag)
+static void confirm(struct face_amqp_link *l, uint64_t tag)
 {
     if (tag == 0 || tag > l->n_sent || l->confirmed[tag])
         return;
@@ -119,7 +119,7 @@ static void confirm(struct link *l, uint64_t tag)
 }
 
 /* Takes a confirm if one comes within `wait`: 1, 0 if none came, or negative with *e. */
-static int take_confirm(struct link *l, struct timeval wait, struct err *e)
+static int take_confirm(struct face_amqp_link *l, struct timeval wait, struct err *e)
 {
     amqp_frame_t frame;
     amqp_maybe_release_buffers(l->c);
@@ -162,7 +162,7 @@ static amqp_basic_properties_t properties(const struct face_message *m, amqp_tab
 /* The confirm is taken later: RabbitMQ may need some milliseconds, in which the next message is due. */
 static int send_one(void *link, const struct face_message *m, struct err *e)
 {
-    struct link *l = link;
+    struct face_amqp_link *l = link;
     amqp_table_entry_t entries[HEADERS_MAX];
     amqp_basic_properties_t p = properties(m, entries);
     if (array_reserve(&l->confirmed, &l->room, l->n_sent + 2, sizeof *l->confirmed) < 0)
@@ -180,7 +180,7 @@ static int send_one(void *link, const struct face_message *m, struct err *e)
 
 static int close_link(void *link, struct err *e)
 {
-    struct link *l = link;
+    struct face_amqp_link *l = link;
     int code = 1;
     while (code > 0 && l->n_confirmed < l->n_sent)
         code = take_confirm(l, (struct timeval){SILENT_S, 0}, e);
@@ -202,7 +202,7 @@ struct hand {
     struct worker_attempt attempt;
 };
 
-struct consumer {
+struct face_amqp_consumer {
     const struct face_options *o;
     struct worker *worker;
     amqp_connection_state_t work;
@@ -211,7 +211,8 @@ struct consumer {
 };
 
 /* A failed job goes behind all others of its priority; publish and ack are taken in their order. */
-static int settle(const struct consumer *c, const amqp_envelope_t *job, bool done, struct err *e)
+static int settle(const struct face_amqp_consumer *c, const amqp_envelope_t *job, bool done,
+                  struct err *e)
 {
     int status = AMQP_STATUS_OK;
     if (!done && c->o->requeues) {
@@ -228,7 +229,7 @@ static int settle(const struct consumer *c, const amqp_envelope_t *job, bool don
 }
 
 /* Waits for a delivery. */
-static int begin_job(const struct consumer *c, struct err *e)
+static int begin_job(const struct face_amqp_consumer *c, struct err *e)
 {
     amqp_envelope_t job;
     amqp_maybe_release_buffers(c->work);
@@ -245,7 +246,7 @@ static int begin_job(const struct consumer *c, struct err *e)
 }
 
 /* Reports are whole milliseconds, as the reference's. */
-static int end_job(const struct consumer *c, struct hand *h, struct err *e)
+static int end_job(const struct face_amqp_consumer *c, struct hand *h, struct err *e)
 {
     double ms = 0;
     bool done = worker_end(c->worker, &h->attempt, &ms);
@@ -260,7 +261,7 @@ static int end_job(const struct consumer *c, struct hand *h, struct err *e)
 }
 
 /* NULL: all are idle. */
-static struct hand *first_due(const struct consumer *c)
+static struct hand *first_due(const struct face_amqp_consumer *c)
 {
     struct hand *first = NULL;
     for (struct hand *h = c->hands; h < c->hands + c->o->channels; h++)
@@ -278,7 +279,7 @@ static bool await_input(amqp_connection_state_t c, mono_t at_most)
     return amqp_frames_enqueued(c) || amqp_data_in_buffer(c) || ppoll(&socket, 1, &limit, NULL) > 0;
 }
 
-static int serve_next(const struct consumer *c, struct err *e)
+static int serve_next(const struct face_amqp_consumer *c, struct err *e)
 {
     struct hand *h = first_due(c);
     if (h == NULL)
@@ -289,7 +290,7 @@ static int serve_next(const struct consumer *c, struct err *e)
     return await_input(c->work, left) ? begin_job(c, e) : 0;
 }
 
-static int subscribe(const struct consumer *c, amqp_channel_t channel, struct err *e)
+static int subscribe(const struct face_amqp_consumer *c, amqp_channel_t channel, struct err *e)
 {
     if (channel > 1 && open_channel(c->work, channel, e) < 0)
         return e->code;
@@ -302,7 +303,7 @@ static int subscribe(const struct consumer *c, amqp_channel_t channel, struct er
 }
 
 /* A worker is a process of its own that ends by a signal, so its reporter is never stopped. */
-static int start_reporter(struct consumer *c, struct err *e)
+static int start_reporter(struct face_amqp_consumer *c, struct err *e)
 {
     static struct harbinger_reporter reporter;
     amqp_connection_state_t reports = connect_to(c->o->uri, e);
@@ -316,7 +317,8 @@ static int start_reporter(struct consumer *c, struct err *e)
 static int serve(const struct face_options *o, struct worker *w, struct err *e)
 {
     struct hand hands[FACE_CHANNELS_MAX] = {0};
-    struct consumer c = {.o = o, .worker = w, .work = connect_to(o->uri, e), .hands = hands};
+    struct face_amqp_consumer c = {
+        .o = o, .worker = w, .work = connect_to(o->uri, e), .hands = hands};
     if (c.work == NULL || (o->reports && start_reporter(&c, e) < 0))
         return e->code;
     int code = 0;

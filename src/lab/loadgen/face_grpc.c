@@ -21,7 +21,7 @@ static struct hb_client_options client(const struct face_options *o)
 
 /* ---- producers ---- */
 
-struct link {
+struct face_grpc_link {
     struct hb_producer *producer;
     bool streams;
     int refused; /* the status of the latest message of a stream that was not taken */
@@ -29,13 +29,13 @@ struct link {
 
 static void take_result(void *ctx, int status, const char *id)
 {
-    struct link *l = ctx;
+    struct face_grpc_link *l = ctx;
     l->refused = status != HB_RPC_OK ? status : l->refused;
 }
 
 static int close_link(void *link, struct err *e)
 {
-    struct link *l = link;
+    struct face_grpc_link *l = link;
     struct hb_rpc_error why = {0};
     int code = 0;
     if (l->streams && hb_producer_stream_flush(l->producer, &why) != HB_RPC_OK)
@@ -51,7 +51,7 @@ static void *open_link(const struct face_options *o, const char *producer, struc
 {
     struct hb_client_options options = client(o);
     struct hb_rpc_error why = {0};
-    struct link *l = calloc(1, sizeof *l);
+    struct face_grpc_link *l = calloc(1, sizeof *l);
     if (l == NULL || (l->producer = hb_producer_new(&options)) == NULL) {
         free(l);
         err_set(e, ERR_NOMEM, "no memory for a producer");
@@ -68,7 +68,8 @@ static void *open_link(const struct face_options *o, const char *producer, struc
 }
 
 /* In a stream the answer comes later. */
-static int submit(const struct link *l, const struct hb_outgoing *out, struct hb_rpc_error *why)
+static int submit(const struct face_grpc_link *l, const struct hb_outgoing *out,
+                  struct hb_rpc_error *why)
 {
     if (!l->streams)
         return hb_producer_submit(l->producer, out, NULL, why);

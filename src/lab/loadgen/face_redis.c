@@ -10,7 +10,7 @@
 
 static const char scheme[] = "redis://";
 
-struct link {
+struct face_redis_link {
     redisContext *c;
     const char *queue;
 };
@@ -30,13 +30,13 @@ static int check(const redisContext *c, redisReply *r, struct err *e)
     return code;
 }
 
-static int connect_to(struct link *l, const struct face_options *o, struct err *e)
+static int connect_to(struct face_redis_link *l, const struct face_options *o, struct err *e)
 {
     char host[128];
     int port;
     if (sscanf(o->uri + sizeof scheme - 1, "%127[^:]:%d", host, &port) != 2)
         return err_set(e, ERR_CONFIG, "%s is not of the form %sHOST:PORT", o->uri, scheme);
-    *l = (struct link){redisConnect(host, port), o->queue};
+    *l = (struct face_redis_link){redisConnect(host, port), o->queue};
     if (l->c == NULL)
         return err_set(e, ERR_NOMEM, "no memory for a connection");
     return l->c->err == 0 ? 0 : failed(e, l->c);
@@ -46,7 +46,7 @@ static int connect_to(struct link *l, const struct face_options *o, struct err *
 
 static int close_link(void *link, struct err *e)
 {
-    struct link *l = link;
+    struct face_redis_link *l = link;
     if (l->c != NULL)
         redisFree(l->c);
     free(l);
@@ -55,7 +55,7 @@ static int close_link(void *link, struct err *e)
 
 static void *open_link(const struct face_options *o, const char *producer, struct err *e)
 {
-    struct link *l = calloc(1, sizeof *l);
+    struct face_redis_link *l = calloc(1, sizeof *l);
     if (l == NULL)
         err_set(e, ERR_NOMEM, "no memory for a producer");
     else if (connect_to(l, o, e) < 0) {
@@ -65,7 +65,7 @@ static void *open_link(const struct face_options *o, const char *producer, struc
     return l;
 }
 
-static int push(const struct link *l, const char *body, size_t n, struct err *e)
+static int push(const struct face_redis_link *l, const char *body, size_t n, struct err *e)
 {
     return check(l->c, redisCommand(l->c, "LPUSH %s %b", l->queue, body, n), e);
 }
@@ -78,7 +78,7 @@ static int send_one(void *link, const struct face_message *m, struct err *e)
 /* ---- workers ---- */
 
 /* A failed job goes behind all others before it leaves the list of what is under way. */
-static int serve_one(const struct link *l, struct worker *w, struct err *e)
+static int serve_one(const struct face_redis_link *l, struct worker *w, struct err *e)
 {
     redisReply *job = redisCommand(l->c, "BLMOVE %s %s:working RIGHT LEFT 0", l->queue, l->queue);
     double ms;
@@ -96,7 +96,7 @@ static int serve_one(const struct link *l, struct worker *w, struct err *e)
 
 static int serve(const struct face_options *o, struct worker *w, struct err *e)
 {
-    struct link l = {0};
+    struct face_redis_link l = {0};
     int code = connect_to(&l, o, e);
     if (code == 0)
         (void)ledger_ready(w->ledger);

@@ -33,7 +33,7 @@ static const char usage[] =
 
 enum { SETTINGS_MAX = 64 };
 
-struct words {
+struct live_words {
     struct live_options run;
     struct live_flow_options flow;
     struct live_trace_options trace;
@@ -62,7 +62,7 @@ static int take_level(int levels[PRODFLOW_N_TYPES], struct text text)
     return ERR_INVALID;
 }
 
-static int take_levels(struct words *w, const char *text)
+static int take_levels(struct live_words *w, const char *text)
 {
     int code = 0;
     w->flow.oracle = strcmp(text, "oracle") == 0;
@@ -93,7 +93,7 @@ static int set_field(const struct live_field *f, const char *value)
     return 0;
 }
 
-static int take(struct words *w, const char *name, const char *value)
+static int take(struct live_words *w, const char *name, const char *value)
 {
     const struct live_field fields[] = {
         {"to", &w->run.to.uri},
@@ -130,7 +130,7 @@ static int take(struct words *w, const char *name, const char *value)
     return 0;
 }
 
-static bool take_words(struct words *w, char **words)
+static bool take_words(struct live_words *w, char **words)
 {
     prodflow_options_init(&w->flow.flow, 11);
     w->trace =
@@ -165,7 +165,7 @@ static bool take_words(struct words *w, char **words)
 /* ---- a trace ---- */
 
 /* Its jobs in *out, or, where a snapshot is asked for, that. */
-static int take_trace(const struct words *w, struct live_jobs *out, struct err *e)
+static int take_trace(const struct live_words *w, struct live_jobs *out, struct err *e)
 {
     struct trace_set set;
     struct live_stretch stretch;
@@ -183,7 +183,7 @@ static int take_trace(const struct words *w, struct live_jobs *out, struct err *
 
 /* ---- the run ---- */
 
-static int take_jobs(const struct words *w, struct live_jobs *out, struct err *e)
+static int take_jobs(const struct live_words *w, struct live_jobs *out, struct err *e)
 {
     if (w->trace_path != NULL)
         return take_trace(w, out, e);
@@ -207,7 +207,7 @@ static int run(struct live *l, struct err *e)
 
 int main(int argc, char **argv)
 {
-    struct words w = {0};
+    struct live_words w = {0};
     struct err e = {0};
     prctl(PR_SET_PDEATHSIG, SIGTERM);
     if (!take_words(&w, argv + 1)) {

@@ -24,7 +24,7 @@ enum { LINE_BYTES = 64 << 10, QUEUES_TOLD = 6, FIELD_NAME_BYTES = 2 * RECORDING_
 /* Of several outcomes of a job, the one with the lowest rank counts. */
 enum rank { SUCCEEDED, FAILED, WITHDRAWN, NO_DURATION };
 
-struct outcome {
+struct recorded_outcome {
     uint64_t id; /* hashed */
     int64_t duration_us;
     uint64_t order; /* the rank, and below it the place in the recording */
@@ -32,19 +32,20 @@ struct outcome {
 
 enum { RANK_SHIFT = 56 };
 
-struct reading {
+struct recording_reader {
     struct recording_query *query;
     struct job_table *table;
     struct err *e;
-    struct buf ids;      /* a hashed id for each row of the table */
-    struct buf outcomes; /* of struct outcome; those of all queues, because an outcome names none */
+    struct buf ids; /* a hashed id for each row of the table */
+    struct buf
+        outcomes; /* of struct recorded_outcome; those of all queues, because an outcome names none */
     bool has_match, has_second_match;
     struct recorded_name seen[QUEUES_TOLD + 1]; /* for the error message */
     size_t n_seen;
     struct row_place place;
 };
 
-static int no_memory(const struct reading *r)
+static int no_memory(const struct recording_reader *r)
 {
     return err_set(r->e, ERR_NOMEM, "out of memory after %zu jobs", r->table->n);
 }
@@ -78,15 +79,15 @@ static const struct text member_names[N_MEMBERS] = {
     NAME("size"),  NAME("fields"), NAME("outcome"),  NAME("duration_ms")};
 
 /* Where each value begins; `p` is NULL for a member that is missing. */
-struct line {
+struct recorded_line {
     struct json_scan at[N_MEMBERS];
 };
 
-static bool split(struct text text, struct line *out)
+static bool split(struct text text, struct recorded_line *out)
 {
     struct json_scan s = json_scan_start(text);
     struct text name;
-    *out = (struct line){0};
+    *out = (struct recorded_line){0};
     if (text.p[text.n - 1] != '}' || memchr(text.p, '\0', text.n) != NULL ||
         !json_scan_first_member(&s, &name))
         return false;
@@ -164,7 +165,7 @@ static bool same_queue(const struct recorded_name *a, const struct recorded_name
     return strcmp(a->queue, b->queue) == 0 && strcmp(a->vhost, b->vhost) == 0;
 }
 
-static void note_queue(struct reading *r, const struct recorded_name *name)
+static void note_queue(struct recording_reader *r, const struct recorded_name *name)
 {
     for (size_t i = 0; i < r->n_seen; i++)
         if (same_queue(&r->seen[i], name))
@@ -174,7 +175,7 @@ static void note_queue(struct reading *r, const struct recorded_name *name)
 }
 
 /* Until a queue matches, `seen` lists those that do not. From then on it lists those that do. */
-static bool is_chosen(struct reading *r, const struct recorded_name *name)
+static bool is_chosen(struct recording_reader *r, const struct recorded_name *name)
 {
     struct recording_query *q = r->query;
     bool matches = (q->queue == NULL || strcmp(q->queue, name->queue) == 0) &&
@@ -190,7 +191,7 @@ static bool is_chosen(struct reading *r, const struct recorded_name *name)
     return matches && !r->has_second_match;
 }
 
-static int refuse_choice(const struct reading *r, const char *path)
+static int refuse_choice(const struct recording_reader *r, const char *path)
 {
     char list[400] = "";
     for (size_t i = 0, n = 0; i < r->n_seen && n < sizeof list; i++) {
@@ -208,12 +209,12 @@ static int refuse_choice(const struct reading *r, const char *path)
 
 /* ---- lines ---- */
 
-static int skip(struct reading *r, enum row_reason reason)
+static int skip(struct recording_reader *r, enum row_reason reason)
 {
     return rows_skip(r->query->rows, reason, &r->place, r->e);
 }
 
-static int put(struct reading *r, int column, struct json_scan value)
+static int put(struct recording_reader *r, int column, struct json_scan value)
 {
     char scratch[JSON_SCAN_TEXT_BYTES];
     int code = job_table_put(r->table, r->table->n - 1, column, text_at(value, scratch));
@@ -223,7 +224,7 @@ static int put(struct reading *r, int column, struct json_scan value)
     return code < 0 ? no_memory(r) : 0;
 }
 
-static int put_fields(struct reading *r, struct json_scan s)
+static int put_fields(struct recording_reader *r, struct json_scan s)
 {
     struct text raw;
     char name[FIELD_NAME_BYTES];
@@ -241,7 +242,7 @@ static int put_fields(struct reading *r, struct json_scan s)
     return code;
 }
 
-static int take_arrival(struct reading *r, const struct line *l, uint64_t id)
+static int take_arrival(struct recording_reader *r, const struct recorded_line *l, uint64_t id)
 {
     struct recorded_name name;
     struct job_times times = {.duration_us = -1};
@@ -259,11 +260,11 @@ static int take_arrival(struct reading *r, const struct line *l, uint64_t id)
     return put_fields(r, l->at[FIELDS]);
 }
 
-static int take_outcome(struct reading *r, const struct line *l, uint64_t id)
+static int take_outcome(struct recording_reader *r, const struct recorded_line *l, uint64_t id)
 {
     char scratch[JSON_SCAN_TEXT_BYTES];
     struct text word = text_at(l->at[OUTCOME], scratch);
-    struct outcome o = {.id = id, .duration_us = -1};
+    struct recorded_outcome o = {.id = id, .duration_us = -1};
     enum rank rank = text_is(word, "ok") ? SUCCEEDED : FAILED;
     if (word.n == 0)
         return skip(r, ROW_DAMAGED);
@@ -275,11 +276,11 @@ static int take_outcome(struct reading *r, const struct line *l, uint64_t id)
     return buf_append(&r->outcomes, &o, sizeof o) < 0 ? no_memory(r) : 0;
 }
 
-static int take_line(struct reading *r, struct text text)
+static int take_line(struct recording_reader *r, struct text text)
 {
     static const struct hash_seed seed = {1, 2};
     char scratch[JSON_SCAN_TEXT_BYTES];
-    struct line l;
+    struct recorded_line l;
     double version;
     text.n -= text.n > 0 && text.p[text.n - 1] == '\r';
     if (text.n == 0)
@@ -304,7 +305,7 @@ static int take_line(struct reading *r, struct text text)
 
 /* ---- files ---- */
 
-static int take_input(struct reading *r, struct input *in)
+static int take_input(struct recording_reader *r, struct input *in)
 {
     uint64_t damage = 0; /* bytes so far of a line that is too long */
     r->place = (struct row_place){.file = input_name(in)};
@@ -334,7 +335,7 @@ static int take_input(struct reading *r, struct input *in)
     return r->e->code;
 }
 
-static int take_file(struct reading *r, const char *path)
+static int take_file(struct recording_reader *r, const char *path)
 {
     struct input *in;
     int code = input_open(&in, path, r->e);
@@ -357,7 +358,7 @@ static int is_segment(const struct dirent *entry)
            (ends_with(entry->d_name, ".jsonl") || ends_with(entry->d_name, ".jsonl.gz"));
 }
 
-static int take_segment(struct reading *r, const char *folder, const char *name)
+static int take_segment(struct recording_reader *r, const char *folder, const char *name)
 {
     char path[PATH_MAX + NAME_MAX + 2];
     snprintf(path, sizeof path, "%s/%s", folder, name);
@@ -366,7 +367,7 @@ static int take_segment(struct reading *r, const char *folder, const char *name)
     return was_pruned ? 0 : code;
 }
 
-static int take_folder(struct reading *r, const char *folder)
+static int take_folder(struct recording_reader *r, const char *folder)
 {
     struct dirent **list;
     int n = scandir(folder, &list, is_segment, alphasort), code = 0;
@@ -389,13 +390,14 @@ static int take_folder(struct reading *r, const char *folder)
 
 static int by_id_and_order(const void *a, const void *b)
 {
-    const struct outcome *x = a, *y = b;
+    const struct recorded_outcome *x = a, *y = b;
     if (x->id != y->id)
         return x->id < y->id ? -1 : 1;
     return (x->order > y->order) - (x->order < y->order);
 }
 
-static const struct outcome *first_with(const struct outcome *v, size_t n, uint64_t id)
+static const struct recorded_outcome *first_with(const struct recorded_outcome *v, size_t n,
+                                                 uint64_t id)
 {
     size_t low = 0, high = n;
     while (low < high) {
@@ -409,20 +411,21 @@ static const struct outcome *first_with(const struct outcome *v, size_t n, uint6
 }
 
 /* A withdrawn job that has failed before is still one job, which its next arrival stands for. */
-static enum rank rank_of(const struct outcome *first, const struct outcome *end)
+static enum rank rank_of(const struct recorded_outcome *first, const struct recorded_outcome *end)
 {
     if (first == NULL)
         return NO_DURATION;
     enum rank rank = (enum rank)(first->order >> RANK_SHIFT);
-    for (const struct outcome *o = first; rank == FAILED && o < end && o->id == first->id; o++)
+    for (const struct recorded_outcome *o = first; rank == FAILED && o < end && o->id == first->id;
+         o++)
         if (o->order >> RANK_SHIFT == WITHDRAWN)
             return WITHDRAWN;
     return rank;
 }
 
-static int join(struct reading *r, const char *path)
+static int join(struct recording_reader *r, const char *path)
 {
-    struct outcome *v = (void *)r->outcomes.p;
+    struct recorded_outcome *v = (void *)r->outcomes.p;
     const uint64_t *ids = (const void *)r->ids.p;
     size_t n = r->outcomes.n / sizeof *v;
     if (r->has_second_match || (!r->has_match && r->n_seen > 0))
@@ -431,7 +434,7 @@ static int join(struct reading *r, const char *path)
         qsort(v, n, sizeof *v, by_id_and_order);
     r->place = (struct row_place){.file = path};
     for (size_t row = 0; row < r->ids.n / sizeof *ids; row++) {
-        const struct outcome *o = first_with(v, n, ids[row]);
+        const struct recorded_outcome *o = first_with(v, n, ids[row]);
         enum rank rank = rank_of(o, o != NULL ? v + n : NULL);
         if (o != NULL && rank <= FAILED) {
             r->table->rows[row].duration_us = o->duration_us;
@@ -443,7 +446,7 @@ static int join(struct reading *r, const char *path)
     return job_table_arrange(r->table, SIZE_MAX) < 0 ? no_memory(r) : 0;
 }
 
-static int finish(struct reading *r, const char *path, int code)
+static int finish(struct recording_reader *r, const char *path, int code)
 {
     if (code == 0)
         code = join(r, path);
@@ -457,7 +460,7 @@ bool recording_is_at(const char *path)
     struct stat st;
     struct input *in;
     struct err ignored;
-    struct line l;
+    struct recorded_line l;
     const uint8_t *p;
     if (strcmp(path, "-") == 0 || stat(path, &st) < 0)
         return false;
@@ -476,7 +479,7 @@ bool recording_is_at(const char *path)
 int recording_read(const char *path, struct recording_query *q, struct job_table *out,
                    struct err *e)
 {
-    struct reading r = {.query = q, .table = out, .e = e};
+    struct recording_reader r = {.query = q, .table = out, .e = e};
     struct stat st;
     bool is_folder = strcmp(path, "-") != 0 && stat(path, &st) == 0 && S_ISDIR(st.st_mode);
     return finish(&r, path, is_folder ? take_folder(&r, path) : take_file(&r, path));
@@ -485,6 +488,6 @@ int recording_read(const char *path, struct recording_query *q, struct job_table
 int recording_read_input(struct input *in, struct recording_query *q, struct job_table *out,
                          struct err *e)
 {
-    struct reading r = {.query = q, .table = out, .e = e};
+    struct recording_reader r = {.query = q, .table = out, .e = e};
     return finish(&r, input_name(in), take_input(&r, in));
 }

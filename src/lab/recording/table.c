@@ -120,20 +120,21 @@ uint64_t job_table_mean_body(const struct job_table *t)
 
 /* ---- order ---- */
 
-struct place {
+struct job_table_place {
     struct job_times times;
     size_t row;
 };
 
 static int by_arrival(const void *a, const void *b)
 {
-    const struct place *x = a, *y = b;
+    const struct job_table_place *x = a, *y = b;
     if (x->times.arrival_us != y->times.arrival_us)
         return x->times.arrival_us < y->times.arrival_us ? -1 : 1;
     return (x->row > y->row) - (x->row < y->row);
 }
 
-static void move_rows(struct job_table *t, const struct place *places, size_t n, uint32_t *scratch)
+static void move_rows(struct job_table *t, const struct job_table_place *places, size_t n,
+                      uint32_t *scratch)
 {
     for (int c = 0; c < t->n_columns; c++) {
         for (size_t i = 0; i < n; i++)
@@ -149,14 +150,14 @@ static void move_rows(struct job_table *t, const struct place *places, size_t n,
 
 int job_table_arrange(struct job_table *t, size_t most)
 {
-    struct place *places = calloc(t->n + 1, sizeof *places);
+    struct job_table_place *places = calloc(t->n + 1, sizeof *places);
     uint32_t *scratch = calloc(t->n + 1, sizeof *scratch);
     int r = places != NULL && scratch != NULL ? 0 : ERR_NOMEM;
     if (r == 0) {
         size_t n = 0;
         for (size_t row = 0; row < t->n; row++)
             if (t->rows[row].duration_us >= 0)
-                places[n++] = (struct place){t->rows[row], row};
+                places[n++] = (struct job_table_place){t->rows[row], row};
         qsort(places, n, sizeof *places, by_arrival);
         size_t skipped = n > most ? n - most : 0;
         move_rows(t, places + skipped, n - skipped, scratch);

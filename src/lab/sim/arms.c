@@ -76,7 +76,7 @@ enum setting_type {
     T_RESERVE
 };
 
-struct setting {
+struct sim_setting {
     const char *name;
     enum setting_type type;
     size_t offset;
@@ -107,7 +107,7 @@ static const char *const order_words[] = {"auto", "levels", "fifo", "priorities"
 #define PREDICTOR(field) offsetof(struct sim_options, predictor.field)
 #define BROKER(field)    offsetof(struct sim_options, broker.field)
 
-static const struct setting settings[] = {
+static const struct sim_setting settings[] = {
     {"workers_later", T_U32, offsetof(struct sim_options, workers_later), NULL},
     {"restart", T_WORD, offsetof(struct sim_options, restart), restart_words},
     {"window", T_U64, offsetof(struct sim_options, window), NULL},
@@ -162,7 +162,7 @@ const char *sim_option_name(size_t i)
     return i < ARRAY_SIZE(settings) ? settings[i].name : NULL;
 }
 
-static bool take_word(const struct setting *s, struct text value, void *field)
+static bool take_word(const struct sim_setting *s, struct text value, void *field)
 {
     for (int i = 0; s->words[i] != NULL; i++)
         if (text_is(value, s->words[i])) {
@@ -207,7 +207,7 @@ static bool take_ms(struct text value, double *field)
 }
 
 /* A policy brings its own defaults along, and its order. */
-static bool take_policy(const struct setting *s, struct text value, struct sim_options *o)
+static bool take_policy(const struct sim_setting *s, struct text value, struct sim_options *o)
 {
     if (!take_word(s, value, &o->predictor.rule))
         return false;
@@ -218,7 +218,7 @@ static bool take_policy(const struct setting *s, struct text value, struct sim_o
 }
 
 /* As the configuration has it, once the policy is known; and a priority queue: nothing but levels. */
-static bool take_order(const struct setting *s, struct text value, struct sim_options *o)
+static bool take_order(const struct sim_setting *s, struct text value, struct sim_options *o)
 {
     bool sept = o->predictor.rule == HB_RULE_SEPT;
     int word;
@@ -251,7 +251,7 @@ static bool take_weights(struct text value, struct sim_options *o)
     return true;
 }
 
-static bool take_value(const struct setting *s, struct text value, struct sim_options *o)
+static bool take_value(const struct sim_setting *s, struct text value, struct sim_options *o)
 {
     void *field = (char *)o + s->offset;
     switch (s->type) {
@@ -308,7 +308,7 @@ static const char *short_name(const char *name)
 int sim_option_set(struct sim_options *o, struct text name, struct text value, struct err *e)
 {
     struct nearest nearest = {.wanted = name};
-    for (const struct setting *s = settings; s < settings + ARRAY_SIZE(settings); s++) {
+    for (const struct sim_setting *s = settings; s < settings + ARRAY_SIZE(settings); s++) {
         if (!text_is(name, s->name) && !text_is(name, short_name(s->name))) {
             consider(&nearest, s->name, s->name);
             consider(&nearest, s->name, short_name(s->name));

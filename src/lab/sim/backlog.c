@@ -1,30 +1,30 @@
 #include "lab/sim/backlog.h"
 
 #include "base/num.h"
-#include "core/spill/crowds.h"
 #include "core/broker/owner.h"
+#include "core/spill/crowds.h"
 
 #define JUDGE_EVERY MONO_S
 
 /* routed_job.held_from of a job that a worker has got. */
 enum { RELEASED = SPILL_NOWHERE + 1 };
 
-void backlog_init(struct backlog *b, struct router *router)
+void backlog_init(struct sim_backlog *b, struct router *router)
 {
-    *b = (struct backlog){.limits = &router->options->intake, .router = router};
+    *b = (struct sim_backlog){.limits = &router->options->intake, .router = router};
     list_init(&b->window.jobs);
     for (unsigned i = 0; i < SPILL_QUEUES; i++)
         list_init(&b->lanes[i].head.jobs);
 }
 
-void backlog_add(struct backlog *b, struct routed_job *job)
+void backlog_add(struct sim_backlog *b, struct routed_job *job)
 {
     line_push(&b->intake, job);
 }
 
 /* ---- jobs in the scheduler ---- */
 
-static uint64_t bytes_of(const struct backlog *b, const struct routed_job *job)
+static uint64_t bytes_of(const struct sim_backlog *b, const struct routed_job *job)
 {
     uint64_t bytes = b->limits->body_bytes;
     if (bytes == 0 && job->job.size != SIM_NO_SIZE)
@@ -32,7 +32,7 @@ static uint64_t bytes_of(const struct backlog *b, const struct routed_job *job)
     return minimum(bytes, UINT32_MAX);
 }
 
-static struct backlog_held *held_from(struct backlog *b, unsigned from)
+static struct backlog_held *held_from(struct sim_backlog *b, unsigned from)
 {
     return from == SPILL_NOWHERE ? &b->window : &b->lanes[from].head;
 }
@@ -43,7 +43,7 @@ static bool has_room(const struct backlog_held *held, uint64_t most, uint64_t mo
     return held->n < most && held->bytes < most_bytes;
 }
 
-static int hold(struct backlog *b, struct routed_job *job, unsigned from, mono_t now)
+static int hold(struct sim_backlog *b, struct routed_job *job, unsigned from, mono_t now)
 {
     int outcome = router_submit(b->router, job, now - job->received_at, now);
     if (outcome != HB_BROKER_OK)
@@ -58,7 +58,7 @@ static int hold(struct backlog *b, struct routed_job *job, unsigned from, mono_t
     return HB_BROKER_OK;
 }
 
-void backlog_release(struct backlog *b, struct routed_job *job)
+void backlog_release(struct sim_backlog *b, struct routed_job *job)
 {
     if (job->held_from == RELEASED) /* this is another attempt */
         return;
@@ -74,22 +74,22 @@ void backlog_release(struct backlog *b, struct routed_job *job)
 /* ---- crowds: the facts for core/spill/crowds.h ---- */
 
 /* The job at hand counts as waiting. */
-static bool window_is_filling(const struct backlog *b)
+static bool window_is_filling(const struct sim_backlog *b)
 {
     return spill_is_filling(b->window.n + 1, b->limits->window);
 }
 
-static bool is_crowded_by_bytes(const struct backlog *b)
+static bool is_crowded_by_bytes(const struct sim_backlog *b)
 {
     return b->window.n > 0 && b->window.bytes >= b->limits->bytes / 2;
 }
 
-static const struct hb_broker *broker_of(const struct backlog *b)
+static const struct hb_broker *broker_of(const struct sim_backlog *b)
 {
     return scheduler_broker(b->router->scheduler);
 }
 
-static void view_lanes(const struct backlog *b, struct crowds_view *view)
+static void view_lanes(const struct sim_backlog *b, struct crowds_view *view)
 {
     for (unsigned i = 0; i < SPILL_QUEUES; i++) {
         uint64_t n_queued = b->lanes[i].queue.n;
@@ -100,13 +100,13 @@ static void view_lanes(const struct backlog *b, struct crowds_view *view)
 }
 
 /* Whether the run has fair share or a limit for a kind. */
-static bool has_crowds(const struct backlog *b)
+static bool has_crowds(const struct sim_backlog *b)
 {
     return b->router->options->fair || b->router->options->n_limits > 0;
 }
 
 /* `from` is the job's lane, or SPILL_NOWHERE for the intake. */
-static struct crowd_job crowd_job_of(const struct backlog *b, const struct sim_job *job,
+static struct crowd_job crowd_job_of(const struct sim_backlog *b, const struct sim_job *job,
                                      unsigned from)
 {
     const struct sim_source *source = b->router->source;
@@ -129,7 +129,7 @@ static struct crowd_job crowd_job_of(const struct backlog *b, const struct sim_j
     return out;
 }
 
-static unsigned choose_by_crowd(const struct backlog *b, const struct crowd_job *job)
+static unsigned choose_by_crowd(const struct sim_backlog *b, const struct crowd_job *job)
 {
     if (!has_crowds(b))
         return SPILL_BY_SIZE;
@@ -146,7 +146,7 @@ static unsigned choose_by_crowd(const struct backlog *b, const struct crowd_job 
 }
 
 /* Remembers who owns the lane, before the job enters it. */
-static void claim_lane(struct backlog *b, unsigned lane, const struct crowd_job *job)
+static void claim_lane(struct sim_backlog *b, unsigned lane, const struct crowd_job *job)
 {
     if (job->kind == 0 && job->tenant == 0)
         return;
@@ -158,7 +158,7 @@ static void claim_lane(struct backlog *b, unsigned lane, const struct crowd_job 
 /* ---- lanes ---- */
 
 /* The job at hand counts as waiting. A window that is crowded by bytes has no room for the quota. */
-static void look(struct backlog *b)
+static void look(struct sim_backlog *b)
 {
     bool by_bytes = is_crowded_by_bytes(b);
     b->view.is_crowded = by_bytes || b->window.n + 1 >= b->limits->window;
@@ -169,7 +169,7 @@ static void look(struct backlog *b)
 }
 
 /* Returns the lane that the job moves to. One that stays in a filling window counts against the quota of its size. */
-static unsigned choose(struct backlog *b, struct routed_job *job, unsigned from, mono_t now)
+static unsigned choose(struct sim_backlog *b, struct routed_job *job, unsigned from, mono_t now)
 {
     look(b);
     bool is_filling = window_is_filling(b);
@@ -192,7 +192,7 @@ static unsigned choose(struct backlog *b, struct routed_job *job, unsigned from,
     return to;
 }
 
-static void spill(struct backlog *b, struct routed_job *job, unsigned to)
+static void spill(struct sim_backlog *b, struct routed_job *job, unsigned to)
 {
     line_push(&b->lanes[to].queue, job);
     b->n_in_lanes++;
@@ -201,7 +201,7 @@ static void spill(struct backlog *b, struct routed_job *job, unsigned to)
 }
 
 /* A job has come from the intake or from a lane. It goes to the scheduler or to another lane. */
-static int place(struct backlog *b, struct routed_job *job, unsigned from, mono_t now)
+static int place(struct sim_backlog *b, struct routed_job *job, unsigned from, mono_t now)
 {
     job->kept_as = SPILL_NOWHERE;
     unsigned to = b->limits->spills ? choose(b, job, from, now) : SPILL_NOWHERE;
@@ -214,13 +214,13 @@ static int place(struct backlog *b, struct routed_job *job, unsigned from, mono_
     return HB_BROKER_OK;
 }
 
-static bool head_has_room(const struct backlog *b, const struct backlog_lane *lane)
+static bool head_has_room(const struct sim_backlog *b, const struct backlog_lane *lane)
 {
     return lane->queue.n > 0 && has_room(&lane->head, b->limits->lane_window, b->limits->bytes / 8);
 }
 
 /* A job that is judged on its way to one head can land in a lane that has been visited, so the search starts over. */
-static int fill_heads(struct backlog *b, mono_t now)
+static int fill_heads(struct sim_backlog *b, mono_t now)
 {
     for (unsigned i = 0; b->n_in_lanes > 0 && i < SPILL_QUEUES;) {
         struct backlog_lane *lane = &b->lanes[i];
@@ -239,7 +239,7 @@ static int fill_heads(struct backlog *b, mono_t now)
 }
 
 /* The estimate of a kind may have changed since its jobs came back from a lane. */
-static void judge_head(struct backlog *b, unsigned from, mono_t now)
+static void judge_head(struct sim_backlog *b, unsigned from, mono_t now)
 {
     struct list *jobs = &b->lanes[from].head.jobs;
     for (struct list *at = jobs->next, *next; at != jobs; at = next) {
@@ -254,7 +254,7 @@ static void judge_head(struct backlog *b, unsigned from, mono_t now)
     }
 }
 
-static void judge_heads(struct backlog *b, mono_t now)
+static void judge_heads(struct sim_backlog *b, mono_t now)
 {
     if (b->n_in_lanes == 0 || now < b->judges_at)
         return;
@@ -266,7 +266,7 @@ static void judge_heads(struct backlog *b, mono_t now)
 
 /* ---- all of it ---- */
 
-static bool window_has_room(const struct backlog *b)
+static bool window_has_room(const struct sim_backlog *b)
 {
     if (b->intake.n == 0)
         return false;
@@ -280,7 +280,7 @@ static bool window_has_room(const struct backlog *b)
 }
 
 /* Like the daemon, the simulator knows only how many jobs each queue has. */
-static void tell_scheduler(struct backlog *b)
+static void tell_scheduler(struct sim_backlog *b)
 {
     if (backlog_size(b) == 0 && !b->told_of_waiting)
         return;
@@ -296,7 +296,7 @@ static void tell_scheduler(struct backlog *b)
     b->told_of_waiting = backlog_size(b) > 0;
 }
 
-int backlog_advance(struct backlog *b, mono_t now)
+int backlog_advance(struct sim_backlog *b, mono_t now)
 {
     judge_heads(b, now);
     int outcome = fill_heads(b, now);

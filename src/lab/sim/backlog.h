@@ -19,16 +19,16 @@ struct backlog_held {
 };
 
 struct backlog_lane {
-    struct line queue; /* its jobs that are not in the scheduler */
+    struct sim_line queue; /* its jobs that are not in the scheduler */
     struct backlog_held head;
     uint32_t n_kept; /* jobs of its size that a crowded window has kept */
     uint64_t owner;  /* see struct crowd_lane */
 };
 
-struct backlog {
+struct sim_backlog {
     const struct sim_intake *limits;
     struct router *router;
-    struct line intake;
+    struct sim_line intake;
     struct backlog_held window;
     struct backlog_lane lanes[SPILL_QUEUES];
     struct spill_view view;
@@ -40,19 +40,19 @@ struct backlog {
 };
 
 /* Borrows the router and its options. There is nothing to free. */
-void backlog_init(struct backlog *b, struct router *router);
+void backlog_init(struct sim_backlog *b, struct router *router);
 
 /* Appends an arriving job to the intake. */
-void backlog_add(struct backlog *b, struct routed_job *job);
+void backlog_add(struct sim_backlog *b, struct routed_job *job);
 
 /* Moves jobs as far as the limits allow. Returns the outcome of the first submission that fails, or HB_BROKER_OK. */
-int backlog_advance(struct backlog *b, mono_t now) MUST_CHECK;
+int backlog_advance(struct sim_backlog *b, mono_t now) MUST_CHECK;
 
 /* A worker has got the job, so it no longer counts against a limit. */
-void backlog_release(struct backlog *b, struct routed_job *job);
+void backlog_release(struct sim_backlog *b, struct routed_job *job);
 
 /* The jobs that are not in the scheduler. */
-static inline uint64_t backlog_size(const struct backlog *b)
+static inline uint64_t backlog_size(const struct sim_backlog *b)
 {
     return b->intake.n + b->n_in_lanes;
 }

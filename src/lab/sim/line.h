@@ -4,12 +4,12 @@
 
 #include "lab/sim/router.h"
 
-struct line {
+struct sim_line {
     struct routed_job *first, *last;
     uint64_t n;
 };
 
-static inline void line_push(struct line *l, struct routed_job *job)
+static inline void line_push(struct sim_line *l, struct routed_job *job)
 {
     job->next = NULL;
     if (l->n++ == 0)
@@ -20,7 +20,7 @@ static inline void line_push(struct line *l, struct routed_job *job)
 }
 
 /* The line must not be empty. */
-static inline struct routed_job *line_pop(struct line *l)
+static inline struct routed_job *line_pop(struct sim_line *l)
 {
     struct routed_job *job = l->first;
     l->first = job->next;

@@ -75,14 +75,14 @@ static struct border border_of(const struct sim_split *split, const struct exten
     return b;
 }
 
-struct survey {
+struct plan_survey {
     struct sim_plan *plan;
     uint64_t *references;
     uint64_t n_references, room;
     double *tenant_weights; /* by tenant: its work in the evaluation in us, plus 1 for each job */
 };
 
-static void take_history(struct survey *s, const struct sim_job *job)
+static void take_history(struct plan_survey *s, const struct sim_job *job)
 {
     uint64_t duration = (uint64_t)job->duration_us;
     s->plan->info.n_history++;
@@ -90,7 +90,7 @@ static void take_history(struct survey *s, const struct sim_job *job)
         (uint64_t)job->key << DURATION_BITS | minimum(duration, DURATION_MASK);
 }
 
-static void take_evaluation(struct survey *s, const struct sim_job *job)
+static void take_evaluation(struct plan_survey *s, const struct sim_job *job)
 {
     struct sim_plan *p = s->plan;
     if (p->info.n_evaluation++ == 0)
@@ -100,7 +100,7 @@ static void take_evaluation(struct survey *s, const struct sim_job *job)
     s->tenant_weights[job->tenant] += (double)job->duration_us + 1;
 }
 
-static int survey_parts(struct survey *s, const struct sim_source *source,
+static int survey_parts(struct plan_survey *s, const struct sim_source *source,
                         const struct border *border, struct err *e)
 {
     struct plan_reader reader = {.source = source};
@@ -174,7 +174,7 @@ static int64_t plan_boundary(const struct sim_plan *p, unsigned levels, unsigned
     return p->quantile_us[triangle(levels) + i - 1];
 }
 
-static void find_quantiles(struct survey *s)
+static void find_quantiles(struct plan_survey *s)
 {
     struct sim_plan *p = s->plan;
     quantile_sort(s->references, s->n_references);
@@ -216,7 +216,7 @@ static int check_split(const struct sim_split *s, struct err *e)
     return 0;
 }
 
-static int fill(struct sim_plan *p, struct survey *s, const struct sim_source *source,
+static int fill(struct sim_plan *p, struct plan_survey *s, const struct sim_source *source,
                 struct err *e)
 {
     struct extent x;
@@ -261,7 +261,7 @@ struct sim_plan *sim_plan_new(const struct sim_source *source, const struct sim_
         return NULL;
     }
     p->split = *split;
-    struct survey s = {.plan = p};
+    struct plan_survey s = {.plan = p};
     int r = fill(p, &s, source, e);
     free(s.references);
     free(s.tenant_weights);

@@ -9,7 +9,7 @@ struct slab {
     struct routed_job jobs[SLAB_JOBS];
 };
 
-struct routed_job *pool_get(struct pool *p)
+struct routed_job *pool_get(struct sim_pool *p)
 {
     if (p->unused == NULL) {
         struct slab *slab = malloc(sizeof *slab);
@@ -25,13 +25,13 @@ struct routed_job *pool_get(struct pool *p)
     return job;
 }
 
-void pool_put(struct pool *p, struct routed_job *job)
+void pool_put(struct sim_pool *p, struct routed_job *job)
 {
     job->next = p->unused;
     p->unused = job;
 }
 
-void pool_fini(struct pool *p)
+void pool_fini(struct sim_pool *p)
 {
     while (p->slabs != NULL) {
         struct slab *slab = p->slabs;

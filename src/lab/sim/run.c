@@ -22,14 +22,14 @@ static_assert((int)SIM_RESERVE_AUTO == (int)SCHEDULER_RESERVE_AUTO, "it is passe
 #define LAST_MOMENT (INT64_C(1) << 61)
 
 /* A worker, and what it is at. */
-struct worker {
+struct sim_worker {
     struct routed_job *job; /* of an attempt that overruns: maybe gone */
     bool overruns;          /* its lease ends before it does */
     uint32_t n_jobs;        /* the one that runs, and those behind it */
-    struct line prefetched;
+    struct sim_line prefetched;
 };
 
-struct run {
+struct sim_run {
     const struct sim_plan *plan;
     struct sim_options o;
     double compress;
@@ -43,7 +43,7 @@ struct run {
     uint64_t n_arrived;
 
     struct completions running;
-    struct worker *workers;
+    struct sim_worker *workers;
     uint32_t n_workers; /* now */
     struct idle idle;
     mono_t changes_at; /* number of workers, restart; MONO_NEVER: done */
@@ -51,12 +51,12 @@ struct run {
 
     uint64_t n_prefetched; /* jobs that wait at workers */
 
-    struct line outside; /* before the option `window` */
+    struct sim_line outside; /* before the option `window` */
     uint64_t most_outside;
-    struct backlog backlog; /* with the option `intake` */
-    struct split split;     /* with SIM_SPLIT */
+    struct sim_backlog backlog;    /* with the option `intake` */
+    struct sim_split_queues split; /* with SIM_SPLIT */
 
-    struct pool jobs; /* that are here */
+    struct sim_pool jobs; /* that are here */
     struct measure measure;
     struct tenant_waits tenant_waits;
 };
@@ -65,7 +65,7 @@ struct run {
 
 /* Work of centuries on few workers spreads arrivals further than a mono_t reaches: such a time is
  * one behind the last moment, which ends the run. */
-static mono_t time_of(const struct run *r, int64_t arrival_us)
+static mono_t time_of(const struct sim_run *r, int64_t arrival_us)
 {
     const double limit = 2 * (double)LAST_MOMENT;
     double at = (double)(arrival_us - r->plan->first_us) * (double)MONO_US / r->compress;
@@ -73,7 +73,7 @@ static mono_t time_of(const struct run *r, int64_t arrival_us)
 }
 
 /* Reads on to the next job that arrives. */
-static int look_ahead(struct run *r, struct err *e)
+static int look_ahead(struct sim_run *r, struct err *e)
 {
     int got = plan_read(&r->reader, &r->next, e);
     r->next_at = MONO_NEVER;
@@ -85,7 +85,7 @@ static int look_ahead(struct run *r, struct err *e)
     return 0;
 }
 
-static int refused(const struct run *r, int outcome, struct err *e)
+static int refused(const struct sim_run *r, int outcome, struct err *e)
 {
     if (outcome == HB_BROKER_FULL)
         return err_set(e, ERR_INVALID,
@@ -94,13 +94,13 @@ static int refused(const struct run *r, int outcome, struct err *e)
     return err_set(e, ERR_NOMEM, "no memory for another waiting job");
 }
 
-static bool is_full(const struct run *r)
+static bool is_full(const struct sim_run *r)
 {
     return r->o.window > 0 && r->n_waiting + r->n_prefetched + r->running.n >= r->o.window;
 }
 
 /* The job is decided about, and comes to wait. */
-static int enter(struct run *r, struct routed_job *job, struct err *e)
+static int enter(struct sim_run *r, struct routed_job *job, struct err *e)
 {
     int outcome = router_submit(&r->router, job, 0, r->now);
     if (outcome != HB_BROKER_OK)
@@ -109,18 +109,18 @@ static int enter(struct run *r, struct routed_job *job, struct err *e)
     return 0;
 }
 
-static bool has_intake(const struct run *r)
+static bool has_intake(const struct sim_run *r)
 {
     return r->o.intake.window > 0;
 }
 
-static bool is_split(const struct run *r)
+static bool is_split(const struct sim_run *r)
 {
     return r->o.router == SIM_SPLIT;
 }
 
 /* What leaves the backlog waits in the scheduler, and the other way round. */
-static int advance_backlog(struct run *r, struct err *e)
+static int advance_backlog(struct sim_run *r, struct err *e)
 {
     uint64_t all = r->n_waiting + backlog_size(&r->backlog);
     int outcome = backlog_advance(&r->backlog, r->now);
@@ -131,7 +131,7 @@ static int advance_backlog(struct run *r, struct err *e)
 }
 
 /* There may be room again. */
-static int let_in(struct run *r, struct err *e)
+static int let_in(struct sim_run *r, struct err *e)
 {
     struct routed_job *job;
     while (is_split(r) && (job = split_take(&r->split, r->n_workers)) != NULL)
@@ -146,7 +146,7 @@ static int let_in(struct run *r, struct err *e)
     return has_intake(r) ? advance_backlog(r, e) : 0;
 }
 
-static int arrive(struct run *r, struct err *e)
+static int arrive(struct sim_run *r, struct err *e)
 {
     struct routed_job *job = pool_get(&r->jobs);
     if (job == NULL)
@@ -172,7 +172,7 @@ static int arrive(struct run *r, struct err *e)
 
 /* ---- workers ---- */
 
-static void tell(const struct run *r, const struct routed_job *job, uint32_t worker)
+static void tell(const struct sim_run *r, const struct routed_job *job, uint32_t worker)
 {
     if (r->o.decided == NULL)
         return;
@@ -189,7 +189,7 @@ static void tell(const struct run *r, const struct routed_job *job, uint32_t wor
 }
 
 /* Attempts whose lease is over come to wait again, or die, in any call of the core. */
-static void count_waiting(struct run *r)
+static void count_waiting(struct sim_run *r)
 {
     struct hb_broker_stats s;
     if (r->o.broker.lease_ns == 0)
@@ -198,9 +198,9 @@ static void count_waiting(struct run *r)
     r->n_waiting = s.waiting;
 }
 
-static int start(struct run *r, uint32_t worker, struct routed_job *job, struct err *e)
+static int start(struct sim_run *r, uint32_t worker, struct routed_job *job, struct err *e)
 {
-    struct worker *w = &r->workers[worker];
+    struct sim_worker *w = &r->workers[worker];
     mono_t lease = r->o.broker.lease_ns;
     bool overruns = lease > 0 && job->duration >= lease;
     mono_t ends_at = mono_add(r->now, overruns ? lease : job->duration);
@@ -215,11 +215,11 @@ static int start(struct run *r, uint32_t worker, struct routed_job *job, struct 
 }
 
 /* Workers with room take turns, as RabbitMQ's consumers do, even if another one is idle. */
-static int hand_out(struct run *r, const struct hb_delivery *d, struct err *e)
+static int hand_out(struct sim_run *r, const struct hb_delivery *d, struct err *e)
 {
     struct routed_job *job = d->owner;
     uint32_t worker = idle_first(&r->idle);
-    struct worker *w = &r->workers[worker];
+    struct sim_worker *w = &r->workers[worker];
     job->id = d->id;
     job->token = d->token;
     job->served_level = (uint8_t)d->level;
@@ -237,7 +237,7 @@ static int hand_out(struct run *r, const struct hb_delivery *d, struct err *e)
 }
 
 /* Hands out until no worker is idle, nothing waits, or the reserve and the limits hold back the rest. */
-static int dispatch(struct run *r, struct err *e)
+static int dispatch(struct sim_run *r, struct err *e)
 {
     struct hb_delivery d;
     while (r->idle.n > 0 && r->n_waiting > 0) {
@@ -257,7 +257,7 @@ static int dispatch(struct run *r, struct err *e)
     return 0;
 }
 
-static void leaves(struct run *r, struct routed_job *job, mono_t took)
+static void leaves(struct sim_run *r, struct routed_job *job, mono_t took)
 {
     measure_add(&r->measure, &(struct measured_job){
                                  .row = job->row,
@@ -278,14 +278,14 @@ static void leaves(struct run *r, struct routed_job *job, mono_t took)
 /* Its last attempt ran out of its lease, too. */
 static void died(void *ctx, struct routed_job *job)
 {
-    struct run *r = ctx;
+    struct sim_run *r = ctx;
     r->n_died++;
     leaves(r, job, r->o.broker.lease_ns);
 }
 
-static int acknowledge(struct run *r, const struct completion *c, struct err *e)
+static int acknowledge(struct sim_run *r, const struct completion *c, struct err *e)
 {
-    struct worker *w = &r->workers[c->worker];
+    struct sim_worker *w = &r->workers[c->worker];
     struct hb_settlement s = {
         c->worker, w->job->id, w->job->token, mono_to_ms(w->job->duration), {NULL, 0}};
     if (hb_broker_ack(r->broker, &s, r->now) != HB_BROKER_OK)
@@ -295,10 +295,10 @@ static int acknowledge(struct run *r, const struct completion *c, struct err *e)
     return 0;
 }
 
-static int complete(struct run *r, struct err *e)
+static int complete(struct sim_run *r, struct err *e)
 {
     struct completion c = completions_pop(&r->running);
-    struct worker *w = &r->workers[c.worker];
+    struct sim_worker *w = &r->workers[c.worker];
     if (w->overruns)
         (void)hb_broker_tick(r->broker, r->now);
     else if (acknowledge(r, &c, e) < 0)
@@ -320,7 +320,7 @@ static int complete(struct run *r, struct err *e)
 /* ---- what changes in the middle ---- */
 
 /* Through the bytes of a snapshot: the predictor's own, or those of one that knows nothing. */
-static int restart(struct run *r, struct err *e)
+static int restart(struct sim_run *r, struct err *e)
 {
     struct hb_predictor *p = pipeline_predictor(r->router.pipeline);
     struct hb_predictor *other =
@@ -338,7 +338,7 @@ static int restart(struct run *r, struct err *e)
     return done;
 }
 
-static int change(struct run *r, struct err *e)
+static int change(struct sim_run *r, struct err *e)
 {
     r->changes_at = MONO_NEVER;
     if (r->o.workers_later > 0) {
@@ -352,7 +352,7 @@ static int change(struct run *r, struct err *e)
 /* ---- the clock ---- */
 
 /* Makes the aging passes that are due before t, the next event. They find no idle worker. */
-static void age_until(struct run *r, mono_t t)
+static void age_until(struct sim_run *r, mono_t t)
 {
     if (r->n_waiting == 0 || r->o.broker.aging_threshold_ns == 0)
         return;
@@ -366,14 +366,14 @@ static void age_until(struct run *r, mono_t t)
 
 /* When to pull again for a job that waits although a worker is idle. Only the reserve needs that: a limited kind waits for a
  * completion. */
-static mono_t next_look(struct run *r)
+static mono_t next_look(struct sim_run *r)
 {
     if (r->o.reserve == 0 || r->idle.n == 0 || r->n_waiting == 0)
         return MONO_NEVER;
     return hb_broker_tick(r->broker, r->now);
 }
 
-static int step(struct run *r, struct err *e)
+static int step(struct sim_run *r, struct err *e)
 {
     mono_t completes_at = completions_next_at(&r->running);
     mono_t t = mono_min(completes_at, r->next_at);
@@ -394,7 +394,7 @@ static int step(struct run *r, struct err *e)
     return done != 0 ? done : dispatch(r, e);
 }
 
-static int serve(struct run *r, struct err *e)
+static int serve(struct sim_run *r, struct err *e)
 {
     int done = 0;
     while (done == 0 && (r->next_at != MONO_NEVER || r->running.n > 0))
@@ -403,7 +403,7 @@ static int serve(struct run *r, struct err *e)
 }
 
 /* The history, up to the first job of the evaluation. */
-static int teach(struct run *r, struct err *e)
+static int teach(struct sim_run *r, struct err *e)
 {
     struct sim_job job;
     for (uint64_t i = 0; i < r->plan->info.n_history; i++) {
@@ -437,7 +437,7 @@ void sim_options_init(struct sim_options *o)
         o->broker.weights[i] = i < ARRAY_SIZE(weights) ? weights[i] : 1;
 }
 
-static int find_compress(struct run *r, struct err *e)
+static int find_compress(struct sim_run *r, struct err *e)
 {
     const struct sim_plan_info *info = &r->plan->info;
     double load = r->o.load;
@@ -453,7 +453,7 @@ static int find_compress(struct run *r, struct err *e)
     return 0;
 }
 
-static int check_options(struct run *r, struct err *e)
+static int check_options(struct sim_run *r, struct err *e)
 {
     if (r->o.workers < 1 || r->o.workers > 1000000 || r->o.workers_later > 1000000)
         return err_set(e, ERR_INVALID, "workers must be 1..1000000");
@@ -479,7 +479,7 @@ static int check_options(struct run *r, struct err *e)
     return is_split(r) ? split_init(&r->split, r->plan, &r->o, r->compress, e) : 0;
 }
 
-static bool get_memory(struct run *r)
+static bool get_memory(struct sim_run *r)
 {
     uint32_t n = maximum(r->o.workers, r->o.workers_later);
     r->n_workers = r->o.workers;
@@ -490,7 +490,7 @@ static bool get_memory(struct run *r)
            measure_init(&r->measure, r->plan->info.n_evaluation, r->plan->split.windows);
 }
 
-static int set_up(struct run *r, const struct sim_source *s, struct err *e)
+static int set_up(struct sim_run *r, const struct sim_source *s, struct err *e)
 {
     int done = check_options(r, e);
     r->router.died = died;
@@ -512,7 +512,7 @@ static int set_up(struct run *r, const struct sim_source *s, struct err *e)
     return s->rewind(s->ctx, e);
 }
 
-static void tear_down(struct run *r)
+static void tear_down(struct sim_run *r)
 {
     router_fini(&r->router);
     completions_fini(&r->running);
@@ -523,7 +523,7 @@ static void tear_down(struct run *r)
     free(r->workers);
 }
 
-static uint64_t count_promotions(const struct run *r)
+static uint64_t count_promotions(const struct sim_run *r)
 {
     struct hb_level_stats s;
     uint64_t n = 0;
@@ -534,7 +534,7 @@ static uint64_t count_promotions(const struct run *r)
     return n;
 }
 
-static int report(struct run *r, struct sim_result *out, struct err *e)
+static int report(struct sim_run *r, struct sim_result *out, struct err *e)
 {
     if (r->n_done != r->plan->info.n_evaluation)
         return err_set(e, ERR_INVALID, "the trace has changed since it was planned");
@@ -568,7 +568,7 @@ static int report(struct run *r, struct sim_result *out, struct err *e)
 int sim_run(const struct sim_plan *plan, const struct sim_source *s, const struct sim_options *o,
             struct sim_result *out, struct err *e)
 {
-    struct run r = {.plan = plan, .o = *o, .next_at = MONO_NEVER};
+    struct sim_run r = {.plan = plan, .o = *o, .next_at = MONO_NEVER};
     struct err ignored = {0};
     e = e != NULL ? e : &ignored;
     *out = (struct sim_result){0};

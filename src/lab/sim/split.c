@@ -6,7 +6,7 @@
 #define SHORT_RATIO 20
 #define SPARE_SLOTS 0.5
 
-static bool is_short_key(const struct split *s, uint32_t key)
+static bool is_short_key(const struct sim_split_queues *s, uint32_t key)
 {
     return s->plan->median_us[key] >= 0 && s->plan->median_us[key] < s->below_us;
 }
@@ -23,7 +23,8 @@ static double typical_us(const struct sim_plan *p)
 }
 
 /* Returns 0 if no key is short. */
-static uint32_t workers_for_short(const struct split *s, uint32_t workers, double compress)
+static uint32_t workers_for_short(const struct sim_split_queues *s, uint32_t workers,
+                                  double compress)
 {
     const struct sim_plan *p = s->plan;
     double short_us = 0, all_us = 0;
@@ -39,14 +40,14 @@ static uint32_t workers_for_short(const struct split *s, uint32_t workers, doubl
     return (uint32_t)fmin(ceil(load * short_us / fmax(all_us, 1) + SPARE_SLOTS), workers - 1);
 }
 
-int split_init(struct split *s, const struct sim_plan *plan, const struct sim_options *o,
+int split_init(struct sim_split_queues *s, const struct sim_plan *plan, const struct sim_options *o,
                double compress, struct err *e)
 {
     uint32_t fewest =
         o->workers_later > 0 && o->workers_later < o->workers ? o->workers_later : o->workers;
     if (o->split_workers >= fewest)
         return err_set(e, ERR_INVALID, "split.workers must be below the number of workers");
-    *s = (struct split){.plan = plan};
+    *s = (struct sim_split_queues){.plan = plan};
     s->below_us =
         o->split_below > 0 ? o->split_below / MONO_US : (int64_t)(typical_us(plan) / SHORT_RATIO);
     s->short_workers =
@@ -54,17 +55,17 @@ int split_init(struct split *s, const struct sim_plan *plan, const struct sim_op
     return 0;
 }
 
-static unsigned queue_of(const struct split *s, const struct routed_job *job)
+static unsigned queue_of(const struct sim_split_queues *s, const struct routed_job *job)
 {
     return s->short_workers > 0 && is_short_key(s, job->job.key);
 }
 
-void split_add(struct split *s, struct routed_job *job)
+void split_add(struct sim_split_queues *s, struct routed_job *job)
 {
     line_push(&s->waiting[queue_of(s, job)], job);
 }
 
-struct routed_job *split_take(struct split *s, uint32_t workers)
+struct routed_job *split_take(struct sim_split_queues *s, uint32_t workers)
 {
     const uint32_t own[] = {workers - s->short_workers, s->short_workers};
     for (size_t i = 0; i < ARRAY_SIZE(own); i++) {
@@ -76,7 +77,7 @@ struct routed_job *split_take(struct split *s, uint32_t workers)
     return NULL;
 }
 
-void split_ended(struct split *s, const struct routed_job *job)
+void split_ended(struct sim_split_queues *s, const struct routed_job *job)
 {
     s->n_inside[queue_of(s, job)]--;
 }

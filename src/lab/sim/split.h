@@ -9,25 +9,25 @@
 
 #include "lab/sim/line.h"
 
-struct split {
+struct sim_split_queues {
     const struct sim_plan *plan;
-    int64_t below_us;       /* a key is short if its median is below this */
-    uint32_t short_workers; /* 0 if there is only one queue */
-    struct line waiting[2]; /* of the other keys, and of the short ones */
+    int64_t below_us;           /* a key is short if its median is below this */
+    uint32_t short_workers;     /* 0 if there is only one queue */
+    struct sim_line waiting[2]; /* of the other keys, and of the short ones */
     uint32_t n_inside[2];
 };
 
 /* Chooses what the options leave open. Arrivals are `compress` times as dense as in the trace. Returns 0, or negative with
  * `e` set if the split would leave the long jobs no worker. */
-int split_init(struct split *s, const struct sim_plan *plan, const struct sim_options *o,
+int split_init(struct sim_split_queues *s, const struct sim_plan *plan, const struct sim_options *o,
                double compress, struct err *e) MUST_CHECK;
 
-void split_add(struct split *s, struct routed_job *job);
+void split_add(struct sim_split_queues *s, struct routed_job *job);
 /* Takes a job that one of so many workers in all can start, or returns NULL. */
-struct routed_job *split_take(struct split *s, uint32_t workers);
-void split_ended(struct split *s, const struct routed_job *job);
+struct routed_job *split_take(struct sim_split_queues *s, uint32_t workers);
+void split_ended(struct sim_split_queues *s, const struct routed_job *job);
 
-static inline uint64_t split_size(const struct split *s)
+static inline uint64_t split_size(const struct sim_split_queues *s)
 {
     return s->waiting[0].n + s->waiting[1].n;
 }

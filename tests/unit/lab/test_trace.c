@@ -1,8 +1,8 @@
 #include "lab/trace/trace.h"
 
 #include "base/buf.h"
-#include "lib/testmain.h"
 #include "lab/trace/input.h"
+#include "lib/testmain.h"
 
 #include <inttypes.h>
 #include <stdio.h>
