@@ -74,28 +74,14 @@ static int take_levels(struct live_words *w, const char *text)
     return code;
 }
 
-/* A word that sets one field: a text, a flag, or a number within bounds. */
-struct live_field {
-    const char *name, **text;
-    bool *flag;
-    double *number, min, max;
-};
-
-static int set_field(const struct live_field *f, const char *value)
+/* Most words set one field: a text, a flag, or a number within bounds. */
+static int take_field(struct live_words *w, const char *name, const char *value)
 {
-    if (f->text != NULL)
-        *f->text = value;
-    else if (f->flag != NULL)
-        *f->flag = *value == '1';
-    else if (num_parse_double(value, strlen(value), f->number) < 0 || *f->number < f->min ||
-             *f->number > f->max)
-        return ERR_INVALID;
-    return 0;
-}
-
-static int take(struct live_words *w, const char *name, const char *value)
-{
-    const struct live_field fields[] = {
+    const struct {
+        const char *name, **text;
+        bool *flag;
+        double *number, min, max;
+    } fields[] = {
         {"to", &w->run.to.uri},
         {"to_queue", &w->run.to.queue},
         {"from", &w->run.from.uri},
@@ -117,14 +103,31 @@ static int take(struct live_words *w, const char *name, const char *value)
         {"rate", .number = &w->rate, 1, 1e6},
         {"every", .number = &w->every, 1, 1e9},
     };
-    for (size_t i = 0; i < ARRAY_SIZE(fields); i++)
-        if (strcmp(name, fields[i].name) == 0)
-            return set_field(&fields[i], value);
+    size_t i = 0;
+    while (i < ARRAY_SIZE(fields) && strcmp(name, fields[i].name) != 0)
+        i++;
+    if (i == ARRAY_SIZE(fields))
+        return ERR_INVALID;
+    double *n = fields[i].number;
+    if (fields[i].text != NULL)
+        *fields[i].text = value;
+    if (fields[i].flag != NULL)
+        *fields[i].flag = *value == '1';
+    if (n != NULL &&
+        (num_parse_double(value, strlen(value), n) < 0 || *n < fields[i].min || *n > fields[i].max))
+        return ERR_INVALID;
+    return 0;
+}
+
+static int take(struct live_words *w, const char *name, const char *value)
+{
     if (strcmp(name, "seed") == 0)
         return num_parse_u64(value, strlen(value), &w->flow.flow.seed);
     if (strcmp(name, "levels") == 0)
         return take_levels(w, value);
-    if (strcmp(name, "set") != 0 || w->n_settings == SETTINGS_MAX)
+    if (strcmp(name, "set") != 0)
+        return take_field(w, name, value);
+    if (w->n_settings == SETTINGS_MAX)
         return ERR_INVALID;
     w->settings[w->n_settings++] = value;
     return 0;
