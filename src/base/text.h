@@ -40,10 +40,15 @@ static inline bool text_is_alnum(char c)
 /* Cuts the next part off a list, with the separator that ends it. Returns {NULL, 0} when nothing is left. */
 static inline struct text text_cut(struct text *list, char separator)
 {
-    const char *end = list->n > 0 ? memchr(list->p, separator, list->n) : NULL;
-    struct text part = {list->n > 0 ? list->p : NULL,
-                        end != NULL ? (size_t)(end - list->p) : list->n};
-    *list = end != NULL ? (struct text){end + 1, list->n - part.n - 1} : (struct text){NULL, 0};
+    struct text part = *list;
+    *list = (struct text){NULL, 0};
+    if (part.n == 0)
+        return *list;
+    const char *end = memchr(part.p, separator, part.n);
+    if (end != NULL) {
+        *list = (struct text){end + 1, part.n - (size_t)(end - part.p) - 1};
+        part.n = (size_t)(end - part.p);
+    }
     return part;
 }
 
