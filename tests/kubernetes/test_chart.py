@@ -133,7 +133,7 @@ def keda_keeps_the_workers_running_while_harbinger_is_down():
     default = {"failureThreshold": 3, "replicas": 1, "behavior": "currentReplicasIfHigher"}
     equal(spec()["fallback"], default, "the fallback")
     equal(spec()["triggers"][0]["metricType"], "AverageValue", "the only type with which the fallback works without a ready pod")
-    equal(spec(fallback=None, scaledObject=None)["fallback"], default, "the fallback with values that are reused from release 0.3")
+    equal(spec(fallback=None, scaledObject=None)["fallback"], default, "with values that are reused from release 0.3")
     equal(spec(fallback={"replicas": 5, "failureThreshold": 0})["fallback"], {**default, "replicas": 5, "failureThreshold": 0})
     assert "fallback" not in spec(fallback={"enabled": False})
 
@@ -192,7 +192,7 @@ def wrong_values_are_refused_with_the_fix():
             (None, {}, "Set image.repository"),
             (None, {"image": {"repository": "r"}}, "Set config.amqp.uri"),
             ("deployment", {"config": {"amqp": {"uri": "amqp://user:secret@rabbitmq/"}}}, "has a password"),
-            ("deployment", {"config": {"management": {"uri": "http://me@shop:secret@rabbitmq:15672"}}}, "HARBINGER_MANAGEMENT_URI"),
+            ("deployment", {"config": {"management": {"uri": "http://me@shop:secret@rabbitmq"}}}, "HARBINGER_MANAGEMENT_URI"),
             ("deployment", {"config": {"mode": "predictve"}}, "predictive"),
             ("deployment", {"config": {"queues": [{"name": "jobs", "mode": "shaddow"}]}}, "predictive"),
             ("deployment", {"podLabels": {"app.kubernetes.io/name": "shop"}}, "from podLabels"),

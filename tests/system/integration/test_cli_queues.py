@@ -93,7 +93,8 @@ def check_prints_what_queues_have_in_common_once():
         entries = [{"name": v.declare(name, {"x-max-priority": 2} if name in "bd" else None)} for name in "abcd"]
         with _configuration(v, *entries, **PROXY) as config:
             lines = _run("check", config, code=3).splitlines()
-        equal([line.rpartition("; for ")[2] for line in lines if line.startswith("rule: ")], ["all 4 queues"] * 2 + ["b, d"], lines)
+        rules = [line.rpartition("; for ")[2] for line in lines if line.startswith("rule: ")]
+        equal(rules, ["all 4 queues", "all 4 queues", "b, d"], lines)
         equal(len(lines), 6, lines)
 
 
