@@ -35,7 +35,8 @@ def a_connected_worker_does_not_keep_a_cut_off_daemon_ready(stage):
     link("hold all both")
     try:
         wait_until(lambda: stage.daemon.status()["links"]["consume"]["losses"], what="the missed heartbeats")
-        equal((stage.daemon.status()["hold"]["passed_workers"], stage.daemon.http("/readyz")[0]), (1, 503), "workers, and /readyz")
+        equal(stage.daemon.status()["hold"]["passed_workers"], 1, "connected workers")
+        equal(stage.daemon.http("/readyz")[0], 503, "the status of /readyz")
     finally:
         link("resume all both")
     stage.wait_readyz(200)
