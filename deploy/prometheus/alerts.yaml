@@ -15,11 +15,12 @@ groups:
         expr: |
           rabbitmq_queue_messages_ready{queue=~"jobs|harbinger.intake|harbinger.work.*"} > 0
             and rabbitmq_queue_consumers{queue=~"jobs|harbinger.intake|harbinger.work.*"} == 0
+            or harbinger_health_problem{problem="no_workers"} == 1
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: Jobs wait in {{ $labels.queue }}, which has no consumer.
-          action: "If the queue is harbinger.work, start the workers. Otherwise Harbinger is down. See production.md, \"When Harbinger is down\"."
+          summary: Jobs wait in {{ or $labels.queue "the queue" }}, which has no consumer.
+          action: "If Harbinger is up, start the workers. Otherwise see production.md, \"When Harbinger is down\"."
       - alert: HarbingerNotReady
         expr: harbinger_ready == 0
         for: 2m
@@ -42,6 +43,13 @@ groups:
           summary: "{{ with $labels.queue }}{{ . }}: {{ end }}{{ $value }} jobs can neither be delivered nor parked. They are still in RabbitMQ; the log says why."
           action: "If the log has event=parking.failed, the parked queue is missing, full or forbidden. If it has event=publisher.waits,
             that queue does not confirm, so check its node. Harbinger resumes by itself after the fix."
+      - alert: HarbingerQueueUnhealthy
+        expr: harbinger_health_problem{problem=~"failing|growing|hung"} == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ with $labels.queue }}{{ . }}: {{ end }}The queue has the problem '{{ $labels.problem }}'."
+          action: "The web page and \"harbinger top\" explain it. \"harbinger jobs\" lists the kinds that fail or wait, and the overdue jobs."
       - alert: HarbingerIntakeLimited
         expr: harbinger_intake_limited == 1
         for: 5m
@@ -113,12 +121,16 @@ groups:
         annotations:
           summary: Workers bypass Harbinger, so their jobs are not reordered. Connect them to the proxy.
       # Shadow mode and a queue without workers are not worth an alert, and other alerts cover a daemon that stops.
+      # The second part covers short spells that add up, and gives way to the first, which names the obstacle.
       - alert: HarbingerNotOrdering
-        expr: harbinger_hold_obstacle{obstacle!~"|idle|shadow|stopping|bypass"} == 1
+        expr: |
+          harbinger_hold_obstacle{obstacle!~"|idle|shadow|stopping|bypass"} == 1
+            or harbinger_health_problem{problem="unordered"} == 1
+              unless ignoring (problem, obstacle) min_over_time(harbinger_hold_obstacle{obstacle!~"|idle|shadow"}[15m]) == 1
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ with $labels.queue }}{{ . }}: {{ end }}Jobs are served in RabbitMQ's order, because of the obstacle '{{ $labels.obstacle }}'."
+          summary: "{{ with $labels.queue }}{{ . }}: {{ end }}Jobs are served in RabbitMQ's order{{ with $labels.obstacle }}, because of the obstacle '{{ . }}'{{ else }} for much of the time{{ end }}."
           action: "\"harbinger top\" and hold.reason in /status name the fix."
       - alert: HarbingerBypassForgotten
         expr: harbinger_hold_obstacle{obstacle="bypass"} == 1

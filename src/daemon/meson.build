@@ -1,7 +1,7 @@
 daemon_uses = [checks_dep, config_dep, gain_dep, hold_dep, http_dep, intake_dep, inventory_dep, proxy_dep, replica_dep, rpc_dep]
 subdir('admin/web')
 daemon_lib = static_library('daemon',
-  'advice.c', 'daemon.c', 'fairness.c', 'logfile.c', 'queue.c', 'queue_check.c', 'memory_shares.c', 'named_log.c', 'reload.c',
+  'advice.c', 'checkup.c', 'daemon.c', 'fairness.c', 'logfile.c', 'queue.c', 'queue_check.c', 'memory_shares.c', 'named_log.c', 'reload.c',
   'queue_own.c', 'queue_state.c', 'queue_intake.c', 'losses.c', 'steering.c', 'steering_facts.c', 'steering_report.c',
   'open_files.c', 'roster.c', 'survey.c', 'takeover.c', 'vhost.c',
   'admin/keys.c', 'admin/routes.c', 'admin/stats_collect.c', 'admin/stats_parts.c', 'admin/stats_table.c',

@@ -266,6 +266,7 @@ static void update_advice(struct queue *q)
 
 void queue_tick(struct queue *q, mono_t now)
 {
+    checkup_tick(q, now); /* first, because after a late tick the steering counts the jobs anew */
     if (q->sm.state == QUEUE_STARTING)
         survey_tick(&q->survey, false, now);
     if (q->intake != NULL) {
@@ -501,6 +502,7 @@ int queue_new(const struct queue_options *o, struct queue **out, struct err *err
     if (q == NULL)
         return err_plain(err, ERR_NOMEM);
     q->options = *o;
+    q->checkup.oldest_at = MONO_NEVER;
     q->window_bytes = o->conf->intake.window_bytes;
     sm_init(&q->sm, states, QUEUE_STARTING);
     topology_of(o->conf, &q->topology);

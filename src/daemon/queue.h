@@ -23,6 +23,7 @@
 #include "daemon/backend.h"
 #include "daemon/backend/stats.h"
 #include "daemon/bypass.h"
+#include "daemon/checkup.h"
 #include "daemon/fairness.h"
 #include "daemon/gain/meter.h"
 #include "daemon/intake/intake.h"
@@ -100,6 +101,7 @@ struct queue {
     struct own_queues own;
     struct celery_events *celery_events; /* NULL unless events are read from RabbitMQ */
     struct advice advice;
+    struct checkup checkup;
     struct fairness fairness;
     struct parked_depth parked_depth;
     char limited[720];     /* why the intake takes less than it could, or "" */

@@ -144,6 +144,16 @@ def a_failed_job_and_a_full_parked_queue():
             worker.channel.basic_nack(worker.take()[1])
 
 
+def a_kind_that_fails():
+    with Scene() as scene:
+        scene.start()
+        worker = scene.holding_worker()
+        with scene.fires("HarbingerQueueUnhealthy"):
+            scene.publish(20)
+            for _ in range(20):
+                worker.channel.basic_nack(worker.take()[1], requeue=False)
+
+
 def a_worker_that_goes_around_the_proxy():
     for settings, alert in ({}, "HarbingerNotOrdering"), ({"intake.hold": "always"}, "HarbingerPassedBy"):
         with Scene() as scene:

@@ -59,6 +59,7 @@ unit_tests = {
     'window': worker_model_dep,
     'waits': waits_dep,
     'inventory': inventory_dep,
+    'health': inventory_dep,
     'gain': gain_dep,
     'priority_order': gain_dep,
   },

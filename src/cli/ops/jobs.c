@@ -43,14 +43,10 @@ static void print_waiting(const json_t *row)
     puts("");
 }
 
-static const char *words_for_place(const char *place)
-{
-    static const char *const words[][2] = {
-        {"daemon", "(other jobs in Harbinger)"}, {"intake", "(still in RabbitMQ)"},
-        {"spilled", "(in spill queues)"},        {"work_queue", "(other jobs in the work queue)"},
-        {"replicas", "(at other replicas)"},     {0}};
-    return answer_words(words, place);
-}
+static const char *const places[][2] = {
+    {"daemon", "(other jobs in Harbinger)"}, {"intake", "(still in RabbitMQ)"},
+    {"spilled", "(in spill queues)"},        {"work_queue", "(other jobs in the work queue)"},
+    {"replicas", "(at other replicas)"},     {0}};
 
 static void print_rest(double n_all, size_t limit)
 {
@@ -73,7 +69,7 @@ static void print_kinds(const json_t *q, size_t limit)
     print_rest((double)json_array_size(kinds) + answer_number(q, "omitted_kinds"), limit);
     for (size_t i = 0; i < json_array_size(piles); i++) {
         const json_t *pile = json_array_get(piles, i);
-        cli_print_column(words_for_place(answer_text(pile, "place")), KIND_WIDTH);
+        cli_print_column(answer_words(places, answer_text(pile, "place")), KIND_WIDTH);
         print_waiting(pile);
     }
 }
@@ -92,12 +88,30 @@ static void print_running(const json_t *q, size_t limit)
         cli_print_column(answer_text(job, "name"), JOB_WIDTH);
         fputs(" ", stdout);
         cli_print_column(answer_text(job, "worker"), WORKER_WIDTH);
-        printf(" %9s %9s%s\n", time_of(job, "elapsed_ms", elapsed),
+        printf(" %9s %9s%s", time_of(job, "elapsed_ms", elapsed),
                time_of(job, "estimate_ms", estimate),
                json_is_true(json_object_get(job, "overdue")) ? "  overdue" : "");
+        answer_print_text("\n  id ", job, "id");
+        puts("");
     }
     if (json_array_size(jobs) > n || n == MOST_ROWS)
         print_rest(answer_number(q, "running_jobs"), n);
+}
+
+static void print_failures(const json_t *q, size_t limit)
+{
+    const json_t *kinds = json_object_get(q, "failed_kinds");
+    if (json_array_size(kinds) > 0)
+        printf("\n%-*s %8s %9s\n", KIND_WIDTH, "kind, since the start", "failures", "retries");
+    for (size_t i = 0; i < json_array_size(kinds) && i < limit; i++) {
+        const json_t *kind = json_array_get(kinds, i);
+        cli_print_column(answer_text(kind, "name"), KIND_WIDTH);
+        printf(" %8.0f", answer_number(kind, "failures"));
+        if (has(kind, "retries"))
+            printf(" %9.0f", answer_number(kind, "retries"));
+        puts("");
+    }
+    print_rest((double)json_array_size(kinds), limit);
 }
 
 static void print_totals(const json_t *q)
@@ -126,8 +140,10 @@ static void print_totals(const json_t *q)
 static void print_queue(const json_t *q, size_t limit)
 {
     answer_print_name(q);
+    answer_print_text(", problem: ", q, "problem");
     puts(json_is_true(json_object_get(q, "ordered")) ? ", ordered" : ", not ordered now");
     print_totals(q);
+    print_failures(q, limit);
     print_kinds(q, limit);
     print_running(q, limit);
 }

@@ -144,6 +144,8 @@ static const char *state_of(const json_t *queue)
 {
     if (!json_is_true(at(queue, "ready")))
         return "not ready";
+    if (json_is_string(at(queue, "problem")))
+        return word(queue, "problem");
     if (strcmp(word(queue, "hold.obstacle"), "bypass") == 0)
         return "bypassed";
     /* An older daemon has no `hold`, and passes workers on only for a reason that is worth showing. */
@@ -157,10 +159,12 @@ static double waiting(const json_t *queue)
     return value(queue, strcmp(word(queue, "hold.state"), "passing") == 0 ? "backlog" : "waiting");
 }
 
-/* Queues that are not ready come first, and then those with the most waiting jobs. */
+/* Queues that are not ready or have a problem come first, and then those with the most waiting jobs. */
 static double urgency(const json_t *queue)
 {
-    return json_is_true(at(queue, "ready")) ? waiting(queue) : (double)INFINITY;
+    return json_is_true(at(queue, "ready")) && !json_is_string(at(queue, "problem"))
+               ? waiting(queue)
+               : (double)INFINITY;
 }
 
 /* The most urgent queue that is not among the first `n` of `shown`. */
@@ -275,7 +279,10 @@ static bool draw_advice(struct top *t)
     bool room = true;
     json_array_foreach(at(t->now.status, "advice"), i, one)
     {
-        room = room && draw_text(t, "advice", word(one, ""));
+        room =
+            room &&
+            draw_text(t, (double)i < value(t->now.status, "health.problems") ? "problem" : "advice",
+                      word(one, ""));
     }
     return room;
 }

@@ -97,6 +97,7 @@ struct broker_job {
     int64_t arrived_at;
     int64_t pulled_at; /* this and `consumer` are set only while it is in flight */
     uint64_t consumer;
+    void *owner; /* the same; NULL if it has none */
 };
 
 struct broker_job broker_job_of(const struct hb_message *m);

@@ -60,6 +60,7 @@ static struct broker_job job_of_attempt(const struct attempt *a)
     struct broker_job job = broker_job_of(a->m);
     job.pulled_at = a->pulled_at;
     job.consumer = a->consumer;
+    job.owner = record_owner(a->m);
     return job;
 }
 

@@ -27,7 +27,8 @@ enum { CONCURRENCY_JOBS = 512, CONCURRENCY_STEP = 8 };
 void inventory_init(struct inventory *inv, const struct hb_predictor *predictor,
                     const struct waits *waits, struct hash_seed seed, mono_t now)
 {
-    *inv = (struct inventory){.predictor = predictor, .waits = waits, .seed = seed, .now = now};
+    *inv = (struct inventory){
+        .predictor = predictor, .waits = waits, .seed = seed, .now = now, .oldest_at = MONO_NEVER};
     double mean_ms = predictor_mean_job_ms(predictor, HUGE_VAL);
     inv->knows_durations = mean_ms >= 0;
     inv->mean_job = demand_cost_of(inv->knows_durations ? mean_ms : GUESSED_JOB_MS);
@@ -94,6 +95,7 @@ static void count_waiting(struct inventory *inv, struct inventory_kind *kind, do
         kind->estimate_ms += (its_value_ms - kind->estimate_ms) / ++kind->n_split;
     mono_t *oldest_at = kind != NULL ? &kind->oldest_at : &inv->piles[INVENTORY_HERE].oldest_at;
     *oldest_at = mono_min(*oldest_at, since);
+    inv->oldest_at = mono_min(inv->oldest_at, since);
     if (kind != NULL)
         kind->waiting++;
     else
@@ -129,13 +131,16 @@ void inventory_add_running(struct inventory *inv, const struct inventory_job *jo
     struct inventory_kind *kind = kind_of(inv, job->key), own = new_kind(inv, job->key);
     if (own.estimate_ms < 0 && kind != NULL)
         own = *kind;
+    double overdue_for_ms = is_exact ? mono_to_ms(inv->now - job->since) - own.overdue_ms : 0;
     struct inventory_running row = {.kind = kind,
                                     .key = value_key_kind(job->key),
                                     .worker = worker,
+                                    .name = job->name,
                                     .started_at = job->since,
                                     .estimate_ms = own.estimate_ms,
-                                    .is_overdue = is_exact && mono_to_ms(inv->now - job->since) >
-                                                                  own.overdue_ms};
+                                    .is_overdue = overdue_for_ms > 0};
+    inv->n_overdue += row.is_overdue;
+    inv->overdue_for_ms = fmax(inv->overdue_for_ms, overdue_for_ms);
     inv->n_running++;
     if (kind != NULL) {
         kind->running++;

@@ -7,6 +7,7 @@
 #ifndef HARBINGER_CORE_INVENTORY_INVENTORY_H
 #define HARBINGER_CORE_INVENTORY_INVENTORY_H
 
+#include "base/text.h"
 #include "core/replica/demand.h"
 #include "core/waits/waits.h"
 
@@ -55,6 +56,7 @@ struct inventory_running {
     const struct inventory_kind *kind; /* NULL if there was no room for it */
     struct hb_key key;
     const char *worker;
+    struct text name;
     mono_t started_at;
     double estimate_ms; /* negative if it is not known */
     bool is_overdue;
@@ -73,12 +75,14 @@ struct inventory {
     size_t n_value_lookups;
     uint16_t places[2 * INVENTORY_KINDS]; /* by the key's hash: an index into `kinds` + 1, or 0 */
     struct inventory_pile piles[INVENTORY_PLACES];
+    mono_t oldest_at;     /* of the jobs that were added one by one, or MONO_NEVER */
     uint64_t n_scheduled; /* jobs that are meant to run later; they count nowhere else */
 
     /* The overdue jobs first, and then those that have run longest. */
     struct inventory_running running[INVENTORY_RUNNING];
     size_t n_listed;
-    uint64_t n_running;
+    uint64_t n_running, n_overdue;
+    double overdue_for_ms; /* the longest that one of them has been overdue */
 };
 
 struct inventory_job {
@@ -86,6 +90,7 @@ struct inventory_job {
     struct hb_key key;
     mono_t since;        /* its arrival, or its start if it runs */
     mono_t delivered_at; /* of a waiting job that its worker may have started; or else 0 */
+    struct text name;    /* the id that its producer has given it; may be absent */
 };
 
 void inventory_init(struct inventory *inv, const struct hb_predictor *predictor,

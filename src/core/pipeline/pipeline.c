@@ -422,6 +422,14 @@ void pipeline_witness_outcome(const struct pipeline *pl, uint64_t number,
                  duration_ms <= pl->rules.max_duration_ms ? duration_ms : -1, now);
 }
 
+void pipeline_meter_failure(const struct pipeline *pl, uint64_t number, bool is_final, mono_t now)
+{
+    struct witness_id id = {pl->instance, number};
+    tell_own_outcome(pl, id, WITNESS_ERROR, -1, now);
+    if (is_final)
+        tell_own_outcome(pl, id, WITNESS_DEAD, -1, now);
+}
+
 /* The witnesses infer the waits and the number of workers from the times at which jobs end. Without `ended_ago_ms`, all jobs
  * of a batch would seem to have run at once. An absurd value is taken for a clock error. */
 static mono_t ended_at(const struct pipeline *pl, const struct report *r, mono_t now)

@@ -261,6 +261,9 @@ void pipeline_witness_arrival(const struct pipeline *pl, uint64_t number, const 
 void pipeline_witness_outcome(const struct pipeline *pl, uint64_t number,
                               enum witness_outcome outcome, double duration_ms, mono_t now);
 
+/* For a failure that a worker's event tells of, apart from the job's ack. The first witness is not told. */
+void pipeline_meter_failure(const struct pipeline *pl, uint64_t number, bool is_final, mono_t now);
+
 /* Signs that Harbinger cannot help as it is set up. They describe the latest complete period of 60
  * s. */
 struct pipeline_advice {

@@ -1,5 +1,5 @@
 /*
- * The keys of the recorded jobs, each with a number and with its recent waits. A kind stays as long as a recorded job
+ * The keys of the recorded jobs, each with a number, its recent waits and its failures. A kind stays as long as a recorded job
  * refers to it, and after that until its place is needed.
  */
 #ifndef HARBINGER_CORE_WAITS_KINDS_H
@@ -14,8 +14,10 @@ enum { KINDS_NONE = UINT16_MAX, KINDS_BUCKETS = 1024 };
 
 struct kind {
     struct spread waits, latencies;
-    uint32_t n_recorded; /* the recorded jobs that refer to it */
-    uint16_t next;       /* in its bucket */
+    uint64_t n_failures, n_retries;      /* failed attempts, and those that were not a job's last */
+    double recent_jobs, recent_failures; /* ended jobs and failed attempts; both fade in minutes */
+    uint32_t n_recorded;                 /* the recorded jobs that refer to it */
+    uint16_t next;                       /* in its bucket */
     uint16_t bucket;
     uint16_t n_key;
     char key[];

@@ -14,6 +14,7 @@ enum {
     JOBS_PER_KIND = 16,        /* the limit of kinds follows from that of jobs */
     KIND_MEMORY = 2048,        /* a kind's quantiles describe about this many of its latest jobs */
     MEAN_MEMORY = 4096,        /* the same for the mean duration */
+    RECENT_TICKS = 300,        /* a kind's recent jobs and failures fade over about this many */
     SNAPSHOT_BYTES = 32 << 10, /* and two more for each job of the limit */
 };
 
@@ -260,8 +261,19 @@ static void set_end(struct recorded_job *j, double duration_ms, mono_t acked_at,
     j->ended_at = mono_min(j->ended_at, mono_add(acked_at, took));
 }
 
+/* Only a job's first outcome counts. */
+static void count_end(struct waits *w, const struct recorded_job *j)
+{
+    if (j->state != RECORDED_OPEN)
+        return;
+    w->totals.n_ended++;
+    if (j->kind != KINDS_NONE)
+        kind_at(w, j->kind)->recent_jobs++;
+}
+
 static void finish(struct waits *w, struct recorded_job *j, double duration_ms, mono_t now)
 {
+    count_end(w, j);
     bool is_second = j->state == RECORDED_FINISHED;
     if (is_second && (j->duration_ms < 0) != (duration_ms < 0))
         w->events_until = now + EVENTS_EXPECTED_FOR;
@@ -292,23 +304,42 @@ void waits_finished(struct waits *w, uint64_t job, double duration_ms, mono_t no
         finish_forgotten(w, job, duration_ms, now);
 }
 
+/* Celery acks a task that fails, so a failure also counts after the job has finished. */
 void waits_failed(struct waits *w, uint64_t job, double duration_ms, mono_t now)
 {
     struct recorded_job *j = job_at(w, job);
-    if (j == NULL || j->state == RECORDED_FINISHED)
+    if (j == NULL)
+        return;
+    struct kind *kind = kind_at(w, j->kind);
+    count_end(w, j);
+    if (kind != NULL) {
+        kind->n_failures++;
+        kind->n_retries++; /* until waits_dropped says otherwise */
+        kind->recent_failures++;
+    }
+    if (j->state == RECORDED_FINISHED)
         return;
     set_end(j, duration_ms, RECORDED_NEVER, now);
     j->state = RECORDED_FAILED;
     w->version++;
 }
 
-void waits_dropped(struct waits *w, uint64_t job)
+void waits_withdrawn(struct waits *w, uint64_t job)
 {
     struct recorded_job *j = job_at(w, job);
     if (j == NULL || j->state != RECORDED_OPEN)
         return;
     j->state = RECORDED_DROPPED;
     w->version++;
+}
+
+void waits_dropped(struct waits *w, uint64_t job)
+{
+    const struct recorded_job *j = job_at(w, job);
+    struct kind *kind = j != NULL && j->state != RECORDED_OPEN ? kind_at(w, j->kind) : NULL;
+    if (kind != NULL)
+        kind->n_retries -= kind->n_retries > 0;
+    waits_withdrawn(w, job);
 }
 
 void waits_set_value(struct waits *w, uint64_t job, uint32_t value_hash)
@@ -328,6 +359,11 @@ void waits_tick(struct waits *w, uint64_t backlog, uint64_t n_upstream, mono_t n
         return;
     w->version += w->has_backlog || backlog > 0; /* the waiting jobs have got older */
     w->has_backlog = backlog > 0;
+    for (size_t i = 0; i < w->tables->kinds.n; i++) {
+        struct kind *kind = w->tables->kinds.v[i];
+        kind->recent_jobs -= kind->recent_jobs / RECENT_TICKS;
+        kind->recent_failures -= kind->recent_failures / RECENT_TICKS;
+    }
     series_add_backlog(&w->tables->series, backlog, now);
     marks_add(&w->tables->arrivals, w->last, now);
     if (now < w->counted_until)
@@ -412,6 +448,11 @@ mono_t waits_oldest_upstream(const struct waits *w)
 mono_t waits_backlog_at(const struct waits *w)
 {
     return w->backlog_at;
+}
+
+const struct kinds *waits_kinds(const struct waits *w)
+{
+    return w->tables != NULL ? &w->tables->kinds : NULL;
 }
 
 const struct series *waits_series(const struct waits *w)

@@ -50,8 +50,10 @@ void waits_arrived(struct waits *w, const struct waits_arrival *a, mono_t now);
 void waits_finished(struct waits *w, uint64_t job, double duration_ms, mono_t now);
 /* An attempt has failed. Its duration counts as load in a replay, whether or not another attempt succeeds. */
 void waits_failed(struct waits *w, uint64_t job, double duration_ms, mono_t now);
-/* The job has left without success. The call does nothing if a worker has run it. */
+/* The job has left without success. If a worker has run it, that attempt was its last. */
 void waits_dropped(struct waits *w, uint64_t job);
+/* The job has gone back to RabbitMQ. The call does nothing if a worker has run it. */
+void waits_withdrawn(struct waits *w, uint64_t job);
 /* A job may arrive before its kind has a field. A forecast replays it with the key that it would get now. */
 void waits_set_value(struct waits *w, uint64_t job, uint32_t value_hash);
 
@@ -80,11 +82,13 @@ struct waits_histogram {
 
 struct waits_totals {
     struct waits_histogram waits[WAITS_SIZES], latencies[WAITS_SIZES];
+    uint64_t n_ended; /* jobs whose first attempt has ended, with or without success */
 };
 
-/* The results are valid until the next event. The last two are NULL if there is nothing to tell. */
+/* The results are valid until the next event. The last three are NULL if there is nothing to tell. */
 const struct waits_totals *waits_totals(const struct waits *w);
 const struct kind *waits_of_kind(const struct waits *w, struct hb_key key);
+const struct kinds *waits_kinds(const struct waits *w);
 const struct series *waits_series(const struct waits *w);
 
 /* Lists at most `most` kinds with known waits, those with the most recorded jobs first. Returns their number. */

@@ -135,18 +135,3 @@ json_t *waits_page(const struct member *m)
                      "short_up_to_ms", ms_json(waits_short_below_ms(w)), "points",
                      points_json(waits_series(w)));
 }
-
-/* ---- /keys and /why ---- */
-
-bool waits_add_to_key(json_t *row, const struct member *m, struct hb_key key)
-{
-    static const struct kind none;
-    const struct kind *k = waits_of_kind(m->queue->meter.waits, key);
-    k = k != NULL ? k : &none;
-    return json_object_set_new(row, "wait_median_ms",
-                               ms_json(spread_quantile_ms(&k->waits, 0.5))) == 0 &&
-           json_object_set_new(row, "wait_p99_ms", ms_json(spread_quantile_ms(&k->waits, 0.99))) ==
-               0 &&
-           json_object_set_new(row, "latency_median_ms",
-                               ms_json(spread_quantile_ms(&k->latencies, 0.5))) == 0;
-}

@@ -12,9 +12,6 @@ json_t *gain_page(struct daemon *d, struct member *only, mono_t max_age);
 
 json_t *waits_page(const struct member *m);
 
-/* Adds a kind's recent waits to its row in /keys or /why. Returns false if memory is short. */
-bool waits_add_to_key(json_t *row, const struct member *m, struct hb_key key);
-
 /* Creates the daemon's replays at their first use. Returns NULL if memory or descriptors are short. */
 struct replays *gain_replays(struct daemon *d);
 

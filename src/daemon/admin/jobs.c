@@ -57,6 +57,22 @@ static json_t *kinds_json(const struct stock *s, size_t *n_omitted)
     return all;
 }
 
+static json_t *failing_json(const struct stock *s)
+{
+    const struct kinds *kinds = waits_kinds(s->inventory.waits);
+    json_t *all = json_array();
+    for (size_t i = 0; kinds != NULL && i < kinds->n && json_array_size(all) < MOST_KINDS; i++) {
+        const struct kind *k = kinds->v[i];
+        if (k->n_failures > 0)
+            rows_append(
+                &all, json_pack("{s:o, s:o, s:o}", "name",
+                                key_json((struct hb_key){k->key, k->n_key}, key_name_print),
+                                "failures", count_json((double)k->n_failures), "retries",
+                                s->sees_workers ? count_json((double)k->n_retries) : json_null()));
+    }
+    return all;
+}
+
 static json_t *piles_json(const struct inventory *inv)
 {
     static const char *const names[INVENTORY_PLACES] = {[INVENTORY_HERE] = "daemon",
@@ -80,11 +96,13 @@ static json_t *running_json(const struct inventory *inv)
 {
     json_t *all = json_array();
     for (const struct inventory_running *r = inv->running; r < inv->running + inv->n_listed; r++)
-        rows_append(
-            &all, json_pack("{s:o, s:o, s:o, s:o, s:o, s:b}", "key", key_json(r->key, key_print),
-                            "name", key_json(r->key, key_name_print), "worker",
-                            text_json(r->worker), "elapsed_ms", age_json(inv, r->started_at),
-                            "estimate_ms", ms_json(r->estimate_ms), "overdue", (int)r->is_overdue));
+        rows_append(&all,
+                    json_pack("{s:o, s:o, s:o, s:o, s:o, s:b, s:o}", "key",
+                              key_json(r->key, key_print), "name", key_json(r->key, key_name_print),
+                              "worker", text_json(r->worker), "elapsed_ms",
+                              age_json(inv, r->started_at), "estimate_ms", ms_json(r->estimate_ms),
+                              "overdue", (int)r->is_overdue, "id",
+                              r->name.n > 0 ? bytes_json(r->name.p, r->name.n) : json_null()));
     return all;
 }
 
@@ -94,15 +112,16 @@ static json_t *stock_json(const struct member *m, const struct stock *s)
     size_t n_omitted;
     json_t *kinds = kinds_json(s, &n_omitted);
     return json_pack(
-        "{s:o, s:o, s:b, s:I, s:o, s:o, s:o, s:o, s:I, s:o, s:o, s:o, s:I, s:o, s:o}", "vhost",
-        text_json(m->conf.vhost), "queue", text_json(m->conf.intake.queue), "ordered",
+        "{s:o, s:o, s:b, s:I, s:o, s:o, s:o, s:o, s:I, s:o, s:o, s:o, s:I, s:o, s:o, s:o, s:s?}",
+        "vhost", text_json(m->conf.vhost), "queue", text_json(m->conf.intake.queue), "ordered",
         (int)s->is_ordered, "replicas", (json_int_t)s->n_peers + 1, "wanted_slots",
         s->is_known ? slots_json(demand_wanted_slots(s->total)) : json_null(), "slots",
         count_json(s->slots), "running_jobs", count_json(s->total.running), "waiting_jobs",
         count_json(s->total.waiting), "scheduled_jobs", (json_int_t)inv->n_scheduled,
         "waiting_work_ms", work_json(inv, s->total.work_ms), "done_in_ms", ms_json(s->done_in_ms),
         "kinds", kinds, "omitted_kinds", (json_int_t)n_omitted, "elsewhere", piles_json(inv),
-        "running", s->sees_workers ? running_json(inv) : json_null());
+        "running", s->sees_workers ? running_json(inv) : json_null(), "failed_kinds",
+        failing_json(s), "problem", m->queue->checkup.problem);
 }
 
 json_t *jobs_of_queue(const struct member *m)

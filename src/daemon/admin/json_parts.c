@@ -3,6 +3,7 @@
 #include "io/http/json.h"
 
 #include <math.h>
+#include <stdio.h>
 #include <string.h>
 
 json_t *ms_json(double ms)
@@ -25,6 +26,13 @@ void rows_append(json_t **all, json_t *row)
         json_decref(*all);
         *all = NULL;
     }
+}
+
+json_t *bytes_json(const char *p, size_t n)
+{
+    char name[KEY_PART_BYTES + 1];
+    (void)snprintf(name, sizeof name, "%.*s", (int)n, p);
+    return text_json(name);
 }
 
 json_t *field_json(const struct field_info *field)

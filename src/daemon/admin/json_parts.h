@@ -21,6 +21,9 @@ typedef size_t key_printer(const struct key *k, char out[KEY_PRINT_BYTES]);
 const char *key_text(struct hb_key key, key_printer *print, char out[KEY_PRINT_BYTES]);
 json_t *key_json(struct hb_key key, key_printer *print);
 
+/* A name from outside, which need not be terminated or UTF-8. It is cut to KEY_PART_BYTES. */
+json_t *bytes_json(const char *p, size_t n);
+
 json_t *field_json(const struct field_info *field);
 /* The field by which the kind is split, or null. */
 json_t *chosen_field_json(struct pipeline *pl, struct hb_key kind);

@@ -1,12 +1,11 @@
 #include "daemon/admin/keys.h"
 
 #include "base/num.h"
-#include "base/utf8.h"
 #include "core/predict/chain.h"
 #include "core/predict/value_key.h"
-#include "daemon/admin/gain.h"
 #include "daemon/admin/json_parts.h"
 #include "daemon/admin/stats.h"
+#include "io/http/json.h"
 #include "io/os/clock.h"
 
 #include <jansson.h>
@@ -29,21 +28,22 @@ static const struct census *census_of(const struct member *m)
     return pipeline_census(m->queue->pipeline);
 }
 
-/* The census may have cut the text inside a character. */
-static json_t *source_json(const char source[CENSUS_SOURCE_BYTES])
+static json_t *source_json(const char *source)
 {
-    char text[CENSUS_SOURCE_BYTES];
-    memcpy(text, source, sizeof text);
-    utf8_repair(text, strlen(text));
-    return text[0] != '\0' ? json_string(text) : json_null();
+    return source[0] != '\0' ? text_json(source) : json_null();
 }
 
 static json_t *describe(const struct member *m, const struct hb_key_info *i)
 {
     const struct census_entry *seen = census_find(census_of(m), (struct text){i->key.p, i->key.n});
-    json_t *row = json_pack(
+    static const struct kind none;
+    const struct kind *recorded = waits_of_kind(m->queue->meter.waits, i->key),
+                      *k = recorded != NULL ? recorded : &none;
+    /* With a work queue, only reports and events tell how a job has ended, and a report does not tell of a retry. */
+    bool sees_ends = k->n_failures + k->latencies.n > 0;
+    return json_pack(
         "{s:o, s:o, s:o, s:I, s:b, s:s, s:I, s:I, s:I, s:o, s:o, s:o, s:o, s:o, s:o, s:f, s:f, "
-        "s:o}",
+        "s:o, s:o, s:o, s:o, s:o?, s:o?}",
         "key", key_json(i->key, key_print), "name", key_json(i->key, key_name_print), "source",
         seen != NULL ? source_json(seen->source) : json_null(), "jobs",
         (json_int_t)(seen != NULL ? seen->jobs : 0), "known", i->known, "reason",
@@ -52,11 +52,12 @@ static json_t *describe(const struct member *m, const struct hb_key_info *i)
         number(i->estimate_ms), "median_ms", number(i->median_ms), "p75_ms", number(i->p75_ms),
         "mean_ms", number(i->mean_ms), "tail_ms", number(i->tail_ms), "spread_ratio",
         number(i->spread_ratio), "censored_share", i->censored_share, "age_s",
-        (double)i->age_ns / (double)MONO_S, "field", chosen_field_json(m->queue->pipeline, i->key));
-    if (waits_add_to_key(row, m, i->key))
-        return row;
-    json_decref(row);
-    return NULL;
+        (double)i->age_ns / (double)MONO_S, "field", chosen_field_json(m->queue->pipeline, i->key),
+        "wait_median_ms", ms_json(spread_quantile_ms(&k->waits, 0.5)), "wait_p99_ms",
+        ms_json(spread_quantile_ms(&k->waits, 0.99)), "latency_median_ms",
+        ms_json(spread_quantile_ms(&k->latencies, 0.5)), "failures",
+        sees_ends ? json_integer((json_int_t)k->n_failures) : NULL, "retries",
+        sees_ends && queue_can_hold(m->queue) ? json_integer((json_int_t)k->n_retries) : NULL);
 }
 
 static json_t *policy_json(const struct member *m)

@@ -1,6 +1,7 @@
 #include "daemon/admin/overview.h"
 
 #include "daemon/admin/jobs.h"
+#include "daemon/admin/json_parts.h"
 #include "daemon/admin/stats_parts.h"
 #include "daemon/admin/warnings.h"
 #include "io/http/json.h"
@@ -70,18 +71,22 @@ static json_t *detail_json(const struct member *m, const struct stats *s)
 
 /* ---- all queues ---- */
 
-static json_t *row_json(const struct stats *s)
+static json_t *row_json(const struct member *m, const struct stats *s)
 {
     const struct backend_stats *b = &s->backend;
     uint64_t workers =
         b->broker.present ? s->served.consumers + s->hold.passed_workers : b->work.depth.consumers;
-    return json_pack("{s:o, s:o, s:s, s:s, s:b, s:b, s:I, s:I, s:I, s:I, s:I, s:o}", "vhost",
-                     text_json(s->vhost), "queue", text_json(s->conf.intake.queue), "backend",
-                     s->backend_name, "mode", s->mode, "ready", (int)s->queue_ready,
-                     "passed_through", (int)s->intake.passes, "received", (json_int_t)s->arrived,
-                     "backlog", (json_int_t)s->backlog, "workers", (json_int_t)workers, "parked",
-                     (json_int_t)b->parking.parked, "warnings", (json_int_t)warnings_count(s),
-                     "hold", stats_hold(s));
+    mono_t age = s->backlog > 0 ? clock_now() - m->queue->checkup.oldest_at
+                                : -1; /* negative if it is not known */
+    return json_pack(
+        "{s:o, s:o, s:s, s:s, s:b, s:b, s:I, s:I, s:I, s:I, s:I, s:o, s:s?, s:o, s:o?}", "vhost",
+        text_json(s->vhost), "queue", text_json(s->conf.intake.queue), "backend", s->backend_name,
+        "mode", s->mode, "ready", (int)s->queue_ready, "passed_through", (int)s->intake.passes,
+        "received", (json_int_t)s->arrived, "backlog", (json_int_t)s->backlog, "workers",
+        (json_int_t)workers, "parked", (json_int_t)b->parking.parked, "warnings",
+        (json_int_t)warnings_count(s), "hold", stats_hold(s), "problem", s->problem, "oldest_ms",
+        ms_json(mono_to_ms(age)), "ended",
+        s->waits->n_ended > 0 ? json_integer((json_int_t)s->waits->n_ended) : NULL);
 }
 
 static json_t *rows_json(const struct daemon *d, const struct member *chosen,
@@ -91,7 +96,7 @@ static json_t *rows_json(const struct daemon *d, const struct member *chosen,
     FOR_EACH_MEMBER (m, &d->roster) {
         struct stats s;
         stats_collect_queue(m, &s);
-        (void)json_array_append_new(rows, row_json(&s));
+        (void)json_array_append_new(rows, row_json(m, &s));
         if (m != chosen)
             warn_of_queue(w, m, &s);
     }

@@ -13,13 +13,18 @@
 #include <stdlib.h>
 
 /* Appends `json` and releases it. Returns `status`, or ERR_NOMEM, also if `json` is NULL. */
-static int reply(struct buf *body, int status, json_t *json)
+static int dump(struct buf *body, int status, json_t *json, size_t layout)
 {
-    char *text = json_dumps(json, JSON_INDENT(2) | JSON_REAL_PRECISION(9));
+    char *text = json_dumps(json, layout | JSON_REAL_PRECISION(9));
     int r = text != NULL ? buf_printf(body, "%s\n", text) : ERR_NOMEM;
     free(text);
     json_decref(json);
     return r < 0 ? r : status;
+}
+
+static int reply(struct buf *body, int status, json_t *json)
+{
+    return dump(body, status, json, JSON_INDENT(2));
 }
 
 /* ---- which queue ---- */
@@ -195,12 +200,11 @@ static int fill_why(void *ctx, struct text query, struct buf *body)
     if (refused != 0)
         return refused;
     struct buf key = {0};
-    bool asked = http_query(query, "key", &key);
-    int r = asked
+    int r = http_query(query, "key", &key)
                 ? reply(body, 200, keys_explain(c.member, text_of(key.p)))
-                : buf_printf(body, "{\"error\": \"name a key, as in /why?key=PRODUCER/LABEL\"}\n");
+                : refuse(body, 400, "name a key, as in /why?key=PRODUCER/LABEL");
     buf_fini(&key);
-    return r < 0 || asked ? r : 400;
+    return r;
 }
 
 /* The web page asks every few seconds, so this JSON has no indentation. */
@@ -210,12 +214,7 @@ static int fill_overview(void *ctx, struct text query, struct buf *body)
     int refused = choose(ctx, query, &c, body);
     if (refused != 0)
         return refused;
-    json_t *overview = overview_json(ctx, c.named);
-    char *text = json_dumps(overview, JSON_COMPACT | JSON_REAL_PRECISION(9));
-    int r = text != NULL ? buf_append(body, text, strlen(text)) : ERR_NOMEM;
-    free(text);
-    json_decref(overview);
-    return r < 0 ? r : 200;
+    return dump(body, 200, overview_json(ctx, c.named), JSON_COMPACT);
 }
 
 static const struct http_route routes[] = {

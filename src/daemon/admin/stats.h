@@ -14,7 +14,12 @@
 
 #include <jansson.h>
 
-enum { STATS_N_LINKS = 2, STATS_N_MODES = 3, STATS_MAX_ADVICE = 9, STATS_MOST_KINDS = 20 };
+enum {
+    STATS_N_LINKS = 2,
+    STATS_N_MODES = 3,
+    STATS_MAX_ADVICE = 9 + HEALTH_PROBLEMS,
+    STATS_MOST_KINDS = 20
+};
 
 struct stats_kind {
     struct hb_key key;
@@ -125,14 +130,17 @@ struct stats {
     const char *snapshot_path;
     uint64_t journal_lost;
     bool no_reports, one_key, large_prefetch, deep_backlog;
-    const char *advice[STATS_MAX_ADVICE];
-    size_t n_advice;
+    struct health health;
+    const char *problem;                  /* may be NULL */
+    const char *advice[STATS_MAX_ADVICE]; /* the first n_problems are those of the checkup */
+    size_t n_advice, n_problems;
     const char *stranded; /* one of them, or NULL */
 
     /* only after stats_collect_jobs */
     struct {
         bool is_known;
         double wanted_slots, running, work_ms;
+        uint64_t n_overdue;
         struct stats_kind kinds[STATS_MOST_KINDS];
         size_t n_kinds, most_kinds;
         const struct waits *waits;

@@ -1,3 +1,4 @@
+#include "base/num.h"
 #include "daemon/admin/stats.h"
 #include "io/os/clock.h"
 #include "config/queues.h"
@@ -31,8 +32,7 @@ static void collect_intake(const struct queue *q, struct stats *s)
         return;
     struct intake_view view = intake_view(q->intake);
     s->intake.totals = *intake_stats(q->intake);
-    if (view.bound > s->intake.window)
-        s->intake.window = view.bound;
+    s->intake.window = maximum(s->intake.window, view.bound);
     s->intake.state = view.state;
     s->intake.limit = view.limit;
     s->intake.channels_up = view.channels_up;
@@ -144,7 +144,14 @@ static void collect_advice(const struct queue *q, struct stats *s)
 {
     const struct advice *a = &q->advice;
     s->stranded = stranded(s);
-    const char *const texts[STATS_MAX_ADVICE] = {
+    s->health = q->checkup.health;
+    for (size_t i = 0; i < HEALTH_PROBLEMS; i++)
+        if (s->health.has[i])
+            s->advice[s->n_advice++] =
+                i == HEALTH_FAILING ? q->checkup.failing : checkup_words[i].text;
+    s->problem = q->checkup.problem;
+    s->n_problems = s->n_advice;
+    const char *const texts[STATS_MAX_ADVICE - HEALTH_PROBLEMS] = {
         q->fairness.advice, a->no_reports,       q->survey.problem, q->limited, a->one_key,
         a->large_prefetch,  s->sharing.conflict, a->deep_backlog,   s->stranded};
     for (size_t i = 0; i < ARRAY_SIZE(texts); i++)

@@ -8,6 +8,7 @@
 #include "io/os/clock.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 /* The queues share this many kinds in each family, although each of them gets at least LEAST_KINDS. */
 enum { ALL_KINDS = 200, LEAST_KINDS = 2 };
@@ -22,6 +23,7 @@ static void collect_stock(const struct stock *stock, struct stats *s)
     s->jobs.wanted_slots = demand_wanted_slots(stock->total);
     s->jobs.running = stock->total.running;
     s->jobs.work_ms = stock->total.work_ms;
+    s->jobs.n_overdue = stock->inventory.n_overdue;
     s->jobs.n_kinds = minimum(n, s->jobs.most_kinds);
     for (size_t i = 0; i < s->jobs.n_kinds; i++) {
         const struct inventory_kind *k = kinds[i];
@@ -37,8 +39,8 @@ static void collect_gain(struct meter *meter, struct replays *replays, struct st
     const struct gain *g = meter_gain(meter);
     s->gain.is_known = g != NULL;
     s->gain.is_forecast = meter_measured(meter) == GAIN_FIFO;
-    for (size_t i = 0; g != NULL && i < GAIN_ORDERS; i++)
-        s->gain.by[i] = g->by[i];
+    if (g != NULL)
+        memcpy(s->gain.by, g->by, sizeof g->by);
 }
 
 int stats_collect_jobs(struct daemon *d, struct member *m, struct stats *s)

@@ -90,6 +90,18 @@ static size_t count_advice(const struct stats *s)
 
 const struct stat_axis stats_pieces_of_advice = {.count = count_advice};
 
+static size_t count_problems(const struct stats *s)
+{
+    return s->hold.present ? HEALTH_PROBLEMS : HEALTH_HUNG;
+}
+
+static const char *name_problems(const struct stats *s, size_t index)
+{
+    return checkup_words[index].name;
+}
+
+const struct stat_axis stats_problems = {"problem", name_problems, .count = count_problems};
+
 /* ---- metrics ---- */
 
 void stats_build_info(const struct stats *s, struct metrics *m)
@@ -200,7 +212,7 @@ static json_t *queue_summary(const struct stats *s)
     char id[17];
     (void)snprintf(id, sizeof id, "%016" PRIx64, s->replicas.id);
     return json_pack("{s:o, s:o, s:s, s:s, s:s, s:b, s:o, s:b, s:b, s:I, s:I, s:I, s:I, s:I, s:I, "
-                     "s:I, s:I, s:o, s:s, s:I}",
+                     "s:I, s:I, s:o, s:s, s:I, s:s?}",
                      "vhost", text_json(s->vhost), "name", text_json(s->conf.intake.queue),
                      "backend", s->backend_name, "mode", s->mode, "state", s->queue_state, "ready",
                      (int)s->queue_ready, "obstacle", text_json(s->queue_not_ready), "matched",
@@ -211,7 +223,7 @@ static json_t *queue_summary(const struct stats *s)
                      "keys", (json_int_t)s->predictor.keys, "warnings",
                      (json_int_t)s->n_advice + (json_int_t)s->check.n_findings, "backlog",
                      (json_int_t)s->backlog, "hold", stats_hold(s), "replica_id", id, "arrived",
-                     (json_int_t)s->arrived);
+                     (json_int_t)s->arrived, "problem", s->problem);
 }
 
 json_t *stats_queues(const struct stats *s)

@@ -445,6 +445,9 @@ const struct stat_row stats_table[] = {
     GAUGE(NULL, jobs.work_ms, "harbinger_waiting_work_seconds",
         "Expected duration of all waiting jobs that are not paused. Each replica counts the whole queue.", FROM_MS),
 
+    ONLY_IF(hold.present, NULL),
+    GAUGE(NULL, jobs.n_overdue, "harbinger_overdue_jobs", "Jobs at this daemon's workers that have run far longer than usual for their kind."),
+
     ONLY_IF(gain.is_known, NULL),
     GAUGE(NULL, gain.by[0].mean_ms, "harbinger_gain_mean_latency_seconds",
         "Mean latency of the latest jobs in each order, as in harbinger gain.", EACH(orders, gain.by), FROM_MS),
@@ -454,6 +457,9 @@ const struct stat_row stats_table[] = {
         "1 if the order fifo was measured and harbinger was replayed, as in shadow mode; 0 for the reverse."),
 
     ALWAYS,
+    STATUS("health.problems", n_problems),
+    GAUGE("health.*", health.has[0], "harbinger_health_problem", "1 for each problem in the verdict on the queue's health.",
+        EACH(problems, health.has)),
     STATUS("advice.#", advice[0], EACH(pieces_of_advice, advice)),
     GAUGE(NULL, topology_problem, "harbinger_topology_problem",
         "1 while a queue or exchange in RabbitMQ differs from the configuration."),

@@ -95,8 +95,7 @@ static enum remedy remedy_for_obstacle(enum hold_obstacle obstacle)
 static enum remedy remedy_for_advice(const struct queue *q, const struct stats *s,
                                      const char *advice)
 {
-    if (advice == q->advice.no_reports && queue_can_hold(q) &&
-        job_source_slots(q->backend->source).acks_early)
+    if (advice == q->advice.no_reports && job_source_slots(q->backend->source).acks_early)
         return ENABLE_EVENTS;
     if (advice == q->advice.no_reports || advice == q->advice.one_key)
         return RUN_KEYS;
@@ -190,7 +189,8 @@ void warn_of_queue(struct page_warnings *w, const struct member *m, const struct
         if (s->advice[i] == q->survey.problem) /* its colons do not introduce a fix */
             warn(w, s, s->advice[i], "", RUN_CHECK);
         else
-            warn_in_two(w, s, "", s->advice[i], ": ", remedy_for_advice(q, s, s->advice[i]));
+            warn_in_two(w, s, "", s->advice[i], ": ",
+                        i < s->n_problems ? RUN_JOBS : remedy_for_advice(q, s, s->advice[i]));
     }
     for (size_t i = 0; i < s->check.n_findings; i++)
         warn_of_finding(w, s, json_array_get(s->check.verdict->findings, i));

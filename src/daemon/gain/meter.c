@@ -35,8 +35,8 @@ static void on_ended(void *ctx, struct witness_id id, enum witness_outcome outco
     case WITNESS_OK: waits_finished(m->waits, id.number, duration_ms, now); break;
     case WITNESS_ERROR:
     case WITNESS_TIMEOUT: waits_failed(m->waits, id.number, duration_ms, now); break;
-    case WITNESS_DEAD:
-    case WITNESS_WITHDRAWN: waits_dropped(m->waits, id.number); break;
+    case WITNESS_DEAD: waits_dropped(m->waits, id.number); break;
+    case WITNESS_WITHDRAWN: waits_withdrawn(m->waits, id.number); break;
     }
 }
 

@@ -34,12 +34,22 @@ static void report_runtime(void *ctx, void *owner, struct text report_id, double
     pipeline_report(e->pipeline, &report, clock_now());
 }
 
+static void count_failure(void *ctx, void *owner, struct text report_id, bool is_final)
+{
+    const struct celery_events *e = ctx;
+    struct id id;
+    (void)id_cut_key(&report_id);
+    if (id_parse(report_id, &id) == 0)
+        pipeline_meter_failure(e->pipeline, id.sequence, is_final, clock_now());
+}
+
 static void on_message(void *ctx, const struct message *m)
 {
     struct celery_events *e = ctx;
     e->n_messages++;
-    e->n_runtimes += runtimes_match(&e->runtimes, message_body(m),
-                                    &(struct runtimes_sender){.ctx = e, .learn = report_runtime});
+    e->n_runtimes += runtimes_match(
+        &e->runtimes, message_body(m),
+        &(struct runtimes_sender){.ctx = e, .learn = report_runtime, .failed = count_failure});
 }
 
 /* ---- attempts ---- */

@@ -1,6 +1,7 @@
 #include "daemon/serve/amqp.h"
 
 #include "base/date.h"
+#include "base/num.h"
 #include "config/to_proxy.h"
 #include "config/to_tls.h"
 #include "daemon/intake/delivery.h"
@@ -103,6 +104,25 @@ bool serve_amqp_is_scheduled(const struct message *m)
     return d.due_at > 0;
 }
 
+/* Celery puts a task's id into correlation_id. */
+struct text serve_amqp_name(const struct props *props)
+{
+    struct text id = props_text(props, PROP_MESSAGE_ID);
+    if (id.n == 0)
+        id = props_text(props, PROP_CORRELATION_ID);
+    return (struct text){id.p, minimum(id.n, SAMPLE_NAME_BYTES)};
+}
+
+/* A job can run on when its message is gone, so its id goes with the lesson. */
+static void note_name(struct serve_amqp *w, const struct props *props, struct proxy_delivery *out)
+{
+    struct text name = serve_amqp_name(props);
+    if (name.n == 0 || out->lesson.n == 0)
+        return;
+    memcpy(w->lesson + out->lesson.n, name.p, name.n);
+    out->lesson.n += name.n;
+}
+
 static void note_lesson(struct serve_amqp *w, const struct hb_lesson *lesson, uint64_t id,
                         struct proxy_delivery *out)
 {
@@ -144,6 +164,7 @@ static void from_delivery(struct serve_amqp *w, const struct delivery *h,
     out->body = message_body(m);
     if (h->redelivered || h->returns > 0)
         correct_delivery_count(w, h, &props, out);
+    note_name(w, &props, out);
     note_celery(&props, out);
 }
 
@@ -343,6 +364,13 @@ static void learn(void *ctx, struct text packed, double duration_ms)
     pipeline_learn(pipeline, &lesson, now);
 }
 
+static void failed(void *ctx, struct text packed, bool is_final)
+{
+    const struct serve_amqp *w = ctx;
+    pipeline_meter_failure(scheduler_pipeline(w->source->scheduler), sample_job_id(packed),
+                           is_final, clock_now());
+}
+
 /* ---- jobs that RabbitMQ delivers itself ---- */
 
 static_assert(PROXY_WATCHED_BODY_BYTES >= KEY_JSON_BODY_BYTES, "a passed job gets the same key");
@@ -365,6 +393,7 @@ static void watch(void *ctx, const struct proxy_passed *passed, struct proxy_del
     job.body_bytes = passed->body_bytes;
     scheduler_pass(w->source->scheduler, &job, waited_for(passed), clock_now(), &counted);
     note_lesson(w, &counted.lesson, counted.id, out);
+    note_name(w, &props, out);
     note_celery(&props, out);
 }
 
@@ -511,6 +540,7 @@ int serve_amqp_new(struct listeners *l, const struct job_source *source, struct 
         .claims_slot = claims_slot,
         .waiting = waiting,
         .learn = learn,
+        .failed = failed,
         .counts_runs = counts_runs,
         .follow = follow,
         .watch = watch,

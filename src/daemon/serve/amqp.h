@@ -45,5 +45,7 @@ int serve_amqp_props(struct text headers, struct buf *out) MUST_CHECK;
 
 /* Whether the job is a Celery task whose ETA lies in the future. */
 bool serve_amqp_is_scheduled(const struct message *m);
+/* The start of the id that the job's producer has given it. It is any bytes, and may be absent. */
+struct text serve_amqp_name(const struct props *props);
 
 #endif

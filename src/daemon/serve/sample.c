@@ -7,17 +7,19 @@
 struct head {
     uint64_t id;
     double estimate_ms;
-    uint16_t n_parent;
+    uint16_t n_key, n_parent;
     uint8_t level;
     bool predicted;
 };
 
-_Static_assert(sizeof(struct head) + HB_KEY_MAX <= SAMPLE_BYTES,
+_Static_assert(sizeof(struct head) + HB_KEY_MAX + SAMPLE_NAME_BYTES <= SAMPLE_BYTES,
                "a lesson of the longest key fits");
 
 size_t sample_pack(const struct hb_lesson *l, uint64_t id, char out[SAMPLE_BYTES])
 {
-    struct head head = {id, l->estimate_ms, (uint16_t)l->parent.n, (uint8_t)l->level, l->predicted};
+    struct head head = {
+        id,          l->estimate_ms, (uint16_t)l->key.n, (uint16_t)l->parent.n, (uint8_t)l->level,
+        l->predicted};
     if (l->key.n == 0 || l->key.n > HB_KEY_MAX)
         return 0;
     memcpy(out, &head, sizeof head);
@@ -38,8 +40,8 @@ bool sample_unpack(struct text packed, struct hb_lesson *out)
     if (packed.n <= sizeof head || packed.n > SAMPLE_BYTES)
         return false;
     memcpy(&head, packed.p, sizeof head);
-    struct hb_key key = {packed.p + sizeof head, packed.n - sizeof head};
-    if (head.n_parent > key.n)
+    struct hb_key key = {packed.p + sizeof head, head.n_key};
+    if (head.n_parent > key.n || key.n > packed.n - sizeof head)
         return false;
     *out = (struct hb_lesson){
         .key = key,

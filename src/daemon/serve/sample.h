@@ -13,7 +13,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-enum { SAMPLE_BYTES = 24 + HB_KEY_MAX };
+/* The caller may append up to SAMPLE_NAME_BYTES to a packed sample: the id that the job's producer has given it. */
+enum { SAMPLE_NAME_BYTES = 64, SAMPLE_BYTES = 24 + HB_KEY_MAX + SAMPLE_NAME_BYTES };
 
 /* Returns the number of bytes written, or 0 if the key is empty or too long. */
 size_t sample_pack(const struct hb_lesson *l, uint64_t id, char out[SAMPLE_BYTES]);
@@ -23,5 +24,12 @@ bool sample_unpack(struct text packed, struct hb_lesson *out) MUST_CHECK;
 
 /* Returns the broker's id of the job. sample_unpack must have accepted `packed`. */
 uint64_t sample_job_id(struct text packed);
+
+/* Returns what was appended. `l` is the result of sample_unpack. */
+static inline struct text sample_name(struct text packed, const struct hb_lesson *l)
+{
+    const char *end = l->key.p + l->key.n;
+    return (struct text){end, (size_t)(packed.p + packed.n - end)};
+}
 
 #endif

@@ -1,6 +1,7 @@
 #include "daemon/serve/stock.h"
 
 #include "core/broker/owner.h"
+#include "daemon/intake/delivery.h"
 #include "daemon/serve/amqp.h"
 #include "daemon/serve/sample.h"
 
@@ -9,15 +10,26 @@ struct taking {
     const struct hb_broker *broker;
 };
 
+static struct inventory_job of_held(const struct broker_job *job, mono_t since)
+{
+    const struct delivery *d = job->owner;
+    struct inventory_job out = {job->id, job->key, since};
+    if (d != NULL) {
+        struct props props = message_props(&d->message);
+        out.name = serve_amqp_name(&props);
+    }
+    return out;
+}
+
 static bool identify(const struct taking *t, const struct proxy_job *job, struct inventory_job *out)
 {
     struct broker_job held;
     struct hb_lesson lesson;
     if (job->id != 0 && broker_find_job(t->broker, job->id, &held))
-        *out = (struct inventory_job){held.id, held.key,
-                                      job->state == PROXY_JOB_RUNS ? job->since : held.arrived_at};
+        *out = of_held(&held, job->state == PROXY_JOB_RUNS ? job->since : held.arrived_at);
     else if (job->id == 0 && sample_unpack(job->lesson, &lesson))
-        *out = (struct inventory_job){sample_job_id(job->lesson), lesson.key, job->since};
+        *out = (struct inventory_job){sample_job_id(job->lesson), lesson.key, job->since,
+                                      .name = sample_name(job->lesson, &lesson)};
     else
         return false;
     return true;
@@ -43,9 +55,10 @@ static void add_from_proxy(void *ctx, const struct proxy_job *job)
 /* gRPC has no names for its workers. */
 static void add_from_grpc(void *ctx, const struct broker_job *job)
 {
-    if (!proxy_is_consumer_number(job->consumer))
-        inventory_add_running(ctx, &(struct inventory_job){job->id, job->key, job->pulled_at},
-                              "gRPC", true);
+    if (proxy_is_consumer_number(job->consumer))
+        return;
+    struct inventory_job one = of_held(job, job->pulled_at);
+    inventory_add_running(ctx, &one, "gRPC", true);
 }
 
 void job_source_take_stock(const struct job_source *source, struct inventory *inv)

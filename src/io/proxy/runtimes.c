@@ -163,7 +163,15 @@ uint64_t runtimes_remember(struct runtimes *r, const struct proxy_delivery *d, v
 
 #define KEY_HEARTBEAT "worker.heartbeat"
 
-enum event { EVENT_OTHER, EVENT_STARTED, EVENT_SUCCEEDED, EVENT_REVOKED, EVENT_ENDED };
+enum event {
+    EVENT_OTHER,
+    EVENT_STARTED,
+    EVENT_SUCCEEDED,
+    EVENT_REVOKED,
+    EVENT_FAILED,
+    EVENT_RETRIED,
+    EVENT_ENDED
+};
 
 /* An event's type is "task-NAME", and its routing key "task.NAME". */
 static enum event event_of(struct text name, char separator)
@@ -172,7 +180,7 @@ static enum event event_of(struct text name, char separator)
         const char *name;
         enum event event;
     } all[] = {{"succeeded", EVENT_SUCCEEDED}, {"started", EVENT_STARTED},
-               {"failed", EVENT_ENDED},        {"retried", EVENT_ENDED},
+               {"failed", EVENT_FAILED},       {"retried", EVENT_RETRIED},
                {"rejected", EVENT_ENDED},      {"revoked", EVENT_REVOKED}};
     if (name.n < 5 || memcmp(name.p, "task", 4) != 0 || name.p[4] != separator)
         return EVENT_OTHER;
@@ -260,6 +268,8 @@ static bool read_event(struct runtimes *r, const json_t *json, const struct runt
         start(r, e, member(json, "hostname"), from);
     else if (event == EVENT_SUCCEEDED || event == EVENT_REVOKED || e->sender == from->ctx)
         stop(r, e);
+    if ((event == EVENT_FAILED || event == EVENT_RETRIED) && from->failed != NULL)
+        from->failed(from->ctx, e->owner, (struct text){e->lesson, e->n}, event == EVENT_FAILED);
     const json_t *runtime = json_object_get(json, "runtime");
     double ms = json_is_number(runtime) ? json_number_value(runtime) * 1000 : -1;
     if (event != EVENT_SUCCEEDED || !isfinite(ms) || ms < 0)

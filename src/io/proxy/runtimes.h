@@ -77,6 +77,8 @@ struct runtimes_sender {
     bool (*may_tell)(void *ctx, void *owner);
     mono_t now;
     struct runtimes_pulse *pulse; /* may be NULL */
+    /* An attempt of a remembered task has failed. Unless that is final, Celery retries it. May be NULL. */
+    void (*failed)(void *ctx, void *owner, struct text lesson, bool is_final);
 };
 
 /* Parses one event or a list of events. Calls `learn` for each remembered task that has succeeded, forgets that

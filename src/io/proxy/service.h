@@ -199,6 +199,8 @@ struct proxy_service {
     /* A worker's own event tells how long the job of a delivery with that lesson took, which is also
      * what its ack then does not tell. May be NULL: events are not read. */
     void (*learn)(void *ctx, struct text lesson, double duration_ms);
+    /* Such an event tells that the job has failed, although its worker acks it. May be NULL. */
+    void (*failed)(void *ctx, struct text lesson, bool is_final);
 
     /* Whether the service needs to know how long its jobs run after their acks. May be NULL: no, and `follow` is not used. */
     bool (*counts_runs)(void *ctx);

@@ -233,14 +233,22 @@ static void learn_runtime(void *ctx, void *owner, struct text lesson, double dur
     q->service.learn(q->service.ctx, lesson, duration_ms);
 }
 
+static void tell_failure(void *ctx, void *owner, struct text lesson, bool is_final)
+{
+    const struct proxy_queue *q = owner;
+    if (q->service.failed != NULL)
+        q->service.failed(q->service.ctx, lesson, is_final);
+}
+
 static void read_event(struct session *s, uint16_t channel)
 {
     struct proxy_context *w = s->context;
     if (s->event_channel != channel)
         return;
     s->event_channel = 0;
-    runtimes_match(&w->runtimes, buf_text(&s->event),
-                   &(struct runtimes_sender){s, learn_runtime, may_tell, w->now, &s->pulse});
+    runtimes_match(
+        &w->runtimes, buf_text(&s->event),
+        &(struct runtimes_sender){s, learn_runtime, may_tell, w->now, &s->pulse, tell_failure});
     buf_fini(&s->event);
 }
 

@@ -26,7 +26,7 @@ tests:
           - exp_labels: {severity: critical, vhost: /, queue: jobs}
             exp_annotations:
               summary: Jobs wait in jobs, which has no consumer.
-              action: &starve "If the queue is harbinger.work, start the workers. Otherwise Harbinger is down. See production.md, \"When Harbinger is down\"."
+              action: &starve "If Harbinger is up, start the workers. Otherwise see production.md, \"When Harbinger is down\"."
   - name: Harbinger moves jobs to workers that are gone
     interval: 1m
     input_series:
@@ -114,6 +114,44 @@ tests:
             exp_annotations:
               summary: "e: The queue has been bypassed for two hours, so its jobs are not reordered."
               action: "When the migration is over, run \"harbinger bypass QUEUE --off\"."
+  - name: the verdict on a queue's health
+    interval: 1m
+    input_series:
+      - {series: 'harbinger_health_problem{problem="no_workers"}', values: '0 1x40'}
+      - {series: 'harbinger_health_problem{queue="a", problem="failing"}', values: '1x40'}
+      - {series: 'harbinger_health_problem{queue="a", problem="hung"}', values: '0x40'}
+      - {series: 'harbinger_health_problem{queue="a", problem="unordered"}', values: '1x40'}
+      - {series: 'harbinger_hold_obstacle{queue="a", obstacle="turnover"}', values: '0x8 1x2 0x8 1x2 0x20'}
+      - {series: 'harbinger_health_problem{queue="b", problem="unordered"}', values: '1x40'}
+      - {series: 'harbinger_hold_obstacle{queue="b", obstacle="rule"}', values: '1x40'}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: HarbingerWorkersStarve}
+      - eval_time: 2m
+        alertname: HarbingerWorkersStarve
+        exp_alerts:
+          - exp_labels: {severity: critical, problem: no_workers}
+            exp_annotations:
+              summary: Jobs wait in the queue, which has no consumer.
+              action: *starve
+      - {eval_time: 1m, alertname: HarbingerQueueUnhealthy}
+      - eval_time: 3m
+        alertname: HarbingerQueueUnhealthy
+        exp_alerts:
+          - exp_labels: {severity: warning, queue: a, problem: failing}
+            exp_annotations:
+              summary: "a: The queue has the problem 'failing'."
+              action: "The web page and \"harbinger top\" explain it. \"harbinger jobs\" lists the kinds that fail or wait, and the overdue jobs."
+      - eval_time: 22m
+        alertname: HarbingerNotOrdering
+        exp_alerts:
+          - exp_labels: {severity: warning, queue: a, problem: unordered}
+            exp_annotations:
+              summary: "a: Jobs are served in RabbitMQ's order for much of the time."
+              action: &unordered "\"harbinger top\" and hold.reason in /status name the fix."
+          - exp_labels: {severity: warning, queue: b, obstacle: rule}
+            exp_annotations:
+              summary: "b: Jobs are served in RabbitMQ's order, because of the obstacle 'rule'."
+              action: *unordered
   - name: parked jobs, and restarts
     interval: 1m
     input_series:

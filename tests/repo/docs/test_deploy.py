@@ -263,6 +263,12 @@ def _false_clock(folder):
     return {"LD_PRELOAD": str(library), "FAKETIME_TIMESTAMP_FILE": str(clock), "FAKETIME_NO_CACHE": "1"}, clock
 
 
+def _advice_on_the_order(daemon):
+    """Without the problems of health, such as that these jobs have no worker."""
+    status = daemon.status()
+    return status["advice"][status["health"]["problems"]:]
+
+
 def workers_that_hold_too_much_are_told():
     """After a whole minute. The second time one worker holds all that workers may have, and the whole window besides."""
     harness.delete_topology()
@@ -309,7 +315,7 @@ def jobs_that_are_all_alike_and_workers_that_report_nothing_are_told():
             clock.write_text("+61", encoding="ascii")
             daemon.wait_log("event=useless.no_reports")
             daemon.wait_log("event=useless.one_key")
-            equal(len(daemon.status()["advice"]), 2, "pieces of advice")
+            equal(len(_advice_on_the_order(daemon)), 2, "pieces of advice")
             equal([daemon.metrics()[f"harbinger_useless_{what}"] for what in ("no_reports", "one_key")], [1, 1], "metrics")
 
 
@@ -325,7 +331,7 @@ def levels_by_hand_need_no_reports():
             wait_until(lambda: daemon.status()["uptime_s"] > 2, what="a minute that has begun")
             clock.write_text("+61", encoding="ascii")
             wait_until(lambda: daemon.status()["uptime_s"] > 65, what="a look at it")
-            equal(daemon.status()["advice"], [], "advice")
+            equal(_advice_on_the_order(daemon), [], "advice")
 
 
 def _replace_reports_exchange(kind):

@@ -79,6 +79,7 @@ def nothing_but_the_address():
         assert 30 < _keys(daemon)["-/sleep"]["median_ms"], _keys(daemon)  # 50 ms are in the bin from 34 ms on
         _expect_no_countdown(daemon, shop.longest_s())
         equal(shop.run("again.delay().get(timeout=50)")[0], 1, "retries")
+        wait_until(lambda: _keys(daemon)["-/again"]["retries"] == 1, what="the event of the attempt that Celery has acked")
         equal(daemon.status()["intake"]["received"], 8, "through the intake, the retry as well")
         equal(daemon.stop(), 0, "exit code")
         equal(shop.run("sleep.delay(0.01).get(timeout=50)"), 0.01, "a result without Harbinger")

@@ -62,7 +62,7 @@ def it_shows_the_backlog_the_workers_sortable_kinds_and_a_bypass():
             page.wait_text("#hold", "Obstacle: bypass")
             page.wait_text("#warnings", "harbinger bypass QUEUE --off")
             equal(page.text("#warnings .command"), f"harbinger bypass --off -c /dev/null --vhost {group.vhost.name} {JOBS}")
-            for column, wanted in (2, "bypassed"), (3, "6"), (6, "1"):  # a passed worker gets its prefetch anew
+            for column, wanted in (2, "bypassed"), (3, "6"), (5, "1"):  # a passed worker gets its prefetch anew
                 page.wait_column("#queues", [wanted], column)
 
 

@@ -32,7 +32,7 @@ def it_draws_the_waits_and_the_gain_of_jobs_that_ran():
             equal(page.column("#gain"), ["Mean latency", "Median latency", "p99 latency", "Longest wait"])
             assert "if on" in page.text("#queues"), page.text("#queues")
             assert "Short" in page.text("#waits-chart") and "Waiting jobs" in page.text("#backlog-chart")
-            assert "–" not in page.column("#kinds", 5) + page.column("#kinds", 7), page.text("#kinds")
+            assert "–" not in page.column("#kinds", 7) + page.column("#kinds", 9), page.text("#kinds")
             page.check_looks("shadow")
 
 

@@ -240,9 +240,35 @@ START_TEST(tasks_that_workers_have_at_once_do_not_displace_each_other)
 }
 END_TEST
 
+static void note_failure(void *ctx, void *owner, struct text lesson, bool is_final)
+{
+    unsigned *counts = ctx;
+    ck_assert(text_equal(lesson, text_of("t1")));
+    counts[is_final]++;
+}
+
+START_TEST(failures_and_retries_of_known_tasks_are_told)
+{
+    struct runtimes r = {.seed = {1, 2}};
+    unsigned counts[2] = {0};
+    remember(&r, 1);
+    runtimes_match(&r,
+                   text_of("[{\"type\":\"task-retried\",\"uuid\":\"t1\"},"
+                           "{\"type\":\"task-retried\",\"uuid\":\"t1\"},"
+                           "{\"type\":\"task-rejected\",\"uuid\":\"t1\"},"
+                           "{\"type\":\"task-failed\",\"uuid\":\"t2\"},"
+                           "{\"type\":\"task-failed\",\"uuid\":\"t1\"}]"),
+                   &(struct runtimes_sender){counts, .failed = note_failure});
+    ck_assert_uint_eq(counts[false], 2);
+    ck_assert_uint_eq(counts[true], 1);
+    runtimes_fini(&r);
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {a_task_is_learned_once,
+                                  failures_and_retries_of_known_tasks_are_told,
                                   a_task_ends_once_wherever_its_ack_falls_between_its_events,
                                   a_retry_a_revocation_and_a_closed_connection_end_a_followed_task,
                                   a_task_is_lost_without_signs_of_life,

@@ -19,7 +19,7 @@ let timer = 0;
 
 /** @type {{overview: Overview, time: Date} | undefined} */
 let latest;
-/** @type {Map<string, number>} */
+/** @type {Map<string, {rate: number, endRate: number | null}>} */
 let rates = new Map();
 /** @type {Map<string, Gain>} */
 let gains = new Map();
@@ -30,17 +30,19 @@ let past;
 const refused = new Map();
 
 /**
- * Arrivals per second since the previous overview. A restart of the daemon resets its counters.
+ * Arrivals and ended jobs per second since the previous overview. A restart of the daemon resets its counters.
  * @param {Overview} now
  */
 function updateRates(now) {
   const seconds = latest ? now.uptime_s - latest.overview.uptime_s : 0;
-  const before = new Map((latest && seconds > 0 ? latest.overview.queues : []).map(queue => [queryOf(queue), queue.received]));
+  const before = new Map((latest && seconds > 0 ? latest.overview.queues : []).map(queue => [queryOf(queue), queue]));
   if (seconds > 0 && seconds < 1) return;
   rates = new Map();
   for (const queue of now.queues) {
-    const received = before.get(queryOf(queue));
-    if (received !== undefined) rates.set(queryOf(queue), Math.max(queue.received - received, 0) / seconds);
+    const then = before.get(queryOf(queue));
+    if (then === undefined) continue;
+    const endRate = queue.ended === null ? null : Math.max(queue.ended - (then.ended || 0), 0) / seconds;
+    rates.set(queryOf(queue), { rate: Math.max(queue.received - then.received, 0) / seconds, endRate });
   }
 }
 
@@ -136,8 +138,7 @@ function draw() {
   const { overview } = latest;
   const rows = overview.queues.map(queue => {
     const key = queryOf(queue);
-    const rate = rates.get(key);
-    return { ...queue, rate: rate === undefined ? null : rate, gain: gains.get(key), isChosen: key === chosen };
+    return { ...queue, rate: null, endRate: null, ...rates.get(key), gain: gains.get(key), isChosen: key === chosen };
   });
   const row = rows.find(one => one.isChosen);
   byId("login").hidden = true;
@@ -205,7 +206,7 @@ byId("login").addEventListener("submit", event => {
 
 byId("pause").addEventListener("click", () => {
   isPaused = !isPaused;
-  fill(byId("pause"), isPaused ? "Resume" : "Pause");
+  fill(byId("pause"), isPaused ? "Refresh again" : "Stop refreshing");
   if (isPaused) clearTimeout(timer);
   else refresh();
 });

@@ -4,6 +4,7 @@ import { byId, element, fill, kindName, name, prose, visible } from "./dom.js";
 import { showFairness } from "./fairness.js";
 import { change, changeOf, count, counted, duration, NONE, rate } from "./format.js";
 import { jobTiles, showJobs } from "./jobs.js";
+import { alarming } from "./summary.js";
 import { numbers, Table } from "./table.js";
 
 /** @typedef {import("./summary.js").QueueRow} QueueRow */
@@ -33,13 +34,15 @@ function kindCell({ key, name: text, field }) {
 const kindColumns = [
   { title: "Kind", sortBy: row => row.name, show: kindCell },
   numbers("Jobs", row => row.jobs, count, { minor: true, help: "Arrivals since the daemon started" }),
+  numbers("Failures", row => row.failures, alarming, { help: "Failed attempts since the daemon started" }),
+  numbers("Retries", row => row.retries, count, { minor: true, help: "Failed attempts that were not a job's last" }),
   numbers("Work", row => row.share, share => share === null ? NONE : `${rate(100 * share)} %`,
-    { help: "Share of the workers' time" }),
+    { minor: true, help: "Share of the workers' time" }),
   numbers("Duration", row => row.samples > 0 ? row.median_ms : null, duration, { help: "Median" }),
   numbers("p99 duration", row => row.samples > 0 ? row.tail_ms : null, duration, { minor: true }),
   numbers("Wait", row => row.wait_median_ms, duration, { help: "Median wait for a worker" }),
   numbers("p99 wait", row => row.wait_p99_ms, duration, { minor: true }),
-  numbers("vs FIFO", row => row.change, change, { help: "How Harbinger changes the mean latency; negative is faster" }),
+  numbers("vs FIFO", row => row.change, change, { minor: true, help: "How Harbinger changes the mean latency; negative is faster" }),
 ];
 
 /** @param {Consumer} worker */
@@ -137,7 +140,9 @@ function showKinds(keys, gain) {
   const work = own.reduce((sum, kind) => sum + workOf(kind), 0);
   const shareOf = (/** @type {Kind} */ kind) => work > 0 && kind.samples > 0 ? workOf(kind) / work : null;
   const gains = new Map((gain ? gain.kinds : []).map(kind => [kind.key, kind]));
-  kinds.show(own.map(kind => ({ ...kind, share: shareOf(kind), change: changeOf(gains.get(kind.key)) })), "No job has arrived yet.");
+  const changeFor = (/** @type {Kind} */ kind) => // a gain on the few jobs that succeed would mislead
+    2 * (kind.failures || 0) >= kind.jobs ? null : changeOf(gains.get(kind.key));
+  kinds.show(own.map(kind => ({ ...kind, share: shareOf(kind), change: changeFor(kind) })), "No job has arrived yet.");
   const isCut = keys.total > keys.keys.length;
   fill(byId("kinds-count"), isCut ? `the ${count(own.length)} with the most work` : own.length > 0 ? count(own.length) : "");
 }

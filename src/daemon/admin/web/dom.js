@@ -60,9 +60,9 @@ export function kindName(key, text) {
 }
 
 /**
- * One of the daemon's sentences, in which `backticks` enclose commands. Other backticks may belong to a name, and stay.
+ * One of the daemon's sentences, in which `backticks` enclose commands and options. Those inside a word belong to a name, and stay.
  * @param {string} text
  */
 export function prose(text) {
-  return visible(text).split(/`(harbingerd? [^`]*)`/).map((part, i) => i % 2 === 1 ? element("code", "", part) : part);
+  return visible(text).split(/(?<![^\s(])`([^`]+)`(?![^\s.,;:)])/).map((part, i) => i % 2 === 1 ? element("code", "", part) : part);
 }

@@ -31,12 +31,17 @@ function ifWaiting(ms, row) {
 const waitingColumns = [
   { title: "Kind", sortBy: row => row.name || null, show: title },
   numbers("Waiting", row => row.waiting, count),
-  numbers("Oldest", row => row.oldest_ms, duration, { minor: true, help: "How long the oldest waiting job has waited" }),
-  numbers("Work", row => ifWaiting(row.work_ms, row), duration, { help: "Expected duration of the waiting jobs, added up" }),
+  numbers("Oldest", row => row.oldest_ms, duration, { help: "How long the oldest waiting job has waited" }),
+  numbers("Work", row => ifWaiting(row.work_ms, row), duration, { minor: true, help: "Expected duration of the waiting jobs, added up" }),
   { title: "Done in", sortBy: row => ifWaiting(row.done_in_ms, row), style: "number minor", help: "If no other jobs arrive",
     show: row => row.limit === 0 ? element("span", "warn", "paused") : duration(ifWaiting(row.done_in_ms, row)) },
   numbers("Running", row => typeof row.running === "number" ? row.running : null, count, { minor: true }),
 ];
+
+/** @param {RunningJob} job */
+function runningJob({ key, name: text, id }) {
+  return element("div", "", kindName(key, text), id === null ? "" : element("small", "id muted", name(id)));
+}
 
 /** @param {RunningJob} job */
 function elapsed({ elapsed_ms: ms, overdue }) {
@@ -45,7 +50,7 @@ function elapsed({ elapsed_ms: ms, overdue }) {
 
 /** @type {import("./table.js").Column<RunningJob>[]} */
 const runningColumns = [
-  { title: "Kind", sortBy: row => row.name, show: row => kindName(row.key, row.name) },
+  { title: "Kind", sortBy: row => row.name, show: runningJob },
   { title: "Worker", sortBy: row => row.worker, show: row => name(row.worker), style: "minor" },
   { title: "Elapsed", sortBy: row => row.elapsed_ms, show: elapsed, style: "number",
     help: "A job is overdue after three times its estimate, if that is also beyond its kind's p99" },

@@ -1,14 +1,24 @@
 // The upper part of the page: the daemon, the warnings and the table of queues.
 import { queryOf } from "./api.js";
 import { byId, element, fill, name, prose, visible } from "./dom.js";
-import { change, changeOf, count, counted, rate, uptime } from "./format.js";
+import { change, changeOf, count, counted, duration, rate, uptime } from "./format.js";
 import { numbers, Table } from "./table.js";
 
-/** @typedef {Queue & {rate: number | null, gain: Gain | undefined, isChosen: boolean}} QueueRow */
+/** @typedef {Queue & {rate: number | null, endRate: number | null, gain: Gain | undefined, isChosen: boolean}} QueueRow */
+
+/** @type {Record<string, {text: string, tone: string}>} */
+const PROBLEMS = {
+  no_workers: { text: "no workers", tone: "bad" },
+  failing: { text: "jobs fail", tone: "bad" },
+  growing: { text: "growing", tone: "warn" },
+  unordered: { text: "unordered", tone: "warn" },
+  hung: { text: "job hangs", tone: "warn" },
+};
 
 /** @param {Queue} queue */
 function stateOf(queue) {
   if (!queue.ready) return { text: "not ready", tone: "bad" };
+  if (queue.problem !== null) return PROBLEMS[queue.problem];
   if (queue.hold.obstacle === "bypass") return { text: "bypassed", tone: "warn" };
   if (queue.hold.unordered) return { text: "passed on", tone: "warn" };
   return { text: queue.mode, tone: queue.mode === "predictive" ? "good" : "muted" };
@@ -18,11 +28,11 @@ function stateOf(queue) {
 function gainOf({ gain }) {
   const share = changeOf(gain);
   const isForecast = gain !== undefined && share !== null && gain.measured === "fifo";
-  return element("span", "", isForecast ? element("span", "muted minor", "if on: ") : "", change(share));
+  return element("span", "", isForecast ? element("span", "muted", "if on: ") : "", change(share));
 }
 
 /** @param {number | null} n */
-function alarming(n) {
+export function alarming(n) {
   return element("span", n ? "warn" : "muted", count(n));
 }
 
@@ -32,10 +42,12 @@ const columns = [
   { title: "Vhost", sortBy: row => row.vhost, show: row => name(row.vhost), style: "minor" },
   { title: "State", sortBy: row => stateOf(row).text, show: row => element("span", `pill ${stateOf(row).tone}`, stateOf(row).text) },
   numbers("Backlog", row => row.backlog, count, { help: "Jobs that wait for a worker" }),
-  { title: "vs FIFO", sortBy: row => changeOf(row.gain), show: gainOf, style: "number",
+  numbers("Oldest", row => row.oldest_ms, duration, { help: "How long the oldest waiting job has waited" }),
+  numbers("Workers", row => row.workers, count, { help: "AMQP consumers" }),
+  numbers("In/s", row => row.rate, rate, { minor: true, help: "Arrivals" }),
+  numbers("Done/s", row => row.endRate, rate, { minor: true, help: "Jobs that end, with or without success" }),
+  { title: "vs FIFO", sortBy: row => changeOf(row.gain), show: gainOf, style: "number minor",
     help: "How Harbinger changes the mean latency; negative is faster" },
-  numbers("Jobs/s", row => row.rate, rate, { minor: true, help: "Arrivals" }),
-  numbers("Workers", row => row.workers, count, { minor: true, help: "AMQP consumers" }),
   numbers("Parked", row => row.parked, alarming, { minor: true, help: "Since the daemon started" }),
   numbers("Warnings", row => row.warnings, alarming, { minor: true }),
 ];
@@ -77,8 +89,12 @@ export function showHealth(text, tone) {
  */
 export function showSummary(overview, rows) {
   const down = rows.filter(row => !row.ready).length;
+  const troubled = rows.filter(row => row.problem !== null);
+  const isBad = troubled.some(row => stateOf(row).tone === "bad");
+  byId("warnings-card").classList.toggle("urgent", isBad);
   if (!overview.ready) showHealth("not ready", "bad");
   else if (down > 0) showHealth(`${counted(down, "queue")} not ready`, "warn");
+  else if (troubled.length > 0) showHealth(`${counted(troubled.length, "queue")} with problems`, isBad ? "bad" : "warn");
   else showHealth("ready", "good");
   const instance = visible(overview.instance);
   document.title = `Harbinger · ${instance}`;

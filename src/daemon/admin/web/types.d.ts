@@ -21,7 +21,11 @@ interface Queue extends QueueName {
   ready: boolean;
   passed_through: boolean;
   hold: Hold;
+  /** The most urgent problem in the verdict on its health. */
+  problem: string | null;
   received: number;
+  ended: number | null;
+  oldest_ms: number | null;
   backlog: number;
   workers: number;
   parked: number;
@@ -61,7 +65,15 @@ interface Jobs {
 
 interface Waiting { waiting: number; oldest_ms: number | null; work_ms: number | null }
 interface WaitingKind extends Waiting { key: string; name: string; running: number | null; done_in_ms: number | null; limit: number | null }
-interface RunningJob { key: string; name: string; worker: string; elapsed_ms: number; estimate_ms: number | null; overdue: boolean }
+interface RunningJob {
+  key: string;
+  name: string;
+  id: string | null;
+  worker: string;
+  elapsed_ms: number;
+  estimate_ms: number | null;
+  overdue: boolean;
+}
 
 interface Tenant { name: string; waiting: number; running: number; waiting_work_ms: number }
 interface KindLimit { kind: string; limit: number; running: number; waiting: number }
@@ -102,6 +114,8 @@ interface Kind {
   key: string;
   name: string;
   jobs: number;
+  failures: number | null;
+  retries: number | null;
   samples: number;
   mean_ms: number | null;
   median_ms: number | null;

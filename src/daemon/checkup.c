@@ -1,0 +1,86 @@
+#include "daemon/checkup.h"
+
+#include "core/pipeline/key_name.h"
+#include "daemon/queue.h"
+#include "daemon/stock.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* Taking stock walks the jobs, so each queue does it only this often, at a random phase of its own. */
+#define EVERY (5 * MONO_S)
+
+const struct checkup_words checkup_words[HEALTH_PROBLEMS] = {
+    {"no_workers", "jobs wait, and there is no worker: start the workers, or find out why the "
+                   "autoscaler does not"},
+    {"failing",
+     "keeps failing: look for the cause in the workers' log; `harbinger jobs` counts the failures"},
+    {"growing", "the backlog has kept growing for several minutes: add workers, or find the kind "
+                "that floods the queue"},
+    {"unordered", "jobs were not reordered for a quarter or more of the last hour: the log events "
+                  "queue.passes and intake.limited say why"},
+    {"hung", "a job has run far longer than usual for its kind: look for the overdue job's id in "
+             "its worker's log"},
+};
+
+/* More workers would not help the jobs that wait for their kind's limit. */
+static double lacking_workers(const struct stock *s, const struct queue *q)
+{
+    double n = s->total.waiting - (double)spill_stats(q->spill).limited;
+    for (size_t i = 0; i < s->inventory.n_kinds; i++) {
+        const struct inventory_kind *k = &s->inventory.kinds[i];
+        if (k->limit != INVENTORY_NO_LIMIT && (k->limit == 0 || s->slots > 0))
+            n -= k->waiting;
+    }
+    return s->is_known ? n : 0;
+}
+
+/* Workers that pull over gRPC have no slots. RabbitMQ's count shows the workers of other replicas, and direct ones. */
+static bool has_other_workers(const struct queue *q, mono_t now)
+{
+    const struct hold *h = &q->steering.hold;
+    return now - h->worked_at < EVERY ||
+           (q->intake != NULL && h->count.consumers > intake_view(q->intake).subscriptions.most);
+}
+
+static void judge(struct queue *q, const struct stock *s, mono_t now)
+{
+    struct checkup *c = &q->checkup;
+    struct health_facts facts = {
+        .waiting = lacking_workers(s, q),
+        .workers = s->slots + has_other_workers(q, now),
+        .n_ended = waits_totals(q->meter.waits)->n_ended,
+        .overdue_for_ms = s->inventory.overdue_for_ms,
+        .kinds = waits_kinds(q->meter.waits),
+        .is_unordered =
+            q->limited[0] != '\0' || (steering_is_unordered(&q->steering) &&
+                                      q->steering.hold.decision.obstacle != HOLD_BYPASS),
+    };
+    const struct kind *failing = health_judge(&c->health, &facts, now);
+    c->problem = NULL;
+    for (size_t i = HEALTH_PROBLEMS; i-- > 0;)
+        if (c->health.has[i])
+            c->problem = checkup_words[i].name;
+    if (failing == NULL)
+        return;
+    struct key key = {.n = failing->n_key};
+    char name[KEY_PRINT_BYTES];
+    memcpy(key.raw, failing->key, key.n);
+    key_name_print(&key, name);
+    snprintf(c->failing, sizeof c->failing, "the kind %s %s", name,
+             checkup_words[HEALTH_FAILING].text);
+}
+
+void checkup_tick(struct queue *q, mono_t now)
+{
+    struct stock *s = now >= q->checkup.due_at ? malloc(sizeof *s) : NULL;
+    if (s == NULL)
+        return;
+    q->checkup.due_at = now + EVERY - (mono_t)(((uint64_t)now + q->meter.seed.k0) % EVERY);
+    stock_take(s, q, now);
+    judge(q, s, now);
+    q->checkup.oldest_at =
+        mono_min(s->inventory.oldest_at, s->inventory.piles[INVENTORY_INTAKE].oldest_at);
+    free(s);
+}

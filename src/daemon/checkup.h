@@ -1,0 +1,27 @@
+/* Gathers the facts for the verdict on a queue's health (core/inventory/health.h), and puts the verdict into words. */
+#ifndef HARBINGER_DAEMON_CHECKUP_H
+#define HARBINGER_DAEMON_CHECKUP_H
+
+#include "core/inventory/health.h"
+#include "core/pipeline/key.h"
+
+struct queue;
+
+/* The index is an enum health_problem. The names are public. */
+extern const struct checkup_words {
+    const char *name;
+    const char *text; /* PROBLEM: FIX */
+} checkup_words[HEALTH_PROBLEMS];
+
+struct checkup {
+    struct health health;
+    const char *problem;                 /* the name of the most urgent one, or NULL */
+    char failing[KEY_PRINT_BYTES + 128]; /* the text of HEALTH_FAILING, with the kind's name */
+    mono_t due_at;
+    mono_t oldest_at; /* the arrival of the oldest waiting job, or MONO_NEVER */
+};
+
+/* Call it once a second. */
+void checkup_tick(struct queue *q, mono_t now);
+
+#endif

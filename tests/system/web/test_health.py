@@ -1,0 +1,186 @@
+"""The verdict on a queue's health in /status, the metrics, the commands and the page. Its times are tested in unit/core."""
+import json
+import pathlib
+import subprocess
+from typing import Any
+
+import pika
+from browser import Page
+from secured import harness, url_of
+
+from group import JOBS, Group, value, wait_for
+
+equal, wait_until = harness.equal, harness.wait_until
+
+STEP_S = 10
+SHADOW = {"mode": "shadow"}
+ODD_ID = b"<b>7\x1b[2J\xff" + b"x" * 100
+
+# The daemon's answer gets a verdict that would take a quarter of an hour to come about.
+WITH_PROBLEM = """
+const problem = arguments[0], real = window.realFetch ||= window.fetch.bind(window);
+window.fetch = async (url, options) => {
+  const answer = await real(url, options);
+  if (!String(url).includes("overview")) return answer;
+  const overview = await answer.json();
+  Object.assign(overview.queues[0], {problem, backlog: 12345, oldest_ms: 130000});
+  return Response.json(overview);
+};
+dispatchEvent(new Event("hashchange"));
+"""
+
+
+class Scene(Group):  # type: ignore[misc]
+    """A daemon whose clock can be put forward."""
+
+    def start(self, settings: dict[str, Any], backend: str = "harbinger") -> Any:
+        library, = pathlib.Path("/usr/lib").glob("*/faketime/libfaketime.so.1")
+        self.skipped_s = 0
+        (self.folder / "clock").write_text("+0", encoding="ascii")
+        env = {**harness.preload(library), "FAKETIME_TIMESTAMP_FILE": str(self.folder / "clock"), "FAKETIME_NO_CACHE": "1"}
+        self.harbinger = self.daemon({"amqp.heartbeat": "1h", **settings}, backend, env=env)
+        return self.harbinger
+
+    def skip_a_little(self) -> None:
+        """After each step the daemon counts the jobs anew, and the next one must not make RabbitMQ's answer seem late."""
+        self.skipped_s += STEP_S
+        (self.folder / "next").write_text(f"+{self.skipped_s}", encoding="ascii")
+        (self.folder / "next").replace(self.folder / "clock")
+        wait_until(lambda: self.harbinger.http("/scale")[0] == 200, what="a count of the jobs")
+        self.ready()  # a round trip to the same queue
+
+    def wait_problem(self, problem: str, is_there: bool = True) -> None:
+        def is_seen() -> bool:
+            self.skip_a_little()
+            return bool(value(self.harbinger, f"health.{problem}") == is_there)
+        wait_until(is_seen, what=lambda: f"{problem} = {is_there}: {self.harbinger.status()['advice']}")
+        equal(self.harbinger.metrics()[f'harbinger_health_problem{{problem="{problem}"}}'], int(is_there), "the metric")
+
+    def cli(self, *command: str) -> str:
+        words = [harness.BUILD / "src/cli/harbinger", *command, "--http", url_of(self.harbinger)]
+        return subprocess.run(words, capture_output=True, text=True, check=True).stdout
+
+    def failures(self) -> dict[str, tuple[int | None, int | None]]:
+        return {row["name"]: (row["failures"], row["retries"]) for row in json.loads(self.harbinger.http("/keys")[1])["keys"]}
+
+
+def jobs_without_a_worker_are_an_outage_until_one_comes() -> None:
+    for backend, settings in ("harbinger", SHADOW), ("rabbitmq", {}), ("harbinger", {}):
+        with Scene() as scene:
+            daemon = scene.start(settings, backend)
+            equal(value(daemon, "health.problems"), 0)
+            equal("hung" in value(daemon, "health"), backend == "harbinger")
+            equal("harbinger_overdue_jobs" in daemon.metrics(), backend == "harbinger")
+            scene.publish(200)
+            scene.wait_problem("no_workers")
+            assert "problem     jobs wait, and there is no worker" in scene.cli("status")
+            assert "problem: no_workers" in scene.cli("jobs")
+            if backend == "rabbitmq":
+                scene.channel.basic_qos(prefetch_count=1)
+                scene.channel.basic_consume("harbinger.work", lambda *_: None)
+            elif settings:
+                scene.worker(daemon)
+            else:
+                _see_the_outage_on_the_page(daemon)
+                scene.worker(daemon)
+            scene.wait_problem("no_workers", False)
+
+
+def _see_the_outage_on_the_page(daemon: Any) -> None:
+    with Page(daemon) as page:
+        page.wait_text("#warnings", "there is no worker")
+        equal((page.text("#health"), page.text("#pause")), ("1 queue with problems", "Stop refreshing"))
+        page.check_looks("no_workers")
+        page.resize(375)
+        equal(page.text("#queues thead").split(), ["Queue", "State", "Backlog", "Oldest", "Workers"], "on a phone")
+        assert page.column("#queues", 4) != ["–"], "the oldest job's age"
+        pills = {"failing": "jobs fail", "growing": "growing", "unordered": "unordered", "hung": "job hangs",
+                 "no_workers": "no workers"}
+        equal({"problems", *pills}, set(value(daemon, "health")))
+        for problem, pill in pills.items():
+            page.run(WITH_PROBLEM, problem)
+            page.wait_column("#queues", [pill], 2)
+            equal(page.text("#health .bad, #health .warn"), "1 queue with problems")
+            assert page.run("const e = document.querySelector('#queues'); return e.scrollWidth <= e.clientWidth"), pill
+
+
+def paused_jobs_need_no_worker() -> None:
+    with Scene() as scene:
+        daemon = scene.start({})
+        worker = scene.worker(daemon)
+        wait_for(daemon, "hold.state", "holding")
+        scene.vhost.cli("pause", "export", settings={"backend": "harbinger", "intake.queue": JOBS})
+        wait_until(lambda: daemon.metrics().get("harbinger_paused_kinds") == 1)
+        scene.publish(20, "export")
+        wait_until(lambda: daemon.metrics().get("harbinger_paused_jobs") == 20, what=lambda: value(daemon, "spill"))
+        worker.close()
+        for _ in range(90 // STEP_S):
+            scene.skip_a_little()
+            equal(value(daemon, "health.problems"), 0, str(value(daemon, "advice")))
+
+
+def a_kind_that_workers_reject_is_named() -> None:
+    for settings in SHADOW, {}:
+        with Scene() as scene:
+            daemon = scene.start(settings)
+            worker = scene.worker(daemon)
+            wait_for(daemon, "hold.state", "passing" if settings else "holding")
+            scene.publish(3, "mail")
+            for _ in range(3):
+                worker.channel.basic_ack(worker.take()[1])
+            scene.publish(40, "charge")
+            for attempt in range(42):
+                worker.channel.basic_nack(worker.take()[1], requeue=attempt < 2)
+            worker.until(lambda: scene.failures().get("p/charge") == (42, 2), "42 failures, of which two were retried")
+            equal(scene.failures()["p/mail"], (0, 0))
+            scene.wait_problem("failing")
+            assert ["p/charge", "42", "2"] in [line.split() for line in scene.cli("jobs").splitlines()]
+            if settings:
+                continue
+            with Page(daemon) as page:
+                page.wait_text("#warnings", "the kind p/charge keeps failing")
+                assert "`" not in page.text("#warnings") + page.text("#hold")
+                page.sort("#kinds", "Failures")
+                equal([page.column("#kinds", column) for column in (0, 2, 3)], [["p/charge", "p/mail"], ["42", "0"], ["2", "0"]])
+                page.check_looks("failing")
+
+
+def behind_a_work_queue_only_reports_tell_of_failures() -> None:
+    with harness.without_workers(), Scene() as scene:
+        scene.start({}, "rabbitmq")
+        scene.publish(40, "charge")
+        wait_until(lambda: scene.ready("harbinger.work") == 40)
+        equal(scene.failures()["p/charge"], (None, None))
+        for _ in range(40):
+            job_id, _, key = scene.channel.basic_get("harbinger.work", auto_ack=True)[1].headers["x-harbinger-id"].partition("/")
+            report = {"id": job_id, "key": key, "duration_ms": 1, "outcome": "error"}
+            scene.channel.basic_publish("harbinger.reports", "", json.dumps(report))
+        wait_until(lambda: scene.failures()["p/charge"] == (40, None), what=scene.failures)
+        scene.wait_problem("failing")
+
+
+def a_job_that_hangs_is_listed_with_its_id() -> None:
+    for settings in SHADOW, {}:
+        with Scene() as scene:
+            daemon = scene.start(settings)
+            for _ in range(20):
+                scene.channel.basic_publish("harbinger.reports", "", '{"key": "p/mail", "duration_ms": 40}')
+            wait_for(daemon, "predictor.learned", 20)
+            worker = scene.worker(daemon)
+            wait_for(daemon, "hold.state", "passing" if settings else "holding")
+            scene.channel.basic_publish("", JOBS, "0", pika.BasicProperties(type="mail", app_id="p", message_id=ODD_ID))
+            tag = worker.take()[1]
+            scene.wait_problem("hung")
+            equal(daemon.metrics()["harbinger_overdue_jobs"], 1)
+            equal(json.loads(daemon.http("/jobs")[1])["queues"][0]["running"][0]["id"], "<b>7\x1b[2J?" + "x" * 55)
+            assert "  id <b>7" in scene.cli("jobs") and "\x1b" not in scene.cli("jobs")
+            if not settings:
+                with Page(daemon) as page:
+                    page.wait_text("#warnings", "far longer than usual")
+                    page.wait_text("#running", "<b>7\\u001b[2J?x")
+                    page.check_looks("hung")
+            worker.channel.basic_ack(tag)
+            scene.wait_problem("hung", False)
+
+
+harness.main(globals())
