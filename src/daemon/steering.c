@@ -202,13 +202,16 @@ uint64_t steering_arrivals(const struct queue *q)
 void steering_review(struct queue *q)
 {
     bool has_count = q->steering.has_new_answer;
+    struct queue_depth_value depth;
     if (queue_can_hold(q))
         step(q);
     else
         size_for_forwarding(q);
     /* Beside an older count, the jobs that have left RabbitMQ since then would pass for arrivals. */
-    if (has_count || q->backlog.in_intake == 0)
-        q->steering.n_arrived = jobs_seen(q) + q->backlog.in_intake;
+    if (has_count && queue_depth_value(q->steering.depth, &depth))
+        q->steering.n_arrived = jobs_seen(q) + depth.waiting;
+    else if (!queue_holds(q) && q->backlog.in_intake == 0)
+        q->steering.n_arrived = 0;
 }
 
 void steering_review_soon(void *ctx)

@@ -56,7 +56,8 @@ void answer_print_name(const json_t *queue)
 void answer_print_time(const json_t *key, const char *member)
 {
     char text[32] = "-";
-    if (json_is_number(json_object_get(key, member)) && answer_number(key, "samples") > 0)
+    bool is_known = answer_number(key, "samples") > 0 || strncmp(member, "wait_", 5) == 0;
+    if (is_known && json_is_number(json_object_get(key, member)))
         cli_format_ms(answer_number(key, member), text);
     printf(" %7s", text);
 }

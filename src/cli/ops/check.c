@@ -191,29 +191,58 @@ static bool is_same_line(const json_t *a, const json_t *b, const struct column *
     return c->member == NULL;
 }
 
+/* Returns the first entry that has the same line as `entry`, and with `of_queue` also the same queue. */
+static const json_t *first_like(const json_t *entries, const json_t *entry, const struct column *c,
+                                bool of_queue)
+{
+    static const struct column queue[] = {{"", "queue"}, {"", "vhost"}, {0}};
+    size_t i;
+    const json_t *other;
+    json_array_foreach(entries, i, other)
+    {
+        if (is_same_line(entry, other, c) && (!of_queue || is_same_line(entry, other, queue)))
+            return other;
+    }
+    return entry;
+}
+
+/* Several replicas can give one queue the same line. */
+static void print_queues_of(const json_t *entries, const json_t *entry, const struct column *c,
+                            size_t n_queues)
+{
+    size_t i;
+    json_t *other, *own = json_array();
+    json_array_foreach(entries, i, other)
+    {
+        if (is_same_line(entry, other, c) && first_like(entries, other, c, true) == other)
+            (void)json_array_append(own, other);
+    }
+    if (json_array_size(own) == n_queues) {
+        printf("; for all %zu queues", n_queues);
+        (void)json_array_clear(own);
+    }
+    json_array_foreach(own, i, other)
+    {
+        fputs(i == 0 ? "; for " : ", ", stdout);
+        answer_print_name(other);
+    }
+    json_decref(own);
+}
+
 /* The last column has no member. A line that several entries have is printed once. If more than one queue was checked,
  * it ends with the queues that it is about. */
 static void print_entries(const json_t *entries, const struct column *columns, size_t n_queues)
 {
-    size_t i, k;
-    const json_t *entry, *other;
+    size_t i;
+    const json_t *entry;
     json_array_foreach(entries, i, entry)
     {
-        size_t n_same = 0, n_before = 0;
-        json_array_foreach(entries, k, other)
-        {
-            n_same += is_same_line(entry, other, columns);
-            n_before = k < i ? n_same : n_before;
-        }
-        if (n_before > 0)
+        if (first_like(entries, entry, columns, false) != entry)
             continue;
         for (const struct column *c = columns; c->member != NULL; c++)
             answer_print_text(c->before, entry, c->member);
-        if (n_queues > 1 && n_same == n_queues)
-            printf("; for all %zu queues", n_queues);
-        else if (n_queues > 1)
-            json_array_foreach(entries, k, other) if (is_same_line(entry, other, columns))
-                answer_print_text(k == i ? "; for " : ", ", other, "queue");
+        if (n_queues > 1)
+            print_queues_of(entries, entry, columns, n_queues);
         puts("");
     }
 }

@@ -79,13 +79,13 @@ static bool draw_text(struct top *t, const char *label, const char *text)
     return room;
 }
 
-/* How fast a counter grows; one that began anew with the daemon is taken from 0. */
+/* How fast a counter grows; a restart or a purge can make it fall. */
 static double rate(const struct top *t, double now, double before)
 {
     double seconds = (double)(t->now.at - t->before.at) / (double)MONO_S;
     if (t->before.status == NULL || seconds <= 0)
         return 0;
-    return (now >= before ? now - before : now) / seconds;
+    return now > before ? (now - before) / seconds : 0;
 }
 
 static double rate_of(const struct top *t, const char *path)
@@ -389,13 +389,16 @@ static bool is_shown(const struct top *t, const json_t *consumer)
             json_equal(at(consumer, "vhost"), at(t->now.status, "vhost")));
 }
 
+/* A client may also use the queue if its list is cut off, or if it polls. */
 static bool has_shown_consumer(const struct top *t, const json_t *client)
 {
     const json_t *all = at(client, "subscriptions");
-    size_t i = 0;
-    while (i < json_array_size(all) && !is_shown(t, json_array_get(all, i)))
-        i++;
-    return is_shown(t, json_array_get(all, i)); /* past the end, only without --queue */
+    size_t n = json_array_size(all);
+    for (size_t i = 0; i < n; i++)
+        if (is_shown(t, json_array_get(all, i)))
+            return true;
+    return !args_given(t->words, "queue") || value(client, "consumers") > (double)n ||
+           (n == 0 && value(client, "delivered") > 0);
 }
 
 static bool draw_consumers(struct top *t, const json_t *client)

@@ -89,7 +89,8 @@ bool forecast_has_slots(const struct inventory *inv, struct demand total, double
     double busy_ms = slots * inv->mean_job.work_ms;
     const struct recorded_job *j;
     for (uint64_t number = waits_last(inv->waits), n = 0;
-         n < PACE_JOBS && (j = waits_job(inv->waits, number)) != NULL; number--) {
+         since != MONO_NEVER && n < PACE_JOBS && (j = waits_job(inv->waits, number)) != NULL;
+         number--) {
         if (j->duration_ms < 0 || j->ended_at <= since)
             continue;
         mono_t start = mono_max(j->ended_at - (mono_t)((double)j->duration_ms * MONO_MS), since);

@@ -437,13 +437,13 @@ static void consumed(void *ctx, const char *vhost, const char *queue)
     l->on_consumed(l->ctx, vhost, queue);
 }
 
-/* Such a daemon has no connection of its own until a worker comes. */
-static bool has_only_globs(const struct conf *c)
+/* With only globs, which a reload can bring about, the daemon has no connection of its own until a worker comes. */
+static bool has_globs(const struct conf *c)
 {
     for (size_t i = 0; i < c->queues.n; i++)
-        if (c->queues.v[i].name != NULL)
-            return false;
-    return c->queues.present;
+        if (c->queues.v[i].match != NULL)
+            return true;
+    return false;
 }
 
 static int listen_at(struct listeners *l, const struct uri *upstreams, size_t n, struct err *err)
@@ -456,7 +456,7 @@ static int listen_at(struct listeners *l, const struct uri *upstreams, size_t n,
         .ports = l->ports,
         .certificate = c->proxy.certificate,
         .key = c->proxy.key,
-        .checks_upstream = c->proxy.upstream[0] != '\0' || has_only_globs(c),
+        .checks_upstream = c->proxy.upstream[0] != '\0' || has_globs(c),
         .proxy_protocol = c->proxy.proxy_protocol,
         .upstreams = upstreams,
         .n_upstreams = n,

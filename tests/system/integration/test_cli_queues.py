@@ -94,7 +94,7 @@ def check_prints_what_queues_have_in_common_once():
         with _configuration(v, *entries, **PROXY) as config:
             lines = _run("check", config, code=3).splitlines()
         rules = [line.rpartition("; for ")[2] for line in lines if line.startswith("rule: ")]
-        equal(rules, ["all 4 queues", "all 4 queues", "b, d"], lines)
+        equal(rules, ["all 4 queues", "all 4 queues", ", ".join(f"queue '{name}' in vhost '{v.name}'" for name in "bd")], lines)
         equal(len(lines), 6, lines)
 
 
