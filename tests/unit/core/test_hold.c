@@ -140,6 +140,23 @@ START_TEST(it_sleeps_after_idle_after_without_workers)
 }
 END_TEST
 
+START_TEST(jobs_that_go_back_after_the_last_worker_are_counted_soon)
+{
+    begin();
+    options.asks_rarely = true;
+    limit_for(2);
+    limit_for(0);
+    ck_assert_int_eq(after_ms(5100)->obstacle, HOLD_IDLE);
+    n_ready = 200;
+    after_ms(1000);
+    ck_assert_uint_eq(hold.count.ready, 200);
+    after_ms(4000);
+    n_ready = 300;
+    after_ms(10000);
+    ck_assert_msg(hold.count.ready == 200, "then it asks rarely again");
+}
+END_TEST
+
 START_TEST(it_does_not_sleep_while_a_redelivery_is_awaited)
 {
     begin();
@@ -932,6 +949,7 @@ Suite *suite(void)
         turnover_suspends_no_pause_whose_jobs_are_put_aside,
         idle_workers_are_no_stall_while_paused_jobs_are_put_aside,
         during_a_pause_it_sleeps_only_when_a_job_could_start_or_a_replica_has_workers,
+        jobs_that_go_back_after_the_last_worker_are_counted_soon,
         a_new_pause_wakes_it_until_a_job_could_start,
         a_pause_does_not_wake_it_without_a_lane_or_if_the_queue_expires,
         NULL};
