@@ -19,7 +19,7 @@ REDUNDANT_C = "static inline int same(int a) { return a == a; }\n"
 @contextlib.contextmanager
 def _tree(files, exempt=()):
     """A project without git, as from an archive."""
-    for tool in "flake8", "mypy", "clang-tidy", "eslint", "tsc":
+    for tool in "flake8", "mypy", "clang-tidy", "eslint", "tsc", "shellcheck":
         if not shutil.which(tool, path="/usr/bin"):
             raise harness.Skip(f"{tool} is not installed")
     with tempfile.TemporaryDirectory() as folder:
@@ -63,6 +63,17 @@ def the_scripts_of_the_page_are_linted_and_type_checked():
         status, output, failures = _check(root)
     equal((status, failures), (1, {"eslint fails on src/a/markup.js", "tsc fails on src/b/mistyped.js"}), output)
     assert "'toUpperCase' does not exist on type 'number'" in output, output
+
+
+def sourced_shell_files_and_node_modules_are_linted_unless_exempt():
+    unquoted, loose = "# shellcheck shell=sh\nrm $1\n", "export const isOne = value => value == 1;\n"
+    files = {"scripts/lib/new.sh": unquoted, "scripts/lib/old.sh": unquoted, "deploy/new.mjs": loose, "deploy/old.mjs": loose,
+             "scripts/lib/uses_old.sh": "# shellcheck shell=sh\n. scripts/lib/old.sh\n",
+             "tests/clean.mjs": "export const words = process.argv;\n"}
+    with _tree(files, exempt=["scripts/lib/old.sh", "deploy/old.mjs"]) as root:
+        status, output, failures = _check(root)
+    equal((status, failures), (1, {"shellcheck fails on scripts/lib/new.sh", "eslint fails on deploy/new.mjs"}), output)
+    assert "SC2086" in output and "eqeqeq" in output, output
 
 
 def new_files_may_use_exempt_ones():
