@@ -15,18 +15,31 @@ enum { LEARNED_IN_A_ROW = 3, DURATIONS_PER_LEARNED = 4 };
 enum { DOUBT_PER_WORK = 5 };
 #define DOUBT_FOR (60 * MONO_S)
 
+/* What a key's durations were before this one. */
+struct instant_past {
+    uint64_t n;
+    double median_ms;
+};
+
 /* A value that has no durations yet is judged by its kind, which would learn the duration too. */
-static bool is_instant(const struct hb_predictor *p, const struct hb_lesson *l, mono_t now,
-                       struct hb_key_info *known)
+static bool is_instant(const struct hb_predictor *p, const struct hb_lesson *l,
+                       struct instant_past *known)
 {
-    return (hb_predictor_explain(p, l->key, now, known) ||
-            hb_predictor_explain(p, value_key_kind(l->key), now, known)) &&
-           known->n >= LEAST_DURATIONS && known->median_ms >= LONG_MS &&
+    if (!predictor_key_valid(l->key))
+        return false;
+    uint32_t slot = keytable_find(p->table, l->key);
+    if (slot == KEYTABLE_NONE)
+        slot = keytable_find(p->table, value_key_kind(l->key));
+    if (slot == KEYTABLE_NONE)
+        return false;
+    const struct histogram *h = keytable_history(p->table, slot);
+    *known = (struct instant_past){h->n, histogram_quantile(p->layout, h, 0.5)};
+    return known->n >= LEAST_DURATIONS && known->median_ms >= LONG_MS &&
            known->median_ms > TIMES_SHORTER * l->duration_ms;
 }
 
 /* Counts an instant ack, and returns whether it is learned. */
-static bool extend(struct instant_series *s, const struct hb_key_info *known, mono_t now)
+static bool extend(struct instant_series *s, const struct instant_past *known, mono_t now)
 {
     if (s->n_learned < LEARNED_IN_A_ROW && s->n_learned < known->n / DURATIONS_PER_LEARNED) {
         s->n_learned++;
@@ -43,9 +56,9 @@ static bool extend(struct instant_series *s, const struct hb_key_info *known, mo
 bool instant_acks_admit(struct instant_acks *a, const struct hb_predictor *p,
                         const struct hb_lesson *l, mono_t now)
 {
-    struct hb_key_info known;
+    struct instant_past known;
     bool has_run = l->duration_ms >= LONG_MS;
-    if (p->options.rule != HB_RULE_SEPT || !(has_run || is_instant(p, l, now, &known)))
+    if (p->options.rule != HB_RULE_SEPT || !(has_run || is_instant(p, l, &known)))
         return true;
     struct hash_seed seed = {p->options.seed[0], p->options.seed[1]};
     uint64_t kind = hash_bytes(&seed, l->key.p, value_key_kind(l->key).n);

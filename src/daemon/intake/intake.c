@@ -230,8 +230,8 @@ static const struct consumer *first_not_consuming(const struct intake *i, bool p
     for (unsigned k = 0; k < i->n_channels; k++) {
         const struct consumer *c = i->channels[k].consumer;
         bool being_added = k > 0 && !i->channels[k].lost;
-        if (intake_share(i, &i->channels[k]) > 0 && !consumer_is_up(c) && !being_added &&
-            !(paused_is_fine && consumer_is_paused(c)))
+        if (!being_added && !consumer_is_up(c) && !(paused_is_fine && consumer_is_paused(c)) &&
+            intake_share(i, &i->channels[k]) > 0)
             return c;
     }
     return NULL;
