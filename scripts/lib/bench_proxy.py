@@ -320,14 +320,17 @@ def targets(rounds, bytes_per_message):
         for arm, wanted in (("alone_3", 1.5), ("hop", 2.5)):
             ratio = median_ratio(column("live", "proxy", "per_s"), column("live", arm, "per_s"))
             out.append((f"live, proxy to {TITLES[arm]}", round(ratio, 2), f">= {wanted}", ratio >= wanted))
-        ratio = median_ratio(column("steady", "proxy", "p50_us"), column("steady", "alone_3", "p50_us"))
-        out.append(("steady p50, proxy to RabbitMQ alone, 3 levels", round(ratio, 2), "<= 1.25", ratio <= 1.25))
+        ratio = median_ratio(column("live", "hop", "per_s"), column("live", "alone_3", "per_s"))
+        out.append((f"live, republishing to {TITLES['alone_3']}", round(ratio, 2), ">= 0.9", ratio >= 0.9))
+        for arm, wanted in (("alone", 1.2), ("alone_3", 1.25)):
+            ratio = median_ratio(column("steady", "proxy", "p50_us"), column("steady", arm, "p50_us"))
+            out.append((f"steady p50, proxy to {TITLES[arm]}", round(ratio, 2), f"<= {wanted}", ratio <= wanted))
         for subject, prefetch, wanted in (("live", 1, 2), ("prefetch_250", 250, 1)):
             ratio = median_ratio(column(subject, "proxy_default", "per_s"), column(subject, "alone", "per_s"))
             what = f"prefetch {prefetch}, default proxy to RabbitMQ alone"
             out.append((what, round(ratio, 2), f">= {wanted}", ratio >= wanted))
-            cpu = spread(column(subject, "proxy_default", "sidecar_us"), 1)[0]
-            out.append((f"prefetch {prefetch}, daemon's CPU us per message", cpu, "<= 8", cpu <= 8))
+            cpu = median_ratio(column(subject, "proxy_default", "sidecar_us"), column(subject, "relay", "sidecar_us"))
+            out.append((f"prefetch {prefetch}, daemon's CPU time to HAProxy's", round(cpu, 2), "<= 0.5", cpu <= 0.5))
         ratio = median_ratio(column("live", "proxy_default", "per_s"), column("prefetch_250", "alone", "per_s"))
         out.append(("default proxy at prefetch 1 to RabbitMQ at 250", round(ratio, 2), ">= 1", ratio >= 1))
     what = "bytes for each held message" + ("" if "proxy" in rounds["live"] else ", no proxy")
