@@ -1,4 +1,4 @@
-"""What each backend does and does not, shown on both alike; docs/reference/backends.md has the same table.
+"""What each backend does and does not, shown on both alike; docs/reference/backends.md lists what differs.
 
 A behaviour is a function that tries it and returns whether it is there; one that is listed as missing is tried as
 well. What must never be missing is asserted inside.
@@ -233,8 +233,20 @@ BEHAVIOURS = [item for name, item in list(globals().items())
               if callable(item) and getattr(item, "__module__", "") == "__main__" and name[0] != "_"]
 
 
+# The behaviours that show each row of the table. Every backend must have the others.
+ROWS = {
+    "Jobs stay in your queue until they are done.": [what_is_not_held_waits_in_the_intake, a_job_leaves_the_intake_only_when_it_is_done],
+    "Workers need not send reports.": [durations_are_learned_without_reports],
+    "`policy: paper` has aging and weights.": [work_that_has_waited_long_is_promoted, levels_share_worker_time_by_weights],
+    "A job has [a lease](grpc.md#the-life-of-a-job), and settling it twice is harmless.":
+        [the_job_of_a_worker_that_says_nothing_comes_again, a_repeated_settlement_does_no_harm],
+    "By default, a job is parked after three failures.": [a_job_that_fails_three_times_is_parked_with_the_reason],
+}
+COLUMNS = {"rabbitmq": "sidecar", "harbinger": "gRPC"}  # the workers of backend harbinger use gRPC here
+
+
 def _documented():
-    """{words of a behaviour: {backend: whether it has it}} from the table."""
+    """{row: {column: whether it says yes}} from the table."""
     rows = [[cell.strip() for cell in line.strip().strip("|").split("|")]
             for line in TABLE.read_text(encoding="utf-8").split("\n## ")[1].splitlines() if line.startswith("|")]
     header = rows[0][1:]
@@ -254,7 +266,7 @@ def _test(behaviour, backend, expected):
 
 
 def _table_lists_what_is_tried():
-    equal(sorted(_documented()), sorted(_words(b) for b in BEHAVIOURS), f"rows of {TABLE.name}")
+    equal(sorted(_documented()), sorted(ROWS), f"rows of {TABLE.name}")
 
 
 def _all():
@@ -262,7 +274,7 @@ def _all():
     tests = {"the_table_lists_what_is_tried": _table_lists_what_is_tried}
     for behaviour in BEHAVIOURS:
         for backend in BACKENDS:
-            expected = documented.get(_words(behaviour), {}).get(backend.name)
+            expected = all(documented.get(row, {}).get(COLUMNS[backend.name]) for row, shown in ROWS.items() if behaviour in shown)
             name = behaviour.__name__ if expected else f"not_{behaviour.__name__}"
             tests[f"{backend.name}_{name}"] = _test(behaviour, backend, expected)
     for test in tests.values():
