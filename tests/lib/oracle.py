@@ -217,6 +217,20 @@ def unsettled(queue=INTAKE):
     return count
 
 
+def kill_with_unacked(daemon, count):
+    """Kills a daemon whose acks cannot reach RabbitMQ, once it has `count` unacked messages, and waits until they are back."""
+    def unacked():
+        return harness.message_count(INTAKE) - queue_ready(INTAKE)
+    harness.wait_until(lambda: unacked() == count, what=lambda: f"{count} unacked messages, not {unacked()}")
+    daemon.kill()
+    harness.wait_until(lambda: unacked() == 0, what="the return of the daemon's messages")
+    with harness.connect() as connection:
+        channel = connection.channel()
+        method = channel.basic_get(INTAKE)[0]
+        assert method is not None and method.redelivered, f"the first message does not come again: {method}"
+        channel.basic_nack(method.delivery_tag, requeue=True)
+
+
 def is_forwarded(daemon):
     """Whether the intake is empty and the daemon holds nothing."""
     def holds_nothing():

@@ -17,6 +17,8 @@ def _on_both_types(scenario, arguments=None):
 def _busy_worker(scene, size=0):
     """A worker without room, so that further jobs wait in Harbinger. Returns it and its job."""
     worker = scene.worker("busy", 1)
+    if scene.daemon and "x-message-ttl" in scene.arguments:
+        scene.daemon.wait_serving()
     scene.publish(size=size)
     return worker, scene.receive(worker)[0]
 
@@ -44,16 +46,6 @@ def _wait_until_deleted():
 
 # --- time to live ---
 
-def _busy_despite_ttl(scene):
-    """As _busy_worker, but tries again if a stalled machine lets the first job expire."""
-    worker = scene.worker("busy", 1)
-    while not worker.events:
-        scene.dead.events.clear()
-        scene.observer.send(spec.Basic.Publish(routing_key=QUEUE), {}, b"first")
-        scene.network.wait(lambda: worker.events or scene.dead.events, "the first job to run or expire")
-    return worker, scene.receive(worker)[0]
-
-
 def _receive_expired(scene, count):
     letters = scene.take(scene.dead, count)
     if scene.differs("order of dead letters"):
@@ -65,7 +57,7 @@ def _receive_expired(scene, count):
 
 def jobs_expire_by_the_queues_ttl():
     def scenario(scene):
-        worker, job = _busy_despite_ttl(scene)
+        worker, job = _busy_worker(scene)
         scene.publish(2)
         scene.publish(exchange=EXCHANGE, key="job.mail", expiration="3600000", headers={"a": 1})
         _receive_expired(scene, 3)
@@ -77,7 +69,7 @@ def jobs_expire_by_the_queues_ttl():
 
 def jobs_expire_in_a_quorum_queue():
     def scenario(scene):
-        _busy_despite_ttl(scene)
+        _busy_worker(scene)
         scene.publish(3)
         _receive_expired(scene, 3)
         scene.wait_counts(0, 1)

@@ -1,7 +1,7 @@
 """The harbinger backend: it holds messages for long, and everything around it dies. (Faults 1 to 6, 11, 16, 25, 28, 29)
 
-A killed round counts only if at least 100 messages were held, and at least one comes again. A duplicate is a message
-that a worker has begun with more than once.
+A kill at a random moment counts only if at least 100 messages were held, and at least one comes again. A duplicate is a
+message that a worker has begun with more than once.
 """
 import json
 import os
@@ -115,7 +115,7 @@ def sigkill_between_the_workers_ack_and_the_intakes_duplicates_only_the_jobs_bef
             wait_until(lambda: daemon.status()["hold"]["paused"], what="a pause")
             workers.stop()
             begun = len(workers.lines())
-            harness.must_count(*_kill(daemon))
+            oracle.kill_with_unacked(daemon, WINDOW)
             daemon.settings["amqp.uri"] = harness.AMQP
             daemon.start()
             workers.command = Workers.command_for(_address(daemon), handle_ms=1)

@@ -1,6 +1,6 @@
 """The daemon dies, at random and at chosen moments. (Faults 1 to 4)
 
-A killed round counts only if at least 100 messages were held, and at least one comes again.
+A kill at a random moment counts only if at least 100 messages were held, and at least one comes again.
 """
 import os
 import pathlib
@@ -19,6 +19,7 @@ from proxy import Proxy  # noqa: E402
 WINDOW = 500  # how many messages a test publishes, and what it allows, follows from it
 SETTINGS = {"intake.window": WINDOW}
 ROUNDS = int(os.environ.get("HARBINGER_FAULT_COUNT", "50" if harness.LONG else "4"))
+EARLY, LATE = 5000, 1000  # the messages that are published before a link fails, and after
 SLOWLY = "rate all up 500000"  # 6000 messages take ten seconds: enough to stop the daemon in between
 
 
@@ -94,37 +95,44 @@ def _link_that_sends_most(proxy):
     return publish, next(number for number in rows if number != publish)
 
 
+def _links_at_rest(daemon, proxy):
+    """The daemon's links, once it has forwarded the backlog of its start.
+
+    That backlog has raised the prefetch to the window. A link that fails now does so at a known place among the messages.
+    """
+    oracle.wait_forwarded(daemon)
+    return proxy.links(daemon)
+
+
 @harness.kills
 def sigkill_between_publish_and_confirm_duplicates_at_most_a_window():
-    producer = _start_and_fill(6000)
+    early = _start_and_fill(EARLY)
     with Proxy(harness.amqp_port()) as proxy, Daemon(SETTINGS, uri=proxy.uri()) as daemon:
-        publish, _ = _link_that_sends_most(proxy)
-        proxy(f"hold {publish} down")
-        _stable_ready(WORK)
-        harness.must_count(*_kill(daemon))
+        link = _links_at_rest(daemon, proxy)["publish"]
+        with harness.suspended_queue(WORK):  # after a rest, the daemon needs an answer on that link before it publishes
+            late = oracle.publish(LATE, EARLY)
+            wait_until(lambda: daemon.status()["work"]["unconfirmed"] >= 100, what="copies that wait for their confirms")
+            proxy(f"hold {link} down")
+        wait_until(lambda: queue_ready(WORK) > EARLY, what="a copy whose confirm is held up")
+        oracle.kill_with_unacked(daemon, WINDOW)
         daemon.start()
-        oracle.settle(daemon, [producer], at_least_duplicated=1, at_most_duplicated=2 * WINDOW)
+        oracle.settle(daemon, [early, late], at_least_duplicated=1, at_most_duplicated=2 * WINDOW)
 
 
 @harness.kills
 def sigkill_between_confirm_and_ack_duplicates_at_most_a_window():
-    producer = _start_and_fill(6000)
+    early = _start_and_fill(EARLY)
     with Proxy(harness.amqp_port()) as proxy, Daemon(SETTINGS, uri=proxy.uri()) as daemon:
-        proxy(SLOWLY)
-        _, consume = _link_that_sends_most(proxy)
-        # The prefetch grows in steps, which have to reach RabbitMQ before the link drops anything.
-        wait_until(lambda: daemon.status()["intake"]["acked"] >= WINDOW, what="a flow with the full prefetch")
-        acked = daemon.status()["intake"]["acked"]
-        proxy(f"drop {consume} up")  # acks vanish on the way
-        proxy("rate all up 0")
+        proxy(f"drop {_links_at_rest(daemon, proxy)['consume']} up")  # acks vanish on the way
+        late = oracle.publish(LATE, EARLY)
 
         def acked_in_vain():
             intake = daemon.status()["intake"]
-            return intake["acked"] >= acked + WINDOW // 2 and intake["held"] == 0
+            return intake["acked"] >= EARLY + WINDOW // 2 and intake["held"] == 0
         wait_until(acked_in_vain, what="all confirmed, and acked in vain")
-        harness.must_count(*_kill(daemon))
+        oracle.kill_with_unacked(daemon, WINDOW)
         daemon.start()
-        oracle.settle(daemon, [producer], at_least_duplicated=100, at_most_duplicated=WINDOW)
+        oracle.settle(daemon, [early, late], at_least_duplicated=100, at_most_duplicated=WINDOW)
 
 
 def sigterm_under_load_settles_what_it_holds_and_exits_0():

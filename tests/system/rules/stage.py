@@ -68,6 +68,7 @@ class Stage(contextlib.ExitStack):
     def __init__(self, kind=CLASSIC, plain=False):
         super().__init__()
         self.kind, self.plain, self.daemon, self.uri = kind, plain, None, harness.AMQP
+        self.has_ttl = False
         prefix = f"rules{next(_numbers)}"
         queues = [f"{prefix}.{word}" for word in ("jobs", "dead", "work", "parked", "reports")]
         self.intake, self.dead, self.work, self.parked, self.reports = queues
@@ -79,6 +80,7 @@ class Stage(contextlib.ExitStack):
     # ---- setting up
 
     def declare(self, arguments=None, channel=None, **flags):
+        self.has_ttl = "x-message-ttl" in (arguments or {})
         (channel or self.direct).queue_declare(self.intake, durable=True, **flags, arguments={
             "x-queue-type": self.kind, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": self.dead, **(arguments or {})})
 
@@ -120,15 +122,11 @@ class Stage(contextlib.ExitStack):
         return Worker(self.channel(uri), queue or self.intake, prefetch)
 
     def busy_worker(self):
-        """Returns a worker and the job that it has. If that job expires on its way, another one is published."""
+        """Returns a worker and the job that it has. If the queue has a TTL, the job's way is free before it is published."""
         worker = self.worker()
+        if self.daemon and self.has_ttl:
+            self.daemon.wait_serving()
         self.publish(["first"])
-
-        def is_busy():
-            if harness.get_all(self.direct, self.dead):
-                self.publish(["first"])
-            return worker.poll()
-        wait_until(is_busy, what="a busy worker")
         return worker, worker.take()
 
     def publish(self, bodies, **properties):
