@@ -1,6 +1,7 @@
 """How long workers idle during a restart, how replicas share a backlog, and how soon a new one has learned."""
 import contextlib
 import json
+import math
 import os
 import pathlib
 import re
@@ -8,42 +9,29 @@ import signal
 import statistics
 import sys
 import tempfile
-import threading
 import time
 from typing import Any, Callable, Literal, Optional
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "tests/lib"))
 import harness  # noqa: E402
 import pika  # noqa: E402
+import reconnecting  # noqa: E402
 import workers  # noqa: E402
 
 QUEUE, LONG_S, SHORT_S, RETRY_S, ROUNDS = "harbinger.intake", 20, 0.05, 0.05, 3
 
 
-class Worker(threading.Thread):
+class SleepingWorker(reconnecting.Worker):
     """Sleeps for as many seconds as a job's body says. When it loses its connection, it tries the ports in turn."""
 
     def __init__(self, *ports: int) -> None:
-        super().__init__(daemon=True)
-        self.ports, self.stopped = ports, False
         self.runs: list[tuple[float, float]] = []  # each job's start and length
-        self.start()
+        super().__init__([f"amqp://guest:guest@127.0.0.1:{port}/%2f" for port in ports], QUEUE, read=float,
+                         pauses=[0.0] * (len(ports) - 1) + [RETRY_S], goal=math.inf)
 
-    def work(self, channel: Any, method: Any, _properties: Any, body: bytes) -> None:
-        self.runs.append((time.monotonic(), float(body)))
-        time.sleep(float(body))
-        channel.basic_ack(method.delivery_tag)
-
-    def run(self) -> None:
-        while not self.stopped:
-            for port in self.ports:
-                with contextlib.suppress(pika.exceptions.AMQPError), harness.connect(port=port) as connection:
-                    channel = connection.channel()
-                    channel.basic_qos(prefetch_count=1)
-                    channel.basic_consume(QUEUE, self.work)
-                    while not self.stopped:
-                        connection.process_data_events(0.05)
-            time.sleep(RETRY_S)
+    def work(self, job: float) -> None:
+        self.runs.append((time.monotonic(), job))
+        time.sleep(job)
 
     def longest_idle_s(self) -> float:
         return max(later - at - took for (at, took), (later, _) in zip(self.runs, self.runs[1:]))
@@ -71,8 +59,8 @@ class Site(contextlib.ExitStack):
         return self.enter_context(kind({"backend": "harbinger", "proxy.listen": workers.free_address(), "rpc.listen": "",
                                         **(settings or {})}))
 
-    def workers(self, count: int, *ports: int) -> list[Worker]:
-        team = [Worker(*ports) for _ in range(count)]
+    def workers(self, count: int, *ports: int) -> list[SleepingWorker]:
+        team = [SleepingWorker(*ports) for _ in range(count)]
         self.callback(stop, team)
         return team
 
@@ -81,9 +69,9 @@ class Site(contextlib.ExitStack):
             self.channel.basic_publish("", QUEUE, str(seconds), pika.BasicProperties(type=str(seconds)))
 
 
-def stop(team: list[Worker]) -> None:
+def stop(team: list[SleepingWorker]) -> None:
     for worker in team:
-        worker.stopped = True
+        worker.stopping = True
     for worker in team:
         worker.join()
 

@@ -8,7 +8,7 @@ import pika
 
 import harness
 from group import JOBS
-from listed import Worker
+from listed import QueuesWorker
 
 LIMIT_S = 15  # the promise; the tests check the supervisors' settings against it, and only print the time that they measure
 RESTART_S = 2  # of that, for the supervisor's reaction and the new daemon's start
@@ -18,7 +18,7 @@ N_JOBS = 20
 def connect_worker(group, address):
     def attempt():
         try:
-            return Worker(group.vhost.uri(port=int(address.split(":")[1])), [JOBS])
+            return QueuesWorker(group.vhost.uri(port=int(address.split(":")[1])), [JOBS])
         except pika.exceptions.AMQPError:
             return None
     return harness.wait_until(attempt, what="a connection to the proxy")

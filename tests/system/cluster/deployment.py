@@ -9,8 +9,9 @@ import time
 import cluster
 import harness
 import workers
-from clients import Producer, Worker
+from clients import Producer
 from cluster import HOME, LEADER, NODES, wait_until
+from reconnecting import Worker
 
 BACKLOG = 150
 WORKERS_PER_REPLICA = 2

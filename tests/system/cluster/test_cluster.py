@@ -13,10 +13,11 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import cluster  # noqa: E402
 import harness  # noqa: E402
 import workers  # noqa: E402
-from clients import Producer, Worker  # noqa: E402
+from clients import Producer  # noqa: E402
 from cluster import FOLLOWER, HOME, LEADER, NODES, wait_until  # noqa: E402
 from deployment import Setup, deployments, intake_states, settle  # noqa: E402
 from harness import equal  # noqa: E402
+from reconnecting import Worker  # noqa: E402
 
 SETUPS = [
     Setup("harbinger", "harbinger"),

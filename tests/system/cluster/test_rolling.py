@@ -17,9 +17,10 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import cluster  # noqa: E402
 import harness  # noqa: E402
 import workers  # noqa: E402
-from clients import Producer, Worker  # noqa: E402
+from clients import Producer  # noqa: E402
 from cluster import HOME, NODES, wait_until  # noqa: E402
 from harness import equal  # noqa: E402
+from reconnecting import Worker  # noqa: E402
 
 BACKLOG = 20
 DEAD = "dead"

@@ -12,7 +12,7 @@ import pika
 import pika.exceptions
 
 import harness
-from clients import CONNECTION_ERRORS
+from reconnecting import CONNECTION_ERRORS
 
 DURATIONS_S = {"short": 0.01, "medium": 0.2, "long": 1.5}
 LOW, HIGH = 20, 300  # the backlog swings between these

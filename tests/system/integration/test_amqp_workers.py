@@ -3,7 +3,6 @@ import json
 import pathlib
 import re
 import signal
-import socket
 import subprocess
 import sys
 
@@ -14,6 +13,7 @@ import pika  # noqa: E402
 import rpc  # noqa: E402
 from harness import Daemon, equal, wait_until  # noqa: E402
 from oracle import INTAKE, PARKED, WORK, queue_ready  # noqa: E402
+from scripted import Worker  # noqa: E402
 
 SETTINGS = {"backend": "harbinger", "rpc.listen": "127.0.0.1:0", "proxy.listen": "127.0.0.1:0"}
 DEAD = "amqp-workers.dead"
@@ -29,45 +29,10 @@ def _daemon(settings=None, arguments=None):
     return Daemon({**SETTINGS, **(settings or {})})
 
 
-class _Worker:
-    """A consumer on a connection of its own. `got` is what came: (method, properties, body)."""
-
-    def __init__(self, daemon, queue=WORK, prefetch=1):
-        address = wait_until(lambda: re.findall(r"event=proxy.up address=(\S+)", daemon.log()), what="proxy.up")[-1]
-        self.connection = pika.BlockingConnection(pika.URLParameters(f"amqp://guest:guest@{address}/%2f"))
-        self.channel = self.connection.channel()
-        self.channel.basic_qos(prefetch_count=prefetch)
-        self.got = []
-        if queue is not None:
-            self.channel.basic_consume(queue, lambda _, method, properties, body: self.got.append(
-                (method, properties, body)))
-
-    def take(self, count=1, limit=60):
-        """The next `count` messages."""
-        def enough():
-            self.connection.process_data_events(0.01)
-            return len(self.got) >= count
-        wait_until(enough, limit, lambda: f"{count} deliveries, not {len(self.got)}")
-        taken, self.got = self.got[:count], self.got[count:]
-        return taken
-
-    def ack(self, message):
-        self.channel.basic_ack(message[0].delivery_tag)
-        self.connection.process_data_events(0)
-
-    def __enter__(self):
-        return self
-
-    def cut(self):
-        """Its machine is gone."""
-        self.connection._impl._transport._sock.shutdown(socket.SHUT_RDWR)  # pylint: disable=protected-access
-
-    def __exit__(self, *_):
-        try:
-            if self.connection.is_open:
-                self.connection.close()
-        except pika.exceptions.AMQPError:
-            pass  # the other side was faster
+def _worker(daemon, queue=WORK, prefetch=1):
+    address = wait_until(lambda: re.findall(r"event=proxy.up address=(\S+)", daemon.log()), what="proxy.up")[-1]
+    connection = pika.BlockingConnection(pika.URLParameters(f"amqp://guest:guest@{address}/%2f"))
+    return Worker(connection.channel(), [] if queue is None else [queue], prefetch)
 
 
 def _intake(daemon):
@@ -86,9 +51,9 @@ def _publish(*bodies, **properties):
 
 
 def an_ack_settles_the_intakes_delivery_and_teaches():
-    with _daemon() as daemon, _Worker(daemon) as worker:
+    with _daemon() as daemon, _worker(daemon) as worker:
         _publish(b"\x00one", headers={"job_type": "mail", "n": 7}, correlation_id="c", priority=3)
-        (method, properties, body), = worker.take()
+        method, properties, body = worker.take()
         equal((body, properties.headers, properties.correlation_id, properties.priority, properties.delivery_mode),
               (b"\x00one", {"job_type": "mail", "n": 7}, "c", 3, 2), "as it was published")
         equal((method.exchange, method.routing_key, method.redelivered), ("", INTAKE, False), "where it comes from")
@@ -97,7 +62,7 @@ def an_ack_settles_the_intakes_delivery_and_teaches():
         equal([(row["user"], row["consumers"], row["window"], row["in_flight"]) for row in rows],
               [("guest", 1, 1, 1)], "clients")
         worker.connection.sleep(0.05)
-        worker.ack((method,))
+        worker.channel.basic_ack(method.delivery_tag)
         wait_until(lambda: _intake(daemon)["acked"] == 1, what="the intake's ack")
         equal((daemon.status()["broker"]["learned"], _proxy(daemon)["timed"]), (1, 1), "durations learned")
         metrics = daemon.metrics()
@@ -106,9 +71,9 @@ def an_ack_settles_the_intakes_delivery_and_teaches():
 
 def a_reject_goes_where_the_intakes_dead_letters_go():
     with _daemon(arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": DEAD}) as daemon, \
-            _Worker(daemon) as worker:
+            _worker(daemon) as worker:
         _publish(b"bad")
-        (method, _, _), = worker.take()
+        method, _, _ = worker.take()
         worker.channel.basic_reject(method.delivery_tag, requeue=False)
         worker.connection.process_data_events(0)
         wait_until(lambda: queue_ready(DEAD) == 1, what="a dead letter")
@@ -120,11 +85,11 @@ def a_reject_goes_where_the_intakes_dead_letters_go():
 
 
 def what_fails_too_often_is_parked():
-    with _daemon({"broker.max_attempts": "2"}) as daemon, _Worker(daemon) as worker:
+    with _daemon({"broker.max_attempts": "2"}) as daemon, _worker(daemon) as worker:
         _publish(b"hard")
-        (method, _, _), = worker.take()
+        method, _, _ = worker.take()
         worker.channel.basic_nack(method.delivery_tag, requeue=True)
-        (method, _, _), = worker.take()
+        method, _, _ = worker.take()
         equal(method.redelivered, True, "redelivered")
         worker.cut()
         wait_until(lambda: queue_ready(PARKED) == 1, what="one parked")
@@ -132,19 +97,19 @@ def what_fails_too_often_is_parked():
 
 
 def workers_of_the_intake_itself_get_what_it_holds():
-    with _daemon() as daemon, _Worker(daemon, queue=INTAKE, prefetch=3) as worker:
+    with _daemon() as daemon, _worker(daemon, queue=INTAKE, prefetch=3) as worker:
         _publish(b"1", b"2", b"3", b"4")
-        first = worker.take(3)
+        first = worker.take_many(3)
         wait_until(lambda: _intake(daemon)["held"] == 4, what="all held, one of them waiting")
-        worker.ack(first[0])
-        equal(len(worker.take()), 1, "the fourth")
+        worker.finish(first[0])
+        equal(len(worker.take_many(1)), 1, "the fourth")
         with harness.connect() as connection:
             equal(connection.channel().queue_declare(WORK, passive=True).method.message_count, 0, "in the work queue")
 
 
 def a_get_now_and_then_is_enough():
     """Each one finds the intake asleep, wakes it, and waits for what it brings."""
-    with _daemon({"intake.idle_after": "300ms"}) as daemon, _Worker(daemon, queue=None) as worker:
+    with _daemon({"intake.idle_after": "300ms"}) as daemon, _worker(daemon, queue=None) as worker:
         _publish(b"x", b"y")
 
         def got():
@@ -159,7 +124,7 @@ def a_get_now_and_then_is_enough():
 
 def without_consumers_all_goes_back():
     with _daemon({"intake.idle_after": "300ms"}) as daemon:
-        with _Worker(daemon) as worker:
+        with _worker(daemon) as worker:
             _publish(*[b"%d" % i for i in range(10)])
             worker.take()
             wait_until(lambda: _intake(daemon)["held"] == 10, what="all held")
@@ -171,9 +136,9 @@ def without_consumers_all_goes_back():
 
 def an_ack_while_the_intake_is_away_counts():
     """One channel: RabbitMQ ends several one by one, and may deliver to the last what the first still holds."""
-    with _daemon({"intake.channels": "1"}) as daemon, _Worker(daemon, prefetch=5) as worker:
+    with _daemon({"intake.channels": "1"}) as daemon, _worker(daemon, prefetch=5) as worker:
         _publish(*[b"%d" % i for i in range(10)])
-        took = worker.take(5)
+        took = worker.take_many(5)
         wait_until(lambda: _intake(daemon)["held"] == 10, what="all held")
         harness.ctl("eval", "[rabbit_networking:close_connection(P, \"by the test\") || P <- "
                     "rabbit_networking:connections(), {client_properties, L} <- rabbit_networking:connection_info(P, "
@@ -182,10 +147,10 @@ def an_ack_while_the_intake_is_away_counts():
         # It may even be back by now: what came again is recognised then.
         wait_until(lambda: _intake(daemon)["unbacked"] + _intake(daemon)["recognised"] > 0, what="a lost intake")
         for message in took:
-            worker.ack(message)
-        rest = worker.take(5)
+            worker.finish(message)
+        rest = worker.take_many(5)
         for message in rest:
-            worker.ack(message)
+            worker.finish(message)
         wait_until(lambda: _intake(daemon)["acked"] == 10 and _intake(daemon)["unbacked"] == 0,
                    what=lambda: f"all acked: {daemon.status()}")
         equal(sorted(int(body) for _, _, body in took + rest), list(range(10)), "each once")
@@ -194,11 +159,11 @@ def an_ack_while_the_intake_is_away_counts():
 
 def what_clients_submit_reaches_amqp_workers_too():
     rpc.need()
-    with _daemon() as daemon, _Worker(daemon) as worker:
+    with _daemon() as daemon, _worker(daemon) as worker:
         address = wait_until(lambda: re.findall(r"event=rpc.up address=(\S+)", daemon.log()), what="rpc.up")[-1]
         with rpc.Client(address).register() as client:
             client.submit(b"from a client", {"job_type": "mail", "key": "välue"})
-            (method, properties, body), = worker.take()
+            method, properties, body = worker.take()
             equal((body, method.exchange, method.routing_key), (b"from a client", "", WORK), "the message")
             equal((properties.headers["job_type"], properties.headers["key"]), ("mail", "välue"), "headers")
             worker.channel.basic_reject(method.delivery_tag, requeue=False)
@@ -212,9 +177,9 @@ def operators_see_who_is_connected():
         address = re.findall(r"event=rpc.up address=(\S+)", daemon.log())[-1]
         return subprocess.run([str(harness.BUILD / "src/cli/harbinger"), "--connect", address, "status", *arguments],
                               stdout=subprocess.PIPE, text=True, check=True).stdout
-    with _daemon() as daemon, _Worker(daemon, prefetch=5) as worker:
+    with _daemon() as daemon, _worker(daemon, prefetch=5) as worker:
         _publish(b"1", b"2")
-        worker.take(2)
+        worker.take_many(2)
         rows = json.loads(status("--json"))
         equal((rows["amqp_connections"], len(rows["amqp_clients"])), (1, 1), "clients")
         row = rows["amqp_clients"][0]
@@ -230,13 +195,13 @@ def operators_see_who_is_connected():
 
 
 def stopping_lets_workers_finish_and_sends_them_away():
-    with _daemon() as daemon, _Worker(daemon) as busy, _Worker(daemon, prefetch=5) as idle:
+    with _daemon() as daemon, _worker(daemon) as busy, _worker(daemon, prefetch=5) as idle:
         _publish(b"1")
         wait_until(lambda: (busy.connection.process_data_events(0.01), idle.connection.process_data_events(0.01),
-                            len(busy.got) + len(idle.got))[2] == 1, what="one at a worker")
-        if idle.got:
+                            len(busy.in_hand) + len(idle.in_hand))[2] == 1, what="one at a worker")
+        if idle.in_hand:
             busy, idle = idle, busy
-        message, = busy.take()
+        message = busy.take()
         daemon.signal(signal.SIGTERM)
 
         def sent_away():

@@ -4,7 +4,6 @@ The broker behind the proxy is proxy_server's own; RabbitMQ is a real one.
 """
 import json
 import os
-import socket
 import subprocess
 import sys
 import time
@@ -16,35 +15,24 @@ import pika.exceptions  # noqa: E402
 import harness  # noqa: E402
 from harness import equal, wait_until  # noqa: E402
 from proxied import Proxied, number  # noqa: E402
+from scripted import Worker, as_delivered  # noqa: E402
 
 QUEUE = "proxy.work"
 
 
-class Worker:
-    """A pika connection that gathers what it is given: (number, delivery tag, redelivered)."""
+def _numbered(_queue, _channel, method, _properties, body):
+    return number(body), method.delivery_tag, method.redelivered
 
-    def __init__(self, proxied, prefetch=1, queue=QUEUE, auto_ack=False, **options):
-        self.connection = proxied.connect(**options)
-        self.channel = self.connection.channel()
-        self.channel.queue_declare(QUEUE, durable=True)
-        self.got, self.bodies = [], []
-        if prefetch is not None:
-            self.channel.basic_qos(prefetch_count=prefetch)
-        self.tag = self.channel.basic_consume(queue, self.on_message, auto_ack=auto_ack)
 
-    def on_message(self, _channel, method, _properties, body):
-        self.got.append((number(body), method.delivery_tag, method.redelivered))
-        self.bodies.append(body)
+def _worker(proxied, prefetch=1, auto_ack=False, read=_numbered, **options):
+    """By default it has (number, delivery tag, redelivered) of each message in hand. The tests ack by the tag."""
+    channel = proxied.connect(**options).channel()
+    channel.queue_declare(QUEUE, durable=True)
+    return Worker(channel, [QUEUE], prefetch, read=read, auto_ack=auto_ack)
 
-    def turn(self):
-        self.connection.process_data_events(0.01)
 
-    def wait_for(self, count):
-        wait_until(lambda: (self.turn(), len(self.got) >= count)[1], what=lambda: f"{count} messages; got {self.got}")
-        return self.got
-
-    def numbers(self):
-        return [n for n, _, _ in self.got]
+def _numbers(worker):
+    return [n for n, _, _ in worker.in_hand]
 
 
 def _settled(proxied, **counts):
@@ -56,13 +44,8 @@ def _stays(worker, count):
     """Three round trips to RabbitMQ and back: what was on its way has come."""
     for _ in range(3):
         worker.channel.queue_declare(QUEUE, passive=True)
-    worker.turn()
-    equal(len(worker.got), count, "messages")
-
-
-def _break(connection):
-    """Ends a pika connection without a word."""
-    connection._impl._transport._sock.shutdown(socket.SHUT_RDWR)  # pylint: disable=protected-access
+    worker.poll()
+    equal(len(worker.in_hand), count, "messages")
 
 
 # --- deliveries and windows ---------------------------------------------------------------------
@@ -70,9 +53,9 @@ def _break(connection):
 def a_worker_gets_messages_in_order_and_its_acks_settle_them():
     with Proxied(work=QUEUE) as p:
         p.put(5)
-        w = Worker(p)
+        w = _worker(p)
         for i in range(1, 6):
-            equal(w.wait_for(i)[-1], (i, i, False))
+            equal(w.gather(i)[-1], (i, i, False))
             _stays(w, i)
             w.channel.basic_ack(i)
         _settled(p, acked=5, in_flight=0, waiting=0)
@@ -82,28 +65,28 @@ def a_worker_gets_messages_in_order_and_its_acks_settle_them():
 
 def messages_that_come_later_go_to_who_waits():
     with Proxied(work=QUEUE) as p:
-        a, b = Worker(p), Worker(p)
+        a, b = _worker(p), _worker(p)
         p.put(1)
-        a.wait_for(1)
+        a.gather(1)
         p.put(1)
-        b.wait_for(1)
-        equal(a.numbers() + b.numbers(), [1, 2])
+        b.gather(1)
+        equal(_numbers(a) + _numbers(b), [1, 2])
 
 
 def prefetch_of_each_consumer_is_its_own():
     with Proxied(work=QUEUE) as p:
         p.put(20)
-        w = Worker(p, prefetch=3)
-        w.wait_for(3)
+        w = _worker(p, prefetch=3)
+        w.gather(3)
         _stays(w, 3)
         second = []
         w.channel.basic_qos(prefetch_count=2)
         w.channel.basic_consume(QUEUE, lambda *a: second.append(number(a[3])))
-        wait_until(lambda: (w.turn(), len(second) == 2)[1])
+        wait_until(lambda: (w.poll(), len(second) == 2)[1])
         _stays(w, 3)
         equal(len(second), 2)
         w.channel.basic_ack(2)
-        w.wait_for(4)
+        w.gather(4)
 
 
 def a_global_prefetch_is_shared_by_the_channel():
@@ -150,16 +133,16 @@ def the_clamp_bounds_a_prefetch_however_it_is_raised():
 def without_a_limit_the_proxy_has_one():
     with Proxied(work=QUEUE, unlimited=7) as p:
         p.put(20)
-        w = Worker(p, prefetch=0)
-        w.wait_for(7)
+        w = _worker(p, prefetch=0)
+        w.gather(7)
         _stays(w, 7)
 
 
 def messages_without_acks_are_settled_when_they_are_sent():
     with Proxied(work=QUEUE) as p:
         p.put(20)
-        w = Worker(p, prefetch=1, auto_ack=True)
-        equal([n for n, _, _ in w.wait_for(20)], list(range(1, 21)))
+        w = _worker(p, prefetch=1, auto_ack=True)
+        equal([n for n, _, _ in w.gather(20)], list(range(1, 21)))
         _settled(p, acked=20, no_acks=20, in_flight=0, broker_in_flight=0)
 
 
@@ -168,10 +151,10 @@ def large_bodies_are_cut_to_the_frame_size():
         p.put(1, 400_000)
         p.put(1, 3_000_000)
         for frame_max in (harness.smallest_frame_max(), 131072):
-            w = Worker(p, prefetch=2, frame_max=frame_max)
-            w.wait_for(2)
-            equal([len(b) for b in w.bodies], [400_000, 3_000_000])
-            equal(set(w.bodies[1][8:]), {ord("x")})
+            w = _worker(p, prefetch=2, read=as_delivered, frame_max=frame_max)
+            bodies = [job.body for job in w.gather(2)]
+            equal([len(b) for b in bodies], [400_000, 3_000_000])
+            equal(set(bodies[1][8:]), {ord("x")})
             w.connection.close()
             _settled(p, in_flight=0)
 
@@ -181,12 +164,12 @@ def large_bodies_are_cut_to_the_frame_size():
 def nack_and_reject_with_requeue_fail_an_attempt():
     with Proxied(work=QUEUE) as p:
         p.put(1)
-        w = Worker(p)
-        w.wait_for(1)
+        w = _worker(p)
+        w.gather(1)
         w.channel.basic_nack(1, requeue=True)
-        equal(w.wait_for(2)[-1], (1, 2, True))
+        equal(w.gather(2)[-1], (1, 2, True))
         w.channel.basic_reject(2, requeue=True)
-        equal(w.wait_for(3)[-1], (1, 3, True))
+        equal(w.gather(3)[-1], (1, 3, True))
         w.channel.basic_nack(3, requeue=True)  # the third and last
         _settled(p, failed=3, dead=1, in_flight=0)
 
@@ -194,10 +177,10 @@ def nack_and_reject_with_requeue_fail_an_attempt():
 def nack_and_reject_without_requeue_discard():
     with Proxied(work=QUEUE) as p:
         p.put(2)
-        w = Worker(p)
-        w.wait_for(1)
+        w = _worker(p)
+        w.gather(1)
         w.channel.basic_nack(1, requeue=False)
-        w.wait_for(2)
+        w.gather(2)
         w.channel.basic_reject(2, requeue=False)
         _settled(p, discarded=2, failed=0, in_flight=0, waiting=0)
 
@@ -205,8 +188,8 @@ def nack_and_reject_without_requeue_discard():
 def multiple_settles_all_up_to_the_tag():
     with Proxied(work=QUEUE) as p:
         p.put(10)
-        w = Worker(p, prefetch=10)
-        w.wait_for(10)
+        w = _worker(p, prefetch=10)
+        w.gather(10)
         w.channel.basic_ack(4, multiple=True)
         _settled(p, acked=4, in_flight=6)
         w.channel.basic_nack(6, multiple=True, requeue=False)
@@ -218,13 +201,13 @@ def multiple_settles_all_up_to_the_tag():
 def an_unknown_tag_is_refused_by_rabbitmq_in_its_own_words():
     with Proxied(work=QUEUE) as p:
         p.put(3)
-        w = Worker(p, prefetch=2)
-        w.wait_for(2)
+        w = _worker(p, prefetch=2)
+        w.gather(2)
         w.channel.basic_ack(1)
-        w.wait_for(3)
+        w.gather(3)
         try:
             w.channel.basic_ack(1)
-            wait_until(lambda: (w.turn(), w.channel.is_closed)[1])
+            wait_until(lambda: (w.poll(), w.channel.is_closed)[1])
         except pika.exceptions.ChannelClosedByBroker as error:  # pika's moment, not ours
             equal(error.reply_code, 406)
         assert w.channel.is_closed
@@ -234,12 +217,12 @@ def an_unknown_tag_is_refused_by_rabbitmq_in_its_own_words():
 def recover_puts_back_without_counting_an_attempt():
     with Proxied(work=QUEUE) as p:
         p.put(2)
-        w = Worker(p, prefetch=2)
-        w.wait_for(2)
+        w = _worker(p, prefetch=2)
+        w.gather(2)
         w.channel.basic_recover(requeue=True)
-        w.wait_for(4)
-        equal(w.numbers(), [1, 2, 1, 2])
-        equal([tag for _, tag, _ in w.got], [1, 2, 3, 4])
+        w.gather(4)
+        equal(_numbers(w), [1, 2, 1, 2])
+        equal([tag for _, tag, _ in w.in_hand], [1, 2, 3, 4])
         w.channel.basic_ack(4, multiple=True)
         _settled(p, put_back=2, failed=0, acked=2)
 
@@ -249,28 +232,28 @@ def recover_puts_back_without_counting_an_attempt():
 def messages_in_the_work_queue_come_too_under_one_numbering():
     with Proxied(work=QUEUE) as p:
         p.put(2)
-        w = Worker(p, prefetch=10)
-        w.wait_for(2)
+        w = _worker(p, prefetch=10)
+        w.gather(2)
         w.channel.basic_publish("", QUEUE, b"100:left over")
-        w.wait_for(3)
+        w.gather(3)
         p.put(1)
-        equal([(n, t) for n, t, _ in w.wait_for(4)], [(1, 1), (2, 2), (100, 3), (3, 4)])
+        equal([(n, t) for n, t, _ in w.gather(4)], [(1, 1), (2, 2), (100, 3), (3, 4)])
         w.channel.basic_ack(4, multiple=True)
         _settled(p, acked=3, in_flight=0)
         w.connection.close()
-        check = Worker(p)
+        check = _worker(p)
         _stays(check, 0)  # RabbitMQ has its own ack
 
 
 def a_tag_of_rabbitmq_is_given_back_to_it():
     with Proxied(work=QUEUE) as p:
         p.put(1)
-        w = Worker(p, prefetch=10)
-        w.wait_for(1)
+        w = _worker(p, prefetch=10)
+        w.gather(1)
         w.channel.basic_publish("", QUEUE, b"100:left over")
-        w.wait_for(2)
+        w.gather(2)
         w.channel.basic_nack(2, requeue=True)
-        equal(w.wait_for(3)[-1], (100, 3, True))
+        equal(w.gather(3)[-1], (100, 3, True))
         w.channel.basic_ack(3)
         w.channel.basic_ack(1)
         _settled(p, in_flight=0, acked=1, unknown_tags=0)
@@ -279,7 +262,7 @@ def a_tag_of_rabbitmq_is_given_back_to_it():
 
 def another_queue_on_the_same_channel_is_untouched():
     with Proxied(work=QUEUE) as p:
-        w = Worker(p, prefetch=10)
+        w = _worker(p, prefetch=10)
         other = w.channel.queue_declare("", exclusive=True).method.queue
         events = []
         w.channel.basic_consume(other, lambda *a: events.append((a[1].delivery_tag, a[3])), auto_ack=True)
@@ -287,10 +270,10 @@ def another_queue_on_the_same_channel_is_untouched():
             w.channel.basic_publish("", other, b"e" * 5000 * (i % 3))
             if i % 5 == 0:
                 p.put(1)
-        w.wait_for(10)
-        wait_until(lambda: (w.turn(), len(events) == 50)[1])
+        w.gather(10)
+        wait_until(lambda: (w.poll(), len(events) == 50)[1])
         equal([b for _, b in events], [b"e" * 5000 * (i % 3) for i in range(50)])
-        equal(sorted([t for t, _ in events] + [t for _, t, _ in w.got]), list(range(1, 61)))
+        equal(sorted([t for t, _ in events] + [t for _, t, _ in w.in_hand]), list(range(1, 61)))
         w.channel.basic_ack(0, multiple=True)
         _settled(p, acked=10, in_flight=0)
 
@@ -329,25 +312,26 @@ def the_length_of_the_queue_counts_what_waits_here():
 def a_cancelled_consumer_gets_no_more_and_may_still_ack():
     with Proxied(work=QUEUE) as p:
         p.put(5)
-        w = Worker(p, prefetch=2)
-        w.wait_for(2)
-        equal(len(w.channel.basic_cancel(w.tag)), 0)
+        w = _worker(p, prefetch=2)
+        w.gather(2)
+        consumer, = w.channel.consumer_tags
+        equal(len(w.channel.basic_cancel(consumer)), 0)
         w.channel.basic_ack(1)
         w.channel.basic_ack(2)
         _stays(w, 2)
         _settled(p, acked=2, consumers=0, waiting=3)
-        w.channel.basic_consume(QUEUE, w.on_message, consumer_tag=w.tag)
-        w.wait_for(4)
+        w.consume(QUEUE, consumer_tag=consumer)
+        w.gather(4)
 
 
 def when_the_queue_goes_rabbitmq_cancels_the_consumer():
     with Proxied(work=QUEUE) as p:
-        w = Worker(p)
+        w = _worker(p)
         cancelled = []
         w.channel.add_on_cancel_callback(cancelled.append)
         w2 = p.connect()
         w2.channel().queue_delete(QUEUE)
-        wait_until(lambda: (w.turn(), cancelled)[1])
+        wait_until(lambda: (w.poll(), cancelled)[1])
         _settled(p, consumers=0)
         p.put(1)
         w.channel.queue_declare(QUEUE, durable=True)
@@ -357,47 +341,47 @@ def when_the_queue_goes_rabbitmq_cancels_the_consumer():
 def closing_the_channel_puts_back_in_order():
     with Proxied(work=QUEUE) as p:
         p.put(6)
-        w = Worker(p, prefetch=4)
-        w.wait_for(4)
+        w = _worker(p, prefetch=4)
+        w.gather(4)
         w.channel.basic_ack(2)
-        w.wait_for(5)  # pika would nack what it has not shown yet
+        w.gather(5)  # pika would nack what it has not shown yet
         w.channel.close()
         _settled(p, put_back=4, acked=1, failed=0, in_flight=0)
         w.channel = w.connection.channel()
-        w.got.clear()
-        w.channel.basic_consume(QUEUE, w.on_message)
-        equal([(n, t) for n, t, _ in w.wait_for(5)], [(1, 1), (3, 2), (4, 3), (5, 4), (6, 5)])
+        w.in_hand.clear()
+        w.consume(QUEUE)
+        equal([(n, t) for n, t, _ in w.gather(5)], [(1, 1), (3, 2), (4, 3), (5, 4), (6, 5)])
 
 
 def closing_the_connection_puts_back_and_breaking_it_fails_the_oldest():
     with Proxied(work=QUEUE) as p:
         p.put(3)
-        w = Worker(p, prefetch=2)
-        w.wait_for(2)
+        w = _worker(p, prefetch=2)
+        w.gather(2)
         w.connection.close()
         _settled(p, put_back=2, failed=0, in_flight=0, connections=0)
-        w = Worker(p, prefetch=2)
-        w.wait_for(2)
-        _break(w.connection)
+        w = _worker(p, prefetch=2)
+        w.gather(2)
+        w.cut()
         _settled(p, failed=1, abandoned=1, in_flight=0, connections=0)
-        w = Worker(p, prefetch=3)
-        w.wait_for(3)
-        equal(w.numbers(), [2, 3, 1])
+        w = _worker(p, prefetch=3)
+        w.gather(3)
+        equal(_numbers(w), [2, 3, 1])
 
 
 def a_channel_closed_by_rabbitmq_fails_its_oldest():
     with Proxied(work=QUEUE) as p:
         p.put(3)
-        w = Worker(p, prefetch=2)
-        w.wait_for(2)
+        w = _worker(p, prefetch=2)
+        w.gather(2)
         try:
             w.channel.queue_declare("proxy.none", passive=True)
             raise AssertionError("no error")
         except pika.exceptions.ChannelClosedByBroker as error:
             equal(error.reply_code, 404)
         _settled(p, failed=1, abandoned=1, in_flight=0, waiting=3)
-        other = Worker(p)  # the connection and the next channel go on
-        other.wait_for(1)
+        other = _worker(p)  # the connection and the next channel go on
+        other.gather(1)
         w.channel = w.connection.channel()
         w.channel.queue_declare(QUEUE, durable=True)
 
@@ -429,7 +413,7 @@ def the_intake_may_be_the_workers_own_queue():
 def another_virtual_host_is_not_served():
     with Proxied(work=QUEUE, vhost="elsewhere") as p:
         p.put(3)
-        w = Worker(p)
+        w = _worker(p)
         _stays(w, 0)
         equal(p.stats()["consumers"], 0)
 
@@ -439,12 +423,12 @@ def another_virtual_host_is_not_served():
 def an_ack_waits_for_what_its_channel_published():
     with Proxied(work=QUEUE) as p:
         p.put(30)
-        w = Worker(p, prefetch=2)
+        w = _worker(p, prefetch=2)
         results = w.channel.queue_declare("", exclusive=True).method.queue
         for i in range(1, 31):
-            w.wait_for(i)
+            w.gather(i)
             w.channel.basic_publish("", results, b"r" * (i * 1000))
-            w.channel.basic_ack(w.got[i - 1][1])
+            w.channel.basic_ack(w.in_hand[i - 1][1])
         _settled(p, acked=30, barriers=30, in_flight=0)
         wait_until(lambda: w.channel.queue_declare(results, passive=True).method.message_count == 30)
 
@@ -452,9 +436,9 @@ def an_ack_waits_for_what_its_channel_published():
 def without_the_barrier_acks_do_not_wait():
     with Proxied(work=QUEUE, barrier=0) as p:
         p.put(5)
-        w = Worker(p)
+        w = _worker(p)
         for i in range(1, 6):
-            w.wait_for(i)
+            w.gather(i)
             w.channel.basic_publish("", "amq.nowhere", b"r")
             w.channel.basic_ack(i)
         _settled(p, acked=5, barriers=0)
@@ -463,8 +447,8 @@ def without_the_barrier_acks_do_not_wait():
 def confirms_and_returns_are_as_ever():
     with Proxied(work=QUEUE) as p:
         p.put(1)
-        w = Worker(p)
-        w.wait_for(1)
+        w = _worker(p)
+        w.gather(1)
         w.channel.confirm_delivery()
         for _ in range(3):
             w.channel.basic_publish("", QUEUE, b"5:x", mandatory=True)
@@ -475,7 +459,7 @@ def confirms_and_returns_are_as_ever():
             pass
         w.channel.basic_ack(1)
         for i in range(2, 5):
-            w.channel.basic_ack(w.wait_for(i)[-1][1])
+            w.channel.basic_ack(w.gather(i)[-1][1])
         _settled(p, acked=1, in_flight=0)
         _stays(w, 4)
 
@@ -483,8 +467,8 @@ def confirms_and_returns_are_as_ever():
 def an_ack_in_a_transaction_settles_at_the_commit():
     with Proxied(work=QUEUE) as p:
         p.put(1)
-        w = Worker(p)
-        tag = w.wait_for(1)[0][1]
+        w = _worker(p)
+        tag = w.gather(1)[0][1]
         w.channel.tx_select()
         w.channel.basic_ack(tag)
         w.channel.tx_rollback()
@@ -522,8 +506,8 @@ def a_late_ack_under_a_window_of_one_teaches_its_duration():
     with Proxied(work=QUEUE) as p:
         before = time.monotonic()
         p.put(3)
-        w = Worker(p)
-        w.wait_for(1)
+        w = _worker(p)
+        w.gather(1)
         begin = time.monotonic()
         wait_until(lambda: time.monotonic() - begin > 0.05)
         w.channel.basic_ack(1)
@@ -535,8 +519,8 @@ def a_late_ack_under_a_window_of_one_teaches_its_duration():
 def a_wide_window_teaches_nothing_unless_it_is_clamped():
     with Proxied(work=QUEUE, early_ms=1) as p:
         p.put(2)
-        w = Worker(p, prefetch=2)
-        w.wait_for(2)
+        w = _worker(p, prefetch=2)
+        w.gather(2)
         w.channel.basic_ack(2, multiple=True)
         _settled(p, acked=2, timed=0, wide_acks=2)
 
@@ -544,8 +528,8 @@ def a_wide_window_teaches_nothing_unless_it_is_clamped():
 def an_early_ack_teaches_nothing():
     with Proxied(work=QUEUE, early_ms=60000) as p:
         p.put(1)
-        w = Worker(p)
-        w.wait_for(1)
+        w = _worker(p)
+        w.gather(1)
         w.channel.basic_ack(1)
         _settled(p, acked=1, timed=0, early_acks=1)
 

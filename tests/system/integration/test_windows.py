@@ -17,6 +17,7 @@ import kombu  # noqa: E402
 import pika  # noqa: E402
 from harness import Daemon, equal, wait_until  # noqa: E402
 from oracle import INTAKE  # noqa: E402
+from scripted import Worker  # noqa: E402
 
 OTHER = "windows.other"
 
@@ -37,29 +38,8 @@ def _publish(count, queue=INTAKE):
             channel.basic_publish("", queue, b"", pika.BasicProperties(type="job"))
 
 
-class _Worker(contextlib.AbstractContextManager):
-    """A consumer whose acks the test sends. `tags` are its unacked deliveries, oldest first."""
-
-    def __init__(self, daemon, prefetch, queues=(INTAKE,)):
-        self.connection = pika.BlockingConnection(pika.URLParameters(daemon.uri))
-        self.channel = self.connection.channel()
-        self.channel.basic_qos(prefetch_count=prefetch)
-        self.tags = []
-        for queue in queues:
-            self.channel.basic_consume(queue, lambda _, method, *__: self.tags.append(method.delivery_tag))
-
-    def __exit__(self, *_):
-        self.connection.close()
-
-    def gather(self, count):
-        def enough():
-            self.connection.process_data_events(0.002)
-            return len(self.tags) >= count
-        wait_until(enough, 120, lambda: f"{count} unacked deliveries, not {len(self.tags)}")
-
-    def ack(self, index=0):
-        self.channel.basic_ack(self.tags.pop(index))
-        self.connection.process_data_events(0)
+def _worker(daemon, prefetch, queues=(INTAKE,)):
+    return Worker(pika.BlockingConnection(pika.URLParameters(daemon.uri)).channel(), queues, prefetch)
 
 
 def _proxy(daemon):
@@ -72,11 +52,11 @@ def _consumer(daemon):
 
 
 def the_rank_of_an_ack_shows_the_concurrency_in_status_and_top():
-    with _daemon() as daemon, _Worker(daemon, 6) as worker:
+    with _daemon() as daemon, _worker(daemon, 6) as worker:
         _publish(6)
         worker.gather(6)
         equal((_consumer(daemon)["concurrency"], _consumer(daemon)["acks"]), (None, "unknown"), "before an ack")
-        worker.ack(3)
+        worker.finish(worker.in_hand.pop(3))
         wait_until(lambda: _proxy(daemon)["acked"] == 1, what="the ack")
         equal(_consumer(daemon),
               {"vhost": "/", "queue": "harbinger.intake", "channel": 1, "prefetch": 6, "concurrency": 4, "window": 6,
@@ -90,44 +70,44 @@ def the_rank_of_an_ack_shows_the_concurrency_in_status_and_top():
 
 
 def a_sequential_worker_gets_a_narrow_window_and_teaches():
-    with _daemon(mode="static", policy="paper") as daemon, _Worker(daemon, 250) as worker:
+    with _daemon(mode="static", policy="paper") as daemon, _worker(daemon, 250) as worker:
         _publish(3000)
 
         def is_narrow():
             for _ in range(10):
                 worker.gather(1)
                 worker.connection.sleep(0.03)
-                worker.ack()
+                worker.work(1)
             row = _consumer(daemon)
             return (row["concurrency"], row["window"]) == (1, 1) and row["in_flight"] <= 2 and _proxy(daemon)["timed"] > 0
         wait_until(is_narrow, 200, lambda: f"a window of 1, not {_consumer(daemon)}")
 
 
 def a_consumer_without_a_prefetch_can_gather_more_than_250():
-    with _daemon() as daemon, _Worker(daemon, 0) as worker:
+    with _daemon() as daemon, _worker(daemon, 0) as worker:
         _publish(1200)
         for _ in range(2):
-            worker.gather(600)
-            worker.channel.basic_ack(worker.tags[599], multiple=True)
-            del worker.tags[:600]
+            worker.gather(600, limit=120)
+            worker.channel.basic_ack(worker.in_hand[599].tag, multiple=True)
+            del worker.in_hand[:600]
         worker.connection.process_data_events(0)
         wait_until(lambda: _proxy(daemon)["acked"] == 1200, what="all acks")
         equal((_consumer(daemon)["prefetch"], _consumer(daemon)["acks"], _proxy(daemon)["timed"]), (None, "batched", 0), "row")
 
 
 def a_worker_that_gathers_before_single_acks_gets_every_batch():
-    with _daemon() as daemon, _Worker(daemon, 100) as worker:
+    with _daemon() as daemon, _worker(daemon, 100) as worker:
         _publish(400)
         for _ in range(10):
-            worker.gather(40)
+            worker.gather(40, limit=120)
             for _ in range(40):
-                worker.ack()
+                worker.work(1)
         wait_until(lambda: _proxy(daemon)["acked"] == 400, what="all acks")
 
 
 def a_window_that_cannot_help_is_the_whole_prefetch():
     for settings in {"mode": "shadow", "intake.hold": "always"}, {"proxy.narrow_windows": "false"}:
-        with _daemon(**settings) as daemon, _Worker(daemon, 50) as worker:
+        with _daemon(**settings) as daemon, _worker(daemon, 50) as worker:
             _publish(1)
             worker.gather(1)
             equal(_consumer(daemon)["window"], 50, f"the window with {settings}")
@@ -137,7 +117,7 @@ def a_consumer_beside_another_busy_queue_gets_its_whole_prefetch():
     with _daemon() as daemon:
         with harness.connect() as connection:
             connection.channel().queue_declare(OTHER, durable=True)
-        with _Worker(daemon, 50, (INTAKE, OTHER)) as worker:
+        with _worker(daemon, 50, (INTAKE, OTHER)) as worker:
             _publish(1)
             worker.gather(1)
             equal(_consumer(daemon)["window"] < 50, True, "a narrow window at first")
@@ -147,16 +127,16 @@ def a_consumer_beside_another_busy_queue_gets_its_whole_prefetch():
 
 
 def max_window_turns_inference_off():
-    with _daemon(**{"proxy.max_window": "3"}) as daemon, _Worker(daemon, 50) as worker:
+    with _daemon(**{"proxy.max_window": "3"}) as daemon, _worker(daemon, 50) as worker:
         _publish(20)
         worker.gather(3)
-        worker.ack(2)
+        worker.finish(worker.in_hand.pop(2))
         worker.gather(3)
         equal([_consumer(daemon)[name] for name in ("concurrency", "window", "in_flight")], [None, 3, 3], "row")
 
 
 def the_ack_of_a_get_is_a_duration():
-    with _daemon() as daemon, _Worker(daemon, 0, ()) as worker:
+    with _daemon() as daemon, _worker(daemon, 0, ()) as worker:
         _publish(1)
         method = wait_until(lambda: worker.channel.basic_get(INTAKE)[0], what="a job")
         worker.connection.sleep(0.05)

@@ -52,7 +52,7 @@ def in_shadow_mode_a_prefetched_job_is_waiting():
         teach(group, daemon)
         worker = group.worker(daemon, prefetch=5)
         group.publish(25, "long")
-        worker.until(lambda: len(worker.inbox) == 5, "the prefetch")
+        worker.until(lambda: len(worker.in_hand) == 5, "the prefetch")
         wait_counts(daemon, {"p/long": (4, 1), "intake": 20})
         wait_slots(daemon, 1 + 4 * 30 / 60 + 20 * 18 / 60)
         equal(jobs(daemon)["ordered"], False)

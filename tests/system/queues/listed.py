@@ -13,49 +13,29 @@ import pika
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE.parents[1] / "lib"), str(HERE.parent / "integration")]
 import harness  # noqa: E402
+import scripted  # noqa: E402
 from vhost import Vhost  # noqa: E402
 
 
-class Worker:
-    """One channel that consumes several queues. It acks nothing by itself."""
+class QueuesWorker(scripted.Worker):
+    """It tells which queue each job came from. `in_hand` has (queue, method, body)."""
 
     def __init__(self, uri, queues, prefetch=1, shared=False, **options):
-        self.connection = harness.connect(uri, **options)
-        self.channel = self.connection.channel()
-        self.channel.basic_qos(prefetch_count=prefetch, global_qos=shared)
-        self.inbox, self.cancelled = [], 0
-        self.channel.add_on_cancel_callback(self._on_cancel)
-        for queue in queues:
-            self.consume(queue)
-
-    def _on_cancel(self, _frame):
-        self.cancelled += 1
-
-    def consume(self, queue):
-        self.channel.basic_consume(queue, lambda _, method, __, body: self.inbox.append((queue, method, body)))
-
-    def until(self, condition, what):
-        return harness.wait_until(lambda: self.connection.process_data_events(0.01) or condition(), what=what)
+        super().__init__(harness.connect(uri, **options).channel(), queues, prefetch, shared,
+                         read=lambda queue, _channel, method, _properties, body: (queue, method, body))
 
     def take(self):
         """The next job, unacked: (queue, delivery tag, body)."""
-        if not self.inbox:
-            self.until(lambda: self.inbox, "a job")
-        queue, method, body = self.inbox.pop(0)
+        queue, method, body = super().take()
         return queue, method.delivery_tag, body.decode()
 
-    def run(self, count):
-        """Acks this many jobs, and returns (queue, body) of each."""
-        done = []
-        for _ in range(count):
-            queue, tag, body = self.take()
-            self.channel.basic_ack(tag)
-            done.append((queue, body))
-        return done
+    def finish(self, job):
+        """Returns (queue, body)."""
+        queue, tag, body = job
+        self.channel.basic_ack(tag)
+        return queue, body
 
-    def close(self):
-        if self.connection.is_open:
-            self.connection.close()
+    run = scripted.Worker.work
 
 
 class Site(contextlib.ExitStack):
@@ -95,7 +75,7 @@ class Site(contextlib.ExitStack):
         return int(re.search(rf"event={server}.up address=\S*:(\d+)", self.daemon.log()).group(1))
 
     def worker(self, *queues, vhost=None, **options):
-        worker = Worker((vhost or self.home).uri(port=self.port("proxy")), queues, **options)
+        worker = QueuesWorker((vhost or self.home).uri(port=self.port("proxy")), queues, **options)
         self.callback(worker.close)
         return worker
 

@@ -34,11 +34,11 @@ def _pass(site, worker):
 
 
 def _expect_in_hand(site, worker, count, published):
-    worker.until(lambda: len(worker.inbox) >= count, f"{count} jobs at the worker")
+    worker.until(lambda: len(worker.in_hand) >= count, f"{count} jobs at the worker")
     site.home.wait_depth("jobs", published - count)
     worker.channel.queue_declare("jobs", passive=True)
     worker.connection.process_data_events(0)
-    equal(len(worker.inbox), count, "jobs at the worker")
+    equal(len(worker.in_hand), count, "jobs at the worker")
 
 
 @_on_both_types
@@ -83,7 +83,7 @@ def a_worker_moves_back_and_forth_with_a_job_from_rabbitmq_in_hand(site):
     worker.channel.basic_ack(kept)
     publish(site.home, "jobs", range(10))
     _expect_in_hand(site, worker, 3, 10)
-    equal([(method.delivery_tag, method.redelivered) for _, method, _ in worker.inbox], [(8, False), (9, False), (10, False)])
+    equal([(method.delivery_tag, method.redelivered) for _, method, _ in worker.in_hand], [(8, False), (9, False), (10, False)])
     worker.channel.basic_cancel(worker.channel.consumer_tags[0])
     worker.channel.basic_ack(10, multiple=True)  # until then a quorum queue still lists the consumer
     wait_until(lambda: not site.home.worker_prefetches("jobs"), what="the end of the subscription")

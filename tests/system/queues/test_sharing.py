@@ -60,13 +60,13 @@ def a_job_that_never_ends_holds_up_no_other_queue():
         _run_until_narrow(site, worker)
 
         def jobs_of_b():
-            return [job for job in worker.inbox if job[0] == "b"]
+            return [job for job in worker.in_hand if job[0] == "b"]
         for count in [1] * 40 + [30]:
             worker.until(lambda n=count: len(jobs_of_b()) >= n, f"{count} jobs of b")
             job = jobs_of_b()[0]
-            worker.inbox.remove(job)
+            worker.in_hand.remove(job)
             worker.channel.basic_ack(job[1].delivery_tag)
-        equal({queue for queue, _, _ in worker.inbox}, set(NAMES), "the queues with jobs at the worker")
+        equal({queue for queue, _, _ in worker.in_hand}, set(NAMES), "the queues with jobs at the worker")
 
 
 def a_queue_of_short_jobs_gets_several_for_each_long_job_of_another():

@@ -9,6 +9,7 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
 import pika  # noqa: E402
+import scripted  # noqa: E402
 import workers as fleet  # noqa: E402
 from harness import equal, wait_until  # noqa: E402
 
@@ -20,45 +21,23 @@ HOLD_ALL = {"intake.idle_after": "0"}  # even without workers
 FULL_WORK_QUEUE = {"max-length": 1, "overflow": "reject-publish"}
 
 
-class Worker:
-    """A consumer that does nothing until the test tells it to."""
+class CountedWorker(scripted.Worker):
+    """Its deliveries and runs go into the scene's counts."""
 
     def __init__(self, scene, uri, queue, prefetch):
-        self.scene, self.prefetch, self.in_hand = scene, prefetch, []
-        self.connection = harness.connect(uri)
-        self.channel = self.connection.channel()
-        self.channel.basic_qos(prefetch_count=prefetch)
-        self.channel.basic_consume(queue, self._receive)
+        self.scene = scene
+        super().__init__(harness.connect(uri).channel(), [queue], prefetch, read=self._count)
 
-    def _receive(self, _, *delivery):
+    def _count(self, _queue, _channel, *delivery):
         self.scene.deliveries[delivery[2][:8]] += 1
-        self.in_hand.append(delivery)
+        return scripted.Delivery(*delivery)
 
-    def poll(self, seconds=0.005):
-        self.connection.process_data_events(seconds)
-        return self.in_hand
-
-    def take(self):
-        """The next delivery, as (method, properties, body)."""
-        wait_until(lambda: self.in_hand or self.poll(0.1), what="a delivery")
-        return self.in_hand.pop(0)
-
-    def finish(self, delivery):
-        self.scene.runs[int(delivery[2][:8])] += 1
-        self.channel.basic_ack(delivery[0].delivery_tag)
-
-    def work(self, count):
-        """Finishes so many jobs, and returns their numbers."""
-        numbers = []
-        for _ in range(count):
-            delivery = self.take()
-            self.finish(delivery)
-            numbers.append(int(delivery[2][:8]))
-        return numbers
-
-    def fill(self):
-        """Waits until it has as many jobs as its prefetch allows."""
-        wait_until(lambda: len(self.poll()) == self.prefetch, what=lambda: f"{self.prefetch} jobs, not {len(self.in_hand)}")
+    def finish(self, job):
+        """Returns the job's number."""
+        number = int(job.body[:8])
+        self.scene.runs[number] += 1
+        super().finish(job)
+        return number
 
     def fill_with_unseen(self):
         """Fills its prefetch with jobs that no worker has had before, and finishes the others.
@@ -72,16 +51,10 @@ class Worker:
                 self.finish(job)
             self.fill()
 
-    def work_off(self):
-        """Finishes jobs until none comes for a moment."""
-        while self.poll():
-            self.finish(self.in_hand.pop(0))
-
     def close(self):
         with contextlib.suppress(pika.exceptions.AMQPError, ValueError):  # pika raises ValueError on a closed connection
             self.poll()
-        with contextlib.suppress(pika.exceptions.AMQPError):
-            self.connection.close()
+        super().close()
 
 
 class Scene(contextlib.ExitStack):
@@ -127,7 +100,7 @@ class Scene(contextlib.ExitStack):
         """Returns every job in the intake so often, as crashes of the daemon would."""
         for _ in range(times):
             count = wait_until(lambda: self.ready() == self.outstanding() and self.ready(), what="all jobs in the intake")
-            worker = Worker(self, harness.AMQP, INTAKE, count)
+            worker = CountedWorker(self, harness.AMQP, INTAKE, count)
             worker.fill()
             worker.close()
 
@@ -146,7 +119,7 @@ class Scene(contextlib.ExitStack):
     def worker(self, daemon, prefetch=1, queue=None):
         """Harbinger serves a worker that names the queue WORK even if it steps aside for the intake's own workers."""
         uri, usual_queue = self.address(daemon)
-        worker = Worker(self, uri, queue or usual_queue, prefetch)
+        worker = CountedWorker(self, uri, queue or usual_queue, prefetch)
         self.callback(worker.close)
         return worker
 

@@ -10,7 +10,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE.parents[1] / "lib"), str(HERE.parent / "integration"), str(HERE.parent / "queues")]
 import harness  # noqa: E402
 import workers  # noqa: E402
-from listed import Worker  # noqa: E402
+from listed import QueuesWorker  # noqa: E402
 from vhost import Vhost  # noqa: E402
 
 JOBS = "jobs"
@@ -31,7 +31,7 @@ class Group(contextlib.ExitStack):
         return self.enter_context(kind(settings, uri=uri or self.vhost.uri(), **options))
 
     def worker(self, daemon, queue=JOBS, **options):
-        worker = Worker(self.vhost.uri(port=int(daemon.settings["proxy.listen"].split(":")[1])), [queue], **options)
+        worker = QueuesWorker(self.vhost.uri(port=int(daemon.settings["proxy.listen"].split(":")[1])), [queue], **options)
         self.callback(_close, worker)
         return worker
 

@@ -11,7 +11,7 @@ def _finish(group, workers):
     def all_done():
         for worker in workers:
             worker.connection.process_data_events(0)
-            while worker.inbox:
+            while worker.in_hand:
                 done.extend(int(body) for _, body in worker.run(1))
         return len(done) >= group.published
     harness.wait_until(all_done, what=lambda: f"{len(done)} of {group.published} jobs")
@@ -49,7 +49,7 @@ def returned_jobs_stay_in_rabbitmq_for_whichever_replica_has_a_free_worker():
         _return_all(group)
         _return_all(group)
         workers = [group.worker(first)] + [group.worker(second) for _ in range(9)]
-        harness.wait_until(lambda: all(worker.connection.process_data_events(0) or worker.inbox for worker in workers),
+        harness.wait_until(lambda: all(worker.connection.process_data_events(0) or worker.in_hand for worker in workers),
                            what="a job at each worker")
         assert group.ready() >= 80, group.ready()  # a worker's first job can come straight from RabbitMQ
         _finish(group, workers)

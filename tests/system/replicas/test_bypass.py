@@ -7,7 +7,7 @@ import subprocess
 import pika
 
 from group import JOBS, Group, harness, meet, value, wait_for
-from listed import Site, Worker, publish
+from listed import QueuesWorker, Site, publish
 
 equal = harness.equal
 
@@ -165,7 +165,7 @@ def check_and_status_name_the_workers_that_have_gone_past_the_proxy():
         equal(_warnings(group), [])
         assert "state: holding, daemon a\n" in _cli(group, "check", code=None)
         worker.close()
-        group.callback(Worker(group.vhost.uri(), [JOBS]).close)
+        group.callback(QueuesWorker(group.vhost.uri(), [JOBS]).close)
         wait_for(daemon, "hold.obstacle", "foreign")
         wait_for(daemon, "hold.state", "passing")
         (warning,) = _warnings(group)

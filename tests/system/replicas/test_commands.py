@@ -6,7 +6,7 @@ import signal
 import subprocess
 
 from group import Group, harness, meet, wait_for, workers
-from listed import Worker
+from listed import QueuesWorker
 
 equal, wait_until = harness.equal, harness.wait_until
 
@@ -47,7 +47,7 @@ class Setup(Group):
 
     def consumer(self, daemon, queue):
         port = re.search(r"event=proxy.up address=\S*:(\d+)", daemon.log())
-        worker = Worker(self.vhost.uri(port=int(port[1])) if port else self.vhost.uri(), [queue])
+        worker = QueuesWorker(self.vhost.uri(port=int(port[1])) if port else self.vhost.uri(), [queue])
         self.callback(worker.close)
         return worker
 
@@ -240,7 +240,7 @@ def purge_covers_the_jobs_that_replicas_have_spilled():
         def all_have_run():
             for worker in consumers:
                 worker.connection.process_data_events(0.01)
-                ran.extend(int(body) for _, body in worker.run(len(worker.inbox)))
+                ran.extend(int(body) for _, body in worker.run(len(worker.in_hand)))
             return len(ran) >= 100
         wait_until(all_have_run, what=lambda: f"100 jobs, not {ran}")
         equal(sorted(ran), list(range(360, 460)))

@@ -15,6 +15,7 @@ import harness  # noqa: E402
 import pika  # noqa: E402
 import workers as fleet  # noqa: E402
 from harness import equal, wait_until  # noqa: E402
+from scripted import Worker  # noqa: E402
 
 CLASSIC, QUORUM = "classic", "quorum"
 
@@ -32,34 +33,6 @@ class Job:
 
     def requeue(self):
         self.channel.basic_reject(self.tag, requeue=True)  # from RabbitMQ 4.3 on, a nack does not count as a delivery
-
-
-class Worker:
-    """A consumer that settles nothing until the test tells it to."""
-
-    def __init__(self, channel, queue, prefetch):
-        self.channel, self.in_hand, self.cancelled = channel, [], False
-        channel.basic_qos(prefetch_count=prefetch)
-        channel.add_on_cancel_callback(lambda _: setattr(self, "cancelled", True))
-        channel.basic_consume(queue, lambda *delivery: self.in_hand.append(Job(*delivery)))
-
-    def poll(self):
-        self.channel.connection.process_data_events(0.005)
-        return self.in_hand
-
-    def take(self):
-        wait_until(self.poll, what="a delivery")
-        return self.in_hand.pop(0)
-
-    def work(self, count):
-        """Acks this many jobs, and returns their bodies."""
-        return [self.take().ack() for _ in range(count)]
-
-    def wait_cancelled(self):
-        wait_until(lambda: (self.poll(), self.cancelled)[1], what="basic.cancel")
-
-    def close(self):
-        self.channel.connection.close()
 
 
 class Stage(contextlib.ExitStack):
@@ -118,8 +91,8 @@ class Stage(contextlib.ExitStack):
         self.callback(_close, connection)
         return connection.channel()
 
-    def worker(self, prefetch=1, queue=None, uri=None):
-        return Worker(self.channel(uri), queue or self.intake, prefetch)
+    def worker(self, prefetch=1, queue=None, uri=None, channel=None):
+        return Worker(channel or self.channel(uri), [queue or self.intake], prefetch, read=lambda _, *delivery: Job(*delivery))
 
     def busy_worker(self):
         """Returns a worker and the job that it has. If the queue has a TTL, the job's way is free before it is published."""

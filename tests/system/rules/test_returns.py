@@ -3,7 +3,7 @@ import collections
 import re
 
 import pika
-from stage import CLASSIC, QUORUM, Job, Worker, everywhere, harness, proxied
+from stage import CLASSIC, QUORUM, Job, everywhere, harness, proxied
 from harness import equal, wait_until
 
 
@@ -185,7 +185,7 @@ def _transacted_worker(stage):
     channel = stage.channel()
     channel.tx_select()
     stage.publish(["job"])
-    return Worker(channel, stage.intake, 1)
+    return stage.worker(channel=channel)
 
 
 @everywhere()
