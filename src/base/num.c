@@ -8,13 +8,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-struct unit {
+struct num_unit {
     const char *name;
     uint64_t factor;
 };
 
 /* Largest first: formatting takes the first that divides. */
-static const struct unit duration_units[] = {
+static const struct num_unit duration_units[] = {
     {"d", UINT64_C(86400000000000)},
     {"h", UINT64_C(3600000000000)},
     {"min", UINT64_C(60000000000)},
@@ -24,7 +24,7 @@ static const struct unit duration_units[] = {
     {"ns", UINT64_C(1)},
 };
 
-static const struct unit size_units[] = {
+static const struct num_unit size_units[] = {
     {"GiB", UINT64_C(1) << 30},   {"MiB", UINT64_C(1) << 20}, {"KiB", UINT64_C(1) << 10},
     {"GB", UINT64_C(1000000000)}, {"MB", UINT64_C(1000000)},  {"kB", UINT64_C(1000)},
     {"B", UINT64_C(1)},
@@ -32,8 +32,8 @@ static const struct unit size_units[] = {
 
 #define MAX_DURATION_NS (UINT64_C(365) * UINT64_C(86400000000000))
 
-static const struct unit *unit_find(const struct unit *units, size_t n_units, const char *text,
-                                    size_t n)
+static const struct num_unit *unit_find(const struct num_unit *units, size_t n_units,
+                                        const char *text, size_t n)
 {
     for (size_t i = 0; i < n_units; i++)
         if (strlen(units[i].name) == n && memcmp(units[i].name, text, n) == 0)
@@ -107,7 +107,7 @@ int num_parse_duration(const char *text, size_t n, mono_t *out_ns)
         *out_ns = 0;
         return 0;
     }
-    const struct unit *u =
+    const struct num_unit *u =
         unit_find(duration_units, ARRAY_SIZE(duration_units), text + digits, n - digits);
     if (u == NULL || v * (double)u->factor > (double)MAX_DURATION_NS)
         return ERR_INVALID;
@@ -127,14 +127,15 @@ int num_parse_size(const char *text, size_t n, uint64_t *out_bytes)
         *out_bytes = 0;
         return 0;
     }
-    const struct unit *u = unit_find(size_units, ARRAY_SIZE(size_units), text + digits, n - digits);
+    const struct num_unit *u =
+        unit_find(size_units, ARRAY_SIZE(size_units), text + digits, n - digits);
     if (u == NULL || __builtin_mul_overflow(v, u->factor, &v))
         return ERR_INVALID;
     *out_bytes = v;
     return 0;
 }
 
-static void format_with(const struct unit *units, size_t n_units, uint64_t v, char *out,
+static void format_with(const struct num_unit *units, size_t n_units, uint64_t v, char *out,
                         size_t size)
 {
     size_t i = 0;

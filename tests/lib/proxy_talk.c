@@ -87,7 +87,7 @@ static void add(char *out, size_t size, const char *before, uint64_t v)
 
 static void describe_method(const struct frame *f, char *out, size_t size)
 {
-    struct args a = {f->payload, f->n, false};
+    struct proxy_args a = {f->payload, f->n, false};
     uint32_t method = args_u32(&a);
     for (size_t i = 0; i < ARRAY_SIZE(words); i++) {
         if (words[i].method != method)

@@ -123,13 +123,13 @@ const struct command_option cli_dlq_list_options[] = {
     {0},
 };
 
-struct listing {
+struct dlq_listing {
     bool json, any;
 };
 
 static bool print_line(void *ctx, const HarbingerRpc__DlqEntry *d)
 {
-    struct listing *l = ctx;
+    struct dlq_listing *l = ctx;
     char age[32];
     if (l->json) {
         json_t *one = describe(d);
@@ -154,7 +154,7 @@ static bool print_line(void *ctx, const HarbingerRpc__DlqEntry *d)
 int cli_dlq_list(struct server *s)
 {
     const struct args *words = s->words;
-    struct listing l = {.json = args_given(words, "json")};
+    struct dlq_listing l = {.json = args_given(words, "json")};
     uint64_t total = 0, offset = 0, limit = DEFAULT_LIMIT;
     if (!args_number(words, "limit", 1, INT32_MAX, &limit) ||
         !args_number(words, "offset", 0, INT32_MAX, &offset))
@@ -182,7 +182,7 @@ const struct command_option cli_dlq_show_options[] = {
     {0},
 };
 
-struct search {
+struct dlq_search {
     const char *id;
     bool json, found;
     int code; /* of printing it */
@@ -209,7 +209,7 @@ static void print_entry(const HarbingerRpc__DlqEntry *d)
 
 static bool print_if_it(void *ctx, const HarbingerRpc__DlqEntry *d)
 {
-    struct search *s = ctx;
+    struct dlq_search *s = ctx;
     if (strcmp(d->message_id, s->id) != 0)
         return true;
     s->found = true;
@@ -225,7 +225,7 @@ static bool print_if_it(void *ctx, const HarbingerRpc__DlqEntry *d)
 
 int cli_dlq_show(struct server *s)
 {
-    struct search it = {.id = choice(s->words, 0), .json = args_given(s->words, "json")};
+    struct dlq_search it = {.id = choice(s->words, 0), .json = args_given(s->words, "json")};
     uint64_t total = 0;
     if (it.id == NULL)
         return args_usage(s->words,

@@ -15,15 +15,15 @@
 #define MAX_CALLS    5   /* queues whose worker's line the next steps spell out */
 
 /* Remembers the first failure, so that the text can be written without a check after each line. */
-struct writer {
+struct init_writer {
     struct buf *out;
     int result;
 };
 
-static void put(struct writer *w, const char *fmt, ...) PRINTF_LIKE(2, 3);
+static void put(struct init_writer *w, const char *fmt, ...) PRINTF_LIKE(2, 3);
 
 /* Each piece is short: long values go through put_quoted. */
-static void put(struct writer *w, const char *fmt, ...)
+static void put(struct init_writer *w, const char *fmt, ...)
 {
     char text[1024];
     va_list ap;
@@ -35,7 +35,7 @@ static void put(struct writer *w, const char *fmt, ...)
 }
 
 /* With `ascii`, other bytes are escaped. That is only for comments, because YAML reads \xNN as a character. */
-static void put_escaped(struct writer *w, const char *text, size_t n, bool ascii)
+static void put_escaped(struct init_writer *w, const char *text, size_t n, bool ascii)
 {
     for (size_t i = 0; i < n; i++) {
         unsigned char ch = (unsigned char)text[i];
@@ -46,14 +46,14 @@ static void put_escaped(struct writer *w, const char *text, size_t n, bool ascii
     }
 }
 
-static void put_quoted(struct writer *w, const char *text, bool ascii)
+static void put_quoted(struct init_writer *w, const char *text, bool ascii)
 {
     put(w, "\"");
     put_escaped(w, text, strlen(text), ascii);
     put(w, "\"");
 }
 
-static void put_name(struct writer *w, const char *name)
+static void put_name(struct init_writer *w, const char *name)
 {
     put_quoted(w, name, conf_name_problem(name) != NULL);
 }
@@ -65,7 +65,7 @@ static const char *end_of_login(const char *uri)
     return memrchr(authority, '@', strcspn(authority, "/?"));
 }
 
-static void put_uri(struct writer *w, const char *uri, bool with_user)
+static void put_uri(struct init_writer *w, const char *uri, bool with_user)
 {
     const char *authority = strstr(uri, "://") + 3, *at = end_of_login(uri);
     const char *rest = at == NULL ? authority : with_user ? at : at + 1;
@@ -89,7 +89,7 @@ static int init_absolute_path(const char *path, struct buf *out)
 }
 
 /* The daemon will run in another directory. */
-static void put_file_option(struct writer *w, const char *key, const char *path)
+static void put_file_option(struct init_writer *w, const char *key, const char *path)
 {
     struct buf absolute = {0};
     if (path == NULL || path[0] == '\0')
@@ -100,7 +100,7 @@ static void put_file_option(struct writer *w, const char *key, const char *path)
     buf_fini(&absolute);
 }
 
-static void put_amqp(struct writer *w, const struct init_plan *plan)
+static void put_amqp(struct init_writer *w, const struct init_plan *plan)
 {
     const struct conf *c = plan->request->conf;
     put(w, "amqp:\n  # For a cluster, list an address for each node.\n  uri:\n");
@@ -129,7 +129,7 @@ static void put_amqp(struct writer *w, const struct init_plan *plan)
 }
 
 /* A login in this address is usually an administrator's, and is not meant for the daemon. */
-static void put_management(struct writer *w, const struct conf *c)
+static void put_management(struct init_writer *w, const struct conf *c)
 {
     const char *uri = c->management.uri;
     bool is_on = uri[0] != '\0' && end_of_login(uri) == NULL;
@@ -140,7 +140,7 @@ static void put_management(struct writer *w, const struct conf *c)
     put(w, "\n");
 }
 
-static void put_http(struct writer *w, const struct conf *c)
+static void put_http(struct init_writer *w, const struct conf *c)
 {
     put(w, "\n# Metrics and health checks, and commands such as top, keys and why.\nhttp:\n  "
            "listen: ");
@@ -148,7 +148,7 @@ static void put_http(struct writer *w, const struct conf *c)
     put(w, "\n");
 }
 
-static void put_proxy_listeners(struct writer *w, const struct conf *c)
+static void put_proxy_listeners(struct init_writer *w, const struct conf *c)
 {
     put(w, "\n# Workers connect here instead of to RabbitMQ, with their own user and password. "
            "For workers on\n# other machines use 0.0.0.0, and proxy.certificate for TLS.\n"
@@ -165,7 +165,7 @@ static void put_proxy_listeners(struct writer *w, const struct conf *c)
 }
 
 /* The option changes every Celery worker in the vhost, so the file only proposes it. */
-static void put_celery(struct writer *w)
+static void put_celery(struct init_writer *w)
 {
     put(w, "\n# Celery uses this RabbitMQ. By default only its task events tell how long tasks "
            "take. To turn them\n"
@@ -174,20 +174,20 @@ static void put_celery(struct writer *w)
            "#   enable_events: true\n");
 }
 
-static void put_name_and_note(struct writer *w, const struct found_queue *q)
+static void put_name_and_note(struct init_writer *w, const struct found_queue *q)
 {
     put_name(w, q->name);
     put(w, "%s%s\n", q->note[0] != '\0' ? " # " : "", q->note);
 }
 
-static void put_intake(struct writer *w, const struct found_queue *q)
+static void put_intake(struct init_writer *w, const struct found_queue *q)
 {
     put(w, "\n# Your queue. For several queues, see docs/reference/queues.md.\nintake:\n  queue: ");
     put_name_and_note(w, q);
     put(w, "  # Your application declares the queue, with its own arguments.\n  create: false\n");
 }
 
-static void put_entry(struct writer *w, const struct found_queue *q, const char *home)
+static void put_entry(struct init_writer *w, const struct found_queue *q, const char *home)
 {
     put(w, "  - name: ");
     put_name_and_note(w, q);
@@ -198,7 +198,7 @@ static void put_entry(struct writer *w, const struct found_queue *q, const char 
     put(w, "\n");
 }
 
-static void put_match_all(struct writer *w, const char *vhost)
+static void put_match_all(struct init_writer *w, const char *vhost)
 {
     put(w, "  # Every queue that a worker consumes through the proxy, except reply and control "
            "queues.\n  - match: \"*\"\n");
@@ -212,7 +212,7 @@ static void put_match_all(struct writer *w, const char *vhost)
     put(w, "\"\n");
 }
 
-static void put_left_out(struct writer *w, const struct found_queues *found)
+static void put_left_out(struct init_writer *w, const struct found_queues *found)
 {
     size_t n = 0;
     for (const struct found_queue *q = found->v; q < found->v + found->n; q++) {
@@ -231,7 +231,7 @@ static void put_left_out(struct writer *w, const struct found_queues *found)
             found->n_reserved);
 }
 
-static void put_queues(struct writer *w, const struct init_plan *plan)
+static void put_queues(struct init_writer *w, const struct init_plan *plan)
 {
     const struct found_queues *found = plan->found;
     size_t n = found_queues_listed(found);
@@ -244,7 +244,7 @@ static void put_queues(struct writer *w, const struct init_plan *plan)
             put_entry(w, &found->v[i], plan->request->conf->vhost);
 }
 
-static void put_shell_word(struct writer *w, const char *word)
+static void put_shell_word(struct init_writer *w, const char *word)
 {
     static const char plain[] =
         "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-./";
@@ -259,7 +259,7 @@ static void put_shell_word(struct writer *w, const char *word)
 }
 
 /* Writes `text`, which ends with a command, and the option that makes the command read the new file. */
-static void put_command(struct writer *w, const struct init_plan *plan, const char *prefix,
+static void put_command(struct init_writer *w, const struct init_plan *plan, const char *prefix,
                         const char *text)
 {
     put(w, "%s  %s -c ", prefix, text);
@@ -267,7 +267,7 @@ static void put_command(struct writer *w, const struct init_plan *plan, const ch
     put(w, "\n");
 }
 
-static void put_proxy_steps(struct writer *w, const struct init_plan *plan, const char *prefix)
+static void put_proxy_steps(struct init_writer *w, const struct init_plan *plan, const char *prefix)
 {
     put(w, "%s  3. Point your workers at %.100s instead of RabbitMQ. Producers stay as they are.\n",
         prefix, plan->request->conf->proxy.listen);
@@ -292,7 +292,7 @@ static const struct worker_call {
     {"amqplib, with node/harbinger.mjs", "consume(url, ", ", handle, {work: ", "})"},
 };
 
-static void put_work_queue(struct writer *w, const struct init_plan *plan,
+static void put_work_queue(struct init_writer *w, const struct init_plan *plan,
                            const struct found_queue *q)
 {
     const struct conf *c = plan->request->conf;
@@ -306,7 +306,7 @@ static void put_work_queue(struct writer *w, const struct init_plan *plan,
     buf_fini(&derived);
 }
 
-static void put_calls(struct writer *w, const struct init_plan *plan, const char *prefix,
+static void put_calls(struct init_writer *w, const struct init_plan *plan, const char *prefix,
                       const struct worker_call *call)
 {
     const struct found_queues *found = plan->found;
@@ -325,7 +325,8 @@ static void put_calls(struct writer *w, const struct init_plan *plan, const char
         put(w, "%s         and likewise for the other queues\n", prefix);
 }
 
-static void put_sidecar_steps(struct writer *w, const struct init_plan *plan, const char *prefix)
+static void put_sidecar_steps(struct init_writer *w, const struct init_plan *plan,
+                              const char *prefix)
 {
     put(w,
         "%s  3. Copy a module from /usr/share/doc/harbinger/examples next to your workers, import "
@@ -343,7 +344,7 @@ static void put_sidecar_steps(struct writer *w, const struct init_plan *plan, co
 
 int init_next_steps(const struct init_plan *plan, const char *prefix, struct buf *out)
 {
-    struct writer w = {.out = out};
+    struct init_writer w = {.out = out};
     put(&w, "%sNext steps:\n", prefix);
     put_command(&w, plan, prefix,
                 "1. Review the list of queues, and check the setup: harbinger check");
@@ -381,7 +382,7 @@ int init_configuration(const struct init_plan *plan, struct buf *out)
         "backend: harbinger\n\n";
     const struct conf *c = plan->request->conf;
     const struct found_queue *sole = init_sole_intake(c, plan->found);
-    struct writer w = {.out = out};
+    struct init_writer w = {.out = out};
     put(&w, "# Written by harbinger init. harbinger.yaml(5) describes all options.\n#\n");
     if (w.result == 0)
         w.result = init_next_steps(plan, "# ", out);

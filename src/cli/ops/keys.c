@@ -26,7 +26,7 @@ enum { USUAL = 1000, MOST = 10000 }; /* what /keys has unasked, and at all */
 enum { KEY_WIDTH = 29 };             /* with it, the table fits 80 columns */
 
 /* What can be sorted by, and in which direction. */
-static const struct field {
+static const struct keys_field {
     const char *word, *member;
     bool falls;
 } fields[] = {
@@ -35,7 +35,7 @@ static const struct field {
     {"reason", "reason", false},   {"class", "class", true}, {"wait", "wait_median_ms", true},
 };
 
-static const struct field *sorted_by;
+static const struct keys_field *sorted_by;
 
 static int compare_texts(const json_t *x, const json_t *y, const char *member)
 {
@@ -52,9 +52,9 @@ static int compare(const void *a, const void *b)
     return texts != 0 ? texts : compare_texts(x, y, "key");
 }
 
-static const struct field *find_field(const char *word)
+static const struct keys_field *find_field(const char *word)
 {
-    for (const struct field *f = fields; f < fields + ARRAY_SIZE(fields); f++)
+    for (const struct keys_field *f = fields; f < fields + ARRAY_SIZE(fields); f++)
         if (strcmp(f->word, word) == 0)
             return f;
     return NULL;

@@ -5,19 +5,19 @@
 #include "io/amqp/channel.h"
 #include "io/amqp/topology.h"
 
-struct attempt {
+struct guard_attempt {
     bool done, accepted;
 };
 
 static void on_consuming(void *ctx, const amqp_method_t *reply)
 {
-    struct attempt *attempt = ctx;
+    struct guard_attempt *attempt = ctx;
     attempt->done = attempt->accepted = true;
 }
 
 static void on_trial_closed(void *ctx, const struct loss *why)
 {
-    struct attempt *attempt = ctx;
+    struct guard_attempt *attempt = ctx;
     attempt->done = true;
     attempt->accepted = why->code != AMQP_NOT_IMPLEMENTED;
 }
@@ -32,7 +32,7 @@ static void on_trial_delivery(void *ctx, uint64_t tag, bool redelivered, struct 
  * refusal is left for the walk to report. */
 static bool is_surely_quorum(struct parked *p)
 {
-    struct attempt attempt = {.accepted = true};
+    struct guard_attempt attempt = {.accepted = true};
     struct channel_options o = {.max_message_bytes = PARKED_MAX_BYTES,
                                 .on_closed = on_trial_closed,
                                 .on_delivery = on_trial_delivery,

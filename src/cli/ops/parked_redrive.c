@@ -30,7 +30,7 @@ const struct command_option cli_parked_redrive_options[] = {
 };
 
 /* A message that is on its way; RabbitMQ still has the old one. */
-struct job {
+struct redrive_job {
     struct message *message; /* as it came to its intake; NULL: the place is free */
     struct delivery_id id;
     uint64_t number;
@@ -48,11 +48,11 @@ struct redrive {
     bool detour_usable; /* and it is bound, and this user may publish to it */
     char user[256];     /* of this connection */
     uint64_t n_done, n_incomplete;
-    uint64_t n_elsewhere;     /* of n_done: went to another intake than the configured one */
-    uint64_t n_foreign;       /* stay parked, because they need the detour of another intake */
-    char foreign[256];        /* the intake of one of them */
-    struct err why;           /* some could not be */
-    struct job jobs[AT_ONCE]; /* as many as are delivered at a time, or one */
+    uint64_t n_elsewhere; /* of n_done: went to another intake than the configured one */
+    uint64_t n_foreign;   /* stay parked, because they need the detour of another intake */
+    char foreign[256];    /* the intake of one of them */
+    struct err why;       /* some could not be */
+    struct redrive_job jobs[AT_ONCE]; /* as many as are delivered at a time, or one */
 };
 
 /* No more than are under way now: the others would fare the same. */
@@ -61,17 +61,17 @@ static void stop(struct redrive *r)
     r->p.last = minimum(r->p.last, r->p.n_seen);
 }
 
-static bool goes_elsewhere(const struct redrive *r, const struct job *job)
+static bool goes_elsewhere(const struct redrive *r, const struct redrive_job *job)
 {
     return strcmp(job->intake, r->p.conf.intake.queue) != 0;
 }
 
-static void cannot_publish(struct redrive *r, const struct job *job)
+static void cannot_publish(struct redrive *r, const struct redrive_job *job)
 {
     err_set(&r->why, ERR_REFUSED, "message %" PRIu64 " cannot be published", job->number);
 }
 
-static void explain_failure(struct redrive *r, const struct job *job)
+static void explain_failure(struct redrive *r, const struct redrive_job *job)
 {
     switch (copier_stats(r->copier).cause) {
     case COPIER_NO_QUEUE:
@@ -86,7 +86,7 @@ static void explain_failure(struct redrive *r, const struct job *job)
 
 static void release(void *cookie)
 {
-    struct job *job = cookie;
+    struct redrive_job *job = cookie;
     message_free(job->message);
     job->message = NULL;
 }
@@ -95,7 +95,7 @@ static void release(void *cookie)
 static void on_copied(void *ctx, void *cookie, enum copier_result result)
 {
     struct redrive *r = ctx;
-    struct job *job = cookie;
+    struct redrive_job *job = cookie;
     if (result != COPIER_COPIED) {
         if (r->why.code == 0)
             explain_failure(r, job);
@@ -116,7 +116,8 @@ static bool is_incomplete(const struct props *props)
 }
 
 /* Jobs that release 0.1.0 has parked, and those that RabbitMQ has dead-lettered here, name no origin. */
-static void choose_intake(const struct redrive *r, const struct props *props, struct job *job)
+static void choose_intake(const struct redrive *r, const struct props *props,
+                          struct redrive_job *job)
 {
     struct text origin = props_header_text(props, text_of(X_HARBINGER_ORIGIN));
     bool is_name =
@@ -135,7 +136,7 @@ static bool makes_copies(const struct conf *conf)
            !route_is_wanted(conf);
 }
 
-static bool publish(struct redrive *r, const struct message *parked, struct job *job)
+static bool publish(struct redrive *r, const struct message *parked, struct redrive_job *job)
 {
     const struct conf *conf = &r->p.conf;
     struct props props = message_props(parked);
@@ -157,9 +158,9 @@ static bool publish(struct redrive *r, const struct message *parked, struct job 
     return item.message != NULL && copier_put(r->copier, &item) == 0;
 }
 
-static struct job *free_job(struct redrive *r)
+static struct redrive_job *free_job(struct redrive *r)
 {
-    struct job *job = r->jobs;
+    struct redrive_job *job = r->jobs;
     while (job->message != NULL)
         job++;
     return job;
@@ -176,7 +177,7 @@ static void redrive_one(void *ctx, uint64_t number, struct delivery_id id, const
     struct redrive *r = ctx;
     struct props props = message_props(m);
     if (r->operand == NULL || parked_is(r->operand, number, m)) {
-        struct job *job = free_job(r);
+        struct redrive_job *job = free_job(r);
         r->found = true;
         job->id = id;
         job->number = number;

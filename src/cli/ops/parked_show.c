@@ -128,14 +128,14 @@ static void list_one(void *ctx, uint64_t number, struct delivery_id id, const st
 }
 
 /* One run of `parked list`, over one queue or several. */
-struct listing {
+struct parked_listing {
     const struct args *words;
     uint64_t limit, total;
     bool json, several;
     json_t *messages, *queues;
 };
 
-static void note_queue(struct listing *l, const struct chosen_queue *q, const struct view *v,
+static void note_queue(struct parked_listing *l, const struct chosen_queue *q, const struct view *v,
                        bool listed)
 {
     l->total += listed ? v->p.n_there : 0;
@@ -149,7 +149,8 @@ static void note_queue(struct listing *l, const struct chosen_queue *q, const st
                v->p.conf.parked.queue);
 }
 
-static int list_queue(struct listing *l, const struct conf *all, const struct chosen_queue *q)
+static int list_queue(struct parked_listing *l, const struct conf *all,
+                      const struct chosen_queue *q)
 {
     struct view v = {.json = l->json, .all = l->messages, .p.each = list_one};
     struct parked_walk walk = {
@@ -170,7 +171,7 @@ static int list_queue(struct listing *l, const struct conf *all, const struct ch
     return code;
 }
 
-static void print_json(const struct listing *l, bool with_queues)
+static void print_json(const struct parked_listing *l, bool with_queues)
 {
     json_t *o = json_pack("{s:O, s:I}", "messages", l->messages, "total", (json_int_t)l->total);
     if (with_queues)
@@ -180,7 +181,8 @@ static void print_json(const struct listing *l, bool with_queues)
 }
 
 /* A queue that is refused does not hide the others. An unreachable RabbitMQ would fail them all, slowly. */
-static int list_queues(struct listing *l, const struct conf *all, const struct queue_choice *choice)
+static int list_queues(struct parked_listing *l, const struct conf *all,
+                       const struct queue_choice *choice)
 {
     int code = CLI_OK;
     l->several = choice->n > 1 || choice->omits_globs;
@@ -202,7 +204,7 @@ static int list_queues(struct listing *l, const struct conf *all, const struct q
 
 int cli_parked_list(struct args *w)
 {
-    struct listing l = {.words = w, .limit = DEFAULT_LIMIT, .json = args_given(w, "json")};
+    struct parked_listing l = {.words = w, .limit = DEFAULT_LIMIT, .json = args_given(w, "json")};
     struct conf all;
     struct queue_choice choice;
     if (!args_number(w, "limit", 1, PARKED_MAX, &l.limit))

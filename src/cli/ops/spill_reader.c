@@ -5,7 +5,7 @@
 
 #include <stdlib.h>
 
-struct lane {
+struct reader_lane {
     struct spill_reader *reader;
     const char *name;
     struct channel *channel; /* NULL if the queue does not exist */
@@ -20,16 +20,17 @@ struct spill_reader {
     const char *login;
     uint16_t batch;
     bool is_work_queue;
-    struct lane lanes[SPILL_QUEUES];
+    struct reader_lane lanes[SPILL_QUEUES];
     bool has_news;
     struct err why; /* its code is 0 until something has failed */
 };
 
-#define FOR_EACH_LANE(l, s) for (struct lane *l = (s)->lanes; l < (s)->lanes + SPILL_QUEUES; l++)
+#define FOR_EACH_LANE(l, s) \
+    for (struct reader_lane *l = (s)->lanes; l < (s)->lanes + SPILL_QUEUES; l++)
 
 /* ---- what RabbitMQ says ---- */
 
-static void fail(struct lane *l, int code, const char *why)
+static void fail(struct reader_lane *l, int code, const char *why)
 {
     if (l->reader->why.code == 0)
         err_set(&l->reader->why, code, "'%.120s': %s", l->name, why);
@@ -56,7 +57,7 @@ static struct message *readdressed(const struct message *m, const char *intake)
 }
 
 /* Takes `m`. The result has no message if memory is short. */
-static struct spilled restore(const struct lane *l, struct message *m)
+static struct spilled restore(const struct reader_lane *l, struct message *m)
 {
     const struct spill_reader *s = l->reader;
     const struct conf *conf = s->rabbit->conf;
@@ -82,7 +83,7 @@ static struct spilled restore(const struct lane *l, struct message *m)
 
 static void on_delivery(void *ctx, uint64_t tag, bool redelivered, struct message *m)
 {
-    struct lane *l = ctx;
+    struct reader_lane *l = ctx;
     l->reader->has_news = true;
     if (l->n_to_come == 0 || l->n_jobs == l->reader->batch) {
         l->n_to_come = 0; /* an acknowledgement of several must never cover this one */
@@ -102,7 +103,7 @@ static void on_delivery(void *ctx, uint64_t tag, bool redelivered, struct messag
 
 static void on_reply(void *ctx, const amqp_method_t *reply)
 {
-    struct lane *l = ctx;
+    struct reader_lane *l = ctx;
     l->awaits_reply = false;
     l->reader->has_news = true;
     if (reply->id == AMQP_QUEUE_DECLARE_OK_METHOD &&
@@ -112,7 +113,7 @@ static void on_reply(void *ctx, const amqp_method_t *reply)
 
 /* ---- waiting ---- */
 
-static bool any(struct spill_reader *s, bool (*holds)(const struct lane *l))
+static bool any(struct spill_reader *s, bool (*holds)(const struct reader_lane *l))
 {
     FOR_EACH_LANE (l, s)
         if (holds(l))
@@ -120,18 +121,19 @@ static bool any(struct spill_reader *s, bool (*holds)(const struct lane *l))
     return false;
 }
 
-static bool awaits_reply(const struct lane *l)
+static bool awaits_reply(const struct reader_lane *l)
 {
     return l->awaits_reply;
 }
 
-static bool awaits_jobs(const struct lane *l)
+static bool awaits_jobs(const struct reader_lane *l)
 {
     return l->n_to_come > 0 && l->n_jobs < l->reader->batch;
 }
 
 /* Returns false after a failure, or if RabbitMQ was silent for so long. */
-static bool wait_while(struct spill_reader *s, bool (*holds)(const struct lane *l), mono_t silence)
+static bool wait_while(struct spill_reader *s, bool (*holds)(const struct reader_lane *l),
+                       mono_t silence)
 {
     while (s->why.code == 0 && any(s, holds)) {
         s->has_news = false;
@@ -162,9 +164,9 @@ bool spill_reader_fill(struct spill_reader *s)
     return s->why.code == 0 && !s->rabbit->lost;
 }
 
-static struct lane *oldest_lane(struct spill_reader *s)
+static struct reader_lane *oldest_lane(struct spill_reader *s)
 {
-    struct lane *oldest = NULL;
+    struct reader_lane *oldest = NULL;
     FOR_EACH_LANE (l, s)
         if (l->n_taken < l->n_jobs &&
             (oldest == NULL || l->jobs[l->n_taken].history.received_ms <
@@ -175,7 +177,7 @@ static struct lane *oldest_lane(struct spill_reader *s)
 
 struct spilled *spill_reader_peek(struct spill_reader *s)
 {
-    struct lane *l = oldest_lane(s);
+    struct reader_lane *l = oldest_lane(s);
     return l != NULL ? &l->jobs[l->n_taken] : NULL;
 }
 
@@ -184,14 +186,14 @@ void spill_reader_take(struct spill_reader *s)
     oldest_lane(s)->n_taken++;
 }
 
-static int send_ack(const struct lane *l, size_t job, bool multiple)
+static int send_ack(const struct reader_lane *l, size_t job, bool multiple)
 {
     amqp_basic_ack_t ack = {.delivery_tag = l->jobs[job].tag, .multiple = multiple};
     return channel_send(l->channel, AMQP_BASIC_ACK_METHOD, &ack);
 }
 
 /* The passive declaration follows the acks on their channel, and also counts the consumers. */
-static int acknowledge(struct lane *l)
+static int acknowledge(struct reader_lane *l)
 {
     amqp_queue_declare_t count = {.queue = lib_string(l->name), .passive = true};
     size_t n_in_a_row = 0;
@@ -221,7 +223,7 @@ bool spill_reader_acknowledge(struct spill_reader *s)
 
 /* ---- life cycle ---- */
 
-static int subscribe(struct lane *l)
+static int subscribe(struct reader_lane *l)
 {
     struct channel_options o = {.max_message_bytes = (uint64_t)512 << 20,
                                 .on_closed = on_closed,
@@ -252,8 +254,8 @@ struct spill_reader *spill_reader_new(struct rabbit *r, const struct spill_queue
     *s = (struct spill_reader){
         .rabbit = r, .login = login, .batch = batch, .is_work_queue = queues->is_work_queue};
     for (unsigned i = 0; i < SPILL_QUEUES; i++) {
-        struct lane *l = &s->lanes[i];
-        *l = (struct lane){
+        struct reader_lane *l = &s->lanes[i];
+        *l = (struct reader_lane){
             .reader = s, .name = queues->names[i], .n_to_come = queues->lanes[i].ready};
         int code = queues->lanes[i].exists ? subscribe(l) : 0;
         if (code < 0)

@@ -26,7 +26,7 @@ const struct command_option cli_top_options[] = {
 };
 
 /* One look, and the one before, for rates. */
-struct look {
+struct top_look {
     json_t *status, *keys; /* NULL: there was no answer */
     mono_t at;
 };
@@ -34,7 +34,7 @@ struct look {
 struct top {
     const struct args *words;
     struct screen screen;
-    struct look now, before;
+    struct top_look now, before;
     struct err trouble;
 };
 
@@ -533,11 +533,11 @@ static bool draw(struct top *t)
 
 /* ---- looking ---- */
 
-static void forget(struct look *look)
+static void forget(struct top_look *look)
 {
     json_decref(look->status);
     json_decref(look->keys);
-    *look = (struct look){0};
+    *look = (struct top_look){0};
 }
 
 /* An exit code; what went wrong is in t->trouble. */
@@ -546,7 +546,7 @@ static int look(struct top *t)
     int code;
     forget(&t->before);
     t->before = t->now;
-    t->now = (struct look){.at = clock_now()};
+    t->now = (struct top_look){.at = clock_now()};
     t->now.status = http_try_queue(t->words, "/status", &code, &t->trouble);
     if (at(t->now.status, "intake") != NULL)
         t->now.keys = http_try_queue(t->words, "/keys?limit=200", &code, &t->trouble);

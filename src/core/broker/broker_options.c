@@ -73,14 +73,14 @@ static bool weights_ok(const struct hb_broker_options *o)
 }
 
 /* One sentence per rule; the first that does not hold is reported. */
-struct rule {
+struct broker_rule {
     bool holds;
     const char *text;
 };
 
 bool hb_broker_options_valid(const struct hb_broker_options *o, char *why, size_t size)
 {
-    const struct rule rules[] = {
+    const struct broker_rule rules[] = {
         {within(o->levels, 1, HB_LEVELS_MAX), "levels must be 1..255"},
         {(unsigned)o->order < HB_N_ORDERS, "order must be one of the listed ones"},
         {duration_ok(o->aging_threshold_ns), "aging_threshold must be 0..365 days"},

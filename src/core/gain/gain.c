@@ -13,7 +13,7 @@
 enum { SNAPSHOT_BYTES = 256 << 10 };
 
 /* The compared jobs of one kind are adjacent in a summary's `jobs`. */
-struct group {
+struct gain_group {
     size_t first, n;
     double work_ms;
     uint16_t kind;
@@ -21,14 +21,14 @@ struct group {
 
 struct summary {
     const struct timeline *timeline;
-    struct group *groups; /* by kind, and one for the jobs without a kind */
+    struct gain_group *groups; /* by kind, and one for the jobs without a kind */
     size_t n_groups;
     uint32_t *jobs; /* indexes into the timeline */
     size_t n_jobs;
     mono_t *latencies;
 };
 
-static struct group *group_of(const struct summary *s, const struct timeline_job *j)
+static struct gain_group *group_of(const struct summary *s, const struct timeline_job *j)
 {
     return &s->groups[j->kind != KINDS_NONE ? j->kind : s->n_groups - 1];
 }
@@ -38,13 +38,13 @@ static void group_jobs(struct summary *s)
     const struct timeline *t = s->timeline;
     for (const struct timeline_job *j = t->jobs; j < t->jobs + t->n; j++)
         group_of(s, j)->n += j->is_compared;
-    for (struct group *g = s->groups; g < s->groups + s->n_groups; g++) {
+    for (struct gain_group *g = s->groups; g < s->groups + s->n_groups; g++) {
         size_t n = g->n;
-        *g = (struct group){.first = s->n_jobs};
+        *g = (struct gain_group){.first = s->n_jobs};
         s->n_jobs += n;
     }
     for (const struct timeline_job *j = t->jobs; j < t->jobs + t->n; j++) {
-        struct group *g = group_of(s, j);
+        struct gain_group *g = group_of(s, j);
         if (!j->is_compared)
             continue;
         s->jobs[g->first + g->n++] = (uint32_t)(j - t->jobs);
@@ -84,9 +84,9 @@ static struct gain_figures figures_of(const struct summary *s, size_t first, siz
 static double kind_spread_of(const struct summary *s)
 {
     double mean = 0, variance = 0;
-    for (const struct group *g = s->groups; g < s->groups + s->n_groups; g++)
+    for (const struct gain_group *g = s->groups; g < s->groups + s->n_groups; g++)
         mean += g->work_ms / (double)s->n_jobs;
-    for (const struct group *g = s->groups; g < s->groups + s->n_groups; g++)
+    for (const struct gain_group *g = s->groups; g < s->groups + s->n_groups; g++)
         if (g->n > 0)
             variance += pow(g->work_ms / (double)g->n - mean, 2) * (double)g->n / (double)s->n_jobs;
     return mean > 0 ? sqrt(variance) / mean : 0;
@@ -94,7 +94,7 @@ static double kind_spread_of(const struct summary *s)
 
 static int by_work(const void *a, const void *b)
 {
-    const struct group *x = a, *y = b;
+    const struct gain_group *x = a, *y = b;
     if (x->work_ms < y->work_ms || x->work_ms > y->work_ms)
         return x->work_ms < y->work_ms ? 1 : -1;
     return (x->n < y->n) - (x->n > y->n);
@@ -107,7 +107,7 @@ static int list_kinds(struct summary *s, const struct waits_record *record, stru
     if (out->kinds == NULL)
         return ERR_NOMEM;
     qsort(s->groups, record->n_keys, sizeof *s->groups, by_work);
-    for (const struct group *g = s->groups; g < s->groups + most && g->n > 0; g++)
+    for (const struct gain_group *g = s->groups; g < s->groups + most && g->n > 0; g++)
         out->kinds[out->n_kinds++] =
             (struct gain_kind){.key = record->keys[g->kind],
                                .n_jobs = g->n,
@@ -116,7 +116,7 @@ static int list_kinds(struct summary *s, const struct waits_record *record, stru
     return 0;
 }
 
-static bool is_short_kind(const struct group *g, double below_ms)
+static bool is_short_kind(const struct gain_group *g, double below_ms)
 {
     return g->work_ms < below_ms * (double)g->n;
 }

@@ -14,14 +14,14 @@
 enum { FREQUENT_JOBS = 20, TAUGHT_JOBS = 3 };
 
 /* One for each job of the timeline. */
-struct attempt {
+struct gain_attempt {
     struct heap_node node; /* must be first */
     mono_t free_at;
     uint64_t id, token;
 };
 
 /* One for each queue of the record. */
-struct line {
+struct gain_line {
     struct scheduler *scheduler;
     size_t n_waiting;
     mono_t used; /* worker time, or the number of jobs in FIFO */
@@ -36,10 +36,10 @@ struct replay {
     bool has_withheld;
     struct pipeline_rules rules;
     struct pipeline *pipeline;
-    struct line lines[WAITS_MOST_QUEUES];
+    struct gain_line lines[WAITS_MOST_QUEUES];
     size_t n_lines;
     mono_t used; /* of the line that was served last, before that job */
-    struct attempt *attempts;
+    struct gain_attempt *attempts;
     struct heap busy;
     unsigned n_busy;
     size_t n_arrived, n_started;
@@ -47,7 +47,7 @@ struct replay {
 
 static bool is_free_before(const struct heap_node *a, const struct heap_node *b)
 {
-    return ((const struct attempt *)a)->free_at < ((const struct attempt *)b)->free_at;
+    return ((const struct gain_attempt *)a)->free_at < ((const struct gain_attempt *)b)->free_at;
 }
 
 /* Makes up a message that has the recorded key. A key's third part is "s" and the logarithm of the size. */
@@ -68,16 +68,16 @@ static struct job job_of(struct replay *r, const struct timeline_job *j)
     return job;
 }
 
-static struct line *line_of(struct replay *r, const struct timeline_job *j)
+static struct gain_line *line_of(struct replay *r, const struct timeline_job *j)
 {
     return &r->lines[r->record->jobs[j->number].queue];
 }
 
 /* A job must be waiting. */
-static struct line *next_line(struct replay *r)
+static struct gain_line *next_line(struct replay *r)
 {
-    struct line *next = r->lines;
-    for (struct line *l = r->lines + 1; l < r->lines + r->n_lines; l++)
+    struct gain_line *next = r->lines;
+    for (struct gain_line *l = r->lines + 1; l < r->lines + r->n_lines; l++)
         if (l->n_waiting > 0 && (next->n_waiting == 0 || l->used < next->used))
             next = l;
     return next;
@@ -91,7 +91,7 @@ static mono_t next_arrival(const struct replay *r)
 
 static mono_t next_end(const struct replay *r)
 {
-    return r->busy.top != NULL ? ((const struct attempt *)r->busy.top)->free_at : MONO_NEVER;
+    return r->busy.top != NULL ? ((const struct gain_attempt *)r->busy.top)->free_at : MONO_NEVER;
 }
 
 static int arrive(struct replay *r, mono_t now)
@@ -99,7 +99,7 @@ static int arrive(struct replay *r, mono_t now)
     struct timeline_job *j = &r->timeline->jobs[r->n_arrived++];
     struct job job = job_of(r, j);
     struct scheduler_message m = {.job = &job, .owner = j, .rank = j->rank};
-    struct line *l = line_of(r, j);
+    struct gain_line *l = line_of(r, j);
     l->n_waiting++;
     l->used = mono_max(l->used, r->used);
     return scheduler_submit(l->scheduler, &m, now) == HB_BROKER_OK ? 0 : ERR_NOMEM;
@@ -107,7 +107,7 @@ static int arrive(struct replay *r, mono_t now)
 
 static void end(struct replay *r, mono_t now)
 {
-    struct attempt *a = (struct attempt *)r->busy.top;
+    struct gain_attempt *a = (struct gain_attempt *)r->busy.top;
     const struct timeline_job *j = &r->timeline->jobs[a - r->attempts];
     struct hb_settlement s = {
         .id = a->id, .token = a->token, .duration_ms = mono_to_ms(j->duration)};
@@ -120,17 +120,17 @@ static void end(struct replay *r, mono_t now)
 static bool start(struct replay *r, mono_t now)
 {
     struct hb_delivery d;
-    struct line *l = next_line(r);
+    struct gain_line *l = next_line(r);
     if (hb_broker_pull_unleased(scheduler_broker(l->scheduler), 0, now, &d) != HB_BROKER_OK)
         return false;
     struct timeline_job *j = d.owner;
-    struct attempt *a = &r->attempts[j - r->timeline->jobs];
+    struct gain_attempt *a = &r->attempts[j - r->timeline->jobs];
     j->started_at[r->order] = now;
     l->n_waiting--;
     r->used = l->used;
     l->used += r->order == GAIN_FIFO ? 1 : j->duration;
-    *a =
-        (struct attempt){.free_at = now + j->duration + r->pool->gap, .id = d.id, .token = d.token};
+    *a = (struct gain_attempt){
+        .free_at = now + j->duration + r->pool->gap, .id = d.id, .token = d.token};
     heap_add(&r->busy, &a->node, is_free_before);
     r->n_busy++;
     r->n_started++;

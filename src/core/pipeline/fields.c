@@ -152,7 +152,7 @@ static uint64_t secret_of(const struct fields *f, struct text kind)
     return hash_bytes(&f->o.secret.seed, kind.p, kind.n);
 }
 
-struct lookup {
+struct field_lookup {
     const struct field_candidate *chosen;
     uint64_t secret;
     uint32_t hash; /* 0 until the field is found */
@@ -160,7 +160,7 @@ struct lookup {
 
 static bool hash_field(void *ctx, const struct field *field)
 {
-    struct lookup *l = ctx;
+    struct field_lookup *l = ctx;
     if (field->view == l->chosen->view)
         l->hash = field_kind_hash_value(l->secret, l->chosen, field->value);
     return l->hash == 0;
@@ -172,7 +172,7 @@ uint32_t fields_hash_value(const struct fields *f, struct text kind, const struc
         f->stats.n_split > 0 ? chosen_of(find(f, hash_of(f, kind))) : NULL;
     if (c == NULL)
         return 0;
-    struct lookup l = {.chosen = c, .secret = secret_of(f, kind)};
+    struct field_lookup l = {.chosen = c, .secret = secret_of(f, kind)};
     field_walk(job, c->path, hash_field, &l);
     return l.hash != 0 ? l.hash : field_kind_hash_value(l.secret, c, (struct text){0});
 }

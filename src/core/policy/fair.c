@@ -18,7 +18,7 @@
 /* The reserve's search for a short message looks at this many tenants. */
 enum { SHORT_LOOKS = 64 };
 
-struct share {
+struct fair_share {
     struct heap_node node; /* in `ready` while it can serve */
     struct list link;      /* in `all` */
     struct policy *policy;
@@ -32,7 +32,7 @@ struct fair {
     struct policy policy;
     struct policy_ops ops; /* with the name and the accounts of the shares' policies */
     struct policy_maker maker;
-    struct share **by_tenant;
+    struct fair_share **by_tenant;
     size_t n_tenants;
     struct list all;
     struct heap ready;
@@ -50,29 +50,29 @@ static const struct fair *const_fair_of(const struct policy *p)
     return (const struct fair *)p;
 }
 
-static struct share *share_of(const struct policy *p, const struct policy_msg *m)
+static struct fair_share *share_of(const struct policy *p, const struct policy_msg *m)
 {
     return const_fair_of(p)->by_tenant[m->tenant];
 }
 
-static struct share *first_share(const struct fair *f)
+static struct fair_share *first_share(const struct fair *f)
 {
-    return (struct share *)f->ready.top;
+    return (struct fair_share *)f->ready.top;
 }
 
-#define FOR_EACH_SHARE(s, f)                                                 \
-    for (struct share * (s) = LIST_ENTRY((f)->all.next, struct share, link); \
-         &(s)->link != &(f)->all; (s) = LIST_ENTRY((s)->link.next, struct share, link))
+#define FOR_EACH_SHARE(s, f)                                                           \
+    for (struct fair_share * (s) = LIST_ENTRY((f)->all.next, struct fair_share, link); \
+         &(s)->link != &(f)->all; (s) = LIST_ENTRY((s)->link.next, struct fair_share, link))
 
 /* ---- the line of tenants ---- */
 
 static bool goes_before(const struct heap_node *a, const struct heap_node *b)
 {
-    const struct share *x = (const struct share *)a, *y = (const struct share *)b;
+    const struct fair_share *x = (const struct fair_share *)a, *y = (const struct fair_share *)b;
     return x->slots != y->slots ? x->slots < y->slots : x->turn < y->turn;
 }
 
-static void step_out(struct fair *f, struct share *s)
+static void step_out(struct fair *f, struct fair_share *s)
 {
     if (s->is_ready)
         heap_remove(&f->ready, &s->node, goes_before);
@@ -80,7 +80,7 @@ static void step_out(struct fair *f, struct share *s)
 }
 
 /* Call it after any change of the share's policy. */
-static void line_up(struct fair *f, struct share *s)
+static void line_up(struct fair *f, struct fair_share *s)
 {
     if (policy_waiting(s->policy) == policy_held(s->policy)) {
         step_out(f, s);
@@ -90,7 +90,7 @@ static void line_up(struct fair *f, struct share *s)
     }
 }
 
-static double slots_held(const struct share *s, double wait_ms)
+static double slots_held(const struct fair_share *s, double wait_ms)
 {
     if (s->running_ms == 0)
         return s->n_running;
@@ -100,7 +100,7 @@ static double slots_held(const struct share *s, double wait_ms)
 /* A tenant counts as served until its message has ended. Tenant 0 may have running messages that were never counted. */
 static void count_running(struct fair *f, const struct policy_msg *m, bool starts)
 {
-    struct share *s = f->by_tenant[m->tenant];
+    struct fair_share *s = f->by_tenant[m->tenant];
     double ms = fmax(m->estimate_ms, 0);
     step_out(f, s);
     if (starts) {
@@ -123,27 +123,27 @@ static void count_work(struct fair *f, const struct policy_msg *m, double sign)
 
 /* ---- shares ---- */
 
-static struct share *add_share(struct fair *f, uint32_t tenant, struct policy *policy)
+static struct fair_share *add_share(struct fair *f, uint32_t tenant, struct policy *policy)
 {
     if (tenant >= f->n_tenants) {
         size_t n = 2 * (size_t)tenant + 1;
-        struct share **more = realloc((void *)f->by_tenant, n * sizeof(struct share *));
+        struct fair_share **more = realloc((void *)f->by_tenant, n * sizeof(struct fair_share *));
         if (more == NULL)
             return NULL;
-        memset((void *)(more + f->n_tenants), 0, (n - f->n_tenants) * sizeof(struct share *));
+        memset((void *)(more + f->n_tenants), 0, (n - f->n_tenants) * sizeof(struct fair_share *));
         f->by_tenant = more;
         f->n_tenants = n;
     }
-    struct share *s = malloc(sizeof *s);
+    struct fair_share *s = malloc(sizeof *s);
     if (s == NULL)
         return NULL;
-    *s = (struct share){.policy = policy, .turn = ++f->n_turns};
+    *s = (struct fair_share){.policy = policy, .turn = ++f->n_turns};
     list_push_back(&f->all, &s->link);
     f->by_tenant[tenant] = s;
     return s;
 }
 
-static void free_share(struct share *s)
+static void free_share(struct fair_share *s)
 {
     list_remove(&s->link);
     policy_free(s->policy);
@@ -152,7 +152,7 @@ static void free_share(struct share *s)
 
 static void leave(struct fair *f, const struct policy_msg *m)
 {
-    struct share *s = f->by_tenant[m->tenant];
+    struct fair_share *s = f->by_tenant[m->tenant];
     if (m->tenant == 0 || --s->n_members > 0)
         return;
     f->by_tenant[m->tenant] = NULL;
@@ -164,7 +164,7 @@ static void leave(struct fair *f, const struct policy_msg *m)
 static bool fair_admit(struct policy *p, struct policy_msg *m, struct hb_key key, size_t n_parent)
 {
     struct fair *f = fair_of(p);
-    struct share *s = m->tenant < f->n_tenants ? share_of(p, m) : NULL;
+    struct fair_share *s = m->tenant < f->n_tenants ? share_of(p, m) : NULL;
     if (s == NULL) {
         struct policy *policy = f->maker.make(f->maker.ctx);
         if (policy == NULL || (s = add_share(f, m->tenant, policy)) == NULL) {
@@ -197,14 +197,14 @@ static struct policy_msg *hand_out(struct fair *f, struct policy_msg *m)
 
 static struct policy_msg *fair_next(struct policy *p, mono_t now)
 {
-    struct share *s = first_share(fair_of(p));
+    struct fair_share *s = first_share(fair_of(p));
     return s != NULL ? hand_out(fair_of(p), policy_next(s->policy, now)) : NULL;
 }
 
 static struct policy_msg *fair_next_short(struct policy *p, unsigned short_classes, mono_t now)
 {
     struct fair *f = fair_of(p);
-    struct share *asked[SHORT_LOOKS];
+    struct fair_share *asked[SHORT_LOOKS];
     struct policy_msg *m = NULL;
     size_t n = 0;
     for (; m == NULL && n < SHORT_LOOKS && first_share(f) != NULL; n++) {
@@ -251,7 +251,7 @@ static void fair_requeue(struct policy *p, struct policy_msg *m, mono_t now)
 /* A kept message does not run yet, so it must not cost its tenant a slot. */
 static void fair_keep(struct policy *p, struct policy_msg *m)
 {
-    struct share *s = share_of(p, m);
+    struct fair_share *s = share_of(p, m);
     policy_keep(s->policy, m, m->is_kept);
     count_running(fair_of(p), m, !m->is_kept);
     s->n_kept = m->is_kept ? s->n_kept + 1 : s->n_kept - 1;
@@ -411,7 +411,7 @@ struct policy *policy_fair_new(struct policy *first, struct policy_maker maker)
     f->policy = (struct policy){&f->ops, first->n_waiting, first->n_held};
     f->maker = maker;
     list_init(&f->all);
-    struct share *s = add_share(f, 0, first);
+    struct fair_share *s = add_share(f, 0, first);
     if (s == NULL) {
         fair_free(&f->policy);
         return NULL;

@@ -27,7 +27,7 @@ int shares_least(const struct shares *s, const struct levels *l)
     return least;
 }
 
-static double cost_ms(const struct share *share, const struct policy_msg *m)
+static double cost_ms(const struct policy_share *share, const struct policy_msg *m)
 {
     double cost = m->estimate_ms >= 0 ? m->estimate_ms : share->average_ms;
     if (!isfinite(cost) || cost < 1)
@@ -37,7 +37,7 @@ static double cost_ms(const struct share *share, const struct policy_msg *m)
 
 void shares_charge(struct shares *s, unsigned i, struct policy_msg *m)
 {
-    struct share *share = &s->share[i];
+    struct policy_share *share = &s->share[i];
     uint64_t charge = (uint64_t)(cost_ms(share, m) * UNITS_PER_MS / share->weight);
     if (charge > UINT64_MAX - share->clock)
         charge = UINT64_MAX - share->clock;

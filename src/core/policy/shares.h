@@ -13,7 +13,7 @@
 
 #include "core/policy/levels.h"
 
-struct share {
+struct policy_share {
     uint16_t weight; /* 1..1000 */
     uint64_t clock;
     uint64_t charged;  /* sum of the charges that were not refunded, in clock units */
@@ -22,7 +22,7 @@ struct share {
 
 struct shares {
     uint64_t floor; /* the furthest that a served clock was; only rises */
-    struct share share[LEVELS_MAX];
+    struct policy_share share[LEVELS_MAX];
 };
 
 /* All clocks at zero. `weights` has n entries of 1..1000. */

@@ -15,7 +15,7 @@ enum { SLOT_BITS = 24, TAG_SHIFT = 32 + SLOT_BITS };
 #define SLOT_MASK ((UINT32_C(1) << SLOT_BITS) - 1)
 #define CELL_FREE UINT32_MAX
 
-struct link {
+struct keytable_link {
     uint32_t newer, older;
 };
 
@@ -35,7 +35,7 @@ struct keytable {
     uint32_t n_chunks;
     uint32_t free; /* chained through link.older */
     uint32_t newest, oldest;
-    struct link *links;
+    struct keytable_link *links;
     struct chunk *chunks; /* room for all */
     uint64_t far_bytes;   /* in keys that are not inline */
 };
@@ -162,21 +162,21 @@ static void index_remove(struct keytable *t, uint32_t slot)
 
 static void list_unlink(struct keytable *t, uint32_t slot)
 {
-    struct link l = t->links[slot];
+    struct keytable_link l = t->links[slot];
     *(l.newer == KEYTABLE_NONE ? &t->newest : &t->links[l.newer].older) = l.older;
     *(l.older == KEYTABLE_NONE ? &t->oldest : &t->links[l.older].newer) = l.newer;
 }
 
 static void list_add_front(struct keytable *t, uint32_t slot)
 {
-    t->links[slot] = (struct link){KEYTABLE_NONE, t->newest};
+    t->links[slot] = (struct keytable_link){KEYTABLE_NONE, t->newest};
     *(t->newest == KEYTABLE_NONE ? &t->oldest : &t->links[t->newest].newer) = slot;
     t->newest = slot;
 }
 
 static void list_add_back(struct keytable *t, uint32_t slot)
 {
-    t->links[slot] = (struct link){t->oldest, KEYTABLE_NONE};
+    t->links[slot] = (struct keytable_link){t->oldest, KEYTABLE_NONE};
     *(t->oldest == KEYTABLE_NONE ? &t->newest : &t->links[t->oldest].older) = slot;
     t->oldest = slot;
 }

@@ -106,7 +106,7 @@ void hb_predictor_options_sept(struct hb_predictor_options *o)
 }
 
 /* One sentence per rule; the first that does not hold is reported. NaN holds to none. */
-struct rule {
+struct predictor_rule {
     bool holds;
     const char *text;
 };
@@ -123,7 +123,7 @@ static bool duration_ok(int64_t ns)
 
 bool hb_predictor_options_valid(const struct hb_predictor_options *o, char *why, size_t size)
 {
-    const struct rule rules[] = {
+    const struct predictor_rule rules[] = {
         {(unsigned)o->rule < HB_N_RULES, "rule must be one of the listed ones"},
         {within(o->levels, 1, HB_LEVELS_MAX), "levels must be 1..255"},
         {o->default_level < o->levels, "default_level must be below levels"},

@@ -141,7 +141,7 @@ static const char *get_histogram(struct reader *r, const struct histogram_layout
     return why != NULL ? why : histogram_check(l, h);
 }
 
-static int get_header(struct decoder *d, size_t n)
+static int get_header(struct snapshot_decoder *d, size_t n)
 {
     const unsigned char *magic = get_bytes(&d->in, sizeof MAGIC);
     uint64_t version = get_uint(&d->in, 4), crc = get_uint(&d->in, 4);
@@ -154,7 +154,7 @@ static int get_header(struct decoder *d, size_t n)
     return crc == crc32c(d->in.p, d->in.left) ? 0 : corrupt(d, "its checksum does not fit");
 }
 
-static int get_context(struct decoder *d, const char *context)
+static int get_context(struct snapshot_decoder *d, const char *context)
 {
     uint64_t n = get_uint(&d->in, 4);
     const unsigned char *bytes = get_bytes(&d->in, n);
@@ -167,7 +167,7 @@ static int get_context(struct decoder *d, const char *context)
                    n < 200 ? (int)n : 200, (const char *)bytes, context);
 }
 
-static int get_layout(struct decoder *d)
+static int get_layout(struct snapshot_decoder *d)
 {
     const struct histogram_layout *l = d->p->layout;
     uint64_t bins = get_uint(&d->in, 4);
@@ -188,7 +188,7 @@ static int get_layout(struct decoder *d)
     return 0;
 }
 
-static int get_boundaries(struct decoder *d)
+static int get_boundaries(struct snapshot_decoder *d)
 {
     struct boundaries *b = &d->to.boundaries;
     boundaries_init(b, d->p->options.levels, d->p->options.hysteresis);
@@ -211,7 +211,7 @@ struct key_head {
     unsigned level;
 };
 
-static bool get_key_head(struct decoder *d, struct key_head *k)
+static bool get_key_head(struct snapshot_decoder *d, struct key_head *k)
 {
     k->key.n = get_uint(&d->in, 2);
     k->key.p = (const char *)get_bytes(&d->in, k->key.n);
@@ -226,7 +226,7 @@ static bool get_key_head(struct decoder *d, struct key_head *k)
 
 /* Where the key's histogram goes: its new place in the table, or `spare` when the table is full
  * (the rest of the file is checked all the same). NULL when memory is short. */
-static struct histogram *place_key(struct decoder *d, const struct key_head *k,
+static struct histogram *place_key(struct snapshot_decoder *d, const struct key_head *k,
                                    struct histogram *spare)
 {
     struct keytable *t = d->to.table;
@@ -245,7 +245,7 @@ static struct histogram *place_key(struct decoder *d, const struct key_head *k,
     return keytable_history(t, slot);
 }
 
-static int get_keys(struct decoder *d, struct histogram *spare)
+static int get_keys(struct snapshot_decoder *d, struct histogram *spare)
 {
     uint64_t n = get_uint(&d->in, 4);
     int64_t youngest = 0;
@@ -266,7 +266,7 @@ static int get_keys(struct decoder *d, struct histogram *spare)
     return 0;
 }
 
-static int get_body(struct decoder *d, const char *context)
+static int get_body(struct snapshot_decoder *d, const char *context)
 {
     int r = get_context(d, context);
     if (r == 0)
@@ -296,7 +296,7 @@ static int get_body(struct decoder *d, const char *context)
 int snapshot_decode(struct hb_predictor *p, const char *context, mono_t now, const void *bytes,
                     size_t n, struct snapshot_loaded *loaded, struct err *err)
 {
-    struct decoder d = {
+    struct snapshot_decoder d = {
         .p = p,
         .in = {.p = bytes, .left = n},
         .now = predictor_time(p, now),

@@ -20,7 +20,7 @@ struct restored {
 };
 
 /* One decoding: what it needs at every step. */
-struct decoder {
+struct snapshot_decoder {
     const struct hb_predictor *p;
     struct reader in;
     mono_t now;
@@ -28,7 +28,7 @@ struct decoder {
     struct err *err;
 };
 
-static inline int corrupt(struct decoder *d, const char *what)
+static inline int corrupt(struct snapshot_decoder *d, const char *what)
 {
     return err_set(d->err, ERR_CORRUPT, "the snapshot is damaged: %s",
                    d->in.short_ ? "it ends too soon" : what);
@@ -38,6 +38,6 @@ static inline int corrupt(struct decoder *d, const char *what)
 void snapshot_put_sept(struct writer *w, const struct hb_predictor *p, uint32_t n_keys);
 
 /* Reads it, if it is there as the predictor's rule has it. 0, or negative with the error set. */
-int snapshot_get_sept(struct decoder *d) MUST_CHECK;
+int snapshot_get_sept(struct snapshot_decoder *d) MUST_CHECK;
 
 #endif

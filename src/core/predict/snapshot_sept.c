@@ -59,7 +59,7 @@ void snapshot_put_sept(struct writer *w, const struct hb_predictor *p, uint32_t 
 /* ---- in ---- */
 
 /* The keys of the file in its order; the last ones may not have found room. */
-static int get_recents(struct decoder *d)
+static int get_recents(struct snapshot_decoder *d)
 {
     uint32_t s = keytable_newest(d->to.table);
     for (uint64_t i = 0; i < (uint64_t)d->to.counts.keys + d->to.counts.dropped; i++) {
@@ -80,7 +80,7 @@ static int get_recents(struct decoder *d)
     return 0;
 }
 
-static int get_accounting(struct decoder *d)
+static int get_accounting(struct snapshot_decoder *d)
 {
     struct accounting *a = &d->to.workload.accounting;
     predictor_workload_init(&d->to.workload, &d->p->options);
@@ -97,7 +97,7 @@ static int get_accounting(struct decoder *d)
     return 0;
 }
 
-static int get_dial(struct decoder *d, struct dial *dial)
+static int get_dial(struct snapshot_decoder *d, struct dial *dial)
 {
     dial->n = get_uint(&d->in, 8);
     dial->pairs = get_uint(&d->in, 8);
@@ -115,7 +115,7 @@ static int get_dial(struct decoder *d, struct dial *dial)
     return d->in.short_ || why != NULL ? corrupt(d, why) : 0;
 }
 
-static int get_sept(struct decoder *d)
+static int get_sept(struct snapshot_decoder *d)
 {
     d->to.typical.log2_ms = get_double(&d->in);
     d->to.typical.n = get_uint(&d->in, 8);
@@ -129,7 +129,7 @@ static int get_sept(struct decoder *d)
     return r == 0 ? get_dial(d, &d->to.workload.early) : r;
 }
 
-int snapshot_get_sept(struct decoder *d)
+int snapshot_get_sept(struct snapshot_decoder *d)
 {
     bool sept =
         d->in.left >= sizeof SEPT_MAGIC && memcmp(d->in.p, SEPT_MAGIC, sizeof SEPT_MAGIC) == 0;

@@ -94,7 +94,7 @@ void concurrency_set_slots(struct concurrency *c, uint32_t slots)
     c->n_running = 0;
     c->slots = slots;
     c->confirmed = false;
-    c->evidence = (struct evidence){0};
+    c->evidence = (struct concurrency_evidence){0};
     fill_slots(c, DURATION_UNKNOWN);
 }
 
@@ -374,7 +374,7 @@ static void add_evidence(struct concurrency *c, const struct flight *job, uint32
     } else {
         c->evidence.unexplained += (double)ran;
     }
-    struct evidence *e = &c->evidence;
+    struct concurrency_evidence *e = &c->evidence;
     double weight = 1 / (deviation * deviation);
     double gain = fmax(-MOST_EVIDENCE, fmin(baseline.log_ns - log_ran, MOST_EVIDENCE));
     e->n++;
@@ -391,7 +391,7 @@ static void add_evidence(struct concurrency *c, const struct flight *job, uint32
 static enum concurrency_verdict confirm(struct concurrency *c)
 {
     double rest = concurrency_clumps(c) ? c->evidence.observed - c->evidence.expected : 0;
-    c->evidence = (struct evidence){.observed = fmax(rest, 0)};
+    c->evidence = (struct concurrency_evidence){.observed = fmax(rest, 0)};
     c->confirmed = true;
     return VERDICT_CONFIRMED;
 }
@@ -425,7 +425,7 @@ static double least_ratio(const struct concurrency *c)
  * evidence is collected for up to four rounds while it is inconclusive. */
 static enum concurrency_verdict judge(struct concurrency *c)
 {
-    const struct evidence *e = &c->evidence;
+    const struct concurrency_evidence *e = &c->evidence;
     uint32_t round = maximum(c->slots, MIN_EVIDENCE);
     if (e->n < round)
         return VERDICT_NONE;
@@ -440,13 +440,13 @@ static enum concurrency_verdict judge(struct concurrency *c)
     is_significant = is_significant && (noise < RANKS_SUFFICE || gain > 4 * error);
     if (concurrency_clumps(c) && e->unexplained >= e->observed / 8 &&
         c->n_kinds < CONCURRENCY_KINDS) {
-        c->evidence = (struct evidence){0};
+        c->evidence = (struct concurrency_evidence){0};
         return VERDICT_NO_BASELINE;
     }
     /* Short jobs cannot tell a pool from the overhead of a busy machine, so the probe goes on until longer ones decide. */
     if (concurrency_clumps(c) && e->expected < e->n * (double)WAKE_UP && ratio > 2 &&
         ratio <= least_ratio(c)) {
-        c->evidence = (struct evidence){0};
+        c->evidence = (struct concurrency_evidence){0};
         return VERDICT_NONE;
     }
     /* Acks that are merely written late shift time from job to job, and leave the sum as it is. */

@@ -67,7 +67,7 @@ struct kind_times {
 };
 
 /* What the jobs that were delivered beyond the slots have shown since the latest verdict. */
-struct evidence {
+struct concurrency_evidence {
     uint32_t n;
     double weight, sum;    /* of log(baseline / duration), weighted by its precision */
     double slower;         /* the same sum of squares, over the jobs that took longer than that */
@@ -112,7 +112,7 @@ struct concurrency {
     double clumped;  /* the share of recent acks that were clumped */
     uint32_t n_gaps; /* the acks that this share is made of, up to 16 */
 
-    struct evidence evidence;
+    struct concurrency_evidence evidence;
 };
 
 enum concurrency_verdict {

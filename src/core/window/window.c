@@ -212,7 +212,7 @@ static void end_baseline(struct window *w, mono_t now)
         w->retest_at = now + RETEST_SHARE * (now - w->baseline_since);
     w->retesting = false;
     w->phase = WINDOW_PROBING;
-    w->worker.evidence = (struct evidence){0};
+    w->worker.evidence = (struct concurrency_evidence){0};
 }
 
 static bool retest_is_due(const struct window *w, mono_t now)

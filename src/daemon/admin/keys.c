@@ -88,14 +88,14 @@ static void look_further(const struct member *m, const struct key *key, struct h
         info->level = hb_predictor_level_of(p, info->estimate_ms);
 }
 
-struct listing {
+struct key_listing {
     const struct member *member;
     json_t *keys;
 };
 
 static bool add(void *ctx, const struct hb_key_info *info)
 {
-    const struct listing *l = ctx;
+    const struct key_listing *l = ctx;
     return json_array_append_new(l->keys, describe(l->member, info)) == 0;
 }
 
@@ -113,7 +113,7 @@ static int by_jobs(const void *a, const void *b)
 
 /* Fills the listing up to `limit` with the keys that jobs have arrived for, but that have no duration yet.
  * Adds the number of all such keys to *total. Returns false if memory is short. */
-static bool add_unlearned(struct listing *l, size_t limit, size_t *total)
+static bool add_unlearned(struct key_listing *l, size_t limit, size_t *total)
 {
     const struct member *m = l->member;
     struct unlearned *all = malloc(CENSUS_KEYS * sizeof *all);
@@ -141,7 +141,7 @@ static bool add_unlearned(struct listing *l, size_t limit, size_t *total)
 json_t *keys_list(const struct member *m, size_t limit)
 {
     struct hb_predictor_stats s;
-    struct listing l = {m, json_array()};
+    struct key_listing l = {m, json_array()};
     hb_predictor_stats(predictor_of(m), &s);
     size_t total = s.keys - value_key_count(predictor_of(m));
     if (!hb_predictor_busiest_keys(predictor_of(m), clock_now(), limit, add, &l) ||

@@ -30,19 +30,19 @@ static bool tells_address(const struct rewrite *o)
 }
 
 /* The headers that we add. */
-struct additions {
+struct rewrite_additions {
     struct header headers[16];
     size_t n;
     char level[4], left_out[4];
     char bcc[5 + 255]; /* an array of one string */
 };
 
-static void add(struct additions *a, const char *name, struct text value)
+static void add(struct rewrite_additions *a, const char *name, struct text value)
 {
     a->headers[a->n++] = header_text(name, value);
 }
 
-static void add_bcc(struct additions *a, struct text key)
+static void add_bcc(struct rewrite_additions *a, struct text key)
 {
     a->bcc[0] = 'S';
     wire_put32(a->bcc + 1, (uint32_t)key.n);
@@ -51,7 +51,7 @@ static void add_bcc(struct additions *a, struct text key)
 }
 
 /* Beside the message's own headers; or in their place, where everything has to be short. */
-static void add_all(struct additions *a, const struct rewrite *o, const struct props *props,
+static void add_all(struct rewrite_additions *a, const struct rewrite *o, const struct props *props,
                     bool in_place)
 {
     struct text user_id = props_text(props, PROP_USER_ID);
@@ -119,7 +119,7 @@ int rewrite_props(const struct rewrite *o, enum rewrite_form form, struct buf *o
 {
     struct props props = message_props(o->message);
     struct text raw = props_raw(&props), own = props_field(&props, PROP_HEADERS);
-    struct additions a = {.n = 0};
+    struct rewrite_additions a = {.n = 0};
     struct text removed[MAX_REMOVED];
     bool parked = o->parked_reason != NULL, headless = form == REWRITE_HEADLESS;
     if (props.opaque) {

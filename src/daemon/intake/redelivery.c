@@ -247,14 +247,14 @@ static void resolve(struct intake *i, struct awaited *found, const struct delive
         intake_settle_id(arrival->channel, arrival->id, was.settled);
 }
 
-struct search {
+struct redelivery_search {
     struct delivery *arrival, *found;
     unsigned n_searched, n_found;
 };
 
 static bool compare(void *ctx, void *owner, mono_t since)
 {
-    struct search *s = ctx;
+    struct redelivery_search *s = ctx;
     const struct redelivery_index *ix = &intake_of(owner)->redeliveries;
     if (redelivery_print(ix, owner) == redelivery_print(ix, s->arrival)) {
         s->found = owner;
@@ -267,7 +267,7 @@ static bool compare(void *ctx, void *owner, mono_t since)
  * the next and cost each a delivery, so none of them matches. For the same reason the count must have risen. */
 static struct delivery *find_taken_back(struct intake *i, struct delivery *arrival)
 {
-    struct search s = {.arrival = arrival};
+    struct redelivery_search s = {.arrival = arrival};
     if (arrival->acquired > 0)
         intake_each(i, compare, &s);
     return s.n_found == 1 && arrival->acquired > s.found->acquired &&

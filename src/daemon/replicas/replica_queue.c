@@ -120,7 +120,7 @@ static void mark_peers(const struct replica_queue *q, struct bulletin_summary *s
 {
     const struct replicas *r = q->replicas;
     for (size_t i = 0; i < r->n_peers; i++) {
-        const struct peer *p = &r->peers[i];
+        const struct replica_peer *p = &r->peers[i];
         uint64_t learned = summary_mark(q, p->id);
         s->marks[s->n_marks++] = (struct bulletin_mark){p->id, maximum(p->sequence, learned)};
     }
@@ -261,7 +261,7 @@ static void end_conflict(struct replica_queue *q)
 }
 
 /* The record is about another intake than this queue's. */
-static void check_work_queue(struct replica_queue *q, const struct peer *from,
+static void check_work_queue(struct replica_queue *q, const struct replica_peer *from,
                              const struct bulletin_queue *record)
 {
     bool conflicts = !record->gone && record->work_queue.n > 0 &&
@@ -326,7 +326,7 @@ void replica_queue_forget(struct replica_queue *q, uint64_t peer)
         end_conflict(q);
 }
 
-void replica_queue_hear(struct replica_queue *q, const struct peer *from,
+void replica_queue_hear(struct replica_queue *q, const struct replica_peer *from,
                         const struct bulletin_queue *record, struct queue_source *source)
 {
     if (!text_is(record->name, name_of(q))) {

@@ -49,15 +49,15 @@ static void ask_about_all(struct replicas *r)
 }
 
 /* Returns NULL if the peer is new and the table is full. */
-static struct peer *meet(struct replicas *r, const struct bulletin_head *h)
+static struct replica_peer *meet(struct replicas *r, const struct bulletin_head *h)
 {
     for (size_t i = 0; i < r->n_peers; i++)
         if (r->peers[i].id == h->sender)
             return &r->peers[i];
     if (r->n_peers == ARRAY_SIZE(r->peers))
         return NULL;
-    struct peer *p = &r->peers[r->n_peers++];
-    *p = (struct peer){.id = h->sender};
+    struct replica_peer *p = &r->peers[r->n_peers++];
+    *p = (struct replica_peer){.id = h->sender};
     (void)snprintf(p->instance, sizeof p->instance, "%.*s", (int)h->instance.n, h->instance.p);
     utf8_repair(p->instance, strlen(p->instance));
     log_event(log_of(r), LOG_INFO, "replicas.joined", "peer=" LOG_Q " peers=%zu", p->instance,
@@ -66,7 +66,7 @@ static struct peer *meet(struct replicas *r, const struct bulletin_head *h)
     return p;
 }
 
-static void forget(struct replicas *r, struct peer *p, const char *why)
+static void forget(struct replicas *r, struct replica_peer *p, const char *why)
 {
     for (struct list *node = r->queues.next; node != &r->queues; node = node->next)
         replica_queue_forget(queue_at(node), p->id);
@@ -93,7 +93,7 @@ static void forget_silent(struct replicas *r, mono_t now)
 
 struct reading {
     struct replicas *replicas;
-    struct peer *from;
+    struct replica_peer *from;
     bool is_own, leaves;
     struct queue_source source;
 };

@@ -7,7 +7,7 @@
 #include "daemon/replicas/mailbox.h"
 #include "daemon/replicas/replicas.h"
 
-struct peer {
+struct replica_peer {
     uint64_t id;
     uint64_t sequence; /* of its latest bulletin to all */
     mono_t heard_at;
@@ -28,7 +28,7 @@ struct replicas {
     struct event *timer;
     bool hurries;       /* the timer is about to fire */
     struct list queues; /* struct replica_queue */
-    struct peer peers[REPLICA_MAX_PEERS];
+    struct replica_peer peers[REPLICA_MAX_PEERS];
     size_t n_peers;
     uint64_t sequence;
     mono_t heartbeat_at;  /* when the next bulletin is due even without news */
@@ -112,7 +112,7 @@ void replica_queue_put_news(struct replica_queue *q, struct buf *out, mono_t now
 bool replica_queue_send_summary(struct replica_queue *q, mono_t now);
 
 /* Call it for each queue here with each queue record of a peer. It fills *source if the record is about `q`. */
-void replica_queue_hear(struct replica_queue *q, const struct peer *from,
+void replica_queue_hear(struct replica_queue *q, const struct replica_peer *from,
                         const struct bulletin_queue *record, struct queue_source *source);
 void replica_queue_learn(const struct queue_source *source, const struct shared_sample *s);
 void replica_queue_adopt(const struct queue_source *source, const struct bulletin_summary *s);

@@ -26,7 +26,7 @@
 #define NOT_STORED "the job was not stored: "
 #define IN_DOUBT   "the job may or may not be stored: "
 
-struct pending {
+struct durable_pending {
     struct list node;
     struct rpc_receipt *receipt; /* NULL once it is settled or forgotten */
     mono_t submitted_at;
@@ -40,7 +40,7 @@ struct durable {
     const struct job_source *source;
     struct publisher *publisher;
     struct event *review;
-    struct list waiting, published; /* struct pending, the oldest first */
+    struct list waiting, published; /* struct durable_pending, the oldest first */
     size_t n_jobs, bytes, n_unanswered;
     uint64_t instance, n_ids;
     uint64_t n_failed;   /* since the latest log event */
@@ -62,7 +62,7 @@ static void fail(struct durable *d, struct rpc_receipt *receipt, int status, con
     d->silent_until = now + LOG_EVERY;
 }
 
-static struct rpc_receipt *take_receipt(struct durable *d, struct pending *p)
+static struct rpc_receipt *take_receipt(struct durable *d, struct durable_pending *p)
 {
     struct rpc_receipt *receipt = p->receipt;
     d->n_unanswered -= receipt != NULL;
@@ -70,7 +70,7 @@ static struct rpc_receipt *take_receipt(struct durable *d, struct pending *p)
     return receipt;
 }
 
-static void pending_free(struct durable *d, struct pending *p)
+static void pending_free(struct durable *d, struct durable_pending *p)
 {
     (void)take_receipt(d, p);
     d->n_jobs--;
@@ -81,7 +81,7 @@ static void pending_free(struct durable *d, struct pending *p)
 }
 
 PRINTF_LIKE(4, 5)
-static void refuse(struct durable *d, struct pending *p, int status, const char *fmt, ...)
+static void refuse(struct durable *d, struct durable_pending *p, int status, const char *fmt, ...)
 {
     char text[512];
     va_list args;
@@ -100,7 +100,7 @@ static const char *queue_of(const struct durable *d)
 
 static void on_confirmed(void *ctx, void *cookie)
 {
-    struct pending *p = cookie;
+    struct durable_pending *p = cookie;
     if (p->receipt != NULL)
         rpc_receipt_settle(take_receipt(ctx, p), GRPC_OK, p->id);
     pending_free(ctx, p);
@@ -122,7 +122,7 @@ static void on_nacked(void *ctx, void *cookie)
 }
 
 /* RabbitMQ says "message size 9 is larger than configured max size 8". */
-static bool was_too_large(const struct pending *p, const struct loss *why)
+static bool was_too_large(const struct durable_pending *p, const struct loss *why)
 {
     static const char words[] = "max size ";
     const char *limit = why->code == 406 ? strstr(why->text, words) : NULL;
@@ -146,7 +146,7 @@ static void on_lost(void *ctx, void *cookie, const struct loss *why)
 /* ---- publishing ---- */
 
 /* Returns false if the job must wait for a channel. */
-static bool publish(struct durable *d, struct pending *p)
+static bool publish(struct durable *d, struct durable_pending *p)
 {
     struct publish what = {.exchange = text_of(""),
                            .routing_key = text_of(queue_of(d)),
@@ -174,9 +174,9 @@ static bool publish(struct durable *d, struct pending *p)
     return true;
 }
 
-static struct pending *pending_at(struct list *node)
+static struct durable_pending *pending_at(struct list *node)
 {
-    return LIST_ENTRY(node, struct pending, node);
+    return LIST_ENTRY(node, struct durable_pending, node);
 }
 
 static void publish_waiting(void *ctx)
@@ -193,7 +193,7 @@ static void give_up_waiting(struct durable *d, mono_t now)
 {
     const char *down = link_down_reason(d->source->publish);
     for (struct list *node = d->waiting.next, *next; node != &d->waiting; node = next) {
-        struct pending *p = pending_at(node);
+        struct durable_pending *p = pending_at(node);
         next = node->next;
         if (now - p->submitted_at < CHANNEL_WAIT)
             return;
@@ -241,7 +241,8 @@ static int64_t ttl_ms_of(const struct durable *d, const struct rpc_submission *s
     return s->ttl_ns > 0 ? s->ttl_ns / MONO_MS : 0;
 }
 
-static int write_props(const struct durable *d, const struct rpc_submission *s, struct pending *p)
+static int write_props(const struct durable *d, const struct rpc_submission *s,
+                       struct durable_pending *p)
 {
     const struct text headers = {s->headers.p, s->headers.n};
     struct text name, value, rest = headers;
@@ -262,9 +263,9 @@ static int write_props(const struct durable *d, const struct rpc_submission *s, 
     return r;
 }
 
-static struct pending *pending_new(struct durable *d, const struct rpc_submission *s)
+static struct durable_pending *pending_new(struct durable *d, const struct rpc_submission *s)
 {
-    struct pending *p = calloc(1, sizeof *p);
+    struct durable_pending *p = calloc(1, sizeof *p);
     if (p == NULL)
         return NULL;
     ids_print_stored(d->instance, ++d->n_ids, p->id);
@@ -290,7 +291,7 @@ static bool has_room_for(const struct durable *d, const struct rpc_submission *s
 
 void *durable_store(struct durable *d, const struct rpc_submission *s, struct rpc_receipt *receipt)
 {
-    struct pending *p = NULL;
+    struct durable_pending *p = NULL;
     if (link_is_blocked(d->source->publish))
         fail(d, receipt, GRPC_UNAVAILABLE, NOT_STORED "RabbitMQ has a memory or disk alarm");
     else if (!has_room_for(d, s))
@@ -311,7 +312,7 @@ void *durable_store(struct durable *d, const struct rpc_submission *s, struct rp
 
 void durable_forget(struct durable *d, void *handle)
 {
-    struct pending *p = handle;
+    struct durable_pending *p = handle;
     if (p->is_published)
         (void)take_receipt(d, p);
     else

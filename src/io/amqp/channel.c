@@ -28,7 +28,7 @@ static const struct sm_state states[] = {
 };
 
 /* A queued synchronous method: its frame, and who gets the answer. */
-struct call {
+struct channel_call {
     struct list node;
     amqp_method_number_t id;
     void (*done)(void *ctx, const amqp_method_t *reply);
@@ -37,7 +37,7 @@ struct call {
 };
 
 /* A content that is arriving. `what` is 0 between contents. */
-struct content {
+struct channel_content {
     amqp_method_number_t what; /* AMQP_BASIC_DELIVER_METHOD or _RETURN_ */
     uint64_t tag;
     bool redelivered;
@@ -58,14 +58,14 @@ struct channel {
     bool aborted; /* closing by channel_abort: the owner is to be told `abort_why` */
     struct loss abort_why;
     struct list calls; /* the first one is on the wire */
-    struct content content;
+    struct channel_content content;
     struct channel_options o;
 };
 
 static void drop_content(struct channel *ch)
 {
     message_free(ch->content.m);
-    ch->content = (struct content){0};
+    ch->content = (struct channel_content){0};
 }
 
 static void release(struct channel *ch)
@@ -73,7 +73,7 @@ static void release(struct channel *ch)
     struct list *node;
     while ((node = list_first(&ch->calls)) != NULL) {
         list_remove(node);
-        free(LIST_ENTRY(node, struct call, node));
+        free(LIST_ENTRY(node, struct channel_call, node));
     }
     drop_content(ch);
     free(ch);
@@ -219,7 +219,7 @@ static int start_call(struct channel *ch)
     struct list *first = list_first(&ch->calls);
     if (first == NULL)
         return 0;
-    struct call *call = LIST_ENTRY(first, struct call, node);
+    struct channel_call *call = LIST_ENTRY(first, struct channel_call, node);
     conn_wake(ch->conn);
     return buf_append(conn_output(ch->conn), call->frame, call->n);
 }
@@ -231,12 +231,12 @@ int channel_call(struct channel *ch, amqp_method_number_t id, void *decoded,
         return ERR_LOST;
     struct buf frame = {0};
     int r = codec_put_method(&frame, ch->number, id, decoded);
-    struct call *call = r == 0 ? malloc(sizeof *call + frame.n) : NULL;
+    struct channel_call *call = r == 0 ? malloc(sizeof *call + frame.n) : NULL;
     if (call == NULL) {
         buf_fini(&frame);
         return r < 0 ? r : ERR_NOMEM;
     }
-    *call = (struct call){.id = id, .done = done, .n = frame.n};
+    *call = (struct channel_call){.id = id, .done = done, .n = frame.n};
     memcpy(call->frame, frame.p, frame.n);
     buf_fini(&frame);
     bool idle = list_empty(&ch->calls);
@@ -260,7 +260,7 @@ static bool is_reply(amqp_method_number_t call, amqp_method_number_t reply)
 static int handle_reply(struct channel *ch, const amqp_method_t *reply)
 {
     struct list *first = list_first(&ch->calls);
-    struct call *call = first != NULL ? LIST_ENTRY(first, struct call, node) : NULL;
+    struct channel_call *call = first != NULL ? LIST_ENTRY(first, struct channel_call, node) : NULL;
     if (call == NULL || !is_reply(call->id, reply->id))
         return ERR_PROTOCOL;
     list_remove(first);
@@ -321,7 +321,7 @@ static size_t keep(amqp_bytes_t from, char to[256])
 
 static void begin_delivery(struct channel *ch, const amqp_basic_deliver_t *d)
 {
-    struct content *c = &ch->content;
+    struct channel_content *c = &ch->content;
     c->what = AMQP_BASIC_DELIVER_METHOD;
     c->tag = d->delivery_tag;
     c->redelivered = d->redelivered != 0;
@@ -337,7 +337,7 @@ struct text channel_consumer_tag(const struct channel *ch)
 
 static void begin_return(struct channel *ch, const amqp_basic_return_t *r)
 {
-    struct content *c = &ch->content;
+    struct channel_content *c = &ch->content;
     c->what = AMQP_BASIC_RETURN_METHOD;
     c->code = r->reply_code;
     c->n_why = keep(r->reply_text, c->why);
@@ -347,7 +347,7 @@ static void begin_return(struct channel *ch, const amqp_basic_return_t *r)
 
 static void end_content(struct channel *ch)
 {
-    struct content *c = &ch->content;
+    struct channel_content *c = &ch->content;
     struct message *m = c->m;
     amqp_method_number_t what = c->what;
     c->m = NULL;
@@ -374,7 +374,7 @@ static void refuse_size(struct channel *ch)
 
 static int handle_header(struct channel *ch, const struct codec_frame *frame)
 {
-    struct content *c = &ch->content;
+    struct channel_content *c = &ch->content;
     struct text props;
     if (c->what == 0 || c->has_header || codec_content_header(frame, &props, &c->body_bytes) < 0)
         return ERR_PROTOCOL;
@@ -398,7 +398,7 @@ static int handle_header(struct channel *ch, const struct codec_frame *frame)
 
 static int handle_body(struct channel *ch, const struct codec_frame *frame)
 {
-    struct content *c = &ch->content;
+    struct channel_content *c = &ch->content;
     if (!c->has_header || frame->payload.n > c->body_bytes - c->got_bytes)
         return ERR_PROTOCOL;
     if (c->m != NULL && !c->m->body_cut && frame->payload.n > 0)

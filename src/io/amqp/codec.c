@@ -82,15 +82,15 @@ static bool find_table(const struct table_place *place, struct text args, struct
 /* Walks all levels with a stack of our own, so that what comes after may recurse. */
 static bool is_shallow(struct text table)
 {
-    struct level {
+    struct codec_level {
         struct text content;
         size_t at;
         bool named;
     } stack[CODEC_MAX_DEPTH];
     int depth = 0;
-    stack[0] = (struct level){table, 0, true};
+    stack[0] = (struct codec_level){table, 0, true};
     while (depth >= 0) {
-        struct level *top = &stack[depth];
+        struct codec_level *top = &stack[depth];
         struct header h;
         int r = header_next(top->content, top->named, &top->at, &h);
         if (r < 0)
@@ -100,7 +100,7 @@ static bool is_shallow(struct text table)
         } else if (h.type == 'F' || h.type == 'A') {
             if (++depth == CODEC_MAX_DEPTH)
                 return false;
-            stack[depth] = (struct level){h.value, 0, h.type == 'F'};
+            stack[depth] = (struct codec_level){h.value, 0, h.type == 'F'};
         }
     }
     return true;

@@ -102,19 +102,19 @@ static int64_t rejection_mark(const struct props *props)
 
 /* ---- making a copy ---- */
 
-struct additions {
+struct copy_additions {
     struct header headers[12];
     char numbers[12][8];
     size_t n;
 };
 
-static void add_text(struct additions *a, const char *name, struct text value)
+static void add_text(struct copy_additions *a, const char *name, struct text value)
 {
     if (value.p != NULL)
         a->headers[a->n++] = header_text(name, value);
 }
 
-static void add_number(struct additions *a, const char *name, int64_t value)
+static void add_number(struct copy_additions *a, const char *name, int64_t value)
 {
     char *big_endian = a->numbers[a->n];
     if (value == 0)
@@ -123,7 +123,7 @@ static void add_number(struct additions *a, const char *name, int64_t value)
     a->headers[a->n++] = (struct header){text_of(name), 'l', {big_endian, 8}};
 }
 
-static void add_renamed(struct additions *a, const struct props *props, const char *from,
+static void add_renamed(struct copy_additions *a, const struct props *props, const char *from,
                         const char *to)
 {
     if (props_header(props, text_of(from), &a->headers[a->n]))
@@ -166,7 +166,7 @@ int copy_props(const struct message *m, const struct copy_request *request, stru
     bool signs = request->is_signed && request->user != COPY_USER_DROP && !request->bare;
     bool moves_user = user_id.p != NULL && (signs || request->user != COPY_USER_KEEP);
     bool moves_deaths = request->carries_deaths && !request->bare;
-    struct additions a = {.n = 0};
+    struct copy_additions a = {.n = 0};
     char left[24];
     struct props_edit edit = {
         .priority = -1,
@@ -232,8 +232,8 @@ static bool is_signed(const struct props *props, const struct copy_route *route)
 }
 
 /* Adds the whole dead-letter history, if the copy carries one. `joined` holds its bytes. */
-static int restore_deaths(const struct props *props, struct additions *a, struct props_edit *edit,
-                          struct buf *joined)
+static int restore_deaths(const struct props *props, struct copy_additions *a,
+                          struct props_edit *edit, struct buf *joined)
 {
     static const struct text name = {TEXT(X_DEATH)};
     struct header since;
@@ -254,7 +254,7 @@ static int restored_props(const struct props *props, const struct copy_route *ro
                           struct buf *out)
 {
     struct text user_id = short_text(props, USER_ID);
-    struct additions a = {.n = 0};
+    struct copy_additions a = {.n = 0};
     struct props_edit edit = {
         .priority = -1, .strip_prefix = text_of(COPY_PREFIX), .add = a.headers};
     edit.drop_user_id = user_id.p == NULL && number_of(props, VERSION, UINT8_MAX) >= SIGNED_VERSION;

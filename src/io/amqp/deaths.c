@@ -29,7 +29,7 @@ struct death {
     bool marked;
 };
 
-struct history {
+struct death_history {
     struct death v[DEATHS_MAX]; /* the latest first */
     size_t n;
 };
@@ -58,7 +58,7 @@ static bool read_death(struct text table, struct death *out)
 }
 
 /* Returns false if the header is absent, empty or unusable. */
-static bool read_history(const struct props *props, const char *name, struct history *out)
+static bool read_history(const struct props *props, const char *name, struct death_history *out)
 {
     struct header array, entry;
     size_t at = 0;
@@ -74,7 +74,7 @@ static bool read_history(const struct props *props, const char *name, struct his
 }
 
 /* As in RabbitMQ, an entry keeps the time and the address of its first death. */
-static void add_earlier(struct history *h, const struct death *earlier)
+static void add_earlier(struct death_history *h, const struct death *earlier)
 {
     for (struct death *d = h->v; d < h->v + h->n; d++) {
         if (text_equal(d->queue, earlier->queue) && text_equal(d->reason, earlier->reason)) {
@@ -112,13 +112,13 @@ static int write_death(const struct death *d, bool mark, struct buf *out)
     return r;
 }
 
-static void add_history(struct history *h, const struct history *earlier)
+static void add_history(struct death_history *h, const struct death_history *earlier)
 {
     for (size_t i = 0; i < earlier->n; i++)
         add_earlier(h, &earlier->v[i]);
 }
 
-static int write_history(const struct history *h, bool marks_first, struct buf *out)
+static int write_history(const struct death_history *h, bool marks_first, struct buf *out)
 {
     int r = 0;
     for (size_t i = 0; r == 0 && i < h->n; i++)
@@ -128,7 +128,7 @@ static int write_history(const struct history *h, bool marks_first, struct buf *
 
 int deaths_of(const struct props *props, struct buf *out)
 {
-    struct history now, carried;
+    struct death_history now, carried;
     buf_reset(out);
     if (!read_history(props, X_DEATH, &now))
         return 0;
@@ -139,7 +139,7 @@ int deaths_of(const struct props *props, struct buf *out)
 
 int deaths_joined(const struct props *props, const char *earlier, struct buf *out)
 {
-    struct history now, carried;
+    struct death_history now, carried;
     buf_reset(out);
     if (!read_history(props, X_DEATH, &now) || !read_history(props, earlier, &carried))
         return 0;
@@ -149,7 +149,7 @@ int deaths_joined(const struct props *props, const char *earlier, struct buf *ou
 
 uint64_t deaths_count(const struct props *props)
 {
-    struct history history;
+    struct death_history history;
     uint64_t sum = 0;
     (void)read_history(props, X_DEATH,
                        &history); /* the entries before a malformed one still count */

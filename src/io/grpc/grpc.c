@@ -67,7 +67,7 @@ void grpc_reader_fini(struct grpc_reader *r)
     r->at = 0;
 }
 
-static const struct unit {
+static const struct timeout_unit {
     char letter;
     mono_t ns;
 } units[] = {

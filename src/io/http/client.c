@@ -19,7 +19,7 @@
 enum { MAX_HEADER_BYTES = 64 * 1024 };
 
 /* A lookup cannot be cancelled safely, so it may outlive its request. */
-struct lookup {
+struct host_lookup {
     struct http_request *request; /* NULL after the request was freed */
 };
 
@@ -32,7 +32,7 @@ struct http_request {
     uint16_t port;
 
     struct evdns_base *dns;
-    struct lookup *lookup;
+    struct host_lookup *lookup;
     struct evutil_addrinfo *addresses, *untried;
 
     /* Ends the current step: at its time limit, or at once when libevent has reported a result.
@@ -159,7 +159,7 @@ static void on_step(evutil_socket_t fd, short what, void *ctx)
 
 static void on_resolved(int code, struct evutil_addrinfo *addresses, void *ctx)
 {
-    struct lookup *l = ctx;
+    struct host_lookup *l = ctx;
     struct http_request *r = l->request;
     free(l);
     if (r == NULL) {

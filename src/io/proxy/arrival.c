@@ -19,7 +19,7 @@ static bool is_idle(const struct proxy_queue *q)
     return q->n_arriving > 0 || (q->n_local == 0 && q->stats.in_flight == 0 && expects_jobs(q));
 }
 
-int arrival_wait(struct call *c, struct proxy_queue *q)
+int arrival_wait(struct proxy_call *c, struct proxy_queue *q)
 {
     struct arrival *a = &c->ch->arrival;
     mono_t now = c->s->context->now;

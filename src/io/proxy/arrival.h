@@ -11,7 +11,7 @@
 
 /* Call it for a basic.consume or basic.get that RabbitMQ is to judge, before the frame is changed. Returns FORWARD if the
  * request can go on, SWALLOW if it is deferred, or ERR_NOMEM. */
-int arrival_wait(struct call *c, struct proxy_queue *q) MUST_CHECK;
+int arrival_wait(struct proxy_call *c, struct proxy_queue *q) MUST_CHECK;
 /* Ends the wait if it is due. Returns when to call it again, or MONO_NEVER. */
 mono_t arrival_step(struct chan *ch);
 /* Ends the wait, if there is one. */

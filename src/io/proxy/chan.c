@@ -207,7 +207,7 @@ static int make_room_awaited(struct chan *ch)
     if (ch->n_awaited < ch->awaited_cap)
         return 0;
     unsigned cap = ch->awaited_cap > 0 ? 2 * ch->awaited_cap : 1;
-    struct awaited *v = realloc(ch->awaited, cap * sizeof *v);
+    struct proxy_awaited *v = realloc(ch->awaited, cap * sizeof *v);
     if (v == NULL)
         return ERR_NOMEM;
     ch->awaited = v;
@@ -215,7 +215,7 @@ static int make_room_awaited(struct chan *ch)
     return 0;
 }
 
-int chan_await(struct chan *ch, const struct awaited *a)
+int chan_await(struct chan *ch, const struct proxy_awaited *a)
 {
     int r = make_room_awaited(ch);
     if (r < 0)
@@ -227,11 +227,11 @@ int chan_await(struct chan *ch, const struct awaited *a)
     return 0;
 }
 
-bool chan_answered(struct chan *ch, enum awaited_reply reply, struct awaited *out)
+bool chan_answered(struct chan *ch, enum awaited_reply reply, struct proxy_awaited *out)
 {
     if (ch->n_awaited == 0)
         return false;
-    struct awaited *first = ch->awaited + ch->awaited_first;
+    struct proxy_awaited *first = ch->awaited + ch->awaited_first;
     unsigned before = 0; /* of other kinds */
     while (before < ch->n_awaited && first[before].reply != reply)
         before++;

@@ -104,7 +104,7 @@ struct proxy_consumer {
 
 /* A request whose answer decides what becomes of it. RabbitMQ answers gets in order, and consumes, but a
  * get before a consume that came first: that one's answer takes the way over the queue. */
-struct awaited {
+struct proxy_awaited {
     enum awaited_reply { REPLY_CONSUME, REPLY_GET, REPLY_SYNC } reply;
     struct proxy_consumer *consumer; /* NULL for basic.get */
     struct proxy_queue *queue;       /* of a get; NULL if the proxy has no record of it */
@@ -202,7 +202,7 @@ struct chan {
     mono_t asked_at, asks_until;
     struct proxy_queue *asks_for;
     bool asks_no_ack;
-    struct awaited *awaited;
+    struct proxy_awaited *awaited;
     unsigned awaited_first, n_awaited, awaited_cap;
     struct buf
         after_content; /* the proxy's own frames that wait for the end of the client's content */
@@ -273,9 +273,9 @@ void chan_consumer_cancel(struct proxy_consumer *c);
 void chan_consumer_release(struct proxy_consumer *c);
 
 /* 0; ERR_NOMEM; ERR_INVALID when AWAITED_MAX are. */
-int chan_await(struct chan *ch, const struct awaited *a) MUST_CHECK;
+int chan_await(struct chan *ch, const struct proxy_awaited *a) MUST_CHECK;
 /* Takes the oldest one that awaits this reply; false when there is none. */
-bool chan_answered(struct chan *ch, enum awaited_reply reply, struct awaited *out) MUST_CHECK;
+bool chan_answered(struct chan *ch, enum awaited_reply reply, struct proxy_awaited *out) MUST_CHECK;
 
 /* ---- windows and turns (inject.c) ---- */
 
@@ -334,25 +334,25 @@ int chan_tell_refusal(struct chan *ch) MUST_CHECK;
 /* `least` is the shortest ack timeout of any queue or consumer. */
 void chan_enforce_timeout(struct chan *ch, mono_t least);
 /* Puts the client's own tag into RabbitMQ's complaint about NO_TAG. FORWARD if `close` is another one. */
-int chan_tell_unknown_tag(struct chan *ch, struct args *close) MUST_CHECK;
+int chan_tell_unknown_tag(struct chan *ch, struct proxy_args *close) MUST_CHECK;
 
 /* ---- handlers (client.c, upstream.c) ---- */
 
 /* What becomes of a frame after its handler. */
 enum { FORWARD = 0, SWALLOW = 1 };
 
-struct call {
+struct proxy_call {
     struct session *s;
     struct chan *ch; /* NULL on channel 0 */
     struct frame *f;
-    struct args a; /* behind the method's number */
+    struct proxy_args a; /* behind the method's number */
 };
 
 struct handler {
     uint32_t method;
-    bool connection;               /* a method of channel 0 */
-    bool always;                   /* also while its channel is CHAN_LEAVING */
-    int (*handle)(struct call *c); /* FORWARD, SWALLOW, or negative: the session ends */
+    bool connection;                     /* a method of channel 0 */
+    bool always;                         /* also while its channel is CHAN_LEAVING */
+    int (*handle)(struct proxy_call *c); /* FORWARD, SWALLOW, or negative: the session ends */
 };
 
 struct handlers {
@@ -363,7 +363,7 @@ struct handlers {
 extern const struct handlers client_handlers, upstream_handlers;
 
 /* login.c: what start-ok says. Refuses guest from elsewhere. */
-int login_start_ok(struct call *c);
+int login_start_ok(struct proxy_call *c);
 /* Takes a Celery worker's name from the name of a queue that it consumes. */
 void login_note_queue(struct session *s, struct text queue);
 

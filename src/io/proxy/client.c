@@ -28,7 +28,7 @@ static int refuse(struct session *s, uint16_t code, const char *text, uint32_t m
 
 /* More than it offers, or a frame_max too small for AMQP, RabbitMQ refuses; until then it must not harm. Anybody may
  * say this, before he has logged in. */
-static int on_tune_ok(struct call *c)
+static int on_tune_ok(struct proxy_call *c)
 {
     struct session *s = c->s;
     uint16_t channel_max = args_u16(&c->a);
@@ -48,7 +48,7 @@ static int on_tune_ok(struct call *c)
 }
 
 /* A second one RabbitMQ does not follow, but end the connection: until then it must open nothing here either. */
-static int on_open(struct call *c)
+static int on_open(struct proxy_call *c)
 {
     struct session *s = c->s;
     struct text vhost = args_short(&c->a);
@@ -60,7 +60,7 @@ static int on_open(struct call *c)
     return FORWARD;
 }
 
-static int on_close(struct call *c)
+static int on_close(struct proxy_call *c)
 {
     struct session *s = c->s;
     s->leaves = true;
@@ -85,7 +85,7 @@ bool session_outlives_client(struct session *s)
 }
 
 /* The answer to RabbitMQ's close: what the client sent before has been heard. */
-static int on_close_ok(struct call *c)
+static int on_close_ok(struct proxy_call *c)
 {
     int r = buf_append(&c->s->out[SIDE_UPSTREAM].bytes, c->f->raw, c->f->n_raw);
     session_end(c->s, PROXY_FAIL);
@@ -104,7 +104,7 @@ static int refuse_number(struct session *s, uint32_t method)
     return refuse(s, CHANNEL_ERROR, "CHANNEL_ERROR - the channel is not closed yet", method);
 }
 
-static int on_channel_open(struct call *c)
+static int on_channel_open(struct proxy_call *c)
 {
     if (c->ch != NULL && c->ch->state == CHAN_OPEN)
         return FORWARD;
@@ -121,13 +121,13 @@ static int on_channel_open(struct call *c)
     return chan_new(c->s, c->f->channel) != NULL ? FORWARD : ERR_NOMEM;
 }
 
-static int on_channel_close(struct call *c)
+static int on_channel_close(struct proxy_call *c)
 {
     chan_leave(c->ch, PROXY_PUT_BACK);
     return FORWARD;
 }
 
-static int on_channel_close_ok(struct call *c)
+static int on_channel_close_ok(struct proxy_call *c)
 {
     if (c->ch->state != CHAN_EVICTED)
         return refuse_number(c->s, AMQP_CHANNEL_CLOSE_OK_METHOD);
@@ -137,7 +137,7 @@ static int on_channel_close_ok(struct call *c)
     return FORWARD;
 }
 
-static int on_flow(struct call *c)
+static int on_flow(struct proxy_call *c)
 {
     bool active = args_u8(&c->a) != 0;
     if (c->a.cut)
@@ -151,7 +151,7 @@ static int on_flow(struct call *c)
 
 /* ---- consumers ---- */
 
-static int on_qos(struct call *c)
+static int on_qos(struct proxy_call *c)
 {
     args_u32(&c->a); /* a size, which RabbitMQ does not implement */
     uint16_t count = args_u16(&c->a);
@@ -182,7 +182,7 @@ static double priority_of(struct text arguments)
 
 /* A consumer that may get the service's jobs gets none until RabbitMQ has accepted it. So RabbitMQ is asked for an
  * answer, even if the client wants none. */
-static int await_consume(struct call *c, struct proxy_consumer *new, char *bits)
+static int await_consume(struct proxy_call *c, struct proxy_consumer *new, char *bits)
 {
     bool unasked = (*bits & CONSUME_NOWAIT) != 0;
     new->share.is_subscribed = new->names_intake;
@@ -191,12 +191,12 @@ static int await_consume(struct call *c, struct proxy_consumer *new, char *bits)
         return FORWARD;
     }
     *bits = (char)(*bits & ~CONSUME_NOWAIT);
-    return chan_await(
-        c->ch, &(struct awaited){.reply = REPLY_CONSUME, .consumer = new, .unasked = unasked});
+    return chan_await(c->ch, &(struct proxy_awaited){
+                                 .reply = REPLY_CONSUME, .consumer = new, .unasked = unasked});
 }
 
 /* Whether the request is for the service's jobs. */
-static bool is_served(const struct call *c, struct named_queue named)
+static bool is_served(const struct proxy_call *c, struct named_queue named)
 {
     return named.kind == QUEUE_INTAKE && named.use != NULL && session_state(c->s) == SESSION_OPEN &&
            !proxy_queue_describe(named.use->queue).passes;
@@ -241,7 +241,7 @@ static struct proxy_consumer *consumer_for(struct chan *ch, const struct frames_
     return !is_movable || local_register(new, request) == 0 ? new : NULL;
 }
 
-static int on_consume(struct call *c)
+static int on_consume(struct proxy_call *c)
 {
     args_u16(&c->a);
     struct text queue = args_short(&c->a), tag = args_short(&c->a);
@@ -280,7 +280,7 @@ static int on_consume(struct call *c)
 
 /* Until RabbitMQ has answered, deliveries may come that need to be known as the consumer's. So it is asked
  * to, whether the client wants to hear it or not. */
-static int on_cancel(struct call *c)
+static int on_cancel(struct proxy_call *c)
 {
     enum { NOWAIT = 1 };
     struct text tag = args_short(&c->a);
@@ -297,13 +297,13 @@ static int on_cancel(struct call *c)
 }
 
 /* RabbitMQ 4.3 lets a client answer its cancel, but only for a consumer that it knows. */
-static int on_cancel_ok(struct call *c)
+static int on_cancel_ok(struct proxy_call *c)
 {
     struct text tag = args_short(&c->a);
     return !c->a.cut && local_has_timed_out(c->ch, tag) ? SWALLOW : FORWARD;
 }
 
-static int on_get(struct call *c)
+static int on_get(struct proxy_call *c)
 {
     args_u16(&c->a);
     struct text queue = args_short(&c->a);
@@ -324,11 +324,11 @@ static int on_get(struct call *c)
     workers_count_get(named);
     if (is_covered)
         return local_get(c->ch, q, no_ack);
-    struct awaited a = {.reply = REPLY_GET,
-                        .queue = q,
-                        .ours = is_ours || named.kind == QUEUE_WORK,
-                        .is_passed = named.kind == QUEUE_INTAKE,
-                        .no_ack = no_ack};
+    struct proxy_awaited a = {.reply = REPLY_GET,
+                              .queue = q,
+                              .ours = is_ours || named.kind == QUEUE_WORK,
+                              .is_passed = named.kind == QUEUE_INTAKE,
+                              .no_ack = no_ack};
     return chan_await(c->ch, &a);
 }
 
@@ -340,7 +340,7 @@ static int forward_tag(char *at, uint64_t tag)
     return FORWARD;
 }
 
-static int unknown_tag(struct call *c, char *at)
+static int unknown_tag(struct proxy_call *c, char *at)
 {
     c->s->context->stats.unknown_tags++;
     if (!c->ch->has_unknown_tag)
@@ -349,13 +349,14 @@ static int unknown_tag(struct call *c, char *at)
     return forward_tag(at, NO_TAG);
 }
 
-static int settle_tag(struct call *c, struct tag *tag, enum proxy_outcome outcome, uint32_t batch)
+static int settle_tag(struct proxy_call *c, struct tag *tag, enum proxy_outcome outcome,
+                      uint32_t batch)
 {
     tag->nacked = wire_get32(c->f->payload) == AMQP_BASIC_NACK_METHOD;
     return tx_settle(c->ch, tag, outcome, batch);
 }
 
-static int settle_one(struct call *c, char *at, enum proxy_outcome outcome)
+static int settle_one(struct proxy_call *c, char *at, enum proxy_outcome outcome)
 {
     struct tag *tag = tags_find(&c->ch->tags, wire_get64(at));
     if (tag == NULL)
@@ -370,7 +371,7 @@ static int settle_one(struct call *c, char *at, enum proxy_outcome outcome)
 
 /* All up to one; 0 means all that the client has seen, which RabbitMQ must not be told so: it has
  * sent more meanwhile. What RabbitMQ is told must be unsettled itself, so it gets its newest. */
-static int settle_up_to(struct call *c, char *at, enum proxy_outcome outcome)
+static int settle_up_to(struct proxy_call *c, char *at, enum proxy_outcome outcome)
 {
     struct tags *tags = &c->ch->tags;
     uint64_t last = wire_get64(at);
@@ -396,7 +397,7 @@ static int settle_up_to(struct call *c, char *at, enum proxy_outcome outcome)
 
 enum { MULTIPLE = 1 };
 
-static int on_ack(struct call *c)
+static int on_ack(struct proxy_call *c)
 {
     char *at = args_take(&c->a, 8);
     uint8_t bits = args_u8(&c->a);
@@ -405,7 +406,7 @@ static int on_ack(struct call *c)
     return (bits & MULTIPLE) != 0 ? settle_up_to(c, at, PROXY_ACK) : settle_one(c, at, PROXY_ACK);
 }
 
-static int on_nack(struct call *c)
+static int on_nack(struct proxy_call *c)
 {
     enum { REQUEUE = 2 };
     char *at = args_take(&c->a, 8);
@@ -416,7 +417,7 @@ static int on_nack(struct call *c)
     return (bits & MULTIPLE) != 0 ? settle_up_to(c, at, outcome) : settle_one(c, at, outcome);
 }
 
-static int on_reject(struct call *c)
+static int on_reject(struct proxy_call *c)
 {
     char *at = args_take(&c->a, 8);
     bool requeue = args_u8(&c->a) != 0;
@@ -424,7 +425,7 @@ static int on_reject(struct call *c)
 }
 
 /* RabbitMQ's are delivered again under new tags. */
-static int on_recover(struct call *c)
+static int on_recover(struct proxy_call *c)
 {
     bool requeue = args_u8(&c->a) != 0;
     if (requeue && !c->a.cut)
@@ -432,7 +433,7 @@ static int on_recover(struct call *c)
     return FORWARD;
 }
 
-static int on_recover_with_answer(struct call *c)
+static int on_recover_with_answer(struct proxy_call *c)
 {
     c->ch->recovering = true;
     return on_recover(c);
@@ -444,7 +445,7 @@ static bool may_teach(const struct session *s)
     return s->context->runtimes.v != NULL && session_state(s) == SESSION_OPEN && s->has_vhost;
 }
 
-static int on_publish(struct call *c)
+static int on_publish(struct proxy_call *c)
 {
     args_u16(&c->a);
     struct text exchange = args_short(&c->a), routing_key = args_short(&c->a);

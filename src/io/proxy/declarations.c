@@ -8,7 +8,7 @@
 enum { PASSIVE = 1, NOWAIT = 16 };
 enum { MOST_KEPT_BYTES = 4096 };
 
-struct declaration {
+struct proxy_declaration {
     struct list node; /* chan.declarations */
     struct proxy_queue *queue;
     uint32_t number; /* chan.n_declares, with this one */
@@ -27,7 +27,7 @@ static bool is_wanted(const struct session *s, struct named_queue named, struct 
            s->declaration_bytes + arguments.n < s->context->options.max_connection_bytes;
 }
 
-bool declarations_has_arguments(struct args a)
+bool declarations_has_arguments(struct proxy_args a)
 {
     return (args_u8(&a) & PASSIVE) == 0 && args_long(&a).n > 0;
 }
@@ -50,7 +50,7 @@ void declarations_catch_up(struct proxy_queue *q)
     buf_fini(&q->arguments);
 }
 
-int declarations_note(struct call *c, struct named_queue named)
+int declarations_note(struct proxy_call *c, struct named_queue named)
 {
     char *bits = args_take(&c->a, 1);
     struct text arguments = args_long(&c->a);
@@ -61,13 +61,13 @@ int declarations_note(struct call *c, struct named_queue named)
         c->ch->n_declares += !is_unasked;
         return FORWARD;
     }
-    struct declaration *d = malloc(sizeof *d + arguments.n);
+    struct proxy_declaration *d = malloc(sizeof *d + arguments.n);
     if (d == NULL)
         return ERR_NOMEM;
-    *d = (struct declaration){.queue = named.use->queue,
-                              .number = ++c->ch->n_declares,
-                              .is_unasked = is_unasked,
-                              .n = arguments.n};
+    *d = (struct proxy_declaration){.queue = named.use->queue,
+                                    .number = ++c->ch->n_declares,
+                                    .is_unasked = is_unasked,
+                                    .n = arguments.n};
     if (arguments.n > 0)
         memcpy(d->arguments, arguments.p, arguments.n);
     list_push_back(&c->ch->declarations, &d->node);
@@ -76,7 +76,7 @@ int declarations_note(struct call *c, struct named_queue named)
     return FORWARD;
 }
 
-static void forget(struct chan *ch, struct declaration *d)
+static void forget(struct chan *ch, struct proxy_declaration *d)
 {
     ch->session->declaration_bytes -= sizeof *d + d->n;
     list_remove(&d->node);
@@ -86,7 +86,8 @@ static void forget(struct chan *ch, struct declaration *d)
 int declarations_accept(struct chan *ch)
 {
     struct list *node = list_first(&ch->declarations);
-    struct declaration *d = node != NULL ? LIST_ENTRY(node, struct declaration, node) : NULL;
+    struct proxy_declaration *d =
+        node != NULL ? LIST_ENTRY(node, struct proxy_declaration, node) : NULL;
     ch->n_declares_answered += ch->n_declares_answered != ch->n_declares;
     if (d == NULL || d->number != ch->n_declares_answered)
         return FORWARD;
@@ -100,6 +101,6 @@ void declarations_fini(struct chan *ch)
 {
     for (struct list *node = ch->declarations.next, *next; node != &ch->declarations; node = next) {
         next = node->next;
-        forget(ch, LIST_ENTRY(node, struct declaration, node));
+        forget(ch, LIST_ENTRY(node, struct proxy_declaration, node));
     }
 }

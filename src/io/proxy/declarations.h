@@ -12,12 +12,12 @@
 #include "io/proxy/chan.h"
 
 /* Whether a queue.declare is not passive and has arguments. `a` is what follows its name. */
-bool declarations_has_arguments(struct args a);
+bool declarations_has_arguments(struct proxy_args a);
 /* Tells a new service what its record has kept. */
 void declarations_catch_up(struct proxy_queue *q);
 
 /* For each queue.declare, whose name has been read. Returns FORWARD or ERR_NOMEM. */
-int declarations_note(struct call *c, struct named_queue named) MUST_CHECK;
+int declarations_note(struct proxy_call *c, struct named_queue named) MUST_CHECK;
 /* For each queue.declare-ok. Returns SWALLOW if the client has not asked for it, and otherwise FORWARD. */
 int declarations_accept(struct chan *ch) MUST_CHECK;
 void declarations_fini(struct chan *ch);

@@ -107,7 +107,7 @@ int chan_tell_refusal(struct chan *ch)
     return r < 0 ? r : SWALLOW;
 }
 
-int chan_tell_unknown_tag(struct chan *ch, struct args *close)
+int chan_tell_unknown_tag(struct chan *ch, struct proxy_args *close)
 {
     static const char words[] = "PRECONDITION_FAILED - unknown delivery tag";
     struct text said = args_short(close);

@@ -89,7 +89,7 @@ void local_channel_ends(struct chan *ch)
     }
 }
 
-static int send_sync(struct chan *ch, const struct awaited *a)
+static int send_sync(struct chan *ch, const struct proxy_awaited *a)
 {
     int r = chan_await(ch, a);
     if (r == 0)
@@ -118,14 +118,14 @@ int local_consume(struct proxy_consumer *c, bool unasked)
     local_set(c, true);
     proxy_queue_touch(c->queue);
     local_name(c);
-    return send_sync(c->chan,
-                     &(struct awaited){.reply = REPLY_SYNC, .consumer = c, .unasked = unasked});
+    return send_sync(
+        c->chan, &(struct proxy_awaited){.reply = REPLY_SYNC, .consumer = c, .unasked = unasked});
 }
 
 int local_get(struct chan *ch, struct proxy_queue *q, bool no_ack)
 {
-    return send_sync(
-        ch, &(struct awaited){.reply = REPLY_SYNC, .queue = q, .ours = true, .no_ack = no_ack});
+    return send_sync(ch, &(struct proxy_awaited){
+                             .reply = REPLY_SYNC, .queue = q, .ours = true, .no_ack = no_ack});
 }
 
 bool local_is_sync(struct text consumer_tag)

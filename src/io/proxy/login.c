@@ -69,7 +69,7 @@ static struct text user_of(struct text mechanism, struct text response)
 
 /* RabbitMQ lets guest in from its own machine only; it would take every client for one of there,
  * for it sees the proxy's address. */
-int login_start_ok(struct call *c)
+int login_start_ok(struct proxy_call *c)
 {
     struct session *s = c->s;
     struct text properties = args_long(&c->a), mechanism = args_short(&c->a);

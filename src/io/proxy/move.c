@@ -241,7 +241,7 @@ mono_t proxy_context_move(struct proxy_context *w)
 }
 
 /* A client that was refused has been told connection.close, and gets nothing after it. */
-int move_retag(struct call *call, const struct proxy_consumer *c, enum side to)
+int move_retag(struct proxy_call *call, const struct proxy_consumer *c, enum side to)
 {
     if (c == NULL || !chan_consumer_has_other_tag(c) || session_state(call->s) == SESSION_REFUSED)
         return FORWARD;

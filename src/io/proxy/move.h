@@ -44,6 +44,6 @@ void move_hear_last_frames(struct session *s);
 
 /* Hands on a basic.deliver, basic.cancel or basic.cancel-ok with the tag by which side `to` knows the consumer.
  * FORWARD if the frame has that tag already or `c` is NULL; else SWALLOW or ERR_NOMEM. */
-int move_retag(struct call *call, const struct proxy_consumer *c, enum side to) MUST_CHECK;
+int move_retag(struct proxy_call *call, const struct proxy_consumer *c, enum side to) MUST_CHECK;
 
 #endif

@@ -34,7 +34,7 @@ static struct buf *to_client(struct chan *ch)
 
 /* ---- frames ---- */
 
-int passed_begin(struct call *c, struct proxy_queue *intake, struct proxy_consumer *consumer,
+int passed_begin(struct proxy_call *c, struct proxy_queue *intake, struct proxy_consumer *consumer,
                  bool no_ack)
 {
     struct passing *p = &c->ch->passing;
@@ -157,7 +157,7 @@ static int hand_on_restored(struct chan *ch, const struct copy_restored *restore
 static int on_header(struct chan *ch, const struct frame *f)
 {
     struct passing *p = &ch->passing;
-    struct args a = {p->method.p + p->flag_at + 1, p->method.n - p->flag_at - 2, false};
+    struct proxy_args a = {p->method.p + p->flag_at + 1, p->method.n - p->flag_at - 2, false};
     struct message_address address = {.exchange = args_short(&a)};
     address.routing_key = args_short(&a);
     p->stage = PASSING_BODY;

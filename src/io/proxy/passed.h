@@ -13,7 +13,7 @@
 
 /* Takes over a basic.deliver or basic.get-ok whose delivery tag has just been read and renumbered. `consumer` is NULL for
  * the latter. Returns SWALLOW, FORWARD if `intake` is NULL, or ERR_NOMEM. */
-int passed_begin(struct call *c, struct proxy_queue *intake, struct proxy_consumer *consumer,
+int passed_begin(struct proxy_call *c, struct proxy_queue *intake, struct proxy_consumer *consumer,
                  bool no_ack) MUST_CHECK;
 
 static inline bool passed_is_under_way(const struct chan *ch)

@@ -36,7 +36,7 @@ bool permission_covers_get(const struct chan *ch, struct queue_use *use)
 
 /* ---- new credentials ---- */
 
-int permission_on_start(struct call *c)
+int permission_on_start(struct proxy_call *c)
 {
     struct header h;
     args_u16(&c->a);
@@ -65,7 +65,7 @@ static int recheck(struct chan *ch)
     return r;
 }
 
-int permission_on_update_secret(struct call *c)
+int permission_on_update_secret(struct proxy_call *c)
 {
     int r = 0;
     for (unsigned i = 0; r == 0 && i < c->s->n_channels; i++)

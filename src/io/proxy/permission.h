@@ -23,7 +23,7 @@ bool permission_covers_consume(const struct chan *ch, const struct queue_use *us
 bool permission_covers_get(const struct chan *ch, struct queue_use *use);
 
 /* The handlers of connection.start and connection.update-secret. */
-int permission_on_start(struct call *c);
-int permission_on_update_secret(struct call *c);
+int permission_on_start(struct proxy_call *c);
+int permission_on_update_secret(struct proxy_call *c);
 
 #endif

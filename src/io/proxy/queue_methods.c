@@ -19,7 +19,7 @@ static uint64_t purge(const struct proxy_queue *q)
 /* ---- declare ---- */
 
 /* The client may go on before the answer. A declaration without a name makes a new queue. */
-int queue_on_declare(struct call *c)
+int queue_on_declare(struct proxy_call *c)
 {
     args_u16(&c->a);
     struct text name = args_short(&c->a);
@@ -46,7 +46,7 @@ static uint32_t count_elsewhere(const struct chan *ch, const struct proxy_queue 
     return q->n_elsewhere < least ? least : q->n_elsewhere > most ? most : q->n_elsewhere;
 }
 
-int queue_on_declare_ok(struct call *c)
+int queue_on_declare_ok(struct proxy_call *c)
 {
     struct text name = args_short(&c->a);
     char *messages = args_take(&c->a, 4), *consumers = args_take(&c->a, 4);
@@ -73,14 +73,14 @@ int queue_on_declare_ok(struct call *c)
  * Only RabbitMQ's answer shows that the client had the permission. The channel's later frames wait, and earlier
  * requests of the same kind are counted, so the last answer is the right one. */
 
-static bool will_be_answered(const struct call *c)
+static bool will_be_answered(const struct proxy_call *c)
 {
     return !c->a.cut && c->ch->state == CHAN_OPEN && session_state(c->s) == SESSION_OPEN;
 }
 
 /* Makes RabbitMQ answer, even if the client has asked for no answer. */
-static int await_answer(struct call *c, struct proxy_queue *q, enum queue_request what, char *bits,
-                        int nowait)
+static int await_answer(struct proxy_call *c, struct proxy_queue *q, enum queue_request what,
+                        char *bits, int nowait)
 {
     if (!defer_is_free(c->s))
         return defer_frame(c->s, c->f);
@@ -94,7 +94,7 @@ static int await_answer(struct call *c, struct proxy_queue *q, enum queue_reques
     return FORWARD;
 }
 
-static int let_pass(struct call *c, enum queue_request what, bool nowait)
+static int let_pass(struct proxy_call *c, enum queue_request what, bool nowait)
 {
     c->ch->n_requests[what] += !nowait;
     return FORWARD;
@@ -116,7 +116,7 @@ void queue_abandon_request(struct chan *ch)
 
 /* ---- purge ---- */
 
-int queue_on_purge(struct call *c)
+int queue_on_purge(struct proxy_call *c)
 {
     enum { NOWAIT = 1 };
     args_u16(&c->a);
@@ -133,7 +133,7 @@ int queue_on_purge(struct call *c)
 }
 
 /* A client that has not waited for the answer may be publishing again by now, so it gets no grace. */
-int queue_on_purge_ok(struct call *c)
+int queue_on_purge_ok(struct proxy_call *c)
 {
     struct proxy_context *w = c->s->context;
     struct chan *ch = c->ch;
@@ -177,7 +177,7 @@ mono_t proxy_context_end_purges(struct proxy_context *w)
 
 /* ---- delete ---- */
 
-int queue_on_delete(struct call *c)
+int queue_on_delete(struct proxy_call *c)
 {
     enum { IF_UNUSED = 1, IF_EMPTY = 2, NOWAIT = 4 };
     args_u16(&c->a);
@@ -202,7 +202,7 @@ int queue_on_delete(struct call *c)
     return r;
 }
 
-int queue_on_delete_ok(struct call *c)
+int queue_on_delete_ok(struct proxy_call *c)
 {
     char *count = args_take(&c->a, 4);
     if (!is_awaited_answer(c->ch, REQUEST_DELETE))

@@ -5,12 +5,12 @@
 
 #include "io/proxy/chan.h"
 
-int queue_on_declare(struct call *c);
-int queue_on_declare_ok(struct call *c);
-int queue_on_purge(struct call *c);
-int queue_on_purge_ok(struct call *c);
-int queue_on_delete(struct call *c);
-int queue_on_delete_ok(struct call *c);
+int queue_on_declare(struct proxy_call *c);
+int queue_on_declare_ok(struct proxy_call *c);
+int queue_on_purge(struct proxy_call *c);
+int queue_on_purge_ok(struct proxy_call *c);
+int queue_on_delete(struct proxy_call *c);
+int queue_on_delete_ok(struct proxy_call *c);
 
 /* The channel ends, so the answer to its purge or delete will not be sent. */
 void queue_abandon_request(struct chan *ch);

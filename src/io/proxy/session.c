@@ -304,7 +304,7 @@ static bool answers_own_qos(const struct chan *ch, uint32_t method)
 
 static int handle_method(struct session *s, enum side from, struct frame *f)
 {
-    struct call c = {s, chan_of(s, f->channel), f, {f->payload, f->n, false}};
+    struct proxy_call c = {s, chan_of(s, f->channel), f, {f->payload, f->n, false}};
     uint32_t method = args_u32(&c.a);
     if (from == SIDE_UPSTREAM && passed_is_under_way(c.ch) && passed_interrupt(c.ch) < 0)
         return ERR_NOMEM;

@@ -106,8 +106,8 @@ static bool can_do_without(const struct proxy_consumer *c, struct proxy_intake i
 int trial_begin(struct proxy_consumer *c, bool unasked)
 {
     local_name(c);
-    int r = chan_await(
-        c->chan, &(struct awaited){.reply = REPLY_CONSUME, .consumer = c, .unasked = unasked});
+    int r = chan_await(c->chan, &(struct proxy_awaited){
+                                    .reply = REPLY_CONSUME, .consumer = c, .unasked = unasked});
     if (r == 0)
         r = subscribe(c, 0);
     return r < 0 ? r : SWALLOW;

@@ -15,19 +15,19 @@ int tx_settle(struct chan *ch, struct tag *tag, enum proxy_outcome outcome, uint
     return 0;
 }
 
-int tx_on_select(struct call *c)
+int tx_on_select(struct proxy_call *c)
 {
     c->ch->tx = true;
     return FORWARD;
 }
 
-int tx_on_commit(struct call *c)
+int tx_on_commit(struct proxy_call *c)
 {
     c->ch->last_commit = after(c->ch->last_commit);
     return FORWARD;
 }
 
-int tx_on_commit_ok(struct call *c)
+int tx_on_commit_ok(struct proxy_call *c)
 {
     struct chan *ch = c->ch;
     if (ch->last_committed == ch->last_commit)
@@ -45,7 +45,7 @@ int tx_on_commit_ok(struct call *c)
     return FORWARD;
 }
 
-int tx_on_rollback(struct call *c)
+int tx_on_rollback(struct proxy_call *c)
 {
     struct tag *tag;
     uint32_t open = after(c->ch->last_commit);

@@ -13,9 +13,9 @@ int tx_settle(struct chan *ch, struct tag *tag, enum proxy_outcome outcome,
               uint32_t batch) MUST_CHECK;
 
 /* Handlers (chan.h). */
-int tx_on_select(struct call *c);
-int tx_on_commit(struct call *c);
-int tx_on_commit_ok(struct call *c);
-int tx_on_rollback(struct call *c);
+int tx_on_select(struct proxy_call *c);
+int tx_on_commit(struct proxy_call *c);
+int tx_on_commit_ok(struct proxy_call *c);
+int tx_on_rollback(struct proxy_call *c);
 
 #endif

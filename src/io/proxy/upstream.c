@@ -17,7 +17,7 @@
 /* ---- connection ---- */
 
 /* The client is offered no more than the proxy keeps. */
-static int on_tune(struct call *c)
+static int on_tune(struct proxy_call *c)
 {
     unsigned most = c->s->context->options.max_channels;
     char *channels = args_take(&c->a, 2), *frames = args_take(&c->a, 4);
@@ -32,7 +32,7 @@ static int on_tune(struct call *c)
     return FORWARD;
 }
 
-static int on_open_ok(struct call *c)
+static int on_open_ok(struct proxy_call *c)
 {
     c->s->was_let_in = true;
     if (session_state(c->s) == SESSION_HANDSHAKE)
@@ -41,7 +41,7 @@ static int on_open_ok(struct call *c)
 }
 
 /* It stops, or somebody has closed the connection from there; else the client has done something wrong. */
-static int on_close(struct call *c)
+static int on_close(struct proxy_call *c)
 {
     enum { CONNECTION_FORCED = 320 };
     enum session_state state = session_state(c->s);
@@ -63,7 +63,7 @@ static void closed(struct chan *ch)
     chan_barrier_end(ch, ch->deaf ? lost : PROXY_ACK);
 }
 
-static int on_close_ok(struct call *c)
+static int on_close_ok(struct proxy_call *c)
 {
     struct session *s = c->s;
     for (unsigned i = 0; i < s->n_channels; i++)
@@ -80,14 +80,14 @@ static int on_close_ok(struct call *c)
 static void note_lost_work_queue(struct chan *ch)
 {
     for (unsigned i = 0; i < ch->n_awaited; i++) {
-        const struct awaited *a = &ch->awaited[ch->awaited_first + i];
+        const struct proxy_awaited *a = &ch->awaited[ch->awaited_first + i];
         if (a->reply != REPLY_SYNC && !a->is_passed &&
             (a->consumer != NULL ? a->consumer->ours : a->ours))
             QUEUE_COUNT(a->consumer != NULL ? a->consumer->queue : a->queue, work_queue_losses, 1);
     }
 }
 
-static int on_channel_close(struct call *c)
+static int on_channel_close(struct proxy_call *c)
 {
     uint16_t code = args_u16(&c->a);
     c->ch->deaf = true;
@@ -105,7 +105,7 @@ static int on_channel_close(struct call *c)
     return c->ch->has_unknown_tag ? chan_tell_unknown_tag(c->ch, &c->a) : FORWARD;
 }
 
-static int on_channel_close_ok(struct call *c)
+static int on_channel_close_ok(struct proxy_call *c)
 {
     if (c->ch->state != CHAN_LEAVING)
         return FORWARD;
@@ -114,7 +114,7 @@ static int on_channel_close_ok(struct call *c)
     return FORWARD;
 }
 
-static int on_flow_ok(struct call *c)
+static int on_flow_ok(struct proxy_call *c)
 {
     if (!barrier_flow_ok(&c->ch->barrier))
         return FORWARD;
@@ -124,10 +124,10 @@ static int on_flow_ok(struct call *c)
 
 /* ---- consumers ---- */
 
-static int on_consume_ok(struct call *c)
+static int on_consume_ok(struct proxy_call *c)
 {
     struct text tag = args_short(&c->a);
-    struct awaited a;
+    struct proxy_awaited a;
     if (c->a.cut || !chan_answered(c->ch, REPLY_CONSUME, &a))
         return FORWARD;
     if (a.consumer->trial.stage != TRIAL_NONE)
@@ -141,7 +141,7 @@ static int on_consume_ok(struct call *c)
 }
 
 /* Answers a basic.get from the service, now or in a moment. SWALLOW or ERR_NOMEM. */
-static int answer_get(struct chan *ch, const struct awaited *a)
+static int answer_get(struct chan *ch, const struct proxy_awaited *a)
 {
     int r = chan_get(ch, a->queue, a->no_ack);
     session_touch(ch->session);
@@ -150,7 +150,7 @@ static int answer_get(struct chan *ch, const struct awaited *a)
     return r < 0 ? r : SWALLOW;
 }
 
-static int answer_local(struct chan *ch, const struct awaited *a)
+static int answer_local(struct chan *ch, const struct proxy_awaited *a)
 {
     struct proxy_consumer *consumer = a->consumer;
     int r = 0;
@@ -165,10 +165,10 @@ static int answer_local(struct chan *ch, const struct awaited *a)
     return r < 0 ? r : SWALLOW;
 }
 
-static int on_cancel_ok(struct call *c)
+static int on_cancel_ok(struct proxy_call *c)
 {
     struct text tag = args_short(&c->a);
-    struct awaited a;
+    struct proxy_awaited a;
     if (local_is_sync(tag) && chan_answered(c->ch, REPLY_SYNC, &a))
         return answer_local(c->ch, &a);
     struct proxy_consumer *consumer = trial_find(c->ch, tag);
@@ -187,7 +187,7 @@ static int on_cancel_ok(struct call *c)
     return r;
 }
 
-static int on_qos_ok(struct call *c)
+static int on_qos_ok(struct proxy_call *c)
 {
     struct chan_move *m = &c->ch->move;
     if (m->n_own_qos > 0 && m->n_client_first == 0) {
@@ -200,7 +200,7 @@ static int on_qos_ok(struct call *c)
 }
 
 /* The queue is gone. What its client cancels at the same time is answered all the same. */
-static int on_cancel(struct call *c)
+static int on_cancel(struct proxy_call *c)
 {
     struct text tag = args_short(&c->a);
     struct proxy_consumer *consumer = trial_find(c->ch, tag);
@@ -223,7 +223,7 @@ static int on_cancel(struct call *c)
 /* ---- deliveries ---- */
 
 /* RabbitMQ's own delivery gets the client's next number. `intake` is NULL if it comes from another queue. */
-static int number(struct call *c, char *at, struct proxy_consumer *consumer,
+static int number(struct proxy_call *c, char *at, struct proxy_consumer *consumer,
                   struct proxy_queue *intake, bool no_ack)
 {
     struct chan *ch = c->ch;
@@ -247,7 +247,7 @@ static int number(struct call *c, char *at, struct proxy_consumer *consumer,
     return passed_begin(c, intake, consumer, no_ack);
 }
 
-static int on_deliver(struct call *c)
+static int on_deliver(struct proxy_call *c)
 {
     struct text tag = args_short(&c->a);
     char *at = args_take(&c->a, 8);
@@ -265,7 +265,7 @@ static int on_deliver(struct call *c)
 }
 
 /* RabbitMQ's job has overtaken those that wait in the service, and its count lacks them. `a` begins after the tag. */
-static void note_overtaking(struct chan *ch, struct proxy_queue *q, struct args a)
+static void note_overtaking(struct chan *ch, struct proxy_queue *q, struct proxy_args a)
 {
     uint64_t waiting = proxy_queue_waiting(q);
     args_u8(&a);
@@ -279,10 +279,10 @@ static void note_overtaking(struct chan *ch, struct proxy_queue *q, struct args 
     wire_put32(count, clamped(waiting));
 }
 
-static int on_get_ok(struct call *c)
+static int on_get_ok(struct proxy_call *c)
 {
     char *at = args_take(&c->a, 8);
-    struct awaited a;
+    struct proxy_awaited a;
     if (c->a.cut)
         return FORWARD;
     if (chan_end_asking(c->ch) < 0)
@@ -298,7 +298,7 @@ static int on_get_ok(struct call *c)
 }
 
 /* What it had sent between the client's recover and this is void too. */
-static int on_recover_ok(struct call *c)
+static int on_recover_ok(struct proxy_call *c)
 {
     chan_forget_upstream(c->ch);
     c->ch->recovering = false;
@@ -306,9 +306,9 @@ static int on_recover_ok(struct call *c)
     return FORWARD;
 }
 
-static int on_get_empty(struct call *c)
+static int on_get_empty(struct proxy_call *c)
 {
-    struct awaited a;
+    struct proxy_awaited a;
     if (chan_end_asking(c->ch) < 0)
         return ERR_NOMEM;
     if (!chan_answered(c->ch, REPLY_GET, &a) || !a.ours)

@@ -16,13 +16,13 @@ void workers_count_get(struct named_queue named)
     proxy_queue_touch(q);
 }
 
-void workers_get_begins(const struct awaited *a)
+void workers_get_begins(const struct proxy_awaited *a)
 {
     if (a->is_passed)
         a->queue->n_open_gets++;
 }
 
-void workers_get_ends(const struct awaited *a)
+void workers_get_ends(const struct proxy_awaited *a)
 {
     if (a->is_passed)
         a->queue->n_open_gets--;

@@ -12,8 +12,8 @@
 /* A client has sent basic.get for this queue. */
 void workers_count_get(struct named_queue named);
 /* A request begins and ceases to be awaited. Only a basic.get that is passed counts. */
-void workers_get_begins(const struct awaited *a);
-void workers_get_ends(const struct awaited *a);
+void workers_get_begins(const struct proxy_awaited *a);
+void workers_get_ends(const struct proxy_awaited *a);
 
 /* RabbitMQ has ended the consumer's subscription, if it had one. */
 void workers_unsubscribed(struct proxy_consumer *c);

@@ -58,7 +58,7 @@ static void expect_refusal(uint16_t channel, unsigned code, const char *words)
     UPSTREAM_GETS(FAKE_ACK);
     upstream_closes(channel, 406, "PRECONDITION_FAILED - unknown delivery tag");
     ck_assert(proxy_world_take(&talk, SIDE_CLIENT, &f));
-    struct args a = {f.payload, f.n, false};
+    struct proxy_args a = {f.payload, f.n, false};
     ck_assert_uint_eq(args_u32(&a), AMQP_CHANNEL_CLOSE_METHOD);
     ck_assert_uint_eq(args_u16(&a), code);
     ck_assert(text_equal(args_short(&a), text_of(words)));
@@ -210,7 +210,7 @@ START_TEST(a_declaration_counts_jobs_and_workers)
     put_method(&talk_bytes, 1, AMQP_QUEUE_DECLARE_OK_METHOD, "sll", "intake", 10U, 10U);
     talk_feed(SIDE_UPSTREAM);
     ck_assert(proxy_world_take(&talk, SIDE_CLIENT, &f));
-    struct args a = {f.payload + 4, f.n - 4, false};
+    struct proxy_args a = {f.payload + 4, f.n - 4, false};
     args_short(&a);
     ck_assert_uint_eq(args_u32(&a), 13);
     ck_assert_uint_eq(args_u32(&a), 3);
@@ -231,7 +231,7 @@ static uint32_t consumers_declared(struct subscriptions_count at_request, uint32
     put_method(&talk_bytes, 1, AMQP_QUEUE_DECLARE_OK_METHOD, "sll", "intake", 0U, all);
     talk_feed(SIDE_UPSTREAM);
     ck_assert(proxy_world_take(&talk, SIDE_CLIENT, &f));
-    struct args a = {f.payload + 4, f.n - 4, false};
+    struct proxy_args a = {f.payload + 4, f.n - 4, false};
     args_short(&a);
     args_u32(&a);
     return args_u32(&a);

@@ -147,7 +147,7 @@ static struct taker *taker_of(struct rabbit *r, struct text tag)
 }
 
 /* The client sets PREFETCH for each of its consumers. Only a trial has arguments. */
-static void rabbit_consume(struct rabbit *r, struct args *in)
+static void rabbit_consume(struct rabbit *r, struct proxy_args *in)
 {
     args_u16(in);
     args_short(in);
@@ -163,7 +163,7 @@ static void rabbit_consume(struct rabbit *r, struct args *in)
         put_method(&r->out, 1, AMQP_BASIC_CONSUME_OK_METHOD, "s", s->tag);
 }
 
-static void rabbit_cancel(struct rabbit *r, struct args *in)
+static void rabbit_cancel(struct rabbit *r, struct proxy_args *in)
 {
     char name[40];
     struct text tag = args_short(in);
@@ -175,7 +175,7 @@ static void rabbit_cancel(struct rabbit *r, struct args *in)
         put_method(&r->out, 1, AMQP_BASIC_CANCEL_OK_METHOD, "s", name);
 }
 
-static void rabbit_qos(struct rabbit *r, struct args *in)
+static void rabbit_qos(struct rabbit *r, struct proxy_args *in)
 {
     args_u32(in);
     unsigned count = args_u16(in);
@@ -216,7 +216,7 @@ static void rabbit_close(struct rabbit *r)
     put_method(&r->out, 1, AMQP_CHANNEL_CLOSE_OK_METHOD, "");
 }
 
-static void rabbit_get(struct all *a, struct args *in)
+static void rabbit_get(struct all *a, struct proxy_args *in)
 {
     struct rabbit *r = &a->rabbit;
     args_u16(in);
@@ -231,7 +231,7 @@ static void rabbit_get(struct all *a, struct args *in)
 static void rabbit_hears(struct all *a, struct frame *f)
 {
     struct rabbit *r = &a->rabbit;
-    struct args in = {f->payload, f->n, false};
+    struct proxy_args in = {f->payload, f->n, false};
     if (f->type != AMQP_FRAME_METHOD) { /* no other frame may come in a content */
         MUST(r->in_publish);
         r->in_publish = f->type == AMQP_FRAME_HEADER && wire_get64(f->payload + 4) > 0;
@@ -344,7 +344,7 @@ static void client_receives(struct all *a, struct text body)
 static void client_hears(struct all *a, struct frame *f)
 {
     struct client *c = &a->client;
-    struct args in = {f->payload, f->n, false};
+    struct proxy_args in = {f->payload, f->n, false};
     if (f->type != AMQP_FRAME_METHOD) {
         MUST(c->due.method);
         if (f->type == AMQP_FRAME_BODY)

@@ -17,7 +17,7 @@ static const char *told(enum side to)
     size_t n = 0;
     text[1] = '\0';
     while (proxy_world_take(&talk, to, &f)) {
-        struct args a = {f.payload, f.n, false};
+        struct proxy_args a = {f.payload, f.n, false};
         uint32_t method = args_u32(&a);
         ck_assert(method == AMQP_BASIC_QOS_METHOD || method == AMQP_BASIC_CONSUME_METHOD ||
                   method == AMQP_BASIC_CANCEL_METHOD || method == AMQP_BASIC_CANCEL_OK_METHOD);

@@ -332,7 +332,7 @@ static void worker_updates_its_secret(const char *version, bool hears_cancel)
     memcpy(start + 6, table, (size_t)n);
     begin(0);
     talk.session.hears_cancel = hears_cancel;
-    struct call call = {.s = &talk.session, .a = {start, 6 + (size_t)n, false}};
+    struct proxy_call call = {.s = &talk.session, .a = {start, 6 + (size_t)n, false}};
     ck_assert_int_eq(permission_on_start(&call), FORWARD);
     consume("c", 0);
     accept_trial();
