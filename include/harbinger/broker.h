@@ -318,7 +318,7 @@ HB_API int hb_broker_return(struct hb_broker *b, const struct hb_settlement *s, 
  * they have others before it. */
 HB_API int hb_broker_abandon(struct hb_broker *b, const struct hb_settlement *s, int64_t now);
 
-/* The lease starts anew at `now`; without a lease nothing happens. HB_BROKER_OK, UNKNOWN, FOREIGN or
+/* The lease starts again at `now`; without a lease nothing happens. HB_BROKER_OK, UNKNOWN, FOREIGN or
  * STALE (also when leases are not extendable). */
 HB_API int hb_broker_extend(struct hb_broker *b, const struct hb_settlement *s, int64_t now);
 

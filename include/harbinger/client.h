@@ -154,10 +154,10 @@ HB_API void hb_consumer_select_queue(struct hb_consumer *c, const char *vhost, c
 /*
  * Pulls, handles and settles until hb_consumer_stop, then HB_RPC_OK; or until an error that will
  * not pass. UNAVAILABLE and DEADLINE_EXCEEDED of a pull are waited out (200 ms each), and so is
- * PERMISSION_DENIED, for a server that has started anew does not know the consumer. A settlement is
+ * PERMISSION_DENIED, for a server that has restarted does not know the consumer. A settlement is
  * sent up to three times, 100 and 200 ms apart, after the first two, and then given up, as it is at
  * once after FAILED_PRECONDITION, NOT_FOUND and PERMISSION_DENIED: the lease is lost, or the server
- * has started anew. That is counted, and the message may be handled again. `error` may be NULL.
+ * has restarted. That is counted, and the message may be handled again. `error` may be NULL.
  *
  * Without credit, a settlement and the next pull leave together, and the next message does not wait
  * for the settlement's answer: it may be handled while the one before is not yet known to be
@@ -170,7 +170,7 @@ HB_API int hb_consumer_run(struct hb_consumer *c, struct hb_rpc_error *error);
  * cancelled, a running handler and its settlement are waited for. */
 HB_API void hb_consumer_stop(struct hb_consumer *c);
 
-/* Inside the handler: the lease of its message starts anew, where the broker allows it. *lease_ms
+/* Inside the handler: the lease of its message starts again, where the broker allows it. *lease_ms
  * (may be NULL) is how long it is. */
 HB_API int hb_consumer_extend(struct hb_consumer *c, int64_t *lease_ms, struct hb_rpc_error *error);
 

@@ -179,7 +179,7 @@ struct hb_prediction {
  *
  * Asking keeps a key alive: a key that is not stale counts as active now, even when the answer is a
  * fallback. It never creates a key. A stale key stays stale until its next duration or censored
- * mark, which starts it anew; its entry is reclaimed when room is needed, or by a later newcomer,
+ * mark, which resets it; its entry is reclaimed when room is needed, or by a later newcomer,
  * and from then on it is cold_key.
  */
 HB_API void hb_predictor_predict(struct hb_predictor *p, struct hb_key key, struct hb_key parent,

@@ -113,27 +113,27 @@ bool evidence_spills(const struct evidence *e)
 }
 
 /* The first lane stands for all of them, and exists if any does. */
-static bool probe_spill(const struct evidence *e, enum trial trial, struct probe *out)
+static bool probe_spill(const struct evidence *e, enum need need, struct probe *out)
 {
-    unsigned lane = trial > TRIAL_COUNT_SPILL ? trial - TRIAL_COUNT_SPILL : 0;
+    unsigned lane = need > NEED_COUNT_SPILL ? need - NEED_COUNT_SPILL : 0;
     char name[CONF_QUEUE_NAME_BYTES];
     conf_spill_queue_name(e->conf, lane, name);
-    if (trial == TRIAL_CREATE_SPILL)
+    if (need == NEED_CREATE_SPILL)
         return probe_if(evidence_spills(e) && e->conf->amqp.topology == CONF_TOPOLOGY_DECLARE,
                         PROBE_CONFIGURE_QUEUE, name, out);
-    if (trial == TRIAL_READ_SPILL)
+    if (need == NEED_READ_SPILL)
         return probe_if(evidence_spills(e), PROBE_READ_QUEUE, name, out);
     unsigned first = spill_first_of(lane);
     return probe_if(
         e->counts_spilled &&
-            (lane == first || e->probes[TRIAL_COUNT_SPILL + first].result == PROBE_GRANTED),
+            (lane == first || e->probes[NEED_COUNT_SPILL + first].result == PROBE_GRANTED),
         PROBE_COUNT, name, out);
 }
 
-bool evidence_probe_for(const struct evidence *e, enum trial trial, struct probe *out)
+bool evidence_probe_for(const struct evidence *e, enum need need, struct probe *out)
 {
-    if (trial >= TRIAL_CREATE_SPILL)
-        return probe_spill(e, trial, out);
+    if (need >= NEED_CREATE_SPILL)
+        return probe_spill(e, need, out);
     const struct conf *c = e->conf;
     struct queue_facts intake = intake_facts(e);
     bool republishes = c->backend == CONF_BACKEND_RABBITMQ;
@@ -141,39 +141,39 @@ bool evidence_probe_for(const struct evidence *e, enum trial trial, struct probe
         republishes && intake.has_dead_letters && evidence_awaits(e, TOPOLOGY_QUEUE, c->work.queue);
     char copies[300];
     (void)copies_exchange_name(c->intake.queue, copies, sizeof copies);
-    switch (trial) {
-    case TRIAL_READ_INTAKE: return probe_if(true, PROBE_READ_QUEUE, c->intake.queue, out);
-    case TRIAL_READ_REPORTS:
+    switch (need) {
+    case NEED_READ_INTAKE: return probe_if(true, PROBE_READ_QUEUE, c->intake.queue, out);
+    case NEED_READ_REPORTS:
         return probe_if(!can_wait(e, c->reports.queue), PROBE_READ_QUEUE, c->reports.queue, out);
-    case TRIAL_WRITE_DEFAULT: return probe_if(true, PROBE_WRITE_EXCHANGE, "", out);
-    case TRIAL_WRITE_WORK_EXCHANGE:
+    case NEED_WRITE_DEFAULT: return probe_if(true, PROBE_WRITE_EXCHANGE, "", out);
+    case NEED_WRITE_WORK_EXCHANGE:
         return probe_if(republishes && c->work.exchange[0] != '\0', PROBE_WRITE_EXCHANGE,
                         c->work.exchange, out);
-    case TRIAL_WRITE_COPIES:
+    case NEED_WRITE_COPIES:
         return probe_if((intake.type == TOPOLOGY_QUORUM || evidence_spills(e)) &&
                             intake.has_dead_letters && !intake.has_dead_letter_key,
                         PROBE_WRITE_EXCHANGE, copies, out);
-    case TRIAL_BIND_REPORTS:
+    case NEED_BIND_REPORTS:
         probe_if(true, PROBE_BIND, c->reports.queue, out);
         snprintf(out->exchange, sizeof out->exchange, "%s", c->reports.exchange);
         return c->amqp.topology == CONF_TOPOLOGY_DECLARE && !can_wait(e, c->reports.queue);
-    case TRIAL_CREATE_INTAKE: return probe_creation(e, c->intake.queue, out);
-    case TRIAL_CREATE_PARKED: return probe_creation(e, c->parked.queue, out);
-    case TRIAL_CREATE_WORK: return probe_creation(e, c->work.queue, out);
-    case TRIAL_CREATE_REPORTS: return probe_creation(e, c->reports.queue, out);
-    case TRIAL_CREATE_REPORTS_EXCHANGE:
+    case NEED_CREATE_INTAKE: return probe_creation(e, c->intake.queue, out);
+    case NEED_CREATE_PARKED: return probe_creation(e, c->parked.queue, out);
+    case NEED_CREATE_WORK: return probe_creation(e, c->work.queue, out);
+    case NEED_CREATE_REPORTS: return probe_creation(e, c->reports.queue, out);
+    case NEED_CREATE_REPORTS_EXCHANGE:
         return probe_if(evidence_awaits(e, TOPOLOGY_EXCHANGE, c->reports.exchange),
                         PROBE_CONFIGURE_EXCHANGE, c->reports.exchange, out);
-    case TRIAL_READ_NEW_WORK:
+    case NEED_READ_NEW_WORK:
         return probe_if(inherits_dead_letters, PROBE_READ_QUEUE, c->work.queue, out);
-    case TRIAL_WRITE_DEAD_LETTERS:
+    case NEED_WRITE_DEAD_LETTERS:
         return probe_if(inherits_dead_letters, PROBE_WRITE_EXCHANGE, intake.dead_letter_exchange,
                         out);
-    case TRIAL_COUNT_WORK:
-    case TRIAL_CREATE_SPILL:
-    case TRIAL_READ_SPILL:
-    case TRIAL_COUNT_SPILL:
-    case N_TRIALS: break;
+    case NEED_COUNT_WORK:
+    case NEED_CREATE_SPILL:
+    case NEED_READ_SPILL:
+    case NEED_COUNT_SPILL:
+    case N_NEEDS: break;
     }
     int work = evidence_index(e, TOPOLOGY_QUEUE, c->work.queue);
     bool may_exist = work >= 0 && (!e->has_topology || e->found[work].exists);

@@ -13,26 +13,26 @@
 #include "core/spill/lanes.h"
 #include "io/amqp/probe.h"
 
-/* The probes that a configuration can call for. */
-enum trial {
-    TRIAL_READ_INTAKE,
-    TRIAL_READ_REPORTS,
-    TRIAL_WRITE_DEFAULT,
-    TRIAL_WRITE_WORK_EXCHANGE,
-    TRIAL_WRITE_COPIES,
-    TRIAL_BIND_REPORTS,
-    TRIAL_CREATE_INTAKE,
-    TRIAL_CREATE_PARKED,
-    TRIAL_CREATE_WORK,
-    TRIAL_CREATE_REPORTS,
-    TRIAL_CREATE_REPORTS_EXCHANGE,
-    TRIAL_READ_NEW_WORK,
-    TRIAL_WRITE_DEAD_LETTERS,
-    TRIAL_COUNT_WORK,
-    TRIAL_CREATE_SPILL,
-    TRIAL_READ_SPILL,
-    TRIAL_COUNT_SPILL, /* one for each lane */
-    N_TRIALS = TRIAL_COUNT_SPILL + SPILL_QUEUES
+/* What a configuration can need from RabbitMQ. A probe tests each need. */
+enum need {
+    NEED_READ_INTAKE,
+    NEED_READ_REPORTS,
+    NEED_WRITE_DEFAULT,
+    NEED_WRITE_WORK_EXCHANGE,
+    NEED_WRITE_COPIES,
+    NEED_BIND_REPORTS,
+    NEED_CREATE_INTAKE,
+    NEED_CREATE_PARKED,
+    NEED_CREATE_WORK,
+    NEED_CREATE_REPORTS,
+    NEED_CREATE_REPORTS_EXCHANGE,
+    NEED_READ_NEW_WORK,
+    NEED_WRITE_DEAD_LETTERS,
+    NEED_COUNT_WORK,
+    NEED_CREATE_SPILL,
+    NEED_READ_SPILL,
+    NEED_COUNT_SPILL, /* one for each lane */
+    N_NEEDS = NEED_COUNT_SPILL + SPILL_QUEUES
 };
 
 enum { EVIDENCE_MAX_BEHIND = 100 }; /* queues behind work.exchange */
@@ -51,7 +51,7 @@ struct evidence {
     struct topology_found found[TOPOLOGY_OF_MAX];
     bool has_topology; /* `found` and the facts in `wanted` are filled in */
     char unmet[400];   /* why the exchange of config/route.h cannot be used; "" if it can */
-    struct probe probes[N_TRIALS];
+    struct probe probes[N_NEEDS];
 
     /* What the management API has answered. */
     json_t *answers;        /* by path: the body, or a string that says why there is none */
@@ -81,8 +81,8 @@ bool evidence_awaits(const struct evidence *e, enum topology_kind kind, const ch
 /* Whether the configuration spills jobs. */
 bool evidence_spills(const struct evidence *e);
 
-/* Writes the probe for a trial. Returns false if the evidence so far does not call for it. */
-bool evidence_probe_for(const struct evidence *e, enum trial trial, struct probe *out);
+/* Writes the probe for a need. Returns false if the evidence so far does not call for it. */
+bool evidence_probe_for(const struct evidence *e, enum need need, struct probe *out);
 
 /* Writes the next question for the management API, which borrows from the evidence. Returns false if none is
  * left. `own_queues` limits the questions to what a daemon needs before its topology check. */

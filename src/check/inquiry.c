@@ -71,11 +71,11 @@ static void on_probed(void *ctx)
     schedule(i);
 }
 
-/* Whether the management API can change which probe this trial needs. */
-static bool depends_on_policies(enum trial trial)
+/* Whether the management API can change which probe this need calls for. */
+static bool depends_on_policies(enum need need)
 {
-    return trial == TRIAL_WRITE_COPIES || trial == TRIAL_READ_NEW_WORK ||
-           trial == TRIAL_WRITE_DEAD_LETTERS;
+    return need == NEED_WRITE_COPIES || need == NEED_READ_NEW_WORK ||
+           need == NEED_WRITE_DEAD_LETTERS;
 }
 
 /* A probe that is repeated keeps its old result until the new one arrives. */
@@ -83,13 +83,13 @@ static void send_next_probe(struct inquiry *i)
 {
     const struct evidence *e = i->job.evidence;
     const char *readable = e->is_quiet ? e->conf->intake.queue : NULL;
-    for (enum trial trial = 0; trial < N_TRIALS && i->probe == NULL; trial++) {
-        struct probe next, *slot = &i->job.evidence->probes[trial];
-        if ((i->untried & UINT64_C(1) << trial) == 0 ||
-            (i->call != NULL && depends_on_policies(trial)))
+    for (enum need need = 0; need < N_NEEDS && i->probe == NULL; need++) {
+        struct probe next, *slot = &i->job.evidence->probes[need];
+        if ((i->untried & UINT64_C(1) << need) == 0 ||
+            (i->call != NULL && depends_on_policies(need)))
             continue;
-        i->untried &= ~(UINT64_C(1) << trial);
-        bool needed = evidence_probe_for(i->job.evidence, trial, &next);
+        i->untried &= ~(UINT64_C(1) << need);
+        bool needed = evidence_probe_for(i->job.evidence, need, &next);
         if (!needed || strcmp(slot->name, next.name) != 0 || slot->kind != next.kind)
             *slot = next;
         if (needed && probe_send(i->job.link, slot, readable, on_probed, i, &i->probe) < 0)
@@ -136,7 +136,7 @@ int inquiry_run(const struct inquiry_job *job, struct inquiry **out)
     struct inquiry *i = malloc(sizeof *i);
     if (i == NULL)
         return ERR_NOMEM;
-    *i = (struct inquiry){.job = *job, .untried = job->trials};
+    *i = (struct inquiry){.job = *job, .untried = job->needs};
     job->evidence->version = link_server_version(job->link);
     job->evidence->skips_statistics = job->skips_statistics;
     if (job->intake_only)

@@ -11,7 +11,7 @@
 
 struct inquiry;
 
-#define INQUIRY_ALL_TRIALS ((UINT64_C(1) << N_TRIALS) - 1)
+#define INQUIRY_ALL_NEEDS ((UINT64_C(1) << N_NEEDS) - 1)
 
 /* All of it is borrowed. Evidence that the job leaves out stays as it is. */
 struct inquiry_job {
@@ -19,7 +19,7 @@ struct inquiry_job {
     struct management *management; /* NULL without management.uri */
     struct evidence *evidence;
     bool topology;
-    uint64_t trials;       /* the bit 1 << trial for each probe to send */
+    uint64_t needs;        /* the bit 1 << need for each probe to send */
     bool own_queues;       /* as in evidence_next_question */
     bool intake_only;      /* keep the management API's other answers */
     bool skips_statistics; /* as in struct evidence */

@@ -107,10 +107,10 @@ static size_t count_foreign_consumers(const struct judged_queue *q)
 static void judge_workers(const struct judge *j, const struct judged_queue *intake,
                           const struct judged_queue *work)
 {
-    const struct probe *count = &j->evidence->probes[TRIAL_COUNT_WORK];
+    const struct probe *count = &j->evidence->probes[NEED_COUNT_WORK];
     bool republishes = j->conf->backend == CONF_BACKEND_RABBITMQ;
     struct probe needed;
-    if (evidence_probe_for(j->evidence, TRIAL_COUNT_WORK, &needed) &&
+    if (evidence_probe_for(j->evidence, NEED_COUNT_WORK, &needed) &&
         count->result == PROBE_UNANSWERED) {
         verdict_unseen(j->verdict, "whether the work queue has consumers",
                        "RabbitMQ has not counted them");
@@ -285,11 +285,11 @@ static void judge_object(const struct judge *j, size_t index, struct judged_queu
 }
 
 /* Why the daemon could not publish through its fanout exchange; "" if it could. */
-static const char *route_obstacle(const struct judge *j)
+static const char *route_problem(const struct judge *j)
 {
-    const char *obstacle = route_obstacle_in(j->conf), *unmet = j->evidence->unmet;
-    if (obstacle[0] != '\0')
-        return obstacle;
+    const char *problem = route_problem_in(j->conf), *unmet = j->evidence->unmet;
+    if (problem[0] != '\0')
+        return problem;
     bool will_be_created = j->conf->amqp.topology == CONF_TOPOLOGY_DECLARE &&
                            strstr(unmet, "' " TOPOLOGY_MISSING) != NULL;
     return will_be_created ? "" : unmet;
@@ -319,8 +319,8 @@ void judge(const struct evidence *e, struct verdict *out)
     judge_workers(&j, &queues[JUDGED_INTAKE], &queues[JUDGED_WORK]);
     judge_work_bindings(&j, &queues[JUDGED_WORK]);
     judge_spill(&j, &queues[JUDGED_INTAKE]);
-    if (route_is_wanted(c) && route_obstacle(&j)[0] != '\0')
-        judge_lost_keys(&j, &queues[JUDGED_WORK], route_obstacle(&j));
+    if (route_is_wanted(c) && route_problem(&j)[0] != '\0')
+        judge_lost_keys(&j, &queues[JUDGED_WORK], route_problem(&j));
     for (size_t i = 0; i < ARRAY_SIZE(queues); i++)
         settings_fini(&queues[i].settings);
 }

@@ -8,24 +8,24 @@
 #define NO_DEAD_LETTERS \
     "the work queue is created without the intake's dead-letter exchange, and drops rejected jobs"
 
-static const char *const effects[N_TRIALS] = {
-    [TRIAL_READ_INTAKE] = "harbingerd gets no jobs",
-    [TRIAL_READ_REPORTS] = "harbingerd learns nothing from workers' reports",
-    [TRIAL_WRITE_DEFAULT] =
+static const char *const effects[N_NEEDS] = {
+    [NEED_READ_INTAKE] = "harbingerd gets no jobs",
+    [NEED_READ_REPORTS] = "harbingerd learns nothing from workers' reports",
+    [NEED_WRITE_DEFAULT] =
         "harbingerd cannot park jobs, or publish any other job through this exchange",
-    [TRIAL_WRITE_WORK_EXCHANGE] = "harbingerd cannot forward jobs",
-    [TRIAL_WRITE_COPIES] =
+    [NEED_WRITE_WORK_EXCHANGE] = "harbingerd cannot forward jobs",
+    [NEED_WRITE_COPIES] =
         "a job that harbingerd has copied is dead-lettered without its routing key",
-    [TRIAL_BIND_REPORTS] = "harbingerd cannot bind it, and does not start",
-    [TRIAL_CREATE_INTAKE] = CANNOT_CREATE,
-    [TRIAL_CREATE_PARKED] = "harbingerd cannot create it when it has to park a job",
-    [TRIAL_CREATE_WORK] = CANNOT_CREATE,
-    [TRIAL_CREATE_REPORTS] = CANNOT_CREATE,
-    [TRIAL_CREATE_REPORTS_EXCHANGE] = CANNOT_CREATE,
-    [TRIAL_READ_NEW_WORK] = NO_DEAD_LETTERS,
-    [TRIAL_WRITE_DEAD_LETTERS] = NO_DEAD_LETTERS,
-    [TRIAL_CREATE_SPILL] = "harbingerd cannot create the spill queues, and does not spill",
-    [TRIAL_READ_SPILL] = "harbingerd cannot get spilled jobs back",
+    [NEED_BIND_REPORTS] = "harbingerd cannot bind it, and does not start",
+    [NEED_CREATE_INTAKE] = CANNOT_CREATE,
+    [NEED_CREATE_PARKED] = "harbingerd cannot create it when it has to park a job",
+    [NEED_CREATE_WORK] = CANNOT_CREATE,
+    [NEED_CREATE_REPORTS] = CANNOT_CREATE,
+    [NEED_CREATE_REPORTS_EXCHANGE] = CANNOT_CREATE,
+    [NEED_READ_NEW_WORK] = NO_DEAD_LETTERS,
+    [NEED_WRITE_DEAD_LETTERS] = NO_DEAD_LETTERS,
+    [NEED_CREATE_SPILL] = "harbingerd cannot create the spill queues, and does not spill",
+    [NEED_READ_SPILL] = "harbingerd cannot get spilled jobs back",
 };
 
 static const char *const permissions[] = {
@@ -36,9 +36,9 @@ static const char *const permissions[] = {
     [PROBE_CONFIGURE_EXCHANGE] = "configure permission",
 };
 
-static void judge_permission(const struct judge *j, enum trial trial, const struct probe *p)
+static void judge_permission(const struct judge *j, enum need need, const struct probe *p)
 {
-    enum probe_result result = j->evidence->probes[trial].result;
+    enum probe_result result = j->evidence->probes[need].result;
     bool is_exchange = p->kind == PROBE_WRITE_EXCHANGE || p->kind == PROBE_CONFIGURE_EXCHANGE;
     char where[300], what[400];
     snprintf(where, sizeof where, "%s '%s'", is_exchange ? "exchange" : "queue",
@@ -46,7 +46,7 @@ static void judge_permission(const struct judge *j, enum trial trial, const stru
     snprintf(what, sizeof what, "the permissions on %s", where);
     if (result == PROBE_DENIED)
         verdict_found(j->verdict, where, GRANT, "the user has no %s: %s", permissions[p->kind],
-                      effects[trial]);
+                      effects[need]);
     else if (result == PROBE_UNANSWERED)
         verdict_unseen(j->verdict, what, "RabbitMQ has not answered");
 }
@@ -54,7 +54,7 @@ static void judge_permission(const struct judge *j, enum trial trial, const stru
 void judge_permissions(const struct judge *j)
 {
     struct probe p;
-    for (enum trial trial = 0; trial < N_TRIALS; trial++)
-        if (evidence_probe_for(j->evidence, trial, &p) && p.kind != PROBE_COUNT)
-            judge_permission(j, trial, &p);
+    for (enum need need = 0; need < N_NEEDS; need++)
+        if (evidence_probe_for(j->evidence, need, &p) && p.kind != PROBE_COUNT)
+            judge_permission(j, need, &p);
 }

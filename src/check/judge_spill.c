@@ -8,8 +8,8 @@ static void judge_spilled_jobs(const struct judge *j, const struct judged_queue 
     uint64_t ready = 0;
     struct probe needed;
     for (unsigned lane = 0; lane < SPILL_QUEUES; lane++) {
-        const struct probe *count = &j->evidence->probes[TRIAL_COUNT_SPILL + lane];
-        if (!evidence_probe_for(j->evidence, TRIAL_COUNT_SPILL + lane, &needed))
+        const struct probe *count = &j->evidence->probes[NEED_COUNT_SPILL + lane];
+        if (!evidence_probe_for(j->evidence, NEED_COUNT_SPILL + lane, &needed))
             continue;
         if (count->result == PROBE_GRANTED)
             ready += count->n_ready;

@@ -91,7 +91,7 @@ bool consumer_lost_lease(int status)
            status == HB_RPC_PERMISSION_DENIED;
 }
 
-/* A server that starts anew knows no consumer any more: so each new connection registers. */
+/* A server that has restarted knows no consumer, so each new connection registers. */
 void consumer_forget(struct hb_consumer *c)
 {
     free(c->id);
@@ -194,7 +194,7 @@ int hb_consumer_run(struct hb_consumer *c, struct hb_rpc_error *error)
             status = c->options.credit > 0 ? work_run(c, e) : pull_run(c, e);
         if (status == HB_RPC_OK || (status == HB_RPC_CANCELLED && consumer_should_stop(c)))
             continue;
-        /* Behind a proxy the server can start anew while the connection stands. */
+        /* Behind a proxy the server can restart while the connection stands. */
         bool unknown = enrolled && status == HB_RPC_PERMISSION_DENIED;
         if (!unknown && !consumer_passes(status))
             return status;

@@ -44,7 +44,7 @@ bool consumer_passes(int status);
 
 /* Whether a settlement's status says that its attempt is over: the broker remembers it, or has
  * forgotten it by now, when the message is gone or another consumer's. A server that has started
- * anew says the same. */
+ * again says the same. */
 bool consumer_lost_lease(int status);
 
 /* Pulls until a stop (HB_RPC_OK, or CANCELLED when it waited), or until an error. */

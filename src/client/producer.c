@@ -68,7 +68,7 @@ static int no_memory(const char *method, struct hb_rpc_error *e)
     return HB_RPC_RESOURCE_EXHAUSTED;
 }
 
-/* A server that has started anew does not know the producer any more: so each new connection
+/* A server that has restarted does not know the producer, so each new connection
  * registers. */
 static void forget(struct hb_producer *p)
 {
@@ -182,7 +182,7 @@ static int not_open(struct hb_rpc_error *e)
     return HB_RPC_FAILED_PRECONDITION;
 }
 
-/* The stream is over: so is everything that it has not answered. Behind a proxy the server may have started anew while the
+/* The stream is over: so is everything that it has not answered. Behind a proxy the server may have restarted while the
  * connection stands: the next stream registers. */
 static int fail_stream(struct hb_producer *p, int status, struct hb_rpc_error *error)
 {

@@ -16,7 +16,7 @@ bool route_exchange(const struct conf *c, char out[ROUTE_NAME_BYTES])
     return out[0] != '\0';
 }
 
-const char *route_obstacle_in(const struct conf *c)
+const char *route_problem_in(const struct conf *c)
 {
     char name[ROUTE_NAME_BYTES];
     if (c->amqp.topology == CONF_TOPOLOGY_OFF)

@@ -54,7 +54,7 @@ bool route_is_wanted(const struct conf *c);
 bool route_exchange(const struct conf *c, char out[ROUTE_NAME_BYTES]);
 
 /* What in the configuration rules out the exchange although it is wanted; "" when nothing does. */
-const char *route_obstacle_in(const struct conf *c);
+const char *route_problem_in(const struct conf *c);
 
 /* The address for a job with this original key. `fanout` is the exchange's name, or "" while it cannot be
  * used. The result borrows from all three. */

@@ -14,7 +14,7 @@ bool parked_depth_ask(struct parked_depth *p, struct link *l, const char *queue,
     if (n_parked != p->n_parked)
         queue_depth_hurry(p->depth);
     p->n_parked = n_parked;
-    if (now - p->asked_at >= MONO_S && queue_depth_look(p->depth, now))
+    if (now - p->asked_at >= MONO_S && queue_depth_ask(p->depth, now))
         p->asked_at = now;
     bool is_known = queue_depth_value(p->depth, &value);
     *out = is_known ? value.waiting : 0;

@@ -266,11 +266,11 @@ static void update_advice(struct queue *q)
 
 void queue_tick(struct queue *q, mono_t now)
 {
-    checkup_tick(q, now); /* first, because after a late tick the steering counts the jobs anew */
+    checkup_tick(q, now); /* first, because after a late tick the steering counts the jobs again */
     if (q->sm.state == QUEUE_STARTING)
         survey_tick(&q->survey, false, now);
     if (q->intake != NULL) {
-        intake_look(q->intake);
+        intake_tick(q->intake);
         spill_tick(q->spill, q->window_bytes, now);
     }
     steering_review(q);

@@ -31,8 +31,8 @@
 /* A node that collects no statistics never shows policies, so the short pauses must end. */
 enum { MAX_SHORT_PAUSES = 3 };
 
-#define READ_INTAKE (UINT64_C(1) << TRIAL_READ_INTAKE)
-#define COUNT_WORK  (UINT64_C(1) << TRIAL_COUNT_WORK)
+#define READ_INTAKE (UINT64_C(1) << NEED_READ_INTAKE)
+#define COUNT_WORK  (UINT64_C(1) << NEED_COUNT_WORK)
 
 struct queue_check {
     struct queue_check_options options;
@@ -57,7 +57,7 @@ struct queue_check {
     struct inquiry *inquiry; /* under way, or NULL */
     mono_t asked_at;         /* when the latest one began */
     mono_t read_as_of;       /* the same, for the latest one that has ended */
-    uint64_t due_trials;     /* for the next inquiry, in addition to the usual ones */
+    uint64_t due_needs;      /* for the next inquiry, in addition to the usual ones */
     mono_t due_at;
     bool due_again; /* the inquiry under way began too early to count */
     unsigned n_short_pauses;
@@ -77,7 +77,7 @@ static const char *name_of(const struct queue_check *c)
 
 static bool may_not_read(const struct queue_check *c)
 {
-    return c->evidence.probes[TRIAL_READ_INTAKE].result == PROBE_DENIED;
+    return c->evidence.probes[NEED_READ_INTAKE].result == PROBE_DENIED;
 }
 
 static void stop(struct queue_check *c)
@@ -93,12 +93,12 @@ static bool holds_jobs(const struct queue_check *c)
 
 static void on_polled(void *ctx, bool lost);
 
-static bool start(struct queue_check *c, uint64_t trials, void (*done)(void *ctx, bool lost))
+static bool start(struct queue_check *c, uint64_t needs, void (*done)(void *ctx, bool lost))
 {
     struct inquiry_job job = {.link = c->options.link,
                               .management = c->options.management,
                               .evidence = &c->evidence,
-                              .trials = trials,
+                              .needs = needs,
                               .own_queues = c->preparing,
                               .intake_only = done == on_polled,
                               .skips_statistics =
@@ -305,10 +305,10 @@ static void on_prepare_answered(void *ctx, bool lost)
         finish_preparing(c);
 }
 
-static bool ask_before_topology(struct queue_check *c, uint64_t trials)
+static bool ask_before_topology(struct queue_check *c, uint64_t needs)
 {
     mono_t limit = may_create_heir(c->options.conf) ? PREPARE_HEIR_FOR : PREPARE_FOR;
-    return timer_in(c->prepare_timer, limit) && start(c, trials, on_prepare_answered);
+    return timer_in(c->prepare_timer, limit) && start(c, needs, on_prepare_answered);
 }
 
 /* The queues of a vhost take turns, so the API may be working through the questions of others. */
@@ -450,7 +450,7 @@ static void on_inquired(void *ctx, bool lost)
     mono_t pause = next_pause(c);
     if (!c->due_again) {
         c->due_at = clock_now() + pause;
-        c->due_trials = pause == USUAL_PAUSE ? COUNT_WORK : 0;
+        c->due_needs = pause == USUAL_PAUSE ? COUNT_WORK : 0;
     }
     c->management_is_slow = c->evidence.no_management.code == ERR_LOST;
     publish(c);
@@ -493,7 +493,7 @@ static void start_due(struct queue_check *c, mono_t now)
         return;
     if (now >= c->due_at) {
         c->due_again = false;
-        start(c, c->due_trials | (may_not_read(c) ? READ_INTAKE : 0), on_inquired);
+        start(c, c->due_needs | (may_not_read(c) ? READ_INTAKE : 0), on_inquired);
     } else if (is_poll_due(c, now)) {
         start(c, 0, on_polled);
     }
@@ -519,17 +519,17 @@ void queue_check_tick(struct queue_check *c, bool has_jobs, mono_t now)
     tell_changes(c); /* a reload may have changed intake.ignore_rules */
 }
 
-static void repeat(struct queue_check *c, uint64_t trials)
+static void repeat(struct queue_check *c, uint64_t needs)
 {
     c->due_again = true;
-    c->due_trials = trials;
+    c->due_needs = needs;
     c->due_at = 0;
     c->n_short_pauses = 0;
 }
 
 void queue_check_again(struct queue_check *c)
 {
-    repeat(c, INQUIRY_ALL_TRIALS);
+    repeat(c, INQUIRY_ALL_NEEDS);
 }
 
 /* ---- after a topology check ---- */
@@ -562,10 +562,10 @@ void queue_check_take_topology(struct queue_check *c, const struct topology_repo
     c->situation = situation_of(c);
     if (c->situation == before)
         return;
-    bool is_answered = c->evidence.probes[TRIAL_READ_INTAKE].result != PROBE_UNANSWERED;
+    bool is_answered = c->evidence.probes[NEED_READ_INTAKE].result != PROBE_UNANSWERED;
     uint64_t done = before == 0 ? COUNT_WORK | (is_answered ? READ_INTAKE : 0) : 0;
     stop(c);
-    repeat(c, INQUIRY_ALL_TRIALS & ~done);
+    repeat(c, INQUIRY_ALL_NEEDS & ~done);
     start_due(c, clock_now());
 }
 
@@ -667,7 +667,7 @@ const struct verdict *queue_check_verdict(const struct queue_check *c)
     return c->has_verdict ? &c->verdict : NULL;
 }
 
-const char *queue_check_obstacle(const struct queue_check *c)
+const char *queue_check_problem(const struct queue_check *c)
 {
     return may_not_read(c) ? "the user has no read permission on the intake queue" : "";
 }

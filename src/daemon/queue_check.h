@@ -84,6 +84,6 @@ const struct verdict *queue_check_verdict(const struct queue_check *c);
  * 5 s, however many queues there are. */
 bool queue_check_ready_count(const struct queue_check *c, uint64_t *out);
 /* Why the queue cannot be ready, or "". */
-const char *queue_check_obstacle(const struct queue_check *c);
+const char *queue_check_problem(const struct queue_check *c);
 
 #endif

@@ -89,8 +89,8 @@ const char *queue_not_ready(const struct queue *q)
     struct backend_stats s;
     if (q->sm.state != QUEUE_RUNNING)
         return why_not_running(q);
-    if (queue_check_obstacle(q->check)[0] != '\0')
-        return queue_check_obstacle(q->check);
+    if (queue_check_problem(q->check)[0] != '\0')
+        return queue_check_problem(q->check);
     if (q->was_missing)
         return MISSING;
     if (q->steering.hold.decision.is_out_of_reach)

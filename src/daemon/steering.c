@@ -86,13 +86,13 @@ static uint64_t ready_for_own_workers(const struct headcount *c, const struct ho
 #define UNCOUNTED_FOR (60 * MONO_S)
 
 /* `auto` lends its slots before a count that is too low costs throughput. A fixed number does not, so it waits until no
- * slot is on trial. */
+ * slot is unproven. */
 static uint32_t slots_for_reserve(const struct job_source *source, int wanted)
 {
     struct proxy_slots slots = job_source_slots(source);
-    if (slots.is_partial || (slots.trial > 0 && wanted != CONF_RESERVE_AUTO))
+    if (slots.is_partial || (slots.unproven > 0 && wanted != CONF_RESERVE_AUTO))
         return 0;
-    return slots.known + slots.trial;
+    return slots.known + slots.unproven;
 }
 
 /* Slots are kept only if this daemon serves all of the queue's workers and can count them. */
@@ -135,7 +135,7 @@ static void step(struct queue *q)
         }
         queue_review_reports(q, now);
         if (d->asks)
-            (void)queue_depth_look(s->depth, now); /* core/hold notices that no answer comes */
+            (void)queue_depth_ask(s->depth, now); /* core/hold notices that no answer comes */
         if (in.facts.answer.is_new && d->passes)
             meter_counted(&q->meter, ready_for_own_workers(&s->hold.count, &in.facts), now);
         if (d->renews_before != 0)
@@ -182,7 +182,7 @@ static void size_for_forwarding(struct queue *q)
     q->backlog.in_intake =
         leaves_jobs && queue_depth_value(q->steering.depth, &depth) ? depth.waiting : 0;
     if (leaves_jobs && !q->steering.has_new_answer)
-        (void)queue_depth_look(q->steering.depth, clock_now());
+        (void)queue_depth_ask(q->steering.depth, clock_now());
     q->steering.has_new_answer = false;
 }
 

@@ -81,7 +81,7 @@ static struct hold_intake gather_intake(struct queue *q, const struct backend_st
     uint64_t in_backend = without(backend->broker.deliveries, s->in_hand + spill->in_hand);
     if (view.subscriptions.least > 0)
         q->losses.forbidden = false;
-    out.is_refused = q->losses.forbidden || queue_check_obstacle(q->check)[0] != '\0';
+    out.is_refused = q->losses.forbidden || queue_check_problem(q->check)[0] != '\0';
     out.least_subscribed = view.subscriptions.least;
     out.most_subscribed = view.subscriptions.most;
     out.counted = intake_counted_consumers(q->intake);

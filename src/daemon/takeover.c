@@ -197,11 +197,11 @@ static const char *why_not_spawn(const struct takeover *t)
 void takeover_spawn(struct takeover *t)
 {
     const struct takeover_plan *plan = t->options.plan;
-    const char *obstacle = why_not_spawn(t);
+    const char *problem = why_not_spawn(t);
     struct err err = {0};
     int pair[2];
-    if (obstacle != NULL || socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) < 0) {
-        fail(t, obstacle != NULL ? obstacle : strerror(errno));
+    if (problem != NULL || socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) < 0) {
+        fail(t, problem != NULL ? problem : strerror(errno));
         return;
     }
     char **environment = environment_for_successor();

@@ -95,7 +95,7 @@ void steering_start_intake(struct world *w, struct replica *r)
 void steering_tick(struct replica *r)
 {
     if (r->intake != NULL)
-        intake_look(r->intake);
+        intake_tick(r->intake);
 }
 
 bool steering_is_done(const struct replica *r)
@@ -225,7 +225,7 @@ static void carry_out(struct world *w, struct replica *r, const struct hold_fact
 {
     const struct hold_decision *d = &r->decision;
     if (d->asks)
-        (void)queue_depth_look(r->depth, w->now);
+        (void)queue_depth_ask(r->depth, w->now);
     if (d->renews_before != 0)
         intake_renew_waiting(r->intake, d->renews_before);
     if (d->drops_channels)

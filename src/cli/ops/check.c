@@ -119,7 +119,7 @@ static void hold_report_add(struct hold_report *h, struct rabbit *r)
 static void propose_events(struct rabbit *r, const struct evidence *e, json_t *warnings)
 {
     const struct conf *c = r->conf;
-    if (c->celery.enable_events || e->probes[TRIAL_COUNT_WORK].n_consumers > 0)
+    if (c->celery.enable_events || e->probes[NEED_COUNT_WORK].n_consumers > 0)
         return;
     json_t *warning = json_pack(
         "{s:o, s:s, s:s}", "where", json_sprintf("vhost '%s'", c->vhost), "what",
@@ -154,7 +154,7 @@ static bool check(const struct conf *c, struct verdict *v, struct hold_report *h
     struct evidence e;
     evidence_init(&e, c);
     e.counts_spilled = true;
-    struct inquiry_job job = {.evidence = &e, .topology = true, .trials = INQUIRY_ALL_TRIALS};
+    struct inquiry_job job = {.evidence = &e, .topology = true, .needs = INQUIRY_ALL_NEEDS};
     bool is_collected =
         rabbit_open(&r, c) == 0 && ask_evidence(&r, job, ANSWER_FOR) == ASK_ANSWERED;
     if (is_collected)

@@ -1,5 +1,5 @@
 /*
- * A terminal that is drawn anew again and again, with plain ANSI sequences: an alternate screen without a cursor, and
+ * A terminal that is redrawn again and again, with plain ANSI sequences: an alternate screen without a cursor, and
  * keys that are read as they are pressed. Where standard output is no terminal, the same lines simply follow each other.
  */
 #ifndef HARBINGER_CLI_OPS_SCREEN_H

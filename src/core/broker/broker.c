@@ -218,9 +218,9 @@ bool broker_make_ranks(struct hb_broker *b)
     return b->has_ranks;
 }
 
-void broker_estimate_anew(struct hb_broker *b)
+void broker_estimate_again(struct hb_broker *b)
 {
-    policy_estimate_anew(b->policy);
+    policy_estimate_again(b->policy);
 }
 
 uint64_t broker_skip_id(struct hb_broker *b)

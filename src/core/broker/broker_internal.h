@@ -166,7 +166,7 @@ struct policy_msg *reserving_next(struct hb_broker *b);
 /* Call it before a message comes to wait, which must not be charged for earlier idle time. */
 void reserving_count_idle_time(struct hb_broker *b);
 /* A slot has become free, so consumers that were refused a job should pull again. */
-void reserving_look_again(struct hb_broker *b);
+void reserving_review(struct hb_broker *b);
 /* Returns when it must be called next. */
 mono_t reserving_tick(struct hb_broker *b);
 

@@ -179,7 +179,7 @@ static struct hb_message *find_letter(struct hb_broker *b, uint64_t id)
     return NULL;
 }
 
-/* Its own time to live starts anew; one that was for ever stays so. */
+/* Its own time to live starts again; one that was for ever stays so. */
 static mono_t new_expiry(const struct hb_broker *b, const struct hb_message *m)
 {
     if (record_expires_at(m) == MONO_NEVER)

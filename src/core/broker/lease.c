@@ -16,7 +16,7 @@ struct hb_message *broker_end_attempt(struct hb_broker *b, struct attempt *a,
     broker_unkeep(b, m);
     if (m->policy.tenant != 0)
         fairness_count_running(b, m, false);
-    reserving_look_again(b);
+    reserving_review(b);
     return m;
 }
 

@@ -88,7 +88,7 @@ struct broker_reserve {
 struct broker_reserve broker_reserve(const struct hb_broker *b, int64_t now);
 
 /* Reorders the waiting messages after the predictor has learned from jobs that ran elsewhere. */
-void broker_estimate_anew(struct hb_broker *b);
+void broker_estimate_again(struct hb_broker *b);
 
 /* A message as an inventory sees it. Its key is valid until the broker is changed. */
 struct broker_job {

@@ -67,7 +67,7 @@ void reserving_count_idle_time(struct hb_broker *b)
     w->counted_until = b->now;
 }
 
-void reserving_look_again(struct hb_broker *b)
+void reserving_review(struct hb_broker *b)
 {
     if (!b->withholding.is_on)
         return;
@@ -94,8 +94,8 @@ mono_t reserving_tick(struct hb_broker *b)
         return MONO_NEVER;
     reserving_count_idle_time(b);
     if (has_servable(b) && admits_only_short(b, &b->withholding.n_idle))
-        return reserve_next_look(&b->reserve, b->now);
-    reserving_look_again(b);
+        return reserve_next_review(&b->reserve, b->now);
+    reserving_review(b);
     return MONO_NEVER;
 }
 
@@ -105,7 +105,7 @@ void broker_set_reserve(struct hb_broker *b, int wanted, uint32_t slots)
         return;
     reserve_set(&b->reserve, wanted, b->options.workload);
     b->slots = slots;
-    reserving_look_again(b);
+    reserving_review(b);
     broker_leave(b);
 }
 

@@ -68,7 +68,7 @@ static void end_run(struct hb_broker *b, struct attempt *run)
     inflight_remove(&b->acked, run);
     if (b->acked.n == 0)
         b->wait_in_worker_ms = 0;
-    reserving_look_again(b);
+    reserving_review(b);
     policy_done(b->policy, &m->policy, -1, b->now);
     fairness_count_running(b, m, false);
     fairness_leave(b, m);

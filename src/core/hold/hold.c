@@ -7,7 +7,7 @@
 
 /* For an answer that usually takes a round trip: a consumer's start, or a subscription's end. */
 #define AWAIT_FOR  (2 * MONO_S)
-#define LOOK_AGAIN (20 * MONO_MS)
+#define STEP_AGAIN (20 * MONO_MS)
 
 /* Jobs that cannot go to RabbitMQ tend to come one after another. */
 #define PINNED_FOR (10 * MONO_S)
@@ -308,7 +308,7 @@ static mono_t pause_between_questions(const struct step *s, const struct hold_de
         contact_needs_proof(s))
         return 0;
     if (is_anchored)
-        return LOOK_AGAIN;
+        return STEP_AGAIN;
     if (contact_is_watched(s) || (c->excess_since != 0 && c->foreign == 0) ||
         (d->state == HOLD_JOINING && c->as_of < needed_since) ||
         (h->was_watched && s->o->is_shadow))
@@ -426,7 +426,7 @@ const struct hold_decision *hold_step(struct hold *h, const struct hold_options 
     if (d.limit != h->decision.limit || d.state != h->decision.state)
         h->changed_at = now;
     if (d.state == HOLD_LEAVING)
-        d.next = now + (was_within(&s, h->changed_at, AWAIT_FOR) ? LOOK_AGAIN : ASK_OFTEN);
+        d.next = now + (was_within(&s, h->changed_at, AWAIT_FOR) ? STEP_AGAIN : ASK_OFTEN);
     ask(&s, &d);
     contact_decide(&s, &d);
     h->stepped_at = now;

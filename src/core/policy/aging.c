@@ -32,7 +32,7 @@ static void pausing_pass(struct aging *a, const struct levels *l, const struct p
     a->next_from = 0;
 }
 
-/* A promoted message is placed anew, later than the cut: it is not met again in the level above. */
+/* A promoted message is placed again, later than the cut: it is not met again in the level above. */
 static void plain_pass(struct aging *a, const struct levels *l, const struct promoter *p)
 {
     unsigned left = a->slice;

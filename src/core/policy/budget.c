@@ -36,7 +36,7 @@ static struct policy_msg *message_at(struct list *node)
 }
 
 /* The link is the first member; LIST_ENTRY would cast the const away. */
-static const struct policy_msg *look_at(const struct list *node)
+static const struct policy_msg *const_msg_of(const struct list *node)
 {
     return (const void *)((const struct policy_account *)(const void *)node + 1);
 }
@@ -100,7 +100,7 @@ static bool is_later(const struct budget *b, const struct policy_msg *m)
 
 static mono_t arrival_of(const struct list *node)
 {
-    return look_at(node)->arrived_at;
+    return const_msg_of(node)->arrived_at;
 }
 
 /* `work` arrived between `from` and `to`. Takes the part that came after `at` out of it. */
@@ -304,7 +304,7 @@ const char *budget_check(const struct budget *b)
     uint64_t later = 0;
     size_t in_hand = 0;
     for (const struct list *node = b->arrivals.next; node != &b->arrivals; node = node->next) {
-        const struct policy_msg *m = look_at(node);
+        const struct policy_msg *m = const_msg_of(node);
         if (before != NULL && !policy_came_before(before, m))
             return "the messages are not in the order of their arrival";
         before = m;

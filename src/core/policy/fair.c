@@ -16,7 +16,7 @@
 #include <string.h>
 
 /* The reserve's search for a short message looks at this many tenants. */
-enum { SHORT_LOOKS = 64 };
+enum { SHORT_CANDIDATES = 64 };
 
 struct fair_share {
     struct heap_node node; /* in `ready` while it can serve */
@@ -204,10 +204,10 @@ static struct policy_msg *fair_next(struct policy *p, mono_t now)
 static struct policy_msg *fair_next_short(struct policy *p, unsigned short_classes, mono_t now)
 {
     struct fair *f = fair_of(p);
-    struct fair_share *asked[SHORT_LOOKS];
+    struct fair_share *asked[SHORT_CANDIDATES];
     struct policy_msg *m = NULL;
     size_t n = 0;
-    for (; m == NULL && n < SHORT_LOOKS && first_share(f) != NULL; n++) {
+    for (; m == NULL && n < SHORT_CANDIDATES && first_share(f) != NULL; n++) {
         asked[n] = first_share(f);
         step_out(f, asked[n]);
         m = policy_next_short(asked[n]->policy, short_classes, now);
@@ -318,10 +318,10 @@ static mono_t fair_tick(struct policy *p, mono_t now)
     return next;
 }
 
-static void fair_estimate_anew(struct policy *p)
+static void fair_estimate_again(struct policy *p)
 {
     FOR_EACH_SHARE(s, fair_of(p))
-    policy_estimate_anew(s->policy);
+    policy_estimate_again(s->policy);
 }
 
 static void fair_level_stats(const struct policy *p, unsigned level, struct policy_level_stats *out)
@@ -388,7 +388,7 @@ static const struct policy_ops fair_ops = {
     .any = fair_any,
     .done = fair_done,
     .drop = fair_drop,
-    .estimate_anew = fair_estimate_anew,
+    .estimate_again = fair_estimate_again,
     .level_stats = fair_level_stats,
     .budget = fair_budget,
     .check = fair_check,

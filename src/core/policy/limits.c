@@ -342,9 +342,9 @@ static void limits_idled(struct policy *p, double ms)
     policy_idled(inner_of(p), ms);
 }
 
-static void limits_estimate_anew(struct policy *p)
+static void limits_estimate_again(struct policy *p)
 {
-    policy_estimate_anew(inner_of(p));
+    policy_estimate_again(inner_of(p));
 }
 
 static void limits_level_stats(const struct policy *p, unsigned level,
@@ -498,7 +498,7 @@ static const struct policy_ops limits_ops = {
     .done = limits_done,
     .drop = limits_drop,
     .tick = limits_tick,
-    .estimate_anew = limits_estimate_anew,
+    .estimate_again = limits_estimate_again,
     .level_stats = limits_level_stats,
     .budget = limits_budget,
     .check = limits_check,

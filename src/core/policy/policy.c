@@ -145,10 +145,10 @@ mono_t policy_tick(struct policy *p, mono_t now)
     return p->ops->tick != NULL ? p->ops->tick(p, now) : MONO_NEVER;
 }
 
-void policy_estimate_anew(struct policy *p)
+void policy_estimate_again(struct policy *p)
 {
-    if (p->ops->estimate_anew != NULL)
-        p->ops->estimate_anew(p);
+    if (p->ops->estimate_again != NULL)
+        p->ops->estimate_again(p);
 }
 
 void policy_level_stats(const struct policy *p, unsigned level, struct policy_level_stats *out)

@@ -130,7 +130,7 @@ void policy_put_back(struct policy *p, struct policy_msg *m);
 void policy_keep(struct policy *p, struct policy_msg *m, bool is_kept);
 
 /* Asks for the estimates of all keys that are here again. Only the order by keys does anything. */
-void policy_estimate_anew(struct policy *p);
+void policy_estimate_again(struct policy *p);
 
 /* A failed attempt comes back. Where it goes is the policy's rule: the tail of its original level, or
  * where its arrival puts it. */

@@ -32,7 +32,8 @@ struct policy_ops {
     void (*drop)(struct policy *p, struct policy_msg *m,
                  mono_t now);                     /* NULL: as `done`, without a duration */
     mono_t (*tick)(struct policy *p, mono_t now); /* NULL: nothing is ever due */
-    void (*estimate_anew)(struct policy *p); /* NULL: a message keeps the estimate of its arrival */
+    void (*estimate_again)(
+        struct policy *p); /* NULL: a message keeps the estimate of its arrival */
     void (*level_stats)(const struct policy *p, unsigned level,
                         struct policy_level_stats *out); /* NULL: has no levels */
     bool (*budget)(const struct policy *p, mono_t now,

@@ -182,12 +182,12 @@ static void ranks_level_stats(const struct policy *p, unsigned level,
             policy_add_level_stats(r->of[rank], level, out);
 }
 
-static void ranks_estimate_anew(struct policy *p)
+static void ranks_estimate_again(struct policy *p)
 {
     const struct ranks *r = ranks_of(p);
     for (unsigned rank = 0; rank < r->n_ranks; rank++)
         if (r->of[rank] != NULL)
-            policy_estimate_anew(r->of[rank]);
+            policy_estimate_again(r->of[rank]);
 }
 
 /* The budget is that of the highest rank that waits, but the waiting work is that of all ranks. */
@@ -244,7 +244,7 @@ static const struct policy_ops ranks_ops = {
     .done = ranks_done,
     .drop = ranks_drop,
     .tick = ranks_tick,
-    .estimate_anew = ranks_estimate_anew,
+    .estimate_again = ranks_estimate_again,
     .level_stats = ranks_level_stats,
     .budget = ranks_budget,
     .check = ranks_check,

@@ -152,7 +152,7 @@ struct reserve_decision reserve_decide(const struct reserve *r, uint32_t slots,
     return (struct reserve_decision){RESERVE_KEPT, wanted < slots ? wanted : slots - 1};
 }
 
-mono_t reserve_next_look(const struct reserve *r, mono_t now)
+mono_t reserve_next_review(const struct reserve *r, mono_t now)
 {
     return r->wanted == RESERVE_AUTO ? mono_add(now, mono_max(reserve_short_limit(r), MONO_MS))
                                      : MONO_NEVER;

@@ -79,6 +79,6 @@ struct reserve_decision reserve_decide(const struct reserve *r, uint32_t slots,
                                        const struct policy_budget *budget, mono_t now);
 
 /* The reserve may be lent without any event. Returns when a job that waits for it should be looked at again. */
-mono_t reserve_next_look(const struct reserve *r, mono_t now);
+mono_t reserve_next_review(const struct reserve *r, mono_t now);
 
 #endif

@@ -13,7 +13,7 @@
 
 /* A pull looks at so many keys that turn out to be slower than they were, and then takes the next: it has
  * a bound, and the next pull goes on. */
-enum { LOOKS = 8 };
+enum { MOST_RECHECKS = 8 };
 
 /* The guess for a key with no job in hand is taken at face value once so many untried keys have been tried. */
 enum { WARY_FOR_KEYS = 256 };
@@ -111,7 +111,7 @@ static void reconsider(struct by_keys *s, struct group *g, mono_t now)
     queue(s, g, now);
 }
 
-static void estimate_anew(const struct by_keys *s, struct group *g)
+static void estimate_again(const struct by_keys *s, struct group *g)
 {
     const struct policy_sept_options *o = &s->sept.o;
     g->estimated_at = s->n_ended;
@@ -161,7 +161,7 @@ static struct group *first_group(const struct by_keys *s)
 static bool has_slowed(struct by_keys *s, struct group *g, mono_t now)
 {
     if (!g->is_learned && g->estimated_at != s->n_ended) {
-        estimate_anew(s, g);
+        estimate_again(s, g);
         count_work(s, g);
     }
     return class_of(s, g, now) > g->class;
@@ -170,7 +170,7 @@ static bool has_slowed(struct by_keys *s, struct group *g, mono_t now)
 static struct policy_msg *best(struct by_keys *s, mono_t now)
 {
     struct group *g = first_group(s);
-    for (int looks = 0; looks < LOOKS && has_slowed(s, g, now); looks++) {
+    for (int rechecks = 0; rechecks < MOST_RECHECKS && has_slowed(s, g, now); rechecks++) {
         unqueue(s, g);
         queue(s, g, now);
         g = first_group(s);
@@ -179,14 +179,14 @@ static struct policy_msg *best(struct by_keys *s, mono_t now)
 }
 
 /* An untried key is not short, whatever its class. So many keys at the top of a class are searched for another one. */
-enum { SHORT_LOOKS = 64 };
+enum { SHORT_CANDIDATES = 64 };
 
 static struct group *first_short_group(const struct by_keys *s, unsigned short_classes)
 {
     const struct key_entry *first = NULL;
     for (unsigned class = 0; class < short_classes && first == NULL; class ++) {
         const struct key_heap *h = &s->by_class[class];
-        for (size_t i = 0; i < h->n && i < SHORT_LOOKS && first != h->entries; i++) {
+        for (size_t i = 0; i < h->n && i < SHORT_CANDIDATES && first != h->entries; i++) {
             const struct key_entry *e = &h->entries[i];
             if (!e->group->is_untried && (first == NULL || key_entry_before(e, first)))
                 first = e;
@@ -265,7 +265,8 @@ static struct policy_msg *by_keys_next_short(struct policy *p, unsigned short_cl
 {
     struct by_keys *s = by_keys_of(p);
     struct group *g = first_short_group(s, short_classes);
-    for (int looks = 0; g != NULL && looks < LOOKS && has_slowed(s, g, now); looks++) {
+    for (int rechecks = 0; g != NULL && rechecks < MOST_RECHECKS && has_slowed(s, g, now);
+         rechecks++) {
         unqueue(s, g);
         queue(s, g, now);
         g = first_short_group(s, short_classes);
@@ -315,7 +316,7 @@ static void by_keys_requeue(struct policy *p, struct policy_msg *m, mono_t now)
     struct by_keys *s = by_keys_of(p);
     sept_failed(&s->sept, m, now);
     s->n_ended++;
-    estimate_anew(s, group_of(m));
+    estimate_again(s, group_of(m));
     come_back(s, m);
 }
 
@@ -362,7 +363,7 @@ static void leave(struct by_keys *s, struct policy_msg *m, double duration_ms)
     group_ended(g, m, duration_ms);
     if (groups_leave(&s->groups, g))
         return;
-    estimate_anew(s, g);
+    estimate_again(s, g);
     reconsider(s, g, s->sept.now);
 }
 
@@ -380,12 +381,12 @@ static void by_keys_drop(struct policy *p, struct policy_msg *m, mono_t now)
     leave(s, m, -1);
 }
 
-static void by_keys_estimate_anew(struct policy *p)
+static void by_keys_estimate_again(struct policy *p)
 {
     struct by_keys *s = by_keys_of(p);
     for (size_t i = 0; s->groups.n > 0 && i < (size_t)1 << s->groups.bits; i++) {
         for (struct group *g = s->groups.buckets[i]; g != NULL; g = g->next) {
-            estimate_anew(s, g);
+            estimate_again(s, g);
             reconsider(s, g, s->sept.now);
         }
     }
@@ -476,7 +477,7 @@ static const struct policy_ops by_keys_ops = {
     .any = sept_any,
     .done = by_keys_done,
     .drop = by_keys_drop,
-    .estimate_anew = by_keys_estimate_anew,
+    .estimate_again = by_keys_estimate_again,
     .level_stats = sept_level_stats,
     .budget = by_keys_budget,
     .check = by_keys_check,

@@ -26,7 +26,7 @@ struct accounting {
 
 void accounting_init(struct accounting *a, double work_ratio);
 
-/* A message with this estimate came. True when the cap was looked at anew, and levels should be. */
+/* A message with this estimate came. True when the cap was reviewed, and the levels should be too. */
 bool accounting_arrived(struct accounting *a, double estimate_ms);
 
 /* Moves an ended message from the class of the estimate that it arrived with (negative: none) to that of `estimate_ms`. If

@@ -163,7 +163,7 @@ static int by_work(const void *a, const void *b)
     return x->place < y->place ? -1 : 1;
 }
 
-static size_t look_at_work(const struct hb_predictor *p, struct busy *out, size_t n)
+static size_t collect_work(const struct hb_predictor *p, struct busy *out, size_t n)
 {
     uint32_t s = keytable_newest(p->table);
     size_t at = 0;
@@ -184,7 +184,7 @@ bool hb_predictor_busiest_keys(const struct hb_predictor *p, int64_t now, size_t
     struct busy *all = calloc(n + 1, sizeof *all);
     if (all == NULL)
         return false;
-    n = look_at_work(p, all, n);
+    n = collect_work(p, all, n);
     qsort(all, n, sizeof *all, by_work);
     for (size_t i = 0; i < n && i < limit; i++) {
         struct hb_key_info info;

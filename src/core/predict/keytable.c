@@ -7,7 +7,7 @@
 enum { CHUNK_BITS = 8, CHUNK_SLOTS = 1 << CHUNK_BITS, LINE = 64 };
 
 /* Open addressing with linear probing, at most half full. A cell is a slot and, above it, the high
- * bits of the hash, so that few misses need a look at an entry; CELL_FREE = none. */
+ * bits of the hash, so that few misses have to read an entry; CELL_FREE = none. */
 typedef uint32_t cell_t;
 
 enum { SLOT_BITS = 24, TAG_SHIFT = 32 + SLOT_BITS };

@@ -311,10 +311,10 @@ static bool drop_rarely_used(struct hb_predictor *p, struct hb_key newcomer)
  * its jobs get their kind's estimate meanwhile. */
 static bool drop_value_key(struct hb_predictor *p)
 {
-    enum { CANDIDATES = 16, MOST_LOOKS = 1024 };
+    enum { CANDIDATES = 16, MOST_VISITS = 1024 };
     uint32_t oldest = KEYTABLE_NONE,
              left = (uint32_t)minimum(keytable_count_values(p->table), CANDIDATES);
-    for (int i = 0; i < MOST_LOOKS && left > 0; i++) {
+    for (int i = 0; i < MOST_VISITS && left > 0; i++) {
         uint32_t slot = p->next_candidate;
         const struct keytable_entry *e = keytable_entry(p->table, slot);
         p->next_candidate = (slot + 1) % p->options.max_keys;
@@ -357,7 +357,7 @@ static uint32_t add_newcomer(struct hb_predictor *p, struct hb_key key, mono_t n
 
 /* The history that new evidence about the key goes into, faded up to now; NULL when there is no
  * room. A stale history is not continued: evidence about a key that was away for long starts it
- * anew. */
+ * again. */
 static struct histogram *history_for(struct hb_predictor *p, struct hb_key key, mono_t now)
 {
     uint32_t slot = keytable_find(p->table, key);

@@ -10,7 +10,7 @@ uint32_t slots_known(const struct slots *s)
 }
 
 /* A job has waited behind `ahead` others. If that is fewer than were once proved, the pool has shrunk. The job may just
- * have been slow, so the lower count is on trial again. */
+ * have been slow, so the lower count has to be proved again. */
 static void note_wait(struct slots *s, struct slots_ack ack)
 {
     if (ack.ahead >= slots_known(s)) {
@@ -37,7 +37,7 @@ void slots_acked(struct slots *s, struct slots_ack ack)
         note_wait(s, ack);
 }
 
-uint32_t slots_on_trial(const struct slots *s, uint32_t window)
+uint32_t slots_unproven(const struct slots *s, uint32_t window)
 {
     return !s->is_limit && window > slots_known(s);
 }

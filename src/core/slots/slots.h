@@ -6,8 +6,8 @@
  * the acks never overshoot (core/window/concurrency.h), so the *known* slots are the highest rank that the consumer has
  * shown. They fall only when a job has to wait for one of them.
  *
- * But a reserve that trusted this lower bound would never deliver enough jobs to raise it. So the consumer has one more slot
- * *on trial*, until its window or a job shows otherwise. The next short job that gets this slot either overtakes all
+ * But a reserve that trusted this lower bound would never deliver enough jobs to raise it. So the consumer has one more,
+ * *unproven* slot, until its window or a job shows otherwise. The next short job that gets this slot either overtakes all
  * others and proves it, or has to wait and shows the limit.
  */
 #ifndef HARBINGER_CORE_SLOTS_SLOTS_H
@@ -38,6 +38,6 @@ void slots_acked(struct slots *s, struct slots_ack ack);
 /* At least 1. */
 uint32_t slots_known(const struct slots *s);
 /* 1 if a consumer that may get `window` jobs at once could have another slot, and else 0. */
-uint32_t slots_on_trial(const struct slots *s, uint32_t window);
+uint32_t slots_unproven(const struct slots *s, uint32_t window);
 
 #endif

@@ -19,10 +19,10 @@ enum { ROUNDS_GROWTH = 4, MOST_ROUNDS = 256 };
 enum { COMPARED_ACKS = 4 };
 
 /* A common window begins at what the ranks prove. If the jobs are of equal length, that may idle most handlers for the
- * time of TRIAL_JOBS jobs. So it waits until this time is short, or one part in TRIAL_SHARE of the worker's time, unless
+ * time of TEST_JOBS jobs. So it waits until this time is short, or one part in TEST_SHARE of the worker's time, unless
  * the worker cannot have more than FEW_HANDLERS times the proved handlers. */
-enum { TRIAL_JOBS = 6, TRIAL_SHARE = 30, FEW_HANDLERS = 4 };
-#define SHORT_TRIAL (1500 * MONO_MS)
+enum { TEST_JOBS = 6, TEST_SHARE = 30, FEW_HANDLERS = 4 };
+#define SHORT_TEST (1500 * MONO_MS)
 
 /* The mean length of a consumer's jobs remembers so many of them. */
 enum { LENGTH_MEMORY = 8 };
@@ -294,17 +294,17 @@ static uint32_t ask_members(struct sharing *group)
     return running;
 }
 
-static bool can_afford_trial(const struct sharing *group)
+static bool can_afford_test(const struct sharing *group)
 {
     const struct concurrency *c = &group->window.worker;
-    mono_t cost = TRIAL_JOBS * group->fastest;
+    mono_t cost = TEST_JOBS * group->fastest;
     /* By Little's law, this many equal jobs run at once. */
     double handlers = (double)group->fastest * (double)c->n_settled / (double)(group->worked + 1);
-    return group->jobs_vary || group->wish != WISH_NARROW || cost < SHORT_TRIAL ||
-           cost < group->worked / TRIAL_SHARE || handlers < FEW_HANDLERS * concurrency_proved(c);
+    return group->jobs_vary || group->wish != WISH_NARROW || cost < SHORT_TEST ||
+           cost < group->worked / TEST_SHARE || handlers < FEW_HANDLERS * concurrency_proved(c);
 }
 
-static void look_separate(struct sharing *group)
+static void judge_separate(struct sharing *group)
 {
     if (group->verdict == SHARING_SHARED)
         group->rounds_needed = minimum(ROUNDS_GROWTH * (uint64_t)group->rounds_needed, MOST_ROUNDS);
@@ -312,13 +312,13 @@ static void look_separate(struct sharing *group)
     group->n_rounds = 0;
 }
 
-static void look_shared(struct sharing *group, mono_t now)
+static void judge_shared(struct sharing *group, mono_t now)
 {
     group->n_rounds += group->n_rounds < MOST_ROUNDS;
     if (group->verdict == SHARING_SHARED) {
         if (group->n_rounds >= ROUNDS_GROWTH * group->rounds_needed)
             group->rounds_needed = 1;
-    } else if (group->n_rounds >= group->rounds_needed && can_afford_trial(group)) {
+    } else if (group->n_rounds >= group->rounds_needed && can_afford_test(group)) {
         group->verdict = SHARING_SHARED;
         window_start_over(&group->window, concurrency_proved(&group->window.worker), now);
     }
@@ -338,10 +338,10 @@ static void judge(struct sharing *group, mono_t now)
     /* A narrow member on its own handlers would overtake the backlog of a wide one. */
     bool all_wait = !is_shared && group->wish == WISH_NARROW && unacked > DEEP_BACKLOG * handlers;
     if (all_wait || (!r->passed && handlers + 0.5 < running))
-        look_shared(group, now);
+        judge_shared(group, now);
     else if (r->passed &&
              handlers >= (is_shared ? fmax(running, fmin(unacked, 2 * running)) : running))
-        look_separate(group);
+        judge_separate(group);
     else if (!is_shared)
         group->n_rounds = 0;
     group->is_contested = r->passed;

@@ -27,9 +27,9 @@ enum { TIMER_TOLERANCE = 4, TIMER_MARGIN = 4 };
 /* Factors of the window per step. It grows fast if the worker is new or may have idle handlers. */
 enum { SLOW_GROWTH = 2, FAST_GROWTH = 4 };
 
-/* A floor has TRIAL_SILENCES to prove useful, and then lasts for a multiple of the lost time, up to a limit. A pool
- * acks so often that a few of its silences are too short a trial. */
-enum { TRIAL_SILENCES = 4, POOL_TRIAL_SILENCES = 64, FLOOR_LOSSES = 100, DOUBT = 8 };
+/* A floor has PROBATION_SILENCES to prove useful, and then lasts for a multiple of the lost time, up to a limit. A pool
+ * acks so often that a few of its silences are too short a probation. */
+enum { PROBATION_SILENCES = 4, POOL_PROBATION_SILENCES = 64, FLOOR_LOSSES = 100, DOUBT = 8 };
 #define MOST_FLOOR_TIME (600 * MONO_S)
 
 /* The work that waits inside a worker with a floor: one part in this many of its pause, up to a limit. */
@@ -111,8 +111,8 @@ static void raise_floor(struct stall *s, const struct concurrency *c, uint32_t n
     s->floor = maximum(s->floor, times(narrow, 2));
     s->silence = mono_max(s->silence, silence);
     s->lost = (s->has_floor ? s->lost : 0) + lost;
-    mono_t trial = (c->overtakes ? POOL_TRIAL_SILENCES : TRIAL_SILENCES) * silence;
-    s->floor_until = mono_max(s->floor_until, now + trial);
+    mono_t probation = (c->overtakes ? POOL_PROBATION_SILENCES : PROBATION_SILENCES) * silence;
+    s->floor_until = mono_max(s->floor_until, now + probation);
 }
 
 static void keep_floor(struct stall *s, mono_t now)

@@ -6,7 +6,7 @@
  * The remedy is the same for all of them.
  *
  *   Stall.  While the worker is silent, the window grows with the clock until the next ack.
- *   Floor.  If a late ack is unlikely to be chance, twice the window becomes the floor, on trial. If the floor
+ *   Floor.  If a late ack is unlikely to be chance, twice the window becomes the floor, on probation. If the floor
  *           helps, it stays for 100 times the time that was lost. Trying the narrow window again thus costs about 1 % of
  *           the time. The next stall or floor begins at the old floor, because the worker's habits rarely change.
  *
@@ -38,7 +38,7 @@ struct stall {
     uint32_t peak;   /* the most unacked jobs since `peak_since` */
     mono_t peak_since;
 
-    uint32_t floor; /* it is remembered after its end, unless it has failed its trial */
+    uint32_t floor; /* it is remembered after its end, unless it has failed its probation */
     bool has_floor; /* it applies */
     mono_t floor_until;
     mono_t silence;       /* the longest one that was blamed on the window */

@@ -340,7 +340,7 @@ mono_t window_removed(struct window *w, struct flight *job, mono_t now)
     return ran;
 }
 
-static void look_for_late_acks(struct window *w, const struct flight *job, mono_t now)
+static void detect_late_acks(struct window *w, const struct flight *job, mono_t now)
 {
     struct flight *oldest = LIST_ENTRY(w->worker.jobs.next, struct flight, link);
     if (job != oldest && oldest->n_overtaken++ == 0)
@@ -362,7 +362,7 @@ mono_t window_acked(struct window *w, struct flight *job, struct window_bounds b
     bool has_paused = stall_acked(&w->stall, &w->worker, ack, now) && job->ahead == 0;
     note_progress(w, now);
     if (w->acks_early)
-        look_for_late_acks(w, job, now);
+        detect_late_acks(w, job, now);
     switch (concurrency_acked(&w->worker, job, samples_needed(w, bounds), now)) {
     case VERDICT_MORE: probe_succeeded(w, now); break;
     case VERDICT_CONFIRMED: probe_failed(w, now); break;

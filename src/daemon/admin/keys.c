@@ -71,7 +71,7 @@ static json_t *policy_json(const struct member *m)
 }
 
 /* A key with too few samples may get its estimate from its parent. */
-static void look_further(const struct member *m, const struct key *key, struct hb_key_info *info)
+static void add_details(const struct member *m, const struct key *key, struct hb_key_info *info)
 {
     struct hb_predictor *p = predictor_of(m);
     struct text above = key_parent(key);
@@ -129,7 +129,7 @@ static bool add_unlearned(struct key_listing *l, size_t limit, size_t *total)
     qsort(all, n, sizeof *all, by_jobs);
     bool added = true;
     for (size_t i = 0; added && i < n && json_array_size(l->keys) < limit; i++) {
-        look_further(m, &all[i].entry->key, &all[i].info);
+        add_details(m, &all[i].entry->key, &all[i].info);
         all[i].info.age_ns = now - all[i].entry->last_at;
         added = add(l, &all[i].info);
     }
@@ -220,7 +220,7 @@ json_t *keys_explain(const struct member *m, struct text typed)
         return json_pack("{s:s}", "error", "this is not a valid key; expected PRODUCER/LABEL");
     (void)hb_predictor_explain(p, (struct hb_key){key.raw, key.n}, clock_now(), &info);
     if (info.n == 0 || info.reason == HB_COLD_KEY)
-        look_further(m, &key, &info);
+        add_details(m, &key, &info);
     json_t *boundaries = json_array();
     const double *at = hb_predictor_boundaries(p, &n);
     for (size_t i = 0; i < n; i++)

@@ -81,9 +81,9 @@ static int fill_readyz(void *ctx, struct text query, struct buf *body)
     int refused = choose(ctx, query, &c, body);
     if (refused != 0)
         return refused;
-    const char *obstacle = c.named != NULL ? member_not_ready(c.named) : daemon_not_ready(ctx);
-    int r = buf_printf(body, "%s\n", obstacle[0] == '\0' ? "ok" : obstacle);
-    return r < 0 ? r : obstacle[0] == '\0' ? 200 : 503;
+    const char *problem = c.named != NULL ? member_not_ready(c.named) : daemon_not_ready(ctx);
+    int r = buf_printf(body, "%s\n", problem[0] == '\0' ? "ok" : problem);
+    return r < 0 ? r : problem[0] == '\0' ? 200 : 503;
 }
 
 static int fill_metrics(void *ctx, struct text query, struct buf *body)

@@ -152,8 +152,8 @@ const struct stat_row stats_table[] = {
     GAUGE("spill.unconfirmed", spill.unconfirmed, "harbinger_spill_unconfirmed", "Jobs on their way to a spill queue."),
     COUNTER("spill.published", spill.published, "harbinger_spill_published_total", "Jobs moved to a spill queue."),
     COUNTER("spill.received", spill.received, "harbinger_spill_received_total", "Deliveries from the spill queues."),
-    STATUS("spill.obstacle", spill.obstacle),
-    GAUGE(NULL, spill.has_obstacle, "harbinger_spill_paused", "1 while spilling is on but no job can be spilled."),
+    STATUS("spill.obstacle", spill.problem),
+    GAUGE(NULL, spill.has_problem, "harbinger_spill_paused", "1 while spilling is on but no job can be spilled."),
     ALWAYS,
 
     COUNTER(NULL, backend.parking.parked, "harbinger_parked_total", "Messages moved to the parked queue."),

@@ -281,7 +281,7 @@ static size_t give_back(struct backend *backend, size_t n, bool for_replicas)
 
 static void estimates_changed(struct backend *backend)
 {
-    broker_estimate_anew(broker_of(embedded_of(backend)));
+    broker_estimate_again(broker_of(embedded_of(backend)));
 }
 
 /* If the queue is only out of reach, RabbitMQ still has the jobs and delivers them again. */

@@ -74,7 +74,7 @@ bool embedded_park(struct embedded *b, struct delivery *d, const char *why,
         (struct dead_letter){.delivery = d, .job = {.delivery = d}, .once_parked = once_parked};
     memcpy(letter->key, key, n_key);
     letter->job.key = (struct text){letter->key, n_key};
-    list_init(&letter->job.lane);
+    list_init(&letter->job.node);
     list_push_back(&b->dead_letters, &letter->all);
     parking_put(b->parking, &letter->job, why);
     return true;

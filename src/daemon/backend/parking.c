@@ -43,14 +43,14 @@ static const char *why_of(const struct parking_job *job)
     return job->why != NULL ? job->why : "out of memory for the reason";
 }
 
-static struct parking_job *job_of(struct list *lane)
+static struct parking_job *job_of(struct list *node)
 {
-    return LIST_ENTRY(lane, struct parking_job, lane);
+    return LIST_ENTRY(node, struct parking_job, node);
 }
 
-static void put(struct list *lane, struct parking_job *job)
+static void put(struct list *list, struct parking_job *job)
 {
-    list_move_back(lane, &job->lane);
+    list_move_back(list, &job->node);
 }
 
 static void arm(struct parking *p, mono_t for_ns)
@@ -95,7 +95,7 @@ static int publish(struct parking *p, struct parking_job *job)
     };
     int r = rewrite_publish(p->publisher, &o, &to, &p->props, &form);
     if (r == 0) {
-        list_remove(&job->lane);
+        list_remove(&job->node);
         p->n_without_headers += form > REWRITE_WHOLE;
     }
     return r;
@@ -305,14 +305,14 @@ void parking_put(struct parking *p, struct parking_job *job, const char *why)
 
 void parking_forget(struct parking_job *job)
 {
-    list_remove(&job->lane);
+    list_remove(&job->node);
     free(job->why);
     job->why = NULL;
 }
 
-static void drop_useless(struct parking *p, struct list *lane)
+static void drop_useless(struct parking *p, struct list *list)
 {
-    for (struct list *node = lane->next, *next; node != lane; node = next) {
+    for (struct list *node = list->next, *next; node != list; node = next) {
         next = node->next;
         (void)p->options.useless(p->options.ctx, job_of(node));
     }

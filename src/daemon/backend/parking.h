@@ -26,10 +26,10 @@
 
 struct parking;
 
-/* One message on its way; the owner embeds it. Zeroed, with `lane` made by list_init, it is nowhere.
+/* A message to be parked. The owner embeds it, zeroed and with `node` set up by list_init.
  */
 struct parking_job {
-    struct list lane;          /* the rest is read when it is sent */
+    struct list node;          /* the rest is read when it is sent */
     struct delivery *delivery; /* it has no channel if the intake has not received it */
     struct text id, key;       /* for its headers; empty: none */
     const char *level_reason;

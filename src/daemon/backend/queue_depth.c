@@ -88,7 +88,7 @@ static int ask(struct queue_depth *q)
     return r < 0 ? r : channel_call(q->ch, AMQP_QUEUE_DECLARE_METHOD, &declare, on_answer);
 }
 
-bool queue_depth_look(struct queue_depth *q, mono_t now)
+bool queue_depth_ask(struct queue_depth *q, mono_t now)
 {
     if (q->asking && now - q->asked_at >= CHANNEL_ANSWER_FOR)
         q->known = false; /* the previous answer is too old */

@@ -32,7 +32,7 @@ void queue_depth_free(struct queue_depth *q);
 void queue_depth_notify(struct queue_depth *q, void (*on_answer)(void *ctx), void *ctx);
 
 /* Sends a request, unless one is in flight or RabbitMQ has recently refused one. Returns whether it did. */
-bool queue_depth_look(struct queue_depth *q, mono_t now);
+bool queue_depth_ask(struct queue_depth *q, mono_t now);
 bool queue_depth_is_asking(const struct queue_depth *q);
 /* Ends the pause after a refusal. Call it when the queue may have been created. */
 void queue_depth_hurry(struct queue_depth *q);

@@ -283,10 +283,10 @@ static void on_depth(void *ctx)
 
 /* RabbitMQ usually answers in the order of the requests, so that a worker that consumes both queues is
  * seen at the work queue first. */
-static void look(struct republish *b, bool hurry)
+static void ask_depths(struct republish *b, bool hurry)
 {
-    work_room_look(b->room, hurry);
-    worker_watch_look(b->watch, b->intake, hurry);
+    work_room_ask(b->room, hurry);
+    worker_watch_ask(b->watch, b->intake, hurry);
     job_rules_report(&b->rules, b->context.log);
 }
 
@@ -295,7 +295,7 @@ static void tick(struct backend *backend, mono_t now)
     struct republish *b = republish_of(backend);
     b->down_ticks = link_is_up(b->context.publish) ? 0 : b->down_ticks + 1;
     if (b->checked)
-        look(b, false);
+        ask_depths(b, false);
 }
 
 static void topology_checked(struct backend *backend, const struct topology_report *report)
@@ -304,7 +304,7 @@ static void topology_checked(struct backend *backend, const struct topology_repo
     b->checked = true;
     b->rules.view.version = link_server_version(b->context.consume);
     route_choose(&b->route, &b->context, report);
-    look(b, true);
+    ask_depths(b, true);
 }
 
 /* ---- life cycle ---- */

@@ -22,7 +22,7 @@ struct pending *pending_new(struct list *all, struct delivery *d, const struct d
     memcpy(job->text, id.p, id.n);
     job->text[id.n] = '/';
     memcpy(job->text + id.n + 1, key, n_key);
-    list_init(&job->lane);
+    list_init(&job->node);
     job->parking = (struct parking_job){
         .delivery = d,
         .id = pending_id(job),
@@ -30,14 +30,14 @@ struct pending *pending_new(struct list *all, struct delivery *d, const struct d
         .level_reason = decision->reason,
         .level = decision->level,
     };
-    list_init(&job->parking.lane);
+    list_init(&job->parking.node);
     list_push_back(all, &job->all);
     return job;
 }
 
 void pending_free(struct pending *job)
 {
-    list_remove(&job->lane);
+    list_remove(&job->node);
     list_remove(&job->all);
     parking_forget(&job->parking);
     free(job);
@@ -50,54 +50,54 @@ void pending_settle(struct pending *job, enum delivery_reason why)
     delivery_end(d, why);
 }
 
-void lane_put(struct list *lane, struct pending *job)
+void pending_put(struct list *list, struct pending *job)
 {
-    list_move_back(lane, &job->lane);
+    list_move_back(list, &job->node);
 }
 
-struct pending *lane_first(struct list *lane)
+struct pending *pending_first(struct list *list)
 {
-    struct list *node = list_first(lane);
-    return node != NULL ? LIST_ENTRY(node, struct pending, lane) : NULL;
+    struct list *node = list_first(list);
+    return node != NULL ? LIST_ENTRY(node, struct pending, node) : NULL;
 }
 
-void lane_move_all(struct list *from, struct list *to)
+void pending_move_all(struct list *from, struct list *to)
 {
     struct pending *job;
-    while ((job = lane_first(from)) != NULL)
-        lane_put(to, job);
+    while ((job = pending_first(from)) != NULL)
+        pending_put(to, job);
 }
 
-static struct pending *find_like(struct list *lane, const struct pending *like)
+static struct pending *find_like(struct list *list, const struct pending *like)
 {
     struct text key = message_routing_key(&like->delivery->message);
-    for (struct list *node = lane->next; node != lane; node = node->next) {
-        struct pending *job = LIST_ENTRY(node, struct pending, lane);
+    for (struct list *node = list->next; node != list; node = node->next) {
+        struct pending *job = LIST_ENTRY(node, struct pending, node);
         if (text_equal(message_routing_key(&job->delivery->message), key))
             return job;
     }
     return NULL;
 }
 
-void lane_move_one_of_each(struct list *from, struct list *to)
+void pending_move_one_of_each(struct list *from, struct list *to)
 {
     struct list chosen;
     unsigned n = 0;
     list_init(&chosen);
-    for (struct list *node = from->next; node != from && n < LANE_KEYS_MAX;) {
-        struct pending *job = LIST_ENTRY(node, struct pending, lane);
+    for (struct list *node = from->next; node != from && n < PENDING_KEYS_MAX;) {
+        struct pending *job = LIST_ENTRY(node, struct pending, node);
         node = node->next;
         if (find_like(&chosen, job) == NULL) {
-            lane_put(&chosen, job);
+            pending_put(&chosen, job);
             n++;
         }
     }
-    lane_move_all(&chosen, to);
+    pending_move_all(&chosen, to);
 }
 
-void lane_move_like(struct list *from, struct list *to, const struct pending *like)
+void pending_move_like(struct list *from, struct list *to, const struct pending *like)
 {
     struct pending *job = find_like(from, like);
     if (!list_empty(from))
-        lane_put(to, job != NULL ? job : lane_first(from));
+        pending_put(to, job != NULL ? job : pending_first(from));
 }

@@ -1,7 +1,7 @@
 /*
  * A pending job is one that the republish backend has taken and has not yet settled at the intake.
- * A lane is a list in which pending jobs wait to be published, in order. A job is in at most one
- * lane, and in none while a publisher has it.
+ * It waits to be published in one of the backend's waiting lists, in order, and is in none of them
+ * while a publisher has it.
  */
 #ifndef HARBINGER_DAEMON_BACKEND_REPUBLISH_PENDING_H
 #define HARBINGER_DAEMON_BACKEND_REPUBLISH_PENDING_H
@@ -17,11 +17,11 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum { LANE_KEYS_MAX = 64 };
+enum { PENDING_KEYS_MAX = 64 };
 
 struct pending {
     struct list all; /* in the backend's list of all pending jobs */
-    struct list lane;
+    struct list node;
     struct delivery *delivery;
     const char *reason;
     unsigned level;
@@ -35,7 +35,7 @@ struct pending {
     char text[]; /* ID/KEY */
 };
 
-/* Copies what it needs from the decision, and appends the job to `all` but to no lane. Returns NULL
+/* Copies what it needs from the decision, and appends the job to `all` but to no waiting list. Returns NULL
  * if memory is short. */
 struct pending *pending_new(struct list *all, struct delivery *d, const struct decision *decision,
                             struct text id) MUST_CHECK;
@@ -63,17 +63,17 @@ static inline struct text pending_reported(const struct pending *job)
     return (struct text){job->text, job->n_key > 0 ? job->n_id + 1 + job->n_key : job->n_id};
 }
 
-/* Moves the job from its current lane, if any, to the end of `lane`. */
-void lane_put(struct list *lane, struct pending *job);
+/* Moves the job from its current list, if any, to the end of `list`. */
+void pending_put(struct list *list, struct pending *job);
 
-/* Returns NULL if the lane is empty. */
-struct pending *lane_first(struct list *lane);
+/* Returns NULL if the list is empty. */
+struct pending *pending_first(struct list *list);
 
 /* Moves all jobs of `from` to the end of `to`. */
-void lane_move_all(struct list *from, struct list *to);
-/* Moves the first job of each routing key, for at most LANE_KEYS_MAX keys. */
-void lane_move_one_of_each(struct list *from, struct list *to);
+void pending_move_all(struct list *from, struct list *to);
+/* Moves the first job of each routing key, for at most PENDING_KEYS_MAX keys. */
+void pending_move_one_of_each(struct list *from, struct list *to);
 /* Moves the first job that has the routing key of `like`, or the first job of all if none has. */
-void lane_move_like(struct list *from, struct list *to, const struct pending *like);
+void pending_move_like(struct list *from, struct list *to, const struct pending *like);
 
 #endif

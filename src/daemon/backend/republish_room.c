@@ -45,7 +45,7 @@ static uint64_t limit_of(const struct work_room *r)
     return maximum(limit, 1);
 }
 
-void work_room_look(struct work_room *r, bool hurry)
+void work_room_ask(struct work_room *r, bool hurry)
 {
     if (r == NULL || r->options.facts->missing)
         return;
@@ -54,16 +54,16 @@ void work_room_look(struct work_room *r, bool hurry)
         r->learned_limit = 0;
     if (hurry)
         queue_depth_hurry(r->depth);
-    if (queue_depth_look(r->depth, now))
+    if (queue_depth_ask(r->depth, now))
         r->n_answered_at_request = r->n_published - r->options.n_unconfirmed(r->options.ctx);
 }
 
 static void on_timer(evutil_socket_t fd, short what, void *ctx)
 {
-    work_room_look(ctx, false);
+    work_room_ask(ctx, false);
 }
 
-static void look_soon(struct work_room *r)
+static void ask_soon(struct work_room *r)
 {
     if (evtimer_pending(r->timer, NULL))
         return;
@@ -84,7 +84,7 @@ static void watch_refusal(struct work_room *r, uint32_t waiting)
     /* An empty queue was not full, or its workers are faster than the question. */
     r->refused = waiting > 0;
     if (r->refused)
-        look_soon(r);
+        ask_soon(r);
 }
 
 static void on_answer(void *ctx)
@@ -106,7 +106,7 @@ bool work_room_admits(struct work_room *r)
     uint64_t most = depth.waiting + (r->n_published - r->n_covered);
     if (most < limit_of(r) && (r->ration == 0 || most < r->ration))
         return true;
-    look_soon(r);
+    ask_soon(r);
     return false;
 }
 
@@ -138,7 +138,7 @@ void work_room_refused(struct work_room *r)
     r->refused = true;
     r->drained = false;
     r->full_depth = r->learned_limit = 0;
-    work_room_look(r, false);
+    work_room_ask(r, false);
 }
 
 void work_room_accepted(struct work_room *r)

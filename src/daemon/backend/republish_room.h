@@ -37,7 +37,7 @@ int work_room_new(const struct work_room_options *o, struct work_room **out) MUS
 void work_room_free(struct work_room *r);
 
 /* Asks for the depth. Call it once a second. With `hurry`, an earlier refusal does not delay it. */
-void work_room_look(struct work_room *r, bool hurry);
+void work_room_ask(struct work_room *r, bool hurry);
 
 /* Keeps the queue to this many jobs as well; 0 ends that. */
 void work_room_ration(struct work_room *r, uint32_t n_jobs);

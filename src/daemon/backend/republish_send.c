@@ -33,20 +33,20 @@ static bool drop_if_useless(struct republish *b, struct pending *job, mono_t now
     return false;
 }
 
-/* Puts a job that is not in flight into a lane to wait for its retry, or settles it if there will
+/* Puts a job that is not in flight into a list to wait for its retry, or settles it if there will
  * be no retry. */
-static void wait_in(struct republish *b, struct list *lane, struct pending *job)
+static void wait_in(struct republish *b, struct list *list, struct pending *job)
 {
-    lane_put(lane, job);
+    pending_put(list, job);
     if (!drop_if_useless(b, job, clock_now()) && delivery_must_not_wait(job->delivery))
         pending_settle(job, END_STUCK);
 }
 
-static void lane_drop_useless(struct republish *b, struct list *lane, mono_t now)
+static void drop_all_useless(struct republish *b, struct list *list, mono_t now)
 {
-    for (struct list *node = lane->next, *next; node != lane; node = next) {
+    for (struct list *node = list->next, *next; node != list; node = next) {
         next = node->next;
-        drop_if_useless(b, LIST_ENTRY(node, struct pending, lane), now);
+        drop_if_useless(b, LIST_ENTRY(node, struct pending, node), now);
     }
 }
 
@@ -81,7 +81,7 @@ static int publish(struct republish *b, struct publisher *p, struct pending *job
         r = rewrite_publish(p, &o, &to, &b->props, &form);
     if (r == 0) {
         work_room_published(b->room, message_body(m).n);
-        list_remove(&job->lane);
+        list_remove(&job->node);
         b->stats.published++;
         b->stats.without_headers += form > REWRITE_WHOLE;
     }
@@ -93,7 +93,7 @@ static int publish(struct republish *b, struct publisher *p, struct pending *job
 static void park(struct republish *b, struct pending *job, const char *reason)
 {
     if (!drop_if_useless(b, job, clock_now())) {
-        list_remove(&job->lane);
+        list_remove(&job->node);
         parking_put(b->parking, &job->parking, reason);
     }
 }
@@ -106,12 +106,12 @@ static void wait_for_destination(struct republish *b, struct pending *job, const
 
 /* Makes one job wait without pausing the others, which may still get through work.exchange. Its
  * bytes are set aside, so that even a large job does not keep the others out of the intake. */
-static void wait_alone(struct republish *b, struct list *lane, struct pending *job, const char *why)
+static void wait_alone(struct republish *b, struct list *list, struct pending *job, const char *why)
 {
     job->has_waited = true;
     breaker_refused(&b->breaker, message_routing_key(&job->delivery->message), why);
     delivery_set_aside(job->delivery);
-    wait_in(b, lane, job);
+    wait_in(b, list, job);
 }
 
 /* work.exchange has returned or forbidden a job. Either the job's routing key is unroutable or not
@@ -140,7 +140,7 @@ static void on_confirmed(void *ctx, void *cookie)
     if (b->breaker.sm.state == BREAKER_FLOWING)
         work_room_accepted(b->room);
     for (unsigned i = 0; job->has_waited && i < TRIES_PER_CONFIRM; i++)
-        lane_move_like(&b->nacked, &b->resend, job);
+        pending_move_like(&b->nacked, &b->resend, job);
     pending_settle(job, END_DONE);
 }
 
@@ -234,13 +234,13 @@ static void on_up_or_room(void *ctx)
     republish_pump(ctx);
 }
 
-/* ---- the lanes ---- */
+/* ---- the lists ---- */
 
-/* Publishes, parks or drops the first job of a lane. Returns false if the lane is empty or nothing
+/* Publishes, parks or drops the first job of a list. Returns false if the list is empty or nothing
  * can be published now. */
-static bool publish_head(struct republish *b, struct publisher *p, struct list *lane)
+static bool publish_head(struct republish *b, struct publisher *p, struct list *list)
 {
-    struct pending *job = lane_first(lane);
+    struct pending *job = pending_first(list);
     if (job == NULL)
         return false;
     mono_t now = clock_now();
@@ -291,9 +291,9 @@ void republish_pump(struct republish *b)
 static void on_retry(evutil_socket_t fd, short what, void *ctx)
 {
     struct republish *b = ctx;
-    lane_move_all(&b->later, &b->resend);
-    lane_drop_useless(b, &b->nacked, clock_now());
-    lane_move_one_of_each(&b->nacked, &b->resend);
+    pending_move_all(&b->later, &b->resend);
+    drop_all_useless(b, &b->nacked, clock_now());
+    pending_move_one_of_each(&b->nacked, &b->resend);
     breaker_try(&b->breaker);
     if (!list_empty(&b->nacked)) /* the rest needs the timer, however these retries end */
         breaker_retry(&b->breaker);
@@ -352,9 +352,9 @@ int republish_forward(struct republish *b, struct pending *job, mono_t now)
 
 void republish_drop_useless(struct republish *b)
 {
-    struct list *const lanes[] = {&b->resend, &b->later, &b->nacked, &b->suspects};
-    for (size_t i = 0; i < ARRAY_SIZE(lanes); i++)
-        lane_drop_useless(b, lanes[i], clock_now());
+    struct list *const lists[] = {&b->resend, &b->later, &b->nacked, &b->suspects};
+    for (size_t i = 0; i < ARRAY_SIZE(lists); i++)
+        drop_all_useless(b, lists[i], clock_now());
     parking_drop_useless(b->parking);
 }
 

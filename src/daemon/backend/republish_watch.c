@@ -106,7 +106,7 @@ static bool has_reports(const struct worker_watch *w)
     return !w->work_was_gone && n > stats->unaddressed_reports;
 }
 
-void worker_watch_look(struct worker_watch *w, struct intake *intake, bool hurry)
+void worker_watch_ask(struct worker_watch *w, struct intake *intake, bool hurry)
 {
     if (w == NULL || w->handover.state == HANDOVER_DONE)
         return;
@@ -129,7 +129,7 @@ void worker_watch_look(struct worker_watch *w, struct intake *intake, bool hurry
     }
     if (hurry)
         queue_depth_hurry(w->consumers);
-    if (queue_depth_look(w->consumers, clock_now()))
+    if (queue_depth_ask(w->consumers, clock_now()))
         w->own_at_request = handover_takes(&w->handover) ? own_consumers(w) : 0;
 }
 

@@ -18,7 +18,7 @@ void worker_watch_free(struct worker_watch *w);
 
 /* Call it after a topology check and once a second, each time after asking for the work queue's depth.
  * `intake` is NULL until it has started. */
-void worker_watch_look(struct worker_watch *w, struct intake *intake, bool hurry);
+void worker_watch_ask(struct worker_watch *w, struct intake *intake, bool hurry);
 /* Reports RabbitMQ's answer about the work queue. */
 void worker_watch_depth(struct worker_watch *w, struct queue_depth_value depth);
 

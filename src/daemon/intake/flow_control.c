@@ -301,7 +301,7 @@ void intake_flow_lost(struct intake *i)
     intake_flow_freed(i);
 }
 
-void intake_flow_look(struct intake *i, bool silent)
+void intake_flow_tick(struct intake *i, bool silent)
 {
     follow_workers_down(i);
     intake_flow_freed(i); /* what was withdrawn has told nobody */

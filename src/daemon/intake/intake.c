@@ -64,15 +64,15 @@ static void close_idle_channel(struct intake *i)
     intake_set_queue(i, &i->queue);
 }
 
-void intake_look(struct intake *i)
+void intake_tick(struct intake *i)
 {
     bool silent = i->stats.received == i->received_before;
     i->received_before = i->stats.received;
-    intake_flow_look(i, silent);
+    intake_flow_tick(i, silent);
     intake_pump(i); /* a spent job whose copy was refused must start before that is forgotten */
     review_copier(i);
     close_idle_channel(i);
-    intake_returns_look(i, clock_now());
+    intake_returns_tick(i, clock_now());
     intake_retry_homebound(i);
     intake_pump(i);
 }

@@ -179,7 +179,7 @@ void intake_free(struct intake *i);
 
 /* Call it about once a second. It offers waiting deliveries to the backend, retries copies, and
  * raises the prefetch if that is full of deliveries that make no progress. */
-void intake_look(struct intake *i);
+void intake_tick(struct intake *i);
 
 /* Call it whenever something is learned about the queue. */
 void intake_set_queue(struct intake *i, const struct intake_queue *queue);

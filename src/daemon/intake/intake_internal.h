@@ -36,7 +36,7 @@ struct intake {
     struct subscriber room; /* subscribed to the backend's `room` */
     bool draining;
     struct event *rest;       /* while draining, polls until the channels can close safely */
-    uint64_t received_before; /* stats.received at the latest intake_look */
+    uint64_t received_before; /* stats.received at the latest intake_tick */
 
     /* flow_control.c */
     struct intake_order order; /* stats.prefetch grows towards its limit */
@@ -184,7 +184,7 @@ void intake_flow_arrived(struct intake *i);
 void intake_flow_taken(struct intake *i); /* a worker has taken a job */
 void intake_flow_freed(struct intake *i);
 void intake_flow_lost(struct intake *i);
-void intake_flow_look(struct intake *i, bool silent);
+void intake_flow_tick(struct intake *i, bool silent);
 void intake_flow_stop(struct intake *i);
 /* Call before a delivery is settled, for intake_expects_more. */
 void intake_flow_note_use(struct intake *i);
@@ -198,7 +198,7 @@ uint16_t intake_share(const struct intake *i, const struct intake_channel *c);
 /* 0 or ERR_NOMEM. */
 int intake_returns_init(struct intake *i, const struct hash_seed *seed) MUST_CHECK;
 void intake_returns_fini(struct intake *i);
-void intake_returns_look(struct intake *i, mono_t now);
+void intake_returns_tick(struct intake *i, mono_t now);
 /* Call it when a job ends, before it takes that exit. */
 void intake_note_return(struct delivery *d, enum delivery_reason why, enum delivery_exit exit);
 /* Works out how much of a new arrival's count is the workers'. Returns true for a job that has gone back from here, which

@@ -212,7 +212,7 @@ static size_t take_acks(struct intake *i, const struct delivery *arrival)
 /* ---- redeliveries ---- */
 
 /* The job takes over the new delivery. With its first count it must go first, and with its last it may need a copy, so it
- * is offered anew. */
+ * is offered again. */
 static void adopt(struct intake *i, struct delivery *d, const struct delivery *arrival,
                   bool suspended)
 {

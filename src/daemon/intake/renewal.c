@@ -15,9 +15,9 @@ enum { BUCKETS = 4096 };
 
 #define RESCUE_MARGIN (60 * MONO_S)
 
-#define LOOK_EVERY     (1 * MONO_S)
-#define LOOK_AT_LEAST  (50 * MONO_MS)
-#define LOOKS_PER_TIME 20 /* timer runs per renew_after, if that is short */
+#define TICK_EVERY     (1 * MONO_S)
+#define SHORTEST_TICK  (50 * MONO_MS)
+#define TICKS_PER_TIME 20 /* timer runs per renew_after, if that is short */
 
 struct renewal {
     struct intake *intake;
@@ -53,7 +53,7 @@ static bool renew_if_due(void *ctx, void *owner, mono_t since)
     return true;
 }
 
-static bool look_if_due(void *ctx, void *owner, mono_t since)
+static bool count_if_due(void *ctx, void *owner, mono_t since)
 {
     struct renewal *r = ctx;
     r->n_found += since <= r->due_before;
@@ -65,7 +65,7 @@ static void renew_the_due(struct intake *i, mono_t now)
     struct renewal r = {i, now, now - i->queue.renew_after};
     if (i->queue.renew_after == 0 || i->counts_deliveries)
         return;
-    intake_each(i, look_if_due, &r);
+    intake_each(i, count_if_due, &r);
     if (r.n_found == 0)
         return;
     intake_unpause(i);
@@ -169,16 +169,16 @@ static bool replace_if_spent(void *ctx, void *owner, mono_t since)
 void intake_keep_hurry(struct intake *i)
 {
     if (!i->is_hurried)
-        timer_in(i->timer, LOOK_AT_LEAST);
+        timer_in(i->timer, SHORTEST_TICK);
     i->is_hurried = true;
 }
 
 void intake_keep_rearm(struct intake *i)
 {
     mono_t period = i->queue.renew_after > 0 ? i->queue.renew_after : i->queue.consumer_timeout / 3;
-    mono_t for_ns = period > 0 ? mono_min(period / LOOKS_PER_TIME, LOOK_EVERY) : LOOK_EVERY;
+    mono_t for_ns = period > 0 ? mono_min(period / TICKS_PER_TIME, TICK_EVERY) : TICK_EVERY;
     i->is_hurried = false;
-    timer_in(i->timer, mono_max(for_ns, LOOK_AT_LEAST));
+    timer_in(i->timer, mono_max(for_ns, SHORTEST_TICK));
 }
 
 static void on_timer(evutil_socket_t fd, short what, void *ctx)

@@ -95,7 +95,7 @@ bool intake_recall(struct delivery *arrival)
 
 /* ---- life cycle ---- */
 
-void intake_returns_look(struct intake *i, mono_t now)
+void intake_returns_tick(struct intake *i, mono_t now)
 {
     while (i->returned.n > 0 && now - redelivery_oldest(&i->returned)->since >= REMEMBER_FOR)
         forget_oldest(i);

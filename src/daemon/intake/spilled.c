@@ -1,4 +1,4 @@
-/* The intake's part in spilling: a second look at the jobs in the window, and the intakes that read the spill queues. */
+/* The intake's part in spilling: a second offer of the jobs in the window, and the intakes that read the spill queues. */
 #include "daemon/intake/intake_internal.h"
 #include "io/os/clock.h"
 
@@ -9,7 +9,7 @@ uint32_t intake_tally(const struct intake *i, unsigned tally)
 
 /* ---- to a spill queue ---- */
 
-struct second_look {
+struct second_offer {
     bool (*moves)(void *ctx, struct delivery *d, const struct job *job, mono_t now);
     void *ctx;
     mono_t now;
@@ -40,16 +40,16 @@ void delivery_offer_again(struct delivery *d)
     queue_by_arrival(d, intake_of(d)->waiting.prev);
 }
 
-static bool look_again(void *ctx, void *owner, mono_t since)
+static bool offer_again(void *ctx, void *owner, mono_t since)
 {
-    struct second_look *look = ctx;
+    struct second_offer *offer = ctx;
     struct delivery *d = owner;
     if (d->place != PLACE_BACKEND)
         return true;
     struct job job = intake_job_of(d);
-    if (look->moves(look->ctx, d, &job, look->now) && delivery_take_back(d)) {
-        queue_by_arrival(d, look->latest);
-        look->latest = &d->link;
+    if (offer->moves(offer->ctx, d, &job, offer->now) && delivery_take_back(d)) {
+        queue_by_arrival(d, offer->latest);
+        offer->latest = &d->link;
     }
     return true;
 }
@@ -59,9 +59,9 @@ void intake_divert_again(struct intake *i,
                                        mono_t now),
                          void *ctx)
 {
-    struct second_look look = {moves, ctx, clock_now(), i->waiting.prev};
+    struct second_offer offer = {moves, ctx, clock_now(), i->waiting.prev};
     if (intake_keeps(i))
-        intake_each(i, look_again, &look);
+        intake_each(i, offer_again, &offer);
     intake_pump(i);
 }
 

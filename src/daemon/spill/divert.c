@@ -109,7 +109,7 @@ static bool are_quotas_used(const struct spill *s)
 }
 
 /* Returns whether any job could leave. */
-static bool look(const struct spill *s, struct spill_view *view)
+static bool fill_view(const struct spill *s, struct spill_view *view)
 {
     bool by_bytes = intake_is_crowded_by_bytes(s->intake);
     bool any = view->is_crowded = by_bytes || intake_is_crowded(s->intake);
@@ -288,7 +288,7 @@ enum intake_turn spill_divert(struct spill *s, struct delivery *d, const struct 
     }
     s->mean_bytes += ((double)job->body_bytes - s->mean_bytes) / (s->mean_bytes > 0 ? 256 : 1);
     bool is_filling = intake_is_filling(s->intake);
-    if (!(look(s, &view) || is_filling) || !can_leave(s, d, job))
+    if (!(fill_view(s, &view) || is_filling) || !can_leave(s, d, job))
         return keep(d, IN_WINDOW);
     if (!is_open(s) || d->awaits_redelivery)
         return postpone(s, d);
@@ -350,7 +350,7 @@ static unsigned next_lane(struct lane *lane, const struct delivery *d, const str
     struct spill_view view;
     if (!is_open(s) || !lane_has_backlog(lane) || d->awaits_redelivery || !can_leave(s, d, job))
         return SPILL_NOWHERE;
-    (void)look(s, &view);
+    (void)fill_view(s, &view);
     struct decision decision;
     *judged = judge(s, d, job, lane->index, now, &decision);
     struct crowd_job crowd = crowding_judge(s, job, &decision, lane->index);

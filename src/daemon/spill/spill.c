@@ -271,7 +271,7 @@ static void follow_pauses(struct spill *s, enum spill_mode mode)
         }
     }
     spill_count(s);
-    store_look(&s->store);
+    store_ask(&s->store);
 }
 
 void spill_steer(struct spill *s, enum spill_mode mode, const struct intake_order *order)
@@ -295,7 +295,7 @@ void spill_steer(struct spill *s, enum spill_mode mode, const struct intake_orde
                                            .lean = COPIER_WINDOW};
     steer_readers(s);
     if (awaits_count(s))
-        store_look(&s->store);
+        store_ask(&s->store);
 }
 
 /* RabbitMQ's count already reflects the deliveries so far. */
@@ -328,7 +328,7 @@ static void on_counted(void *ctx)
 
 /* ---- once a second ---- */
 
-static const char *find_obstacle(const struct spill *s)
+static const char *find_problem(const struct spill *s)
 {
     const char *forbidden = spill_forbidden(s);
     if (!s->o.conf->spill.enabled && s->store.paused == 0)
@@ -341,17 +341,17 @@ static const char *find_obstacle(const struct spill *s)
     return s->store.problem;
 }
 
-static void update_obstacle(struct spill *s)
+static void update_problem(struct spill *s)
 {
-    const char *obstacle = find_obstacle(s), *queue = s->o.intake.queue;
-    if (strcmp(obstacle, s->obstacle) == 0)
+    const char *problem = find_problem(s), *queue = s->o.intake.queue;
+    if (strcmp(problem, s->problem) == 0)
         return;
-    (void)snprintf(s->obstacle, sizeof s->obstacle, "%s", obstacle);
-    if (obstacle[0] == '\0')
+    (void)snprintf(s->problem, sizeof s->problem, "%s", problem);
+    if (problem[0] == '\0')
         log_event(s->o.log, LOG_INFO, "spill.resumed", "queue=" LOG_Q, queue);
     else
         log_event(s->o.log, LOG_WARN, "spill.paused",
-                  "queue=" LOG_Q " reason=" LOG_Q " effect=" LOG_Q, queue, obstacle,
+                  "queue=" LOG_Q " reason=" LOG_Q " effect=" LOG_Q, queue, problem,
                   "jobs beyond the window wait in the intake, in their order of arrival");
 }
 
@@ -364,7 +364,7 @@ void spill_tick(struct spill *s, uint64_t window_bytes, mono_t now)
     spill_count(s);
     FOR_EACH_READER (lane, s) {
         intake_set_window_bytes(lane->reader, lane_bytes(s));
-        intake_look(lane->reader);
+        intake_tick(lane->reader);
         if ((lane->index < SPILL_LATE ||
              (lane->index < SPILL_FIRST_LIMITED && spill_has_crowds(s))) &&
             lane_has_backlog(lane))
@@ -378,9 +378,9 @@ void spill_tick(struct spill *s, uint64_t window_bytes, mono_t now)
     bool needs_lanes = !s->store.has_crowds && spill_has_crowds(s);
     s->store.has_crowds = spill_has_crowds(s);
     if (is_busy || needs_lanes || now - s->counted_at >= IDLE_COUNT_EVERY)
-        store_look(&s->store);
+        store_ask(&s->store);
     spill_clear_overflow(s);
-    update_obstacle(s);
+    update_problem(s);
 }
 
 /* ---- state ---- */
@@ -433,7 +433,7 @@ void spill_take_stock(const struct spill *s, struct inventory *inv)
 
 struct spill_stats spill_stats(const struct spill *s)
 {
-    struct spill_stats out = {.obstacle = ""};
+    struct spill_stats out = {.problem = ""};
     if (s == NULL ||
         (!s->o.conf->spill.enabled && (store_has_no_lanes(&s->store) || !s->store.has_counted)))
         return out;
@@ -444,8 +444,8 @@ struct spill_stats spill_stats(const struct spill *s)
     out.put_aside = s->n_put_aside;
     out.unconfirmed = s->n_unconfirmed;
     out.published = s->n_published;
-    out.obstacle = s->obstacle;
-    out.has_obstacle = s->obstacle[0] != '\0';
+    out.problem = s->problem;
+    out.has_problem = s->problem[0] != '\0';
     FOR_EACH_READER (lane, s) {
         const struct intake_stats *stats = intake_stats(lane->reader);
         struct intake_view view = intake_view(lane->reader);
@@ -519,7 +519,7 @@ int spill_new(const struct spill_options *o, struct intake *intake, struct spill
         return ERR_NOMEM;
     }
     s->store.has_crowds = spill_has_crowds(s);
-    store_look(&s->store);
+    store_ask(&s->store);
     *out = s;
     return 0;
 }

@@ -51,8 +51,8 @@ struct spill_stats {
     uint64_t paused;     /* jobs in the lanes of paused kinds; the other figures leave them out */
     uint64_t put_aside;  /* jobs that have left for those lanes; it counts up */
     uint64_t unconfirmed, published, received;
-    const char *obstacle; /* why no job is spilled although spilling is on, or "" */
-    bool has_obstacle;
+    const char *problem; /* why no job is spilled although spilling is on, or "" */
+    bool has_problem;
     uint64_t in_hand; /* its jobs at workers */
     /* Its jobs that have left a spill queue for the intake or the backend, and are not there yet. */
     uint64_t moving;

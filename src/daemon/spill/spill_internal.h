@@ -45,7 +45,7 @@ struct spill {
         purged_at; /* jobs that arrived until then are dropped; 0 after the spill queues are purged */
     bool purge_is_sent;
     unsigned n_settled_counts; /* in a row during the purge, with no job under way */
-    char obstacle[600];
+    char problem[600];
 };
 
 static inline bool spill_restores(const struct spill *s)

@@ -149,7 +149,7 @@ static void end_round(struct store *s)
     s->has_counted = true;
     s->on_counted(s->ctx);
     if (store_is_purging(s))
-        store_look(s);
+        store_ask(s);
 }
 
 static void on_next(evutil_socket_t fd, short what, void *ctx)
@@ -171,7 +171,7 @@ static void on_next(evutil_socket_t fd, short what, void *ctx)
     s->asking = SPILL_QUEUES;
 }
 
-void store_look(struct store *s)
+void store_ask(struct store *s)
 {
     if (s->is_absent && s->conf->spill.enabled) {
         s->is_absent = false;
@@ -190,7 +190,7 @@ void store_purge(struct store *s)
 {
     for (unsigned k = 0; k < SPILL_QUEUES; k++)
         s->lanes[k].must_purge = s->lanes[k].exists;
-    store_look(s);
+    store_ask(s);
 }
 
 bool store_is_purging(const struct store *s)

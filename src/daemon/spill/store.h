@@ -23,7 +23,7 @@ struct store_lane {
 };
 
 struct store {
-    /* The owner sets these before the first store_look; all are borrowed. */
+    /* The owner sets these before the first store_ask; all are borrowed. */
     const struct conf *conf;
     const struct queue_facts *facts; /* of the intake */
     struct link *link;
@@ -59,7 +59,7 @@ int store_init(struct store *s) MUST_CHECK;
 void store_fini(struct store *s);
 
 /* Starts a round of requests, one for each lane, unless a round is under way. */
-void store_look(struct store *s);
+void store_ask(struct store *s);
 /* Purges all lanes in the next round. If the link fails first, they are not purged. */
 void store_purge(struct store *s);
 bool store_is_purging(const struct store *s);

@@ -35,7 +35,7 @@ enum { REQUEUES_PER_STEP = 8, REQUEUE_PART = 16 };
 #define QUIET_FOR   (100 * MONO_MS)
 #define QUIET_LIMIT (500 * MONO_MS)
 
-/* The time between two looks at cancels and requeues that wait. */
+/* How often the cancels and requeues that wait are checked. */
 #define STEP (20 * MONO_MS)
 
 struct consumer {
@@ -55,7 +55,7 @@ struct consumer {
     mono_t surplus_since; /* a subscription has waited to be cancelled since; 0: none waits */
     struct backoff backoff;
     struct event *timer; /* down: the next attempt; else the limit of the answers */
-    struct event *step;  /* looks again at cancels and requeues that wait */
+    struct event *step;  /* checks the cancels and requeues that wait */
     bool want_paused, down_told;
     bool up_said; /* since it was down: a full window pauses and resumes it many times a second */
     bool quorum_care;
@@ -438,7 +438,7 @@ static void send_gathered(struct consumer *c, bool all)
         return;
     while (settle_next(&c->settle, all, &f) == 1) {
         if (f.multiple)
-            c->older_until = 0; /* older ones have come: the wait begins anew */
+            c->older_until = 0; /* older ones have come: the wait begins again */
         if (send_settlement(c, &f) < 0) {
             consumer_end_here(c, LOSS_NOMEM, "an ack found no memory");
             return;

@@ -51,8 +51,8 @@ struct copier {
     enum exchange_state exchange_state;
     mono_t fallback_until; /* the exchange is not used before */
     enum copy_user user;
-    bool user_works;     /* RabbitMQ has taken a user_id in that way */
-    struct entry *trial; /* the copy that travels alone, or NULL */
+    bool user_works;    /* RabbitMQ has taken a user_id in that way */
+    struct entry *lone; /* the copy that travels alone, or NULL */
 
     mono_t waiting_since; /* the latest answer, or the start of the work */
     mono_t retry_at;
@@ -321,7 +321,7 @@ static int publish_copy(struct copier *c, struct entry *e)
 static bool has_room(const struct copier *c, bool alone)
 {
     uint32_t n_sent = publisher_pending(c->publisher);
-    if (c->trial != NULL || (alone && n_sent > 0))
+    if (c->lone != NULL || (alone && n_sent > 0))
         return false;
     return !c->o.keeps_route || n_sent <= c->n_confirmed / CONFIRMS_TO_WIDEN;
 }
@@ -351,7 +351,7 @@ static bool send_next(struct copier *c, struct entry *e, mono_t now)
     int r = publish_copy(c, e);
     if (r == 0) {
         list_move_back(&c->sent, &e->link);
-        c->trial = alone ? e : NULL;
+        c->lone = alone ? e : NULL;
         e->is_doubted = false;
     } else if (r != PUBLISHER_TOO_BIG) {
         return false;
@@ -393,7 +393,7 @@ static void send_due(void *ctx)
 static void answered(struct copier *c)
 {
     c->waiting_since = clock_now();
-    c->trial = NULL;
+    c->lone = NULL;
     timer_in(c->timer, 0);
 }
 
@@ -459,7 +459,7 @@ static void on_lost(void *ctx, void *cookie, const struct loss *why)
 {
     struct copier *c = ctx;
     struct entry *e = cookie;
-    bool was_alone = e == c->trial;
+    bool was_alone = e == c->lone;
     answered(c);
     if (c->o.spill_window > 0 && c->stats.cause != COPIER_NO_PROBLEM) {
         hand_back(c, e, COPIER_FAILED); /* it can run from the window instead */

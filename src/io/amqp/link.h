@@ -90,7 +90,7 @@ void link_hurry(struct link *l);
 
 /* Call it about once a second with what `password` would give now. If that has changed, a connection is told of it, and a
  * refused login is tried again at once. A connection is also told if RabbitMQ refuses it something long after the login. RabbitMQ
- * then evaluates the secret anew, and closes the connection if it refuses it, so that the link logs in again. */
+ * then evaluates the secret again, and closes the connection if it refuses it, so that the link logs in again. */
 void link_renew_login(struct link *l, struct text password);
 
 /* Closes politely, at most close_limit_for long, and does not come back. on_stopped follows, also when

@@ -25,7 +25,7 @@
  *   - Properties and body are copied into the write buffer; the caller keeps its message until the
  *     callback.
  *   - No confirm for the oldest within confirm_timeout, nor for anything else on the link: it is
- *     restarted (the broker, or the path to it, is dead or blocked). The clock starts anew while our
+ *     restarted (the broker, or the path to it, is dead or blocked). The clock starts again while our
  *     own output still goes out, and stands still while the broker says `blocked`. Each such timeout
  *     in a row doubles the limit, up to 16 times it, until something is confirmed: what is only slow
  *     gets through.

@@ -167,9 +167,9 @@ struct rpc_conn {
     struct rpc_call *recent; /* whose frame was the latest; NULL */
     unsigned n_calls;
     struct event *read, *write;
-    struct event *patience; /* looks at times whether the client is worth its place */
+    struct event *patience; /* checks periodically whether the client is worth its place */
     bool heard;             /* it speaks HTTP/2 */
-    bool was_used;          /* it has called since the last look */
+    bool was_used;          /* it has called since `patience` last fired */
     bool is_known;          /* it has brought the token */
     bool had_time;          /* to bring it: now it may be cut for another one */
     struct buf out;         /* for the wire, from out_at on */

@@ -36,9 +36,9 @@ static int read_pem(const char *path, struct buf *out, struct err *e)
 /* libmicrohttpd does not say why it refuses a certificate, so tls_listener looks at the files first. */
 static int read_tls(const struct http_options *o, struct http_credentials *out, struct err *e)
 {
-    SSL_CTX *trial = NULL;
-    int r = tls_listener(o->certificate, o->key, &trial, e);
-    SSL_CTX_free(trial);
+    SSL_CTX *context = NULL;
+    int r = tls_listener(o->certificate, o->key, &context, e);
+    SSL_CTX_free(context);
     if (r == 0)
         r = read_pem(o->certificate, &out->certificate, e);
     return r < 0 ? r : read_pem(is_set(o->key) ? o->key : o->certificate, &out->key, e);

@@ -24,7 +24,7 @@
 #define DEFAULT_HEAD_BYTES  (16 << 10) /* browsers send the cookies of every port of a host */
 #define DEFAULT_UNREAD      (16 << 20)
 #define CROWDED_FOR         (100 * MONO_MS) /* what a client may take for its request even then */
-#define LOOK_AGAIN          (10 * MONO_MS)  /* for those who wait */
+#define RETRY_AFTER         (10 * MONO_MS)  /* for those who wait */
 
 #define TLS_VERSIONS "NORMAL:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2"
 
@@ -130,10 +130,10 @@ static size_t unread_bytes(struct http *h)
     return n;
 }
 
-/* One now, or none before the next look. */
+/* One now, or none before the timer fires. */
 static bool may_be_heavy(struct http *h)
 {
-    return !evtimer_pending(h->heavy, NULL) && timer_in(h->heavy, LOOK_AGAIN) &&
+    return !evtimer_pending(h->heavy, NULL) && timer_in(h->heavy, RETRY_AFTER) &&
            unread_bytes(h) <= h->options.max_unread_bytes;
 }
 

@@ -45,7 +45,7 @@ struct tls_caller {
     SSL_CTX *ctx;
 };
 
-/* Reads the files, also anew: new connections use what is in them now. ERR_INVALID or ERR_NOMEM with
+/* Reads or rereads the files: new connections use what is in them now. ERR_INVALID or ERR_NOMEM with
  * words that name the file, and then what was read before stays. */
 int tls_caller_read(struct tls_caller *c, struct err *e) MUST_CHECK;
 void tls_caller_fini(struct tls_caller *c);

@@ -48,7 +48,7 @@ mono_t arrival_step(struct chan *ch)
     if (expects_jobs(a->queue))
         a->expected_at = now;
     if (!intake.passes && now < a->expected_at + quiet && now < a->since + LONGEST_WAIT)
-        return now + LOOK_AGAIN_AFTER;
+        return now + RECHECK_AFTER;
     arrival_end(ch);
     a->is_over = !intake.passes;
     return MONO_NEVER;

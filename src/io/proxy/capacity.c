@@ -22,7 +22,7 @@ bool capacity_passes_over(const struct proxy_consumer *c)
     if (c->pacing == NULL || service->passes_over == NULL)
         return false;
     const struct slots *s = &c->pacing->slots;
-    uint32_t slots = slots_known(s) + slots_on_trial(s, UINT32_MAX);
+    uint32_t slots = slots_known(s) + slots_unproven(s, UINT32_MAX);
     return c->unsettled >= slots && service->passes_over(service->ctx, c->number, slots);
 }
 
@@ -51,7 +51,7 @@ static struct proxy_slots slots_of(const struct proxy_consumer *c)
     uint32_t known = slots_known(s);
     return (struct proxy_slots){.known =
                                     row.prefetch > 0 && row.prefetch < known ? row.prefetch : known,
-                                .trial = slots_on_trial(s, row.window)};
+                                .unproven = slots_unproven(s, row.window)};
 }
 
 static bool hides_its_runs(const struct proxy_consumer *c)
@@ -94,7 +94,7 @@ struct proxy_slots proxy_queue_slots(const struct proxy_queue *q)
             continue;
         struct proxy_slots own = slots_of(c);
         all.known += own.known;
-        all.trial += own.trial;
+        all.unproven += own.unproven;
         all.n_unseen += hides_its_runs(c);
         all.idle += without(own.known, c->unsettled);
         all.acks_early = all.acks_early || own.acks_early;

@@ -32,7 +32,7 @@
 #include <stdint.h>
 
 /* A service does not say when it has subscribed or got its jobs, so a consumer that waits for it asks this often. */
-#define LOOK_AGAIN_AFTER (2 * MONO_MS)
+#define RECHECK_AFTER (2 * MONO_MS)
 
 /* ---- consumers ---- */
 

@@ -29,7 +29,7 @@ static enum side other(enum side side)
 
 void proxy_conn_touch(struct proxy_conn *c)
 {
-    proxy_server_look_at_clock(c->server);
+    proxy_server_read_clock(c->server);
     session_touch(&c->session);
     proxy_server_wake(c->server);
 }

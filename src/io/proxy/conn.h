@@ -91,7 +91,7 @@ struct proxy_server {
 };
 
 /* The time of this turn. */
-void proxy_server_look_at_clock(struct proxy_server *s);
+void proxy_server_read_clock(struct proxy_server *s);
 /* Before a name is asked for: as the system's files say by now. */
 void proxy_server_renew_resolver(struct proxy_server *s);
 

@@ -74,7 +74,7 @@ uint64_t proxy_context_number(struct proxy_context *w);
 bool proxy_context_pump(struct proxy_context *w);
 
 /* Answers each basic.get that waits for a service that wakes, as soon as there is a message, or is none.
- * The time of the next look; MONO_NEVER. */
+ * Returns when to call it again, or MONO_NEVER. */
 mono_t proxy_context_answer_gets(struct proxy_context *w);
 
 /* Moves the consumers that can move now (move.h). Returns when to call it again, or MONO_NEVER. */

@@ -26,7 +26,7 @@ void proxy_server_wake(struct proxy_server *s)
     timer_soon(s->end_of_turn);
 }
 
-void proxy_server_look_at_clock(struct proxy_server *s)
+void proxy_server_read_clock(struct proxy_server *s)
 {
     s->context.now = s->context.host.now(s->context.host.ctx);
 }
@@ -68,7 +68,7 @@ static void on_end_of_turn(evutil_socket_t fd, short what, void *ctx)
 {
     struct proxy_server *s = ctx;
     struct list now, *node;
-    proxy_server_look_at_clock(s);
+    proxy_server_read_clock(s);
     mono_t next = do_what_is_due(s);
     bool more = proxy_context_pump(&s->context);
     if (s->context.shut)
@@ -137,7 +137,7 @@ static void on_accept(struct evconnlistener *l, evutil_socket_t fd, struct socka
     union address a = address_of(from, (size_t)n);
     char peer[ADDRESS_BYTES];
     address_print(&a, peer);
-    proxy_server_look_at_clock(s);
+    proxy_server_read_clock(s);
     s->context.stats.accepted++;
     if (s->context.stats.connections >= s->context.options.max_connections)
         make_room(s);
@@ -341,7 +341,7 @@ void proxy_server_shut(struct proxy_server *s)
 {
     if (s->context.shut)
         return;
-    proxy_server_look_at_clock(s);
+    proxy_server_read_clock(s);
     proxy_context_shut(&s->context);
     port_close(s->context.options.ports, s->listener);
     s->listener = NULL;

@@ -190,7 +190,7 @@ struct proxy_workers proxy_queue_workers(const struct proxy_queue *q);
 struct proxy_slots {
     uint32_t known; /* they have run so many jobs at once */
     uint32_t idle; /* the known slots without a job, if one waits here or inside a worker; else 0 */
-    uint32_t trial; /* slots that they may have beyond the known ones */
+    uint32_t unproven; /* slots that they may have beyond the known ones */
     uint32_t
         n_unseen; /* consumers that ack before the work, and whose events do not tell when a job ends */
     /* If all its workers share their slots between the same queues, each of those has this number. Otherwise it is 0. */

@@ -60,7 +60,7 @@ void proxy_server_review(struct proxy_server *s)
 {
     struct list *queues = &s->context.queues;
     mono_t least = MONO_NEVER;
-    proxy_server_look_at_clock(s);
+    proxy_server_read_clock(s);
     runtimes_review(&s->context.runtimes, s->context.now);
     for (struct list *node = queues->next; node != queues; node = node->next) {
         struct proxy_queue *q = LIST_ENTRY(node, struct proxy_queue, node);

@@ -133,7 +133,7 @@ int trial_repeat(struct proxy_consumer *c, bool now)
 /* Returns when the consumer is due again. What memory is short for is tried again. */
 static mono_t step(struct proxy_consumer *c)
 {
-    mono_t soon = now_of(c) + LOOK_AGAIN_AFTER;
+    mono_t soon = now_of(c) + RECHECK_AFTER;
     if (c->is_doubted && c->trial.stage == TRIAL_NONE) {
         c->is_doubted = c->local;
         if (!c->local)

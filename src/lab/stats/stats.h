@@ -14,7 +14,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* The reference's: 10,000 resamples, seed 2026 anew for each criterion, 0.95, blocks of 1. */
+/* The reference's: 10,000 resamples, seed 2026 for each criterion, 0.95, blocks of 1. */
 struct stats_bootstrap {
     unsigned resamples; /* 1..1000000 */
     uint64_t seed;

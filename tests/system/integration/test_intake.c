@@ -13,7 +13,7 @@ static bool waits_there(struct queue_depth *b, uint32_t messages)
     struct queue_depth_value size;
     if (queue_depth_value(b, &size) && size.waiting == messages)
         return true;
-    queue_depth_look(b, clock_now());
+    queue_depth_ask(b, clock_now());
     return false;
 }
 
@@ -177,7 +177,7 @@ START_TEST(what_stays_keeps_nothing_away)
     delivery_set_aside(e->got[1]);
     ck_assert_uint_gt(stats(e)->aside_bytes, 5000);
     for (int looks = 0; e->n_got < 4 && looks < 1000; looks++) {
-        intake_look(e->intake);
+        intake_tick(e->intake);
         live_run_for(&r->live, 20);
     }
     ck_assert_int_eq(e->n_got, 4);

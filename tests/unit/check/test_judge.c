@@ -77,7 +77,7 @@ static void given(const char *yaml, struct server_version version)
     evidence_take_topology(&evidence, &evidence.wanted, found,
                            &(struct topology_report){.unmet = ""});
     free(found);
-    for (size_t i = 0; i < N_TRIALS; i++)
+    for (size_t i = 0; i < N_NEEDS; i++)
         evidence.probes[i].result = PROBE_GRANTED;
     if (conf.management.uri[0] == '\0')
         return;
@@ -270,7 +270,7 @@ START_TEST(a_verdict_is_complete_only_if_everything_was_seen)
     says("not_checked", "shows no policies");
 
     given(MANAGED, v4_2);
-    evidence.probes[TRIAL_WRITE_DEFAULT].result = PROBE_UNANSWERED;
+    evidence.probes[NEED_WRITE_DEFAULT].result = PROBE_UNANSWERED;
     says("not_checked", "the permissions on exchange 'amq.default'");
     ck_assert(!verdict_is_complete(&verdict));
 
@@ -285,10 +285,10 @@ END_TEST
 START_TEST(a_refused_permission_is_a_finding)
 {
     given("", v4_2);
-    evidence.probes[TRIAL_READ_INTAKE].result = PROBE_DENIED;
+    evidence.probes[NEED_READ_INTAKE].result = PROBE_DENIED;
     says("findings", "no read permission: harbingerd gets no jobs");
     given("", v4_2);
-    evidence.probes[TRIAL_CREATE_PARKED].result = PROBE_DENIED;
+    evidence.probes[NEED_CREATE_PARKED].result = PROBE_DENIED;
     ck_assert_str_eq(judged("findings"), "[]");
     evidence.found[evidence_index(&evidence, TOPOLOGY_QUEUE, conf.parked.queue)].exists = false;
     says("findings", "no configure permission");
@@ -309,13 +309,13 @@ END_TEST
 START_TEST(jobs_without_workers_are_findings)
 {
     given(MANAGED, v4_2);
-    evidence.probes[TRIAL_COUNT_WORK].n_ready = 1;
+    evidence.probes[NEED_COUNT_WORK].n_ready = 1;
     says("findings", "has jobs and no consumer");
     json_t *info = queue_info("classic", "{}", "{}");
     json_object_set_new(info, "consumer_details", parse("[{'consumer_tag': 'ctag1'}]"));
     answer(QUESTION_QUEUE(conf.intake.queue), info);
     says("findings", "has workers, and the work queue has none");
-    evidence.probes[TRIAL_COUNT_WORK].n_consumers = 1;
+    evidence.probes[NEED_COUNT_WORK].n_consumers = 1;
     ck_assert_str_eq(judged("findings"), "[]");
 }
 END_TEST

@@ -16,7 +16,7 @@ static void ack(struct slots *s, uint64_t kind, uint32_t ahead, uint32_t proved,
 
 static uint32_t count(const struct slots *s, uint32_t window)
 {
-    return slots_known(s) + slots_on_trial(s, window);
+    return slots_known(s) + slots_unproven(s, window);
 }
 
 START_TEST(a_pool_is_tried_until_a_job_waits)
@@ -61,7 +61,7 @@ START_TEST(a_pool_that_shrinks_is_followed)
     struct slots s = {0};
     ack(&s, MAIL, 7, 8, 10);
     ack(&s, MAIL, 3, 3, 500);
-    ck_assert(slots_known(&s) == 3 && slots_on_trial(&s, 8) == 1);
+    ck_assert(slots_known(&s) == 3 && slots_unproven(&s, 8) == 1);
     ack(&s, MAIL, 3, 3, 500);
     ck_assert_uint_eq(count(&s, 8), 3);
 }
