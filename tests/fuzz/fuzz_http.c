@@ -73,10 +73,15 @@ static void look_at_reply(int fd)
     MUST(strncmp(reply, "HTTP/1.1 ", 9) == 0 && strstr(reply, "\r\n\r\n") != NULL);
 }
 
+static uint16_t port_of(const struct http *h)
+{
+    return (uint16_t)strtoul(strrchr(http_address(h), ':') + 1, NULL, 10);
+}
+
 /* Thousands of connections a second leave no port free at times, and libFuzzer's alarm interrupts. */
 static int connect_to(const struct http *h)
 {
-    struct sockaddr_in to = {.sin_family = AF_INET, .sin_port = htons(http_port(h))};
+    struct sockaddr_in to = {.sin_family = AF_INET, .sin_port = htons(port_of(h))};
     to.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     MUST(fd >= 0);

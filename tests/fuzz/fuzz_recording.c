@@ -7,7 +7,10 @@
 #include "lab/recording/read.h"
 
 #include <jansson.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
 static void must(bool yes)
 {
@@ -41,27 +44,28 @@ static void check_table(const struct job_table *t)
         check_column(t, column);
 }
 
-static void read_queue(const char *queue, const uint8_t *data, size_t size)
+static void read_queue(const char *queue, const char *path)
 {
     struct rows rows = {0};
     struct recording_query query = {.queue = queue, .rows = &rows};
     struct job_table table;
-    struct input *in;
     struct err e;
-    if (input_open_bytes(&in, "input", data, size, &e) < 0)
-        return;
     must(job_table_init(&table) == 0);
-    if (recording_read_input(in, &query, &table, &e) == 0) {
+    if (recording_read(path, &query, &table, &e) == 0) {
         must(rows.taken == table.n);
         check_table(&table);
     }
     job_table_fini(&table);
-    input_close(in);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    read_queue(NULL, data, size);
-    read_queue("jobs", data, size);
+    char path[32];
+    int fd = memfd_create("recording", MFD_CLOEXEC);
+    must(fd >= 0 && write(fd, data, size) == (ssize_t)size);
+    (void)snprintf(path, sizeof path, "/proc/self/fd/%d", fd);
+    read_queue(NULL, path);
+    read_queue("jobs", path);
+    close(fd);
     return 0;
 }

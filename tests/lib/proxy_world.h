@@ -10,6 +10,7 @@
 #include "base/buf.h"
 #include "base/text.h"
 #include "io/amqp/lib.h"
+#include "io/proxy/args.h"
 #include "io/proxy/context.h"
 #include "io/proxy/session.h"
 #include "io/proxy/split.h"
@@ -134,5 +135,11 @@ int proxy_world_feed(struct proxy_world *w, enum side from, struct buf *bytes);
 /* Ends the process with the place when it does not hold: also in release builds. */
 #define MUST(x) must_hold((x), #x, __FILE__, __LINE__)
 void must_hold(bool holds, const char *what, const char *file, int line);
+
+static inline uint64_t args_u64(struct proxy_args *a)
+{
+    const char *p = args_take(a, 8);
+    return p != NULL ? wire_get64(p) : 0;
+}
 
 #endif

@@ -193,6 +193,5 @@ void dead_by_rejection(struct hb_broker *b, struct hb_message *m, const struct h
 bool dead_is_full(const struct hb_broker *b);
 
 void dead_free(struct hb_broker *b);
-const char *dead_check(const struct hb_broker *b);
 
 #endif

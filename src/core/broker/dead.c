@@ -256,25 +256,3 @@ void dead_free(struct hb_broker *b)
         record_free(m);
     }
 }
-
-const char *dead_check(const struct hb_broker *b)
-{
-    const struct hb_broker_options *o = &b->options;
-    size_t n = 0;
-    uint64_t bytes = 0;
-    mono_t before = INT64_MIN;
-    for (struct list *link = b->dead.next; link != &b->dead; link = link->next, n++) {
-        const struct hb_message *m = letter_of(link);
-        if (m->state != RECORD_DEAD || m->has_owner || record_ttl_slot(m) != 0)
-            return "a dead letter is taken for something else";
-        if (m->policy.placed_at < before)
-            return "the dead letters are out of order";
-        before = m->policy.placed_at;
-        bytes += letter_bytes(m);
-    }
-    if (n != b->count.dead || bytes != b->count.dead_bytes)
-        return "the dead letters are miscounted";
-    if (o->dead_overflow == HB_DEAD_DROP_OLDEST && (n > o->max_dead || bytes > o->max_dead_bytes))
-        return "more dead letters are kept than may be";
-    return NULL;
-}

@@ -84,27 +84,3 @@ const struct history_entry *history_find(struct history *h, uint64_t token, mono
     history_prune(h, now, A_FEW);
     return NULL;
 }
-
-static bool is_found(const struct history *h, uint32_t place)
-{
-    uint32_t i = *bucket(h, h->ring[place].token);
-    while (i != 0 && i != place + 1)
-        i = h->ring[i - 1].next;
-    return i != 0;
-}
-
-const char *history_check(const struct history *h)
-{
-    if (h->n > h->capacity || h->first >= h->capacity)
-        return "the history is larger than its ring";
-    mono_t before = INT64_MIN;
-    for (uint32_t k = 0; k < h->n; k++) {
-        uint32_t place = (uint32_t)(((uint64_t)h->first + k) % h->capacity);
-        if (h->ring[place].ended_at < before)
-            return "the history is not in order of time";
-        if (!is_found(h, place))
-            return "a remembered settlement is not found by its token";
-        before = h->ring[place].ended_at;
-    }
-    return NULL;
-}

@@ -44,6 +44,4 @@ const struct history_entry *history_find(struct history *h, uint64_t token, mono
 /* Forgets at most `limit` entries that are too old. */
 void history_prune(struct history *h, mono_t now, uint32_t limit);
 
-const char *history_check(const struct history *h);
-
 #endif

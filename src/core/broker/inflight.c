@@ -126,32 +126,3 @@ struct attempt *inflight_any(struct inflight *f)
     struct list *first = list_first(&f->unleased);
     return first != NULL ? LIST_ENTRY(first, struct attempt, link) : inflight_first(f);
 }
-
-static const char *check_list(const struct inflight *f, const struct list *head, size_t *n)
-{
-    mono_t before = INT64_MIN;
-    for (const struct list *node = head->next; node != head; node = node->next, (*n)++) {
-        const struct attempt *a = (const struct attempt *)node;
-        if (inflight_find(f, a->id) != a)
-            return "a delivery is not found by its message's id";
-        if (a->m->id != a->id || a->m->state != RECORD_IN_FLIGHT || record_ttl_slot(a->m) != 0)
-            return "a message in flight is taken for something else";
-        if ((a->deadline == MONO_NEVER) != (head == &f->unleased))
-            return "a lease is among those without, or the reverse";
-        if (a->deadline < before)
-            return "the leases are out of order";
-        before = a->deadline;
-    }
-    return NULL;
-}
-
-const char *inflight_check(const struct inflight *f)
-{
-    size_t n = 0;
-    const char *broken = check_list(f, &f->by_deadline, &n);
-    if (broken == NULL)
-        broken = check_list(f, &f->unleased, &n);
-    if (broken == NULL && n != f->n)
-        broken = "the deliveries are miscounted";
-    return broken;
-}

@@ -60,6 +60,4 @@ static inline struct attempt *inflight_first(struct inflight *f)
 /* Any one of them; NULL when nothing is in flight. */
 struct attempt *inflight_any(struct inflight *f);
 
-const char *inflight_check(const struct inflight *f);
-
 #endif

@@ -5,8 +5,6 @@
 #include <assert.h>
 #include <stdlib.h>
 
-enum { ARITY = 4 };
-
 void ttl_fini(struct ttl *t)
 {
     free(t->heap);
@@ -41,9 +39,9 @@ static void set(struct ttl *t, size_t i, struct ttl_entry e)
 
 static void sift_up(struct ttl *t, size_t i, struct ttl_entry e)
 {
-    while (i > 0 && before(&e, &t->heap[(i - 1) / ARITY])) {
-        set(t, i, t->heap[(i - 1) / ARITY]);
-        i = (i - 1) / ARITY;
+    while (i > 0 && before(&e, &t->heap[(i - 1) / TTL_ARITY])) {
+        set(t, i, t->heap[(i - 1) / TTL_ARITY]);
+        i = (i - 1) / TTL_ARITY;
     }
     set(t, i, e);
 }
@@ -51,10 +49,10 @@ static void sift_up(struct ttl *t, size_t i, struct ttl_entry e)
 /* The earliest child of i; n when it has none. */
 static size_t least_child(const struct ttl *t, size_t i)
 {
-    size_t first = ARITY * i + 1, least = first;
+    size_t first = TTL_ARITY * i + 1, least = first;
     if (first >= t->n)
         return t->n;
-    for (size_t c = first + 1; c < first + ARITY && c < t->n; c++)
+    for (size_t c = first + 1; c < first + TTL_ARITY && c < t->n; c++)
         if (before(&t->heap[c], &t->heap[least]))
             least = c;
     return least;
@@ -89,24 +87,8 @@ void ttl_remove(struct ttl *t, struct hb_message *m)
     record_deadline(m)->slot = 0;
     if (i == t->n)
         return;
-    if (i > 0 && before(&last, &t->heap[(i - 1) / ARITY]))
+    if (i > 0 && before(&last, &t->heap[(i - 1) / TTL_ARITY]))
         sift_up(t, i, last);
     else
         sift_down(t, i, last);
-}
-
-const char *ttl_check(const struct ttl *t)
-{
-    if (t->n > t->reserved || t->reserved > t->capacity)
-        return "the heap of deadlines has no room for its messages";
-    for (size_t i = 0; i < t->n; i++) {
-        const struct ttl_entry *e = &t->heap[i];
-        if (record_ttl_slot(e->m) != i + 1 || record_expires_at(e->m) != e->expires_at)
-            return "a message does not know its place among the deadlines";
-        if (e->m->state != RECORD_WAITING)
-            return "a message that does not wait is among the deadlines";
-        if (i > 0 && before(e, &t->heap[(i - 1) / ARITY]))
-            return "the deadlines are out of order";
-    }
-    return NULL;
 }

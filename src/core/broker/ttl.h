@@ -8,6 +8,8 @@
 
 #include "core/broker/record.h"
 
+enum { TTL_ARITY = 4 };
+
 struct ttl_entry {
     mono_t expires_at;
     struct hb_message *m;
@@ -42,7 +44,5 @@ static inline mono_t ttl_next(const struct ttl *t)
 {
     return t->n > 0 ? t->heap[0].expires_at : MONO_NEVER;
 }
-
-const char *ttl_check(const struct ttl *t);
 
 #endif

@@ -54,7 +54,6 @@ struct http {
     struct list connections;
     struct http_stats stats;
     char address[ADDRESS_BYTES];
-    uint16_t port;
 };
 
 /* libmicrohttpd cannot be told to close a connection. It therefore gets a duplicate of the socket, and shutting down
@@ -486,7 +485,6 @@ static int start_listening(struct http *h, struct err *e)
     }
     union address at = address_of_listener(h->listener);
     address_print(&at, h->address);
-    h->port = address_port(&at);
     return 0;
 }
 
@@ -531,11 +529,6 @@ void http_free(struct http *h)
 const char *http_address(const struct http *h)
 {
     return h->address;
-}
-
-uint16_t http_port(const struct http *h)
-{
-    return h->port;
 }
 
 struct http_stats http_stats(const struct http *h)

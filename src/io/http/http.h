@@ -94,7 +94,6 @@ void http_free(struct http *h);
 /* Where it listens, with the port that the system chose: "127.0.0.1:9690", "[::1]:40123". Valid
  * until http_free. */
 const char *http_address(const struct http *h);
-uint16_t http_port(const struct http *h);
 
 struct http_stats http_stats(const struct http *h);
 

@@ -47,12 +47,6 @@ static inline uint32_t args_u32(struct proxy_args *a)
     return p != NULL ? wire_get32(p) : 0;
 }
 
-static inline uint64_t args_u64(struct proxy_args *a)
-{
-    const char *p = args_take(a, 8);
-    return p != NULL ? wire_get64(p) : 0;
-}
-
 static inline struct text args_text(struct proxy_args *a, size_t n)
 {
     const char *p = args_take(a, n);

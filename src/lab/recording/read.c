@@ -484,10 +484,3 @@ int recording_read(const char *path, struct recording_query *q, struct job_table
     bool is_folder = strcmp(path, "-") != 0 && stat(path, &st) == 0 && S_ISDIR(st.st_mode);
     return finish(&r, path, is_folder ? take_folder(&r, path) : take_file(&r, path));
 }
-
-int recording_read_input(struct input *in, struct recording_query *q, struct job_table *out,
-                         struct err *e)
-{
-    struct recording_reader r = {.query = q, .table = out, .e = e};
-    return finish(&r, input_name(in), take_input(&r, in));
-}

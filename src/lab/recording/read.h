@@ -29,13 +29,10 @@ struct recording_query {
 /* Whether `path` is a folder, or a regular file that begins like a recording. */
 bool recording_is_at(const char *path);
 
-/* Both fill an initialized, empty table and arrange it. They return 0, or a negative code with `e` set: ERR_INVALID if
- * no queue or several match, ERR_MISMATCH for a later version of the format, and the errors of input.h and rows.h. */
-
-/* `path` is a folder, whose files *.jsonl and *.jsonl.gz are read, or one such file. */
+/* Fills an initialized, empty table and arranges it. Returns 0, or a negative code with `e` set: ERR_INVALID if
+ * no queue or several match, ERR_MISMATCH for a later version of the format, and the errors of input.h and rows.h.
+ * `path` is a folder, whose files *.jsonl and *.jsonl.gz are read, or one such file. */
 int recording_read(const char *path, struct recording_query *q, struct job_table *out,
                    struct err *e) MUST_CHECK;
-int recording_read_input(struct input *in, struct recording_query *q, struct job_table *out,
-                         struct err *e) MUST_CHECK;
 
 #endif

@@ -12,6 +12,7 @@
 #include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
 
@@ -106,9 +107,14 @@ static void client_event(struct bufferevent *io, short what, void *ctx)
     c->failed = (what & BEV_EVENT_ERROR) != 0;
 }
 
+static uint16_t port_of(const struct http *h)
+{
+    return (uint16_t)strtoul(strrchr(http_address(h), ':') + 1, NULL, 10);
+}
+
 static void client_open(struct client *c, const char *send, size_t n)
 {
-    struct sockaddr_in at = {.sin_family = AF_INET, .sin_port = htons(http_port(server))};
+    struct sockaddr_in at = {.sin_family = AF_INET, .sin_port = htons(port_of(server))};
     at.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
     *c = (struct client){0};
     c->io = bufferevent_socket_new(base, -1, BEV_OPT_CLOSE_ON_FREE);
@@ -599,8 +605,8 @@ START_TEST(ports_are_real)
     struct http *second = NULL;
     struct err e = {0};
     start((struct http_options){0});
-    ck_assert_uint_ne(http_port(server), 0);
-    snprintf(expected, sizeof expected, "127.0.0.1:%u", (unsigned)http_port(server));
+    ck_assert_uint_ne(port_of(server), 0);
+    snprintf(expected, sizeof expected, "127.0.0.1:%u", (unsigned)port_of(server));
     ck_assert_str_eq(http_address(server), expected);
     snprintf(taken, sizeof taken, "%s", expected);
     ck_assert_int_eq(http_new(base, &(struct http_options){.listen = taken}, &second, &e),
