@@ -255,7 +255,7 @@ static void check_proxy(struct conf_checker *k)
                  "begins with amqps://");
 }
 
-/* Who names authorities believes that the connection is secure. */
+/* An operator who sets a TLS option believes that the connection is secure. */
 static void check_tls(struct conf_checker *k)
 {
     const struct conf *c = k->c;

@@ -21,6 +21,8 @@
  * The channel of RabbitMQ 4.2 never resends the acks that a partition has swallowed, and once 32 are pending it sends no
  * further ones. So if too many jobs have ended without proof, the intake closes its channel instead, after a pause in which a
  * queue that was only slow applies them.
+ *
+ * tests/sim/test_cluster_quirks.py shows the zeros and the swallowed settlements on RabbitMQ 4.2.
  */
 #include "core/hold/hold_internal.h"
 
@@ -28,13 +30,13 @@
 #define UNREACHABLE_AFTER (2 * MONO_S)
 #define CATCHES_UP_IN     (1 * MONO_S)
 
-/* RabbitMQ waits for 250 ms before it answers for a busy queue with zeros. */
+/* RabbitMQ waits for 250 ms before it answers for a busy queue with zeros (rabbit_quorum_queue:stat in 4.3). */
 #define PROMPT (200 * MONO_MS)
 
 /* A job takes at least this many round trips if it waits for the proof. */
 enum { TRIPS_PER_JOB = 20 };
 
-/* Half of RabbitMQ's limit, because copies are acked too. */
+/* Half of the 32 commands that a channel may have pending at a quorum queue, because copies are acked too. */
 enum { MOST_UNPROVEN_ACKS = 16 };
 
 /* Once zeros have begun, the intake may have lost its subscription. The workers' consumers then stand in for it. */

@@ -16,6 +16,9 @@ void headcount_ask(struct headcount *c, uint32_t known, mono_t now)
         c->unanswered_since = now;
 }
 
+/* A known consumer that comes or goes can be in RabbitMQ's count and missing from the known figure, but only for a
+ * moment. So the *lowest* count of a period is compared with the *highest* known figure of that period. A lag that
+ * is shorter than the period cannot make that difference positive, whereas a foreign consumer raises every count. */
 void headcount_answer(struct headcount *c, uint32_t ready, uint32_t consumers, mono_t now)
 {
     /* Answers that lie far apart do not show that an excess has lasted. */

@@ -1,3 +1,16 @@
+/*
+ * Moves between the states of hold.h.
+ *
+ * Events come in any order, and some never come: an answer is lost, a replica dies, the daemon is frozen. A machine
+ * with a transition for each event would need a case for every such sequence. So each step derives the whole
+ * decision from the current facts, the previous decision and a few timestamps. A missed event then only delays the
+ * decision until the next step, and the simulation in tests/sim can drive the same code with any sequence.
+ *
+ * There are only two directions. Without an obstacle the step moves towards holding, in take(), and with any
+ * obstacle towards passing, in leave(). Both make one change at a time and wait until the facts show it. Joining
+ * counts the consumers, subscribes the intake, and only then takes the workers over. Leaving passes the workers,
+ * cancels the intake, and only then gives the jobs back, which would otherwise come straight back.
+ */
 #include "base/num.h"
 #include "core/hold/hold_internal.h"
 
@@ -71,7 +84,8 @@ static void note_answer(const struct step *s)
         h->stalled_since = h->unsubscribed_since = 0;
     }
     headcount_know(&h->count, sum(own_consumers(s), s->peers.consumers));
-    /* A quorum queue that cannot be reached answers with zeros, also while a cancel or a passed worker waits for it. */
+    /* A quorum queue that cannot be reached answers with zeros, also while a cancel or a passed worker waits for it.
+     * See `an_unreachable_quorum_queue_answers_with_zeros` in the suite `peer` (RabbitMQ 4.2). */
     bool may_be_empty = !is_subscribed(s) && (f->queue.is_classic || f->answer.ready > 0 ||
                                               f->intake.most_subscribed + f->workers.passed == 0);
     if (f->answer.is_new && (f->answer.consumers > 0 || may_be_empty))
@@ -145,7 +159,8 @@ static bool can_consume(const struct step *s)
            !s->f->is_drained;
 }
 
-/* A subscription of the intake could overtake an exclusive consumer on its way to RabbitMQ, which would then refuse it. */
+/* A subscription of the intake could overtake an exclusive consumer on its way to RabbitMQ, which would then refuse
+ * it. See `an_exclusive_consumer_tolerates_no_other` in the suite `peer` (RabbitMQ 3.10 to 4.3). */
 static bool can_subscribe(const struct step *s)
 {
     return can_consume(s) && !(s->f->workers.has_exclusive && s->f->workers.counted > 0);
@@ -193,8 +208,9 @@ static bool should_pass(const struct step *s, enum hold_obstacle obstacle, bool 
            (has_passable_workers(s) && !f->workers.has_exclusive);
 }
 
-/* Whether the intake keeps one subscription, because RabbitMQ could delete the queue without it. Policies and arguments
- * may be hidden, so every queue is treated like that until a count shows the passed workers. */
+/* Whether the intake keeps one subscription, because RabbitMQ could delete the queue without it. Policies and
+ * arguments may be hidden, so every queue is treated like that until a count shows the passed workers. See
+ * `an_auto_delete_queue_ends_with_its_last_consumer` in the suite `peer` (RabbitMQ 3.10 to 4.3). */
 static bool needs_anchor(const struct step *s, const struct hold_decision *d)
 {
     const struct hold *h = s->h;
@@ -322,8 +338,9 @@ static mono_t pause_between_questions(const struct step *s, const struct hold_de
     return is_busy || !s->o->asks_rarely ? ASK_USUALLY : ASK_RARELY;
 }
 
-/* A question counts as a use of the queue, so it would keep one that expires alive. Each question about a missing queue is
- * an error in RabbitMQ's log. */
+/* A question counts as a use of the queue, so it would keep one that expires alive. Each question about a missing
+ * queue is an error in RabbitMQ's log. See `a_question_renews_an_expiring_classic_queue` in the suite `peer`
+ * (RabbitMQ 3.10 to 4.3). */
 static void ask(const struct step *s, struct hold_decision *d)
 {
     struct hold *h = s->h;
@@ -411,7 +428,8 @@ const struct hold_decision *hold_step(struct hold *h, const struct hold_options 
     } else {
         leave(&s, &d);
     }
-    /* A queue that elects a leader delivers again before it reads a cancel, and each crossing delivery counts as failed. */
+    /* A queue that elects a leader delivers again before it reads a cancel, and each crossing delivery counts as
+     * failed. That holds up to RabbitMQ 4.2, where every return counts. */
     if (h->contact.has_zeros && d.limit < h->decision.limit && can_subscribe(&s)) {
         d.limit = h->decision.limit;
         d.is_exact = h->decision.is_exact;

@@ -1,3 +1,16 @@
+/*
+ * Finds the first obstacle that applies.
+ *
+ * Most obstacles are facts that can be read at any time, and they end with their cause. The *setbacks* are
+ * different: a foreign consumer, a stall and turnover. Passing the workers hides their signs, so they would seem to
+ * end at once, and each new attempt to hold would mark another backlog as redelivered. A setback therefore lasts for
+ * a pause beyond its latest sign. The pause doubles whenever an attempt has had such a cost, up to LONGEST_PAUSE,
+ * and starts over after CALM_RESETS without an interruption. So a lasting cause costs ever fewer returns, and a
+ * passing one costs only a short time without ordering.
+ *
+ * obstacle_find() evaluates every condition, even behind one that applies, because several of them keep a time since
+ * which they hold.
+ */
 #include "core/hold/hold_internal.h"
 
 const char *hold_obstacle_name(enum hold_obstacle obstacle)
@@ -37,7 +50,8 @@ static bool is_refused(const struct step *s)
            (i->is_refused || has_lasted(s, s->h->unsubscribed_since, PATIENCE));
 }
 
-/* The cause does not matter. While RabbitMQ does not answer, jobs may be waiting there. */
+/* A *stall* is a worker with room and a waiting job, but no start for PATIENCE. The test does not ask for the cause,
+ * so it also catches faults that nobody has foreseen. While RabbitMQ does not answer, jobs may be waiting there. */
 static bool has_stalled(const struct step *s)
 {
     struct hold *h = s->h;

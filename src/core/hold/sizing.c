@@ -1,3 +1,14 @@
+/*
+ * Decides how many jobs the intake holds.
+ *
+ * Only held jobs can be ordered, so more of them give a better order. But each held job is hidden from other
+ * consumers, is marked if it goes back, and runs into the consumer timeout. The limit is therefore the smallest of
+ * four bounds, each of which averts one harm: the window, what the workers here need, this replica's share of the
+ * backlog, and what the workers finish before the timeout.
+ *
+ * Jobs of a limited kind cannot start, however many workers are free. They come on top of the last two bounds, or
+ * they would fill the limit and keep the other kinds in RabbitMQ.
+ */
 #include "base/num.h"
 #include "core/hold/hold_internal.h"
 
@@ -89,7 +100,9 @@ static uint32_t share_with_replicas(const struct step *s)
     return s->f->intake.returning == 0 ? excess : 0;
 }
 
-/* A job that waits here beyond the consumer timeout loses a delivery. Half of the timeout is left for jobs that are overtaken. */
+/* A job of a quorum queue that waits here beyond the consumer timeout loses a delivery, whereas that of a classic
+ * queue is renewed. So the limit is about what the slots finish in half of the timeout. The other half is left for
+ * jobs that are overtaken. */
 static uint32_t finished_in_time(const struct step *s)
 {
     const struct hold_workers *w = &s->f->workers;
@@ -113,8 +126,10 @@ void sizing_backlog(const struct step *s, struct hold_decision *d)
     d->limit = smaller((uint64_t)finished_in_time(s) + i->limited, d->limit);
     d->lets_go = excess > 0 && s->peers.one_is_idle && !s->f->queue.is_classic;
 
-    /* To lower the prefetch is to cancel a subscription. If the node of a cancelled subscription fails, a quorum queue keeps
-     * its unacked jobs from everyone until it elects a leader. So there a lower limit only stops the prefetch from growing. */
+    /* To lower the prefetch is to cancel a subscription. If the node of a cancelled subscription fails, a quorum
+     * queue keeps its unacked jobs from everyone until it elects a leader. So there a lower limit only stops the
+     * prefetch from growing. See `a_dead_node_strands_the_jobs_of_a_cancelled_consumer` in the suite `peer`
+     * (RabbitMQ 4.2). */
     uint32_t reached = h->decision.is_exact ? 0 : smaller(i->prefetch, h->decision.limit);
     if (!s->f->queue.is_classic && d->limit < reached)
         d->limit = smaller(reached, d->window);

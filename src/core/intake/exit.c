@@ -1,3 +1,11 @@
+/*
+ * A requeue is the default, because it needs no publish and so cannot fail for an alarm, a permission or a full
+ * queue. Each rule below names a harm that a requeue would do, and the conditions under which a copy does less.
+ *
+ * The rules rest on three facts about RabbitMQ, each with a test in tests/sim/test_quirks.py. From 3.10 to 4.3, a
+ * requeue marks a job but keeps its deadline, and a length limit counts only ready jobs. Up to 4.2, a quorum queue
+ * counts every return against its delivery limit; 4.3 does not count a nack, which the caller tells in `is_counted`.
+ */
 #include "core/intake/exit.h"
 
 /* If the delivery is lost or the daemon stops first, the job stays in its spill queue and comes again. */
@@ -8,6 +16,10 @@ static enum delivery_exit send_home(const struct exit_facts *f)
     return f->has_tag && !f->drains ? EXIT_LATER : EXIT_NACK;
 }
 
+/* Whether to copy a job only so that it is not marked as redelivered. That is honest only if no consumer can have
+ * had the job. By default it must also be free of side effects: a copy would restart a TTL, could push a job out of
+ * a bounded queue, and would lose its place if jobs were ready behind it. The place and the route are given up only
+ * for a framework that discards marked jobs. */
 static bool spares_mark(const struct exit_facts *f)
 {
     if (!f->is_unseen || f->has_rule)
@@ -17,7 +29,8 @@ static bool spares_mark(const struct exit_facts *f)
     return !f->expires && !f->is_bounded && (f->shuns_marks || (f->is_last && f->is_faithful));
 }
 
-/* The copy of a spent job expires when the job would have, but it could push a ready job out of a full queue. */
+/* Whether to copy a job because a requeue could drop it. The copy expires when the job would have. But it could push
+ * a ready job out of a full queue, so a bounded queue must have none. */
 static bool spares_life(const struct exit_facts *f)
 {
     return f->is_counted && f->is_spent && (!f->is_bounded || f->is_last) &&
@@ -44,8 +57,9 @@ static enum delivery_exit give_away(const struct exit_facts *f)
     return !f->has_tag || (f->is_counted && (exit == EXIT_NACK || f->is_spent)) ? EXIT_KEEP : exit;
 }
 
-/* If that was the last worker, the job would come straight back, and lose a second delivery when the intake goes to sleep. So
- * the reject waits until the intake knows that a worker is left, or has cancelled its subscriptions. */
+/* If the worker that has returned the job was the last one, the job would come straight back, and lose a second
+ * delivery when the intake goes to sleep. So the reject waits until the intake knows that a worker is left, or has
+ * cancelled its subscriptions. */
 static enum delivery_exit pass_reject_on(const struct exit_facts *f)
 {
     return f->is_counted && f->has_tag && !f->drains ? EXIT_LATER : EXIT_REJECT;
@@ -58,7 +72,8 @@ enum delivery_exit exit_choose(enum delivery_reason why, const struct exit_facts
     case END_REJECTED: return f->is_spilled ? send_home(f) : EXIT_DISCARD;
     case END_RETURNED: return f->is_spilled ? send_home(f) : pass_reject_on(f);
     case END_RESTORED: return f->is_spilled ? send_home(f) : EXIT_REJECT;
-    /* RabbitMQ still knows the deadline of a requeued job, and dead-letters it with the reason `expired`. */
+    /* RabbitMQ still knows the deadline of a requeued job, and dead-letters it with the reason `expired`. See
+     * `a_requeued_job_keeps_its_deadline` in the suite `peer` (RabbitMQ 3.10 to 4.3). */
     case END_EXPIRED:
     case END_NACKED: return f->is_spilled ? send_home(f) : EXIT_NACK;
     case END_GIVEN_BACK: return give_back(f);

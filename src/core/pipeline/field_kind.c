@@ -114,7 +114,8 @@ static void add_to_mean(float *n, float *mean, float x)
     *mean += (x - *mean) / *n;
 }
 
-/* The kind's mean counts as one job of the cell. */
+/* The kind's mean counts as one job of the cell. So a value that is new predicts just what the kind does, and one
+ * that has been seen once is believed only by half. */
 static float predict(struct field_cell cell, float kinds_mean)
 {
     return (kinds_mean + cell.n * cell.mean) / (1 + cell.n);
@@ -150,6 +151,8 @@ static float share_of(const struct field_candidate *c)
     return c->over_kind.mean / fmaxf(c->error, LEAST_ERROR);
 }
 
+/* Whether the mean saving exceeds STANDARD_ERRORS times its standard error. The mean square stands in for the
+ * variance. It is never smaller, so one lucky job cannot pass the test. */
 static bool is_beyond_chance(struct field_saving s, float n)
 {
     return s.mean > 0 && n * squared(s.mean) > squared(STANDARD_ERRORS) * s.square;
@@ -161,6 +164,8 @@ static bool is_proved(const struct field_candidate *c)
            is_beyond_chance(c->over_neighbour, c->n);
 }
 
+/* Each change of the field gives the kind's jobs new keys, whose estimates have to be learned again. So a rival
+ * needs a lead, and the chosen field stays until its share has fallen well below what it took to choose it. */
 static void choose(struct field_kind *k)
 {
     float held = k->chosen != FIELD_NONE ? share_of(&k->candidates[k->chosen]) : 0;

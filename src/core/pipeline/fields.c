@@ -1,3 +1,16 @@
+/*
+ * Reading all fields of every job would cost too much, so only a sample of the jobs is read. Other jobs are searched
+ * for their kind's chosen field alone, and not at all if it has none.
+ *
+ * A sample is taken when the job arrives, and holds only hashes. So the message may be gone when the job ends, as it
+ * is with `backend: rabbitmq`. Whether a job is sampled is decided before its duration is known, and a sample keeps
+ * its slot while its job can still be expected to end. So the long jobs, which end last, are not crowded out of the
+ * sample by the short ones.
+ *
+ * `burst_free_at` limits the rate as a token bucket does. Each sample moves it on by SAMPLE_EVERY, and none is taken
+ * while it lies more than SAMPLE_BURST such steps ahead. A first burst is thus learned in full, and a steady flow
+ * costs a fixed share of the time.
+ */
 #include "core/pipeline/fields.h"
 
 #include "base/bytes.h"
@@ -357,6 +370,8 @@ static bool merge_choice(struct fields *f, struct reader *r)
     return true;
 }
 
+/* The older secret wins, and the seed breaks a tie. All replicas therefore arrive at the same secret, in whatever
+ * order they hear of each other. */
 bool fields_merge(struct fields *f, struct text bytes)
 {
     struct reader r = {.p = (const unsigned char *)bytes.p, .left = bytes.n};

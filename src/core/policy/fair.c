@@ -7,6 +7,10 @@
  *
  * A message that waits inside a worker counts as running too. If messages wait there for W and then run for S, only S / (S + W)
  * of a tenant's messages hold a slot (Little's law). That is a small part for short ones, so the count is scaled by it.
+ *
+ * Counting running messages shares worker time without knowing any duration. A slot that becomes free goes to the
+ * tenant that holds the fewest, so the busy tenants tend to hold equally many at every moment. A tenant with long
+ * messages then simply starts fewer of them.
  */
 #include "base/heap.h"
 #include "core/policy/policy_impl.h"
@@ -293,7 +297,8 @@ static void fair_drop(struct policy *p, struct policy_msg *m, mono_t now)
 
 /* ---- all tenants ---- */
 
-/* Nobody knows the tenants of those jobs, and one tenant's backlog must not make another's jobs wait longer. */
+/* The tenants of the jobs that wait elsewhere are not known. One tenant's backlog must not make another's jobs wait
+ * longer, so it counts only while there are no tenants. */
 static void fair_set_backlog_elsewhere(struct policy *p, struct policy_backlog backlog)
 {
     const struct fair *f = fair_of(p);

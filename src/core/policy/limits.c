@@ -1,3 +1,12 @@
+/*
+ * Skipping the messages of a kind that is at its limit would cost each pull a search, and the inner policy would
+ * take them for starved. So they stay outside it. A message enters with a *pass*, and a gate gives one only while
+ * the running messages and the passes of at least that rank are fewer than the limit. Whatever the inner policy
+ * picks can therefore usually start, and each end of a message opens the gate for the next one.
+ *
+ * Passes can exceed the limit: it may have fallen, or a higher rank may have come. So may_start() checks the running
+ * messages again at the pull, and that check alone enforces the limit.
+ */
 #include "core/policy/limits.h"
 
 #include "base/num.h"
@@ -177,6 +186,9 @@ static bool limits_admit(struct policy *p, struct policy_msg *m, struct hb_key k
     return m->is_gated || policy_admit(inner_of(p), m, key, n_parent);
 }
 
+/* A gated message gets the turn after its tenant's previous one, but none that the gate has served already. The gate
+ * is sorted by turn, so a tenant's second message stands behind the first of every other, and an idle tenant saves
+ * up no turns. */
 static void limits_place(struct policy *p, struct policy_msg *m, mono_t at)
 {
     struct gate *g = gate_of(limits_of(p), m);

@@ -70,7 +70,7 @@ static void ranks_place(struct policy *p, struct policy_msg *m, mono_t now)
     policy_place(inner(p, m), m, now);
 }
 
-/* Nobody knows the ranks of those jobs. Most have rank 0. */
+/* The ranks of the jobs that wait elsewhere are not known. Most have rank 0. */
 static void ranks_set_backlog_elsewhere(struct policy *p, struct policy_backlog backlog)
 {
     policy_set_backlog_elsewhere(ranks_of(p)->of[0], backlog);

@@ -318,7 +318,9 @@ bool concurrency_ranks_suffice(const struct concurrency *c)
     return c->overtakes && concurrency_jobs_vary(c);
 }
 
-/* A scheduler hands out runs of equal jobs, whose ranks are low, so a period also lasts some seconds. */
+/* The proof is the highest rank of this period and the one before. So a pool that has shrunk is noticed within two
+ * periods, and the proof never rests on a period that has only just begun. A scheduler hands out runs of equal jobs,
+ * whose ranks are low, so a period also lasts some seconds. */
 static void note_rank(struct concurrency *c, uint32_t rank, mono_t now)
 {
     if (++c->n_ranks > maximum(4 * (uint64_t)c->slots, MIN_RANK_PERIOD) && now >= c->ranks_until) {
@@ -421,8 +423,18 @@ static double least_ratio(const struct concurrency *c)
     return LEAST_RATIO + c->evidence.n * overhead / fmax(c->evidence.observed, 1);
 }
 
-/* More handlers only make jobs appear faster, so the jobs that appear slower measure the noise as well. The
- * evidence is collected for up to four rounds while it is inconclusive. */
+/*
+ * Tests whether the jobs beyond the slots have been faster than their baselines.
+ *
+ * Durations scatter by factors, so the test works on logarithms. `gain` is the mean of log(baseline / observed), in
+ * which each job counts by the inverse of its variance. It is 0 if `slots` is right. With more handlers, it
+ * estimates the logarithm of their ratio to `slots`, so the same number says both whether to grow and by how much.
+ * Its standard error includes that of the baselines, which no number of further jobs can lower.
+ *
+ * More handlers only make jobs appear faster, so the jobs that appear slower measure the noise as well. The evidence
+ * is collected for up to four rounds while it is inconclusive. One verdict at most doubles or halves the belief, and
+ * never lowers it below what the ranks have proved.
+ */
 static enum concurrency_verdict judge(struct concurrency *c)
 {
     const struct concurrency_evidence *e = &c->evidence;

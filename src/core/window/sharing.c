@@ -212,7 +212,10 @@ static mono_t next_start(const struct sharing *s, const struct sharing *arena)
     return mono_max(s->used, arena->used);
 }
 
-/* A job of unknown length must not be cheap, or a backlog of them would starve the other queues. */
+/* `used` is a virtual clock. A job starts at the later of its consumer's clock and its group's, and moves the
+ * consumer's clock on by its expected length. The consumer with the earliest clock goes next (sharing_yields), so
+ * the clocks of busy consumers differ by about one job at most, which is to say that they get equal worker time. A
+ * job of unknown length must not be cheap, or a backlog of them would starve the other queues. */
 static void charge(struct sharing *s, struct sharing_job *job)
 {
     const struct sharing *arena = arena_of(s);

@@ -1,3 +1,14 @@
+/*
+ * The window goes through three phases, because its two measurements exclude each other. A job gives a baseline only
+ * if it has not waited, which needs a window of at most `slots`. But further handlers show only if jobs are
+ * delivered beyond `slots`.
+ *
+ * So WINDOW_BASELINE keeps the window at the belief for a few jobs, and WINDOW_PROBING then widens it and compares.
+ * A success multiplies the probe, so a pool of n handlers takes about log(n) verdicts. Failures shrink it until it
+ * is no wider than needed, and WINDOW_STEADY rests there until the next baseline is due. The rests grow while
+ * nothing changes, so a stable worker spends little time in the first two phases, where it either idles for a round
+ * trip or has jobs that can no longer be overtaken.
+ */
 #include "core/window/window.h"
 
 #include "base/num.h"
@@ -99,7 +110,7 @@ uint32_t window_size(const struct window *w, struct window_bounds bounds)
     return bounds.prefetch > 0 && bounds.prefetch < size ? bounds.prefetch : size;
 }
 
-/* Such a window cannot pause for fresh baselines. */
+/* A window that must stay wider than the slots cannot pause for fresh baselines. */
 static bool is_kept_wide(const struct window *w, struct window_bounds bounds)
 {
     return least_size(w, bounds) > w->worker.slots;
@@ -107,7 +118,7 @@ static bool is_kept_wide(const struct window *w, struct window_bounds bounds)
 
 static bool is_short(const struct window *w, const struct flight *job)
 {
-    /* Such a worker would hold this job's ack until the next job is done. */
+    /* A worker whose acks come in clumps would hold this job's ack until the next job is done. */
     if (concurrency_clumps(&w->worker))
         return job->cost >= 0 && job->cost < LEAST_AHEAD;
     return job->cost >= 0 &&
@@ -340,6 +351,8 @@ mono_t window_removed(struct window *w, struct flight *job, mono_t now)
     return ran;
 }
 
+/* A worker that acks each job when it starts it acks in the order of delivery. So a job that others have overtaken
+ * for a while shows that the worker acks after the work. It takes LATE_SIGNS such jobs to change the assumption. */
 static void detect_late_acks(struct window *w, const struct flight *job, mono_t now)
 {
     struct flight *oldest = LIST_ENTRY(w->worker.jobs.next, struct flight, link);

@@ -133,7 +133,8 @@ static uint8_t priority_rank_of(const struct embedded *b, const struct job *job)
         return 0;
     struct queue_priorities p = queue_priorities_of(c->facts, link_server_version(c->consume));
     uint8_t rank = queue_priority_rank(p, job->has_priority ? job->priority : -1);
-    /* Until a job has a priority, the higher rank has only returned jobs, and they all go first. */
+    /* A quorum queue of RabbitMQ 4.0 to 4.2 serves its two priorities 2:1, and so does the scheduler from the first
+     * job with the high one on. Until then the higher rank has only returned jobs, and they all go first. */
     if (p.kind == PRIORITIES_TWO && rank > 0)
         broker_limit_rank_runs(broker_of(b), QUEUE_HIGH_PER_NORMAL);
     return rank;
@@ -250,7 +251,9 @@ static bool can_move(const struct delivery *d)
            delivery_exit_for(d, END_GIVEN_AWAY) != EXIT_KEEP;
 }
 
-/* An even spread leaves both replicas the same mix of kinds and ages, so both order as one daemon would. */
+/* An even spread leaves both replicas the same mix of kinds and ages, so both order as one daemon would. Each
+ * movable job adds n to the credit, and a job goes whenever the credit reaches their number. That picks n jobs at
+ * equal distances in one pass. */
 static size_t give_away(struct embedded *b, size_t n)
 {
     size_t n_movable = 0, n_requeued = 0, credit = 0;

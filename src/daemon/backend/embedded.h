@@ -5,8 +5,7 @@
  *   a worker acks it                      ack
  *   a worker rejects it                   nack without requeue, as the worker would have done
  *   its attempts or broker.ttl run out    parked, and acked when RabbitMQ has confirmed that
- *   its own `expiration` passes           nack without requeue, so that the dead-letter exchange gets it;
- *                                         after a redelivery it is requeued, and RabbitMQ expires it
+ *   its own `expiration` passes           requeued; RabbitMQ still knows the deadline, and expires it
  *   the daemon stops                      requeued, unless a worker has it and settles it in time
  *
  * So a crash loses no job from the intake: RabbitMQ still has every one that has not ended. The scheduler

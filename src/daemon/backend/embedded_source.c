@@ -103,7 +103,8 @@ static void hold(void *ctx, struct rpc_hold *out)
                              c->hold_reason != NULL ? c->hold_reason : ""};
 }
 
-/* The steering sees an ack only at the end of the turn, which is too late for that worker's next job. */
+/* Whether an ack still lacks the proof that RabbitMQ hears it (core/hold/contact.c). The steering sees an ack only
+ * at the end of the turn, which is too late for that worker's next job. */
 static bool lacks_proof(const struct embedded *b)
 {
     struct hb_broker_stats s;

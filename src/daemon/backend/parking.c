@@ -13,12 +13,13 @@
 #define RETRY       (30 * MONO_S)
 #define RETRY_SHORT (1 * MONO_S) /* out of memory */
 
-/* An error that ends the whole connection may be RabbitMQ's own: failed is who was under way so
- * often. */
+/* An error that closes the whole connection may be RabbitMQ's own. So parking a job counts as failed only after this
+ * many such errors while it was in flight. */
 #define MAX_BLAMES 3
 
-/* A queue that is silent makes RabbitMQ read the whole connection no more after some 400 messages for it, a quorum queue
- * after 32. */
+/* The most jobs in flight. RabbitMQ stops reading the whole connection when a queue does not take a channel's
+ * messages: after 400 for a classic queue and 32 for a quorum queue, by the defaults of 4.3. The other publishers on
+ * the link would then stall too. */
 #define AT_ONCE 16
 
 #define NO_ROOM "its headers do not fit into a frame of amqp.frame_max"
@@ -82,7 +83,7 @@ static int publish(struct parking *p, struct parking_job *job)
         .reason = job->level_reason,
         .level = job->level,
         .priority = -1,
-        /* Parked may be just what RabbitMQ refuses to take under that name. */
+        /* The job may be parked precisely because RabbitMQ refuses its user_id. */
         .impersonate = false,
         .add_address = true,
         .parked_reason = why_of(job),
@@ -101,7 +102,7 @@ static int publish(struct parking *p, struct parking_job *job)
     return r;
 }
 
-/* False: stop, nothing more can be done now. */
+/* Returns false if nothing more can be published now. */
 static bool publish_head(struct parking *p)
 {
     struct list *first = list_first(&p->waiting);
@@ -298,7 +299,7 @@ void parking_put(struct parking *p, struct parking_job *job, const char *why)
     free(job->why);
     job->why = strdup(why);
     if (job->delivery->channel != NULL)
-        delivery_set_aside(job->delivery); /* the parked queue may have to be mended first */
+        delivery_set_aside(job->delivery); /* parking may need an operator */
     put(&p->waiting, job);
     pump(p);
 }

@@ -130,7 +130,8 @@ static void take_stock(const struct backend *backend, struct inventory *inv)
 
 /* ---- stepping back ---- */
 
-/* An intake that may end with its last consumer would take the jobs with it. */
+/* An intake that may end with its last consumer would take the jobs with it. See
+ * `an_auto_delete_queue_ends_with_its_last_consumer` in the suite `peer` (RabbitMQ 3.10 to 4.3). */
 static bool may_cancel(const struct republish *b)
 {
     const struct queue_facts *intake = b->context.facts;

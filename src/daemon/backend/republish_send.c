@@ -1,4 +1,16 @@
-/* Publishes jobs, and handles RabbitMQ's answers as republish.h describes. */
+/*
+ * Publishes jobs, and handles RabbitMQ's answers as republish.h describes.
+ *
+ * A job is acked at the intake only after a confirm, so no failure loses it. The difficulty is to tell a bad job
+ * from a bad destination: retrying the first for ever would block the queue, and parking jobs for the second would
+ * empty it. RabbitMQ's answer often does not say which it is, so a job is parked only after an experiment has
+ * singled it out.
+ *
+ * When RabbitMQ closes the channel, the unanswered jobs are repeated one by one on a second channel. The next
+ * closing then has only one possible cause, and new jobs keep flowing on the first channel meanwhile. When
+ * work.exchange returns a job, the other jobs are the control: it is parked only if it is refused again after one of
+ * them was confirmed.
+ */
 #include "daemon/backend/republish_internal.h"
 #include "io/os/clock.h"
 #include "io/os/random.h"

@@ -1,4 +1,14 @@
-/* A delivery's way from its consumer to the backend: it is unwrapped, recognised, admitted and offered. */
+/*
+ * A delivery's way from its consumer to the backend: it is unwrapped, recognised, admitted and offered.
+ *
+ * The order of these steps matters. A copy is unwrapped first, so that every later step sees the job as its producer
+ * sent it. Recognition comes before admission, because the redelivery of a job that is still here needs no further
+ * memory. If it were refused for lack of room, the job would lose another delivery.
+ *
+ * Admitted jobs wait in one list, and only its head is offered. When the backend has no room, the head stays where
+ * it is. So the backend gets the jobs in their order of arrival, and back pressure needs no more state than that
+ * list.
+ */
 #include "base/num.h"
 #include "daemon/intake/intake_internal.h"
 #include "daemon/intake/message_job.h"
@@ -61,8 +71,9 @@ void intake_pump(struct intake *i)
 
 /* ---- a new delivery ---- */
 
-/* On a first delivery the headers are the producer's, or those of another queue. On RabbitMQ 4.3 x-delivery-count stays so
- * through nacks, but the true count cannot exceed that of all returns. */
+/* Call it only for a redelivery. On a first delivery the headers are the producer's, or those of another queue. On
+ * RabbitMQ 4.3 a nack leaves such a foreign x-delivery-count in place, but the true count cannot exceed
+ * x-acquired-count, which includes every return. */
 static void read_counts(struct delivery *d)
 {
     uint8_t count = copy_delivery_count(&d->message);
@@ -110,7 +121,8 @@ static struct delivery *unwrap(struct intake_channel *c, struct message *m, bool
     return d;
 }
 
-/* A job with a delivery count is worth twice the bytes, and one that a requeue could drop is worth any. */
+/* Whether the job is admitted even beyond window_bytes. Refusing it would cost it a delivery, so a job with a
+ * delivery count may use twice the bytes, and one that a requeue could drop is always taken. */
 static bool must_take(const struct intake *i, const struct delivery *d)
 {
     bool has_memory = intake_counted_bytes(i) < 2 * i->options.window_bytes;

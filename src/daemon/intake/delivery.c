@@ -1,4 +1,14 @@
-/* Where a delivery is, and how it leaves. */
+/*
+ * Where a delivery is, and how it leaves.
+ *
+ * The flow control depends on counters of the jobs in each place, and a counter that drifts would shrink the window
+ * for good. So delivery_move() alone changes a place and its counters. Every way out first moves the delivery to
+ * PLACE_BACKEND, which has no list and no counter, so no exit has to know where the job was.
+ *
+ * No exit loses a job. RabbitMQ keeps the original until it is acked, and the ack of a copied job waits for the
+ * copy's confirm. A crash between the two leaves a duplicate. A copy that fails ends the delivery again with another
+ * reason, which requeues or keeps it.
+ */
 #include "daemon/intake/delivery.h"
 
 #include "base/num.h"
@@ -9,7 +19,8 @@
 
 #include <string.h>
 
-/* A delivery limit may come from a policy, which AMQP does not show. Harbinger does not hold a queue with a smaller one. */
+/* A delivery limit may come from a policy, which AMQP does not show. Harbinger does not hold a queue with a limit
+ * below ASSUMED_LIMIT. USUAL_LIMIT is the default from RabbitMQ 4.0 on; RabbitMQ 3 has none. */
 enum { ASSUMED_LIMIT = 3, USUAL_LIMIT = 20 };
 
 /* An `expiration` of 0 means that the message expires unless a worker is ready for it. Finding such
@@ -39,7 +50,9 @@ static uint64_t limit_of(const struct intake_queue *q)
     return q->has_limit ? q->limit : USUAL_LIMIT;
 }
 
-/* A count above the assumed limit shows that the queue has a higher one. */
+/* A job is spent at each count at which one more return might drop it. A job that has outlived the assumed limit
+ * shows that the queue has a higher one, so it is safe until it reaches that. See
+ * `a_quorum_queue_counts_returns_and_drops_a_job_beyond_its_limit` in the suite `peer` (RabbitMQ 4.2). */
 bool delivery_is_spent(const struct delivery *d)
 {
     const struct intake_queue *q = &intake_of(d)->queue;
@@ -305,14 +318,15 @@ static void describe_way_back(const struct delivery *d, struct exit_facts *f)
 enum delivery_exit delivery_exit_for(const struct delivery *d, enum delivery_reason why)
 {
     const struct intake *i = intake_of(d);
-    struct exit_facts f = {.has_tag = delivery_has_tag(d),
-                           .is_spilled = i->options.origin != NULL,
-                           .drains = i->draining,
-                           .is_cancelling = i->origin_is_cancelling,
-                           .can_copy = can_copy(i) && (i->options.origin != NULL || !d->uncopyable),
-                           /* A crash counts on RabbitMQ 4.3 too. */
-                           .is_counted =
-                               why == END_STUCK ? i->queue.may_count : intake_counts_requeues(i)};
+    struct exit_facts f = {
+        .has_tag = delivery_has_tag(d),
+        .is_spilled = i->options.origin != NULL,
+        .drains = i->draining,
+        .is_cancelling = i->origin_is_cancelling,
+        .can_copy = can_copy(i) && (i->options.origin != NULL || !d->uncopyable),
+        /* RabbitMQ 4.3 does not count a nack, but what threatens a stuck job is a crash, which
+                            * counts on every version. */
+        .is_counted = why == END_STUCK ? i->queue.may_count : intake_counts_requeues(i)};
     if (why == END_GIVEN_BACK || why == END_GIVEN_AWAY || why == END_STUCK)
         describe_way_back(d, &f);
     return exit_choose(why, &f);

@@ -1,4 +1,20 @@
-/* How much the intake takes: its prefetch, within the owner's limit and the bytes (prefetch.h). */
+/*
+ * How much the intake takes: its prefetch, within the owner's limit and the bytes (prefetch.h).
+ *
+ * A prefetch is easy to raise, but costly to take back. A lower prefetch cancels a subscription, and a delivery that
+ * does not fit is requeued, which marks the job and may cost it a delivery. So where that matters
+ * (intake_starts_gradually), the prefetch starts at 1 and grows only on evidence: a step needs a prefetch that is
+ * full, or as many arrivals as it has places. Each step thus rests on the sizes of a whole round of messages. A step
+ * can multiply the prefetch by 1 + GROWTH, so a few round trips still reach the whole window.
+ *
+ * A wrong guess about the sizes *pauses* the intake: the prefetch falls to 1 until half of the bytes are free. If
+ * the pause ended sooner, the intake would subscribe and cancel for each message.
+ *
+ * A wide prefetch would also take all jobs that an earlier fault has returned, and the next fault would cost each of
+ * them another delivery. A queue with a delivery limit delivers returned jobs first, so the prefetch stays *lean*,
+ * at the workers' slots, until a job without a count shows that none is left. See
+ * `returned_jobs_come_first_and_only_a_classic_queue_sorts_them` in the suite `peer` (RabbitMQ 3.10 to 4.3).
+ */
 #include "base/num.h"
 #include "daemon/intake/intake_internal.h"
 #include "daemon/intake/prefetch.h"
@@ -10,8 +26,9 @@ enum { GROWTH = 8 }; /* each step adds at most this many times the prefetch */
 /* A full prefetch means that more may wait in RabbitMQ. It arrives within a round trip or two. */
 #define MORE_ARRIVES_WITHIN (100 * MONO_MS)
 
-/* When a connection ends, RabbitMQ closes its channels one by one and delivers the jobs of each to those
- * that are still open. A quorum queue would count a return for every channel, so it gets only one. */
+/* When a connection ends, RabbitMQ closes its channels one by one and delivers the jobs of each to those that are
+ * still open. A quorum queue would count a return for every channel, so it gets only one. See
+ * `a_kill_costs_one_delivery_whatever_the_number_of_channels` in tests/system/quorum (RabbitMQ 4.2). */
 static struct prefetch_layout layout_of(const struct intake *i)
 {
     if (intake_uses_one_channel(i))
@@ -65,7 +82,9 @@ static void set_prefetch(struct intake *i, uint32_t prefetch)
     apply(i);
 }
 
-/* The owner's limit with what comes on top, lowered to what the queue's length limits allow. */
+/* The owner's limit plus the jobs at workers and in transit, lowered to what the queue's length limits allow.
+ * RabbitMQ applies those only to ready jobs, so an unbounded intake would let the queue hold far more than its
+ * operator has allowed. */
 static uint32_t bounded_limit(const struct intake *i)
 {
     const struct intake_queue *q = &i->queue;
@@ -81,7 +100,8 @@ static uint32_t bounded_limit(const struct intake *i)
     return minimum(most, limit);
 }
 
-/* An auto-delete queue would be deleted with its jobs if the sleeping intake cancelled its last subscription. */
+/* An auto-delete queue would be deleted with its jobs if the sleeping intake cancelled its last subscription. See
+ * `an_auto_delete_queue_ends_with_its_last_consumer` in the suite `peer` (RabbitMQ 3.10 to 4.3). */
 static bool stays_subscribed(const struct intake *i)
 {
     return i->queue.auto_delete && !i->queue.off_limits && i->stats.prefetch > 0 &&
@@ -114,7 +134,7 @@ static bool is_saturated(const struct intake *i)
     return n_unsettled(i) >= i->stats.prefetch;
 }
 
-/* An exact limit is lean already. */
+/* Whether the prefetch must stay lean because returned jobs may come next. An exact limit is lean already. */
 static bool takes_returns(const struct intake *i)
 {
     return i->expects_returns && i->queue.may_count && !i->order.is_exact;
@@ -210,8 +230,8 @@ void intake_flow_arrived(struct intake *i)
     grow(i, false);
 }
 
-/* While half is free, which is where a pause ends, the next message is taken however large it is. Else it
- * would be refused again and again. So is a message that comes through the one subscription that stays
+/* A pause ends when half of the bytes are free, so from then on the next message is taken however large it is. It
+ * would otherwise be refused for ever. A message is also taken if it comes through the one subscription that stays
  * during a pause, because that subscription would get it again at once. */
 bool intake_flow_admit(struct intake_channel *c, size_t bytes, bool must_take)
 {
@@ -260,7 +280,8 @@ void intake_flow_taken(struct intake *i)
         grow(i, i->stats.unacked == in_hand);
 }
 
-/* A quorum queue keeps the jobs of a cancelled subscription from everyone if its node fails, so its limit stays. */
+/* A quorum queue keeps the jobs of a cancelled subscription from everyone if its node fails, so its limit stays. See
+ * `a_dead_node_strands_the_jobs_of_a_cancelled_consumer` in the suite `peer` (RabbitMQ 4.2). */
 static void follow_workers_down(struct intake *i)
 {
     if (i->for_workers == 0 || i->stats.in_hand > i->for_workers / 4 ||
@@ -304,7 +325,7 @@ void intake_flow_lost(struct intake *i)
 void intake_flow_tick(struct intake *i, bool silent)
 {
     follow_workers_down(i);
-    intake_flow_freed(i); /* what was withdrawn has told nobody */
+    intake_flow_freed(i); /* a withdrawal frees bytes without calling this */
     if (!silent)
         return;
     /* The prefetch may be full of deliveries that cannot finish until later ones are forwarded. RabbitMQ

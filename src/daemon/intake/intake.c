@@ -50,8 +50,9 @@ static int open_channel(struct intake *i, unsigned k, struct consumer **out)
     return consumer_new(i->link, &consumer, out);
 }
 
-/* A partition swallows requeues without a sign, and a quorum queue then keeps their jobs from everyone until the channel
- * closes. So an intake that sleeps and has no job keeps no channel. */
+/* A partition swallows requeues without a sign, and a quorum queue then keeps their jobs from everyone until the
+ * channel closes. So an intake that sleeps and has no job keeps no channel. See
+ * `a_partition_swallows_the_requeue_of_a_cancelled_consumer` in the suite `peer` (RabbitMQ 4.2). */
 static void close_idle_channel(struct intake *i)
 {
     struct consumer *old = i->channels[0].consumer;

@@ -26,8 +26,8 @@ static bool job_next_header(const void *message, size_t *at, struct text *name, 
     return true;
 }
 
-/* RabbitMQ writes this into `type` if an AMQP 1.0 message's body is a value or a sequence, and leaves that body
- * encoded. It says nothing about the job. */
+/* RabbitMQ (mc_amqpl.erl in 4.3) writes this into `type` if an AMQP 1.0 message's body is a value or a sequence, and
+ * leaves that body encoded. It says nothing about the job. */
 #define ENCODED_BODY "amqp-1.0"
 
 struct job message_job(const struct message *m, const char *queue, const char *work_queue)

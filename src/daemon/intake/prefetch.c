@@ -2,7 +2,7 @@
 #include "base/num.h"
 
 /* The last wide channel takes as much as AMQP allows. The others stay smaller, because an ack costs RabbitMQ time in
- * proportion to the deliveries before it. */
+ * proportion to the unacked deliveries before it: up to 4.3 at least, its channel searches them from the oldest on. */
 enum { WIDE_WINDOW = 3500 };
 
 uint16_t prefetch_window(const struct prefetch_layout *layout, unsigned channel)
@@ -31,6 +31,8 @@ static uint64_t messages_that_fit(const struct prefetch_load *load)
     return n + load->awaited;
 }
 
+/* A channel's part of the prefetch is used only when all earlier channels have their whole window. So the gaps in
+ * those channels will be filled too, and they count against the messages that fit before a later channel gets any. */
 uint32_t prefetch_that_fits(const struct prefetch_load *load, uint32_t most_more)
 {
     uint64_t fit = messages_that_fit(load);
@@ -47,6 +49,8 @@ uint32_t prefetch_that_fits(const struct prefetch_load *load, uint32_t most_more
     return before;
 }
 
+/* The typical size is a maximum that decays, because the two errors differ in cost. A size that is too small leads
+ * to requeues, and one that is too large only slows the growth of the prefetch. */
 uint64_t prefetch_typical(uint64_t before, uint64_t bytes)
 {
     uint64_t decayed = before - before / 8;

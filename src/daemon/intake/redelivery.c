@@ -8,6 +8,8 @@
  * But a quorum queue also takes back the jobs of a consumer whose node is parted from it, and does not say so. The redelivery
  * is then the only sign, and it could also be an identical message that somebody has requeued. So the old tag is requeued,
  * never acked. If it was dead, nothing happens. If it was alive, its message comes again and runs as a job of its own.
+ *
+ * See `a_partition_returns_jobs_without_telling_their_consumer` in the suite `peer` (RabbitMQ 4.2).
  */
 #include "base/num.h"
 #include "daemon/intake/intake_internal.h"
@@ -175,8 +177,9 @@ void intake_give_up_overdue(struct intake *i, mono_t now)
 
 /* ---- acks that cross a consumer timeout ---- */
 
-/* RabbitMQ 4.3 ignores the ack of a job that has just timed out, and its cancel follows within CROSSES_WITHIN. So the latest
- * acks of old jobs are remembered. They count only just after a cancel, and only for a redelivery that matches no other job. */
+/* RabbitMQ 4.3 ignores the ack of a job that has just timed out, and its cancel follows within CROSSES_WITHIN. So
+ * the latest acks of old jobs are remembered. They count only just after a cancel, and only for a redelivery that
+ * matches no other job. See `a_job_whose_ack_crosses_the_timeout_runs_once` in tests/system/rules. */
 #define CROSSES_WITHIN (250 * MONO_MS)
 #define OLD_AFTER      (2 * MONO_S)
 

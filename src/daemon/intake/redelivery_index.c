@@ -181,6 +181,9 @@ static bool is_equal(const struct awaited *a, const uint64_t digest[2], uint8_t 
     return a->digest[0] == digest[0] && a->digest[1] == digest[1] && a->generation == generation;
 }
 
+/* Among identical messages, a job that no worker has started is the safe match: whichever message has arrived, it
+ * still runs once. Matching a started or settled job would ack the arrival without running it. That is right only
+ * for a message that was delivered before, so it needs the mark `redelivered`. */
 struct awaited *redelivery_find(struct redelivery_index *ix, const struct delivery *arrival,
                                 bool (*is_untouched)(const struct delivery *d))
 {

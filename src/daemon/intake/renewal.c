@@ -1,6 +1,17 @@
 /*
- * Deliveries that must not wait here any longer: RabbitMQ's consumer timeout is about to close their channel, or they have
- * come near the delivery limit. A timer looks for them.
+ * Deliveries that must not wait here any longer: RabbitMQ's consumer timeout is about to end them, or they have come
+ * near the delivery limit. A timer finds them.
+ *
+ * RabbitMQ takes a held job for one that a worker has been running all that time. Up to 4.2 it closes the channel
+ * when the oldest delivery exceeds the timeout, and all other tags are lost with it. RabbitMQ 4.3 cancels the
+ * consumer of a quorum queue instead, and has no timeout for classic queues.
+ *
+ * A *renewal* restarts that clock. The job is requeued, and takes over the tag of its redelivery (redelivery.c), so
+ * it keeps its place in the order. On a classic queue that only marks the job, so it is done early, after
+ * `renew_after`. A quorum queue may count each renewal against the delivery limit, so there it waits for the last
+ * moment, when the timeout would cost the same. See `consumer_timeouts_lose_nothing` in tests/system/quorum.
+ *
+ * A channel lists its deliveries from the oldest on, so the search for due ones ends at the first that is too young.
  */
 #include "base/num.h"
 #include "daemon/intake/intake_internal.h"
@@ -74,7 +85,7 @@ static void renew_the_due(struct intake *i, mono_t now)
 
 /* ---- the last moment ---- */
 
-/* A spent job starts first here, and in RabbitMQ it would be dropped or join the tail. */
+/* A spent job is kept: it starts first here, whereas in RabbitMQ it would be dropped or join the tail. */
 static bool give_back(void *ctx, void *owner, mono_t since)
 {
     if (!delivery_is_spent(owner) && delivery_take_back(owner))
@@ -156,7 +167,8 @@ static void rescue(struct intake *i, mono_t now)
     each_requeueable(&r, rescue_if_due);
 }
 
-/* Such a job waits for a paused or limited kind, for a worker, or for room in the backend. */
+/* A spent job that is still here waits for a paused or limited kind, for a worker, or for room in the backend. A
+ * crash could drop it meanwhile, so a copy with a fresh count replaces it. */
 static bool replace_if_spent(void *ctx, void *owner, mono_t since)
 {
     if (delivery_must_not_wait(owner) && delivery_take_back(owner))

@@ -1,4 +1,12 @@
-/* The intake's part in spilling: a second offer of the jobs in the window, and the intakes that read the spill queues. */
+/*
+ * The intake's part in spilling: offering the jobs in the window to `divert` again, and the intakes that read the
+ * spill queues.
+ *
+ * Whether a job should be spilled can change after it has arrived, because its kind gets an estimate or is paused.
+ * Such a job is taken back from the backend and queued again by its time of arrival. It then takes the same way as a
+ * new delivery, so one place decides about spilling, and the jobs of one intake enter a spill queue in their order
+ * of arrival.
+ */
 #include "daemon/intake/intake_internal.h"
 #include "io/os/clock.h"
 
@@ -86,8 +94,9 @@ void intake_retry_homebound(struct intake *i)
     }
 }
 
-/* A queue that is still subscribed to exists, even if a question about it has failed. That happens while a node goes down,
- * which is the worst moment to cancel the subscriptions: a quorum queue might never return their jobs. */
+/* A queue that is still subscribed to exists, even if a question about it has failed. That happens while a node goes
+ * down, which is the worst moment to cancel the subscriptions: a quorum queue might never return their jobs. See
+ * `a_dead_node_strands_the_jobs_of_a_cancelled_consumer` in the suite `peer` (RabbitMQ 4.2). */
 void intake_follow(struct intake *i, const struct intake *origin, bool exists)
 {
     struct intake_queue queue = {

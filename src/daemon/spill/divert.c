@@ -1,3 +1,15 @@
+/*
+ * Decides for each delivery whether it goes to the backend or to a lane.
+ *
+ * A window that is full of long jobs hides the short ones behind them in RabbitMQ. Moving jobs to the lanes frees
+ * the window, so the intake reads on and reaches every job. Each lane's oldest jobs come back to the scheduler
+ * (core/spill/lanes.h), which thus chooses among the heads of all sizes while its memory stays bounded.
+ *
+ * Spilling is only an optimisation, so every doubt keeps the job: a missing lane, a refused copy or a stuck writer
+ * all end in INTAKE_SUBMIT. A job waits (INTAKE_WAIT) only for something that ends soon, which is a confirm from a
+ * writer that is not stuck, or the first count of the lanes. So a fault of the spill queues costs order, but does
+ * not stop the workers.
+ */
 #include "daemon/spill/spill_internal.h"
 
 #include "core/broker/owner.h"
@@ -46,7 +58,8 @@ static uint32_t transit(const struct spill *s)
     return s->o.conf->spill.unconfirmed + spill_quotas(conf_intake_window(s->o.conf));
 }
 
-/* RabbitMQ counts only the intake's ready messages. Harbinger keeps at most as many again, spilled or held. */
+/* RabbitMQ counts only the intake's ready messages. Harbinger keeps at most as many again, spilled or held. See
+ * `a_length_limit_counts_only_ready_jobs_and_drops_a_requeued_one_first` in the suite `peer` (RabbitMQ 3.10 to 4.3). */
 static bool is_at_length_limit(const struct spill *s)
 {
     const struct queue_facts *f = s->o.facts;
@@ -108,7 +121,7 @@ static bool are_quotas_used(const struct spill *s)
     return n >= spill_quotas(conf_intake_window(s->o.conf));
 }
 
-/* Returns whether any job could leave. */
+/* Describes the window and the lanes for spill_choose. Returns whether any job could leave. */
 static bool fill_view(const struct spill *s, struct spill_view *view)
 {
     bool by_bytes = intake_is_crowded_by_bytes(s->intake);
@@ -278,7 +291,8 @@ enum intake_turn spill_divert(struct spill *s, struct delivery *d, const struct 
         return INTAKE_SUBMIT;
     if (s->store.is_absent || s->mode != SPILL_FEEDS)
         return postpone(s, d);
-    /* Such a job was in a window before, probably ahead of the spilled ones. It has no record of its arrival. */
+    /* A redelivered job was in a window before, probably ahead of the spilled ones. It has no record of its arrival,
+     * so it takes that of the oldest spilled job. */
     if (d->redelivered && d->queued_at == 0) {
         mono_t oldest = oldest_spilled(s, now);
         s->must_pump = s->must_pump || oldest == MONO_NEVER;

@@ -43,6 +43,9 @@ static uint64_t count_paused(const struct spill *s)
     return n;
 }
 
+/* Every arrival needs the lanes' lengths, but RabbitMQ is asked only about once a second. In between, a confirmed
+ * copy adds one (on_copied), and a delivery that a reader has kept subtracts one. Each answer replaces the figure,
+ * so an error, such as another replica's jobs, lasts only until the next count. */
 void spill_count(struct spill *s)
 {
     uint64_t ready = 0;
@@ -76,7 +79,10 @@ void spill_pump_soon(struct spill *s)
 
 /* ---- purging ---- */
 
-/* Copies that are under way would arrive after the purge, so it waits for them. */
+/* A purge cannot be atomic, because spilled jobs are also in copies under way, in readers and in requeues. So it has
+ * two parts. RabbitMQ purges the lanes once the copies are confirmed. And until end_purge, a reader drops each job
+ * that first arrived before `purged_at`. The time of arrival is stored in the copy, so that test spares the later
+ * jobs. */
 static void continue_purge(struct spill *s, mono_t now)
 {
     if (s->purged_at == 0 || s->purge_is_sent || s->n_unconfirmed > 0 ||

@@ -1,3 +1,12 @@
+/*
+ * A *round* asks about each lane in turn, with one request in flight.
+ *
+ * RabbitMQ answers a request about a missing or forbidden queue by closing the channel, and drops the requests
+ * behind it. With a single request in flight, each refusal belongs to a known lane, and the round goes on with the
+ * next one on a new channel. RabbitMQ also logs each refusal. So a lane that was refused is left alone for a while
+ * (`not_before`), and if the first lane of a group is missing and not needed, the others of that group are not asked
+ * for.
+ */
 #include "daemon/spill/store.h"
 
 #include "io/amqp/declare.h"
@@ -105,7 +114,8 @@ static void on_closed(void *ctx, const struct loss *why)
     go_on(s, s->asking + 1);
 }
 
-/* If a policy bounds the queue, the argument makes it refuse jobs instead of dropping them. */
+/* If a policy bounds the queue, x-overflow makes it refuse jobs instead of dropping them. On a quorum queue, a
+ * policy that sets `overflow` overrides this argument. */
 static int declare(struct store *s, const struct store_lane *lane, bool passive)
 {
     struct topology_object object = {.kind = TOPOLOGY_QUEUE, .name = lane->name};

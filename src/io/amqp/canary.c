@@ -1,3 +1,9 @@
+/*
+ * RabbitMQ handles the methods of a channel in order, and during an alarm it stops reading a connection at its first
+ * publish. So the answer to the tx.rollback behind the canary proves that publishing was not blocked a moment ago. A
+ * confirm proves the same, so a steady flow of jobs needs no canary. See `an_alarm_blocks_only_publishers` in the
+ * suite `peer` (RabbitMQ 3.10 to 4.3).
+ */
 #include "io/amqp/canary.h"
 
 #include "base/err.h"

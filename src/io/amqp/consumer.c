@@ -1,3 +1,15 @@
+/*
+ * The owner only states what it wants: a prefetch, a pause, a verdict for each delivery. Verdicts are sent when the
+ * channel is flushed, and consumer_adjust() compares the subscriptions with the wanted prefetch after every change.
+ * So the owner may change its mind while RabbitMQ has not answered yet, and a new channel reaches the wanted state
+ * by the same code.
+ *
+ * The *quorum care* of consumer.h works around deliveries that cross a cancel. RabbitMQ's channel returns them to
+ * the queue without showing them to the client, which marks them and, up to 4.2, costs them a delivery. No delivery
+ * can be in flight to a subscription whose prefetch is full, and hardly one to a subscription that has been quiet,
+ * so a cancel waits for either. Settlements wait for the cancel, because they would make room again. See
+ * `a_quorum_queue_marks_what_crosses_a_cancel` in the suite `peer` (RabbitMQ 3.10 to 4.3).
+ */
 #include "io/amqp/consumer.h"
 
 #include "base/err.h"
@@ -15,8 +27,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Acks may wait for an eighth of the prefetch: both sides pay per frame and per packet, and the
- * broker would otherwise deliver, and we forward, a handful at a time. */
+/* Acks may wait until they make up an eighth of the prefetch. Both sides pay for each frame and packet, and RabbitMQ
+ * would otherwise deliver only a handful of messages at a time. */
 enum { ACK_PART = 8 };
 
 /* With `in_order`: how long acks wait for older ones when none of these come. RabbitMQ confirms
@@ -64,8 +76,8 @@ struct consumer {
     bool minimal; /* see consumer_delivery_is_minimal */
 };
 
-/* Off the link and the loop, at once: the owner may free the link next, while the memory here waits
- * for the stack. */
+/* Leaves the link and the loop at once, because the owner may free the link next. The memory stays until the
+ * callbacks on the stack have returned. */
 static void shut(struct consumer *c)
 {
     link_leave(&c->user);
@@ -217,7 +229,8 @@ static void on_cancelled(void *ctx, const amqp_method_t *reply)
     }
 }
 
-/* The broker holds a subscription to the prefetch that its channel had at basic.consume. */
+/* RabbitMQ fixes a subscription's prefetch at basic.consume, so each one gets a basic.qos of its own. See
+ * `a_new_subscription_gets_its_whole_prefetch` in the suite `peer` (RabbitMQ 3.10 to 4.3). */
 static int subscribe(struct consumer *c, const struct subscription *sub)
 {
     char tag[32];
@@ -284,6 +297,9 @@ static uint32_t count_orphans(const struct consumer *c)
     return n;
 }
 
+/* A quorum queue counts a cancelled subscription as a consumer while it has unacked deliveries. There cannot be more
+ * such subscriptions than such deliveries. See `a_quorum_queue_counts_whoever_has_unacked_jobs` in the suite `peer`
+ * (RabbitMQ 3.10 to 4.3). */
 uint32_t consumer_counted(struct consumer *c)
 {
     uint32_t orphans = c->n_cancelled > 0 && c->quorum_care ? count_orphans(c) : 0;
@@ -366,7 +382,7 @@ static void go_down(struct consumer *c, const struct loss *why)
     close_channel(c);
     mono_t delay =
         loss_is_timeout(why) ? 0 : backoff_down(&c->backoff, clock_now(), link_jitter(c->link));
-    /* With the link gone its next up starts it; the timer does no harm then. */
+    /* If the link is down, on_link_up opens the channel, and the timer does nothing. */
     timer_in(c->timer, delay);
     tell_down(c, why, delay);
 }
@@ -388,6 +404,8 @@ static void on_closed(void *ctx, const struct loss *why)
  *   1. Everything is requeued. A delivery that timed out after its subscription was cancelled would close the channel.
  *   2. The subscriptions are cancelled, once they are quiet.
  *   3. What they have received meanwhile is requeued, and after a quiet moment a new channel takes over.
+ *
+ * See `a_timeout_that_nobody_has_announced_frees_the_job` in tests/system/rules.
  */
 static void on_cancel(void *ctx)
 {
@@ -560,7 +578,7 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
     }
     if (c->ch == NULL)
         open_channel(c);
-    else if (link_is_blocked(c->link)) /* RabbitMQ does not read what has published */
+    else if (link_is_blocked(c->link)) /* RabbitMQ reads nothing during an alarm */
         timer_in(c->timer, ANSWER_LIMIT);
     else
         consumer_end_here(c, LOSS_TIMEOUT, "opening or pausing the consumer");
@@ -577,7 +595,7 @@ static void on_link_up(struct link_user *u)
 
 static void on_link_down(struct link_user *u, const struct loss *why)
 {
-    /* The channel has told already; the next up starts it again. */
+    /* on_closed has told the owner already, and on_link_up will open a new channel. */
     struct consumer *c = CONTAINER_OF(u, struct consumer, user);
     evtimer_del(c->timer);
 }
@@ -676,7 +694,7 @@ void consumer_pause(struct consumer *c)
 void consumer_resume(struct consumer *c)
 {
     c->want_paused = false;
-    /* An attempt that was due meanwhile has been let pass. */
+    /* open_channel has skipped any attempt that was due during the pause. */
     if (c->ch == NULL && !evtimer_pending(c->timer, NULL))
         timer_in(c->timer, 0);
     consumer_adjust(c, false);

@@ -1,3 +1,13 @@
+/*
+ * A copy must neither lose a job nor repeat many. The first is simple: the caller keeps the original until the
+ * confirm. Repeats come from refusals, because RabbitMQ refuses a publish by closing the channel, and the other
+ * unconfirmed copies may then have arrived or not.
+ *
+ * AMQP cannot ask beforehand whether an exchange or a user_id is permitted. So the first copy that takes an untested
+ * way travels *alone*. If it is refused, no other copy is in doubt, and the copier steps down to the next way: from
+ * the fanout exchange to the default one, and from keeping a user_id over vouching for it to dropping it. If it is
+ * confirmed, the way is proved and the window opens.
+ */
 #include "io/amqp/copier.h"
 
 #include "io/amqp/canary.h"
@@ -18,8 +28,8 @@
 #define PATIENCE     (5 * MONO_S)  /* for any answer; then the jobs go back to the caller */
 #define FALLBACK_FOR (60 * MONO_S) /* then the exchange is tried again */
 
-/* With keeps_route, so many confirms widen the window by one. A full queue then refuses one copy, and one more for so many
- * that it has taken. */
+/* With keeps_route, so many confirms widen the window by one. A full queue then refuses one copy, and one more for
+ * so many that it has taken. See `a_full_queue_refuses_a_copy` in the suite `peer` (RabbitMQ 3.10 to 4.3). */
 enum { CONFIRMS_TO_WIDEN = 8 };
 
 /* The fanout exchange. A refused publish closes the channel and leaves the fate of all unconfirmed copies
@@ -223,7 +233,8 @@ static bool has_own_route(const struct copier *c, const struct entry *e)
            copy_changes_route(e->item.message, text_of(c->o.queue));
 }
 
-/* Nothing else would prove the route that its copy names. */
+/* A copy through the default exchange names its job's route in headers, and only a signature can prove them
+ * (copy.h). */
 static bool needs_signature(const struct copier *c, const struct entry *e)
 {
     return !e->via_exchange && has_own_route(c, e) && !serves_command(c);
@@ -332,7 +343,7 @@ static bool is_wanted(const struct copier *c, const struct entry *e)
            !(c->o.keeps_route && would_differ(c, e));
 }
 
-/* False: nothing more can be sent now. */
+/* Returns false if nothing more can be sent now. */
 static bool send_next(struct copier *c, struct entry *e, mono_t now)
 {
     e->via_exchange = c->exchange[0] != '\0' && now >= c->fallback_until && has_own_route(c, e);

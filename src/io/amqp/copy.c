@@ -149,7 +149,8 @@ bool copy_changes_route(const struct message *m, struct text queue)
     return message_exchange(m).n > 0 || !text_equal(message_routing_key(m), queue);
 }
 
-/* RabbitMQ 4 does not go on counting in the x-death of a published message. */
+/* A job with an x-death has no faithful copy. RabbitMQ 3 continues that header of a published message, but from 4.0
+ * on the next dead-lettering overwrites it. */
 bool copy_is_faithful(const struct message *m, struct text queue)
 {
     struct props props = message_props(m);
@@ -215,7 +216,9 @@ static struct text short_text(const struct props *props, const char *name)
     return value.n <= UINT8_MAX ? value : (struct text){NULL, 0};
 }
 
-/* Whether the copy has stayed in the queue since it was published. */
+/* Whether the copy has stayed in the queue since it was published. A copy that was dead-lettered and has come back
+ * still carries its headers, but they describe an earlier stay. Dead-lettering adds a later time to x-death, so
+ * comparing that with the header DIED tells the two apart. */
 static bool is_in_place(const struct message *m, const struct props *props,
                         const struct copy_route *route)
 {

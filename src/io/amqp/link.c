@@ -113,8 +113,8 @@ static void wait_for(struct link *l, mono_t delay)
 
 /* Users. */
 
-/* Tells each user whose view differs; any of them may leave meanwhile, so each search starts
- * afresh. */
+/* Tells each user that has not heard of the link's current state. A callback may remove any user from the list, so
+ * the search starts again after each one. */
 static void tell_users(struct link *l, const struct loss *why)
 {
     bool again = true;
@@ -169,7 +169,8 @@ static mono_t next_delay(struct link *l, const struct loss *why, bool was_up)
     return backoff_down(&l->backoff, clock_now(), unit);
 }
 
-/* A refusal, which is rare, each link tells itself. */
+/* An outage hits both links alike, so a failed attempt is logged as a warning only if the other link has not said
+ * the same. Each link logs its own refusals. */
 static void retry_later(struct link *l, const struct loss *why, bool was_up, const char *words)
 {
     const struct link *other = l->o.beside;

@@ -68,7 +68,8 @@ bool loss_is_timeout(const struct loss *why)
     return why->code == 406 && strstr(why->text, TIMEOUT_WORDS) != NULL;
 }
 
-/* RabbitMQ 4.3 says -1, but it is punctual. */
+/* RabbitMQ 4.3 names a timeout of -1 ms in its error. But it enforces the real one on time, so the age of the oldest
+ * delivery gives it. */
 uint64_t loss_timeout_ms(const struct loss *why)
 {
     if (!loss_is_timeout(why))

@@ -58,8 +58,8 @@ struct publisher {
     unsigned n_timeouts;      /* in a row, without a confirm in between */
 };
 
-/* Off the link and the loop, at once: the owner may free the link next, while the memory here waits
- * for the stack. */
+/* Leaves the link and the loop at once, because the owner may free the link next. The memory stays until the
+ * callbacks on the stack have returned. */
 static void shut(struct publisher *p)
 {
     link_leave(&p->user);
@@ -93,9 +93,9 @@ void publisher_free(struct publisher *p)
 
 /* Which publish was it? */
 
-/* Equal content to the same place has the same fate, so that the oldest of equals may stand for
- * any. The token (absent: none) tells those that we named apart; with the rest beside it, a foreign
- * header that repeats one of ours finds nothing else than its equal. */
+/* Messages with the same content and address meet the same fate, so the oldest of them may stand for any that is
+ * returned. The token tells apart the publishes that Harbinger has named. It is hashed together with the rest, so a
+ * producer's header that repeats a token matches only an identical message. */
 static uint64_t key_of(const struct publisher *p, const struct publish *what)
 {
     uint64_t parts[5] = {
@@ -156,7 +156,7 @@ static void got_through(struct publisher *p)
 {
     link_count_answer(p->link);
     channel_want_flush(p->ch);
-    /* The next refusal is about that message, not about the place. */
+    /* The destination works, so the next refusal starts with the shortest delay. */
     p->backoff.n_failures = 0;
 }
 
@@ -221,7 +221,7 @@ static void go_down(struct publisher *p, const struct loss *why)
     log_event(link_log(p->link), loss_level(why), "publisher.down",
               "publisher=%s unconfirmed=%u retry_ms=%.0f reason=" LOG_Q, p->name, p->window.n_open,
               mono_to_ms(delay), words);
-    /* With the link gone its next up opens it; the timer does no harm then. */
+    /* If the link is down, on_link_up opens the channel, and the timer does nothing. */
     timer_in(p->timer, delay);
     lose_window(p, why);
     if (!p->life.dead && p->o.on_down != NULL)
@@ -286,7 +286,7 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
     life_enter(&p->life);
     if (p->sm.state == DOWN) {
         open_channel(p);
-    } else if (link_is_blocked(p->link)) { /* RabbitMQ does not read what has published */
+    } else if (link_is_blocked(p->link)) { /* RabbitMQ reads nothing during an alarm */
         timer_in(p->timer, p->o.confirm_timeout_for);
     } else {
         struct loss why = {.kind = LOSS_TIMEOUT, .text = "opening the publisher"};
@@ -295,8 +295,8 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
     leave(p);
 }
 
-/* RabbitMQ handles what comes on a channel in order: with the answer to any method it has taken what was
- * published before, whenever the queue confirms that. */
+/* RabbitMQ handles a channel's frames in order. So the answer to any method shows that it has taken the earlier
+ * publishes, even if the queue has not confirmed them yet. */
 static void on_taken(void *ctx, const amqp_method_t *reply)
 {
     struct publisher *p = ctx;
@@ -326,8 +326,9 @@ static void cut_link(struct publisher *p)
     link_abort(p->link, &why);
 }
 
-/* The oldest publish may wait for its queue alone, while RabbitMQ answers others or our output still goes
- * out. Blocked, nothing is expected to move. */
+/* A missing confirm can mean a dead link or one slow queue, and a reconnect for the second would only cause
+ * duplicates. So the link is cut only if nothing moves on it: RabbitMQ answers no publisher, and the output does not
+ * shrink. During an alarm nothing is expected to move. */
 static void on_watch(evutil_socket_t fd, short what, void *arg)
 {
     struct publisher *p = arg;

@@ -204,9 +204,10 @@ static void release(struct settle *s, uint32_t index)
     move(s, index, SLOTS_FREE);
 }
 
-/* Makes one ack of all those that are older than every held delivery; false when there are none.
- * Each decision brings one such walk, so that a long list of uncovered acks is not walked for each
- * of them. */
+/* Joins the acks that are older than every held delivery into one with `multiple`, and returns false if there are
+ * none. That ack covers nothing else, because the nacks have been sent and each deferred requeue is still in the
+ * held list. `covered` limits the walk to one for each decision, or a long list of other acks would be walked again
+ * for each of them. */
 static bool take_covered(struct settle *s, struct settle_frame *out)
 {
     uint64_t limit =

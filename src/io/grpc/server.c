@@ -119,7 +119,8 @@ static void on_accept(struct evconnlistener *l, evutil_socket_t fd, struct socka
               "new clients wait until a connection closes; raise rpc.max_connections");
 }
 
-/* Whoever looks after a server that is full of others gets in all the same, up to a bound. */
+/* An operator can connect locally even if other clients have filled the server, up to LOCAL_CONNS further
+ * connections. */
 static void on_accept_local(struct evconnlistener *l, evutil_socket_t fd, struct sockaddr *address,
                             int n, void *ctx)
 {

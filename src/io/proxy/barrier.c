@@ -15,7 +15,7 @@ void barrier_fini(struct barrier *b)
     *b = (struct barrier){0};
 }
 
-/* In the order of acks: one that needs nothing itself still waits for those before it. */
+/* Acks keep their order, so one that follows no publish still waits behind those that are held. */
 bool barrier_holds(const struct barrier *b)
 {
     return b->published || b->n > 0;
@@ -63,6 +63,8 @@ void barrier_flow_of_client(struct barrier *b)
     b->theirs++;
 }
 
+/* A flow-ok does not say which channel.flow it answers, and the client may send its own. But the answers come in
+ * order. So the proxy's is the one that follows the answers to the `others`, which were pending when it was sent. */
 bool barrier_flow_ok(struct barrier *b)
 {
     if (b->under_way && b->others == 0) {

@@ -9,7 +9,7 @@
 
 /* ---- what is known of them ---- */
 
-/* Who comes next does so there. */
+/* For PASSED_OVER_FOR, new clients try this host first. After that they begin at the first host again. */
 static void begin_at(struct proxy_server *s, size_t host)
 {
     s->first_host = host % s->context.options.n_upstreams;
@@ -21,7 +21,7 @@ void hosts_pass_over(struct proxy_server *s, size_t host)
     begin_at(s, host + 1);
 }
 
-/* Those before that host have failed: who comes next need not wait for them too. */
+/* The hosts before this one have failed, so the next clients need not wait for them too. */
 static void came_to(const struct proxy_conn *c, size_t host)
 {
     if (host != c->host)
@@ -38,8 +38,8 @@ static void failed(struct proxy_conn *c, size_t host, const char *error)
     session_end(&c->session, PROXY_PUT_BACK);
 }
 
-/* A host may take connections without a RabbitMQ that works: it ends them without a word, or is silent for as long
- * as connecting may take. A client that leaves sooner tells nothing of it. */
+/* A host may accept connections although its RabbitMQ does not work. It then closes them without a word, or stays
+ * silent for the connect timeout. A client that leaves sooner says nothing about the host. */
 void hosts_judge(struct proxy_conn *c, enum side ended)
 {
     const struct proxy_context *w = &c->server->context;

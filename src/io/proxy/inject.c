@@ -1,11 +1,12 @@
 /*
- * Who gets the next message. Those who could take one stand in their queue's line (queue.ready), by priority, then by
- * load, and then by arrival. A window is wider than its worker, so without the load a job could wait inside a busy
- * worker while another one is idle.
+ * Decides which consumer gets the next message. The consumers that may have room stand in their queue's *line*
+ * (queue.ready), a heap that is ordered by priority, then by load, and then by arrival. A window is wider than its
+ * worker, so without the load a job could wait inside a busy worker while another one is idle. The queues that may
+ * have a message take turns, one delivery each.
  *
- * Whoever is at the front and cannot is put where what it lacks will be noticed, so
- * nobody is looked for. (The line is a heap: a place costs the same, whatever priorities clients ask for.) The queues
- * that may have a message take turns, one delivery each.
+ * Searching all consumers for one with room would make each delivery cost time in proportion to their number. So
+ * room is checked only at the front of the line. A consumer without room leaves the line, and waits where the event
+ * that gives it room will find it. No consumer is forgotten, because each reason has such a place:
  *
  *   its own window is full                        its next settlement wakes it, or pacing_tick
  *   the service passes it over                    the same
@@ -32,7 +33,7 @@ uint32_t chan_window(const struct chan *ch)
                       ch->all.asked > 0 ? ch->session->context->options.max_window : 0);
 }
 
-/* One without a limit of its own is bound by its channel's, where there is one. */
+/* A consumer without a prefetch of its own is bound by its channel's, if the channel has one. */
 uint32_t chan_consumer_window(const struct proxy_consumer *c)
 {
     const struct proxy_options *o = &c->chan->session->context->options;
@@ -161,9 +162,9 @@ void chan_consumer_wake(struct proxy_consumer *c)
 void chan_wake(struct chan *ch)
 {
     struct list *node;
-    /* At most as many as there is room for: one settlement of a thousand consumers' common window is
-     * no reason to look at all of them. The rest is woken by what those settle. With several queues all
-     * are woken, because the first ones may have no message. */
+    /* Wakes only as many consumers as the channel has room for, so that one settlement does not visit a thousand of
+     * them. Later settlements wake the rest. With several queues all are woken, because the first ones may have no
+     * message. */
     uint32_t room = ch->counted < chan_window(ch) ? chan_window(ch) - ch->counted : 0;
     if (room > 0 && ch->n_uses > 1)
         room = UINT32_MAX;
@@ -202,18 +203,18 @@ void session_wake_sharers(struct session *s)
     line_up_all(&s->sharers);
 }
 
-/* Puts one that cannot take a message where it will be woken. False when it can. */
+/* Puts a consumer that cannot take a message where it will be woken. Returns false if it can take one. */
 static bool park(struct proxy_consumer *c)
 {
     if (!is_serving(c->chan))
         return true;
     if (consumer_is_full(c) || capacity_passes_over(c)) {
         pacing_watch(c);
-        chan_wake(c->chan); /* its turn is another's */
+        chan_wake(c->chan); /* another consumer may use the channel's room */
         return true;
     }
     if (channel_is_blocked(c)) {
-        /* Who needs no room there must not wait behind those who do. */
+        /* A no-ack consumer needs no room in the channel's window, so it must not wait behind those that do. */
         (c->no_ack ? list_push_front : list_push_back)(&c->chan->stalled, &c->stalled);
         return true;
     }
@@ -438,7 +439,7 @@ static uint32_t messages_left(const struct proxy_queue *q)
     return clamped(n);
 }
 
-/* Who sends gets without reading the answers finds the queue empty when his memory here is full. */
+/* A client that sends basic.get without reading the answers finds the queue empty once its output buffer is full. */
 int chan_get(struct chan *ch, struct proxy_queue *q, bool no_ack)
 {
     struct proxy_context *w = ch->session->context;
@@ -457,8 +458,8 @@ int chan_get(struct chan *ch, struct proxy_queue *q, bool no_ack)
 
 /* ---- gets that wait ---- */
 
-/* A service sleeps while nobody works, and who only gets one message now and then is nobody: it would find
- * nothing each time. What comes, comes right after the service is awake. */
+/* The intake sleeps while the queue has no workers, so a client that polls only now and then would find nothing each
+ * time. Its basic.get therefore waits while the intake wakes, and for COMES_WITHIN after that. */
 #define COMES_WITHIN (50 * MONO_MS)
 #define WAKES_WITHIN (2 * MONO_S)
 
@@ -493,7 +494,7 @@ int chan_end_asking(struct chan *ch)
     return r;
 }
 
-/* False: it waits on. */
+/* Returns false if the basic.get goes on waiting. */
 static bool answer_get(struct chan *ch)
 {
     struct proxy_context *w = ch->session->context;

@@ -55,7 +55,7 @@ static struct text plain_user(struct text response)
 /* What Celery's client library calls itself. */
 #define CELERY "py-amqp"
 
-/* Who logs in without a name is guest to RabbitMQ 4, unless it is told otherwise. */
+/* By default, RabbitMQ 4 treats a login with the mechanism ANONYMOUS as one of guest. */
 static struct text user_of(struct text mechanism, struct text response)
 {
     if (text_is(mechanism, "ANONYMOUS"))

@@ -11,13 +11,14 @@
 
 #define NOT_KNOWN (-1.0)
 
-/* A worker that stops in order may return what it has not begun by a requeue of each, which says the
- * same as a failure, right before it cancels its consumer or closes (pika does), or for what was on
- * its way, after. So where attempts are counted, what becomes of a requeue is decided a moment later. */
+/* A worker that shuts down cleanly may requeue each job that it has not begun, as pika does. It does so just before
+ * it cancels its consumer or closes, or just afterwards for jobs that were in flight. On the wire that looks like a
+ * failure. So where attempts are counted, a requeue is judged only after RETURN_WAIT, when it is known whether the
+ * consumer has left. */
 #define RETURN_WAIT (50 * MONO_MS)
 #define LEAVE_LASTS MONO_S
 
-/* The worker's events tell better how long it takes. */
+/* Whether Celery's events will bring the task's duration, which is more exact than the time until its ack. */
 static bool is_evented(const struct chan *ch, const struct tag *tag)
 {
     return tag->task != 0 && ch->session->context->now < tag->queue->evented_until;
@@ -73,7 +74,8 @@ static double duration_of(const struct chan *ch, const struct tag *tag)
     return mono_to_ms(took);
 }
 
-/* The same for a failure. A very quick failure is reported too, and the pipeline ignores it. */
+/* How long a failed job has run, in milliseconds, or NOT_KNOWN. A very quick failure is reported too, and the
+ * pipeline ignores it. */
 static double failed_after(const struct chan *ch, const struct tag *tag)
 {
     mono_t took = run_time(ch, tag);
@@ -82,7 +84,7 @@ static double failed_after(const struct chan *ch, const struct tag *tag)
     return mono_to_ms(took);
 }
 
-/* Of a worker whose connection broke nobody knows when it stopped. */
+/* A job whose worker was lost has no duration, because it is not known when the worker stopped. */
 static double known_ms(const struct chan *ch, const struct tag *tag, enum proxy_outcome outcome)
 {
     if (outcome == PROXY_ACK)
@@ -168,7 +170,7 @@ void chan_time_out(struct chan *ch, struct tag *tag)
         QUEUE_COUNT(q, stale, 1);
 }
 
-/* Its worker has no more to do with it. */
+/* Forgets a delivery that its worker no longer has. */
 static void drop_tag(struct chan *ch, struct tag *tag)
 {
     pacing_settled(ch, tag, PROXY_PUT_BACK, 0);
@@ -202,14 +204,16 @@ void chan_forget(struct chan *ch, struct tag *tag, enum proxy_outcome outcome)
     make_way(ch, c);
 }
 
-/* What the job has published counts only for those that are done. A commit is a barrier by itself. */
+/* Whether the settlement waits for the channel's earlier publishes (barrier.h). A requeued job runs again, so only a
+ * final settlement has to. A commit is a barrier by itself. */
 static bool must_wait(const struct chan *ch, enum proxy_outcome outcome)
 {
     return (outcome == PROXY_ACK || outcome == PROXY_DISCARD) && barrier_holds(&ch->barrier) &&
            !ch->tx && !ch->session->context->options.no_barrier;
 }
 
-/* It counts against its worker's prefetch until it is decided: another one would only be returned too. */
+/* A requeued job counts against its worker's prefetch until it is judged. A worker that is leaving would only return
+ * the next one too. */
 static void return_it(struct chan *ch, struct tag *tag)
 {
     struct proxy_context *w = ch->session->context;
@@ -264,7 +268,7 @@ unsigned chan_not_due(struct chan *ch)
     return n;
 }
 
-/* What its worker kept until it is due was not begun. */
+/* A task whose ETA has not come was not begun, so it goes back without a failed attempt. */
 static void put_back_kept(struct chan *ch)
 {
     struct tag *tag;
@@ -302,8 +306,9 @@ static void chan_end_returns(struct chan *ch, mono_t until)
     }
 }
 
-/* Workers begin in the order of delivery, so a lost one was at its oldest. It may have been at others too,
- * but most were only prefetched. One that acks before the work was at none that it has not acked. */
+/* Workers begin jobs in the order of delivery, so a lost worker was running its oldest one. It may have been running
+ * others too, but most were only prefetched, and blaming them would park healthy jobs beside a poison one. A worker
+ * that acks before the work was running none of its unacked jobs. */
 static void fail_oldest(struct chan *ch)
 {
     struct tag *oldest = tags_oldest(&ch->tags);

@@ -24,7 +24,8 @@ static void compact(struct tags *t)
     t->end = n;
 }
 
-/* Room at the end: at least half of the memory is free after it, so that the next time is far. */
+/* Makes room at the end. At least half of the array is free afterwards, so the appends until the next call pay for
+ * this one's copying. */
 static int make_room(struct tags *t)
 {
     if (t->end < t->cap)
@@ -47,8 +48,9 @@ int tags_append(struct tags *t, const struct tag *new)
     return 0;
 }
 
-/* The first index whose tag is not below `client`. Most channels have no gaps: then it is where it
- * would be counted from the first, and never behind that. */
+/* Returns the first index whose tag is not below `client`. Tags rise by at least 1 from one entry to the next, so a
+ * tag lies at most as far from the first entry as their difference. Without gaps it lies exactly there, which
+ * usually spares the binary search. */
 static size_t place_of(const struct tags *t, uint64_t client)
 {
     size_t low = t->first, high = t->end;

@@ -82,7 +82,8 @@ static int release_job(struct proxy_consumer *c)
     return 0;
 }
 
-/* RabbitMQ's channel crashes if the cancel overtakes the consume-ok. */
+/* The channel of RabbitMQ 3.10 crashes if the cancel overtakes the consume-ok. RabbitMQ 4.2 and 4.3 drop that
+ * consume-ok instead, so the proxy would wait for it in vain. */
 static int cancel(struct proxy_consumer *c)
 {
     if (c->trial.stage != TRIAL_SUBSCRIBED || c->awaited || !is_open(c->chan))

@@ -1,7 +1,7 @@
 #include "io/proxy/workers.h"
 
-/* A channel holds acks back while a quorum queue is busy with earlier ones, and drops them if it is closed meanwhile.
- * Nothing tells when they are through. */
+/* RabbitMQ's channel holds acks back while a quorum queue has 32 of its commands pending (the limit in 4.2 and 4.3),
+ * and drops them if it is closed meanwhile. Nothing tells when they are through. */
 #define QUORUM_ACKS_WITHIN (250 * MONO_MS)
 
 void workers_count_get(struct named_queue named)
