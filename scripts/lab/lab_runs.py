@@ -17,7 +17,7 @@ import zlib
 from lab_arms import WAYS, clear_queues
 from lab_servers import HERE, Failed, Harbinger, conducted, find, start, stop, version_of
 
-# In the folder of the results: a run that does not count is made anew, and who loses messages now and then must not look as
+# In the folder of the results: a run that does not count is made again, and who loses messages now and then must not look as
 # if nothing had been.
 FAILURES = "failures.txt"
 
@@ -142,7 +142,7 @@ def read_run(path):
     except ValueError:
         run = None
     if not isinstance(run, dict) or "seed" not in run:
-        raise Failed(f"{path} is damaged; delete it, and the same command makes that run anew")
+        raise Failed(f"{path} is damaged; delete it, and the same command makes that run again")
     return {"node": PRIVATE, **run}  # the first runs did not say where
 
 
@@ -250,7 +250,7 @@ class Lab:
             rows = len(table.read_bytes().splitlines()[1:])
             written = len(range(0, run["messages"], self.words(run["seed"]).get("every", 1)))
             if rows != written:
-                raise Failed(f"{table} has {rows} of {written} rows; delete its folder, and the same command makes that run anew")
+                raise Failed(f"{table} has {rows} of {written} rows; delete its folder, and the same command makes that run again")
 
     def plan(self):
         """Each seed begins with another arm, so that none always has the machine as it is at the start."""
@@ -301,7 +301,7 @@ class Lab:
         if self.finished():
             print(self.judge(), end="")
         if failures:
-            raise Failed(f"{failures} of {len(runs)} runs do not count; the same command makes them anew")
+            raise Failed(f"{failures} of {len(runs)} runs do not count; the same command makes them again")
 
 
 def shown(value):

@@ -119,7 +119,7 @@ def version_of(uri):
 
 
 def beside_a_private_node(program):
-    """Runs the program anew beside a node that goes with it."""
+    """Runs the program again beside a node that goes with it."""
     place = HERE / "with-rabbit"
     if os.access(place, os.X_OK):
         os.execv(place, [str(place), sys.executable, str(pathlib.Path(program).resolve()), *sys.argv[1:]])

@@ -303,7 +303,7 @@ static int run(struct redrive *r)
     if (r->n_incomplete > 0 && r->why.code == 0)
         err_set(&r->why, ERR_REFUSED,
                 "%" PRIu64 " without their headers, which fit no frame (" X_HARBINGER_LEFT_OUT
-                "): publish them anew%s",
+                "): publish them again%s",
                 r->n_incomplete, is_clogged(r) ? ", and those behind them wait" : "");
     if (r->why.code == 0)
         return code;

@@ -41,6 +41,14 @@ static void follow_periods(struct health *h, const struct health_facts *f, mono_
     h->period_ends_at = now + PERIOD;
 }
 
+static unsigned count_unordered(const struct health *h)
+{
+    unsigned n = 0;
+    for (unsigned period = 0; period < PERIODS_PER_HOUR; period++)
+        n += h->unordered >> period & 1;
+    return n;
+}
+
 /* A kind is failing if it has at least one failed attempt for every two jobs. */
 static const struct kind *most_failing(const struct kinds *kinds)
 {
@@ -64,7 +72,7 @@ const struct kind *health_judge(struct health *h, const struct health_facts *f, 
     h->has[HEALTH_FAILING] = failing != NULL;
     h->has[HEALTH_GROWING] =
         h->n_rises >= GROWING_PERIODS && f->waiting > h->earlier_low && !h->has[HEALTH_NO_WORKERS];
-    h->has[HEALTH_UNORDERED] = __builtin_popcount(h->unordered) >= UNORDERED_PERIODS;
+    h->has[HEALTH_UNORDERED] = count_unordered(h) >= UNORDERED_PERIODS;
     h->has[HEALTH_HUNG] = f->overdue_for_ms > mono_to_ms(PATIENCE);
     return failing;
 }
