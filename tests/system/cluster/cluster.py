@@ -60,7 +60,7 @@ def quorum_states(*queues):
     """
     def ask():
         answer = HOME.evaluate("[catch ra:leader_query({element(1, amqqueue:get_pid(Q)), node()}, "
-                               f"fun rabbit_fifo:query_messages_total/1, 2000) || Q <- [{', '.join(map(_lookup, queues))}]].")
+                               f"{{rabbit_fifo, query_messages_total, []}}, 2000) || Q <- [{', '.join(map(_lookup, queues))}]].")
         found = re.findall(r"\{ok, \{\{(\d+), \d+\}, (\d+)\}, \{[^,]*, '?(\w+@\w+)", answer)
         return len(found) == len(queues) and [QuorumState(int(index), int(count), node) for index, count, node in found]
     return wait_until(ask, f"leaders of {queues}")
