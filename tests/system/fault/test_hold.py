@@ -275,6 +275,8 @@ def a_path_of_one_byte_a_second_loses_nothing():
 
 
 def a_delivery_timeout_is_met_by_renewal():
+    if harness.rabbitmq_version() >= (4, 3):
+        raise harness.Skip("from RabbitMQ 4.3 on, a classic queue has no consumer timeout")
     with harness.delivery_timeout(9), _daemon({"intake.delivery_timeout": "9s"}) as daemon:
         producer = _start_and_fill(daemon, 600)
         wait_until(lambda: daemon.status()["intake"]["held"] == WINDOW, what="a full window")

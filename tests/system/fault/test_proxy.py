@@ -234,6 +234,8 @@ def a_backlog_older_than_rabbitmqs_delivery_timeout_is_handled_once():
 
 
 def a_worker_slower_than_rabbitmqs_delivery_timeout_costs_nobody_else_anything():
+    if harness.rabbitmq_version() >= (4, 3):
+        raise harness.Skip("from RabbitMQ 4.3 on, a classic queue has no consumer timeout")
     with harness.delivery_timeout(TIMEOUT_S), arms.Arm({"intake.delivery_timeout": f"{TIMEOUT_S}s"}) as arm:
         stuck, got = _consumer(arm, 1)
         producer = _publish(arm, 200)

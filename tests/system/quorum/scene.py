@@ -158,6 +158,11 @@ def wait_for(daemon, what, condition):
     wait_until(lambda: condition(intake(daemon)), what=lambda: f"{what}: {intake(daemon)}")
 
 
+def only_failures_count():
+    """From RabbitMQ 4.3 on, a nack or a consumer timeout costs a job no delivery."""
+    return harness.rabbitmq_version() >= (4, 3)
+
+
 def count_of(delivery):
     return (delivery[1].headers or {}).get("x-delivery-count", 0)
 

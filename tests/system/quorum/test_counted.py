@@ -1,7 +1,8 @@
 """Jobs that come with a delivery count are not held back, and the other jobs are still ordered."""
 import time
 
-from scene import DEAD, INTAKE, WORK, Scene, count_of, cut, equal, harness, intake, wait_calm, wait_for, wait_until
+from scene import (DEAD, INTAKE, WORK, Scene, count_of, cut, equal, harness, intake, only_failures_count, wait_calm, wait_for,
+                   wait_until)
 from proxy import Proxy
 
 KINDS = {"key.label": "[type]"}
@@ -199,7 +200,8 @@ def two_replicas_lose_nothing_through_kills_and_stops():
 
 
 def a_replica_lets_go_for_an_idle_one():
-    """Jobs of a named exchange are not copied, and a requeue would bring them straight back to a wide prefetch."""
+    """Jobs of a named exchange are not copied, and a requeue would bring them straight back to a wide prefetch. Where that
+    costs them nothing, the replica requeues them and keeps its prefetch."""
     with Scene() as scene:
         scene.channel.queue_bind(INTAKE, "amq.direct", "order")
         first = _replica(scene, "a")
@@ -213,7 +215,8 @@ def a_replica_lets_go_for_an_idle_one():
             job = idle.take()
             equal((job[0].exchange, job[0].redelivered), ("amq.direct", True), "the delivery")
             idle.finish(job)
-        equal((first.log().count("event=intake.lets_go"), intake(first)["republished"]), (1, 0), "log events and copies")
+        equal(first.log().count("event=intake.lets_go"), 0 if only_failures_count() else 1, "log events")
+        equal(intake(first)["republished"], 0, "copies")
         for worker in idle, busy:
             worker.close()
         equal(first.stop(), 0, "exit code")

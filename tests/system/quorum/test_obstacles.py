@@ -1,6 +1,7 @@
 """Jobs have one return to spare and Harbinger cannot publish: it takes no backlog, and still serves workers."""
-from scene import (DEAD, FULL_WORK_QUEUE, INTAKE, OWN_COUNT, QUORUM, TO_DEAD, WORK, Scene, alarm, equal, harness, intake,
-                   wait_calm, wait_until)
+from scene import (DEAD, FULL_WORK_QUEUE, INTAKE, OWN_COUNT, QUORUM, TO_DEAD, WORK, Scene, alarm, cut, equal, harness, intake,
+                   only_failures_count, wait_calm, wait_until)
+from proxy import Proxy
 
 NO_WRITE = (".*", "^harbinger[.]reports$", ".*")
 
@@ -60,6 +61,7 @@ def an_alarm():
 
 
 def a_spent_job_stays_until_it_can_be_copied():
+    """Where a requeue costs it nothing, it goes back at once."""
     with Scene() as scene:
         scene.publish(1, type="export")
         scene.wear(3)
@@ -68,9 +70,12 @@ def a_spent_job_stays_until_it_can_be_copied():
             worker = scene.worker(daemon, queue=WORK)
             wait_until(lambda: intake(daemon)["held"] == 1, what="the job in Harbinger")
             worker.close()
-            daemon.wait_log("event=intake.copies_wait")
+            if only_failures_count():
+                wait_until(lambda: intake(daemon)["held"] == 0, what="the job's return during the alarm")
+            else:
+                daemon.wait_log("event=intake.copies_wait")
         wait_until(lambda: intake(daemon)["held"] == 0, what="the job's return")
-        equal(daemon.log().count("event=intake.copies_wait"), 1, "log lines")
+        equal(daemon.log().count("event=intake.copies_wait"), 0 if only_failures_count() else 1, "log lines")
         equal(daemon.stop(), 0, "exit code")
         scene.finish_all(scene.daemon())
 
@@ -99,14 +104,16 @@ def backend_rabbitmq_takes_nothing_during_an_alarm():
 
 
 def backend_rabbitmq_waits_while_both_queues_are_full():
-    with Scene({**QUORUM, **TO_DEAD, "x-overflow": "reject-publish"}) as scene:
+    with Scene({**QUORUM, **TO_DEAD, "x-overflow": "reject-publish"}) as scene, Proxy(harness.amqp_port()) as proxy:
         scene.publish(100)
         scene.wear(2)
         scene.set_policy(INTAKE, {"delivery-limit": 3, "max-length": 5})
         scene.set_policy(WORK, FULL_WORK_QUEUE)
         with harness.delivery_timeout(2):
-            daemon = scene.daemon("rabbitmq")
+            daemon = scene.daemon("rabbitmq", uri=proxy.uri())
             daemon.wait_log("event=consumer.down")
+        if only_failures_count():  # the timeout has cost no delivery, so the daemon may take the job again
+            cut(daemon, proxy)
         received = intake(daemon)["received"]
         harness.time.sleep(3)  # it would have consumed again by now
         equal(intake(daemon)["received"], received, "deliveries")

@@ -6,9 +6,10 @@ HARBINGER_FAULT_SEED and HARBINGER_FAULT_COUNT choose the seed and the number of
 """
 import os
 import random
+import re
 import signal
 
-from scene import DEAD, FULL_WORK_QUEUE, WORK, Scene, alarm, cut, equal, harness, intake, wait_calm, wait_for
+from scene import DEAD, FULL_WORK_QUEUE, WORK, Scene, alarm, cut, equal, harness, intake, wait_calm, wait_for, wait_until
 from proxy import Proxy
 
 SEED = int(os.environ.get("HARBINGER_FAULT_SEED", "1"))
@@ -89,7 +90,9 @@ class _Run:
             if self.holds:
                 self._hire()
                 self.worker.fill_with_unseen()
-            self.daemon.wait_log("timed out")
+            # RabbitMQ 4.3 cancels the consumer instead of closing the channel, unless the daemon has cancelled it already.
+            wait_until(lambda: re.search("timed out|consumer timeout has passed", self.daemon.log()),
+                       what=lambda: f"a consumer timeout in the daemon's log:\n{self.daemon.log()[-3000:]}")
         self._restart()
 
     def large_jobs(self):

@@ -1,6 +1,6 @@
 """Each way in which Harbinger returns jobs, repeated more often than the delivery limit allows: no job is lost."""
 from scene import (DEAD, FULL_WORK_QUEUE, HOLD_ALL, INTAKE, QUORUM, TO_DEAD, WORK, Scene, count_of, cut, equal, harness,
-                   intake, wait_asleep, wait_calm, wait_for, wait_until)
+                   intake, only_failures_count, wait_asleep, wait_calm, wait_for, wait_until)
 from proxy import Proxy
 
 ROUNDS = 5
@@ -96,11 +96,11 @@ def a_stop_or_a_kill_costs_only_one_of_the_returned_jobs_a_delivery():
         assert min(counts) == 1 and sum(counts) <= 30 + 2, counts
 
 
-def _restarts_before_a_full_work_queue_lose_nothing(count):
+def _restarts_before_a_full_work_queue_lose_nothing(count, settings=None):
     with Scene() as scene:
         scene.set_policy(WORK, FULL_WORK_QUEUE)
         scene.publish(count)
-        daemon = scene.daemon("rabbitmq")
+        daemon = scene.daemon("rabbitmq", settings)
         _holds_some(daemon)
         for end in [daemon.stop, daemon.kill] * 3:
             end()
@@ -115,7 +115,8 @@ def restarts_before_a_full_work_queue_lose_nothing():
 
 
 def restarts_before_a_full_work_queue_do_not_wear_out_a_single_job():
-    _restarts_before_a_full_work_queue_lose_nothing(2)
+    """A quorum work queue, the default from RabbitMQ 4.3 on, refuses jobs only when it is over its limit, so both would fit."""
+    _restarts_before_a_full_work_queue_lose_nothing(2, {"work.type": "classic"})
 
 
 def consumer_timeouts_lose_nothing():
@@ -123,9 +124,11 @@ def consumer_timeouts_lose_nothing():
         scene.publish(40)
         daemon = scene.daemon(settings={**HOLD_ALL, "intake.channels": 1})
         daemon.wait_log("event=consumer.down")
-        # Now the daemon knows the node's setting, and returns what it holds just before the next timeout.
-        wait_for(daemon, "three renewals", lambda s: s["renewed"] >= 3)
-        equal(intake(daemon)["prefetch"], 1, "the prefetch")
+        if only_failures_count():  # RabbitMQ does not name the timeout, and the daemon guesses none so short
+            wait_until(lambda: daemon.log().count("event=consumer.down") >= ROUNDS, what="more timeouts than the limit allows")
+        else:  # now the daemon knows the node's setting, and returns what it holds just before the next timeout
+            wait_for(daemon, "three renewals", lambda s: s["renewed"] >= 3)
+            equal(intake(daemon)["prefetch"], 1, "the prefetch")
         scene.finish_all(daemon, at_most_twice=40)  # a timeout may strike while the worker has them
 
 
