@@ -275,12 +275,15 @@ const struct command commands[] = {
      "         received, started and runtime; separator, encoding, dates and units are detected\n"
      "json     the same columns in JSON Lines, an array of objects, or Flower's /api/tasks\n"
      "logfmt   the same columns in lines of key=value pairs\n"
-     "celery-log  the log of a Celery worker with --loglevel=INFO\n"
+     "worker-log  the log of Celery, Symfony Messenger, Laravel, Sidekiq or Active Job at the "
+     "level\n"
+     "            INFO; celery-log is another name for it\n"
      "recording   the folder of harbingerd's recorder.path, or one of its files\n"
      "\n"
      "The last five need no --format. A table may be aligned, as by psql, mysql or sqlite3. Lines "
      "may\n"
-     "be wrapped by Docker, Kubernetes or journalctl. A result that is not plausible, such as jobs "
+     "be wrapped by Docker, Kubernetes, CloudWatch or journalctl. A result that is not plausible, "
+     "such as jobs "
      "that\n"
      "outlast their own timestamps, is refused with the option that fixes it.\n",
      cli_trace_convert_options, cli_trace_convert},

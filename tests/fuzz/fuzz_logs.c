@@ -1,6 +1,6 @@
 /*
  * Exercises the readers of job logs in src/lab/trace whose format is detected: encodings, wrappers, separated and aligned
- * tables with their dates and numbers, JSON, key=value pairs, and Celery's log. The input is the file as it is.
+ * tables with their dates and numbers, JSON, key=value pairs, and workers' logs. The input is the file as it is.
  *
  * What is accepted is in order and in range, and every job is counted as a row.
  */

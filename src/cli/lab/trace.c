@@ -80,13 +80,13 @@ const char *cli_trace_load_option(const struct args *w)
 static int check_options(const struct args *w, const char *format)
 {
     bool native = strcmp(format, "trace") == 0, swf = strcmp(format, "swf") == 0;
-    bool celery = strcmp(format, "celery-log") == 0;
+    bool celery = strcmp(format, "celery-log") == 0, worker = strcmp(format, "worker-log") == 0;
     const struct {
         bool is_refused;
         const char *options[11]; /* NULL follows the last */
     } groups[] = {
         {strcmp(format, "json") == 0 || strcmp(format, "logfmt") == 0, {"separator"}},
-        {native || swf || celery,
+        {native || swf || celery || worker,
          {"arrival", "start", "end", "cost", "duration", "unit", "duration-unit", "separator",
           "decimal", "date-order"}},
         {native || celery, {"key", "producer", "tenant", "fields", "size"}},
@@ -212,12 +212,12 @@ int cli_trace_load(const struct args *w, struct trace_set *out, struct rows *row
     if (cli_is_recording(w))
         return cli_recording_to_set(w, out, rows);
     if (strcmp(format, "trace") != 0 && !convert_options_for(format, &o))
-        return args_usage(
-            w,
-            "--format: there is no format '%s'; use trace, csv, json, logfmt, celery-log, "
-            "recording, swf, azure, "
-            "huawei or results",
-            format);
+        return args_usage(w,
+                          "--format: there is no format '%s'; use trace, csv, json, logfmt, "
+                          "worker-log, celery-log, "
+                          "recording, swf, azure, "
+                          "huawei or results",
+                          format);
     if (w->n_operands > 1)
         return args_usage(w, "unexpected argument '%s'", w->operands[1]);
     int code = check_options(w, format);

@@ -12,7 +12,7 @@
 /* The rows of the options that cli_trace_load reads. */
 /* clang-format off */
 #define TRACE_LOAD_OPTIONS \
-    {"format", "NAME", "trace, csv, json, logfmt, celery-log or recording [detected]; swf, azure, huawei or results"}, \
+    {"format", "NAME", "trace, csv, json, logfmt, worker-log, celery-log or recording [detected]; swf, azure, huawei or results"}, \
     {"key", "FIELD[,FIELD]", "the fields that form the key [by format]"}, \
     {"producer", "FIELD[,FIELD]", "the fields that name the producer [by format]"}, \
     {"tenant", "FIELD[,FIELD]", "the fields that name the tenant, for fair share [none]"}, \

@@ -11,8 +11,8 @@ static bool is_continuation(char c)
 
 static bool has_at(struct text t, size_t i, const char *part)
 {
-    size_t n = strlen(part);
-    return i + n <= t.n && memcmp(t.p + i, part, n) == 0;
+    t = value_after(t, i);
+    return value_take(&t, part);
 }
 
 /* Whether a gap begins at byte i. In a run of blanks, it is the last ones before the next cell. */

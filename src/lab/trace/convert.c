@@ -1,9 +1,11 @@
 #include "lab/trace/convert.h"
 
 #include "base/hash.h"
+#include "base/num.h"
 #include "lab/trace/convert_internal.h"
 #include "lab/trace/decode.h"
 #include "lab/trace/detect.h"
+#include "lab/trace/job_line.h"
 #include "lab/trace/unwrap.h"
 
 #include <inttypes.h>
@@ -11,7 +13,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { DETECT_BYTES = 64 * 1024, WRAPPERS_MAX = 3 };
+enum { DETECT_BYTES = 64 * 1024 };
 
 static const struct {
     const char *name;
@@ -48,7 +50,8 @@ static const struct {
     {"csv", {.guess = true}},
     {"json", {.syntax = CONVERT_JSON, .guess = true}},
     {"logfmt", {.syntax = CONVERT_LOGFMT, .guess = true}},
-    {"celery-log", {.syntax = CONVERT_CELERY}},
+    {"worker-log", {.syntax = CONVERT_WORKER_LOG}},
+    {"celery-log", {.syntax = CONVERT_WORKER_LOG}},
     {"auto", {.syntax = CONVERT_ANY, .guess = true}},
 };
 
@@ -192,7 +195,7 @@ static int name_of(struct conversion *c, const struct columns *columns, struct n
     }
     int r = names_add(t, (struct text){text, n}, out, NULL);
     if (r == ERR_NOMEM)
-        return err_set(c->e, r, "out of memory");
+        return conversion_no_memory(c);
     if (r < 0 && names_valid((struct text){text, n}))
         return err_set(c->e, r, "%s:%" PRIu64 ": more than %d different %s",
                        input_name(c->lines.in), c->line, TRACE_MAX_NAMES,
@@ -207,7 +210,7 @@ static int fields_of(struct conversion *c, uint32_t *out)
     row.n = 0;
     for (const int *at = c->fields.index; at < c->fields.index + c->fields.n; at++) {
         struct text cell = (size_t)*at < c->csv.n ? c->csv.fields[*at] : (struct text){0};
-        if (c->options->syntax == CONVERT_SWF && text_equal(cell, text_of("-1")))
+        if (c->options->syntax == CONVERT_SWF && text_is(cell, "-1"))
             cell.n = 0;
         field_row_add(&row, c->names[*at], cell);
     }
@@ -238,61 +241,109 @@ int conversion_take(struct conversion *c, const struct trace_job *job)
     if (c->set->n == CONVERT_JOBS_MAX)
         return conversion_refuse(c, "more than %d jobs; split the file", CONVERT_JOBS_MAX);
     if (trace_set_add(c->set, job) < 0)
-        return err_set(c->e, ERR_NOMEM, "out of memory after %zu jobs", c->set->n);
+        return conversion_no_memory(c);
     rows_take(c->rows);
     return 0;
 }
 
-static int read_sample(struct conversion *c, struct text *out)
+static int read_sample(struct conversion *c, size_t least, struct text *out)
 {
     const uint8_t *p;
-    int64_t n = input_ahead(c->lines.in, DETECT_BYTES, &p, c->e);
-    if (n >= 0)
-        *out = (struct text){(const char *)p, n < DETECT_BYTES ? (size_t)n : DETECT_BYTES};
-    return n < 0 ? (int)n : 0;
-}
-
-/* The wrapper to take off next, or a negative code. Celery's reader needs the prefixes, which tell the workers apart. */
-static int wrapper_of(struct conversion *c, struct text sample)
-{
-    const struct convert_options *o = c->options;
-    enum wrapper w = wrapper_detect(sample);
-    if (w == WRAPPER_NONE)
-        return WRAPPER_NONE;
-    bool is_celery = o->syntax == CONVERT_CELERY ||
-                     (o->syntax == CONVERT_ANY && detect_syntax(sample) == CONVERT_CELERY);
-    if (w != WRAPPER_STRING)
-        return is_celery || o->separator == '|' || o->separator == ' ' ? WRAPPER_NONE : (int)w;
-    int r = is_celery ? 0 : convert_json_has_jobs(o, sample);
-    return r < 0 ? conversion_no_memory(c) : r == 1 ? WRAPPER_NONE : (int)w;
-}
-
-static int unwrap(struct conversion *c)
-{
-    for (int i = 0; i < WRAPPERS_MAX; i++) {
-        struct text sample;
-        int w = read_sample(c, &sample);
-        if (w == 0)
-            w = wrapper_of(c, sample);
-        if (w < 0 || w == WRAPPER_NONE)
-            return w < 0 ? w : 0;
-        if (unwrap_open(&c->lines.in, (enum wrapper)w, CONVERT_ROW_BYTES, c->e) < 0)
-            return ERR_NOMEM;
-        conversion_note(c, "reading each line without %s", wrapper_name((enum wrapper)w));
-    }
+    int64_t n = input_ahead(c->lines.in, least, &p, c->e);
+    if (n < 0)
+        return (int)n;
+    *out = (struct text){(const char *)p, minimum((size_t)n, DETECT_BYTES)};
     return 0;
 }
 
-/* The syntax that was named or that the first bytes show, or a negative code. */
-static int syntax_of(struct conversion *c)
+/* Whether the reader finds the columns that the options need in the sample. */
+static bool has_columns(const struct conversion *c, struct text sample,
+                        int (*read)(struct conversion *))
 {
-    struct text sample;
+    struct err e;
+    struct conversion trial = {.options = c->options, .e = &e};
+    bool found = input_open_bytes(&trial.lines.in, "sample", sample.p, sample.n, &e) == 0 &&
+                 read(&trial) == 0;
+    input_close(trial.lines.in);
+    return found;
+}
+
+/* A table may quote a worker's messages in its cells. */
+static bool has_job_lines(const struct conversion *c, struct text sample, enum log_time_kind least)
+{
+    return job_lines_loggers(sample, least) != 0 && !has_columns(c, sample, convert_table);
+}
+
+/* JSON records with a worker's messages are a table if the user names their columns. */
+static bool is_worker_log(const struct conversion *c, struct text sample)
+{
+    const struct convert_options *o = c->options;
+    if (o->syntax != CONVERT_ANY)
+        return o->syntax == CONVERT_WORKER_LOG;
+    return detect_syntax(sample) == CONVERT_WORKER_LOG ||
+           (!convert_names_columns(o) && has_job_lines(c, sample, LOG_TIME_NO_DATE));
+}
+
+/* The wrapper to take off next. The reader of workers' logs opens the wrappers itself, because they tell the workers
+ * apart. */
+static enum wrapper wrapper_of(const struct conversion *c, struct text sample)
+{
+    char separator = c->options->separator;
+    enum wrapper w = wrapper_detect(sample);
+    bool is_content = w == WRAPPER_STRING
+                          ? has_columns(c, sample, convert_json)
+                          : separator == '|' || separator == ' ' ||
+                                (w == WRAPPER_LEVEL && has_columns(c, sample, convert_table));
+    return is_content || is_worker_log(c, sample) ? WRAPPER_NONE : w;
+}
+
+/* Whether the sample is a JSON document whose objects hold the lines of a log, as CloudWatch exports them. */
+static bool is_array_of_lines(const struct conversion *c, struct text sample)
+{
+    struct err e;
+    struct conversion trial = {.e = &e};
+    struct text rows = {0};
+    if (detect_syntax(sample) != CONVERT_JSON || memmem(sample.p, sample.n, "}\n{\"", 4) != NULL)
+        return false;
+    /* With this limit, an envelope that the sample cuts off is entered like one that is too long. The rows before the cut
+     * stay readable after its error. */
+    if (input_open_bytes(&trial.lines.in, "sample", sample.p, sample.n, &e) == 0 &&
+        unwrap_open(&trial.lines.in, WRAPPER_ARRAY, sample.n - 1, &e) == 0 &&
+        read_sample(&trial, DETECT_BYTES, &rows) < 0)
+        (void)read_sample(&trial, 0, &rows);
+    bool has_lines = is_worker_log(c, rows) || wrapper_of(c, rows) == WRAPPER_STRING;
+    input_close(trial.lines.in);
+    return has_lines;
+}
+
+/* Sets *sample to the first bytes within the wrappers. */
+static int unwrap(struct conversion *c, struct text *sample)
+{
+    const struct convert_options *o = c->options;
+    int r = read_sample(c, DETECT_BYTES, sample);
+    for (int i = 0; r == 0 && i < WRAPPERS_MAX && (o->guess || o->syntax == CONVERT_WORKER_LOG);
+         i++) {
+        enum wrapper w =
+            i == 0 && is_array_of_lines(c, *sample) ? WRAPPER_ARRAY : wrapper_of(c, *sample);
+        if (w == WRAPPER_NONE)
+            break;
+        if (unwrap_open(&c->lines.in, w, CONVERT_ROW_BYTES, c->e) < 0)
+            return ERR_NOMEM;
+        conversion_note(c, "reading each line without %s", wrapper_name(w));
+        r = read_sample(c, DETECT_BYTES, sample);
+    }
+    return r;
+}
+
+/* The syntax that was named or that the first bytes show, or a negative code. */
+static int syntax_of(struct conversion *c, struct text sample)
+{
     if (c->options->syntax != CONVERT_ANY)
         return (int)c->options->syntax;
-    int r = read_sample(c, &sample);
-    if (r < 0)
-        return r;
     enum convert_syntax syntax = detect_syntax(sample);
+    if (syntax == CONVERT_TABLE ? has_job_lines(c, sample, LOG_TIME_NONE)
+                                : is_worker_log(c, sample))
+        return CONVERT_WORKER_LOG;
     if (syntax == CONVERT_SWF)
         return err_set(
             c->e, ERR_INVALID,
@@ -303,13 +354,14 @@ static int syntax_of(struct conversion *c)
 
 static int read_rows(struct conversion *c)
 {
-    int syntax = syntax_of(c);
+    struct text sample;
+    int r = unwrap(c, &sample), syntax = r < 0 ? r : syntax_of(c, sample);
     switch (syntax) {
     case CONVERT_TABLE: return convert_table(c);
     case CONVERT_SWF: return convert_swf(c);
     case CONVERT_JSON: return convert_json(c);
     case CONVERT_LOGFMT: return convert_logfmt(c);
-    case CONVERT_CELERY: return convert_celery(c);
+    case CONVERT_WORKER_LOG: return convert_worker_log(c, sample);
     default: return syntax;
     }
 }
@@ -319,7 +371,7 @@ static int check_plausible(struct conversion *c)
     const struct names *keys = &c->set->keys;
     c->evidence.n_jobs = c->set->n;
     c->evidence.lacks_keys = c->options->key == NULL && c->set->n > 1 && keys->n == 1 &&
-                             text_equal(keys->texts[0], text_of(CONVERT_NO_KEY));
+                             text_is(keys->texts[0], CONVERT_NO_KEY);
     struct plausible_verdict v = plausible_judge(&c->evidence);
     if (v.level == PLAUSIBLE_NO && !c->options->force)
         return err_set(c->e, ERR_INVALID, "%s: %s", input_name(c->lines.in), v.text);
@@ -337,8 +389,6 @@ int convert_read(struct trace_set *out, struct input *in, const struct convert_o
     *c = (struct conversion){
         .set = out, .options = o, .rows = rows, .lines = {.max_bytes = CONVERT_ROW_BYTES}, .e = e};
     int r = decode_open(&c->lines.in, in, o->encoding, e);
-    if (r == 0 && (o->guess || o->syntax == CONVERT_CELERY))
-        r = unwrap(c);
     if (r == 0)
         r = read_rows(c);
     if (r == 0 && o->guess) /* the published formats have known columns and units */

@@ -1,6 +1,6 @@
 /*
  * Foreign logs into jobs: the Standard Workload Format, tables with a header row (Azure Functions
- * 2021, Huawei Cloud requests, Harbinger's own messages.tsv, any CSV), JSON, key=value lines, and Celery's worker log.
+ * 2021, Huawei Cloud requests, Harbinger's own messages.tsv, any CSV), JSON, key=value lines, and workers' logs.
  *
  * The result is in order of arrival and begins at 0 (trace_set_arrange). A key is made of one
  * field, or of several joined by "/"; a "/" or "%" inside one of several is written %2F and %25. A
@@ -31,7 +31,7 @@ enum convert_syntax {
     CONVERT_SWF,
     CONVERT_JSON,
     CONVERT_LOGFMT,
-    CONVERT_CELERY,
+    CONVERT_WORKER_LOG,
     CONVERT_ANY
 };
 
@@ -79,7 +79,7 @@ struct convert_options {
     enum convert_unit duration_unit; /* of `duration` and `cost` */
 };
 
-/* "swf", "azure", "huawei", "results", "csv", "json", "logfmt", "celery-log", or "auto" for any of the last four.
+/* "swf", "azure", "huawei", "results", "csv", "json", "logfmt", "worker-log" (also named "celery-log"), or "auto" for any of the last four.
  * False when there is no such format. */
 bool convert_options_for(const char *format, struct convert_options *out);
 

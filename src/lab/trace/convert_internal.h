@@ -20,7 +20,7 @@ struct columns {
 
 /* One conversion under way, and the row at hand. */
 struct conversion {
-    struct trace_set *set;
+    struct trace_set *set; /* NULL in a trial, which only finds the columns of a table or of JSON */
     const struct convert_options *options;
     struct rows *rows;
     struct lines lines;
@@ -58,9 +58,9 @@ int convert_swf(struct conversion *c);
 int convert_table(struct conversion *c);
 int convert_json(struct conversion *c);
 int convert_logfmt(struct conversion *c);
-int convert_celery(struct conversion *c);
+int convert_worker_log(struct conversion *c, struct text sample);
 
-/* 1 if the JSON objects in the sample have the columns that the options need, 0 if not, or ERR_NOMEM. */
-int convert_json_has_jobs(const struct convert_options *o, struct text sample);
+/* Whether the options name a column that a worker's log lacks. Its only one is the key. */
+bool convert_names_columns(const struct convert_options *o);
 
 #endif

@@ -202,9 +202,9 @@ static int read_all(struct reader *r)
     json_t *object = NULL;
     uint64_t line;
     int code = read_first(r);
-    if (code == 0)
+    if (code == 0 || r->c->set == NULL) /* a sample may be cut off */
         code = find_columns(r);
-    if (code < 0)
+    if (code < 0 || r->c->set == NULL)
         return code;
     records_init(&r->records, r->c);
     for (size_t i = 0; code == 0 && i < r->n_first; i++)
@@ -216,12 +216,7 @@ static int read_all(struct reader *r)
     return code == 0 ? records_finish(&r->records) : code;
 }
 
-static int find_jobs(struct reader *r)
-{
-    return read_first(r) == ERR_NOMEM ? ERR_NOMEM : find_columns(r);
-}
-
-static int with_reader(struct conversion *c, bool is_logfmt, int (*work)(struct reader *))
+static int with_reader(struct conversion *c, bool is_logfmt)
 {
     struct reader *r = calloc(1, sizeof *r);
     if (r == NULL)
@@ -231,7 +226,7 @@ static int with_reader(struct conversion *c, bool is_logfmt, int (*work)(struct 
     c->is_sparse = true;
     r->rows = (struct json_rows){.in = c->lines.in, .max_bytes = CONVERT_ROW_BYTES};
     names_init(&r->columns);
-    int code = work(r);
+    int code = read_all(r);
     for (size_t i = 0; i < r->n_first; i++)
         json_decref(r->first[i].object);
     records_fini(&r->records);
@@ -243,21 +238,10 @@ static int with_reader(struct conversion *c, bool is_logfmt, int (*work)(struct 
 
 int convert_json(struct conversion *c)
 {
-    return with_reader(c, false, read_all);
+    return with_reader(c, false);
 }
 
 int convert_logfmt(struct conversion *c)
 {
-    return with_reader(c, true, read_all);
-}
-
-int convert_json_has_jobs(const struct convert_options *o, struct text sample)
-{
-    struct err e;
-    struct conversion trial = {.options = o, .e = &e};
-    int code = input_open_bytes(&trial.lines.in, "sample", sample.p, sample.n, &e);
-    if (code == 0)
-        code = with_reader(&trial, false, find_jobs);
-    input_close(trial.lines.in);
-    return code == ERR_NOMEM ? code : code == 0;
+    return with_reader(c, true);
 }

@@ -1,6 +1,8 @@
 /* Tables with a header row that names the columns. */
 #include "lab/trace/aligned.h"
+#include "lab/trace/detect.h"
 #include "lab/trace/header.h"
+#include "lab/trace/pattern.h"
 #include "lab/trace/records.h"
 
 #include <ctype.h>
@@ -29,24 +31,16 @@ static bool consists_of(struct text t, const char *set)
     return true;
 }
 
-/* "6 rows in set (0.00 sec)" */
-static bool is_mysql_count(struct text line)
-{
-    return line.p[line.n - 1] == ')' &&
-           consists_of(line, "0123456789 rows in set, warning (. sec)") &&
-           memmem(line.p, line.n, " in set", strlen(" in set")) != NULL;
-}
-
 /* Empty rows, the rules and the "(6 rows)" of a database's shell, and the fence of a code block. */
 static bool is_decoration(struct text line)
 {
     line = value_trim(line);
     if (line.n > 0 && isalpha((unsigned char)*line.p))
         return false;
-    return consists_of(line, " \t,;|\"-+=:\x1a") ||
-           (line.n >= 3 && memcmp(line.p, "```", 3) == 0) ||
-           (*line.p == '(' && consists_of(line, "(0123456789 rows affected)")) ||
-           is_mysql_count(line) || aligned_is_box_rule(line);
+    struct pattern_parts parts;
+    return consists_of(line, " \t,;|\"-+=:\x1a") || aligned_is_box_rule(line) ||
+           pattern_match("(```|\\(%s row(s|)( affected|)\\)$|%s row(s|) in set*\\)$)", line,
+                         &parts);
 }
 
 /* ---- the header ---- */
@@ -55,6 +49,7 @@ static bool is_decoration(struct text line)
 struct best_try {
     size_t n_fields;
     struct err e;
+    bool is_table; /* some line looked like a header, even if it lacks the columns */
 };
 
 /* Whether the fields of the header have the columns. */
@@ -63,7 +58,7 @@ static bool has_columns(struct table *t, struct best_try *best)
     if (header_find(t->c, t->header.fields, t->header.n) == 0)
         return true;
     if (t->header.n + 1 > best->n_fields && best->n_fields <= 3)
-        *best = (struct best_try){t->header.n + 1, *t->c->e};
+        *best = (struct best_try){t->header.n + 1, *t->c->e, best->is_table};
     return false;
 }
 
@@ -77,7 +72,7 @@ static int try_header(struct table *t, char separator, struct best_try *best)
         return conversion_no_memory(c);
     if (r < 0 && best->n_fields == 0) {
         conversion_refuse(c, "%s", row_reason_text(ROW_QUOTE));
-        *best = (struct best_try){1, *c->e};
+        *best = (struct best_try){1, *c->e, true};
     }
     if (r < 0 || !has_columns(t, best))
         return 0;
@@ -89,8 +84,7 @@ static int try_header(struct table *t, char separator, struct best_try *best)
 
 static bool try_aligned(struct table *t, struct best_try *best)
 {
-    return aligned_cut(&t->aligned, (struct text){t->line.p, t->line.n}, &t->header) &&
-           has_columns(t, best);
+    return aligned_cut(&t->aligned, buf_text(&t->line), &t->header) && has_columns(t, best);
 }
 
 /* A rule shows the columns of the line above it, even if there is only one blank between them. */
@@ -107,6 +101,7 @@ static int try_line(struct table *t, struct text line, struct best_try *best)
             t->separator = line.p[4];
         return 0;
     }
+    best->is_table |= detect_is_table(buf_text(&t->line), line);
     buf_reset(&t->line);
     if (buf_append(&t->line, line.p, line.n) < 0)
         return conversion_no_memory(t->c);
@@ -135,6 +130,12 @@ static int read_header(struct table *t)
         return r < 0 ? r : 0;
     if (best.n_fields == 0)
         return err_set(c->e, ERR_INVALID, "%s: the file is empty", input_name(c->lines.in));
+    if (!best.is_table && c->options->syntax == CONVERT_ANY && t->separator == '\0')
+        return err_set(c->e, ERR_INVALID,
+                       "%s: the format is unknown; Harbinger reads tables with a header (--format "
+                       "csv), JSON, key=value lines (logfmt), and the logs of Celery, Symfony "
+                       "Messenger, Laravel, Sidekiq and Active Job at the level INFO (worker-log)",
+                       input_name(c->lines.in));
     *c->e = best.e;
     return ERR_INVALID;
 }
@@ -208,8 +209,7 @@ static int take_line(struct table *t, struct text row, bool first)
     int r = t->separator != '\0' ? complete_row(t, &row) : 1;
     if (r <= 0)
         return r < 0 ? r : records_add_bad(&t->records, ROW_QUOTE);
-    if (is_decoration(row) ||
-        text_equal(row, (struct text){t->line.p, t->line.n})) /* of joined files */
+    if (is_decoration(row) || text_equal(row, buf_text(&t->line))) /* of joined files */
         return 0;
     r = split_row(t, row);
     if (r == ERR_NOMEM)
@@ -254,7 +254,7 @@ int convert_table(struct conversion *c)
     t->c = c;
     t->separator = c->options->separator;
     int r = read_header(t);
-    if (r == 0) {
+    if (r == 0 && c->set != NULL) {
         records_init(&t->records, c);
         r = read_rows(t);
     }

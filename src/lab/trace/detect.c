@@ -1,14 +1,12 @@
 #include "lab/trace/detect.h"
 
 #include "lab/trace/logfmt.h"
+#include "lab/trace/pattern.h"
 
 bool detect_next_line(struct text *sample, struct text *out)
 {
     while (sample->n > 0) {
-        const char *end = memchr(sample->p, '\n', sample->n);
-        *out = (struct text){sample->p, end != NULL ? (size_t)(end - sample->p) : sample->n};
-        size_t n = out->n + (end != NULL);
-        *sample = (struct text){sample->p + n, sample->n - n};
+        *out = text_cut(sample, '\n');
         out->n -= out->n > 0 && out->p[out->n - 1] == '\r';
         if (value_trim(*out).n > 0)
             return true;
@@ -30,8 +28,7 @@ static bool is_celery(struct text t)
 static bool is_object(struct text line)
 {
     line = value_trim(line);
-    return line.n > 4 && memcmp(line.p, "{\"", 2) == 0 && line.p[2] != '"' &&
-           line.p[line.n - 1] == '}';
+    return line.n > 4 && value_take(&line, "{\"") && *line.p != '"' && line.p[line.n - 1] == '}';
 }
 
 bool detect_is_record(struct text line)
@@ -42,17 +39,13 @@ bool detect_is_record(struct text line)
 /* Skips blank lines, and the comments and code fences that come with pasted text. */
 static struct text from_content(struct text t)
 {
-    while (t.n > 0) {
-        const char *next = t.p + 1;
-        if (*t.p == '`' || *t.p == '/' || *t.p == '#')
-            next = memchr(t.p, '\n', t.n);
-        else if (strchr(" \t\r\n", *t.p) == NULL)
-            break;
-        if (next == NULL)
-            break;
-        t = (struct text){next, t.n - (size_t)(next - t.p)};
+    struct text rest = t, line;
+    while (detect_next_line(&rest, &line)) {
+        line = value_trim(line);
+        if (strchr("`/#", *line.p) == NULL)
+            return value_after(t, (size_t)(line.p - t.p));
     }
-    return t;
+    return rest;
 }
 
 static size_t count_unquoted(struct text line, char c)
@@ -75,6 +68,15 @@ static bool is_row_of(struct text header, struct text line)
             return true;
     }
     return false;
+}
+
+bool detect_is_table(struct text header, struct text row)
+{
+    struct pattern_parts parts;
+    if (pattern_match("*#:##", header, &parts)) /* a time, as in the line of a log */
+        return false;
+    return is_row_of(header, row) || (holds(header, "\t") && holds(row, "\t")) ||
+           (holds(value_trim(header), "  ") && holds(value_trim(row), "  "));
 }
 
 /* A program may print other text before its first record. The title of a table or a line of a quoted cell can look like
@@ -106,6 +108,6 @@ enum convert_syntax detect_syntax(struct text sample)
     if (*t.p == '{' || (*t.p == '[' && strchr("{] \t\r\n", t.p[1]) != NULL))
         return CONVERT_JSON;
     if (is_celery(t))
-        return CONVERT_CELERY;
+        return CONVERT_WORKER_LOG;
     return t.p[0] == ';' && t.p[1] == ' ' ? CONVERT_SWF : syntax_of_lines(t);
 }

@@ -10,6 +10,9 @@ enum convert_syntax detect_syntax(struct text sample);
 /* Whether the text is a JSON object, a line of key=value pairs, or a line of Celery's log. */
 bool detect_is_record(struct text line);
 
+/* Whether two lines look like the header of a table and its first row. */
+bool detect_is_table(struct text header, struct text row);
+
 /* Takes the next line that is not blank off the front of a sample, without its end. False if there is none. */
 bool detect_next_line(struct text *sample, struct text *out);
 

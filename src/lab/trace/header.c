@@ -1,5 +1,7 @@
 #include "lab/trace/header.h"
 
+#include "lab/trace/log_time.h"
+
 #include <ctype.h>
 #include <stdio.h>
 
@@ -40,7 +42,7 @@ static struct text last_word(struct text name)
         if (i > 0 && isupper((unsigned char)name.p[i]) && islower((unsigned char)name.p[i - 1]))
             break;
     }
-    return (struct text){name.p + i, name.n - i};
+    return value_after(name, i);
 }
 
 /* "min" and single letters mean other things too, as in duration_min, so they count only in brackets. */
@@ -118,9 +120,9 @@ static int find(const struct header *h, const char *list, struct columns *out)
 {
     const char *pod = h->c->options->pod;
     out->n = 0;
-    while (list != NULL && *list != '\0') {
-        struct text name = {list, strcspn(list, ",")};
-        bool is_pool = pod != NULL && text_equal(name, text_of("pool"));
+    for (struct text rest = text_of(list); rest.n > 0;) {
+        struct text name = text_cut(&rest, ',');
+        bool is_pool = pod != NULL && text_is(name, "pool");
         struct text wanted = is_pool ? text_of(pod) : name;
         int column = column_of(h, wanted, NESTED);
         if (column == NO_COLUMN)
@@ -129,7 +131,6 @@ static int find(const struct header *h, const char *list, struct columns *out)
             return err_set(h->c->e, ERR_INVALID, "more than %d columns in one list", COLUMNS_MAX);
         out->is_pool[out->n] = is_pool;
         out->index[out->n++] = column;
-        list += name.n + (list[name.n] == ',');
     }
     return 0;
 }
@@ -165,8 +166,18 @@ static void guess_all(const struct header *h, int n_matches)
     guess_among(h, USUAL_END, n_matches, &c->end);
     guess_among(h, "state status", n_matches, &c->state);
     if (o->arrival == NULL && c->arrival.n > 0 &&
-        !text_equal(h->names[c->arrival.index[0]], text_of("arrival")))
+        !text_is(h->names[c->arrival.index[0]], "arrival"))
         guess_among(h, "eta", n_matches, &c->eta);
+}
+
+/* A record that has a duration was logged at its job's end. Without a level, a record's own "time" may be any time. */
+static void guess_log_time(const struct header *h)
+{
+    struct columns level = {0};
+    guess_among(h, "level levelname level_name lvl severity", TOP_LEVEL, &level);
+    if (level.n > 0)
+        guess_among(h, "timestamp time ts asctime datetime", TOP_LEVEL, &h->c->end);
+    guess_among(h, LOG_TIME_COLUMN, TOP_LEVEL, &h->c->end);
 }
 
 static int check(const struct header *h)
@@ -221,6 +232,8 @@ int header_find(struct conversion *c, const struct text *names, size_t n)
     guess_all(&h, TOP_LEVEL);
     if (check(&h) < 0)
         guess_all(&h, NESTED);
+    if (c->is_sparse && c->arrival.n + c->start.n == 0)
+        guess_log_time(&h);
     return check(&h);
 }
 

@@ -1,7 +1,7 @@
 trace_lib = static_library('trace',
   'adverse.c', 'field_rows.c',
   'convert.c', 'convert_swf.c', 'convert_table.c', 'csv.c', 'gen_mg1.c', 'gen_prodflow.c', 'gen_serverless.c', 'gen_toy.c', 'info.c', 'input.c', 'lines.c', 'mt64.c', 'names.c', 'output.c', 'rows.c', 'set.c',
-  'celery_line.c', 'convert_celery.c', 'convert_json.c', 'decode.c', 'header.c', 'json_rows.c', 'overlap.c', 'records.c', 'spelling.c', 'value.c',
+  'job_line.c', 'log_time.c', 'pattern.c', 'convert_worker_log.c', 'convert_json.c', 'decode.c', 'header.c', 'json_rows.c', 'overlap.c', 'records.c', 'spelling.c', 'value.c',
   'aligned.c', 'detect.c', 'logfmt.c', 'plausible.c', 'unwrap.c', 'wrapper.c',
   'trace_read.c', 'trace_write.c',
   dependencies: [predict_dep, dep_jansson, dep_zlib])

@@ -70,13 +70,13 @@ static int take_duration(struct spelling *s, struct times *t)
     bool has_value = filled(s, &c->duration) != NO_COLUMN;
     if (!has_value && is_unfinished(s))
         return conversion_skip(c, ROW_NOT_DONE, NO_COLUMN);
-    if (!has_value && c->is_sparse && filled(s, &c->key) == NO_COLUMN &&
-        (filled(s, &c->start) == NO_COLUMN || filled(s, &c->end) == NO_COLUMN) && c->duration.n > 0)
-        return conversion_skip(c, ROW_NO_DURATION, NO_COLUMN);
     if (has_value || (c->duration.n > 0 &&
-                      (filled(s, &c->start) == NO_COLUMN || filled(s, &c->end) == NO_COLUMN)))
+                      (filled(s, &c->start) == NO_COLUMN || filled(s, &c->end) == NO_COLUMN))) {
+        if (!has_value && c->is_sparse) /* such as the record of a job's start */
+            return conversion_skip(c, ROW_NO_DURATION, NO_COLUMN);
         return checked(c, spelling_duration(s, c->duration.index[0], &t->duration, &t->plain_us),
                        c->duration.index[0]);
+    }
     int r = need(s, c->start.n > 0 ? &c->start : &c->arrival, &t->start);
     if (r == 1)
         r = need(s, &c->end, &t->end);
@@ -144,7 +144,7 @@ static int take_row(struct spelling *s)
     struct conversion *c = s->c;
     struct trace_job job = {.size = TRACE_NO_SIZE, .producer = TRACE_NO_PRODUCER};
     struct times t = {UNKNOWN, UNKNOWN, UNKNOWN, 0, -1};
-    if (c->done.n > 0 && !text_equal(spelling_cell(s, c->done.index[0]), text_of("1")))
+    if (c->done.n > 0 && !text_is(spelling_cell(s, c->done.index[0]), "1"))
         return conversion_skip(c, (size_t)c->done.index[0] < c->csv.n ? ROW_NOT_DONE : ROW_FIELDS,
                                NO_COLUMN);
     int r = take_duration(s, &t);

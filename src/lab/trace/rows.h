@@ -29,6 +29,7 @@
     X(JSON, true, "not a JSON object")                 \
     X(CUT, false, "cut off at the end of a file")      \
     X(NO_DURATION, false, "without a duration")        \
+    X(NO_TIME, false, "without a time")                \
     X(WITHDRAWN, false, "returned to RabbitMQ")        \
     X(DAMAGED, true, "not a line of a recording")      \
     X(CONTROL, true, "a control character in a key or producer")

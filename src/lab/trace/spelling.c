@@ -22,7 +22,7 @@ static const double us_per[] = {
 
 static int shown(struct text t)
 {
-    return t.n < SHOWN ? (int)t.n : SHOWN;
+    return (int)minimum(t.n, SHOWN);
 }
 
 struct text spelling_cell(const struct spelling *s, int column)

@@ -1,5 +1,6 @@
 /* An input whose lines are those of another input, without their wrapper. Line numbers stay the same, unless a JSON
- * string holds several lines. A line that lacks the wrapper passes as it is. */
+ * string holds several lines. A line that lacks the wrapper passes as it is. A JSON or logfmt record gets the wrapper's time
+ * as LOG_TIME_COLUMN. WRAPPER_ARRAY turns JSON of any layout into JSON Lines. */
 #ifndef HARBINGER_LAB_TRACE_UNWRAP_H
 #define HARBINGER_LAB_TRACE_UNWRAP_H
 

@@ -12,11 +12,6 @@ static bool is_digit(char c)
     return c >= '0' && c <= '9';
 }
 
-static struct text after(struct text t, size_t n)
-{
-    return (struct text){t.p + n, t.n - n};
-}
-
 static size_t n_digits(struct text t)
 {
     size_t n = 0;
@@ -30,9 +25,9 @@ static size_t blank_bytes(struct text t)
 {
     if (t.n > 0 && (*t.p == ' ' || *t.p == '\t' || *t.p == '\r'))
         return 1;
-    if (t.n > 1 && memcmp(t.p, "\xc2\xa0", 2) == 0)
+    if (value_take(&t, "\xc2\xa0"))
         return 2;
-    return t.n > 2 && memcmp(t.p, "\xe2\x80\xaf", 3) == 0 ? 3 : 0;
+    return value_take(&t, "\xe2\x80\xaf") ? 3 : 0;
 }
 
 struct text value_trim(struct text t)
@@ -40,9 +35,9 @@ struct text value_trim(struct text t)
     if (t.n > 0 && (signed char)t.p[0] > ' ' && (signed char)t.p[t.n - 1] > ' ')
         return t;
     for (size_t n; (n = blank_bytes(t)) > 0;)
-        t = after(t, n);
+        t = value_after(t, n);
     for (size_t n = 1; n <= 3 && n <= t.n; n++) {
-        if (blank_bytes(after(t, t.n - n)) == n) {
+        if (blank_bytes(value_after(t, t.n - n)) == n) {
             t.n -= n;
             n = 0;
         }
@@ -74,7 +69,7 @@ static size_t group_bytes(struct text t)
     size_t n = *t.p == '\'' || *t.p == '_' ? 1 : blank_bytes(t);
     if (t.n > 2 && memcmp(t.p, "\xe2\x80\x99", 3) == 0)
         n = 3;
-    return n > 0 && n_digits(after(t, n)) == 3 ? n : 0;
+    return n > 0 && n_digits(value_after(t, n)) == 3 ? n : 0;
 }
 
 /* The digits at the front, with the marks and separators between them. */
@@ -83,7 +78,7 @@ static struct text digits_of(struct text t)
     size_t n = 0;
     while (n < t.n) {
         bool is_mark = (t.p[n] == '.' || t.p[n] == ',') && n + 1 < t.n && is_digit(t.p[n + 1]);
-        size_t step = is_digit(t.p[n]) || is_mark ? 1 : group_bytes(after(t, n));
+        size_t step = is_digit(t.p[n]) || is_mark ? 1 : group_bytes(value_after(t, n));
         if (step == 0)
             break;
         n += step;
@@ -93,7 +88,7 @@ static struct text digits_of(struct text t)
 
 static struct text without_sign(struct text t)
 {
-    return t.n > 0 && (*t.p == '-' || *t.p == '+') ? after(t, 1) : t;
+    return t.n > 0 && (*t.p == '-' || *t.p == '+') ? value_after(t, 1) : t;
 }
 
 /* 1.234 and 1,234 read both ways. */
@@ -101,7 +96,7 @@ static bool is_ambiguous(struct text digits)
 {
     size_t n = n_digits(digits);
     return n >= 1 && n <= 3 && *digits.p != '0' && digits.n == n + 4 &&
-           (digits.p[n] == '.' || digits.p[n] == ',') && n_digits(after(digits, n + 1)) == 3;
+           (digits.p[n] == '.' || digits.p[n] == ',') && n_digits(value_after(digits, n + 1)) == 3;
 }
 
 static bool is_exponent(struct text t)
@@ -128,7 +123,7 @@ static size_t plain_digits(struct text digits, enum value_mark mark, char *out)
     bool in_fraction = false;
     for (size_t i = 0; i < digits.n; i++) {
         char c = digits.p[i];
-        size_t group = n_digits(after(digits, i + 1));
+        size_t group = n_digits(value_after(digits, i + 1));
         if (is_digit(c)) {
             out[n++] = c;
         } else if (in_fraction) {
@@ -190,7 +185,7 @@ int value_number(struct text t, enum value_mark mark, double *out)
         return ERR_INVALID;
     struct text digits = digits_of(without_sign(t));
     size_t n_sign = (size_t)(digits.p - t.p);
-    struct text rest = after(t, n_sign + digits.n);
+    struct text rest = value_after(t, n_sign + digits.n);
     if (rest.n > 0 && !is_exponent(rest))
         return ERR_INVALID;
     if (!is_ambiguous(digits) || rest.n > 0)
@@ -210,7 +205,7 @@ bool value_take(struct text *t, const char *word)
     size_t n = strlen(word);
     if (t->n < n || memcmp(t->p, word, n) != 0)
         return false;
-    *t = (struct text){t->p + n, t->n - n};
+    *t = value_after(*t, n);
     return true;
 }
 
@@ -241,7 +236,7 @@ static bool take_part(struct text *t, const char *ends, double *out)
     if (n == t->n || t->p[n] == '\0' || strchr(ends, t->p[n]) == NULL ||
         num_parse_double(t->p, n, out) < 0)
         return false;
-    *t = after(*t, n + 1);
+    *t = value_after(*t, n + 1);
     return true;
 }
 
@@ -269,13 +264,13 @@ static int take_term(struct text *t, enum value_mark mark, bool m_is_month, doub
     int r = value_number(digits, mark, &v);
     if (r != 0)
         return r;
-    struct text rest = value_trim(after(*t, digits.n)), unit = {rest.p, 0};
+    struct text rest = value_trim(value_after(*t, digits.n)), unit = {rest.p, 0};
     while (unit.n < rest.n && strchr("0123456789 ,T", rest.p[unit.n]) == NULL)
         unit.n++;
     if (value_unit_us(unit) == 0 || (m_is_month && *unit.p == 'M'))
         return ERR_INVALID;
     *us += v * value_unit_us(unit);
-    *t = after(rest, unit.n);
+    *t = value_after(rest, unit.n);
     return 0;
 }
 
@@ -284,13 +279,13 @@ int value_interval(struct text t, enum value_mark mark, double *out_us)
     double us = 0, clock_us = 0, sign = t.n > 0 && *t.p == '-' ? -1 : 1;
     t = without_sign(t);
     bool iso = t.n > 0 && *t.p == 'P', before_t = iso;
-    t = after(t, iso ? 1 : 0);
+    t = value_after(t, iso ? 1 : 0);
     if (t.n == 0 || t.n > NUMBER_BYTES || !(is_digit(*t.p) || *t.p == '.' || (iso && t.n > 1)))
         return ERR_INVALID;
     while (t.n > 0 && clock_interval(t, &clock_us) < 0) {
         if (*t.p == ' ' || *t.p == ',' || (before_t && *t.p == 'T')) {
             before_t = before_t && *t.p != 'T';
-            t = after(t, 1);
+            t = value_after(t, 1);
             continue;
         }
         int r = take_term(&t, iso ? last_mark(t) : mark, before_t, &us);

@@ -10,6 +10,12 @@ enum value_mark { VALUE_ANY_MARK, VALUE_POINT, VALUE_COMMA };
 
 enum { VALUE_AMBIGUOUS = 1 };
 
+/* Without its first n bytes. */
+static inline struct text value_after(struct text t, size_t n)
+{
+    return (struct text){t.p + n, t.n - n};
+}
+
 /* Without blanks and no-break spaces at either end. */
 struct text value_trim(struct text t);
 /* Takes `word` off the front of *t, if it is there. */

@@ -1,6 +1,7 @@
 #include "lab/trace/wrapper.h"
 
 #include "lab/trace/detect.h"
+#include "lab/trace/pattern.h"
 #include "lab/trace/value.h"
 
 #include <ctype.h>
@@ -14,7 +15,7 @@ static struct text take_name(struct text *t, const char *others)
     while (name.n < t->n && name.n < WORD_BYTES && t->p[name.n] != '\0' &&
            (isalnum((unsigned char)t->p[name.n]) || strchr(others, t->p[name.n]) != NULL))
         name.n++;
-    *t = (struct text){t->p + name.n, t->n - name.n};
+    *t = value_after(*t, name.n);
     return name;
 }
 
@@ -24,32 +25,23 @@ static bool take_end(struct text *t)
     return t->n == 0 || value_take(t, " ");
 }
 
+static bool take(struct text *t, const char *pattern)
+{
+    struct pattern_parts parts = {.rest = *t};
+    bool matches = pattern_match(pattern, *t, &parts);
+    *t = parts.rest;
+    return matches;
+}
+
 static void skip_colour(struct text *t)
 {
-    while (value_take(t, "\033[")) {
-        while (t->n > 0 && *t->p < '@')
-            *t = (struct text){t->p + 1, t->n - 1};
-        (void)value_take(t, "m");
-    }
+    while (take(t, "\033[*m"))
+        continue;
 }
 
 static bool take_timestamp(struct text *t)
 {
-    int64_t us;
-    return t->n > 10 && t->p[10] == 'T' && date_parse(take_name(t, "-:.+"), &us) == 0 &&
-           take_end(t);
-}
-
-/* "Dec 01 11:39:30 ", in the language of any locale that abbreviates in ASCII. */
-static bool take_syslog_time(struct text *t)
-{
-    if (take_name(t, "").n != 3 || !value_take(t, " "))
-        return false;
-    (void)value_take(t, " ");
-    if (take_name(t, "").n > 2 || !value_take(t, " "))
-        return false;
-    struct text clock = take_name(t, ":.");
-    return clock.n >= 8 && clock.p[2] == ':' && clock.p[5] == ':' && value_take(t, " ");
+    return t->n > 10 && t->p[10] == 'T' && log_time_take(t).kind == LOG_TIME_FULL && take_end(t);
 }
 
 /* Each of these takes its wrapper off out->line. */
@@ -57,7 +49,7 @@ static bool take_syslog_time(struct text *t)
 static bool open_cri(struct wrapped *out)
 {
     struct text *t = &out->line;
-    if (!take_timestamp(t) || !(value_take(t, "stdout ") || value_take(t, "stderr ")))
+    if (!take_timestamp(t) || !take(t, "std(out|err) "))
         return false;
     out->continues = value_take(t, "P");
     return (out->continues || value_take(t, "F")) && take_end(t);
@@ -65,23 +57,48 @@ static bool open_cri(struct wrapped *out)
 
 static bool open_journal(struct wrapped *out)
 {
-    struct text *t = &out->line, rest = *t;
-    if (take_timestamp(&rest))
-        *t = rest;
-    else if (!take_syslog_time(t))
+    struct text *t = &out->line;
+    if (!take_timestamp(t) &&
+        !take(t, "%n #(#|) ##:##:##(.%n|) ")) /* "Dec 01 11:39:30", in any language */
         return false;
     out->source = take_name(t, "-._");
     if (out->source.n == 0 || !value_take(t, " ") || take_name(t, "-._/@()[]").n == 0)
         return false;
+    out->source.n = (size_t)(t->p - out->source.p);
     return value_take(t, ":") && take_end(t);
+}
+
+/* A logger puts its time first, or behind the level. The record follows after at least one word. Plain messages between
+ * the records become empty lines. */
+static bool open_level(struct wrapped *out)
+{
+    struct text t = out->line;
+    if (out->time.kind == LOG_TIME_NONE)
+        (void)take(&t, "(%n(,|) |)([|)");
+    out->time = log_time_take(&t);
+    out->is_certain = false;
+    if (t.n > 3 && text_is(value_after(t, t.n - 3), " []")) /* Monolog's empty `extra` */
+        t.n -= 3;
+    if (out->time.kind == LOG_TIME_NONE || detect_is_record(t))
+        return false;
+    for (size_t i = 1; i < t.n && i < WORD_BYTES; i++) {
+        struct text rest = value_after(t, i);
+        if (isblank((unsigned char)t.p[i - 1]) && detect_is_record(rest)) {
+            out->line = value_trim(rest);
+            return true;
+        }
+    }
+    if (memchr(t.p, '{', t.n) == NULL)
+        out->line.n = 0;
+    return true;
 }
 
 static bool open_kubectl(struct wrapped *out)
 {
-    if (!value_take(&out->line, "[pod/"))
-        return false;
-    out->source = take_name(&out->line, "-./");
-    return value_take(&out->line, "]") && take_end(&out->line);
+    out->source = out->line;
+    bool matches = take(&out->line, "[pod/%n]");
+    out->source.n -= out->line.n;
+    return matches && take_end(&out->line);
 }
 
 /* The first column of a table with bars looks the same, but its title does not end in the number of a replica. */
@@ -90,15 +107,8 @@ static bool open_compose(struct wrapped *out)
     struct text *t = &out->line;
     skip_colour(t);
     struct text name = out->source = take_name(t, "-._@");
-    size_t n = name.n;
-    while (n > 0 && isdigit((unsigned char)name.p[n - 1]))
-        n--;
-    out->is_certain = n > 1 && n < name.n && name.p[n - 1] == '-';
-    if (name.n == 0 || !value_take(t, " "))
-        return false;
-    while (value_take(t, " "))
-        continue;
-    if (!value_take(t, "|"))
+    out->is_certain = take(&name, "%n-#(#|)(#|)$");
+    if (out->source.n == 0 || !take(t, " \\|"))
         return false;
     skip_colour(t);
     bool ends = take_end(t);
@@ -111,17 +121,45 @@ static bool open_timestamp(struct wrapped *out)
     return take_timestamp(&out->line);
 }
 
+/* The first of the members in the list that has this type; with JSON_NULL, of any type. */
+static json_t *member_of(json_t *object, const char *names, json_type type)
+{
+    for (struct text list = text_of(names), name; (name = text_cut(&list, ' ')).n > 0;) {
+        json_t *value = json_object_getn(object, name.p, name.n);
+        if (value != NULL && (type == JSON_NULL || json_typeof(value) == type))
+            return value;
+    }
+    return NULL;
+}
+
+/* The member that holds the line. A collector may have parsed a JSON line, and put its members one level down. */
+static json_t *find_line(json_t *object, struct wrapped *out)
+{
+    json_t *string = NULL;
+    for (; object != NULL && string == NULL;
+         object = member_of(object, "jsonPayload _source fields @message", JSON_OBJECT)) {
+        struct log_time time =
+            log_time_of_json(member_of(object,
+                                       "asctime timestamp @timestamp time ts datetime date created "
+                                       "__REALTIME_TIMESTAMP _time " LOG_TIME_COLUMN,
+                                       JSON_NULL));
+        out->time = time.kind >= out->time.kind ? time : out->time;
+        out->context = member_of(object, "context ctx", JSON_OBJECT);
+        string = member_of(object,
+                           "log MESSAGE textPayload line message @message Message msg event text "
+                           "body Body content short_message _raw",
+                           JSON_STRING);
+    }
+    return string;
+}
+
 static bool open_string(struct wrapped *out)
 {
-    /* Docker and Fluent Bit, journalctl -o json, Cloud Logging, logcli, and most other collectors. */
-    static const char *const members[] = {"log", "MESSAGE", "textPayload", "line", "message"};
-    if (out->line.n == 0 || (*out->line.p != '{' && *out->line.p != '"'))
+    if (out->line.n == 0 || strchr("{\"", *out->line.p) == NULL)
         return false;
     json_t *all = json_loadb(out->line.p, out->line.n, JSON_DECODE_ANY | JSON_ALLOW_NUL, NULL);
-    json_t *string = all;
-    for (size_t i = 0; i < ARRAY_SIZE(members) && !json_is_string(string); i++)
-        string = json_object_get(all, members[i]);
-    if (!json_is_string(string)) {
+    json_t *string = json_is_string(all) ? all : find_line(all, out);
+    if (string == NULL) {
         json_decref(all);
         return false;
     }
@@ -131,6 +169,8 @@ static bool open_string(struct wrapped *out)
     out->line = (struct text){t.p, t.n - ends};
     out->continues = is_docker && !ends && t.n >= DOCKER_SPLIT_BYTES;
     out->is_certain = is_docker || json_object_get(all, "__CURSOR") != NULL;
+    out->source =
+        text_of(json_string_value(member_of(all, "logStreamName @logStream", JSON_STRING)));
     out->json = all;
     return true;
 }
@@ -141,15 +181,18 @@ static const struct {
 } wrappers[] = {
     [WRAPPER_STRING] = {open_string, "the JSON"},
     [WRAPPER_CRI] = {open_cri, "the container runtime's prefix"},
+    [WRAPPER_LEVEL] = {open_level, "the time and level"},
     [WRAPPER_JOURNAL] = {open_journal, "the prefix of journalctl or syslog"},
     [WRAPPER_KUBECTL] = {open_kubectl, "the prefix of kubectl"},
     [WRAPPER_COMPOSE] = {open_compose, "the prefix of docker compose"},
     [WRAPPER_TIMESTAMP] = {open_timestamp, "the leading timestamp"},
+    [WRAPPER_ARRAY] = {NULL, "the array around it"},
 };
 
 bool wrapper_open(enum wrapper w, struct text line, struct wrapped *out)
 {
-    *out = (struct wrapped){.line = line, .source = text_of(""), .is_certain = true};
+    *out = (struct wrapped){.line = line, .is_certain = true};
+    out->time = log_time_take(&line);
     return wrappers[w].open(out);
 }
 
@@ -160,8 +203,8 @@ const char *wrapper_name(enum wrapper w)
 
 static bool holds_record(struct text line)
 {
-    struct text rest = line;
-    return detect_is_record(take_timestamp(&rest) ? rest : line);
+    (void)take_timestamp(&line);
+    return detect_is_record(line);
 }
 
 /* The rows of a table can begin like a prefix, but then its header does not. So the first line must be wrapped for
@@ -172,8 +215,7 @@ static bool is_wrapped(enum wrapper w, struct text sample)
     bool is_proven = false;
     struct wrapped inner;
     for (struct text line; detect_next_line(&sample, &line);) {
-        if (value_take(&line, "-- ") ||
-            value_take(&line, "Attaching to ")) /* the tools' own remarks */
+        if (take(&line, "(--|Attaching to) ")) /* the tools' own remarks */
             continue;
         n_lines++;
         if (!wrapper_open(w, line, &inner))

@@ -1,6 +1,7 @@
 /* Job logs as people have them. Most cases spell the same two jobs in another way. */
 #include "lab/trace/convert.h"
 
+#include "base/buf.h"
 #include "lib/testmain.h"
 
 #include <math.h>
@@ -262,6 +263,291 @@ START_TEST(celery_logs_pair_their_lines)
 }
 END_TEST
 
+/* clang-format off */
+START_TEST(symfony_logs_are_read)
+{
+    expect_each((const char *const[]){
+        "[2026-12-01T11:39:30.000000+01:00] messenger.INFO: Received message mail {\"class\":\"mail\"} []\n"
+        "[2026-12-01T11:39:30.100000+01:00] messenger.INFO: Message mail handled by Mailer::__invoke {\"class\":\"mail\"} []\n"
+        "[2026-12-01T11:39:30.125000+01:00] messenger.INFO: mail was handled successfully (acknowledging to transport). {\"class\":\"mail\",\"message_id\":7} []\n"
+        "[2026-12-01T11:39:40.000000+01:00] messenger.INFO: Received message {class} {\"class\":\"report\"} []\n"
+        "[2026-12-01T11:39:52.500000+01:00] messenger.WARNING: Error thrown while handling message {class}. Sending for retry #{retryCount} {\"class\":\"report\",\"message_id\":null} []\n",
+
+        "{\"message\":\"Received message {class}\",\"context\":{\"class\":\"mail\"},\"level\":200,\"datetime\":\"2026-12-01T11:39:30+00:00\"}\n"
+        "{\"message\":\"{class} was handled successfully (acknowledging to transport).\",\"context\":{\"message_id\":\"1-0\",\"class\":\"mail\"},\"datetime\":\"2026-12-01T11:39:30.125+00:00\"}\n"
+        "{\"message\":\"Received message report\",\"context\":{\"class\":\"report\"},\"datetime\":\"2026-12-01T11:39:40+00:00\"}\n"
+        "{\"message\":\"Error thrown while handling message report. Removing from transport after 3 retries.\",\"context\":{\"retryCount\":3,\"class\":\"report\"},\"datetime\":\"2026-12-01T11:39:52.5+00:00\"}\n",
+        NULL});
+    expect(
+        " [OK] Consuming messages from transport \"async\".\n"
+        "23:59:58 \033[32mINFO     \033[39m [messenger] Received message App\\Mail [\"class\" => \"App\\Mail\"]\n"
+        "00:00:01 INFO      [messenger] App\\Mail was handled successfully (acknowledging to transport).\n"
+        "14:00:00 INFO      [messenger] Received message {class} {\"class\":\"App\\\\Mail\"}\n"
+        "14:00:01 INFO      [messenger] App\\Mail was handled successfully (acknowledging to transport).\n",
+        "0 3000000 App\\Mail\n50402000000 1000000 App\\Mail\n", 0);
+}
+END_TEST
+
+START_TEST(lines_without_ids_are_paired_by_class_and_source)
+{
+    reset();
+    expect(
+        "[2026-12-01 11:39:00] messenger.INFO: Received message a\n"
+        "[2026-12-01 11:39:01] messenger.INFO: Received message a\n"
+        "[2026-12-01 11:39:05] messenger.INFO: a was handled successfully (acknowledging to transport).\n"
+        "[2026-12-01 11:39:07] messenger.INFO: a was handled successfully (acknowledging to transport).\n",
+        "0 5000000 a\n1000000 6000000 a\n", 0);
+    ck_assert_ptr_nonnull(strstr(notes, "paired in order"));
+    ck_assert_uint_eq(rows.most_running, 2);
+    expect(
+        "php-1 | [2026-12-01 11:39:00] messenger.INFO: Received message a\n"
+        "php-2 | [2026-12-01 11:39:01] messenger.INFO: Received message a\n"
+        "php-2 | [2026-12-01 11:39:02] messenger.INFO: a was handled successfully (acknowledging to transport).\n"
+        "php-1 | [2026-12-01 11:39:09] messenger.INFO: a was handled successfully (acknowledging to transport).\n",
+        "0 9000000 a\n1000000 1000000 a\n", 0);
+    ck_assert_ptr_null(strstr(notes, "paired in order"));
+    /* The log begins and ends within a job, and a worker is killed at second 1. */
+    expect(
+        "[2026-12-01 11:39:00] messenger.INFO: a was handled successfully (acknowledging to transport).\n"
+        "[2026-12-01 11:39:01] messenger.INFO: Received message a\n"
+        "[2026-12-01 11:39:10] messenger.INFO: Received message a\n"
+        "[2026-12-01 11:39:11] messenger.INFO: a was handled successfully (acknowledging to transport).\n"
+        "[2026-12-01 11:39:20] messenger.INFO: Received message a\n"
+        "[2026-12-01 11:39:22] messenger.INFO: a was handled successfully (acknowledging to transport).\n"
+        "[2026-12-01 11:39:30] messenger.INFO: Received message a\n",
+        "0 1000000 a\n10000000 2000000 a\n", 0);
+    ck_assert_uint_eq(rows.skipped[ROW_NO_START], 1);
+    ck_assert_uint_eq(rows.skipped[ROW_NOT_DONE], 2);
+}
+END_TEST
+
+START_TEST(laravel_logs_are_read)
+{
+    expect_each((const char *const[]){
+        "\n"
+        "   INFO  Processing jobs from the [default] queue.\n"
+        "\n"
+        "  2026-12-01 11:39:30 mail ......................... RUNNING\n"
+        "  \033[90m2026-12-01 11:39:30\033[39m mail \033[90m.\033[39m\033[90m.\033[39m \033[90m125.00ms\033[39m \033[32;1mDONE\033[39;22m\n"
+        "  2026-12-01 11:39:35 Running ['artisan' backup] ... 3s DONE\n"
+        "  2026-12-01 11:39:40 report ....................... RUNNING\n"
+        "  2026-12-01 11:39:52 report ............... 12,500.00ms FAIL\n"
+        "  2026-12-01 11:39:52 report ............... 12,501.00ms DONE\n",
+
+        "2026-12-01 11:39:30 mail 42 redis default  RUNNING\n"
+        "2026-12-01 11:39:40 report 5d0c-77 redis default  RUNNING\n"
+        "2026-12-01 11:39:30 mail 42 redis default  125.00ms 24.5MB DONE\n"
+        "2026-12-01 11:39:52 report 5d0c-77 redis default  12s 500ms 26MB DONE\n",
+
+        "{\"level\":\"info\",\"job\":\"mail\",\"status\":\"starting\",\"timestamp\":\"2026-12-01T11:39:30.000000+00:00\"}\n"
+        "{\"level\":\"info\",\"job\":\"mail\",\"status\":\"success\",\"timestamp\":\"2026-12-01T11:39:30.125000+00:00\",\"duration\":0.125}\n"
+        "{\"level\":\"warning\",\"job\":\"report\",\"status\":\"failed\",\"message\":\"no\",\"timestamp\":\"2026-12-01T11:39:52.500000+00:00\",\"duration\":12.5}\n",
+        NULL});
+    /* Version 8 logs no end for an attempt that will be retried. */
+    expect(
+        "[2026-12-01 11:39:20][7] Processing: App\\Mail\n"
+        "[2026-12-01 11:39:30][7] Processing: App\\Mail\n"
+        "[2026-12-01 11:39:31][8] Processing: App\\Mail\n"
+        "[2026-12-01 11:39:32][8] Failed:     App\\Mail\n"
+        "[2026-12-01 11:39:39][7] Processed:  App\\Mail\n",
+        "0 9000000 App\\Mail\n1000000 1000000 App\\Mail\n", 0);
+    ck_assert_uint_eq(rows.skipped[ROW_NOT_DONE], 1);
+}
+END_TEST
+
+START_TEST(sidekiq_logs_are_read)
+{
+    expect_each((const char *const[]){
+        "2026-12-01T11:39:30.000Z 7 TID-ox1 mail JID-a1 INFO: start\n"
+        "2026-12-01T11:39:30.125Z 7 TID-ox1 mail JID-a1 INFO: done: 0.125 sec\n"
+        "2026-12-01T11:39:52.500Z 7 TID-ox2 report JID-b2 BID-x INFO: fail: 12.5 sec\n",
+
+        "2026-12-01T11:39:30.120Z pid=7 tid=a class=mail jid=a1 INFO: Performed mail (Job ID: 1) from Sidekiq(default) in 119.5ms\n"
+        "2026-12-01T11:39:30.125Z pid=7 tid=a class=mail jid=a1 elapsed=0.125 INFO: done\n"
+        "2026-12-01T11:39:40.000Z pid=7 tid=b class=report jid=b2 tags=x,y INFO: start\n"
+        "2026-12-01T11:39:52.500Z pid=7 tid=b class=report jid=b2 tags=x,y elapsed=12.5 INFO: fail\n"
+        "2026-12-01T11:39:52.501Z pid=7 tid=b WARN: {\"context\":\"Job raised exception\",\"job\":{\"class\":\"report\"}}\n",
+
+        "\033[1;34mINFO \033[0m 2026-12-01T11:39:30.000Z pid=7 tid=a jid=a1 class=mail: start\n"
+        "\033[1;34mINFO \033[0m 2026-12-01T11:39:30.125Z pid=7 tid=a jid=a1 class=mail elapsed=0.125: done\n"
+        "INFO 2026-12-01T11:39:52.500Z pid=7 tid=b jid=b2 class=report elapsed=12.5: done\n",
+
+        "2026-12-01T11:39:30.125000+00:00 app[worker.1]: pid=7 tid=a class=mail jid=a1 elapsed=0.125 INFO: done\n"
+        "2026-12-01T11:39:52.500000+00:00 app[worker.1]: pid=7 tid=a class=report jid=b2 elapsed=12.5 INFO: done\n",
+
+        "{\"ts\":\"2026-12-01T11:39:30.000Z\",\"pid\":7,\"lvl\":\"INFO\",\"msg\":\"start\",\"ctx\":{\"class\":\"mail\",\"jid\":\"a1\"}}\n"
+        "{\"ts\":\"2026-12-01T11:39:30.125Z\",\"pid\":7,\"lvl\":\"INFO\",\"msg\":\"done\",\"ctx\":{\"class\":\"mail\",\"jid\":\"a1\",\"elapsed\":\"0.125\"}}\n"
+        "{\"ts\":\"2026-12-01T11:39:52.500Z\",\"pid\":7,\"lvl\":\"INFO\",\"msg\":\"fail\",\"ctx\":{\"jid\":\"b2\",\"class\":\"report\",\"elapsed\":12.5}}\n",
+        NULL});
+    options.key = "class";
+    expect(
+        "INFO 2026-12-01T11:39:30.000Z pid=7 tid=a jid=a1 class=Shop::Mail: start\n"
+        "INFO 2026-12-01T11:39:31.000Z pid=7 tid=b jid=b2 class=Shop::Mail: start\n"
+        "INFO 2026-12-01T11:39:32.000Z pid=7 tid=b jid=b2 class=Shop::Mail elapsed=1.0: done\n",
+        "0 1000000 Shop::Mail\n", 0);
+    ck_assert_uint_eq(rows.skipped[ROW_NOT_DONE], 1);
+    options.size = "jid";
+    expect_refusal(
+        "2026-12-01T11:39:30.000Z 7 TID-ox1 mail JID-a1 INFO: start\n",
+        "has no columns to name");
+}
+END_TEST
+
+START_TEST(active_job_logs_are_read)
+{
+    expect_each((const char *const[]){
+        "I, [2026-12-01T11:39:29.000000 #7]  INFO -- : [ActiveJob] Enqueued mail (Job ID: 1) to Sneakers(default)\n"
+        "I, [2026-12-01T11:39:30.000000 #7]  INFO -- : [ActiveJob] [mail] [1] Performing mail (Job ID: 1) from Sneakers(default) enqueued at 2026-12-01T10:39:29Z\n"
+        "I, [2026-12-01T11:39:30.125000 #7]  INFO -- : [ActiveJob] [mail] [1] Performed mail (Job ID: 1) from Sneakers(default) in 125.0ms\n"
+        "E, [2026-12-01T11:39:52.500000 #7] ERROR -- : [ActiveJob] [report] [2] Error performing report (Job ID: 2) from Sneakers(default) in 12500.0ms: KeyError (x):\n"
+        "app/jobs/report.rb:3:in `perform'\n",
+        NULL});
+    expect_refusal(
+        "[ActiveJob] [mail] [1] Performing mail (Job ID: 1) from Async(default) enqueued at 2026-12-01T10:39:29Z\n",
+        "have no time");
+    ck_assert_uint_eq(rows.skipped[ROW_NO_TIME], 1);
+}
+END_TEST
+
+START_TEST(a_line_without_a_time_gets_that_of_its_wrapper)
+{
+    expect_each((const char *const[]){
+        "{\"asctime\": \"2026-12-01 11:39:30,125\", \"name\": \"celery.app.trace\", \"message\": \"Task mail[a] succeeded in 0.125s: None\"}\n"
+        "{\"event\": \"Task report[b] succeeded in 12.5s: None\", \"timestamp\": \"2026-12-01T11:39:52.5Z\"}\n",
+
+        "web-1 | {\"created\":1796125170.125,\"msg\":\"Task mail[a] succeeded in 0.125s: None\"}\n"
+        "web-1 | {\"jsonPayload\":{\"text\":\"Task report[b] succeeded in 12.5s: None\"},\"time\":1796125192500000000}\n",
+
+        "{\"__REALTIME_TIMESTAMP\":\"1796125170125000\",\"MESSAGE\":\"Task mail[a] succeeded in 0.125s: None\"}\n"
+        "{\"__REALTIME_TIMESTAMP\":\"1796125192500000\",\"MESSAGE\":\"ready\\nTask report[b] succeeded in 12.5s: None\"}\n",
+
+        "{\"log\":\"[2026-12-01 11:39:30,125: INFO/MainProcess] Task mail[a] succeeded in 0.125s: None\\n\",\"stream\":\"stderr\",\"time\":\"2026-12-01T01:00:00Z\"}\n"
+        "{\"log\":\"[2026-12-01 11:39:52,500: INFO/MainProcess] Task report[b] succeeded in 12.5s: None\\n\",\"stream\":\"stderr\",\"time\":\"2026-12-01T01:00:00Z\"}\n",
+
+        "Dec 31 23:59:50.125 shop app/worker.1: Task mail[a] succeeded in 0.125s: None\n"
+        "Jan  1 00:00:12.500 shop app/worker.1: Task report[b] succeeded in 12.5s: None\n",
+
+        "Feb 28 23:59:50.125 shop app/worker.1: Task mail[a] succeeded in 0.125s: None\n"
+        "Mar 1 00:00:12.500 shop app/worker.1: Task report[b] succeeded in 12.5s: None\n",
+
+        "Feb 28 23:59:50.125 shop app/worker.1: Task mail[a] succeeded in 0.125s: None\n"
+        "Feb 29 00:00:12.500 shop app/worker.1: Task report[b] succeeded in 12.5s: None\n",
+
+        "Feb 29 23:59:50.125 shop app/worker.1: Task mail[a] succeeded in 0.125s: None\n"
+        "Mar 01 00:00:12.500 shop app/worker.1: Task report[b] succeeded in 12.5s: None\n",
+
+        "Jan 01 00:00:12.500 shop celery[7]: Task report[b] succeeded in 12.5s: None\n"
+        "Dec 31 23:59:50.125 shop celery[7]: Task mail[a] succeeded in 0.125s: None\n",
+        NULL});
+}
+END_TEST
+
+START_TEST(lines_may_come_in_an_array)
+{
+    expect_each((const char *const[]){
+        "{\n"
+        "  \"events\": [\n"
+        "    {\n"
+        "      \"timestamp\": 1796125170125,\n"
+        "      \"message\": \"Task mail[a] succeeded in 0.125s: None\"\n"
+        "    },\n"
+        "    {\"timestamp\": 1796125192500, \"message\": \"Task report[b] succeeded in 12.5s: None\"}\n"
+        "  ],\n"
+        "  \"searchedLogStreams\": []\n"
+        "}\n",
+
+        "[{\"@timestamp\":\"2026-12-01 11:39:52.500\",\"@message\":\"{\\\"task\\\":\\\"report\\\",\\\"duration\\\":12.5}\"},\n"
+        "{\"@timestamp\":\"2026-12-01 11:39:30.125\",\"@message\":\"{\\\"task\\\":\\\"mail\\\",\\\"duration\\\":0.125}\"}]\n",
+        NULL});
+    expect(
+        "{\"logEvents\":[{\"timestamp\":1796125170000,\"message\":\"Received message a\"},\n"
+        "{\"timestamp\":1796125171000,\"message\":\"a was handled successfully (acknowledging to transport).\"}]}\n",
+        "0 1000000 a\n", 0);
+}
+END_TEST
+
+START_TEST(a_record_may_stand_behind_a_time_and_a_level)
+{
+    expect_each((const char *const[]){
+        "2026-12-01 11:39:29,000 INFO starting up\n"
+        "2026-12-01 11:39:30,000 INFO {\"task\":\"mail\",\"event\":\"started\"}\n"
+        "2026-12-01 11:39:30,125 INFO {\"task\":\"mail\",\"event\":\"finished\",\"duration\":0.125}\n"
+        "2026-12-01 11:39:52,500 WARNING jobs: {\"task\":\"report\",\"duration\":12.5}\n",
+
+        "[2026-12-01T11:39:30.125+00:00] app.INFO: Job done {\"task\":\"mail\",\"duration_ms\":125} []\n"
+        "[2026-12-01T11:39:52.500+00:00] app.INFO: Job done {\"task\":\"report\",\"duration_ms\":12500} []\n",
+
+        "INFO 2026-12-01T11:39:30.125Z jobs task=mail ok=1 took=125ms\n"
+        "INFO 2026-12-01T11:39:52.5Z jobs task=report ok=1 took=12.5s\n",
+
+        "2026-12-01T11:00:00Z\tINFO\t{\"task\":\"mail\",\"received\":0,\"runtime\":0.125}\n"
+        "2026-12-01T11:00:00Z\tINFO\t{\"task\":\"report\",\"received\":10,\"runtime\":12.5}\n",
+
+        "Dec 31 23:59:50.125 host app[1]: {\"task\":\"mail\",\"runtime\":0.125}\n"
+        "Jan  1 00:00:12.500 host app[1]: {\"task\":\"report\",\"runtime\":12.5}\n",
+        NULL});
+}
+END_TEST
+
+START_TEST(a_table_may_quote_a_log)
+{
+    expect_each((const char *const[]){
+        "{\"task\":\"mail\",\"received\":\"2026-12-01 11:39:30\",\"runtime\":0.125}\n"
+        "{\"task\":\"report\",\"received\":\"2026-12-01 11:39:40\",\"runtime\":12.5,\"error\":\"Task report[b] raised KeyError\"}\n",
+
+        "task,received,runtime,error\n"
+        "mail,2026-12-01 11:39:30,0.125,\n"
+        "report,2026-12-01 11:39:40,12.5,Error performing report (Job ID: 2) from Async(a) in 3ms\n",
+
+        "received             task    runtime  status\n"
+        "2026-12-01 11:39:30  mail    125ms    DONE\n"
+        "2026-12-01 11:39:40  report  12.5s    FAIL\n",
+
+        "received\ttask\truntime\targs\n"
+        "2026-12-01 11:39:30\tmail\t0.125\t{\"a\":1}\n"
+        "2026-12-01 11:39:40\treport\t12.5\t{\"a\":2}\n",
+        NULL});
+}
+END_TEST
+
+START_TEST(an_unknown_format_is_named_as_such)
+{
+    reset();
+    expect_refusal(
+        "2026-12-01 11:39:30,123 working on mail\n"
+        "2026-12-01 11:39:31,123 mail is ready\n",
+        "the format is unknown");
+    expect_refusal(
+        "Dear Ann,\n"
+        "the log is attached.\n",
+        "Symfony Messenger, Laravel, Sidekiq and Active Job");
+    expect_refusal(
+        "Export\n"
+        "what;when\n"
+        "mail;2026-12-01 11:39:30\n",
+        "with --key");
+}
+END_TEST
+/* clang-format on */
+
+/* The format is told from the first 64 KiB, which end within the envelope. */
+START_TEST(a_long_array_of_lines_is_read)
+{
+    struct buf log = {0};
+    ck_assert_int_eq(buf_printf(&log, "{\"events\": [\n"), 0);
+    for (int i = 0; i < 1000; i++)
+        ck_assert_int_eq(buf_printf(&log,
+                                    "  {\"timestamp\": %d, \"message\": \"class=mail jid=%d "
+                                    "elapsed=0.5 INFO: done\"}%s\n",
+                                    1796125170 + i, i, i < 999 ? "," : "]}"),
+                         0);
+    reset();
+    ck_assert_int_eq(read_bytes(log.p, log.n), 0);
+    ck_assert_uint_eq(rows.taken, 1000);
+    buf_fini(&log);
+}
+END_TEST
+
 START_TEST(the_most_jobs_at_once_are_counted)
 {
     reset();
@@ -389,7 +675,8 @@ START_TEST(a_time_may_come_in_parts)
     reset();
     expect(serde, TWO_JOBS, 0);
     options.duration = "duration.nanos";
-    expect(serde, "0 125000 mail\n", 1);
+    expect(serde, "0 125000 mail\n", 0);
+    ck_assert_uint_eq(rows.skipped[ROW_NO_DURATION], 1);
 }
 END_TEST
 
@@ -426,7 +713,8 @@ START_TEST(pairs_are_columns)
                               "time=22.5 task=\"r\\u0065port\" retried duration=12.5s\n"
                               "time=23 level=INFO msg=bye\n";
     reset();
-    expect_refusal(log, "or the end with --end");
+    expect_refusal("time=1 task=mail duration=125ms\n", "or the end with --end");
+    expect(log, TWO_JOBS, 1); /* the level shows that `time` is when the line was logged */
     options.end = "time";
     expect(log, TWO_JOBS, 1);
     ck_assert_uint_eq(rows.skipped[ROW_NO_DURATION], 3);
@@ -555,6 +843,17 @@ Suite *suite(void)
                                   encodings_are_detected,
                                   json_comes_in_lines_arrays_and_maps,
                                   flower_failures_are_jobs,
+                                  symfony_logs_are_read,
+                                  lines_without_ids_are_paired_by_class_and_source,
+                                  laravel_logs_are_read,
+                                  sidekiq_logs_are_read,
+                                  active_job_logs_are_read,
+                                  a_line_without_a_time_gets_that_of_its_wrapper,
+                                  lines_may_come_in_an_array,
+                                  a_long_array_of_lines_is_read,
+                                  a_record_may_stand_behind_a_time_and_a_level,
+                                  a_table_may_quote_a_log,
+                                  an_unknown_format_is_named_as_such,
                                   celery_logs_pair_their_lines,
                                   the_most_jobs_at_once_are_counted,
                                   short_decimals_are_rounded_as_strtod_does,

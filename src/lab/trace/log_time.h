@@ -1,0 +1,42 @@
+/* The time at which a line was logged, as loggers and log collectors write it. */
+#ifndef HARBINGER_LAB_TRACE_LOG_TIME_H
+#define HARBINGER_LAB_TRACE_LOG_TIME_H
+
+#include "base/text.h"
+
+#include <jansson.h>
+#include <stdint.h>
+
+/* The column that a JSON or logfmt record gets for the time in its wrapper. */
+#define LOG_TIME_COLUMN "log_time"
+
+/* Each kind tells more than the one before it. */
+enum log_time_kind {
+    LOG_TIME_NONE,
+    LOG_TIME_NO_DATE, /* 11:39:30 */
+    LOG_TIME_NO_YEAR, /* Dec  1 11:39:30 */
+    LOG_TIME_FULL,    /* 2026-12-01 11:39:30,123, or ISO 8601 */
+};
+
+struct log_time {
+    enum log_time_kind kind;
+    int64_t us; /* since 1970; what the line omits is taken from 1 January 2000 */
+};
+
+/* Follows the times of one log. Zero it first. */
+struct log_clock {
+    struct log_time latest; /* of the times that are not full */
+    int64_t placed_us;      /* where that one was placed */
+};
+
+/* Takes a time off the front. If there is none, the kind is LOG_TIME_NONE and *t stays. */
+struct log_time log_time_take(struct text *t);
+
+/* The time in a date or in a Unix time of any unit. `value` may be NULL. */
+struct log_time log_time_of_json(json_t *value);
+
+/* Microseconds since 1970. A time that is not full is placed near the previous one, so that a log can pass midnight or
+ * New Year. */
+int64_t log_time_place(struct log_clock *clock, struct log_time time);
+
+#endif
