@@ -7,7 +7,7 @@
 
 #include "lab/trace/set.h"
 
-/* Deals the durations out to the jobs anew: the work is the same, the keys say nothing about it. */
+/* Deals the durations out to the jobs again: the work is the same, the keys say nothing about it. */
 void trace_shuffle(struct trace_set *s, uint64_t seed);
 
 /* From `share` (0..1) of the span on, keys swap: the one with the shortest jobs on average is called

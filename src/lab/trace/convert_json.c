@@ -11,7 +11,7 @@
 
 enum { FIRST_ROWS = 10000, FIRST_BYTES = 8 * 1024 * 1024, PATH_DEPTH = 4, NUMBER_BYTES = 32 };
 
-struct reader {
+struct json_reader {
     struct conversion *c;
     bool is_logfmt;
     struct json_rows rows;
@@ -75,7 +75,7 @@ static bool seconds_of(json_t *object, double *out)
 }
 
 /* Adds the names of the members that lie `depth` objects below this one. `path` holds its own name and a dot. */
-static int add_columns(struct reader *r, json_t *object, char *path, size_t n,
+static int add_columns(struct json_reader *r, json_t *object, char *path, size_t n,
                        int depth) /* NOLINT(misc-no-recursion): at most PATH_DEPTH deep */
 {
     int code = 0;
@@ -136,7 +136,7 @@ static struct text cell_of(json_t *value, bool is_duration, char *number)
     return text_of(number);
 }
 
-static int take_row(struct reader *r, json_t *object, uint64_t line)
+static int take_row(struct json_reader *r, json_t *object, uint64_t line)
 {
     struct conversion *c = r->c;
     c->line = line;
@@ -154,7 +154,7 @@ static int take_row(struct reader *r, json_t *object, uint64_t line)
 }
 
 /* As json_rows_next. */
-static int next_row(struct reader *r, json_t **out, uint64_t *line)
+static int next_row(struct json_reader *r, json_t **out, uint64_t *line)
 {
     struct conversion *c = r->c;
     struct text text;
@@ -171,7 +171,7 @@ static int next_row(struct reader *r, json_t **out, uint64_t *line)
     return code == 1 && logfmt_parse(text, out) < 0 ? conversion_no_memory(c) : code;
 }
 
-static int read_first(struct reader *r)
+static int read_first(struct json_reader *r)
 {
     int code = 1;
     while (code == 1 && r->n_first < FIRST_ROWS &&
@@ -182,7 +182,7 @@ static int read_first(struct reader *r)
     return code < 0 ? code : 0;
 }
 
-static int find_columns(struct reader *r)
+static int find_columns(struct json_reader *r)
 {
     struct conversion *c = r->c;
     char path[TRACE_NAME_BYTES];
@@ -197,7 +197,7 @@ static int find_columns(struct reader *r)
     return header_find(c, r->columns.texts, r->columns.n);
 }
 
-static int read_all(struct reader *r)
+static int read_all(struct json_reader *r)
 {
     json_t *object = NULL;
     uint64_t line;
@@ -218,7 +218,7 @@ static int read_all(struct reader *r)
 
 static int with_reader(struct conversion *c, bool is_logfmt)
 {
-    struct reader *r = calloc(1, sizeof *r);
+    struct json_reader *r = calloc(1, sizeof *r);
     if (r == NULL)
         return conversion_no_memory(c);
     r->c = c;

@@ -32,23 +32,23 @@ struct task {
 };
 
 /* The lines of other workers that have the same class, source and id. */
-struct series {
+struct log_series {
     struct buf starts, ends; /* of int64_t, not paired yet */
     struct trace_job job;    /* has the key */
     int64_t failed_us;       /* of the latest failure */
 };
 
 /* Values of one size by name, zeroed at first. */
-struct map {
+struct log_map {
     struct names names;
     struct buf values;
 };
 
-struct reader {
+struct log_reader {
     struct conversion *c;
-    struct map tasks;     /* of struct task, by id */
-    struct map processes; /* of int64_t: when it finished its latest task */
-    struct map series;
+    struct log_map tasks;     /* of struct task, by id */
+    struct log_map processes; /* of int64_t: when it finished its latest task */
+    struct log_map series;
     struct log_clock clock;
     int64_t at_us;    /* of the latest line about a job; 0 before the first */
     unsigned loggers; /* as job_lines_loggers, of the log so far */
@@ -56,7 +56,8 @@ struct reader {
 };
 
 /* Finds or adds the value for a name within its owner, which is a hash. NULL with the error set. */
-static void *lookup(struct reader *r, struct map *m, uint64_t owner, struct text name, size_t size)
+static void *lookup(struct log_reader *r, struct log_map *m, uint64_t owner, struct text name,
+                    size_t size)
 {
     char label[20];
     snprintf(label, sizeof label, "%" PRIx64,
@@ -85,7 +86,7 @@ static int name_job(struct conversion *c, const struct job_line *l, struct trace
     return conversion_names(c, out);
 }
 
-static int take_job(struct reader *r, const struct job_line *l, int64_t arrival_us,
+static int take_job(struct log_reader *r, const struct job_line *l, int64_t arrival_us,
                     int64_t start_us)
 {
     struct trace_job job;
@@ -99,7 +100,7 @@ static int take_job(struct reader *r, const struct job_line *l, int64_t arrival_
 
 /* Sets *out to when the line's process became free, and notes that it is free again. With a pool of threads or
  * greenlets all tasks run in MainProcess, and *out stays. */
-static int swap_free_time(struct reader *r, const struct job_line *l, int64_t *out)
+static int swap_free_time(struct log_reader *r, const struct job_line *l, int64_t *out)
 {
     if (l->process.n == 0 || text_is(l->process, "MainProcess"))
         return 0;
@@ -122,7 +123,7 @@ static int64_t close_receipt(struct task *t)
     return us;
 }
 
-static int take_outcome(struct reader *r, const struct job_line *l, struct task *t)
+static int take_outcome(struct log_reader *r, const struct job_line *l, struct task *t)
 {
     struct conversion *c = r->c;
     int64_t arrival_us = close_receipt(t), free_us = 0,
@@ -151,7 +152,7 @@ static int take_outcome(struct reader *r, const struct job_line *l, struct task 
 }
 
 /* Two log handlers write each line twice. */
-static bool is_repeated(const struct reader *r, const struct job_line *l, const struct task *t)
+static bool is_repeated(const struct log_reader *r, const struct job_line *l, const struct task *t)
 {
     if (l->event == JOB_LINE_BEGAN)
         return t->n_open > 0 && t->received_us[t->n_open - 1] == r->at_us;
@@ -160,7 +161,7 @@ static bool is_repeated(const struct reader *r, const struct job_line *l, const 
 
 /* A task that is received again although no retry is under way was redelivered, after a restart of the worker. Its
  * first receipt is kept as the arrival, and the other one counts as not done. */
-static int take_celery(struct reader *r, const struct job_line *l)
+static int take_celery(struct log_reader *r, const struct job_line *l)
 {
     struct task *t = lookup(r, &r->tasks, 0, l->parts.id, sizeof *t);
     if (t == NULL)
@@ -184,7 +185,7 @@ static bool is_near(int64_t a_us, int64_t b_us)
 }
 
 /* Removes and returns the start that is nearest to `us`; -1 if none is near. */
-static int64_t close_start(struct series *s, int64_t us)
+static int64_t close_start(struct log_series *s, int64_t us)
 {
     int64_t *starts = (void *)s->starts.p, found = -1;
     size_t n = s->starts.n / sizeof *starts, at = 0;
@@ -201,7 +202,7 @@ static int64_t close_start(struct series *s, int64_t us)
     return found;
 }
 
-static int take_timed_end(struct reader *r, const struct job_line *l, struct series *s)
+static int take_timed_end(struct log_reader *r, const struct job_line *l, struct log_series *s)
 {
     int64_t start_us = r->at_us - llround(l->parts.us), logged_us = close_start(s, start_us);
     if (l->event == JOB_LINE_FAILED)
@@ -213,10 +214,10 @@ static int take_timed_end(struct reader *r, const struct job_line *l, struct ser
     return take_job(r, l, logged_us >= 0 ? logged_us : start_us, start_us);
 }
 
-static int take_start_or_end(struct reader *r, const struct job_line *l)
+static int take_start_or_end(struct log_reader *r, const struct job_line *l)
 {
     uint64_t owner = hash_bytes(&(struct hash_seed){l->source, 0}, l->parts.id.p, l->parts.id.n);
-    struct series *s = lookup(r, &r->series, owner, l->parts.name, sizeof *s);
+    struct log_series *s = lookup(r, &r->series, owner, l->parts.name, sizeof *s);
     if (s == NULL)
         return r->c->e->code;
     if (!isnan(l->parts.us))
@@ -233,7 +234,7 @@ static int take_start_or_end(struct reader *r, const struct job_line *l)
     return buf_append(times, &r->at_us, sizeof r->at_us) < 0 ? conversion_no_memory(r->c) : 0;
 }
 
-static int pair_series(struct conversion *c, struct series *s)
+static int pair_series(struct conversion *c, struct log_series *s)
 {
     const int64_t *starts = (void *)s->starts.p, *ends = (void *)s->ends.p;
     size_t n_ends = s->ends.n / sizeof *ends;
@@ -256,7 +257,7 @@ static int pair_series(struct conversion *c, struct series *s)
 
 static int take_line(void *ctx, const struct job_line *l)
 {
-    struct reader *r = ctx;
+    struct log_reader *r = ctx;
     r->loggers |= 1U << l->logger;
     /* Sidekiq logs the jobs of Active Job too. */
     if (l->logger == LOGGER_ACTIVE_JOB && (r->loggers & 1U << LOGGER_SIDEKIQ) != 0)
@@ -270,7 +271,7 @@ static int take_line(void *ctx, const struct job_line *l)
     return l->logger == LOGGER_CELERY ? take_celery(r, l) : take_start_or_end(r, l);
 }
 
-static int finish(struct reader *r)
+static int finish(struct log_reader *r)
 {
     struct conversion *c = r->c;
     const struct task *tasks = (void *)r->tasks.values.p;
@@ -299,7 +300,7 @@ static int finish(struct reader *r)
     return 0;
 }
 
-static void map_fini(struct map *m)
+static void map_fini(struct log_map *m)
 {
     names_fini(&m->names);
     buf_fini(&m->values);
@@ -315,7 +316,7 @@ bool convert_names_columns(const struct convert_options *o)
 int convert_worker_log(struct conversion *c, struct text sample)
 {
     static const struct text task = {"task", 4};
-    struct reader r = {.c = c, .loggers = job_lines_loggers(sample, LOG_TIME_NO_DATE)};
+    struct log_reader r = {.c = c, .loggers = job_lines_loggers(sample, LOG_TIME_NO_DATE)};
     struct text line;
     int code = 0;
     if (convert_names_columns(c->options))
@@ -330,7 +331,7 @@ int convert_worker_log(struct conversion *c, struct text sample)
         code = job_lines_read(line, take_line, &r);
     if (code == 0)
         code = finish(&r);
-    struct series *all = (void *)r.series.values.p;
+    struct log_series *all = (void *)r.series.values.p;
     for (size_t i = 0; i < r.series.values.n / sizeof *all; i++) {
         if (code == 0)
             code = pair_series(c, &all[i]);

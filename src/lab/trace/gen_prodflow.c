@@ -40,7 +40,7 @@ static const struct {
     {"v3-aging", {0.00959, 0.1132, 13.14, 1.31e-4, 33.48}},
 };
 
-struct generator {
+struct prodflow_generator {
     const struct prodflow_options *o;
     struct mt64 rng;
     struct prodflow_job *jobs;
@@ -112,7 +112,7 @@ static void draw_cost(struct mt64 *rng, uint64_t hash, struct prodflow_job *j)
     }
 }
 
-static int append(struct generator *g, enum prodflow_type type, double at)
+static int append(struct prodflow_generator *g, enum prodflow_type type, double at)
 {
     if (array_reserve(&g->jobs, &g->cap, g->n + 1, sizeof *g->jobs) < 0)
         return ERR_NOMEM;
@@ -124,7 +124,7 @@ static int append(struct generator *g, enum prodflow_type type, double at)
 }
 
 /* A Poisson process whose rate changes with the phase, by thinning one of the highest rate. */
-static int draw_type(struct generator *g, enum prodflow_type type)
+static int draw_type(struct prodflow_generator *g, enum prodflow_type type)
 {
     double base = types[type].rate * g->o->rate_scale;
     double rate = base * highest(types[type].multipliers), at = 0;
@@ -153,7 +153,7 @@ static int by_place(const void *a, const void *b)
     return (x->at > y->at) - (x->at < y->at);
 }
 
-static int sort(struct generator *g)
+static int sort(struct prodflow_generator *g)
 {
     struct place *places = reallocarray(NULL, g->n + 1, sizeof *places);
     struct prodflow_job *jobs = reallocarray(NULL, g->n + 1, sizeof *jobs);
@@ -177,7 +177,7 @@ int prodflow_generate(const struct prodflow_options *o, struct prodflow_job **ou
 {
     if (!(o->seconds > 0 && o->seconds <= 86400 && o->rate_scale > 0 && o->rate_scale <= 1000))
         return ERR_INVALID;
-    struct generator g = {.o = o};
+    struct prodflow_generator g = {.o = o};
     mt64_seed(&g.rng, o->seed);
     int r = 0;
     for (int t = 0; r == 0 && t < PRODFLOW_N_TYPES; t++)

@@ -33,28 +33,29 @@ enum {
 #define NEW_SHARE      0.1693
 #define NEW_SHARE_WIDE (0.02 / 0.09)
 
-struct key {
+struct serverless_key {
     double median_us, sigma;
     double weight[2];  /* share of what the rare ones leave, in the first and second half */
     size_t n_fixed[2]; /* jobs of a rare key */
 };
 
-struct generator {
+struct serverless_generator {
     struct rng rng;
-    struct key keys[SERVERLESS_KEYS];
+    struct serverless_key keys[SERVERLESS_KEYS];
     int n_keys;
 };
 
 /* n keys of a component share its weight like 1, 1/2, 1/3, ...; their medians lie around its own.
  * */
-static void add_keys(struct generator *g, const struct component *c, int n, const double share[2])
+static void add_keys(struct serverless_generator *g, const struct component *c, int n,
+                     const double share[2])
 {
     double total = 0;
     for (int i = 0; i < n; i++)
         total += 1.0 / (i + 1);
     for (int i = 0; i < n; i++) {
         double part = c->weight / (i + 1) / total, place = (i * 7 % n + 0.5) / n;
-        g->keys[g->n_keys++] = (struct key){
+        g->keys[g->n_keys++] = (struct serverless_key){
             .median_us = c->median_ms * 1e3 * exp(0.2 * (2 * place - 1)),
             .sigma = log(c->spread) / Z99,
             .weight = {part * share[0], part * share[1]},
@@ -64,7 +65,7 @@ static void add_keys(struct generator *g, const struct component *c, int n, cons
 
 /* Keys of the first half: 97 to route by, 12 too wide, 170 too rare. Then those that are new in the
  * second half: 145. */
-static void make_keys(struct generator *g)
+static void make_keys(struct serverless_generator *g)
 {
     for (int i = 0; i < N_COMPONENTS; i++) {
         const struct component *c = &components[i];
@@ -74,9 +75,10 @@ static void make_keys(struct generator *g)
     }
     for (int i = 0; i < N_RARE; i++) {
         const struct component *c = &components[i % N_COMPONENTS];
-        g->keys[g->n_keys++] = (struct key){.median_us = c->median_ms * 1e3,
-                                            .sigma = log(c->spread) / Z99,
-                                            .n_fixed = {(size_t)(1 + i % 19), (size_t)(i % 5)}};
+        g->keys[g->n_keys++] =
+            (struct serverless_key){.median_us = c->median_ms * 1e3,
+                                    .sigma = log(c->spread) / Z99,
+                                    .n_fixed = {(size_t)(1 + i % 19), (size_t)(i % 5)}};
     }
 }
 
@@ -92,7 +94,7 @@ static double normal(struct rng *r)
 }
 
 /* Each key's exact number of jobs, in random order. */
-static void deal_keys(struct generator *g, int half, struct trace_job *out, size_t n)
+static void deal_keys(struct serverless_generator *g, int half, struct trace_job *out, size_t n)
 {
     size_t n_fixed = 0, at = 0, dealt = 0;
     double total = 0, sum = 0;
@@ -134,7 +136,8 @@ static double hour_weight(int half, int hour)
 }
 
 /* n random moments of an hour in order: sums of exponential gaps, stretched over it. */
-static void fill_hour(struct generator *g, int64_t from_us, struct trace_job *out, size_t n)
+static void fill_hour(struct serverless_generator *g, int64_t from_us, struct trace_job *out,
+                      size_t n)
 {
     struct rng again = g->rng;
     double total = -log(1 - rng_unit(&g->rng)), at = 0;
@@ -146,7 +149,7 @@ static void fill_hour(struct generator *g, int64_t from_us, struct trace_job *ou
     }
 }
 
-static void fill_half(struct generator *g, int half, struct trace_job *out, size_t n)
+static void fill_half(struct serverless_generator *g, int half, struct trace_job *out, size_t n)
 {
     double total = 0, sum = 0;
     size_t done = 0;
@@ -160,7 +163,7 @@ static void fill_half(struct generator *g, int half, struct trace_job *out, size
     }
     deal_keys(g, half, out, n);
     for (size_t i = 0; i < n; i++) {
-        const struct key *k = &g->keys[out[i].key];
+        const struct serverless_key *k = &g->keys[out[i].key];
         double us = k->median_us * exp(k->sigma * normal(&g->rng));
         out[i].duration_us = (int64_t)fmin(us, MAX_US);
         out[i].size = TRACE_NO_SIZE;
@@ -179,7 +182,7 @@ int serverless_generate(const struct serverless_options *o, struct trace_job *ou
 {
     if (o->jobs < SERVERLESS_JOBS_MIN || o->jobs > SERVERLESS_JOBS_MAX)
         return ERR_INVALID;
-    struct generator g = {.rng = {o->seed}};
+    struct serverless_generator g = {.rng = {o->seed}};
     make_keys(&g);
     fill_half(&g, 0, out, o->jobs / 2);
     fill_half(&g, 1, out + o->jobs / 2, o->jobs - o->jobs / 2);

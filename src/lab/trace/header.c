@@ -20,7 +20,7 @@
     "done_at succeeded,failed,retried"
 #define USUAL_DURATION "duration runtime elapsed elapsed_time execution_time processing_time took"
 
-struct header {
+struct table_header {
     struct conversion *c;
     const struct text *names;
     size_t n;
@@ -91,7 +91,7 @@ static bool (*const matches[])(struct text, struct text) = {text_equal, same_let
                                                             same_without_unit, same_member};
 enum { TOP_LEVEL = 3, NESTED = 4 }; /* how many of the matches to try */
 
-static int column_of(const struct header *h, struct text name, int n_matches)
+static int column_of(const struct table_header *h, struct text name, int n_matches)
 {
     for (int m = 0; m < n_matches; m++)
         for (size_t i = 0; i < h->n; i++)
@@ -102,7 +102,7 @@ static int column_of(const struct header *h, struct text name, int n_matches)
 }
 
 /* `advice` ends in a semicolon and a blank, or is empty. */
-static int no_such_column(const struct header *h, const char *what, struct text name,
+static int no_such_column(const struct table_header *h, const char *what, struct text name,
                           const char *advice)
 {
     char all[200];
@@ -116,7 +116,7 @@ static int no_such_column(const struct header *h, const char *what, struct text 
 }
 
 /* The columns that a list names; none for NULL. */
-static int find(const struct header *h, const char *list, struct columns *out)
+static int find(const struct table_header *h, const char *list, struct columns *out)
 {
     const char *pod = h->c->options->pod;
     out->n = 0;
@@ -136,7 +136,7 @@ static int find(const struct header *h, const char *list, struct columns *out)
 }
 
 /* Unless `out` has a column, it gets those of the first word that names any. */
-static void guess_among(const struct header *h, const char *usual, int n_matches,
+static void guess_among(const struct table_header *h, const char *usual, int n_matches,
                         struct columns *out)
 {
     for (bool more = out->n == 0; more;) {
@@ -152,7 +152,7 @@ static void guess_among(const struct header *h, const char *usual, int n_matches
 }
 
 /* Nested members are tried only if nothing else was found, because a job's arguments can have any name. */
-static void guess_all(const struct header *h, int n_matches)
+static void guess_all(const struct table_header *h, int n_matches)
 {
     struct conversion *c = h->c;
     const struct convert_options *o = c->options;
@@ -171,7 +171,7 @@ static void guess_all(const struct header *h, int n_matches)
 }
 
 /* A record that has a duration was logged at its job's end. Without a level, a record's own "time" may be any time. */
-static void guess_log_time(const struct header *h)
+static void guess_log_time(const struct table_header *h)
 {
     struct columns level = {0};
     guess_among(h, "level levelname level_name lvl severity", TOP_LEVEL, &level);
@@ -180,7 +180,7 @@ static void guess_log_time(const struct header *h)
     guess_among(h, LOG_TIME_COLUMN, TOP_LEVEL, &h->c->end);
 }
 
-static int check(const struct header *h)
+static int check(const struct table_header *h)
 {
     const struct conversion *c = h->c;
     const struct convert_options *o = c->options;
@@ -202,7 +202,7 @@ static int check(const struct header *h)
 int header_find(struct conversion *c, const struct text *names, size_t n)
 {
     const struct convert_options *o = c->options;
-    const struct header h = {c, names, n};
+    const struct table_header h = {c, names, n};
     const struct {
         const char *list;
         struct columns *out;

@@ -9,7 +9,7 @@
 
 /* Durations in ms, grouped by key and sorted within each: those of key k stand from starts[k] to
  * starts[k + 1]. */
-struct groups {
+struct info_groups {
     double *ms;
     size_t *starts, *next;
     uint32_t n_keys;
@@ -24,7 +24,7 @@ struct lessons {
 
 struct work {
     const struct trace_set *set;
-    struct groups groups;
+    struct info_groups groups;
     struct lessons lessons;
     double *values; /* as many as there are jobs, for sorting */
     struct {
@@ -51,7 +51,7 @@ static double quantile(const double *sorted, size_t n, double q)
 /* Groups the first n jobs. */
 static void group(struct work *w, size_t n)
 {
-    struct groups *g = &w->groups;
+    struct info_groups *g = &w->groups;
     const struct trace_job *jobs = w->set->jobs;
     memset(g->starts, 0, (g->n_keys + 1) * sizeof *g->starts);
     for (size_t i = 0; i < n; i++)
@@ -132,7 +132,7 @@ static struct info_spread spread_of(const struct work *w, size_t n, double total
 
 static void spreads(struct work *w, struct info *out)
 {
-    struct groups *g = &w->groups;
+    struct info_groups *g = &w->groups;
     size_t n = 0;
     group(w, w->set->n);
     for (uint32_t k = 0; k < g->n_keys; k++) {
@@ -152,7 +152,7 @@ static void spreads(struct work *w, struct info *out)
 static void learn(struct work *w, size_t n, struct info *out)
 {
     struct lessons *l = &w->lessons;
-    struct groups *g = &w->groups;
+    struct info_groups *g = &w->groups;
     const double *ms = sorted(w, n);
     l->global = quantile(ms, n, 0.5);
     out->terciles_ms[0] = l->terciles[0] = quantile(ms, n, 1.0 / 3);

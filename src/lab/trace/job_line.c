@@ -55,7 +55,7 @@ static const struct {
 };
 
 /* What the wrappers around a line have told, and who gets the result. */
-struct reading {
+struct line_reading {
     int (*take)(void *ctx, const struct job_line *l);
     void *ctx;
     int depth;
@@ -125,7 +125,7 @@ static bool find_message(struct text line, struct job_line *out)
     return false;
 }
 
-static int read_bare(struct reading *r, struct text line)
+static int read_bare(struct line_reading *r, struct text line)
 {
     char plain[LINE_BYTES], context[LINE_BYTES] = " ";
     (void)json_dumpb(r->context, context + 1, sizeof context - 2, JSON_COMPACT | JSON_SORT_KEYS);
@@ -135,11 +135,11 @@ static int read_bare(struct reading *r, struct text line)
 }
 
 /* A JSON string may hold several lines. NOLINTNEXTLINE(misc-no-recursion): at most WRAPPERS_MAX + 1 deep */
-static int read_lines(const struct reading *outer, struct text lines)
+static int read_lines(const struct line_reading *outer, struct text lines)
 {
     int code = 0;
     for (struct text line; code == 0 && detect_next_line(&lines, &line);) {
-        struct reading r = *outer;
+        struct line_reading r = *outer;
         struct wrapped inner;
         enum wrapper w = r.depth++ < WRAPPERS_MAX ? WRAPPER_STRING : WRAPPER_NONE;
         while (w < WRAPPER_NONE && (w == WRAPPER_LEVEL || !wrapper_open(w, line, &inner)))
@@ -161,7 +161,7 @@ static int read_lines(const struct reading *outer, struct text lines)
 
 int job_lines_read(struct text lines, int (*take)(void *ctx, const struct job_line *l), void *ctx)
 {
-    return read_lines(&(struct reading){.take = take, .ctx = ctx}, lines);
+    return read_lines(&(struct line_reading){.take = take, .ctx = ctx}, lines);
 }
 
 /* `by_kind` has the loggers for each kind of time. A failure proves nothing, because records of jobs quote it. */

@@ -132,11 +132,11 @@ int trace_set_load(struct trace_set *s, const char *path, struct err *e)
 }
 
 /* Index in the set -> index in the file, where texts are numbered as they occur. */
-struct map {
+struct set_map {
     uint32_t *to, n;
 };
 
-static int map_init(struct map *m, uint32_t n)
+static int map_init(struct set_map *m, uint32_t n)
 {
     m->n = n;
     m->to = malloc(n > 0 ? n * sizeof *m->to : 1);
@@ -146,7 +146,7 @@ static int map_init(struct map *m, uint32_t n)
     return 0;
 }
 
-static int write_one(const struct trace_set *s, struct trace_writer *w, struct map maps[3],
+static int write_one(const struct trace_set *s, struct trace_writer *w, struct set_map maps[3],
                      struct trace_job j, struct err *e)
 {
     int f = 0;
@@ -169,7 +169,7 @@ static int write_one(const struct trace_set *s, struct trace_writer *w, struct m
 
 int trace_set_write(const struct trace_set *s, struct trace_writer *w, struct err *e)
 {
-    struct map maps[3] = {0};
+    struct set_map maps[3] = {0};
     int f = 0;
     if (s->tenants.n > 0)
         trace_allow_tenants(w);
