@@ -168,9 +168,9 @@ def connect(uri=None, **options):
 
 
 @functools.cache
-def rabbitmq_version():
+def rabbitmq_version(uri=None):
     """The first two numbers of the broker's version, as in (4, 2)."""
-    with connect() as connection:
+    with connect(uri) as connection:
         version = connection._impl.server_properties["version"]  # pylint: disable=protected-access
     return tuple(int(number) for number in version.split(".")[:2])
 

@@ -95,6 +95,19 @@ def lift_limit(queue):
     HOME.evaluate(f'ok = rabbit_policy:delete(<<"/">>, <<"{queue}">>, <<"test">>).')
 
 
+def waits_for_lost_consumers():
+    """From RabbitMQ 4.3 on, a quorum queue leaves the jobs with a consumer on a disconnected node for a minute."""
+    return harness.rabbitmq_version(HOME.uri) >= (4, 3)
+
+
+def take_back_at_once(name, pattern):
+    """Sets a policy with which the matching queues do not wait that minute."""
+    definition = '[{<<"consumer-disconnected-timeout">>, 1}]'
+    if waits_for_lost_consumers():
+        HOME.evaluate(f'ok = rabbit_policy:set(<<"/">>, <<"{name}">>, <<"{pattern}">>, {definition}, 0, <<"queues">>, '
+                      '<<"test">>).')
+
+
 def _wait_until_whole():
     for node in NODES:
         wait_until(lambda: node.evaluate("length(rabbit_nodes:list_serving()).") == "3", f"{node.name} sees three nodes")

@@ -101,6 +101,7 @@ def _wait_for_readyz(replica, status):
 @_scenario
 def _leader_killed():
     """All jobs are finished while the node is still down."""
+    cluster.take_back_at_once("killed", "^killed-.*-intake$")
     with deployments("killed", SETUPS) as group, contextlib.ExitStack() as outage:
         with _traffic(group):
             outage.enter_context(cluster.killed(LEADER))
@@ -138,7 +139,9 @@ def _node_cut_off_for_a_second():
 
     Returns the results, and how often each of those replicas has logged the event.
     """
-    with deployments("blip", [ALONE, SETUPS[1]]) as group:
+    cluster.take_back_at_once("blip", f"^blip-({ALONE.name}|{SETUPS[1].name})-intake$")
+    waiting = [SETUPS[0]] if cluster.waits_for_lost_consumers() else []  # its queue takes nothing back
+    with deployments("blip", [ALONE, SETUPS[1], *waiting]) as group:
         # Only jobs of 20 round trips wait for the proof of an ack. From 250 ms on, RabbitMQ answers with zeros, which pause too.
         settle(group)
         time.sleep(20 * 0.25)
@@ -149,7 +152,7 @@ def _node_cut_off_for_a_second():
             time.sleep(1)
         for deployment in group:
             deployment.at_workers += len(deployment.workers)
-        return _finish(group), [deployment.replicas[-1].log().count("event=intake.taken_back") for deployment in group]
+        return _finish(group), [deployment.replicas[-1].log().count("event=intake.taken_back") for deployment in group[:2]]
 
 
 @_scenario
@@ -317,6 +320,7 @@ def _bodies_at_home(queue, count):
 def a_node_that_dies_after_workers_have_left_strands_no_job():
     """RabbitMQ does not return the jobs of a cancelled subscription when its node dies. All workers have left one daemon, after
     a job had failed there. Three of four have left the other, so it needs only a quarter of its prefetch."""
+    cluster.take_back_at_once("left", "^(asleep|fewer)$")
     asleep, asleep_uri = _daemon_at_follower("asleep", {"intake.idle_after": "100ms"})
     fewer, fewer_uri = _daemon_at_follower("fewer", {"intake.per_worker": 10, "intake.window": 10, "intake.channels": 4})
     with asleep, fewer:
