@@ -5,6 +5,8 @@
 #include "io/amqp/channel.h"
 #include "io/amqp/topology.h"
 
+#include <string.h>
+
 struct guard_attempt {
     bool done, accepted;
 };
@@ -19,7 +21,7 @@ static void on_trial_closed(void *ctx, const struct loss *why)
 {
     struct guard_attempt *attempt = ctx;
     attempt->done = true;
-    attempt->accepted = why->code != AMQP_NOT_IMPLEMENTED;
+    attempt->accepted = strstr(why->text, "type rabbit_quorum_queue") == NULL;
 }
 
 static void on_trial_delivery(void *ctx, uint64_t tag, bool redelivered, struct message *m)
@@ -27,9 +29,8 @@ static void on_trial_delivery(void *ctx, uint64_t tag, bool redelivered, struct 
     message_free(m);
 }
 
-/* Checks the user's word that the queue is classic. A quorum queue refuses a consumer on a channel with a
- * global prefetch before it delivers anything, unless the server has that feature switched off. Any other
- * refusal is left for the walk to report. */
+/* Checks the user's word that the queue is classic. Only a stream accepts a consumer with x-stream-offset, and the refusal
+ * of another queue ends with its type (RabbitMQ 3.10 to 4.3). Any other refusal is left for the walk to report. */
 static bool is_surely_quorum(struct parked *p)
 {
     struct guard_attempt attempt = {.accepted = true};
@@ -37,8 +38,11 @@ static bool is_surely_quorum(struct parked *p)
                                 .on_closed = on_trial_closed,
                                 .on_delivery = on_trial_delivery,
                                 .ctx = &attempt};
-    amqp_basic_qos_t qos = {.prefetch_count = 1, .global = true};
-    amqp_basic_consume_t consume = {.queue = lib_string(p->conf.parked.queue)};
+    amqp_basic_qos_t qos = {.prefetch_count = 1};
+    amqp_table_entry_t offset = {.key = lib_string("x-stream-offset"),
+                                 .value.kind = AMQP_FIELD_KIND_I32};
+    amqp_basic_consume_t consume = {.queue = lib_string(p->conf.parked.queue),
+                                    .arguments = {1, &offset}};
     struct conn *conn = link_conn(p->rabbit.link);
     struct channel *ch = NULL;
     if (conn != NULL && channel_new(conn, &o, &ch) == 0 &&
