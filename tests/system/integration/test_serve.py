@@ -164,9 +164,15 @@ def sidecars_share_an_intake_as_their_workers_do():
         with _client(two) as other:
             theirs = [other.pull() for _ in range(3)]
             wait_until(lambda: _intake(two)["held"] == 150, what=lambda: f"the window of three: {_intake(two)}")
-            # A job that one replica gives to the other is in both places until its copy is confirmed.
-            wait_until(lambda: (_intake(one)["held"], _intake(two)["held"], queue_ready(INTAKE)) == (50, 150, 100),
-                       what=lambda: f"100 jobs left to others: {_intake(one)}, {_intake(two)}")
+
+            # The first replica may have capped itself while the second was filling. A cap stays once the fair share, a
+            # quarter of all held jobs, is at most a quarter above it, which is so from 38 on. A job that one replica gives
+            # to the other is in both places until its copy is confirmed.
+            def is_settled():
+                own = _intake(one)
+                return 38 <= own["held"] == own["limit"] <= 50 and (
+                    _intake(two)["held"], queue_ready(INTAKE)) == (150, 150 - own["held"])
+            wait_until(is_settled, what=lambda: f"the other jobs left in RabbitMQ: {_intake(one)}, {_intake(two)}")
             for message in theirs:
                 other.ack(message)
         worker.ack(first)
