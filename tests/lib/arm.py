@@ -98,7 +98,8 @@ class Arm:
 def main():
     """Runs a program in a new arm."""
     try:
-        with Arm({"intake.channels": 1}) as arm:  # what comes over several may overtake
+        # What comes over several channels may overtake.
+        with harness.permitted("global_qos"), Arm({"intake.channels": 1}) as arm:
             env = {**os.environ, "HARBINGER_TEST_WORKERS": arm.workers, "HARBINGER_TEST_INTAKE": arm.intake,
                    "HARBINGER_TEST_WORK": arm.work}
             sys.exit(subprocess.run(sys.argv[1:], env=env, check=False).returncode)

@@ -179,6 +179,35 @@ def rabbitmq_major():
     return rabbitmq_version()[0]
 
 
+def has_plugin(name):
+    """Whether the RabbitMQ of the tests has it. One that was built from source may lack plugins that the releases have."""
+    root = pathlib.Path(os.environ.get("HARBINGER_RABBITMQ_ROOT") or "/")
+    plugins = [*root.glob("lib/rabbitmq/plugins/*"), *root.glob("usr/lib/rabbitmq/lib/*/plugins/*")]
+    assert plugins, f"{root} has no RabbitMQ: correct HARBINGER_RABBITMQ_ROOT"
+    return any(plugin.name.startswith(f"{name}-") for plugin in plugins)
+
+
+def need_plugin(name):
+    if not has_plugin(name):
+        raise Skip(f"this RabbitMQ has no plugin {name}")
+
+
+@contextlib.contextmanager
+def permitted(feature):
+    """Meanwhile RabbitMQ has a feature that it denies from 4.3 on, as with deprecated_features.permit in rabbitmq.conf.
+
+    The features are "global_qos" and "transient_nonexcl_queues". A restart of the node ends the permission.
+    """
+    def deny(is_denied):
+        if rabbitmq_version() >= (4, 3):
+            evaluate(f"ok = rabbit_ff_registry_factory:initialize_registry(#{{}}, #{{{feature} => {is_denied}}}, true).")
+    deny("false")
+    try:
+        yield
+    finally:
+        deny("true")
+
+
 def smallest_frame_max():
     """The smallest frame size that the broker accepts from a client."""
     return 8192 if rabbitmq_version() >= (4, 1) else 4096

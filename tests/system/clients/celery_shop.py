@@ -1,4 +1,5 @@
 """A Celery application and its worker, with the code of docs/reference/celery.md."""
+import contextlib
 import json
 import os
 import pathlib
@@ -51,6 +52,7 @@ class Shop:
         shutil.copy(harness.ROOT / "deploy/examples/celery/harbinger_celery.py", self.dir)
         self.python = python
         self.process = None
+        self._stack = contextlib.ExitStack()
 
     def run(self, code):
         """What a producer prints as JSON, that does this with the tasks."""
@@ -79,6 +81,7 @@ class Shop:
         return max(map(float, re.findall(r"succeeded in ([\d.e-]+)s:", (self.dir / "log").read_text(errors="replace"))))
 
     def __enter__(self):
+        self._stack.enter_context(harness.permitted("transient_nonexcl_queues"))  # for results over rpc://, and for Celery 5.2
         return self
 
     def __exit__(self, kind, *_):
@@ -91,3 +94,4 @@ class Shop:
             if kind is not None:
                 print("# " + (self.dir / "log").read_text(encoding="utf-8")[-4000:].replace("\n", "\n# "), file=sys.stderr)
         shutil.rmtree(self.dir, ignore_errors=True)
+        self._stack.close()

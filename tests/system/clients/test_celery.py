@@ -299,5 +299,6 @@ def _again_when_celery_hangs(test):
     return tried
 
 
-harness.main({name: _again_when_celery_hangs(item) if callable(item) and not isinstance(item, type) else item
-              for name, item in globals().items()})
+with harness.permitted("transient_nonexcl_queues"):  # Celery 5.2 has no other kind for its events and commands
+    harness.main({name: _again_when_celery_hangs(item) if callable(item) and not isinstance(item, type) else item
+                  for name, item in globals().items()})

@@ -102,9 +102,11 @@ class _Case(arms.Arm):
                    what=lambda: f"{count} messages left, not {self.left(self.producer)}")
 
     def __exit__(self, *details):
-        self.close_workers()
-        self.producer.connection.close()
-        super().__exit__(*details)
+        try:
+            self.close_workers()
+            self.producer.connection.close()
+        finally:  # a daemon that stayed would take the jobs of later tests
+            super().__exit__(*details)
 
 
 def _bodies(got):
@@ -537,7 +539,7 @@ def prefetch_is_per_consumer():
 
 
 def a_channel_wide_prefetch_is_shared_and_changes_at_once():
-    with _Case() as case:
+    with harness.permitted("global_qos"), _Case() as case:
         case.publish(20)
         channel = case.channel()
         channel.basic_qos(prefetch_count=3, global_qos=True)
@@ -661,7 +663,7 @@ def confirms_and_returns_pass():
 def a_result_is_there_before_its_job_is_settled():
     with _Case() as case:
         case.publish(50)
-        case.producer.queue_declare("clients.results")
+        case.producer.queue_declare("clients.results", durable=True)
         case.producer.queue_purge("clients.results")
         channel = case.channel(prefetch=1)
         got, _ = case.consume(channel)

@@ -35,7 +35,7 @@ class Worker:
         self.channel, self.transacted = channel, transacted
         self.consumer, self.prefetch, self.no_ack = None, 0, False
         self.held = {}  # by delivery tag
-        self.uncommitted = {}  # delivery tag: "ack", "drop" or "requeue"
+        self.uncommitted = {}  # delivery tag: "ack", "drop", "requeue" or "release"
         self.unpublished = []  # jobs that were published in the open transaction
 
     def has_room(self, without=()):
@@ -52,6 +52,8 @@ class Sequence:
         self.limit = scene.arguments.get("x-delivery-limit", math.inf)
         self.waiting = set()
         self.returns = collections.Counter()  # how often each job has come back from a worker
+        self.counted = collections.Counter()  # those returns that count against the delivery limit
+        self.is_from_4_3 = harness.rabbitmq_version() >= (4, 3)
         self.dying = set()  # the jobs whose dead letter must arrive
         self.n_consumers = 0
         self.has_asked = False  # Harbinger takes no jobs until a worker asks for one
@@ -84,11 +86,13 @@ class Sequence:
         self.dying.discard(_number(event))
 
     def _settled(self, worker, tag, outcome):
-        job = worker.held.pop(tag).job
-        self.returns[job] += outcome == "requeue"
-        if outcome == "drop" or self.returns[job] > self.limit:
+        """A release is a requeue by basic.nack or basic.recover, which RabbitMQ 4.3 does not count."""
+        job, comes_back = worker.held.pop(tag).job, outcome in ("requeue", "release")
+        self.returns[job] += comes_back
+        self.counted[job] += comes_back and not (outcome == "release" and self.is_from_4_3)
+        if outcome == "drop" or self.counted[job] > self.limit:
             self.dying.add(job)
-        elif outcome == "requeue":
+        elif comes_back:
             self.waiting.add(job)
 
     def _consumer_count(self):
@@ -136,10 +140,17 @@ class Sequence:
 
     # --- operations; each returns False if it is not possible now ---
 
+    def _priority(self):
+        """A quorum queue gets only those that it serves like a job without one."""
+        if not self.scene.is_quorum:
+            return self.random.randrange(8)
+        priority = self.random.randrange(5 if documented("priorities") else 8)
+        return 4 if self.is_from_4_3 and documented("order of returned jobs") else priority
+
     def _properties(self):
         choices = {
             "content_type": "application/json", "content_encoding": "utf-8", "delivery_mode": self.random.choice([1, 2]),
-            "priority": self.random.randrange(5 if self.scene.is_quorum and documented("priorities") else 8),
+            "priority": self._priority(),
             "correlation_id": f"c{self.random.randrange(99)}", "reply_to": "answers", "expiration": "3600000",
             "message_id": f"m{self.random.randrange(5)}", "type": self.random.choice(["mail", "report"]),
             "user_id": "guest", "app_id": "shop",
@@ -207,14 +218,16 @@ class Sequence:
         tags = [other for other in worker.unsettled() if other == tag or (multiple and other < tag)]
         if outcome == "requeue" and (worker.uncommitted or not self._may_return(worker, tags)):
             return False
+        is_nack = outcome != "ack" and (multiple or self.random.random() < 0.5)
+        effect = "release" if is_nack and outcome == "requeue" else outcome
         if not worker.transacted:
             for other in tags:
-                self._settled(worker, other, outcome)
+                self._settled(worker, other, effect)
         else:
-            worker.uncommitted.update(dict.fromkeys(tags, outcome))
+            worker.uncommitted.update(dict.fromkeys(tags, effect))
         if outcome == "ack":
             self.scene.send(worker.channel, spec.Basic.Ack(tag, multiple))
-        elif multiple or self.random.random() < 0.5:
+        elif is_nack:
             self.scene.send(worker.channel, spec.Basic.Nack(tag, multiple, outcome == "requeue"))
         else:
             self.scene.send(worker.channel, spec.Basic.Reject(tag, outcome == "requeue"))
@@ -250,7 +263,7 @@ class Sequence:
         if not self._may_return(worker, list(worker.held), leaves):
             return False
         for tag in list(worker.held):
-            self._settled(worker, tag, "requeue")
+            self._settled(worker, tag, "requeue" if leaves else "release")
         return True
 
     def recover(self, worker):

@@ -202,6 +202,7 @@ def a_single_active_consumer_gets_everything_until_it_leaves():
     _on_both_types(scenario, {"x-single-active-consumer": True})
 
 
+@harness.permitted("global_qos")
 def a_prefetch_for_the_channel_is_shared_by_its_consumers():
     def scenario(scene):
         channel = scene.channel("worker")
@@ -365,6 +366,8 @@ def a_retry_loop_counts_its_rounds_in_x_death():
                 "x-message-ttl": 1, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": QUEUE})
         worker = scene.worker("worker", 1)
         scene.publish(exchange=EXCHANGE, key="job.mail", headers={"CC": ["job.copy"], "BCC": ["job.hidden"]})
+        counts_rejects = scene.is_quorum and harness.rabbitmq_version() >= (4, 3)
+        discard = spec.Basic.Nack if counts_rejects and documented("rejected jobs") else spec.Basic.Reject
         for rounds in range(6):
             job = scene.take(worker)[0]
             if scene.is_quorum and documented("`x-delivery-count`"):
@@ -372,7 +375,7 @@ def a_retry_loop_counts_its_rounds_in_x_death():
             if scene.is_quorum and documented("copies on quorum queues"):
                 job.properties["headers"].pop("x-first-death-exchange", None)
             scene.note("worker", job)
-            scene.send(worker, spec.Basic.Ack(rounds + 1) if rounds == 5 else spec.Basic.Reject(rounds + 1, requeue=False))
+            scene.send(worker, spec.Basic.Ack(rounds + 1) if rounds == 5 else discard(rounds + 1, requeue=False))
         harness.delete_queues("jobs.retry")
     _on_both_types(scenario, {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "jobs.retry"})
 
@@ -451,11 +454,14 @@ def jobs_that_harbinger_has_given_back_are_not_marked_as_redelivered():
 
 
 def a_quorum_queue_refuses_a_prefetch_for_the_channel():
+    """RabbitMQ 4.3 takes it for the prefetch of each consumer."""
+    wanted = "Basic.ConsumeOk" if harness.rabbitmq_version() >= (4, 3) else "Connection.Close"
+
     def scenario(scene):
         channel = scene.channel("worker")
         scene.call(channel, spec.Basic.Qos(prefetch_count=2, global_qos=True))
         answer = channel.call(spec.Basic.Consume(queue=QUEUE))
-        harness.equal(answer.name, "Connection.Close", "the answer")
+        harness.equal(answer.name, wanted, "the answer")
     compare(scenario, QUORUM)
 
 

@@ -174,6 +174,8 @@ class Deployment:
     def __enter__(self):
         programs, queues, uri = self.framework.prepare(), self.framework.queues, harness.AMQP
         with contextlib.ExitStack() as stack:
+            if self.framework.name.startswith("celery"):  # at its default settings
+                stack.enter_context(harness.permitted("transient_nonexcl_queues"))
             stack.callback(harness.delete_queues, *queues, exchanges=queues)
             with harness.connect() as connection:
                 for queue in queues:

@@ -53,9 +53,15 @@ void limit(struct end *e, uint32_t messages)
     intake_steer(e->intake, &(struct intake_order){.limit = messages});
 }
 
+bool is_from_4_3(const struct end *e)
+{
+    return server_version_at_least(link_server_version(e->link), 4, 3);
+}
+
 void renew_after(struct end *e, mono_t age)
 {
-    intake_set_queue(e->intake, &(struct intake_queue){.renew_after = age});
+    intake_set_queue(e->intake,
+                     &(struct intake_queue){.ignores_nacks = is_from_4_3(e), .renew_after = age});
 }
 
 void settle(struct end *e, int number)

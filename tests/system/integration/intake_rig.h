@@ -32,6 +32,7 @@ struct backend *backend_of(struct end *e);
 const struct intake_stats *stats(const struct end *e);
 
 void limit(struct end *e, uint32_t messages);
+bool is_from_4_3(const struct end *e); /* the version of RabbitMQ */
 void renew_after(struct end *e, mono_t age);
 
 /* Done with the one at this place, or with all that are held. */

@@ -160,14 +160,17 @@ START_TEST(priorities_need_no_default_type)
         ck_assert_str_eq(r->notes, i == 0 ? "queue 't.work' was created\n" : "");
         ck_assert_str_eq(r->warnings, "");
     }
-    /* One that others have made there is taken as it is, and told. */
+    /* One that others have made there is taken as it is, and told if it lacks the priorities. */
     struct topology_object plain = {.kind = TOPOLOGY_QUEUE, .name = "t.plain"};
     run_topology(r, TOPOLOGY_DECLARE, &plain, 1);
     plain.args = two;
     plain.n_args = 1;
     run_topology(r, TOPOLOGY_DECLARE, &plain, 1);
     ck_assert_str_eq(r->problems, "");
-    ck_assert_ptr_nonnull(strstr(r->warnings, "queue 't.plain' is a quorum queue"));
+    if (server_version_at_least(link_server_version(r->link), 4, 3))
+        ck_assert_str_eq(r->warnings, "");
+    else
+        ck_assert_ptr_nonnull(strstr(r->warnings, "queue 't.plain' is a quorum queue"));
     rig_free(r);
 }
 END_TEST

@@ -280,7 +280,9 @@ def check_names_what_goes_wrong_and_the_fix():
         found = _found(result)
         equal(set(found), {"queue 'harbinger.intake'", "queue 'harbinger.work'"}, "policies and consumers are not seen")
         assert "a delivery limit of 2" in found["queue 'harbinger.intake'"][0], found
-        full, classic = found["queue 'harbinger.work'"]
+        full, classic, *more = found["queue 'harbinger.work'"]
+        lacks = ["no consumer timeout", "too few priorities"] if harness.rabbitmq_version() >= (4, 3) else []
+        assert len(more) == len(lacks) and all(map(str.__contains__, more, lacks)), more
         equal(full, "when it is full, x-max-length 100 with drop-head throws away the highest priorities first")
         assert "a job that always fails is delivered for ever" in classic, classic
         assert all(one["fix"] for one in result["findings"])
@@ -289,7 +291,7 @@ def check_names_what_goes_wrong_and_the_fix():
 
         def all_is_seen():  # a quorum queue tells its policies after 10 s
             found = _found(_check(management__uri=_management())[1])
-            return "queue 'harbinger.parked'" in found and len(found["queue 'harbinger.work'"]) > 2 and found
+            return "queue 'harbinger.parked'" in found and len(found["queue 'harbinger.work'"]) > 2 + len(more) and found
         found = wait_until(all_is_seen, 60, "policies and consumers")
         assert "1 of 1 consumers have a large prefetch (up to 250)" in found["queue 'harbinger.work'"][1], found
         assert found["queue 'harbinger.parked'"][0].startswith("expires 10000000 by a policy: "), found
@@ -308,7 +310,7 @@ def check_knows_the_traps_of_each_queue():
         ("parked", {**quorum, "x-delivery-limit": 9}, {}, "drops a message after 9 deliveries"),
         ("intake", {**quorum, "x-delivery-limit": 2, "x-dead-letter-exchange": "x"}, serving, "Harbinger steps aside"),
         ("parked", {"x-max-length": 9}, {}, "throws away the oldest parked messages"),
-        ("work", quorum, {}, "too few priorities"),
+        ("work", quorum, {}, *(["too few priorities"] if harness.rabbitmq_version() < (4, 3) else [])),
         ("reports", {}, {}, "exists with x-max-length none, configured 100000"),
         ("work", {"x-dead-letter-exchange": "x"}, serving, "what workers reject goes to that of the intake, none"),
         ("work", {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "x"}, serving, "goes to that of the intake, none"),
@@ -334,9 +336,11 @@ def check_knows_the_traps_of_each_queue():
                 assert any(said[0] in what for what in found["queue 't.queue'"]), (role, arguments, found)
             else:
                 equal(found, {}, f"{role} {arguments}")
-        channel.queue_declare("t.queue", auto_delete=True)
+        durable = harness.rabbitmq_version() >= (4, 3)  # it refuses a transient queue that is not exclusive
+        channel.queue_declare("t.queue", durable=durable, auto_delete=True)
         found = _found(_check(intake__queue="t.queue")[1])
-        equal([what.split(":")[0] for what in found["queue 't.queue'"]], ["is not durable", "is deleted when its last consumer leaves"])
+        equal([what.split(":")[0] for what in found["queue 't.queue'"]],
+              ([] if durable else ["is not durable"]) + ["is deleted when its last consumer leaves"])
     harness.delete_topology()
 
 

@@ -192,7 +192,7 @@ START_TEST(a_thousand_outlast_the_delivery_timeout)
 END_TEST
 
 /* What is at a worker for too long loses its channel, and what waits on it too. The worker's ack
- * settles what comes again. */
+ * settles what comes again. From RabbitMQ 4.3 on a classic queue has no timeout, so the channel stays. */
 START_TEST(a_job_longer_than_the_timeout_is_not_begun_anew)
 {
     const mono_t timeout = 4 * MONO_S;
@@ -205,7 +205,12 @@ START_TEST(a_job_longer_than_the_timeout_is_not_begun_anew)
     LIVE_UNTIL(&r->live, e->n_got == 30);
     for (int i = 0; i < 10; i++)
         e->begun[i] = true;
-    LIVE_UNTIL(&r->live, stats(e)->downs == 1);
+    if (is_from_4_3(e)) {
+        live_run_for(&r->live, (int)(5 * timeout / 4 / MONO_MS));
+        ck_assert_uint_eq(stats(e)->downs, 0);
+    } else {
+        LIVE_UNTIL(&r->live, stats(e)->downs == 1);
+    }
     for (int i = 0; i < 10; i++)
         settle(e, i);
     LIVE_UNTIL(&r->live, stats(e)->acked == 10);

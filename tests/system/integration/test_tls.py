@@ -24,6 +24,7 @@ from proxy import Proxy  # noqa: E402
 
 FOLDER = pathlib.Path(os.environ.get("HARBINGER_TEST_TLS", "."))
 PORT = os.environ.get("HARBINGER_TEST_TLS_PORT", "")
+LOGIN_PLUGIN = "rabbitmq_auth_mechanism_ssl"
 
 
 # --- certificates ---------------------------------------------------------------------------------
@@ -95,14 +96,18 @@ def _beside_a_node():
         FOLDER = pathlib.Path(folder)
         _make_all()
         port = _free_port()
-        lines = [f"listeners.ssl.1 = 127.0.0.1:{port}", f"ssl_options.cacertfile = {folder}/ours.pem",
-                 f"ssl_options.certfile = {folder}/server.pem", f"ssl_options.keyfile = {folder}/server.key",
-                 "ssl_options.verify = verify_peer", "ssl_options.fail_if_no_peer_cert = true",
-                 "auth_mechanisms.1 = PLAIN", "auth_mechanisms.2 = EXTERNAL", "ssl_cert_login_from = common_name"]
-        command = [str(harness.ROOT / "scripts/lab/with-rabbit"), "--plugins", "rabbitmq_auth_mechanism_ssl"]
+        lines = [f"listeners.ssl.1 = 127.0.0.1:{port}"]
+        # A RabbitMQ 4.3 that was built with an older cuttlefish lacks these options in rabbitmq.conf.
+        options = (f'[{{cacertfile,"{folder}/ours.pem"}},{{certfile,"{folder}/server.pem"}},{{keyfile,"{folder}/server.key"}},'
+                   "{verify,verify_peer},{fail_if_no_peer_cert,true}]")
+        command = [str(harness.ROOT / "scripts/lab/with-rabbit")]
+        if harness.has_plugin(LOGIN_PLUGIN):
+            lines += ["auth_mechanisms.1 = PLAIN", "auth_mechanisms.2 = EXTERNAL", "ssl_cert_login_from = common_name"]
+            command += ["--plugins", LOGIN_PLUGIN]
         for line in lines:
             command += ["--conf", line]
-        env = {**os.environ, "HARBINGER_TEST_TLS": folder, "HARBINGER_TEST_TLS_PORT": str(port)}
+        env = {**os.environ, "HARBINGER_TEST_TLS": folder, "HARBINGER_TEST_TLS_PORT": str(port),
+               "RABBIT_NODE_ERL_ARGS": f"{os.environ.get('RABBIT_NODE_ERL_ARGS', '')} -rabbit ssl_options {options}"}
         return subprocess.run([*command, sys.executable, *sys.argv], env=env, check=False).returncode
 
 
@@ -139,6 +144,7 @@ def verified_both_ways_it_works_and_systemd_hears_of_it():
 
 
 def its_certificate_logs_it_in_without_a_password():
+    harness.need_plugin(LOGIN_PLUGIN)
     uri = f"amqps://127.0.0.1:{PORT}/?auth_mechanism=external"
     with _daemon(wait=False, uri=uri) as daemon:
         daemon.wait_log("ACCESS_REFUSED")  # RabbitMQ has no user `client` yet

@@ -28,6 +28,7 @@ def _token(permissions=("configure", "write", "read")):
 
 
 def _accept_tokens():
+    harness.need_plugin("rabbitmq_auth_backend_oauth2")
     members = {"alg": "HS256", "kty": "oct", "k": _encoded(KEY)}
     key = ", ".join(f"{erlang(name)} => {erlang(value)}" for name, value in members.items())
     harness.evaluate(f"""App = rabbitmq_auth_backend_oauth2, application:load(App),

@@ -54,7 +54,7 @@ def a_consumer_keeps_its_prefetch_although_its_channel_has_another_by_now(site):
     _expect_in_hand(site, worker, 52, 60)
 
 
-def a_global_prefetch_stays():
+def _move_with_a_global_prefetch(in_hand):
     with Site() as site:
         site.home.declare("jobs")
         site.start(HELD)
@@ -64,7 +64,14 @@ def a_global_prefetch_stays():
         site.wait_served("jobs")
         _pass(site, worker)
         publish(site.home, "jobs", range(20))
-        _expect_in_hand(site, worker, 3, 20)
+        _expect_in_hand(site, worker, in_hand, 20)
+
+
+def a_global_prefetch_stays():
+    with harness.permitted("global_qos"):
+        _move_with_a_global_prefetch(3)
+    if harness.rabbitmq_version() >= (4, 3):  # by default it applies only to later consumers
+        _move_with_a_global_prefetch(10)
 
 
 @_on_both_types
