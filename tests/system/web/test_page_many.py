@@ -15,6 +15,7 @@ def two_hundred_queues_can_be_filtered_and_warnings_name_their_fix():
         daemon = site.start([{"name": name} for name in names + ["missing"]])
         wait_until(lambda: sum(one["ready"] for one in site.queues().values()) >= len(names), 180, "all queues")
         site.worker("jobs.150", "jobs.7")
+        site.wait_holding("jobs.150")  # until then, RabbitMQ would deliver to the worker itself
         publish(site.home, "jobs.150", range(30))
         publish(site.home, "jobs.7", range(10))
         site.wait_for("jobs.150", received=30)
