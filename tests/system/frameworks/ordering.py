@@ -9,6 +9,8 @@ LONGEST_MS = 800
 EVENT_LOOP_LONG_MS = 100
 WARM_UP_ROUNDS = 40  # on a busy machine the acks come in clumps, and few of them give a duration
 MIN_SAMPLES = 10  # durations of each kind, so that one slow job cannot decide an estimate
+NARROW_WINDOW = 4  # the usual probes of a worker with one handler
+NARROWING_ROUNDS = 6  # a window that is wide after these is no longer that of the start, and check_order judges it
 SHORT_JOBS = 5
 LONG_JOBS = 24  # for each job that the worker runs at once
 
@@ -57,6 +59,27 @@ def warm_up_singly(deployment):
         if len(estimates) == len(milliseconds):
             milliseconds["long"] = min(2 * milliseconds["long"], LONGEST_MS)
     raise AssertionError(f"the two kinds were not learned from {len(deployment.kinds)} jobs: {deployment.keys()}")
+
+
+def narrow_window(deployment, milliseconds):
+    """Runs jobs until the worker's window has stayed narrow through a whole backlog, or has had the jobs to shrink.
+
+    A worker whose first job is slow, as on a cold JVM, looks like a stalled pool and gets a wide probe. That takes about 100 jobs
+    to shrink, which can outlast the warm-up, and the jobs in it cannot be overtaken. An idle worker's window does not show it.
+    """
+    windows = []
+
+    def is_done():
+        clients = deployment.daemon.status()["broker"]["proxy"]["clients"]
+        windows.extend(row["window"] for client in clients for row in client["subscriptions"])
+        return not deployment.lost()
+    for _ in range(NARROWING_ROUNDS):
+        windows.clear()
+        deployment.send(["long"] * LONG_JOBS, milliseconds)
+        deployment.wait(is_done, "the end of all jobs")
+        if max(windows) <= NARROW_WINDOW:
+            return
+    print(f"# the window is still up to {max(windows)} after {len(deployment.kinds)} jobs", flush=True)
 
 
 def _overtake(deployment, backlog, milliseconds):

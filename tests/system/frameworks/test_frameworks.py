@@ -5,7 +5,7 @@ import subprocess
 import frameworks
 import harness
 from harness import equal
-from ordering import LONG_JOBS, check_order, learned, warm_up, warm_up_singly
+from ordering import LONG_JOBS, check_order, learned, narrow_window, warm_up, warm_up_singly
 from workers import free_address
 
 
@@ -17,6 +17,8 @@ def _test_of(framework):
                 check_order(deployment, milliseconds, 2 * LONG_JOBS)
             else:
                 milliseconds = warm_up(deployment)
+                if framework.name == "java":
+                    narrow_window(deployment, milliseconds)
                 check_order(deployment, milliseconds)
             deployment.finish()
             equal((deployment.lost(), deployment.duplicated()), ([], []), "lost and duplicated jobs")
