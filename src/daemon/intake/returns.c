@@ -55,13 +55,15 @@ static void note_workers_return(struct intake *i, struct delivery *d, bool count
     i->expected_until = clock_now() + BACK_WITHIN;
 }
 
+/* On RabbitMQ 4.3 Harbinger's own requeue adds no count, but the job must still be known as one that workers here have
+ * returned. Otherwise it would be copied as a spent job, and get all of its deliveries again. */
 void intake_note_return(struct delivery *d, enum delivery_reason why, enum delivery_exit exit)
 {
     struct intake *i = intake_of(d);
     if (why == END_RETURNED || why == END_NACKED)
         note_workers_return(i, d, why == END_RETURNED || !i->queue.ignores_nacks);
     else if ((why == END_GIVEN_BACK || why == END_ABANDONED) && exit == EXIT_NACK &&
-             (d->failed_here || intake_counts_requeues(i)))
+             (d->failed_here || intake_counts_requeues(i) || (d->was_started && d->charged > 0)))
         remember(i, d, intake_counts_requeues(i));
 }
 
