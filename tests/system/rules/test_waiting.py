@@ -59,7 +59,9 @@ def a_length_limit_refuses_publishes(stage):
 
 @everywhere()
 def a_limit_in_bytes_refuses_publishes(stage):
-    stage.declare({"x-max-length-bytes": 100, "x-overflow": "reject-publish"})
+    """From RabbitMQ 4.3 on, a quorum queue also counts a job's properties, which take two bytes if there are none."""
+    job_bytes = 12 if stage.kind == QUORUM and harness.rabbitmq_version() >= (4, 3) else 10
+    stage.declare({"x-max-length-bytes": 10 * job_bytes, "x-overflow": "reject-publish"})
     stage.start()
     _expect_bound(stage, 10)
 
