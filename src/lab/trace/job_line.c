@@ -86,7 +86,7 @@ static size_t add_plain(struct text line, char *out, size_t n)
 /* Whether a message begins at the front. Most patterns begin with a letter, which rules them out quickly. */
 static bool match_message(struct text t, struct job_line *out)
 {
-    out->parts = (struct pattern_parts){.id = {"", 0}, .us = NAN};
+    out->parts = (struct pattern_parts){.id = {"", 0}, .us = (double)NAN};
     for (size_t i = 0; t.n > 0 && i < ARRAY_SIZE(messages); i++) {
         const char *p = messages[i].pattern;
         if ((text_is_alnum(*p) && *p != *t.p) || !pattern_match(p, t, &out->parts))
