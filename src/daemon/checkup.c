@@ -1,7 +1,7 @@
 #include "daemon/checkup.h"
 
 #include "core/pipeline/key_name.h"
-#include "daemon/queue.h"
+#include "daemon/queue_internal.h"
 #include "daemon/stock.h"
 
 #include <stdio.h>
@@ -33,15 +33,29 @@ static double lacking_workers(const struct stock *s, const struct queue *q)
         if (k->limit != INVENTORY_NO_LIMIT && (k->limit == 0 || s->slots > 0))
             n -= k->waiting;
     }
+    if (q->options.conf->max_running.n > 0) /* the other replicas do not tell their jobs' kinds */
+        n -= s->inventory.piles[INVENTORY_REPLICAS].demand.waiting;
     return s->is_known ? n : 0;
 }
 
-/* Workers that pull over gRPC have no slots. RabbitMQ's count shows the workers of other replicas, and direct ones. */
+/* Workers that pull over gRPC have no slots. RabbitMQ's count shows the workers of other replicas, and direct ones. An expiring
+ * queue without workers is not asked, so its count is stale. */
 static bool has_other_workers(const struct queue *q, mono_t now)
 {
     const struct hold *h = &q->steering.hold;
     return now - h->worked_at < EVERY ||
-           (q->intake != NULL && h->count.consumers > intake_view(q->intake).subscriptions.most);
+           (q->intake != NULL && !facts_of(q)->expires &&
+            h->count.consumers > intake_view(q->intake).subscriptions.most);
+}
+
+/* Other obstacles rank before shadow mode and idleness, so the obstacle alone does not rule those out. */
+static bool misses_order(const struct stock *s, const struct queue *q)
+{
+    enum hold_obstacle obstacle = q->steering.hold.decision.obstacle;
+    if (q->options.conf->mode == CONF_MODE_SHADOW || obstacle == HOLD_BYPASS ||
+        obstacle == HOLD_DRAIN || s->slots + s->total.waiting <= 0)
+        return false;
+    return q->limited[0] != '\0' || steering_is_unordered(&q->steering);
 }
 
 static void judge(struct queue *q, const struct stock *s, mono_t now)
@@ -53,9 +67,7 @@ static void judge(struct queue *q, const struct stock *s, mono_t now)
         .n_ended = waits_totals(q->meter.waits)->n_ended,
         .overdue_for_ms = s->inventory.overdue_for_ms,
         .kinds = waits_kinds(q->meter.waits),
-        .is_unordered =
-            q->limited[0] != '\0' || (steering_is_unordered(&q->steering) &&
-                                      q->steering.hold.decision.obstacle != HOLD_BYPASS),
+        .is_unordered = misses_order(s, q),
     };
     const struct kind *failing = health_judge(&c->health, &facts, now);
     c->problem = NULL;

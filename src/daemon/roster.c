@@ -368,7 +368,7 @@ void roster_offer(struct roster *r, const char *vhost, const char *name)
         roster_divide_memory(r);
 }
 
-/* Lets a matched queue leave if there is no reason to keep it. */
+/* Lets a matched queue leave if there is no reason to keep it. Jobs without a worker are one, or their alert would end. */
 static void roster_review_matched(struct member *m, mono_t now)
 {
     const struct job_source *source = m->queue->backend->source;
@@ -376,7 +376,8 @@ static void roster_review_matched(struct member *m, mono_t now)
     queue_backend_stats(m->queue, &backend);
     uint64_t n_uses = backend.broker.totals.pulled + backend.broker.totals.submitted;
     const struct hold *h = &m->queue->steering.hold;
-    if (n_uses != m->n_uses || h->worked_at > m->used_at || job_source_has_consumers(source))
+    if (n_uses != m->n_uses || h->worked_at > m->used_at || job_source_has_consumers(source) ||
+        m->queue->checkup.health.has[HEALTH_NO_WORKERS])
         m->used_at = now;
     m->n_uses = n_uses;
     if (m->queue->is_unfit)

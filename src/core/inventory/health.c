@@ -49,14 +49,16 @@ static unsigned count_unordered(const struct health *h)
     return n;
 }
 
-/* A kind is failing if it has at least one failed attempt for every two jobs. */
-static const struct kind *most_failing(const struct kinds *kinds)
+/* A kind is failing if it has at least one failed attempt for every two jobs. Both counts fade alike, so after a long
+ * spell their ratio would keep the alarm up for half an hour. */
+static const struct kind *most_failing(const struct kinds *kinds, mono_t now)
 {
     const struct kind *worst = NULL;
     double most = LEAST_FAILURES;
     for (size_t i = 0; kinds != NULL && i < kinds->n; i++) {
         const struct kind *k = kinds->v[i];
-        if (k->recent_failures >= fmax(most, k->recent_jobs / 2)) {
+        if (k->recent_failures >= fmax(most, k->recent_jobs / 2) &&
+            now - k->failed_at < 2 * PERIOD) {
             worst = k;
             most = k->recent_failures;
         }
@@ -66,7 +68,7 @@ static const struct kind *most_failing(const struct kinds *kinds)
 
 const struct kind *health_judge(struct health *h, const struct health_facts *f, mono_t now)
 {
-    const struct kind *failing = most_failing(f->kinds);
+    const struct kind *failing = most_failing(f->kinds, now);
     follow_periods(h, f, now);
     h->has[HEALTH_NO_WORKERS] = lacks_workers(h, f, now);
     h->has[HEALTH_FAILING] = failing != NULL;

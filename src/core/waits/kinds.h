@@ -16,6 +16,7 @@ struct kind {
     struct spread waits, latencies;
     uint64_t n_failures, n_retries;      /* failed attempts, and those that were not a job's last */
     double recent_jobs, recent_failures; /* ended jobs and failed attempts; both fade in minutes */
+    mono_t failed_at;                    /* the latest attempt that has failed */
     uint32_t n_recorded;                 /* the recorded jobs that refer to it */
     uint16_t next;                       /* in its bucket */
     uint16_t bucket;

@@ -316,6 +316,7 @@ void waits_failed(struct waits *w, uint64_t job, double duration_ms, mono_t now)
         kind->n_failures++;
         kind->n_retries++; /* until waits_dropped says otherwise */
         kind->recent_failures++;
+        kind->failed_at = now;
     }
     if (j->state == RECORDED_FINISHED)
         return;

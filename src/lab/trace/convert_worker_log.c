@@ -48,6 +48,7 @@ struct log_reader {
     struct conversion *c;
     struct log_map tasks;     /* of struct task, by id */
     struct log_map processes; /* of int64_t: when it finished its latest task */
+    struct log_map sidekiqs;  /* of bool, by source: whether Sidekiq has written there */
     struct log_map series;
     struct log_clock clock;
     int64_t at_us;    /* of the latest line about a job; 0 before the first */
@@ -214,26 +215,6 @@ static int take_timed_end(struct log_reader *r, const struct job_line *l, struct
     return take_job(r, l, logged_us >= 0 ? logged_us : start_us, start_us);
 }
 
-static int take_start_or_end(struct log_reader *r, const struct job_line *l)
-{
-    uint64_t owner = hash_bytes(&(struct hash_seed){l->source, 0}, l->parts.id.p, l->parts.id.n);
-    struct log_series *s = lookup(r, &r->series, owner, l->parts.name, sizeof *s);
-    if (s == NULL)
-        return r->c->e->code;
-    if (!isnan(l->parts.us))
-        return take_timed_end(r, l, s);
-    if (l->event != JOB_LINE_BEGAN) {
-        if (s->ends.n >= s->starts.n)
-            return conversion_skip(r->c, ROW_NO_START, NO_COLUMN);
-        int code = name_job(r->c, l, &s->job);
-        if (code != 1)
-            return code;
-        r->n_unsure += l->parts.id.n == 0 && s->starts.n - s->ends.n > sizeof r->at_us;
-    }
-    struct buf *times = l->event == JOB_LINE_BEGAN ? &s->starts : &s->ends;
-    return buf_append(times, &r->at_us, sizeof r->at_us) < 0 ? conversion_no_memory(r->c) : 0;
-}
-
 static int pair_series(struct conversion *c, struct log_series *s)
 {
     const int64_t *starts = (void *)s->starts.p, *ends = (void *)s->ends.p;
@@ -250,18 +231,61 @@ static int pair_series(struct conversion *c, struct log_series *s)
                                                                      : conversion_take(c, &s->job);
     }
     c->rows->skipped[ROW_NO_START] += n_ends;
+    s->starts.n = s->ends.n = 0;
     return code;
 }
 
+/* Where logs were joined one after the other, the time steps back. */
+static bool begins_another_log(const struct log_reader *r, const struct log_series *s)
+{
+    const int64_t *ends = (void *)s->ends.p;
+    size_t n = s->ends.n / sizeof *ends;
+    return n > 0 && r->at_us < ends[n - 1] && !is_near(r->at_us, ends[n - 1]);
+}
+
+static int take_start_or_end(struct log_reader *r, const struct job_line *l)
+{
+    uint64_t owner = hash_bytes(&(struct hash_seed){l->source, 0}, l->parts.id.p, l->parts.id.n);
+    struct log_series *s = lookup(r, &r->series, owner, l->parts.name, sizeof *s);
+    if (s == NULL)
+        return r->c->e->code;
+    if (!isnan(l->parts.us))
+        return take_timed_end(r, l, s);
+    if (begins_another_log(r, s) && pair_series(r->c, s) < 0)
+        return r->c->e->code;
+    if (l->event != JOB_LINE_BEGAN) {
+        if (s->ends.n >= s->starts.n)
+            return conversion_skip(r->c, ROW_NO_START, NO_COLUMN);
+        int code = name_job(r->c, l, &s->job);
+        if (code != 1)
+            return code;
+        r->n_unsure += l->parts.id.n == 0 && s->starts.n - s->ends.n > sizeof r->at_us;
+    }
+    struct buf *times = l->event == JOB_LINE_BEGAN ? &s->starts : &s->ends;
+    return buf_append(times, &r->at_us, sizeof r->at_us) < 0 ? conversion_no_memory(r->c) : 0;
+}
+
 /* ---- the log ---- */
+
+/* Sidekiq logs the jobs of Active Job too, but another container may run them without it. Returns 1, 0 or an error. */
+static int repeats_sidekiq(struct log_reader *r, const struct job_line *l)
+{
+    if (l->source == 0 || (l->logger != LOGGER_ACTIVE_JOB && l->logger != LOGGER_SIDEKIQ))
+        return l->logger == LOGGER_ACTIVE_JOB && (r->loggers & 1U << LOGGER_SIDEKIQ) != 0;
+    bool *has_sidekiq = lookup(r, &r->sidekiqs, l->source, text_of(""), sizeof *has_sidekiq);
+    if (has_sidekiq == NULL)
+        return r->c->e->code;
+    *has_sidekiq = *has_sidekiq || l->logger == LOGGER_SIDEKIQ;
+    return *has_sidekiq && l->logger == LOGGER_ACTIVE_JOB;
+}
 
 static int take_line(void *ctx, const struct job_line *l)
 {
     struct log_reader *r = ctx;
     r->loggers |= 1U << l->logger;
-    /* Sidekiq logs the jobs of Active Job too. */
-    if (l->logger == LOGGER_ACTIVE_JOB && (r->loggers & 1U << LOGGER_SIDEKIQ) != 0)
-        return 0;
+    int repeats = repeats_sidekiq(r, l);
+    if (repeats != 0)
+        return repeats < 0 ? repeats : 0;
     if (l->time.kind == LOG_TIME_NONE)
         return conversion_skip(r->c, ROW_NO_TIME, NO_COLUMN);
     r->at_us = log_time_place(&r->clock, l->time);
@@ -340,6 +364,7 @@ int convert_worker_log(struct conversion *c, struct text sample)
     }
     map_fini(&r.tasks);
     map_fini(&r.processes);
+    map_fini(&r.sidekiqs);
     map_fini(&r.series);
     return code;
 }

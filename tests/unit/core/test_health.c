@@ -154,6 +154,25 @@ START_TEST(a_kind_fails_while_half_of_its_recent_jobs_do)
 }
 END_TEST
 
+START_TEST(a_long_spell_of_failures_is_over_within_minutes)
+{
+    struct hb_predictor_options o;
+    hb_predictor_options_init(&o);
+    struct hb_predictor *predictor = hb_predictor_new(&o);
+    struct waits *w = waits_new(predictor, (struct hash_seed){1, 2});
+    begin();
+    const struct kind *charge = run(w, "charge", 3000, 3000);
+    for (int s = 0; s < 7 * MINUTE; s++) {
+        waits_tick(w, 0, 0, now += MONO_S);
+        if (s == 5 * MINUTE)
+            ck_assert_ptr_eq(health_judge(&h, &f, now), charge);
+    }
+    ck_assert_ptr_null(health_judge(&h, &f, now));
+    waits_free(w);
+    hb_predictor_free(predictor);
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {
@@ -162,6 +181,7 @@ Suite *suite(void)
         a_lasting_overload_is_growth_but_bursts_and_a_steady_backlog_are_not,
         spells_without_order_add_up_and_are_forgotten_within_an_hour,
         a_slow_job_does_not_hang_yet,
+        a_long_spell_of_failures_is_over_within_minutes,
         a_kind_fails_while_half_of_its_recent_jobs_do,
         NULL};
     return suite_of("health", tests);

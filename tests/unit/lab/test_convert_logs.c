@@ -409,6 +409,26 @@ START_TEST(active_job_logs_are_read)
 }
 END_TEST
 
+START_TEST(several_workers_logs_keep_all_their_jobs)
+{
+    reset();
+    expect("[2026-12-01T11:00:00+00:00] messenger.INFO: Received message mail [] []\n"
+           "[2026-12-01T11:00:01+00:00] messenger.INFO: mail was handled successfully (acknowledging to transport).\n"
+           "[2026-12-01T11:00:20+00:00] messenger.INFO: Received message mail [] []\n"
+           "[2026-12-01T11:00:23+00:00] messenger.INFO: mail was handled successfully (acknowledging to transport).\n"
+           "[2026-12-01T11:00:30+00:00] messenger.INFO: Received message mail [] []\n"
+           "[2026-12-01T11:00:02+00:00] messenger.INFO: mail was handled successfully (acknowledging to transport).\n"
+           "[2026-12-01T11:00:10+00:00] messenger.INFO: Received message mail [] []\n"
+           "[2026-12-01T11:00:12+00:00] messenger.INFO: mail was handled successfully (acknowledging to transport).\n",
+           "0 1000000 mail\n10000000 2000000 mail\n20000000 3000000 mail\n", 0);
+    expect("sidekiq-1  | 2026-12-01T11:39:30.000Z pid=7 tid=a class=mail jid=a1 INFO: start\n"
+           "sidekiq-1  | 2026-12-01T11:39:30.120Z pid=7 tid=a INFO: Performed mail (Job ID: 1) from Sidekiq(default) in 119.5ms\n"
+           "sidekiq-1  | 2026-12-01T11:39:30.125Z pid=7 tid=a class=mail jid=a1 elapsed=0.125 INFO: done\n"
+           "sneakers-1 | 2026-12-01T11:39:52.500Z Performed report (Job ID: 2) from Sneakers(default) in 12500.0ms\n",
+           TWO_JOBS, 0);
+}
+END_TEST
+
 START_TEST(a_line_without_a_time_gets_that_of_its_wrapper)
 {
     expect_each((const char *const[]){
@@ -853,6 +873,7 @@ Suite *suite(void)
                                   a_long_array_of_lines_is_read,
                                   a_record_may_stand_behind_a_time_and_a_level,
                                   a_table_may_quote_a_log,
+                                  several_workers_logs_keep_all_their_jobs,
                                   an_unknown_format_is_named_as_such,
                                   celery_logs_pair_their_lines,
                                   the_most_jobs_at_once_are_counted,
