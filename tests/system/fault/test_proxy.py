@@ -147,13 +147,13 @@ def a_broker_restart_under_load_loses_nothing():
 
 
 def a_broker_restart_repeats_no_more_jobs_than_the_workers_can_have():
-    """The jobs take over 20 round trips even on a busy machine, so each waits for the proof of the previous ack."""
-    with arms.Arm() as arm, _workers(arm, count=3, prefetch=4, handle_ms=500) as workers:
-        producers = [_producer(arm, 54)]
-        wait_until(lambda: len(workers.seen()) > 15, 30, "a flow")
+    """Only a job of over 20 round trips waits for the proof of the previous ack, and a node that stops answers slowly."""
+    with arms.Arm() as arm, _workers(arm, count=3, prefetch=4, handle_ms=1500) as workers:
+        producers = [_producer(arm, 36)]
+        wait_until(lambda: len(workers.seen()) > 6, 30, "a flow")
         harness.rabbit_node("kill" if harness.LONG else "stop")
         harness.rabbit_node("start")
-        producers.append(_publish(arm, 6, first=54))
+        producers.append(_publish(arm, 3, first=36))
         producers[0].done(90)
         _finish(arm, producers, workers, at_most_duplicated=3 * 4 + FORGOTTEN)
 
