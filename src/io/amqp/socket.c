@@ -176,7 +176,7 @@ static void choose_polling(struct conn *c, bool left_unread)
     mono_t now = clock_now(), counted_for = now - c->counted_at;
     if (counted_for < COUNT_FOR && !left_unread)
         return;
-    bool heavy = !left_unread && c->n_frames * COUNT_FOR >= HEAVY_FRAMES * counted_for;
+    bool heavy = !left_unread && c->n_frames * COUNT_FOR / HEAVY_FRAMES >= counted_for;
     struct timeval every = mono_timeval(POLL_EVERY);
     c->n_frames = 0;
     c->counted_at = now;

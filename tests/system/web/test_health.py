@@ -12,7 +12,7 @@ from group import JOBS, Group, value, wait_for
 
 equal, wait_until = harness.equal, harness.wait_until
 
-STEP_S = 10
+STEP_S = 2  # a step that meets an open question must not exhaust the daemon's 5 s of patience with RabbitMQ
 SHADOW = {"mode": "shadow"}
 ODD_ID = b"<b>7\x1b[2J\xff" + b"x" * 100
 
@@ -42,7 +42,7 @@ class Scene(Group):  # type: ignore[misc]
         return self.harbinger
 
     def skip_a_little(self) -> None:
-        """After each step the daemon counts the jobs anew, and the next one must not make RabbitMQ's answer seem late."""
+        """After each step the daemon counts the jobs again, and the next one must not make RabbitMQ's answer seem late."""
         self.skipped_s += STEP_S
         (self.folder / "next").write_text(f"+{self.skipped_s}", encoding="ascii")
         (self.folder / "next").replace(self.folder / "clock")
