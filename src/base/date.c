@@ -69,7 +69,7 @@ static bool add_day(struct day d, int64_t *us)
 
 static bool take_day(struct text *t, int64_t *us)
 {
-    struct day d;
+    struct day d = {0};
     return take_number(t, 4, &d.year) && take_one_of(t, '-', '-') && take_number(t, 2, &d.month) &&
            take_one_of(t, '-', '-') && take_number(t, 2, &d.day) && add_day(d, us);
 }

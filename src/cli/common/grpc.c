@@ -48,16 +48,18 @@ bool server_is_default(const struct daemon_port *port)
 
 int server_open(struct server *s, const struct daemon_port *port)
 {
+    static const struct daemon_port none;
     const struct args *w = s->words;
     bool has_port = port != NULL && !server_is_named(w);
-    const char *name = has_port && port->server_name[0] != '\0' ? port->server_name : NULL;
+    if (!has_port)
+        port = &none;
+    const char *name = port->server_name[0] != '\0' ? port->server_name : NULL;
     s->client = (struct hb_client_options){
         .address =
             said_or(w, "connect", "HARBINGER_CONNECT", has_port ? port->address : usual_address()),
-        .ca_file = said_or(w, "ca-file", "HARBINGER_CA_FILE", has_port ? port->certificate : NULL),
+        .ca_file = said_or(w, "ca-file", "HARBINGER_CA_FILE", port->certificate),
         .server_name = args_text(w, "server-name", name),
-        .token_file =
-            said_or(w, "token-file", "HARBINGER_TOKEN_FILE", has_port ? port->token_file : NULL),
+        .token_file = said_or(w, "token-file", "HARBINGER_TOKEN_FILE", port->token_file),
     };
     s->usual = !has_port && !server_is_named(w);
     if (!take_timeout(w, &s->client.timeout_ms))
