@@ -299,6 +299,7 @@ def _again_when_celery_hangs(test):
     return tried
 
 
-with harness.permitted("transient_nonexcl_queues"):  # Celery 5.2 has no other kind for its events and commands
+# Celery 5.2 has only transient queues for its events and commands, and raises a global prefetch for each task with an ETA.
+with harness.permitted("transient_nonexcl_queues"), harness.permitted("global_qos"):
     harness.main({name: _again_when_celery_hangs(item) if callable(item) and not isinstance(item, type) else item
                   for name, item in globals().items()})
