@@ -1,4 +1,4 @@
-"""An upgrade from the package of release 0.2.0 loses no job, repeats none and alters none. tests/packages/run prepares the root.
+"""An upgrade from the package of release 0.3.0 loses no job, repeats none and alters none. tests/packages/run prepares the root.
 
 The old daemon has learned durations and parked jobs. Each worker is in the middle of a job, and a backlog waits: in the daemon
 and its spill queues, or in the work queue. Then dpkg installs the new package, and the daemon is replaced as the manual says.
