@@ -25,8 +25,8 @@ struct switching {
     struct caller *caller;
     enum roll_expectation expects;
     mono_t timeout;
-    uint64_t n_spilled;
-    struct buf told; /* the latest progress that was printed */
+    uint64_t n_spilled, n_paused; /* the first includes the second */
+    struct buf told;              /* the latest progress that was printed */
 };
 
 static bool turns_on(const struct switching *s)
@@ -62,6 +62,10 @@ static int describe(const struct switching *s, struct buf *out)
         r = buf_printf(out, "no answer from %" PRIu32 " of the queue's daemons\n", n_silent);
     if (r == 0 && s->n_spilled > 0)
         r = buf_printf(out, "%" PRIu64 " jobs are in spill queues\n", s->n_spilled);
+    if (r == 0 && s->n_paused > 0)
+        r = buf_printf(
+            out, "%" PRIu64 " of them belong to paused kinds; 'harbinger resume' returns them\n",
+            s->n_paused);
     return r;
 }
 
@@ -155,16 +159,23 @@ static int succeed(const struct switching *s)
 
 /* ---- switching ---- */
 
-/* The other spill queues exist only if the first one does. A daemon without the permission for them has never spilled. */
+/* Spill queues exist only if the first one does, or the first one of the paused kinds. A daemon without the permission for
+ * them has never spilled. */
 static bool count_spilled(struct switching *s)
 {
     struct rabbit *r = &s->rabbit;
     struct spill_queues spill = {0};
+    struct queue_count first;
     conf_spill_queue_name(r->conf, 0, spill.names[0]);
-    if (!ask_count(r, spill.names[0], &spill.lanes[0]))
+    conf_spill_queue_name(r->conf, SPILL_FIRST_PAUSED, spill.names[SPILL_FIRST_PAUSED]);
+    if (!ask_count(r, spill.names[0], &first) ||
+        (!first.exists && !ask_count(r, spill.names[SPILL_FIRST_PAUSED], &first)))
         return r->refused_with == AMQP_ACCESS_REFUSED && !r->conf->spill.enabled;
-    bool is_counted = !spill.lanes[0].exists || spill_count(r, &spill);
+    bool is_counted = !first.exists || spill_count(r, &spill);
     s->n_spilled = spill.ready;
+    s->n_paused = 0;
+    for (unsigned lane = SPILL_FIRST_PAUSED; lane < SPILL_QUEUES; lane++)
+        s->n_paused += spill.lanes[lane].ready;
     return is_counted;
 }
 

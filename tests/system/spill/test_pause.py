@@ -52,7 +52,8 @@ def a_pause_outlasts_a_full_window_a_bypass_and_a_crash_and_its_jobs_come_back_i
     assert "jobs wait in RabbitMQ for 'harbinger resume'" in shown, shown
     _wait_no_slot_wanted(stage)
 
-    cli(stage, "bypass", stage.intake)
+    assert "The bypass stays recorded" in cli(stage, "bypass", stage.intake, "--timeout", "1", code=1)
+    wait_until(lambda: stage.daemon.status()["hold"]["state"] == "passing", what="passing")
     stage.publish(["passed"], type="mail")
     equal(worker.work(1), ["passed"])
     equal(stage.daemon.status()["fairness"]["paused_kinds"], 1)
@@ -180,6 +181,20 @@ def a_resume_fails_if_it_cannot_count_the_lane(stage):
     stage.direct.queue_declare(lanes[0], exclusive=True)
     stage.callback(stage.direct.queue_delete, lanes[0])
     assert "RESOURCE_LOCKED" in cli(stage, "resume", "export", code=1)
+
+
+@proxied()
+def a_bypass_is_done_only_when_the_paused_jobs_are_back_in_their_queue(stage):
+    """Its success tells the operator that the queue may be deleted, which would drop them."""
+    _start(stage)
+    cli(stage, "pause", "export")
+    stage.publish(numbers(3), type="export")
+    _wait_put_aside(stage, 3)
+    wait_until(lambda: "3 of them belong to paused kinds; 'harbinger resume'" in
+               cli(stage, "bypass", stage.intake, "--timeout", "1", code=1), what="the replica's answer, and then the count")
+    cli(stage, "resume", "export")
+    assert "all waiting jobs are in RabbitMQ" in cli(stage, "bypass", stage.intake)
+    wait_until(lambda: stage.ready() == 3, what="the jobs in their queue")
 
 
 @proxied(CLASSIC)
