@@ -128,8 +128,8 @@ const struct conf_option conf_options[] = {
           "consumers that do not come through Harbinger.")},
     {ROW("intake.give_back", ENUM, intake.give_back, "auto"), .names = way_back_names, R,
      HELP("How jobs that no worker has had go back to the intake. A requeue marks them as redelivered, and a copy joins the tail "
-          "of the queue. With auto, Harbinger copies only where that changes nothing else, and for Symfony Messenger. Set copy "
-          "for other workers that discard marked jobs.")},
+          "of the queue. With auto, Harbinger copies only where that changes nothing else, and for Symfony Messenger unless "
+          "there is a TTL or a length limit. Otherwise, set copy for workers that discard marked jobs.")},
     {ROW("intake.ignore_rules", TEXTS, intake.ignore_rules, "[]"), .syntax = CONF_S_NAME, R, .example = "[x-team]",
      HELP("Queue arguments and policy keys that do not affect how jobs are delivered. The harbinger backend passes the workers "
           "to RabbitMQ while the intake has one that is neither known nor listed here. List x-consistent-hash or "
