@@ -92,7 +92,6 @@ void checkup_tick(struct queue *q, mono_t now)
     q->checkup.due_at = now + EVERY - (mono_t)(((uint64_t)now + q->meter.seed.k0) % EVERY);
     stock_take(s, q, now);
     judge(q, s, now);
-    q->checkup.oldest_at =
-        mono_min(s->inventory.oldest_at, s->inventory.piles[INVENTORY_INTAKE].oldest_at);
+    q->checkup.oldest_at = inventory_oldest_at(&s->inventory);
     free(s);
 }

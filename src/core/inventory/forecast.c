@@ -65,14 +65,6 @@ struct demand forecast_own_demand(const struct inventory *inv)
 #define LEAST_BUSY 0.75
 enum { PACE_JOBS = 512 };
 
-static mono_t backlog_since(const struct inventory *inv)
-{
-    mono_t since = inv->piles[INVENTORY_INTAKE].oldest_at;
-    FOR_EACH_KIND (k, inv)
-        since = mono_min(since, k->oldest_at);
-    return since;
-}
-
 static double slots_within_limits(const struct inventory *inv, struct demand total)
 {
     double n = total.waiting + total.running;
@@ -85,7 +77,7 @@ static double slots_within_limits(const struct inventory *inv, struct demand tot
  * running job is seen, so each slot is granted a mean job beyond the work that is known. */
 bool forecast_has_slots(const struct inventory *inv, struct demand total, double slots)
 {
-    mono_t since = backlog_since(inv), first = MONO_NEVER, last = 0;
+    mono_t since = inventory_oldest_at(inv), first = MONO_NEVER, last = 0;
     double busy_ms = slots * inv->mean_job.work_ms;
     const struct recorded_job *j;
     for (uint64_t number = waits_last(inv->waits), n = 0;

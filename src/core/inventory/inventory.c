@@ -118,6 +118,11 @@ void inventory_add_pile(struct inventory *inv, enum inventory_place place, struc
     demand_add(&inv->piles[place].demand, demand);
 }
 
+mono_t inventory_oldest_at(const struct inventory *inv)
+{
+    return mono_min(inv->oldest_at, inv->piles[INVENTORY_INTAKE].oldest_at);
+}
+
 /* ---- running jobs ---- */
 
 static bool goes_before(const struct inventory_running *a, const struct inventory_running *b)

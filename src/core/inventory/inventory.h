@@ -106,6 +106,9 @@ void inventory_add_pile(struct inventory *inv, enum inventory_place place, struc
  * prove. See demand_of_work_queue. */
 void inventory_add_unreported(struct inventory *inv);
 
+/* The arrival of the oldest job that waits here or in the intake, or MONO_NEVER. */
+mono_t inventory_oldest_at(const struct inventory *inv);
+
 /* The most jobs that are seen to have run at once in the last minutes. It shows the slots of workers whose acks do not. */
 uint32_t inventory_recent_concurrency(const struct inventory *inv);
 

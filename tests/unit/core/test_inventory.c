@@ -239,6 +239,31 @@ START_TEST(there_is_no_forecast_while_the_workers_spend_their_time_elsewhere)
 }
 END_TEST
 
+START_TEST(the_backlog_begins_with_its_oldest_job_wherever_that_waits)
+{
+    static char names[INVENTORY_KINDS][16];
+    begin();
+    teach("job", 1000, 5);
+    forward("job", 10, AT(0));
+    for (int job = 1; job <= 10; job++)
+        waits_finished(w, (uint64_t)job, 1000, AT(job * (mono_t)3));
+    take(AT(100));
+    ck_assert_int_eq(inventory_oldest_at(&inv), MONO_NEVER);
+    for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
+        (void)snprintf(names[i], sizeof names[i], "k%zu", i);
+        inventory_add_waiting(&inv, &(struct inventory_job){0, key_for(names[i]), AT(90)});
+    }
+    ck_assert(forecast_has_slots(&inv, forecast_own_demand(&inv), 1));
+
+    add_waiting("beyond the table of kinds", 1);
+    ck_assert_int_eq(inventory_oldest_at(&inv), AT(0));
+    ck_assert(!forecast_has_slots(&inv, forecast_own_demand(&inv), 1));
+    inv.piles[INVENTORY_INTAKE].oldest_at = AT(-5);
+    ck_assert_int_eq(inventory_oldest_at(&inv), AT(-5));
+    end();
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {
@@ -251,6 +276,7 @@ Suite *suite(void)
         a_short_kind_is_done_first_only_if_it_goes_first,
         jobs_beyond_the_tables_are_still_counted_and_overdue_ones_stay_listed,
         a_work_queue_is_counted_by_rabbitmq_and_lost_reports_do_not_keep_workers,
+        the_backlog_begins_with_its_oldest_job_wherever_that_waits,
         NULL};
     return suite_of("inventory", tests);
 }
