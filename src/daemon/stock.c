@@ -160,11 +160,15 @@ void stock_take(struct stock *out, const struct queue *q, mono_t now)
         q->intake == NULL)
         out->is_known = true; /* there is nothing to count */
     double here = out->sees_workers ? out->own.running : out->total.running;
-    struct forecast_workers workers = {.own_slots = fmax(out->slots, here),
-                                       .shortest_first = out->is_ordered};
-    out->slots = workers.all_slots = workers.own_slots + out->total.running - here;
-    double seen_slots = workers.own_slots / (out->sees_workers ? 1 : out->n_peers + 1);
-    if (!forecast_has_slots(inv, out->total, seen_slots))
+    out->own_slots = fmax(out->slots, here);
+    out->slots = out->own_slots + out->total.running - here;
+}
+
+double stock_forecast(struct stock *s)
+{
+    struct forecast_workers workers = {s->own_slots, s->slots, s->is_ordered};
+    double seen_slots = s->own_slots / (s->sees_workers ? 1 : s->n_peers + 1);
+    if (!forecast_has_slots(&s->inventory, s->total, seen_slots))
         workers.own_slots = workers.all_slots = 0;
-    out->done_in_ms = forecast_finish(inv, out->total, workers);
+    return forecast_finish(&s->inventory, s->total, workers);
 }

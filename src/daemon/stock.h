@@ -14,11 +14,14 @@ struct stock {
     bool is_ordered;   /* short jobs go first */
     bool sees_workers; /* otherwise no running job is listed, and the kinds' counts are estimates */
     double slots;      /* the workers have at least this many */
-    double done_in_ms; /* see forecast_finish */
+    double own_slots;  /* the same without the jobs that run elsewhere */
     size_t n_peers;
 };
 
 void stock_take(struct stock *out, const struct queue *q, mono_t now);
+/* Does what forecast_finish does, and returns its result. It can walk the whole record of jobs, so call it only to show the
+ * forecast. */
+double stock_forecast(struct stock *s);
 
 /* Call it once a second. It tells the other replicas of this one's demand. */
 void stock_tell_replicas(struct queue *q, mono_t now);

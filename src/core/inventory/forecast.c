@@ -123,7 +123,6 @@ double forecast_finish(struct inventory *inv, struct demand total, struct foreca
 {
     double last_ms = workers.all_slots > 0 ? total.work_ms / workers.all_slots : -1;
     for (struct inventory_kind *k = inv->kinds; k < inv->kinds + inv->n_kinds; k++) {
-        k->work_ms = inv->knows_durations ? k->waiting * cost_of(inv, k).work_ms : -1;
         k->done_in_ms = inv->knows_durations ? done_in_ms(inv, k, workers) : -1;
         last_ms = fmax(last_ms, k->done_in_ms);
     }
@@ -141,13 +140,14 @@ static int by_work(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-size_t forecast_rank_kinds(const struct inventory *inv,
-                           const struct inventory_kind *out[INVENTORY_KINDS])
+size_t forecast_rank_kinds(struct inventory *inv, const struct inventory_kind *out[INVENTORY_KINDS])
 {
     size_t n = 0;
-    FOR_EACH_KIND (k, inv)
+    for (struct inventory_kind *k = inv->kinds; k < inv->kinds + inv->n_kinds; k++) {
+        k->work_ms = inv->knows_durations ? k->waiting * cost_of(inv, k).work_ms : -1;
         if (k->waiting >= 0.5 || k->running > 0)
             out[n++] = k;
+    }
     qsort((void *)out, n, sizeof(const struct inventory_kind *), by_work);
     return n;
 }

@@ -17,13 +17,12 @@ struct forecast_workers {
  * workers also serve other queues. */
 bool forecast_has_slots(const struct inventory *inv, struct demand total, double slots);
 
-/* Sets the kinds' work_ms and done_in_ms. Returns the time until all of `total` is done. It is negative if that cannot be told,
+/* Sets the kinds' done_in_ms. Returns the time until all of `total` is done. It is negative if that cannot be told,
  * because no duration is known or no worker is there. */
 double forecast_finish(struct inventory *inv, struct demand total, struct forecast_workers workers);
 
-/* Lists the kinds that have jobs, those with the most waiting work first, and returns their number. Call it after
- * forecast_finish. */
-size_t forecast_rank_kinds(const struct inventory *inv,
+/* Sets the kinds' work_ms. Lists the kinds that have jobs, those with the most waiting work first, and returns their number. */
+size_t forecast_rank_kinds(struct inventory *inv,
                            const struct inventory_kind *out[INVENTORY_KINDS]);
 
 #endif

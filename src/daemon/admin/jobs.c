@@ -46,7 +46,7 @@ static json_t *kind_json(const struct stock *s, const struct inventory_kind *k)
                      k->limit != INVENTORY_NO_LIMIT ? json_integer(k->limit) : json_null());
 }
 
-static json_t *kinds_json(const struct stock *s, size_t *n_omitted)
+static json_t *kinds_json(struct stock *s, size_t *n_omitted)
 {
     const struct inventory_kind *kinds[INVENTORY_KINDS];
     size_t n = forecast_rank_kinds(&s->inventory, kinds);
@@ -106,9 +106,10 @@ static json_t *running_json(const struct inventory *inv)
     return all;
 }
 
-static json_t *stock_json(const struct member *m, const struct stock *s)
+static json_t *stock_json(const struct member *m, struct stock *s)
 {
     const struct inventory *inv = &s->inventory;
+    double done_in_ms = stock_forecast(s);
     size_t n_omitted;
     json_t *kinds = kinds_json(s, &n_omitted);
     return json_pack(
@@ -118,7 +119,7 @@ static json_t *stock_json(const struct member *m, const struct stock *s)
         s->is_known ? slots_json(demand_wanted_slots(s->total)) : json_null(), "slots",
         count_json(s->slots), "running_jobs", count_json(s->total.running), "waiting_jobs",
         count_json(s->total.waiting), "scheduled_jobs", (json_int_t)inv->n_scheduled,
-        "waiting_work_ms", work_json(inv, s->total.work_ms), "done_in_ms", ms_json(s->done_in_ms),
+        "waiting_work_ms", work_json(inv, s->total.work_ms), "done_in_ms", ms_json(done_in_ms),
         "kinds", kinds, "omitted_kinds", (json_int_t)n_omitted, "elsewhere", piles_json(inv),
         "running", s->sees_workers ? running_json(inv) : json_null(), "failed_kinds",
         failing_json(s), "problem", m->queue->checkup.problem);

@@ -15,7 +15,7 @@ enum { ALL_KINDS = 200, LEAST_KINDS = 2 };
 
 #define GAIN_MAX_AGE (60 * MONO_S)
 
-static void collect_stock(const struct stock *stock, struct stats *s)
+static void collect_stock(struct stock *stock, struct stats *s)
 {
     const struct inventory_kind *kinds[INVENTORY_KINDS];
     size_t n = forecast_rank_kinds(&stock->inventory, kinds);

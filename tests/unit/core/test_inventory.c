@@ -264,6 +264,22 @@ START_TEST(the_backlog_begins_with_its_oldest_job_wherever_that_waits)
 }
 END_TEST
 
+START_TEST(kinds_are_ranked_by_their_work_without_a_forecast)
+{
+    const struct inventory_kind *ranked[INVENTORY_KINDS];
+    begin();
+    teach("short", 100, 5);
+    teach("long", 10000, 5);
+    take(AT(100));
+    add_waiting("short", 20);
+    add_waiting("long", 2);
+    ck_assert_uint_eq(forecast_rank_kinds(&inv, ranked), 2);
+    ck_assert_double_eq_tol(ranked[0]->work_ms, 20000, 1);
+    ck_assert_double_eq_tol(ranked[1]->work_ms, 2000, 1);
+    end();
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {
@@ -277,6 +293,7 @@ Suite *suite(void)
         jobs_beyond_the_tables_are_still_counted_and_overdue_ones_stay_listed,
         a_work_queue_is_counted_by_rabbitmq_and_lost_reports_do_not_keep_workers,
         the_backlog_begins_with_its_oldest_job_wherever_that_waits,
+        kinds_are_ranked_by_their_work_without_a_forecast,
         NULL};
     return suite_of("inventory", tests);
 }
