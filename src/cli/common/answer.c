@@ -56,10 +56,16 @@ void answer_print_name(const json_t *queue)
 void answer_print_time(const json_t *key, const char *member)
 {
     char text[32] = "-";
-    bool is_known = answer_number(key, "samples") > 0 || strncmp(member, "wait_", 5) == 0;
-    if (is_known && json_is_number(json_object_get(key, member)))
+    if (json_is_number(json_object_get(key, member)))
         cli_format_ms(answer_number(key, member), text);
     printf(" %7s", text);
+}
+
+void answer_print_durations(const json_t *key)
+{
+    const json_t *learned = answer_number(key, "samples") > 0 ? key : NULL;
+    answer_print_time(learned, "median_ms");
+    answer_print_time(learned, "tail_ms");
 }
 
 void answer_print_field(const char *before, const json_t *field)

@@ -25,8 +25,10 @@ void answer_write_name(FILE *f, const char *name, const char *vhost);
 /* The same for an element, on standard output. */
 void answer_print_name(const json_t *queue);
 
-/* Prints a time of an element of /keys in 8 columns, or "-" if it is not known. */
+/* Prints a time of an element of /keys in 8 columns, or "-" if it is null or `key` is NULL. */
 void answer_print_time(const json_t *key, const char *member);
+/* The same for its median and p99 duration. Without samples they are 0 in the answer, and are printed as "-". */
+void answer_print_durations(const json_t *key);
 
 /* Prints `before`, and then a field as "json:pages: 40 ms to 95 s, explains 81 %". It prints nothing for null. */
 void answer_print_field(const char *before, const json_t *field);

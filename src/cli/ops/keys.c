@@ -86,8 +86,7 @@ static void print_key(const json_t *k, const char *rank)
         columns = 0;
     }
     printf("%*s %8.0f", KEY_WIDTH - (int)columns, "", answer_number(k, "samples"));
-    answer_print_time(k, "median_ms");
-    answer_print_time(k, "tail_ms");
+    answer_print_durations(k);
     answer_print_time(k, "wait_median_ms");
     printf(" %5.0f", answer_number(k, rank));
     answer_print_text(" ", k, "reason");

@@ -488,8 +488,7 @@ static void draw_key(const struct top *t, const json_t *k, double all, const cha
     double per_second = rate(t, value(k, "samples"), samples_before(t, word(k, "key")));
     cli_print_column(http_key_name(k), KEY_WIDTH);
     printf(" %5.1f %% %8.1f", all > 0 ? 100 * work(k) / all : 0, per_second);
-    answer_print_time(k, "median_ms");
-    answer_print_time(k, "tail_ms");
+    answer_print_durations(k);
     answer_print_time(k, "wait_median_ms");
     answer_print_time(k, "wait_p99_ms");
     printf(" %5.0f", value(k, rank));

@@ -203,6 +203,26 @@ def the_queue_is_sent_over_http():
                   for path in ("/keys?limit=1000&", "/why?key=p%2Fl&", "/status?", "/status?", "/status?")])
 
 
+def a_key_without_samples_shows_its_wait_but_no_duration():
+    keys = [{"key": "p/new", "samples": 0, "median_ms": 0, "tail_ms": 0, "wait_median_ms": 30},
+            {"key": "p/old", "samples": 7, "median_ms": 10, "tail_ms": 20, "wait_median_ms": None}]
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            self.send_response(200)
+            self.end_headers()
+            self.wfile.write(json.dumps({"keys": keys}).encode())
+
+        def log_message(self, *_):
+            pass
+
+    with http.server.HTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        table = _run("keys", f"--http=127.0.0.1:{server.server_port}")
+        server.shutdown()
+    assert re.search(r"^p/new +0 +- +- +30 ms ", table, re.M) and re.search(r"^p/old +7 +10 ms +20 ms +- ", table, re.M), table
+
+
 def the_queue_is_sent_over_grpc():
     seen = []
 
