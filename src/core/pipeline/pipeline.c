@@ -281,15 +281,31 @@ static bool is_scored(const struct pipeline *pl, const struct hb_prediction *p)
     return p->has_estimate && (p->reason != HB_FAMILY || pl->n_learned >= COLD_START_DURATIONS);
 }
 
-void pipeline_decide(struct pipeline *pl, const struct job *job, mono_t now, struct decision *out)
+/* Sets the decision's key. The label may point into `scratch`. */
+static struct key_part choose_key(const struct pipeline *pl, const struct job *job, mono_t now,
+                                  struct decision *out, char scratch[JOB_SCRATCH_BYTES])
 {
-    struct hb_prediction *p = &out->prediction;
     struct key_part label;
-    char scratch[JOB_SCRATCH_BYTES];
     key_of(&pl->rules.key, job, &out->key, &label, scratch);
     if (pl->census != NULL)
         check_label(pl, job, &label, now, out);
     add_value(pl, job, &out->key);
+    return label;
+}
+
+struct key pipeline_key(const struct pipeline *pl, const struct job *job, mono_t now)
+{
+    struct decision decision;
+    char scratch[JOB_SCRATCH_BYTES];
+    choose_key(pl, job, now, &decision, scratch);
+    return decision.key;
+}
+
+void pipeline_decide(struct pipeline *pl, const struct job *job, mono_t now, struct decision *out)
+{
+    struct hb_prediction *p = &out->prediction;
+    char scratch[JOB_SCRATCH_BYTES];
+    struct key_part label = choose_key(pl, job, now, out, scratch);
 
     *p = (struct hb_prediction){.level = pl->default_level};
     if (pl->rules.mode != PIPELINE_STATIC)

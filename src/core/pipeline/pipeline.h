@@ -187,6 +187,8 @@ void pipeline_note_arrival(struct pipeline *pl, const struct decision *decision)
 
 /* Decides about a job. The job is not counted yet, because a full backend may refuse it. */
 void pipeline_decide(struct pipeline *pl, const struct job *job, mono_t now, struct decision *out);
+/* Returns the key that pipeline_decide would give the job, without making or counting a prediction. */
+struct key pipeline_key(const struct pipeline *pl, const struct job *job, mono_t now);
 
 /* Whether jobs have tenants. In shadow mode they have none. */
 bool pipeline_has_tenants(const struct pipeline *pl);

@@ -188,11 +188,10 @@ static enum intake_turn send_to(struct lane *lane, struct delivery *d, const str
 static struct lane *pause_lane_of(struct spill *s, const struct delivery *d, const struct job *job,
                                   mono_t now)
 {
-    struct decision decision;
     if (s->swept == 0 || d->uncopyable || d->awaits_redelivery)
         return NULL;
-    pipeline_decide(s->o.pipeline, job, now, &decision);
-    struct text kind = scheduler_kind_of((struct hb_key){decision.key.raw, decision.key.n});
+    struct key key = pipeline_key(s->o.pipeline, job, now);
+    struct text kind = scheduler_kind_of((struct hb_key){key.raw, key.n});
     for (unsigned k = SPILL_FIRST_PAUSED; k < SPILL_QUEUES; k++) {
         const char *paused = s->o.pauses->kinds[k - SPILL_FIRST_PAUSED];
         if (s->swept & spill_pause_bit(k) && paused != NULL && text_is(kind, paused))

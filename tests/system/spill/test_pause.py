@@ -73,6 +73,20 @@ def a_pause_outlasts_a_full_window_a_bypass_and_a_crash_and_its_jobs_come_back_i
 
 
 @proxied(CLASSIC)
+def a_pause_adds_no_predictions(stage):
+    _start(stage)
+    worker = _holding_worker(stage)
+    cli(stage, "pause", "export")
+    wait_until(lambda: stage.daemon.status()["fairness"]["paused_kinds"] == 1, what="the pause")
+    stage.publish(["first"], type="export")
+    _wait_put_aside(stage, 1)
+    before = sum(stage.daemon.status()["predictor"]["outcomes"].values())
+    stage.publish(["mail"], type="mail")
+    equal(worker.work(1), ["mail"])
+    equal(sum(stage.daemon.status()["predictor"]["outcomes"].values()), before + 1, "predictions")
+
+
+@proxied(CLASSIC)
 def without_a_daemon_a_resume_fills_the_queue_only_to_its_limit_and_leaves_other_kinds_paused(stage):
     lanes = _start(stage, {"x-max-length": 20})
     worker = _holding_worker(stage)

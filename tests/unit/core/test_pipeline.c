@@ -509,6 +509,20 @@ START_TEST(bad_options_are_refused_with_words)
 }
 END_TEST
 
+START_TEST(asking_for_a_key_counts_no_prediction)
+{
+    struct pipeline_options o = options(PIPELINE_PREDICTIVE);
+    struct pipeline *f = pipeline_new(&o, NULL);
+    struct job job = {.app_id = text_of("p"), .type = text_of("fast"), .header = no_header};
+    struct key key = pipeline_key(f, &job, 1), decided = decide(f, "fast").key;
+    ck_assert(text_equal((struct text){key.raw, key.n}, (struct text){decided.raw, decided.n}));
+    struct hb_predictor_stats stats;
+    hb_predictor_stats(pipeline_predictor(f), &stats);
+    ck_assert_uint_eq(stats.lookups, 1);
+    pipeline_free(f);
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {learned_keys_get_their_level,
@@ -527,6 +541,7 @@ Suite *suite(void)
                                   borrowed_estimates_are_not_scored_during_a_cold_start,
                                   a_batched_report_says_when_its_job_ended,
                                   bad_options_are_refused_with_words,
+                                  asking_for_a_key_counts_no_prediction,
                                   NULL};
     return suite_of("flow", tests);
 }
