@@ -629,8 +629,9 @@ static void ask(struct topology *t)
         finish(t, TOPOLOGY_LOST);
 }
 
-/* RabbitMQ looks for a queue whose node has crashed for a minute before it says so. That it has
- * opened the channel tells this from a broker that is gone. */
+/* RabbitMQ 3.11 to 4.3 keep the record of a durable classic queue whose node has crashed, and look for its process for a minute
+ * before they answer (rabbit_amqqueue:with). RabbitMQ 3.10 answers at once when it knows that the node is down. An open channel
+ * tells such a wait from a broker that is gone. */
 static void on_deadline(evutil_socket_t fd, short what, void *arg)
 {
     struct topology *t = arg;
