@@ -437,15 +437,6 @@ static void consumed(void *ctx, const char *vhost, const char *queue)
     l->on_consumed(l->ctx, vhost, queue);
 }
 
-/* With only globs, which a reload can bring about, the daemon has no connection of its own until a worker comes. */
-static bool has_globs(const struct conf *c)
-{
-    for (size_t i = 0; i < c->queues.n; i++)
-        if (c->queues.v[i].match != NULL)
-            return true;
-    return false;
-}
-
 static int listen_at(struct listeners *l, const struct uri *upstreams, size_t n, struct err *err)
 {
     const struct conf *c = l->conf;
@@ -456,7 +447,8 @@ static int listen_at(struct listeners *l, const struct uri *upstreams, size_t n,
         .ports = l->ports,
         .certificate = c->proxy.certificate,
         .key = c->proxy.key,
-        .checks_upstream = c->proxy.upstream[0] != '\0' || has_globs(c),
+        /* A reload can leave any list with only globs. The daemon then has no connection of its own until a worker comes. */
+        .checks_upstream = c->proxy.upstream[0] != '\0' || conf_has_queues(c),
         .proxy_protocol = c->proxy.proxy_protocol,
         .upstreams = upstreams,
         .n_upstreams = n,

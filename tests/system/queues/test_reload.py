@@ -14,6 +14,16 @@ def a_daemon_with_only_globs_is_not_ready_without_rabbitmq():
         equal(daemon.http("/readyz")[0], 503)
 
 
+def a_reload_that_brings_the_first_glob_keeps_readiness_true():
+    with Site() as site:
+        with proxy.Proxy(harness.amqp_port()) as path:
+            daemon = site.start([{"name": site.home.declare("jobs")}], uri=site.home.uri(port=path.port))
+            site.reload([{"match": "reports.*"}])
+            wait_until(lambda: not site.queues(), what="the end of the named queue")
+            equal(daemon.http("/readyz")[0], 200)
+        wait_until(lambda: "cannot reach RabbitMQ" in daemon.http("/readyz")[1], what="the reason in /readyz")
+
+
 def a_glob_takes_on_what_workers_consume():
     with Site() as site:
         other = site.vhost()
