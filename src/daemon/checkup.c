@@ -38,16 +38,6 @@ static double lacking_workers(const struct stock *s, const struct queue *q)
     return s->is_known ? n : 0;
 }
 
-/* Workers that pull over gRPC have no slots. RabbitMQ's count shows the workers of other replicas, and direct ones. An expiring
- * queue without workers is not asked, so its count is stale. */
-static bool has_other_workers(const struct queue *q, mono_t now)
-{
-    const struct hold *h = &q->steering.hold;
-    return now - h->worked_at < EVERY ||
-           (q->intake != NULL && !facts_of(q)->expires &&
-            h->count.consumers > intake_view(q->intake).subscriptions.most);
-}
-
 /* Other obstacles rank before shadow mode and idleness, so the obstacle alone does not rule those out. */
 static bool misses_order(const struct stock *s, const struct queue *q)
 {
@@ -63,7 +53,8 @@ static void judge(struct queue *q, const struct stock *s, mono_t now)
     struct checkup *c = &q->checkup;
     struct health_facts facts = {
         .waiting = lacking_workers(s, q),
-        .workers = s->slots + has_other_workers(q, now),
+        /* The slots lack workers that pull over gRPC, and idle ones elsewhere. */
+        .workers = s->slots + (now - q->steering.hold.any_worker_at < EVERY),
         .n_ended = waits_totals(q->meter.waits)->n_ended,
         .overdue_for_ms = s->inventory.overdue_for_ms,
         .kinds = waits_kinds(q->meter.waits),

@@ -52,6 +52,8 @@ static struct peers add_up(const struct hold_replicas *r)
         bool is_active = r->loads[i].slots > 0 || r->loads[i].held > 0;
         p.consumers = sum(p.consumers, one->consumers);
         p.slots = sum(p.slots, r->loads[i].slots);
+        if (one->state == HOLD_HOLDING)
+            p.holding = sum(p.holding, one->consumers);
         p.is_uncounted = p.is_uncounted || (!one->is_told && is_active);
         p.one_insists = p.one_insists || one->insists;
         p.one_holds =
@@ -92,6 +94,15 @@ static void note_answer(const struct step *s)
         headcount_answer(&h->count, f->answer.ready, f->answer.consumers, s->now);
 }
 
+/* RabbitMQ's count shows direct and passed workers, but also the intakes, which an idle_after of 0 keeps subscribed without any
+ * worker. An expiring queue without workers is not asked, so its count is stale. */
+static bool has_workers_elsewhere(const struct step *s)
+{
+    return s->peers.slots > 0 ||
+           (!s->f->queue.expires &&
+            s->h->count.consumers > sum(s->f->intake.counted, s->peers.holding));
+}
+
 static void note_workers(const struct step *s)
 {
     struct hold *h = s->h;
@@ -109,6 +120,8 @@ static void note_workers(const struct step *s)
     /* A consumer can come, take a job and cancel between two steps. */
     if (w->has_polled || w->has_bound || w->local + w->passed > 0 || h->job_started_at == s->now)
         h->worked_at = s->now;
+    if (h->worked_at == s->now || has_workers_elsewhere(s))
+        h->any_worker_at = s->now;
     h->was_watched = h->was_watched || w->are_watched;
     track(s, &h->workers_since, has_passable_workers(s));
     share_measure(&h->share, w->n_finished, w->in_flight, s->now);

@@ -242,6 +242,7 @@ struct hold {
 
     /* when each was last seen */
     mono_t emptied_at, worked_at, polled_at, pulled_at, bound_at, pinned_at, job_started_at;
+    mono_t any_worker_at; /* here, at another replica, or directly at RabbitMQ */
     mono_t shared_until;
 
     /* since when each has lasted */

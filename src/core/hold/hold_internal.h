@@ -24,6 +24,7 @@
 /* The other replicas, added up. */
 struct peers {
     uint32_t consumers, slots;
+    uint32_t holding;  /* the consumers of those that hold, which are their intakes */
     bool is_uncounted; /* one of them may have consumers that it has not told */
     bool one_insists, one_holds, one_stays;
     bool one_is_idle;   /* it has a free slot */

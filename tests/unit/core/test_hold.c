@@ -893,6 +893,44 @@ START_TEST(a_pause_does_not_wake_it_without_a_lane_or_if_the_queue_expires)
 }
 END_TEST
 
+START_TEST(the_intake_of_another_replica_is_no_worker)
+{
+    begin();
+    options.idle_after = 0;
+    add_peer((struct replica_load){0});
+    ck_assert_int_eq(after_ms(5000)->state, HOLD_HOLDING);
+    ck_assert_uint_eq(hold.count.consumers, 2);
+    ck_assert_int_eq(hold.any_worker_at, 0);
+
+    peer_load.slots = 1;
+    after_ms(5000);
+    ck_assert_int_eq(hold.any_worker_at, now);
+    peer_load.slots = 0;
+    after_ms(5000);
+    ck_assert_int_eq(hold.any_worker_at, now - 5 * MONO_S);
+
+    peer_stance.state = HOLD_PASSING; /* so its consumer is a passed worker */
+    after_ms(5000);
+    ck_assert_int_eq(hold.any_worker_at, now);
+}
+END_TEST
+
+START_TEST(a_direct_consumer_is_a_worker_unless_the_count_of_an_expiring_queue_is_stale)
+{
+    for (int expires = 0; expires < 2; expires++) {
+        begin();
+        facts.queue.expires = expires;
+        facts.workers.local = n_foreign = 1;
+        after_ms(5000);
+        ck_assert_int_eq(hold.any_worker_at, now);
+        facts.workers.local = facts.workers.passed = 0;
+        after_ms(60000);
+        ck_assert_uint_gt(hold.count.consumers, 0);
+        ck_assert_int_eq(hold.any_worker_at, expires ? now - 60 * MONO_S : now);
+    }
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {
@@ -952,6 +990,8 @@ Suite *suite(void)
         jobs_that_go_back_after_the_last_worker_are_counted_soon,
         a_new_pause_wakes_it_until_a_job_could_start,
         a_pause_does_not_wake_it_without_a_lane_or_if_the_queue_expires,
+        the_intake_of_another_replica_is_no_worker,
+        a_direct_consumer_is_a_worker_unless_the_count_of_an_expiring_queue_is_stale,
         NULL};
     return suite_of("hold", tests);
 }
