@@ -48,7 +48,7 @@ static bool misses_order(const struct stock *s, const struct queue *q)
     return q->limited[0] != '\0' || steering_is_unordered(&q->steering);
 }
 
-static void judge(struct queue *q, const struct stock *s, mono_t now)
+void checkup_judge(struct queue *q, const struct stock *s, mono_t now)
 {
     struct checkup *c = &q->checkup;
     struct health_facts facts = {
@@ -82,7 +82,7 @@ void checkup_tick(struct queue *q, mono_t now)
         return;
     q->checkup.due_at = now + EVERY - (mono_t)(((uint64_t)now + q->meter.seed.k0) % EVERY);
     stock_take(s, q, now);
-    judge(q, s, now);
+    checkup_judge(q, s, now);
     q->checkup.oldest_at = inventory_oldest_at(&s->inventory);
     free(s);
 }

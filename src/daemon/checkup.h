@@ -6,6 +6,7 @@
 #include "core/pipeline/key.h"
 
 struct queue;
+struct stock;
 
 /* The index is an enum health_problem. The names are public. */
 extern const struct checkup_words {
@@ -21,7 +22,9 @@ struct checkup {
     mono_t oldest_at; /* the arrival of the oldest waiting job, or MONO_NEVER */
 };
 
-/* Call it once a second. */
+/* Renews the verdict from the stock of this moment. */
+void checkup_judge(struct queue *q, const struct stock *s, mono_t now);
+/* Call it once a second. It takes stock and judges the queue when that is due. */
 void checkup_tick(struct queue *q, mono_t now);
 
 #endif

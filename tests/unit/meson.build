@@ -121,6 +121,7 @@ unit_tests = {
   },
   'daemon': {
     'advice': daemon_dep,
+    'checkup': daemon_dep,
     'rewrite': daemon_dep,
     'handover': daemon_dep,
     'memory_shares': daemon_dep,

@@ -9,6 +9,7 @@ from browser import Page
 from secured import harness, url_of
 
 from group import JOBS, Group, value, wait_for
+from workers import free_address
 
 equal, wait_until = harness.equal, harness.wait_until
 
@@ -33,17 +34,27 @@ dispatchEvent(new Event("hashchange"));
 class Scene(Group):  # type: ignore[misc]
     """A daemon whose clock can be put forward."""
 
-    def start(self, settings: dict[str, Any], backend: str = "harbinger") -> Any:
+    def clock(self) -> dict[str, str]:
+        """Returns the daemon's environment."""
         library, = pathlib.Path("/usr/lib").glob("*/faketime/libfaketime.so.1")
         self.skipped_s = 0
         (self.folder / "clock").write_text("+0", encoding="ascii")
-        env = {**harness.preload(library), "FAKETIME_TIMESTAMP_FILE": str(self.folder / "clock"), "FAKETIME_NO_CACHE": "1"}
-        self.harbinger = self.daemon({"amqp.heartbeat": "1h", **settings}, backend, env=env)
+        return {**harness.preload(library), "FAKETIME_TIMESTAMP_FILE": str(self.folder / "clock"), "FAKETIME_NO_CACHE": "1"}
+
+    def start(self, settings: dict[str, Any], backend: str = "harbinger") -> Any:
+        self.harbinger = self.daemon({"amqp.heartbeat": "1h", **settings}, backend, env=self.clock())
         return self.harbinger
 
-    def skip_a_little(self) -> None:
+    def start_with_glob(self, glob: str) -> Any:
+        config = self.folder / "harbinger.yaml"
+        config.write_text(f"queues: [{{match: '{glob}'}}]", encoding="ascii")
+        settings = {"backend": "harbinger", "proxy.listen": free_address(), "amqp.heartbeat": "1h"}
+        self.harbinger = self.enter_context(harness.Daemon(settings, uri=self.vhost.uri(), env=self.clock(), config=config))
+        return self.harbinger
+
+    def skip_a_little(self, seconds: int = STEP_S) -> None:
         """After each step the daemon counts the jobs again, and the next one must not make RabbitMQ's answer seem late."""
-        self.skipped_s += STEP_S
+        self.skipped_s += seconds
         (self.folder / "next").write_text(f"+{self.skipped_s}", encoding="ascii")
         (self.folder / "next").replace(self.folder / "clock")
         wait_until(lambda: self.harbinger.http("/scale")[0] == 200, what="a count of the jobs")
@@ -117,6 +128,26 @@ def paused_jobs_need_no_worker() -> None:
         for _ in range(90 // STEP_S):
             scene.skip_a_little()
             equal(value(daemon, "health.problems"), 0, str(value(daemon, "advice")))
+
+
+def a_matched_queue_stays_while_its_jobs_lack_a_worker() -> None:
+    with Scene() as scene:
+        def names() -> list[str]:
+            return sorted(queue["name"] for queue in daemon.status()["queues"])
+
+        def has_one_left() -> bool:
+            scene.skip_a_little(30)  # a late answer can interrupt the verdict, but not for ten minutes
+            return "event=queue.removed" in daemon.log()
+        daemon = scene.start_with_glob("jobs*")
+        workers = [scene.worker(daemon, name) for name in (JOBS, scene.vhost.declare("jobs.empty"))]
+        wait_until(lambda: [queue["ready"] for queue in daemon.status()["queues"]] == [True, True], what=names)
+        for worker in workers:
+            worker.close()
+        scene.publish(5)
+        wait_until(has_one_left, what="a queue that leaves after ten minutes")
+        for _ in range(2):
+            scene.skip_a_little(30)
+        wait_until(lambda: names() == [JOBS], what=names)
 
 
 def a_kind_that_workers_reject_is_named() -> None:

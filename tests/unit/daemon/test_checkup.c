@@ -1,0 +1,105 @@
+/* Which facts of a queue count for the verdict on its health. core/test_health.c has the verdict's times. */
+#include "daemon/checkup.h"
+
+#include "daemon/queue.h"
+#include "daemon/stock.h"
+#include "lib/testmain.h"
+
+#include <string.h>
+
+static struct hb_predictor *predictor;
+static struct conf conf;
+static struct queue q;
+static struct stock stock;
+
+/* The queue holds ten waiting jobs of one kind, and has one worker. */
+static void begin(void)
+{
+    struct hb_predictor_options o;
+    hb_predictor_options_init(&o);
+    predictor = hb_predictor_new(&o);
+    conf = (struct conf){.mode = CONF_MODE_PREDICTIVE};
+    q = (struct queue){.options.conf = &conf,
+                       .meter.waits = waits_new(predictor, (struct hash_seed){1, 2})};
+    stock = (struct stock){.is_known = true, .slots = 1, .total.waiting = 10};
+    stock.inventory.kinds[stock.inventory.n_kinds++] =
+        (struct inventory_kind){.waiting = 10, .limit = INVENTORY_NO_LIMIT};
+}
+
+static void end(void)
+{
+    waits_free(q.meter.waits);
+    hb_predictor_free(predictor);
+}
+
+/* Returns the most urgent problem after half an hour of the present facts, or "". */
+static const char *verdict(void)
+{
+    q.checkup = (struct checkup){0};
+    for (mono_t now = 1000 * MONO_S; now < 2800 * MONO_S; now += 5 * MONO_S)
+        checkup_judge(&q, &stock, now);
+    return q.checkup.problem != NULL ? q.checkup.problem : "";
+}
+
+START_TEST(an_idle_queue_is_not_unordered_whatever_its_obstacle)
+{
+    begin();
+    q.steering.hold.decision.obstacle = HOLD_FOREIGN;
+    ck_assert_str_eq(verdict(), "unordered");
+    stock.slots = stock.total.waiting = 0;
+    ck_assert_str_eq(verdict(), "");
+    end();
+}
+END_TEST
+
+START_TEST(a_queue_is_not_unordered_if_the_operator_has_asked_for_that)
+{
+    begin();
+    memcpy(q.limited, "full", sizeof "full");
+    ck_assert_str_eq(verdict(), "unordered");
+    q.steering.hold.decision.obstacle = HOLD_BYPASS;
+    ck_assert_str_eq(verdict(), "");
+    q.steering.hold.decision.obstacle = HOLD_DRAIN;
+    ck_assert_str_eq(verdict(), "");
+    q.steering.hold.decision.obstacle = HOLD_RULE;
+    ck_assert_str_eq(verdict(), "unordered");
+    conf.mode = CONF_MODE_SHADOW;
+    ck_assert_str_eq(verdict(), "");
+    end();
+}
+END_TEST
+
+START_TEST(limited_jobs_lack_a_worker_if_there_is_none_but_paused_ones_do_not)
+{
+    begin();
+    stock.slots = 0;
+    stock.inventory.kinds[0].limit = 2;
+    ck_assert_str_eq(verdict(), "no_workers");
+    stock.inventory.kinds[0].limit = 0;
+    ck_assert_str_eq(verdict(), "");
+    end();
+}
+END_TEST
+
+START_TEST(with_limits_the_jobs_at_other_replicas_may_wait_for_their_turn)
+{
+    begin();
+    stock.slots = 0;
+    stock.inventory.n_kinds = 0;
+    stock.inventory.piles[INVENTORY_REPLICAS].demand.waiting = 10;
+    ck_assert_str_eq(verdict(), "no_workers");
+    conf.max_running.n = 1;
+    ck_assert_str_eq(verdict(), "");
+    end();
+}
+END_TEST
+
+Suite *suite(void)
+{
+    const TTest *const tests[] = {
+        an_idle_queue_is_not_unordered_whatever_its_obstacle,
+        a_queue_is_not_unordered_if_the_operator_has_asked_for_that,
+        limited_jobs_lack_a_worker_if_there_is_none_but_paused_ones_do_not,
+        with_limits_the_jobs_at_other_replicas_may_wait_for_their_turn, NULL};
+    return suite_of("checkup", tests);
+}
