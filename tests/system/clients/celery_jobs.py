@@ -1,9 +1,11 @@
 """The Celery application of test_celery.py, told by its environment."""
 import json
 import os
+import signal
 import time
 
 import celery
+import celery.signals
 import kombu
 
 INTAKE, WORK = os.environ["HARBINGER_TEST_INTAKE"], os.environ["HARBINGER_TEST_WORK"]
@@ -14,6 +16,16 @@ app.conf.update(
     task_queues=[kombu.Queue(WORK, kombu.Exchange(""), routing_key=WORK)], task_default_queue=INTAKE,
     result_expires=600, broker_heartbeat=20, broker_connection_max_retries=3, worker_pool_restarts=False,
     **json.loads(os.environ.get("HARBINGER_TEST_CELERY", "{}")))
+
+
+@celery.signals.worker_ready.connect
+def _handle_sigterm_in_the_event_loop(sender, **_):
+    """Celery 5.2 raises an exception from its signal handler, wherever the worker is. If py-amqp has read a part of a frame,
+    it forgets that part, and the shutdown waits for ever for a reply that it cannot parse. That happens with RabbitMQ alone
+    too. So the event loop calls Celery's handler, between two reads."""
+    readable, writable = os.pipe()
+    handler = signal.signal(signal.SIGTERM, lambda *_: os.write(writable, b"!"))
+    sender.hub.add_reader(readable, handler)
 
 
 def _note(*words):

@@ -1,6 +1,5 @@
 """Celery, unmodified: workers with and without events, late and early acks, results, remote control, ETA."""
 import collections
-import functools
 import importlib
 import json
 import os
@@ -18,11 +17,7 @@ import harness  # noqa: E402
 from harness import equal, wait_until  # noqa: E402
 
 HERE = pathlib.Path(__file__).resolve().parent
-LIMIT, STOP_LIMIT, TRIES = 60, 15, 3
-
-
-class _Hangs(Exception):
-    """A worker that was told to stop does not."""
+LIMIT = 60
 
 
 class _Case(arms.Arm):
@@ -106,10 +101,7 @@ class _Case(arms.Arm):
     def stop(process, meanwhile=lambda: None):
         process.send_signal(signal.SIGTERM)
         meanwhile()
-        try:
-            equal(process.wait(STOP_LIMIT), 0, "the worker's exit code")
-        except subprocess.TimeoutExpired:
-            raise _Hangs from None
+        equal(process.wait(LIMIT), 0, "the worker's exit code")
 
     def expect_left(self, count):
         wait_until(lambda: self.left(self.channel) == count, what=lambda: f"{count} left, not {self.left(self.channel)}")
@@ -119,7 +111,7 @@ class _Case(arms.Arm):
             if process.poll() is None:
                 process.kill()
             process.wait()
-        if kind not in (None, harness.Skip, _Hangs):
+        if kind not in (None, harness.Skip):
             for log in sorted(self.dir.glob("log*")):
                 print(f"# {log.name}:\n{log.read_text(errors='replace')[-4000:]}", file=sys.stderr)
         self.app.close()
@@ -283,23 +275,6 @@ if os.environ.get("HARBINGER_TEST_ARM") == "direct":
     del its_events_tell_which_tasks_run_although_they_are_acked  # RabbitMQ lists no jobs
 
 
-def _again_when_celery_hangs(test):
-    """Told to stop in the middle of a frame, py-amqp waits for the rest of it for ever, with RabbitMQ alone as well: what
-    hangs each time is somebody else's fault."""
-    @functools.wraps(test)
-    def tried():
-        for left in reversed(range(TRIES)):
-            try:
-                return test()
-            except _Hangs:
-                if left == 0:
-                    raise
-                print(f"# {test.__name__}: Celery hangs; again", file=sys.stderr, flush=True)
-        return None
-    return tried
-
-
 # Celery 5.2 has only transient queues for its events and commands, and raises a global prefetch for each task with an ETA.
 with harness.permitted("transient_nonexcl_queues"), harness.permitted("global_qos"):
-    harness.main({name: _again_when_celery_hangs(item) if callable(item) and not isinstance(item, type) else item
-                  for name, item in globals().items()})
+    harness.main(globals())
