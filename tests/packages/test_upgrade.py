@@ -2,6 +2,7 @@
 
 The old daemon has learned durations and parked jobs. Each worker is in the middle of a job, and a backlog waits: in the daemon
 and its spill queues, or in the work queue. Then dpkg installs the new package, and the daemon is replaced as the manual says.
+The new daemon meets copied jobs after a stop, and spilled ones after a takeover or a kill.
 """
 import contextlib
 import json
@@ -25,6 +26,7 @@ WORK, PARKED = f"harbinger.work.{QUEUE}", f"harbinger.parked.{QUEUE}"
 N_WORKERS, N_SAMPLES, N_LONG, N_SHORT = 3, 24, 4, 12
 BACKLOG = {"report": 70, "mail": 240, "unseen": 70}  # each kind has a spill queue of its own
 N_LEFT = 150  # at least so many of these wait in the spill queues or in the work queue
+OFTEN_SAVED = "snapshot: {interval: 1s}\n"
 ADDED_OPTIONS = {
     # The windows are small, so that most of the backlog is spilled and most of that stays in the spill queues.
     "harbinger": "spill: {enabled: true, window: 10}\nintake: {channels: 1, window: 32}\nbroker: {max_attempts: 3}\n",
@@ -118,7 +120,7 @@ class Upgrade(contextlib.ExitStack):
 
     def build_backlog(self):
         self.running, self.failed = self.app.occupy_workers(), []
-        if self.holds:  # release 0.2.0 copies a job that has failed when it gives it back to a quorum queue
+        if self.holds:  # a job that has failed goes back in another way than one that no worker has had
             self.failed = self.app.publish("mail", N_VARIANTS)
             self.app.fail_once(self.failed)
         self.backlog = [name for kind, count in BACKLOG.items() for name in self.app.publish(kind, count, self.user_id)]
@@ -137,18 +139,33 @@ class Upgrade(contextlib.ExitStack):
     def _stop(self):
         os.kill(self.service.pid, signal.SIGTERM)
         self.service.wait_log("event=stopping")
-        if self.holds:  # the old daemon waits for the running jobs
+        if self.holds:  # the old daemon copies the spilled jobs to their queue, and waits for the running jobs
+            _wait_until(lambda: self._depths(self.store) == 0, "empty spill queues")
+        assert self._depths(QUEUE if self.holds else WORK) >= N_LEFT, "the old daemon has left no backlog"
+        if self.holds:
             self.app.gate.set()
         equal(self.service.wait_first(), 0, "the old daemon's exit status")
-        assert self._depths(self.store) >= N_LEFT, "the old daemon has left no backlog"
+
+    def _kill(self):
+        """A killed daemon saves nothing, so the test waits for two periodic snapshots. The first may have begun too early."""
+        for _ in range(2):
+            _wait_for_a_snapshot()
+        os.kill(self.service.pid, signal.SIGKILL)
+        self.service.wait_first()
+        self.may_repeat = self.running
+        assert self._depths(self.store) >= N_LEFT, "the old daemon has left no spilled jobs"
 
     def restart(self):
         self._stop()
         self.service.start()
 
-    def restart_before_the_workers(self):
+    def kill_and_start(self):
+        self._kill()
+        self.service.start()
+
+    def kill_and_start_before_the_workers(self):
         """The new daemon moves the spilled jobs back into their queue, so they are copied once more."""
-        self._stop()
+        self._kill()
         self.app.stop_workers()
         self.service.start()
         _wait_until(lambda: self._depths(self.store) == 0, "empty spill queues")
@@ -162,15 +179,6 @@ class Upgrade(contextlib.ExitStack):
         _wait_until(lambda: any(name in self.app.runs for name in self.backlog), "a job of the backlog")
         self.app.gate.set()
         equal(self.service.wait_first(), 0, "the old daemon's exit status")
-
-    def kill_and_start(self):
-        """A killed daemon saves nothing, so the test waits for two periodic snapshots. The first may have begun too early."""
-        for _ in range(2):
-            _wait_for_a_snapshot()
-        os.kill(self.service.pid, signal.SIGKILL)
-        self.service.wait_first()
-        self.may_repeat = self.running
-        self.service.start()
 
     def check_the_new_daemon(self):
         assert self.service.runs_the_installed_program(), "the old program still runs"
@@ -214,10 +222,6 @@ class Upgrade(contextlib.ExitStack):
                 job["exchange"] = ""
         if not self.holds and job["routing_key"] == QUEUE:  # as work.routing_key describes
             job["routing_key"] = WORK
-        if name in self.failed and self.queue_type == "quorum" and not self.may_repeat:
-            # Release 0.2.0 has copied it, and nothing proves who wrote a copy that has neither a user_id nor its own exchange.
-            if (job["exchange"], job["routing_key"], job.get("user_id")) == (EXCHANGE, QUEUE, None):
-                job["exchange"] = ""
         return job
 
     def _delivered(self, job):
@@ -272,11 +276,11 @@ def a_restart_keeps_the_jobs_of_a_work_queue():
 
 
 def spilled_jobs_return_to_a_classic_queue_without_workers():
-    _upgrade("harbinger", "classic", Upgrade.restart_before_the_workers)
+    _upgrade("harbinger", "classic", Upgrade.kill_and_start_before_the_workers, OFTEN_SAVED)
 
 
 def spilled_jobs_return_to_a_quorum_queue_without_workers():
-    _upgrade("harbinger", "quorum", Upgrade.restart_before_the_workers)
+    _upgrade("harbinger", "quorum", Upgrade.kill_and_start_before_the_workers, OFTEN_SAVED)
 
 
 def a_takeover_keeps_the_jobs_of_a_classic_queue():
@@ -292,7 +296,7 @@ def a_takeover_keeps_the_jobs_of_a_work_queue():
 
 
 def a_kill_repeats_only_the_running_jobs():
-    _upgrade("harbinger", "quorum", Upgrade.kill_and_start, "snapshot: {interval: 1s}\n")
+    _upgrade("harbinger", "quorum", Upgrade.kill_and_start, OFTEN_SAVED)
 
 
 harness.main(globals())
