@@ -25,9 +25,8 @@ static size_t print_key(const struct embedded *b, const struct delivery *d,
 {
     const struct conf *c = b->context.conf;
     struct job job = message_job(&d->message, c->intake.queue, c->work.queue);
-    struct decision decision;
-    pipeline_decide(b->context.pipeline, &job, clock_now(), &decision);
-    return key_print(&decision.key, out);
+    struct key key = pipeline_key(b->context.pipeline, &job, clock_now());
+    return key_print(&key, out);
 }
 
 static void dead_letter_free(struct dead_letter *letter)
