@@ -55,7 +55,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ with $labels.queue }}{{ . }}: {{ end }}Harbinger takes fewer jobs and does not reorder them, so that they stay clear of the queue's delivery limit."
+          summary: "{{ with $labels.queue }}{{ . }}: {{ end }}Harbinger leaves the jobs in RabbitMQ, because the delivery limit is too small or the sidecar cannot forward them."
           action: "intake.limited in /status has the cause and the fix; see reference/quorum-queues.md."
       - alert: HarbingerParked
         expr: increase(harbinger_parked_total[10m]) > 0

@@ -237,19 +237,20 @@ def spilled_jobs_without_a_daemon():
             scene.harbinger.kill()
 
 
-def a_user_who_may_not_publish():
-    with Scene(QUORUM) as scene:
-        scene.vhost.policy(JOBS, {"delivery-limit": 3})
-        scene.publish(60)
-        for _ in range(2):  # as crashes would, this leaves each job one delivery to spare
-            scene.vhost.wait_depth(JOBS, 60)
-            with scene.vhost.connection.channel() as channel:
-                for _ in range(60):
-                    channel.basic_get(JOBS)
-        user = scene.vhost.user(".*", r"^harbinger\.", ".*")
-        scene.start({"broker.max_attempts": 9}, uri=scene.vhost.uri(user))
+def a_small_delivery_limit():
+    with Scene({**QUORUM, "x-delivery-limit": 2}) as scene:
+        scene.start()
+        scene.prometheus.wait_for('ALERTS{alertname="HarbingerIntakeLimited", alertstate="firing"}')
+
+
+def a_sidecar_that_may_not_publish():
+    with Scene() as scene:
+        user = scene.vhost.user(".*", ".*", ".*")
+        scene.start({"backend": "rabbitmq", "proxy.listen": ""}, uri=scene.vhost.uri(user))
+        scene.vhost.connection.channel().basic_consume(f"harbinger.work.{JOBS}", lambda *_: None)
         with scene.fires("HarbingerIntakeLimited"):
-            scene.worker(scene.harbinger).run(2)
+            scene.vhost.permit(user, ".*", "^$", ".*")
+            scene.publish(10)
 
 
 def a_user_who_may_not_spill():

@@ -104,7 +104,7 @@ const struct stat_row stats_table[] = {
         "1 while the proxy passes the intake's consumers to RabbitMQ, so that their jobs are not reordered."),
     STATUS("intake.limited", intake.limited),
     GAUGE(NULL, intake.is_limited, "harbinger_intake_limited",
-        "1 while the intake holds no backlog, because its jobs could reach the delivery limit."),
+        "1 while jobs stay in RabbitMQ, because the delivery limit is too small or the sidecar cannot forward them."),
     COUNTER(NULL, intake.totals.overflow, "harbinger_intake_overflow_total",
         "Deliveries that were requeued because intake.window_bytes was reached."),
     COUNTER(NULL, intake.totals.expired, "harbinger_intake_expired_total",

@@ -185,7 +185,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: harbinger, instance: h}
             exp_annotations:
-              summary: Harbinger takes fewer jobs and does not reorder them, so that they stay clear of the queue's delivery limit.
+              summary: Harbinger leaves the jobs in RabbitMQ, because the delivery limit is too small or the sidecar cannot forward them.
               action: "intake.limited in /status has the cause and the fix; see reference/quorum-queues.md."
   - name: the alerts about one queue of a list name it
     interval: 1m
