@@ -257,7 +257,7 @@ static amqp_table_entry_t text_header(const char *name, const char *value)
 /* Version 2 of Celery's protocol, for export(N, TIME, format="csv", language="en", customer=C). */
 static void publish_celery(amqp_connection_state_t c, const struct options *o, uint64_t n)
 {
-    char id[40], arguments[64], named[96], body[320];
+    char id[48], arguments[64], named[96], body[320];
     snprintf(id, sizeof id, "%08" PRIx64 "-7a1c-4c0e-9d55-3b1f0c2a8e64", n);
     snprintf(arguments, sizeof arguments, "(%" PRIu64 ", %" PRId64 ")", n, now_ns());
     snprintf(named, sizeof named,
