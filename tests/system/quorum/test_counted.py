@@ -69,20 +69,25 @@ def returned_jobs_run_first_and_the_ordering_resumes_after_them():
 def returned_jobs_overtake_the_jobs_that_a_replica_holds():
     with Scene() as scene:
         daemons = [_replica(scene, name) for name in "ab"]
-        workers = [scene.worker(daemon) for daemon in daemons]
+        worker = scene.worker(daemons[1])
+        scene.publish(50)  # its prefetch grows only with a backlog, and no longer once returned jobs come
+        wait_for(daemons[1], "a wide prefetch", lambda s: s["prefetch"] >= 40)
+        worker.work(50)
+        wait_for(daemons[1], "the acks", lambda s: s["held"] == 0)
+        scene.worker(daemons[0])
         wait_until(lambda: all(daemon.status()["hold"]["state"] == "holding" for daemon in daemons), what="two replicas")
         scene.publish(40)
         wait_until(lambda: sum(intake(daemon)["held"] for daemon in daemons) == 40, what="all jobs held")
         n_returned = intake(daemons[0])["held"]
-        workers[1].fill()
+        worker.fill()
         daemons[0].kill()
         wait_for(daemons[1], "all jobs held", lambda s: s["held"] == 40)
-        workers[1].work(1)
+        worker.work(1)
         marks = []
         for _ in range(39):
-            job = workers[1].take()
+            job = worker.take()
             marks.append(job[0].redelivered)
-            workers[1].finish(job)
+            worker.finish(job)
         equal(marks, n_returned * [True] + (39 - n_returned) * [False], "the marks")
 
 
