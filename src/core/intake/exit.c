@@ -29,12 +29,17 @@ static bool spares_mark(const struct exit_facts *f)
     return !f->expires && !f->is_bounded && (f->shuns_marks || (f->is_last && f->is_faithful));
 }
 
-/* Whether to copy a job because a requeue could drop it. The copy expires when the job would have. But it could push
- * a ready job out of a full queue, so a bounded queue must have none. */
+/* Whether a copy may replace a job that has no delivery left. The copy expires when the job would have. But it could
+ * push a ready job out of a full queue, so a bounded queue must have none. */
+static bool is_replaceable(const struct exit_facts *f)
+{
+    return f->is_spent && (!f->is_bounded || f->is_last) && f->way != WAY_BACK_REQUEUE;
+}
+
+/* Whether to copy a job because a requeue could drop it. */
 static bool spares_life(const struct exit_facts *f)
 {
-    return f->is_counted && f->is_spent && (!f->is_bounded || f->is_last) &&
-           f->way != WAY_BACK_REQUEUE;
+    return f->is_counted && is_replaceable(f);
 }
 
 /* A spent job that cannot be copied stays for a worker here, because being done is its other way out. */
@@ -57,11 +62,17 @@ static enum delivery_exit give_away(const struct exit_facts *f)
     return !f->has_tag || (f->is_counted && (exit == EXIT_NACK || f->is_spent)) ? EXIT_KEEP : exit;
 }
 
-/* If the worker that has returned the job was the last one, the job would come straight back, and lose a second
+/* A lost connection can spend a job while a worker has it. That worker's return must not be its end.
+ *
+ * If the worker that has rejected the job was the last one, the job would come straight back, and lose a second
  * delivery when the intake goes to sleep. So the reject waits until the intake knows that a worker is left, or has
  * cancelled its subscriptions. */
-static enum delivery_exit pass_reject_on(const struct exit_facts *f)
+static enum delivery_exit pass_return_on(enum delivery_reason why, const struct exit_facts *f)
 {
+    if (f->has_tag && f->can_copy && is_replaceable(f))
+        return EXIT_COPY;
+    if (why == END_NACKED)
+        return EXIT_NACK;
     return f->is_counted && f->has_tag && !f->drains ? EXIT_LATER : EXIT_REJECT;
 }
 
@@ -70,12 +81,12 @@ enum delivery_exit exit_choose(enum delivery_reason why, const struct exit_facts
     switch (why) {
     case END_DONE: return EXIT_ACK;
     case END_REJECTED: return f->is_spilled ? send_home(f) : EXIT_DISCARD;
-    case END_RETURNED: return f->is_spilled ? send_home(f) : pass_reject_on(f);
+    case END_RETURNED:
+    case END_NACKED: return f->is_spilled ? send_home(f) : pass_return_on(why, f);
     case END_RESTORED: return f->is_spilled ? send_home(f) : EXIT_REJECT;
     /* RabbitMQ still knows the deadline of a requeued job, and dead-letters it with the reason `expired`. See
      * `a_requeued_job_keeps_its_deadline` in the suite `peer` (RabbitMQ 3.10 to 4.3). */
-    case END_EXPIRED:
-    case END_NACKED: return f->is_spilled ? send_home(f) : EXIT_NACK;
+    case END_EXPIRED: return f->is_spilled ? send_home(f) : EXIT_NACK;
     case END_GIVEN_BACK: return give_back(f);
     case END_GIVEN_AWAY: return give_away(f);
     case END_STUCK: return f->has_tag && f->can_copy && spares_life(f) ? EXIT_COPY : EXIT_KEEP;

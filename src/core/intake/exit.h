@@ -57,7 +57,8 @@ struct exit_facts {
     bool is_cancelling; /* a spilled job's copy could cross the intake's cancel, and be marked */
     bool is_counted;    /* the return that is at stake costs it a delivery */
 
-    /* The rest matters only for END_GIVEN_BACK, END_GIVEN_AWAY and END_STUCK. */
+    /* The rest matters only for END_GIVEN_BACK, END_GIVEN_AWAY and END_STUCK, and for a worker's return of a job whose count is
+     * partly Harbinger's doing. */
     bool has_rule;    /* its queue has a rule that a copy could break, or may be gone */
     bool is_unseen;   /* no consumer can have had the job */
     bool is_last;     /* no job is ready behind it */

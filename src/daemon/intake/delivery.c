@@ -327,7 +327,9 @@ enum delivery_exit delivery_exit_for(const struct delivery *d, enum delivery_rea
         /* RabbitMQ 4.3 does not count a nack, but what threatens a stuck job is a crash, which
                             * counts on every version. */
         .is_counted = why == END_STUCK ? i->queue.may_count : intake_counts_requeues(i)};
-    if (why == END_GIVEN_BACK || why == END_GIVEN_AWAY || why == END_STUCK)
+    bool is_overcounted =
+        (why == END_RETURNED || why == END_NACKED) && d->delivery_count > d->charged;
+    if (why == END_GIVEN_BACK || why == END_GIVEN_AWAY || why == END_STUCK || is_overcounted)
         describe_way_back(d, &f);
     return exit_choose(why, &f);
 }

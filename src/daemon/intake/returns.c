@@ -39,11 +39,11 @@ static void remember(struct intake *i, const struct delivery *d, bool adds_own_c
         forget_oldest(i);
 }
 
-static void note_workers_return(struct intake *i, struct delivery *d, bool counts)
+static void note_workers_return(struct intake *i, struct delivery *d, bool counts, bool is_copied)
 {
     d->returns += d->returns < UINT16_MAX;
-    /* A spilled job goes home as a copy, so RabbitMQ does not see this attempt. */
-    if (i->options.origin != NULL) {
+    /* RabbitMQ does not see the attempt of a job that goes back as a copy, as a spilled one always does. */
+    if (is_copied || i->options.origin != NULL) {
         d->failures += counts && d->failures < UINT16_MAX;
         return;
     }
@@ -61,7 +61,8 @@ void intake_note_return(struct delivery *d, enum delivery_reason why, enum deliv
 {
     struct intake *i = intake_of(d);
     if (why == END_RETURNED || why == END_NACKED)
-        note_workers_return(i, d, why == END_RETURNED || !i->queue.ignores_nacks);
+        note_workers_return(i, d, why == END_RETURNED || !i->queue.ignores_nacks,
+                            exit == EXIT_COPY);
     else if ((why == END_GIVEN_BACK || why == END_ABANDONED) && exit == EXIT_NACK &&
              (d->failed_here || intake_counts_requeues(i) || (d->was_started && d->charged > 0)))
         remember(i, d, intake_counts_requeues(i));

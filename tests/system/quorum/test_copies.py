@@ -3,8 +3,9 @@ import time
 
 import pika
 
-from scene import (DEAD, HOLD_ALL, INTAKE, PARKED, QUORUM, WORK, Scene, count_of, equal, harness, hold_and_stop, wait_asleep,
-                   wait_for, wait_until)
+from scene import (DEAD, HOLD_ALL, INTAKE, PARKED, QUORUM, WORK, Scene, count_of, cut, equal, harness, hold_and_stop,
+                   only_failures_count, wait_asleep, wait_for, wait_until)
+from proxy import Proxy
 
 RELEASE_PERMISSIONS = ("^harbinger[.]", "^(harbinger[.]reports|amq[.]default)$", "^(jobs|harbinger[.](parked|reports))$")
 COPY = {"intake.give_back": "copy"}
@@ -33,11 +34,16 @@ def _worker_sees_the_job_as_it_was_published(settings, returns):
         scene.publish(1, size=100, exchange="events", key="order.paid", channel=publishing, user_id="shop",
                       expiration="600000", headers=HEADERS, message_id="m", priority=1)
         scene.wear(returns)
+        if returns > 0:  # a spent job is copied when it arrives, and a stop could come before or after that
+            daemon = scene.daemon(settings=HOLD_ALL)
+            wait_for(daemon, "the copy", lambda s: (s["republished"], s["received"], s["held"]) == (1, 2, 1))
+            equal(daemon.stop(), 0, "exit code")
         _, (method, properties, body) = _take_after_a_stop(scene, settings)
         equal((method.exchange, method.routing_key, method.redelivered), ("events", "order.paid", returns > 0), "the delivery")
         equal((properties.user_id, properties.expiration, properties.message_id, properties.priority, properties.delivery_mode),
               ("shop", "600000", "m", 1, 2), "the properties")
-        equal({"x-delivery-count": 0, **properties.headers}, {"x-delivery-count": 0, **HEADERS}, "the headers")
+        n_stops = 2 if returns > 0 and not only_failures_count() else 0  # each has requeued the copy
+        equal({"x-delivery-count": 0, **properties.headers}, {"x-delivery-count": n_stops, **HEADERS}, "the headers")
         equal(body, b"00000000" + bytes(100), "the body")
 
 
@@ -45,7 +51,7 @@ def a_worker_sees_a_copy_as_the_job_was_published():
     _worker_sees_the_job_as_it_was_published(COPY, returns=0)
 
 
-def a_job_without_a_delivery_to_spare_outlives_a_stop_as_a_copy():
+def a_job_without_a_delivery_to_spare_outlives_stops_as_a_copy():
     _worker_sees_the_job_as_it_was_published({}, returns=3)
 
 
@@ -58,6 +64,32 @@ def a_job_that_crashes_have_spent_survives_the_loss_of_its_worker():
         worker.take()
         worker.close()
         scene.finish_all(daemon)
+
+
+def _job_that_is_spent_at_its_worker_survives(give_back):
+    """Two crashes and a lost connection are Harbinger's doing, so on plain RabbitMQ this would be the job's first return."""
+    with Scene() as scene, Proxy(harness.amqp_port()) as proxy:
+        scene.publish(1)
+        scene.wear(2)
+        daemon = scene.daemon(settings={"proxy.upstream": f"127.0.0.1:{harness.amqp_port()}"}, uri=proxy.uri())
+        worker = scene.worker(daemon, queue=WORK)  # it has no trial at RabbitMQ, which could bring it the job
+        job = worker.take()
+        cut(daemon, proxy)
+        wait_for(daemon, "the redelivery", lambda s: s["recognised"] == 1)
+        give_back(worker, job)
+        worker.close()
+        scene.finish_all(daemon)
+
+
+def a_job_that_is_spent_at_its_worker_survives_the_loss_of_that_worker():
+    _job_that_is_spent_at_its_worker_survives(lambda worker, job: None)
+
+
+def a_job_that_is_spent_at_its_worker_survives_a_nack():
+    def nack(worker, job):
+        worker.channel.basic_cancel(job[0].consumer_tag)
+        worker.channel.basic_nack(job[0].delivery_tag)
+    _job_that_is_spent_at_its_worker_survives(nack)
 
 
 def a_producer_cannot_forge_a_user_id():

@@ -57,10 +57,20 @@ static bool stays_first(enum delivery_reason why, const struct exit_facts *f)
     return why == END_GIVEN_AWAY && f->is_counted && f->is_spent;
 }
 
+static bool may_be_replaced(const struct exit_facts *f)
+{
+    return f->is_spent && (!f->is_bounded || f->is_last) && f->way != WAY_BACK_REQUEUE;
+}
+
 static bool could_be_dropped(const struct exit_facts *f)
 {
-    return f->is_counted && f->is_spent && (!f->is_bounded || f->is_last) &&
-           f->way != WAY_BACK_REQUEUE;
+    return f->is_counted && may_be_replaced(f);
+}
+
+static bool is_rescued_from_its_worker(enum delivery_reason why, const struct exit_facts *f)
+{
+    return (why == END_RETURNED || why == END_NACKED) && !f->is_spilled && f->has_tag &&
+           f->can_copy && may_be_replaced(f);
 }
 
 RULE(only_a_job_that_is_done_or_purged_is_acked)
@@ -73,8 +83,15 @@ RULE(only_the_intake_queue_discards_and_only_a_rejected_job)
     return (exit == EXIT_DISCARD) == (why == END_REJECTED && !f->is_spilled);
 }
 
+RULE(a_job_that_harbinger_has_spent_is_copied_when_its_worker_returns_it)
+{
+    return !is_rescued_from_its_worker(why, f) || exit == EXIT_COPY;
+}
+
 RULE(a_workers_reject_is_passed_on_as_one_and_waits_first_where_requeues_count)
 {
+    if (is_rescued_from_its_worker(why, f))
+        return true;
     bool waits = why == END_RETURNED && f->is_counted && f->has_tag && !f->drains;
     return f->is_spilled ? exit != EXIT_REJECT
                          : (exit == EXIT_LATER) == waits &&
@@ -90,7 +107,8 @@ RULE(a_copy_needs_a_tag_and_a_way)
 RULE(a_job_of_the_intake_queue_is_copied_in_three_cases_unless_the_option_decides)
 {
     if (f->is_spilled || !is_given(why) || !f->has_tag || !f->can_copy || stays_first(why, f))
-        return f->is_spilled || why == END_STUCK || !is_copy(exit);
+        return f->is_spilled || why == END_STUCK || is_rescued_from_its_worker(why, f) ||
+               !is_copy(exit);
     bool is_free = f->is_unseen && !f->has_rule && !f->expires && !f->is_bounded;
     bool differs_in_nothing = is_free && f->is_last && f->is_faithful;
     bool would_be_discarded = is_free && f->shuns_marks;
@@ -112,7 +130,7 @@ RULE(a_stuck_job_is_copied_if_a_crash_could_drop_it_and_stays_otherwise)
 RULE(a_copy_has_headers_only_if_it_has_something_to_carry)
 {
     bool carries =
-        why == END_STUCK || f->is_spilled || !f->is_unseen || !f->is_faithful || f->expires;
+        !is_given(why) || f->is_spilled || !f->is_unseen || !f->is_faithful || f->expires;
     return !is_copy(exit) || (exit == EXIT_COPY) == carries;
 }
 
@@ -143,6 +161,7 @@ Suite *suite(void)
     const TTest *const tests[] = {
         only_a_job_that_is_done_or_purged_is_acked,
         only_the_intake_queue_discards_and_only_a_rejected_job,
+        a_job_that_harbinger_has_spent_is_copied_when_its_worker_returns_it,
         a_workers_reject_is_passed_on_as_one_and_waits_first_where_requeues_count,
         a_copy_needs_a_tag_and_a_way,
         a_job_of_the_intake_queue_is_copied_in_three_cases_unless_the_option_decides,
