@@ -9,6 +9,12 @@ def _configure(stage, name, value):
     harness.evaluate(f"application:set_env(rabbit, {name}, {value}).")
 
 
+def _set_quota(stage, n_consumers):
+    if harness.rabbitmq_version() < (3, 11):
+        raise harness.Skip("RabbitMQ 3.10 has no consumer_max_per_channel")
+    _configure(stage, "consumer_max_per_channel", n_consumers)
+
+
 @everywhere(CLASSIC)
 def a_connection_may_have_many_consumers_and_channels(stage):
     _configure(stage, "channel_max", 0)
@@ -22,7 +28,7 @@ def a_connection_may_have_many_consumers_and_channels(stage):
 
 @proxied(QUORUM)
 def a_quota_of_consumers_costs_one_connection_and_passes_the_workers(stage):
-    _configure(stage, "consumer_max_per_channel", 2)
+    _set_quota(stage, 2)
     stage.declare()
     stage.publish(range(100))
     stage.start()
@@ -37,7 +43,7 @@ def a_quota_of_consumers_costs_one_connection_and_passes_the_workers(stage):
 @proxied(QUORUM)
 @harness.without_workers()
 def forwarding_goes_on_within_a_quota_of_consumers(stage):
-    _configure(stage, "consumer_max_per_channel", 1)
+    _set_quota(stage, 1)
     stage.declare()
     stage.publish(range(100))
     stage.start({"backend": "rabbitmq", "proxy.listen": ""})
