@@ -42,8 +42,9 @@ def _worker_sees_the_job_as_it_was_published(settings, returns):
         equal((method.exchange, method.routing_key, method.redelivered), ("events", "order.paid", returns > 0), "the delivery")
         equal((properties.user_id, properties.expiration, properties.message_id, properties.priority, properties.delivery_mode),
               ("shop", "600000", "m", 1, 2), "the properties")
-        n_stops = 2 if returns > 0 and not only_failures_count() else 0  # each has requeued the copy
-        equal({"x-delivery-count": 0, **properties.headers}, {"x-delivery-count": n_stops, **HEADERS}, "the headers")
+        count = "x-acquired-count" if only_failures_count() else "x-delivery-count"
+        counted = {count: 2} if returns > 0 else {}  # each stop has requeued the copy
+        equal({"x-delivery-count": 0, **properties.headers}, {"x-delivery-count": 0, **counted, **HEADERS}, "the headers")
         equal(body, b"00000000" + bytes(100), "the body")
 
 
