@@ -69,11 +69,18 @@ static enum delivery_exit give_away(const struct exit_facts *f)
  * cancelled its subscriptions. */
 static enum delivery_exit pass_return_on(enum delivery_reason why, const struct exit_facts *f)
 {
-    if (f->has_tag && f->can_copy && is_replaceable(f))
+    if (f->is_overcounted && f->has_tag && f->can_copy && is_replaceable(f))
         return EXIT_COPY;
     if (why == END_NACKED)
         return EXIT_NACK;
     return f->is_counted && f->has_tag && !f->drains ? EXIT_LATER : EXIT_REJECT;
+}
+
+bool exit_needs_way_back(enum delivery_reason why, const struct exit_facts *f)
+{
+    if (why == END_RETURNED || why == END_NACKED)
+        return f->is_overcounted;
+    return why == END_GIVEN_BACK || why == END_GIVEN_AWAY || why == END_STUCK;
 }
 
 enum delivery_exit exit_choose(enum delivery_reason why, const struct exit_facts *f)

@@ -50,15 +50,15 @@ enum delivery_exit {
 enum way_back { WAY_BACK_AUTO, WAY_BACK_REQUEUE, WAY_BACK_COPY };
 
 struct exit_facts {
-    bool has_tag;       /* its channel is open, and it does not await redelivery */
-    bool is_spilled;    /* it came from a spill queue */
-    bool drains;        /* the intake has stopped for good, so nothing can wait */
-    bool can_copy;      /* nothing is known to be in the way of a copy */
-    bool is_cancelling; /* a spilled job's copy could cross the intake's cancel, and be marked */
-    bool is_counted;    /* the return that is at stake costs it a delivery */
+    bool has_tag;        /* its channel is open, and it does not await redelivery */
+    bool is_spilled;     /* it came from a spill queue */
+    bool drains;         /* the intake has stopped for good, so nothing can wait */
+    bool can_copy;       /* nothing is known to be in the way of a copy */
+    bool is_cancelling;  /* a spilled job's copy could cross the intake's cancel, and be marked */
+    bool is_counted;     /* the return that is at stake costs it a delivery */
+    bool is_overcounted; /* its count of deliveries is partly Harbinger's doing */
 
-    /* The rest matters only for END_GIVEN_BACK, END_GIVEN_AWAY and END_STUCK, and for a worker's return of a job whose count is
-     * partly Harbinger's doing. */
+    /* The rest matters only where exit_needs_way_back says so. */
     bool has_rule;    /* its queue has a rule that a copy could break, or may be gone */
     bool is_unseen;   /* no consumer can have had the job */
     bool is_last;     /* no job is ready behind it */
@@ -71,6 +71,8 @@ struct exit_facts {
     enum way_back way;
 };
 
+/* Whether the choice can depend on the second group of facts. It reads only the first. */
+bool exit_needs_way_back(enum delivery_reason why, const struct exit_facts *f);
 enum delivery_exit exit_choose(enum delivery_reason why, const struct exit_facts *f);
 
 #endif

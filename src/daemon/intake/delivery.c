@@ -318,18 +318,15 @@ static void describe_way_back(const struct delivery *d, struct exit_facts *f)
 enum delivery_exit delivery_exit_for(const struct delivery *d, enum delivery_reason why)
 {
     const struct intake *i = intake_of(d);
-    struct exit_facts f = {
-        .has_tag = delivery_has_tag(d),
-        .is_spilled = i->options.origin != NULL,
-        .drains = i->draining,
-        .is_cancelling = i->origin_is_cancelling,
-        .can_copy = can_copy(i) && (i->options.origin != NULL || !d->uncopyable),
-        /* RabbitMQ 4.3 does not count a nack, but what threatens a stuck job is a crash, which
-                            * counts on every version. */
-        .is_counted = why == END_STUCK ? i->queue.may_count : intake_counts_requeues(i)};
-    bool is_overcounted =
-        (why == END_RETURNED || why == END_NACKED) && d->delivery_count > d->charged;
-    if (why == END_GIVEN_BACK || why == END_GIVEN_AWAY || why == END_STUCK || is_overcounted)
+    struct exit_facts f = {.has_tag = delivery_has_tag(d),
+                           .is_spilled = i->options.origin != NULL,
+                           .drains = i->draining,
+                           .is_cancelling = i->origin_is_cancelling,
+                           .can_copy = can_copy(i) && (i->options.origin != NULL || !d->uncopyable),
+                           .is_overcounted = d->delivery_count > d->charged};
+    /* RabbitMQ 4.3 does not count a nack, but what threatens a stuck job is a crash, which counts on every version. */
+    f.is_counted = why == END_STUCK ? i->queue.may_count : intake_counts_requeues(i);
+    if (exit_needs_way_back(why, &f))
         describe_way_back(d, &f);
     return exit_choose(why, &f);
 }

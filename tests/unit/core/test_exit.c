@@ -3,15 +3,15 @@
 
 #include "lib/testmain.h"
 
-enum { N_BOOLEANS = 14, N_COMBINATIONS = 3 << N_BOOLEANS };
+enum { N_BOOLEANS = 15, N_COMBINATIONS = 3 << N_BOOLEANS };
 
 static struct exit_facts facts_of(unsigned n)
 {
     struct exit_facts f = {.way = n >> N_BOOLEANS};
     bool *const booleans[N_BOOLEANS] = {
-        &f.has_tag,    &f.is_spilled,  &f.drains,      &f.can_copy,     &f.is_unseen,
-        &f.is_last,    &f.is_faithful, &f.shuns_marks, &f.expires,      &f.is_bounded,
-        &f.is_counted, &f.is_spent,    &f.has_rule,    &f.is_cancelling};
+        &f.has_tag,    &f.is_spilled,  &f.drains,      &f.can_copy,      &f.is_unseen,
+        &f.is_last,    &f.is_faithful, &f.shuns_marks, &f.expires,       &f.is_bounded,
+        &f.is_counted, &f.is_spent,    &f.has_rule,    &f.is_cancelling, &f.is_overcounted};
     for (unsigned k = 0; k < N_BOOLEANS; k++)
         *booleans[k] = (n >> k) & 1;
     return f;
@@ -70,7 +70,7 @@ static bool could_be_dropped(const struct exit_facts *f)
 static bool is_rescued_from_its_worker(enum delivery_reason why, const struct exit_facts *f)
 {
     return (why == END_RETURNED || why == END_NACKED) && !f->is_spilled && f->has_tag &&
-           f->can_copy && may_be_replaced(f);
+           f->can_copy && f->is_overcounted && may_be_replaced(f);
 }
 
 RULE(only_a_job_that_is_done_or_purged_is_acked)
@@ -156,6 +156,18 @@ RULE(a_job_stays_if_its_copy_is_needed_and_fails_or_if_another_replica_cannot_ha
                                    (f->is_counted && exit_choose(END_GIVEN_BACK, f) == EXIT_NACK));
 }
 
+RULE(the_facts_that_the_intake_does_not_gather_change_nothing)
+{
+    struct exit_facts gathered = {.has_tag = f->has_tag,
+                                  .is_spilled = f->is_spilled,
+                                  .drains = f->drains,
+                                  .can_copy = f->can_copy,
+                                  .is_cancelling = f->is_cancelling,
+                                  .is_counted = f->is_counted,
+                                  .is_overcounted = f->is_overcounted};
+    return exit_needs_way_back(why, &gathered) || exit == exit_choose(why, &gathered);
+}
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {
@@ -169,6 +181,7 @@ Suite *suite(void)
         a_copy_has_headers_only_if_it_has_something_to_carry,
         a_spilled_job_goes_home_unless_it_is_done_and_waits_while_it_cannot,
         a_job_stays_if_its_copy_is_needed_and_fails_or_if_another_replica_cannot_have_it_for_free,
+        the_facts_that_the_intake_does_not_gather_change_nothing,
         NULL};
     return suite_of("exit", tests);
 }
