@@ -447,8 +447,6 @@ static int listen_at(struct listeners *l, const struct uri *upstreams, size_t n,
         .ports = l->ports,
         .certificate = c->proxy.certificate,
         .key = c->proxy.key,
-        /* A reload can leave any list with only globs. The daemon then has no connection of its own until a worker comes. */
-        .checks_upstream = c->proxy.upstream[0] != '\0' || conf_has_queues(c),
         .proxy_protocol = c->proxy.proxy_protocol,
         .upstreams = upstreams,
         .n_upstreams = n,

@@ -128,10 +128,20 @@ void listeners_hold_proxy(struct listeners *l, bool held)
         proxy_server_hold(l->proxy, held);
 }
 
+/* The daemon's own connections show that RabbitMQ can be reached, unless the proxy has another upstream. With globs,
+ * which a reload can bring, the daemon may have no connection until a worker comes. */
+static bool needs_upstream_check(const struct conf *c)
+{
+    for (size_t i = 0; i < c->queues.n; i++)
+        if (c->queues.v[i].match != NULL)
+            return true;
+    return c->proxy.upstream[0] != '\0';
+}
+
 void listeners_review(struct listeners *l)
 {
     if (l->proxy != NULL)
-        proxy_server_review(l->proxy);
+        proxy_server_review(l->proxy, needs_upstream_check(l->conf));
 }
 
 void listeners_offer_again(struct listeners *l)

@@ -37,8 +37,7 @@ struct proxy_options {
     const char *certificate; /* PEM; NULL or "" = in the clear */
     const char *key;         /* PEM; NULL or "" = in the certificate's file */
 
-    bool checks_upstream; /* see proxy_server_unreachable */
-    bool proxy_protocol;  /* each connection must start with a PROXY protocol header */
+    bool proxy_protocol; /* each connection must start with a PROXY protocol header */
 
     const struct uri *upstreams; /* RabbitMQ: host, port and TLS of each, tried in this order; who
                                     does not answer is passed over for 30 s; copied */
@@ -121,9 +120,9 @@ const char *proxy_server_address(const struct proxy_server *s);
 /* Something is to be done at the end of this turn, such as handing new messages to those who wait. Cheap. */
 void proxy_server_wake(struct proxy_server *s);
 
-/* Call it once a second. It reviews each queue, enforces the consumer timeouts, gives up lost tasks, and checks that
+/* Call it once a second. It reviews each queue, enforces the consumer timeouts, gives up lost tasks, and, if asked, checks that
  * RabbitMQ can be reached. */
-void proxy_server_review(struct proxy_server *s);
+void proxy_server_review(struct proxy_server *s, bool checks_upstream);
 /* Offers each queue that has consumers and no service to the host again. */
 void proxy_server_offer_again(struct proxy_server *s);
 /* Why the latest check could not connect to RabbitMQ, or "". */

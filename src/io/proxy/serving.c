@@ -56,7 +56,7 @@ static mono_t shortest_timeout(const struct proxy_queue *q)
     return least;
 }
 
-void proxy_server_review(struct proxy_server *s)
+void proxy_server_review(struct proxy_server *s, bool checks_upstream)
 {
     struct list *queues = &s->context.queues;
     mono_t least = MONO_NEVER;
@@ -70,8 +70,10 @@ void proxy_server_review(struct proxy_server *s)
     for (struct list *node = s->conns.next; least < MONO_NEVER && node != &s->conns;
          node = node->next)
         session_enforce_timeout(&LIST_ENTRY(node, struct proxy_conn, node)->session, least);
-    if (s->context.options.checks_upstream)
+    if (checks_upstream)
         hosts_check(s);
+    else
+        s->unreachable[0] = '\0';
 }
 
 void proxy_server_offer_again(struct proxy_server *s)

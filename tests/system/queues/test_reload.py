@@ -24,6 +24,16 @@ def a_reload_that_brings_the_first_glob_keeps_readiness_true():
         wait_until(lambda: "cannot reach RabbitMQ" in daemon.http("/readyz")[1], what="the reason in /readyz")
 
 
+def a_reload_that_takes_the_last_glob_away_ends_the_check_of_rabbitmq():
+    with Site() as site:
+        with proxy.Proxy(harness.amqp_port()) as path:
+            daemon = site.start([{"match": "reports.*"}], uri=site.home.uri(port=path.port))
+        wait_until(lambda: "cannot reach RabbitMQ" in daemon.http("/readyz")[1], what="the check's reason in /readyz")
+        site.reload([{"name": site.home.declare("jobs")}])
+        wait_until(lambda: "cannot reach RabbitMQ" not in daemon.http("/readyz")[1], what="the queue's own reason")
+        equal(daemon.http("/readyz")[0], 503)
+
+
 def a_glob_takes_on_what_workers_consume():
     with Site() as site:
         other = site.vhost()
