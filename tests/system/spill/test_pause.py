@@ -204,8 +204,10 @@ def a_bypass_is_done_only_when_the_paused_jobs_are_back_in_their_queue(stage):
     cli(stage, "pause", "export")
     stage.publish(numbers(3), type="export")
     _wait_put_aside(stage, 3)
-    wait_until(lambda: "3 of them belong to paused kinds; 'harbinger resume'" in
-               cli(stage, "bypass", stage.intake, "--timeout", "1", code=1), what="the replica's answer, and then the count")
+    cli(stage, "bypass", stage.intake, "--timeout", "1", code=1)
+    wait_until(lambda: stage.daemon.status()["hold"]["state"] == "passing", what="passing")
+    refusal = cli(stage, "bypass", stage.intake, "--timeout", "1", code=1)
+    assert "3 of them belong to paused kinds; 'harbinger resume'" in refusal, refusal
     cli(stage, "resume", "export")
     assert "all waiting jobs are in RabbitMQ" in cli(stage, "bypass", stage.intake)
     wait_until(lambda: stage.ready() == 3, what="the jobs in their queue")
