@@ -1,8 +1,8 @@
 """Jobs that come with a delivery count are not held back, and the other jobs are still ordered."""
 import time
 
-from scene import (DEAD, INTAKE, WORK, Scene, count_of, cut, equal, harness, intake, only_failures_count, wait_calm, wait_for,
-                   wait_until)
+from scene import (DEAD, HOLD_ALL, INTAKE, WORK, Scene, count_of, cut, equal, harness, intake, only_failures_count, wait_calm,
+                   wait_for, wait_until)
 from proxy import Proxy
 
 KINDS = {"key.label": "[type]"}
@@ -67,21 +67,23 @@ def returned_jobs_run_first_and_the_ordering_resumes_after_them():
 
 
 def returned_jobs_overtake_the_jobs_that_a_replica_holds():
+    """The replica that dies has no worker. With one it would share its backlog, and jobs could move between the count and the kill."""
     with Scene() as scene:
-        daemons = [_replica(scene, name) for name in "ab"]
-        worker = scene.worker(daemons[1])
+        survivor = _replica(scene, "b")
+        worker = scene.worker(survivor)
         scene.publish(50)  # its prefetch grows only with a backlog, and no longer once returned jobs come
-        wait_for(daemons[1], "a wide prefetch", lambda s: s["prefetch"] >= 40)
+        wait_for(survivor, "a wide prefetch", lambda s: s["prefetch"] >= 40)
         worker.work(50)
-        wait_for(daemons[1], "the acks", lambda s: s["held"] == 0)
-        scene.worker(daemons[0])
-        wait_until(lambda: all(daemon.status()["hold"]["state"] == "holding" for daemon in daemons), what="two replicas")
+        wait_for(survivor, "the acks", lambda s: s["held"] == 0)
+        victim = scene.daemon(settings={**HOLD_ALL, "instance": "a"})
+        victim.wait_log("event=consumer.up queue=jobs")
         scene.publish(40)
-        wait_until(lambda: sum(intake(daemon)["held"] for daemon in daemons) == 40, what="all jobs held")
-        n_returned = intake(daemons[0])["held"]
+        wait_until(lambda: intake(victim)["held"] + intake(survivor)["held"] == 40, what="all jobs held")
+        n_returned = intake(victim)["held"]
+        assert 0 < n_returned < 39, n_returned
         worker.fill()
-        daemons[0].kill()
-        wait_for(daemons[1], "all jobs held", lambda s: s["held"] == 40)
+        victim.kill()
+        wait_for(survivor, "all jobs held", lambda s: s["held"] == 40)
         worker.work(1)
         marks = []
         for _ in range(39):
