@@ -80,6 +80,23 @@ static void write_again(uint16_t channel, struct text props, struct text body)
     buf_fini(&out);
 }
 
+/* A method that was read is written as one whole frame of the same method, or not at all. */
+static void write_method_again(uint16_t channel, const amqp_method_t *m)
+{
+    struct buf out = {0};
+    int r = channel == 0 ? codec_put_long_method(&out, m->id, m->decoded, CODEC_FRAME_MAX)
+                         : codec_put_method(&out, channel, m->id, m->decoded);
+    struct codec_frame f;
+    size_t used;
+    if (r == 0) {
+        must(codec_split((struct text){out.p, out.n}, CODEC_FRAME_MAX, &f, &used) == 0);
+        must(used == out.n && f.type == AMQP_FRAME_METHOD && f.channel == channel);
+        must(wire_get32(f.payload.p) == m->id);
+    }
+    must(r == 0 || out.n == 0);
+    buf_fini(&out);
+}
+
 static void try_frames(struct text stream)
 {
     amqp_pool_t pool;
@@ -93,8 +110,10 @@ static void try_frames(struct text stream)
         if (codec_split(stream, CODEC_FRAME_MAX, &f, &used) != 0)
             break;
         must(used <= stream.n);
-        if (f.type == AMQP_FRAME_METHOD && codec_method(&f, &pool, &m) == 0)
+        if (f.type == AMQP_FRAME_METHOD && codec_method(&f, &pool, &m) == 0) {
             must(m.decoded != NULL);
+            write_method_again(f.channel, &m);
+        }
         stream = (struct text){stream.p + used, stream.n - used};
         if (f.type == AMQP_FRAME_HEADER && codec_content_header(&f, &props, &body_bytes) == 0) {
             try_props(props);
