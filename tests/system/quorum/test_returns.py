@@ -206,16 +206,19 @@ def a_replica_that_is_full_after_a_lost_connection_returns_nothing_in_a_loop():
 
 
 def a_running_job_outlasts_as_many_lost_connections_as_the_limit_allows_and_runs_once():
+    """The job's redelivery may come last, so its worker stays. An intake that sleeps forgets the acks that it could not apply."""
     with Scene() as scene, Proxy(harness.amqp_port()) as proxy:
         scene.publish(20)
         daemon = scene.daemon(settings={"proxy.upstream": f"127.0.0.1:{harness.amqp_port()}"}, uri=proxy.uri())
-        busy = scene.worker(daemon)
+        busy = scene.worker(daemon, queue=WORK)  # it has no trial at RabbitMQ, which could bring it the job
         long_job = busy.take()
         _holds_all(scene, daemon)
         for _ in range(3):
             cut(daemon, proxy)
             _holds_some(daemon)
         busy.finish(long_job)
+        busy.work(19)
+        wait_for(daemon, "the redelivery of each job", lambda s: s["recognised"] >= 20 and s["held"] == scene.ready() == 0)
         busy.close()
         scene.finish_all(daemon)
 
