@@ -126,7 +126,9 @@ class System:
         self.replicas[0].signal(signal.SIGHUP)
 
     def close_connections(self):
-        HOME.evaluate('[catch rabbit_networking:close_connection(C, "soak") || C <- rabbit_networking:local_connections()].')
+        """Closes all at once, and does not wait: each close waits for other nodes, and one of them is away."""
+        HOME.evaluate('[spawn(fun() -> catch rabbit_networking:close_connection(C, "soak") end) '
+                      '|| C <- rabbit_networking:local_connections()], ok.')
 
     def sample(self):
         for replica in self.replicas:
