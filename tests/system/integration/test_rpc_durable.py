@@ -5,6 +5,7 @@ import re
 import signal
 import sys
 import tempfile
+import threading
 from typing import Any, Iterator, Optional
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
@@ -36,7 +37,18 @@ def _request(client: Any, payload: bytes, **fields: Any) -> Any:
 
 
 def _stream(client: Any, requests: list[Any]) -> list[Any]:
-    return [result for batch in client.stub.SubmitStream(iter(requests), timeout=rpc.LIMIT_S) for result in batch.results]
+    """The stream may take as long as it needs, but is cancelled if it stalls."""
+    call = client.stub.SubmitStream(iter(requests))
+    results: list[Any] = []
+    while True:
+        stall = threading.Timer(rpc.LIMIT_S, call.cancel)
+        stall.start()
+        try:
+            results += next(call).results
+        except StopIteration:
+            return results
+        finally:
+            stall.cancel()
 
 
 def _take_all(queue: str = INTAKE) -> list[Any]:
@@ -59,11 +71,12 @@ def _without_confirms() -> Iterator[None]:
 
 
 def _begin(client: Any, payload: bytes) -> Any:
-    """A Submit that has reached the suspended intake."""
+    """A Submit that has reached the suspended intake. Its mailbox is read, because a channel that waits for it answers nothing."""
     def n_messages() -> str:
-        return str(harness.evaluate("""
-            lists:sum([proplists:get_value(messages_unconfirmed, I)
-                       || I <- rabbit_channel:info_all([messages_unconfirmed])])."""))
+        return str(harness.evaluate(f"""
+            {{ok, Q}} = rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"{INTAKE}">>)),
+            {{messages, Mail}} = process_info(amqqueue:get_pid(Q), messages),
+            length([Cast || {{'$gen_cast', Cast}} <- Mail, element(1, Cast) =:= deliver])."""))
     before = n_messages()
     call = client.stub.Submit.future(_request(client, payload), timeout=rpc.LIMIT_S)
     wait_until(lambda: n_messages() != before, what="an unconfirmed message")
