@@ -105,6 +105,8 @@ def the_harbinger_backend_serves_the_short_ones_within_the_budget():
             waited = 1000 * (time.monotonic() - began)
             backlog = 1.25 * (MS["slow"] + MS["quick"] * (400 - overtakers))
             assert 25 <= overtakers <= max(200 + waited / 5, 0.45 * backlog) / 4 + 10, (overtakers, waited)
+            _publish(channel, ["quick"])  # only a waiting job has a budget, and after a long wait all 400 may have overtaken
+            wait_until(lambda: daemon.status()["broker"]["waiting"] == 401 - overtakers, what="one more in the broker")
             budget = daemon.status()["policy"]["budget"]
             equal(budget["workers"], 1, "workers that it counts with")
             assert budget["oldest_waited_ms"] > 0, budget
@@ -117,7 +119,7 @@ def the_harbinger_backend_serves_the_short_ones_within_the_budget():
             equal((rows[0][-2], rows[3][-2]), ("class", "4"), "class in the list of keys")
             assert re.search("^key, by work .* class$", _cli(daemon, "status"), re.M), "class in the picture"
             assert "levels" not in said and "dial" in said and "cap" in said and "budget" in said, said
-            for _ in range(400 - overtakers):
+            for _ in range(401 - overtakers):
                 worker.ack(worker.pull(), 4)
         equal(daemon.stop(), 0, "exit code")
 
