@@ -85,7 +85,7 @@ def a_pause_moves_spilled_jobs_out_of_the_way_and_a_crash_loses_none(stage):
     stage.publish(["other"], type="unheard-of")
     equal(worker.work(1), ["other"])
     equal(_fairness(stage)["paused_kinds"], 1)
-    wait_until(lambda: stage.unsettled() == 0, what="the acks at RabbitMQ")
+    wait_until(lambda: not any(map(stage.unsettled, [stage.intake, *deep.lanes(stage)])), what="the acks at RabbitMQ")
     stage.daemon.process.kill()
     stage.daemon.process.wait()
     stage.daemon.start()
