@@ -1,7 +1,9 @@
 """What the benchmarks share: CPU time of processes, medians with their spread."""
+import ctypes
 import pathlib
 import statistics
 import sys
+import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "tests/lib"))
 import harness  # noqa: E402
@@ -12,11 +14,11 @@ def say(text):
 
 
 def cpu_us(pid):
-    """CPU time that a process has used, all its threads."""
-    total = 0
-    for task in pathlib.Path(f"/proc/{pid}/task").iterdir():
-        total += int((task / "schedstat").read_text(encoding="ascii").split()[0])
-    return total / 1000
+    """CPU time that a process has used, in all its threads, including those that have ended."""
+    clock = ctypes.c_int()
+    if error := ctypes.CDLL(None).clock_getcpuclockid(pid, ctypes.byref(clock)):
+        raise OSError(error, f"process {pid} has no CPU clock")
+    return time.clock_gettime_ns(clock.value) / 1000
 
 
 def broker_pid():
