@@ -67,7 +67,7 @@ def returned_jobs_run_first_and_the_ordering_resumes_after_them():
 
 
 def returned_jobs_overtake_the_jobs_that_a_replica_holds():
-    """The replica that dies has no worker. With one it would share its backlog, and jobs could move between the count and the kill."""
+    """The replica that dies has no worker. With one, it could give jobs away between the count and the kill."""
     with Scene() as scene:
         survivor = _replica(scene, "b")
         worker = scene.worker(survivor)
