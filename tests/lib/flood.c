@@ -25,7 +25,6 @@
 #include <amqp_tcp_socket.h>
 #endif
 
-#include <dirent.h>
 #include <err.h>
 #include <inttypes.h>
 #include <poll.h>
@@ -97,27 +96,14 @@ static double own_cpu_us(void)
            (double)(u.ru_utime.tv_usec + u.ru_stime.tv_usec);
 }
 
-/* CPU time of another process, all its threads that live. */
+/* CPU time of another process, including its threads that have ended. */
 static double cpu_us_of(uint64_t pid)
 {
-    char path[64];
-    snprintf(path, sizeof path, "/proc/%" PRIu64 "/task", pid);
-    DIR *tasks = opendir(path);
-    double sum = 0;
-    if (tasks == NULL)
-        err(1, "%s", path);
-    for (struct dirent *task; (task = readdir(tasks)) != NULL;) {
-        char file[PATH_MAX];
-        uint64_t ns = 0;
-        snprintf(file, sizeof file, "%s/%s/schedstat", path, task->d_name);
-        FILE *in = task->d_name[0] != '.' ? fopen(file, "r") : NULL;
-        if (in != NULL && fscanf(in, "%" SCNu64, &ns) == 1)
-            sum += (double)ns / 1e3;
-        if (in != NULL)
-            fclose(in);
-    }
-    closedir(tasks);
-    return sum;
+    clockid_t cpu_clock;
+    struct timespec used;
+    MUST(clock_getcpuclockid((pid_t)pid, &cpu_clock) == 0);
+    MUST(clock_gettime(cpu_clock, &used) == 0);
+    return (double)used.tv_sec * 1e6 + (double)used.tv_nsec / 1e3;
 }
 
 static amqp_connection_state_t open_link(const char *uri)
