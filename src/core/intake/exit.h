@@ -71,7 +71,7 @@ struct exit_facts {
     enum way_back way;
 };
 
-/* Whether the choice can depend on the second group of facts. It reads only the first. */
+/* Whether the choice can depend on the facts from `has_rule` on, which the caller need not have filled in yet. */
 bool exit_needs_way_back(enum delivery_reason why, const struct exit_facts *f);
 enum delivery_exit exit_choose(enum delivery_reason why, const struct exit_facts *f);
 

@@ -71,7 +71,7 @@ def _without_confirms() -> Iterator[None]:
 
 
 def _begin(client: Any, payload: bytes) -> Any:
-    """A Submit that has reached the suspended intake. The mailbox shows it; a channel that waits for the intake is mute."""
+    """Starts a Submit, and waits until it is in the suspended intake's mailbox. The channel is blocked and cannot be asked."""
     def n_messages() -> str:
         return str(harness.evaluate(f"""
             {{ok, Q}} = rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"{INTAKE}">>)),

@@ -205,7 +205,7 @@ def a_replica_that_is_full_after_a_lost_connection_returns_nothing_in_a_loop():
         scene.finish_all(first, at_most_twice=1)
 
 
-def a_running_job_outlasts_as_many_lost_connections_as_the_limit_allows_and_runs_once():
+def a_job_that_runs_through_three_lost_connections_runs_once():
     """The job's redelivery may come last, so its worker stays. An intake that sleeps forgets the acks that it could not apply."""
     with Scene() as scene, Proxy(harness.amqp_port()) as proxy:
         scene.publish(20)
