@@ -58,7 +58,7 @@ static bool is_lost(const struct builder *b, const struct recorded_job *j)
            (!b->record->has_backlog || facts_of(b, j)->last_place >= place_of(j));
 }
 
-/* A passed job says nothing about Harbinger's order, but it has kept a worker busy. */
+/* A passed job has kept a worker busy, but says nothing about Harbinger's order: it may have overtaken all held jobs. */
 static bool is_in_measured_order(const struct timeline *t, const struct recorded_job *j)
 {
     return !j->is_passed || t->measured == GAIN_FIFO;
@@ -85,7 +85,7 @@ static void add(struct timeline *t, const struct builder *b, const struct record
     t->ends_at = mono_max(t->ends_at, j->ended_at);
     if (j->is_scheduled)
         to->arrived_at = to->started_at[t->measured];
-    else if (place_of(j) > facts_of(b, j)->last_place)
+    else if (is_in_measured_order(t, j) && place_of(j) > facts_of(b, j)->last_place)
         facts_of(b, j)->last_place = place_of(j);
     t->n_finished += to->is_compared;
     t->n_timed += to->is_compared && j->duration_ms >= 0;

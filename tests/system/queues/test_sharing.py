@@ -91,7 +91,8 @@ def a_queue_of_short_jobs_gets_several_for_each_long_job_of_another():
         def kinds_in_gain():
             gain = json.loads(site.daemon.http("/gain?queue=a&max_age_ms=0")[1])["queues"][0]
             return gain["compared_queues"], sorted(kind["name"] for kind in gain["kinds"])
-        wait_until(lambda: has_runs_of_short_jobs() and kinds_in_gain() == (2, ["-/a", "-/b"]), what=kinds_in_gain)
+        wait_until(lambda: has_runs_of_short_jobs() and kinds_in_gain() == (2, ["-/a", "-/b"]),
+                   what=lambda: f"both kinds in {site.daemon.http('/gain?queue=a')[1]}")
 
 
 harness.main(globals())

@@ -335,6 +335,33 @@ START_TEST(passed_jobs_do_not_count_as_harbingers_order)
 }
 END_TEST
 
+/* A worker's permission check takes RabbitMQ's next ready job, which is newer than all that Harbinger holds. */
+START_TEST(held_jobs_still_wait_after_a_passed_one_has_overtaken_them)
+{
+    enum { N_DONE = 30, N_HELD = 200 };
+    struct recorded_job jobs[N_DONE + N_HELD + 1];
+    struct gain_options o = options_for(GAIN_HARBINGER);
+    for (unsigned i = 0; i < ARRAY_SIZE(jobs); i++) {
+        bool is_passed = i == N_DONE + N_HELD, has_ended = i < N_DONE || is_passed;
+        mono_t end = BEGIN + (is_passed ? 1 : i + 2) * 10 * MONO_MS;
+        jobs[i] = (struct recorded_job){.arrived_at = BEGIN,
+                                        .ended_at = has_ended ? end : RECORDED_NEVER,
+                                        .duration_ms = has_ended ? 10 : -1,
+                                        .kind = KINDS_NONE,
+                                        .state = has_ended ? RECORDED_FINISHED : RECORDED_OPEN,
+                                        .is_passed = is_passed};
+    }
+    struct waits_record record = {
+        .jobs = jobs, .n_jobs = ARRAY_SIZE(jobs), .has_backlog = true, .taken_at = BEGIN + MONO_S};
+    struct gain g;
+    ck_assert_int_eq(gain_compute(&record, &o, &g), 0);
+    ck_assert(gain_has_figures(&g));
+    ck_assert_uint_eq(g.n_open, N_HELD);
+    ck_assert_uint_eq(g.n_jobs, N_DONE + N_HELD);
+    gain_fini(&g);
+}
+END_TEST
+
 START_TEST(the_time_between_two_jobs_is_found)
 {
     plan_mix(4, 0.85, 10, 300);
@@ -697,6 +724,7 @@ Suite *suite(void)
                                   each_order_tells_the_other,
                                   passed_jobs_and_counts_foretell_too,
                                   passed_jobs_do_not_count_as_harbingers_order,
+                                  held_jobs_still_wait_after_a_passed_one_has_overtaken_them,
                                   the_time_between_two_jobs_is_found,
                                   uneven_times_between_jobs_are_found,
                                   failed_attempts_move_with_their_jobs,
