@@ -65,7 +65,7 @@ static bool is_at_length_limit(const struct spill *s)
     const struct queue_facts *f = s->o.facts;
     if (!f->max_length.is_set && !f->max_length_bytes.is_set)
         return false;
-    double kept = (double)(s->o.backlog->spilled + spill_unacked(s) +
+    double kept = (double)(s->o.backlog->spilled + s->n_unconfirmed + spill_unacked(s) +
                            conf_intake_window(s->o.conf) + transit(s));
     return (f->max_length.is_set && kept >= (double)f->max_length.value) ||
            (f->max_length_bytes.is_set &&

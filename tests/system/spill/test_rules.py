@@ -131,6 +131,29 @@ def spilled_jobs_count_against_the_length_limit(stage):
 
 
 @proxied(CLASSIC)
+def unconfirmed_copies_count_against_the_length_limit_too(stage):
+    """The spill queue stops confirming just before the limit is reached."""
+    stage.declare({"x-max-length": DEPTH, "x-overflow": "reject-publish"})
+    deep.start(stage)
+    stage.busy_worker()
+    accepted = stage.publish(range(WINDOW + DEPTH // 3), type="long")
+
+    def is_near_limit():
+        nonlocal accepted
+        accepted += stage.publish(range(2), type="long")
+        return spill(stage)["published"] >= DEPTH // 2 + 5
+    harness.wait_until(is_near_limit, what="a spill queue that is nearly at the limit")
+    lane = f"harbinger.spill.{stage.intake}.33s"
+    harness.suspend_queue(lane, "suspend")
+    try:
+        accepted += stage.publish(range(DEPTH // 2), type="long")
+    finally:
+        harness.suspend_queue(lane, "resume")
+    accepted += stage.publish(range(DEPTH), type="long")
+    assert accepted <= 2 * DEPTH + 10, f"RabbitMQ accepted {accepted} jobs"
+
+
+@proxied(CLASSIC)
 def an_urgent_job_is_never_spilled(stage):
     stage.declare({"x-max-priority": 5})
     deep.start(stage)
