@@ -343,7 +343,7 @@ START_TEST(held_jobs_still_wait_after_a_passed_one_has_overtaken_them)
     struct gain_options o = options_for(GAIN_HARBINGER);
     for (unsigned i = 0; i < ARRAY_SIZE(jobs); i++) {
         bool is_passed = i == N_DONE + N_HELD, has_ended = i < N_DONE || is_passed;
-        mono_t end = BEGIN + (is_passed ? 1 : i + 2) * 10 * MONO_MS;
+        mono_t end = BEGIN + 10 * MONO_MS * (is_passed ? 1 : i + 2);
         jobs[i] = (struct recorded_job){.arrived_at = BEGIN,
                                         .ended_at = has_ended ? end : RECORDED_NEVER,
                                         .duration_ms = has_ended ? 10 : -1,
