@@ -22,6 +22,11 @@ static void hold_returned_jobs(struct intake_order *o)
     o->lean = UINT16_MAX;
 }
 
+static void widen_beside_returned_jobs(struct intake_order *o)
+{
+    o->stays_lean = false;
+}
+
 static void give_back_before_the_cancel(const struct hold_facts *f, struct hold_decision *d)
 {
     if (d->state == HOLD_LEAVING && d->limit == 0)
@@ -129,13 +134,14 @@ const struct plant plants[] = {
     {"copies-join-the-tail", INVARIANT_PROMPT, 8, .in_order = copy_all},
     {"worn-copies-join-the-tail", INVARIANT_PROMPT, 370, .in_queue = take_all_for_worn},
     {"ack-without-confirm", INVARIANT_KEPT, 89, .in_order = copy_all, .ignores_refusals = true},
-    {"hold-returned-jobs", INVARIANT_RUN, 609, .in_order = hold_returned_jobs},
+    {"hold-returned-jobs", INVARIANT_RUN, 891, .in_order = hold_returned_jobs},
+    {"widen-beside-returned-jobs", INVARIANT_RUN, 1223, .in_order = widen_beside_returned_jobs},
     {"give-back-before-the-cancel", INVARIANT_CALM, 1, .in_decision = give_back_before_the_cancel},
     {"keep-jobs-asleep", INVARIANT_EMPTY, 29, .in_decision = keep_jobs_asleep},
     {"forget-to-restore", INVARIANT_PROMPT, 1141, .in_decision = forget_to_restore},
     {"overlook-waiting-jobs", INVARIANT_EMPTY, 8, .in_facts = overlook_waiting_jobs},
     {"overlook-counts", INVARIANT_ONCE, 1033, .in_count = overlook_counts},
-    {"keep-stale-jobs", INVARIANT_ONCE, 2946, .in_decision = keep_stale_jobs},
+    {"keep-stale-jobs", INVARIANT_ONCE, 4677, .in_decision = keep_stale_jobs},
     {"close-on-silence", INVARIANT_ONCE, 143, .in_decision = close_on_silence},
     {"start-without-proof", INVARIANT_ONCE, 195, .in_decision = start_without_proof},
     {"never-share", INVARIANT_ONCE, 290, .in_decision = never_share},

@@ -216,6 +216,13 @@ static struct fault *add_brief_fault(struct world *w, enum fault_kind kind, mono
     return f;
 }
 
+static void close_connections(struct world *w, struct replica *r, mono_t at)
+{
+    struct fault *f = add_brief_fault(w, FAULT_MAINTENANCE, at);
+    f->replica = r;
+    f->breaks_at = at;
+}
+
 /* Three nodes are drained in turn. The first leads the queue. Its replica moves to the node of the second replica, and from then
  * on a node closes the connections of both, one after the other. */
 static void drain_nodes(struct world *w)
@@ -224,12 +231,36 @@ static void drain_nodes(struct world *w)
     add_brief_fault(w, FAULT_UNRESPONSIVE, at + world_ms(w, 10, 50))->is_handover = true;
     for (unsigned node = 0; node < 3; node++, at += world_ms(w, 2000, 5000)) {
         for (unsigned k = node > 0 && w->n_replicas > 1 ? 2 : 1; k-- > 0;) {
-            struct fault *f = add_brief_fault(w, FAULT_MAINTENANCE, at);
-            f->replica = &w->replicas[k];
-            f->breaks_at = at;
+            close_connections(w, &w->replicas[k], at);
             at += world_ms(w, 0, 200);
         }
     }
+}
+
+/* Three nodes are restarted in turn. The first two have a replica each, so the held jobs go there and back. Both replicas have
+ * moved to the third node by then, or that node leads the queue. Each replica has slow workers and room for all jobs. With an idle_after
+ * of 0, no job is given away in between. */
+static void restart_nodes(struct world *w)
+{
+    mono_t at = START + world_ms(w, 3000, 10000);
+    w->options.window = w->options.deep_window = w->options.per_worker = 256;
+    w->options.channel_window = w->options.window / 4;
+    w->options.idle_after = world_chance(w, 50) ? w->options.idle_after : 0;
+    TRACE(w, "OPTIONS window=256 deep=256 per_worker=256 idle_after=%ds",
+          (int)(w->options.idle_after / MONO_S));
+    FOR_EACH_REPLICA (r, w)
+        add_worker(w, r, WORKER_CONSUMER);
+    FOR_EACH_WORKER (k, w)
+        k->prefetch = 1;
+    TRACE(w, "WORKERS have the prefetch 1");
+    for (unsigned k = 0; k < 2; k++, at += world_ms(w, 11000, 13000))
+        close_connections(w, &w->replicas[k], at);
+    if (world_chance(w, 50)) {
+        add_brief_fault(w, FAULT_UNRESPONSIVE, at)->is_handover = true;
+        return;
+    }
+    for (unsigned k = 0; k < 2; k++)
+        close_connections(w, &w->replicas[k], at);
 }
 
 /* The bounds grow with the number of faults, so many seeds have only one. */
@@ -240,6 +271,8 @@ static void make_faults(struct world *w)
     bool is_drained = dice >= 45 && dice < 50 && w->rabbit.is_quorum;
     if (is_drained)
         drain_nodes(w);
+    else if (dice >= 40 && dice < 45 && w->rabbit.is_quorum && w->n_replicas > 1)
+        restart_nodes(w);
     else
         add_fault(w, draw_kind(w), n_own_workers);
     if (dice < 10)
@@ -322,6 +355,17 @@ static void make_arrivals(struct world *w, bool is_rush)
     qsort(w->tasks, w->n_tasks, sizeof w->tasks[0], by_time);
 }
 
+/* A burst comes before the first restart, and another after each of the first two. The new jobs widen the prefetch of the replica
+ * that has just come back, and keep its workers busy. */
+static void make_bursts_between_restarts(struct world *w)
+{
+    for (unsigned burst = 0; burst < 3; burst++) {
+        mono_t at = burst == 0 ? START + 2 * MONO_S : w->faults[burst - 1].until + 300 * MONO_MS;
+        for (uint32_t n = 35 + world_below(w, 10); n > 0; n--, at += 10 * MONO_MS)
+            w->tasks[w->n_tasks++].due_at = at;
+    }
+}
+
 static mono_t draw_duration(struct world *w)
 {
     if (w->is_one_kind)
@@ -341,12 +385,16 @@ static void make_jobs(struct world *w)
                    (first == FAULT_CUT || first == FAULT_PARTITION || first == FAULT_UNRESPONSIVE);
     w->is_symfony = world_chance(w, 6);
     w->is_one_kind = world_chance(w, 80);
-    bool is_drained = w->faults[0].is_handover;
-    w->usual_job = is_drained            ? world_ms(w, 100, 1500)
+    bool is_drained = w->faults[0].is_handover, is_restarted = first == FAULT_MAINTENANCE;
+    w->usual_job = is_restarted          ? world_ms(w, 4000, 5000)
+                   : is_drained          ? world_ms(w, 100, 1500)
                    : is_rush             ? world_ms(w, 2, 10)
                    : world_chance(w, 20) ? world_ms(w, 2, 50)
                                          : world_ms(w, 50, 700);
-    make_arrivals(w, is_rush);
+    if (is_restarted)
+        make_bursts_between_restarts(w);
+    else
+        make_arrivals(w, is_rush);
     mono_t longest_poll = 0;
     FOR_EACH_WORKER (k, w)
         longest_poll = mono_max(longest_poll, k->kind == WORKER_POLLER ? k->polls_every : 0);

@@ -155,6 +155,7 @@ static struct hold_intake intake_facts(struct replica *r)
     out.returning = view.requeuing + (uint32_t)s->copying;
     out.stuck = (uint32_t)view.stuck_copies;
     out.awaited = (uint32_t)s->awaiting_redelivery;
+    out.returned = view.requeuing + (uint32_t)s->returned;
     out.has_pinned = r->on[FAULT_PIN] > 0 || view.keeps_spent;
     return out;
 }
@@ -205,6 +206,7 @@ static void order_intake(struct world *w, struct replica *r, const struct hold_f
         .is_exact = d->is_exact,
         .worker_slots = f->workers.slots,
         .lean = d->lean,
+        .stays_lean = d->stays_lean,
         .is_out_of_reach = d->is_out_of_reach,
         .may_copy = d->may_copy,
         .has_all = d->has_all,

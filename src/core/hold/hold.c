@@ -62,6 +62,7 @@ static struct peers add_up(const struct hold_replicas *r)
         bool shares = one->is_told ? r->loads[i].slots > 0 : r->loads[i].capped;
         p.one_has_spare = p.one_has_spare || (shares && r->loads[i].waiting > 0);
         p.one_is_idle = p.one_is_idle || r->loads[i].held < r->loads[i].slots;
+        p.one_has_returns = p.one_has_returns || one->has_returns;
         p.one_stays = p.one_stays || (one->is_told && !one->is_going);
     }
     return p;
@@ -391,6 +392,7 @@ static struct replica_stance stance_of(const struct step *s, const struct hold_d
         .state = (uint8_t)d->state,
         .insists = (is_own || is_in_doubt) && !s->f->is_stopping && depends_on_rabbitmq,
         .is_going = is_going(s),
+        .has_returns = s->f->intake.returned > maximum(d->lean, 1),
         .consumers = own_consumers(s),
     };
 }

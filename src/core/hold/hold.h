@@ -115,6 +115,7 @@ struct hold_intake {
     uint32_t returning; /* deliveries on their way back */
     uint32_t stuck;     /* deliveries that can neither run nor go back */
     uint32_t awaited;   /* redeliveries of jobs that it has or has finished */
+    uint32_t returned;  /* deliveries that have come with a delivery count, or are being requeued */
     bool has_pinned;    /* a waiting job is only in memory, or RabbitMQ could drop it */
 };
 
@@ -173,6 +174,7 @@ struct hold_decision {
     uint32_t window; /* the largest that the limit can be */
     bool is_exact;   /* the limit includes the jobs at workers, and nothing raises it */
     uint32_t lean;   /* the jobs that it takes while the queue delivers returned ones */
+    bool stays_lean; /* it takes no more than those in any case, unless it does already */
     bool is_shared;  /* another consumer may get a job whose delivery is lost */
 
     /* So many waiting jobs go back now: the oldest, or an even spread in the state HOLDING. */

@@ -126,6 +126,10 @@ void sizing_backlog(const struct step *s, struct hold_decision *d)
     d->limit = smaller((uint64_t)finished_in_time(s) + i->limited, d->limit);
     d->lets_go = excess > 0 && s->peers.one_is_idle && !s->f->queue.is_classic;
 
+    /* Each wide prefetch can cost a job a delivery. If a replica widened again after its fault, the returned jobs could go from
+     * one to the other until they are dropped. Jobs that it awaits in vain are at a replica that has not said so yet. */
+    d->stays_lean = s->peers.one_has_returns || (s->peers.holding > 0 && i->awaited > d->lean);
+
     /* To lower the prefetch is to cancel a subscription. If the node of a cancelled subscription fails, a quorum
      * queue keeps its unacked jobs from everyone until it elects a leader. So there a lower limit only stops the
      * prefetch from growing. See `a_dead_node_strands_the_jobs_of_a_cancelled_consumer` in the suite `peer`

@@ -8,7 +8,7 @@ enum record { RECORD_QUEUE = 1, RECORD_SAMPLE, RECORD_SUMMARY, RECORD_DEMAND, RE
 enum { RECORD_HEAD_BYTES = 5 };
 enum { LEAVING = 1 };
 enum { ASKS = 1, GONE = 2, HAS_REPORTS = 4, CAPPED = 8 };
-enum { INSISTS = 1, GOING = 2 };
+enum { INSISTS = 1, GOING = 2, HAS_RETURNS = 4 };
 enum { STANCE_BYTES = 6 };
 enum { TIMED_OUT = 1, REPORTED = 2, PREDICTED = 4 };
 
@@ -68,7 +68,9 @@ int bulletin_put_head(struct buf *out, const struct bulletin_head *h)
 static void put_stance(struct writer *w, const struct replica_stance *s)
 {
     put_uint(w, s->state, 1);
-    put_uint(w, flag(s->insists, INSISTS) | flag(s->is_going, GOING), 1);
+    put_uint(
+        w, flag(s->insists, INSISTS) | flag(s->is_going, GOING) | flag(s->has_returns, HAS_RETURNS),
+        1);
     put_uint(w, s->consumers, 4);
 }
 
@@ -205,6 +207,7 @@ static struct replica_stance get_stance(struct reader *r)
     uint64_t flags = get_uint(r, 1);
     s.insists = flags & INSISTS;
     s.is_going = flags & GOING;
+    s.has_returns = flags & HAS_RETURNS;
     s.consumers = (uint32_t)get_uint(r, 4);
     return s;
 }

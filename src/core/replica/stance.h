@@ -10,6 +10,7 @@ struct replica_stance {
     uint8_t state;      /* enum hold_state */
     bool insists;       /* its workers need their jobs from RabbitMQ for a reason of its own */
     bool is_going;      /* it stops, or gives the queue up */
+    bool has_returns;   /* it holds more jobs with a delivery count than its workers can run */
     uint32_t consumers; /* the most that RabbitMQ counts for its intake and its passed workers */
 };
 
@@ -17,7 +18,8 @@ static inline bool replica_stances_equal(const struct replica_stance *a,
                                          const struct replica_stance *b)
 {
     return a->is_told == b->is_told && a->state == b->state && a->insists == b->insists &&
-           a->is_going == b->is_going && a->consumers == b->consumers;
+           a->is_going == b->is_going && a->has_returns == b->has_returns &&
+           a->consumers == b->consumers;
 }
 
 #endif

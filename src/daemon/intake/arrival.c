@@ -140,6 +140,7 @@ static void take(struct intake *i, struct delivery *d)
         return;
     }
     i->stats.unacked++;
+    i->stats.returned += d->delivery_count > 0;
     i->stats.unacked_bytes += bytes;
     consumer_own(c->consumer, d->id, d, clock_now());
     if (i->draining || intake_share(i, &i->channels[0]) == 0)

@@ -192,6 +192,7 @@ void delivery_forget(void *delivery)
         redelivery_remove(&i->redeliveries, d->awaited);
     i->stats.awaiting_redelivery = i->redeliveries.n;
     i->stats.unacked--;
+    i->stats.returned -= d->delivery_count > 0;
     *(d->aside ? &i->stats.aside_bytes : &i->stats.unacked_bytes) -= message_bytes(&d->message);
     message_free(&d->message);
 }

@@ -134,10 +134,10 @@ static bool is_saturated(const struct intake *i)
     return n_unsettled(i) >= i->stats.prefetch;
 }
 
-/* Whether the prefetch must stay lean because returned jobs may come next. An exact limit is lean already. */
+/* Whether the prefetch must stay lean because returned jobs may come next, or with another replica's next fault. An exact limit is lean already. */
 static bool takes_returns(const struct intake *i)
 {
-    return i->expects_returns && i->queue.may_count && !i->order.is_exact;
+    return (i->expects_returns || i->order.stays_lean) && i->queue.may_count && !i->order.is_exact;
 }
 
 static bool is_refilling(const struct intake *i)
@@ -378,6 +378,8 @@ void intake_steer(struct intake *i, const struct intake_order *order)
     /* The bound of a length limit rises by single slots, and workers would idle without them. */
     bool any_step = order->worker_slots > i->order.worker_slots && order->limit == i->order.limit;
     bool needs_slots = order->lean > i->lean;
+    /* The other replica may have given its returned jobs back, instead of finishing them. */
+    i->expects_returns = i->expects_returns || (i->order.stays_lean && !order->stays_lean);
     uint32_t before = intake_ceiling(i);
     i->order = *order;
     i->lean = needs_slots ? order->lean : i->lean;

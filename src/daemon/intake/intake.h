@@ -24,6 +24,7 @@
  * not held back. The prefetch starts at 1, and while the queue delivers such jobs, it grows only to the workers' slots. The
  * other returned jobs stay in RabbitMQ, where no crash or stop of Harbinger can cost them another delivery. If they reach a
  * prefetch that is wide already, they start first, and before they come near the limit the intake *lets go* (intake_let_go).
+ * The other replicas do not widen their prefetch meanwhile, so the jobs cannot go back and forth.
  *
  * A backend that keeps deliveries for long also keeps them when their channel is lost, or when the queue takes them back
  * in a partition. RabbitMQ redelivers the messages, and the intake matches each one to the delivery that the backend still
@@ -114,7 +115,8 @@ struct intake_order {
     /* The most that the prefetch grows to while the queue delivers returned jobs: the workers' slots, and one more for each job
      * that no worker may start. It is 0 if there is no worker. */
     uint32_t lean;
-    bool is_frozen; /* the prefetch does not grow, and a lost channel does not resume consuming */
+    bool stays_lean; /* that bound also applies while the queue delivers other jobs */
+    bool is_frozen;  /* the prefetch does not grow, and a lost channel does not resume consuming */
     bool is_out_of_reach; /* the queue has not been heard for seconds */
 
     bool may_copy; /* no rule of the queue, and no doubt about it, forbids copies */
@@ -168,6 +170,7 @@ struct intake_stats {
     uint64_t in_hand_bytes, spilling_bytes;
     size_t copying;             /* on their way back as copies, or waiting to leave */
     size_t waiting;             /* unacked, and not yet taken by the backend */
+    size_t returned;            /* unacked, and with a delivery count */
     size_t awaiting_redelivery; /* includes deliveries that were settled in the meantime */
 };
 

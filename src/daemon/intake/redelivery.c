@@ -156,7 +156,8 @@ void intake_renew_waiting(struct intake *i, mono_t before)
  * channel is down or the intake leaves them in RabbitMQ. */
 static mono_t complete_since(const struct intake *i)
 {
-    mono_t since = intake_leaves_returns(i) && i->order.worker_slots > 0 ? MONO_NEVER : 0;
+    bool are_left = i->expects_returns && intake_leaves_returns(i) && i->order.worker_slots > 0;
+    mono_t since = are_left ? MONO_NEVER : 0;
     for (unsigned k = 0; k < i->n_channels; k++) {
         const struct intake_channel *c = &i->channels[k];
         since = mono_max(since, intake_share(i, c) > 0 && c->lost ? MONO_NEVER : c->up_at);
@@ -224,6 +225,7 @@ static void adopt(struct intake *i, struct delivery *d, const struct delivery *a
     i->counts_deliveries = i->counts_deliveries || arrival->acquired > d->acquired;
     d->channel = arrival->channel;
     d->id = arrival->id;
+    i->stats.returned += (size_t)((arrival->delivery_count > 0) - (d->delivery_count > 0));
     d->delivery_count = arrival->delivery_count;
     d->acquired = arrival->acquired;
     d->charged = (uint8_t)minimum(d->charged, d->delivery_count);

@@ -1,4 +1,5 @@
 """Jobs that come with a delivery count are not held back, and the other jobs are still ordered."""
+import signal
 import time
 
 from scene import (DEAD, HOLD_ALL, INTAKE, WORK, Scene, count_of, cut, equal, harness, intake, only_failures_count, wait_calm,
@@ -204,6 +205,30 @@ def two_replicas_lose_nothing_through_kills_and_stops():
             worker.close()
         equal(daemons[1].stop(), 0, "exit code")
         scene.finish_all(daemons[0], at_most_twice=3)
+
+
+def replicas_do_not_pass_returned_jobs_to_and_fro():
+    """Each replica is killed in turn, and then both are. RabbitMQ hands the jobs of the first to the second, which is frozen, so that
+    last fault costs a job two deliveries. With an idle_after of 0, the replicas hold jobs without workers and give none away."""
+    def publish(count):
+        scene.publish(count)
+        for daemon in daemons:
+            wait_calm(daemon)
+
+    with Scene() as scene:
+        daemons = [scene.daemon(settings={"instance": name, "intake.idle_after": 0}) for name in "ab"]
+        wait_until(lambda: all(daemon.status()["hold"]["state"] == "holding" for daemon in daemons), what="two replicas that hold")
+        publish(40)
+        for victim in daemons:
+            victim.kill()
+            victim.start()
+            wait_until(lambda: victim.status()["hold"]["state"] == "holding", what="a held queue")
+            publish(24)
+        daemons[1].signal(signal.SIGSTOP)
+        daemons[0].kill()
+        daemons[1].kill()
+        wait_until(lambda: scene.ready() + scene.ready(DEAD) == scene.published, what="the return of all jobs")
+        equal(scene.ready(DEAD), 0, "dead-lettered jobs")
 
 
 def a_replica_lets_go_for_an_idle_one():

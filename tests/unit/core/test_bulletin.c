@@ -74,6 +74,34 @@ static int hear(const struct buf *b, size_t n, struct heard *h)
                          &(struct bulletin_visitor){on_head, on_queue, on_sample, NULL, h});
 }
 
+static void on_stance(void *ctx, const struct bulletin_queue *q)
+{
+    *(struct replica_stance *)ctx = q->stance;
+}
+
+static bool on_any_head(void *ctx, const struct bulletin_head *h)
+{
+    return true;
+}
+
+START_TEST(each_flag_of_a_stance_arrives)
+{
+    for (unsigned flags = 0; flags < 8; flags++) {
+        struct replica_stance heard = {0}, told = {.is_told = true,
+                                                   .insists = flags & 1,
+                                                   .is_going = flags & 2,
+                                                   .has_returns = flags & 4};
+        struct buf b = begin();
+        struct bulletin_queue q = {.name = text_of("mail"), .stance = told};
+        struct bulletin_visitor visitor = {on_any_head, on_stance, NULL, NULL, &heard};
+        ck_assert_int_eq(bulletin_put_queue(&b, &q), 0);
+        ck_assert_int_eq(bulletin_read((struct text){b.p, b.n}, &visitor), 0);
+        ck_assert(replica_stances_equal(&heard, &told));
+        buf_fini(&b);
+    }
+}
+END_TEST
+
 START_TEST(samples_reach_another_pipeline_and_go_no_further)
 {
     static const char report[] = "{\"key\": \"b\", \"duration_ms\": 900}";
@@ -165,7 +193,8 @@ END_TEST
 
 Suite *suite(void)
 {
-    const TTest *const tests[] = {samples_reach_another_pipeline_and_go_no_further,
+    const TTest *const tests[] = {each_flag_of_a_stance_arrives,
+                                  samples_reach_another_pipeline_and_go_no_further,
                                   an_id_is_learned_once,
                                   a_damaged_bulletin_is_not_visited,
                                   a_record_of_a_later_release_is_skipped,

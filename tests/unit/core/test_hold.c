@@ -720,6 +720,30 @@ START_TEST(workers_that_stay_or_finish_a_held_job_are_no_turnover)
 }
 END_TEST
 
+START_TEST(a_replica_stays_lean_while_another_has_returned_jobs)
+{
+    begin();
+    facts.queue.is_classic = false;
+    add_peer((struct replica_load){.slots = 1, .held = 1});
+    limit_for(2);
+    ck_assert(!hold.decision.stays_lean);
+    peer_stance.has_returns = true;
+    ck_assert(settle()->stays_lean);
+    peer_stance.has_returns = false;
+    facts.intake.awaited = 2;
+    ck_assert(!settle()->stays_lean);
+    facts.intake.awaited = 3;
+    ck_assert(settle()->stays_lean);
+    facts.replicas.n = 0;
+    ck_assert(!settle()->stays_lean);
+
+    facts.intake.returned = 2;
+    ck_assert(!settle()->stance.has_returns);
+    facts.intake.returned = 3;
+    ck_assert(settle()->stance.has_returns);
+}
+END_TEST
+
 START_TEST(a_replica_that_its_workers_have_left_gives_up_at_once_for_an_idle_one)
 {
     begin_with_backlog(0);
@@ -977,6 +1001,7 @@ Suite *suite(void)
         workers_that_connect_for_each_job_widen_the_intake_if_the_backlog_fits,
         behind_a_deeper_backlog_they_are_passed_until_they_stay_or_it_fits,
         workers_that_stay_or_finish_a_held_job_are_no_turnover,
+        a_replica_stays_lean_while_another_has_returned_jobs,
         a_replica_that_its_workers_have_left_gives_up_at_once_for_an_idle_one,
         beside_a_busy_replica_it_gives_up_when_it_has_waited_in_vain_twice,
         it_gives_up_within_a_second_if_the_other_replica_has_just_got_its_first_worker,
