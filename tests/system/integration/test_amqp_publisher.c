@@ -345,11 +345,12 @@ END_TEST
 /* Owners may free anything from inside the callback that tells them of a loss. */
 START_TEST(freeing_in_a_callback_is_safe)
 {
+    /* An open connection hears of an alarm only some time later, and could pass the publishes. */
+    live_ctl("set_vm_memory_high_watermark 0.00001");
     struct rig *r = rig_up();
     make_queue(r, "t.free");
     start_publisher(r, 50);
     start_consumer(r, "t.free", 10);
-    live_ctl("set_vm_memory_high_watermark 0.00001");
     for (uintptr_t i = 0; i < 5; i++)
         publish(r, "t.free", i);
     WAIT_UNTIL(r, link_is_blocked(r->link));
