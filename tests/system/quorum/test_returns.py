@@ -125,7 +125,8 @@ def consumer_timeouts_lose_nothing():
         daemon = scene.daemon(settings={**HOLD_ALL, "intake.channels": 1})
         daemon.wait_log("event=consumer.down")
         if only_failures_count():  # RabbitMQ does not name the timeout, and the daemon guesses none so short
-            wait_until(lambda: daemon.log().count("event=consumer.down") >= ROUNDS, what="more timeouts than the limit allows")
+            wait_until(lambda: daemon.log().count("event=consumer.down") >= ROUNDS,
+                       what=lambda: f"more timeouts than the limit allows:\n{daemon.log()[-3000:]}")
         else:  # now the daemon knows the node's setting, and returns what it holds just before the next timeout
             wait_for(daemon, "three renewals", lambda s: s["renewed"] >= 3)
             equal(intake(daemon)["prefetch"], 1, "the prefetch")
