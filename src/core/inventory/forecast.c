@@ -74,7 +74,8 @@ static double slots_within_limits(const struct inventory *inv, struct demand tot
 }
 
 /* The span reaches from the first start to the last end of the jobs that have run since the oldest waiting one came. Not every
- * running job is seen, so each slot is granted a mean job beyond the work that is known. */
+ * running job is seen, so each slot is granted a mean job beyond the work that is known. A job that was not timed counts as a
+ * mean one. */
 bool forecast_has_slots(const struct inventory *inv, struct demand total, double slots)
 {
     mono_t since = inventory_oldest_at(inv), first = MONO_NEVER, last = 0;
@@ -83,9 +84,10 @@ bool forecast_has_slots(const struct inventory *inv, struct demand total, double
     for (uint64_t number = waits_last(inv->waits), n = 0;
          since != MONO_NEVER && n < PACE_JOBS && (j = waits_job(inv->waits, number)) != NULL;
          number--) {
-        if (j->duration_ms < 0 || j->ended_at <= since)
+        if ((j->duration_ms < 0 && j->state != RECORDED_FINISHED) || j->ended_at <= since)
             continue;
-        mono_t start = mono_max(j->ended_at - (mono_t)((double)j->duration_ms * MONO_MS), since);
+        double ms = j->duration_ms >= 0 ? (double)j->duration_ms : inv->mean_job.work_ms;
+        mono_t start = mono_max(j->ended_at - (mono_t)(ms * MONO_MS), since);
         first = mono_min(first, start);
         last = mono_max(last, j->ended_at);
         busy_ms += mono_to_ms(j->ended_at - start);

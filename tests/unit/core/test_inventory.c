@@ -239,6 +239,28 @@ START_TEST(there_is_no_forecast_while_the_workers_spend_their_time_elsewhere)
 }
 END_TEST
 
+/* The proxy does not time a job that may have waited behind one of another queue. */
+static bool has_slots_without_durations(int period)
+{
+    begin();
+    teach("job", 1000, 5);
+    forward("job", 10, AT(0));
+    for (int job = 1; job <= 10; job++)
+        waits_finished(w, (uint64_t)job, job == 1 ? 1000 : -1, AT(1 + (job - 1) * (mono_t)period));
+    take(AT(100));
+    add_waiting("job", 20);
+    bool has = forecast_has_slots(&inv, forecast_own_demand(&inv), 1);
+    end();
+    return has;
+}
+
+START_TEST(jobs_without_a_duration_show_the_pace_too)
+{
+    ck_assert(has_slots_without_durations(1));
+    ck_assert(!has_slots_without_durations(3));
+}
+END_TEST
+
 START_TEST(the_backlog_begins_with_its_oldest_job_wherever_that_waits)
 {
     static char names[INVENTORY_KINDS][16];
@@ -292,6 +314,7 @@ Suite *suite(void)
         a_short_kind_is_done_first_only_if_it_goes_first,
         jobs_beyond_the_tables_are_still_counted_and_overdue_ones_stay_listed,
         a_work_queue_is_counted_by_rabbitmq_and_lost_reports_do_not_keep_workers,
+        jobs_without_a_duration_show_the_pace_too,
         the_backlog_begins_with_its_oldest_job_wherever_that_waits,
         kinds_are_ranked_by_their_work_without_a_forecast,
         NULL};
