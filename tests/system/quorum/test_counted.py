@@ -208,8 +208,9 @@ def two_replicas_lose_nothing_through_kills_and_stops():
 
 
 def replicas_do_not_pass_returned_jobs_to_and_fro():
-    """Each replica is killed in turn, and then both are. RabbitMQ hands the jobs of the first to the second, which is frozen, so that
-    last fault costs a job two deliveries. With an idle_after of 0, the replicas hold jobs without workers and give none away."""
+    """Each replica is killed in turn, and then both are. RabbitMQ hands the jobs of the first to the second, which is frozen,
+    so that last fault costs a job two deliveries. With an idle_after of 0, the replicas hold jobs without workers and give none
+    away."""
     def publish(count):
         scene.publish(count)
         for daemon in daemons:
@@ -217,7 +218,7 @@ def replicas_do_not_pass_returned_jobs_to_and_fro():
 
     with Scene() as scene:
         daemons = [scene.daemon(settings={"instance": name, "intake.idle_after": 0}) for name in "ab"]
-        wait_until(lambda: all(daemon.status()["hold"]["state"] == "holding" for daemon in daemons), what="two replicas that hold")
+        wait_until(lambda: all(daemon.status()["hold"]["state"] == "holding" for daemon in daemons), what="two held queues")
         publish(40)
         for victim in daemons:
             victim.kill()
