@@ -174,7 +174,7 @@ struct hold_decision {
     uint32_t window; /* the largest that the limit can be */
     bool is_exact;   /* the limit includes the jobs at workers, and nothing raises it */
     uint32_t lean;   /* the jobs that it takes while the queue delivers returned ones */
-    bool stays_lean; /* it takes no more than those in any case, unless it does already */
+    bool stays_lean; /* the prefetch does not grow beyond `lean`, whatever the queue delivers */
     bool is_shared;  /* another consumer may get a job whose delivery is lost */
 
     /* So many waiting jobs go back now: the oldest, or an even spread in the state HOLDING. */

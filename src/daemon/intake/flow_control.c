@@ -134,7 +134,8 @@ static bool is_saturated(const struct intake *i)
     return n_unsettled(i) >= i->stats.prefetch;
 }
 
-/* Whether the prefetch must stay lean because returned jobs may come next, or with another replica's next fault. An exact limit is lean already. */
+/* Whether the prefetch must not grow beyond `lean`. Returned jobs may come next (`expects_returns`), or another replica holds
+ * some that its next fault would send here (`stays_lean`). An exact limit is lean already. */
 static bool takes_returns(const struct intake *i)
 {
     return (i->expects_returns || i->order.stays_lean) && i->queue.may_count && !i->order.is_exact;
