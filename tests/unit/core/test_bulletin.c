@@ -48,6 +48,7 @@ static struct buf begin(void)
 struct heard {
     struct pipeline *pipeline; /* may be NULL */
     unsigned heads, slots, samples, learned, reported;
+    struct replica_stance stance;
 };
 
 static bool on_head(void *ctx, const struct bulletin_head *h)
@@ -57,7 +58,9 @@ static bool on_head(void *ctx, const struct bulletin_head *h)
 
 static void on_queue(void *ctx, const struct bulletin_queue *q)
 {
-    ((struct heard *)ctx)->slots = q->load.slots;
+    struct heard *h = ctx;
+    h->slots = q->load.slots;
+    h->stance = q->stance;
 }
 
 static void on_sample(void *ctx, const struct shared_sample *s)
@@ -74,29 +77,17 @@ static int hear(const struct buf *b, size_t n, struct heard *h)
                          &(struct bulletin_visitor){on_head, on_queue, on_sample, NULL, h});
 }
 
-static void on_stance(void *ctx, const struct bulletin_queue *q)
-{
-    *(struct replica_stance *)ctx = q->stance;
-}
-
-static bool on_any_head(void *ctx, const struct bulletin_head *h)
-{
-    return true;
-}
-
 START_TEST(each_flag_of_a_stance_arrives)
 {
     for (unsigned flags = 0; flags < 8; flags++) {
-        struct replica_stance heard = {0}, told = {.is_told = true,
-                                                   .insists = flags & 1,
-                                                   .is_going = flags & 2,
-                                                   .has_returns = flags & 4};
+        struct heard heard = {0};
+        struct replica_stance told = {
+            .is_told = true, .insists = flags & 1, .is_going = flags & 2, .has_returns = flags & 4};
         struct buf b = begin();
         struct bulletin_queue q = {.name = text_of("mail"), .stance = told};
-        struct bulletin_visitor visitor = {on_any_head, on_stance, NULL, NULL, &heard};
         ck_assert_int_eq(bulletin_put_queue(&b, &q), 0);
-        ck_assert_int_eq(bulletin_read((struct text){b.p, b.n}, &visitor), 0);
-        ck_assert(replica_stances_equal(&heard, &told));
+        ck_assert_int_eq(hear(&b, b.n, &heard), 0);
+        ck_assert(replica_stances_equal(&heard.stance, &told));
         buf_fini(&b);
     }
 }

@@ -214,14 +214,15 @@ START_TEST(jobs_that_have_run_side_by_side_show_the_slots_for_a_while)
 }
 END_TEST
 
-/* Ten jobs of a second have ended, one in every `period` seconds, while others waited. */
-static bool has_slots(int period, double slots, uint32_t limit)
+/* Ten jobs of a second have ended, one in every `period` seconds, while others waited. The first `timed` have a duration. */
+static bool has_slots(int period, int timed, double slots, uint32_t limit)
 {
     begin();
     teach("job", 1000, 5);
     forward("job", 10, AT(0));
     for (int job = 1; job <= 10; job++)
-        waits_finished(w, (uint64_t)job, 1000, AT(job * (mono_t)period));
+        waits_finished(w, (uint64_t)job, job <= timed ? 1000 : -1,
+                       AT(1 + (job - 1) * (mono_t)period));
     take(AT(100));
     add_waiting("job", 20);
     inv.kinds[0].limit = limit;
@@ -232,32 +233,18 @@ static bool has_slots(int period, double slots, uint32_t limit)
 
 START_TEST(there_is_no_forecast_while_the_workers_spend_their_time_elsewhere)
 {
-    ck_assert(has_slots(1, 1, INVENTORY_NO_LIMIT));
-    ck_assert(!has_slots(3, 1, INVENTORY_NO_LIMIT));
-    ck_assert(!has_slots(1, 2, INVENTORY_NO_LIMIT));
-    ck_assert(has_slots(1, 2, 1));
+    ck_assert(has_slots(1, 10, 1, INVENTORY_NO_LIMIT));
+    ck_assert(!has_slots(3, 10, 1, INVENTORY_NO_LIMIT));
+    ck_assert(!has_slots(1, 10, 2, INVENTORY_NO_LIMIT));
+    ck_assert(has_slots(1, 10, 2, 1));
 }
 END_TEST
 
 /* The proxy does not time a job that may have waited behind one of another queue. */
-static bool has_slots_without_durations(int period)
-{
-    begin();
-    teach("job", 1000, 5);
-    forward("job", 10, AT(0));
-    for (int job = 1; job <= 10; job++)
-        waits_finished(w, (uint64_t)job, job == 1 ? 1000 : -1, AT(1 + (job - 1) * (mono_t)period));
-    take(AT(100));
-    add_waiting("job", 20);
-    bool has = forecast_has_slots(&inv, forecast_own_demand(&inv), 1);
-    end();
-    return has;
-}
-
 START_TEST(jobs_without_a_duration_show_the_pace_too)
 {
-    ck_assert(has_slots_without_durations(1));
-    ck_assert(!has_slots_without_durations(3));
+    ck_assert(has_slots(1, 1, 1, INVENTORY_NO_LIMIT));
+    ck_assert(!has_slots(3, 1, 1, INVENTORY_NO_LIMIT));
 }
 END_TEST
 
