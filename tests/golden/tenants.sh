@@ -35,7 +35,7 @@ says() {
     result "$name" "$("$@" > out 2>&1 || echo "exit code $?"; grep -qF -- "$text" out || { echo "expected: $text"; cat out; })"
 }
 
-echo "1..24"
+echo "1..25"
 frozen=$here/../compat/trace-2/tenants.hbt
 golden tenants_export 0 "$harbinger" trace export "$frozen"
 "$harbinger" trace export "$frozen" | "$harbinger" trace convert --producer producer --size size --tenant tenant --out again.hbt 2> err
@@ -75,9 +75,12 @@ runs[0]['daemon']['max_beyond_window'] == 0" many.hbt "${deep[@]:1}" --set spill
 
 printf 'backend: harbinger\nmax_running: {mail: 1}\n' > limit.yaml
 has "max_running leaves a worker idle" "all(run['ended_s'] == 106 for run in runs[1:])" "${small[@]}" -c limit.yaml
-{ flood 20000 && echo "other,20,1,late"; } > kinds.csv
-has "spilling reaches a job behind a limited kind" "runs[0]['ended_s'] == 20006 and runs[0]['groups']['other']['max_wait_ms'] == 0" \
-    kinds.csv --workers 8 --history 0 --arms daemon -c limit.yaml --set spill.enabled=true --group other=other
+# These jobs take an eighth of a second, because the simulator judges the waiting jobs again in each simulated second.
+{ flood 20000 | sed 's/,1,/,0.125,/' && echo "other,20,1,late"; } > kinds.csv
+kinds=(kinds.csv --workers 8 --history 0 --arms daemon -c limit.yaml --queue-type quorum --group other=other)
+has "a limited kind beyond the window hides another" "runs[0]['groups']['other']['max_wait_ms'] > 1900000" "${kinds[@]}"
+has "spilling reaches a job behind a limited kind" "runs[0]['ended_s'] == 20006 / 8 and runs[0]['groups']['other']['max_wait_ms'] == 0" \
+    "${kinds[@]}" --set spill.enabled=true
 sed -i 's/mail: 1/mail: 0/' limit.yaml
 has "a pause is ignored" "runs[0]['ended_s'] == 53" "${small[@]}" -c limit.yaml --arms daemon
 says "with a note" "a pause is not simulated, so mail runs without a limit" "$harbinger" simulate "${small[@]}" -c limit.yaml
