@@ -98,7 +98,7 @@ class System:
         name, is_proxied = self.names[number], QUEUES[number][1] == "harbinger"
         uris = [f"amqp://guest:guest@{address}/%2f" for address in self.addresses] if is_proxied else self.nodes
         self.producers.append(traffic.BurstProducer(_rotated(self.nodes, number), name, self.ledgers[name], SEED + number))
-        self.producers[-1].kinds = ["short"]  # until the tables are full
+        self.producers[-1].kinds = ["short"]  # until begin_spilling
         for place, kind in enumerate((traffic.SequentialWorker, traffic.PoolWorker, traffic.PollingWorker)):
             self.workers.append(kind(_rotated(uris, number + place), name if is_proxied else f"harbinger.work.{name}",
                                      self.ledgers[name]))
@@ -136,7 +136,7 @@ class System:
         return Sample(self.replicas[0].memory_kib(), len(os.listdir(f"/proc/{self.replicas[0].process.pid}/fd")))
 
     def fill_tables(self):
-        """Waits until the first replica's tables are full, and then lets the producers add longer jobs."""
+        """Waits until the first replica's tables are full."""
         unfilled = {(name, size, limit): "not measured" for name, (_, backend) in zip(self.names, QUEUES)
                     for size, limit, backends in TABLES if backend in backends}
 
@@ -150,12 +150,24 @@ class System:
                     del unfilled[table]
             return not unfilled
         harness.wait_until(are_full, 60 * MINUTES / 4, lambda: f"full tables in the first quarter: {unfilled}")
-        for producer in self.producers:
-            producer.kinds = list(traffic.DURATIONS_S)
+
+    def begin_spilling(self):
+        """Sends long jobs to each queue until the first replica has spilled some, and then jobs of all kinds.
+
+        A queue allocates about 1 MiB when it first spills. If that happened late in the run, it would look like a leak.
+        """
+        def all_have_spilled():
+            time.sleep(1)
+            spilled = self.spilled()
+            waiting = [name for name, (_, backend) in zip(self.names, QUEUES) if backend == "harbinger" and spilled[name] == 0]
+            for name, producer in zip(self.names, self.producers):
+                producer.kinds = ["long"] if name in waiting else list(traffic.DURATIONS_S)
+            return not waiting
+        harness.wait_until(all_have_spilled, 60 * MINUTES / 4, lambda: f"spilled jobs in each held queue: {self.spilled()}")
 
     def spilled(self):
-        """By the first replica."""
-        return sum(_by_queue(self.replicas[0])["harbinger_spill_published_total"].values())
+        """The jobs that the first replica has spilled, by queue."""
+        return _by_queue(self.replicas[0])["harbinger_spill_published_total"]
 
     def missing(self):
         return {name: sorted(jobs)[:10] for name, ledger in self.ledgers.items() if (jobs := ledger.missing())}
@@ -197,7 +209,8 @@ def _suffer(system):
               system.reload_replica, system.close_connections]
     began, minute = time.monotonic(), 0
     system.fill_tables()
-    print(f"# all tables are full after {time.monotonic() - began:.0f} s", flush=True)
+    system.begin_spilling()
+    print(f"# all tables are full and all held queues spill after {time.monotonic() - began:.0f} s", flush=True)
     with concurrent.futures.ThreadPoolExecutor(1) as background:
         while (elapsed := time.monotonic() - began) < 60 * MINUTES:
             time.sleep(rng.uniform(2, 6))
@@ -238,8 +251,7 @@ def nothing_is_lost_and_memory_is_flat():
         for (name, ledger), kind in zip(system.ledgers.items(), QUEUES):
             print(f"# {name}, {kind}: {len(ledger.confirmed)} jobs, {ledger.repeats()} repeated", flush=True)
             assert len(ledger.confirmed) > traffic.HIGH, f"{name} never got beyond its first burst"
-        print(f"# the first replica spilled {system.spilled():.0f} jobs", flush=True)
-        assert system.spilled() > 0, "no job was spilled"
+        print(f"# the first replica spilled {sum(system.spilled().values()):.0f} jobs", flush=True)
         assert all(worker.is_alive() for worker in system.workers), "a worker has failed"
         for field in Sample._fields:
             _assert_flat(samples, field)
