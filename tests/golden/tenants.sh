@@ -4,12 +4,12 @@ harbinger=$(readlink -f "$1")
 # shellcheck source=tests/golden/golden.sh
 . "$(dirname "$0")/golden.sh"
 
-# flood N: one tenant sends N jobs of a second at once. Then six quiet tenants send one job each, 2 s apart.
+# flood N [SECONDS]: one tenant sends N jobs of SECONDS (1) at once. Then six quiet tenants send one job each, 2 s apart.
 flood() {
-    awk -v n="$1" 'BEGIN {
+    awk -v n="$1" -v seconds="${2:-1}" 'BEGIN {
         print "key,arrival,duration,customer"
-        for (i = 0; i < n; i++) print "mail,0,1,noisy"
-        for (i = 0; i < 6; i++) print "mail," 2 * i + 0.5 ",1,quiet" i
+        for (i = 0; i < n; i++) print "mail,0," seconds ",noisy"
+        for (i = 0; i < 6; i++) print "mail," 2 * i + 0.5 "," seconds ",quiet" i
     }'
 }
 flood 100 > small.csv
@@ -76,7 +76,7 @@ runs[0]['daemon']['max_beyond_window'] == 0" many.hbt "${deep[@]:1}" --set spill
 printf 'backend: harbinger\nmax_running: {mail: 1}\n' > limit.yaml
 has "max_running leaves a worker idle" "all(run['ended_s'] == 106 for run in runs[1:])" "${small[@]}" -c limit.yaml
 # These jobs take an eighth of a second, because the simulator judges the waiting jobs again in each simulated second.
-{ flood 20000 | sed 's/,1,/,0.125,/' && echo "other,20,1,late"; } > kinds.csv
+{ flood 20000 0.125 && echo "other,20,1,late"; } > kinds.csv
 kinds=(kinds.csv --workers 8 --history 0 --arms daemon -c limit.yaml --queue-type quorum --group other=other)
 has "a limited kind beyond the window hides another" "runs[0]['groups']['other']['max_wait_ms'] > 1900000" "${kinds[@]}"
 has "spilling reaches a job behind a limited kind" "runs[0]['ended_s'] == 20006 / 8 and runs[0]['groups']['other']['max_wait_ms'] == 0" \
