@@ -38,7 +38,7 @@ TABLES = [("harbinger_gain_jobs", "harbinger_gain_max_jobs", {"harbinger", "rabb
           ("harbinger_broker_history", "harbinger_broker_max_history", {"harbinger"}),
           ("harbinger_remembered_ids", "harbinger_max_remembered_ids", {"rabbitmq"})]
 HELD = ["harbinger_intake_held", "harbinger_intake_unbacked", "harbinger_spill_jobs", "harbinger_proxy_in_flight"]
-# The window is much smaller than the producers' bursts, so that each burst is spilled.
+# The window is much smaller than the producers' bursts, so that a burst spills if it outruns the workers.
 ENTRIES = {"harbinger": {"spill": {"enabled": True, "window": 10}, "intake": {"channels": 1, "window": 40}},
            "rabbitmq": {"work": {"type": "quorum"}}}
 # From the first half of the run to its last quarter. Memory is judged by its medians, because a peak only shows how many bursts
