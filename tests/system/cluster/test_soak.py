@@ -135,7 +135,7 @@ class System:
             assert replica.process.poll() is None, f"a replica has ended by itself:\n{replica.log()[-3000:]}"
         return Sample(self.replicas[0].memory_kib(), len(os.listdir(f"/proc/{self.replicas[0].process.pid}/fd")))
 
-    def fill_tables(self):
+    def fill_tables(self, seconds):
         """Waits until the first replica's tables are full."""
         unfilled = {(name, size, limit): "not measured" for name, (_, backend) in zip(self.names, QUEUES)
                     for size, limit, backends in TABLES if backend in backends}
@@ -149,9 +149,9 @@ class System:
                 if size == limit:
                     del unfilled[table]
             return not unfilled
-        harness.wait_until(are_full, 60 * MINUTES / 4, lambda: f"full tables in the first quarter: {unfilled}")
+        harness.wait_until(are_full, seconds, lambda: f"full tables in the first quarter: {unfilled}")
 
-    def begin_spilling(self):
+    def begin_spilling(self, seconds):
         """Sends long jobs to each queue until the first replica has spilled some, and then jobs of all kinds.
 
         A queue allocates about 1 MiB when it first spills. If that happened late in the run, it would look like a leak.
@@ -163,7 +163,7 @@ class System:
             for name, producer in zip(self.names, self.producers):
                 producer.kinds = ["long"] if name in waiting else list(traffic.DURATIONS_S)
             return not waiting
-        harness.wait_until(all_have_spilled, 60 * MINUTES / 4, lambda: f"spilled jobs in each held queue: {self.spilled()}")
+        harness.wait_until(all_have_spilled, seconds, lambda: f"spilled jobs in each held queue: {self.spilled()}")
 
     def spilled(self):
         """The jobs that the first replica has spilled, by queue."""
@@ -208,8 +208,9 @@ def _suffer(system):
     faults = [*4 * [system.crash_workers], *2 * [system.freeze_replica], system.kill_replica, system.restart_replica,
               system.reload_replica, system.close_connections]
     began, minute = time.monotonic(), 0
-    system.fill_tables()
-    system.begin_spilling()
+    second_quarter = began + 60 * MINUTES / 4
+    system.fill_tables(second_quarter - time.monotonic())
+    system.begin_spilling(second_quarter - time.monotonic())
     print(f"# all tables are full and all held queues spill after {time.monotonic() - began:.0f} s", flush=True)
     with concurrent.futures.ThreadPoolExecutor(1) as background:
         while (elapsed := time.monotonic() - began) < 60 * MINUTES:
