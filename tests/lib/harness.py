@@ -305,6 +305,25 @@ def set_queue_state(queue, state):
 
 
 @contextlib.contextmanager
+def _quorum_timers_checked():
+    """Meanwhile each quorum queue of RabbitMQ 4.3 or later checks its timers once a second.
+
+    RabbitMQ 4.3.5 does not start a queue's next timer for the consumer timeout if it handles the last one within the millisecond
+    in which that was due. An idle queue then times out nobody until its next command.
+    """
+    if rabbitmq_version() < (4, 3):
+        yield
+        return
+    checker = evaluate("""pid_to_list(spawn(fun Check() ->
+        [catch ra:cast_aux_command(amqqueue:get_pid(Q), eval) || Q <- rabbit_amqqueue:list_by_type(quorum)],
+        receive stop -> ok after 1000 -> Check() end end)).""")
+    try:
+        yield
+    finally:
+        evaluate(f"list_to_pid({checker}) ! stop.")
+
+
+@contextlib.contextmanager
 def delivery_timeout(seconds):
     """RabbitMQ closes channels over what was not acked for so long, and looks once a second."""
     def put(timeout_ms, tick_ms):
@@ -312,7 +331,8 @@ def delivery_timeout(seconds):
                  f"application:set_env(rabbit, channel_tick_interval, {tick_ms}).")
     put(seconds * 1000, 1000)
     try:
-        yield
+        with _quorum_timers_checked():
+            yield
     finally:
         put(1800000, 60000)  # as it is
 
