@@ -427,6 +427,18 @@ class Daemon:
                     and status["broker"]["proxy"]["consumers"] > 0)
         wait_until(is_serving, what=lambda: f"a worker that the daemon serves: {self.status()}")
 
+    def wait_room(self, jobs):
+        """Waits until RabbitMQ would give the sidecar that many jobs at once.
+
+        A worker that also consumes the intake gets whatever the sidecar has no room for, and nothing is learned from those jobs.
+        The sidecar asks for the room once it has seen a worker, and its status shows the new prefetch before RabbitMQ knows it.
+        """
+        intake = self.settings.get("intake.queue", "harbinger.intake")
+        granted = f"""lists:sum([proplists:get_value(prefetch_count, C) || C <- rabbit_amqqueue:consumers_all(<<"/">>),
+                                 element(4, proplists:get_value(queue_name, C)) =:= <<"{intake}">>,
+                                 string:prefix(proplists:get_value(consumer_tag, C), "harbinger.") =/= nomatch])."""
+        wait_until(lambda: int(evaluate(granted)) >= jobs, what=lambda: f"room for {jobs} jobs: {self.status()['intake']}")
+
     def signal(self, number):
         self.process.send_signal(number)
 

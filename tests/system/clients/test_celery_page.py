@@ -48,6 +48,7 @@ def the_pages_code_reports_and_chain_retry_and_countdown_do_what_it_says():
         def came():
             return daemon.status()["intake"]["received"]
         shop.work(harness.AMQP)
+        daemon.wait_room(5)
         shop.run("app.control.disable_events(reply=True, limit=1, timeout=50)")
         equal(shop.run("[one.get(timeout=50) for one in [sleep.delay(0.05) for _ in range(5)]]"), [0.05] * 5, "results")
         wait_until(lambda: daemon.status()["predictor"]["learned"] == 5, what="five reports")

@@ -18,14 +18,6 @@ def _level(daemon, kind):
     return json.loads(daemon.http(f"/why?key=-/{kind}")[1])["served"]["level"]
 
 
-def _granted_prefetch():
-    """The daemon's prefetch on the intake, as RabbitMQ has it. The daemon's status shows a new value before RabbitMQ knows it."""
-    return int(harness.evaluate("""
-        lists:sum([proplists:get_value(prefetch_count, C) || C <- rabbit_amqqueue:consumers_all(<<"/">>),
-                   element(4, proplists:get_value(queue_name, C)) =:= <<"harbinger.intake">>,
-                   string:prefix(proplists:get_value(consumer_tag, C), "harbinger.") =/= nomatch])."""))
-
-
 def _teaches_the_daemon_two_kinds_of_jobs(command):
     harness.delete_topology()
     with Daemon() as daemon, harness.connect() as connection:
@@ -36,9 +28,7 @@ def _teaches_the_daemon_two_kinds_of_jobs(command):
                                   pika.BasicProperties(headers={"job_type": kind}, delivery_mode=2))
         worker = subprocess.Popen([*command, harness.AMQP], stdin=subprocess.DEVNULL)
         try:
-            # The worker takes from the intake whatever the daemon has no room for, and does not report those jobs.
-            # The daemon asks for that room once it has seen the worker.
-            wait_until(lambda: _granted_prefetch() >= 2 * EACH, what=daemon.status)
+            daemon.wait_room(2 * EACH)
             # How much work comes is counted once its durations are known, so it takes at least two rounds. On a busy
             # machine the durations are noisy, and it takes more.
             for count in range(2 * EACH, 22 * EACH, 2 * EACH):
