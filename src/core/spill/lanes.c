@@ -37,9 +37,13 @@ const char *spill_lane_name(unsigned lane)
     return names[lane];
 }
 
-static bool leaves_intake(const struct spill_view *view, const struct spill_lane *own)
+/* A redelivered job was held ahead of its lane's backlog, in the window or in a quota, and gets such a place again. A copy
+ * could store only the time of the redelivery, so the job would wait behind that whole backlog. */
+static bool leaves_intake(const struct spill_view *view, const struct spill_lane *own,
+                          const struct spill_job *job)
 {
-    return own->has_backlog || (view->is_crowded && own->n_kept >= SPILL_QUOTA);
+    return (own->has_backlog && !job->is_redelivered) ||
+           (view->is_crowded && own->n_kept >= SPILL_QUOTA);
 }
 
 /* A job that turns out to be longer would keep the shorter jobs behind it out of reach. */
@@ -55,7 +59,7 @@ unsigned spill_choose(const struct spill_view *view, const struct spill_job *job
     unsigned own = spill_lane_of(job->estimate_ms);
     const struct spill_lane *lane = &view->lanes[own];
     bool from_intake = job->from == SPILL_NOWHERE;
-    if (from_intake ? !leaves_intake(view, lane) : !leaves_lane(view, job->from, own))
+    if (from_intake ? !leaves_intake(view, lane, job) : !leaves_lane(view, job->from, own))
         return SPILL_NOWHERE;
     if (!lane->has_backlog || job->arrived_at + SAME_TIME >= lane->newest_at)
         return own;

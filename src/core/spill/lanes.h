@@ -52,6 +52,7 @@ struct spill_job {
     double estimate_ms; /* negative if its kind has none of its own */
     mono_t arrived_at;  /* when Harbinger first received it */
     unsigned from;      /* a lane, or SPILL_NOWHERE for the intake */
+    bool is_redelivered;
 };
 
 /* The lane whose queue exists if this lane's does. A missing queue is an error in RabbitMQ's log, so that one is asked for first. */

@@ -150,7 +150,8 @@ static struct spill_job judge(const struct spill *s, const struct delivery *d,
                     (has_value || decision->prediction.reason != HB_FAMILY);
     return (struct spill_job){.estimate_ms = is_known ? decision->estimate_ms : -1,
                               .arrived_at = d->queued_at != 0 ? d->queued_at : d->received_at,
-                              .from = from};
+                              .from = from,
+                              .is_redelivered = d->redelivered};
 }
 
 static void note_estimate(struct lane *lane, double estimate_ms)

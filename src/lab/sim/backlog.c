@@ -181,8 +181,9 @@ static unsigned choose(struct sim_backlog *b, struct routed_job *job, unsigned f
     b->view.is_crowded =
         b->view.is_crowded || (is_filling && crowd.tenant != 0 && from == SPILL_NOWHERE);
     if (to == SPILL_BY_SIZE) {
-        struct spill_job judged = {router_own_estimate(b->router, job, now), job->received_at,
-                                   from};
+        struct spill_job judged = {.estimate_ms = router_own_estimate(b->router, job, now),
+                                   .arrived_at = job->received_at,
+                                   .from = from};
         to = spill_choose(&b->view, &judged);
         if (to == SPILL_NOWHERE && from == SPILL_NOWHERE && is_filling)
             job->kept_as = (uint8_t)spill_lane_of(judged.estimate_ms);

@@ -93,13 +93,28 @@ def backlog(stage, count, **properties):
 
 
 def crash(stage, count):
-    """Kills the daemon when RabbitMQ has `count` jobs and delivers none. A spilled job that is not yet acked would run twice."""
+    """Kills the daemon when RabbitMQ has `count` jobs and delivers none, and returns how many of them are in the intake.
+
+    A spilled job that is not yet acked would run twice.
+    """
     def is_settled():
         in_intake = stage.unsettled()
         return (in_intake == stage.daemon.status()["intake"]["held"] and spill(stage)["unconfirmed"] == 0
                 and in_intake + sum(map(stage.unsettled, lanes(stage))) == count)
     wait_until(is_settled, what=lambda: f"the spilled jobs' acks: {stage.unsettled()} in the intake, {stage.daemon.status()}")
+    n_held = stage.unsettled()
     stage.daemon.kill()
+    return n_held
+
+
+def peek(stage, count):
+    """Returns the bodies of the `count` jobs of a classic intake, and leaves each job in its place."""
+    wait_until(lambda: stage.ready() == count, what=f"{count} jobs in the intake")
+    channel = stage.channel(harness.AMQP)
+    bodies = {channel.basic_get(stage.intake)[2].decode() for _ in range(count)}
+    channel.connection.close()
+    wait_until(lambda: stage.ready() == count, what="the jobs to be back")
+    return bodies
 
 
 def numbers(count):

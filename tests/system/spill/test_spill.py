@@ -116,14 +116,16 @@ def the_jobs_that_were_held_stay_ahead_of_the_spilled_ones_after_a_crash(stage):
     stage.declare()
     deep.start(stage)
     deep.backlog(stage, DEPTH)
-    deep.crash(stage, DEPTH + 1)
+    n_held = deep.crash(stage, DEPTH + 1)
+    held = deep.peek(stage, n_held)
+    assert len(held) > WINDOW + 1, f"the window has room for all of {held}"
     stage.daemon.start()
     deep.teach(stage)
     worker = stage.worker()
     job = worker.take()
     wait_until(lambda: stage.ready() == 0, what="the redeliveries")
     order = [job.ack(), *worker.work(DEPTH // 2)]
-    assert set(numbers(WINDOW // 2)) <= set(order), f"the oldest jobs are not among {order}"
+    equal(held - set(order), set(), f"the held jobs that are not among {order}")
 
 
 @proxied(CLASSIC)

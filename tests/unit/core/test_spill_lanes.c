@@ -9,7 +9,7 @@
 static unsigned choose(const struct spill_view *view, double estimate_ms, mono_t arrived_at,
                        unsigned from)
 {
-    return spill_choose(view, &(struct spill_job){estimate_ms, arrived_at, from});
+    return spill_choose(view, &(struct spill_job){estimate_ms, arrived_at, from, false});
 }
 
 START_TEST(estimates_have_their_lanes)
@@ -63,6 +63,19 @@ START_TEST(a_job_queues_behind_older_ones_of_its_size_only)
     ck_assert_uint_eq(choose(&view, 1000, 9 * MONO_S, SPILL_NOWHERE), SPILL_NOWHERE);
     view.is_crowded = true;
     ck_assert_uint_eq(choose(&view, 1000, 9 * MONO_S, SPILL_NOWHERE), SPILL_LATE);
+}
+END_TEST
+
+START_TEST(a_redelivered_job_stays_ahead_of_its_lane_while_its_quota_has_room)
+{
+    struct spill_view view = {.is_crowded = true};
+    struct spill_job job = {.estimate_ms = 1000, .from = SPILL_NOWHERE, .is_redelivered = true};
+    unsigned own = spill_lane_of(job.estimate_ms);
+    view.lanes[own] = (struct spill_lane){.has_backlog = true, .n_kept = SPILL_QUOTA - 1};
+    ck_assert_uint_eq(spill_choose(&view, &job), SPILL_NOWHERE);
+    ck_assert_uint_eq(choose(&view, job.estimate_ms, 0, SPILL_NOWHERE), own);
+    view.lanes[own].n_kept = SPILL_QUOTA;
+    ck_assert_uint_eq(spill_choose(&view, &job), own);
 }
 END_TEST
 
@@ -153,12 +166,14 @@ END_TEST
 
 Suite *suite(void)
 {
-    const TTest *const tests[] = {estimates_have_their_lanes,
-                                  the_quotas_count_before_the_window_is_full,
-                                  only_a_crowded_window_begins_to_spill,
-                                  a_job_queues_behind_older_ones_of_its_size_only,
-                                  a_job_leaves_a_lane_only_if_it_blocks_shorter_ones,
-                                  lanes_keep_their_order_and_no_job_circles,
-                                  NULL};
+    const TTest *const tests[] = {
+        estimates_have_their_lanes,
+        the_quotas_count_before_the_window_is_full,
+        only_a_crowded_window_begins_to_spill,
+        a_job_queues_behind_older_ones_of_its_size_only,
+        a_redelivered_job_stays_ahead_of_its_lane_while_its_quota_has_room,
+        a_job_leaves_a_lane_only_if_it_blocks_shorter_ones,
+        lanes_keep_their_order_and_no_job_circles,
+        NULL};
     return suite_of("spill_lanes", tests);
 }
