@@ -139,6 +139,14 @@ def evaluate(expression):
     return rabbit_node("eval", expression).strip()
 
 
+def prefetches(queue, tags, vhost="/"):
+    """The prefetch of each consumer that RabbitMQ has on a queue, if its tag matches the regular expression `tags`."""
+    return json.loads(evaluate(f"""lists:flatten(io_lib:format("~w", [[proplists:get_value(prefetch_count, C)
+        || C <- rabbit_amqqueue:consumers_all(<<{json.dumps(vhost)}>>),
+           element(4, proplists:get_value(queue_name, C)) =:= <<{json.dumps(queue)}>>,
+           re:run(proplists:get_value(consumer_tag, C), "{tags}") =/= nomatch]])).""").strip('"'))
+
+
 @contextlib.contextmanager
 def suspended_queue(name, vhost="/"):
     """Meanwhile a classic queue confirms nothing, although RabbitMQ goes on reading its publishers."""
@@ -434,10 +442,8 @@ class Daemon:
         The sidecar asks for the room once it has seen a worker, and its status shows the new prefetch before RabbitMQ knows it.
         """
         intake = self.settings.get("intake.queue", "harbinger.intake")
-        granted = f"""lists:sum([proplists:get_value(prefetch_count, C) || C <- rabbit_amqqueue:consumers_all(<<"/">>),
-                                 element(4, proplists:get_value(queue_name, C)) =:= <<"{intake}">>,
-                                 string:prefix(proplists:get_value(consumer_tag, C), "harbinger.") =/= nomatch])."""
-        wait_until(lambda: int(evaluate(granted)) >= jobs, what=lambda: f"room for {jobs} jobs: {self.status()['intake']}")
+        wait_until(lambda: sum(prefetches(intake, "^harbinger[.]")) >= jobs,
+                   what=lambda: f"room for {jobs} jobs: {self.status()['intake']}")
 
     def signal(self, number):
         self.process.send_signal(number)

@@ -98,10 +98,7 @@ class Vhost:
 
     def worker_prefetches(self, queue):
         """The prefetch of each pika consumer that RabbitMQ has on a queue, under its own tag or the proxy's alias."""
-        return json.loads(self._eval(f"""lists:flatten(io_lib:format("~w", [[proplists:get_value(prefetch_count, C)
-            || C <- rabbit_amqqueue:consumers_all({erlang(self.name)}),
-               element(4, proplists:get_value(queue_name, C)) =:= {erlang(queue)},
-               re:run(proplists:get_value(consumer_tag, C), "^(ctag|amq.harbinger)") =/= nomatch]]))""").strip('"'))
+        return harness.prefetches(queue, "^(ctag|amq.harbinger)", self.name)
 
     def command(self, *words, settings=None, uri=None):
         options = {"amqp.uri": uri or self.uri(), **(settings or {})}
