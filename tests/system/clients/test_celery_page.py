@@ -44,12 +44,13 @@ def headers_and_properties_arrive_as_they_were_sent():
 
 def the_pages_code_reports_and_chain_retry_and_countdown_do_what_it_says():
     # With its policy new tasks have the middle level, whose priority is not that of a task without one.
-    with Shop(SETTINGS + "import reports\n") as shop, Daemon({"intake.queue": "celery", "policy": "paper"}) as daemon:
+    # The worker's events go where Harbinger does not read them.
+    settings = SETTINGS + "app.conf.event_exchange = 'unread'\nimport reports\n"
+    with Shop(settings) as shop, Daemon({"intake.queue": "celery", "policy": "paper"}) as daemon:
         def came():
             return daemon.status()["intake"]["received"]
         shop.work(harness.AMQP)
         daemon.wait_room(5)
-        shop.run("app.control.disable_events(reply=True, limit=1, timeout=50)")
         equal(shop.run("[one.get(timeout=50) for one in [sleep.delay(0.05) for _ in range(5)]]"), [0.05] * 5, "results")
         wait_until(lambda: daemon.status()["predictor"]["learned"] == 5, what="five reports")
         assert _keys(daemon)["-/sleep"]["median_ms"] > 45, _keys(daemon)
