@@ -38,6 +38,28 @@ def _state(daemon):
     return hold["state"], hold["obstacle"]
 
 
+def _wait_balanced(daemons, count):
+    """Waits until two replicas with a worker each have no more reason to move jobs, and returns their number of requeues.
+
+    RabbitMQ favours the replica whose prefetch grows first. If that one gets 1.5 times its share, it gives the excess back.
+    That takes a requeue if its latest count of the queue has shown ready jobs.
+    """
+    def state():
+        return [(one["intake"]["held"], one["replicas"]["given_back"] - one["intake"]["republished"])
+                for one in (daemon.status() for daemon in daemons)]
+
+    def is_balanced():
+        before = state()
+        held = [n for n, _ in before]
+        if sum(held) != count or max(held) > 1.5 * count / 2:
+            return False
+        for daemon, heard in [(daemon, value(daemon, "replicas.messages.received")) for daemon in daemons]:
+            wait_for(daemon, "replicas.messages.received", lambda n, heard=heard: n >= heard + 2)
+        return state() == before
+    harness.wait_until(is_balanced, what=state)
+    return sum(requeued for _, requeued in state())
+
+
 def a_bypass_covers_all_replicas_and_a_restart_until_it_is_ended():
     with Group() as group:
         daemons = [group.daemon({"instance": name}) for name in "ab"]
@@ -47,7 +69,7 @@ def a_bypass_covers_all_replicas_and_a_restart_until_it_is_ended():
             wait_for(daemon, "hold.state", "holding")
         group.publish(100)
         running = [worker.take() for worker in workers]
-        group.vhost.wait_depth(JOBS, 0)
+        n_requeued = _wait_balanced(daemons, 100)
 
         assert "is bypassed on 2 replicas" in _cli(group, "bypass", JOBS)
         equal(group.ready(), 96, "ready jobs when the command returns")  # a passed worker gets its prefetch anew
@@ -55,14 +77,16 @@ def a_bypass_covers_all_replicas_and_a_restart_until_it_is_ended():
         equal([_state(daemon) for daemon in daemons], [("passing", "bypass")] * 2)
         equal(_cli(group, "bypass"), f"queue 'jobs' in vhost '{group.vhost.name}' is bypassed\n")
         got = [group.channel.basic_get(JOBS, auto_ack=True) for _ in range(96)]
-        equal([body for method, _, body in got if method.redelivered], [], "marked jobs")
+        marked = [body for method, _, body in got if method.redelivered]
+        assert len(marked) <= n_requeued, f"{n_requeued} jobs were requeued before the bypass, but these are marked: {marked}"
         equal(sorted(int(job[2]) for job in got + running), list(range(100)))
 
         for worker, (_, tag, _) in zip(workers * 2, running):
             worker.channel.basic_ack(tag)
         group.publish(2)
-        for worker in workers:
-            worker.channel.basic_ack(worker.take()[1])
+        running = [worker.take() for worker in workers]  # before any ack, or one worker could get both
+        for worker, (_, tag, _) in zip(workers, running):
+            worker.channel.basic_ack(tag)
             equal(worker.cancelled, 0)
 
         workers.pop().close()
