@@ -43,8 +43,12 @@ def _reconnect(stage):
 
 
 def _run_returned_jobs(stage, worker, runs):
-    """Jobs that a quorum queue has got back are not spilled, and the prefetch stays small until workers have had them."""
-    while stage.kind == QUORUM and stage.daemon.status()["intake"]["prefetch"] < WINDOW:
+    """Jobs that a quorum queue has got back are not spilled, and the prefetch does not grow until workers have had them.
+
+    They need not come first: without a delivery limit, RabbitMQ 3.10 requeues a job at the tail. So the worker goes on until the
+    intake has read the whole queue.
+    """
+    while stage.kind == QUORUM and (stage.daemon.status()["intake"]["prefetch"] < WINDOW or stage.ready() > 0):
         runs.update(worker.work(5))
 
 
