@@ -35,7 +35,14 @@ LONG = os.environ.get("HARBINGER_TEST_LONG", "") not in ("", "0")
 
 
 class Skip(Exception):
-    """The machine lacks what the test needs; the text says what."""
+    """The test does not apply to this RabbitMQ, build or machine; the text says why."""
+
+
+class Missing(Skip):
+    """The test needs something that `scripts/test --all` installs or builds. That run counts such a skip as a failure."""
+
+    def __str__(self):
+        return f"missing requirement: {super().__str__()}"
 
 
 def _reason(error):
@@ -362,7 +369,7 @@ def fake_wall_clock(folder):
     """The environment of a process whose wall clock follows a file, and that file."""
     found = sorted(pathlib.Path("/usr/lib").glob("*/faketime/libfaketime.so.1"))
     if not found:
-        raise Skip("libfaketime is not installed")
+        raise Missing("libfaketime is not installed")
     offset = pathlib.Path(folder, "offset")
     offset.write_text("+0", encoding="ascii")
     return {**preload(found[0]), "FAKETIME_TIMESTAMP_FILE": str(offset), "FAKETIME_NO_CACHE": "1",
@@ -386,7 +393,7 @@ class Daemon:
 
     def __init__(self, settings=None, uri=None, env=None, wait=True, config=None):
         if not DAEMON.exists():
-            raise Skip(f"{DAEMON.name} is not built")
+            raise Missing(f"{DAEMON.name} is not built")
         self.dir = pathlib.Path(tempfile.mkdtemp(prefix="harbinger-daemon."))
         self.log_path = self.dir / "log"
         self.settings = {"amqp.uri": uri or AMQP, "http.listen": "127.0.0.1:0", "instance": "t",

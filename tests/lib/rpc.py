@@ -38,13 +38,13 @@ pb, pb_grpc, health, health_grpc = _stubs()
 
 def need_grpc():
     if grpc is None:
-        raise harness.Skip("python3-grpcio is not installed")
+        raise harness.Missing("python3-grpcio is not installed")
 
 
 def need():
     need_grpc()
     if not SERVER.exists():
-        raise harness.Skip(f"{SERVER.name} is not built")
+        raise harness.Missing(f"{SERVER.name} is not built")
 
 
 class Server:

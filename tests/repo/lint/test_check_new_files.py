@@ -21,7 +21,7 @@ def _tree(files, exempt=()):
     """A project without git, as from an archive."""
     for tool in "flake8", "mypy", "clang-tidy", "eslint", "tsc", "shellcheck":
         if not shutil.which(tool, path="/usr/bin"):
-            raise harness.Skip(f"{tool} is not installed")
+            raise harness.Missing(f"{tool} is not installed")
     with tempfile.TemporaryDirectory() as folder:
         root = pathlib.Path(folder)
         shutil.copytree(harness.ROOT / "scripts/lib/lint", root / "scripts/lib/lint")

@@ -93,7 +93,7 @@ def ctrl_c_in_the_demo_while_jobs_run_leaves_nothing():
 
 def ctrl_c_in_a_test_with_a_daemon_leaves_nothing():
     if not harness.DAEMON.exists():
-        raise harness.Skip(f"{harness.DAEMON.name} is not built")
+        raise harness.Missing(f"{harness.DAEMON.name} is not built")
     _interrupt([*WITH_RABBIT, str(ROOT / "tests/system/integration/test_through.py")], "harbingerd", "beam.smp")
 
 

@@ -69,7 +69,7 @@ def what_is_out_of_reach_is_named():
 
 def the_harbinger_backend_drops_what_waits_and_keeps_what_runs():
     if rpc.grpc is None:
-        raise harness.Skip("python3-grpcio is not installed")
+        raise harness.Missing("python3-grpcio is not installed")
     harness.delete_topology()
     with tempfile.TemporaryDirectory() as folder:
         pathlib.Path(folder, "token").write_text("sesame\n", encoding="ascii")

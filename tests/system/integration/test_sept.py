@@ -74,7 +74,7 @@ def rabbitmq_gets_priorities_once_estimates_order_the_work():
 
 def the_harbinger_backend_serves_the_short_ones_within_the_budget():
     if rpc.grpc is None:
-        raise harness.Skip("python3-grpcio is not installed")
+        raise harness.Missing("python3-grpcio is not installed")
     harness.delete_topology()
     settings = {"policy": "sept", "backend": "harbinger", "rpc.listen": "127.0.0.1:0", "sept.grace": "200ms",
                 "sept.own_share": "0", "intake.per_worker": "65535", "rpc.max_pull_wait": "60s", "intake.idle_after": "0"}
@@ -161,7 +161,7 @@ def amqp_workers_get_the_short_ones_first():
 
 def shadow_mode_keeps_the_order_of_arrival():
     if rpc.grpc is None:
-        raise harness.Skip("python3-grpcio is not installed")
+        raise harness.Missing("python3-grpcio is not installed")
     harness.delete_topology()
     settings = {"policy": "sept", "backend": "harbinger", "rpc.listen": "127.0.0.1:0", "mode": "shadow",
                 "intake.channels": "1", "intake.idle_after": "0", "intake.hold": "always"}

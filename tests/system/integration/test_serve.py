@@ -20,7 +20,7 @@ SETTINGS = {"backend": "harbinger", "rpc.listen": "127.0.0.1:0", "rpc.max_pull_w
 
 def _daemon(settings=None, **how):
     if rpc.grpc is None:
-        raise harness.Skip("python3-grpcio is not installed")
+        raise harness.Missing("python3-grpcio is not installed")
     harness.delete_topology()
     return Daemon({**SETTINGS, **(settings or {})}, **how)
 

@@ -89,7 +89,7 @@ def reports_are_replayed_to_the_same_decisions():
 
 def settlements_are_replayed_to_the_same_decisions():
     if rpc.grpc is None:
-        raise harness.Skip("python3-grpcio is not installed")
+        raise harness.Missing("python3-grpcio is not installed")
     for policy in (PAPER, SEPT):
         _replay_settlements(random.Random(5), policy)
 

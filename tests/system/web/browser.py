@@ -21,9 +21,9 @@ def _browser():
         from selenium import webdriver
         from selenium.webdriver.chrome.service import Service
     except ImportError as error:
-        raise harness.Skip("python3-selenium is not installed") from error
+        raise harness.Missing("python3-selenium is not installed") from error
     if not chromium or not driver:
-        raise harness.Skip("chromium or chromium-driver is not installed")
+        raise harness.Missing("chromium or chromium-driver is not installed")
     options = webdriver.ChromeOptions()
     options.binary_location = chromium
     options.accept_insecure_certs = True  # the tests sign their own

@@ -132,7 +132,7 @@ def a_new_process_takes_the_secured_port_over():
 
 def prometheus_scrapes_it_with_the_example():
     if not shutil.which("prometheus"):
-        raise harness.Skip("prometheus is not installed")
+        raise harness.Missing("prometheus is not installed")
     with Group() as group:
         settings = secure_settings(group.folder)
         daemon = group.daemon(settings)
