@@ -6,7 +6,7 @@
 
 enum { DIGITS = 8, PART_BYTES = 2 + DIGITS }; /* with the separator and the '~' */
 
-static const char hex[16] = "0123456789abcdef";
+static const char hex[] = "0123456789abcdef";
 
 uint32_t value_key_hash(struct hb_key key)
 {
@@ -18,7 +18,7 @@ uint32_t value_key_hash(struct hb_key key)
         return 0;
     uint32_t hash = 0;
     for (const char *p = part + 2; p < part + PART_BYTES; p++) {
-        const char *digit = memchr(hex, *p, sizeof hex);
+        const char *digit = memchr(hex, *p, sizeof hex - 1);
         if (digit == NULL)
             return 0;
         hash = hash << 4 | (uint32_t)(digit - hex);
