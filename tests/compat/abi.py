@@ -39,6 +39,13 @@ def assert_compiles(statements):
         _compile("\n".join(statements) + "\n", f"{folder}/includedir", "-fsyntax-only")
 
 
+def assert_worker_compiles(release):
+    """worker-header.txt is C code that uses each public name of harbinger_report.h with its type."""
+    rabbitmq_flags = shlex.split(product.run("pkg-config", "--cflags", "librabbitmq"))
+    product.run(*COMPILER, *rabbitmq_flags, "-fsyntax-only", "-Werror=incompatible-pointer-types", "-Werror=int-conversion",
+                "-include", product.example("c/harbinger_report.h"), "-x", "c", release.folder / "worker-header.txt")
+
+
 @functools.cache
 def _old_declarations(release):
     return " ".join(_compile("", release.folder / "include", "-E", "-P").split())

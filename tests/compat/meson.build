@@ -1,7 +1,7 @@
 # What the releases wrote is still read, and their public names still exist. See README.md.
 compat_depends = [harbingerd, harbinger_cli, libharbinger, libharbinger_client]
 
-foreach name : ['names', 'formats']
+foreach name : ['names', 'formats', 'helm']
   test('compat-' + name, python, args: files('test_@0@.py'.format(name)),
     suite: 'compat', protocol: 'tap', env: live_env + {'CC': ' '.join(cc.cmd_array())}, timeout: 120, depends: compat_depends)
 endforeach
@@ -9,7 +9,7 @@ endforeach
 test('compat-with-rabbitmq', with_rabbit, args: [python.full_path(), files('test_with_rabbitmq.py')],
   suite: ['compat', 'integration'], protocol: 'tap', env: live_env, timeout: 180, depends: [compat_depends, prodflow])
 
-foreach name : ['stored_jobs', 'replicas', 'steering']
+foreach name : ['stored_jobs', 'replicas', 'steering', 'sidecar']
   test('compat-' + name.replace('_', '-'), with_rabbit, args: [python.full_path(), files('test_@0@.py'.format(name))],
     suite: ['compat', 'integration'], protocol: 'tap', env: live_env, timeout: 300, depends: compat_depends)
 endforeach

@@ -1,16 +1,15 @@
 """The public names that a build shows without RabbitMQ. Each function returns a set in the form of one list of a release."""
+import functools
 import json
 import pathlib
 import re
 import tempfile
 
-import grpc
-
 import harness
 import parse
 import product
 import released_client
-from release import V0_1, V0_2, V0_3
+from release import V0_1, V0_2, V0_3, V0_4
 
 
 def commands(known=()):
@@ -74,7 +73,7 @@ def string_constants(words):
 
 
 def _chart_file(name):
-    return product.installed()[f"datadir/doc/harbinger/examples/helm/harbinger/{name}"].read_text(encoding="utf-8")
+    return product.example(f"helm/harbinger/{name}").read_text(encoding="utf-8")
 
 
 def alerts():
@@ -83,6 +82,14 @@ def alerts():
 
 def helm_values():
     return parse.schema_values(json.loads(_chart_file("values.schema.json")))
+
+
+def worker_calls():
+    """The modules are parsed and not loaded, so this needs neither Celery nor Node."""
+    parsers = {"celery/harbinger_celery.py": parse.python_calls, "python/harbinger_pika.py": parse.python_calls,
+               "node/harbinger.mjs": parse.javascript_calls}
+    return {f"{path} {line}" for path, calls in parsers.items()
+            for line in calls(product.example(path).read_text(encoding="utf-8"))}
 
 
 def _file_commands(release, experiment, to_convert, more=None):
@@ -105,6 +112,7 @@ def json_of_file_commands_0_1():
     return parse.members_by_source(_file_commands(V0_1, "lab/simulated.yaml", ["--format", "results", results]), ": ")
 
 
+@functools.cache
 def json_of_file_commands_0_2():
     recording, = V0_2.folder.glob("recording-*")
     with tempfile.TemporaryDirectory() as folder:
@@ -119,8 +127,15 @@ def json_of_file_commands_0_3():
         "simulate", V0_3.folder / "tenants.hbt", "--workers", "4", "--threads", "1", "-c", V0_3.folder / "fair.yaml")}, " ")
 
 
+def json_of_file_commands_0_4():
+    """The release also added members to the advice on the recording of 0.2.0."""
+    simulated = product.harbinger_json("simulate", V0_4.folder / "fields.hbt", "--workers", "4", "--threads", "1")
+    return json_of_file_commands_0_2() | parse.members_by_source({"simulate": simulated}, " ")
+
+
 def json_of_daemon_commands():
     """With one dead letter and one learned key, so that no list is empty."""
+    grpc = released_client.need_grpc()
     with tempfile.TemporaryDirectory() as folder:
         admin = f"{folder}/admin.sock"
         with product.offline_daemon({"backend": "harbinger", "rpc.listen": "127.0.0.1:0", "admin.socket": admin,

@@ -1,4 +1,5 @@
 """Turns what the programs print into sets of names, in the form of the release's lists."""
+import ast
 import re
 
 
@@ -76,6 +77,35 @@ def schema_values(whole, schema=None, path=""):
         if part:
             found |= schema_values(whole, part, f"{path}.{name}".lstrip("."))
     return found - {""}
+
+
+def python_calls(text):
+    """A module's environment variables, and each parameter of its public functions, as "consume 6 stop = None".
+
+    "consume requires 3" counts the parameters without a default, so a new parameter passes only if it has one.
+    """
+    found = set(re.findall(r'"(HARBINGER_\w+)"', text))
+    for function in ast.parse(text).body:
+        if not isinstance(function, ast.FunctionDef) or function.name.startswith("_"):
+            continue
+        signature = function.args
+        n_required = len(signature.args) - len(signature.defaults)
+        defaults = [""] * n_required + [f" = {ast.unparse(value)}" for value in signature.defaults]
+        for place, (parameter, default) in enumerate(zip(signature.args, defaults), 1 + len(signature.posonlyargs)):
+            found.add(f"{function.name} {place} {parameter.arg}{default}")
+        found.add(f"{function.name} requires {n_required + signature.kw_defaults.count(None)}")
+    return found
+
+
+def javascript_calls(text):
+    """Each parameter of a module's exported functions, as "consume 1 url", and each option that it reads, as "option signal"."""
+    options = re.findall(r"\boptions\.(\w+)", text)
+    for members in re.findall(r"const \{([^}]*)\} = options", text):
+        options += members.split(",")
+    found = {f"option {option.strip()}" for option in options}
+    for name, parameters in re.findall(r"^export (?:async )?function (\w+)\(([^)]*)\)", text, re.M):
+        found |= {f"{name} {place} {parameter.strip()}" for place, parameter in enumerate(parameters.split(","), 1)}
+    return found
 
 
 def proto(text):

@@ -39,6 +39,10 @@ def installed():
     return files
 
 
+def example(path):
+    return installed()[f"datadir/doc/harbinger/examples/{path}"]
+
+
 def library(name):
     return next(file for path, file in installed().items() if re.fullmatch(rf"libdir/{name}\.so(\.\d+){{3}}", path))
 
@@ -79,6 +83,11 @@ def http_json(daemon, path):
 
 def samples_by_key(daemon, query=""):
     return {key["key"]: key["samples"] for key in http_json(daemon, "/keys" + query)["keys"]}
+
+
+def fields_by_key(rows):
+    """The name of each chosen field among the rows of /keys or of `harbinger keys`."""
+    return {row["key"]: row["field"]["name"] for row in rows if row["field"]}
 
 
 def listeners(backend):

@@ -17,6 +17,9 @@ class Release:
         self.version = version
         self.folder = pathlib.Path(__file__).resolve().parent / version
 
+    def has(self, name):
+        return (self.folder / name).exists()
+
     def text(self, name):
         return (self.folder / name).read_text(encoding="utf-8")
 
@@ -39,17 +42,18 @@ class Release:
 
 
 V0_1, V0_2 = RELEASES = Release("0.1.0"), Release("0.2.0")
-V0_3 = Release("0.3.0")  # its folder has only what the release added, so it has no headers, symbols or sample configuration
+# Their folders have only what each release added, so they have no headers, symbols or sample configuration.
+V0_3, V0_4 = LATER_RELEASES = Release("0.3.0"), Release("0.4.0")
 
 
 def of_all_releases(name):
     """The lines of a list that has the same form in each release that has it."""
-    return {line for release in (*RELEASES, V0_3) if (release.folder / name).exists() for line in release.lines(name)}
+    return {line for release in (*RELEASES, *LATER_RELEASES) if release.has(name) for line in release.lines(name)}
 
 
-def shown_by(name, setup):
-    """The names that one set-up of tour.py shows, in release 0.2.0 or a later one."""
-    return V0_2.shown_by(name, setup) | V0_3.shown_by(name, setup)
+def shown_by(name, setup, releases=(V0_2, *LATER_RELEASES)):
+    """The names that one set-up of tour.py shows in any of `releases`."""
+    return {line for release in releases if release.has(name) for line in release.shown_by(name, setup)}
 
 
 def assert_kept(released, present):

@@ -4,6 +4,7 @@ import importlib
 import sys
 import tempfile
 
+import harness
 import product
 from release import V0_1
 
@@ -11,8 +12,16 @@ LIMIT_S = 60
 
 
 @functools.cache
+def need_grpc():
+    """The module grpc. Without it, or without the generator of clients, the test is skipped."""
+    harness.need("grpc")
+    return importlib.import_module("grpc")
+
+
+@functools.cache
 def modules():
     """The generated modules: messages and stubs."""
+    need_grpc()
     with tempfile.TemporaryDirectory() as folder:
         product.run(sys.executable, "-m", "grpc_tools.protoc", f"-I{V0_1.folder}", f"--python_out={folder}",
                     f"--grpc_python_out={folder}", "harbinger.proto")

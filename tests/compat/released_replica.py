@@ -1,4 +1,4 @@
-"""A replica of release 0.2.0, played from the messages that the release sent. It talks to one real daemon."""
+"""A replica of a release, played from the messages that the release sent. It talks to one real daemon."""
 import time
 
 import pika

@@ -8,7 +8,7 @@ import tempfile
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import harness  # noqa: E402
 import product  # noqa: E402
-from release import V0_1, V0_2, V0_3, assert_same  # noqa: E402
+from release import V0_1, V0_2, V0_3, V0_4, assert_same  # noqa: E402
 
 
 def _complaints(daemon):
@@ -61,6 +61,13 @@ def a_snapshot_of_version_2_is_loaded_with_its_field():
     for found in _read_snapshot(frozen / "fields.snapshot", None).values():
         kind = next(key for key in found["keys"] if key["key"] == "-/export")
         harness.equal((kind["samples"], kind["field"]["name"], found["complaints"]), (200, "json:1.customer", []))
+
+
+def the_snapshot_of_0_4_is_loaded_with_its_field():
+    for found in _read_snapshot(V0_4.folder / "state/fields.snapshot", V0_4.folder / "fields.yaml").values():
+        assert_same(V0_4.expected("snapshot"), {"samples": {key["key"]: key["samples"] for key in found["keys"]},
+                                                "fields": product.fields_by_key(found["keys"]),
+                                                "complaints": found["complaints"]})
 
 
 def a_list_of_queues_finds_its_snapshot_in_the_state_directory():
@@ -122,6 +129,10 @@ def a_journal_of_a_daemon_with_tenants_is_replayed():
     assert_same(V0_3.expected("journal"), _replay(V0_3, "state/fair.journal"))
 
 
+def a_journal_of_a_daemon_with_fields_is_replayed():
+    assert_same(V0_4.expected("journal"), _replay(V0_4, "state/fields.journal"))
+
+
 def _read_trace(path):
     return {"info": product.harbinger_json("trace", "info", path),
             "first rows": product.harbinger("trace", "export", path).splitlines()[:6]}
@@ -145,6 +156,23 @@ def a_trace_with_tenants_is_read():
     trace = V0_3.folder / "tenants.hbt"
     simulated = product.harbinger("simulate", trace, "--workers", "4", "--threads", "1", "--json")
     assert_same(V0_3.expected("trace with tenants"), {**_read_trace(trace), "tenants are simulated": "acme" in simulated})
+
+
+def a_trace_with_fields_is_read():
+    assert_same(V0_4.expected("trace with fields"), _read_trace(V0_4.folder / "fields.hbt"))
+
+
+def a_trace_with_fields_and_tenants_is_read():
+    assert_same(V0_4.expected("trace with fields and tenants"), _read_trace(V0_4.folder / "fields-tenants.hbt"))
+
+
+def an_exported_trace_is_read_without_its_marks():
+    """The export marks a name as text if a spreadsheet would take it for a formula."""
+    with tempfile.TemporaryDirectory() as folder:
+        path = pathlib.Path(folder, "trace.hbt")
+        product.harbinger("trace", "convert", V0_4.folder / "marked.csv", "--out", path)
+        trace = path.read_bytes()
+    assert_same(V0_4.expected("trace, exported"), {"has the name": b"=total" in trace, "has its mark": b"'\t=total" in trace})
 
 
 def a_recording_is_read():

@@ -1,4 +1,5 @@
 """The public names of the releases still exist. New names pass; a removed or renamed one fails. Needs no RabbitMQ."""
+import contextlib
 import fnmatch
 import json
 import os
@@ -6,8 +7,6 @@ import pathlib
 import platform
 import re
 import sys
-
-import grpc
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import abi  # noqa: E402
@@ -18,7 +17,7 @@ import product  # noqa: E402
 import released_client  # noqa: E402
 import tour  # noqa: E402
 from harness import equal  # noqa: E402
-from release import RELEASES, V0_1, V0_2, V0_3, assert_kept, of_all_releases  # noqa: E402
+from release import LATER_RELEASES, RELEASES, V0_1, V0_2, V0_3, V0_4, assert_kept, of_all_releases  # noqa: E402
 
 # Another default for one of these would send an unchanged configuration to another backend, queue, port or file.
 FIXED_DEFAULTS = ("backend", "*.queue", "*.exchange", "*_exchange", "amqp.uri", "http.listen", "proxy.listen", "snapshot.path")
@@ -56,8 +55,16 @@ def constants_keep_their_values():
         abi.assert_compiles(abi.constants(release))
 
 
+def the_worker_modules_keep_their_functions_and_parameters():
+    assert_kept(of_all_releases("worker-calls.txt"), offline.worker_calls())
+
+
+def the_header_for_workers_in_c_keeps_its_names_and_types():
+    abi.assert_worker_compiles(V0_4)
+
+
 def files_are_installed_at_the_same_paths():
-    patterns = V0_2.lines("installed.txt") | V0_3.lines("installed.txt")
+    patterns = {line for release in (V0_2, *LATER_RELEASES) for line in release.lines("installed.txt")}
     released = V0_1.lines("installed.txt") | {offline.by_meson_option(line) for line in patterns}
     assert_kept(released, offline.installed_paths())
 
@@ -97,6 +104,11 @@ def the_configurations_of_0_3_are_read_as_before():
               "fair.yaml": ("intake.hold", "intake.ignore_rules", "sept.reserve", "fair.tenant", "memory.gain_jobs")}
     for name, options in set_by.items():
         assert_kept({f"{option} = {V0_3.expected(name)[option]}" for option in options}, _options(config=V0_3.folder / name))
+
+
+def the_configurations_of_0_4_are_read_as_before():
+    for name in "init.yaml", "fields.yaml":
+        assert_kept({f"{option} = {value}" for option, value in V0_4.expected(name).items()}, _options(config=V0_4.folder / name))
 
 
 def options_accept_the_same_words():
@@ -147,6 +159,7 @@ def commands_on_files_print_the_same_json_members():
     assert_kept(V0_1.lines("json-files.txt"), offline.json_of_file_commands_0_1())
     assert_kept(V0_2.lines("json.txt", "files "), offline.json_of_file_commands_0_2())
     assert_kept(V0_3.lines("json.txt", "files "), offline.json_of_file_commands_0_3())
+    assert_kept(V0_4.lines("json.txt", "files "), offline.json_of_file_commands_0_4())
 
 
 def commands_on_a_daemon_print_the_same_json_members():
@@ -167,29 +180,34 @@ def amqp_headers_are_still_in_the_programs():
     assert_kept(of_all_releases("header-names.txt"), offline.header_names())
 
 
-def the_states_and_obstacles_of_holding_are_still_in_the_programs():
-    assert_kept(V0_3.lines("words.txt"), offline.string_constants(V0_3.lines("words.txt")))
+def states_obstacles_and_other_words_are_still_in_the_programs():
+    assert_kept(of_all_releases("words.txt"), offline.string_constants(of_all_releases("words.txt")))
 
 
 def alerts_keep_their_names():
-    assert_kept(V0_3.lines("alerts.txt"), offline.alerts())
+    assert_kept(of_all_releases("alerts.txt"), offline.alerts())
 
 
 def the_helm_chart_knows_the_same_values():
-    assert_kept(V0_3.lines("helm-values.txt"), offline.helm_values())
+    assert_kept(of_all_releases("helm-values.txt"), offline.helm_values())
 
 
 def the_proto_file_keeps_its_calls_and_fields():
-    assert_kept({line for release in RELEASES for line in parse.proto(release.text("harbinger.proto"))} | V0_3.lines("proto.txt"),
+    released = {line for release in RELEASES for line in parse.proto(release.text("harbinger.proto"))}
+    assert_kept(released | of_all_releases("proto.txt"),
                 parse.proto(product.installed()["datadir/harbinger/harbinger.proto"].read_text(encoding="utf-8")))
 
 
-def _channel(daemon):
-    return grpc.insecure_channel(product.address(daemon, "rpc"), [("grpc.enable_http_proxy", 0)])
+@contextlib.contextmanager
+def _channel_to_a_daemon():
+    grpc = released_client.need_grpc()
+    with product.offline_daemon(product.listeners("harbinger")) as daemon:
+        with grpc.insecure_channel(product.address(daemon, "rpc"), [("grpc.enable_http_proxy", 0)]) as channel:
+            yield channel
 
 
 def a_grpc_client_of_the_release_runs_a_job():
-    with product.offline_daemon(product.listeners("harbinger")) as daemon, _channel(daemon) as channel:
+    with _channel_to_a_daemon() as channel:
         client = released_client.Client(channel)
         job = client.submit_and_pull()
         client.ack(job)
@@ -199,6 +217,7 @@ def a_grpc_client_of_the_release_runs_a_job():
 
 
 def _is_implemented(channel, method):
+    grpc = released_client.need_grpc()
     try:
         list(channel.stream_stream(method)(iter([b""]), timeout=released_client.LIMIT_S))
     except grpc.RpcError as error:
@@ -212,7 +231,7 @@ def every_grpc_call_is_implemented():
     names = {name for release in RELEASES for name in re.findall(r"^ *rpc (\w+)", release.text("harbinger.proto"), re.M)}
     assert names > set(service.methods_by_name), names
     methods = {f"/{service.full_name}/{name}" for name in names} | {"/grpc.health.v1.Health/Check"}
-    with product.offline_daemon(product.listeners("harbinger")) as daemon, _channel(daemon) as channel:
+    with _channel_to_a_daemon() as channel:
         assert not _is_implemented(channel, f"/{service.full_name}/NoSuchCall")
         assert_kept(methods, {method for method in methods if _is_implemented(channel, method)})
 

@@ -1,4 +1,4 @@
-"""A daemon obeys the bypass markers, roll calls and replicas of release 0.3.0. The commands write what that release reads."""
+"""A daemon obeys the markers, roll calls and replicas of releases 0.3.0 and 0.4.0. The commands write what they read."""
 import contextlib
 import json
 import pathlib
@@ -13,11 +13,12 @@ import online  # noqa: E402
 import product  # noqa: E402
 import topology  # noqa: E402
 from oracle import INTAKE  # noqa: E402
-from release import V0_3, assert_same  # noqa: E402
+from release import V0_3, V0_4, assert_same  # noqa: E402
 from released_replica import EXCHANGE, routing_key  # noqa: E402
 
 RECORDED = {name: [bytes.fromhex(body) for body in bodies] for name, bodies in V0_3.document("replicas.json").items()}
 CALLER_AND_ROUND = slice(5, 17)  # the bytes that differ from one roll call to the next
+FLAGS_AT, KIND_IS_UNKNOWN = 17, 128  # in an answer; release 0.4.0 added this flag
 
 
 @contextlib.contextmanager
@@ -64,9 +65,16 @@ def pause_markers_are_obeyed_removed_and_written_alike():
         harness.equal([(row["kind"], row["limit"]) for row in daemon.status()["fairness"]["limits"]], [(stored["kind"], 0)])
         for order, kind in ("resume", stored["kind"]), ("pause", "first"), ("pause", stored["kind"]), ("resume", "first"):
             product.harbinger(order, kind, *daemon.arguments()[1:])
-        for name, flags in stored["exchanges"].items():
-            channel.exchange_declare(name, passive=True)
-            channel.exchange_declare(name, **flags)  # RabbitMQ refuses other arguments than the command has set
+        topology.assert_exchanges_exist(channel, stored["exchanges"])
+
+
+def a_pause_without_a_daemon_writes_the_markers_of_0_4():
+    with topology.empty() as channel:
+        channel.queue_declare(topology.PAUSED_INTAKE, durable=True)
+        online.harbinger("pause", topology.PAUSED_KIND, "--set", "backend=harbinger",
+                         "--set", f"intake.queue={topology.PAUSED_INTAKE}")
+        topology.assert_exchanges_exist(
+            channel, {name: topology.PAUSE_MARKERS[name] for name in V0_4.expected("pause of this build")})
 
 
 def _listen(channel, key):
@@ -74,6 +82,13 @@ def _listen(channel, key):
     queue = channel.queue_declare("", exclusive=True).method.queue
     channel.queue_bind(queue, EXCHANGE, key)
     return lambda: harness.wait_until(lambda: channel.basic_get(queue, auto_ack=True)[2], what=f"a message for {key}")
+
+
+def _ask(channel, call):
+    """Publishes a recorded roll call, and returns the daemon's answer."""
+    next_answer = _listen(channel, routing_key(struct.unpack("<QI", call[CALLER_AND_ROUND])[0]))
+    channel.basic_publish(EXCHANGE, "roll-call", call, pika.BasicProperties(user_id="guest"))
+    return next_answer()
 
 
 def _read_answer(message):
@@ -97,14 +112,23 @@ def a_roll_call_is_obeyed_answered_and_made_alike():
         online.wait_until_holding(daemon)
         for order in "pause", "resume":
             call, = RECORDED[order]
-            next_answer = _listen(channel, routing_key(struct.unpack("<QI", call[CALLER_AND_ROUND])[0]))
-            channel.basic_publish(EXCHANGE, "roll-call", call, pika.BasicProperties(user_id="guest"))
-            found[order] = {"answer": _read_answer(next_answer()),
+            found[order] = {"answer": _read_answer(_ask(channel, call)),
                             "paused kinds": f"{daemon.metrics()['harbinger_paused_kinds']:g}"}
             next_call = _listen(channel, "roll-call")
             product.harbinger(order, "mail", *daemon.arguments()[1:])
             found[order]["the same call"] = _without_caller(next_call()).startswith(_without_caller(call))
     assert_same(V0_3.expected("roll calls"), found)
+
+
+def a_roll_call_that_looks_up_a_kind_is_answered():
+    """`harbinger pause shop/mail` of release 0.4.0 first asks the replicas whether that name is a kind."""
+    call, = V0_4.document("replicas.json")["look-up"]
+    with topology.empty() as channel, _daemon_with_a_worker(channel, topology.RECORDED_INTAKE) as daemon:
+        online.wait_until_holding(daemon)
+        answer = _ask(channel, bytes.fromhex(call))
+        harness.equal(daemon.metrics()["harbinger_paused_kinds"], 0, "paused kinds after a look-up")
+    assert_same(V0_4.expected("roll call, look-up"),
+                {**_read_answer(answer), "the kind is unknown": bool(answer[FLAGS_AT] & KIND_IS_UNKNOWN)})
 
 
 def the_daemon_passes_its_worker_beside_a_replica_that_does():

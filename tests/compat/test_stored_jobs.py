@@ -1,7 +1,9 @@
-"""Jobs that the releases left in RabbitMQ reach a worker whole: spilled, copied, parked and forwarded ones."""
+"""Jobs that the releases left in RabbitMQ reach a worker whole: spilled, copied, paused, parked and forwarded ones."""
 import json
 import pathlib
 import sys
+
+import pika
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import harness  # noqa: E402
@@ -9,7 +11,8 @@ import online  # noqa: E402
 import product  # noqa: E402
 import topology  # noqa: E402
 from oracle import INTAKE, PARKED, WORK  # noqa: E402
-from release import V0_2, V0_3, assert_same  # noqa: E402
+from release import V0_2, V0_3, V0_4, assert_same  # noqa: E402
+from topology import PAUSED_INTAKE, PAUSED_KIND  # noqa: E402
 
 
 def _as_worker_sees_it(delivery):
@@ -87,6 +90,46 @@ def the_jobs_in_the_spill_queues_of_tenants_and_limits_are_counted_and_restored(
         counted = json.loads(online.harbinger("spill", "status", "--json", "--set", "backend=harbinger"))["ready"]
         online.harbinger("spill", "restore", "--set", "backend=harbinger")
         assert_same(V0_3.expected("spill restore"), {"counted": counted, "restored": harness.ready_count(channel, INTAKE)})
+
+
+def the_copied_job_of_0_4_is_delivered():
+    with topology.left_by_release("classic", "copy", release=V0_4):
+        with product.running_daemon(product.listeners("harbinger")) as daemon, online.connect_worker(daemon) as connection:
+            worker = connection.channel()
+            job = _as_worker_sees_it(online.receive(worker, INTAKE))
+            worker.basic_ack(multiple=True)
+    assert_same(V0_4.expected("copied job"), {**job, "has a user_id": "user_id" in job["properties"]})
+
+
+def a_paused_job_and_a_new_one_of_its_kind_wait_for_the_resume():
+    settings = {**product.listeners("harbinger"), "intake.queue": PAUSED_INTAKE}
+    with topology.left_by_release("pause", "paused", release=V0_4) as channel, product.running_daemon(settings) as daemon:
+        with online.subscribed_worker(daemon, PAUSED_INTAKE) as (worker, take):
+            def publish(kind):
+                channel.basic_publish("", PAUSED_INTAKE, b"job", pika.BasicProperties(app_id="shop", type=kind))
+
+            def run_job():
+                delivery = take()
+                worker.basic_ack(delivery[0].delivery_tag)
+                return delivery
+
+            online.wait_until_holding(daemon)
+            publish(PAUSED_KIND)
+            harness.wait_until(lambda: daemon.metrics()["harbinger_paused_jobs"] == 2, what="two paused jobs")
+            publish("mail")
+            during = run_job()
+            product.harbinger("resume", PAUSED_KIND, *daemon.arguments()[1:])
+            # The order of jobs is not promised. Only the release's job has a message id.
+            released, new = sorted([run_job(), run_job()], key=lambda delivery: delivery[1].message_id is None)
+    assert_same(V0_4.expected("pause of the release"),
+                {"during the pause": during[1].type, "after it": _as_worker_sees_it(released), "then": new[1].type})
+
+
+def a_paused_job_is_restored():
+    with topology.left_by_release("pause", "paused", release=V0_4):
+        online.harbinger("spill", "restore", "--set", "backend=harbinger", "--set", f"intake.queue={PAUSED_INTAKE}")
+        job = online.take_delivery(PAUSED_INTAKE)
+    assert_same(V0_4.expected("paused job, restored"), [job["routing_key"], job["properties"]["type"], job["body"]])
 
 
 def _assert_parked_job(name):

@@ -51,6 +51,10 @@ def a_busy_daemon_with_a_list_of_queues_shows_the_released_names():
     tour.assert_busy_daemon_keeps_its_names("busy-list")
 
 
+def a_daemon_that_has_chosen_a_field_shows_the_released_names():
+    tour.assert_daemon_with_a_field_keeps_its_names()
+
+
 def metric_labels_keep_their_values():
     assert_kept(V0_1.lines("label-values.txt"), online.names("label_values"))
 

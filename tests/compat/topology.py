@@ -6,22 +6,26 @@ import pika
 
 import harness
 from oracle import INTAKE, PARKED, WORK
-from release import V0_2, V0_3
+from release import V0_2, V0_3, V0_4
 
 REPORTS = "harbinger.reports"
 JOBS = "harbinger.jobs"  # the producers' exchange
 OTHER = "harbinger.other"  # a second intake
-RECORDED_INTAKE = "compat.0000000.peers"  # the queue that the messages in 0.3.0/replicas.json are about
+RECORDED_INTAKE = "compat.0000000.peers"  # the queue that the messages in replicas.json of 0.3.0 and 0.4.0 are about
 LONG_INTAKE = "compat." + "long." * 48  # the name of its bypass marker ends in a hash
 BYPASS = V0_3.document("rabbitmq.json")["bypass"]
+PAUSED_INTAKE, PAUSED_KIND = "compat.paused", "Billing::InvoiceJob.monthly"  # what release 0.4.0 has paused
+PAUSE_MARKERS = {name: flags for name, flags in V0_4.document("rabbitmq.json")["declared"]["pause"]["exchanges"].items()
+                 if name.startswith("harbinger.bypass")}
 
 
 def _delete():
     of_a_list = [f"{name}.{intake}" for name in (WORK, PARKED, REPORTS) for intake in (INTAKE, OTHER)]
     harness.delete_queues(INTAKE, WORK, PARKED, REPORTS, OTHER, *of_a_list, RECORDED_INTAKE, LONG_INTAKE,
                           *harness.spill_queues(INTAKE), *harness.crowd_queues(INTAKE), *harness.pause_queues(INTAKE),
-                          *harness.pause_queues(RECORDED_INTAKE),
-                          exchanges=[REPORTS, JOBS, f"harbinger.to.{WORK}", f"harbinger.copies.{INTAKE}", *BYPASS["exchanges"]])
+                          *harness.pause_queues(RECORDED_INTAKE), PAUSED_INTAKE, *harness.pause_queues(PAUSED_INTAKE),
+                          exchanges=[REPORTS, JOBS, f"harbinger.to.{WORK}", f"harbinger.copies.{INTAKE}", *BYPASS["exchanges"],
+                                     *PAUSE_MARKERS])
 
 
 @contextlib.contextmanager
@@ -44,6 +48,8 @@ def _declare(channel, objects):
         channel.exchange_declare(name, **flags)
     for exchange, queue, key in objects["bindings"]:
         channel.queue_bind(queue, exchange, key)
+    for source, destination in objects.get("exchange_bindings", ()):
+        channel.exchange_bind(destination, source)
 
 
 def _header(value):
@@ -68,6 +74,13 @@ def left_by_release(setup, *message_names, release=V0_2):
         for name in message_names:
             publish(channel, stored["messages"][name])
         yield channel
+
+
+def assert_exchanges_exist(channel, exchanges):
+    """RabbitMQ refuses the first declaration if an exchange is missing, and the second if it has other flags or arguments."""
+    for name, flags in exchanges.items():
+        channel.exchange_declare(name, passive=True)
+        channel.exchange_declare(name, **flags)
 
 
 def mark_as_bypassed(channel):

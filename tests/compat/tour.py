@@ -1,13 +1,15 @@
-"""Asks a running daemon everything, and compares the names in its answers with those of releases 0.2.0 and 0.3.0.
+"""Asks a running daemon everything, and compares the names in its answers with those of release 0.2.0 and later ones.
 
 Each line of the releases' lists begins with the set-ups that show it. "rabbitmq" and "harbinger" are connected daemons with
 these backends, and "list" has a list of queues. With "-alone", the daemon has no RabbitMQ. With "busy-", one job
-runs and others wait, and a daemon with a proxy has tenants, a limit and a reserve.
+runs and others wait, and a daemon with a proxy has tenants, a limit and a reserve. "fields" is a sidecar that has
+split a kind by a field and has seen failures.
 """
 import contextlib
 import http.client
 import json
 import pathlib
+import random
 import tempfile
 import time
 
@@ -17,11 +19,13 @@ import harness
 import online
 import parse
 import product
+import sidecar
 import topology
 from oracle import INTAKE, WORK
-from release import V0_2, V0_3, assert_kept, shown_by
+from release import LATER_RELEASES, V0_2, V0_3, V0_4, assert_kept, shown_by
 
 N_JOBS = 40  # enough for an estimate of both kinds
+N_EXPORTS = 200  # enough for the choice of a field
 ROUTES_WITH_MEMBERS = ("/status", "/keys", "/why?key=shop/mail", "/waits")
 
 
@@ -199,9 +203,9 @@ def assert_busy_daemon_keeps_its_names(setup):
                 product.harbinger("pause", "mail", *configured, *selected)
             harness.wait_until(wants_slots, what="an answer of /scale")
             harness.wait_until(lambda: "harbinger_gain_mean_latency_seconds{" in daemon.http("/metrics")[1], what="the gain")
-            outputs = {command: product.harbinger_json(command, *by_http) for command in ("jobs", "gain")}
+            outputs = {command: product.harbinger_json(command, *by_http) for command in ("jobs", "gain", "keys")}
             answers = {route: json.loads(_get(daemon, route, query)[2]) for route in ("/jobs", "/scale", "/status")}
-            assert_kept(V0_3.shown_by("json.txt", setup), parse.members_by_source({**outputs, **answers}, " "))
+            assert_kept(shown_by("json.txt", setup, LATER_RELEASES), parse.members_by_source({**outputs, **answers}, " "))
             _assert_routes(daemon, setup)
             metrics = _metrics(daemon)
             if has_proxy:
@@ -211,3 +215,19 @@ def assert_busy_daemon_keeps_its_names(setup):
                 product.harbinger("bypass", INTAKE, "--off", *configured)
             assert_kept(shown_by("metrics.txt", setup), metrics)
         _assert_log_fields(daemon, setup)
+
+
+def assert_daemon_with_a_field_keeps_its_names():
+    with topology.empty() as channel, harness.Daemon(sidecar.SETTINGS) as daemon:
+        sidecar.run_exports(channel, random.Random(1).choices(list(sidecar.DURATIONS_MS), k=N_EXPORTS), "ok")
+        harness.wait_until(lambda: daemon.status()["predictor"]["learned"] >= N_EXPORTS, what="all durations are learned")
+        daemon.wait_log("event=key.field_chosen")
+        sidecar.run_exports(channel, ["acme"] * 6, "error")
+        harness.wait_until(lambda: product.http_json(daemon, "/jobs")["queues"][0]["failed_kinds"], what="a failed kind")
+        outputs = {words[0]: product.harbinger_json(*words, "--http", product.address(daemon, "http"))
+                   for words in (["keys"], ["gain"], ["jobs"], ["why", "shop/export"])}
+        answers = {route.split("?")[0]: product.http_json(daemon, route)
+                   for route in ("/keys", "/jobs", "/status", "/why?key=shop/export")}
+        assert_kept(V0_4.shown_by("json.txt", "fields"), parse.members_by_source({**outputs, **answers}, " "))
+        assert_kept(V0_4.shown_by("metrics.txt", "fields"), _metrics(daemon))
+        _assert_log_fields(daemon, "fields")

@@ -1,0 +1,35 @@
+"""Sends jobs through a sidecar. They are those from which release 0.4.0 learned a field: the customer of an export."""
+import json
+
+import pika
+
+import harness
+import topology
+from oracle import INTAKE, WORK
+
+SETTINGS = {"backend": "rabbitmq", "work.limit_without_workers": 0}  # the tests poll the work queue, so it has no consumer
+DURATIONS_MS = {"acme": 10, "bolt": 12, "cogs": 8, "dune": 2000}
+
+
+def take(channel, queue=WORK, auto_ack=True):
+    """Waits for the next job: (method, properties, body)."""
+    def get():
+        delivery = channel.basic_get(queue, auto_ack)
+        return delivery[0] and delivery
+    return harness.wait_until(get, what=f"a job in {queue}")
+
+
+def forward_exports(channel, customers, intake=INTAKE):
+    """Publishes a job for each customer. Returns (customer, properties) of the forwarded jobs, in the order of publishing."""
+    for number, customer in enumerate(customers):
+        channel.basic_publish("", intake, json.dumps([[number], {"customer": customer}]),
+                              pika.BasicProperties(app_id="shop", type="export"))
+    by_number = {json.loads(body)[0][0]: properties for _, properties, body in (take(channel) for _ in customers)}
+    return [(customer, by_number[number]) for number, customer in enumerate(customers)]
+
+
+def run_exports(channel, customers, outcome):
+    """Takes a job for each customer, and reports them all in one batch."""
+    channel.basic_publish(topology.REPORTS, "", json.dumps([
+        {"id": properties.headers["x-harbinger-id"], "duration_ms": DURATIONS_MS[customer], "outcome": outcome}
+        for customer, properties in forward_exports(channel, customers)]))
