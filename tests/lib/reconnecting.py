@@ -26,6 +26,7 @@ class Worker(threading.Thread):
         super().__init__(daemon=True)
         self.uris, self.queue, self.read, self.pauses = uris, queue, read, pauses or [0.1] * len(uris)
         self.started, self.finished = [], []
+        self.interrupted = []  # for each connection that was lost with jobs, those jobs
         self.goal = goal  # it finishes jobs until it has finished this many
         self.deliveries = collections.deque()
         self.stopping = False
@@ -46,6 +47,8 @@ class Worker(threading.Thread):
         for uri, pause in itertools.cycle(zip(self.uris, self.pauses)):
             with contextlib.suppress(*CONNECTION_ERRORS), harness.connect(uri) as connection:
                 self._consume(connection)
+            if self.deliveries:
+                self.interrupted.append([job for _, job in self.deliveries])
             self.deliveries.clear()
             if self.stopping:
                 return

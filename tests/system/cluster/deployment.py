@@ -127,6 +127,17 @@ class Deployment:
         for worker in self.workers:
             worker.allow(count)
 
+    @contextlib.contextmanager
+    def counting_jobs_at_workers(self):
+        """Counts the jobs that the workers have when a fault closes their connections, or else when the fault begins.
+
+        A worker can have two despite its prefetch of 1: when the proxy passes a busy worker, RabbitMQ does not know of its job.
+        """
+        before = [(worker, len(worker.deliveries), len(worker.interrupted)) for worker in self.workers]
+        yield
+        for worker, jobs, losses in before:
+            self.at_workers += len(worker.interrupted[losses]) if len(worker.interrupted) > losses else jobs
+
     def finished_count(self):
         return sum(len(worker.finished) for worker in self.workers)
 

@@ -157,14 +157,15 @@ def _node_cut_off_for_a_second():
 
 @_scenario
 def _nodes_drained():
-    """Every worker holds exactly one job when a node is drained, and works on while the node is in maintenance."""
+    """Every worker holds a job when a node is drained, and works on while the node is in maintenance."""
     with deployments("drained", [*SETUPS, PLAIN]) as group:
         for node in NODES:
-            for deployment in group:
-                deployment.at_workers += len(deployment.workers)
-            with cluster.drained(node):
-                _work_and_wait(group, 5)
-            settle(group)
+            with contextlib.ExitStack() as stack:
+                for deployment in group:
+                    stack.enter_context(deployment.counting_jobs_at_workers())
+                with cluster.drained(node):
+                    _work_and_wait(group, 5)
+                settle(group)
         return _finish(group)
 
 
