@@ -122,6 +122,7 @@ def _retry_one_job_and_reject_another(settings):
         s.publish(1)
         s.worker.basic_reject(s.take()[0].delivery_tag, requeue=True)
         s.work(1)
+        harness.wait_until(lambda: '"ok"' in s.text(), 20, s.text)  # the next job could overtake the ack
         s.publish(1)
         s.worker.basic_reject(s.take()[0].delivery_tag, requeue=False)
         harness.wait_until(lambda: '"dead"' in s.text(), 20, s.text)
