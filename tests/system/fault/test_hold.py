@@ -151,6 +151,7 @@ def a_second_sigterm_exits_at_once_and_loses_nothing():
             daemon.wait_log("event=stopping")
             # A job whose copy is not confirmed yet would run twice, as after any crash.
             wait_until(lambda: daemon.status()["intake"]["held"] == 1, what="the waiting jobs back in RabbitMQ")
+            wait_until(lambda: oracle.unsettled() == 500, what="the acks of the copied jobs at RabbitMQ")
             time.sleep(0.3)
             equal(daemon.process.poll(), None, "exit code while a worker has something")
             daemon.signal(signal.SIGTERM)
@@ -230,6 +231,8 @@ def a_lost_channel_begins_nothing_anew_and_settles_what_was_done():
         proxy("refuse on")
         proxy(f"close {_consume_link(proxy)} rst")
         wait_until(lambda: daemon.status()["intake"]["unbacked"] == WINDOW, what="all unbacked")
+        # Until RabbitMQ has noticed the loss, it would fill a new connection's window with later jobs.
+        wait_until(lambda: queue_ready(INTAKE) == 1000, what="all jobs back in the intake")
         with Workers(_address(daemon), handle_ms=1) as workers:
             wait_until(lambda: len(workers.lines()) >= 100, what="work during the outage")
             proxy("refuse off")
