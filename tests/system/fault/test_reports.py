@@ -156,11 +156,13 @@ def a_full_reports_queue_costs_reports_only():
             channel = connection.channel()
             for number in range(1000):
                 _report(channel, json.dumps(_event("-/k", number=number)).encode())
+            channel.queue_declare(REPORTS, passive=True)  # RabbitMQ answers after it has routed the reports
             producer = oracle.publish(300)
             equal(queue_ready(REPORTS), 50, "reports in the queue")
             daemon.signal(signal.SIGCONT)
             oracle.settle(daemon, [producer])
             _wait_read(daemon)
+            wait_until(lambda: oracle.unsettled(REPORTS) == 0, what="the daemon's acks of the reports")
             learned = daemon.status()["predictor"]["learned"]
             assert 50 <= learned < 1000, f"{learned} learned"
         finally:
