@@ -267,6 +267,7 @@ def identical_messages_all_run_across_a_lost_connection():
         wait_for(daemon, "all jobs held", lambda s: s["held"] == 30)
         worker.work(5)
         worker.fill()
+        scene.wait_unsettled(25)
         for number in proxy.connections():
             proxy(f"drop {number} up")
         worker.work(1)

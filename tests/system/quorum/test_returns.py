@@ -63,6 +63,7 @@ def kills_do_not_wear_out_the_jobs_of_a_paused_kind():
         for _ in range(4):
             scene.publish(1, type="mail")
             worker.work(1)
+            scene.wait_unsettled(3)
             wait_calm(daemon)
             daemon.kill()
             daemon.start()
