@@ -95,6 +95,7 @@ def an_idle_replica_that_cannot_hear_the_other_leaves_its_spilled_jobs_alone(sta
     stage.declare()
     deep.start(stage, {"reports.share": "false"})
     deep.backlog(stage, 300)
+    deep.wait_settled(stage, 301)
     holder = stage.daemon
     published = deep.spill(stage)["published"]
     stage.start({**deep.SETTINGS, **QUICKLY_IDLE, "reports.share": "false"})

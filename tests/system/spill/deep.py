@@ -92,16 +92,21 @@ def backlog(stage, count, **properties):
     return worker, job
 
 
-def crash(stage, count):
-    """Kills the daemon when RabbitMQ has `count` jobs and delivers none, and returns how many of them are in the intake.
-
-    A spilled job that is not yet acked would run twice.
-    """
+def wait_settled(stage, count):
+    """Waits until RabbitMQ has `count` jobs, and no delivery, copy or ack of the intake's jobs is on its way."""
     def is_settled():
         in_intake = stage.unsettled()
         return (in_intake == stage.daemon.status()["intake"]["held"] and spill(stage)["unconfirmed"] == 0
                 and in_intake + sum(map(stage.unsettled, lanes(stage))) == count)
     wait_until(is_settled, what=lambda: f"the spilled jobs' acks: {stage.unsettled()} in the intake, {stage.daemon.status()}")
+
+
+def crash(stage, count):
+    """Kills the daemon when RabbitMQ has `count` jobs and delivers none, and returns how many of them are in the intake.
+
+    A spilled job that is not yet acked would run twice.
+    """
+    wait_settled(stage, count)
     n_held = stage.unsettled()
     stage.daemon.kill()
     return n_held
