@@ -27,7 +27,7 @@ def _worker(v, queue, **options):
 @contextlib.contextmanager
 def _alarm():
     alarm = "{resource_limit, disk, node()}"
-    harness.evaluate(f"rabbit_alarm:set_alarm({{{alarm}, []}}).")
+    harness.evaluate(f"rabbit_alarm:set_alarm({{{alarm}, []}}), rabbit_alarm:get_alarms().")  # set_alarm alone does not wait
     try:
         yield
     finally:

@@ -110,6 +110,7 @@ def idle_grpc_workers_move_and_busy_ones_settle_where_they_pulled():
         requests = group.enter_context(_Requests(rpc.pb.WorkRequest(consumer_id=streaming.consumer, credit=1)))
         stream = streaming.stub.Work(requests, timeout=rpc.LIMIT_S)
         wait_for(old, "broker.rpc.work_streams", 1)
+        wait_for(old, "broker.rpc.waiting_pulls", 1)
 
         group.daemon(settings, kind=Successor).wait_log("event=takeover.done")
         equal(rpc.refused(next, stream)[0], "UNAVAILABLE", "the end of the idle stream")
