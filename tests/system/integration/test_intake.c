@@ -127,6 +127,9 @@ START_TEST(a_loss_while_paused_for_bytes_ends)
         e->begun[i] = true;
     link_abort(e->link, &cut);
     LIVE_UNTIL(&r->live, stats(e)->downs >= 1);
+    link_stop(e->link);
+    wait_until_put_back(r, "i.bytes", 150);
+    link_start(e->link);
     LIVE_UNTIL(&r->live, stats(e)->recognised >= held && stats(e)->awaiting_redelivery == 0);
     ck_assert_uint_le(stats(e)->unacked_bytes, 5000);
     for (int rounds = 0; stats(e)->acked < 150 && rounds < 1000; rounds++) {
