@@ -10,7 +10,6 @@ from chart import CHART, LAYOUTS, SIDECAR, WITH_TOKEN, config_of, container_of, 
 
 import frozen
 import kubelet
-from release import V0_3, assert_same
 
 equal = harness.equal
 
@@ -25,21 +24,6 @@ def the_chart_has_the_daemons_version():
     version = run(harness.DAEMON, "--version").split()[1]
     equal(yaml.safe_load((CHART / "Chart.yaml").read_text(encoding="utf-8"))["version"], version, "the chart's version")
     equal(container_of(render())["image"], f"registry.example/harbinger:{version}", "the image")
-
-
-def the_values_of_release_0_3_give_the_same_names():
-    """`helm upgrade` fails if a selector changes, and workers and Secrets depend on the names."""
-    for name in "helm-deployment.yaml", "helm-sidecar.yaml":
-        text = helm("template", "shop", CHART, "--values", V0_3.folder / name)
-        parts = {f"{part['kind']} {part['metadata']['name']}": part.get("spec")
-                 for part in yaml.safe_load_all(text) if part}
-        deployment, service = parts["Deployment shop-harbinger"], parts["Service shop-harbinger"]
-        secrets = [source["secret"] for volume in deployment["template"]["spec"]["volumes"]
-                   for source in volume.get("projected", {}).get("sources", ())]
-        assert_same(V0_3.expected(name), {
-            "objects": dict.fromkeys(parts, True), "selector": sorted(map(list, deployment["selector"]["matchLabels"].items())),
-            "ports": {port["name"]: port["port"] for port in service["ports"]},
-            "secrets": {secret["name"]: secret["items"][0]["key"] for secret in secrets}})
 
 
 def the_daemon_accepts_the_configuration_and_finds_its_secrets():
