@@ -186,6 +186,7 @@ def a_recording_is_read():
 
 
 def _assert_report(results, *words):
+    harness.need("gnuplot")
     with tempfile.TemporaryDirectory() as folder:
         page = pathlib.Path(folder, "report.html")
         product.harbinger("lab", "report", results, "--out", page)

@@ -17,6 +17,6 @@ test('recording', find_program('recording.py'), args: harbinger_cli, suite: 'gol
 test('golden fields', find_program('fields.sh'), args: harbinger_cli, suite: 'golden', protocol: 'tap', timeout: 120)
 test('fields on real logs', find_program('field_logs.py'), args: harbinger_cli,
   suite: ['golden', 'studies', 'release'], protocol: 'tap', timeout: 600)
-test('golden report', find_program('report.sh'), args: harbinger_cli, suite: 'golden', protocol: 'tap', timeout: 120)
-test('golden judge', find_program('judge.sh'), args: harbinger_cli, suite: 'golden', protocol: 'tap')
+test('golden report', needs, args: ['gnuplot', files('report.sh'), harbinger_cli], suite: 'golden', protocol: 'tap', timeout: 120)
+test('golden judge', needs, args: ['gnuplot', files('judge.sh'), harbinger_cli], suite: 'golden', protocol: 'tap')
 test('golden replay', find_program('replay.sh'), args: harbinger_cli, suite: 'golden', protocol: 'tap')

@@ -10,7 +10,7 @@ import tempfile
 import yaml
 
 TESTS = pathlib.Path(__file__).resolve().parents[1]
-sys.path += [str(TESTS / folder) for folder in ("lib", "system/replicas", "packages", "compat")]
+sys.path += [str(TESTS / folder) for folder in ("lib", "system/replicas", "packages")]
 import harness  # noqa: E402
 import workers  # noqa: E402
 
@@ -25,11 +25,7 @@ WITH_TOKEN = {"tokenSecret": {"name": "http"}}
 @functools.cache
 def program(name):
     """The path of helm, or of a program of the cluster."""
-    found = subprocess.run([harness.ROOT / "scripts/lib/conda-kubernetes", "helm" if name == "helm" else "cluster"],
-                           stdout=subprocess.PIPE, text=True, check=False).stdout.strip()
-    if not found and not shutil.which("micromamba"):
-        raise harness.Skip(f"{name} is not installed, and micromamba is not on the PATH")
-    assert found, f"{name} is not installed; run scripts/deps kubernetes"
+    found = harness.from_conda(name, "conda-kubernetes", "helm" if name == "helm" else "cluster")
     return f"{found}/{name}"
 
 

@@ -40,7 +40,7 @@ class Arm:
         self.work = "clients.jobs" if NAME == "direct" else "harbinger.work"
         self.workers = harness.AMQP
         if NAME == "proxy" and not proxy_is_built():
-            raise harness.Skip("this harbingerd has no proxy")
+            raise harness.Missing("this harbingerd has no proxy")
         self._declare(arguments)
         if NAME == "proxy":
             self.address = fleet.free_address()

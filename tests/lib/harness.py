@@ -45,11 +45,29 @@ class Missing(Skip):
         return f"missing requirement: {super().__str__()}"
 
 
+def need(*names):
+    """Skips the test unless the machine has these requirements, which the script `needs` defines."""
+    said = subprocess.run([ROOT / "tests/lib/needs", " ".join(names)], stdout=subprocess.PIPE, text=True, check=True).stdout
+    if said:
+        raise Missing(said.split(": ", 1)[1].strip())
+
+
+def from_conda(what, script, *arguments):
+    """The path that a script scripts/lib/conda-* prints. Skips the test if that script has not installed `what`."""
+    found = subprocess.run([ROOT / "scripts/lib" / script, *arguments], stdout=subprocess.PIPE, text=True, check=False)
+    if found.returncode == 0:
+        return found.stdout.rstrip("\n")
+    if shutil.which("micromamba"):
+        raise Missing(f"scripts/deps has not installed {what}")
+    raise Skip(f"scripts/deps needs micromamba on the PATH to install {what}")
+
+
 def _reason(error):
-    """One line with the places that a failure went through, the innermost first, and its message."""
+    """One line with the places that a failure went through, the innermost first, and its message or else its statement."""
     frames = [frame for frame in traceback.extract_tb(error.__traceback__)[1:] if not frame.filename.startswith("/usr/lib")]
     places = " < ".join(f"{pathlib.Path(frame.filename).name}:{frame.lineno}" for frame in reversed(frames))
-    return f"{places}: {type(error).__name__}: {' '.join(str(error).split())[:600]}"
+    message = " ".join(str(error).split())[:600] or (frames[-1].line if frames else "")
+    return f"{places}: {type(error).__name__}: {message}"
 
 
 def main(names):
@@ -58,6 +76,9 @@ def main(names):
              if callable(item) and getattr(item, "__module__", "") == "__main__" and name[0] != "_"
              and not isinstance(item, type)]
     if len(sys.argv) > 1:
+        unknown = [part for part in sys.argv[1:] if not any(part in name for name, _ in tests)]
+        if unknown:
+            sys.exit(f"no test has {unknown[0]!r} in its name")
         tests = [t for t in tests if any(part in t[0] for part in sys.argv[1:])]
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # by an exception, so that all is cleaned up
     print(f"1..{len(tests)}", flush=True)
@@ -118,6 +139,7 @@ def equal(got, wanted, what=""):
 
 def node_modules(source, name):
     """A folder with the JavaScript of `source` and the modules that it needs; it fails where they cannot be had."""
+    need("node")
     script, folder = "scripts/node-modules", BUILD / name
     done = subprocess.run([str(ROOT / script), str(ROOT / source), str(folder)], stdin=subprocess.DEVNULL,
                           stdout=sys.stderr, check=False)
@@ -497,6 +519,6 @@ class Daemon:
         if self.process.poll() is None:
             self.process.send_signal(signal.SIGCONT)
             self.kill()
-        if kind not in (None, Skip):
+        if kind is not None and not issubclass(kind, Skip):
             print(f"# the daemon's log:\n{self.log()[-6000:]}", file=sys.stderr)
         shutil.rmtree(self.dir, ignore_errors=True)

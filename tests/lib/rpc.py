@@ -10,6 +10,7 @@ import harness
 
 try:
     import grpc
+    import grpc_tools  # noqa: F401
 except ImportError:  # the tests that need it skip aloud
     grpc = None
 
@@ -38,7 +39,7 @@ pb, pb_grpc, health, health_grpc = _stubs()
 
 def need_grpc():
     if grpc is None:
-        raise harness.Missing("python3-grpcio is not installed")
+        raise harness.Missing("python3-grpcio or python3-grpc-tools is not installed")
 
 
 def need():

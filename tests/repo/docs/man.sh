@@ -20,7 +20,7 @@ if command -v mandoc > /dev/null; then
     result 1 "mandoc finds nothing" \
         "$(mandoc -T lint -W style deploy/man/*.[158] | grep -v 'referenced manual not found' || true)"
 else
-    echo "ok 1 # SKIP no mandoc"
+    echo "ok 1 # SKIP missing requirement: mandoc is not installed"
 fi
 result 2 "every option is in harbinger.yaml(5)" \
     "$("$gen" keys | while read -r key; do

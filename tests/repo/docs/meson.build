@@ -7,16 +7,19 @@ test('usage', find_program('usage.sh'), args: meson.project_source_root(), suite
 test('installation', find_program('install.sh'), args: meson.project_build_root(), depends: [harbingerd, harbinger_cli, libharbinger, libharbinger_client],
   suite: ['docs', 'release'], protocol: 'tap', env: plain_env)
 test('README', find_program('commands.sh'), args: meson.project_source_root(), suite: 'docs', protocol: 'tap')
-test('kept results', find_program('results.sh'), args: meson.project_source_root(), suite: 'docs', protocol: 'tap', env: plain_env, timeout: 300)
+test('kept results', needs, args: ['gnuplot', files('results.sh'), meson.project_source_root()],
+  suite: 'docs', protocol: 'tap', env: plain_env, timeout: 300)
 
 test('links', python, args: files('test_links.py'), suite: 'docs', protocol: 'tap')
 test('design', python, args: files('test_design.py'), suite: 'docs', protocol: 'tap')
 
 # These pages are scripts, which run on a private node. Each page of the manual continues where the previous one ends.
-test('README with Celery', with_rabbit, args: files('run-page', '../../../README.md'),
+test('README with Celery', with_rabbit, args: ['--needs', 'celery curl jq', files('run-page', '../../../README.md')],
   suite: ['docs', 'broker', 'rabbitmq3'], protocol: 'tap', env: live_env, timeout: 600, depends: [harbingerd, harbinger_cli])
-test('manual', with_rabbit, args: ['--plugins', 'rabbitmq_shovel', files('run-page', '../../../docs/getting-started.md',
+test('manual', with_rabbit, args: ['--needs', 'celery curl jq', '--plugins', 'rabbitmq_shovel',
+    files('run-page', '../../../docs/getting-started.md',
     '../../../docs/monitoring.md', '../../../docs/troubleshooting.md', '../../../docs/production.md', '../../../docs/sidecar.md')],
   suite: ['docs', 'broker'], protocol: 'tap', env: live_env, timeout: 600, depends: [harbingerd, harbinger_cli])
-test('deploy', with_rabbit, args: ['--plugins', 'rabbitmq_prometheus', python.full_path(), files('test_deploy.py')],
+test('deploy', with_rabbit, args: ['--needs', 'curl promtool systemd-analyze yaml', '--plugins', 'rabbitmq_prometheus',
+    python.full_path(), files('test_deploy.py')],
   suite: ['docs', 'broker', 'release'], protocol: 'tap', env: live_env, timeout: 180, depends: [harbingerd, harbinger_cli])

@@ -2,10 +2,10 @@
 # tests our expectations and nothing of ours: suite `peer`, for the long run and for who changes a test.
 client_tests = {
   'pika': [python.full_path(), files('test_pika.py')],
-  'celery': [python.full_path(), files('test_celery.py')],
+  'celery': ['--needs', 'celery', python.full_path(), files('test_celery.py')],
   'rabbitmq-c': [python.full_path(), files('test_rabbitmq_c.py')],
-  'amqplib': [python.full_path(), files('../../lib/arm.py'), files('amqplib')],
-  'bunny': [python.full_path(), files('../../lib/arm.py'), '/usr/bin/ruby', files('bunny.rb')],
+  'amqplib': ['--needs', 'node', python.full_path(), files('../../lib/arm.py'), files('amqplib')],
+  'bunny': ['--needs', 'bunny', python.full_path(), files('../../lib/arm.py'), '/usr/bin/ruby', files('bunny.rb')],
 }
 
 foreach name, command : client_tests
@@ -16,9 +16,9 @@ foreach name, command : client_tests
   endforeach
 endforeach
 
-test('clients-celery-page', with_rabbit, args: [python.full_path(), files('test_celery_page.py')],
+test('clients-celery-page', with_rabbit, args: ['--needs', 'celery', python.full_path(), files('test_celery_page.py')],
   suite: 'clients', protocol: 'tap', env: live_env, timeout: 180, depends: harbingerd)
-test('clients-celery-events', with_rabbit, args: [python.full_path(), files('test_celery_events.py')],
+test('clients-celery-events', with_rabbit, args: ['--needs', 'celery', python.full_path(), files('test_celery_events.py')],
   suite: 'clients', protocol: 'tap', env: live_env, timeout: 300, depends: harbingerd)
-test('clients-celery-work-queue', with_rabbit, args: [python.full_path(), files('test_celery_work_queue.py')],
+test('clients-celery-work-queue', with_rabbit, args: ['--needs', 'celery', python.full_path(), files('test_celery_work_queue.py')],
   suite: 'clients', protocol: 'tap', env: live_env, timeout: 300, depends: harbingerd)

@@ -1,6 +1,5 @@
 """harbinger_celery.use_work_queue, with Celery 5.2 and 5.6, and with classic and quorum queues."""
 import pathlib
-import subprocess
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
@@ -15,10 +14,7 @@ ALONE = ("--without-mingle", "--without-gossip")
 
 
 def _celery_5_6():
-    found = subprocess.run([harness.ROOT / "scripts/lib/conda-celery"], stdout=subprocess.PIPE, text=True, check=False)
-    if found.returncode != 0:
-        raise harness.Skip("Celery 5.6 comes from conda-forge, and is not installed")
-    return found.stdout.strip()
+    return harness.from_conda("Celery 5.6", "conda-celery")
 
 
 def _declare(queue, arguments=None):

@@ -14,7 +14,6 @@ import json
 import os
 import pathlib
 import re
-import shutil
 import signal
 import subprocess
 import sys
@@ -73,11 +72,7 @@ def _compile(source, product, command, **env):
 
 
 def _conda_python():
-    found = subprocess.run([harness.ROOT / "scripts/lib/conda-celery"], stdout=subprocess.PIPE, text=True, check=False)
-    if found.returncode != 0 and not shutil.which("micromamba"):
-        raise harness.Skip("Celery 5.6 comes from conda-forge, and micromamba is not installed")
-    assert found.returncode == 0, "Celery 5.6 is not installed; run scripts/deps workers"
-    return found.stdout.rstrip("\n")
+    return harness.from_conda("Celery 5.6", "conda-celery")
 
 
 def _celery(find_python, late_acks):

@@ -1,4 +1,5 @@
-test('clients-frameworks', with_rabbit, args: [python.full_path(), files('test_frameworks.py')],
+frameworks = 'aio_pika celery go java node php'
+test('clients-frameworks', with_rabbit, args: ['--needs', frameworks, python.full_path(), files('test_frameworks.py')],
   suite: 'clients', protocol: 'tap', env: live_env, timeout: 300, depends: harbingerd)
-test('clients-return', with_rabbit, args: [python.full_path(), files('test_return.py')],
+test('clients-return', with_rabbit, args: ['--needs', frameworks + ' haproxy', python.full_path(), files('test_return.py')],
   suite: 'clients', protocol: 'tap', env: live_env, timeout: 1200, depends: harbingerd)

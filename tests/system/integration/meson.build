@@ -34,7 +34,7 @@ test('rpc', python, args: files('test_rpc.py'),
   suite: ['integration', 'plain'], protocol: 'tap', env: live_env, timeout: 180, depends: rpc_server)
 
 # The same face as the gRPC of Node sees it, which shares no code with Python's; scripts/node-modules gets it.
-test('grpc_js', python, args: files('test_grpc_js.py'),
+test('grpc_js', needs, args: ['node', python.full_path(), files('test_grpc_js.py')],
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 240, depends: rpc_server)
 
 # Tests in C, with Check.
@@ -44,7 +44,7 @@ test('amqp', with_rabbit,
     link_args: '-Wl,--wrap=evutil_getaddrinfo',
     c_args: '-DLIVE_LIB="@0@"'.format(meson.project_source_root() / 'tests' / 'lib')),
   suite: ['integration', 'rabbitmq3'], protocol: 'tap', env: tap_env, timeout: 240)
-test('tls', python, args: files('test_tls.py'),
+test('tls', needs, args: ['rabbitmq faketime', python.full_path(), files('test_tls.py')],
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 120, depends: faultproxy)
 test('serve', with_rabbit, args: [python.full_path(), files('test_serve.py')],
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 120)
@@ -56,9 +56,9 @@ foreach name, parts : {'intake': ['intake_rig.c', 'test_intake_renewal.c'], 'bac
 endforeach
 
 # The C client against a broker after a script, on Python's gRPC.
-test('client', python, args: files('test_client.py'),
+test('client', needs, args: ['grpc', python.full_path(), files('test_client.py')],
   suite: ['integration', 'plain'], protocol: 'tap', env: live_env, timeout: 180, depends: rpc_client)
-test('cli', with_rabbit, args: ['--plugins', 'rabbitmq_management', '--conf', 'collect_statistics_interval = 300',
+test('cli', with_rabbit, args: ['--needs', 'grpc', '--plugins', 'rabbitmq_management', '--conf', 'collect_statistics_interval = 300',
     python.full_path(), files('test_cli.py')],
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 240, depends: [rpc_client, rpc_server, harbinger_cli])
 test('grpc examples', python, args: files('test_grpc_examples.py'),
@@ -69,10 +69,10 @@ test('grpc examples', python, args: files('test_grpc_examples.py'),
 test('amqp_workers', with_rabbit, args: [python.full_path(), files('test_amqp_workers.py')],
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 180, depends: harbinger_cli)
 
-test('proxy_connections', with_rabbit, args: [python.full_path(), files('test_proxy_connections.py')],
+test('proxy_connections', with_rabbit, args: ['--needs', 'celery', python.full_path(), files('test_proxy_connections.py')],
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 180, depends: harbingerd)
 
-test('windows', with_rabbit, args: [python.full_path(), files('test_windows.py')],
+test('windows', with_rabbit, args: ['--needs', 'celery', python.full_path(), files('test_windows.py')],
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])
 
 # The AMQP proxy with a broker of its own.
@@ -114,7 +114,7 @@ test('versions', with_rabbit, args: ['--plugins', 'rabbitmq_management', '--conf
 
 test('init', with_rabbit, args: ['--plugins', 'rabbitmq_management', python.full_path(), files('test_init.py')],
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])
-test('cli queues', with_rabbit, args: [python.full_path(), files('test_cli_queues.py')],
+test('cli queues', with_rabbit, args: ['--needs', 'grpc', python.full_path(), files('test_cli_queues.py')],
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])
 test('default ports', python, args: files('test_default_ports.py'),
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 120, depends: [harbinger_cli, harbingerd])

@@ -34,6 +34,7 @@ def _rows(folder, arm, seed=SEED):
 
 
 def each_way_serves_the_same_flow_and_goes_on_where_it_stopped():
+    harness.need("redis-server", "gnuplot")
     with tempfile.TemporaryDirectory() as name:
         folder = pathlib.Path(name)
         words = ("--uri", harness.AMQP, "--out", name, "--seeds", str(SEED), "--seconds", "1")

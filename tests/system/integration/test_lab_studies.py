@@ -5,7 +5,6 @@ import json
 import os
 import pathlib
 import random
-import shutil
 import subprocess
 import sys
 import tempfile
@@ -18,7 +17,7 @@ import study_jobs  # noqa: E402
 import study_replay  # noqa: E402
 import study_signal  # noqa: E402
 from harness import equal  # noqa: E402
-from study_command import StudyError, conda_python  # noqa: E402
+from study_command import StudyError  # noqa: E402
 
 CLI = os.environ["HARBINGER_CLI"] = str(harness.BUILD / "src/cli/harbinger")
 SCRATCH = tempfile.TemporaryDirectory()
@@ -34,9 +33,7 @@ def _harbinger(*words, code=0, given="", **env):
 
 
 def _need_libraries():
-    if not conda_python() and not shutil.which("micromamba"):
-        raise harness.Skip("River and scikit-learn come from conda-forge, and micromamba is not installed")
-    assert conda_python(), "River and scikit-learn are not installed; run scripts/deps studies"
+    harness.from_conda("River and scikit-learn", "conda-studies")
 
 
 def _study(*words):

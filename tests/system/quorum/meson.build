@@ -1,5 +1,6 @@
-# Quorum queues and their delivery limit. scripts/test runs this suite on RabbitMQ 4, under the sanitizers.
+# Quorum queues and their delivery limit. `scripts/test --all` runs this suite on RabbitMQ 4, under the sanitizers.
 foreach name : ['random', 'returns', 'counted', 'obstacles', 'way_back', 'copies', 'stop']
-  test('quorum-' + name.replace('_', '-'), with_rabbit, args: [python.full_path(), files('test_@0@.py'.format(name))],
+  test('quorum-' + name.replace('_', '-'), with_rabbit,
+    args: ['--needs', 'rabbitmq4', python.full_path(), files('test_@0@.py'.format(name))],
     suite: 'quorum', protocol: 'tap', env: live_env, timeout: 300, priority: 1, depends: [faultproxy, harbingerd])
 endforeach

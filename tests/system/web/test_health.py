@@ -36,6 +36,7 @@ class Scene(Group):  # type: ignore[misc]
 
     def clock(self) -> dict[str, str]:
         """Returns the daemon's environment."""
+        harness.need("faketime")
         library, = pathlib.Path("/usr/lib").glob("*/faketime/libfaketime.so.1")
         self.skipped_s = 0
         (self.folder / "clock").write_text("+0", encoding="ascii")
