@@ -3,14 +3,15 @@
 #
 # A run consists of phases, one after the other. A phase is a shell function that starts its steps with `need` or
 # `beside`. Because these run in subshells, results are collected in files under $logs: each step appends its counts to
-# `counts`, what has failed to `failures`, and the times of its test programs to `times.tsv`. NAME.running exists while the
-# step NAME runs.
+# `counts`, what has failed to `failures`, what was skipped to `skips`, and the times of its test programs to `times.tsv`.
+# NAME.running exists while the step NAME runs.
 
 : "${logs:?}"
 mkdir -p "$logs"
 rm -f "$logs"/*.running "$logs"/*.succeeded
 : > "$logs/counts"
 : > "$logs/failures"
+: > "$logs/skips"
 : > "$logs/times.tsv"
 
 groups=() # the process groups of the running phase
@@ -56,20 +57,34 @@ add_counts() { # PASSED FAILED SKIPPED
     echo "$* $label" >> "$logs/counts"
 }
 
+# logged NAME COMMAND...: runs the command with its output in the step's log.
+logged() {
+    local status=0
+    touch "$logs/$1.running"
+    "${@:2}" > "$logs/$1.log" 2>&1 || status=$?
+    rm "$logs/$1.running"
+    return $status
+}
+
+print_result() { # NAME ok|FAILED STARTED
+    printf '%-24s%-8s%d s\n' "$1" "$2" $((SECONDS - $3))
+}
+
+print_end_of_log() { # NAME EXIT-CODE
+    printf '    exit code %d; the end of %s:\n%s\n' "$2" "$logs/$1.log" "$(tail -n 40 "$logs/$1.log" | sed 's/^/    /')"
+    echo "$1 failed; see $logs/$1.log" >> "$logs/failures"
+}
+
 # step NAME COMMAND...: prints one line when the command has ended, and the end of its output if it failed.
 step() {
-    local name=$1 started=$SECONDS status=0
-    shift
-    touch "$logs/$name.running"
-    "$@" > "$logs/$name.log" 2>&1 || status=$?
-    rm "$logs/$name.running"
+    local started=$SECONDS status=0
+    logged "$@" || status=$?
     if [ $status -eq 0 ]; then
-        printf '%-24sok      %d s\n' "$name" $((SECONDS - started))
+        print_result "$1" ok $started
         return
     fi
-    printf '%-24sFAILED  %d s, exit code %d; the end of %s:\n%s\n' "$name" $((SECONDS - started)) $status "$logs/$name.log" \
-        "$(tail -n 40 "$logs/$name.log" | sed 's/^/    /')"
-    echo "$name failed; see $logs/$name.log" >> "$logs/failures"
+    print_result "$1" FAILED $started
+    print_end_of_log "$1" $status
     return 1
 }
 
@@ -81,46 +96,58 @@ check() {
 # suites NAME BUILD-DIR COMMAND...: a step that runs `run-suites BUILD-DIR NAME`, and counts the single tests that meson
 # recorded. A failure that left no record is counted all the same.
 suites() {
-    local name=$1 records=$2/meson-logs/$1-with-cpu-time since status=0 passed failed skipped details
+    local name=$1 records=$2/meson-logs/$1-with-cpu-time started=$SECONDS since status=0 passed failed skipped
     since=$(date +%s)
-    step "$name" "${@:3}" || status=$?
-    read -r passed failed skipped < <(/usr/bin/python3 scripts/lib/count.py "$since" "$records.junit.xml")
+    logged "$name" "${@:3}" || status=$?
+    read -r passed failed skipped < <(/usr/bin/python3 scripts/lib/outcomes.py counts "$since" "$records.json")
+    /usr/bin/python3 scripts/lib/outcomes.py skips "$since" "$records.json" >> "$logs/skips"
     /usr/bin/python3 scripts/lib/times.py "$since" "$logs/times.tsv" "$name" "$records.json"
-    if [ $status -ne 0 ]; then
-        details=$(/usr/bin/python3 scripts/lib/failures.py "$since" "$records.json")
-        echo "$details"
-        grep -aE '^    [^ ]|^      (not ok |# because: )' <<< "$details" | sed 's/; the end of what it said:$//' >> "$logs/failures"
+    if [ "${failed:-0}" -gt 0 ]; then
+        print_result "$name" FAILED $started
+        /usr/bin/python3 scripts/lib/outcomes.py failures "$since" "$records.json" >> "$logs/failures"
+        echo "The whole output, with the logs of the daemon and of RabbitMQ, is in $records.txt" >> "$logs/failures"
+    elif [ $status -ne 0 ] || [ "${passed:-0}" -eq 0 ]; then
+        failed=1
+        print_result "$name" FAILED $started
+        print_end_of_log "$name" $status
+    else
+        print_result "$name" ok $started
     fi
-    if [ -z "$failed" ] || { [ $status -ne 0 ] && [ "$failed" -eq 0 ]; }; then failed=1; fi
     add_counts "${passed:-0}" "$failed" "${skipped:-0}"
+}
+
+# alone COMMAND...: like `beside`, but waits for the command, and returns whether it has succeeded.
+alone() {
+    local status=0
+    beside "$@"
+    await "${groups[-1]}" || status=$?
+    unset 'groups[-1]'
+    return $status
 }
 
 # need NAME COMMAND...: a step without which nothing else makes sense. The run ends if it fails.
 need() {
-    local status=0
-    beside step "$@"
-    await "${groups[-1]}" || status=$?
-    unset 'groups[-1]'
-    [ $status -ne 0 ] || return 0
+    if alone step "$@"; then return; fi
     add_counts 0 1 0
     stop_groups
     finish
 }
 
-next_progress=300
+progress_every=120 # seconds
+last_progress=0
 
-# Waits for a background job and returns whether it has succeeded. Every five minutes it prints the last line of each running step.
+# Waits for a background job and returns whether it has succeeded. Meanwhile it prints the last line of each running step.
 await() { # PID
     local file
     while is_running "$1"; do
         sleep 0.5
-        [ $SECONDS -ge $next_progress ] || continue
+        [ $((SECONDS - last_progress)) -ge $progress_every ] || continue
         for file in "$logs"/*.running; do
             [ -e "$file" ] || continue
-            printf '%-24safter %d min: %s\n' "$(basename "$file" .running)" $((SECONDS / 60)) \
+            printf '%-24sat %d:%02d %s\n' "$(basename "$file" .running)" $((SECONDS / 60)) $((SECONDS % 60)) \
                 "$(grep -a . "${file%.running}.log" | tail -n 1 | tr -s ' ' | cut -c 1-100)"
         done
-        next_progress=$((next_progress + 300))
+        last_progress=$SECONDS
     done
     rm "$logs/$1.succeeded" 2> /dev/null
 }
@@ -143,10 +170,13 @@ phase() {
     printf '== %s: %d min %02d s; the machine used %d CPU seconds\n' "$1" $((took / 60)) $((took % 60)) $(($(cpu_seconds) - cpu))
 }
 
-# Lists the costliest test programs, repeats what has failed, prints the last line and ends the run.
-finish() {
+list_times() {
     if [ -s "$logs/times.tsv" ]; then /usr/bin/python3 scripts/lib/times.py "$logs/times.tsv"; fi
-    cat "$logs/failures"
+}
+
+# Lists what was skipped and what has failed, prints the counts and ends the run.
+finish() {
+    cat "$logs/skips" "$logs/failures"
     awk '{ passed += $1; failed += $2; skipped += $3 }
         END { printf "%d passed, %d failed, %d skipped\n", passed, failed, skipped; exit failed > 0 }' "$logs/counts"
     exit

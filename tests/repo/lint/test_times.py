@@ -13,6 +13,7 @@ from harness import equal  # noqa: E402
 
 PROJECT = """
 project('times')
+add_test_setup('all')
 test('works', find_program('/usr/bin/python3'), args: ['-c', 'import time\\nwhile time.process_time() < 0.5: pass'])
 test('has a node', find_program('sh'), args: ['-c', 'echo $((3 * $(getconf CLK_TCK))) >> "$RABBIT_NODE_TICKS"'])
 test('fails', find_program('false'))
@@ -21,6 +22,7 @@ RUNNER = f"""
 logs=logs
 . scripts/lib/steps.sh
 suites step build {harness.ROOT}/scripts/lib/run-suites build step
+list_times
 finish
 """
 
