@@ -61,8 +61,9 @@ static bool run_seeds(struct world *w, const char *program, uint64_t first, uint
 }
 
 /* The seed must pass without the plant, and fail in the same way when it is run again. */
-static bool is_caught(struct world *w, const char *program, const struct plant *p)
+static bool run_plant(struct world *w, const char *program, const struct plant *p)
 {
+    static const char claim[] = "the simulation catches ";
     for (uint64_t seed = p->first_seed; seed < p->first_seed + SEEDS_FOR_A_PLANT; seed++) {
         if (world_run(w, &plain, seed, p, false) != p->breaks)
             continue;
@@ -72,9 +73,12 @@ static bool is_caught(struct world *w, const char *program, const struct plant *
             continue;
         bool repeats = world_run(w, &plain, seed, p, false) == p->breaks &&
                        w->n_events == n_events && w->now == at;
+        tell(repeats, claim, p->name);
         report(w, program, seed);
         return repeats;
     }
+    tell(false, claim, p->name);
+    printf("# none of %d seeds breaks `%s`\n", SEEDS_FOR_A_PLANT, invariant_name(p->breaks));
     return false;
 }
 
@@ -83,8 +87,7 @@ static bool run_plants(struct world *w, const char *program)
     bool ok = true;
     printf("1..%zu\n", n_plants);
     for (size_t i = 0; i < n_plants; i++)
-        ok = tell(is_caught(w, program, &plants[i]), "the simulation catches ", plants[i].name) &&
-             ok;
+        ok = run_plant(w, program, &plants[i]) && ok;
     return ok;
 }
 
