@@ -1,7 +1,7 @@
 """outcomes.py counts|failures|skips SINCE TESTLOG.JSON: reports on the single tests of a run of `meson test`.
 
     counts    the numbers of passed, failed and skipped tests
-    failures  each failed test with its assertion, and the command that repeats it
+    failures  each failed test with its assertion, and the command that repeats it; the exit status is 1 if there is any
     skips     each skipped test with its reason
 
 TESTLOG.JSON is meson's log. It is ignored if it is older than the Unix time SINCE. A test that was skipped for a missing
@@ -13,7 +13,7 @@ import pathlib
 import re
 import shlex
 import sys
-from typing import Any, Iterator, Literal, NamedTuple
+from typing import Any, Iterable, Iterator, Literal, NamedTuple
 
 Program = dict[str, Any]  # a line of meson's log
 
@@ -23,6 +23,8 @@ TAP_RESULT = re.compile(r"^(ok|not ok|1\.\.0)\b[ \d]*(?:- )?(.*?)(?: ?# SKIP ?(.
 WRAPPERS_OUTPUT = re.compile(r"^with-[\w-]+: exit code \d+; |# CPU seconds: ", re.M)
 SANITIZER_FINDING = re.compile(r"^SUMMARY: \w+Sanitizer.*|^.*: runtime error: .*", re.M)
 MISSING = "missing requirement:"  # from tests/lib/needs and harness.Missing
+# The variables with which the scripts change how a test runs.
+SETTINGS = "HARBINGER_RABBITMQ_ROOT", "HARBINGER_TEST_LONG", "RABBIT_NODE_ERL_ARGS", "ASAN_OPTIONS", "UBSAN_OPTIONS"
 SHOWN_TESTS, SHOWN_LINES, WIDTH = 5, 20, 900  # for each program, for each test, of each line
 
 
@@ -62,17 +64,18 @@ def outcomes(program: Program) -> list[Outcome]:
     if result == "SKIP":
         return found or [Outcome("skipped", "", last_words(program))]
     if result == "TIMEOUT" or not any(outcome.result == "failed" for outcome in found):
-        ending = f"{result} after {program['duration']:.0f} s, with exit code {program['returncode']}"
+        ending = f"{result} after {program['duration']:.0f} s and {len(found)} tests, with exit code {program['returncode']}"
         found.append(Outcome("failed", "", [ending, *last_words(program)]))
     return found
 
 
 def repeat_command(build: pathlib.Path, program: Program, outcome: Outcome) -> str:
-    settings = [f"{name}={shlex.quote(program['env'][name])}" for name in ("HARBINGER_RABBITMQ_ROOT", "HARBINGER_TEST_LONG")
-                if program["env"].get(name)]
+    settings = [f"{name}={shlex.quote(program['env'][name])}" for name in SETTINGS if program["env"].get(name)]
     words = ["meson", "test", "-C", str(build), "--setup", "all", "-v", name_of(program)]
-    if any(line.startswith("# because: ") for line in outcome.reason):  # from harness.main, which selects tests by name
-        words += ["--test-args", shlex.quote(outcome.test)]
+    if program["env"].get("HARBINGER_TEST_LONG"):
+        words.append("--timeout-multiplier=0")
+    if re.search(rf"^# {re.escape(outcome.test)}: [\d.]+ s$", program.get("stderr", ""), re.M):
+        words += ["--test-args", shlex.quote(outcome.test)]  # that line is from harness.main, which selects tests by name
     return " ".join([*settings, shlex.join(words)])
 
 
@@ -104,18 +107,24 @@ def read(log: pathlib.Path, since: float) -> list[Program]:
     return [json.loads(line) for line in log.read_text(encoding="utf-8").splitlines()]
 
 
+def write(lines: Iterable[str]) -> None:
+    sys.stdout.buffer.writelines(f"{line}\n".encode(errors="replace") for line in lines)
+
+
 def main(arguments: list[str]) -> None:
     if len(arguments) != 3 or arguments[0] not in ("counts", "failures", "skips"):
         sys.exit(__doc__)
     log = pathlib.Path(arguments[2])
     programs = read(log, float(arguments[1]))
+    counts = collections.Counter(outcome.result for program in programs for outcome in outcomes(program))
     if arguments[0] == "counts":
-        counts = collections.Counter(outcome.result for program in programs for outcome in outcomes(program))
         print(counts["passed"], counts["failed"], counts["skipped"])
-        return
-    for program in programs:
-        for line in failures(log.parents[1], program) if arguments[0] == "failures" else skips(program):
-            sys.stdout.buffer.write(f"{line}\n".encode(errors="replace"))
+    elif arguments[0] == "skips":
+        write(line for program in programs for line in skips(program))
+    elif counts["failed"]:
+        write(line for program in programs for line in failures(log.parents[1], program))
+        write([f"The whole output, with the logs of the daemon and of RabbitMQ, is in {log.with_suffix('.txt')}"])
+        sys.exit(1)
 
 
 if __name__ == "__main__":

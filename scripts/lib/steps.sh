@@ -34,6 +34,7 @@ stop_groups() {
 interrupted() { # EXIT-CODE
     trap '' HUP INT TERM
     stop_groups
+    cat "$logs/failures"
     echo "interrupted"
     exit "$1"
 }
@@ -105,7 +106,7 @@ suites() {
     if [ "${failed:-0}" -gt 0 ]; then
         print_result "$name" FAILED $started
         /usr/bin/python3 scripts/lib/outcomes.py failures "$since" "$records.json" >> "$logs/failures"
-        echo "The whole output, with the logs of the daemon and of RabbitMQ, is in $records.txt" >> "$logs/failures"
+        echo "    $failed failed; the details are in $logs/failures, and follow at the end"
     elif [ $status -ne 0 ] || [ "${passed:-0}" -eq 0 ]; then
         failed=1
         print_result "$name" FAILED $started

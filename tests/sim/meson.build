@@ -10,5 +10,6 @@ test('sim-plants', hold_sim, args: 'plants', suite: 'sim', protocol: 'tap', time
 # What the model takes for granted about RabbitMQ. The cluster needs RabbitMQ 4, as the suite `cluster` does.
 test('sim-quirks', with_rabbit, args: [python.full_path(), files('test_quirks.py')],
   suite: 'peer', protocol: 'tap', env: live_env, timeout: 180)
-test('sim-cluster-quirks', find_program('../system/cluster/with-cluster'),
-  args: [python.full_path(), files('test_cluster_quirks.py')], suite: 'peer', protocol: 'tap', env: live_env, timeout: 600)
+test('sim-cluster-quirks', needs,
+  args: ['rabbitmq', files('../system/cluster/with-cluster'), python.full_path(), files('test_cluster_quirks.py')],
+  suite: 'peer', protocol: 'tap', env: live_env, timeout: 600)

@@ -15,8 +15,8 @@ subdir('holding')
 subdir('conformance')
 subdir('cluster')
 
-# The short set's tests on RabbitMQ: programs from above, with the words that select their tests, if not all of them run. The
-# longest come first. They need only what `scripts/deps test` installs.
+# The short set's programs on RabbitMQ, the longest first. The words select tests by name, and an empty list runs them all.
+# These tests may need only what `scripts/deps test` installs.
 short_programs = {
   'conformance': ['conformance/test_conformance.py', []],
   'holding-faults': ['holding/test_faults.py', []],

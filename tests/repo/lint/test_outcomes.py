@@ -94,6 +94,7 @@ def a_missing_requirement_is_a_skip_for_meson_and_a_failure_for_the_script():
     for project, passed in (_project("harness.need('sh', 'no-such-tool')"), 1), (_project(needs="sh no-such-tool"), 0):
         with project as run:
             equal(run("meson test -C build")[0], 0, "the exit status of meson test")
+            equal(run("scripts/lib/run-suites build step")[0], 1, "the exit status for scripts/ci")
             _expect(run(), 1, f"{passed} passed, 1 failed, 0 skipped", "    missing requirement: no-such-tool is not installed")
 
 
