@@ -146,7 +146,7 @@ await() { # PID
         for file in "$logs"/*.running; do
             [ -e "$file" ] || continue
             printf '%-24sat %d:%02d %s\n' "$(basename "$file" .running)" $((SECONDS / 60)) $((SECONDS % 60)) \
-                "$(grep -a . "${file%.running}.log" | tail -n 1 | tr -s ' ' | cut -c 1-100)"
+                "$(echo started | grep -ah . - "${file%.running}.log" | tail -n 1 | tr -s ' ' | cut -c 1-100)"
         done
         last_progress=$SECONDS
     done
