@@ -2,11 +2,11 @@
  * A backend takes deliveries from an intake, gets them to workers in a better order, and settles each one
  * at its intake when that is safe. There are two:
  *
- *   backend/republish.c   `backend: rabbitmq`. It publishes into a priority queue, which workers consume.
+ *   sidecar/sidecar.c     `backend: rabbitmq`. It publishes into a priority queue, which workers consume.
  *   backend/embedded.c    `backend: harbinger`. It keeps the deliveries and serves workers itself.
  *
- * The rest of the daemon knows them only through this interface. An implementation embeds a struct backend
- * and has a row in backend/backends.c.
+ * The rest of the daemon knows them only through this interface. An implementation embeds a struct backend,
+ * and queue.c creates it.
  */
 #ifndef HARBINGER_DAEMON_BACKEND_H
 #define HARBINGER_DAEMON_BACKEND_H

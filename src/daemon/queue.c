@@ -2,8 +2,9 @@
 
 #include "config/to_pipeline.h"
 #include "core/pipeline/key_name.h"
-#include "daemon/backend/backends.h"
+#include "daemon/backend/embedded.h"
 #include "daemon/serve/listeners.h"
+#include "daemon/sidecar/sidecar.h"
 #include "daemon/stock.h"
 #include "io/amqp/uri.h"
 #include "io/os/clock.h"
@@ -461,7 +462,8 @@ static int make_parts(struct queue *q, struct err *err)
                                       .on_used = steering_used,
                                       .confirms_timeout = queue_confirms_timeout,
                                       .ctx = q};
-    return backend_new(&context, &q->backend, err);
+    return o->conf->backend == CONF_BACKEND_RABBITMQ ? sidecar_new(&context, &q->backend, err)
+                                                     : embedded_new(&context, &q->backend, err);
 }
 
 static void on_replica_news(void *ctx)

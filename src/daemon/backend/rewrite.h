@@ -54,7 +54,7 @@ struct rewrite {
     const char *parked_reason; /* NULL unless it is being parked */
     struct text origin;        /* the intake that a parked job came from; absent = not written */
 
-    /* From republish_rules.h. Absent texts change nothing. */
+    /* From sidecar/rules.h. Absent texts change nothing. */
     struct text expiration;
     struct text producer_priority; /* the value of x-harbinger-priority */
     struct text deaths;            /* the content of the array x-death */

@@ -1,4 +1,4 @@
-#include "daemon/backend/handover.h"
+#include "daemon/sidecar/handover.h"
 
 #include "lib/testmain.h"
 

@@ -1,4 +1,4 @@
-#include "daemon/backend/republish_rules.h"
+#include "daemon/sidecar/rules.h"
 
 #include "lib/testmain.h"
 

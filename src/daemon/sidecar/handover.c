@@ -1,4 +1,4 @@
-#include "daemon/backend/handover.h"
+#include "daemon/sidecar/handover.h"
 
 /* RabbitMQ may count a consumer of ours for a moment after it was cancelled, so one count is not enough
  * to stop taking jobs. */

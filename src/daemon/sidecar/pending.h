@@ -1,10 +1,10 @@
 /*
- * A pending job is one that the republish backend has taken and has not yet settled at the intake.
+ * A pending job is one that the sidecar has taken and has not yet settled at the intake.
  * It waits to be published in one of the backend's waiting lists, in order, and is in none of them
  * while a publisher has it.
  */
-#ifndef HARBINGER_DAEMON_BACKEND_REPUBLISH_PENDING_H
-#define HARBINGER_DAEMON_BACKEND_REPUBLISH_PENDING_H
+#ifndef HARBINGER_DAEMON_SIDECAR_PENDING_H
+#define HARBINGER_DAEMON_SIDECAR_PENDING_H
 
 #include "base/compiler.h"
 #include "base/list.h"

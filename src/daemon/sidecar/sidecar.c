@@ -1,9 +1,9 @@
-#include "daemon/backend/republish.h"
+#include "daemon/sidecar/sidecar.h"
 
 #include "base/num.h"
 #include "core/intake/batch.h"
 #include "core/inventory/inventory.h"
-#include "daemon/backend/republish_internal.h"
+#include "daemon/sidecar/sidecar_internal.h"
 #include "daemon/intake/intake.h"
 #include "io/os/timer.h"
 
@@ -16,13 +16,13 @@ enum { DOWN_TICKS = 5 };
 /* Returned jobs are forwarded so many at a time, and a crash costs each of them another delivery. */
 enum { RETURNS_AT_ONCE = 16 };
 
-static struct republish *republish_of(struct backend *backend)
+static struct sidecar *sidecar_of(struct backend *backend)
 {
-    return CONTAINER_OF(backend, struct republish, backend);
+    return CONTAINER_OF(backend, struct sidecar, backend);
 }
 
 /* A job waits for others only if they can come, and if it has lost no delivery yet. */
-static bool waits_for_batch(struct republish *b, const struct delivery *d, mono_t now)
+static bool waits_for_batch(struct sidecar *b, const struct delivery *d, mono_t now)
 {
     struct queue_depth_value depth;
     if (b->intake == NULL || d->redelivered || !work_room_depth(b->room, &depth) ||
@@ -40,24 +40,24 @@ static bool waits_for_batch(struct republish *b, const struct delivery *d, mono_
 
 static void on_batch_due(evutil_socket_t fd, short what, void *ctx)
 {
-    republish_pump(ctx);
+    sidecar_pump(ctx);
 }
 
 /* In a backlog a quarter of the deliveries wait for room, so room is checked before the prediction. */
 static int submit(struct backend *backend, struct delivery *d, const struct job *job, mono_t now)
 {
-    struct republish *b = republish_of(backend);
+    struct sidecar *b = sidecar_of(backend);
     struct decision decision;
     char id[ID_PRINT_BYTES];
-    if (!republish_has_room(b, d) || waits_for_batch(b, d, now))
+    if (!sidecar_has_room(b, d) || waits_for_batch(b, d, now))
         return BACKEND_FULL;
     mono_t arrived_at = d->queued_at != 0 ? d->queued_at : now;
     b->published_at = now;
     pipeline_decide(b->context.pipeline, job, now, &decision);
     size_t n_id = pipeline_print_id(b->context.pipeline, &decision, id);
     struct pending *pending = pending_new(&b->all, d, &decision, (struct text){id, n_id});
-    int r = pending != NULL ? republish_forward(b, pending, now) : ERR_NOMEM;
-    if (r != 0 && r != REPUBLISH_ENDED)
+    int r = pending != NULL ? sidecar_forward(b, pending, now) : ERR_NOMEM;
+    if (r != 0 && r != SIDECAR_ENDED)
         return r;
     pipeline_commit(b->context.pipeline, &decision, now);
     if (r == 0)
@@ -67,14 +67,14 @@ static int submit(struct backend *backend, struct delivery *d, const struct job 
 
 static void drop_stale(struct backend *backend)
 {
-    republish_drop_useless(republish_of(backend));
+    sidecar_drop_useless(sidecar_of(backend));
 }
 
 /* ---- state ---- */
 
 /* Returns why the destination fails, or "". After a pause, a failure that no probe can show counts only
  * while there is a job to retry, because without one the backend cannot tell whether the cause has been fixed. */
-static const char *failure(const struct republish *b)
+static const char *failure(const struct sidecar *b)
 {
     bool untried =
         b->breaker.sm.state != BREAKER_PAUSED && !b->breaker.is_refused && list_empty(&b->all);
@@ -85,7 +85,7 @@ static const char *failure(const struct republish *b)
 
 static const char *not_ready(const struct backend *backend)
 {
-    const struct republish *b = (const struct republish *)backend;
+    const struct sidecar *b = (const struct sidecar *)backend;
     const struct link *link = b->context.publish;
     if (link_down_reason(link)[0] != '\0')
         return link_down_reason(link);
@@ -93,14 +93,14 @@ static const char *not_ready(const struct backend *backend)
         return "the publishing connection is not up yet";
     if (link_is_blocked(link))
         return "RabbitMQ has blocked publishing (memory or disk alarm)";
-    if (republish_gives_back(b))
+    if (sidecar_gives_back(b))
         return failure(b);
     return b->full_depth > 0 && intake_view(b->intake).is_frozen ? "the work queue is full" : "";
 }
 
 static void stats(const struct backend *backend, struct backend_stats *out)
 {
-    const struct republish *b = (const struct republish *)backend;
+    const struct sidecar *b = (const struct sidecar *)backend;
     struct work_stats *work = &out->work;
     out->order = "priorities";
     parking_stats(b->parking, &out->parking);
@@ -132,7 +132,7 @@ static void take_stock(const struct backend *backend, struct inventory *inv)
 
 /* An intake that may end with its last consumer would take the jobs with it. See
  * `an_auto_delete_queue_ends_with_its_last_consumer` in the suite `peer` (RabbitMQ 3.10 to 4.3). */
-static bool may_cancel(const struct republish *b)
+static bool may_cancel(const struct sidecar *b)
 {
     const struct queue_facts *intake = b->context.facts;
     return intake->arguments_known && !intake->auto_delete && !intake->expires;
@@ -140,25 +140,25 @@ static bool may_cancel(const struct republish *b)
 
 /* Jobs that were unconfirmed at an alarm or a lost connection may be in the work queue, so only a refusal returns any that
  * the backend has taken. */
-bool republish_gives_back(const struct republish *b)
+bool sidecar_gives_back(const struct sidecar *b)
 {
     return (b->breaker.is_refused || work_room_is_absent(b->room)) && may_cancel(b);
 }
 
-static bool steps_back(const struct republish *b)
+static bool steps_back(const struct sidecar *b)
 {
     bool cannot_publish = link_is_blocked(b->context.publish) || b->down_ticks >= DOWN_TICKS;
-    return republish_gives_back(b) || (cannot_publish && may_cancel(b));
+    return sidecar_gives_back(b) || (cannot_publish && may_cancel(b));
 }
 
-static bool is_canary_clear(struct republish *b)
+static bool is_canary_clear(struct sidecar *b)
 {
     const struct conf *conf = b->context.conf;
     struct route route = route_of(conf, b->route.fanout, text_of(conf->work.queue));
     return canary_is_clear(b->canary, route.exchange, route.routing_key);
 }
 
-static void note_refusal(struct republish *b, const char *why)
+static void note_refusal(struct sidecar *b, const char *why)
 {
     b->breaker.is_refused = true;
     breaker_failed(&b->breaker, why);
@@ -166,7 +166,7 @@ static void note_refusal(struct republish *b, const char *why)
 
 /* The canary meets a refusal before a job does, and the breaker paces its retries. work.exchange may forbid only the canary's
  * routing key, so there it takes a job to begin a refusal. */
-static void probe(struct republish *b)
+static void probe(struct sidecar *b)
 {
     struct breaker *breaker = &b->breaker;
     struct loss why;
@@ -187,7 +187,7 @@ static void probe(struct republish *b)
 /* ---- how much the intake takes ---- */
 
 /* Behind work.exchange, a job that waits for its own queue must not keep the others out. */
-static uint32_t forwardable_at_once(const struct republish *b, const struct backend_stats *s)
+static uint32_t forwardable_at_once(const struct sidecar *b, const struct backend_stats *s)
 {
     bool flows = s->work.confirmed > 0 && !s->work.failing && !s->work.full;
     size_t waiting =
@@ -198,7 +198,7 @@ static uint32_t forwardable_at_once(const struct republish *b, const struct back
 
 /* Trying a full work queue takes a job, and each lost channel then costs that job a delivery. So the next try waits until the
  * work queue has become shorter. */
-static void note_full_depth(struct republish *b, const struct work_stats *work, bool has_jobs)
+static void note_full_depth(struct sidecar *b, const struct work_stats *work, bool has_jobs)
 {
     if (work->depth_known && has_jobs)
         b->full_depth = work->failing || work->full ? work->depth.waiting : 0;
@@ -207,15 +207,15 @@ static void note_full_depth(struct republish *b, const struct work_stats *work, 
 }
 
 /* This backend gets rid of a job only by publishing it, so it subscribes only when that can work. */
-static bool may_subscribe(struct republish *b)
+static bool may_subscribe(struct sidecar *b)
 {
     return is_canary_clear(b) && (b->full_depth == 0 || b->context.facts->type == TOPOLOGY_CLASSIC);
 }
 
-/* While the work queue is rationed (republish_room.h), jobs are taken one by one. */
+/* While the work queue is rationed (room.h), jobs are taken one by one. */
 static void size_intake(struct backend *backend, struct intake *intake)
 {
-    struct republish *b = republish_of(backend);
+    struct sidecar *b = sidecar_of(backend);
     struct backend_stats s = {0};
     struct intake_order order = {.may_copy = true, .way_back = b->context.conf->intake.give_back};
     b->intake = intake;
@@ -230,18 +230,18 @@ static void size_intake(struct backend *backend, struct intake *intake)
         order.is_frozen = intake_view(intake).subscriptions.most == 0 && !may_subscribe(b);
     }
     intake_steer(intake, &order);
-    if (republish_gives_back(b))
-        republish_drop_useless(b);
+    if (sidecar_gives_back(b))
+        sidecar_drop_useless(b);
 }
 
-static void resize(struct republish *b)
+static void resize(struct sidecar *b)
 {
     if (b->intake != NULL && !b->draining)
         size_intake(&b->backend, b->intake);
 }
 
 /* The cancel must leave before the requeues, or the jobs would come straight back. */
-void republish_refused(struct republish *b, const char *why)
+void sidecar_refused(struct sidecar *b, const char *why)
 {
     canary_start_over(b->canary);
     note_refusal(b, why);
@@ -251,25 +251,25 @@ void republish_refused(struct republish *b, const char *why)
 static void go_on(void *ctx)
 {
     resize(ctx);
-    republish_pump(ctx);
+    sidecar_pump(ctx);
 }
 
 static void on_watch_changed(void *ctx)
 {
-    struct republish *b = ctx;
+    struct sidecar *b = ctx;
     work_room_ration(b->room, worker_watch_ration(b->watch));
     go_on(b);
 }
 
 static uint32_t n_unconfirmed(void *ctx)
 {
-    const struct republish *b = ctx;
+    const struct sidecar *b = ctx;
     return publisher_pending(b->main) + publisher_pending(b->single);
 }
 
 static void on_depth(void *ctx)
 {
-    struct republish *b = ctx;
+    struct sidecar *b = ctx;
     struct queue_depth_value depth;
     if (work_room_depth(b->room, &depth))
         worker_watch_depth(b->watch, depth);
@@ -279,12 +279,12 @@ static void on_depth(void *ctx)
     }
     if (work_room_has_drained(b->room))
         breaker_try(&b->breaker);
-    republish_pump(b);
+    sidecar_pump(b);
 }
 
 /* RabbitMQ usually answers in the order of the requests, so that a worker that consumes both queues is
  * seen at the work queue first. */
-static void ask_depths(struct republish *b, bool hurry)
+static void ask_depths(struct sidecar *b, bool hurry)
 {
     work_room_ask(b->room, hurry);
     worker_watch_ask(b->watch, b->intake, hurry);
@@ -293,7 +293,7 @@ static void ask_depths(struct republish *b, bool hurry)
 
 static void tick(struct backend *backend, mono_t now)
 {
-    struct republish *b = republish_of(backend);
+    struct sidecar *b = sidecar_of(backend);
     b->down_ticks = link_is_up(b->context.publish) ? 0 : b->down_ticks + 1;
     if (b->checked)
         ask_depths(b, false);
@@ -301,7 +301,7 @@ static void tick(struct backend *backend, mono_t now)
 
 static void topology_checked(struct backend *backend, const struct topology_report *report)
 {
-    struct republish *b = republish_of(backend);
+    struct sidecar *b = sidecar_of(backend);
     b->checked = true;
     b->rules.view.version = link_server_version(b->context.consume);
     route_choose(&b->route, &b->context, report);
@@ -310,7 +310,7 @@ static void topology_checked(struct backend *backend, const struct topology_repo
 
 /* ---- life cycle ---- */
 
-static int watch_work_queue(struct republish *b)
+static int watch_work_queue(struct sidecar *b)
 {
     struct work_room_options o = {
         .link = b->context.consume,
@@ -329,13 +329,13 @@ static int watch_work_queue(struct republish *b)
 
 static void drain(struct backend *backend)
 {
-    republish_of(backend)->draining = true;
+    sidecar_of(backend)->draining = true;
     drop_stale(backend);
 }
 
-static void republish_free(struct backend *backend)
+static void sidecar_free(struct backend *backend)
 {
-    struct republish *b = republish_of(backend);
+    struct sidecar *b = sidecar_of(backend);
     publisher_free(b->main);
     publisher_free(b->single);
     canary_free(b->canary);
@@ -359,17 +359,17 @@ static const struct backend_ops ops = {
     .drain = drain,
     .stats = stats,
     .take_stock = take_stock,
-    .free = republish_free,
+    .free = sidecar_free,
     .tick = tick,
     .not_ready = not_ready,
     .topology_checked = topology_checked,
     .drop_stale = drop_stale,
 };
 
-int republish_new(const struct backend_context *context, struct backend **out, struct err *err)
+int sidecar_new(const struct backend_context *context, struct backend **out, struct err *err)
 {
     const struct conf *conf = context->conf;
-    struct republish *b = calloc(1, sizeof *b);
+    struct sidecar *b = calloc(1, sizeof *b);
     if (b == NULL)
         return err_set(err, ERR_NOMEM, "publisher: %s", err_name(ERR_NOMEM));
     backend_init(&b->backend, &ops);
@@ -386,7 +386,7 @@ int republish_new(const struct backend_context *context, struct backend **out, s
     if (r == 0)
         r = canary_new(context->publish, go_on, b, &b->canary);
     if (r == 0)
-        r = republish_open(b);
+        r = sidecar_open(b);
     if (r == 0 && conf->work.exchange[0] == '\0')
         r = watch_work_queue(b);
     if (r < 0) {

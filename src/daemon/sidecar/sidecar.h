@@ -2,8 +2,8 @@
  * `backend: rabbitmq`. Each job is published into a RabbitMQ priority queue, with a priority that follows
  * from its level. RabbitMQ then orders the jobs and delivers them.
  *
- * The job keeps the intake's rules (republish_rules.h), a work queue with a length limit gets only what fits
- * (republish_room.h), and nothing is taken from workers that have not moved (handover.h).
+ * The job keeps the intake's rules (rules.h), a work queue with a length limit gets only what fits
+ * (room.h), and nothing is taken from workers that have not moved (handover.h).
  *
  * A delivery is acked at the intake only after RabbitMQ has confirmed the publish and has not returned it.
  * Failures are handled as follows.
@@ -12,7 +12,7 @@
  *       The backend *steps back*. The jobs that it has not published return to the intake, where workers can get them, and
  *       it takes no more. Each return costs a quorum job a delivery, so it resumes only after a probe (canary.h).
  *   The work queue is full, or the intake could be deleted with its last consumer.
- *       All jobs wait here. After 1 to 30 s one job is tried, and then the rest (republish_breaker.h).
+ *       All jobs wait here. After 1 to 30 s one job is tried, and then the rest (breaker.h).
  *   The connection is lost.
  *       Unconfirmed jobs are published again from memory when it is back.
  *   RabbitMQ refuses one message, for example for its user id or size.
@@ -27,13 +27,13 @@
  *   Parking fails.
  *       The job stays unacked in its slot, its bytes are set aside, and parking is retried every 30 s.
  */
-#ifndef HARBINGER_DAEMON_BACKEND_REPUBLISH_H
-#define HARBINGER_DAEMON_BACKEND_REPUBLISH_H
+#ifndef HARBINGER_DAEMON_SIDECAR_SIDECAR_H
+#define HARBINGER_DAEMON_SIDECAR_SIDECAR_H
 
 #include "daemon/backend.h"
 
 /* Returns 0, or a negative code with `err` set. */
-int republish_new(const struct backend_context *context, struct backend **out,
-                  struct err *err) MUST_CHECK;
+int sidecar_new(const struct backend_context *context, struct backend **out,
+                struct err *err) MUST_CHECK;
 
 #endif

@@ -3,8 +3,8 @@
  * producer's priority, the TTL, the dead-letter history and the delivery count. It also reports the rules
  * that the work queue cannot keep.
  */
-#ifndef HARBINGER_DAEMON_BACKEND_REPUBLISH_RULES_H
-#define HARBINGER_DAEMON_BACKEND_REPUBLISH_RULES_H
+#ifndef HARBINGER_DAEMON_SIDECAR_RULES_H
+#define HARBINGER_DAEMON_SIDECAR_RULES_H
 
 #include "base/buf.h"
 #include "base/log.h"

@@ -1,4 +1,4 @@
-#include "daemon/backend/republish_rules.h"
+#include "daemon/sidecar/rules.h"
 
 #include "base/num.h"
 #include "io/amqp/deaths.h"

@@ -1,7 +1,7 @@
 /* Collects the evidence for the handover (handover.h): the consumers of the intake, and signs of a worker
  * at the work queue. It asks RabbitMQ once a second until it has seen a worker. */
-#ifndef HARBINGER_DAEMON_BACKEND_REPUBLISH_WATCH_H
-#define HARBINGER_DAEMON_BACKEND_REPUBLISH_WATCH_H
+#ifndef HARBINGER_DAEMON_SIDECAR_WATCH_H
+#define HARBINGER_DAEMON_SIDECAR_WATCH_H
 
 #include "daemon/backend.h"
 #include "daemon/backend/queue_depth.h"

@@ -1,4 +1,4 @@
-#include "daemon/backend/republish_room.h"
+#include "daemon/sidecar/room.h"
 
 #include "base/err.h"
 #include "io/amqp/link.h"

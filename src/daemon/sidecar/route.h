@@ -1,7 +1,7 @@
 /* Decides whether jobs reach work.queue through the fanout exchange that keeps their routing keys
  * (config/route.h), or through the default exchange. */
-#ifndef HARBINGER_DAEMON_BACKEND_REPUBLISH_ROUTE_H
-#define HARBINGER_DAEMON_BACKEND_REPUBLISH_ROUTE_H
+#ifndef HARBINGER_DAEMON_SIDECAR_ROUTE_H
+#define HARBINGER_DAEMON_SIDECAR_ROUTE_H
 
 #include "config/route.h"
 #include "daemon/backend.h"

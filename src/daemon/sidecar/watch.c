@@ -1,9 +1,9 @@
-#include "daemon/backend/republish_watch.h"
+#include "daemon/sidecar/watch.h"
 
 #include "base/log.h"
 #include "config/conf.h"
 #include "core/pipeline/pipeline.h"
-#include "daemon/backend/handover.h"
+#include "daemon/sidecar/handover.h"
 #include "daemon/intake/intake.h"
 #include "io/amqp/queue_facts.h"
 #include "io/os/clock.h"

@@ -1,5 +1,5 @@
 /*
- * Publishes jobs, and handles RabbitMQ's answers as republish.h describes.
+ * Publishes jobs, and handles RabbitMQ's answers as sidecar.h describes.
  *
  * A job is acked at the intake only after a confirm, so no failure loses it. The difficulty is to tell a bad job
  * from a bad destination: retrying the first for ever would block the queue, and parking jobs for the second would
@@ -11,7 +11,7 @@
  * work.exchange returns a job, the other jobs are the control: it is parked only if it is refused again after one of
  * them was confirmed.
  */
-#include "daemon/backend/republish_internal.h"
+#include "daemon/sidecar/sidecar_internal.h"
 #include "io/os/clock.h"
 #include "io/os/random.h"
 #include "io/os/timer.h"
@@ -31,14 +31,14 @@
 /* Settles a job that is not in flight if publishing it is pointless: its intake channel is gone,
  * the backend drains or gives back, or the job has expired. Returns true if the job was settled and
  * freed. */
-static bool drop_if_useless(struct republish *b, struct pending *job, mono_t now)
+static bool drop_if_useless(struct sidecar *s, struct pending *job, mono_t now)
 {
-    if (!delivery_has_tag(job->delivery) || b->draining || republish_gives_back(b)) {
+    if (!delivery_has_tag(job->delivery) || s->draining || sidecar_gives_back(s)) {
         pending_settle(job, END_GIVEN_BACK);
         return true;
     }
     if (delivery_is_expired(job->delivery, now)) {
-        b->stats.expired++;
+        s->stats.expired++;
         pending_settle(job, END_EXPIRED);
         return true;
     }
@@ -47,112 +47,112 @@ static bool drop_if_useless(struct republish *b, struct pending *job, mono_t now
 
 /* Puts a job that is not in flight into a list to wait for its retry, or settles it if there will
  * be no retry. */
-static void wait_in(struct republish *b, struct list *list, struct pending *job)
+static void wait_in(struct sidecar *s, struct list *list, struct pending *job)
 {
     pending_put(list, job);
-    if (!drop_if_useless(b, job, clock_now()) && delivery_must_not_wait(job->delivery))
+    if (!drop_if_useless(s, job, clock_now()) && delivery_must_not_wait(job->delivery))
         pending_settle(job, END_STUCK);
 }
 
-static void drop_all_useless(struct republish *b, struct list *list, mono_t now)
+static void drop_all_useless(struct sidecar *s, struct list *list, mono_t now)
 {
     for (struct list *node = list->next, *next; node != list; node = next) {
         next = node->next;
-        drop_if_useless(b, LIST_ENTRY(node, struct pending, node), now);
+        drop_if_useless(s, LIST_ENTRY(node, struct pending, node), now);
     }
 }
 
 /* ---- publishing one job ---- */
 
-static bool has_exchange(const struct republish *b)
+static bool has_exchange(const struct sidecar *s)
 {
-    return breaker_is_exchange(&b->breaker);
+    return breaker_is_exchange(&s->breaker);
 }
 
 /* Returns 0, PUBLISHER_FULL, PUBLISHER_DOWN, PUBLISHER_TOO_BIG, ERR_NOMEM or ERR_INVALID. */
-static int publish(struct republish *b, struct publisher *p, struct pending *job, mono_t now)
+static int publish(struct sidecar *s, struct publisher *p, struct pending *job, mono_t now)
 {
-    const struct conf *conf = b->context.conf;
+    const struct conf *conf = s->context.conf;
     const struct message *m = &job->delivery->message;
     enum rewrite_form form;
-    struct route route = route_of(conf, b->route.fanout, message_routing_key(m));
+    struct route route = route_of(conf, s->route.fanout, message_routing_key(m));
     struct rewrite o = {
         .message = m,
         .id = pending_reported(job),
         .reason = job->reason,
         .level = job->level,
         .impersonate = conf->work.impersonate,
-        .add_address = !has_exchange(b),
+        .add_address = !has_exchange(s),
         .second_key = route.second_key,
     };
     struct rewrite_target to = {
         .exchange = route.exchange, .routing_key = route.routing_key, .cookie = job};
     int r =
-        job_rules_apply(&b->rules, job->keep_priority, delivery_lives_for(job->delivery, now), &o);
+        job_rules_apply(&s->rules, job->keep_priority, delivery_lives_for(job->delivery, now), &o);
     if (r == 0)
-        r = rewrite_publish(p, &o, &to, &b->props, &form);
+        r = rewrite_publish(p, &o, &to, &s->props, &form);
     if (r == 0) {
-        work_room_published(b->room, message_body(m).n);
+        work_room_published(s->room, message_body(m).n);
         list_remove(&job->node);
-        b->stats.published++;
-        b->stats.without_headers += form > REWRITE_WHOLE;
+        s->stats.published++;
+        s->stats.without_headers += form > REWRITE_WHOLE;
     }
     return r;
 }
 
 /* ---- failures ---- */
 
-static void park(struct republish *b, struct pending *job, const char *reason)
+static void park(struct sidecar *s, struct pending *job, const char *reason)
 {
-    if (!drop_if_useless(b, job, clock_now())) {
+    if (!drop_if_useless(s, job, clock_now())) {
         list_remove(&job->node);
-        parking_put(b->parking, &job->parking, reason);
+        parking_put(s->parking, &job->parking, reason);
     }
 }
 
-static void wait_for_destination(struct republish *b, struct pending *job, const char *why)
+static void wait_for_destination(struct sidecar *s, struct pending *job, const char *why)
 {
-    republish_refused(b, why);
-    wait_in(b, &b->resend, job);
+    sidecar_refused(s, why);
+    wait_in(s, &s->resend, job);
 }
 
 /* Makes one job wait without pausing the others, which may still get through work.exchange. Its
  * bytes are set aside, so that even a large job does not keep the others out of the intake. */
-static void wait_alone(struct republish *b, struct list *list, struct pending *job, const char *why)
+static void wait_alone(struct sidecar *s, struct list *list, struct pending *job, const char *why)
 {
     job->has_waited = true;
-    breaker_refused(&b->breaker, message_routing_key(&job->delivery->message), why);
+    breaker_refused(&s->breaker, message_routing_key(&job->delivery->message), why);
     delivery_set_aside(job->delivery);
-    wait_in(b, list, job);
+    wait_in(s, list, job);
 }
 
 /* work.exchange has returned or forbidden a job. Either the job's routing key is unroutable or not
  * permitted, or the exchange fails for all jobs. The other jobs show which it is: if this job is
  * refused again although others were confirmed in between, it is parked. */
-static void blame_or_wait(struct republish *b, struct pending *job, const char *why)
+static void blame_or_wait(struct sidecar *s, struct pending *job, const char *why)
 {
-    if (job->refused_at != 0 && b->stats.confirmed + 1 > job->refused_at) {
-        park(b, job, why);
+    if (job->refused_at != 0 && s->stats.confirmed + 1 > job->refused_at) {
+        park(s, job, why);
         return;
     }
-    job->refused_at = b->stats.confirmed + 1;
-    wait_alone(b, &b->later, job, why);
+    job->refused_at = s->stats.confirmed + 1;
+    wait_alone(s, &s->later, job, why);
 }
 
 /* ---- the publishers' events ---- */
 
 static void on_confirmed(void *ctx, void *cookie)
 {
-    struct republish *b = ctx;
+    struct sidecar *s = ctx;
     struct pending *job = cookie;
-    b->stats.confirmed++;
-    canary_note_confirm(b->canary);
-    b->route.returned = false;
-    breaker_works(&b->breaker, job->has_waited);
-    if (b->breaker.sm.state == BREAKER_FLOWING)
-        work_room_accepted(b->room);
+    s->stats.confirmed++;
+    canary_note_confirm(s->canary);
+    s->route.returned = false;
+    breaker_works(&s->breaker, job->has_waited);
+    if (s->breaker.sm.state == BREAKER_FLOWING)
+        work_room_accepted(s->room);
     for (unsigned i = 0; job->has_waited && i < TRIES_PER_CONFIRM; i++)
-        pending_move_like(&b->nacked, &b->resend, job);
+        pending_move_like(&s->nacked, &s->resend, job);
     pending_settle(job, END_DONE);
 }
 
@@ -160,25 +160,25 @@ static void on_confirmed(void *ctx, void *cookie)
  * affect only this job. */
 static void on_returned(void *ctx, void *cookie, uint16_t code, struct text why)
 {
-    struct republish *b = ctx;
+    struct sidecar *s = ctx;
     struct pending *job = cookie;
     char text[200];
-    b->stats.returned++;
-    b->route.returned = b->route.fanout[0] != '\0';
+    s->stats.returned++;
+    s->route.returned = s->route.fanout[0] != '\0';
     snprintf(text, sizeof text, "returned (%u): %.*s", code, (int)why.n, why.p);
-    if (has_exchange(b)) {
-        blame_or_wait(b, job, text);
+    if (has_exchange(s)) {
+        blame_or_wait(s, job, text);
         return;
     }
-    worker_watch_forget(b->watch);
-    wait_for_destination(b, job, text);
+    worker_watch_forget(s->watch);
+    wait_for_destination(s, job, text);
 }
 
 /* Even the empty work queue would refuse such a job, and all others would wait behind it. A quorum queue
  * checks its limit only after it has accepted a message. */
-static bool never_fits(const struct republish *b, const struct pending *job)
+static bool never_fits(const struct sidecar *s, const struct pending *job)
 {
-    const struct queue_facts *work = b->rules.view.work;
+    const struct queue_facts *work = s->rules.view.work;
     return work->type == TOPOLOGY_CLASSIC && work->max_length_bytes.is_set &&
            message_body(&job->delivery->message).n > (uint64_t)work->max_length_bytes.value;
 }
@@ -187,129 +187,129 @@ static bool never_fits(const struct republish *b, const struct pending *job)
 static void on_nacked(void *ctx, void *cookie)
 {
     static const char why[] = "nacked: the queue is full or failed";
-    struct republish *b = ctx;
+    struct sidecar *s = ctx;
     struct pending *job = cookie;
-    b->stats.nacked++;
-    if (has_exchange(b)) {
-        wait_alone(b, &b->nacked, job, why);
-    } else if (never_fits(b, job)) {
-        park(b, job, "its body is larger than the work queue's max-length-bytes");
+    s->stats.nacked++;
+    if (has_exchange(s)) {
+        wait_alone(s, &s->nacked, job, why);
+    } else if (never_fits(s, job)) {
+        park(s, job, "its body is larger than the work queue's max-length-bytes");
     } else {
-        work_room_refused(b->room);
-        breaker_failed(&b->breaker, why);
-        wait_in(b, &b->resend, job);
+        work_room_refused(s->room);
+        breaker_failed(&s->breaker, why);
+        wait_in(s, &s->resend, job);
     }
 }
 
 static void on_main_lost(void *ctx, void *cookie, const struct loss *why)
 {
-    struct republish *b = ctx;
-    b->stats.lost++;
+    struct sidecar *s = ctx;
+    s->stats.lost++;
     bool of_message = breaker_culprit(why) == CULPRIT_MESSAGE;
-    wait_in(b, of_message ? &b->suspects : &b->resend, cookie);
+    wait_in(s, of_message ? &s->suspects : &s->resend, cookie);
 }
 
 static void on_single_lost(void *ctx, void *cookie, const struct loss *why)
 {
-    struct republish *b = ctx;
+    struct sidecar *s = ctx;
     struct pending *job = cookie;
     char text[320];
     loss_format(why, text, sizeof text);
-    b->stats.lost++;
+    s->stats.lost++;
     enum culprit culprit = breaker_culprit(why);
     if (why->kind == LOSS_BESIDE) {
         /* RabbitMQ took the job but had not confirmed it, so it is no suspect. */
-        wait_in(b, &b->resend, job);
+        wait_in(s, &s->resend, job);
     } else if (culprit == CULPRIT_NONE ||
                (why->kind == LOSS_CONNECTION && ++job->n_blamed < MAX_BLAMES)) {
-        wait_in(b, &b->suspects, job);
+        wait_in(s, &s->suspects, job);
     } else if (culprit == CULPRIT_DESTINATION) {
-        wait_for_destination(b, job, text);
+        wait_for_destination(s, job, text);
     } else if (why->kind == LOSS_CHANNEL && why->code == 403) {
-        blame_or_wait(b, job, text);
+        blame_or_wait(s, job, text);
     } else {
-        park(b, job, text);
+        park(s, job, text);
     }
 }
 
 static void on_main_down(void *ctx, const struct loss *why)
 {
-    struct republish *b = ctx;
+    struct sidecar *s = ctx;
     char text[320];
     loss_format(why, text, sizeof text);
     if (breaker_culprit(why) == CULPRIT_DESTINATION)
-        republish_refused(b, text);
+        sidecar_refused(s, text);
 }
 
 static void on_up_or_room(void *ctx)
 {
-    republish_pump(ctx);
+    sidecar_pump(ctx);
 }
 
 /* ---- the lists ---- */
 
 /* Publishes, parks or drops the first job of a list. Returns false if the list is empty or nothing
  * can be published now. */
-static bool publish_head(struct republish *b, struct publisher *p, struct list *list)
+static bool publish_head(struct sidecar *s, struct publisher *p, struct list *list)
 {
     struct pending *job = pending_first(list);
     if (job == NULL)
         return false;
     mono_t now = clock_now();
-    if (drop_if_useless(b, job, now))
+    if (drop_if_useless(s, job, now))
         return true;
-    int r = publish(b, p, job, now);
+    int r = publish(s, p, job, now);
     if (r == ERR_NOMEM)
-        breaker_retry(&b->breaker);
+        breaker_retry(&s->breaker);
     if (r == PUBLISHER_FULL || r == PUBLISHER_DOWN || r == ERR_NOMEM)
         return false;
     if (r == 0)
         return true;
-    park(b, job, "its headers do not fit into a frame of amqp.frame_max");
+    park(s, job, "its headers do not fit into a frame of amqp.frame_max");
     return true;
 }
 
-static bool may_publish(const struct republish *b)
+static bool may_publish(const struct sidecar *s)
 {
-    return breaker_takes(&b->breaker, publisher_pending(b->main)) && work_room_admits(b->room);
+    return breaker_takes(&s->breaker, publisher_pending(s->main)) && work_room_admits(s->room);
 }
 
 /* Whether new deliveries from the intake may be published. Retries go first. */
-static bool takes_more(const struct republish *b)
+static bool takes_more(const struct sidecar *s)
 {
-    return may_publish(b) && list_empty(&b->resend) && !b->draining;
+    return may_publish(s) && list_empty(&s->resend) && !s->draining;
 }
 
-static void pump_main(struct republish *b)
+static void pump_main(struct sidecar *s)
 {
-    while (may_publish(b) && publish_head(b, b->main, &b->resend))
+    while (may_publish(s) && publish_head(s, s->main, &s->resend))
         continue;
 }
 
-static void pump_single(struct republish *b)
+static void pump_single(struct sidecar *s)
 {
-    while (publish_head(b, b->single, &b->suspects))
+    while (publish_head(s, s->single, &s->suspects))
         continue;
 }
 
-void republish_pump(struct republish *b)
+void sidecar_pump(struct sidecar *s)
 {
-    pump_main(b);
-    pump_single(b);
-    if (takes_more(b))
-        notifier_notify(&b->backend.room);
+    pump_main(s);
+    pump_single(s);
+    if (takes_more(s))
+        notifier_notify(&s->backend.room);
 }
 
 static void on_retry(evutil_socket_t fd, short what, void *ctx)
 {
-    struct republish *b = ctx;
-    pending_move_all(&b->later, &b->resend);
-    drop_all_useless(b, &b->nacked, clock_now());
-    pending_move_one_of_each(&b->nacked, &b->resend);
-    breaker_try(&b->breaker);
-    if (!list_empty(&b->nacked)) /* the rest needs the timer, however these retries end */
-        breaker_retry(&b->breaker);
-    republish_pump(b);
+    struct sidecar *s = ctx;
+    pending_move_all(&s->later, &s->resend);
+    drop_all_useless(s, &s->nacked, clock_now());
+    pending_move_one_of_each(&s->nacked, &s->resend);
+    breaker_try(&s->breaker);
+    if (!list_empty(&s->nacked)) /* the rest needs the timer, however these retries end */
+        breaker_retry(&s->breaker);
+    sidecar_pump(s);
 }
 
 static void on_parked(void *ctx, struct parking_job *job)
@@ -324,57 +324,57 @@ static bool parking_is_useless(void *ctx, struct parking_job *job)
 
 /* ---- deliveries from the intake ---- */
 
-bool republish_has_room(const struct republish *b, const struct delivery *d)
+bool sidecar_has_room(const struct sidecar *s, const struct delivery *d)
 {
-    if (!takes_more(b) || !publisher_is_up(b->main) ||
-        !publisher_has_room(b->main, message_bytes(&d->message)))
+    if (!takes_more(s) || !publisher_is_up(s->main) ||
+        !publisher_has_room(s->main, message_bytes(&d->message)))
         return false;
     struct route route =
-        route_of(b->context.conf, b->route.fanout, message_routing_key(&d->message));
-    return canary_is_clear(b->canary, route.exchange, route.routing_key);
+        route_of(s->context.conf, s->route.fanout, message_routing_key(&d->message));
+    return canary_is_clear(s->canary, route.exchange, route.routing_key);
 }
 
 /* Whether the job is an echo of one that work.queue already has (see route.h). While work.queue
  * refuses messages, it may have refused that other copy, so this one is kept. */
-static bool is_echo(const struct republish *b, const struct delivery *d)
+static bool is_echo(const struct sidecar *s, const struct delivery *d)
 {
-    return b->breaker.sm.state == BREAKER_FLOWING && route_is_echo(b->context.conf, &d->message);
+    return s->breaker.sm.state == BREAKER_FLOWING && route_is_echo(s->context.conf, &d->message);
 }
 
-int republish_forward(struct republish *b, struct pending *job, mono_t now)
+int sidecar_forward(struct sidecar *s, struct pending *job, mono_t now)
 {
-    if (is_echo(b, job->delivery)) {
-        log_event(b->context.log, LOG_DEBUG, "work.echo", "queue=" LOG_Q " effect=" LOG_Q,
-                  b->context.conf->work.queue, "a retried job is in that queue already");
+    if (is_echo(s, job->delivery)) {
+        log_event(s->context.log, LOG_DEBUG, "work.echo", "queue=" LOG_Q " effect=" LOG_Q,
+                  s->context.conf->work.queue, "a retried job is in that queue already");
         pending_settle(job, END_DONE);
-        return REPUBLISH_ENDED;
+        return SIDECAR_ENDED;
     }
-    if (b->context.on_forward != NULL)
-        b->context.on_forward(b->context.ctx, &job->delivery->message, pending_reported(job));
-    int r = publish(b, b->main, job, now);
+    if (s->context.on_forward != NULL)
+        s->context.on_forward(s->context.ctx, &job->delivery->message, pending_reported(job));
+    int r = publish(s, s->main, job, now);
     if (r == 0)
         return 0;
     if (r == PUBLISHER_TOO_BIG || r == ERR_INVALID) {
-        park(b, job, "its headers do not fit into a frame of amqp.frame_max");
-        return REPUBLISH_ENDED;
+        park(s, job, "its headers do not fit into a frame of amqp.frame_max");
+        return SIDECAR_ENDED;
     }
     pending_free(job);
     return r < 0 ? r : BACKEND_FULL;
 }
 
-void republish_drop_useless(struct republish *b)
+void sidecar_drop_useless(struct sidecar *s)
 {
-    struct list *const lists[] = {&b->resend, &b->later, &b->nacked, &b->suspects};
+    struct list *const lists[] = {&s->resend, &s->later, &s->nacked, &s->suspects};
     for (size_t i = 0; i < ARRAY_SIZE(lists); i++)
-        drop_all_useless(b, lists[i], clock_now());
-    parking_drop_useless(b->parking);
+        drop_all_useless(s, lists[i], clock_now());
+    parking_drop_useless(s->parking);
 }
 
 /* ---- life cycle ---- */
 
-static int open_publishers(struct republish *b, struct link *l)
+static int open_publishers(struct sidecar *s, struct link *l)
 {
-    const struct conf *conf = b->context.conf;
+    const struct conf *conf = s->context.conf;
     unsigned window = conf_intake_window(conf);
     struct publisher_options o = {
         .name = "work",
@@ -392,29 +392,29 @@ static int open_publishers(struct republish *b, struct link *l)
         .on_up = on_up_or_room,
         .on_down = on_main_down,
         .on_room = on_up_or_room,
-        .ctx = b,
+        .ctx = s,
     };
-    int r = publisher_new(l, &o, &b->main);
+    int r = publisher_new(l, &o, &s->main);
     if (r < 0)
         return r;
     o.name = "single";
     o.one_by_one = true;
     o.on_lost = on_single_lost;
     o.on_down = NULL;
-    r = publisher_new(l, &o, &b->single);
+    r = publisher_new(l, &o, &s->single);
     if (r < 0)
         return r;
     struct parking_options parking = {.conf = conf,
-                                      .intake = b->context.facts,
+                                      .intake = s->context.facts,
                                       .done = on_parked,
                                       .useless = parking_is_useless,
-                                      .ctx = b};
-    return parking_new(l, b->context.log, &parking, &b->parking);
+                                      .ctx = s};
+    return parking_new(l, s->context.log, &parking, &s->parking);
 }
 
-int republish_open(struct republish *b)
+int sidecar_open(struct sidecar *s)
 {
-    b->retry = timer_new(link_base(b->context.publish), on_retry, b);
-    breaker_init(&b->breaker, b->context.conf, b->context.log, b->retry);
-    return b->retry == NULL ? ERR_NOMEM : open_publishers(b, b->context.publish);
+    s->retry = timer_new(link_base(s->context.publish), on_retry, s);
+    breaker_init(&s->breaker, s->context.conf, s->context.log, s->retry);
+    return s->retry == NULL ? ERR_NOMEM : open_publishers(s, s->context.publish);
 }

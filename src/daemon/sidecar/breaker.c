@@ -1,4 +1,4 @@
-#include "daemon/backend/republish_breaker.h"
+#include "daemon/sidecar/breaker.h"
 
 #include "io/os/clock.h"
 #include "io/os/random.h"

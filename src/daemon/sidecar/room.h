@@ -11,8 +11,8 @@
  * and a policy that Harbinger cannot see can still lead to a nack, and the breaker then pauses. As soon as
  * the depth falls, the pause ends, and the depth at which the queue was full serves as its limit for 10 s.
  */
-#ifndef HARBINGER_DAEMON_BACKEND_REPUBLISH_ROOM_H
-#define HARBINGER_DAEMON_BACKEND_REPUBLISH_ROOM_H
+#ifndef HARBINGER_DAEMON_SIDECAR_ROOM_H
+#define HARBINGER_DAEMON_SIDECAR_ROOM_H
 
 #include "daemon/backend/queue_depth.h"
 #include "io/amqp/queue_facts.h"

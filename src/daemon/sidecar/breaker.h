@@ -3,8 +3,8 @@
  * destination fails, the breaker pauses publishing. After a delay it allows a trial, and when a job
  * is confirmed, publishing resumes.
  */
-#ifndef HARBINGER_DAEMON_BACKEND_REPUBLISH_BREAKER_H
-#define HARBINGER_DAEMON_BACKEND_REPUBLISH_BREAKER_H
+#ifndef HARBINGER_DAEMON_SIDECAR_BREAKER_H
+#define HARBINGER_DAEMON_SIDECAR_BREAKER_H
 
 #include "base/log.h"
 #include "base/rng.h"

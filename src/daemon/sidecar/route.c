@@ -1,4 +1,4 @@
-#include "daemon/backend/republish_route.h"
+#include "daemon/sidecar/route.h"
 
 #include "base/log.h"
 #include "io/amqp/topology.h"

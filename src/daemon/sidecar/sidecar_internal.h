@@ -1,21 +1,21 @@
-/* What the two files of `backend: rabbitmq` share. republish.c is the backend as the queue sees it, and
- * republish_send.c publishes jobs and handles RabbitMQ's answers. */
-#ifndef HARBINGER_DAEMON_BACKEND_REPUBLISH_INTERNAL_H
-#define HARBINGER_DAEMON_BACKEND_REPUBLISH_INTERNAL_H
+/* What the two files of `backend: rabbitmq` share. sidecar.c is the backend as the queue sees it, and
+ * send.c publishes jobs and handles RabbitMQ's answers. */
+#ifndef HARBINGER_DAEMON_SIDECAR_INTERNAL_H
+#define HARBINGER_DAEMON_SIDECAR_INTERNAL_H
 
 #include "daemon/backend.h"
 #include "daemon/backend/parking.h"
-#include "daemon/backend/republish_breaker.h"
-#include "daemon/backend/republish_pending.h"
-#include "daemon/backend/republish_room.h"
-#include "daemon/backend/republish_route.h"
-#include "daemon/backend/republish_rules.h"
-#include "daemon/backend/republish_watch.h"
+#include "daemon/sidecar/breaker.h"
+#include "daemon/sidecar/pending.h"
+#include "daemon/sidecar/room.h"
+#include "daemon/sidecar/route.h"
+#include "daemon/sidecar/rules.h"
+#include "daemon/sidecar/watch.h"
 #include "daemon/backend/stats.h"
 #include "io/amqp/canary.h"
 #include "io/amqp/publisher.h"
 
-struct republish {
+struct sidecar {
     struct backend backend;
     struct backend_context context;
     struct publisher *main;   /* publishes a window of jobs at a time */
@@ -49,23 +49,23 @@ struct republish {
 };
 
 /* Creates the breaker, the publishers and the parking. Returns 0 or a negative code. */
-int republish_open(struct republish *b) MUST_CHECK;
+int sidecar_open(struct sidecar *s) MUST_CHECK;
 
 /* Whether the jobs that the destination has not taken go back to the intake. */
-bool republish_gives_back(const struct republish *b);
+bool sidecar_gives_back(const struct sidecar *s);
 /* Reports that the destination is missing or forbidden. */
-void republish_refused(struct republish *b, const char *why);
+void sidecar_refused(struct sidecar *s, const char *why);
 
 /* Whether this new delivery can be forwarded now. */
-bool republish_has_room(const struct republish *b, const struct delivery *d);
-enum { REPUBLISH_ENDED = BACKEND_FULL + 1 };
-/* Returns 0 if the job is published, and REPUBLISH_ENDED if it is parked or done, so that its message may be gone.
+bool sidecar_has_room(const struct sidecar *s, const struct delivery *d);
+enum { SIDECAR_ENDED = BACKEND_FULL + 1 };
+/* Returns 0 if the job is published, and SIDECAR_ENDED if it is parked or done, so that its message may be gone.
  * Otherwise the job is freed without being settled, and the result is BACKEND_FULL or a negative code. */
-int republish_forward(struct republish *b, struct pending *job, mono_t now) MUST_CHECK;
+int sidecar_forward(struct sidecar *s, struct pending *job, mono_t now) MUST_CHECK;
 
 /* Publishes the jobs that wait for a retry, and notifies the intake if there is room for more. */
-void republish_pump(struct republish *b);
+void sidecar_pump(struct sidecar *s);
 /* Settles the waiting jobs that are stale or expired, and all of them while it drains or gives back. */
-void republish_drop_useless(struct republish *b);
+void sidecar_drop_useless(struct sidecar *s);
 
 #endif

@@ -1,4 +1,4 @@
-#include "daemon/backend/republish_pending.h"
+#include "daemon/sidecar/pending.h"
 
 #include <stdlib.h>
 #include <string.h>
