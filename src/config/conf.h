@@ -238,6 +238,7 @@ struct conf {
         enum conf_respect respect_priority;
         bool impersonate;
         unsigned limit_without_workers;
+        bool wait_for_workers;
     } work;
 
     struct {

@@ -155,6 +155,9 @@ const struct conf_option conf_options[] = {
     {ROW("work.limit_without_workers", UNSIGNED, work.limit_without_workers, "10"), RANGE("0", "1000000"),
      HELP("Most jobs that the rabbitmq backend puts into work.queue until it has seen a worker there. The rest stays in the "
           "intake. 0 means no limit.")},
+    {ROW("work.wait_for_workers", BOOL, work.wait_for_workers, "false"),
+     HELP("Leave every job in the intake while work.queue has no consumer, so that an autoscaler of the intake sees it. This "
+          "overrides work.limit_without_workers. Turn it off if workers poll work.queue, or an autoscaler reads only that queue.")},
     {ROW("work.impersonate", BOOL, work.impersonate, "false"),
      HELP("Whether republished jobs keep the property user_id. Harbinger's RabbitMQ user then needs the tag impersonator.")},
 
