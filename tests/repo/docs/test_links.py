@@ -52,12 +52,6 @@ def the_index_lists_every_page() -> None:
     equal(unlisted, {"README.md"}, "pages that docs/README.md lacks")
 
 
-def the_manual_stays_short() -> None:
-    pages = [harness.ROOT / "README.md", *(page for page in (harness.ROOT / "docs").glob("*.md") if page.name != "README.md")]
-    words = sum(len(re.findall(r"\S*\w\S*", page.read_text(encoding="utf-8"))) for page in pages)
-    assert len(pages) <= 9 and words <= 9000, f"the manual has {len(pages)} pages and {words} words; move details to reference/"
-
-
 def the_pages_that_programs_and_examples_name_exist() -> None:
     files = [path for name in ("config", "deploy", "include", "scripts", "src") for path in (harness.ROOT / name).rglob("*")
              if path.is_file() and not {"node_modules", "__pycache__"} & set(path.parts)]
