@@ -1,10 +1,11 @@
-# base < core < io < config < check < daemon. The client library stands on io. The lab and the CLI never use the daemon.
+# base < core < io < config < check, restore < daemon. The client library stands on io. The lab and the CLI never use the daemon.
 # tests/repo/layer enforces these arrows, and that base, core and the simulator stay pure.
 subdir('base')
 subdir('core')
 subdir('io')
 subdir('config')
 subdir('check')
+subdir('restore')
 subdir('daemon')
 subdir('client')
 subdir('lab')

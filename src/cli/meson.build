@@ -11,10 +11,10 @@ harbinger_cli = executable('harbinger',
   'ops/ask.c', 'ops/check.c', 'ops/dlq.c', 'ops/drain.c', 'ops/init.c', 'ops/init_survey.c', 'ops/init_text.c', 'ops/keys.c',
   'ops/parked.c', 'ops/parked_copy.c', 'ops/parked_guard.c', 'ops/parked_redrive.c',
   'ops/parked_rotate.c', 'ops/parked_show.c', 'ops/screen.c', 'ops/sender.c', 'ops/status.c', 'ops/top.c',
-  'ops/spill.c', 'ops/spill_reader.c', 'ops/spill_restore.c',
-  'ops/bypass.c', 'ops/caller.c', 'ops/marker.c', 'ops/gain.c', 'ops/jobs.c', 'ops/purge.c', 'ops/unforward.c',
+  'ops/spill.c', 'ops/spill_restore.c',
+  'ops/bypass.c', 'ops/caller.c', 'ops/marker.c', 'ops/gain.c', 'ops/jobs.c', 'ops/purge.c',
   'ops/pause.c', 'ops/why.c',
-  dependencies: [advise_dep, checks_dep, client_dep, config_dep, experiment_dep, http_dep, replica_dep], install: true)
+  dependencies: [advise_dep, checks_dep, client_dep, config_dep, experiment_dep, http_dep, replica_dep, restore_dep], install: true)
 
 # The uninstalled program finds the lab's scripts as the installed one does, wherever the build folder is.
 build_libexec = meson.current_build_dir() / '..' / 'libexec'

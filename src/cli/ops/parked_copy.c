@@ -2,15 +2,7 @@
 
 #include "io/amqp/deaths.h"
 #include "io/amqp/header_names.h"
-
-#define TEXT(literal) (literal), sizeof(literal) - 1
-
-const struct text parked_copy_stripped[PARKED_COPY_N_STRIPPED] = {
-    {TEXT("CC")},
-    {TEXT("BCC")},
-    {TEXT("x-delivery-count")},
-    {TEXT("x-acquired-count")},
-};
+#include "restore/unforward.h"
 
 enum { MAX_KEPT = 4 };
 
@@ -41,16 +33,16 @@ int parked_copy_props(const struct message *m, enum parked_copy_form form, struc
     if (props.opaque)
         return buf_append(out, props.raw, props.n_raw);
     struct header kept[MAX_KEPT];
-    struct text strip[PARKED_COPY_N_STRIPPED + ARRAY_SIZE(deaths_headers)];
-    memcpy(strip, parked_copy_stripped, sizeof parked_copy_stripped);
-    memcpy(strip + PARKED_COPY_N_STRIPPED, deaths_headers, sizeof deaths_headers);
+    struct text strip[UNFORWARD_N_STRIPPED + ARRAY_SIZE(deaths_headers)];
+    memcpy(strip, unforward_stripped, sizeof unforward_stripped);
+    memcpy(strip + UNFORWARD_N_STRIPPED, deaths_headers, sizeof deaths_headers);
     struct props_edit edit = {
         .priority = -1,
         /* RabbitMQ refuses both of these from any other publisher. */
         .drop_user_id = true,
         .drop_reply_to = text_is(props_text(&props, PROP_REPLY_TO), DIRECT_REPLY_TO),
         .strip = strip,
-        .n_strip = form == PARKED_COPY_LEAST ? ARRAY_SIZE(strip) : PARKED_COPY_N_STRIPPED,
+        .n_strip = form == PARKED_COPY_LEAST ? ARRAY_SIZE(strip) : UNFORWARD_N_STRIPPED,
         .add = kept,
         .n_add = form == PARKED_COPY_WHOLE ? keep_in_headers(m, kept) : 0,
     };

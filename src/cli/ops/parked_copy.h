@@ -6,10 +6,6 @@
 #include "base/compiler.h"
 #include "io/amqp/message.h"
 
-/* Headers that are never published again: RabbitMQ's counters, and keys that would route further copies. */
-enum { PARKED_COPY_N_STRIPPED = 4 };
-extern const struct text parked_copy_stripped[PARKED_COPY_N_STRIPPED];
-
 /* A header frame cannot be split, so the first form that fits is used. */
 enum parked_copy_form {
     PARKED_COPY_WHOLE, /* user_id, CC and the address move into headers, as when the daemon parks */

@@ -6,12 +6,12 @@
 #include "cli/common/cli.h"
 #include "cli/ops/commands.h"
 #include "cli/ops/parked.h"
-#include "cli/ops/unforward.h"
 #include "config/route.h"
 #include "io/amqp/copier.h"
 #include "io/amqp/header_names.h"
 #include "io/amqp/uri.h"
 #include "base/num.h"
+#include "restore/unforward.h"
 
 #include <inttypes.h>
 #include <string.h>

@@ -41,7 +41,8 @@ static void on_up(void *ctx)
     s->up = true;
 }
 
-bool sender_await(struct rabbit *r, const bool *done, struct err *why)
+/* Runs the loop until *done, for at most amqp.confirm_timeout. */
+static bool sender_await(struct rabbit *r, const bool *done, struct err *why)
 {
     if (rabbit_run(r, done, r->conf->amqp.confirm_timeout))
         return true;

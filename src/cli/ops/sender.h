@@ -24,9 +24,6 @@ struct sender {
  * the queue. False: `why` says what is in the way. */
 bool sender_can_publish(struct rabbit *r, const char *queue, struct err *why) MUST_CHECK;
 
-/* Runs the loop until *done, for at most amqp.confirm_timeout. False: `why` says what is in the way. */
-bool sender_await(struct rabbit *r, const bool *done, struct err *why);
-
 /* Opens a channel for up to `window` unconfirmed messages. False: s->why says why. Call sender_close in any
  * case; `s` must not move until then. */
 bool sender_open(struct sender *s, struct rabbit *r, uint32_t window) MUST_CHECK;

@@ -10,7 +10,6 @@ struct spill_queues {
     char names[SPILL_QUEUES][CONF_QUEUE_NAME_BYTES];
     struct queue_count lanes[SPILL_QUEUES];
     uint64_t ready, consumers; /* of all lanes */
-    bool is_work_queue;        /* it stands in as the only lane */
 };
 
 /* Returns as ask_count. */

@@ -10,10 +10,11 @@ LAYERS = {
     "io": ["base", "core"],
     "config": ["base", "core", "io"],
     "check": ["base", "core", "io", "config"],
-    "daemon": ["base", "core", "io", "config", "check"],
+    "restore": ["base", "core", "io", "config"],
+    "daemon": ["base", "core", "io", "config", "check", "restore"],
     "client": ["base", "io"],
     "lab": ["base", "core", "io", "config", "client"],
-    "cli": ["base", "core", "io", "config", "check", "client", "lab"],
+    "cli": ["base", "core", "io", "config", "check", "restore", "client", "lab"],
 }
 INCLUDE = re.compile(r'^#include "([^"]+)"', re.MULTILINE)
 

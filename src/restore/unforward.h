@@ -1,9 +1,13 @@
 /* Undoes what Harbinger has changed in a job that it forwarded or parked (daemon/backend/rewrite.h). Pure. */
-#ifndef HARBINGER_CLI_OPS_UNFORWARD_H
-#define HARBINGER_CLI_OPS_UNFORWARD_H
+#ifndef HARBINGER_RESTORE_UNFORWARD_H
+#define HARBINGER_RESTORE_UNFORWARD_H
 
 #include "base/compiler.h"
 #include "io/amqp/message.h"
+
+/* Headers that are never published again: RabbitMQ's counters, and keys that would route further copies. */
+enum { UNFORWARD_N_STRIPPED = 4 };
+extern const struct text unforward_stripped[UNFORWARD_N_STRIPPED];
 
 /* The job as it came to `intake`, or NULL if memory is short. RabbitMQ accepts a user_id only from that user or an
  * impersonator, so it is restored only if it is `login`, or if `login` is NULL. */

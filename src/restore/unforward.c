@@ -1,10 +1,18 @@
-#include "cli/ops/unforward.h"
+#include "restore/unforward.h"
 
-#include "cli/ops/parked_copy.h"
 #include "config/work_priority.h"
 #include "io/amqp/header_names.h"
 
 #include <string.h>
+
+#define TEXT(literal) (literal), sizeof(literal) - 1
+
+const struct text unforward_stripped[UNFORWARD_N_STRIPPED] = {
+    {TEXT("CC")},
+    {TEXT("BCC")},
+    {TEXT("x-delivery-count")},
+    {TEXT("x-acquired-count")},
+};
 
 /* Harbinger keeps properties whole only if it cannot read them. Readable ones are somebody else's, and could pass for a copy. */
 static bool is_opaque(struct text raw)
@@ -21,8 +29,8 @@ static int unforward_props(const struct props *props, bool with_user, struct buf
     struct props_edit edit = {
         .priority = (int)work_producer_priority(props),
         .strip_prefix = text_of(X_HARBINGER_PREFIX),
-        .strip = parked_copy_stripped,
-        .n_strip = PARKED_COPY_N_STRIPPED,
+        .strip = unforward_stripped,
+        .n_strip = UNFORWARD_N_STRIPPED,
         .user_id = with_user && user.n > 0 ? user : (struct text){NULL, 0},
         .expiration = props_header_text(props, text_of(X_HARBINGER_EXPIRATION)),
     };

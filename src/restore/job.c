@@ -1,0 +1,97 @@
+#include "restore/job.h"
+
+#include "base/err.h"
+#include "config/route.h"
+#include "io/amqp/wire.h"
+#include "restore/unforward.h"
+
+#include <string.h>
+
+/* Takes `m`. Returns NULL if memory is short. */
+static struct message *readdress(struct message *m, struct text exchange, struct text routing_key)
+{
+    struct message_address address = {exchange, routing_key};
+    struct props props = message_props(m);
+    struct message *out = message_with_body(0, &address, props_raw(&props), message_body(m));
+    message_free(m);
+    return out;
+}
+
+/* The work queue has the intake's delivery limit, or one that only its deliveries hint at. */
+static bool requeue_could_drop(const struct restore_context *c, const struct message *m)
+{
+    return copy_delivery_count(m) > 0 ||
+           (c->intake->has_delivery_limit && c->intake->delivery_limit == 0);
+}
+
+/* RabbitMQ hides the second routing key from consumers, so it is derived again. Any exchange but
+ * Harbinger's own could lead to other queues too. */
+static struct message *replacement_for(const struct conf *conf, const struct message *m)
+{
+    char fanout[ROUTE_NAME_BYTES], keys[5 + UINT8_MAX] = {'S'};
+    bool is_ours = route_exchange(conf, fanout) && text_is(message_exchange(m), fanout);
+    struct route route = route_of(conf, is_ours ? fanout : "", message_routing_key(m));
+    struct header bcc = {text_of("BCC"), 'A', {keys, 5 + route.second_key.n}};
+    struct props_edit edit = {
+        .priority = -1, .strip = unforward_stripped, .n_strip = UNFORWARD_N_STRIPPED, .add = &bcc};
+    if (route.second_key.n > 0) {
+        wire_put32(keys + 1, (uint32_t)route.second_key.n);
+        memcpy(keys + 5, route.second_key.p, route.second_key.n);
+        edit.n_add = 1;
+    }
+    struct message_address address = {route.exchange, route.routing_key};
+    struct props props = message_props(m);
+    struct buf raw = {0};
+    struct message *out = NULL;
+    if (props_edit(&props, &edit, &raw) == 0)
+        out = message_with_body(0, &address, buf_text(&raw), message_body(m));
+    buf_fini(&raw);
+    return out;
+}
+
+/* A retry that a worker has published to the work queue has no header that names its key. */
+static bool has_key_of_its_own(const struct conf *conf, const struct message *m)
+{
+    struct text key = message_routing_key(m);
+    return message_exchange(m).n > 0 && !text_is(key, conf->work.queue) &&
+           !text_is(key, conf->intake.queue);
+}
+
+int restore_job_from_work(const struct restore_context *c, struct message *m,
+                          struct restore_job *out)
+{
+    struct message *job =
+        unforward_message(m, c->conf->intake.queue, c->conf->work.impersonate ? NULL : c->login);
+    if (job != NULL && message_exchange(job).n == 0 && has_key_of_its_own(c->conf, m))
+        job = readdress(job, message_exchange(m), message_routing_key(m));
+    *out = (struct restore_job){.message = job, .is_plain = true};
+    if (job != NULL && requeue_could_drop(c, m))
+        out->replacement = replacement_for(c->conf, m);
+    message_free(m);
+    return job != NULL ? 0 : ERR_NOMEM;
+}
+
+int restore_job_from_spill(const struct restore_context *c, const char *queue, struct message *m,
+                           struct restore_job *out)
+{
+    struct copy_route route = {text_of(queue), text_of(""), text_of(c->login),
+                               .is_spill_queue = true};
+    struct copy_restored restored;
+    if (copy_restore(m, &route, &restored) == 0 && restored.message == NULL)
+        restored.message = m;
+    else
+        message_free(m);
+    *out = (struct restore_job){.message = restored.message, .history = restored.history};
+    /* What a daemon has not spilled has the spill queue's name as its routing key. */
+    if (out->message != NULL && text_is(message_routing_key(out->message), queue)) {
+        out->message = readdress(out->message, text_of(""), text_of(c->conf->intake.queue));
+        out->is_plain = true;
+    }
+    return out->message != NULL ? 0 : ERR_NOMEM;
+}
+
+void restore_job_fini(struct restore_job *job)
+{
+    message_free(job->message);
+    message_free(job->replacement);
+}

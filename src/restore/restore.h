@@ -1,0 +1,75 @@
+/*
+ * The mover: it returns the jobs of the work queue, or of the spill queues, to the intake. The
+ * daemon and the commands both use it.
+ *
+ * Rules
+ *   - A job leaves its queue only after RabbitMQ has confirmed its copy. A crash, a lost link or a
+ *     long alarm can therefore duplicate one batch, and loses nothing.
+ *   - It publishes only what the intake has room for (room.h). Without room, a command fails. The
+ *     daemon's mover waits without a time limit, and has no job and no subscription meanwhile.
+ *   - It has at most one subscription to the work queue, which is not exclusive. It ends when that
+ *     queue has another consumer or no more jobs.
+ *   - Callbacks come from the loop only.
+ */
+#ifndef HARBINGER_RESTORE_RESTORE_H
+#define HARBINGER_RESTORE_RESTORE_H
+
+#include "base/compiler.h"
+#include "base/err.h"
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+struct conf;
+struct link;
+struct queue_facts;
+struct restore;
+
+enum { RESTORE_USUAL_BATCH = 100 };
+
+struct restore_source {
+    const char *queue;
+    uint64_t n_jobs; /* at most so many are moved */
+};
+
+/* All pointers are borrowed until restore_free. */
+struct restore_options {
+    const struct conf *conf;
+    struct link *consume, *publish;   /* they may be the same */
+    const struct queue_facts *intake; /* read again for each batch */
+    uint64_t n_jobs;                  /* at most so many of the work queue's jobs are moved */
+    /* Called once, when RabbitMQ has the acks and no longer counts the mover as a consumer, or
+     * cannot be asked. It may call restore_free. */
+    void (*on_end)(void *ctx);
+    void *ctx;
+
+    /* The daemon leaves the rest at zero. */
+    bool is_command;
+    bool ignores_limit;
+    bool intake_rejects; /* a full intake refuses new jobs instead of dropping old ones */
+    uint16_t batch;      /* 0 means RESTORE_USUAL_BATCH */
+    /* If there are any, they are read instead of the work queue. All must exist. */
+    const struct restore_source *spill_queues;
+    size_t n_spill_queues;
+};
+
+struct restore_outcome {
+    uint64_t n_moved;
+    uint64_t n_misrouted;  /* moved jobs that have lost their routing key */
+    uint64_t n_other_user; /* and those that have lost their user_id */
+    bool met_consumer;     /* for a command, this is also a failure */
+    struct err why;        /* its code is 0 unless the run has failed */
+};
+
+/* Returns 0 or ERR_NOMEM. Any other failure is reported through on_end. */
+int restore_start(const struct restore_options *o, struct restore **out) MUST_CHECK;
+/* Ends the run after the current batch, or promptly if there is none. Idempotent. */
+void restore_finish(struct restore *r);
+/* Call it before the links are freed. Before on_end, it can duplicate a batch. Accepts NULL. */
+void restore_free(struct restore *r);
+
+/* What has happened so far. */
+struct restore_outcome restore_outcome(const struct restore *r);
+
+#endif
