@@ -3,7 +3,8 @@
  *     worker [AMQP-URI [QUEUE [WORK-QUEUE]]]
  *
  * Given both queues, it takes jobs from QUEUE only while Harbinger does not. A lost connection or a
- * missing queue ends it, and its supervisor starts it again. */
+ * missing queue ends it, and its supervisor starts it again. With the file that `harbinger init`
+ * writes, WORK-QUEUE is harbinger.work.QUEUE. */
 #include "harbinger_report.h"
 
 #if __has_include(<rabbitmq-c/tcp_socket.h>)

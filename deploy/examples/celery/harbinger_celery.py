@@ -1,8 +1,8 @@
 """Sets a Celery worker up for Harbinger, with either backend. Copy this file beside your application.
 
-With `backend: rabbitmq`, add one line to the application:
+With the sidecar, add one line to the application:
 
-    import harbinger_celery; harbinger_celery.use_work_queue(app, queue="celery")
+    import harbinger_celery; harbinger_celery.use_work_queue(app, queue=["celery"])
 
 With the proxy, the application needs no change. The module brings a worker back after it has fallen back to RabbitMQ:
 
@@ -39,6 +39,8 @@ CALM_S = 60.0  # on the first address, after which the pause is short again
 LOGIN_TIMEOUT_S = 1.0
 POLL_S = 0.1
 DEFAULT_PREFETCH_MULTIPLIER = 4  # Celery's
+SHARED_WORK = "harbinger.work"  # the work queue of a configuration that has intake.queue instead of a list
+MAX_NAME_BYTES = 255
 
 logger = get_logger(__name__)
 
@@ -46,26 +48,67 @@ logger = get_logger(__name__)
 def use_work_queue(app: Any, queue: Union[str, Iterable[str]] = "celery", work: str = "harbinger.work") -> None:
     """Makes each worker that consumes `queue` consume Harbinger's work queue too. Producers are not affected.
 
-    Call it once for each queue, or with a list of queues. The work queues of a list are named `work`.QUEUE, as the daemon names
-    those of its own list.
+    Call it with a list of queues, or once for each. The work queues of a list are named `work`.QUEUE, as the daemon names those
+    of its own list. For a single name, `work` is the full name. Without `work`, the worker then uses harbinger.work.QUEUE, and
+    harbinger.work for as long as that does not exist.
     """
     names = [queue] if isinstance(queue, str) else list(queue)
     if not names or not all(isinstance(name, str) and name for name in (*names, work)):
         raise ValueError(f"use_work_queue: queue and work must be names of queues, not {queue!r} and {work!r}")
+    may_share = (isinstance(queue, str) and isinstance(work, _Default) and queue != work
+                 and len(f"{work}.{queue}".encode()) <= MAX_NAME_BYTES)
     pairs = dict(_work_queues(app))
     for name in names:
-        target = work if isinstance(queue, str) else f"{work}.{name}"
+        target = str(work) if isinstance(queue, str) and not may_share else f"{work}.{name}"
+        if len(target.encode()) > MAX_NAME_BYTES:
+            raise ValueError(f"use_work_queue: '{target}' is too long for a queue. Use the call that `harbinger init` prints.")
         if pairs.setdefault(name, target) != target:
             raise ValueError(f"use_work_queue: queue '{name}' already has the work queue '{pairs[name]}'. Remove one call.")
         if target in pairs or name in pairs.values() or list(pairs.values()).count(target) > 1:
             raise ValueError(f"use_work_queue: '{target}' cannot be the work queue of '{name}', because each queue needs its "
                              "own. Name the application's queue in `queue`, and the daemon's work.queue for it in `work`.")
     app.harbinger_work_queues = pairs
+    if may_share:
+        app.harbinger_sharers = [*_sharers(app), queue]
+
+
+class _Default(str):
+    """Tells an omitted `work` from an explicit "harbinger.work", which means that queue and no other."""
+
+
+use_work_queue.__defaults__ = ("celery", _Default(SHARED_WORK))
+
+
+def _sharers(app: Any) -> list[str]:
+    """The intakes that may fall back to SHARED_WORK, in the order of the calls."""
+    return [] if SHARED_WORK in _work_queues(app).values() else getattr(app, "harbinger_sharers", [])
 
 
 def _work_queues(app: Any) -> dict[str, str]:
     """Maps each of the application's queues, an intake, to its work queue."""
     return getattr(app, "harbinger_work_queues", {})
+
+
+class _Search:
+    """Looks for one work queue. The attempts become rarer, because each miss leaves a line in RabbitMQ's log."""
+
+    def __init__(self, queue: str) -> None:
+        self.queue = queue
+        self.has_existed = False
+        self.exists = False  # until the worker subscribes; from then on its consumer tells
+        self.misses = 0
+        self.missed_at = 0.0
+
+    def finds(self, c: Any, is_urgent: bool) -> bool:
+        if is_urgent:
+            pause_s = 0.5 if self.misses < 60 else 10.0
+        else:
+            pause_s = min(0.5 * 1.5 ** min(self.misses, 20), 300.0)
+        if not self.exists and (self.misses == 0 or time.monotonic() >= self.missed_at + pause_s):
+            self.exists = _length(c, self.queue) is not None
+            self.has_existed |= self.exists
+            self.misses, self.missed_at = 0 if self.exists else self.misses + 1, time.monotonic()
+        return self.exists
 
 
 class ConsumeWorkQueues(bootsteps.StartStopStep):
@@ -83,7 +126,11 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
         self.timer: Any = None
         self.per_consumer = False  # whether the prefetch applies to each consumer, and not to the channel
         self.forbidden: set[str] = set()
-        self.misses: dict[str, int] = {}  # for each work queue, the seconds for which it has been missing
+        self.searches = {work: _Search(work) for work in (*self.pairs.values(), SHARED_WORK)}
+        self.sharers = _sharers(c.app)
+        self.sharer: Optional[str] = None  # the intake whose tasks are expected in SHARED_WORK
+        self.unordered_at = 0.0  # when a task last came straight from an intake
+        self.warned: set[str] = set()  # the intakes whose missing work queue has been logged
         self.prefetch: dict[str, int] = {}  # for each work queue, the worker's prefetch when its consumer was started
 
     def start(self, c: Any) -> None:
@@ -95,6 +142,12 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
             c.qos.update()
         for queue in consumer.queues:
             self.yield_to_harbinger(queue)
+        # The solo pool is blocked by its first task, so find the queues before any can arrive.
+        for search in self.searches.values():
+            search.exists, search.missed_at = False, 0.0
+        for queue in consumer.queues:
+            if queue.name in self.pairs and not self.finds(c, self.pairs[queue.name]) and queue.name in self.sharers:
+                self.finds(c, SHARED_WORK)
         consumer.add_queue = functools.partial(self.add_queue, c, consumer.add_queue)
         consumer.cancel_by_queue = functools.partial(self.cancel_by_queue, consumer.cancel_by_queue)
         # With gevent or eventlet, timers run in other greenlets. call_soon() leads back to the one that owns the connection.
@@ -113,6 +166,13 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
         if queue.name in self.pairs:
             arguments = queue.consumer_arguments or {}
             queue.consumer_arguments = {**arguments, "x-priority": min(arguments.get("x-priority", -1), -1)}
+            queue.consume = functools.partial(self.consume_intake, queue)
+
+    def consume_intake(self, queue: Any, tag: str, callback: Callable[[Any], None], **options: Any) -> Any:
+        def deliver(message: Any) -> None:
+            self.unordered_at = time.monotonic()
+            callback(message)
+        return type(queue).consume(queue, tag, deliver, **options)
 
     def add_queue(self, c: Any, add: Callable[[Any], Any], queue: Any) -> Any:
         """The command add_consumer leads here."""
@@ -128,28 +188,77 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
         cancel(name)
         if name in self.pairs:
             cancel(self.pairs[name])
+        if name == self.sharer:
+            cancel(SHARED_WORK)
 
     def follow_intakes(self, c: Any) -> None:
         consumer = c.task_consumer
-        for intake, work in self.pairs.items():
-            if self.timer is None or not consumer.consuming_from(intake) or work in self.forbidden:
-                continue
-            if not consumer.consuming_from(work):
-                if self.exists(c, work):
-                    self.subscribe(c, intake, work)
-            elif self.is_starved(c, work):
+        if self.timer is None:
+            return
+        intakes = [intake for intake in self.pairs if consumer.consuming_from(intake)]
+        served = {intake for intake in intakes if self.follow(c, intake, self.pairs[intake])}
+        if self.timer is not None and any(intake in self.sharers for intake in intakes):
+            self.choose_sharer(c)
+            if self.sharer is not None and self.sharer in intakes and self.follow(c, self.sharer, SHARED_WORK):
+                served.add(self.sharer)
+        for intake in set(intakes) - served - self.warned:
+            logger.warning("The work queue '%s' is missing or forbidden. Tasks are not ordered until it is there.",
+                           self.pairs[intake])
+        self.warned = set(intakes) - served
+
+    def follow(self, c: Any, intake: str, work: str) -> bool:
+        """Returns whether the worker now consumes `work`."""
+        consumer = c.task_consumer
+        if self.timer is None or work in self.forbidden:
+            return False
+        if consumer.consuming_from(work):
+            if self.is_starved(c, work):
                 consumer.cancel_by_queue(work)
                 self.subscribe(c, intake, work)
+        elif self.finds(c, work):
+            self.searches[work].exists = False
+            if intake != self.sharer or not consumer.consuming_from(SHARED_WORK) or self.may_move_to(c, work):
+                self.subscribe(c, intake, work)
+        return bool(consumer.consuming_from(work))
 
-    def exists(self, c: Any, work: str) -> bool:
-        """After a minute it asks only every 10 s, because each miss leaves a line in RabbitMQ's log."""
-        misses = self.misses.pop(work, 0)
-        if (misses < 60 or misses % 10 == 0) and _length(c, work) is not None:
-            return True
-        if misses == 0:
-            logger.warning("The work queue '%s' is missing or forbidden. Tasks are not ordered until it is there.", work)
-        self.misses[work] = misses + 1
-        return False
+    def finds(self, c: Any, work: str) -> bool:
+        """A queue that SHARED_WORK stands in for may never appear. There is no hurry unless tasks bypass Harbinger."""
+        search = self.searches[work]
+        has_stand_in = (self.sharer is not None and self.pairs[self.sharer] == work
+                        and (c.task_consumer.consuming_from(SHARED_WORK) or not c.task_consumer.consuming_from(self.sharer)))
+        return search.finds(c, is_urgent=not has_stand_in or self.unordered_at > search.missed_at)
+
+    def choose_sharer(self, c: Any) -> None:
+        """Only one intake can feed SHARED_WORK: the first that has never had a work queue of its own. A worker does not go back
+        when its own queue disappears, because SHARED_WORK may belong to another application."""
+        def has_own(intake: str) -> bool:
+            work = self.pairs[intake]
+            return work not in self.forbidden and (self.searches[work].has_existed or self.finds(c, work))
+
+        sharer = next((intake for intake in self.sharers if not has_own(intake)), None)
+        if sharer == self.sharer:
+            return
+        # The daemon no longer looks after the queue that the worker leaves, so the worker empties it first.
+        if sharer is None and self.searches[SHARED_WORK].has_existed and _length(c, SHARED_WORK):
+            return
+        c.task_consumer.cancel_by_queue(SHARED_WORK)
+        self.sharer = sharer
+
+    def may_move_to(self, c: Any, work: str) -> bool:
+        """Tries the permission on a spare channel. A refusal on the main one would repeat the unacknowledged tasks."""
+        with c.connection.channel() as channel:
+            try:
+                channel.basic_qos(0, 1, False)
+                channel.basic_consume(work, callback=lambda _: None, arguments={"x-priority": -1})
+                return True
+            except amqp.exceptions.ChannelError as error:
+                self.note_refusal(work, error)
+                return False
+
+    def note_refusal(self, work: str, error: Exception) -> None:
+        if isinstance(error, amqp.exceptions.AccessRefused):
+            logger.error("Give the worker's user read permission on '%s', and restart the worker: %s", work, error)
+            self.forbidden.add(work)
 
     def is_starved(self, c: Any, work: str) -> bool:
         """RabbitMQ fixes a consumer's own prefetch when it starts. Tasks that wait for their ETA can fill it, and a pool can
@@ -168,9 +277,8 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
             self.per_consumer = True  # the work queue is a quorum queue, which refuses a global prefetch
             raise  # RabbitMQ has closed the connection, and Celery reconnects
         except (amqp.exceptions.AccessRefused, amqp.exceptions.NotFound) as error:
-            if isinstance(error, amqp.exceptions.AccessRefused):
-                logger.error("Give the worker's user read permission on '%s', and restart the worker: %s", work, error)
-                self.forbidden.add(work)
+            self.note_refusal(work, error)
+            self.stop(c)
             _end_socket(c)  # RabbitMQ has closed the channel, and with it the other consumers
 
 
@@ -215,8 +323,9 @@ def _prepare_for_work_queues(worker: Any) -> None:
     queues = worker.app.amqp.queues
     for intake, work in _work_queues(worker.app).items():
         if intake in queues.consume_from:
-            queues.consume_from.pop(work, None)  # if task_queues or -Q name it too
-            queues.pop(work, None)
+            for name in (work, SHARED_WORK) if intake in _sharers(worker.app) else (work,):
+                queues.consume_from.pop(name, None)  # if task_queues or -Q name it too
+                queues.pop(name, None)
             worker.task_events = True  # Harbinger learns the durations from them
             if worker.prefetch_multiplier == DEFAULT_PREFETCH_MULTIPLIER:
                 worker.prefetch_multiplier = 1  # a task that waits in a worker cannot be overtaken

@@ -5,7 +5,7 @@
 
 The results are files in the folder shop-results beside this file, so run both commands on one machine.
 
-With `backend: rabbitmq`, add this line at the end:
+With the sidecar, add this line at the end:
 
     import harbinger_celery; harbinger_celery.use_work_queue(app, queue=["orders", "media"])
 """

@@ -1,4 +1,4 @@
-// Runs an amqplib worker for Harbinger's `backend: rabbitmq`. Copy this file beside your worker, and call:
+// Runs an amqplib worker for Harbinger's sidecar. Copy this file beside your worker, and call:
 //
 //     await consume('amqp://guest:guest@127.0.0.1:5672/', 'jobs', handle);
 //
@@ -12,6 +12,8 @@ const BATCH_SIZE = 100; // with MAX_ID_LENGTH, this keeps a batch below the daem
 const MAX_ID_LENGTH = 2048;
 const MAX_WAITING_REPORTS = 10000;
 const FLUSH_TIMEOUT_MS = 5000;
+const POLL_MS = 250;
+const MAX_NAME_BYTES = 255;
 const SOCKET_OPTIONS = { noDelay: true, keepAlive: true, keepAliveDelay: 60000, timeout: 10000 };
 
 /**
@@ -20,6 +22,8 @@ const SOCKET_OPTIONS = { noDelay: true, keepAlive: true, keepAliveDelay: 60000, 
  * A job is acknowledged when the handler returns, and rejected without requeue when it throws. The call reconnects after a lost
  * connection, and waits for a queue that is missing. It fails if RabbitMQ refuses the first login. It finishes the running jobs
  * and resolves when `signal` is aborted, or without `signal` on SIGTERM.
+ *
+ * Without `work`, the work queue is harbinger.work.QUEUE, and harbinger.work for as long as that is missing or forbidden.
  *
  * @param {string} url
  * @param {string} queue The application's queue.
@@ -41,11 +45,10 @@ export async function consume(url, queue, handle, options = {}) {
   if (!options.signal) process.on('SIGTERM', terminate);
   const reporter = new Reporter(url, reports);
   const jobs = new Jobs(handle, concurrency, reporter, stop);
-  // With a lower priority than Harbinger's consumer, the worker gets only those jobs of `queue` that Harbinger does not take.
-  const priorities = new Map([[queue, -1], [work, undefined]]);
+  const queues = new Queues(queue, work, options.work === undefined, jobs);
   try {
     for await (const link of links(url, stop)) {
-      await Promise.all([...priorities].map(([name, priority]) => subscribe(link, name, priority, jobs, stop)));
+      await serve(link, queues, jobs, stop);
       await link.close();
     }
   } finally {
@@ -136,33 +139,115 @@ async function* links(url, stop) {
   }
 }
 
+/** The consumer of one queue. It has its own channel, because RabbitMQ closes the channel if the queue is missing. */
+class Subscription {
+  retry = new Retry();
+  hasConsumed = false;
+  dueAt = 0;
+  triedAt = 0;
+  deliveredAt = 0;
+
+  /** @param {string} queue @param {number | undefined} priority @param {Jobs} jobs */
+  constructor(queue, priority, jobs) {
+    Object.assign(this, { queue, priority, jobs });
+  }
+
+  get isActive() {
+    return Boolean(this.consumer?.tag) && !this.consumer.isCancelled && !this.channel.closed.aborted;
+  }
+
+  /**
+   * Starts the consumer if it is not running: at first, and after RabbitMQ has cancelled it or closed its channel.
+   * @param {Link} link
+   */
+  async renew(link, note = '') {
+    if (this.isActive || performance.now() < this.dueAt) return;
+    const consumer = { tag: '', isCancelled: false };
+    Object.assign(this, { consumer, triedAt: performance.now() });
+    try {
+      if (!this.channel || this.channel.closed.aborted) this.channel = await link.channel();
+      const { channel, jobs, priority } = this;
+      const deliver = (message) => {
+        this.deliveredAt = performance.now();
+        if (message) jobs.add(channel, message);
+        else consumer.isCancelled = true;
+      };
+      await channel.part.prefetch(jobs.concurrency); // a job that waits in a worker cannot be overtaken
+      consumer.tag = (await channel.part.consume(this.queue, deliver, { priority })).consumerTag;
+      this.hasConsumed = true;
+      this.retry.failures = 0;
+    } catch (error) {
+      if (link.closed.aborted) return;
+      this.dueAt = performance.now() + this.retry.fail(`cannot consume queue '${this.queue}'${note}`, error);
+    }
+  }
+
+  /** Returns whether the consumer has ended. The channel stays open for the last acks. */
+  async endIfEmpty() {
+    if (!this.isActive) return true;
+    try {
+      if ((await this.channel.part.checkQueue(this.queue)).messageCount > 0) return false;
+      await this.channel.part.cancel(this.consumer.tag);
+      return true;
+    } catch {
+      return false; // the channel is closed, and renew() finds out why
+    }
+  }
+}
+
+/** A worker's subscriptions. `shared` is harbinger.work, while it stands in for the queue's own work queue. */
+class Queues {
+  /** @param {string} queue @param {string} work @param {boolean} isDefault @param {Jobs} jobs */
+  constructor(queue, work, isDefault, jobs) {
+    const own = `${work}.${queue}`;
+    const mayShare = isDefault && queue !== work && Buffer.byteLength(own) <= MAX_NAME_BYTES;
+    this.work = new Subscription(mayShare ? own : work, undefined, jobs);
+    this.shared = mayShare ? new Subscription(work, undefined, jobs) : undefined;
+    // With a lower priority than Harbinger's consumer, the worker gets only those jobs of `queue` that Harbinger does not take.
+    this.intake = queue !== work ? new Subscription(queue, -1, jobs) : this.work;
+    this.all = new Set([this.intake, this.work, this.shared ?? this.work]);
+  }
+
+  /**
+   * The work queue comes first, because Harbinger stops forwarding if the intake has more consumers.
+   * @param {Link} link
+   */
+  async renew(link) {
+    await (this.shared ? this.renewEither(link) : this.work.renew(link));
+    await this.intake.renew(link);
+  }
+
+  /** @param {Link} link */
+  async renewEither(link) {
+    const { work, shared } = this;
+    // A queue that `shared` stands in for may never appear. There is no hurry unless jobs bypass Harbinger.
+    const isUrgent = !shared.isActive || this.intake.deliveredAt > work.triedAt;
+    if (isUrgent || performance.now() >= work.triedAt + Math.min(500 * 1.5 ** work.retry.failures, 300000)) {
+      await work.renew(link, `, so the worker falls back to '${shared.queue}'`);
+    }
+    if (shared.hasConsumed || !work.hasConsumed) await shared.renew(link);
+    // The daemon no longer looks after the queue that the worker leaves, so the worker empties it first. It never goes back,
+    // because that queue may come to belong to another application.
+    if (work.hasConsumed && !link.closed.aborted && await shared.endIfEmpty()) this.shared = undefined;
+  }
+}
+
 /**
- * Consumes one queue until the connection is lost or the worker stops. The consumer has its own channel, because RabbitMQ closes
- * the channel if the queue is missing.
+ * Consumes the queues until the connection is lost or the worker stops.
  * @param {Link} link
- * @param {string} queue
- * @param {number | undefined} priority
+ * @param {Queues} queues
  * @param {Jobs} jobs
  * @param {AbortSignal} stop
  */
-async function subscribe(link, queue, priority, jobs, stop) {
-  const retry = new Retry();
-  let channel;
+async function serve(link, queues, jobs, stop) {
   while (!stop.aborted && !link.closed.aborted) {
-    try {
-      if (!channel || channel.closed.aborted) channel = await link.channel();
-      const [current, cancelled] = [channel, new AbortController()];
-      await current.part.prefetch(jobs.concurrency); // a job that waits in a worker cannot be overtaken
-      await current.part.consume(queue, (message) => (message ? jobs.add(current, message) : cancelled.abort()), { priority });
-      retry.failures = 0;
-      await pause(Infinity, stop, current.closed, cancelled.signal);
-    } catch (error) {
-      if (!link.closed.aborted) await pause(retry.fail(`cannot consume queue '${queue}'`, error), stop, link.closed);
-    }
+    await queues.renew(link);
+    await pause(POLL_MS, stop, link.closed);
   }
   if (link.closed.aborted) return;
   await jobs.finished();
-  await channel?.close(); // this sends the last acks, and returns the jobs that have not been started
+  // This sends the last acks, and returns the jobs that have not been started.
+  await Promise.all([...queues.all].map(({ channel }) => channel?.close()));
 }
 
 /** Runs the deliveries of both queues, at most `concurrency` at a time. */

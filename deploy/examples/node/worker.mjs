@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-// An amqplib worker for Harbinger's `backend: rabbitmq`.
+// An amqplib worker for Harbinger's sidecar.
 //
 //     worker.mjs [AMQP-URI [QUEUE [WORK-QUEUE]]]
 //
@@ -12,5 +12,5 @@ async function handle(body) {
   await sleep(JSON.parse(body).ms);
 }
 
-const [uri = 'amqp://guest:guest@127.0.0.1:5672/%2f', queue = 'harbinger.intake', work = 'harbinger.work'] = process.argv.slice(2);
+const [uri = 'amqp://guest:guest@127.0.0.1:5672/%2f', queue = 'harbinger.intake', work] = process.argv.slice(2);
 await consume(uri, queue, handle, { work });

@@ -1,4 +1,4 @@
-"""Runs a pika worker for Harbinger's `backend: rabbitmq`. Copy this file beside your worker, and call:
+"""Runs a pika worker for Harbinger's sidecar. Copy this file beside your worker, and call:
 
     harbinger_pika.consume("amqp://guest:guest@127.0.0.1:5672/", "jobs", handle)
 
@@ -23,6 +23,7 @@ BATCH_SIZE, MAX_ID_LENGTH = 100, 2048  # together they keep a batch below the da
 MAX_WAITING_REPORTS = 10_000
 FLUSH_TIMEOUT_S = 5.0
 POLL_S = 0.25
+MAX_NAME_BYTES = 255
 
 logger = logging.getLogger("harbinger")
 
@@ -34,6 +35,8 @@ def consume(url: str, queue: str, handle: Callable[..., object], work: str = "ha
     A job is acknowledged when the handler returns, and rejected without requeue when it raises an exception. The call reconnects
     after a lost connection, and waits for a queue that is missing. It raises pika's exception if RabbitMQ refuses the first
     login. It finishes the current job and returns when `stop` is set, or without `stop` on SIGTERM.
+
+    Without `work`, the work queue is harbinger.work.QUEUE, and harbinger.work for as long as that is missing or forbidden.
     """
     if not callable(handle):
         raise TypeError(f"handle must be a function that takes a job's body, not {handle!r}")
@@ -46,13 +49,21 @@ def consume(url: str, queue: str, handle: Callable[..., object], work: str = "ha
     parameters.tcp_options = parameters.tcp_options or {"TCP_KEEPIDLE": 60, "TCP_KEEPINTVL": 10, "TCP_KEEPCNT": 6}
     with _stop_condition(stop) as is_stopping, contextlib.closing(_Reporter(parameters, reports)) as reporter:
         run = _job_runner(handle, reporter)
+        queues = _Queues(queue, work)
         for connection in _connections(parameters, is_stopping):
             try:
-                _serve(connection, queue, work, run, is_stopping)
+                _serve(connection, queues, run, is_stopping)
             except (pika.exceptions.AMQPError, OSError) as error:
                 logger.warning("Lost the connection to RabbitMQ, reconnecting: %r", error)
             finally:
                 _close(connection)  # a job that has not been started goes back to its queue
+
+
+class _Default(str):
+    """Tells an omitted `work` from an explicit "harbinger.work", which means that queue and no other."""
+
+
+consume.__defaults__ = (_Default("harbinger.work"), "harbinger.reports", None)
 
 
 @contextlib.contextmanager
@@ -115,40 +126,146 @@ def _connections(parameters: Any, is_stopping: Callable[[], bool]) -> Iterator[A
 class _Subscription:
     """The consumer of one queue. It has its own channel, because RabbitMQ closes the channel if the queue is missing."""
 
-    def __init__(self, queue: str, arguments: dict[str, int], on_delivery: Callable[..., None]) -> None:
-        self.queue, self.arguments, self.on_delivery = queue, arguments, on_delivery
+    def __init__(self, queue: str, arguments: dict[str, int], deliveries: collections.deque[Any]) -> None:
+        self.queue, self.arguments, self.deliveries = queue, arguments, deliveries
         self.channel: Any = None
         self.retry = _Retry()
+        self.has_consumed = False
+        self.tried_at = self.delivered_at = 0.0
 
-    def renew(self, connection: Any) -> None:
+    def is_open(self) -> bool:
+        return self.channel is not None and bool(self.channel.is_open)
+
+    def is_active(self) -> bool:
+        return self.is_open() and bool(self.channel.consumer_tags)
+
+    def on_delivery(self, *delivery: Any) -> None:
+        self.delivered_at = time.monotonic()
+        self.deliveries.append(delivery)
+
+    def renew(self, connection: Any, note: str = "") -> None:
         """Starts the consumer if it is not running: at first, and after RabbitMQ has cancelled it or closed its channel."""
-        is_open = self.channel is not None and self.channel.is_open
-        if (is_open and self.channel.consumer_tags) or not self.retry.is_due():
+        if self.is_active() or not self.retry.is_due():
             return
+        self.tried_at = time.monotonic()
         try:
-            if not is_open:
+            if not self.is_open():
                 self.channel = connection.channel()
                 self.channel.basic_qos(prefetch_count=1)  # a job that waits in a worker cannot be overtaken
             self.channel.basic_consume(self.queue, self.on_delivery, arguments=self.arguments)
-            self.retry = _Retry()
+            self.retry, self.has_consumed = _Retry(), True
         except pika.exceptions.ChannelClosedByBroker as error:
-            self.retry.fail(f"Cannot consume queue '{self.queue}'", error)
+            self.retry.fail(f"Cannot consume queue '{self.queue}'{note}", error)
+
+    def end_if_empty(self) -> bool:
+        """Returns whether the consumer has ended and left no job behind. The channel stays open for the last ack."""
+        def is_empty() -> bool:
+            return not self.channel.queue_declare(self.queue, passive=True).method.message_count
+
+        try:
+            if not self.is_active():
+                return True
+            if not is_empty():
+                return False
+            self.channel.basic_cancel(self.channel.consumer_tags[0])
+            return is_empty()  # pika requeues a job that arrives meanwhile
+        except pika.exceptions.ChannelClosedByBroker:
+            return True
 
 
-def _serve(connection: Any, queue: str, work: str, run: Callable[[Any, bytes], bool], is_stopping: Callable[[], bool]) -> None:
-    deliveries: collections.deque[Any] = collections.deque()
-    # With a lower priority than Harbinger's consumer, the worker gets only those jobs of `queue` that Harbinger does not take.
-    queues: dict[str, dict[str, int]] = {queue: {"x-priority": -1}, work: {}}
-    subscriptions = [_Subscription(name, arguments, lambda *delivery: deliveries.append(delivery))
-                     for name, arguments in queues.items()]
-    while not is_stopping():
-        for subscription in subscriptions:
-            subscription.renew(connection)
-        connection.process_data_events(0 if deliveries else POLL_S)
-        if deliveries and not is_stopping():
-            channel, method, properties, body = deliveries.popleft()
+class _Queues:
+    """A worker's subscriptions. `shared` is harbinger.work, while it stands in for the queue's own work queue."""
+
+    def __init__(self, queue: str, work: str) -> None:
+        self.deliveries: collections.deque[Any] = collections.deque()
+        own = f"{work}.{queue}"
+        may_share = isinstance(work, _Default) and queue != work and len(own.encode()) <= MAX_NAME_BYTES
+        self.work = _Subscription(own if may_share else work, {}, self.deliveries)
+        self.shared = _Subscription(work, {}, self.deliveries) if may_share else None
+        # With a lower priority than Harbinger's consumer, the worker gets only the jobs that Harbinger does not take.
+        self.intake = _Subscription(queue, {"x-priority": -1}, self.deliveries) if queue != work else self.work
+
+    def renew(self, connection: Any) -> None:
+        """The work queue comes first, because Harbinger stops forwarding if the intake has more consumers."""
+        if self.shared is None:
+            self.work.renew(connection)
+        else:
+            self.renew_either(connection, self.shared)
+        self.intake.renew(connection)
+
+    def renew_either(self, connection: Any, shared: _Subscription) -> None:
+        work = self.work
+        # A queue that `shared` stands in for may never appear. There is no hurry unless jobs bypass Harbinger.
+        is_urgent = not shared.is_active() or self.intake.delivered_at > work.tried_at
+        if is_urgent or time.monotonic() >= work.tried_at + min(0.5 * 1.5 ** min(work.retry.failures, 20), 300):
+            work.renew(connection, f", so the worker falls back to '{shared.queue}'")
+        if shared.has_consumed or not work.has_consumed:
+            shared.renew(connection)
+        # The daemon no longer looks after the queue that the worker leaves, so the worker empties it first. It never goes back,
+        # because that queue may come to belong to another application.
+        if work.has_consumed and shared.end_if_empty():
+            self.shared = None
+
+
+class _Keeper:
+    """Renews the subscriptions while a job runs, so that Harbinger need not wait for the end of a long job to see this worker.
+
+    pika is not thread-safe. The application's thread therefore holds the lock at all times, except during a job.
+    """
+
+    def __init__(self, connection: Any, queues: _Queues) -> None:
+        self.connection, self.queues = connection, queues
+        self.error: Optional[Exception] = None
+        self.closing = threading.Event()
+        self.lock = threading.Lock()
+        self.lock.acquire()
+        threading.Thread(target=self.run, name="harbinger-queues", daemon=True).start()
+
+    def close(self) -> None:
+        self.closing.set()
+
+    @contextlib.contextmanager
+    def in_charge(self) -> Iterator[None]:
+        self.lock.release()
+        try:
+            yield
+        finally:
+            self.lock.acquire()
+        if self.error is not None:
+            raise self.error
+
+    def run(self) -> None:
+        _block_signals()
+        while self.error is None and not self.closing.wait(POLL_S):
+            if not self.lock.acquire(blocking=False):
+                continue
+            try:
+                self.connection.process_data_events(0)
+                self.queues.renew(self.connection)
+            except Exception as error:  # the application's thread handles it after the job
+                self.error = error
+            finally:
+                self.lock.release()
+
+
+def _block_signals() -> None:
+    """For this module's threads, because a signal must interrupt the application's."""
+    if hasattr(signal, "pthread_sigmask"):
+        signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
+
+
+def _serve(connection: Any, queues: _Queues, run: Callable[[Any, bytes], bool], is_stopping: Callable[[], bool]) -> None:
+    with contextlib.closing(_Keeper(connection, queues)) as keeper:
+        while not is_stopping():
+            queues.renew(connection)
+            connection.process_data_events(0 if queues.deliveries else POLL_S)
+            if not queues.deliveries or is_stopping():
+                continue
+            channel, method, properties, body = queues.deliveries.popleft()
             if channel.is_open:  # otherwise RabbitMQ has requeued the job
-                _settle(channel, method.delivery_tag, run(properties, body))
+                with keeper.in_charge():
+                    succeeded = run(properties, body)
+                _settle(channel, method.delivery_tag, succeeded)
 
 
 def _settle(channel: Any, tag: int, succeeded: bool) -> None:
@@ -219,8 +336,7 @@ class _Reporter:
         self.thread.join(FLUSH_TIMEOUT_S)
 
     def run(self) -> None:
-        if hasattr(signal, "pthread_sigmask"):
-            signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())  # they must interrupt the application's thread
+        _block_signals()
         while not self.closing.wait(BATCH_DELAY_S):
             if self.retry.is_due():
                 self.flush()

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""A pika worker for Harbinger's `backend: rabbitmq`. It runs the jobs that send.py sends.
+"""A pika worker for Harbinger's sidecar. It runs the jobs that send.py sends.
 
     worker.py [AMQP-URI [QUEUE [WORK-QUEUE]]]
 
@@ -29,10 +29,13 @@ def declare(uri: str, queue: str) -> None:
 
 
 def main(uri: str = "amqp://guest:guest@127.0.0.1:5672/%2f", queue: str = "harbinger.intake",
-         work: str = "harbinger.work") -> None:
+         work: str = "") -> None:
     if not queue.startswith("harbinger."):  # the daemon declares its own queues
         declare(uri, queue)
-    harbinger_pika.consume(uri, queue, handle, work=work)
+    if work:
+        harbinger_pika.consume(uri, queue, handle, work=work)
+    else:
+        harbinger_pika.consume(uri, queue, handle)
 
 
 if __name__ == "__main__":

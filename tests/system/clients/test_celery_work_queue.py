@@ -1,4 +1,5 @@
 """harbinger_celery.use_work_queue, with Celery 5.2 and 5.6, and with classic and quorum queues."""
+import contextlib
 import pathlib
 import sys
 
@@ -6,6 +7,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
 from celery_shop import SETTINGS, Shop  # noqa: E402
 from harness import Daemon, equal, wait_until  # noqa: E402
+from restricted import user_without  # noqa: E402
 
 WORK = "harbinger.work"
 INTAKE = {"intake.queue": "celery", "intake.create": "false"}
@@ -87,17 +89,57 @@ def a_task_with_an_eta_does_not_block_a_quorum_work_queue():
         wait_until(lambda: shop.notes() == ["now plain"], what="the task behind the one that waits")
 
 
+def _send(shop, queue, *names):
+    shop.run(f"[note.apply_async([name], exchange='', routing_key={queue!r}, declare=[],"
+             f" queue=kombu.Queue({queue!r}, no_declare=True)).id for name in {names!r}]")
+
+
+def with_the_default_a_worker_moves_to_the_own_work_queue_of_each_intake():
+    calls = "import harbinger_celery\nfor name in 'celery', 'media':\n    harbinger_celery.use_work_queue(app, name)\n"
+    first, second = f"{WORK}.celery", f"{WORK}.media"
+    with Shop(calls) as shop, contextlib.ExitStack() as stack:
+        stack.callback(harness.delete_queues, "media", first, second)
+        _declare(WORK)
+        _send(shop, WORK, "old")
+        shop.work(harness.AMQP, "-Q", "celery,media", *ALONE)
+        _wait_for_consumers({"celery": 1, "media": 1, WORK: 1})
+        _declare(first)
+        _wait_for_consumers({first: 1, WORK: 1})
+        _declare(second)
+        _wait_for_consumers({"celery": 1, "media": 1, first: 1, second: 1, WORK: 0})
+        _send(shop, second, "new")
+        _wait_for_notes(shop, ["old plain", "new plain"])
+        assert "Connection to broker lost" not in (shop.dir / "log").read_text(errors="replace")
+
+
+def a_worker_keeps_its_connection_if_its_own_work_queue_is_forbidden():
+    own = f"{WORK}.celery"
+    line = "import harbinger_celery; harbinger_celery.use_work_queue(app)\n"
+    with user_without(own) as uri, Shop(line) as shop, contextlib.ExitStack() as stack:
+        stack.callback(harness.delete_queues, own)
+        _declare(WORK)
+        shop.work(uri, *ALONE)
+        _wait_for_consumers({WORK: 1})
+        _declare(own)
+        log = shop.dir / "log"
+        wait_until(lambda: "read permission" in log.read_text(errors="replace"), what="the refusal")
+        _send(shop, WORK, "still")
+        _wait_for_notes(shop, ["still plain"])
+        assert "Connection to broker lost" not in log.read_text(errors="replace")
+
+
 def each_queue_needs_a_work_queue_of_its_own():
     sys.path.insert(0, str(harness.ROOT / "deploy/examples/celery"))
     import celery
     from harbinger_celery import use_work_queue
     app = celery.Celery()
-    use_work_queue(app)
-    use_work_queue(app)
+    use_work_queue(app, work=WORK)
+    use_work_queue(app, "orders")
+    use_work_queue(app, "media")
     use_work_queue(app, ["orders", "media"])
     wanted = {"celery": WORK, "orders": f"{WORK}.orders", "media": f"{WORK}.media"}
     for queue, work in [("mail", WORK), ("celery", "other"), ("mail", "mail"), ("mail", "orders"), (WORK, "other"), ([], WORK),
-                        ("", WORK)]:
+                        ("", WORK), (["x" * 250], WORK)]:
         try:
             use_work_queue(app, queue, work)
         except ValueError:

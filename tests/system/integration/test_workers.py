@@ -14,9 +14,11 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
 from harness import equal, wait_until  # noqa: E402
 import pika  # noqa: E402
+from restricted import user_without  # noqa: E402
 
 EXAMPLES = harness.ROOT / "deploy/examples"
 QUEUE, WORK, REPORTS, DEAD = "jobs", "harbinger.work", "harbinger.reports", "dead"
+OWN = f"{WORK}.{QUEUE}"
 
 
 def _python():
@@ -109,7 +111,7 @@ class _Case:
         self.connection = harness.connect()
         self.channel = self.connection.channel()
         self.channel.confirm_delivery()  # what is published is in its queue
-        for queue in (QUEUE, WORK, REPORTS, DEAD):
+        for queue in (QUEUE, WORK, OWN, REPORTS, DEAD):
             self.channel.queue_delete(queue)
         self.channel.queue_declare(DEAD, durable=True)
         self.channel.queue_declare(QUEUE, durable=True, arguments={
@@ -125,8 +127,11 @@ class _Case:
         self.channel.queue_bind(REPORTS, REPORTS)
         self.channel.queue_declare(WORK, durable=True)
 
+    def consumers(self, queue):
+        return self.channel.queue_declare(queue, passive=True).method.consumer_count
+
     def wait_for_consumer(self, queue):
-        wait_until(lambda: self.channel.queue_declare(queue, passive=True).method.consumer_count == 1, what=f"a consumer of {queue}")
+        wait_until(lambda: self.consumers(queue) == 1, what=f"a consumer of {queue}")
 
     def run_job(self, queue, number):
         """Publishes a job, and waits for its report."""
@@ -140,8 +145,8 @@ class _Case:
             headers["x-harbinger-id"] = f"t-{number:x}/-/t"
         self.channel.basic_publish("", queue, body, pika.BasicProperties(headers=headers, delivery_mode=2))
 
-    def start(self, **options):
-        self.process = subprocess.Popen([*self.command, harness.AMQP, QUEUE, WORK], stdin=subprocess.DEVNULL, **options)
+    def start(self, queues=(QUEUE, WORK), uri=None, **options):
+        self.process = subprocess.Popen([*self.command, uri or harness.AMQP, *queues], stdin=subprocess.DEVNULL, **options)
 
     def ready(self, queue):
         return harness.ready_count(self.channel, queue)
@@ -297,6 +302,55 @@ def _outlives_missing_objects_and_lost_connections(command):
         for _ in range(4):
             case.publish(b'{"ms": 0}')
         wait_until(lambda: case.connection.process_data_events(0) or len(taken) == 4, what="all jobs at the higher priority")
+
+
+def modules_choose_the_work_queue():
+    long = "x" * 250
+    for command in _python(), _node():
+        for queues, wanted in ((QUEUE,), (1, 0)), ((QUEUE, WORK), (0, 1)), ((long,), (0, 1)):
+            with _Case(command) as case:
+                case.channel.queue_declare(OWN, durable=True)
+                case.channel.queue_declare(long, durable=True)
+                case.start(queues)
+                case.wait_for_consumer(queues[0])  # the intake is the last
+                equal((case.consumers(OWN), case.consumers(WORK)), wanted, f"consumers of {command} with {queues}")
+                case.channel.queue_delete(long)
+
+
+def modules_empty_the_shared_work_queue_when_they_move_to_their_own():
+    for command in _python(), _node():
+        with _Case(command) as case:
+            for number in range(8):
+                case.publish(b'{"ms": 250}', number, WORK)
+            case.start([QUEUE])
+            case.wait_for_consumer(WORK)
+            case.channel.queue_declare(OWN, durable=True)
+            case.publish(b'{"ms": 0}', 8, OWN)
+            equal(sorted(report["id"] for report in case.reports(9)), [f"t-{number}/-/t" for number in range(9)], "runs")
+            wait_until(lambda: [case.consumers(queue) for queue in (QUEUE, OWN, WORK)] == [1, 1, 0], what="the move")
+            case.process.terminate()
+            equal((case.process.wait(60), case.ready(WORK), case.ready(REPORTS)), (0, 0, 0), "exit code, and what is left")
+
+
+def modules_subscribe_while_a_long_job_runs():
+    for command in _python(), _node():
+        with _Case(command) as case:
+            case.channel.queue_delete(WORK)
+            case.publish(b'{"ms": 3600000}')
+            case.start([QUEUE])
+            wait_until(lambda: case.ready(QUEUE) == 0, what="the job's delivery")
+            case.channel.queue_declare(OWN, durable=True)
+            case.wait_for_consumer(OWN)
+            equal((case.consumers(QUEUE), case.ready(QUEUE)), (1, 0), "the intake's consumers and jobs")
+
+
+def modules_stay_on_the_shared_work_queue_if_their_own_is_forbidden():
+    with user_without(OWN) as uri:
+        for command in _python(), _node():
+            with _Case(command) as case:
+                case.channel.queue_declare(OWN, durable=True)
+                case.start([QUEUE], uri)
+                case.run_job(WORK, 1)
 
 
 def python_worker_sends_batches():
