@@ -29,7 +29,7 @@ from demo_traffic import MS_PER_PAGE  # noqa: E402
 AS_JSON = "--json" in sys.argv[2:]
 STAYS = "--stay" in sys.argv[2:]
 ONE_NAME = "--one-name" in sys.argv[2:]
-BY_ITSELF = "harbinger" in sys.argv[2:]  # its backend: no priority queue, the workers connect to it
+BY_ITSELF = bool({"proxy", "harbinger"} & set(sys.argv[2:]))  # its backend: no priority queue, the workers connect to it
 POLICY = "paper" if "paper" in sys.argv[2:] else "sept"
 URI = os.environ["HARBINGER_TEST_AMQP"]
 WORKERS = 4

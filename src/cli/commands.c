@@ -78,7 +78,7 @@ const struct command commands[] = {
      "write a first configuration for your RabbitMQ, in shadow mode",
      "With --management the file lists the queues that exist, and with --queue those that you "
      "name.\n"
-     "The sidecar, --backend rabbitmq, needs one of the two. Without them, the proxy covers every\n"
+     "The sidecar, --backend sidecar, needs one of the two. Without them, the proxy covers every\n"
      "queue that a worker consumes through it. Nothing changes at RabbitMQ, and no file is "
      "replaced\n"
      "without --force. A password in the URI goes into a second file, FILE.password without the\n"
@@ -212,8 +212,8 @@ const struct command commands[] = {
     {"purge", "--yes [-c FILE] [--queue NAME] [OPTION]...",
      "drop all waiting jobs, in RabbitMQ and in Harbinger",
      "Purges the intake and its spill queues at RabbitMQ.\n"
-     "With backend: rabbitmq it then purges the work queue, and with\n"
-     "backend: harbinger the jobs that each replica holds; --connect limits that to one daemon.\n"
+     "With backend: sidecar it then purges the work queue, and with\n"
+     "backend: proxy the jobs that each replica holds; --connect limits that to one daemon.\n"
      "Jobs that workers already have, parked jobs and jobs submitted over gRPC\n"
      "without rpc.durable stay.\n"
      "Without --yes nothing is dropped. Exit status: 0 done, 1 a step was refused, 3 RabbitMQ or\n"

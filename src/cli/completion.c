@@ -22,6 +22,7 @@ static const char bash_body[] =
     "        found=$(_harbinger_words \"$command${COMP_WORDS[i]}\")\n"
     "        if [ -n \"$found\" ]; then candidates=$found command=\"${COMP_WORDS[i]} \"; fi\n"
     "    done\n"
+    "    [[ ${COMP_WORDS[COMP_CWORD - 1]} != --backend ]] || candidates='sidecar proxy'\n"
     "    mapfile -t COMPREPLY < <(compgen -W \"$candidates\" -- \"$cur\")\n"
     "}\n"
     "complete -o default -F _harbinger harbinger\n";
@@ -34,6 +35,7 @@ static const char zsh_body[] =
     "    found=$(_harbinger_words \"$command${words[i]}\")\n"
     "    if [ -n \"$found\" ]; then candidates=$found command=\"${words[i]} \"; fi\n"
     "done\n"
+    "[[ ${words[CURRENT - 1]} != --backend ]] || candidates='sidecar proxy'\n"
     "compadd -- ${=candidates} || _files\n";
 
 static bool is_first_of_family(const struct command *c)

@@ -210,11 +210,10 @@ static void check_chain(struct conf_checker *k)
 static void check_needs_broker(struct conf_checker *k, const char *key, bool is_set)
 {
     if (is_set && !is_inherited(k->c, key) && !conf_uses_backend(k->c, CONF_BACKEND_HARBINGER))
-        disagree(
-            k, key, "backend",
-            "%s: needs backend: harbinger; with backend: rabbitmq, RabbitMQ chooses each worker's "
-            "next job",
-            key);
+        disagree(k, key, "backend",
+                 "%s: needs backend: proxy; with backend: sidecar, RabbitMQ chooses each worker's "
+                 "next job",
+                 key);
 }
 
 /* Only the order by keys can leave a slot idle. */
@@ -225,7 +224,7 @@ static void check_reserve(struct conf_checker *k)
         return;
     if (!conf_uses_backend(c, CONF_BACKEND_HARBINGER))
         disagree(k, "sept.reserve", "backend",
-                 "sept.reserve: needs backend: harbinger; with backend: rabbitmq, RabbitMQ gives "
+                 "sept.reserve: needs backend: proxy; with backend: sidecar, RabbitMQ gives "
                  "the next job to any free worker");
     else if (c->policy != CONF_POLICY_SEPT)
         disagree(k, "sept.reserve", "policy",
@@ -242,7 +241,7 @@ static void check_proxy(struct conf_checker *k)
     if (c->proxy.listen[0] != '\0' && !c->is_listed &&
         !conf_uses_backend(c, CONF_BACKEND_HARBINGER))
         disagree(k, "proxy.listen", "backend",
-                 "proxy.listen: needs backend: harbinger; with backend: rabbitmq, workers connect "
+                 "proxy.listen: needs backend: proxy; with backend: sidecar, workers connect "
                  "directly to RabbitMQ");
     if (c->proxy.listen[0] != '\0' && strcmp(c->proxy.listen, c->rpc.listen) == 0 &&
         hostport_split(c->proxy.listen, &at) && strcmp(at.port, "0") != 0)

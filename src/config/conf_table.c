@@ -7,6 +7,7 @@
 
 static const char *const mode_names[] = {"static", "shadow", "predictive", NULL};
 static const char *const backend_names[] = {"rabbitmq", "harbinger", NULL};
+static const char *const backend_synonyms[] = {"sidecar", "proxy", NULL};
 static const char *const policy_names[] = {"paper", "sept", NULL};
 static const char *const order_names[] = {"auto", "levels", "fifo", NULL};
 static const char *const pause_names[] = {"auto", "always", "never", NULL};
@@ -41,16 +42,16 @@ static const char *const format_names[] = {"text", "json", NULL};
 const struct conf_option conf_options[] = {
     {ROW("instance", TEXT, instance, ""), .syntax = CONF_S_INSTANCE, .example = "replica-1",
      HELP("Name of this replica in message ids, connection names and the log. Empty means the host name.")},
-    {ROW("backend", ENUM, backend, "rabbitmq"), .names = backend_names, SCOPE(QUEUE),
-     HELP("How jobs reach the workers. With rabbitmq, Harbinger republishes each job to a priority queue, and its level "
-          "becomes its priority. With harbinger, it holds the intake's jobs unacknowledged and delivers them to the workers "
-          "itself.")},
+    {ROW("backend", ENUM, backend, "rabbitmq"), .names = backend_names, .synonyms = backend_synonyms, SCOPE(QUEUE),
+     HELP("How jobs reach the workers. With sidecar, Harbinger republishes each job to a priority queue, and its level "
+          "becomes its priority. With proxy, it holds the intake's jobs unacknowledged and delivers them to the workers "
+          "itself. rabbitmq is another name for sidecar, and harbinger for proxy; JSON and metrics use those.")},
     {ROW("mode", ENUM, mode, "predictive"), .names = mode_names, R, SCOPE(QUEUE),
      HELP("How a job gets its level. predictive uses the estimated duration. shadow is a dry run: Harbinger records its "
           "estimates, but gives every job the same level. static uses the levels in the section static.")},
     {ROW("policy", ENUM, policy, "sept"), .names = policy_names, SCOPE(QUEUE),
      HELP("The scheduling policy. sept serves the shortest expected job first, and limits how long each job can be overtaken "
-          "(docs/reference/sept.md). paper derives levels from quantiles of the durations. With the harbinger backend, aging, weights "
+          "(docs/reference/sept.md). paper derives levels from quantiles of the durations. With the proxy backend, aging, weights "
           "and static levels need paper.")},
     {ROW("levels", UNSIGNED, levels, "3"), RANGE("1", "10"), SCOPE(QUEUE),
      HELP("Number of levels that jobs are sorted into by duration. Each level costs RabbitMQ some throughput. 1 turns "
@@ -102,43 +103,43 @@ const struct conf_option conf_options[] = {
           "so that the application's own arguments apply.")},
     {ROW("intake.channels", UNSIGNED, intake.channels, "0"), RANGE("0", "32"),
      HELP("Number of channels that consume the intake. Holding jobs and acknowledging them out of order costs RabbitMQ less "
-          "on several channels. 0 means 8 with the harbinger backend, and 1 otherwise. Unless the intake is known to be a "
+          "on several channels. 0 means 8 with the proxy backend, and 1 otherwise. Unless the intake is known to be a "
           "classic queue, one channel holds the combined window.")},
     {ROW("intake.window", UNSIGNED, intake.window, "0"), RANGE("0", "65535"),
      HELP("Number of waiting jobs that Harbinger holds on each channel; at most 200000 on all channels together. With 0, the "
-          "rabbitmq backend holds 2000. The harbinger backend holds 500, and up to 4000 when a classic queue has a deep "
+          "sidecar holds 2000. The proxy backend holds 500, and up to 4000 when a classic queue has a deep "
           "backlog.")},
     {ROW("intake.window_bytes", SIZE, intake.window_bytes, "32MiB"), RANGE("4KiB", "4GiB"),
      HELP("Limit on the bytes of waiting jobs that Harbinger holds. While half of it is free, a job of any size is accepted. "
           "Jobs that can neither run nor be parked have a separate allowance of the same size.")},
     {ROW("intake.worker_bytes", SIZE, intake.worker_bytes, "1GiB"), RANGE("0", "1024GiB"),
-     HELP("The harbinger backend keeps a job in memory while a worker has it. Up to this many bytes of such jobs do not count "
+     HELP("The proxy backend keeps a job in memory while a worker has it. Up to this many bytes of such jobs do not count "
           "against the window.")},
     {ROW("intake.per_worker", UNSIGNED, intake.per_worker, "1000"), RANGE("1", "65535"), R,
-     HELP("The harbinger backend holds at most this many jobs for each job that its workers can take at once, so that several "
+     HELP("The proxy backend holds at most this many jobs for each job that its workers can take at once, so that several "
           "replicas can share an intake. The limit is applied in whole channels.")},
     {ROW("intake.idle_after", DURATION, intake.idle_after, "5s"), RANGE("0", "365d"), R,
-     HELP("After this long without a worker, the harbinger backend returns its waiting jobs to RabbitMQ and stops consuming "
+     HELP("After this long without a worker, the proxy backend returns its waiting jobs to RabbitMQ and stops consuming "
           "until a worker connects. With 0, it always holds its whole window.")},
     {ROW("intake.delivery_timeout", DURATION, intake.delivery_timeout, "30min"), RANGE("0", "365d"),
-     HELP("Set this to RabbitMQ's consumer_timeout. When a job has waited for a third of this time, the harbinger backend "
+     HELP("Set this to RabbitMQ's consumer_timeout. When a job has waited for a third of this time, the proxy backend "
           "returns it to a classic intake and consumes it again. 0 turns this off.")},
     {ROW("intake.hold", ENUM, intake.hold, "safe"), .names = hold_names, R,
-     HELP("When the harbinger backend holds jobs. With always, it also holds them in shadow mode, and while the intake has "
+     HELP("When the proxy backend holds jobs. With always, it also holds them in shadow mode, and while the intake has "
           "consumers that do not come through Harbinger.")},
     {ROW("intake.give_back", ENUM, intake.give_back, "auto"), .names = way_back_names, R,
      HELP("How jobs that no worker has had go back to the intake. A requeue marks them as redelivered, and a copy joins the tail "
           "of the queue. With auto, Harbinger copies only where that changes nothing else, and for Symfony Messenger unless "
           "there is a TTL or a length limit. Otherwise, set copy for workers that discard marked jobs.")},
     {ROW("intake.ignore_rules", TEXTS, intake.ignore_rules, "[]"), .syntax = CONF_S_NAME, R, .example = "[x-team]",
-     HELP("Queue arguments and policy keys that do not affect how jobs are delivered. The harbinger backend passes the workers "
+     HELP("Queue arguments and policy keys that do not affect how jobs are delivered. The proxy backend passes the workers "
           "to RabbitMQ while the intake has one that is neither known nor listed here. List x-consistent-hash or "
           "x-modulus-hash to reorder a queue behind such an exchange (docs/reference/check.md).")},
 
     {ROW("work.queue", TEXT, work.queue, "harbinger.work"), .syntax = CONF_S_NAME, MINIMAL,
      HELP("Priority queue that workers consume from.")},
     {ROW("work.type", ENUM, work.type, "auto"), .names = work_type_names,
-     HELP("Type of work.queue when the rabbitmq backend creates it. auto means quorum for a quorum intake from RabbitMQ 4.3 "
+     HELP("Type of work.queue when the sidecar creates it. auto means quorum for a quorum intake from RabbitMQ 4.3 "
           "on, and classic otherwise. A quorum queue is replicated and inherits the intake's delivery limit. It has no "
           "priorities before RabbitMQ 4.0, and before 4.3 it helps short jobs only if they are fewer than two in three.")},
     {ROW("work.exchange", TEXT, work.exchange, ""), .syntax = CONF_S_NAME_OR_EMPTY, .example = "tasks",
@@ -153,7 +154,7 @@ const struct conf_option conf_options[] = {
           "priorities go first, and short jobs go first within each priority. With always, the priority replaces the job's "
           "level. nonzero does the same except for priority 0, and never ignores it.")},
     {ROW("work.limit_without_workers", UNSIGNED, work.limit_without_workers, "10"), RANGE("0", "1000000"),
-     HELP("Most jobs that the rabbitmq backend puts into work.queue until it has seen a worker there. The rest stays in the "
+     HELP("Most jobs that the sidecar puts into work.queue until it has seen a worker there. The rest stays in the "
           "intake. 0 means no limit.")},
     {ROW("work.wait_for_workers", BOOL, work.wait_for_workers, "false"),
      HELP("Leave every job in the intake while work.queue has no consumer, so that an autoscaler of the intake sees it. This "
@@ -172,9 +173,9 @@ const struct conf_option conf_options[] = {
 
     {ROW("sept.work_ratio", DOUBLE, sept.work_ratio, "0"), RANGE("0", "1000"),
      HELP("The longest jobs, which together make up 1/work_ratio of all work, keep their order among themselves. 0 means 2 "
-          "with the harbinger backend, and 1.5 with the rabbitmq backend, where nothing else protects them.")},
+          "with the proxy backend, and 1.5 with the sidecar, where nothing else protects them.")},
     {ROW("sept.patience", DOUBLE, sept.patience, "0.25"), RANGE(">0", "100"),
-     HELP("How much longer the harbinger backend lets a job wait than FIFO would, roughly, as a fraction: 0.25 is 25 % "
+     HELP("How much longer the proxy backend lets a job wait than FIFO would, roughly, as a fraction: 0.25 is 25 % "
           "longer. Higher values speed up the jobs that overtake it.")},
     {ROW("sept.own_share", DOUBLE, sept.own_share, "0.25"), RANGE("0", "100"),
      HELP("Extra wait that a job may have on top of sept.patience, as a fraction of its own expected duration.")},
@@ -183,7 +184,7 @@ const struct conf_option conf_options[] = {
     {ROW("sept.reserve", LEVEL, sept.reserve, "0"), RANGE("0", "65535"), R,
      HELP("Number of worker slots that long jobs may not use, so that a short job need not wait for one to end. auto chooses "
           "the number, and lends the slots to long jobs in overload and while no short jobs come. Long jobs wait longer in "
-          "return. It needs the harbinger backend (docs/reference/sept.md).")},
+          "return. It needs the proxy backend (docs/reference/sept.md).")},
 
     {ROW("broker.order", ENUM, broker.order, "auto"), .names = order_names,
      HELP("How the next waiting job is chosen. auto follows the policy, so sept orders by key. levels uses strict levels even "
@@ -295,7 +296,7 @@ const struct conf_option conf_options[] = {
           "AMQP 1.0 clients, whose user name the proxy cannot see.")},
 
     {ROW("parked.queue", TEXT, parked.queue, "harbinger.parked"), .syntax = CONF_S_NAME,
-     HELP("Queue for jobs that RabbitMQ refuses and, with the harbinger backend, for jobs that have failed too often. A "
+     HELP("Queue for jobs that RabbitMQ refuses and, with the proxy backend, for jobs that have failed too often. A "
           "header gives the reason.")},
 
     {ROW("reports.exchange", TEXT, reports.exchange, "harbinger.reports"), .syntax = CONF_S_NAME,
@@ -312,7 +313,7 @@ const struct conf_option conf_options[] = {
           "reports.exchange followed by .replicas. This needs amqp.topology: declare.")},
 
     {ROW("celery.event_exchange", TEXT, celery.event_exchange, "celeryev"), .syntax = CONF_S_NAME_OR_EMPTY, SCOPE(QUEUE),
-     HELP("Celery's setting event_exchange. With the rabbitmq backend and amqp.topology: declare, Harbinger learns durations "
+     HELP("Celery's setting event_exchange. With the sidecar and amqp.topology: declare, Harbinger learns durations "
           "from the task events on this exchange. Empty turns that off. The proxy recognizes events on any exchange.")},
     {ROW("celery.enable_events", BOOL, celery.enable_events, "false"),
      HELP("Turn on the task events of all Celery workers in the vhost by remote control, every 5 seconds, so that "
@@ -344,7 +345,7 @@ const struct conf_option conf_options[] = {
           "An empty list turns that off.")},
 
     {ROW("max_running", LABELS, max_running, ""), RANGE("0", "1000000"), R, .example = "export_report: 2", SCOPE(QUEUE),
-     HELP("The maximum number of running jobs of a kind, as LABEL: COUNT. 0 pauses the kind. It needs the harbinger backend, and is not "
+     HELP("The maximum number of running jobs of a kind, as LABEL: COUNT. 0 pauses the kind. It needs the proxy backend, and is not "
           "a lock (docs/reference/fairness.md).")},
 
     {ROW("predictor.summary", ENUM, predictor.summary, "median"), .names = summary_names,
@@ -387,7 +388,8 @@ const struct conf_option conf_options[] = {
 
     {ROW("snapshot.path", TEXT, snapshot.path, "auto"), .example = "/var/lib/harbinger/predictor.snapshot",
      HELP("File in which Harbinger saves what it has learned. auto means predictor.snapshot in $STATE_DIRECTORY, or no "
-          "snapshot if that variable is unset. Empty turns snapshots off.")},
+          "snapshot if that variable is unset. Empty turns snapshots off. A listed queue has a file of its own; if its "
+          "entry sets auto, it starts from predictor.snapshot until that file exists.")},
     {ROW("snapshot.interval", DURATION, snapshot.interval, "60s"), RANGE("1s", "365d"),
      HELP("Time between snapshots. One more is written at shutdown.")},
 
@@ -463,19 +465,19 @@ static const struct {
     {"amqp", CONF_SCOPE_VHOST, "The connection to RabbitMQ."},
     {"intake", CONF_SCOPE_QUEUE, "The queue that Harbinger takes jobs from."},
     {"work", CONF_SCOPE_QUEUE, "Where Harbinger sends the jobs, and with which priorities."},
-    {"spill", CONF_SCOPE_QUEUE, "How the harbinger backend orders a backlog that is deeper than its window (docs/reference/backlog.md)."},
+    {"spill", CONF_SCOPE_QUEUE, "How the proxy backend orders a backlog that is deeper than its window (docs/reference/backlog.md)."},
     {"sept", CONF_SCOPE_QUEUE, "How long a job may be overtaken under policy sept."},
-    {"broker", CONF_SCOPE_QUEUE, "Order, retries and limits of the harbinger backend. Aging and weights apply only to policy "
+    {"broker", CONF_SCOPE_QUEUE, "Order, retries and limits of the proxy backend. Aging and weights apply only to policy "
         "paper."},
-    {"rpc", CONF_SCOPE_DAEMON, "The harbinger backend's gRPC server for workers and producers (docs/reference/security.md)."},
-    {"proxy", CONF_SCOPE_DAEMON, "The harbinger backend's AMQP proxy. Consumers of the intake or the work queue get their "
+    {"rpc", CONF_SCOPE_DAEMON, "The proxy backend's gRPC server for workers and producers (docs/reference/security.md)."},
+    {"proxy", CONF_SCOPE_DAEMON, "The proxy backend's AMQP proxy. Consumers of the intake or the work queue get their "
         "jobs from Harbinger, and all other traffic is relayed to RabbitMQ."},
     {"parked", CONF_SCOPE_QUEUE, "Where jobs go that cannot be delivered."},
     {"reports", CONF_SCOPE_QUEUE, "The durations that workers report for finished jobs."},
     {"celery", CONF_SCOPE_VHOST, "How Harbinger gets durations from Celery's task events (docs/reference/celery.md)."},
     {"key", CONF_SCOPE_QUEUE, "How jobs are grouped into kinds. The sources user_id, app_id and type are AMQP properties. "
         "routing_key has its ids replaced by *. json:FIELD is a member of a JSON body, or a path such as json:job.name."},
-    {"fair", CONF_SCOPE_QUEUE, "How the harbinger backend shares the workers between tenants (docs/reference/fairness.md)."},
+    {"fair", CONF_SCOPE_QUEUE, "How the proxy backend shares the workers between tenants (docs/reference/fairness.md)."},
     {"predictor", CONF_SCOPE_QUEUE, "How durations are learned and turned into levels. Policy sept uses only decay, "
         "idle_eviction, cold_eviction_grace and max_keys. The other options apply to policy paper."},
     {"snapshot", CONF_SCOPE_QUEUE, "How the learned durations survive a restart."},
@@ -483,7 +485,7 @@ static const struct {
     {"recorder", CONF_SCOPE_DAEMON, "A bounded record of the jobs, without their bodies (docs/reference/recorder.md)."},
     {"memory", CONF_SCOPE_DAEMON, "The memory that the queues of a list share."},
     {"http", CONF_SCOPE_DAEMON, "The web page, metrics, health checks and status (docs/reference/security.md)."},
-    {"admin", CONF_SCOPE_DAEMON, "Access to the harbinger backend's administrative calls."},
+    {"admin", CONF_SCOPE_DAEMON, "Access to the proxy backend's administrative calls."},
     {"management", CONF_SCOPE_DAEMON, "Access to RabbitMQ's management API."},
     {"log", CONF_SCOPE_DAEMON, "The log, which is written to standard error."},
     {"shutdown", CONF_SCOPE_DAEMON, "Stopping and upgrading the daemon."},
@@ -645,6 +647,10 @@ static const char *const type_words[] = {
 
 static void append_allowed(const struct conf_option *o, char *out, size_t size)
 {
+    for (size_t i = 0; o->synonyms != NULL && o->synonyms[i] != NULL; i++) {
+        append(out, size, o->synonyms[i]);
+        append(out, size, ", ");
+    }
     if (o->names != NULL)
         append_names(o->names, out, size);
     else if (o->sources != 0)

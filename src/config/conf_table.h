@@ -55,7 +55,9 @@ struct conf_option {
     const char *example; /* for messages, where the default would not help; else NULL */
     const char *min, *max;
     const char *const *names; /* CONF_T_ENUM: by value, NULL at the end */
-    unsigned sources;         /* CONF_T_SOURCE(S): CONF_SOURCE_BIT of the allowed kinds */
+    /* Optional: the manual's word for each of `names`. Both are read, and `names` are printed. */
+    const char *const *synonyms;
+    unsigned sources; /* CONF_T_SOURCE(S): CONF_SOURCE_BIT of the allowed kinds */
     enum conf_syntax syntax;
     enum conf_scope scope; /* read it with conf_table_scope */
     bool reloadable;

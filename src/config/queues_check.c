@@ -79,7 +79,7 @@ static void check_entry(struct conf_checker *k, const struct conf_entry *e)
     if (conf_entry_backend(c, e) != CONF_BACKEND_HARBINGER || c->proxy.listen[0] == '\0')
         fail(
             k, e, NULL,
-            "match: needs backend: harbinger and proxy.listen, because Harbinger finds a matching "
+            "match: needs backend: proxy and proxy.listen, because Harbinger finds a matching "
             "queue when a worker consumes it through the proxy; otherwise list each queue by name");
 }
 

@@ -40,8 +40,8 @@ static const char usage[] =
 static const char help[] =
     "\nA scheduler for RabbitMQ that learns how long each kind of job takes, and lets short jobs "
     "go first.\n"
-    "With backend: rabbitmq, it republishes the jobs of an intake queue to a priority queue.\n"
-    "With backend: harbinger, it holds them and delivers them over AMQP or gRPC, and acks each job "
+    "With backend: sidecar, it republishes the jobs of an intake queue to a priority queue.\n"
+    "With backend: proxy, it holds them and delivers them over AMQP or gRPC, and acks each job "
     "to\n"
     "RabbitMQ when a worker has acked it. Without rpc.durable, a restart loses jobs submitted over "
     "gRPC.\n\n"

@@ -61,7 +61,7 @@ has "fair.tenant applies to the daemon" "runs[-1]['arm'] == 'daemon:fair=false' 
     "${small[@]}" -c fair.yaml
 has "also from --set" "others == [500]" "${small[@]}" --arms daemon --set 'backend=harbinger,fair.tenant=[header:tenant]'
 says "the other backend gets a hint" "Try --set backend=harbinger" "$harbinger" simulate "${small[@]}"
-refuses "and has no fair share" 2 "--arms: arm daemon: fair share needs backend: harbinger" \
+refuses "and has no fair share" 2 "--arms: arm daemon: fair share needs backend: proxy" \
     "$harbinger" simulate "${small[@]}" --arms daemon:fair=true
 says "a trace without tenants gets a note" "trace convert --tenant" "$harbinger" simulate small.csv --history 0 -c fair.yaml
 says "so does static mode" "fair share is simulated only in predictive mode" \

@@ -72,9 +72,9 @@ def in_a_workers_pod_harbinger_starts_first_and_listens_on_loopback():
 
 
 def the_sidecar_has_no_proxy_in_either_layout():
-    for parts in render(SIDECAR), render("sidecar", {"config": {"backend": "rabbitmq"}}):
+    for parts in render(SIDECAR), render("sidecar", {"config": {"backend": "sidecar"}}):
         container, service, config = container_of(parts), parts["Service"]["spec"], config_of(parts)
-        equal((config["backend"], config["mode"]), ("rabbitmq", "shadow"))
+        equal((config["backend"], config["mode"]), ("sidecar", "shadow"))
         said = yaml.safe_dump([container, service, config])
         assert not re.search("5673|proxy|preStop|sessionAffinity", said), said
         assert service["publishNotReadyAddresses"], "the autoscaler would be blind while the sidecar cannot forward"
@@ -109,6 +109,13 @@ def the_notes_give_the_proxys_workers_their_way_to_rabbitmq():
              "@127.0.0.1:5673/shop;amqps://USER:PASSWORD@one:5671/shop'")):
         notes = chart.notes(example, {"config": {"amqp": {"uri": uri}}})
         assert f"{addresses} worker -E -I harbinger_celery" in notes, notes
+
+
+def each_backend_has_two_names():
+    for new, old in ("sidecar", "rabbitmq"), ("proxy", "harbinger"):
+        for config in (lambda word: {"backend": word, "queues": [{"name": "jobs"}]},
+                       lambda word: {"backend": "rabbitmq", "queues": [{"name": "jobs", "backend": word}]}):
+            equal(*(chart.notes("deployment", {"config": config(word)}) for word in (new, old)), f"the notes for {new}")
 
 
 def keda_keeps_the_workers_running_while_harbinger_is_down():

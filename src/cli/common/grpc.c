@@ -163,7 +163,7 @@ int server_failed(const struct server *s, const struct hb_rpc_error *e)
 {
     fprintf(stderr, "harbinger: %s\n", e->text);
     if (s->usual && e->status == HB_RPC_UNAVAILABLE)
-        fputs("harbinger: this command needs a running harbingerd with backend: harbinger and "
+        fputs("harbinger: this command needs a running harbingerd with backend: proxy and "
               "rpc.listen set; give its address with --connect\n",
               stderr);
     return server_exit_code(e);

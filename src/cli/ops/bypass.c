@@ -230,7 +230,7 @@ static int switch_queue(struct switching *s, const struct conf *all, const struc
     const char *queue = own->intake.queue;
     if (own->backend == CONF_BACKEND_RABBITMQ) {
         fprintf(stderr,
-                "harbinger: '%s' has backend: rabbitmq, which cannot be bypassed. Its waiting jobs "
+                "harbinger: '%s' has backend: sidecar, which cannot be bypassed. Its waiting jobs "
                 "are in RabbitMQ already, in the work queue; stop harbingerd to keep new ones in "
                 "the intake\n",
                 queue);

@@ -51,7 +51,7 @@ static bool is_chosen(const struct args *w, const json_t *queue, const char *opt
     return name != NULL && strcmp(name, args_text(w, option, name)) == 0;
 }
 
-/* With backend: rabbitmq the waiting jobs are in RabbitMQ, and do not need the daemon. */
+/* With backend: sidecar the waiting jobs are in RabbitMQ, and do not need the daemon. */
 static int ask_over_http(const struct args *w, struct left *out)
 {
     int code;
@@ -175,7 +175,7 @@ static int begin(struct server *s)
         return code;
     if (!args_given(w, "http") && !conf_uses_backend(&w->daemon->conf, CONF_BACKEND_HARBINGER)) {
         fprintf(stderr,
-                "harbinger: %s has backend: rabbitmq, whose waiting jobs are in RabbitMQ; stop "
+                "harbinger: %s has backend: sidecar, whose waiting jobs are in RabbitMQ; stop "
                 "harbingerd with SIGTERM instead. For another daemon, use -c or --connect\n",
                 daemon_conf_name(w));
         return CLI_UNREACHABLE;

@@ -297,8 +297,8 @@ static int tell_replicas(const struct conf *all, const struct conf *own, enum ro
     struct caller *c = NULL;
     if (own->backend == CONF_BACKEND_RABBITMQ) {
         fprintf(stderr,
-                "harbinger: '%s' has backend: rabbitmq, where RabbitMQ chooses each worker's next "
-                "job. Pausing a kind needs backend: harbinger\n",
+                "harbinger: '%s' has backend: sidecar, where RabbitMQ chooses each worker's next "
+                "job. Pausing a kind needs backend: proxy\n",
                 own->intake.queue);
         return CLI_FAILED;
     }

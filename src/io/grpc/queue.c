@@ -102,7 +102,7 @@ void rpc_queue_select(struct rpc_call *c)
         rpc_call_finish(c, GRPC_FAILED_PRECONDITION,
                         "there is no default queue; name one in the metadata harbinger-queue");
     else if (n == 0)
-        rpc_call_finish(c, GRPC_NOT_FOUND, "no such queue is served here with backend: harbinger");
+        rpc_call_finish(c, GRPC_NOT_FOUND, "no such queue is served here with backend: proxy");
     else
         rpc_call_finish(
             c, GRPC_INVALID_ARGUMENT,

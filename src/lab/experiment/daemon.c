@@ -55,7 +55,7 @@ static void take_conf(struct sim_options *o, const struct conf *c)
     take_order(&o->broker, c);
 }
 
-/* `backend: rabbitmq` republishes every job at once and never sees the workers, so it has none of these limits. */
+/* `backend: sidecar` republishes every job at once and never sees the workers, so it has none of these limits. */
 static void take_limits(struct sim_options *o, const struct conf *c)
 {
     if (c->backend == CONF_BACKEND_RABBITMQ)
@@ -136,7 +136,7 @@ static int apply(struct sim_options *o, struct conf *c, const char *settings, co
         if (sim_option_assign(o, s.later[i], e) < 0)
             return e->code;
     if (o->fair && c->backend != CONF_BACKEND_HARBINGER)
-        return err_set(e, ERR_INVALID, "fair share needs backend: harbinger");
+        return err_set(e, ERR_INVALID, "fair share needs backend: proxy");
     take_limits(o, c);
     return 0;
 }

@@ -22,8 +22,8 @@ ends_with() { # CODE FULL EMPTY NAME COMMAND...: the exit code, which stream has
 }
 
 echo "1..5"
-ends_with 0 out err "demo [--backend rabbitmq|harbinger] [--policy paper|sept] [--one-name] [--json] [--stay]:" scripts/demo --help
-ends_with 2 err out "demo [--backend rabbitmq|harbinger] [--policy paper|sept] [--one-name] [--json] [--stay]:" scripts/demo --nonsense
+ends_with 0 out err "demo [--backend sidecar|proxy] [--policy paper|sept] [--one-name] [--json] [--stay]:" scripts/demo --help
+ends_with 2 err out "demo [--backend sidecar|proxy] [--policy paper|sept] [--one-name] [--json] [--stay]:" scripts/demo --nonsense
 ends_with 2 err out "'--backend kafka' is not a valid argument" scripts/demo --backend kafka
 ends_with 0 out err "rabbit-node start DIR" scripts/lab/rabbit-node --help
 ends_with 2 err out "rabbit-node start DIR" scripts/lab/rabbit-node

@@ -177,7 +177,7 @@ def every_command_works_or_says_why_not_with_backend_rabbitmq():
             equal({one["queue"] for one in s.json("check", *c, code=1)["findings"]}, set(KINDS), "queues without workers")
         equal(s.json("purge", "--yes", "--queue=orders", *FILE)["work"], 3)
         for command, code in (["drain"], 3), (["bypass", "orders"], 1), (["pause", "x", "--queue=orders"], 1):
-            assert "backend: rabbitmq" in s.run(*command, *FILE, code=code)
+            assert "backend: sidecar" in s.run(*command, *FILE, code=code)
         equal(daemon.stop(), 0)
         s.run("work", "restore", "--queue=media", *FILE)
         equal([s.ready(name) for name in KINDS], [3, 0])

@@ -220,7 +220,7 @@ def the_rabbitmq_backend_refuses_both():
     for option in "fair.tenant=[app_id]", "max_running.export=2":
         done = subprocess.run([str(harness.BUILD / "src/daemon/harbingerd"), "--set", "backend=rabbitmq", "--set", option,
                                "--set", f"amqp.uri={harness.AMQP}"], text=True, check=False, stderr=subprocess.PIPE, timeout=30)
-        assert done.returncode != 0 and "needs backend: harbinger" in done.stderr, done.stderr
+        assert done.returncode != 0 and "needs backend: proxy" in done.stderr, done.stderr
 
 
 harness.main(globals())

@@ -385,6 +385,23 @@ START_TEST(sept_is_what_its_backend_needs)
 }
 END_TEST
 
+START_TEST(each_backend_has_two_names)
+{
+    struct conf c = load("backend: proxy\nqueues: [{name: a, backend: sidecar}]\n");
+    ck_assert_int_eq(c.backend, CONF_BACKEND_HARBINGER);
+    ck_assert_int_eq(c.queues.v[0].overrides->backend, CONF_BACKEND_RABBITMQ);
+    ck_assert_int_eq(conf_set(&c, "backend=sidecar", NULL), 0);
+    ck_assert_int_eq(c.backend, CONF_BACKEND_RABBITMQ);
+    conf_fini(&c);
+
+    char variable[] = "HARBINGER_BACKEND=proxy";
+    ck_assert_int_eq(
+        conf_load(&(struct conf_from){.environment = (char *[]){variable, NULL}}, &c, NULL), 0);
+    ck_assert_int_eq(c.backend, CONF_BACKEND_HARBINGER);
+    conf_fini(&c);
+}
+END_TEST
+
 /* The place of the option, and what to do, also where nobody has named a policy. Defaults that are
  * written out are no contradiction. */
 START_TEST(what_sept_would_ignore_is_refused)
@@ -396,9 +413,9 @@ START_TEST(what_sept_would_ignore_is_refused)
          "t:3:3: broker.weights: has no meaning with policy: sept; set policy: paper"},
         {"policy: paper\nkey:\n  chain: true\n",
          "t:3:3: key.chain: has no meaning with policy: paper; set policy: sept"},
-        {"sept:\n  reserve: auto\n", "t:2:3: sept.reserve: needs backend: harbinger"},
+        {"sept:\n  reserve: auto\n", "t:2:3: sept.reserve: needs backend: proxy"},
         {HERE "queues:\n  - {name: a, backend: rabbitmq, sept: {reserve: 1}}\n",
-         "sept.reserve: needs backend: harbinger"},
+         "sept.reserve: needs backend: proxy"},
         {HERE "policy: paper\nsept:\n  reserve: 1\n",
          "sept.reserve: has no meaning with policy: paper"},
         {HERE "broker:\n  order: levels\nsept:\n  reserve: 1\n",
@@ -445,6 +462,7 @@ Suite *suite(void)
                                   errors_hide_passwords,
                                   generated_texts_are_complete,
                                   sept_is_what_its_backend_needs,
+                                  each_backend_has_two_names,
                                   what_sept_would_ignore_is_refused,
                                   NULL};
     return suite_of("conf", tests);

@@ -3,7 +3,7 @@
 image:
   repository: registry.example/harbinger
 config:
-  backend: rabbitmq
+  backend: sidecar
   amqp:
     uri: amqp://harbinger@rabbitmq/
   queues:

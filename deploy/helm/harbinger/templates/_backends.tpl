@@ -7,7 +7,7 @@
 {{- define "harbinger.hasProxy" -}}
 {{- $backends := list (include "harbinger.backend" .) -}}
 {{- range .Values.config.queues }}{{ $backends = append $backends .backend }}{{ end -}}
-{{- if has "harbinger" $backends }}true{{ end -}}
+{{- if or (has "proxy" $backends) (has "harbinger" $backends) }}true{{ end -}}
 {{- end -}}
 
 {{/* The entries that the sidecar serves, as a JSON array, with the names that the daemon derives for each. */}}
@@ -15,7 +15,7 @@
 {{- $config := .Values.config -}}
 {{- $queues := list -}}
 {{- range $config.queues -}}
-  {{- if eq (.backend | default (include "harbinger.backend" $)) "rabbitmq" -}}
+  {{- if has (.backend | default (include "harbinger.backend" $)) (list "sidecar" "rabbitmq") -}}
     {{- $prefix := dig "work" "queue" "harbinger.work" $config -}}
     {{- $queues = append $queues (dict
       "name" .name

@@ -33,7 +33,7 @@
 {{- end -}}
 {{- range include "harbinger.sidecarQueues" . | fromJsonArray -}}
   {{- if not .name -}}
-    {{- fail "With backend: rabbitmq, list each queue by name in config.queues, as in [{name: jobs}]. Only the proxy can find the queues for a match." -}}
+    {{- fail "With backend: sidecar, list each queue by name in config.queues, as in [{name: jobs}]. Only the proxy can find the queues for a match." -}}
   {{- end -}}
 {{- end -}}
 {{- if eq .Values.layout "sidecar" -}}
