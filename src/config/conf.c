@@ -150,6 +150,32 @@ int conf_load(const struct conf_from *from, struct conf *c, struct conf_errors *
     return complete(from, c, r, errors);
 }
 
+static bool sets_anything(const struct conf *c)
+{
+    for (size_t i = 0; i < conf_n_options; i++)
+        if (c->place[i].by == CONF_BY_FILE)
+            return true;
+    return c->queues.present;
+}
+
+int conf_load_unchecked(const char *path, struct conf *c, struct conf_errors *errors)
+{
+    struct buf text = {0};
+    if (conf_init_named(c, path) < 0)
+        return conf_fail_memory(errors);
+    int r = read_file(path, &text, errors);
+    if (r == 0)
+        r = conf_yaml_read(c, text.n > 0 ? text.p : "", text.n, errors);
+    buf_fini(&text);
+    if (r == 0 || r == ERR_CONFIG)
+        r = !c->cut && sets_anything(c) ? 0 : ERR_CONFIG;
+    if (r == 0)
+        conf_resolve_vhosts(c);
+    else
+        conf_fini(c);
+    return r;
+}
+
 int conf_load_text(const char *name, const char *text, size_t n, struct conf *c,
                    struct conf_errors *errors)
 {

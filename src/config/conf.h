@@ -394,6 +394,11 @@ const char *conf_find(const char *given, const char *usual);
  * zero. */
 int conf_load(const struct conf_from *from, struct conf *c, struct conf_errors *errors) MUST_CHECK;
 
+/* Reads one file into raw memory without requiring that it is valid: an option with an error keeps
+ * its default, and `errors` says so. Fails, with *c all zero, if the file cannot be read to its end
+ * or sets nothing. The result is only for looking up what the file says. */
+int conf_load_unchecked(const char *path, struct conf *c, struct conf_errors *errors) MUST_CHECK;
+
 /* "intake.window" is HARBINGER_INTAKE_WINDOW in the environment. */
 #define CONF_VARIABLE_BYTES 64
 void conf_variable(const char *key, char out[CONF_VARIABLE_BYTES]);

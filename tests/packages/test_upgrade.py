@@ -82,7 +82,7 @@ class Upgrade(contextlib.ExitStack):
 
     def _configure(self, proxy, http):
         run("harbinger", "init", "--uri", self.vhost.uri(self.vhost.user(".*", ".*", ".*")), "--queue", QUEUE, "--out", CONFIG)
-        text = outside(CONFIG).read_text(encoding="utf-8")
+        text = outside(CONFIG).read_text(encoding="utf-8").replace("\nbackend: proxy", "\nbackend: harbinger")
         for old, new in (("\nmode: shadow", "\nmode: predictive"), ("\nbackend: harbinger", f"\nbackend: {self.backend}"),
                          ('"127.0.0.1:5673"', f'"{proxy if self.holds else ""}"'), ('"127.0.0.1:9690"', f'"{http}"')):
             assert old in text, f"{old!r} is not in the file of harbinger init"

@@ -18,7 +18,7 @@
 #define USUAL_LISTEN "127.0.0.1:5673"
 
 const struct command_option cli_init_options[] = {
-    {"backend", "NAME", "rabbitmq for the sidecar, or harbinger for the proxy [harbinger]"},
+    {"backend", "NAME", "sidecar or proxy, also called rabbitmq and harbinger [proxy]"},
     {"uri", "URI", "RabbitMQ's address [HARBINGER_AMQP_URI, or guest at 127.0.0.1:5672]"},
     {"password-file", "FILE", "read the password from the first line of FILE"},
     {"ca-file", "FILE", "the certificate authorities to trust for RabbitMQ's certificate"},
@@ -28,7 +28,7 @@ const struct command_option cli_init_options[] = {
     {"listen", "ADDRESS:PORT", "where workers will connect to the proxy [" USUAL_LISTEN "]"},
     {"http", "ADDRESS:PORT", "where the web page and the metrics will be [127.0.0.1:9690]"},
     {"out", "FILE", "the file to write, or - for standard output [" USUAL_OUT "]", 'o'},
-    {"force", NULL, "replace the file, and its password file, if they exist"},
+    {"force", NULL, "replace the file and its password file; queues keep their names"},
     {0},
 };
 
@@ -36,6 +36,7 @@ struct init {
     const struct args *words;
     const char *path; /* NULL: standard output */
     struct conf conf;
+    struct conf old; /* the file that --force replaces; zeroed if there is none */
     struct uri login;
     struct buf password_path; /* empty unless this command writes that file */
     struct buf text;
@@ -82,14 +83,15 @@ static void print_error(const char *line)
 static int load_options(const struct args *w, struct conf *out)
 {
     struct buf texts[ARRAY_SIZE(flags)] = {0};
-    const char *sets[ARRAY_SIZE(flags) + 3] = {"backend=harbinger",
+    const char *sets[ARRAY_SIZE(flags) + 3] = {"backend=proxy",
                                                "rpc.listen=", ("proxy.listen=" USUAL_LISTEN)};
     char *variables[64];
     struct conf_errors errors = {0};
     struct conf_from from = {
         .environment = variables, .sets = sets, .n_sets = 3, .check = checks_connection};
     int r = 0;
-    if (strcmp(args_text(w, "backend", ""), "rabbitmq") == 0)
+    const char *backend = args_text(w, "backend", "");
+    if (strcmp(backend, "sidecar") == 0 || strcmp(backend, "rabbitmq") == 0)
         from.n_sets--; /* the sidecar has no proxy.listen, so conf_load refuses --listen */
     filter_environment(variables, ARRAY_SIZE(variables));
     for (size_t i = 0; r == 0 && i < ARRAY_SIZE(flags); i++) {
@@ -146,6 +148,24 @@ static int check_free(const struct init *in, const char *path)
     else
         return CLI_OK;
     return CLI_FAILED;
+}
+
+/* --force is also the way to replace a broken file, so an error in that is only a warning. */
+static int read_old_file(struct init *in)
+{
+    struct conf_errors errors = {0};
+    if (in->path == NULL || access(in->path, F_OK) < 0)
+        return CLI_OK;
+    int r = conf_load_unchecked(in->path, &in->old, &errors);
+    if (r == ERR_NOMEM)
+        return cli_no_memory();
+    if (errors.n > 0)
+        fprintf(stderr,
+                "harbinger: warning: %s\n"
+                "harbinger: the old file's names for the work, parked and reports queues %s; "
+                "check that the new ones fit your workers\n",
+                errors.line[0], r == 0 ? "are kept as far as they can be read" : "cannot be kept");
+    return CLI_OK;
 }
 
 /* Creates a new file, and removes it again unless it is whole. Returns false with errno set. */
@@ -269,7 +289,8 @@ static int survey_and_write(struct init *in)
     struct init_request request = {.conf = &in->conf,
                                    .vhost = args_text(w, "vhost", NULL),
                                    .names = w->repeated,
-                                   .n_names = w->n_repeated};
+                                   .n_names = w->n_repeated,
+                                   .old = in->old.name != NULL ? &in->old : NULL};
     struct err e = {0};
     if (request.vhost != NULL && conf_set_vhost(&in->conf, request.vhost) < 0)
         return cli_no_memory();
@@ -280,7 +301,7 @@ static int survey_and_write(struct init *in)
     if (check_found(&request, &in->found) != CLI_OK)
         return CLI_FAILED;
     /* Only an entry has a vhost of its own, so amqp.uri must name that of intake.queue. */
-    const struct found_queue *sole = init_sole_intake(&in->conf, &in->found);
+    const struct found_queue *sole = init_sole_intake(&request, &in->found);
     if (sole != NULL && strcmp(sole->vhost, in->conf.vhost) != 0 &&
         conf_set_vhost(&in->conf, sole->vhost) < 0)
         return cli_no_memory();
@@ -315,7 +336,7 @@ int cli_init(struct args *w)
     if (code == CLI_OK && in.conf.backend == CONF_BACKEND_RABBITMQ && w->n_repeated == 0 &&
         in.conf.management.uri[0] == '\0')
         code = args_usage(
-            w, "--backend rabbitmq: name your queues with --queue, or let --management find them");
+            w, "--backend sidecar: name your queues with --queue, or let --management find them");
     if (code == CLI_OK)
         code = uri_parse(in.conf.amqp.uri.v[0], &in.login, &e) == 0 ? name_password_file(&in)
                                                                     : cli_failed(&e);
@@ -324,11 +345,14 @@ int cli_init(struct args *w)
     if (code == CLI_OK)
         code = check_free(&in, in.password_path.p);
     if (code == CLI_OK)
+        code = read_old_file(&in);
+    if (code == CLI_OK)
         code = survey_and_write(&in);
     explicit_bzero(&in.login, sizeof in.login);
     found_queues_fini(&in.found);
     buf_fini(&in.password_path);
     buf_fini(&in.text);
+    conf_fini(&in.old);
     conf_fini(&in.conf);
     return code;
 }

@@ -1,4 +1,5 @@
-/* What the files of `harbinger init` share: init_survey.c asks RabbitMQ, and init_text.c writes the file. */
+/* What the files of `harbinger init` share: init_survey.c asks RabbitMQ, init_text.c writes the
+ * file, and init_steps.c says what to do next. */
 #ifndef HARBINGER_CLI_OPS_INIT_H
 #define HARBINGER_CLI_OPS_INIT_H
 
@@ -9,6 +10,7 @@
 struct found_queue {
     char *vhost, *name;   /* owned */
     const char *left_out; /* why it gets no entry, as a static text; NULL if it gets one */
+    size_t position;      /* in `v` before it was sorted */
     char note[80];        /* what was seen of it; may be empty */
 };
 
@@ -26,6 +28,7 @@ struct init_request {
     const char *vhost;  /* NULL: every vhost, or that of amqp.uri if there are `names` */
     char *const *names; /* of the queues to list; none: all that the management API shows */
     size_t n_names;
+    const struct conf *old; /* the file that --force replaces, or NULL */
 };
 
 /* Logs in to RabbitMQ and finds the queues. It changes nothing there. Returns 0, or a negative code with the
@@ -37,9 +40,10 @@ void found_queues_fini(struct found_queues *found);
 /* How many of them get an entry. */
 size_t found_queues_listed(const struct found_queues *found);
 
-/* The sidecar's queue if it has exactly one, or else NULL. That queue becomes intake.queue instead of an entry,
- * so its work queue has the plain name of work.queue. */
-const struct found_queue *init_sole_intake(const struct conf *c, const struct found_queues *found);
+/* The sidecar's only queue if that is the old file's intake.queue, or else NULL. It stays
+ * intake.queue, because a running daemon cannot reload a change to a list. */
+const struct found_queue *init_sole_intake(const struct init_request *request,
+                                           const struct found_queues *found);
 
 struct init_plan {
     const struct init_request *request;

@@ -5,6 +5,7 @@
 #include "check/settings.h"
 #include "cli/common/answer.h"
 #include "cli/common/rabbit.h"
+#include "config/kept.h"
 #include "config/step_aside.h"
 #include "cli/ops/ask.h"
 
@@ -35,14 +36,15 @@ size_t found_queues_listed(const struct found_queues *found)
     return n;
 }
 
-const struct found_queue *init_sole_intake(const struct conf *c, const struct found_queues *found)
+const struct found_queue *init_sole_intake(const struct init_request *request,
+                                           const struct found_queues *found)
 {
-    if (c->backend != CONF_BACKEND_RABBITMQ || found_queues_listed(found) != 1)
+    if (request->conf->backend != CONF_BACKEND_RABBITMQ || found_queues_listed(found) != 1)
         return NULL;
     const struct found_queue *q = found->v;
     while (q->left_out != NULL)
         q++;
-    return q;
+    return kept_is_intake(request->old, q->vhost, q->name) ? q : NULL;
 }
 
 static int compare_queues(const void *x, const void *y)
@@ -55,8 +57,8 @@ static int compare_queues(const void *x, const void *y)
 /* The caller has made room. NULL if memory is short. */
 static struct found_queue *add(struct found_queues *found, const char *vhost, const char *name)
 {
-    struct found_queue *q = &found->v[found->n++];
-    *q = (struct found_queue){.vhost = strdup(vhost), .name = strdup(name)};
+    struct found_queue *q = &found->v[found->n];
+    *q = (struct found_queue){.vhost = strdup(vhost), .name = strdup(name), .position = found->n++};
     found->n_celery_signs += strcmp(name, RABBIT_CELERY_QUEUE) == 0;
     if (conf_name_problem(vhost) != NULL || conf_name_problem(name) != NULL)
         q->left_out = "the file cannot hold its name; a match entry can cover it";
@@ -145,7 +147,7 @@ static int take_all(const struct init_request *request, const json_t *answers,
         if (q == NULL)
             return ERR_NOMEM;
         describe(q, answer, version);
-        /* The proxy waits for a worker, but the sidecar would move the first messages of an unconsumed queue. */
+        /* The sidecar creates a work queue for each entry, and may move messages into it. */
         if (request->conf->backend == CONF_BACKEND_RABBITMQ && q->left_out == NULL &&
             json_integer_value(json_object_get(answer, "consumers")) == 0)
             q->left_out =

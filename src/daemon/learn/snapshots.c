@@ -35,7 +35,7 @@ struct snapshots {
 };
 
 /* The configured path with `auto` resolved. NULL when memory is short. */
-static char *resolve_path(const struct conf *c)
+static char *resolve_path(const struct conf *c, bool is_listed)
 {
     const char *directory = getenv("STATE_DIRECTORY");
     if (strcmp(c->snapshot.path, CONF_PATH_AUTO) != 0)
@@ -46,8 +46,8 @@ static char *resolve_path(const struct conf *c)
     int n = (int)strcspn(directory, ":"); /* systemd gives a list; the first is ours */
     int r = buf_printf(&b, "%.*s/", n, directory);
     if (r == 0)
-        r = c->is_listed ? conf_queue_path(FILE_NAME, c->vhost, c->intake.queue, &b)
-                         : buf_printf(&b, "%s", FILE_NAME);
+        r = is_listed ? conf_queue_path(FILE_NAME, c->vhost, c->intake.queue, &b)
+                      : buf_printf(&b, "%s", FILE_NAME);
     if (r < 0)
         buf_fini(&b);
     return b.p;
@@ -81,10 +81,18 @@ static void load(struct snapshots *s)
     struct take t = {.s = s};
     struct store_loaded result;
     store_load(s->path, take, &t, &result);
+    /* An entry that says `auto` itself was intake.queue before, and continues from that snapshot. */
+    char *former = result.source == STORE_ABSENT && conf_entry_sets(s->conf, "snapshot.path")
+                       ? resolve_path(s->conf, false)
+                       : NULL;
+    if (former != NULL)
+        store_load(former, take, &t, &result);
     bool clean = result.source == STORE_CURRENT || result.source == STORE_ABSENT;
     log_event(s->log, clean ? LOG_INFO : LOG_WARN, "snapshot.load",
-              "path=" LOG_Q " keys=%" PRIu32 " dropped=%" PRIu32 " note=" LOG_Q, s->path,
-              t.loaded.keys, t.loaded.dropped, result.note);
+              "path=" LOG_Q " keys=%" PRIu32 " dropped=%" PRIu32 " note=" LOG_Q,
+              former != NULL && result.source != STORE_ABSENT ? former : s->path, t.loaded.keys,
+              t.loaded.dropped, result.note);
+    free(former);
 }
 
 static void failed(struct snapshots *s, const struct err *err)
@@ -164,7 +172,7 @@ static void on_timer(evutil_socket_t fd, short what, void *ctx)
 
 static int start(struct snapshots *s, struct event_base *base)
 {
-    s->path = resolve_path(s->conf);
+    s->path = resolve_path(s->conf, s->conf->is_listed);
     if (s->path == NULL || rules_snapshot_context(s->conf, &s->context) < 0)
         return ERR_NOMEM;
     if (s->path[0] == '\0') {

@@ -109,20 +109,28 @@ def the_password_gets_a_file_of_its_own_and_the_daemon_runs():
         assert f'password_file: "{folder.resolve()}/harbinger.password"' in (folder / "again.yaml").read_text()
 
 
-def _follow_steps(v, folder, said, work_queues):
-    """Runs the daemon on the new file, consumes as the printed lines say, and runs the printed commands."""
+def _work_queues(said):
+    """Each queue's work queue, on which the printed calls must agree."""
     pairs = {call: {tuple(map(ast.literal_eval, found)) for found in re.findall(pattern, said)} for call, pattern in {
         "Celery": r'harbinger_celery\.use_work_queue\(app, queue=(".*"), work=(".*")\)',
         "pika": r'harbinger_pika\.consume\(url, (".*"), handle, work=(".*")\)',
         "amqplib": r' consume\(url, (".*"), handle, {work: (".*")}\)'}.items()}
+    for names in re.findall(r"use_work_queue\(app, queue=(\[.*\])\)", said):
+        pairs["Celery"] |= {(name, f"harbinger.work.{name}") for name in ast.literal_eval(names)}
     equal(pairs["pika"], pairs["Celery"], said)
     equal(pairs["amqplib"], pairs["Celery"], said)
-    equal(len({work for _, work in pairs["Celery"]}), work_queues, said)
+    return dict(pairs["Celery"])
+
+
+def _follow_steps(v, folder, said, work_queues):
+    """Runs the daemon on the new file, consumes as the printed lines say, and runs the printed commands."""
+    pairs = _work_queues(said)
+    equal(len(set(pairs.values())), work_queues, said)
     assert not re.search("systemctl|sudo|definitions|proxy", said), said
     path = folder / "my file.yaml"
     with Daemon(uri=re.search(r'- "(amqp://.*)"', path.read_text())[1], config=path,
                 env={"HARBINGER_WORK_LIMIT_WITHOUT_WORKERS": "10"}) as daemon:
-        for queue, work in pairs["Celery"]:
+        for queue, work in pairs.items():
             wait_until(lambda name=work: name in v.queues(), what=daemon.log)
             v.channel.basic_publish("", queue, queue.encode())
             with harness.connect(v.uri()) as worker:
@@ -135,32 +143,33 @@ def _follow_steps(v, folder, said, work_queues):
             done = subprocess.run([str(CLI), *words], cwd=folder, text=True, capture_output=True, timeout=120, check=False)
             # Without the management API, check cannot see policies.
             assert done.returncode in ((0, 3) if words[0] == "check" else (0,)), (words, done)
-    return dict(pairs["Celery"])
+    return pairs
 
 
 def the_steps_for_the_sidecar_work_with_one_queue():
     with Vhost() as v, _folder() as folder:
-        said = _init(folder, "--backend=rabbitmq", f"--uri={v.uri()}", f"--queue={v.declare('jobs')}", "--out=my file.yaml")
+        said = _init(folder, "--backend=sidecar", f"--uri={v.uri()}", f"--queue={v.declare('jobs')}", "--out=my file.yaml")
         text = (folder / "my file.yaml").read_text()
-        assert "\nmode: shadow\n" in text and "  create: false\n" in text and "proxy" not in text, text
-        equal(_follow_steps(v, folder, said, 1), {"jobs": "harbinger.work"})
+        assert "\nmode: shadow\n" in text and "  wait_for_workers: true\n" in text and "proxy" not in text, text
+        equal(_follow_steps(v, folder, said, 1), {"jobs": "harbinger.work.jobs"})
+        assert "both queues" in said and 'queueName: "harbinger.work.jobs"' in said, said
 
 
 def the_steps_for_the_sidecar_name_each_work_queue():
     names = "jobs", 'say "\\n" é', "x" * 250
     with Vhost() as v, _folder() as folder:
         queues = [f"--queue={v.declare(name)}" for name in names]
-        said = _init(folder, "--backend=rabbitmq", f"--uri={v.uri()}", *queues, "--out=my file.yaml")
+        said = _init(folder, "--backend=sidecar", f"--uri={v.uri()}", *queues, "--out=my file.yaml")
         equal(_follow_steps(v, folder, said, len(names))["jobs"], "harbinger.work.jobs")
-        said = _init(folder, "--backend=rabbitmq", f"--uri={v.uri()}", *(f"--queue=q{i}" for i in range(6)))
-        equal((said.count("use_work_queue"), said.count("likewise")), (5, 3), said)
+        said = _init(folder, "--backend=sidecar", f"--uri={v.uri()}", *(f"--queue=q{i}" for i in range(6)))
+        equal((said.count("use_work_queue"), said.count("likewise")), (1, 2), said)
 
 
 def the_sidecar_gets_only_the_queues_that_have_a_consumer():
     with Vhost() as v, Vhost() as w, _folder() as folder:
         user = v.user(".*", ".*", ".*")
         w.permit(user, ".*", ".*", ".*")
-        words = "--backend=rabbitmq", f"--uri={v.uri(user)}", _management("guest:guest@")
+        words = "--backend=sidecar", f"--uri={v.uri(user)}", _management("guest:guest@")
         w.declare("dead")
         assert "--queue" in _init(folder, *words, code=1)
         equal(os.listdir(folder), [])
@@ -169,7 +178,7 @@ def the_sidecar_gets_only_the_queues_that_have_a_consumer():
         wait_until(lambda: subprocess.run(command, cwd=folder, capture_output=True, check=False).returncode == 0,
                    what=lambda: "the management API to count the consumer")
         text = (folder / "harbinger.yaml").read_text()
-        assert f'/{w.name}"\n' in text and '  queue: "jobs" # 1 consumer' in text, text
+        assert f'vhost: "{w.name}"\n' in text and '- name: "jobs" # 1 consumer' in text, text
         assert f'"dead" in vhost "{w.name}": the management API shows no consumer' in text, text
 
 
@@ -193,21 +202,89 @@ def init_and_check_propose_events_when_they_see_celery():
         equal(propose(*queues), (True, once), "with its control exchange")
         path.write_text(path.read_text().replace("# celery:\n#   enable_events", "celery:\n  enable_events"))
         equal((len(_entries(path)), warnings()), (2, []), "with the option")
-        equal(propose("--backend=rabbitmq", queues[0]), (True, once), "for the sidecar")
-        v.channel.basic_consume(v.declare("harbinger.work"), print)
+        equal(propose("--backend=sidecar", queues[0]), (True, once), "for the sidecar")
+        v.channel.basic_consume(v.declare("harbinger.work.orders"), print)
         equal(warnings(), [], "with a worker of the work queue")
 
 
 def words_that_do_not_fit_the_backend_are_refused():
     with Vhost() as v, _folder() as folder:
-        for words, expected in ((["--backend=sidecar", "--queue=jobs"], "--backend: .*rabbitmq or harbinger"),
+        for words, expected in ((["--backend=redis", "--queue=jobs"], "--backend: .*sidecar, proxy"),
                                 (["--backend=", "--queue=jobs"], "--backend"),
-                                (["--backend=rabbitmq", "--queue=jobs", "--listen=127.0.0.1:0"], "--listen: needs backend"),
-                                (["--backend=rabbitmq"], "--queue.*--management")):
+                                (["--backend=sidecar", "--queue=jobs", "--listen=127.0.0.1:0"], "--listen: needs backend"),
+                                (["--backend=sidecar"], "--queue.*--management")):
             said = _init(folder, f"--uri={v.uri()}", *words, code=2)
             assert re.search(expected, said), said
         equal(os.listdir(folder), [])
         equal(_init(folder, f"--uri={v.uri()}", "--out=-", "--backend=harbinger"), _init(folder, f"--uri={v.uri()}", "--out=-"))
+
+
+def each_backend_has_two_names():
+    with Vhost() as v, _folder() as folder:
+        for new, old in ("sidecar", "rabbitmq"), ("proxy", "harbinger"):
+            texts = [_init(folder, f"--uri={v.uri()}", "--queue=jobs", "--out=-", f"--backend={word}") for word in (new, old)]
+            assert texts[0] == texts[1] and f"\nbackend: {new}\n" in texts[0], texts
+
+
+def the_readme_shows_the_call_that_init_prints():
+    readme = (harness.ROOT / "README.md").read_text()
+    words = re.search(r"^harbinger init (--backend sidecar .*)", readme, re.M)[1]
+    with Vhost() as v, _folder() as folder:
+        said = _init(folder, *re.sub(r"amqp://\S+", v.uri(), words).split())
+        call = r"harbinger_celery\.use_work_queue\(.*?\)"
+        equal(re.findall(call, said), re.findall(call, readme))
+
+
+def _force(v, folder, *queues, backend="sidecar"):
+    """Returns what init says, and the new file without its comments, on one line. A second run must change nothing."""
+    def run():
+        said = _init(folder, f"--backend={backend}", f"--uri={v.uri()}", "--force", *(f"--queue={name}" for name in queues))
+        return said, " ".join(re.sub('#.*|"', "", (folder / "harbinger.yaml").read_text()).split())
+    said, text = run()
+    equal(run()[1], text, "the file after a second run")
+    return said, text
+
+
+def force_keeps_the_names_and_the_snapshot_of_an_intake():
+    with Vhost() as v, _folder() as folder:
+        path = folder / "harbinger.yaml"
+        path.write_text(f"backend: rabbitmq\namqp: {{uri: '{v.uri()}'}}\nintake: {{queue: {v.declare('jobs')}, create: false}}\n")
+        said, text = _force(v, folder, "jobs")
+        equal(_work_queues(said), {"jobs": "harbinger.work"})
+        assert text.endswith(":9690 intake: queue: jobs create: false"), text
+        options = {"uri": v.uri(), "config": path, "env": {"STATE_DIRECTORY": str(folder)}}
+        with Daemon({"snapshot.path": "auto"}, **options) as daemon:
+            daemon.stop()
+        said, text = _force(v, folder, "jobs", v.declare("media"))
+        equal(_work_queues(said), {"jobs": "harbinger.work", "media": "harbinger.work.media"})
+        assert text.endswith(":9690 queues: - name: jobs work: queue: harbinger.work parked: queue: harbinger.parked "
+                             "reports: queue: harbinger.reports snapshot: path: auto - name: media"), text
+        assert (folder / "predictor.snapshot").exists()
+        for n_inherited in 1, 0:
+            with Daemon({"snapshot.path": "auto"}, **options) as daemon:
+                wait_until(lambda: daemon.log().count("event=snapshot.load") == 2, what=daemon.log)
+                daemon.stop()
+                equal(len(re.findall(r"event=snapshot\.load.*/predictor\.snapshot", daemon.log())), n_inherited, daemon.log())
+
+
+def force_keeps_the_names_of_a_list():
+    proxy = "backend: proxy\nproxy: {listen: '127.0.0.1:0'}\nqueues: [{match: '*', parked: {queue: p}}]"
+    new = "work: wait_for_workers: true routing_key: original"
+    with Vhost() as v, _folder() as folder:
+        for old, work, end in (
+                ("queues: [{name: a}, {name: b}]", "harbinger.work.a", "queues: - name: a"),
+                ("work: {queue: w}\nqueues: [{name: a}]", "w.a", "work: queue: w queues: - name: a"),
+                ("work: {queue: w}\nintake: {queue: b}", "harbinger.work.a", "queues: - name: a"),
+                ("queues: [{name: a, vhost: other, work: {queue: w}}]", "harbinger.work.a", "queues: - name: a"),
+                ("typo: 1\nqueues: [{}, {name: a, work: {queue: w}}]", "w", "queues: - name: a work: queue: w"),
+                ("typo: [", "harbinger.work.a", f"{new} queues: - name: a"),
+                (proxy, "harbinger.work.a", f"{new} queues: - name: a parked: queue: p.a")):
+            (folder / "harbinger.yaml").write_text(f"amqp: {{uri: '{v.uri()}'}}\n{old}\n")
+            said, text = _force(v, folder, "a")
+            equal((_work_queues(said), text.partition(":9690 ")[2], "warning" in said), ({"a": work}, end, "typo" in old), old)
+        assert _force(v, folder, backend="proxy")[1].endswith("parked: queue: p.a - match: *")
+        (folder / "harbinger.yaml").write_text(proxy)
+        assert _force(v, folder, backend="proxy")[1].endswith("queues: - match: * vhost: * parked: queue: p")
 
 
 def the_http_port_can_be_chosen():

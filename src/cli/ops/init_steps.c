@@ -1,0 +1,228 @@
+/* The next steps that `harbinger init` prints, and repeats at the top of its file. */
+#include "cli/ops/init.h"
+
+#include "cli/ops/init_writer.h"
+#include "config/kept.h"
+#include "config/queues.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define MAX_CALLS 5 /* queues whose line for pika and amqplib is spelled out */
+
+static void put_shell_word(struct init_writer *w, const char *word)
+{
+    static const char plain[] =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-./";
+    const char *quote = word[strspn(word, plain)] != '\0' ? "'" : "";
+    init_put(w, "%s", quote);
+    for (; *word != '\0'; word++)
+        if (*word == '\'')
+            init_put(w, "'\\''");
+        else
+            init_put(w, "%c", *word);
+    init_put(w, "%s", quote);
+}
+
+/* Writes `text`, which ends with a command, and the option that makes the command read the new file. */
+static void put_command(struct init_writer *w, const struct init_plan *plan, const char *prefix,
+                        const char *text)
+{
+    init_put(w, "%s  %s -c ", prefix, text);
+    put_shell_word(w, plan->path);
+    init_put(w, "\n");
+}
+
+static void put_proxy_steps(struct init_writer *w, const struct init_plan *plan, const char *prefix)
+{
+    init_put(
+        w, "%s  3. Point your workers at %.100s instead of RabbitMQ. Producers stay as they are.\n",
+        prefix, plan->request->conf->proxy.listen);
+    init_put(w,
+             "%s     So that they fall back to RabbitMQ and return (see docs/workers.md):\n"
+             "%s       Celery: add RabbitMQ as a second address, and -I harbinger_celery "
+             "(examples/celery)\n"
+             "%s       others: connect through HAProxy (examples/haproxy)\n",
+             prefix, prefix, prefix);
+    init_put(w,
+             "%s     Start Celery with -E: Harbinger learns the durations from its task events.\n",
+             prefix);
+}
+
+/* What a queue's workers must know. */
+struct worker_names {
+    char work[256], reports[256];
+    bool is_usual; /* the work queue is harbinger.work.QUEUE, and that name was not shortened */
+};
+
+static struct worker_names worker_names_of(struct init_writer *w, const struct init_plan *plan,
+                                           const struct found_queue *q)
+{
+    const struct conf *c = plan->request->conf, *old = plan->request->old;
+    struct worker_names names = {0};
+    struct kept top = {0}, own = {0};
+    struct buf derived = {0};
+    init_writer_check(w, kept_at_top(old, true, &top));
+    init_writer_check(w, kept_for_queue(old, q->vhost, q->name, &own));
+    const char *base = top.value[KEPT_WORK_QUEUE], *work = own.value[KEPT_WORK_QUEUE];
+    const char *reports = own.value[KEPT_REPORTS_EXCHANGE];
+    if (reports == NULL)
+        reports = top.value[KEPT_REPORTS_EXCHANGE];
+    if (init_writer_check(
+            w, conf_derived_name(base != NULL ? base : c->work.queue, q->name, &derived))) {
+        char usual[2 * sizeof names.work];
+        snprintf(names.work, sizeof names.work, "%s", work != NULL ? work : derived.p);
+        snprintf(names.reports, sizeof names.reports, "%s",
+                 reports != NULL ? reports : c->reports.exchange);
+        snprintf(usual, sizeof usual, "%s.%s", c->work.queue, q->name);
+        names.is_usual = strcmp(names.work, usual) == 0;
+    }
+    buf_fini(&derived);
+    kept_fini(&own);
+    kept_fini(&top);
+    return names;
+}
+
+/* Returns the listed queues one by one, in the order of the command line if that names them, and
+ * then NULL. *at begins with 0. */
+static const struct found_queue *next_queue(const struct init_plan *plan, size_t *at)
+{
+    const struct found_queues *found = plan->found;
+    while (*at < found->n) {
+        const struct found_queue *q = &found->v[*at];
+        for (size_t i = 0; plan->request->n_names > 0 && i < found->n; i++)
+            if (found->v[i].position == *at)
+                q = &found->v[i];
+        ++*at;
+        if (q->left_out == NULL)
+            return q;
+    }
+    return NULL;
+}
+
+/* Even one queue is passed as a list. The module then never falls back to harbinger.work, which may
+ * belong to another application. */
+static void put_celery_calls(struct init_writer *w, const struct init_plan *plan,
+                             const char *prefix)
+{
+    static const char start[] = "         harbinger_celery.use_work_queue(app, queue=";
+    const struct found_queue *q;
+    size_t n_usual = 0;
+    init_put(w, "%s       Celery, with celery/harbinger_celery.py:\n", prefix);
+    for (size_t at = 0; (q = next_queue(plan, &at)) != NULL;) {
+        struct worker_names names = worker_names_of(w, plan, q);
+        if (names.is_usual)
+            continue;
+        init_put(w, "%s%s", prefix, start);
+        init_put_name(w, q->name);
+        init_put(w, ", work=");
+        init_put_name(w, names.work);
+        init_put(w, ")\n");
+    }
+    for (size_t at = 0; (q = next_queue(plan, &at)) != NULL;) {
+        if (!worker_names_of(w, plan, q).is_usual)
+            continue;
+        if (n_usual++ == 0)
+            init_put(w, "%s%s[", prefix, start);
+        else
+            init_put(w, ", ");
+        init_put_name(w, q->name);
+    }
+    if (n_usual > 0)
+        init_put(w, "])\n");
+}
+
+/* The texts before the queue, the work queue and the reports exchange, and after them. */
+static const struct worker_call {
+    const char *module, *queue, *work, *reports, *end;
+} worker_calls[] = {
+    {"pika, with python/harbinger_pika.py", "harbinger_pika.consume(url, ",
+     ", handle, work=", ", reports=", ")"},
+    {"amqplib, with node/harbinger.mjs", "consume(url, ", ", handle, {work: ", ", reports: ", "})"},
+};
+
+static void put_calls(struct init_writer *w, const struct init_plan *plan, const char *prefix,
+                      const struct worker_call *call)
+{
+    const struct found_queue *q;
+    size_t n_usual = 0;
+    init_put(w, "%s       %s:\n", prefix, call->module);
+    for (size_t at = 0; (q = next_queue(plan, &at)) != NULL;) {
+        struct worker_names names = worker_names_of(w, plan, q);
+        if (names.is_usual && ++n_usual > MAX_CALLS)
+            continue;
+        init_put(w, "%s         %s", prefix, call->queue);
+        init_put_name(w, q->name);
+        init_put(w, "%s", call->work);
+        init_put_name(w, names.work);
+        if (strcmp(names.reports, plan->request->conf->reports.exchange) != 0) {
+            init_put(w, "%s", call->reports);
+            init_put_name(w, names.reports);
+        }
+        init_put(w, "%s\n", call->end);
+    }
+    if (n_usual > MAX_CALLS)
+        init_put(w, "%s         and likewise for the other queues\n", prefix);
+}
+
+static void put_scaling(struct init_writer *w, const char *prefix, const char *work)
+{
+    init_put(w,
+             "%s     While workers run, jobs wait in the work queue, so an autoscaler or alert "
+             "must count\n"
+             "%s     both queues. For KEDA, copy your trigger for each work queue "
+             "(docs/reference/kubernetes.md):\n"
+             "%s       - type: rabbitmq\n"
+             "%s         metadata: {queueName: ",
+             prefix, prefix, prefix, prefix);
+    init_put_name(w, work);
+    init_put(w, ", mode: QueueLength, value: \"20\", hostFromEnv: AMQP_URL}\n");
+}
+
+static void put_sidecar_steps(struct init_writer *w, const struct init_plan *plan,
+                              const char *prefix)
+{
+    const struct found_queue *first = next_queue(plan, &(size_t){0});
+    if (first == NULL)
+        return;
+    struct worker_names names = worker_names_of(w, plan, first);
+    init_put(w,
+             "%s  3. Copy a module from /usr/share/doc/harbinger/examples next to your workers, "
+             "import it,\n"
+             "%s     add the line for their queue, and restart them. Producers stay as they are.\n",
+             prefix, prefix);
+    put_celery_calls(w, plan, prefix);
+    for (size_t i = 0; i < ARRAY_SIZE(worker_calls); i++)
+        put_calls(w, plan, prefix, &worker_calls[i]);
+    init_put(w, "%s     The workers' user must be able to read the work queue and write to ",
+             prefix);
+    init_put_escaped(w, names.reports, strlen(names.reports), true);
+    init_put(w, ".\n");
+    put_scaling(w, prefix, names.work);
+    init_put(w, "%s     For Celery, the line also turns on the task events, as -E does.\n", prefix);
+}
+
+int init_next_steps(const struct init_plan *plan, const char *prefix, struct buf *out)
+{
+    struct init_writer w = {.out = out};
+    init_put(&w, "%sNext steps:\n", prefix);
+    put_command(&w, plan, prefix,
+                "1. Review the list of queues, and check the setup: harbinger check");
+    put_command(&w, plan, prefix, "2. Start the daemon: harbingerd");
+    if (plan->request->conf->backend == CONF_BACKEND_RABBITMQ)
+        put_sidecar_steps(&w, plan, prefix);
+    else
+        put_proxy_steps(&w, plan, prefix);
+    if (plan->found->n_celery_signs > 0)
+        init_put(&w,
+                 "%s     Celery uses this RabbitMQ. Instead of -E, you can uncomment "
+                 "celery.enable_events in the file.\n",
+                 prefix);
+    put_command(&w, plan, prefix, "4. After a busy period, see the durations: harbinger keys");
+    put_command(&w, plan, prefix, "   and the forecast: harbinger gain");
+    init_put(&w, "%s     The page at http://%.100s/ shows the forecast, and what waits.\n", prefix,
+             plan->request->conf->http.listen);
+    init_put(&w, "%s  5. Set mode: predictive and send SIGHUP, so that short jobs go first.\n",
+             prefix);
+    return w.result;
+}
