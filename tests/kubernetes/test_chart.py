@@ -192,7 +192,7 @@ def wrong_values_are_refused_with_the_fix():
             ("sidecar", {"autoscaling": {"scaledObject": {"cooldownPeriod": 60}}}, "Only KEDA"),
             ("deployment", {"config": {"shutdown": {"timeout": "1h"}}}, "Set shutdownSeconds"),
             ("deployment", {"config": {"intake": {"queue": "jobs"}}}, "List the queue in config.queues"),
-            ("deployment", {"config": {"backend": "sidecar"}}, "backend"),
+            ("deployment", {"config": {"backend": "redis"}}, "backend"),
             (SIDECAR, {"config": {"queues": [{"name": "jobs"}, {"match": "*"}]}}, "list each queue by name"),
             (SIDECAR, {"config": {"work": {"exchange": "out"}}}, "behind work.exchange"),
             ("deployment", {"layout": "daemonset"}, "layout"),

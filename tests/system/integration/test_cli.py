@@ -184,6 +184,7 @@ def bash_completes_commands_and_options():
         return subprocess.run(["bash", "-c", script, "bash", str(PROGRAM), *words], text=True, check=True,
                               stdout=subprocess.PIPE).stdout.split()
     equal(complete("dr"), ["drain"])
+    equal(complete("init", "--backend", ""), ["sidecar", "proxy"])
     equal(complete("dlq", ""), ["list", "show", "redrive", "purge", "--help"])
     equal(complete("--connect", "a:1", "dlq", "list", "--l"), ["--limit"])
     equal(complete("check", "--s"), ["--set"])
