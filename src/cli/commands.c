@@ -319,7 +319,8 @@ const struct command commands[] = {
      cli_why_options, cli_why, true},
     {"work restore", "[-c FILE] [--set KEY=VALUE]... [--queue NAME] [OPTION]...",
      "move the work queue's jobs back into their queue",
-     "This is the rollback of backend rabbitmq. Stop harbingerd first, and use its configuration.\n"
+     "A running sidecar does this by itself when only the queue has workers. Use the command for\n"
+     "what is left after harbingerd has stopped, with the daemon's configuration.\n"
      "A job leaves the work queue when RabbitMQ has confirmed it in the queue, so an interruption\n"
      "loses nothing, and a kill can duplicate one batch. The command stops at the queue's length\n"
      "limit; run it again later.\n"

@@ -119,6 +119,9 @@ unit_tests = {
     'judge': checks_dep,
     'sightings': checks_dep,
   },
+  'restore': {
+    'restore_room': restore_dep,
+  },
   'daemon': {
     'advice': daemon_dep,
     'checkup': daemon_dep,

@@ -41,7 +41,8 @@ struct copier_options {
     bool keeps_route;
     /* If not 0, `queue` is a spill queue, and so many copies may be unconfirmed. They go through the default exchange. */
     uint32_t spill_window;
-    /* If not 0, the copier serves a command, and so many copies may be unconfirmed. A command's copies are unsigned and keep
+    /* If not 0, the copier serves a command or the mover (restore/restore.h), which counts as one,
+     * and so many copies may be unconfirmed. A command's copies are unsigned and keep
      * x-death in place, because a worker may get them without a daemon. The command has its own canary and time limit,
      * and a lost connection fails its jobs. */
     uint32_t command_window;

@@ -124,6 +124,9 @@ test('rpc large', python, args: files('test_rpc_large.py'),
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 120, depends: rpc_server)
 test('rpc durable', with_rabbit, args: [python.full_path(), files('test_rpc_durable.py')],
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 300, depends: harbingerd)
+test('mover', with_rabbit, args: [python.full_path(), files('test_mover.py')],
+  suite: 'integration', protocol: 'tap', env: live_env, timeout: 300,
+  depends: executable('mover', 'mover.c', dependencies: restore_dep))
 test('spill cli', with_rabbit, args: ['--plugins', 'rabbitmq_management', '--conf', 'collect_statistics_interval = 300',
     python.full_path(), files('test_spill_cli.py')],
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 300, depends: harbinger_cli)
