@@ -15,6 +15,7 @@
 #include "base/err.h"
 #include "base/mono.h"
 #include "base/notifier.h"
+#include "core/forward/forward.h"
 #include "core/pipeline/job.h"
 
 #include <stdbool.h>
@@ -74,6 +75,10 @@ struct backend_context {
     void (*on_used)(void *ctx);
     /* As in struct proxy_service. May be NULL. */
     bool (*confirms_timeout)(void *ctx, mono_t overdue_at);
+    /* What the other sidecars of this queue have announced. May be NULL. */
+    struct forward_replicas (*other_replicas)(void *ctx);
+    /* The sidecar has been drained, and has now ended its restore. May be NULL. */
+    void (*on_idle)(void *ctx);
     void *ctx;
 };
 
@@ -99,8 +104,7 @@ struct backend_ops {
     /* ---- optional ---- */
 
     void (*tick)(struct backend *b, mono_t now); /* once a second */
-    /* Why the connection that the backend needs is unusable, or "" if it is usable. A failing
-     * destination is reported through `stats`. */
+    /* Why the backend cannot pass jobs on, or "" if it can. */
     const char *(*not_ready)(const struct backend *b);
     /* The queues and exchanges at RabbitMQ have been checked. */
     void (*topology_checked)(struct backend *b, const struct topology_report *report);
@@ -116,6 +120,8 @@ struct backend_ops {
     void (*size_intake)(struct backend *b, struct intake *intake);
     /* The intake has lost a channel, whose messages RabbitMQ delivers again. The backend forgets them. */
     void (*drop_stale)(struct backend *b);
+    /* The most consumers that RabbitMQ counts for the queue's intake. It is announced to the other replicas. */
+    uint32_t (*n_consumers)(struct backend *b);
 
     /* ---- for a backend that keeps its deliveries ----
      *

@@ -395,6 +395,12 @@ static void on_declared(void *ctx, struct text arguments)
     queue_check_declared(q->check, arguments);
 }
 
+static struct forward_replicas other_replicas(void *ctx)
+{
+    const struct queue *q = ctx;
+    return replica_queue_sidecars(q->replicas);
+}
+
 /* Reading the events takes a queue, which the daemon may create only with `amqp.topology: declare`. */
 static bool reads_celery_events(const struct conf *conf)
 {
@@ -461,6 +467,8 @@ static int make_parts(struct queue *q, struct err *err)
                                       .on_declared = on_declared,
                                       .on_used = steering_used,
                                       .confirms_timeout = queue_confirms_timeout,
+                                      .other_replicas = other_replicas,
+                                      .on_idle = on_idle,
                                       .ctx = q};
     return o->conf->backend == CONF_BACKEND_RABBITMQ ? sidecar_new(&context, &q->backend, err)
                                                      : embedded_new(&context, &q->backend, err);

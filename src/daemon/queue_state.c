@@ -106,5 +106,5 @@ const char *queue_not_ready(const struct queue *q)
     queue_backend_stats(q, &s);
     if (is_full_of_stuck_jobs(q, s.parking.n_stuck))
         return "messages that cannot be parked fill the intake's window";
-    return s.work.failing ? s.work.reason : "";
+    return "";
 }

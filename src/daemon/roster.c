@@ -238,6 +238,8 @@ static bool member_is_done(const struct member *m)
         return false;
     const struct proxy_stats *proxy = job_source_proxy_stats(q->backend->source);
     queue_backend_stats(q, &backend);
+    if (backend.work.is_restoring)
+        return false;
     return !q->is_leaving ||
            (backend.broker.totals.in_flight == 0 && (proxy == NULL || proxy->in_flight == 0));
 }

@@ -4,7 +4,14 @@
 
 static const char MAGIC[4] = {'H', 'B', 'R', 'P'};
 
-enum record { RECORD_QUEUE = 1, RECORD_SAMPLE, RECORD_SUMMARY, RECORD_DEMAND, RECORD_FIELDS };
+enum record {
+    RECORD_QUEUE = 1,
+    RECORD_SAMPLE,
+    RECORD_SUMMARY,
+    RECORD_DEMAND,
+    RECORD_FIELDS,
+    RECORD_SIDECAR
+};
 enum { RECORD_HEAD_BYTES = 5 };
 enum { LEAVING = 1 };
 enum { ASKS = 1, GONE = 2, HAS_REPORTS = 4, CAPPED = 8 };
@@ -171,6 +178,14 @@ int bulletin_put_fields(struct buf *out, const struct fields *f, bool with_choic
     return end_record(&w, start);
 }
 
+int bulletin_put_sidecar(struct buf *out, uint32_t consumers)
+{
+    struct writer w = {.out = out};
+    size_t start = begin_record(&w, RECORD_SIDECAR);
+    put_uint(&w, consumers, 4);
+    return end_record(&w, start);
+}
+
 /* ---- reading ---- */
 
 static struct text get_text(struct reader *r, size_t length_bytes)
@@ -290,6 +305,14 @@ static bool read_demand(struct reader *r, const struct bulletin_visitor *v)
     return true;
 }
 
+static bool read_sidecar(struct reader *r, const struct bulletin_visitor *v)
+{
+    uint32_t consumers = (uint32_t)get_uint(r, 4);
+    if (!r->short_ && v != NULL && v->sidecar != NULL)
+        v->sidecar(v->ctx, consumers);
+    return !r->short_;
+}
+
 /* Without a visitor, the records are only checked. */
 static bool read_records(struct reader r, const struct bulletin_visitor *v)
 {
@@ -305,6 +328,7 @@ static bool read_records(struct reader r, const struct bulletin_visitor *v)
         case RECORD_SAMPLE: ok = has_queue && read_sample(&record, v); break;
         case RECORD_SUMMARY: ok = has_queue && read_summary(&record, v); break;
         case RECORD_DEMAND: ok = has_queue && read_demand(&record, v); break;
+        case RECORD_SIDECAR: ok = has_queue && read_sidecar(&record, v); break;
         case RECORD_FIELDS:
             if (has_queue && v != NULL && v->fields != NULL)
                 v->fields(v->ctx, bytes);

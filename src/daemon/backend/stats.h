@@ -4,6 +4,7 @@
 
 #include "config/conf.h"
 #include "core/broker/owner.h"
+#include "core/forward/forward.h"
 #include "daemon/backend/parking.h"
 #include "daemon/backend/queue_depth.h"
 
@@ -18,7 +19,7 @@ struct work_stats {
     bool failing;            /* there is such a reason */
     bool full;               /* the work queue is at its length limit, so jobs wait for room */
     uint64_t limit;          /* that limit in jobs, as far as it is known; else UINT64_MAX */
-    const char *held_back;   /* why no jobs are taken from the intake, or "" */
+    const char *held_back;   /* `why` if the obstacle lies with the workers, or "" */
     bool holds_back;         /* there is such a reason */
     const char *differences; /* the intake's rules that the work queue does not keep, or "" */
     uint64_t published;      /* including repeats */
@@ -31,6 +32,14 @@ struct work_stats {
     uint32_t unconfirmed;
     bool depth_known;
     struct queue_depth_value depth;
+
+    /* The decision of core/forward. */
+    enum forward_obstacle obstacle;
+    const char *why, *fix;   /* the obstacle in words; either may be "" */
+    bool is_unordered;       /* the operator should hear of the obstacle */
+    uint32_t intake_workers; /* the intake's consumers besides the replicas */
+    bool is_restoring;
+    uint64_t restored; /* jobs that the daemon has moved back to the intake */
 };
 
 /* The broker that is linked into the daemon. */

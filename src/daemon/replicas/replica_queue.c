@@ -78,9 +78,9 @@ static void on_sample(void *ctx, const struct shared_sample *s)
         q->stats.samples_dropped++;
 }
 
-static struct bulletin_queue describe(const struct replica_queue *q)
+static int put_description(const struct replica_queue *q, struct buf *out)
 {
-    return (struct bulletin_queue){
+    struct bulletin_queue record = {
         .name = text_of(name_of(q)),
         .work_queue = work_queue_of(q),
         .asks = q->asks,
@@ -92,15 +92,15 @@ static struct bulletin_queue describe(const struct replica_queue *q)
         .load = q->load,
         .stance = q->stance,
     };
+    int r = bulletin_put_queue(out, &record);
+    return r == 0 && record.work_queue.n > 0 ? bulletin_put_sidecar(out, q->consumers) : r;
 }
 
 void replica_queue_put_news(struct replica_queue *q, struct buf *out, mono_t now)
 {
     if (!q->has_news && !q->asks && !q->must_want && q->n_samples == 0)
         return;
-    struct bulletin_queue record = describe(q);
-    bool described = bulletin_put_queue(out, &record) == 0 &&
-                     bulletin_put_demand(out, &q->demand) == 0 &&
+    bool described = put_description(q, out) == 0 && bulletin_put_demand(out, &q->demand) == 0 &&
                      bulletin_put_fields(out, pipeline_fields(q->pipeline), false) == 0;
     if (described && q->n_samples > 0 && buf_append(out, q->samples.p, q->samples.n) == 0)
         q->stats.samples_sent += q->n_samples;
@@ -129,11 +129,10 @@ static void mark_peers(const struct replica_queue *q, struct bulletin_summary *s
 static int put_summary(const struct replica_queue *q, struct buf *out, mono_t now)
 {
     struct buf context = {0}, snapshot = {0};
-    struct bulletin_queue record = describe(q);
     struct bulletin_summary summary = {0};
     int r = rules_snapshot_context(q->conf, &context);
     if (r == 0)
-        r = bulletin_put_queue(out, &record);
+        r = put_description(q, out);
     if (r == 0)
         r = bulletin_put_fields(out, pipeline_fields(q->pipeline), true);
     if (r == 0)
@@ -182,6 +181,17 @@ struct hold_replicas replica_queue_others(const struct replica_queue *q,
     }
     return (struct hold_replicas){loads, stances, q->n_views,
                                   clock_now() < q->replicas->muted_until};
+}
+
+struct forward_replicas replica_queue_sidecars(const struct replica_queue *q)
+{
+    struct forward_replicas all = {.n_silenced = q->n_silenced,
+                                   .are_unheard = !replicas_stats(q->replicas).connected};
+    for (size_t i = 0; i < q->n_views; i++) {
+        all.consumers = clamped((uint64_t)all.consumers + q->views[i].consumers);
+        all.has_untold = all.has_untold || q->views[i].hides_consumers;
+    }
+    return all;
 }
 
 void replica_queue_tell(struct replica_queue *q, const struct replica_load *load,
@@ -243,6 +253,9 @@ void replica_queue_tick(struct replica_queue *q, mono_t now)
     if (q->estimates_changed && ops->estimates_changed != NULL)
         ops->estimates_changed(q->backend);
     q->estimates_changed = false;
+    uint32_t consumers = ops->n_consumers != NULL ? ops->n_consumers(q->backend) : 0;
+    q->has_news = q->has_news || consumers != q->consumers;
+    q->consumers = consumers;
     if (q->n_views > 0)
         tell_news(q);
     if (q->n_views > 0 && now >= q->may_want_at)
@@ -319,8 +332,11 @@ static void remove_view(struct replica_queue *q, uint64_t peer)
     }
 }
 
-void replica_queue_forget(struct replica_queue *q, uint64_t peer)
+void replica_queue_forget(struct replica_queue *q, uint64_t peer, bool is_silent)
 {
+    const struct peer_view *view = find_view(q, peer);
+    if (view != NULL && is_silent)
+        q->n_silenced += view->consumers;
     remove_view(q, peer);
     if (q->conflict_with == peer)
         end_conflict(q);
@@ -348,6 +364,7 @@ void replica_queue_hear(struct replica_queue *q, const struct replica_peer *from
                   "its samples are not used, because its policy or its options under key differ");
     view->keys_differ = !same_keys;
     view->load = record->load;
+    view->hides_consumers = record->work_queue.n > 0; /* unless the next record tells them */
     bool has_moved = !replica_stances_equal(&view->stance, &record->stance);
     view->stance = record->stance;
     if (has_moved)

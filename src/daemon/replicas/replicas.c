@@ -66,12 +66,12 @@ static struct replica_peer *meet(struct replicas *r, const struct bulletin_head 
     return p;
 }
 
-static void forget(struct replicas *r, struct replica_peer *p, const char *why)
+static void forget(struct replicas *r, struct replica_peer *p, bool is_silent)
 {
     for (struct list *node = r->queues.next; node != &r->queues; node = node->next)
-        replica_queue_forget(queue_at(node), p->id);
+        replica_queue_forget(queue_at(node), p->id, is_silent);
     log_event(log_of(r), LOG_INFO, "replicas.left", "peer=" LOG_Q " reason=" LOG_Q " peers=%zu",
-              p->instance, why, r->n_peers - 1);
+              p->instance, is_silent ? "it has fallen silent" : "it has stopped", r->n_peers - 1);
     *p = r->peers[--r->n_peers];
 }
 
@@ -83,7 +83,7 @@ static void forget_silent(struct replicas *r, mono_t now)
     for (size_t i = r->n_peers; i-- > 0;) {
         if (now - r->peers[i].heard_at < SILENT_AFTER)
             continue;
-        forget(r, &r->peers[i], "it has fallen silent");
+        forget(r, &r->peers[i], true);
         r->expects_until = now + EXPECT_FOR;
         r->muted_until = is_muted ? MONO_NEVER : r->muted_until;
     }
@@ -157,6 +157,15 @@ static void on_fields(void *ctx, struct text bytes)
         (void)fields_merge(pipeline_fields(in->source.queue->pipeline), bytes);
 }
 
+static void on_sidecar(void *ctx, uint32_t consumers)
+{
+    const struct reading *in = ctx;
+    if (in->source.view != NULL) {
+        in->source.view->consumers = consumers;
+        in->source.view->hides_consumers = false;
+    }
+}
+
 static void on_open(void *ctx)
 {
     struct replicas *r = ctx;
@@ -191,7 +200,7 @@ static bool on_bulletin(void *ctx, const struct message *m)
         return false;
     struct reading in = {.replicas = r};
     struct bulletin_visitor visitor = {on_head, on_queue,  on_sample, on_summary,
-                                       &in,     on_demand, on_fields};
+                                       &in,     on_demand, on_fields, on_sidecar};
     int result = bulletin_read(message_body(m), &visitor);
     if (in.is_own)
         return true;
@@ -203,7 +212,7 @@ static bool on_bulletin(void *ctx, const struct message *m)
                   : result == ERR_MISMATCH ? "a message has another version of the format"
                                            : "a message is malformed");
     if (in.from != NULL && in.leaves)
-        forget(r, in.from, "it has stopped");
+        forget(r, in.from, false);
     return false;
 }
 

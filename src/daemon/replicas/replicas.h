@@ -89,6 +89,8 @@ void replica_queue_free(struct replica_queue *q);
 struct hold_replicas replica_queue_others(const struct replica_queue *q,
                                           struct replica_load loads[REPLICA_MAX_PEERS],
                                           struct replica_stance stances[REPLICA_MAX_PEERS]);
+/* The same for a sidecar. */
+struct forward_replicas replica_queue_sidecars(const struct replica_queue *q);
 /* Describes this replica to them. A new stance is sent at once, and a new load with the next bulletin. */
 void replica_queue_tell(struct replica_queue *q, const struct replica_load *load,
                         const struct replica_stance *stance);

@@ -48,6 +48,8 @@ struct peer_view {
     struct demand demand;
     struct replica_load load;
     struct replica_stance stance;
+    bool hides_consumers; /* it is a sidecar of release 0.4.0 or earlier */
+    uint32_t consumers;   /* of a sidecar, at the intake */
 };
 
 struct replica_queue {
@@ -62,12 +64,14 @@ struct replica_queue {
 
     struct peer_view *views;
     size_t n_views;
+    uint64_t n_silenced; /* as in struct forward_replicas */
 
     /* For the next bulletin. */
     bool has_news, asks;
     struct replica_load load;
     struct replica_stance stance;
     struct demand demand;
+    uint32_t consumers;
     struct buf samples; /* as records */
     size_t n_samples;
     mono_t described_at;
@@ -116,6 +120,6 @@ void replica_queue_hear(struct replica_queue *q, const struct replica_peer *from
                         const struct bulletin_queue *record, struct queue_source *source);
 void replica_queue_learn(const struct queue_source *source, const struct shared_sample *s);
 void replica_queue_adopt(const struct queue_source *source, const struct bulletin_summary *s);
-void replica_queue_forget(struct replica_queue *q, uint64_t peer);
+void replica_queue_forget(struct replica_queue *q, uint64_t peer, bool is_silent);
 
 #endif

@@ -64,6 +64,17 @@ void breaker_failed(struct breaker *b, const char *why)
               b->conf->work.queue, b->conf->work.exchange, why);
 }
 
+void breaker_unreachable(struct breaker *b, const char *why)
+{
+    b->is_refused = true;
+    breaker_failed(b, why);
+}
+
+void breaker_reachable(struct breaker *b)
+{
+    b->is_refused = false;
+}
+
 void breaker_refused(struct breaker *b, struct text routing_key, const char *why)
 {
     set_reason(b, why);

@@ -54,6 +54,10 @@ static inline bool breaker_takes(const struct breaker *b, uint32_t n_unconfirmed
 
 /* Reports that the destination refuses every job. Publishing pauses. */
 void breaker_failed(struct breaker *b, const char *why);
+/* The same for a destination that is missing or forbidden. */
+void breaker_unreachable(struct breaker *b, const char *why);
+/* Reports that a probe has reached the destination. */
+void breaker_reachable(struct breaker *b);
 /* Reports that the exchange has refused one job. The caller retries that job when the timer
  * fires. */
 void breaker_refused(struct breaker *b, struct text routing_key, const char *why);

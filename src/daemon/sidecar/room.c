@@ -28,7 +28,6 @@ struct work_room {
     bool drained;
     uint32_t learned_limit; /* 0 for none */
     mono_t learned_at;
-    uint32_t ration;       /* 0 for none */
     bool depth_is_refused; /* at the latest answer; a lost link is no refusal */
 };
 
@@ -45,10 +44,10 @@ static uint64_t limit_of(const struct work_room *r)
     return maximum(limit, 1);
 }
 
-void work_room_ask(struct work_room *r, bool hurry)
+bool work_room_ask(struct work_room *r, bool hurry)
 {
     if (r == NULL || r->options.facts->missing)
-        return;
+        return false;
     mono_t now = clock_now();
     if (now - r->learned_at >= LEARNED_FOR)
         r->learned_limit = 0;
@@ -56,6 +55,7 @@ void work_room_ask(struct work_room *r, bool hurry)
         queue_depth_hurry(r->depth);
     if (queue_depth_ask(r->depth, now))
         r->n_answered_at_request = r->n_published - r->options.n_unconfirmed(r->options.ctx);
+    return queue_depth_is_asking(r->depth);
 }
 
 static void on_timer(evutil_socket_t fd, short what, void *ctx)
@@ -98,27 +98,21 @@ static void on_answer(void *ctx)
     r->options.on_answer(r->options.ctx);
 }
 
-bool work_room_admits(struct work_room *r)
+bool work_room_admits(struct work_room *r, uint32_t ration)
 {
     struct queue_depth_value depth;
     if (!work_room_depth(r, &depth))
-        return !work_room_is_rationed(r) || work_room_is_absent(r);
+        return ration == 0 || work_room_is_absent(r);
     uint64_t most = depth.waiting + (r->n_published - r->n_covered);
-    if (most < limit_of(r) && (r->ration == 0 || most < r->ration))
+    if (most < limit_of(r) && (ration == 0 || most < ration))
         return true;
     ask_soon(r);
     return false;
 }
 
-void work_room_ration(struct work_room *r, uint32_t n_jobs)
+bool work_room_is_uncountable(const struct work_room *r)
 {
-    if (r != NULL)
-        r->ration = n_jobs;
-}
-
-bool work_room_is_rationed(const struct work_room *r)
-{
-    return r != NULL && r->ration > 0 && (!r->depth_is_refused || work_room_is_absent(r));
+    return r != NULL && r->depth_is_refused && !work_room_is_absent(r);
 }
 
 void work_room_published(struct work_room *r, size_t body_bytes)

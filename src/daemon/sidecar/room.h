@@ -36,16 +36,12 @@ int work_room_new(const struct work_room_options *o, struct work_room **out) MUS
 /* The other functions accept NULL, which stands for a destination without a known depth or limit. */
 void work_room_free(struct work_room *r);
 
-/* Asks for the depth. Call it once a second. With `hurry`, an earlier refusal does not delay it. */
-void work_room_ask(struct work_room *r, bool hurry);
+/* Asks for the depth, and returns whether an answer is due. Call it once a second. With `hurry`, an earlier refusal does not
+ * delay it. */
+bool work_room_ask(struct work_room *r, bool hurry);
 
-/* Keeps the queue to this many jobs as well; 0 ends that. */
-void work_room_ration(struct work_room *r, uint32_t n_jobs);
-/* Whether a ration applies. It cannot if RabbitMQ refuses to tell the depth. */
-bool work_room_is_rationed(const struct work_room *r);
-
-/* Whether another job may be published. If not, on_answer follows. */
-bool work_room_admits(struct work_room *r);
+/* Whether another job may be published. If not, on_answer follows. A `ration` other than 0 is a further limit. */
+bool work_room_admits(struct work_room *r, uint32_t ration);
 void work_room_published(struct work_room *r, size_t body_bytes);
 /* Call it after a nack. The depth is then watched closely until it has fallen. */
 void work_room_refused(struct work_room *r);
@@ -56,6 +52,8 @@ bool work_room_has_drained(struct work_room *r);
 
 /* Whether the queue is missing or its node is down, so that no worker can consume it. */
 bool work_room_is_absent(const struct work_room *r);
+/* Whether the queue exists, and RabbitMQ refuses to tell its depth. */
+bool work_room_is_uncountable(const struct work_room *r);
 /* Whether RabbitMQ has last reported the queue at its limit. */
 bool work_room_is_full(const struct work_room *r);
 /* How many jobs fit into the queue, at least 1. Without a known limit it returns UINT64_MAX. */

@@ -29,11 +29,11 @@
 #define TRIES_PER_CONFIRM 2
 
 /* Settles a job that is not in flight if publishing it is pointless: its intake channel is gone,
- * the backend drains or gives back, or the job has expired. Returns true if the job was settled and
+ * the decision is to requeue, or the job has expired. Returns true if the job was settled and
  * freed. */
 static bool drop_if_useless(struct sidecar *s, struct pending *job, mono_t now)
 {
-    if (!delivery_has_tag(job->delivery) || s->draining || sidecar_gives_back(s)) {
+    if (!delivery_has_tag(job->delivery) || s->decision.requeues) {
         pending_settle(job, END_GIVEN_BACK);
         return true;
     }
@@ -102,6 +102,17 @@ static int publish(struct sidecar *s, struct publisher *p, struct pending *job, 
 
 /* ---- failures ---- */
 
+/* After a pause, a failure that no probe can show counts only while there is a job to retry, because without one the
+ * sidecar cannot tell whether the cause has been fixed. */
+const char *sidecar_failure(const struct sidecar *s)
+{
+    bool untried =
+        s->breaker.sm.state != BREAKER_PAUSED && !s->breaker.is_refused && list_empty(&s->all);
+    if (!untried && s->breaker.why[0] != '\0')
+        return s->breaker.why;
+    return work_room_is_absent(s->room) ? "the work queue is missing, or its node is down" : "";
+}
+
 static void park(struct sidecar *s, struct pending *job, const char *reason)
 {
     if (!drop_if_useless(s, job, clock_now())) {
@@ -110,9 +121,17 @@ static void park(struct sidecar *s, struct pending *job, const char *reason)
     }
 }
 
+/* The step cancels the intake's subscriptions, so call this before any job is requeued. */
+static void note_refusal(struct sidecar *s, const char *why)
+{
+    canary_start_over(s->canary);
+    breaker_unreachable(&s->breaker, why);
+    sidecar_step(s);
+}
+
 static void wait_for_destination(struct sidecar *s, struct pending *job, const char *why)
 {
-    sidecar_refused(s, why);
+    note_refusal(s, why);
     wait_in(s, &s->resend, job);
 }
 
@@ -122,6 +141,7 @@ static void wait_alone(struct sidecar *s, struct list *list, struct pending *job
 {
     job->has_waited = true;
     breaker_refused(&s->breaker, message_routing_key(&job->delivery->message), why);
+    timer_soon(s->wake);
     delivery_set_aside(job->delivery);
     wait_in(s, list, job);
 }
@@ -146,6 +166,8 @@ static void on_confirmed(void *ctx, void *cookie)
     struct sidecar *s = ctx;
     struct pending *job = cookie;
     s->stats.confirmed++;
+    if (s->decision.obstacle == FORWARD_FAILING)
+        timer_soon(s->wake);
     canary_note_confirm(s->canary);
     s->route.returned = false;
     breaker_works(&s->breaker, job->has_waited);
@@ -170,7 +192,6 @@ static void on_returned(void *ctx, void *cookie, uint16_t code, struct text why)
         blame_or_wait(s, job, text);
         return;
     }
-    worker_watch_forget(s->watch);
     wait_for_destination(s, job, text);
 }
 
@@ -197,6 +218,7 @@ static void on_nacked(void *ctx, void *cookie)
     } else {
         work_room_refused(s->room);
         breaker_failed(&s->breaker, why);
+        timer_soon(s->wake);
         wait_in(s, &s->resend, job);
     }
 }
@@ -238,10 +260,11 @@ static void on_main_down(void *ctx, const struct loss *why)
     char text[320];
     loss_format(why, text, sizeof text);
     if (breaker_culprit(why) == CULPRIT_DESTINATION)
-        sidecar_refused(s, text);
+        note_refusal(s, text);
+    timer_soon(s->wake);
 }
 
-static void on_up_or_room(void *ctx)
+static void on_room(void *ctx)
 {
     sidecar_pump(ctx);
 }
@@ -271,13 +294,14 @@ static bool publish_head(struct sidecar *s, struct publisher *p, struct list *li
 
 static bool may_publish(const struct sidecar *s)
 {
-    return breaker_takes(&s->breaker, publisher_pending(s->main)) && work_room_admits(s->room);
+    return s->decision.publishes && breaker_takes(&s->breaker, publisher_pending(s->main)) &&
+           work_room_admits(s->room, s->decision.ration);
 }
 
 /* Whether new deliveries from the intake may be published. Retries go first. */
 static bool takes_more(const struct sidecar *s)
 {
-    return may_publish(s) && list_empty(&s->resend) && !s->draining;
+    return may_publish(s) && list_empty(&s->resend);
 }
 
 static void pump_main(struct sidecar *s)
@@ -389,9 +413,9 @@ static int open_publishers(struct sidecar *s, struct link *l)
         .on_returned = on_returned,
         .on_nacked = on_nacked,
         .on_lost = on_main_lost,
-        .on_up = on_up_or_room,
+        .on_up = sidecar_go_on,
         .on_down = on_main_down,
-        .on_room = on_up_or_room,
+        .on_room = on_room,
         .ctx = s,
     };
     int r = publisher_new(l, &o, &s->main);

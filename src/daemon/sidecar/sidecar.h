@@ -1,15 +1,15 @@
 /*
- * `backend: rabbitmq`. Each job is published into a RabbitMQ priority queue, with a priority that follows
+ * The sidecar. Each job is published into a RabbitMQ priority queue, with a priority that follows
  * from its level. RabbitMQ then orders the jobs and delivers them.
  *
- * The job keeps the intake's rules (rules.h), a work queue with a length limit gets only what fits
- * (room.h), and nothing is taken from workers that have not moved (handover.h).
+ * The job keeps the intake's rules (rules.h), and a work queue with a length limit gets only what fits
+ * (room.h). core/forward decides whether jobs are taken at all.
  *
  * A delivery is acked at the intake only after RabbitMQ has confirmed the publish and has not returned it.
  * Failures are handled as follows.
  *
  *   No job can be forwarded: the queue or exchange is missing or forbidden, RabbitMQ has an alarm, or the connection stays down.
- *       The backend *steps back*. The jobs that it has not published return to the intake, where workers can get them, and
+ *       The jobs that the sidecar has not published return to the intake, where workers can get them, and
  *       it takes no more. Each return costs a quorum job a delivery, so it resumes only after a probe (canary.h).
  *   The work queue is full, or the intake could be deleted with its last consumer.
  *       All jobs wait here. After 1 to 30 s one job is tried, and then the rest (breaker.h).

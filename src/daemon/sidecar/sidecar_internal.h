@@ -1,8 +1,8 @@
-/* What the two files of `backend: rabbitmq` share. sidecar.c is the backend as the queue sees it, and
- * send.c publishes jobs and handles RabbitMQ's answers. */
+/* What the files of the sidecar share. sidecar.c is the backend as the queue sees it. */
 #ifndef HARBINGER_DAEMON_SIDECAR_INTERNAL_H
 #define HARBINGER_DAEMON_SIDECAR_INTERNAL_H
 
+#include "core/forward/words.h"
 #include "daemon/backend.h"
 #include "daemon/backend/parking.h"
 #include "daemon/sidecar/breaker.h"
@@ -10,31 +10,42 @@
 #include "daemon/sidecar/room.h"
 #include "daemon/sidecar/route.h"
 #include "daemon/sidecar/rules.h"
-#include "daemon/sidecar/watch.h"
 #include "daemon/backend/stats.h"
 #include "io/amqp/canary.h"
 #include "io/amqp/publisher.h"
 
+struct sidecar_count {
+    struct queue_depth *intake;
+    struct event *timer;
+    uint32_t work_consumers; /* in the work queue's latest answer */
+    bool awaits_work_queue;
+    bool is_new; /* no step has seen the latest count */
+};
+
 struct sidecar {
     struct backend backend;
     struct backend_context context;
+    struct intake *intake; /* NULL until it has started */
+    bool checked;          /* the topology has been checked */
+    bool draining;
+
+    struct forward state;
+    struct forward_decision decision;
+    struct forward_words words; /* for its obstacle */
+    enum forward_obstacle logged;
+    struct sidecar_count count;
+    struct event *wake; /* calls sidecar_go_on */
+
     struct publisher *main;   /* publishes a window of jobs at a time */
     struct publisher *single; /* publishes suspects one by one */
     struct canary *canary;
     struct parking *parking;
-    struct work_room *room;     /* NULL with work.exchange */
-    struct worker_watch *watch; /* NULL with work.exchange */
-    struct intake *intake;      /* NULL until it has started */
+    struct work_room *room; /* NULL with work.exchange */
     struct job_rules rules;
     struct route_choice route;
-    uint32_t full_depth; /* at which the work queue has refused jobs; else 0 */
     struct breaker breaker;
     struct event *retry; /* the breaker's timer */
-    struct event *batch; /* ends the wait of core/intake/batch.h */
     mono_t published_at;
-    bool checked; /* the topology has been checked */
-    bool draining;
-    unsigned down_ticks; /* in a row at which the publishing link was down */
 
     /* Lists of struct pending, oldest first. */
     struct list all;
@@ -48,13 +59,50 @@ struct sidecar {
     struct work_stats stats;
 };
 
+static inline size_t sidecar_n_resend(const struct sidecar *s)
+{
+    return list_length(&s->resend) + list_length(&s->later) + list_length(&s->nacked);
+}
+
+static inline uint32_t sidecar_n_unconfirmed(const struct sidecar *s)
+{
+    return publisher_pending(s->main) + publisher_pending(s->single);
+}
+
+/* step.c */
+
+/* Makes a new decision and applies it. */
+void sidecar_step(struct sidecar *s);
+/* The same as a callback, which then publishes what it can. */
+void sidecar_go_on(void *ctx);
+
+/* facts.c */
+
+struct forward_facts sidecar_gather_facts(const struct sidecar *s);
+
+/* count.c */
+
+/* Also creates the room. Returns 0 or ERR_NOMEM. Call sidecar_count_close in either case. */
+int sidecar_count_open(struct sidecar *s) MUST_CHECK;
+void sidecar_count_close(struct sidecar *s);
+/* A step follows the answers. With `hurry`, an earlier refusal does not delay the questions. */
+void sidecar_count(struct sidecar *s, bool hurry);
+void sidecar_count_soon(struct sidecar *s);
+
+/* probe.c */
+
+/* Returns whether a probe has just passed, and otherwise sends one. */
+bool sidecar_probe(struct sidecar *s);
+/* Tells the breaker what has become of the latest probe. */
+void sidecar_follow_probe(struct sidecar *s);
+
+/* send.c */
+
 /* Creates the breaker, the publishers and the parking. Returns 0 or a negative code. */
 int sidecar_open(struct sidecar *s) MUST_CHECK;
 
-/* Whether the jobs that the destination has not taken go back to the intake. */
-bool sidecar_gives_back(const struct sidecar *s);
-/* Reports that the destination is missing or forbidden. */
-void sidecar_refused(struct sidecar *s, const char *why);
+/* Why the destination fails, or "". */
+const char *sidecar_failure(const struct sidecar *s);
 
 /* Whether this new delivery can be forwarded now. */
 bool sidecar_has_room(const struct sidecar *s, const struct delivery *d);
@@ -65,7 +113,7 @@ int sidecar_forward(struct sidecar *s, struct pending *job, mono_t now) MUST_CHE
 
 /* Publishes the jobs that wait for a retry, and notifies the intake if there is room for more. */
 void sidecar_pump(struct sidecar *s);
-/* Settles the waiting jobs that are stale or expired, and all of them while it drains or gives back. */
+/* Settles the waiting jobs that are stale or expired, and all of them if the decision is to requeue. */
 void sidecar_drop_useless(struct sidecar *s);
 
 #endif

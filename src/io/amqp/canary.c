@@ -105,6 +105,11 @@ static int send_canary(struct canary *c, struct text exchange, struct text routi
     return r < 0 ? r : channel_call(c->ch, AMQP_TX_ROLLBACK_METHOD, &rollback, on_rolled_back);
 }
 
+bool canary_has_passed(const struct canary *c)
+{
+    return link_conn(c->link) != NULL && !link_is_blocked(c->link) && clock_now() < c->clear_until;
+}
+
 bool canary_is_clear(struct canary *c, struct text exchange, struct text routing_key)
 {
     struct conn *conn = link_conn(c->link);

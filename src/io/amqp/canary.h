@@ -22,8 +22,9 @@ int canary_new(struct link *l, void (*on_clear)(void *ctx), void *ctx,
 /* Call it before the link is freed. NULL does nothing. */
 void canary_free(struct canary *c);
 
-/* Whether RabbitMQ has just been seen to read a publish. If not, a canary goes to this address, for which the link's user
- * should have the permission. */
+/* Whether RabbitMQ has just been seen to read a publish. */
+bool canary_has_passed(const struct canary *c);
+/* The same, but if not, a canary goes to this address, for which the link's user should have the permission. */
 bool canary_is_clear(struct canary *c, struct text exchange, struct text routing_key);
 /* A refused canary also counts as clear for a while, so that the jobs meet the refusal themselves. This returns whether that is
  * the case, and ends it: the next question sends another canary. */

@@ -1,0 +1,185 @@
+/*
+ * Judges from the numbers of consumers whether every worker can get a forwarded job.
+ *
+ * A worker that has Harbinger's line consumes both queues, and one without it only the intake. So no worker is left out
+ * while the work queue has as many consumers as the intake has besides the replicas.
+ *
+ * One count proves little. A worker subscribes to its queues one after the other, a replica announces its subscriptions a
+ * moment late, and a busy quorum queue answers with zeros. So the verdict changes only after the counts have contradicted
+ * it for a while.
+ *
+ * A replica that cannot be heard looks like workers without the line. That is safe: this replica leaves the jobs to it, and
+ * takes over when its consumers are gone. If both stop at once, the jitter lets one of them resume first.
+ */
+#include "base/num.h"
+#include "core/forward/forward_internal.h"
+
+#define STOP_AFTER          (700 * MONO_MS) /* if forwarded jobs would be stranded or overtaken */
+#define STOP_IF_FEWER_AFTER (5 * MONO_S)    /* if only some of the workers would get them */
+#define RESUME_AFTER        (1 * MONO_S)    /* plus the jitter */
+#define NEW_REASON_AFTER    (2 * MONO_S)
+
+/* RabbitMQ counts the consumers of a frozen replica until it misses its heartbeats. */
+#define SILENT_COUNTED_FOR (180 * MONO_S)
+
+enum forward_obstacle forward_judge_consumers(uint32_t intake_workers, uint32_t work_consumers,
+                                              bool single_active)
+{
+    if (single_active && intake_workers > 0)
+        return FORWARD_SINGLE_ACTIVE;
+    if (intake_workers > work_consumers)
+        return FORWARD_INTAKE_WORKERS;
+    return work_consumers > 0 ? FORWARD_NO_OBSTACLE : FORWARD_NO_WORKERS;
+}
+
+/* Waiting for workers is pointless if they cannot be counted, and cancelling would delete an auto-delete intake. */
+bool forward_verdict_allows(enum forward_obstacle verdict, const struct forward_facts *f)
+{
+    bool waits = f->options.waits_for_workers && !f->work.is_uncountable &&
+                 !(f->intake.auto_delete && f->intake.is_subscribed);
+    return verdict == FORWARD_NO_OBSTACLE || (verdict == FORWARD_NO_WORKERS && !waits);
+}
+
+/* ---- one count ---- */
+
+/* A silent replica may be frozen or dead. Its consumers are deducted only for as long as they explain an excess, so a
+ * dead one hides no worker that comes later. An older release forwards to any worker, so stopping beside it gains nothing. */
+static uint32_t count_intake_workers(struct forward_consumers *c, const struct forward_facts *f,
+                                     mono_t now)
+{
+    uint64_t known = (uint64_t)f->intake.own_consumers + f->replicas.consumers;
+    uint32_t others = (uint32_t)without(f->intake.consumers, known);
+    uint32_t excess = (uint32_t)without(others, f->intake.single_active ? 0 : f->work.consumers);
+    bool may_be_frozen =
+        c->verdict == FORWARD_NO_OBSTACLE && now - c->silenced_at < SILENT_COUNTED_FOR;
+    c->of_silent = may_be_frozen ? (uint32_t)minimum(c->of_silent, excess) : 0;
+    if (f->work.consumers == 0)
+        return others;
+    return others - (f->replicas.has_untold ? excess : c->of_silent);
+}
+
+/* The only consumer of a deserted work queue may be a replica or a command that restores its jobs, and forwarding would
+ * send them round in a circle. A worker proves itself with a report, or by emptying the queue. */
+static uint32_t count_work_consumers(const struct forward_consumers *c,
+                                     const struct forward_facts *f)
+{
+    bool may_restore = f->is_restoring || (c->is_deserted && f->work.ready > 0);
+    return may_restore && f->work.consumers == 1 ? 0 : f->work.consumers;
+}
+
+static enum forward_obstacle judge(const struct forward_consumers *c, const struct forward_facts *f)
+{
+    enum forward_obstacle latest = forward_judge_consumers(
+        c->intake_workers, count_work_consumers(c, f), f->intake.single_active);
+    /* These workers will come back to the intake, and newer jobs would then overtake a ration. */
+    if (latest == FORWARD_NO_WORKERS && c->verdict == FORWARD_SINGLE_ACTIVE)
+        return FORWARD_SINGLE_ACTIVE;
+    return latest;
+}
+
+/* ---- the verdict ---- */
+
+static bool has_only_too_few(const struct forward_consumers *c, const struct forward_facts *f)
+{
+    return c->latest == FORWARD_INTAKE_WORKERS && f->work.consumers > 0;
+}
+
+/* How long the counts must contradict the verdict. */
+static mono_t patience(const struct forward_consumers *c, const struct forward_facts *f)
+{
+    bool forwards = forward_verdict_allows(c->verdict, f);
+    if (forward_verdict_allows(c->latest, f)) {
+        bool are_first_workers =
+            c->verdict == FORWARD_NO_WORKERS && !c->is_deserted && !f->intake.single_active;
+        return forwards || are_first_workers || c->verdict == FORWARD_UNCOUNTED
+                   ? 0
+                   : RESUME_AFTER + c->jitter;
+    }
+    if (forwards)
+        return has_only_too_few(c, f) ? STOP_IF_FEWER_AFTER : STOP_AFTER;
+    return c->verdict == FORWARD_UNCOUNTED && c->latest == FORWARD_NO_WORKERS ? 0
+                                                                              : NEW_REASON_AFTER;
+}
+
+static void set_verdict(struct forward_consumers *c, enum forward_obstacle verdict)
+{
+    c->verdict = c->latest = verdict;
+    c->differs_since = 0;
+}
+
+static void take_count(struct forward *state, const struct forward_facts *f, mono_t now)
+{
+    struct forward_consumers *c = &state->consumers;
+    bool allowed = forward_verdict_allows(c->latest, f);
+    c->intake_workers = count_intake_workers(c, f, now);
+    c->latest = judge(c, f);
+
+    /* In a large deploy some worker is always between its two subscriptions, but the work queue keeps catching up. */
+    bool catches_up = has_only_too_few(c, f) && f->work.consumers >= c->fewest_workers;
+    if (c->differs_since == 0 || catches_up || allowed != forward_verdict_allows(c->latest, f)) {
+        c->differs_since = now;
+        c->fewest_workers = c->intake_workers;
+        c->jitter = forward_jitter(state);
+    }
+    c->fewest_workers = (uint32_t)minimum(c->fewest_workers, c->intake_workers);
+    if (c->latest == c->verdict || now - c->differs_since >= patience(c, f))
+        set_verdict(c, c->latest);
+
+    if (c->verdict != FORWARD_NO_WORKERS && c->verdict != FORWARD_UNCOUNTED)
+        c->has_seen_worker = c->verdict == FORWARD_NO_OBSTACLE;
+    if (forward_verdict_allows(c->verdict, f))
+        c->is_deserted = false;
+    else if (f->work.consumers == 0)
+        c->is_deserted = f->work.ready > 0;
+}
+
+/* ---- between counts ---- */
+
+/* A worker that polls is no consumer. It shows in a falling depth, unless jobs expire, and in its reports, unless those may
+ * be about an earlier work queue. */
+static void note_signs_of_workers(struct forward_consumers *c, const struct forward_facts *f)
+{
+    bool has_fallen = f->work.is_known && f->work.ready < c->work.ready && !f->intake.has_ttl;
+    bool has_reported = f->work.n_reports > c->work.n_reports;
+    bool may_poll = f->work.consumers == 0 &&
+                    (c->latest == FORWARD_NO_WORKERS || c->latest == FORWARD_UNCOUNTED);
+    if (f->is_restoring)
+        return;
+    if (may_poll && (has_fallen || (has_reported && !c->work_was_gone)))
+        c->has_seen_worker = true;
+    if (has_reported && f->work.consumers > 0)
+        c->is_deserted = false;
+}
+
+/* Earlier counts say nothing about a new queue, or about the time after a lost connection. */
+static void note_losses(struct forward_consumers *c, const struct forward_facts *f)
+{
+    bool has_lost_workers =
+        c->has_seen_worker && (f->work.is_absent || f->work.n_returned > c->work.n_returned);
+    if (has_lost_workers) {
+        c->has_seen_worker = false;
+        c->work_was_gone = true;
+    }
+    if (has_lost_workers || !f->intake.link_is_up || f->intake.is_gone)
+        set_verdict(c, FORWARD_UNCOUNTED);
+}
+
+void forward_follow_consumers(struct forward *state, const struct forward_facts *f, mono_t now)
+{
+    struct forward_consumers *c = &state->consumers;
+    if (f->options.has_exchange) {
+        set_verdict(c, FORWARD_NO_OBSTACLE);
+        c->has_seen_worker = true;
+        return;
+    }
+    if (f->replicas.n_silenced > c->n_silenced) {
+        c->of_silent = clamped(c->of_silent + (f->replicas.n_silenced - c->n_silenced));
+        c->silenced_at = now;
+    }
+    note_signs_of_workers(c, f);
+    note_losses(c, f);
+    if (f->has_new_count && !f->intake.is_gone)
+        take_count(state, f, now);
+    c->work = f->work;
+    c->n_silenced = f->replicas.n_silenced;
+}

@@ -1,0 +1,149 @@
+#include "base/num.h"
+#include "core/forward/forward_internal.h"
+
+/* A reconnect is quicker than this, and should not cost the waiting jobs a delivery. */
+#define RECONNECTS_WITHIN (5 * MONO_S)
+
+/* Returned jobs are forwarded so many at a time, and a crash costs each of them another delivery. */
+enum { RETURNS_AT_ONCE = 16 };
+
+/* ---- publishing ---- */
+
+static bool is_refused(const struct forward_facts *f)
+{
+    return f->publishing.is_refused || f->work.is_absent;
+}
+
+static bool is_flowing(const struct forward_facts *f)
+{
+    return !is_refused(f) && !f->publishing.is_failing && f->work.ready < f->work.limit;
+}
+
+static void follow_publishing(struct forward *state, const struct forward_facts *f, mono_t now)
+{
+    if (f->publishing.link_is_up)
+        state->down_since = 0;
+    else if (state->down_since == 0)
+        state->down_since = now;
+
+    if (f->work.is_known && f->intake.has_unacked)
+        state->full_depth = is_flowing(f) || is_refused(f) ? 0 : f->work.ready;
+    else if (f->work.is_known && f->work.ready < state->full_depth)
+        state->full_depth = 0;
+}
+
+static bool cannot_publish(const struct forward *state, const struct forward_facts *f, mono_t now)
+{
+    return is_refused(f) || f->publishing.is_blocked ||
+           (state->down_since != 0 && now - state->down_since >= RECONNECTS_WITHIN);
+}
+
+/* Trying a full work queue takes a job, and each lost channel then costs that job a delivery. So the sidecar subscribes
+ * again only when the work queue has become shorter. */
+static bool awaits_room(const struct forward *state, const struct forward_facts *f)
+{
+    return state->full_depth > 0 && !f->intake.is_classic && !f->intake.is_subscribed;
+}
+
+/* ---- the decision ---- */
+
+/* A cause ranks before its effects. */
+static enum forward_obstacle find_obstacle(const struct forward *state,
+                                           const struct forward_facts *f, uint32_t ration)
+{
+    if (!f->publishing.link_is_up)
+        return FORWARD_CONNECTION;
+    if (f->publishing.is_blocked)
+        return FORWARD_BLOCKED;
+    if (is_refused(f))
+        return FORWARD_REFUSED;
+    if (!forward_verdict_allows(state->consumers.verdict, f))
+        return state->consumers.verdict;
+    if (awaits_room(state, f))
+        return FORWARD_FULL;
+    if (f->publishing.is_failing)
+        return FORWARD_FAILING;
+    return ration > 0 && f->work.ready >= ration ? FORWARD_NO_WORKERS : FORWARD_NO_OBSTACLE;
+}
+
+/* Behind work.exchange, a job that waits for its own queue must not keep the others out. */
+static uint32_t forwardable_at_once(const struct forward_facts *f)
+{
+    const struct forward_publishing *p = &f->publishing;
+    uint64_t n = p->has_confirms && is_flowing(f) ? minimum(f->work.limit, RETURNS_AT_ONCE) : 1;
+    return (uint32_t)n + (f->options.has_exchange ? p->n_retrying : 0) + p->n_stuck;
+}
+
+/* A ration is taken one job at a time. The sidecar gets rid of a job only by publishing it, so it subscribes only when
+ * that can work. */
+static void take_jobs(const struct forward *state, const struct forward_facts *f,
+                      struct forward_decision *d)
+{
+    d->is_exact = d->ration > 0;
+    d->limit = d->is_exact ? 1 + f->publishing.n_stuck : UINT32_MAX;
+    d->lean = forwardable_at_once(f);
+    d->probes = !f->intake.is_subscribed && !f->publishing.is_proven;
+    d->is_frozen = d->probes || awaits_room(state, f);
+}
+
+void forward_init(struct forward *state, uint64_t seed)
+{
+    *state = (struct forward){
+        .rng = {seed}, .consumers = {.verdict = FORWARD_UNCOUNTED, .latest = FORWARD_UNCOUNTED}};
+}
+
+struct forward_decision forward_step(struct forward *state, const struct forward_facts *f,
+                                     mono_t now)
+{
+    const struct forward_consumers *c = &state->consumers;
+    follow_publishing(state, f, now);
+    forward_follow_consumers(state, f, now);
+
+    struct forward_decision d = {.intake_workers = c->intake_workers};
+    d.restores = forward_should_restore(state, f, now);
+    d.recounts = c->differs_since != 0 || (f->is_stopping && d.restores);
+    d.ration = c->has_seen_worker || f->work.is_uncountable ? 0 : f->options.ration;
+    d.obstacle = find_obstacle(state, f, d.ration);
+    d.publishes = forward_verdict_allows(c->verdict, f) && !f->is_restoring && !f->is_stopping;
+
+    /* An intake that ends with its last consumer would take the jobs with it. See
+     * `an_auto_delete_queue_ends_with_its_last_consumer` in the suite `peer` (RabbitMQ 3.10 to 4.3). */
+    d.is_frozen = cannot_publish(state, f, now) && f->intake.outlives_consumers;
+    /* Jobs that were unconfirmed at an alarm or a lost connection may be in the work queue, so they stay. */
+    d.requeues = f->is_stopping || (d.is_frozen && is_refused(f)) ||
+                 (!d.publishes && c->verdict != FORWARD_UNCOUNTED);
+    /* Failing to consume a lost intake is what makes the daemon check it again. */
+    if (!d.is_frozen && (d.publishes || (f->intake.is_gone && !f->is_stopping)))
+        take_jobs(state, f, &d);
+    return d;
+}
+
+/* ---- obstacles ---- */
+
+bool forward_is_fault(enum forward_obstacle obstacle)
+{
+    return obstacle != FORWARD_NO_OBSTACLE && obstacle < FORWARD_UNCOUNTED;
+}
+
+bool forward_is_unordered(enum forward_obstacle obstacle)
+{
+    return obstacle != FORWARD_NO_OBSTACLE && obstacle != FORWARD_FULL &&
+           obstacle != FORWARD_UNCOUNTED && obstacle != FORWARD_NO_WORKERS;
+}
+
+const char *forward_obstacle_name(enum forward_obstacle obstacle)
+{
+    switch (obstacle) {
+    case FORWARD_NO_OBSTACLE: break;
+    case FORWARD_CONNECTION: return "connection";
+    case FORWARD_BLOCKED: return "blocked";
+    case FORWARD_REFUSED: return "refused";
+    case FORWARD_FAILING: return "failing";
+    case FORWARD_FULL: return "full";
+    case FORWARD_UNCOUNTED: return "uncounted";
+    case FORWARD_NO_WORKERS: return "no_workers";
+    case FORWARD_INTAKE_WORKERS: return "intake_workers";
+    case FORWARD_SINGLE_ACTIVE: return "single_active";
+    }
+    return "";
+}

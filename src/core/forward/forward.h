@@ -1,0 +1,173 @@
+/*
+ * Decides whether the sidecar forwards jobs from the intake to the work queue, how many it takes, and when it moves
+ * them back. The daemon gathers the facts, calls forward_step, and applies the decision. Everything that tells the
+ * operator why jobs are not forwarded reads the decision's obstacle.
+ *
+ * Two things must hold for a job to be forwarded: publishing works (forward.c), and every worker of the intake can get
+ * the job from the work queue (consumers.c). Otherwise the job stays in the intake, as on plain RabbitMQ. Jobs in a work
+ * queue that has lost its workers are restored to the intake (restoring.c).
+ *
+ * The module is pure.
+ */
+#ifndef HARBINGER_CORE_FORWARD_FORWARD_H
+#define HARBINGER_CORE_FORWARD_FORWARD_H
+
+#include "base/mono.h"
+#include "base/rng.h"
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#define FORWARD_RECOUNT_AFTER (250 * MONO_MS)
+#define FORWARD_RESTORE_AFTER (15 * MONO_S)
+
+enum forward_obstacle {
+    FORWARD_NO_OBSTACLE,
+
+    FORWARD_CONNECTION, /* the publishing connection is down */
+    FORWARD_BLOCKED,    /* RabbitMQ has an alarm */
+    FORWARD_REFUSED,    /* the destination is missing or forbidden, or its node is down */
+    FORWARD_FAILING,    /* the destination has nacked or returned jobs, which wait for a retry */
+    FORWARD_FULL,       /* the work queue has not shrunk since it was full */
+
+    FORWARD_UNCOUNTED,      /* the queues' consumers are not known yet */
+    FORWARD_NO_WORKERS,     /* neither queue has a worker */
+    FORWARD_INTAKE_WORKERS, /* some workers consume only the intake */
+    FORWARD_SINGLE_ACTIVE,  /* workers consume an intake that has a single active consumer */
+};
+
+enum { FORWARD_N_OBSTACLES = FORWARD_SINGLE_ACTIVE + 1 };
+
+/* ---- facts ---- */
+
+struct forward_options {
+    bool has_exchange;      /* work.exchange, behind which no queue can be counted */
+    bool waits_for_workers; /* work.wait_for_workers */
+    uint32_t ration;        /* work.limit_without_workers */
+    mono_t stop_timeout;    /* shutdown.timeout */
+};
+
+struct forward_intake {
+    bool link_is_up;
+    bool is_gone; /* it is missing, or its node is down */
+    bool is_classic, single_active, auto_delete, has_ttl;
+    bool outlives_consumers; /* it is known to be neither auto-delete nor expiring */
+    uint32_t consumers;      /* at the latest count; 0 if RabbitMQ refuses to tell */
+
+    uint32_t own_consumers; /* the most that RabbitMQ counts for this replica */
+    bool is_subscribed;
+    bool has_unacked;
+};
+
+struct forward_work {
+    bool is_absent;      /* it is missing, or its node is down */
+    bool is_uncountable; /* RabbitMQ refuses to count it */
+    bool is_known;       /* otherwise the next two are 0 */
+    uint32_t ready, consumers;
+    uint64_t limit;      /* how many jobs fit, at least 1; UINT64_MAX without a limit */
+    uint64_t n_returned; /* jobs that did not find it; counts up */
+    uint64_t n_reports;  /* of workers about forwarded jobs; counts up */
+};
+
+struct forward_publishing {
+    bool link_is_up, is_blocked;
+    bool is_refused;   /* the destination is missing or forbidden, and no probe has passed since */
+    bool is_failing;   /* jobs wait because the destination has nacked or returned them */
+    bool is_proven;    /* a probe or a confirm has just shown that RabbitMQ reads publishes */
+    bool has_confirms; /* since the start */
+    uint32_t n_retrying; /* jobs that wait to be published again */
+    uint32_t n_stuck;    /* jobs that cannot be parked */
+};
+
+/* The other sidecars of the same intake. All zero means that there is none. */
+struct forward_replicas {
+    uint32_t consumers;  /* that they have announced */
+    uint64_t n_silenced; /* consumers of replicas that then fell silent; counts up */
+    bool has_untold;     /* a replica of release 0.4.0 or earlier does not announce its consumers */
+    bool are_unheard;    /* replicas cannot exchange messages, so any may exist */
+};
+
+struct forward_facts {
+    struct forward_options options;
+    struct forward_intake intake;
+    struct forward_work work;
+    struct forward_publishing publishing;
+    struct forward_replicas replicas;
+    bool has_new_count; /* RabbitMQ has just answered about both queues */
+    bool is_restoring;
+    bool restore_was_complete; /* the latest restore met no failure and no other consumer */
+    bool is_stopping;
+};
+
+/* ---- the decision ---- */
+
+struct forward_decision {
+    enum forward_obstacle obstacle;
+    uint32_t intake_workers; /* the intake's consumers besides the replicas */
+
+    /* As in struct intake_order. */
+    uint32_t limit, lean;
+    bool is_exact, is_frozen;
+
+    uint32_t ration; /* the most jobs that the work queue may have; 0 for any number */
+    bool publishes;  /* jobs that the sidecar has may go to the work queue */
+    bool requeues;   /* those that are not in flight go back to the intake */
+    bool probes;     /* a probe must pass before the intake subscribes */
+    bool restores;   /* the work queue's jobs are to be moved to the intake */
+    bool recounts;   /* the next count is due after FORWARD_RECOUNT_AFTER, not a second */
+};
+
+/* ---- state; a time of 0 means never ---- */
+
+struct forward_consumers {
+    enum forward_obstacle verdict; /* FORWARD_NO_OBSTACLE, or FORWARD_UNCOUNTED and later */
+    enum forward_obstacle latest;  /* what the latest count says by itself */
+    uint32_t intake_workers;
+    mono_t differs_since;    /* the counts have contradicted the verdict since then */
+    uint32_t fewest_workers; /* of the intake since then */
+    mono_t jitter;
+    uint32_t of_silent; /* consumers that are taken for those of silent replicas */
+    mono_t silenced_at;
+    bool has_seen_worker; /* of the work queue; this ends the ration */
+    bool is_deserted;     /* jobs were left in the work queue without a consumer */
+    bool work_was_gone;   /* at some time since the start */
+
+    /* The facts of the previous step. */
+    struct forward_work work;
+    uint64_t n_silenced;
+};
+
+struct forward_restoring {
+    mono_t due_at; /* 0 while the work queue has a worker */
+    mono_t ended_at, stopping_since;
+    unsigned n_runs;   /* since the work queue last stayed empty */
+    uint32_t n_before; /* the jobs that the latest run found */
+    bool is_running;
+};
+
+/* Only core/forward changes the fields. */
+struct forward {
+    struct rng rng;
+    struct forward_consumers consumers;
+    struct forward_restoring restoring;
+    mono_t down_since;   /* the publishing connection */
+    uint32_t full_depth; /* at which the work queue has refused jobs; else 0 */
+};
+
+/* Replicas need different seeds. */
+void forward_init(struct forward *state, uint64_t seed);
+/* Call it whenever a fact has changed, and at least once a second. `now` is positive. */
+struct forward_decision forward_step(struct forward *state, const struct forward_facts *facts,
+                                     mono_t now);
+
+/* What one count of both queues says. forward_step acts on it once it has lasted. */
+enum forward_obstacle forward_judge_consumers(uint32_t intake_workers, uint32_t work_consumers,
+                                              bool single_active);
+
+/* Whether publishing fails, which makes the daemon unready. The other obstacles lie with the workers. */
+bool forward_is_fault(enum forward_obstacle obstacle);
+/* Whether workers may be running jobs in their order of arrival, which the operator should hear of. */
+bool forward_is_unordered(enum forward_obstacle obstacle);
+const char *forward_obstacle_name(enum forward_obstacle obstacle);
+
+#endif

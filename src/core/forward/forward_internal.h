@@ -1,0 +1,25 @@
+/* What the files of core/forward share. */
+#ifndef HARBINGER_CORE_FORWARD_FORWARD_INTERNAL_H
+#define HARBINGER_CORE_FORWARD_FORWARD_INTERNAL_H
+
+#include "core/forward/forward.h"
+
+/* A random delay of up to 2 s, which keeps replicas from acting at the same moment. */
+static inline mono_t forward_jitter(struct forward *state)
+{
+    return (mono_t)(rng_unit(&state->rng) * (double)(2 * MONO_S));
+}
+
+/* consumers.c */
+
+/* Updates state->consumers. */
+void forward_follow_consumers(struct forward *state, const struct forward_facts *f, mono_t now);
+/* Whether jobs may be forwarded under this verdict on the consumers. */
+bool forward_verdict_allows(enum forward_obstacle verdict, const struct forward_facts *f);
+
+/* restoring.c */
+
+/* Call it after forward_follow_consumers. Returns whether a restore is to start or go on. */
+bool forward_should_restore(struct forward *state, const struct forward_facts *f, mono_t now);
+
+#endif

@@ -1,0 +1,78 @@
+#include "core/forward/words.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* The worker modules find a work queue with this prefix by themselves. */
+#define USUAL_PREFIX "harbinger.work."
+
+enum { LITERAL_BYTES = 512 };
+
+static const char *failure_or(const struct forward_subject *s, const char *otherwise)
+{
+    return s->failure != NULL && s->failure[0] != '\0' ? s->failure : otherwise;
+}
+
+static const char *why(enum forward_obstacle obstacle, const struct forward_subject *s)
+{
+    switch (obstacle) {
+    case FORWARD_NO_OBSTACLE: break;
+    case FORWARD_CONNECTION: return failure_or(s, "the publishing connection is not up yet");
+    case FORWARD_BLOCKED: return "RabbitMQ has blocked publishing (memory or disk alarm)";
+    case FORWARD_REFUSED:
+    case FORWARD_FAILING: return failure_or(s, "RabbitMQ refuses the jobs");
+    case FORWARD_FULL: return "the work queue is full";
+    case FORWARD_UNCOUNTED: return "the workers have not been counted yet";
+    case FORWARD_NO_WORKERS: return "no worker consumes the work queue";
+    case FORWARD_INTAKE_WORKERS:
+        return s->may_be_replicas ? "some workers do not consume the work queue, or a replica "
+                                    "that this one cannot hear forwards the jobs"
+                                  : "some workers do not consume the work queue";
+    case FORWARD_SINGLE_ACTIVE:
+        return "the queue has a single active consumer, and workers of two queues would run its "
+               "jobs out of order";
+    }
+    return "";
+}
+
+/* The operator will paste the name into Python, between double quotes. */
+static const char *escaped(const char *name, char out[LITERAL_BYTES])
+{
+    size_t n = 0;
+    for (; *name != '\0' && n + 2 < LITERAL_BYTES; name++) {
+        if (*name == '"' || *name == '\\')
+            out[n++] = '\\';
+        out[n++] = *name;
+    }
+    out[n] = '\0';
+    return out;
+}
+
+static void name_the_line(const struct forward_subject *s, struct forward_words *out)
+{
+    char intake[LITERAL_BYTES], work[LITERAL_BYTES];
+    size_t n = strlen(USUAL_PREFIX);
+    bool is_usual =
+        strncmp(s->work_queue, USUAL_PREFIX, n) == 0 && strcmp(s->work_queue + n, s->intake) == 0;
+    (void)snprintf(out->fix, sizeof out->fix,
+                   "add Harbinger's line to every worker. For Celery it is "
+                   "`harbinger_celery.use_work_queue(app, queue=\"%s%s%s\")`, and docs/workers.md "
+                   "has the others",
+                   escaped(s->intake, intake), is_usual ? "" : "\", work=\"",
+                   is_usual ? "" : escaped(s->work_queue, work));
+}
+
+void forward_words(enum forward_obstacle obstacle, const struct forward_subject *subject,
+                   struct forward_words *out)
+{
+    const char *fix = "";
+    if (obstacle == FORWARD_NO_WORKERS)
+        fix = "start workers that consume the work queue";
+    else if (obstacle == FORWARD_SINGLE_ACTIVE)
+        fix = "remove the queue from Harbinger's configuration, because its jobs must keep their "
+              "order";
+    (void)snprintf(out->why, sizeof out->why, "%s", why(obstacle, subject));
+    (void)snprintf(out->fix, sizeof out->fix, "%s", fix);
+    if (obstacle == FORWARD_INTAKE_WORKERS)
+        name_the_line(subject, out);
+}

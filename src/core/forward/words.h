@@ -1,0 +1,21 @@
+/* Puts an obstacle of core/forward into words, for the log, the status and the commands. The module is pure. */
+#ifndef HARBINGER_CORE_FORWARD_WORDS_H
+#define HARBINGER_CORE_FORWARD_WORDS_H
+
+#include "core/forward/forward.h"
+
+struct forward_subject {
+    const char *intake, *work_queue;
+    const char *failure;  /* what RabbitMQ or the connection has said; may be NULL or "" */
+    bool may_be_replicas; /* the intake's other consumers may be replicas that are not known */
+};
+
+/* Either may be "". */
+struct forward_words {
+    char why[640], fix[1280];
+};
+
+void forward_words(enum forward_obstacle obstacle, const struct forward_subject *subject,
+                   struct forward_words *out);
+
+#endif

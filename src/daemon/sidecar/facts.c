@@ -1,0 +1,87 @@
+/* Gathers the facts for core/forward. It changes nothing. */
+#include "base/num.h"
+#include "daemon/intake/intake.h"
+#include "daemon/sidecar/sidecar_internal.h"
+
+static struct forward_intake gather_intake(const struct sidecar *s)
+{
+    const struct queue_facts *facts = s->context.facts;
+    struct queue_depth_value count = {0};
+    (void)queue_depth_value(s->count.intake, &count);
+    struct forward_intake out = {
+        .link_is_up = link_is_up(s->context.consume),
+        .is_gone = facts->missing || facts->away || queue_depth_not_found(s->count.intake),
+        .is_classic = facts->type == TOPOLOGY_CLASSIC,
+        .single_active = facts->single_active,
+        .auto_delete = facts->auto_delete,
+        .has_ttl = facts->message_ttl_ms.is_set,
+        .outlives_consumers = facts->arguments_known && !facts->auto_delete && !facts->expires,
+        .consumers = count.consumers,
+    };
+    if (s->intake != NULL) {
+        out.own_consumers = intake_counted_consumers(s->intake);
+        out.is_subscribed = intake_view(s->intake).subscriptions.most > 0;
+        out.has_unacked = intake_stats(s->intake)->unacked > 0;
+    }
+    return out;
+}
+
+static uint64_t count_reports(const struct pipeline_stats *stats)
+{
+    uint64_t n = 0;
+    for (size_t i = 0; i < PIPELINE_N_RESULTS; i++)
+        n += stats->reports[i];
+    return without(n, stats->unaddressed_reports);
+}
+
+static struct forward_work gather_work(const struct sidecar *s)
+{
+    struct queue_depth_value count = {0};
+    bool is_absent = work_room_is_absent(s->room);
+    bool is_known = !is_absent && work_room_depth(s->room, &count);
+    return (struct forward_work){
+        .is_absent = is_absent,
+        .is_uncountable = work_room_is_uncountable(s->room),
+        .is_known = is_known,
+        .ready = count.waiting,
+        .consumers = count.consumers,
+        .limit = work_room_limit(s->room),
+        .n_returned = s->stats.returned,
+        .n_reports = count_reports(pipeline_stats(s->context.pipeline)),
+    };
+}
+
+static struct forward_publishing gather_publishing(const struct sidecar *s)
+{
+    struct parking_stats parking = {0};
+    parking_stats(s->parking, &parking);
+    return (struct forward_publishing){
+        .link_is_up = link_is_up(s->context.publish),
+        .is_blocked = link_is_blocked(s->context.publish),
+        .is_refused = s->breaker.is_refused,
+        .is_failing = sidecar_failure(s)[0] != '\0',
+        .is_proven = canary_has_passed(s->canary),
+        .has_confirms = s->stats.confirmed > 0,
+        .n_retrying = clamped(sidecar_n_resend(s) + list_length(&s->suspects) + parking.n_waiting),
+        .n_stuck = clamped(parking.n_stuck),
+    };
+}
+
+struct forward_facts sidecar_gather_facts(const struct sidecar *s)
+{
+    const struct conf *conf = s->context.conf;
+    struct forward_facts facts = {
+        .options = {.has_exchange = conf->work.exchange[0] != '\0',
+                    .waits_for_workers = conf->work.wait_for_workers,
+                    .ration = conf->work.limit_without_workers,
+                    .stop_timeout = conf->shutdown.timeout},
+        .intake = gather_intake(s),
+        .work = gather_work(s),
+        .publishing = gather_publishing(s),
+        .has_new_count = s->count.is_new,
+        .is_stopping = s->draining,
+    };
+    if (s->context.other_replicas != NULL)
+        facts.replicas = s->context.other_replicas(s->context.ctx);
+    return facts;
+}

@@ -1,0 +1,74 @@
+/* Lets core/forward decide, applies the decision, and logs it. */
+#include "daemon/intake/intake.h"
+#include "daemon/sidecar/sidecar_internal.h"
+#include "io/os/clock.h"
+
+static void apply_decision(struct sidecar *s)
+{
+    const struct forward_decision *d = &s->decision;
+    struct intake_order order = {
+        .limit = d->limit,
+        .lean = d->lean,
+        .is_exact = d->is_exact,
+        .is_frozen = d->is_frozen,
+        .has_other_consumers = d->requeues && d->intake_workers > 0,
+        .may_copy = true,
+        .way_back = s->context.conf->intake.give_back,
+    };
+    if (d->probes)
+        (void)sidecar_probe(s);
+    if (d->recounts)
+        sidecar_count_soon(s);
+    /* The cancel must leave before the requeues, or the jobs would come straight back. */
+    if (s->intake != NULL && !s->draining)
+        intake_steer(s->intake, &order);
+    if (d->requeues)
+        sidecar_drop_useless(s);
+}
+
+static void put_into_words(struct sidecar *s, const struct forward_facts *f)
+{
+    struct forward_subject subject = {
+        .intake = s->context.conf->intake.queue,
+        .work_queue = s->context.conf->work.queue,
+        .failure =
+            f->publishing.link_is_up ? sidecar_failure(s) : link_down_reason(s->context.publish),
+        .may_be_replicas = f->replicas.are_unheard || f->replicas.has_untold,
+    };
+    forward_words(s->decision.obstacle, &subject, &s->words);
+}
+
+/* The queue logs a fault as intake.limited. Waiting for workers is no cause for a warning if the operator has asked for it. */
+static void log_obstacle(struct sidecar *s)
+{
+    const struct conf *conf = s->context.conf;
+    enum forward_obstacle obstacle = s->decision.obstacle;
+    if (obstacle == s->logged || obstacle == FORWARD_UNCOUNTED || forward_is_fault(obstacle))
+        return;
+    s->logged = obstacle;
+    bool is_asked_for = obstacle == FORWARD_NO_WORKERS && conf->work.wait_for_workers;
+    if (obstacle == FORWARD_NO_OBSTACLE)
+        log_event(s->context.log, LOG_INFO, "work.taking", "queue=" LOG_Q, conf->work.queue);
+    else
+        log_event(s->context.log, is_asked_for ? LOG_INFO : LOG_WARN, "work.no_workers",
+                  "queue=" LOG_Q " reason=" LOG_Q " effect=" LOG_Q " fix=" LOG_Q " obstacle=%s",
+                  conf->work.queue, s->words.why, "Harbinger leaves the jobs in the intake",
+                  s->words.fix, forward_obstacle_name(obstacle));
+}
+
+void sidecar_step(struct sidecar *s)
+{
+    struct forward_facts facts = sidecar_gather_facts(s);
+    s->count.is_new = false;
+    s->decision = forward_step(&s->state, &facts, clock_now());
+    put_into_words(s, &facts);
+    log_obstacle(s);
+    apply_decision(s);
+}
+
+void sidecar_go_on(void *ctx)
+{
+    sidecar_follow_probe(ctx);
+    sidecar_step(ctx);
+    sidecar_pump(ctx);
+}

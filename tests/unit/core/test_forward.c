@@ -1,0 +1,415 @@
+#include "core/forward/words.h"
+
+#include "lib/testmain.h"
+
+#include <string.h>
+
+enum { SUBSCRIPTIONS = 4, RATION = 10 };
+
+/* One replica, whose intake and restore do at once what it decides. */
+struct replica {
+    struct forward state;
+    struct forward_facts facts;
+    struct forward_decision d;
+    uint32_t others; /* the intake's consumers that are not its own */
+    mono_t now;
+    unsigned n_stops, n_restores;
+};
+
+static void count(struct replica *r)
+{
+    struct forward_facts *f = &r->facts;
+    bool took = r->d.limit > 0;
+    r->now += FORWARD_RECOUNT_AFTER;
+    f->intake.consumers = r->others + f->intake.own_consumers;
+    f->has_new_count = f->intake.link_is_up;
+    r->d = forward_step(&r->state, f, r->now);
+    f->intake.is_subscribed = r->d.limit > 0 && !r->d.is_frozen;
+    f->intake.own_consumers = f->intake.is_subscribed ? SUBSCRIPTIONS : 0;
+    r->n_stops += took && r->d.limit == 0;
+    r->n_restores += r->d.restores && !f->is_restoring;
+    f->is_restoring = r->d.restores;
+}
+
+static void pass(struct replica *r, mono_t seconds)
+{
+    for (mono_t end = r->now + seconds * MONO_S; r->now < end;)
+        count(r);
+}
+
+static void set_consumers(struct replica *r, uint32_t of_intake, uint32_t of_work_queue)
+{
+    r->others = of_intake;
+    r->facts.work.consumers = of_work_queue;
+}
+
+static struct replica replica_with(uint32_t of_intake, uint32_t of_work_queue)
+{
+    struct replica r = {.facts = {.options = {.ration = RATION, .stop_timeout = 10 * MONO_S},
+                                  .intake = {.link_is_up = true, .outlives_consumers = true},
+                                  .work = {.is_known = true, .limit = UINT64_MAX},
+                                  .publishing = {.link_is_up = true, .is_proven = true}}};
+    forward_init(&r.state, 1);
+    set_consumers(&r, of_intake, of_work_queue);
+    return r;
+}
+
+static bool forwards_all(const struct replica *r)
+{
+    return r->d.obstacle == FORWARD_NO_OBSTACLE && r->d.limit == UINT32_MAX && r->d.ration == 0 &&
+           r->d.publishes && !r->d.is_frozen && !r->d.requeues;
+}
+
+static bool is_stopped_by(const struct replica *r, enum forward_obstacle obstacle)
+{
+    return r->d.obstacle == obstacle && r->d.limit == 0;
+}
+
+static struct replica forwarding_to(uint32_t n_workers)
+{
+    struct replica r = replica_with(n_workers, n_workers);
+    count(&r);
+    ck_assert(forwards_all(&r));
+    return r;
+}
+
+static struct replica rolled_back(void)
+{
+    struct replica r = forwarding_to(1);
+    r.facts.work.ready = 50;
+    set_consumers(&r, 1, 0);
+    return r;
+}
+
+/* ---- consumers ---- */
+
+START_TEST(a_rollback_stops_forwarding_within_a_second)
+{
+    struct replica r = rolled_back();
+    count(&r);
+    ck_assert(forwards_all(&r) && r.d.recounts);
+    pass(&r, 1);
+    ck_assert(is_stopped_by(&r, FORWARD_INTAKE_WORKERS));
+    ck_assert(!r.d.publishes && r.d.requeues && !r.d.recounts);
+}
+END_TEST
+
+START_TEST(nothing_is_forwarded_until_the_last_worker_has_the_line)
+{
+    struct replica r = replica_with(6, 0);
+    for (uint32_t with_line = 1; with_line < 6; with_line++) {
+        set_consumers(&r, 6, with_line);
+        pass(&r, 10);
+        ck_assert(is_stopped_by(&r, FORWARD_INTAKE_WORKERS));
+        set_consumers(&r, with_line, with_line); /* the others reconnect */
+        count(&r);
+    }
+    ck_assert_uint_eq(r.n_stops, 0);
+    set_consumers(&r, 6, 6);
+    pass(&r, 4);
+    ck_assert(forwards_all(&r));
+    set_consumers(&r, 7, 6);
+    pass(&r, 6);
+    ck_assert(is_stopped_by(&r, FORWARD_INTAKE_WORKERS));
+    ck_assert_uint_eq(r.d.intake_workers, 7);
+}
+END_TEST
+
+START_TEST(a_deploy_in_which_some_worker_is_always_subscribing_stops_nothing)
+{
+    struct replica r = forwarding_to(6);
+    for (uint32_t i = 0; i < 30; i++) {
+        set_consumers(&r, 7 + i % 2, 6 + i % 2);
+        pass(&r, 2);
+    }
+    ck_assert_uint_eq(r.n_stops, 0);
+}
+END_TEST
+
+START_TEST(a_single_active_consumer_allows_only_workers_of_the_work_queue)
+{
+    struct replica r = replica_with(0, 2);
+    r.facts.intake.single_active = true;
+    count(&r);
+    ck_assert(forwards_all(&r));
+    set_consumers(&r, 2, 2);
+    pass(&r, 1);
+    ck_assert(is_stopped_by(&r, FORWARD_SINGLE_ACTIVE));
+    set_consumers(&r, 0, 0);
+    pass(&r, 10);
+    ck_assert(is_stopped_by(&r, FORWARD_SINGLE_ACTIVE));
+}
+END_TEST
+
+START_TEST(the_ration_lasts_until_a_worker_is_seen_and_returns_after_a_rollback)
+{
+    struct replica r = replica_with(0, 0);
+    r.facts.work.ready = RATION;
+    pass(&r, 60);
+    ck_assert(r.d.obstacle == FORWARD_NO_WORKERS && r.d.limit == 1 && r.d.is_exact);
+    ck_assert_uint_eq(r.d.ration, RATION);
+    r.facts.work.ready--; /* a worker polls */
+    pass(&r, 60);
+    ck_assert(forwards_all(&r));
+    ck_assert_uint_eq(r.n_restores, 0);
+    set_consumers(&r, 1, 0);
+    pass(&r, 2);
+    set_consumers(&r, 0, 0);
+    pass(&r, 4);
+    ck_assert(r.d.publishes && r.d.ration == RATION);
+}
+END_TEST
+
+START_TEST(a_canary_does_not_end_the_ration)
+{
+    struct replica r = replica_with(0, 0);
+    r.facts.work.ready = RATION;
+    count(&r);
+    set_consumers(&r, 6, 1);
+    for (int i = 0; i < RATION; i++) {
+        r.facts.work.ready--;
+        r.facts.work.n_reports++;
+        count(&r);
+        ck_assert_uint_eq(r.d.ration, RATION);
+    }
+}
+END_TEST
+
+START_TEST(waiting_for_workers_takes_no_job_and_ends_at_the_first_count)
+{
+    struct replica r = replica_with(0, 0);
+    r.facts.options.waits_for_workers = true;
+    for (int round = 0; round < 2; round++) {
+        set_consumers(&r, 0, 0);
+        pass(&r, 1);
+        ck_assert(is_stopped_by(&r, FORWARD_NO_WORKERS));
+        set_consumers(&r, 1, 1);
+        count(&r);
+        ck_assert(forwards_all(&r));
+    }
+}
+END_TEST
+
+START_TEST(the_last_consumer_of_an_auto_delete_intake_stays)
+{
+    struct replica r = forwarding_to(1);
+    r.facts.options.waits_for_workers = r.facts.intake.auto_delete = true;
+    r.facts.intake.outlives_consumers = false;
+    r.facts.publishing.is_refused = true;
+    set_consumers(&r, 0, 0);
+    pass(&r, 10);
+    ck_assert(r.n_stops == 0 && !r.d.requeues);
+}
+END_TEST
+
+START_TEST(the_consumers_are_counted_again_after_a_lost_connection)
+{
+    struct replica r = forwarding_to(6);
+    r.facts.intake.link_is_up = false;
+    count(&r);
+    set_consumers(&r, 6, 1);
+    r.facts.intake.link_is_up = true;
+    count(&r);
+    ck_assert(is_stopped_by(&r, FORWARD_UNCOUNTED));
+}
+END_TEST
+
+/* ---- replicas ---- */
+
+START_TEST(a_frozen_replica_is_no_worker_and_a_dead_one_hides_none)
+{
+    struct replica r = replica_with(SUBSCRIPTIONS, 1);
+    r.facts.replicas.consumers = SUBSCRIPTIONS;
+    pass(&r, 10);
+    r.facts.replicas = (struct forward_replicas){.n_silenced = SUBSCRIPTIONS};
+    pass(&r, 60);
+    ck_assert(forwards_all(&r) && r.n_stops == 0);
+    set_consumers(&r, 1, 1);
+    count(&r);
+    set_consumers(&r, 2, 1);
+    pass(&r, 6);
+    ck_assert(is_stopped_by(&r, FORWARD_INTAKE_WORKERS));
+}
+END_TEST
+
+START_TEST(beside_an_older_release_jobs_are_forwarded_and_never_restored)
+{
+    struct replica r = replica_with(1 + SUBSCRIPTIONS, 1);
+    r.facts.replicas.has_untold = true;
+    r.facts.work.ready = 50;
+    pass(&r, 10);
+    ck_assert(forwards_all(&r));
+    r.facts.work.consumers = 0;
+    pass(&r, 60);
+    ck_assert(is_stopped_by(&r, FORWARD_INTAKE_WORKERS) && r.n_restores == 0);
+}
+END_TEST
+
+START_TEST(of_two_replicas_that_cannot_hear_each_other_one_forwards_in_the_end)
+{
+    for (uint64_t seed = 1; seed <= 100; seed++) {
+        struct replica a = replica_with(1, 1), b = a;
+        forward_init(&a.state, seed);
+        forward_init(&b.state, seed + 1000);
+        while (a.now < 60 * MONO_S) {
+            a.others = 1 + b.facts.intake.own_consumers;
+            b.others = 1 + a.facts.intake.own_consumers;
+            count(&a);
+            count(&b);
+        }
+        ck_assert(forwards_all(&a) != forwards_all(&b));
+    }
+}
+END_TEST
+
+/* ---- restoring ---- */
+
+START_TEST(jobs_are_restored_after_15_seconds_without_a_worker)
+{
+    struct replica r = rolled_back();
+    pass(&r, 14);
+    r.facts.work.consumers = 1;
+    count(&r);
+    r.facts.work.consumers = 0;
+    pass(&r, 15);
+    ck_assert_uint_eq(r.n_restores, 0);
+    pass(&r, 3);
+    ck_assert(r.d.restores);
+    r.facts.work.consumers = 1; /* the restore itself */
+    pass(&r, 60);
+    ck_assert(r.d.restores && r.n_restores == 1 && !r.d.publishes);
+}
+END_TEST
+
+START_TEST(jobs_are_restored_for_an_autoscaler_of_the_intake)
+{
+    struct replica r = rolled_back();
+    r.facts.options.waits_for_workers = true;
+    set_consumers(&r, 0, 0);
+    pass(&r, 18);
+    ck_assert(r.d.restores);
+}
+END_TEST
+
+START_TEST(the_restore_of_another_replica_is_no_worker)
+{
+    struct replica r = rolled_back();
+    pass(&r, 14);
+    r.facts.work.consumers = 1;
+    pass(&r, 60);
+    ck_assert(!r.d.publishes && r.n_restores == 0);
+    r.facts.work.n_reports++;
+    pass(&r, 4);
+    ck_assert(forwards_all(&r));
+}
+END_TEST
+
+static unsigned restores_in_ten_minutes(bool are_complete)
+{
+    struct replica r = rolled_back();
+    r.facts.replicas.are_unheard = true;
+    r.facts.restore_was_complete = are_complete;
+    while (r.now < 600 * MONO_S) {
+        count(&r);
+        r.facts.is_restoring = false;
+    }
+    return r.n_restores;
+}
+
+START_TEST(a_failed_restore_is_repeated_ever_more_rarely_and_an_undone_one_never)
+{
+    ck_assert_uint_eq(restores_in_ten_minutes(false), 6);
+    ck_assert_uint_eq(restores_in_ten_minutes(true), 1);
+}
+END_TEST
+
+START_TEST(a_stop_restores_at_once_and_for_half_of_its_time)
+{
+    struct replica r = rolled_back();
+    pass(&r, 1);
+    r.facts.is_stopping = true;
+    pass(&r, 5);
+    ck_assert(r.d.restores);
+    pass(&r, 1);
+    ck_assert(!r.d.restores && r.n_restores == 1);
+}
+END_TEST
+
+/* ---- publishing ---- */
+
+START_TEST(only_a_refusal_requeues_the_jobs_that_were_taken)
+{
+    struct replica refused = forwarding_to(1), blocked = refused, down = refused;
+    refused.facts.publishing.is_refused = blocked.facts.publishing.is_blocked = true;
+    down.facts.publishing.link_is_up = false;
+    count(&refused);
+    ck_assert(is_stopped_by(&refused, FORWARD_REFUSED) && refused.d.requeues);
+    count(&blocked);
+    ck_assert(is_stopped_by(&blocked, FORWARD_BLOCKED) && !blocked.d.requeues);
+    pass(&down, 4);
+    ck_assert(down.d.obstacle == FORWARD_CONNECTION && down.n_stops == 0);
+    pass(&down, 2);
+    ck_assert(is_stopped_by(&down, FORWARD_CONNECTION) && !down.d.requeues);
+}
+END_TEST
+
+START_TEST(a_lost_subscription_waits_for_a_probe_and_for_room)
+{
+    struct replica r = forwarding_to(1);
+    r.facts.work.limit = r.facts.work.ready = 5;
+    r.facts.intake.has_unacked = true;
+    count(&r);
+    ck_assert(forwards_all(&r) && r.d.lean == 1);
+    r.facts.intake.has_unacked = r.facts.intake.is_subscribed = false;
+    count(&r);
+    ck_assert(r.d.obstacle == FORWARD_FULL && r.d.is_frozen);
+    r.facts.work.ready--;
+    r.facts.publishing.is_proven = false;
+    count(&r);
+    ck_assert(r.d.probes && r.d.is_frozen);
+    r.facts.publishing.is_proven = true;
+    count(&r);
+    ck_assert(forwards_all(&r));
+}
+END_TEST
+
+/* ---- words ---- */
+
+START_TEST(the_line_names_the_work_queue_only_if_the_module_would_not_find_it)
+{
+    struct forward_words words;
+    struct forward_subject subject = {.intake = "mail", .work_queue = "harbinger.work.mail"};
+    forward_words(FORWARD_INTAKE_WORKERS, &subject, &words);
+    ck_assert_ptr_nonnull(strstr(words.fix, "use_work_queue(app, queue=\"mail\")"));
+    subject.intake = "a\"b";
+    forward_words(FORWARD_INTAKE_WORKERS, &subject, &words);
+    ck_assert_ptr_nonnull(strstr(words.fix, "queue=\"a\\\"b\", work=\"harbinger.work.mail\")"));
+}
+END_TEST
+
+Suite *suite(void)
+{
+    const TTest *const tests[] = {
+        a_rollback_stops_forwarding_within_a_second,
+        nothing_is_forwarded_until_the_last_worker_has_the_line,
+        a_deploy_in_which_some_worker_is_always_subscribing_stops_nothing,
+        a_single_active_consumer_allows_only_workers_of_the_work_queue,
+        the_ration_lasts_until_a_worker_is_seen_and_returns_after_a_rollback,
+        a_canary_does_not_end_the_ration,
+        waiting_for_workers_takes_no_job_and_ends_at_the_first_count,
+        the_last_consumer_of_an_auto_delete_intake_stays,
+        the_consumers_are_counted_again_after_a_lost_connection,
+        a_frozen_replica_is_no_worker_and_a_dead_one_hides_none,
+        beside_an_older_release_jobs_are_forwarded_and_never_restored,
+        of_two_replicas_that_cannot_hear_each_other_one_forwards_in_the_end,
+        jobs_are_restored_after_15_seconds_without_a_worker,
+        jobs_are_restored_for_an_autoscaler_of_the_intake,
+        the_restore_of_another_replica_is_no_worker,
+        a_failed_restore_is_repeated_ever_more_rarely_and_an_undone_one_never,
+        a_stop_restores_at_once_and_for_half_of_its_time,
+        only_a_refusal_requeues_the_jobs_that_were_taken,
+        a_lost_subscription_waits_for_a_probe_and_for_room,
+        the_line_names_the_work_queue_only_if_the_module_would_not_find_it,
+        NULL};
+    return suite_of("forward", tests);
+}
