@@ -1,4 +1,4 @@
-daemon_uses = [checks_dep, config_dep, forward_dep, gain_dep, hold_dep, http_dep, intake_dep, inventory_dep, proxy_dep, replica_dep, rpc_dep]
+daemon_uses = [checks_dep, config_dep, forward_dep, gain_dep, hold_dep, http_dep, intake_dep, inventory_dep, proxy_dep, replica_dep, restore_dep, rpc_dep]
 subdir('admin/web')
 daemon_lib = static_library('daemon',
   'advice.c', 'checkup.c', 'daemon.c', 'fairness.c', 'logfile.c', 'queue.c', 'queue_check.c', 'memory_shares.c', 'named_log.c', 'reload.c',
@@ -11,7 +11,7 @@ daemon_lib = static_library('daemon',
   'backend/embedded_source.c', 'backend/parking.c',
   'backend/queue_depth.c', 'backend/retries.c', 'backend/rewrite.c',
   'sidecar/breaker.c', 'sidecar/count.c', 'sidecar/facts.c', 'sidecar/pending.c', 'sidecar/probe.c', 'sidecar/room.c',
-  'sidecar/route.c', 'sidecar/rules.c', 'sidecar/send.c', 'sidecar/sidecar.c', 'sidecar/step.c',
+  'sidecar/restoring.c', 'sidecar/route.c', 'sidecar/rules.c', 'sidecar/send.c', 'sidecar/sidecar.c', 'sidecar/step.c',
   'stock.c', 'serve/stock.c', 'admin/jobs.c', 'admin/json_parts.c', 'admin/stats_jobs.c', 'admin/warnings.c',
   'admin/gain.c', 'gain/meter.c', 'gain/replays.c',
   'intake/arrival.c', 'intake/delivery.c', 'intake/flow_control.c', 'intake/intake.c', 'intake/message_job.c',

@@ -58,7 +58,7 @@ static void on_lost(void *ctx, const struct loss *why)
 
 void queue_tell_if_idle(struct queue *q)
 {
-    if (intake_view(q->intake).is_idle && spill_is_idle(q->spill))
+    if (q->intake != NULL && intake_view(q->intake).is_idle && spill_is_idle(q->spill))
         q->options.on_idle(q->options.ctx);
 }
 

@@ -79,6 +79,8 @@ struct forward_facts sidecar_gather_facts(const struct sidecar *s)
         .work = gather_work(s),
         .publishing = gather_publishing(s),
         .has_new_count = s->count.is_new,
+        .is_restoring = s->restoring.run != NULL,
+        .restore_was_complete = s->restoring.was_complete,
         .is_stopping = s->draining,
     };
     if (s->context.other_replicas != NULL)

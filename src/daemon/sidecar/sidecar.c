@@ -79,6 +79,8 @@ static void describe_decision(const struct sidecar *s, struct work_stats *work)
     work->fix = s->words.fix;
     work->is_unordered = forward_is_unordered(obstacle);
     work->intake_workers = s->decision.intake_workers;
+    work->is_restoring = s->restoring.run != NULL;
+    work->restored = sidecar_n_restored(s);
     work->holds_back = obstacle > FORWARD_UNCOUNTED;
     work->held_back = work->holds_back ? work->why : "";
 }
@@ -159,6 +161,7 @@ static void drain(struct backend *backend)
 static void sidecar_free(struct backend *backend)
 {
     struct sidecar *s = sidecar_of(backend);
+    sidecar_abandon_restore(s);
     publisher_free(s->main);
     publisher_free(s->single);
     canary_free(s->canary);

@@ -22,6 +22,14 @@ struct sidecar_count {
     bool is_new; /* no step has seen the latest count */
 };
 
+struct sidecar_restoring {
+    struct restore *run; /* NULL unless one is under way */
+    uint32_t n_jobs;     /* that the latest run has found */
+    uint64_t n_moved;    /* by the runs that have ended */
+    bool was_complete;   /* the latest run */
+    bool has_logged_rest;
+};
+
 struct sidecar {
     struct backend backend;
     struct backend_context context;
@@ -34,6 +42,7 @@ struct sidecar {
     struct forward_words words; /* for its obstacle */
     enum forward_obstacle logged;
     struct sidecar_count count;
+    struct sidecar_restoring restoring;
     struct event *wake; /* calls sidecar_go_on */
 
     struct publisher *main;   /* publishes a window of jobs at a time */
@@ -95,6 +104,14 @@ void sidecar_count_soon(struct sidecar *s);
 bool sidecar_probe(struct sidecar *s);
 /* Tells the breaker what has become of the latest probe. */
 void sidecar_follow_probe(struct sidecar *s);
+
+/* restoring.c */
+
+/* Starts or ends a restore, as the decision says. */
+void sidecar_steer_restore(struct sidecar *s);
+uint64_t sidecar_n_restored(const struct sidecar *s);
+/* Call it when the sidecar is freed. */
+void sidecar_abandon_restore(struct sidecar *s);
 
 /* send.c */
 

@@ -24,6 +24,7 @@ static void apply_decision(struct sidecar *s)
         intake_steer(s->intake, &order);
     if (d->requeues)
         sidecar_drop_useless(s);
+    sidecar_steer_restore(s);
 }
 
 static void put_into_words(struct sidecar *s, const struct forward_facts *f)
