@@ -142,17 +142,27 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
             c.qos.update()
         for queue in consumer.queues:
             self.yield_to_harbinger(queue)
-        # The solo pool is blocked by its first task, so find the queues before any can arrive.
-        for search in self.searches.values():
-            search.exists, search.missed_at = False, 0.0
-        for queue in consumer.queues:
-            if queue.name in self.pairs and not self.finds(c, self.pairs[queue.name]) and queue.name in self.sharers:
-                self.finds(c, SHARED_WORK)
         consumer.add_queue = functools.partial(self.add_queue, c, consumer.add_queue)
         consumer.cancel_by_queue = functools.partial(self.cancel_by_queue, consumer.cancel_by_queue)
         # With gevent or eventlet, timers run in other greenlets. call_soon() leads back to the one that owns the connection.
         self.timer = c.timer.call_repeatedly(1.0, c.call_soon, (self.follow_intakes, c))
-        c.call_soon(self.follow_intakes, c)
+        consumer.consume = functools.partial(self.first_consume, c, consumer.consume)
+
+    def first_consume(self, c: Any, consume: Callable[[], None]) -> None:
+        """Celery's event loop begins with this call. The solo pool is blocked by its first task, so the work queues are found
+        before one can arrive, and get their consumers together with the intakes."""
+        c.task_consumer.consume = consume
+        for search in self.searches.values():
+            search.exists, search.missed_at = False, 0.0
+        intakes = [queue.name for queue in c.task_consumer.queues if queue.name in self.pairs]
+        found = [(intake, self.pairs[intake]) for intake in intakes if self.finds(c, self.pairs[intake])]
+        if any(intake in self.sharers for intake in intakes):
+            self.choose_sharer(c)
+            if self.sharer in intakes and self.finds(c, SHARED_WORK):
+                found.append((self.sharer, SHARED_WORK))
+        consume()
+        for intake, work in found:
+            self.follow(c, intake, work)
 
     def stop(self, c: Any) -> None:
         if self.timer is not None:

@@ -23,6 +23,7 @@ BATCH_SIZE, MAX_ID_LENGTH = 100, 2048  # together they keep a batch below the da
 MAX_WAITING_REPORTS = 10_000
 FLUSH_TIMEOUT_S = 5.0
 POLL_S = 0.25
+QUIET_S = 1.0  # how long a queue must be empty before the worker leaves it
 MAX_NAME_BYTES = 255
 
 logger = logging.getLogger("harbinger")
@@ -131,6 +132,7 @@ class _Subscription:
         self.channel: Any = None
         self.retry = _Retry()
         self.has_consumed = False
+        self.empty_since: Optional[float] = None
         self.tried_at = self.delivered_at = 0.0
 
     def is_open(self) -> bool:
@@ -158,17 +160,24 @@ class _Subscription:
             self.retry.fail(f"Cannot consume queue '{self.queue}'{note}", error)
 
     def end_if_empty(self) -> bool:
-        """Returns whether the consumer has ended and left no job behind. The channel stays open for the last ack."""
-        def is_empty() -> bool:
-            return not self.channel.queue_declare(self.queue, passive=True).method.message_count
+        """Returns whether the consumer has ended. The channel stays open for the last ack.
 
+        pika requeues a delivery that it has not dispatched when the consumer is cancelled. The queue must therefore have been
+        empty for a while, so that its last job is no longer on the way.
+        """
         try:
             if not self.is_active():
                 return True
-            if not is_empty():
+            if self.channel.queue_declare(self.queue, passive=True).method.message_count:
+                self.empty_since = None
                 return False
-            self.channel.basic_cancel(self.channel.consumer_tags[0])
-            return is_empty()  # pika requeues a job that arrives meanwhile
+            self.channel.connection.process_data_events(0)
+            self.empty_since = self.empty_since or time.monotonic()
+            if time.monotonic() < self.empty_since + QUIET_S:
+                return False
+            for tag in self.channel.consumer_tags:
+                self.channel.basic_cancel(tag)
+            return True
         except pika.exceptions.ChannelClosedByBroker:
             return True
 

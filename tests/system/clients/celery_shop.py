@@ -62,13 +62,13 @@ class Shop:
             timeout=LIMIT)
         return json.loads(done.stdout)
 
-    def work(self, uri, *arguments):
+    def work(self, uri, *arguments, until=b"ready."):
         log = self.dir / "log"
         with open(log, "wb") as out:
             self.process = subprocess.Popen(
                 [self.python, "-m", "celery", "-A", "shop", "-b", uri, "worker", "-c", "1", "-l", "INFO", *arguments],
                 stdin=subprocess.DEVNULL, stdout=out, stderr=out, cwd=self.dir, env={**os.environ, "SHOP_BROKER": uri})
-        wait_until(lambda: b"ready." in log.read_bytes() or self.process.poll() is not None, LIMIT, "a worker that is ready")
+        wait_until(lambda: until in log.read_bytes() or self.process.poll() is not None, LIMIT, "a worker that is ready")
         equal(self.process.poll(), None, "the worker's exit code")
 
     def notes(self):

@@ -97,7 +97,7 @@ def _send(shop, queue, *names):
 def with_the_default_a_worker_moves_to_the_own_work_queue_of_each_intake():
     calls = "import harbinger_celery\nfor name in 'celery', 'media':\n    harbinger_celery.use_work_queue(app, name)\n"
     first, second = f"{WORK}.celery", f"{WORK}.media"
-    with Shop(calls) as shop, contextlib.ExitStack() as stack:
+    with contextlib.ExitStack() as stack, Shop(calls) as shop:
         stack.callback(harness.delete_queues, "media", first, second)
         _declare(WORK)
         _send(shop, WORK, "old")
@@ -115,7 +115,7 @@ def with_the_default_a_worker_moves_to_the_own_work_queue_of_each_intake():
 def a_worker_keeps_its_connection_if_its_own_work_queue_is_forbidden():
     own = f"{WORK}.celery"
     line = "import harbinger_celery; harbinger_celery.use_work_queue(app)\n"
-    with user_without(own) as uri, Shop(line) as shop, contextlib.ExitStack() as stack:
+    with user_without(own) as uri, contextlib.ExitStack() as stack, Shop(line) as shop:
         stack.callback(harness.delete_queues, own)
         _declare(WORK)
         shop.work(uri, *ALONE)
@@ -126,6 +126,17 @@ def a_worker_keeps_its_connection_if_its_own_work_queue_is_forbidden():
         _send(shop, WORK, "still")
         _wait_for_notes(shop, ["still plain"])
         assert "Connection to broker lost" not in log.read_text(errors="replace")
+
+
+def a_solo_worker_consumes_both_queues_before_its_first_task():
+    with Shop(SETTINGS) as shop:
+        _declare(WORK)
+        shop.run("sleep.delay(3600).id")
+        try:
+            shop.work(harness.AMQP, "-P", "solo", *ALONE, until=b"received")
+            _wait_for_consumers({"celery": 1, WORK: 1})
+        finally:
+            shop.process.kill()
 
 
 def each_queue_needs_a_work_queue_of_its_own():
