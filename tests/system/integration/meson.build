@@ -127,6 +127,8 @@ test('rpc durable', with_rabbit, args: [python.full_path(), files('test_rpc_dura
 test('mover', with_rabbit, args: [python.full_path(), files('test_mover.py')],
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 300,
   depends: executable('mover', 'mover.c', dependencies: restore_dep))
+test('work_restore', with_rabbit, args: [python.full_path(), files('test_work_restore.py')],
+  suite: 'integration', protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])
 test('spill cli', with_rabbit, args: ['--plugins', 'rabbitmq_management', '--conf', 'collect_statistics_interval = 300',
     python.full_path(), files('test_spill_cli.py')],
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 300, depends: harbinger_cli)

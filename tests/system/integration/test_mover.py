@@ -114,6 +114,18 @@ def a_worker_ends_the_run():
             wait_until(lambda: received() == bodies[1:], what=received)
 
 
+def a_worker_that_comes_in_mid_run_is_not_refused():
+    for kind in KINDS:
+        with Vhost() as v:
+            bodies = _queues(v, kind, kind, 300)
+            restored = _consume(v, INTAKE)
+            with _mover(v) as mover:
+                wait_until(restored)
+                received = _consume(v, WORK)
+                equal(_outcome(mover)[2], "")
+            wait_until(lambda: sorted(restored() + received()) == bodies)
+
+
 def repeated_failures_do_not_use_up_the_delivery_limit():
     with Vhost() as v:
         bodies = _queues(v, {"x-max-length": 0, "x-overflow": "reject-publish"},
