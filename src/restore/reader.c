@@ -101,7 +101,7 @@ static void on_count(void *ctx, const amqp_method_t *reply)
     struct reader_lane *l = ctx;
     const amqp_queue_declare_ok_t *ok = reply->decoded;
     l->n_others = (uint32_t)without(ok->consumer_count, l->reader->prefetch > 0);
-    /* A count leaves out the deliveries in flight. There are none while the prefetch is full. */
+    /* A count leaves out the deliveries in flight, so it is used only when none is expected. */
     if (l->reader->is_work_queue && l->n_jobs >= l->reader->prefetch)
         l->n_to_come = ok->message_count;
     on_reply(l, reply);

@@ -66,7 +66,7 @@ struct restore {
     enum restore_phase phase;
     mono_t entered_at;
     mono_t due_at; /* the end of a pause, or of the patience for an answer */
-    mono_t moved_at, settled_at;
+    mono_t moved_at, settled_at, asked_at;
     bool is_finishing;
     uint16_t prefetch;      /* for the next batch */
     uint64_t largest_bytes; /* of the jobs so far */
@@ -418,6 +418,16 @@ static void probe(struct restore *r, const struct restore_reader_view *v)
     }
 }
 
+/* A worker that has just come may have taken the jobs that the mover waits for. */
+static void look_for_consumers(struct restore *r)
+{
+    if (clock_now() - mono_max(r->entered_at, r->asked_at) < WATCH_EVERY)
+        return;
+    r->asked_at = clock_now();
+    r->due_at = r->asked_at + r->o.conf->amqp.confirm_timeout;
+    restore_reader_count(r->reader);
+}
+
 static void take_batch(struct restore *r, const struct restore_reader_view *v)
 {
     mono_t silent_for = clock_now() - mono_max(r->entered_at, v->heard_at);
@@ -426,8 +436,10 @@ static void take_batch(struct restore *r, const struct restore_reader_view *v)
         unsubscribe(r);
         return;
     }
-    if (v->awaits_jobs && silent_for < (r->is_finishing ? SILENCE_FOR / 10 : SILENCE_FOR))
+    if (v->awaits_jobs && silent_for < (r->is_finishing ? SILENCE_FOR / 10 : SILENCE_FOR)) {
+        look_for_consumers(r);
         return;
+    }
     restore_reader_expect_no_more(r->reader);
     r->is_finishing = r->is_finishing || v->n_uncopied == 0;
     if (clock_now() >= r->fresh_until)
