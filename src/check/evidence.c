@@ -98,7 +98,7 @@ static bool probe_creation(const struct evidence *e, const char *queue, struct p
                     PROBE_CONFIGURE_QUEUE, queue, out);
 }
 
-static struct queue_facts intake_facts(const struct evidence *e)
+struct queue_facts evidence_intake_facts(const struct evidence *e)
 {
     struct settings s;
     evidence_settings(e, e->conf->intake.queue, &s);
@@ -135,10 +135,12 @@ bool evidence_probe_for(const struct evidence *e, enum need need, struct probe *
     if (need >= NEED_CREATE_SPILL)
         return probe_spill(e, need, out);
     const struct conf *c = e->conf;
-    struct queue_facts intake = intake_facts(e);
+    struct queue_facts intake = evidence_intake_facts(e);
     bool republishes = c->backend == CONF_BACKEND_RABBITMQ;
     bool inherits_dead_letters =
         republishes && intake.has_dead_letters && evidence_awaits(e, TOPOLOGY_QUEUE, c->work.queue);
+    bool restores = republishes && c->work.exchange[0] == '\0' && !e->is_of_daemon;
+    bool creates_copies = restores && c->amqp.topology == CONF_TOPOLOGY_DECLARE;
     char copies[300];
     (void)copies_exchange_name(c->intake.queue, copies, sizeof copies);
     switch (need) {
@@ -169,6 +171,14 @@ bool evidence_probe_for(const struct evidence *e, enum need need, struct probe *
     case NEED_WRITE_DEAD_LETTERS:
         return probe_if(inherits_dead_letters, PROBE_WRITE_EXCHANGE, intake.dead_letter_exchange,
                         out);
+    case NEED_RESTORE_READ: return probe_if(restores, PROBE_READ_QUEUE, c->work.queue, out);
+    case NEED_RESTORE_CREATE:
+        return probe_if(creates_copies, PROBE_CONFIGURE_EXCHANGE, copies, out);
+    case NEED_RESTORE_WRITE: return probe_if(restores, PROBE_WRITE_EXCHANGE, copies, out);
+    case NEED_RESTORE_BIND:
+        probe_if(true, PROBE_BIND, c->intake.queue, out);
+        return copies_exchange_name(c->intake.queue, out->exchange, sizeof out->exchange) &&
+               creates_copies;
     case NEED_COUNT_WORK:
     case NEED_CREATE_SPILL:
     case NEED_READ_SPILL:

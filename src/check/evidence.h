@@ -29,6 +29,11 @@ enum need {
     NEED_READ_NEW_WORK,
     NEED_WRITE_DEAD_LETTERS,
     NEED_COUNT_WORK,
+    /* The sidecar forwards without these four, but needs them to restore jobs to the intake. */
+    NEED_RESTORE_READ,
+    NEED_RESTORE_CREATE,
+    NEED_RESTORE_WRITE,
+    NEED_RESTORE_BIND,
     NEED_CREATE_SPILL,
     NEED_READ_SPILL,
     NEED_COUNT_SPILL, /* one for each lane */
@@ -43,6 +48,8 @@ struct evidence {
     struct server_version version;
     bool counts_spilled; /* the owner may set it; a daemon knows its spilled jobs without asking */
     bool is_quiet;       /* the owner may set it; the probes then avoid errors in RabbitMQ's log */
+    /* The owner may set it. A daemon counts the workers itself, and logs what RabbitMQ refuses during a restore. */
+    bool is_of_daemon;
     /* The owner may set it. A daemon knows more about the intake than one check can see. */
     const struct queue_facts *intake_in_force;
 
@@ -78,6 +85,8 @@ bool evidence_lacks(const struct evidence *e, size_t index);
 /* Whether the object is missing and the daemon would create it. */
 bool evidence_awaits(const struct evidence *e, enum topology_kind kind, const char *name);
 
+/* The intake's rules, as far as they have been shown. */
+struct queue_facts evidence_intake_facts(const struct evidence *e);
 /* Whether the configuration spills jobs. */
 bool evidence_spills(const struct evidence *e);
 

@@ -1,5 +1,6 @@
 #include "check/judge.h"
 
+#include "base/num.h"
 #include "check/judge_internal.h"
 #include "io/amqp/consumer.h"
 
@@ -104,6 +105,25 @@ static size_t count_foreign_consumers(const struct judged_queue *q)
     return n;
 }
 
+enum forward_obstacle judge_forwarding(const struct evidence *e, uint32_t intake_workers,
+                                       struct forward_words *out)
+{
+    const struct conf *c = e->conf;
+    const struct probe *count = &e->probes[NEED_COUNT_WORK];
+    struct probe needed;
+    if (c->backend != CONF_BACKEND_RABBITMQ || c->work.exchange[0] != '\0' ||
+        (evidence_probe_for(e, NEED_COUNT_WORK, &needed) && count->result == PROBE_UNANSWERED))
+        return FORWARD_NO_OBSTACLE;
+    enum forward_obstacle obstacle = forward_judge_consumers(
+        intake_workers, count->n_consumers, evidence_intake_facts(e).single_active);
+    if (!forward_is_unordered(obstacle))
+        return FORWARD_NO_OBSTACLE;
+    forward_words(obstacle,
+                  &(struct forward_subject){.intake = c->intake.queue, .work_queue = c->work.queue},
+                  out);
+    return obstacle;
+}
+
 static void judge_workers(const struct judge *j, const struct judged_queue *intake,
                           const struct judged_queue *work)
 {
@@ -124,12 +144,14 @@ static void judge_workers(const struct judge *j, const struct judged_queue *inta
                       republishes ? "let the workers consume it"
                                   : "let a worker consume it at RabbitMQ until it is empty",
                       "has jobs and no consumer");
-    if (republishes && j->conf->work.exchange[0] == '\0' && count_foreign_consumers(intake) > 0) {
+    struct forward_words words;
+    if (!j->evidence->is_of_daemon &&
+        judge_forwarding(j->evidence, clamped(count_foreign_consumers(intake)), &words) !=
+            FORWARD_NO_OBSTACLE) {
         verdict_found(
-            j->verdict, intake->where, "let the workers consume the work queue as well",
-            "has workers, and the work queue has none: harbingerd leaves the jobs to them "
-            "until it has seen a worker of the work queue");
-        verdict_blame(j->verdict, "workers");
+            j->verdict, intake->where, words.fix,
+            "has workers, and the work queue has none: harbingerd leaves the jobs to them");
+        verdict_blame(j->verdict, JUDGE_RULE_WORKERS);
     }
 }
 

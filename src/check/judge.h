@@ -4,8 +4,17 @@
 
 #include "check/evidence.h"
 #include "check/verdict.h"
+#include "core/forward/words.h"
+
+/* The rule of the finding that only the intake has workers. */
+#define JUDGE_RULE_WORKERS "workers"
 
 /* Adds the findings, what could not be checked, and the intake's rules to `out`. */
 void judge(const struct evidence *e, struct verdict *out);
+
+/* The obstacle that so many workers of the intake are to a sidecar, with its words in *out. Returns FORWARD_NO_OBSTACLE, with *out
+ * unchanged, if there is none that the operator should hear of, or if the work queue could not be counted. */
+enum forward_obstacle judge_forwarding(const struct evidence *e, uint32_t intake_workers,
+                                       struct forward_words *out);
 
 #endif

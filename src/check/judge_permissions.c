@@ -8,6 +8,7 @@
 #define NO_DEAD_LETTERS \
     "the work queue is created without the intake's dead-letter exchange, and drops rejected jobs"
 
+/* A need that has no effect here is no finding. */
 static const char *const effects[N_NEEDS] = {
     [NEED_READ_INTAKE] = "harbingerd gets no jobs",
     [NEED_READ_REPORTS] = "harbingerd learns nothing from workers' reports",
@@ -55,6 +56,6 @@ void judge_permissions(const struct judge *j)
 {
     struct probe p;
     for (enum need need = 0; need < N_NEEDS; need++)
-        if (evidence_probe_for(j->evidence, need, &p) && p.kind != PROBE_COUNT)
+        if (evidence_probe_for(j->evidence, need, &p) && effects[need] != NULL)
             judge_permission(j, need, &p);
 }

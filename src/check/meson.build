@@ -1,4 +1,4 @@
-check_uses = [config_dep, http_dep]
+check_uses = [config_dep, forward_dep, http_dep]
 check_lib = static_library('check',
   'evidence.c', 'guess.c', 'inquiry.c', 'judge.c', 'judge_permissions.c', 'judge_queue.c', 'judge_rules.c', 'management.c', 'settings.c',
   'judge_spill.c', 'partition.c', 'sightings.c', 'verdict.c', 'warnings.c',

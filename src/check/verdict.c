@@ -4,6 +4,7 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 
 void verdict_init(struct verdict *v)
 {
@@ -58,6 +59,17 @@ void verdict_rule(struct verdict *v, const char *rule, enum rule_state state, co
     append(v, v->rules,
            json_pack("{s:o, s:s, s:o}", "rule", text_json(rule), "state", names[state], "detail",
                      text_json(detail)));
+}
+
+bool verdict_blames(const struct verdict *v, const char *rule)
+{
+    for (size_t i = 0; i < json_array_size(v->findings); i++) {
+        const char *own =
+            json_string_value(json_object_get(json_array_get(v->findings, i), "rule"));
+        if (own != NULL && strcmp(own, rule) == 0)
+            return true;
+    }
+    return false;
 }
 
 bool verdict_is_complete(const struct verdict *v)

@@ -30,6 +30,8 @@ void verdict_unseen(struct verdict *v, const char *what, const char *why);
 /* Adds what becomes of one of the intake's rules. */
 void verdict_rule(struct verdict *v, const char *rule, enum rule_state state, const char *detail);
 
+/* Whether a finding is about this rule. */
+bool verdict_blames(const struct verdict *v, const char *rule);
 /* Whether everything was checked. */
 bool verdict_is_complete(const struct verdict *v);
 

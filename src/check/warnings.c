@@ -1,6 +1,9 @@
 #include "check/warnings.h"
 
 #include "config/exposure.h"
+#include "io/http/json.h"
+
+#include <stdio.h>
 
 json_t *warnings_json(const struct conf *c)
 {
@@ -15,5 +18,39 @@ json_t *warnings_json(const struct conf *c)
             return NULL;
         }
     }
+    return all;
+}
+
+static bool is_denied(const struct evidence *e, enum need need)
+{
+    return e->probes[need].result == PROBE_DENIED;
+}
+
+/* If memory is short, it frees *all and sets it to NULL. */
+static void add(json_t **all, const char *kind, const char *name, const char *what, const char *fix)
+{
+    char where[300];
+    (void)snprintf(where, sizeof where, "%s '%.255s'", kind, name);
+    json_t *one = json_pack("{s:o, s:s, s:s}", "where", text_json(where), "what", what, "fix", fix);
+    if (json_array_append_new(*all, one) < 0) {
+        json_decref(*all);
+        *all = NULL;
+    }
+}
+
+json_t *warnings_of_restore(const struct evidence *e)
+{
+    json_t *all = json_array();
+    if (is_denied(e, NEED_RESTORE_READ))
+        add(&all, "queue", e->conf->work.queue,
+            "the user has no read permission: harbingerd cannot restore its jobs to the intake "
+            "when its workers are gone, as after a rollback",
+            "grant it to the user in amqp.uri");
+    if (is_denied(e, NEED_RESTORE_CREATE) || is_denied(e, NEED_RESTORE_WRITE) ||
+        is_denied(e, NEED_RESTORE_BIND))
+        add(&all, "exchange", e->probes[NEED_RESTORE_WRITE].name,
+            "the user may not publish through it to the intake: a job that harbingerd restores "
+            "cannot keep its routing key",
+            "grant the user in amqp.uri configure, write and read on it, and write on the intake");
     return all;
 }

@@ -14,7 +14,7 @@ harbinger_cli = executable('harbinger',
   'ops/parked_rotate.c', 'ops/parked_show.c', 'ops/screen.c', 'ops/sender.c', 'ops/status.c', 'ops/top.c',
   'ops/spill.c', 'ops/spill_restore.c',
   'ops/bypass.c', 'ops/caller.c', 'ops/marker.c', 'ops/gain.c', 'ops/jobs.c', 'ops/purge.c',
-  'ops/pause.c', 'ops/why.c',
+  'ops/hold_report.c', 'ops/pause.c', 'ops/why.c',
   dependencies: [advise_dep, checks_dep, client_dep, config_dep, experiment_dep, http_dep, replica_dep, restore_dep], install: true)
 
 # The uninstalled program finds the lab's scripts as the installed one does, wherever the build folder is.

@@ -34,10 +34,11 @@ struct bypasses {
     struct question question;
     struct bypass *reading; /* the queue whose pauses the questions are about, or NULL */
     struct pause_record record;
-    struct list queues; /* struct bypass */
-    bool must_read;     /* the vhost's marker */
-    bool has_none;      /* that marker was absent, and no call has expected a bypass since */
-    bool is_blind;      /* RabbitMQ has refused the latest reading of that marker */
+    struct list queues;   /* struct bypass */
+    struct list sidecars; /* the same, for the queues that only answer roll calls */
+    bool must_read;       /* the vhost's marker */
+    bool has_none;        /* that marker was absent, and no call has expected a bypass since */
+    bool is_blind;        /* RabbitMQ has refused the latest reading of that marker */
     bool may_delete;
     bool has_lost_link;                           /* since the vhost's marker was last read */
     uint64_t n_bypass_refusals, n_pause_refusals; /* only the first of each is logged */
@@ -304,10 +305,23 @@ static struct bypass *find(const struct bypasses *all, const char *queue)
     return NULL;
 }
 
+static bool ask_sidecars(const struct bypasses *all, const struct roll_call *call,
+                         struct roll_answer *answer)
+{
+    bool is_concerned = false;
+    for (struct list *node = all->sidecars.next; node != &all->sidecars; node = node->next) {
+        const struct bypass *b = LIST_ENTRY(node, struct bypass, node);
+        is_concerned |= b->describe_sidecar(b->ctx, call, answer);
+    }
+    return is_concerned;
+}
+
 /* The answer does not wait for the marker, because the caller asks again. */
 static bool on_call(void *ctx, const struct roll_call *call, struct roll_answer *answer)
 {
     struct bypasses *all = ctx;
+    if (call->order == ROLL_ASKS_SIDECARS)
+        return ask_sidecars(all, call, answer);
     struct bypass *b = find(all, call->queue);
     bool expects_marker = call->expects == ROLL_EXPECTS_BYPASS;
     if (expects_marker || call->order == ROLL_PAUSES) { /* a glob may take that queue on later */
@@ -373,6 +387,7 @@ int bypasses_new(struct link *consume, struct replicas *replicas, const struct c
         return ERR_NOMEM;
     }
     list_init(&all->queues);
+    list_init(&all->sidecars);
     link_join(consume, &all->user);
     replicas_listen(replicas, &(struct roll_listener){read_vhost, on_call, all});
     *out = all;
@@ -399,6 +414,12 @@ void bypass_join(struct bypass *b, struct bypasses *all)
     b->must_read = !b->is_known && !all->must_read;
     if (!b->is_known)
         ask_soon(all);
+}
+
+void bypass_join_as_sidecar(struct bypass *b, struct bypasses *all)
+{
+    b->all = all;
+    list_push_back(&all->sidecars, &b->node);
 }
 
 void bypass_leave(struct bypass *b)

@@ -30,6 +30,8 @@ struct bypass {
     void (*on_pauses)(void *ctx, const struct pause_record *record);
     /* Carries out the call's order, and fills in how the queue is served. */
     void (*describe)(void *ctx, const struct roll_call *call, struct roll_answer *answer);
+    /* Answers ROLL_ASKS_SIDECARS. Returns false if the call does not concern the queue. */
+    bool (*describe_sidecar)(void *ctx, const struct roll_call *call, struct roll_answer *answer);
     void *ctx;
 
     bool is_known; /* the marker was read on this connection; until then, hold and create nothing */
@@ -52,6 +54,8 @@ void bypasses_read_again(struct bypasses *all);
 
 /* b->is_known may be true at once, without a call of on_change. */
 void bypass_join(struct bypass *b, struct bypasses *all);
+/* A sidecar's queue has no markers. Only its describe_sidecar is called. */
+void bypass_join_as_sidecar(struct bypass *b, struct bypasses *all);
 /* Does nothing if it has not joined. */
 void bypass_leave(struct bypass *b);
 

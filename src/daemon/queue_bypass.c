@@ -3,6 +3,7 @@
 #include "daemon/queue_internal.h"
 
 #include "daemon/serve/listeners.h"
+#include "daemon/sidecar_answer.h"
 #include "io/amqp/uri.h"
 
 #include <stdio.h>
@@ -104,7 +105,10 @@ void queue_join_bypasses(struct queue *q)
                                 .on_change = on_change,
                                 .on_pauses = on_pauses,
                                 .describe = describe,
+                                .describe_sidecar = sidecar_answer,
                                 .ctx = q};
     if (queue_can_hold(q))
         bypass_join(&q->bypass, q->options.bypasses);
+    else
+        bypass_join_as_sidecar(&q->bypass, q->options.bypasses);
 }

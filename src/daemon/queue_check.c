@@ -681,7 +681,7 @@ int queue_check_new(const struct queue_check_options *o, struct queue_check **ou
         return ERR_NOMEM;
     c->options = *o;
     evidence_init(&c->evidence, o->conf);
-    c->evidence.is_quiet = true;
+    c->evidence.is_quiet = c->evidence.is_of_daemon = true;
     c->evidence.intake_in_force = &o->topology->facts[0];
     await_bindings(c);
     c->prepare_timer = timer_new(link_base(o->link), on_prepare_timer, c);

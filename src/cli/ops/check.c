@@ -7,8 +7,7 @@
 #include "cli/ops/commands.h"
 #include "io/http/json.h"
 #include "cli/ops/ask.h"
-#include "cli/ops/caller.h"
-#include "cli/ops/marker.h"
+#include "cli/ops/hold_report.h"
 #include "cli/common/answer.h"
 
 #include <string.h>
@@ -22,95 +21,6 @@ const struct command_option cli_check_options[] = {
     {"json", NULL, "print one JSON object: findings, not_checked, rules, hold, warnings"},
     {0},
 };
-
-/* ---- whether the running daemons order a queue's jobs ---- */
-
-/* The arrays belong to it. Their objects also have vhost and queue if the configuration has a list. */
-struct hold_report {
-    const struct conf *daemon_conf; /* borrowed */
-    json_t *states;                 /* objects: instance, state, obstacle, reason */
-    json_t *warnings;               /* objects: where, what, fix */
-    char unknown[704];              /* why some daemon's state is missing, or "" */
-    size_t n_queues;                /* that were checked */
-};
-
-static void append(json_t *to, json_t *entry, const struct conf *c)
-{
-    if (c->is_listed) {
-        (void)json_object_set_new(entry, "vhost", text_json(c->vhost));
-        (void)json_object_set_new(entry, "queue", text_json(c->intake.queue));
-    }
-    (void)json_array_append_new(to, entry);
-}
-
-static void warn(struct hold_report *h, const struct conf *c, const char *what, const char *fix)
-{
-    char where[600];
-    (void)snprintf(where, sizeof where, c->is_listed ? "queue '%s' in vhost '%s'" : "queue '%s'",
-                   c->intake.queue, c->vhost);
-    append(h->warnings,
-           json_pack("{s:o, s:o, s:o}", "where", text_json(where), "what", text_json(what), "fix",
-                     text_json(fix)),
-           c);
-}
-
-/* A reason has the form "PROBLEM; FIX". */
-static void add_answer(struct hold_report *h, const struct conf *c, const struct roll_answer *a)
-{
-    char what[1024];
-    const char *rest = strstr(a->reason, "; ");
-    append(h->states,
-           json_pack("{s:o, s:o, s:o, s:o}", "instance", text_json(a->instance), "state",
-                     text_json(a->state), "obstacle", text_json(a->obstacle), "reason",
-                     text_json(a->reason)),
-           c);
-    if (!a->is_unordered)
-        return;
-    (void)snprintf(what, sizeof what, "the daemon '%s' does not order its jobs (%s): %.*s",
-                   a->instance, a->obstacle,
-                   (int)(rest != NULL ? (size_t)(rest - a->reason) : strlen(a->reason)), a->reason);
-    warn(h, c, what, rest != NULL ? rest + 2 : "");
-}
-
-/* A bypass that was forgotten would surprise whoever starts the daemon. */
-static void add_marker(struct hold_report *h, struct rabbit *r)
-{
-    bool has_any, is_set;
-    if (marker_read(r, NULL, &has_any) && has_any &&
-        marker_read(r, r->conf->intake.queue, &is_set) && is_set)
-        warn(h, r->conf, "a bypass is recorded for it", "run 'harbinger bypass QUEUE --off'");
-}
-
-/* After one silence no other queue is asked about, since each would wait as long. */
-static void call(struct hold_report *h, struct caller *c)
-{
-    if (h->unknown[0] != '\0' || !caller_count(c) || c->roll.n_consumers == 0 ||
-        !caller_call(c, ROLL_EXPECTS_NOTHING))
-        return;
-    uint32_t n_silent = roll_n_silent(&c->roll);
-    if (c->problem[0] != '\0')
-        (void)snprintf(h->unknown, sizeof h->unknown, "%s", c->problem);
-    else if (n_silent > 0)
-        (void)snprintf(h->unknown, sizeof h->unknown,
-                       "no answer from %" PRIu32 " of the daemons of '%s'", n_silent,
-                       c->rabbit->conf->intake.queue);
-}
-
-/* Adds the queue of r->conf. A state that cannot be learned is no finding, because the configuration may still be right. */
-static void hold_report_add(struct hold_report *h, struct rabbit *r)
-{
-    if (r->conf->backend != CONF_BACKEND_HARBINGER)
-        return;
-    struct caller *c = caller_new(r, h->daemon_conf);
-    if (c == NULL)
-        return;
-    call(h, c);
-    for (size_t i = 0; i < c->roll.n_answers; i++)
-        add_answer(h, r->conf, &c->roll.answers[i]);
-    if (c->roll.n_answers == 0 && !link_is_blocked(r->link))
-        add_marker(h, r);
-    caller_free(c);
-}
 
 /* ---- asking RabbitMQ ---- */
 
@@ -135,7 +45,7 @@ static void propose_events(struct rabbit *r, const struct evidence *e, json_t *w
 }
 
 /* This is only a warning, because the workers may not have started yet, or may be scaled to zero. Harbinger stops
- * consuming a queue that has no workers, except with the sidecar, whose work queue then gets a finding. */
+ * consuming a queue that has no workers, or the sidecar's work queue gets the jobs, and a finding. */
 static void warn_of_backlog(struct rabbit *r, const struct evidence *e, struct hold_report *h)
 {
     struct queue_count count;
@@ -144,7 +54,15 @@ static void warn_of_backlog(struct rabbit *r, const struct evidence *e, struct h
         !ask_count(r, r->conf->intake.queue, &count) || count.ready == 0 || count.consumers > 0)
         return;
     (void)snprintf(what, sizeof what, "has no consumer, and jobs wait (%" PRIu32 ")", count.ready);
-    warn(h, r->conf, what, "start the workers, or look at their autoscaler");
+    hold_report_warn(h, r->conf, what, "start the workers, or look at their autoscaler");
+}
+
+static void warn_of_restore(const struct evidence *e, struct hold_report *h)
+{
+    json_t *all = warnings_of_restore(e);
+    for (size_t i = 0; i < json_array_size(all); i++)
+        hold_report_append(h->warnings, json_incref(json_array_get(all, i)), e->conf);
+    json_decref(all);
 }
 
 /* Returns whether RabbitMQ could be reached. */
@@ -170,7 +88,8 @@ static bool check(const struct conf *c, struct verdict *v, struct hold_report *h
     if (is_collected) {
         propose_events(&r, &e, hold->warnings);
         warn_of_backlog(&r, &e, hold);
-        hold_report_add(hold, &r);
+        warn_of_restore(&e, hold);
+        hold_report_add(hold, &r, &e, v);
     }
     rabbit_close(&r);
     evidence_fini(&e);

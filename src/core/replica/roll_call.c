@@ -64,6 +64,8 @@ int roll_call_put(struct buf *out, const struct roll_call *c)
     }
     if (has_addressees(c->order))
         put_addressees(&w, c);
+    if (c->order == ROLL_ASKS_SIDECARS)
+        put_string(&w, c->work_queue, 1);
     return w.failed;
 }
 
@@ -89,6 +91,8 @@ int roll_answer_put(struct buf *out, const struct roll_answer *a)
         put_uint(&w, a->n_of_kind, 4);
     if (a->clock != 0)
         put_uint(&w, a->clock, 8);
+    if (a->conflict[0] != '\0')
+        put_string(&w, a->conflict, 2);
     return w.failed;
 }
 
@@ -129,6 +133,17 @@ static bool get_addressees(struct reader *r, struct roll_call *out)
     return !r->short_;
 }
 
+/* Reads what follows the kind. Returns whether the order is known and has all that it needs. */
+static bool get_operands(struct reader *r, uint64_t order, struct roll_call *out)
+{
+    if (has_addressees(order))
+        return get_addressees(r, out);
+    if (order == ROLL_ASKS_SIDECARS)
+        return get_string(r, 1, out->work_queue, sizeof out->work_queue);
+    return (order == ROLL_PAUSES || order == ROLL_RESUMES || order == ROLL_LOOKS_UP) &&
+           out->kind[0] != '\0';
+}
+
 bool roll_call_read(struct text bytes, struct roll_call *out)
 {
     struct reader r = {.p = (const unsigned char *)bytes.p, .left = bytes.n};
@@ -143,10 +158,7 @@ bool roll_call_read(struct text bytes, struct roll_call *out)
     uint64_t order = get_uint(&r, 1);
     if (!get_string(&r, 1, out->kind, sizeof out->kind))
         return true;
-    if (has_addressees(order)
-            ? get_addressees(&r, out)
-            : (order == ROLL_PAUSES || order == ROLL_RESUMES || order == ROLL_LOOKS_UP) &&
-                  out->kind[0] != '\0')
+    if (get_operands(&r, order, out))
         out->order = (enum roll_order)order;
     return true;
 }
@@ -175,7 +187,10 @@ bool roll_answer_read(struct text bytes, struct roll_answer *out)
                     get_string(&r, 2, out->reason, sizeof out->reason);
     out->n_of_kind = out->has_obeyed ? (uint32_t)get_uint(&r, 4) : 0;
     out->clock = flags & CLOCK ? get_uint(&r, 8) : 0;
-    return is_whole && !r.short_;
+    if (!is_whole || r.short_)
+        return false;
+    (void)get_string(&r, 2, out->conflict, sizeof out->conflict);
+    return true;
 }
 
 /* ---- addressees ---- */

@@ -4,11 +4,11 @@
  * Numbers and texts are written as in bulletin.h.
  *
  *   call     "HBRC"  u8 version  u64 caller  u32 round  u8 expectation  text8 queue  [u8 order  text8 kind]
- *            [u8 count, and for each addressee  u64 id  u64 deadline]
+ *            [u8 count, and for each addressee  u64 id  u64 deadline]  or  [text8 work queue]
  *   answer   "HBRA"  u8 version  u64 sender  u32 round  u8 flags (1 bypassed, 2 passing, 4 unordered, 8 blind, 16 obeyed,
  *            32 has a clock, 64 guarded, 128 a strange kind)
  *            u32 peers, waiting, running  text8 instance, reports queue, state, obstacle  text16 reason  [u32 jobs of the kind]
- *            [u64 clock]
+ *            [u64 clock]  [text16 conflict]
  *
  * A reader skips unknown flags, and bytes after the fields that it knows.
  *
@@ -19,6 +19,9 @@
  * An order to purge or drain must not be carried out late: a replica that wakes up after the command has ended would drop
  * newer jobs. So the caller asks first, and then addresses each replica that has answered, with a deadline on that
  * replica's own clock. It waits longer than that deadline before it gives up.
+ *
+ * A sidecar answers only ROLL_ASKS_SIDECARS, because it holds no job that an order could concern. It also answers a call about
+ * another intake if it feeds that call's work queue. Such an answer has a conflict and no state.
  *
  * The module is pure.
  */
@@ -44,7 +47,8 @@ enum roll_order {
     ROLL_RESUMES,
     ROLL_PURGES,
     ROLL_DRAINS,
-    ROLL_LOOKS_UP
+    ROLL_LOOKS_UP,
+    ROLL_ASKS_SIDECARS
 };
 
 /* Whether a replica has had a job of the call's kind. Release 0.3.0 does not say. */
@@ -67,6 +71,7 @@ struct roll_call {
     struct roll_addressee to[REPLICA_MAX_PEERS + 1];
     size_t n_to;
     struct text user; /* the message's user_id, which RabbitMQ has checked; the receiver sets it */
+    char work_queue[ROLL_NAME_BYTES]; /* with ROLL_ASKS_SIDECARS; "" behind work.exchange */
 };
 
 /* A reader cuts the texts that are too long. */
@@ -89,6 +94,7 @@ struct roll_answer {
     char instance[64];
     char reports_queue[ROLL_NAME_BYTES]; /* "" while it does not consume one */
     char state[16], obstacle[16], reason[768];
+    char conflict[480]; /* "PROBLEM: FIX" if another intake feeds the work queue, or "" */
 };
 
 /* Each appends to `out`. Returns 0 or ERR_NOMEM. */

@@ -315,8 +315,27 @@ START_TEST(jobs_without_workers_are_findings)
     json_object_set_new(info, "consumer_details", parse("[{'consumer_tag': 'ctag1'}]"));
     answer(QUESTION_QUEUE(conf.intake.queue), info);
     says("findings", "has workers, and the work queue has none");
+    says("findings", "use_work_queue");
+    evidence.is_of_daemon = true;
+    ck_assert_ptr_null(strstr(judged("findings"), "has workers"));
+    evidence.is_of_daemon = false;
     evidence.probes[NEED_COUNT_WORK].n_consumers = 1;
     ck_assert_str_eq(judged("findings"), "[]");
+}
+END_TEST
+
+START_TEST(the_sidecars_rule_is_applied_to_the_counts)
+{
+    struct forward_words words;
+    given(MANAGED, v4_2);
+    ck_assert_int_eq(judge_forwarding(&evidence, 0, &words), FORWARD_NO_OBSTACLE);
+    evidence.probes[NEED_COUNT_WORK].n_consumers = 1;
+    ck_assert_int_eq(judge_forwarding(&evidence, 1, &words), FORWARD_NO_OBSTACLE);
+    ck_assert_int_eq(judge_forwarding(&evidence, 6, &words), FORWARD_INTAKE_WORKERS);
+    intake("classic", "{'x-single-active-consumer': true}", "{}");
+    ck_assert_int_eq(judge_forwarding(&evidence, 1, &words), FORWARD_SINGLE_ACTIVE);
+    evidence.probes[NEED_COUNT_WORK].result = PROBE_UNANSWERED;
+    ck_assert_int_eq(judge_forwarding(&evidence, 6, &words), FORWARD_NO_OBSTACLE);
 }
 END_TEST
 
@@ -492,6 +511,7 @@ Suite *suite(void)
                                   a_refused_permission_is_a_finding,
                                   a_missing_intake_is_a_finding_unless_it_has_the_default_name,
                                   jobs_without_workers_are_findings,
+                                  the_sidecars_rule_is_applied_to_the_counts,
                                   each_rule_is_kept_limited_or_left_to_rabbitmq,
                                   a_gap_that_a_policy_may_close_is_not_checked,
                                   only_a_quorum_work_queue_keeps_the_timeout_from_4_3_on,

@@ -151,15 +151,34 @@ START_TEST(an_order_binds_only_its_addressees_and_only_in_time)
 }
 END_TEST
 
+START_TEST(a_call_to_sidecars_names_the_work_queue_and_an_answer_its_conflict)
+{
+    struct roll_call call = {.caller = 5, .order = ROLL_ASKS_SIDECARS, .work_queue = "work"}, got;
+    struct roll_answer answer = {.sender = 3, .clock = 1, .conflict = "shared"}, heard;
+    struct buf out = {0};
+    ck_assert_int_eq(roll_call_put(&out, &call), 0);
+    ck_assert(roll_call_read(buf_text(&out), &got) && got.order == ROLL_ASKS_SIDECARS);
+    ck_assert_str_eq(got.work_queue, "work");
+    ck_assert(roll_call_read((struct text){out.p, out.n - 1}, &got) && got.order == ROLL_ONLY_ASKS);
+    buf_reset(&out);
+    ck_assert_int_eq(roll_answer_put(&out, &answer), 0);
+    ck_assert(roll_answer_read(buf_text(&out), &heard));
+    ck_assert_str_eq(heard.conflict, "shared");
+    buf_fini(&out);
+}
+END_TEST
+
 Suite *suite(void)
 {
-    const TTest *const tests[] = {a_call_has_fixed_bytes_and_may_grow,
-                                  an_answer_arrives_whole_or_not_at_all,
-                                  each_consumer_of_the_reports_queue_must_answer_this_round,
-                                  each_peer_that_a_replica_knows_must_answer,
-                                  a_bypass_is_done_only_where_it_is_known_lasts_and_nothing_is_held,
-                                  answers_beyond_the_table_count_as_silent,
-                                  an_order_binds_only_its_addressees_and_only_in_time,
-                                  NULL};
+    const TTest *const tests[] = {
+        a_call_has_fixed_bytes_and_may_grow,
+        an_answer_arrives_whole_or_not_at_all,
+        each_consumer_of_the_reports_queue_must_answer_this_round,
+        each_peer_that_a_replica_knows_must_answer,
+        a_bypass_is_done_only_where_it_is_known_lasts_and_nothing_is_held,
+        answers_beyond_the_table_count_as_silent,
+        an_order_binds_only_its_addressees_and_only_in_time,
+        a_call_to_sidecars_names_the_work_queue_and_an_answer_its_conflict,
+        NULL};
     return suite_of("roll_call", tests);
 }
