@@ -121,17 +121,21 @@ groups:
         annotations:
           summary: Workers bypass Harbinger, so their jobs are not reordered. Connect them to the proxy.
       # Shadow mode and a queue without workers are not worth an alert, and other alerts cover a daemon that stops.
-      # The second part covers short spells that add up, and gives way to the first, which names the obstacle.
+      # The sidecar's intake_workers counts in shadow mode too, because nothing is learned. Its single_active is deliberate, and other
+      # alerts cover its other obstacles. If your canary deployments take longer than 15 minutes, raise all three times.
+      # The last part covers short spells that add up, and gives way to the others, which name the obstacle.
       - alert: HarbingerNotOrdering
         expr: |
           harbinger_hold_obstacle{obstacle!~"|idle|shadow|stopping|bypass"} == 1
+            or harbinger_work_obstacle{obstacle="intake_workers"} == 1
             or harbinger_health_problem{problem="unordered"} == 1
               unless ignoring (problem, obstacle) min_over_time(harbinger_hold_obstacle{obstacle!~"|idle|shadow"}[15m]) == 1
+              unless ignoring (problem, obstacle) min_over_time(harbinger_work_obstacle{obstacle="intake_workers"}[15m]) == 1
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "{{ with $labels.queue }}{{ . }}: {{ end }}Jobs are served in RabbitMQ's order{{ with $labels.obstacle }}, because of the obstacle '{{ . }}'{{ else }} for much of the time{{ end }}."
-          action: "\"harbinger top\" and hold.reason in /status name the fix."
+          action: "\"harbinger top\" and hold.reason or work.fix in /status name the fix."
       - alert: HarbingerBypassForgotten
         expr: harbinger_hold_obstacle{obstacle="bypass"} == 1
         for: 2h

@@ -45,7 +45,9 @@ static bool misses_order(const struct stock *s, const struct queue *q)
     if (q->options.conf->mode == CONF_MODE_SHADOW || obstacle == HOLD_BYPASS ||
         obstacle == HOLD_DRAIN || s->slots + s->total.waiting <= 0)
         return false;
-    return q->limited[0] != '\0' || steering_is_unordered(&q->steering);
+    if (s->work.obstacle == FORWARD_SINGLE_ACTIVE) /* the queue's owner has asked for its order */
+        return false;
+    return q->limited[0] != '\0' || s->work.is_unordered || steering_is_unordered(&q->steering);
 }
 
 void checkup_judge(struct queue *q, const struct stock *s, mono_t now)

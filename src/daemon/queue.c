@@ -307,6 +307,10 @@ void queue_tick_meter(struct queue *q, size_t n_queues, struct list *meters, mon
         facts.fleet = slots.fleet;
         facts.idle_slots = slots.idle;
         facts.is_bypassed = h->count.foreign > 0;
+    } else {
+        struct backend_stats backend;
+        queue_backend_stats(q, &backend);
+        facts.is_bypassed = meter_is_bypassed_by(backend.work.obstacle);
     }
     if (conf->work.respect_priority == CONF_RESPECT_AUTO || conf->mode == CONF_MODE_SHADOW)
         facts.priorities =

@@ -1,5 +1,6 @@
 #include "daemon/stock.h"
 
+#include "base/num.h"
 #include "core/inventory/forecast.h"
 #include "daemon/queue_internal.h"
 #include "daemon/serve/stock.h"
@@ -113,6 +114,11 @@ static double age_unknown_kinds(struct stock *s, struct demand_work_queue counte
     return n;
 }
 
+uint32_t stock_sidecar_workers(const struct work_stats *work)
+{
+    return clamped(maximum(work->depth_known ? work->depth.consumers : 0, work->intake_workers));
+}
+
 /* Without a count, as behind work.exchange, every job without a report is taken for a waiting one. */
 static void sum_up_forwarded(struct stock *s, const struct queue *q)
 {
@@ -132,8 +138,14 @@ static void sum_up_forwarded(struct stock *s, const struct queue *q)
         inventory_add_pile(inv, INVENTORY_WORK_QUEUE,
                            (struct demand){.waiting = fmax(s->total.waiting - named.waiting, 0),
                                            .work_ms = fmax(s->total.work_ms - named.work_ms, 0)});
-        s->slots = counted.consumers;
     }
+    s->work = b.work;
+    s->slots = stock_sidecar_workers(&b.work);
+    /* The intake's workers are busy if RabbitMQ has jobs for them. */
+    if (q->backlog.in_intake > 0)
+        s->total.running = fmax(s->total.running, b.work.intake_workers);
+    s->is_ordered = s->is_ordered && !b.work.is_unordered &&
+                    b.work.obstacle != FORWARD_NO_WORKERS && b.work.obstacle != FORWARD_UNCOUNTED;
     struct demand in_transit = demand_of_waiting((double)queue_in_transit(q), inv->mean_job);
     inventory_add_pile(inv, INVENTORY_HERE, in_transit);
     demand_add(&s->total, in_transit);
@@ -151,6 +163,7 @@ void stock_take(struct stock *out, const struct queue *q, mono_t now)
     out->is_ordered = q->options.conf->mode != CONF_MODE_SHADOW;
     out->sees_workers = false;
     out->slots = 0;
+    out->work = (struct work_stats){0};
     if (queue_can_hold(q))
         sum_up_held(out, q, of_peers);
     else

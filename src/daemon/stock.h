@@ -3,6 +3,7 @@
 #define HARBINGER_DAEMON_STOCK_H
 
 #include "core/inventory/inventory.h"
+#include "daemon/backend/stats.h"
 
 struct queue;
 
@@ -16,12 +17,16 @@ struct stock {
     double slots;      /* the workers have at least this many */
     double own_slots;  /* the same without the jobs that run elsewhere */
     size_t n_peers;
+    struct work_stats work; /* the sidecar's; all zero with the proxy */
 };
 
 void stock_take(struct stock *out, const struct queue *q, mono_t now);
 /* Does what forecast_finish does, and returns its result. It can walk the whole record of jobs, so call it only to show the
  * forecast. */
 double stock_forecast(struct stock *s);
+
+/* A worker usually consumes both the intake and the work queue, and counts once. */
+uint32_t stock_sidecar_workers(const struct work_stats *work);
 
 /* Call it once a second. It tells the other replicas of this one's demand. */
 void stock_tell_replicas(struct queue *q, mono_t now);

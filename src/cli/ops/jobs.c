@@ -137,11 +137,21 @@ static void print_totals(const json_t *q)
         puts("Workers consume from RabbitMQ, so the kinds and the running jobs are estimates.");
 }
 
+static void print_obstacle(const json_t *work)
+{
+    if (answer_text(work, "why")[0] == '\0')
+        return;
+    answer_print_text("Not forwarding: ", work, "why");
+    answer_print_text("\nFix: ", work, "fix");
+    puts("");
+}
+
 static void print_queue(const json_t *q, size_t limit)
 {
     answer_print_name(q);
     answer_print_text(", problem: ", q, "problem");
     puts(json_is_true(json_object_get(q, "ordered")) ? ", ordered" : ", not ordered now");
+    print_obstacle(json_object_get(q, "work"));
     print_totals(q);
     print_failures(q, limit);
     print_kinds(q, limit);

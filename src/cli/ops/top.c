@@ -148,15 +148,19 @@ static const char *state_of(const json_t *queue)
         return word(queue, "problem");
     if (strcmp(word(queue, "hold.obstacle"), "bypass") == 0)
         return "bypassed";
+    if (json_is_true(at(queue, "work.unordered")))
+        return "unordered";
     /* An older daemon has no `hold`, and passes workers on only for a reason that is worth showing. */
     const char *is_passed = at(queue, "hold") != NULL ? "hold.unordered" : "passed_through";
     return json_is_true(at(queue, is_passed)) ? "passed on" : word(queue, "mode");
 }
 
-/* The jobs of a queue that passes its workers wait in RabbitMQ. */
+/* The jobs of a queue that passes its workers, or does not forward, wait in RabbitMQ. */
 static double waiting(const json_t *queue)
 {
-    return value(queue, strcmp(word(queue, "hold.state"), "passing") == 0 ? "backlog" : "waiting");
+    bool is_left = strcmp(word(queue, "hold.state"), "passing") == 0 ||
+                   word(queue, "work.obstacle")[0] != '\0';
+    return value(queue, is_left ? "backlog" : "waiting");
 }
 
 /* Queues that are not ready or have a problem come first, and then those with the most waiting jobs. */
@@ -237,6 +241,27 @@ static void draw_hold(struct top *t)
     screen_line(&t->screen);
 }
 
+static void draw_forwarding(struct top *t)
+{
+    const json_t *work = at(t->now.status, "work");
+    if (word(work, "obstacle")[0] != '\0') {
+        fputs("state       waiting, obstacle ", stdout);
+        print_word(work, "obstacle", 16);
+        if (json_is_true(at(work, "unordered")))
+            fputs(": jobs are not reordered", stdout);
+        screen_line(&t->screen);
+        if (strcmp(word(work, "why"), word(t->now.status, "obstacle")) != 0)
+            draw_text(t, "because", word(work, "why"));
+        if (word(work, "fix")[0] != '\0')
+            draw_text(t, "fix", word(work, "fix"));
+        printf("backlog     %.0f in all; workers of the intake %.0f",
+               value(t->now.status, "backlog"), value(work, "intake_workers"));
+        screen_line(&t->screen);
+    }
+    if (json_is_true(at(work, "restoring")))
+        draw_text(t, "restoring", "jobs are moving from the work queue back to the intake");
+}
+
 static bool draw_head(struct top *t)
 {
     const json_t *s = t->now.status;
@@ -260,6 +285,7 @@ static bool draw_head(struct top *t)
         screen_line(&t->screen);
     }
     draw_hold(t);
+    draw_forwarding(t);
     draw_backlog(t);
     printf("a second    in %.1f, out %.1f, learned %.1f",
            rate_of(t, at(s, "arrived") != NULL ? "arrived" : "intake.received"),

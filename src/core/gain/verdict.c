@@ -134,8 +134,9 @@ void gain_verdict(const struct gain *g, char out[GAIN_VERDICT_BYTES])
     case GAIN_BYPASSED:
         snprintf(out, GAIN_VERDICT_BYTES,
                  "Some workers consume this queue at RabbitMQ, so Harbinger does not see all jobs "
-                 "and cannot "
-                 "compare the orders: connect every worker to the proxy.");
+                 "and cannot compare the orders: %s.",
+                 g->republishes ? "let every worker consume the work queue"
+                                : "connect every worker to the proxy");
         break;
     case GAIN_NO_WAITS:
         snprintf(out, GAIN_VERDICT_BYTES,

@@ -54,13 +54,27 @@ static json_t *reserve_json(const struct gain_reserve *r)
                      "short", side_json(&r->short_jobs), "long", side_json(&r->long_jobs));
 }
 
-static json_t *sentence_json(const struct replay_order *o)
+static json_t *with_obstacle(const char *verdict, const struct work_stats *work)
 {
+    char text[GAIN_VERDICT_BYTES + 2048];
+    snprintf(text, sizeof text, "%s Harbinger is not forwarding jobs now: %s%s%s.", verdict,
+             work->why, work->fix[0] != '\0' ? ". Fix: " : "", work->fix);
+    return text_json(text);
+}
+
+/* Without figures any obstacle is named, because waiting for more jobs would not help. */
+static json_t *sentence_json(const struct meter *meter, const struct work_stats *work)
+{
+    const struct replay_order *o = &meter->order;
+    if (meter_is_bypassed_by(work->obstacle))
+        return with_obstacle("There is nothing to compare.", work);
     char text[GAIN_VERDICT_BYTES] = "The first replay is under way, so ask again in a moment.";
     if (o->has_ended && o->result < 0)
         snprintf(text, sizeof text, "The replay has failed: %s.", err_name(o->result));
     else if (o->has_ended)
         gain_verdict(&o->gain, text);
+    if (work->is_unordered || (work->obstacle != FORWARD_NO_OBSTACLE && meter_gain(meter) == NULL))
+        return with_obstacle(text, work);
     return text_json(text);
 }
 
@@ -70,7 +84,9 @@ static json_t *queue_json(struct member *m, struct replays *replays, mono_t max_
     bool is_pending = meter_refresh(meter, replays, max_age, clock_now());
     const struct replay_order *o = &meter->order;
     const struct gain *g = &o->gain;
-    bool has_figures = meter_gain(meter) != NULL;
+    struct backend_stats backend;
+    queue_backend_stats(m->queue, &backend);
+    bool has_figures = meter_gain(meter) != NULL && !meter_is_bypassed_by(backend.work.obstacle);
     return json_pack(
         "{s:o, s:o, s:s, s:b, s:o, s:I, s:I, s:o, s:I, s:s, s:o, s:o, s:o, s:o, s:f, s:o, s:I}",
         "vhost", text_json(m->conf.vhost), "queue", text_json(m->conf.intake.queue), "mode",
@@ -81,8 +97,8 @@ static json_t *queue_json(struct member *m, struct replays *replays, mono_t max_
         meter_measured(meter) == GAIN_FIFO ? "fifo" : "harbinger", "fifo",
         has_figures ? figures_json(&g->by[GAIN_FIFO]) : json_null(), "harbinger",
         has_figures ? figures_json(&g->by[GAIN_HARBINGER]) : json_null(), "kinds",
-        kinds_json(meter->pipeline, g), "verdict", sentence_json(o), "idle_share",
-        round(g->idle_share * 1000) / 1000, "reserve",
+        kinds_json(meter->pipeline, g), "verdict", sentence_json(meter, &backend.work),
+        "idle_share", round(g->idle_share * 1000) / 1000, "reserve",
         has_figures ? reserve_json(&g->reserve) : json_null(), "compared_queues",
         (json_int_t)maximum(g->n_queues, 1));
 }

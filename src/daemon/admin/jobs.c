@@ -2,6 +2,7 @@
 
 #include "core/inventory/forecast.h"
 #include "daemon/admin/json_parts.h"
+#include "daemon/admin/stats_parts.h"
 #include "daemon/stock.h"
 #include "io/http/json.h"
 #include "io/os/clock.h"
@@ -113,7 +114,8 @@ static json_t *stock_json(const struct member *m, struct stock *s)
     size_t n_omitted;
     json_t *kinds = kinds_json(s, &n_omitted);
     return json_pack(
-        "{s:o, s:o, s:b, s:I, s:o, s:o, s:o, s:o, s:I, s:o, s:o, s:o, s:I, s:o, s:o, s:o, s:s?}",
+        "{s:o, s:o, s:b, s:I, s:o, s:o, s:o, s:o, s:I, s:o, s:o, s:o, s:I, s:o, s:o, s:o, s:s?, "
+        "s:o}",
         "vhost", text_json(m->conf.vhost), "queue", text_json(m->conf.intake.queue), "ordered",
         (int)s->is_ordered, "replicas", (json_int_t)s->n_peers + 1, "wanted_slots",
         s->is_known ? slots_json(demand_wanted_slots(s->total)) : json_null(), "slots",
@@ -122,7 +124,7 @@ static json_t *stock_json(const struct member *m, struct stock *s)
         "waiting_work_ms", work_json(inv, s->total.work_ms), "done_in_ms", ms_json(done_in_ms),
         "kinds", kinds, "omitted_kinds", (json_int_t)n_omitted, "elsewhere", piles_json(inv),
         "running", s->sees_workers ? running_json(inv) : json_null(), "failed_kinds",
-        failing_json(s), "problem", m->queue->checkup.problem);
+        failing_json(s), "problem", m->queue->checkup.problem, "work", stats_work(&s->work));
 }
 
 json_t *jobs_of_queue(const struct member *m)

@@ -4,6 +4,7 @@
 #include "daemon/admin/json_parts.h"
 #include "daemon/admin/stats_parts.h"
 #include "daemon/admin/warnings.h"
+#include "daemon/stock.h"
 #include "io/http/json.h"
 #include "io/os/clock.h"
 
@@ -74,19 +75,20 @@ static json_t *detail_json(const struct member *m, const struct stats *s)
 static json_t *row_json(const struct member *m, const struct stats *s)
 {
     const struct backend_stats *b = &s->backend;
-    uint64_t workers =
-        b->broker.present ? s->served.consumers + s->hold.passed_workers : b->work.depth.consumers;
+    uint64_t workers = b->broker.present ? s->served.consumers + s->hold.passed_workers
+                                         : stock_sidecar_workers(&b->work);
     mono_t age = s->backlog > 0 ? clock_now() - m->queue->checkup.oldest_at
                                 : -1; /* negative if it is not known */
     return json_pack(
-        "{s:o, s:o, s:s, s:s, s:b, s:b, s:I, s:I, s:I, s:I, s:I, s:o, s:s?, s:o, s:o?}", "vhost",
-        text_json(s->vhost), "queue", text_json(s->conf.intake.queue), "backend", s->backend_name,
-        "mode", s->mode, "ready", (int)s->queue_ready, "passed_through", (int)s->intake.passes,
-        "received", (json_int_t)s->arrived, "backlog", (json_int_t)s->backlog, "workers",
-        (json_int_t)workers, "parked", (json_int_t)b->parking.parked, "warnings",
-        (json_int_t)warnings_count(s), "hold", stats_hold(s), "problem", s->problem, "oldest_ms",
-        ms_json(mono_to_ms(age)), "ended",
-        s->waits->n_ended > 0 ? json_integer((json_int_t)s->waits->n_ended) : NULL);
+        "{s:o, s:o, s:s, s:s, s:b, s:b, s:I, s:I, s:I, s:I, s:I, s:o, s:s?, s:o, s:o?, s:o}",
+        "vhost", text_json(s->vhost), "queue", text_json(s->conf.intake.queue), "backend",
+        s->backend_name, "mode", s->mode, "ready", (int)s->queue_ready, "passed_through",
+        (int)s->intake.passes, "received", (json_int_t)s->arrived, "backlog",
+        (json_int_t)s->backlog, "workers", (json_int_t)workers, "parked",
+        (json_int_t)b->parking.parked, "warnings", (json_int_t)warnings_count(s), "hold",
+        stats_hold(s), "problem", s->problem, "oldest_ms", ms_json(mono_to_ms(age)), "ended",
+        s->waits->n_ended > 0 ? json_integer((json_int_t)s->waits->n_ended) : NULL, "work",
+        stats_work(&b->work));
 }
 
 static json_t *rows_json(const struct daemon *d, const struct member *chosen,

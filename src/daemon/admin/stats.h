@@ -111,6 +111,10 @@ struct stats {
     uint64_t arrived;
     uint64_t backlog; /* waiting jobs: held, in the intake and spilled */
     struct backend_stats backend;
+    struct {
+        const char *obstacle; /* the name of backend.work.obstacle */
+        bool has_obstacle[FORWARD_N_OBSTACLES];
+    } forward;
     size_t work_retries; /* jobs that wait to be published again, including suspects */
     double oldest_wait_s[CONF_MAX_LEVELS];
     struct pipeline_stats pipeline;

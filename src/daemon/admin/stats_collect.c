@@ -100,6 +100,8 @@ static void collect_queue(const struct queue *q, struct stats *s)
     collect_hold(q, s);
     collect_check(queue_check_verdict(q->check), s);
     queue_backend_stats(q, &s->backend);
+    s->forward.obstacle = forward_obstacle_name(s->backend.work.obstacle);
+    s->forward.has_obstacle[s->backend.work.obstacle] = true;
     s->spill = spill_stats(q->spill);
     s->backlog = queue_backlog(q);
     s->arrived = steering_arrivals(q);

@@ -1,6 +1,7 @@
 #include "daemon/admin/stats_parts.h"
 
 #include "check/warnings.h"
+#include "daemon/stock.h"
 #include "io/http/json.h"
 
 #include <inttypes.h>
@@ -44,6 +45,15 @@ static const char *name_hold_states(const struct stats *s, size_t index)
 }
 
 const struct stat_axis stats_hold_states = {"state", name_hold_states, HOLD_N_STATES};
+
+/* The axis leaves FORWARD_NO_OBSTACLE out. */
+static const char *name_work_obstacles(const struct stats *s, size_t index)
+{
+    return forward_obstacle_name((enum forward_obstacle)(index + 1));
+}
+
+const struct stat_axis stats_work_obstacles = {"obstacle", name_work_obstacles,
+                                               FORWARD_N_OBSTACLES - 1};
 
 /* The axis leaves HOLD_NO_OBSTACLE out. */
 static const char *name_hold_obstacles(const struct stats *s, size_t index)
@@ -204,26 +214,36 @@ json_t *stats_hold(const struct stats *s)
                      "passed_deliveries", (json_int_t)s->hold.passed_deliveries);
 }
 
+json_t *stats_work(const struct work_stats *work)
+{
+    if (!work->present)
+        return json_null();
+    return json_pack("{s:s, s:o, s:o, s:b, s:b}", "obstacle", forward_obstacle_name(work->obstacle),
+                     "why", text_json(work->why), "fix", text_json(work->fix), "unordered",
+                     (int)work->is_unordered, "restoring", (int)work->is_restoring);
+}
+
 static json_t *queue_summary(const struct stats *s)
 {
     const struct backend_stats *b = &s->backend;
     uint64_t waiting = b->broker.present ? b->broker.totals.waiting : b->work.depth.waiting;
-    uint64_t workers = b->broker.present ? s->served.consumers : b->work.depth.consumers;
+    uint64_t workers = b->broker.present ? s->served.consumers : stock_sidecar_workers(&b->work);
+    size_t n_warnings =
+        s->n_advice + s->check.n_findings + (b->work.is_unordered && s->queue_ready);
     char id[17];
     (void)snprintf(id, sizeof id, "%016" PRIx64, s->replicas.id);
-    return json_pack("{s:o, s:o, s:s, s:s, s:s, s:b, s:o, s:b, s:b, s:I, s:I, s:I, s:I, s:I, s:I, "
-                     "s:I, s:I, s:o, s:s, s:I, s:s?}",
-                     "vhost", text_json(s->vhost), "name", text_json(s->conf.intake.queue),
-                     "backend", s->backend_name, "mode", s->mode, "state", s->queue_state, "ready",
-                     (int)s->queue_ready, "obstacle", text_json(s->queue_not_ready), "matched",
-                     (int)s->is_matched, "passed_through", (int)s->intake.passes, "received",
-                     (json_int_t)s->intake.totals.received, "waiting", (json_int_t)waiting,
-                     "in_flight", (json_int_t)b->broker.totals.in_flight, "consumers",
-                     (json_int_t)workers, "held_bytes", (json_int_t)s->intake.totals.unacked_bytes,
-                     "keys", (json_int_t)s->predictor.keys, "warnings",
-                     (json_int_t)s->n_advice + (json_int_t)s->check.n_findings, "backlog",
-                     (json_int_t)s->backlog, "hold", stats_hold(s), "replica_id", id, "arrived",
-                     (json_int_t)s->arrived, "problem", s->problem);
+    return json_pack(
+        "{s:o, s:o, s:s, s:s, s:s, s:b, s:o, s:b, s:b, s:I, s:I, s:I, s:I, s:I, s:I, "
+        "s:I, s:I, s:o, s:s, s:I, s:s?, s:o}",
+        "vhost", text_json(s->vhost), "name", text_json(s->conf.intake.queue), "backend",
+        s->backend_name, "mode", s->mode, "state", s->queue_state, "ready", (int)s->queue_ready,
+        "obstacle", text_json(s->queue_not_ready), "matched", (int)s->is_matched, "passed_through",
+        (int)s->intake.passes, "received", (json_int_t)s->intake.totals.received, "waiting",
+        (json_int_t)waiting, "in_flight", (json_int_t)b->broker.totals.in_flight, "consumers",
+        (json_int_t)workers, "held_bytes", (json_int_t)s->intake.totals.unacked_bytes, "keys",
+        (json_int_t)s->predictor.keys, "warnings", (json_int_t)n_warnings, "backlog",
+        (json_int_t)s->backlog, "hold", stats_hold(s), "replica_id", id, "arrived",
+        (json_int_t)s->arrived, "problem", s->problem, "work", stats_work(&b->work));
 }
 
 json_t *stats_queues(const struct stats *s)

@@ -5,8 +5,9 @@
 #include "daemon/admin/stats_table.h"
 
 extern const struct stat_axis stats_levels, stats_boundaries, stats_links, stats_modes,
-    stats_hold_states, stats_hold_obstacles, stats_dead_reasons, stats_grpc_statuses,
-    stats_report_results, stats_prediction_reasons, stats_pieces_of_advice, stats_problems;
+    stats_hold_states, stats_hold_obstacles, stats_work_obstacles, stats_dead_reasons,
+    stats_grpc_statuses, stats_report_results, stats_prediction_reasons, stats_pieces_of_advice,
+    stats_problems;
 
 void stats_build_info(const struct stats *s, struct metrics *m);
 void stats_job_durations(const struct stats *s, struct metrics *m);
@@ -24,6 +25,8 @@ json_t *stats_budget(const struct stats *s);
 
 /* A queue's state and obstacle, for the lists of queues. */
 json_t *stats_hold(const struct stats *s);
+/* The sidecar's decision, or null with the proxy. */
+json_t *stats_work(const struct work_stats *work);
 
 /* stats_jobs.c */
 

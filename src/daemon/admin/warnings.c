@@ -166,10 +166,36 @@ static bool warns_of_order(const struct stats *s)
     return s->hold.unordered && s->queue_ready;
 }
 
+static bool warns_of_forwarding(const struct stats *s)
+{
+    return s->backend.work.is_unordered && s->queue_ready;
+}
+
+/* The warning of the sidecar's obstacle, or that the queue is not ready, stands for the advice about its effects. */
+static bool is_covered(const struct stats *s, const char *advice)
+{
+    return s->backend.work.is_unordered &&
+           (advice == checkup_words[HEALTH_UNORDERED].text || advice == s->intake.limited);
+}
+
 size_t warnings_count(const struct stats *s)
 {
-    return (s->n_advice > 0 || s->queue_ready ? s->n_advice : 1) + s->check.n_findings +
-           warns_of_order(s);
+    size_t n_advice = 0;
+    for (size_t i = 0; i < s->n_advice; i++)
+        n_advice += !is_covered(s, s->advice[i]);
+    return (n_advice > 0 || s->queue_ready ? n_advice : 1) + s->check.n_findings +
+           warns_of_order(s) + warns_of_forwarding(s);
+}
+
+static void warn_of_forwarding(struct page_warnings *w, const struct stats *s)
+{
+    const struct work_stats *work = &s->backend.work;
+    char what[1024];
+    snprintf(what, sizeof what, "%s: %s",
+             s->in_mode[CONF_MODE_SHADOW] ? "Harbinger sees no jobs" : "jobs are not reordered",
+             work->why);
+    warn(w, s, what, work->fix,
+         work->obstacle == FORWARD_INTAKE_WORKERS ? LIST_CONSUMERS : RUN_CHECK);
 }
 
 void warn_of_queue(struct page_warnings *w, const struct member *m, const struct stats *s)
@@ -185,7 +211,11 @@ void warn_of_queue(struct page_warnings *w, const struct member *m, const struct
     if (warns_of_order(s))
         warn_in_two(w, s, "jobs are not reordered: ", s->hold.reason, "; ",
                     remedy_for_obstacle(q->steering.hold.decision.obstacle));
+    if (warns_of_forwarding(s))
+        warn_of_forwarding(w, s);
     for (size_t i = 0; i < s->n_advice; i++) {
+        if (is_covered(s, s->advice[i]))
+            continue;
         if (s->advice[i] == q->survey.problem) /* its colons do not introduce a fix */
             warn(w, s, s->advice[i], "", RUN_CHECK);
         else

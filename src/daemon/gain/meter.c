@@ -46,6 +46,11 @@ static void on_valued(void *ctx, struct witness_id id, uint32_t value_hash)
     waits_set_value(m->waits, id.number, value_hash);
 }
 
+bool meter_is_bypassed_by(enum forward_obstacle obstacle)
+{
+    return obstacle == FORWARD_INTAKE_WORKERS || obstacle == FORWARD_SINGLE_ACTIVE;
+}
+
 enum gain_order meter_measured(const struct meter *m)
 {
     return m->mode == CONF_MODE_SHADOW ? GAIN_FIFO : GAIN_HARBINGER;

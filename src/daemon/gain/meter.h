@@ -6,6 +6,7 @@
 #define HARBINGER_DAEMON_GAIN_METER_H
 
 #include "config/conf.h"
+#include "core/forward/forward.h"
 #include "core/pipeline/pipeline.h"
 #include "daemon/gain/replays.h"
 #include "io/amqp/queue_facts.h"
@@ -46,6 +47,9 @@ void meter_tick(struct meter *m, const struct meter_facts *facts, mono_t now);
 void meter_counted(struct meter *m, uint64_t ready, mono_t now);
 /* Call it after a reload. A new mode starts a new record. */
 void meter_reload(struct meter *m);
+
+/* Whether workers take their jobs straight from the intake while the sidecar has this obstacle. */
+bool meter_is_bypassed_by(enum forward_obstacle obstacle);
 
 /* The order that is in force. */
 enum gain_order meter_measured(const struct meter *m);

@@ -105,7 +105,7 @@ tests:
           - exp_labels: {severity: warning, queue: a, obstacle: foreign}
             exp_annotations:
               summary: "a: Jobs are served in RabbitMQ's order, because of the obstacle 'foreign'."
-              action: "\"harbinger top\" and hold.reason in /status name the fix."
+              action: "\"harbinger top\" and hold.reason or work.fix in /status name the fix."
       - {eval_time: 60m, alertname: HarbingerBypassForgotten}
       - eval_time: 130m
         alertname: HarbingerBypassForgotten
@@ -147,10 +147,26 @@ tests:
           - exp_labels: {severity: warning, queue: a, problem: unordered}
             exp_annotations:
               summary: "a: Jobs are served in RabbitMQ's order for much of the time."
-              action: &unordered "\"harbinger top\" and hold.reason in /status name the fix."
+              action: &unordered "\"harbinger top\" and hold.reason or work.fix in /status name the fix."
           - exp_labels: {severity: warning, queue: b, obstacle: rule}
             exp_annotations:
               summary: "b: Jobs are served in RabbitMQ's order, because of the obstacle 'rule'."
+              action: *unordered
+  - name: a sidecar whose workers lack the line, but not a canary, a single active consumer or an idle queue
+    interval: 1m
+    input_series:
+      - {series: 'harbinger_work_obstacle{queue="a", obstacle="intake_workers"}', values: '1x40'}
+      - {series: 'harbinger_health_problem{queue="a", problem="unordered"}', values: '0x14 1x25'}
+      - {series: 'harbinger_work_obstacle{queue="b", obstacle="intake_workers"}', values: '0x25 1x14'}
+      - {series: 'harbinger_work_obstacle{queue="c", obstacle="single_active"}', values: '1x40'}
+      - {series: 'harbinger_work_obstacle{queue="d", obstacle="no_workers"}', values: '1x40'}
+    alert_rule_test:
+      - eval_time: 36m
+        alertname: HarbingerNotOrdering
+        exp_alerts:
+          - exp_labels: {severity: warning, queue: a, obstacle: intake_workers}
+            exp_annotations:
+              summary: "a: Jobs are served in RabbitMQ's order, because of the obstacle 'intake_workers'."
               action: *unordered
   - name: parked jobs, and restarts
     interval: 1m

@@ -1,7 +1,9 @@
 """The permission probes of `harbinger check`, and the daemon's own check with the policies that it reads."""
 import json
+import re
 import signal
 import socket
+import subprocess
 
 from vhost import INTAKE, PARKED, QUORUM, RELEASED_PERMISSIONS, REPORTS, WORK, Daemon, Vhost, harness
 
@@ -91,7 +93,7 @@ def jobs_without_a_consumer_are_a_warning():
             v.channel.basic_qos(prefetch_count=1)
             v.channel.basic_consume(INTAKE, print)
             v.channel.basic_publish("", INTAKE, b"job")
-            equal(_check(v, settings=settings)["warnings"], [])
+            equal([one for one in _warnings(v, settings=settings) if "(intake_workers)" not in one], [])
 
 
 def check_finds_a_mistyped_name_and_jobs_without_workers():
@@ -103,6 +105,62 @@ def check_finds_a_mistyped_name_and_jobs_without_workers():
         v.declare(INTAKE)
         v.channel.basic_consume(INTAKE, lambda *_: None)
         wait_until(lambda: "the work queue has none" in v.findings(INTAKE, settings=_managed()))
+
+
+def _warnings(v, **options):
+    return [f"{one['where']}: {one['what']}; {one['fix']}" for one in _check(v, **options)["warnings"]]
+
+
+def a_work_queue_that_two_intakes_feed_is_reported():
+    second = {"intake.queue": "media"}
+    with Vhost() as v, Daemon({}, uri=v.uri()):
+        v.declare("media")
+        equal(_warnings(v), [])
+        warning, = _warnings(v, settings=second)
+        assert f"'{INTAKE}' into the same work queue '{WORK}'" in warning, warning
+        with Daemon(second, uri=v.uri()) as daemon:
+            daemon.wait_log("event=work.shared")
+            warning, = _warnings(v, settings=second)
+            assert f"'{INTAKE}' into the same work queue" in warning, warning
+
+
+def the_permissions_for_a_restore_are_warnings():
+    with Vhost() as v:
+        v.declare(INTAKE)
+        result = _check(v, uri=v.uri(v.user(*RELEASED_PERMISSIONS)))
+        equal(_refused(result), set())
+        equal([one["where"] for one in result["warnings"]], [f"queue '{WORK}'", f"exchange 'harbinger.copies.{INTAKE}'"])
+
+
+def a_forgotten_line_is_named_everywhere():
+    for mode in "predictive", "shadow":
+        with Vhost() as v:
+            v.declare(INTAKE)
+            v.channel.basic_qos(prefetch_count=1)
+            tag = v.channel.basic_consume(INTAKE, lambda *_: None)
+            for _ in range(4):
+                v.channel.basic_publish("", INTAKE, b"job")
+            predicted, = _warnings(v)
+            with Daemon({"mode": mode}, uri=v.uri()) as daemon:
+                def get(path):
+                    return json.loads(daemon.http(path)[1])
+                wait_until(lambda: (now := daemon.status())["work"]["obstacle"] == "intake_workers" and now["backlog"] == 3,
+                           what=daemon.status)
+                fix = daemon.status()["work"]["fix"]
+                told, = _warnings(v)
+                assert "use_work_queue" in fix and fix in predicted and fix in told, (fix, predicted, told)
+                equal([one["fix"] for one in get("/overview")["warnings"]], [fix])
+                equal(get("/overview")["queues"][0]["workers"], 1)
+                jobs, = get("/jobs")["queues"]
+                equal((jobs["ordered"], jobs["slots"], jobs["running_jobs"], jobs["waiting_jobs"]), (False, 1, 1, 3))
+                equal(daemon.metrics()['harbinger_work_obstacle{obstacle="intake_workers"}'], 1)
+                address = re.findall(r"event=http.up address=(\S+)", daemon.log())[-1]
+                for command in "jobs", "gain", "status":
+                    said = subprocess.check_output([v.command()[0], command, "--http", address], text=True, timeout=120)
+                    assert "use_work_queue" in said and "too early" not in said, said
+                v.channel.queue_purge(INTAKE)
+                v.channel.basic_cancel(tag)
+                wait_until(lambda: not get("/overview")["warnings"], what=daemon.status)
 
 
 def the_daemon_reports_what_check_reports():

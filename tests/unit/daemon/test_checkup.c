@@ -69,6 +69,17 @@ START_TEST(a_queue_is_not_unordered_if_the_operator_has_asked_for_that)
 }
 END_TEST
 
+START_TEST(a_sidecars_obstacle_counts_unless_the_order_is_deliberate)
+{
+    begin();
+    stock.work = (struct work_stats){.obstacle = FORWARD_INTAKE_WORKERS, .is_unordered = true};
+    ck_assert_str_eq(verdict(), "unordered");
+    stock.work.obstacle = FORWARD_SINGLE_ACTIVE;
+    ck_assert_str_eq(verdict(), "");
+    end();
+}
+END_TEST
+
 START_TEST(limited_jobs_lack_a_worker_if_there_is_none_but_paused_ones_do_not)
 {
     begin();
@@ -99,7 +110,9 @@ Suite *suite(void)
     const TTest *const tests[] = {
         an_idle_queue_is_not_unordered_whatever_its_obstacle,
         a_queue_is_not_unordered_if_the_operator_has_asked_for_that,
+        a_sidecars_obstacle_counts_unless_the_order_is_deliberate,
         limited_jobs_lack_a_worker_if_there_is_none_but_paused_ones_do_not,
-        with_limits_the_jobs_at_other_replicas_may_wait_for_their_turn, NULL};
+        with_limits_the_jobs_at_other_replicas_may_wait_for_their_turn,
+        NULL};
     return suite_of("checkup", tests);
 }

@@ -101,7 +101,13 @@ const HOLD_STATES = {
 };
 
 /** @param {Queue} queue */
-function showForwarding({ ready, mode }) {
+function showForwarding({ ready, mode, work }) {
+  if (ready && work && work.obstacle !== "") {
+    fill(byId("hold"), element("span", `pill ${work.unordered ? "warn" : "muted"}`, "waiting"), " Not forwarding: new jobs stay in the intake.",
+      work.restoring ? " Those in the work queue are moving back to it." : "",
+      " Obstacle: ", element("code", "", work.obstacle), " – ", ...prose(work.why));
+    return;
+  }
   const [text, tone, sentence] = !ready ? ["not ready", "bad", "Not ordering: see the warnings above."] :
     mode === "shadow" ? ["shadow", "muted", "Not ordering: in shadow mode all jobs get one priority. Set mode: predictive."] :
       ["forwarding", "good", "Ordering: Harbinger gives each job a priority, and RabbitMQ sorts the work queue."];
@@ -117,8 +123,9 @@ function showHold({ state, obstacle, reason, unordered }) {
 
 /** @param {Gain | undefined} gain */
 function showGain(gain) {
-  const verdict = gain ? visible(gain.verdict) : "There is nothing to compare yet.";
-  fill(byId("verdict"), verdict.replace(/(\d) (%|(?:ms|s|min)\b)/g, "$1\u00a0$2")); // a unit stays on its number's line
+  const verdict = prose(gain ? gain.verdict : "There is nothing to compare yet.");
+  // A unit stays on its number's line.
+  fill(byId("verdict"), ...verdict.map(part => typeof part === "string" ? part.replace(/(\d) (%|(?:ms|s|min)\b)/g, "$1\u00a0$2") : part));
   if (!gain || !gain.fifo || !gain.harbinger) {
     figures.show([], "");
     fill(byId("gain-note"));

@@ -21,6 +21,7 @@ function stateOf(queue) {
   if (queue.problem !== null) return PROBLEMS[queue.problem];
   if (queue.hold.obstacle === "bypass") return { text: "bypassed", tone: "warn" };
   if (queue.hold.unordered) return { text: "passed on", tone: "warn" };
+  if (queue.work?.unordered) return PROBLEMS.unordered;
   return { text: queue.mode, tone: queue.mode === "predictive" ? "good" : "muted" };
 }
 
@@ -89,7 +90,7 @@ export function showHealth(text, tone) {
  */
 export function showSummary(overview, rows) {
   const down = rows.filter(row => !row.ready).length;
-  const troubled = rows.filter(row => row.problem !== null);
+  const troubled = rows.filter(row => row.problem !== null || row.work?.obstacle === "intake_workers");
   const isBad = troubled.some(row => stateOf(row).tone === "bad");
   byId("warnings-card").classList.toggle("urgent", isBad);
   if (!overview.ready) showHealth("not ready", "bad");

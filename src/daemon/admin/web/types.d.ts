@@ -21,6 +21,8 @@ interface Queue extends QueueName {
   ready: boolean;
   passed_through: boolean;
   hold: Hold;
+  /** Null with the proxy. */
+  work: Work | null;
   /** The most urgent problem in the verdict on its health. */
   problem: string | null;
   received: number;
@@ -34,6 +36,9 @@ interface Queue extends QueueName {
 
 /** `state` is "" with `backend: rabbitmq`. `unordered` means that the operator should hear of the obstacle. */
 interface Hold { state: string; obstacle: string; reason: string; unordered: boolean }
+
+/** The sidecar's decision. The texts are "" while it forwards. */
+interface Work { obstacle: string; why: string; fix: string; unordered: boolean; restoring: boolean }
 
 /** `vhost` and `queue` name the first of the `queues` that have the warning. They are null for the daemon's own. */
 interface Warning { what: string; fix: string; command: string; vhost: string | null; queue: string | null; queues: number }
