@@ -120,8 +120,8 @@ struct backend_ops {
     void (*size_intake)(struct backend *b, struct intake *intake);
     /* The intake has lost a channel, whose messages RabbitMQ delivers again. The backend forgets them. */
     void (*drop_stale)(struct backend *b);
-    /* The most consumers that RabbitMQ counts for the queue's intake. It is announced to the other replicas. */
-    uint32_t (*n_consumers)(struct backend *b);
+    /* What the other replicas need to know. */
+    struct forward_announcement (*announce)(struct backend *b);
 
     /* ---- for a backend that keeps its deliveries ----
      *

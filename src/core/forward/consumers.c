@@ -18,6 +18,7 @@
 #define STOP_IF_FEWER_AFTER (5 * MONO_S)    /* if only some of the workers would get them */
 #define RESUME_AFTER        (1 * MONO_S)    /* plus the jitter */
 #define NEW_REASON_AFTER    (2 * MONO_S)
+#define ANNOUNCED_WITHIN    (600 * MONO_MS)
 
 /* RabbitMQ counts the consumers of a frozen replica until it misses its heartbeats. */
 #define SILENT_COUNTED_FOR (180 * MONO_S)
@@ -58,19 +59,21 @@ static uint32_t count_intake_workers(struct forward_consumers *c, const struct f
     return others - (f->replicas.has_untold ? excess : c->of_silent);
 }
 
-/* The only consumer of a deserted work queue may be a replica or a command that restores its jobs, and forwarding would
- * send them round in a circle. A worker proves itself with a report, or by emptying the queue. */
+/* A restore is a consumer of the work queue, and forwarding to it would send the jobs round in a circle. If replicas cannot
+ * announce one, the only consumer of a deserted work queue must prove itself, with a report or by emptying the queue. */
 static uint32_t count_work_consumers(const struct forward_consumers *c,
                                      const struct forward_facts *f)
 {
-    bool may_restore = f->is_restoring || (c->is_deserted && f->work.ready > 0);
+    bool may_restore = f->is_restoring || f->replicas.is_restoring ||
+                       (f->replicas.are_unheard && c->is_deserted && f->work.ready > 0);
     return may_restore && f->work.consumers == 1 ? 0 : f->work.consumers;
 }
 
-static enum forward_obstacle judge(const struct forward_consumers *c, const struct forward_facts *f)
+static enum forward_obstacle judge(const struct forward_consumers *c, const struct forward_facts *f,
+                                   uint32_t intake_workers)
 {
     enum forward_obstacle latest = forward_judge_consumers(
-        c->intake_workers, count_work_consumers(c, f), f->intake.single_active);
+        intake_workers, count_work_consumers(c, f), f->intake.single_active);
     /* These workers will come back to the intake, and newer jobs would then overtake a ration. */
     if (latest == FORWARD_NO_WORKERS && c->verdict == FORWARD_SINGLE_ACTIVE)
         return FORWARD_SINGLE_ACTIVE;
@@ -84,17 +87,21 @@ static bool has_only_too_few(const struct forward_consumers *c, const struct for
     return c->latest == FORWARD_INTAKE_WORKERS && f->work.consumers > 0;
 }
 
+/* The first count and the first workers are believed at once, unless the consumer may be a restore that has not been
+ * announced yet, or a worker that is about to subscribe to an intake with a single active consumer. */
+static bool may_start_at_once(const struct forward_consumers *c, const struct forward_facts *f)
+{
+    if (c->verdict == FORWARD_UNCOUNTED)
+        return c->intake_workers == 0 || f->work.consumers > 1 || f->work.ready == 0;
+    return c->verdict == FORWARD_NO_WORKERS && !c->is_deserted && !f->intake.single_active;
+}
+
 /* How long the counts must contradict the verdict. */
 static mono_t patience(const struct forward_consumers *c, const struct forward_facts *f)
 {
     bool forwards = forward_verdict_allows(c->verdict, f);
-    if (forward_verdict_allows(c->latest, f)) {
-        bool are_first_workers =
-            c->verdict == FORWARD_NO_WORKERS && !c->is_deserted && !f->intake.single_active;
-        return forwards || are_first_workers || c->verdict == FORWARD_UNCOUNTED
-                   ? 0
-                   : RESUME_AFTER + c->jitter;
-    }
+    if (forward_verdict_allows(c->latest, f))
+        return forwards || may_start_at_once(c, f) ? 0 : RESUME_AFTER + c->jitter;
     if (forwards)
         return has_only_too_few(c, f) ? STOP_IF_FEWER_AFTER : STOP_AFTER;
     return c->verdict == FORWARD_UNCOUNTED && c->latest == FORWARD_NO_WORKERS ? 0
@@ -104,18 +111,27 @@ static mono_t patience(const struct forward_consumers *c, const struct forward_f
 static void set_verdict(struct forward_consumers *c, enum forward_obstacle verdict)
 {
     c->verdict = c->latest = verdict;
-    c->differs_since = 0;
+    c->differs_since = c->opposed_at = 0;
 }
 
 static void take_count(struct forward *state, const struct forward_facts *f, mono_t now)
 {
     struct forward_consumers *c = &state->consumers;
     bool allowed = forward_verdict_allows(c->latest, f);
-    c->intake_workers = count_intake_workers(c, f, now);
-    c->latest = judge(c, f);
-
+    uint32_t intake_workers = count_intake_workers(c, f, now);
+    enum forward_obstacle latest = judge(c, f, intake_workers);
     /* In a large deploy some worker is always between its two subscriptions, but the work queue keeps catching up. */
     bool catches_up = has_only_too_few(c, f) && f->work.consumers >= c->fewest_workers;
+
+    /* When another replica stops or resumes, the counts are wrong until it has announced that. They must not restart the
+     * wait, or the replicas would act one after the other. */
+    if (forward_verdict_allows(latest, f) != forward_verdict_allows(c->verdict, f))
+        c->opposed_at = now;
+    else if (c->opposed_at != 0 && now - c->opposed_at < ANNOUNCED_WITHIN && !catches_up)
+        return;
+
+    c->intake_workers = intake_workers;
+    c->latest = latest;
     if (c->differs_since == 0 || catches_up || allowed != forward_verdict_allows(c->latest, f)) {
         c->differs_since = now;
         c->fewest_workers = c->intake_workers;
@@ -143,7 +159,7 @@ static void note_signs_of_workers(struct forward_consumers *c, const struct forw
     bool has_reported = f->work.n_reports > c->work.n_reports;
     bool may_poll = f->work.consumers == 0 &&
                     (c->latest == FORWARD_NO_WORKERS || c->latest == FORWARD_UNCOUNTED);
-    if (f->is_restoring)
+    if (f->is_restoring || f->replicas.is_restoring)
         return;
     if (may_poll && (has_fallen || (has_reported && !c->work_was_gone)))
         c->has_seen_worker = true;

@@ -79,10 +79,18 @@ struct forward_publishing {
     uint32_t n_stuck;    /* jobs that cannot be parked */
 };
 
+/* What a sidecar tells the other replicas. */
+struct forward_announcement {
+    uint32_t consumers; /* the most that RabbitMQ counts for it at the intake */
+    bool is_restoring;
+};
+
 /* The other sidecars of the same intake. All zero means that there is none. */
 struct forward_replicas {
     uint32_t consumers;  /* that they have announced */
     uint64_t n_silenced; /* consumers of replicas that then fell silent; counts up */
+    uint32_t rank;       /* how many of them have a lower id than this replica */
+    bool is_restoring;   /* one of them */
     bool has_untold;     /* a replica of release 0.4.0 or earlier does not announce its consumers */
     bool are_unheard;    /* replicas cannot exchange messages, so any may exist */
 };
@@ -125,6 +133,7 @@ struct forward_consumers {
     uint32_t intake_workers;
     mono_t differs_since;    /* the counts have contradicted the verdict since then */
     uint32_t fewest_workers; /* of the intake since then */
+    mono_t opposed_at;       /* the latest count that would have started or stopped forwarding */
     mono_t jitter;
     uint32_t of_silent; /* consumers that are taken for those of silent replicas */
     mono_t silenced_at;

@@ -12,6 +12,7 @@ enum record {
     RECORD_FIELDS,
     RECORD_SIDECAR
 };
+enum { RESTORING = 1 };
 enum { RECORD_HEAD_BYTES = 5 };
 enum { LEAVING = 1 };
 enum { ASKS = 1, GONE = 2, HAS_REPORTS = 4, CAPPED = 8 };
@@ -178,11 +179,12 @@ int bulletin_put_fields(struct buf *out, const struct fields *f, bool with_choic
     return end_record(&w, start);
 }
 
-int bulletin_put_sidecar(struct buf *out, uint32_t consumers)
+int bulletin_put_sidecar(struct buf *out, struct forward_announcement a)
 {
     struct writer w = {.out = out};
     size_t start = begin_record(&w, RECORD_SIDECAR);
-    put_uint(&w, consumers, 4);
+    put_uint(&w, a.consumers, 4);
+    put_uint(&w, flag(a.is_restoring, RESTORING), 1);
     return end_record(&w, start);
 }
 
@@ -307,9 +309,10 @@ static bool read_demand(struct reader *r, const struct bulletin_visitor *v)
 
 static bool read_sidecar(struct reader *r, const struct bulletin_visitor *v)
 {
-    uint32_t consumers = (uint32_t)get_uint(r, 4);
+    struct forward_announcement a = {.consumers = (uint32_t)get_uint(r, 4)};
+    a.is_restoring = get_uint(r, 1) & RESTORING;
     if (!r->short_ && v != NULL && v->sidecar != NULL)
-        v->sidecar(v->ctx, consumers);
+        v->sidecar(v->ctx, a);
     return !r->short_;
 }
 

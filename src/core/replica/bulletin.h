@@ -15,7 +15,7 @@
  *   3 summary   u8 count, and for each u64 sender and u64 sequence  text32 snapshot
  *   4 demand    from 0.3.0 on: f64 running, waiting, work_ms, slots
  *   5 fields    from 0.4.0 on: the bytes of fields_encode, with the choices only beside a summary
- *   6 sidecar   from 0.5.0 on: u32 consumers that RabbitMQ counts for the sender at the intake
+ *   6 sidecar   from 0.5.0 on: u32 consumers at the intake  u8 flags (1 restoring)
  *
  * The other records belong to the queue record before them. A reader skips records of unknown types,
  * unknown flags, and bytes after the fields that it knows. So a release can add to the format, and the
@@ -28,6 +28,7 @@
 
 #include "base/buf.h"
 #include "base/text.h"
+#include "core/forward/forward.h"
 #include "core/pipeline/pipeline.h"
 #include "core/replica/demand.h"
 #include "core/replica/share.h"
@@ -77,7 +78,7 @@ int bulletin_put_sample(struct buf *out, const struct shared_sample *s) MUST_CHE
 int bulletin_put_summary(struct buf *out, const struct bulletin_summary *s) MUST_CHECK;
 int bulletin_put_demand(struct buf *out, const struct demand *d) MUST_CHECK;
 int bulletin_put_fields(struct buf *out, const struct fields *f, bool with_choices) MUST_CHECK;
-int bulletin_put_sidecar(struct buf *out, uint32_t consumers) MUST_CHECK;
+int bulletin_put_sidecar(struct buf *out, struct forward_announcement a) MUST_CHECK;
 
 /* The texts point into the bulletin. */
 struct bulletin_visitor {
@@ -86,9 +87,9 @@ struct bulletin_visitor {
     void (*sample)(void *ctx, const struct shared_sample *s);
     void (*summary)(void *ctx, const struct bulletin_summary *s);
     void *ctx;
-    void (*demand)(void *ctx, const struct demand *d); /* may be NULL */
-    void (*fields)(void *ctx, struct text bytes);      /* may be NULL */
-    void (*sidecar)(void *ctx, uint32_t consumers);    /* may be NULL */
+    void (*demand)(void *ctx, const struct demand *d);         /* may be NULL */
+    void (*fields)(void *ctx, struct text bytes);              /* may be NULL */
+    void (*sidecar)(void *ctx, struct forward_announcement a); /* may be NULL */
 };
 
 /* Checks the whole bulletin, which may be any bytes, and only then visits its parts. Returns 0,

@@ -93,7 +93,7 @@ static int put_description(const struct replica_queue *q, struct buf *out)
         .stance = q->stance,
     };
     int r = bulletin_put_queue(out, &record);
-    return r == 0 && record.work_queue.n > 0 ? bulletin_put_sidecar(out, q->consumers) : r;
+    return r == 0 && record.work_queue.n > 0 ? bulletin_put_sidecar(out, q->sidecar) : r;
 }
 
 void replica_queue_put_news(struct replica_queue *q, struct buf *out, mono_t now)
@@ -188,8 +188,11 @@ struct forward_replicas replica_queue_sidecars(const struct replica_queue *q)
     struct forward_replicas all = {.n_silenced = q->n_silenced,
                                    .are_unheard = !replicas_stats(q->replicas).connected};
     for (size_t i = 0; i < q->n_views; i++) {
-        all.consumers = clamped((uint64_t)all.consumers + q->views[i].consumers);
-        all.has_untold = all.has_untold || q->views[i].hides_consumers;
+        const struct peer_view *v = &q->views[i];
+        all.consumers = clamped((uint64_t)all.consumers + v->sidecar.consumers);
+        all.rank += v->announces && v->id < q->replicas->mailbox.id;
+        all.is_restoring = all.is_restoring || v->sidecar.is_restoring;
+        all.has_untold = all.has_untold || (v->has_work_queue && !v->announces);
     }
     return all;
 }
@@ -247,15 +250,21 @@ static void want_summary(struct replica_queue *q, mono_t now)
         q->may_want_at = now + ANSWER_WITHIN;
 }
 
+static void announce(struct replica_queue *q, struct forward_announcement a)
+{
+    q->has_news = q->has_news || a.consumers != q->sidecar.consumers ||
+                  a.is_restoring != q->sidecar.is_restoring;
+    q->sidecar = a;
+}
+
 void replica_queue_tick(struct replica_queue *q, mono_t now)
 {
     const struct backend_ops *ops = q->backend->ops;
     if (q->estimates_changed && ops->estimates_changed != NULL)
         ops->estimates_changed(q->backend);
     q->estimates_changed = false;
-    uint32_t consumers = ops->n_consumers != NULL ? ops->n_consumers(q->backend) : 0;
-    q->has_news = q->has_news || consumers != q->consumers;
-    q->consumers = consumers;
+    if (ops->announce != NULL)
+        announce(q, ops->announce(q->backend));
     if (q->n_views > 0)
         tell_news(q);
     if (q->n_views > 0 && now >= q->may_want_at)
@@ -336,7 +345,7 @@ void replica_queue_forget(struct replica_queue *q, uint64_t peer, bool is_silent
 {
     const struct peer_view *view = find_view(q, peer);
     if (view != NULL && is_silent)
-        q->n_silenced += view->consumers;
+        q->n_silenced += view->sidecar.consumers;
     remove_view(q, peer);
     if (q->conflict_with == peer)
         end_conflict(q);
@@ -364,7 +373,7 @@ void replica_queue_hear(struct replica_queue *q, const struct replica_peer *from
                   "its samples are not used, because its policy or its options under key differ");
     view->keys_differ = !same_keys;
     view->load = record->load;
-    view->hides_consumers = record->work_queue.n > 0; /* unless the next record tells them */
+    view->has_work_queue = record->work_queue.n > 0;
     bool has_moved = !replica_stances_equal(&view->stance, &record->stance);
     view->stance = record->stance;
     if (has_moved)

@@ -157,12 +157,12 @@ static void on_fields(void *ctx, struct text bytes)
         (void)fields_merge(pipeline_fields(in->source.queue->pipeline), bytes);
 }
 
-static void on_sidecar(void *ctx, uint32_t consumers)
+static void on_sidecar(void *ctx, struct forward_announcement a)
 {
     const struct reading *in = ctx;
     if (in->source.view != NULL) {
-        in->source.view->consumers = consumers;
-        in->source.view->hides_consumers = false;
+        in->source.view->sidecar = a;
+        in->source.view->announces = true;
     }
 }
 

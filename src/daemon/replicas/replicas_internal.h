@@ -48,8 +48,9 @@ struct peer_view {
     struct demand demand;
     struct replica_load load;
     struct replica_stance stance;
-    bool hides_consumers; /* it is a sidecar of release 0.4.0 or earlier */
-    uint32_t consumers;   /* of a sidecar, at the intake */
+    bool has_work_queue;
+    bool announces; /* a sidecar of release 0.4.0 or earlier does not */
+    struct forward_announcement sidecar;
 };
 
 struct replica_queue {
@@ -71,7 +72,7 @@ struct replica_queue {
     struct replica_load load;
     struct replica_stance stance;
     struct demand demand;
-    uint32_t consumers;
+    struct forward_announcement sidecar;
     struct buf samples; /* as records */
     size_t n_samples;
     mono_t described_at;

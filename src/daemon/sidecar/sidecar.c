@@ -114,10 +114,12 @@ static void take_stock(const struct backend *backend, struct inventory *inv)
     inventory_add_unreported(inv);
 }
 
-static uint32_t n_consumers(struct backend *backend)
+static struct forward_announcement announce(struct backend *backend)
 {
     struct sidecar *s = sidecar_of(backend);
-    return s->intake != NULL ? intake_counted_consumers(s->intake) : 0;
+    return (struct forward_announcement){
+        .consumers = s->intake != NULL ? intake_counted_consumers(s->intake) : 0,
+        .is_restoring = s->restoring.run != NULL};
 }
 
 /* ---- events ---- */
@@ -189,7 +191,7 @@ static const struct backend_ops ops = {
     .not_ready = not_ready,
     .topology_checked = topology_checked,
     .drop_stale = drop_stale,
-    .n_consumers = n_consumers,
+    .announce = announce,
 };
 
 int sidecar_new(const struct backend_context *context, struct backend **out, struct err *err)

@@ -332,8 +332,8 @@ def a_worker_that_comes_after_the_daemon_gets_the_later_jobs():
                     wait_until(lambda: v.channel.queue_declare(INTAKE, passive=True).method.consumer_count == 1)
                     _publish(v, "late")
                     wait_until(lambda: received() == [b"late"])
-                    harness.get_all(v.channel, WORK)  # as a worker that polls
-                    daemon.wait_log("event=work.taking")
+                    equal(daemon.stop(), 0)
+                    wait_until(lambda: received() == [b"late", b"early"])
 
 
 def a_second_replica_takes_over_although_there_is_no_worker():

@@ -232,6 +232,20 @@ START_TEST(a_frozen_replica_is_no_worker_and_a_dead_one_hides_none)
 }
 END_TEST
 
+START_TEST(a_late_announcement_does_not_restart_the_wait)
+{
+    struct replica r = forwarding_to(6);
+    r.facts.replicas.consumers = SUBSCRIPTIONS;
+    set_consumers(&r, 7 + SUBSCRIPTIONS, 6);
+    pass(&r, 4);
+    set_consumers(&r, 7, 6);
+    count(&r);
+    r.facts.replicas.consumers = 0;
+    pass(&r, 1);
+    ck_assert(is_stopped_by(&r, FORWARD_INTAKE_WORKERS));
+}
+END_TEST
+
 START_TEST(beside_an_older_release_jobs_are_forwarded_and_never_restored)
 {
     struct replica r = replica_with(1 + SUBSCRIPTIONS, 1);
@@ -291,9 +305,36 @@ START_TEST(jobs_are_restored_for_an_autoscaler_of_the_intake)
 }
 END_TEST
 
-START_TEST(the_restore_of_another_replica_is_no_worker)
+START_TEST(an_announced_restore_is_no_worker_and_postpones_the_next_rank)
 {
     struct replica r = rolled_back();
+    r.facts.replicas.rank = 1;
+    pass(&r, 16);
+    r.facts.replicas.is_restoring = true;
+    pass(&r, 30);
+    r.facts.work.consumers = 1;
+    pass(&r, 30);
+    ck_assert(!r.d.publishes && r.n_restores == 0);
+    r.facts.replicas.is_restoring = false; /* so the consumer is a worker */
+    pass(&r, 4);
+    ck_assert(forwards_all(&r));
+}
+END_TEST
+
+START_TEST(the_ration_of_an_unheard_replica_is_not_restored)
+{
+    struct replica r = replica_with(1, 0);
+    r.facts.replicas.are_unheard = true;
+    r.facts.work.ready = RATION;
+    pass(&r, 60);
+    ck_assert_uint_eq(r.n_restores, 0);
+}
+END_TEST
+
+START_TEST(the_restore_of_an_unheard_replica_is_no_worker)
+{
+    struct replica r = rolled_back();
+    r.facts.replicas.are_unheard = true;
     pass(&r, 14);
     r.facts.work.consumers = 1;
     pass(&r, 60);
@@ -400,11 +441,14 @@ Suite *suite(void)
         the_last_consumer_of_an_auto_delete_intake_stays,
         the_consumers_are_counted_again_after_a_lost_connection,
         a_frozen_replica_is_no_worker_and_a_dead_one_hides_none,
+        a_late_announcement_does_not_restart_the_wait,
         beside_an_older_release_jobs_are_forwarded_and_never_restored,
         of_two_replicas_that_cannot_hear_each_other_one_forwards_in_the_end,
         jobs_are_restored_after_15_seconds_without_a_worker,
         jobs_are_restored_for_an_autoscaler_of_the_intake,
-        the_restore_of_another_replica_is_no_worker,
+        an_announced_restore_is_no_worker_and_postpones_the_next_rank,
+        the_ration_of_an_unheard_replica_is_not_restored,
+        the_restore_of_an_unheard_replica_is_no_worker,
         a_failed_restore_is_repeated_ever_more_rarely_and_an_undone_one_never,
         a_stop_restores_at_once_and_for_half_of_its_time,
         only_a_refusal_requeues_the_jobs_that_were_taken,
