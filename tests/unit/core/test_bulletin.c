@@ -49,6 +49,7 @@ struct heard {
     struct pipeline *pipeline; /* may be NULL */
     unsigned heads, slots, samples, learned, reported;
     struct replica_stance stance;
+    struct forward_announcement sidecar;
 };
 
 static bool on_head(void *ctx, const struct bulletin_head *h)
@@ -71,10 +72,16 @@ static void on_sample(void *ctx, const struct shared_sample *s)
     h->learned += h->pipeline != NULL && pipeline_learn_shared(h->pipeline, s, 1);
 }
 
+static void on_sidecar(void *ctx, struct forward_announcement a)
+{
+    ((struct heard *)ctx)->sidecar = a;
+}
+
 static int hear(const struct buf *b, size_t n, struct heard *h)
 {
-    return bulletin_read((struct text){b->p, n},
-                         &(struct bulletin_visitor){on_head, on_queue, on_sample, NULL, h});
+    return bulletin_read(
+        (struct text){b->p, n},
+        &(struct bulletin_visitor){on_head, on_queue, on_sample, NULL, h, .sidecar = on_sidecar});
 }
 
 START_TEST(each_flag_of_a_stance_arrives)
@@ -90,6 +97,20 @@ START_TEST(each_flag_of_a_stance_arrives)
         ck_assert(replica_stances_equal(&heard.stance, &told));
         buf_fini(&b);
     }
+}
+END_TEST
+
+START_TEST(a_sidecars_announcement_keeps_its_bytes)
+{
+    static const char record[] = {6, 5, 0, 0, 0, 2, 1, 0, 0, 1};
+    struct heard heard = {0};
+    struct buf b = begin();
+    ck_assert_int_eq(bulletin_put_sidecar(&b, (struct forward_announcement){258, true}), 0);
+    ck_assert_mem_eq(b.p + b.n - sizeof record, record, sizeof record);
+    ck_assert_int_eq(hear(&b, b.n, &heard), 0);
+    ck_assert(heard.sidecar.consumers == 258 && heard.sidecar.is_restoring);
+    ck_assert_int_eq(hear(&b, b.n - 1, &heard), ERR_CORRUPT);
+    buf_fini(&b);
 }
 END_TEST
 
@@ -185,6 +206,7 @@ END_TEST
 Suite *suite(void)
 {
     const TTest *const tests[] = {each_flag_of_a_stance_arrives,
+                                  a_sidecars_announcement_keeps_its_bytes,
                                   samples_reach_another_pipeline_and_go_no_further,
                                   an_id_is_learned_once,
                                   a_damaged_bulletin_is_not_visited,
