@@ -26,14 +26,11 @@ class Week:
         self.fleet = stack.enter_context(Fleet(folder, harness.AMQP))
         self.daemon, self.line = None, ""
 
-    def init(self, *words):
+    def init(self):
         said = subprocess.run([harness.BUILD / "src/cli/harbinger", "init", "--backend", "sidecar", "--uri", harness.AMQP,
-                               "--out", self.config, *words], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-                              timeout=60, check=True).stdout
+                               "--queue", "celery", "--out", self.config],
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=60, check=True).stdout
         self.line = "\n".join(["import harbinger_celery", *re.findall(r"harbinger_celery\.use_work_queue\(.*\)", said)])
-
-    def set_predictive(self):
-        subprocess.run(["sed", "-i", "s/^mode: shadow/mode: predictive/", self.config], check=True)
 
     def wait_subscribed(self, queue="celery", wanted=True):
         wait_until(lambda: bool(harness.prefetches(queue, "^harbinger[.]")) == wanted, what=self.daemon.log)
@@ -55,7 +52,7 @@ class Week:
         self.fleet.start("old1")
         self.fleet.start("old2")
         self.fleet.set_load("celery")
-        self.init("--queue", "celery")
+        self.init()
         self.daemon = self.stack.enter_context(harness.Daemon(config=self.config))
         self.daemon.wait_log("harbinger_celery.use_work_queue(app")
         equal(self.forwarded(), {False})
@@ -80,7 +77,7 @@ class Week:
             equal(self.forwarded(), {True})
 
     def ordering_on(self):
-        self.set_predictive()
+        subprocess.run(["sed", "-i", "s/^mode: shadow/mode: predictive/", self.config], check=True)
         self.daemon.signal(signal.SIGHUP)
         wait_until(lambda: self.daemon.status()["mode"] == "predictive", what=self.daemon.log)
         self.fleet.stop("canary")
@@ -90,8 +87,8 @@ class Week:
     def a_second_queue(self):
         self.fleet.set_load("celery", "media")
         self.fleet.send(["mail"], "media")
-        self.init("--queue", "celery", "--queue", "media", "--force")
-        self.set_predictive()
+        subprocess.run(["sed", "-i", "/^queues:/a\\  - name: media", self.config], check=True)
+        self.line = self.line.replace('"celery"]', '"celery", "media"]')
         self.daemon.signal(signal.SIGHUP)
         self.fleet.start("both", self.line, BOTH)
         self.fleet.stop("new")
