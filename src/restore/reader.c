@@ -20,6 +20,7 @@ struct reader_lane {
     unsigned n_calls;   /* without a reply */
     uint32_t n_others;  /* consumers, at the latest count */
     uint32_t n_others_at_cancel;
+    bool was_empty; /* at the latest count */
 };
 
 struct restore_reader {
@@ -101,6 +102,7 @@ static void on_count(void *ctx, const amqp_method_t *reply)
     struct reader_lane *l = ctx;
     const amqp_queue_declare_ok_t *ok = reply->decoded;
     l->n_others = (uint32_t)without(ok->consumer_count, l->reader->prefetch > 0);
+    l->was_empty = ok->message_count == 0;
     /* A count leaves out the deliveries in flight, so it is used only when none is expected. */
     if (l->reader->is_work_queue && l->n_jobs >= l->reader->prefetch)
         l->n_to_come = ok->message_count;
@@ -179,6 +181,7 @@ struct restore_reader_view restore_reader_view(const struct restore_reader *s)
     for (const struct reader_lane *l = s->lanes; l < s->lanes + s->n_lanes; l++) {
         v.awaits_reply = v.awaits_reply || l->n_calls > 0;
         v.awaits_jobs = v.awaits_jobs || awaits_jobs(l);
+        v.was_empty = s->is_work_queue && l->was_empty;
         v.is_counted = v.is_counted || l->n_others > l->n_others_at_cancel;
         v.n_left += minimum(l->n_allowed, l->n_to_come + l->n_jobs - l->n_taken);
         for (size_t i = 0; i < l->n_jobs; i++)

@@ -18,6 +18,7 @@ struct event;
 struct restore_reader;
 
 struct restore_reader_view {
+    bool was_empty; /* the work queue, at the latest count */
     bool awaits_reply;
     bool awaits_jobs;
     uint16_t prefetch;        /* 0 without a subscription */

@@ -12,7 +12,8 @@
  *
  * The subscription is also a lock between movers. Each subscribes, sees that it is the only
  * consumer, counts the intake, and stays subscribed until its copies are confirmed. Of two that
- * overlap, the later one sees the other and publishes nothing.
+ * overlap, the later one sees the other and publishes nothing. Each may see the other, so a
+ * daemon tries again after a random pause.
  *
  * Callbacks only note what has happened and wake the timer, which makes all moves between phases.
  */
@@ -24,6 +25,7 @@
 #include "io/amqp/copier.h"
 #include "io/amqp/uri.h"
 #include "io/os/clock.h"
+#include "io/os/random.h"
 #include "io/os/timer.h"
 #include "restore/reader.h"
 #include "restore/room.h"
@@ -39,6 +41,10 @@
 /* A quorum queue counts a cancelled consumer until it has applied its acks. One that stays for
  * longer than this is somebody else. */
 #define LINGER_FOR (3 * MONO_S)
+/* A consumer that is there at every count for so long is a worker, or a mover that goes on. */
+#define SHARED_FOR (300 * MONO_MS)
+/* The longest pause after meeting a consumer. It is random, so that two movers do not meet again. */
+enum { LONGEST_YIELD_MS = 200 };
 
 enum restore_phase {
     WAITING,    /* for room */
@@ -67,6 +73,8 @@ struct restore {
     mono_t entered_at;
     mono_t due_at; /* the end of a pause, or of the patience for an answer */
     mono_t moved_at, settled_at, asked_at;
+    mono_t shared_since; /* 0 if the latest count found no other consumer */
+    bool must_yield;
     bool is_finishing;
     uint16_t prefetch;      /* for the next batch */
     uint64_t largest_bytes; /* of the jobs so far */
@@ -160,9 +168,15 @@ static bool can_publish(const struct restore *r)
 
 static void note_consumers(struct restore *r, const struct restore_reader_view *v)
 {
-    if (v->shared_queue == NULL)
+    if (v->shared_queue == NULL) {
+        r->shared_since = 0;
         return;
-    r->outcome.met_consumer = true;
+    }
+    if (r->shared_since == 0)
+        r->shared_since = clock_now();
+    r->must_yield = true;
+    r->outcome.met_consumer =
+        r->o.is_command || v->n_left == 0 || clock_now() - r->shared_since >= SHARED_FOR;
     if (r->o.is_command && !has_failed(r))
         err_set(&r->outcome.why, ERR_REFUSED,
                 "'%.120s': it has another consumer now; stop harbingerd first", v->shared_queue);
@@ -253,6 +267,13 @@ static void on_copied(void *ctx, void *cookie, enum copier_result result)
     }
 }
 
+/* RabbitMQ has requeued the jobs of a lost connection, so their copies would be duplicates. */
+static bool is_wanted(void *ctx, void *cookie)
+{
+    const struct restore *r = ctx;
+    return link_is_up(r->o.consume);
+}
+
 static void put(struct restore *r, const struct copier_item *item)
 {
     const struct conf *conf = r->o.conf;
@@ -267,7 +288,7 @@ static void put(struct restore *r, const struct copier_item *item)
         /* Longer than the mover's patience, because this timeout ends the connection. */
         .confirm_timeout_for = 2 * conf->amqp.confirm_timeout,
     };
-    struct copier_events events = {.done = on_copied, .ctx = r};
+    struct copier_events events = {.is_wanted = is_wanted, .done = on_copied, .ctx = r};
     int code = r->copier != NULL ? 0 : copier_new(&options, &events, &r->copier);
     check(r, code < 0 ? code : copier_put(r->copier, item));
 }
@@ -376,6 +397,13 @@ static bool suits(const struct restore *r, const struct restore_reader_view *v)
            (v->n_uncopied == 0 && v->prefetch <= r->prefetch && r->prefetch < 2 * v->prefetch);
 }
 
+static void yield_to_consumer(struct restore *r)
+{
+    r->must_yield = false;
+    enter(r, WAITING);
+    r->due_at = r->entered_at + (mono_t)(random_seed() % LONGEST_YIELD_MS) * MONO_MS;
+}
+
 static void plan_batch(struct restore *r, const struct restore_reader_view *v)
 {
     struct restore_room room = room_now(r);
@@ -389,8 +417,10 @@ static void plan_batch(struct restore *r, const struct restore_reader_view *v)
     else if (!can_publish(r) && !r->o.is_command)
         fail_unanswered(r);
     r->prefetch = prefetch_for(r, minimum(room.n_to_take, v->n_left));
-    if (is_ending(r) || (v->prefetch > 0 && !suits(r, v)))
+    if (is_ending(r) || (v->prefetch > 0 && (r->must_yield || !suits(r, v))))
         unsubscribe(r);
+    else if (r->must_yield)
+        yield_to_consumer(r);
     else if (r->prefetch == 0)
         pause_in(r, WAITING, r->moved_at);
     else
@@ -432,11 +462,13 @@ static void take_batch(struct restore *r, const struct restore_reader_view *v)
 {
     mono_t silent_for = clock_now() - mono_max(r->entered_at, v->heard_at);
     note_consumers(r, v);
-    if (has_failed(r) || r->outcome.met_consumer) {
+    if (has_failed(r) || r->must_yield) {
         unsubscribe(r);
         return;
     }
-    if (v->awaits_jobs && silent_for < (r->is_finishing ? SILENCE_FOR / 10 : SILENCE_FOR)) {
+    /* A replica could take a mover that stays on an empty queue for a worker. */
+    bool hurries = r->is_finishing || (v->was_empty && !r->o.is_command);
+    if (v->awaits_jobs && silent_for < (hurries ? SILENCE_FOR / 10 : SILENCE_FOR)) {
         look_for_consumers(r);
         return;
     }
