@@ -11,6 +11,11 @@
 #define FIRST_PAUSE   MONO_MS
 #define LONGEST_PAUSE (100 * MONO_MS)
 #define LEARNED_FOR   (10 * MONO_S)
+/* Longer than a job waits for the breaker once the queue has room. */
+#define CROWDED_FOR (60 * MONO_S)
+
+/* Others may fill so many places between two counts, or half of a smaller queue. */
+enum { UNSEEN_JOBS = 100 };
 
 enum { TYPICAL_OF = 16 }; /* the typical size is a moving average over about this many jobs */
 
@@ -28,6 +33,7 @@ struct work_room {
     bool drained;
     uint32_t learned_limit; /* 0 for none */
     mono_t learned_at;
+    mono_t crowded_until;
     bool depth_is_refused; /* at the latest answer; a lost link is no refusal */
 };
 
@@ -87,12 +93,21 @@ static void watch_refusal(struct work_room *r, uint32_t waiting)
         ask_soon(r);
 }
 
+static void note_length(struct work_room *r, uint64_t length)
+{
+    uint64_t limit = limit_of(r);
+    if (r->refused || length >= limit - minimum(limit / 2, UNSEEN_JOBS))
+        r->crowded_until = clock_now() + CROWDED_FOR;
+}
+
 static void on_answer(void *ctx)
 {
     struct work_room *r = ctx;
     struct queue_depth_value depth;
     r->n_covered = r->n_answered_at_request;
     r->depth_is_refused = !queue_depth_value(r->depth, &depth);
+    if (!r->depth_is_refused)
+        note_length(r, depth.waiting);
     if (r->refused && queue_depth_value(r->depth, &depth))
         watch_refusal(r, depth.waiting);
     r->options.on_answer(r->options.ctx);
@@ -104,6 +119,7 @@ bool work_room_admits(struct work_room *r, uint32_t ration)
     if (!work_room_depth(r, &depth))
         return ration == 0 || work_room_is_absent(r);
     uint64_t most = depth.waiting + (r->n_published - r->n_covered);
+    note_length(r, most);
     if (most < limit_of(r) && (ration == 0 || most < ration))
         return true;
     ask_soon(r);
@@ -158,6 +174,11 @@ bool work_room_is_full(const struct work_room *r)
 {
     struct queue_depth_value depth;
     return work_room_depth(r, &depth) && depth.waiting >= limit_of(r);
+}
+
+bool work_room_was_crowded(const struct work_room *r)
+{
+    return r != NULL && clock_now() < r->crowded_until;
 }
 
 uint64_t work_room_limit(const struct work_room *r)

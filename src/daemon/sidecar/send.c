@@ -76,6 +76,9 @@ static int publish(struct sidecar *s, struct publisher *p, struct pending *job, 
     const struct message *m = &job->delivery->message;
     enum rewrite_form form;
     struct route route = route_of(conf, s->route.fanout, message_routing_key(m));
+    /* An echo that is kept gets only its original key, so that it has no echoes of its own. */
+    if (route.second_key.n > 0 && route_is_echo(conf, m))
+        route = (struct route){.exchange = route.exchange, .routing_key = route.second_key};
     struct rewrite o = {
         .message = m,
         .id = pending_reported(job),
@@ -358,11 +361,16 @@ bool sidecar_has_room(const struct sidecar *s, const struct delivery *d)
     return canary_is_clear(s->canary, route.exchange, route.routing_key);
 }
 
-/* Whether the job is an echo of one that work.queue already has (see route.h). While work.queue
- * refuses messages, it may have refused that other copy, so this one is kept. */
+static bool may_have_refused(const struct sidecar *s)
+{
+    return s->breaker.sm.state != BREAKER_FLOWING || work_room_was_crowded(s->room);
+}
+
+/* Whether the job is an echo of one that work.queue already has (see route.h). If work.queue may
+ * have refused that other copy, this one is kept. */
 static bool is_echo(const struct sidecar *s, const struct delivery *d)
 {
-    return s->breaker.sm.state == BREAKER_FLOWING && route_is_echo(s->context.conf, &d->message);
+    return route_is_echo(s->context.conf, &d->message) && !may_have_refused(s);
 }
 
 int sidecar_forward(struct sidecar *s, struct pending *job, mono_t now)
