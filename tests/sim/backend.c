@@ -189,6 +189,7 @@ struct held *held_pull(struct world *w, struct replica *r, struct worker *k)
             best = held_of(node);
     if (best == NULL)
         return NULL;
+    check_pull(w, r, best->task);
     best->worker = k;
     list_remove(&best->node);
     list_push_back(&r->running, &best->node);
@@ -201,6 +202,8 @@ struct held *held_pull(struct world *w, struct replica *r, struct worker *k)
 
 void held_finish(struct replica *r, struct held *h, bool has_failed)
 {
+    if (!has_failed && !delivery_has_tag(h->delivery))
+        check_late_finish(the_world, r, h->task);
     struct delivery *d = take_out(r, h);
     r->seen.n_finished += !has_failed;
     delivery_end(d, has_failed ? END_RETURNED : END_DONE);

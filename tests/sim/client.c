@@ -108,7 +108,7 @@ static void notice_loss(struct world *w, const struct action *e)
     at_link(w, l, world_ms(w, 100, 250), connect_link);
 }
 
-static void lose(struct world *w, struct link *l, mono_t noticed_after)
+void link_lose(struct world *w, struct link *l, mono_t noticed_after)
 {
     if (!l->connection.is_open)
         return;
@@ -118,8 +118,8 @@ static void lose(struct world *w, struct link *l, mono_t noticed_after)
 
 void links_lose(struct world *w, struct replica *r, mono_t noticed_after)
 {
-    lose(w, &r->consume, noticed_after);
-    lose(w, &r->publish, noticed_after);
+    link_lose(w, &r->consume, noticed_after);
+    link_lose(w, &r->publish, noticed_after);
 }
 
 static void start(struct world *w, struct replica *r, struct link *l)
@@ -138,7 +138,7 @@ void links_start(struct world *w, struct replica *r)
 
 void link_abort(struct link *l, const struct loss *why)
 {
-    lose(the_world, l, 0);
+    link_lose(the_world, l, 0);
 }
 
 void link_join(struct link *l, struct link_user *u)
@@ -156,6 +156,11 @@ void link_leave(struct link_user *u)
 bool link_is_up(const struct link *l)
 {
     return l->is_up;
+}
+
+const char *link_down_reason(const struct link *l)
+{
+    return l->is_up ? "" : "the connection is lost";
 }
 
 bool link_is_blocked(const struct link *l)
@@ -315,7 +320,9 @@ bool channel_put_off(struct channel *ch, bool after_pause)
 static struct taker *subscribe(struct channel *ch, const amqp_basic_consume_t *consume)
 {
     struct subscribed *s = world_alloc(the_world, sizeof *s);
-    s->taker = (struct taker){.session = ch->session, .prefetch = ch->prefetch};
+    s->taker = (struct taker){.queue = rabbit_named(the_world, lib_text(consume->queue)),
+                              .session = ch->session,
+                              .prefetch = ch->prefetch};
     snprintf(s->taker.tag, sizeof s->taker.tag, "%.*s", (int)consume->consumer_tag.len,
              (const char *)consume->consumer_tag.bytes);
     list_push_front(&ch->subscribed, &s->node);
@@ -342,7 +349,11 @@ static struct action frame_of(struct channel *ch, amqp_method_number_t id, const
         return (struct action){rabbit_on_consume, subscribe(ch, decoded), .need = NEEDS_QUEUE};
     if (id == AMQP_BASIC_CANCEL_METHOD)
         return (struct action){rabbit_on_cancel, unsubscribe(ch, decoded), .need = NEEDS_QUEUE};
-    return (struct action){id == AMQP_QUEUE_DECLARE_METHOD ? rabbit_on_ask : rabbit_on_call};
+    if (id != AMQP_QUEUE_DECLARE_METHOD)
+        return (struct action){rabbit_on_call};
+    const amqp_queue_declare_t *declare = decoded;
+    return (struct action){rabbit_on_ask,
+                           .queue = rabbit_named(the_world, lib_text(declare->queue))};
 }
 
 int channel_call(struct channel *ch, amqp_method_number_t id, void *decoded,
@@ -391,6 +402,8 @@ int channel_publish(struct channel *ch, struct text exchange, struct text routin
         return ERR_LOST;
     if (w->on[FAULT_ALARM])
         ch->link->connection.is_blocked = true;
+    if (w->on_sent != NULL && !ch->session->is_transactional)
+        w->on_sent(w, ch->session, &c);
     session_up(w, ch->session,
                (struct action){.run = rabbit_on_publish,
                                .content = content_keep(w, &c),
@@ -437,7 +450,7 @@ void client_on_delivery(struct world *w, const struct action *e)
 {
     const struct checkout *d = e->object;
     struct channel *ch = receiver(w, d->taker->session);
-    unsigned count = w->rabbit.is_quorum ? d->entry.n_returns : 0;
+    unsigned count = d->entry.queue->is_quorum ? d->entry.n_returns : 0;
     if (ch == NULL)
         return;
     TRACE(w, "replica %d gets job %d with tag %u after %u returns", NUMBER(w, replicas, e->host),
@@ -454,6 +467,14 @@ void client_on_confirm(struct world *w, const struct action *e)
     struct channel *ch = receiver(w, e->object);
     if (ch != NULL)
         ch->o.on_confirm(ch->o.ctx, e->a, false, e->b || w->plant->ignores_refusals);
+}
+
+void client_on_return(struct world *w, const struct action *e)
+{
+    struct channel *ch = receiver(w, e->object);
+    if (ch != NULL)
+        ch->o.on_returned(ch->o.ctx, AMQP_NO_ROUTE, text_of("NO_ROUTE"),
+                          content_message(e->content, ch->o.room, 0));
 }
 
 void client_on_closed(struct world *w, const struct action *e)

@@ -64,6 +64,51 @@ const struct content *content_keep(struct world *w, const struct content *c)
     return kept;
 }
 
+static struct content *edited(struct world *w, const struct content *c,
+                              const struct props_edit *edit)
+{
+    struct content *out = world_alloc(w, sizeof *out);
+    struct props props;
+    struct buf raw = {0};
+    props_parse(&props, c->props);
+    if (props_edit(&props, edit, &raw) < 0)
+        abort();
+    *out = *c;
+    out->props = keep(w, buf_text(&raw));
+    buf_fini(&raw);
+    return out;
+}
+
+const struct content *content_hide_bcc(struct world *w, const struct content *c)
+{
+    struct props props;
+    struct header bcc, key;
+    size_t at = 0;
+    props_parse(&props, c->props);
+    if (!props_header(&props, text_of("BCC"), &bcc) ||
+        header_next(bcc.value, false, &at, &key) != 0)
+        return c;
+    struct content *out =
+        edited(w, c, &(struct props_edit){.priority = -1, .strip = &bcc.name, .n_strip = 1});
+    out->second_key = key.value;
+    return out;
+}
+
+struct content *content_dead_letter(struct world *w, const struct content *c)
+{
+    static const char entry[] = "F\0\0\0\62"
+                                "\5countl\0\0\0\0\0\0\0\1"
+                                "\6reasonS\0\0\0\7expired"
+                                "\5queueS\0\0\0\5retry";
+    const struct header deaths = {text_of("x-death"), 'A', {entry, sizeof entry - 1}};
+    struct content *out = edited(
+        w, c,
+        &(struct props_edit){
+            .priority = -1, .strip = &deaths.name, .n_strip = 1, .add = &deaths, .n_add = 1});
+    out->exchange = text_of("");
+    return out;
+}
+
 struct task *content_task(struct world *w, struct text body)
 {
     uint64_t number;

@@ -10,14 +10,6 @@
 #define NOTICED_AFTER (5 * MONO_S)
 #define FIRST_PAUSE   (5 * MONO_S)
 
-const char *invariant_name(enum invariant i)
-{
-#define INVARIANT_NAME(name, word) [name] = (word),
-    static const char *const names[] = {INVARIANT_MAP(INVARIANT_NAME)};
-#undef INVARIANT_NAME
-    return names[i];
-}
-
 static double seconds(mono_t t)
 {
     return (double)t / (double)MONO_S;
@@ -200,6 +192,7 @@ static double tolerance(struct world *w, mono_t job)
 void check_copy(struct world *w, struct task *t)
 {
     bool is_at_limit = t->is_worn && t->most_returns == w->rabbit.delivery_limit;
+    t->was_copied = true;
     t->n_worn_copies += t->is_worn;
     t->n_forgotten += t->is_worn ? 1 + (is_at_limit ? t->most_returns : 3) : 0;
     t->is_displaced = t->is_displaced || t->is_worn || w->is_symfony ||
@@ -367,6 +360,36 @@ static void compare_repeats(struct world *w, const struct world *plain)
 }
 
 /*
+ * once, for each job: if a worker finishes a job whose channel is lost, that replica does not start its redelivery in the next 5 s.
+ *
+ * - The replica has stopped holding in between, or has doubted that the queue exists.
+ * - Another fault has struck, which can lose the ack.
+ * - RabbitMQ has an identical message.
+ * - A copy has replaced the job.
+ */
+static bool expects_redeliveries(const struct replica *r)
+{
+    return r->decision.state == HOLD_HOLDING && !r->on[FAULT_DOUBT];
+}
+
+void check_late_finish(struct world *w, const struct replica *r, struct task *t)
+{
+    if (w->has_twins || t->n_messages != 1 || !expects_redeliveries(r))
+        return;
+    t->finished_at_replica = r;
+    t->finished_at = w->now;
+    t->n_faults_then = w->ledger.n_faults;
+}
+
+void check_pull(struct world *w, const struct replica *r, const struct task *t)
+{
+    if (t->finished_at_replica == r && !t->was_copied && t->n_faults_then == w->ledger.n_faults &&
+        r->slept_at < t->finished_at && is_recent(w, t->finished_at, 5 * MONO_S))
+        world_fail(w, INVARIANT_ONCE, "replica %d starts job %d, which its worker has finished",
+                   NUMBER(w, replicas, r), NUMBER(w, tasks, t));
+}
+
+/*
  * intact: a worker sees the exchange, the routing key and the properties that it would see on the plain queue, apart from the
  * delivery count.
  *
@@ -488,8 +511,9 @@ void check_against_plain(struct world *w, const struct world *plain)
 }
 
 /* kept: every confirmed job is in RabbitMQ until a worker has finished it, or a rule of the queue has dropped it. */
-void check_ack(struct world *w, const struct task *t)
+void check_ack(struct world *w, const struct checkout *d)
 {
+    const struct task *t = d->entry.task;
     if (t->n_messages + t->n_done + t->n_dropped < t->n_published)
         world_fail(w, INVARIANT_KEPT, "job %d is lost", NUMBER(w, tasks, t));
 }
@@ -645,6 +669,8 @@ void check_step(struct world *w, struct replica *r, const struct hold *before)
         world_fail(w, INVARIANT_RECOGNISED, "replica %d sees a foreign consumer",
                    NUMBER(w, replicas, r));
     note_setback(w, r, before);
+    if (!expects_redeliveries(r))
+        r->slept_at = w->now;
     if (before->decision.state == HOLD_HOLDING)
         r->left_at = w->now;
     if (before->decision.obstacle != HOLD_NO_OBSTACLE && r->decision.obstacle == HOLD_NO_OBSTACLE)

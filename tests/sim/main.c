@@ -3,7 +3,7 @@
  * hold_sim plants                shows that each planted bug breaks the invariant that it should
  * hold_sim replay SEED [PLANT]   runs one seed, and prints what happens
  *
- * The output is TAP.
+ * sidecar_sim takes the same arguments. The output is TAP.
  */
 #include "sim/world.h"
 
@@ -15,6 +15,14 @@
 enum { MOST_REPORTS = 50, SEEDS_FOR_A_PLANT = 5000, SEEDS_THAT_REACH_ALL = 1000 };
 
 static struct world world, plain;
+
+static const char *invariant_name(enum invariant i)
+{
+#define INVARIANT_NAME(name, word) [name] = (word),
+    static const char *const names[] = {INVARIANT_MAP(INVARIANT_NAME)};
+#undef INVARIANT_NAME
+    return names[i];
+}
 
 static void report(const struct world *w, const char *program, uint64_t seed)
 {
@@ -28,16 +36,6 @@ static bool tell(bool ok, const char *what, const char *name)
 {
     printf("%s - %s%s\n", ok ? "ok" : "not ok", what, name);
     return ok;
-}
-
-/* A change to the scenarios must not leave a part of the state machine untested without anybody noticing. */
-static bool reaches_all(const uint32_t reached[HOLD_N_STATES])
-{
-    uint32_t obstacles = ((1u << HOLD_N_OBSTACLES) - 1) & ~1u;
-
-    return tell(reached[HOLD_JOINING] != 0 && reached[HOLD_HOLDING] != 0 &&
-                    reached[HOLD_PASSING] == obstacles && reached[HOLD_LEAVING] == obstacles,
-                "the seeds reach every state with every obstacle", "");
 }
 
 static bool run_seeds(struct world *w, const char *program, uint64_t first, uint64_t n)
@@ -57,7 +55,9 @@ static bool run_seeds(struct world *w, const char *program, uint64_t first, uint
            " ended with the queue's deletion\n",
            n, n_events, n_failed, n_deleted);
     bool ok = tell(n_failed == 0, "every invariant holds", "");
-    return (n < SEEDS_THAT_REACH_ALL || reaches_all(reached)) && ok;
+    return (n < SEEDS_THAT_REACH_ALL ||
+            tell(scenario_reaches_all(reached), "the seeds reach every state and obstacle", "")) &&
+           ok;
 }
 
 /* The seed must pass without the plant, and fail in the same way when it is run again. */

@@ -1,11 +1,18 @@
-# core/hold and the intake in a simulated world. `scripts/test --long simulation` runs more seeds.
+# The proxy's core/hold, the sidecar and their intake in a simulated world. `scripts/test --long simulation` runs more seeds.
 # client.c and loop.c define functions of io/amqp and of libevent, so the linker leaves the real ones out.
-hold_sim = executable('hold_sim', 'backend.c', 'client.c', 'content.c', 'faults.c', 'invariants.c', 'loop.c', 'main.c',
-  'plants.c', 'rabbit.c', 'replica.c', 'scenario.c', 'spill.c', 'steering.c', 'workers.c', 'world.c',
+sim_world = declare_dependency(
+  link_whole: static_library('sim_world', 'client.c', 'content.c', 'loop.c', 'main.c', 'rabbit.c', 'world.c',
+    include_directories: tests_inc, dependencies: daemon_dep),
   include_directories: tests_inc, dependencies: daemon_dep, link_args: ['-Wl,--wrap=clock_gettime', '-Wl,--wrap=getrandom'])
+hold_sim = executable('hold_sim', 'backend.c', 'faults.c', 'invariants.c', 'plants.c', 'replica.c', 'scenario.c', 'spill.c',
+  'steering.c', 'workers.c', dependencies: sim_world)
+sidecar_sim = executable('sidecar_sim', 'sidecar/daemon.c', 'sidecar/faults.c', 'sidecar/fleet.c', 'sidecar/invariants.c',
+  'sidecar/peers.c', 'sidecar/plants.c', 'sidecar/scenario.c', dependencies: sim_world, link_args: '-Wl,--wrap=forward_step')
 
 test('sim-seeds', hold_sim, args: ['seeds', '3000'], suite: 'sim', protocol: 'tap', timeout: 600, priority: -1)
 test('sim-plants', hold_sim, args: 'plants', suite: 'sim', protocol: 'tap', timeout: 120, priority: -1)
+test('sim-sidecar-seeds', sidecar_sim, args: ['seeds', '2400'], suite: 'sim', protocol: 'tap', timeout: 600, priority: -1)
+test('sim-sidecar-plants', sidecar_sim, args: 'plants', suite: 'sim', protocol: 'tap', timeout: 120, priority: -1)
 
 # What the model takes for granted about RabbitMQ. The cluster needs RabbitMQ 4, as the suite `cluster` does.
 test('sim-quirks', with_rabbit, args: [python.full_path(), files('test_quirks.py')],

@@ -43,11 +43,11 @@ class Queue:
 
 
 class Consumer:
-    def __init__(self, queue, prefetch, channel=None, exclusive=False):
+    def __init__(self, queue, prefetch, channel=None, exclusive=False, arguments=None):
         self.channel = channel or queue.open_channel()
         self.got, self.headers = [], []
         self.channel.basic_qos(prefetch_count=prefetch)
-        self.tag = self.channel.basic_consume(queue.name, self._on_delivery, exclusive=exclusive)
+        self.tag = self.channel.basic_consume(queue.name, self._on_delivery, exclusive=exclusive, arguments=arguments)
 
     def _on_delivery(self, _channel, method, properties, body):
         self.headers.append(properties.headers or {})

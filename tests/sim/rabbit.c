@@ -1,6 +1,7 @@
 #include "sim/rabbit.h"
 
 #include "base/num.h"
+#include "config/route.h"
 
 #include <string.h>
 
@@ -13,6 +14,9 @@
 
 /* A channel with so many unanswered commands buffers further settlements, and drops them if it closes. */
 enum { MOST_PENDING = 32 };
+
+#define FOR_EACH_QUEUE(q, w) \
+    for (struct rabbit *q = &(w)->rabbit; (q) != NULL; (q) = (q) == (w)->work ? NULL : (w)->work)
 
 static bool is_parted(const struct world *w, const struct connection *c)
 {
@@ -29,9 +33,8 @@ static void trace_session(struct world *w, const struct session *s, const char *
 
 /* ---- ready messages ---- */
 
-static void insert(struct world *w, unsigned at, struct entry e)
+static void insert(struct world *w, struct rabbit *q, unsigned at, struct entry e)
 {
-    struct rabbit *q = &w->rabbit;
     if (q->n_ready == MAX_READY) {
         world_fail(w, INVARIANT_ONCE, "the jobs multiply");
         return;
@@ -56,9 +59,8 @@ static void dead_letter(struct world *w, struct entry e, const char *reason)
     e.task->n_dead_letters++;
 }
 
-static void expire_head(struct world *w)
+static void expire_head(struct world *w, struct rabbit *q)
 {
-    struct rabbit *q = &w->rabbit;
     while (q->n_ready > 0 && q->ready[0].expires_at <= w->now)
         dead_letter(w, take_first(q), "expired");
 }
@@ -66,7 +68,7 @@ static void expire_head(struct world *w)
 /* A classic queue puts a message back in its old place. A quorum queue puts it behind the other returned ones. */
 static void put_back(struct world *w, struct entry e)
 {
-    struct rabbit *q = &w->rabbit;
+    struct rabbit *q = e.queue;
     unsigned at = 0;
     e.n_returns++;
     e.task->most_returns = (unsigned)maximum(e.task->most_returns, e.n_returns);
@@ -79,7 +81,7 @@ static void put_back(struct world *w, struct entry e)
     while (at < q->n_ready &&
            (q->is_quorum ? q->ready[at].n_returns > 0 : q->ready[at].serial < e.serial))
         at++;
-    insert(w, at, e);
+    insert(w, q, at, e);
 }
 
 /* ---- subscriptions ---- */
@@ -94,7 +96,7 @@ unsigned rabbit_n_active(const struct rabbit *q)
 
 static void add_live(struct world *w, struct taker *s)
 {
-    struct rabbit *q = &w->rabbit;
+    struct rabbit *q = s->queue;
     if (q->n_live == MAX_LIVE)
         world_fail(w, INVARIANT_RECOVERS, "the queue has too many consumers");
     else
@@ -104,9 +106,8 @@ static void add_live(struct world *w, struct taker *s)
         w->ledger.counted_at = w->now;
 }
 
-static void forget_ended(struct world *w)
+static void forget_ended(struct world *w, struct rabbit *q)
 {
-    struct rabbit *q = &w->rabbit;
     unsigned n = 0;
     for (unsigned i = 0; i < q->n_live; i++)
         if (q->live[i]->is_active || q->live[i]->n_unacked > 0)
@@ -132,11 +133,11 @@ static void deliver(struct world *w, struct taker *s)
 {
     struct checkout *d = world_alloc(w, sizeof *d);
     *d = (struct checkout){
-        .entry = take_first(&w->rabbit), .taker = s, .sent_at = w->now, .is_live = true};
+        .entry = take_first(s->queue), .taker = s, .sent_at = w->now, .is_live = true};
     list_push_back(&s->session->checkouts, &d->node);
     s->n_unacked++;
     session_down(w, s->session, (struct action){.run = arrive, .object = d});
-    expire_head(w);
+    expire_head(w, s->queue);
 }
 
 static bool has_room(const struct world *w, const struct taker *s)
@@ -146,15 +147,23 @@ static bool has_room(const struct world *w, const struct taker *s)
            (c->worker != NULL || !c->replica->on[FAULT_STALL]);
 }
 
-void rabbit_dispatch(struct world *w)
+static bool is_outranked(const struct world *w, const struct taker *s)
 {
-    struct rabbit *q = &w->rabbit;
+    const struct rabbit *q = s->queue;
+    for (unsigned i = 0; i < q->n_live && s->has_low_priority; i++)
+        if (!q->live[i]->has_low_priority && has_room(w, q->live[i]))
+            return true;
+    return false;
+}
+
+static void dispatch(struct world *w, struct rabbit *q)
+{
     if (q->silent_until > w->now)
         return;
-    expire_head(w);
+    expire_head(w, q);
     for (unsigned n_skipped = 0; q->n_ready > 0 && n_skipped < q->n_live; n_skipped++) {
         q->turn = q->turn + 1 < q->n_live ? q->turn + 1 : 0;
-        if (has_room(w, q->live[q->turn])) {
+        if (has_room(w, q->live[q->turn]) && !is_outranked(w, q->live[q->turn])) {
             deliver(w, q->live[q->turn]);
             n_skipped = (unsigned)-1;
         }
@@ -165,12 +174,18 @@ void rabbit_dispatch(struct world *w)
     }
 }
 
+void rabbit_dispatch(struct world *w)
+{
+    FOR_EACH_QUEUE (q, w)
+        dispatch(w, q);
+}
+
 /* Returns the message, which the subscription has no longer. */
 static struct entry release(struct world *w, struct checkout *d)
 {
     d->is_live = false;
     if (--d->taker->n_unacked == 0 && !d->taker->is_active)
-        forget_ended(w);
+        forget_ended(w, d->taker->queue);
     return d->entry;
 }
 
@@ -183,11 +198,13 @@ static void settle(struct world *w, struct checkout *d, enum settlement how)
     if (how == SETTLES_REQUEUE) {
         check_requeue(w, d);
         put_back(w, e);
+    } else if (how == SETTLES_DISCARD && e.queue->on_rejected != NULL) {
+        e.queue->on_rejected(w, d);
     } else if (how == SETTLES_DISCARD) {
         dead_letter(w, e, "rejected");
     } else {
         t->n_messages--;
-        check_ack(w, t);
+        check_ack(w, d);
     }
 }
 
@@ -262,15 +279,29 @@ static void strand(struct world *w, struct entry e)
     w->rabbit.stranded[w->rabbit.n_stranded++] = e;
 }
 
+static void end_subscriptions(struct world *w, struct rabbit *q, const struct session *s)
+{
+    bool had_consumer = false;
+    for (unsigned i = 0; i < q->n_live; i++) {
+        if (q->live[i]->session == s && q->live[i]->is_active) {
+            q->live[i]->is_active = false;
+            q->used_at = w->now;
+            had_consumer = true;
+        }
+    }
+    forget_ended(w, q);
+    if (had_consumer && q->auto_delete && rabbit_n_active(q) == 0)
+        delete_queue(w);
+}
+
 static void end_session(struct world *w, struct session *s, bool node_died)
 {
-    struct rabbit *q = &w->rabbit;
-    bool had_consumer = false;
     int n = 0;
     s->is_open = false;
     list_remove(&s->node);
     for (struct list *node; (node = list_first(&s->checkouts)) != NULL; list_remove(node)) {
         struct checkout *d = LIST_ENTRY(node, struct checkout, node);
+        const struct rabbit *q = d->taker->queue;
         n += d->is_live;
         if (d->is_live && q->is_quorum)
             check_lost_delivery(w, d);
@@ -281,16 +312,8 @@ static void end_session(struct world *w, struct session *s, bool node_died)
     }
     if (n > 0)
         trace_session(w, s, "a channel ends, unacked:", n);
-    for (unsigned i = 0; i < q->n_live; i++) {
-        if (q->live[i]->session == s && q->live[i]->is_active) {
-            q->live[i]->is_active = false;
-            q->used_at = w->now;
-            had_consumer = true;
-        }
-    }
-    forget_ended(w);
-    if (had_consumer && q->auto_delete && rabbit_n_active(q) == 0)
-        delete_queue(w);
+    FOR_EACH_QUEUE (q, w)
+        end_subscriptions(w, q, s);
 }
 
 static void on_close(struct world *w, const struct action *e)
@@ -306,7 +329,7 @@ void rabbit_send_close(struct world *w, struct session *s)
     session_up(w, s, (struct action){.run = on_close, .need = NEEDS_QUEUE});
 }
 
-static void close_with(struct world *w, struct session *s, uint16_t code)
+void rabbit_close(struct world *w, struct session *s, uint16_t code)
 {
     trace_session(w, s, "is closed with", code);
     session_down(w, s, (struct action){.run = client_on_closed, .object = s, .a = code});
@@ -343,11 +366,11 @@ void rabbit_suspect(struct world *w, const struct replica *r)
 
 /* ---- publishing ---- */
 
-bool rabbit_publish(struct world *w, struct task *t, const struct content *c)
+bool rabbit_publish(struct world *w, struct rabbit *q, struct task *t, const struct content *c)
 {
-    struct rabbit *q = &w->rabbit;
-    expire_head(w);
-    if (q->max_length > 0 && q->overflow != DROP_HEAD && q->n_ready >= q->max_length) {
+    expire_head(w, q);
+    if (q->nacks_until > w->now ||
+        (q->max_length > 0 && q->overflow != DROP_HEAD && q->n_ready >= q->max_length)) {
         TRACE(w, "RabbitMQ: job %d is refused", NUMBER(w, tasks, t));
         check_drop(w, t);
         t->n_dead_letters += q->overflow == REJECT_PUBLISH_DLX;
@@ -357,8 +380,9 @@ bool rabbit_publish(struct world *w, struct task *t, const struct content *c)
         q->empty_at = w->now;
     mono_t lives_for = mono_min(q->ttl > 0 ? q->ttl : MONO_NEVER, content_expiration(c));
     t->n_messages++;
-    insert(w, q->n_ready,
-           (struct entry){.task = t,
+    insert(w, q, q->n_ready,
+           (struct entry){.queue = q,
+                          .task = t,
                           .content = c,
                           .serial = q->serial++,
                           .expires_at = mono_add(w->now, lives_for)});
@@ -366,7 +390,19 @@ bool rabbit_publish(struct world *w, struct task *t, const struct content *c)
     return true;
 }
 
-/* Every exchange is bound to the queue, and every transaction is rolled back. */
+struct rabbit *rabbit_named(struct world *w, struct text name)
+{
+    return text_is(name, WORK_NAME) ? w->work : &w->rabbit;
+}
+
+struct rabbit *rabbit_route(struct world *w, const struct content *c)
+{
+    if (c->exchange.n == 0)
+        return rabbit_named(w, c->routing_key);
+    return text_is(c->exchange, ROUTE_PREFIX WORK_NAME) ? w->work : &w->rabbit;
+}
+
+/* Every transaction is rolled back. */
 void rabbit_on_publish(struct world *w, const struct action *e)
 {
     struct session *s = e->session;
@@ -374,18 +410,26 @@ void rabbit_on_publish(struct world *w, const struct action *e)
     if (!s->is_open)
         return;
     if (s->connection->replica->on[FAULT_COPIES]) {
-        close_with(w, s, AMQP_ACCESS_REFUSED);
+        rabbit_close(w, s, AMQP_ACCESS_REFUSED);
         return;
     }
     if (s->is_transactional)
         return;
     struct task *t = content_task(w, c->body);
-    trace_session(w, s, "copies job", NUMBER(w, tasks, t));
+    struct rabbit *q = rabbit_route(w, c);
+    bool is_returned = c->exchange.n > 0 && q->unbound_until > w->now;
+    trace_session(w, s, q == w->work ? "forwards job" : "copies job", NUMBER(w, tasks, t));
     check_copy(w, t);
-    bool is_taken = rabbit_publish(w, t, c);
+    bool is_taken = !is_returned && rabbit_publish(w, q, t, content_hide_bcc(w, c));
+    if (w->on_routed != NULL)
+        w->on_routed(w, s, c, is_taken);
+    if (is_returned)
+        session_down(w, s, (struct action){.run = client_on_return, .object = s, .content = c});
     session_down(w, s,
-                 (struct action){
-                     .run = client_on_confirm, .object = s, .a = ++s->n_publishes, .b = is_taken});
+                 (struct action){.run = client_on_confirm,
+                                 .object = s,
+                                 .a = ++s->n_publishes,
+                                 .b = is_taken || is_returned});
 }
 
 /* ---- methods with an answer ---- */
@@ -416,14 +460,17 @@ void rabbit_on_consume(struct world *w, const struct action *e)
     bool is_intake = s->session->channel != NULL;
     if (!s->session->is_open)
         return;
-    if (refuses(&w->rabbit, s)) {
+    if (refuses(s->queue, s)) {
         if (is_intake)
-            close_with(w, s->session, AMQP_ACCESS_REFUSED);
+            rabbit_close(w, s->session, AMQP_ACCESS_REFUSED);
         else
             session_down(w, s->session, (struct action){.run = worker_on_refusal, .object = s});
         return;
     }
-    trace_session(w, s->session, "subscribes with the prefetch", (int)s->prefetch);
+    trace_session(w, s->session,
+                  s->queue == w->work ? "subscribes to the work queue with the prefetch"
+                                      : "subscribes with the prefetch",
+                  (int)s->prefetch);
     s->is_active = true;
     s->since = w->now;
     add_live(w, s);
@@ -449,8 +496,8 @@ static void return_crossing(struct world *w, struct taker *s)
 
 void rabbit_on_cancel(struct world *w, const struct action *e)
 {
-    struct rabbit *q = &w->rabbit;
     struct taker *s = e->object;
+    struct rabbit *q = s->queue;
     bool was_active = s->is_active;
     if (!s->session->is_open)
         return;
@@ -459,7 +506,7 @@ void rabbit_on_cancel(struct world *w, const struct action *e)
     q->used_at = w->now;
     if (q->is_quorum)
         return_crossing(w, s);
-    forget_ended(w);
+    forget_ended(w, q);
     if (s->session->channel != NULL)
         reply(w, s->session, 0, 0);
     else
@@ -474,20 +521,21 @@ void rabbit_on_cancel(struct world *w, const struct action *e)
 void rabbit_on_get(struct world *w, const struct action *e)
 {
     w->rabbit.used_at = w->now;
-    expire_head(w);
+    expire_head(w, &w->rabbit);
     if (w->rabbit.n_ready == 0) {
         session_down(w, e->session, (struct action){.run = worker_on_empty, .object = e->session});
         return;
     }
     struct taker *s = world_alloc(w, sizeof *s);
-    *s = (struct taker){.session = e->session, .prefetch = 1, .has_ended = true};
+    *s = (struct taker){
+        .queue = &w->rabbit, .session = e->session, .prefetch = 1, .has_ended = true};
     add_live(w, s);
     deliver(w, s);
 }
 
 static void answer(struct world *w, const struct action *e)
 {
-    struct rabbit *q = &w->rabbit;
+    struct rabbit *q = e->queue;
     struct session *s = e->object;
     struct replica *r = s->connection->replica;
     bool reaches = q->silent_until <= w->now && !is_parted(w, s->connection);
@@ -507,7 +555,7 @@ static void answer(struct world *w, const struct action *e)
 
 void rabbit_on_ask(struct world *w, const struct action *e)
 {
-    struct action later = {.run = answer, .object = e->session};
+    struct action later = {.run = answer, .object = e->session, .queue = e->queue};
     if (w->rabbit.silent_until > w->now && w->rabbit.leaderless_until <= w->now &&
         !is_parted(w, e->session->connection))
         world_at(w, mono_min(w->rabbit.silent_until, w->now + ASKS_FOR), later);
@@ -529,7 +577,7 @@ static void check_timeouts(struct world *w, struct connection *c)
                 continue;
             if (w->now - d->sent_at > w->rabbit.consumer_timeout && s->busy_until <= w->now) {
                 check_timeout(w, c->replica);
-                close_with(w, s, AMQP_PRECONDITION_FAILED);
+                rabbit_close(w, s, AMQP_PRECONDITION_FAILED);
             }
             break;
         }

@@ -1,5 +1,5 @@
 /*
- * A model of one queue of RabbitMQ. Each of its quirks has a test against a real node, in the suite `peer`:
+ * A model of RabbitMQ with one queue, or with an intake and a work queue. Each of its quirks has a test against a real node, in the suite `peer`:
  *
  *   quirk                                                      test in test_quirks.py
  *   consumers with room are served in turn, up to a prefetch   consumers_are_served_in_turn_up_to_their_prefetch
@@ -22,6 +22,9 @@
  *   a quorum queue drops a job beyond its delivery limit       a_quorum_queue_counts_returns_and_drops_a_job_beyond_its_limit
  *   a length limit counts ready jobs, also requeued ones       a_length_limit_counts_only_ready_jobs_and_drops_a_requeued_one_first
  *   a requeue does not restart the TTL                         a_requeued_job_keeps_its_deadline
+ *   a consumer with a low priority gets only the overflow      a_low_priority_consumer_gets_what_the_others_have_no_room_for
+ *   a dead letter keeps its hidden second routing key, and     a_dead_letter_follows_both_keys_unless_a_queue_is_full
+ *     a full queue refuses it without telling anybody
  *
  *   quirk                                                      test in test_cluster_quirks.py
  *   a quorum queue keeps the jobs of a cancelled               a_dead_node_strands_the_jobs_of_a_cancelled_consumer
@@ -33,8 +36,8 @@
  *     without an active subscription then strands its jobs
  *
  * The model follows RabbitMQ 4.2. It releases stranded jobs after 3 s; RabbitMQ does so at the next election. It leaves
- * out priorities and single active consumers. The consumer timeout and a queue that does not respond have no test here, because
- * the suites with a daemon meet them.
+ * out the priorities of messages and single active consumers. The consumer timeout and a queue that does not respond have no test here, because
+ * the suites with a daemon meet them, as they do returned publishes. Only the intake can expire, fall silent or be parted.
  */
 #ifndef HARBINGER_TESTS_SIM_RABBIT_H
 #define HARBINGER_TESTS_SIM_RABBIT_H
@@ -65,9 +68,14 @@ static inline bool shows_limits(const struct rabbit *q)
     return !q->hides_arguments && !q->has_policy;
 }
 
+/* Every name and every exchange leads to the intake, except those of the work queue. */
+struct rabbit *rabbit_named(struct world *w, struct text name);
+struct rabbit *rabbit_route(struct world *w, const struct content *c);
 /* Returns whether the queue has taken the message. */
-bool rabbit_publish(struct world *w, struct task *t, const struct content *c);
+bool rabbit_publish(struct world *w, struct rabbit *q, struct task *t, const struct content *c);
 void rabbit_dispatch(struct world *w);
+/* RabbitMQ closes a daemon's channel. */
+void rabbit_close(struct world *w, struct session *s, uint16_t code);
 /* The connection has ended. */
 void rabbit_drop(struct world *w, struct connection *c);
 /* The queue takes back what the active subscriptions from this replica's node have, and does not tell them. */

@@ -325,7 +325,7 @@ static void produce(struct world *w, const struct action *e)
             break;
         }
         t->first->n_published++;
-        t->first->n_dropped += !rabbit_publish(w, t->first, &t->first->content);
+        t->first->n_dropped += !rabbit_publish(w, &w->rabbit, t->first, &t->first->content);
     }
     TRACE(w, "%u jobs are published", w->n_published);
 }
@@ -440,4 +440,11 @@ void scenario_make(struct world *w, uint64_t seed)
     FOR_EACH_REPLICA (r, w)
         if (!is_plain(w))
             replica_start(w, r);
+}
+
+bool scenario_reaches_all(const uint32_t reached[HOLD_N_STATES])
+{
+    uint32_t obstacles = ((1u << HOLD_N_OBSTACLES) - 1) & ~1u;
+    return reached[HOLD_JOINING] != 0 && reached[HOLD_HOLDING] != 0 &&
+           reached[HOLD_PASSING] == obstacles && reached[HOLD_LEAVING] == obstacles;
 }

@@ -17,7 +17,7 @@ enum intake_turn spill_divert(void *ctx, struct delivery *d, const struct job *j
     struct task *t = q->spilled[q->n_spilled++] = content_task(w, job->body);
     TRACE(w, "replica %d spills job %d", NUMBER(w, replicas, r), NUMBER(w, tasks, t));
     t->n_messages++;
-    t->is_displaced = true;
+    t->is_displaced = t->was_copied = true;
     delivery_end(d, END_DONE);
     return INTAKE_DIVERTED;
 }
@@ -33,7 +33,7 @@ void spill_feed(struct world *w, struct replica *r)
         return;
     for (; n > 0 && q->n_spilled > 0; n--) {
         struct task *t = q->spilled[--q->n_spilled];
-        t->n_messages -= rabbit_publish(w, t, &t->content);
+        t->n_messages -= rabbit_publish(w, q, t, &t->content);
         r->feeds_at = w->now + 4 * r->latency;
     }
     r->n_spilled = q->n_spilled;

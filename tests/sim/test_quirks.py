@@ -227,5 +227,25 @@ def a_requeued_job_keeps_its_deadline():
         equal(q.take_all(), [])
 
 
+def a_low_priority_consumer_gets_what_the_others_have_no_room_for():
+    for q in _of_each_type("ranks"):
+        low, usual = Consumer(q, 3, arguments={"x-priority": -1}), Consumer(q, 2)
+        q.wait_for_counts(0, 2)
+        q.publish(b"1", b"2", b"3")
+        equal((usual.wait_for(2), low.wait_for(1)), ([b"1", b"2"], [b"3"]), q.name)
+
+
+def a_dead_letter_follows_both_keys_unless_a_queue_is_full():
+    with (queue("keys.first", arguments={"x-max-length": 1, "x-overflow": "reject-publish"}) as first,
+          queue("keys.second") as second,
+          queue("keys.retry", arguments={"x-dead-letter-exchange": "", "x-message-ttl": 0}) as retry):
+        retry.channel.queue_bind(retry.name, "amq.fanout")
+        for body in b"1", b"2":
+            retry.channel.basic_publish("amq.fanout", first.name, body, pika.BasicProperties(headers={"BCC": [second.name]}))
+        second.wait_for_counts(2, 0)
+        retry.wait_for_counts(0, 0)
+        equal(first.take_all(), [(b"1", False)])
+
+
 if __name__ == "__main__":
     harness.main(globals())

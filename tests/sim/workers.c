@@ -185,8 +185,10 @@ static void move(struct world *w, struct worker *k)
     if (k->form == FORM_LOCAL && is_passed(w, k)) {
         k->form = FORM_REAL;
         k->taker = world_alloc(w, sizeof *k->taker);
-        *k->taker = (struct taker){
-            .session = k->session, .prefetch = k->prefetch, .is_exclusive = k->is_exclusive};
+        *k->taker = (struct taker){.queue = &w->rabbit,
+                                   .session = k->session,
+                                   .prefetch = k->prefetch,
+                                   .is_exclusive = k->is_exclusive};
         k->n_takers++;
         session_up(w, k->session,
                    (struct action){rabbit_on_consume, k->taker, .need = NEEDS_QUEUE});

@@ -12,6 +12,9 @@
  *   loop.c       libevent and the clock on the agenda     steering.c     it calls hold_step and steers the intake
  *   plants.c     bugs that are put in on purpose          backend.c      the jobs that a daemon holds
  *   invariants.c what must hold, and the exceptions       spill.c        the jobs that it has spilled
+ *
+ * That is hold_sim, for the proxy. sidecar_sim (sidecar/site.h) shares main.c, world.c, rabbit.c, content.c, client.c and loop.c,
+ * and has its own definitions of the functions that these call in the other files.
  */
 #ifndef HARBINGER_TESTS_SIM_WORLD_H
 #define HARBINGER_TESTS_SIM_WORLD_H
@@ -42,6 +45,7 @@ enum {
 #define FORGETS_AFTER (5 * MONO_S) /* a silent replica */
 #define CHECK_EVERY   (250 * MONO_MS)
 #define QUEUE_NAME    "jobs"
+#define WORK_NAME     "harbinger.work.jobs"
 #define LOGIN         "harbinger"
 
 struct world;
@@ -58,6 +62,7 @@ struct action {
     handler *run;
     void *object;
     const struct content *content;
+    struct rabbit *queue;
     uint32_t a, b;
     struct replica *host;          /* the action waits while this daemon is frozen */
     const struct connection *over; /* a frame waits while its link is cut */
@@ -86,6 +91,7 @@ struct connection {
 
 struct content {
     struct text exchange, routing_key, props, body;
+    struct text second_key; /* from a BCC header */
 };
 
 /* Identical jobs are neighbours in the array. Nobody can tell them apart, so the first of them has the counts of all. */
@@ -103,7 +109,12 @@ struct task {
     bool is_displaced; /* a copy has put it behind other jobs for a reason that `prompt` accepts */
     unsigned most_returns, n_returns_unseen; /* the latter at its first start */
     double waited_until, excused_then; /* on the clocks of struct ledger, at its start or drop */
-    bool follows_drop;                 /* the queue had dropped a job by then */
+    /* The replica that knows that a worker has finished it, although RabbitMQ has taken it back. */
+    const struct replica *finished_at_replica;
+    mono_t finished_at;
+    bool was_copied; /* or spilled */
+    unsigned n_faults_then;
+    bool follows_drop; /* the queue had dropped a job by then */
 };
 
 enum { POISON = 1000 }; /* as n_fails */
@@ -112,6 +123,7 @@ enum { POISON = 1000 }; /* as n_fails */
 
 /* A message in the queue. */
 struct entry {
+    struct rabbit *queue;
     struct task *task;
     const struct content *content;
     uint32_t serial;
@@ -136,10 +148,11 @@ struct session {
 
 /* A subscription. A basic.get that has found a job counts as a cancelled one. */
 struct taker {
+    struct rabbit *queue;
     struct session *session;
     char tag[32];
     uint32_t prefetch, n_unacked;
-    bool is_exclusive, is_active;
+    bool is_exclusive, has_low_priority, is_active;
     mono_t since;
     /* at a worker */
     bool has_ended;
@@ -167,8 +180,11 @@ struct rabbit {
     unsigned delivery_limit, max_length; /* 0 for none, as with the times */
     enum overflow overflow;
     mono_t expires, ttl, consumer_timeout;
+    /* A dead-letter exchange that takes the rejected messages; may be NULL. */
+    void (*on_rejected)(struct world *w, const struct checkout *d);
 
     mono_t used_at, empty_at, silent_until, leaderless_until, alarm_until;
+    mono_t nacks_until, unbound_until; /* it refuses every message; no exchange leads to it */
     bool is_deleted;
     uint32_t serial;
     struct entry ready[MAX_READY], stranded[MAX_READY];
@@ -336,7 +352,8 @@ struct replica {
     mono_t troubled_at;
     mono_t retries_until; /* its consumer backs off after a refusal */
     mono_t stranger_at, hindered_at, obstructed_since;
-    mono_t pause; /* that it may take after its latest setback */
+    mono_t pause;    /* that it may take after its latest setback */
+    mono_t slept_at; /* the latest step at which it expected no redelivery */
     mono_t joined_at, left_at, lost_worker_at;
     bool has_timed_out;
 };
@@ -355,6 +372,8 @@ struct replica {
     X(INVARIANT_NEWEST, "newest")         \
     X(INVARIANT_CALM, "calm")             \
     X(INVARIANT_EMPTY, "empty")           \
+    X(INVARIANT_ASIDE, "aside")           \
+    X(INVARIANT_RATION, "ration")         \
     X(INVARIANT_LIFETIME, "lifetime")     \
     X(INVARIANT_RECOGNISED, "recognised") \
     X(INVARIANT_CONNECTED, "connected")   \
@@ -391,7 +410,11 @@ struct plant {
     void (*in_queue)(struct intake_queue *q);
     void (*in_order)(struct intake_order *o);
     void (*in_count)(unsigned *delivery_count);
+    void (*in_forward_facts)(struct forward_facts *f);
+    void (*in_forward_decision)(const struct forward_facts *f, struct forward_decision *d);
     bool ignores_refusals; /* a copy that RabbitMQ has refused counts as confirmed */
+    /* The invariants about what the replicas do are off, so the bug must show in what happens to the jobs. */
+    bool judges_only_jobs;
 };
 
 /* ---- the world ---- */
@@ -422,6 +445,14 @@ struct world {
     mono_t calm_at;        /* the last one ends */
     struct ledger ledger;
     uint32_t reached[HOLD_N_STATES]; /* a bit for each obstacle that has come with the state */
+
+    /* These are NULL in hold_sim. */
+    struct site *site;
+    struct rabbit *work;
+    /* A daemon has published a job, and RabbitMQ has dealt with that. */
+    void (*on_sent)(struct world *w, const struct session *s, const struct content *c);
+    void (*on_routed)(struct world *w, const struct session *s, const struct content *c,
+                      bool is_taken);
 
     unsigned n_pending, n_slots, n_free;
     uint32_t serial;
@@ -474,6 +505,8 @@ void session_down(struct world *w, struct session *s, struct action e);
 
 /* scenario.c and faults.c */
 void scenario_make(struct world *w, uint64_t seed);
+/* A change to the scenarios must not leave a part of the state machine untested without anybody noticing. */
+bool scenario_reaches_all(const uint32_t reached[HOLD_N_STATES]);
 void fault_plan(struct world *w, struct fault *f);
 const char *fault_name(enum fault_kind kind);
 
@@ -481,6 +514,10 @@ const char *fault_name(enum fault_kind kind);
 void content_make(struct world *w, struct task *t, bool is_routed, size_t n_padding);
 struct content content_of(const struct message *m);
 const struct content *content_keep(struct world *w, const struct content *c);
+/* The message as a queue stores it. */
+const struct content *content_hide_bcc(struct world *w, const struct content *c);
+/* The message as a retry queue dead-letters it to the default exchange. */
+struct content *content_dead_letter(struct world *w, const struct content *c);
 struct task *content_task(struct world *w, struct text body);
 /* Returns MONO_NEVER if the message has no expiration of its own. */
 mono_t content_expiration(const struct content *c);
@@ -490,8 +527,9 @@ struct message *content_message(const struct content *c, size_t room, unsigned c
 bool content_equals(const struct content *a, const struct content *b);
 
 /* client.c */
-handler client_on_reply, client_on_delivery, client_on_confirm, client_on_closed;
+handler client_on_reply, client_on_delivery, client_on_confirm, client_on_return, client_on_closed;
 void links_start(struct world *w, struct replica *r);
+void link_lose(struct world *w, struct link *l, mono_t noticed_after);
 void links_lose(struct world *w, struct replica *r, mono_t noticed_after);
 
 /* replica.c */
@@ -543,7 +581,6 @@ void workers_serve_soon(struct world *w, struct replica *r);
 struct hold_workers workers_facts(struct world *w, const struct replica *r);
 
 /* invariants.c */
-const char *invariant_name(enum invariant i);
 /* Call it before the clock moves on. */
 void check_time(struct world *w, mono_t now);
 void check_now_and_then(struct world *w);
@@ -551,13 +588,17 @@ void check_now_and_then(struct world *w);
 void check_disturbance(struct world *w, bool is_new_fault);
 void check_step(struct world *w, struct replica *r, const struct hold *before);
 void check_timeout(struct world *w, struct replica *r);
-void check_ack(struct world *w, const struct task *t);
+void check_ack(struct world *w, const struct checkout *d);
 void check_requeue(struct world *w, const struct checkout *d);
 void check_drop(struct world *w, struct task *t);
 void check_copy(struct world *w, struct task *t);
 void check_stranding(struct world *w, struct task *t);
 void check_give_back(struct world *w, const struct replica *r);
 void check_lost_delivery(struct world *w, const struct checkout *d);
+/* A worker has finished a job whose delivery tag is gone. */
+void check_late_finish(struct world *w, const struct replica *r, struct task *t);
+/* A replica hands a job to a worker. */
+void check_pull(struct world *w, const struct replica *r, const struct task *t);
 void check_jam(struct world *w);
 void check_overflow(struct world *w);
 void check_start(struct world *w, struct task *t, const struct content *seen, bool is_local);

@@ -1,0 +1,100 @@
+#!/usr/bin/python3
+"""mutants.py BUILD: shows that the simulations catch bugs in the product's source. The output is TAP.
+
+Each bug is put into a temporary copy of one file. That copy is compiled as BUILD compiles the original, and linked into a
+simulation ahead of the product's libraries. Neither the sources nor the programs in BUILD change.
+"""
+import json
+import pathlib
+import re
+import shlex
+import subprocess
+import sys
+import tempfile
+from typing import NamedTuple
+
+DAEMON = pathlib.Path(__file__).resolve().parents[2] / "src/daemon"
+SEEDS = {"hold_sim": 3000, "sidecar_sim": 2400}  # as in the suite `sim`
+SEEDS_AT_ONCE = 100
+
+
+class Mutant(NamedTuple):
+    bug: str
+    simulation: str
+    file: str
+    before: str
+    after: str
+
+
+MUTANTS = [
+    Mutant("take() discards a job that overfills the window", "hold_sim", "intake/arrival.c",
+           "intake_settle_id(c, d->id, EXIT_NACK);", "intake_settle_id(c, d->id, EXIT_DISCARD);"),
+    Mutant("intake_recognise() acks the old tag", "hold_sim", "intake/redelivery.c",
+           "(void)consumer_nack(d->channel->consumer, d->id, true);", "(void)consumer_ack(d->channel->consumer, d->id);"),
+    Mutant("settle() forgets the ack of a job that awaits redelivery", "hold_sim", "intake/delivery.c",
+           "else if (how == EXIT_ACK || how == EXIT_DISCARD)", "else if (how == EXIT_DISCARD)"),
+    Mutant("drop_stale() drops nothing", "sidecar_sim", "intake/arrival.c",
+           "if (d->channel != c)", "if (true)"),
+    Mutant("drop_if_useless() ignores a lost tag", "sidecar_sim", "sidecar/send.c",
+           "!delivery_has_tag(job->delivery) ||", ""),
+    Mutant("on_main_lost() acks an unconfirmed job", "sidecar_sim", "sidecar/send.c",
+           "wait_in(s, of_message ? &s->suspects : &s->resend, cookie);", "pending_settle(cookie, END_DONE);"),
+    Mutant("is_echo() ignores a refusing work queue", "sidecar_sim", "sidecar/send.c",
+           "!may_have_refused(s)", "true"),
+]
+
+
+def run_with(build: pathlib.Path, command: str, values: dict[str, list[str]]) -> None:
+    """Runs a command of the build, with other words in place of the values of some options."""
+    words = shlex.split(command)
+    for option, value in values.items():
+        at = words.index(option) + 1
+        words[at:at + 1] = value
+    subprocess.run(words, cwd=build, check=True)
+
+
+def build_mutant(build: pathlib.Path, mutant: Mutant, program: str) -> None:
+    original = DAEMON / mutant.file
+    text = original.read_text()
+    if text.count(mutant.before) != 1:
+        sys.exit(f"Bail out! {original} must contain `{mutant.before}` once; adapt {__file__}")
+    pathlib.Path(f"{program}.c").write_text(text.replace(mutant.before, mutant.after))
+    entries = json.loads((build / "compile_commands.json").read_text())
+    compiles = next(entry["command"] for entry in entries if (build / entry["file"]).resolve() == original)
+    run_with(build, compiles, {"-MF": [f"{program}.d"], "-o": [f"{program}.o"], "-c": [f"{program}.c", "-w"]})
+    links = subprocess.check_output(["ninja", "-t", "commands", "-s", f"tests/sim/{mutant.simulation}"], cwd=build, text=True)
+    run_with(build, links, {"-o": [program, f"{program}.o"]})
+
+
+def failures(program: str, first: int, count: int) -> list[str]:
+    run = subprocess.run([program, "seeds", str(count), str(first)], stdout=subprocess.PIPE, text=True, check=False)
+    return re.findall(r"^# seed \d+ breaks .*", run.stdout, re.MULTILINE)
+
+
+def find_witness(build: pathlib.Path, mutant: Mutant, program: str) -> str | None:
+    """The complaint of a seed that fails only with the bug."""
+    for first in range(1, SEEDS[mutant.simulation], SEEDS_AT_ONCE):
+        for complaint in failures(program, first, SEEDS_AT_ONCE):
+            if not failures(str(build / "tests/sim" / mutant.simulation), int(complaint.split()[2]), 1):
+                return complaint
+    return None
+
+
+def main() -> int:
+    if len(sys.argv) != 2:
+        sys.exit(__doc__)
+    build = pathlib.Path(sys.argv[1]).resolve()
+    missed = 0
+    print(f"1..{len(MUTANTS)}")
+    for mutant in MUTANTS:
+        with tempfile.TemporaryDirectory() as folder:
+            build_mutant(build, mutant, f"{folder}/mutant")
+            witness = find_witness(build, mutant, f"{folder}/mutant")
+        missed += witness is None
+        print(f"{'ok' if witness else 'not ok'} - {mutant.simulation} notices that {mutant.bug}")
+        print(witness or "# no seed fails", flush=True)
+    return 1 if missed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

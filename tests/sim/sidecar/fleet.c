@@ -1,0 +1,189 @@
+/* The application: its producer, its workers and its retry loop. On the plain queue, every worker consumes only the intake. */
+#include "sim/sidecar/site.h"
+
+#include <stdlib.h>
+
+static struct member *member_of(const struct world *w, const struct worker *k)
+{
+    return &w->site->members[k - w->workers];
+}
+
+/* ---- the producer ---- */
+
+static void produce(struct world *w, const struct action *e)
+{
+    for (; w->n_published < w->n_tasks; w->n_published++) {
+        struct task *t = &w->tasks[w->n_published];
+        mono_t at = mono_max(t->due_at, w->rabbit.alarm_until);
+        if (at > w->now) {
+            world_at(w, at, *e);
+            return;
+        }
+        TRACE(w, "job %u is published", w->n_published);
+        t->n_dropped += !rabbit_publish(w, &w->rabbit, t, &t->content);
+    }
+}
+
+void fleet_plan_jobs(struct world *w)
+{
+    world_at(w, START, (struct action){.run = produce});
+}
+
+/* ---- the retry loop ---- */
+
+static void retry(struct world *w, const struct action *e)
+{
+    struct task *t = e->object;
+    struct content *c = content_dead_letter(w, e->content);
+    if (w->site->retry_loop == RETRY_TO_INTAKE) {
+        c->routing_key = text_of(QUEUE_NAME);
+        c->second_key = (struct text){0};
+    }
+    TRACE(w, "job %d is retried", NUMBER(w, tasks, t));
+    unsigned n_queues = rabbit_publish(w, rabbit_named(w, c->routing_key), t, c);
+    if (c->second_key.n > 0)
+        n_queues += rabbit_publish(w, rabbit_named(w, c->second_key), t, c);
+    t->n_messages--;
+    check_retry(w, t, n_queues);
+}
+
+void fleet_on_rejected(struct world *w, const struct checkout *d)
+{
+    if (d->taker->session->channel != NULL)
+        world_fail(w, INVARIANT_KEPT, "a daemon discards job %d", NUMBER(w, tasks, d->entry.task));
+    world_at(w, w->now + w->site->retries_after,
+             (struct action){.run = retry, .object = d->entry.task, .content = d->entry.content});
+}
+
+/* ---- jobs ---- */
+
+static handler finish;
+
+static void close_channel(struct world *w, struct worker *k)
+{
+    if (k->session != NULL)
+        rabbit_send_close(w, k->session);
+    k->session = NULL;
+    k->epoch++;
+    *member_of(w, k) = (struct member){0};
+}
+
+static void start(struct world *w, struct worker *k)
+{
+    world_at(w, w->now + member_of(w, k)->jobs[0]->entry.task->takes,
+             (struct action){.run = finish, .object = k, .epoch = &k->epoch});
+}
+
+static void finish(struct world *w, const struct action *e)
+{
+    struct worker *k = e->object;
+    struct member *m = member_of(w, k);
+    struct task *t = m->jobs[0]->entry.task;
+    bool fails = t->n_failed < t->n_fails;
+    t->n_failed += fails;
+    rabbit_send_settlement(w, k->session, m->jobs[0]->tag, fails ? SETTLES_DISCARD : SETTLES_ACK);
+    m->n_jobs--;
+    for (unsigned i = 0; i < m->n_jobs; i++)
+        m->jobs[i] = m->jobs[i + 1];
+    if (m->role == ROLE_NONE)
+        close_channel(w, k);
+    else if (m->n_jobs > 0)
+        start(w, k);
+}
+
+void worker_on_delivery(struct world *w, const struct action *e)
+{
+    const struct checkout *d = e->object;
+    struct worker *k = d->taker->session->connection->worker;
+    struct member *m = member_of(w, k);
+    if (k->session != d->taker->session)
+        return;
+    TRACE(w, "worker %d gets job %d from the %s", NUMBER(w, workers, k),
+          NUMBER(w, tasks, d->entry.task), d->entry.queue == w->work ? "work queue" : "intake");
+    m->jobs[m->n_jobs++] = d;
+    if (m->n_jobs == 1)
+        start(w, k);
+}
+
+void worker_on_refusal(struct world *w, const struct action *e)
+{
+    world_fail(w, INVARIANT_CONNECTED, "RabbitMQ refuses a worker");
+}
+
+/* No worker waits for this answer. */
+void worker_on_cancel_ok(struct world *w, const struct action *e)
+{
+}
+
+/* No worker polls. */
+void worker_on_empty(struct world *w, const struct action *e)
+{
+    abort();
+}
+
+/* ---- coming and going ---- */
+
+static void subscribe(struct world *w, const struct action *e)
+{
+    struct worker *k = e->object;
+    struct member *m = member_of(w, k);
+    if (m->role == ROLE_NONE)
+        return;
+    struct taker *s = m->takers[m->n_takers++] = world_alloc(w, sizeof *s);
+    *s = (struct taker){.queue = e->queue,
+                        .session = k->session,
+                        .prefetch = w->site->prefetch,
+                        .has_low_priority = m->role == ROLE_BOTH && e->queue != w->work};
+    session_up(w, k->session, (struct action){rabbit_on_consume, s, .need = NEEDS_QUEUE});
+}
+
+static void arrive(struct world *w, const struct action *e)
+{
+    static const char *const words[] = {
+        [ROLE_INTAKE] = "the intake", [ROLE_BOTH] = "both queues", [ROLE_WORK] = "the work queue"};
+    struct worker *k = e->object;
+    enum role role = is_plain(w) ? ROLE_INTAKE : e->a;
+    TRACE(w, "WORKER %d comes for %s", NUMBER(w, workers, k), words[role]);
+    close_channel(w, k);
+    check_staffing(w);
+    k->connection.worker = k;
+    if (!k->connection.is_open)
+        connection_open(w, &k->connection);
+    k->session = session_new(w, &k->connection);
+    member_of(w, k)->role = role;
+    subscribe(w, &(struct action){.object = k, .queue = role == ROLE_WORK ? w->work : &w->rabbit});
+    if (role == ROLE_BOTH)
+        world_at(w, w->now + e->b * MONO_US,
+                 (struct action){subscribe, k, .queue = w->work, .epoch = &k->epoch});
+    check_staffing(w);
+}
+
+static void depart(struct world *w, const struct action *e)
+{
+    struct worker *k = e->object;
+    struct member *m = member_of(w, k);
+    bool is_killed = e->a;
+    TRACE(w, "WORKER %d %s", NUMBER(w, workers, k), is_killed ? "is killed" : "leaves");
+    m->role = ROLE_NONE;
+    if (is_killed || m->n_jobs == 0)
+        close_channel(w, k);
+    while (m->n_takers > 0)
+        session_up(
+            w, k->session,
+            (struct action){rabbit_on_cancel, m->takers[--m->n_takers], .need = NEEDS_QUEUE});
+    check_staffing(w);
+}
+
+void fleet_plan_arrival(struct world *w, mono_t at, unsigned worker, enum role role, mono_t lag)
+{
+    world_at(
+        w, at,
+        (struct action){arrive, &w->workers[worker], .a = role, .b = (uint32_t)(lag / MONO_US)});
+    w->calm_at = mono_max(w->calm_at, at);
+}
+
+void fleet_plan_departure(struct world *w, mono_t at, unsigned worker, bool is_killed)
+{
+    world_at(w, at, (struct action){depart, &w->workers[worker], .a = is_killed});
+    w->calm_at = mono_max(w->calm_at, at);
+}

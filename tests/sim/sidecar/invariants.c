@@ -1,0 +1,452 @@
+/*
+ * What must hold for the sidecar. The checks look at the models, and not at what the product has counted or decided. Each invariant
+ * stands above its check, with its exceptions.
+ */
+#include "sim/sidecar/site.h"
+
+#include <stdlib.h>
+
+#define RESUMES_WITHIN  (5 * MONO_S)
+#define STOPS_WITHIN    (4 * MONO_S)
+#define YIELDS_WITHIN   (8 * MONO_S)
+#define RESTORES_WITHIN (25 * MONO_S)
+#define STRANDED_AFTER  (90 * MONO_S)
+
+enum { RATION = 10 }; /* the default of work.limit_without_workers */
+
+static double seconds(mono_t t)
+{
+    return (double)t / (double)MONO_S;
+}
+
+static struct job_record *record_of(const struct world *w, const struct task *t)
+{
+    return &w->site->audit.jobs[t - w->tasks];
+}
+
+/* ---- the situation ---- */
+
+/* Whether there has been neither a fault nor a change of the staffing for so long. */
+static bool is_steady_for(const struct world *w, mono_t span)
+{
+    const struct audit *a = &w->site->audit;
+    return w->now - mono_max(a->staffed_at, a->troubled_until) > span;
+}
+
+/* A worker with the line counts for both queues at once, so a rolling deploy changes nothing. */
+static enum staffing staffing_of(const struct site *site)
+{
+    unsigned n_intake = 0, n_work = 0;
+    for (const struct member *m = site->members; m < site->members + MAX_WORKERS; m++) {
+        n_intake += m->role == ROLE_INTAKE || m->role == ROLE_BOTH;
+        n_work += m->role == ROLE_WORK || m->role == ROLE_BOTH;
+    }
+    if (n_work == 0)
+        return n_intake == 0 ? STAFF_NONE : STAFF_INTAKE_ONLY;
+    return n_work < n_intake ? STAFF_TOO_FEW : STAFF_ENOUGH;
+}
+
+void check_staffing(struct world *w)
+{
+    struct audit *a = &w->site->audit;
+    enum staffing staffing = staffing_of(w->site);
+    if (staffing == a->staffing)
+        return;
+    a->staffing = staffing;
+    a->staffed_at = w->now;
+    a->had_workers = a->had_workers || staffing >= STAFF_TOO_FEW;
+    a->era++;
+}
+
+static bool has_old_backlog(const struct world *w)
+{
+    mono_t at = w->site->audit.backlog_at;
+    return w->site->are_unheard && at != 0 && w->now - at <= RESUMES_WITHIN;
+}
+
+static unsigned n_counted_workers(const struct rabbit *q)
+{
+    unsigned n = 0;
+    for (unsigned i = 0; i < q->n_live; i++)
+        n += q->live[i]->session->channel == NULL && (q->live[i]->is_active || q->is_quorum);
+    return n;
+}
+
+/* A worker between its two subscriptions, or one that leaves, can hide a change from RabbitMQ's counts. The
+ * replicas' time to react then begins anew. Once that time is up, such a worker excuses nothing. */
+static bool is_change_hidden(const struct world *w)
+{
+    const struct audit *a = &w->site->audit;
+    bool has_enough = a->staffing == STAFF_ENOUGH;
+    /* A replica asks the work queue first, and a worker can leave before it asks the intake. */
+    return a->staffing >= STAFF_TOO_FEW &&
+           !is_steady_for(w, has_enough ? RESUMES_WITHIN : YIELDS_WITHIN) &&
+           has_enough != (a->n_counted >= n_counted_workers(&w->rabbit));
+}
+
+void check_time(struct world *w, mono_t now)
+{
+    struct audit *a = &w->site->audit;
+    unsigned n_consumers = rabbit_n_active(w->work);
+    if (is_change_hidden(w))
+        a->staffed_at = now;
+    a->n_counted = n_counted_workers(w->work);
+    a->staffed_for += a->staffing != STAFF_NONE ? now - w->now : 0;
+    if (w->work->n_ready > 0 && (n_consumers == 0 || (n_consumers == 1 && has_old_backlog(w))))
+        a->backlog_at = now;
+}
+
+void check_trouble(struct world *w, mono_t until)
+{
+    struct audit *a = &w->site->audit;
+    a->troubled_until = mono_max(a->troubled_until, until);
+    a->era++;
+}
+
+static bool may_be_limited(const struct world *w)
+{
+    return w->rabbit.max_length > 0 || !w->site->sees_policies;
+}
+
+static bool is_serving(const struct replica *r)
+{
+    return r->is_running && !r->is_stopping;
+}
+
+/* kept: every confirmed job is in RabbitMQ until a worker has finished it, or a rule of a queue has dropped it. */
+static void check_kept(struct world *w, const struct task *t)
+{
+    if (t->n_messages + t->n_done + t->n_dropped == 0)
+        world_fail(w, INVARIANT_KEPT, "job %d is lost", NUMBER(w, tasks, t));
+}
+
+/*
+ * once: a job is finished once. It may repeat for each time that a daemon had published it, and had not acked the original, when
+ * a connection or the consuming channel of that daemon broke. A clean stop excuses nothing.
+ *
+ * - A job may also repeat if a daemon publishes it before noticing that the original's channel is gone.
+ * - A retry that reaches both queues may repeat if the work queue has a length limit, because it might have been refused there.
+ */
+static unsigned *in_flight(const struct world *w, const struct session *s, const struct task *t)
+{
+    return &record_of(w, t)->n_in_flight[s->connection->replica - w->replicas];
+}
+
+static void end_flight(const struct world *w, const struct session *s, const struct task *t)
+{
+    unsigned *n = in_flight(w, s, t);
+    *n -= *n > 0;
+}
+
+void check_sent(struct world *w, const struct session *s, const struct content *c)
+{
+    const struct task *t = content_task(w, c->body);
+    const struct replica *r = s->connection->replica;
+    if (!s->is_open)
+        return;
+    if ((r->consume.is_up && !r->consume.connection.is_open) ||
+        w->now <= process_of(w, r)->unaware_until)
+        record_of(w, t)->n_excused++;
+    else
+        ++*in_flight(w, s, t);
+}
+
+void check_retry(struct world *w, struct task *t, unsigned n_queues)
+{
+    record_of(w, t)->n_excused += n_queues > 1 && w->work->max_length > 0;
+}
+
+void check_break(struct world *w, const struct replica *r)
+{
+    for (unsigned i = 0; i < w->n_tasks; i++) {
+        struct job_record *job = &w->site->audit.jobs[i];
+        job->n_excused += job->n_in_flight[r - w->replicas];
+        job->n_in_flight[r - w->replicas] = 0;
+    }
+}
+
+void check_ack(struct world *w, const struct checkout *d)
+{
+    struct audit *a = &w->site->audit;
+    struct task *t = d->entry.task;
+    if (d->taker->session->channel != NULL) {
+        end_flight(w, d->taker->session, t);
+        check_kept(w, t);
+        return;
+    }
+    if (t->n_done++ == 0)
+        a->done_at[a->n_done++] = a->staffed_for;
+    a->progress_at = w->now;
+}
+
+/* A worker can finish a job before the fault that excuses its repeat, so the verdict waits for the end. */
+static void check_repeats(struct world *w)
+{
+    for (const struct task *t = w->tasks; t < w->tasks + w->n_tasks; t++)
+        if (t->n_done > 1 + record_of(w, t)->n_excused)
+            world_fail(w, INVARIANT_ONCE, "job %d runs %u times, and was in flight at %u faults",
+                       NUMBER(w, tasks, t), t->n_done, record_of(w, t)->n_excused);
+}
+
+/* newest: no job that a daemon publishes pushes another out of a full queue. */
+void check_copy(struct world *w, struct task *t)
+{
+    w->site->audit.is_routing = true;
+}
+
+void check_overflow(struct world *w)
+{
+    const struct rabbit *q = &w->rabbit;
+    if (w->site->audit.is_routing)
+        world_fail(w, INVARIANT_NEWEST, "job %d is dropped for the copy of job %d",
+                   NUMBER(w, tasks, q->ready[0].task),
+                   NUMBER(w, tasks, q->ready[q->n_ready - 1].task));
+}
+
+/*
+ * calm: no job goes round in a circle. While the staffing stays the same and no fault strikes, the daemons publish it to the intake
+ * at most once.
+ *
+ * - For 4 s after a change, one replica may restore while another forwards.
+ * - A retry or an excused repeat is another job.
+ * - Without any worker and without work.wait_for_workers, a replica cannot tell an unheard one from a worker of the intake until
+ *   the jobs have come back. So each may restore them once.
+ */
+void check_routed(struct world *w, const struct session *s, const struct content *c, bool is_taken)
+{
+    struct audit *a = &w->site->audit;
+    const struct task *t = content_task(w, c->body);
+    struct job_record *job = record_of(w, t);
+    a->is_routing = false;
+    if (!is_taken)
+        end_flight(w, s, t);
+    if (!is_taken || rabbit_route(w, c) == w->work)
+        return;
+    job->n_restores =
+        (job->era == a->era ? job->n_restores : 0) + (w->now - a->staffed_at > STOPS_WITHIN);
+    job->era = a->era;
+    a->intake_fed_at = w->now;
+    a->has_restored = true;
+    bool each_tries =
+        w->site->are_unheard && a->staffing == STAFF_NONE && !w->site->waits_for_workers;
+    if (job->n_restores > (each_tries ? w->n_replicas : 1) + job->n_excused + t->n_failed)
+        world_fail(w, INVARIANT_CALM, "job %d is restored %u times", NUMBER(w, tasks, t),
+                   job->n_restores);
+}
+
+/*
+ * ordered: once the work queue has had enough workers for 5 s, every replica consumes the intake without a break. That includes a
+ * rolling deploy of workers with the line.
+ *
+ * - Replicas that do not hear each other take each other for workers, so one of them is enough. If they all stop at once, one
+ *   resumes within 5 s.
+ * - To them, a single worker that finds jobs in the work queue looks like a restore until that queue has stayed empty. These workers send
+ *   no reports, which would settle it sooner.
+ * - A replica need not subscribe while the work queue may be full.
+ */
+static void check_ordering(struct world *w)
+{
+    const struct site *site = w->site;
+    unsigned n_serving = 0, n_subscribed = 0;
+    mono_t longest_break = site->are_unheard ? RESUMES_WITHIN : CHECK_EVERY;
+    if (!is_steady_for(w, RESUMES_WITHIN) || w->work->max_length > 0 || has_old_backlog(w))
+        return;
+    FOR_EACH_REPLICA (r, w) {
+        n_serving += is_serving(r);
+        n_subscribed +=
+            is_serving(r) && w->now - site->audit.subscribed_at[r - w->replicas] <= longest_break;
+    }
+    if (n_subscribed < (site->are_unheard ? n_serving > 0 : n_serving))
+        world_fail(w, INVARIANT_ORDERED,
+                   "%u of %u replicas take jobs although the work queue has enough workers",
+                   n_subscribed, n_serving);
+}
+
+/*
+ * aside: no replica consumes the intake once the work queue has had fewer workers than the intake for 8 s, or none for 4 s.
+ *
+ * - Without work.wait_for_workers, `ration` applies while neither queue has a worker.
+ * - A replica that has fallen silent may be frozen, and still subscribed. So for 3 min it can hide a worker without the line, though
+ *   not a work queue without workers.
+ */
+static bool may_miscount(const struct world *w, const struct replica *r)
+{
+    mono_t at = process_of(w, r)->silenced_at;
+    return w->site->audit.staffing == STAFF_TOO_FEW && at != 0 &&
+           w->now - at < 180 * MONO_S + YIELDS_WITHIN;
+}
+
+static void check_aside(struct world *w, mono_t within)
+{
+    FOR_EACH_REPLICA (r, w)
+        if (is_steady_for(w, within) && !may_miscount(w, r) &&
+            w->site->audit.subscribed_at[r - w->replicas] == w->now)
+            world_fail(w, INVARIANT_ASIDE, "replica %d takes jobs that too few workers can get",
+                       NUMBER(w, replicas, r));
+}
+
+/*
+ * empty: a work queue that has had no worker for 25 s has no jobs.
+ *
+ * - The exception of `aside` applies.
+ * - An intake that has a length limit, or may have one in a hidden policy, need only be kept from running dry.
+ */
+static void check_empty(struct world *w)
+{
+    bool is_fed = may_be_limited(w) && w->now - w->site->audit.intake_fed_at <= 2 * MONO_S;
+    if (is_steady_for(w, RESTORES_WITHIN) && w->work->n_ready > 0 && !is_fed)
+        world_fail(w, INVARIANT_EMPTY, "%u jobs stay in a work queue without workers",
+                   w->work->n_ready);
+}
+
+/*
+ * ration: without any worker and without work.wait_for_workers, an autoscaler finds jobs in the work queue. Until that queue has had
+ * a worker, they are at most ten for each replica.
+ *
+ * - The restore of an unheard replica (see `calm`) looks like a worker that polls.
+ */
+static void check_ration(struct world *w)
+{
+    const struct audit *a = &w->site->audit;
+    if (!a->had_workers && !(w->site->are_unheard && a->has_restored) &&
+        w->work->n_ready > RATION * w->n_replicas)
+        world_fail(w, INVARIANT_RATION, "%u jobs are forwarded before any worker is seen",
+                   w->work->n_ready);
+    if (is_steady_for(w, RESUMES_WITHIN) && w->now - a->intake_empty_at > RESUMES_WITHIN &&
+        w->work->n_ready == 0)
+        world_fail(w, INVARIANT_RATION, "an autoscaler of the work queue finds no job");
+}
+
+static void check_replicas(struct world *w)
+{
+    struct audit *a = &w->site->audit;
+    const struct rabbit *q = &w->rabbit;
+    for (unsigned i = 0; i < q->n_live; i++)
+        if (q->live[i]->is_active && q->live[i]->session->channel != NULL)
+            a->subscribed_at[q->live[i]->session->connection->replica - w->replicas] = w->now;
+    *(q->n_ready == 0 ? &a->intake_empty_at : &a->intake_fed_at) = w->now;
+    if (a->staffing == STAFF_NONE && !w->site->waits_for_workers) {
+        check_ration(w);
+        return;
+    }
+    switch (a->staffing) {
+    case STAFF_ENOUGH: check_ordering(w); break;
+    case STAFF_TOO_FEW: check_aside(w, YIELDS_WITHIN); break;
+    case STAFF_NONE:
+    case STAFF_INTAKE_ONLY:
+        check_aside(w, STOPS_WITHIN);
+        check_empty(w);
+        break;
+    }
+}
+
+/*
+ * recovers: no job is stranded, so both queues become empty after the last change. A clean stop ends before shutdown.timeout.
+ *
+ * - Another fault can hold a stop up.
+ */
+void check_slow_stop(struct world *w, const struct replica *r)
+{
+    if (w->n_faults <= 1)
+        world_fail(w, INVARIANT_RECOVERS, "replica %d does not stop", NUMBER(w, replicas, r));
+    check_break(w, r);
+}
+
+static void check_recovery(struct world *w)
+{
+    const struct audit *a = &w->site->audit;
+    unsigned n_left = w->n_tasks - w->n_published;
+    for (const struct task *t = w->tasks; t < w->tasks + w->n_published; t++)
+        n_left += t->n_messages > 0;
+    if (n_left == 0)
+        w->is_over = true;
+    else if (w->now > mono_max(w->calm_at, a->progress_at) + STRANDED_AFTER)
+        world_fail(w, INVARIANT_RECOVERS, "%u of %u jobs are stranded", n_left, w->n_tasks);
+}
+
+void check_now_and_then(struct world *w)
+{
+    if (!is_plain(w) && !w->plant->judges_only_jobs)
+        check_replicas(w);
+    if (w->now > w->calm_at + YIELDS_WITHIN + MONO_S)
+        check_recovery(w);
+}
+
+/* run: as many jobs are finished as on the plain queue. */
+static void compare_losses(struct world *w, const struct world *plain)
+{
+    unsigned n = w->site->audit.n_done, n_plain = plain->site->audit.n_done;
+    if (n < n_plain)
+        world_fail(w, INVARIANT_RUN, "%u jobs are finished, and %u on the plain queue", n, n_plain);
+}
+
+/*
+ * prompt: for every n, the workers have finished n jobs at most 2 s later than on the plain queue. Time without workers
+ * does not count.
+ *
+ * - Jobs can wait in one worker's prefetch while another is idle, and a retry can come last.
+ * - A repeat costs its run time.
+ * - A fault adds its duration, and the time to reconnect or the breaker's backoff.
+ * - A story adds the time for which it leaves jobs in a work queue with too few workers.
+ */
+static void compare_progress(struct world *w, const struct world *plain)
+{
+    const struct site *site = w->site;
+    const struct audit *own = &site->audit, *control = &plain->site->audit;
+    mono_t most = 2 * MONO_S + 2 * w->longest_job * site->prefetch;
+    for (const struct task *t = w->tasks; t < w->tasks + w->n_tasks; t++)
+        most += t->n_done > 1 ? (t->n_done - 1) * t->takes : 0;
+    most = mono_add(most + w->longest_chain, site->may_lag);
+    for (unsigned i = 0; i < own->n_done && i < control->n_done; i++)
+        if (own->done_at[i] - control->done_at[i] > most)
+            world_fail(w, INVARIANT_PROMPT, "%u jobs take %.1f s, and %.1f s on the plain queue",
+                       i + 1, seconds(own->done_at[i]), seconds(control->done_at[i]));
+}
+
+void check_against_plain(struct world *w, const struct world *plain)
+{
+    check_repeats(w);
+    compare_losses(w, plain);
+    compare_progress(w, plain);
+}
+
+/* ---- events that only the proxy's invariants need ---- */
+
+void check_drop(struct world *w, struct task *t)
+{
+}
+
+void check_requeue(struct world *w, const struct checkout *d)
+{
+}
+
+void check_lost_delivery(struct world *w, const struct checkout *d)
+{
+}
+
+bool is_stranger(const struct world *w, const struct taker *s, const struct replica *asker)
+{
+    return false;
+}
+
+/* ---- events that no story has ---- */
+
+void check_jam(struct world *w)
+{
+    abort();
+}
+
+void check_stranding(struct world *w, struct task *t)
+{
+    abort();
+}
+
+void check_timeout(struct world *w, struct replica *r)
+{
+    abort();
+}
+
+void check_deletion(struct world *w, bool has_expired)
+{
+    abort();
+}

@@ -1,0 +1,96 @@
+/*
+ * Bugs that the simulation must find. The linker puts a wrapper around forward_step, where they corrupt the facts or the decision, so
+ * the product needs no switch.
+ */
+#include "sim/sidecar/site.h"
+
+struct forward_decision __real_forward_step(struct forward *state,
+                                            const struct forward_facts *facts, mono_t now);
+struct forward_decision __wrap_forward_step(struct forward *state,
+                                            const struct forward_facts *facts, mono_t now);
+
+struct forward_decision __wrap_forward_step(struct forward *state,
+                                            const struct forward_facts *facts, mono_t now)
+{
+    const struct plant *plant = the_world->plant;
+    struct forward_facts f = *facts;
+    if (plant->in_forward_facts != NULL)
+        plant->in_forward_facts(&f);
+    struct forward_decision d = __real_forward_step(state, &f, now);
+    if (plant->in_forward_decision != NULL)
+        plant->in_forward_decision(&f, &d);
+    if (f.has_new_count)
+        TRACE(the_world, "a count: intake=%u own=%u announced=%u work=%u ready=%u obstacle=%s",
+              f.intake.consumers, f.intake.own_consumers, f.replicas.consumers, f.work.consumers,
+              f.work.ready, forward_obstacle_name(d.obstacle));
+    the_world->reached[d.restores] |= 1u << d.obstacle;
+    return d;
+}
+
+/* Release 0.4.0 forwards for good once the work queue has had a worker. */
+static void trust_the_first_worker(struct forward_facts *f)
+{
+    if (the_world->site->audit.had_workers)
+        f->work.consumers = UINT16_MAX;
+}
+
+static void overlook_replicas(struct forward_facts *f)
+{
+    f->replicas = (struct forward_replicas){0};
+}
+
+static void never_wait(struct forward_facts *f)
+{
+    f->options.waits_for_workers = false;
+}
+
+static void always_wait(struct forward_facts *f)
+{
+    f->options.waits_for_workers = true;
+}
+
+static void forget_the_ration(struct forward_facts *f)
+{
+    f->options.ration = 0;
+}
+
+static void stop_at_one_count(const struct forward_facts *f, struct forward_decision *d)
+{
+    d->limit = d->intake_workers > f->work.consumers ? 0 : d->limit;
+}
+
+static void never_restore(const struct forward_facts *f, struct forward_decision *d)
+{
+    d->restores = false;
+}
+
+static void stop_without_restoring(const struct forward_facts *f, struct forward_decision *d)
+{
+    d->restores = d->restores && !f->is_stopping;
+}
+
+static void forward_restored_jobs(const struct forward_facts *f, struct forward_decision *d)
+{
+    if (f->is_restoring)
+        *d = (struct forward_decision){
+            .limit = UINT32_MAX, .lean = 1, .publishes = true, .restores = d->restores};
+}
+
+const struct plant plants[] = {
+    {"0.4.0-in-a-rollback", INVARIANT_RECOVERS, 12, .in_forward_facts = trust_the_first_worker,
+     .judges_only_jobs = true},
+    {"0.4.0-in-a-canary", INVARIANT_PROMPT, 1, .in_forward_facts = trust_the_first_worker,
+     .judges_only_jobs = true},
+    {"overlook-replicas", INVARIANT_ORDERED, 1, .in_forward_facts = overlook_replicas},
+    {"never-wait", INVARIANT_ASIDE, 3, .in_forward_facts = never_wait},
+    {"always-wait", INVARIANT_RATION, 3, .in_forward_facts = always_wait},
+    {"forget-the-ration", INVARIANT_RATION, 3, .in_forward_facts = forget_the_ration},
+    {"stop-at-one-count", INVARIANT_ORDERED, 2, .in_forward_decision = stop_at_one_count},
+    {"never-restore", INVARIANT_EMPTY, 12, .in_forward_decision = never_restore},
+    {"stop-without-restoring", INVARIANT_RECOVERS, 6, .in_forward_decision = stop_without_restoring,
+     .judges_only_jobs = true},
+    {"forward-restored-jobs", INVARIANT_CALM, 12, .in_forward_decision = forward_restored_jobs,
+     .judges_only_jobs = true},
+    {"ack-without-confirm", INVARIANT_KEPT, 7, .ignores_refusals = true},
+};
+const size_t n_plants = ARRAY_SIZE(plants);

@@ -1,0 +1,419 @@
+/*
+ * What a seed decides. The seeds take the stories in turn, and draw the queues, the replicas, the options and all times. Everything is
+ * drawn before the run, so that the plain queue gets the same. Times are whole microseconds, as those of libevent's timers are.
+ */
+#include "sim/sidecar/site.h"
+
+#include <stdlib.h>
+
+#define SETTLED        (START + 8 * MONO_S) /* the daemons have seen the first workers */
+#define RESTORE_COSTS  (20 * MONO_S)
+#define FIRST_UNSOLVED 1000000000u
+
+enum { MOST_IN_FLEET = MAX_WORKERS / 2, DELIVERY_LIMIT = 20 };
+
+/* The workers of one deployment. The next deployment gets the other half of the numbers. */
+struct deployment {
+    unsigned first, n;
+};
+
+/* ---- jobs ---- */
+
+static void add_jobs(struct world *w, unsigned n, mono_t from, mono_t until)
+{
+    for (unsigned i = 0; i < n && w->n_tasks < MAX_JOBS; i++)
+        w->tasks[w->n_tasks++].due_at = from + (until - from) / MONO_US * i / n * MONO_US;
+    w->calm_at = mono_max(w->calm_at, until);
+}
+
+static void add_burst(struct world *w, mono_t at)
+{
+    unsigned n = 40 + world_below(w, 60);
+    add_jobs(w, n, at, at + (world_chance(w, 50) ? 0 : world_ms(w, 0, 300)));
+}
+
+static void add_retries(struct world *w)
+{
+    for (struct task *t = w->tasks; t < w->tasks + w->n_tasks; t++)
+        t->n_fails = world_chance(w, 10) ? 1 + world_below(w, 2) : 0;
+}
+
+static int by_time(const void *a, const void *b)
+{
+    const struct task *x = a, *y = b;
+    if (x->due_at == y->due_at)
+        return (int)x->n_fails - (int)y->n_fails;
+    return x->due_at < y->due_at ? -1 : 1;
+}
+
+static void complete_jobs(struct world *w)
+{
+    bool is_routed = w->site->retry_loop == RETRY_TO_INTAKE && world_chance(w, 40);
+    qsort(w->tasks, w->n_tasks, sizeof w->tasks[0], by_time);
+    for (struct task *t = w->tasks; t < w->tasks + w->n_tasks; t++) {
+        t->takes = w->usual_job / MONO_US * (90 + world_below(w, 21)) / 100 * MONO_US;
+        w->longest_job = mono_max(w->longest_job, t->takes);
+        w->longest_chain =
+            mono_max(w->longest_chain, t->n_fails * (t->takes + w->site->retries_after));
+        content_make(w, t, is_routed, world_chance(w, 5) ? 2000 : 0);
+    }
+    fleet_plan_jobs(w);
+}
+
+/* ---- workers ---- */
+
+static void add_worker(struct world *w, mono_t at, unsigned number, enum role role)
+{
+    fleet_plan_arrival(w, at, number, role, world_ms(w, 1, world_chance(w, 50) ? 20 : 1000));
+}
+
+static struct deployment deploy(struct world *w, mono_t at, enum role role, unsigned at_least)
+{
+    struct deployment d = {.n = at_least + world_below(w, MOST_IN_FLEET + 1 - at_least)};
+    for (unsigned i = 0; i < d.n; i++)
+        add_worker(w, at + world_ms(w, 0, 300), i, role);
+    return d;
+}
+
+static void retire(struct world *w, struct deployment d, mono_t at)
+{
+    for (unsigned i = 0; i < d.n; i++)
+        fleet_plan_departure(w, at, d.first + i, world_chance(w, 20));
+}
+
+/* Replaces the workers one by one, and returns when that ends. Either the new worker comes first, or two others stay. */
+static mono_t roll(struct world *w, struct deployment *d, mono_t at, enum role role)
+{
+    unsigned next = MOST_IN_FLEET - d->first;
+    bool surges = world_chance(w, 50) || d->n < 3;
+    for (unsigned i = 0; i < d->n; i++) {
+        mono_t then = at + world_ms(w, 1000, 3000);
+        add_worker(w, surges ? at : then, next + i, role);
+        fleet_plan_departure(w, surges ? then : at, d->first + i, world_chance(w, 20));
+        at = then + world_ms(w, 0, 1000);
+    }
+    d->first = next;
+    return at;
+}
+
+/* Replaces all workers at once, and returns when that ends. */
+static mono_t recreate(struct world *w, struct deployment *d, mono_t at, enum role role)
+{
+    retire(w, *d, at);
+    at += world_ms(w, 0, 3000);
+    d->first = MOST_IN_FLEET - d->first;
+    for (unsigned i = 0; i < d->n; i++)
+        add_worker(w, at, d->first + i, role);
+    return at;
+}
+
+static enum role moved_role(struct world *w)
+{
+    return world_chance(w, 70) ? ROLE_BOTH : ROLE_WORK;
+}
+
+/* ---- faults ---- */
+
+static void add_fault(struct world *w, mono_t at, enum mishap last)
+{
+    struct incident f = {.kind = world_below(w, last + 1), .from = at};
+    f.replica = &w->replicas[world_below(w, w->n_replicas)];
+    if (f.kind >= MISHAP_LINKS)
+        f.lasts = world_ms(w, 1, world_chance(w, 50) ? 1000 : 10000);
+    w->n_faults++;
+    incident_plan(w, f);
+}
+
+/* Each fault strikes while a burst is forwarded, or soon after the previous fault. */
+static void add_faults_in_bursts(struct world *w, enum mishap last)
+{
+    mono_t at = SETTLED;
+    for (uint32_t n = 1 + world_below(w, 3); n > 0; n--, at += world_ms(w, 500, 12000)) {
+        add_burst(w, at);
+        add_fault(w, at + world_below(w, 12) * w->replicas[0].latency, last);
+        if (world_chance(w, 40))
+            add_fault(w, at + world_ms(w, 0, 1500), last);
+    }
+}
+
+/* ---- the stories ---- */
+
+/* Returns when the last worker of the work queue has left. */
+static mono_t roll_back(struct world *w)
+{
+    struct deployment d = deploy(w, START, moved_role(w), 1);
+    mono_t at = SETTLED + world_ms(w, 0, 2000);
+    mono_t end = (world_chance(w, 30) ? roll : recreate)(w, &d, at, ROLE_INTAKE);
+    add_burst(w, at - world_ms(w, 0, 1000));
+    w->site->may_lag = end - at + RESTORE_COSTS;
+    return end;
+}
+
+static void rollback(struct world *w)
+{
+    mono_t end = roll_back(w);
+    add_jobs(w, 40, START, end + 25 * MONO_S);
+    add_burst(w, end + world_ms(w, 0, 20000));
+    if (world_chance(w, 30))
+        add_retries(w);
+}
+
+/* The fault can make a daemon wait for workers all over again. */
+static void troubled_rollback(struct world *w)
+{
+    add_jobs(w, 20, START, roll_back(w));
+    w->site->may_lag += RESTORE_COSTS;
+    add_fault(w, w->calm_at + world_ms(w, 0, 20000), MISHAP_ALARM);
+}
+
+/* The work queue holds more than the intake has room for. The producer is done before the jobs come back. */
+static void rollback_into_limit(struct world *w)
+{
+    struct deployment d = deploy(w, START, moved_role(w), 1);
+    w->rabbit.max_length = 10 + world_below(w, 50);
+    w->rabbit.has_policy = world_chance(w, 30);
+    w->rabbit.overflow = world_chance(w, 70) || w->rabbit.has_policy ? DROP_HEAD : REJECT_PUBLISH;
+    w->work->max_length = world_chance(w, 50) ? w->rabbit.max_length : 0;
+    w->usual_job = world_ms(w, 300, 900);
+    add_jobs(w, 150, SETTLED, SETTLED + 3 * MONO_S);
+    mono_t end = recreate(w, &d, SETTLED + 3 * MONO_S, ROLE_INTAKE);
+    add_burst(w, end + world_ms(w, 5000, 10000));
+    w->site->may_lag = RESTORE_COSTS;
+}
+
+/* A stop does not wait long for room, so the daemons must know that the intake has no limit. */
+static void removal(struct world *w)
+{
+    w->site->sees_policies = true;
+    mono_t at = roll_back(w) + world_ms(w, 3000, 20000);
+    add_jobs(w, 40, START, at + 5 * MONO_S);
+    FOR_EACH_REPLICA (r, w) {
+        incident_plan(w, (struct incident){MISHAP_STOP, r, at, MONO_NEVER});
+        at += world_chance(w, 50) ? 0 : world_ms(w, 0, 2000);
+    }
+}
+
+/* One worker gets the line. Later it loses the line, or all workers get it. */
+static void canary(struct world *w)
+{
+    struct deployment d = deploy(w, START, ROLE_INTAKE, 3);
+    mono_t at = SETTLED + world_ms(w, 0, 1000);
+    add_worker(w, at, 0, ROLE_BOTH);
+    add_burst(w, at + world_ms(w, 0, 8000));
+    at = roll(w, &d, at + 25 * MONO_S, world_chance(w, 50) ? ROLE_BOTH : ROLE_INTAKE);
+    add_jobs(w, 30, SETTLED, at);
+    add_burst(w, at + world_ms(w, 0, 8000));
+}
+
+static void rolling_deploy(struct world *w)
+{
+    struct deployment d = deploy(w, START, ROLE_BOTH, 1);
+    mono_t end = roll(w, &d, SETTLED, ROLE_BOTH);
+    add_burst(w, SETTLED + world_ms(w, 0, 3000));
+    add_jobs(w, 60, START, end);
+}
+
+/* Workers that consume only the work queue wait until a daemon has counted them. */
+static void scale_to_zero(struct world *w)
+{
+    enum role role = moved_role(w);
+    if (world_chance(w, 60)) {
+        retire(w, deploy(w, START, role, 1), SETTLED);
+        add_jobs(w, 30, SETTLED - world_ms(w, 0, 8000), SETTLED);
+    }
+    mono_t at = SETTLED + world_ms(w, 0, 10000);
+    add_jobs(w, world_chance(w, 30) ? 1 : 100, at, at);
+    deploy(w, at + world_ms(w, 1000, 50000), role, 1);
+    w->site->may_lag = role == ROLE_WORK ? 3 * MONO_S : 0;
+}
+
+static void faults(struct world *w)
+{
+    deploy(w, START, moved_role(w), 1);
+    add_faults_in_bursts(w, MISHAP_NACKS);
+    if (world_chance(w, 30))
+        add_retries(w);
+}
+
+static void limit_work_queue(struct world *w)
+{
+    w->work->max_length = 10 + world_below(w, 30);
+    w->work->has_policy = world_chance(w, 50);
+}
+
+static void full_work_queue(struct world *w)
+{
+    deploy(w, START, moved_role(w), 1);
+    limit_work_queue(w);
+    add_faults_in_bursts(w, MISHAP_ALARM);
+}
+
+static void add_echoes(struct world *w)
+{
+    w->site->retry_loop = RETRY_BY_KEYS;
+    add_retries(w);
+}
+
+static void echoes(struct world *w)
+{
+    deploy(w, START, ROLE_WORK, 1);
+    if (world_chance(w, 40)) {
+        w->work->max_length = 10 + world_below(w, 30);
+        add_burst(w, SETTLED);
+    } else {
+        add_faults_in_bursts(w, MISHAP_STOP);
+    }
+    add_echoes(w);
+}
+
+/* The work queue refuses the retry of the first job, so only the echo is left. The second job has shown the refusal to the daemon,
+ * and a lost link has sent that job to a worker. */
+static void refused_retry(struct world *w)
+{
+    w->n_replicas = 1;
+    w->site->retry_loop = RETRY_BY_KEYS;
+    w->site->retries_after = world_ms(w, 5000, 7000);
+    deploy(w, START, ROLE_BOTH, 1);
+    add_jobs(w, 2, SETTLED, SETTLED + 2 * MONO_S);
+    w->tasks[0].n_fails = 1;
+    incident_plan(w, (struct incident){MISHAP_NACKS, w->replicas, SETTLED + MONO_S, 8 * MONO_S});
+    incident_plan(w, (struct incident){MISHAP_CONSUME_LINK, w->replicas, SETTLED + 2 * MONO_S, 0});
+}
+
+/* Any worker comes or goes at any time. One worker can be left with the work queue's backlog, so the speed is not compared. */
+static void churn(struct world *w)
+{
+    mono_t at = START;
+    unsigned n_workers = 1 + world_below(w, 4);
+    for (uint32_t n = 3 + world_below(w, 6); n > 0; n--) {
+        unsigned number = world_below(w, n_workers);
+        enum role role = n > 1 ? world_below(w, ROLE_WORK + 1) : 1 + world_below(w, ROLE_WORK);
+        if (role == ROLE_NONE)
+            fleet_plan_departure(w, at, number, world_chance(w, 50));
+        else
+            add_worker(w, at, number, role);
+        at += world_ms(w, 0, world_chance(w, 50) ? 3000 : 25000);
+        add_jobs(w, world_below(w, 50), at - MONO_S, at);
+        if (world_chance(w, 20))
+            add_fault(w, at - world_ms(w, 0, 1000), MISHAP_NACKS);
+    }
+    w->site->may_lag = MONO_NEVER;
+}
+
+/* ---- stories that the product does not survive ---- */
+
+static void echoes_of_full_queue(struct world *w)
+{
+    deploy(w, START, ROLE_WORK, 1);
+    limit_work_queue(w);
+    add_faults_in_bursts(w, MISHAP_STOP);
+    add_echoes(w);
+}
+
+static void echoes_in_rollback(struct world *w)
+{
+    roll_back(w);
+    add_echoes(w);
+}
+
+static void rollback_into_hidden_refusals(struct world *w)
+{
+    rollback_into_limit(w);
+    w->rabbit.overflow = REJECT_PUBLISH;
+    w->rabbit.has_policy = true;
+    w->site->sees_policies = false;
+}
+
+static void removal_without_policies(struct world *w)
+{
+    removal(w);
+    w->site->sees_policies = false;
+}
+
+/* ---- the draw ---- */
+
+struct story {
+    const char *name;
+    void (*make)(struct world *w);
+};
+
+static const struct story stories[] = {
+    {"a rollback", rollback},
+    {"a canary", canary},
+    {"a rolling deploy", rolling_deploy},
+    {"scaling to zero", scale_to_zero},
+    {"a rollback with a fault", troubled_rollback},
+    {"a rollback into a limited intake", rollback_into_limit},
+    {"a rollback, and Harbinger's removal", removal},
+    {"faults", faults},
+    {"a full work queue", full_work_queue},
+    {"echoes", echoes},
+    {"a refused retry", refused_retry},
+    {"churn", churn},
+};
+
+/* For the seeds from FIRST_UNSOLVED on. */
+static const struct story unsolved[] = {
+    {"echoes of a full work queue, with faults", echoes_of_full_queue},
+    {"echoes in a rollback", echoes_in_rollback},
+    {"a rollback into a hidden limit that refuses jobs", rollback_into_hidden_refusals},
+    {"a removal without the management API", removal_without_policies},
+};
+
+static void make_queue(struct rabbit *q, bool is_quorum)
+{
+    q->is_quorum = is_quorum;
+    q->delivery_limit = is_quorum ? DELIVERY_LIMIT : 0;
+    q->overflow = REJECT_PUBLISH;
+    q->on_rejected = fleet_on_rejected;
+}
+
+static void make_site(struct world *w)
+{
+    struct site *site = w->site = world_alloc(w, sizeof *site);
+    w->work = &site->work;
+    w->on_sent = check_sent;
+    w->on_routed = check_routed;
+    make_queue(&w->rabbit, world_chance(w, 50));
+    make_queue(w->work, w->rabbit.is_quorum && world_chance(w, 50));
+    w->n_replicas = world_chance(w, 40) ? 1 : 2 + world_chance(w, 30);
+    FOR_EACH_REPLICA (r, w)
+        r->latency = 50 * MONO_US + (world_chance(w, 85) ? world_ms(w, 0, 2) : world_ms(w, 2, 20));
+    w->window_bytes = world_chance(w, 15) ? SMALL_WINDOW : 1 << 20;
+    w->usual_job = world_ms(w, 20, 500);
+    site->are_unheard = w->n_replicas > 1 && world_chance(w, 25);
+    site->window = world_chance(w, 30) ? 16 : 256;
+    site->waits_for_workers = world_chance(w, 50);
+    site->sees_policies = world_chance(w, 40);
+    site->is_shadow = world_chance(w, 20);
+    site->prefetch = world_chance(w, 70) ? 1 : MOST_PREFETCH;
+    site->retries_after = world_ms(w, 100, 3000);
+}
+
+void scenario_make(struct world *w, uint64_t seed)
+{
+    const struct story *story = seed < FIRST_UNSOLVED ? &stories[seed % ARRAY_SIZE(stories)]
+                                                      : &unsolved[seed % ARRAY_SIZE(unsolved)];
+    make_site(w);
+    story->make(w);
+    complete_jobs(w);
+    const struct site *site = w->site;
+    TRACE(w,
+          "STORY %s: replicas=%u unheard=%d wait_for_workers=%d quorum=%d,%d max_length=%u,%u "
+          "window=%u bytes=%u prefetch=%u jobs=%u usual=%dms",
+          story->name, w->n_replicas, site->are_unheard, site->waits_for_workers,
+          w->rabbit.is_quorum, w->work->is_quorum, w->rabbit.max_length, w->work->max_length,
+          site->window, (unsigned)w->window_bytes, site->prefetch, w->n_tasks,
+          (int)(w->usual_job / MONO_MS));
+    FOR_EACH_REPLICA (r, w)
+        if (!is_plain(w))
+            replica_start(w, r);
+}
+
+/* The state is whether a daemon restores. The model has no single active consumer. */
+bool scenario_reaches_all(const uint32_t reached[HOLD_N_STATES])
+{
+    uint32_t all = ((1u << FORWARD_N_OBSTACLES) - 1) & ~(1u << FORWARD_SINGLE_ACTIVE);
+    uint32_t restoring = 1u << FORWARD_NO_WORKERS | 1u << FORWARD_INTAKE_WORKERS;
+    return reached[false] == all && (reached[true] & restoring) == restoring;
+}

@@ -1,0 +1,170 @@
+/*
+ * sidecar_sim: up to three replicas run the product's sidecar and intake, between the two queues of the RabbitMQ model. Each seed
+ * is played again on a plain queue, with the same jobs, workers and alarms.
+ *
+ *   scenario.c    the stories, and what the seed decides     daemon.c   a daemon's life
+ *   fleet.c       the producer, workers and retry loops      faults.c   what each fault does
+ *   invariants.c  what must hold, and the exceptions         plants.c   bugs that are put in on purpose
+ *   peers.c       what the replicas tell each other
+ *
+ * The site is what this simulation adds to the world. Its arrays have the same indexes as the world's.
+ */
+#ifndef HARBINGER_TESTS_SIM_SIDECAR_SITE_H
+#define HARBINGER_TESTS_SIM_SIDECAR_SITE_H
+
+#include "config/conf.h"
+#include "sim/rabbit.h"
+
+/* ---- workers ---- */
+
+/* The queues that a worker consumes. With Harbinger's line it consumes both, and the intake at a low priority. */
+enum role { ROLE_NONE, ROLE_INTAKE, ROLE_BOTH, ROLE_WORK };
+
+enum { MOST_PREFETCH = 4 };
+
+/* A worker runs one job at a time, and has a prefetch for each queue. */
+struct member {
+    enum role role; /* ROLE_NONE from the moment that it begins to leave */
+    struct taker *takers[2];
+    const struct checkout *jobs[2 * MOST_PREFETCH]; /* the first one runs */
+    unsigned n_takers, n_jobs;
+};
+
+/* Where a rejected job goes after its delay. */
+enum retry_loop {
+    RETRY_TO_INTAKE,
+    RETRY_BY_KEYS, /* through the default exchange, so that the intake gets an echo (config/route.h) */
+};
+
+/* ---- daemons ---- */
+
+struct announcement {
+    uint64_t id;
+    struct forward_announcement said;
+    bool is_gone;
+    mono_t at;
+};
+
+struct process {
+    uint64_t id;
+    struct conf conf;
+    struct queue_facts work_facts;
+    struct pipeline *pipeline;
+    struct backend *backend;
+    struct announcement heard[MAX_REPLICAS + MAX_FAULTS];
+    unsigned n_heard;
+    uint64_t n_silenced;
+    mono_t silenced_at;
+    mono_t down_until;
+    mono_t unaware_until; /* that RabbitMQ has closed the intake's channel */
+    bool will_review, is_exiting;
+};
+
+enum mishap {
+    MISHAP_CHANNEL,
+    MISHAP_CONSUME_LINK,
+    MISHAP_PUBLISH_LINK,
+    MISHAP_LINKS, /* the faults from here on have a duration */
+    MISHAP_CRASH,
+    MISHAP_STOP,
+    MISHAP_FORBIDDEN,
+    MISHAP_ALARM,
+    MISHAP_RETURNS,
+    MISHAP_NACKS,
+};
+
+struct incident {
+    enum mishap kind;
+    struct replica *replica;
+    mono_t from, lasts;
+};
+
+/* ---- what the invariants add up ---- */
+
+enum staffing {
+    STAFF_NONE,
+    STAFF_INTAKE_ONLY,
+    STAFF_TOO_FEW, /* the work queue has workers, but the intake has more */
+    STAFF_ENOUGH,
+};
+
+struct job_record {
+    unsigned n_in_flight
+        [MAX_REPLICAS];  /* publishes that are not refused, and whose originals are unacked */
+    unsigned n_excused;  /* repeats */
+    unsigned n_restores; /* since `era` began */
+    unsigned era;
+};
+
+struct audit {
+    enum staffing staffing;
+    mono_t staffed_at;  /* since when it has been so */
+    unsigned n_counted; /* workers of the work queue, before the latest event */
+    mono_t troubled_until;
+    mono_t subscribed_at[MAX_REPLICAS], intake_empty_at, intake_fed_at;
+    mono_t backlog_at; /* the work queue last had jobs that it had had without a consumer */
+    bool has_restored;
+    bool had_workers; /* of the work queue */
+    bool is_routing;  /* a daemon's publish */
+    unsigned era;     /* the next one begins with each fault and each change of the staffing */
+    struct job_record jobs[MAX_JOBS];
+    mono_t staffed_for;       /* a clock that runs only while there are workers */
+    mono_t done_at[MAX_JOBS]; /* on that clock, in the order of completion */
+    mono_t progress_at;
+    unsigned n_done;
+};
+
+struct site {
+    unsigned window;
+    bool waits_for_workers, is_shadow, sees_policies;
+    bool are_unheard; /* the replicas do not hear each other */
+    uint32_t prefetch;
+    enum retry_loop retry_loop;
+    mono_t retries_after;
+    mono_t may_lag; /* behind the plain queue; see `prompt` */
+
+    struct rabbit work;
+    struct member members[MAX_WORKERS];
+    struct process processes[MAX_REPLICAS];
+    struct audit audit;
+};
+
+/* fleet.c */
+
+/* The tasks must be in the order of their times. */
+void fleet_plan_jobs(struct world *w);
+/* With ROLE_BOTH, the worker subscribes to the work queue `lag` after the intake. It replaces one with the same number. */
+void fleet_plan_arrival(struct world *w, mono_t at, unsigned worker, enum role role, mono_t lag);
+/* Unless it is killed, the worker finishes the job that it runs. */
+void fleet_plan_departure(struct world *w, mono_t at, unsigned worker, bool is_killed);
+void fleet_on_rejected(struct world *w, const struct checkout *d);
+
+/* daemon.c also defines replica_start, replica_stop and replica_crash. A daemon that has ended starts again at `down_until`. */
+static inline struct process *process_of(const struct world *w, const struct replica *r)
+{
+    return &w->site->processes[r - w->replicas];
+}
+
+/* peers.c */
+void peers_join(struct world *w, struct replica *r);
+void peers_leave(struct world *w, struct replica *r);
+struct forward_replicas peers_of(void *replica);
+
+/* faults.c */
+void incident_plan(struct world *w, struct incident incident);
+
+/* invariants.c */
+void check_sent(struct world *w, const struct session *s, const struct content *c);
+void check_routed(struct world *w, const struct session *s, const struct content *c, bool is_taken);
+/* A fault breaks a connection or a channel of this replica. */
+void check_break(struct world *w, const struct replica *r);
+/* A fault may keep the daemons from their work until then. */
+void check_trouble(struct world *w, mono_t until);
+/* A worker has come or gone. */
+void check_staffing(struct world *w);
+/* A job has left its retry loop, and so many queues have taken it. */
+void check_retry(struct world *w, struct task *t, unsigned n_queues);
+/* A stop has run out of time. */
+void check_slow_stop(struct world *w, const struct replica *r);
+
+#endif
