@@ -63,6 +63,15 @@ def a_question_shows_a_new_consumer_at_once():
         equal(q.counts(), (2, 1), q.name)
 
 
+def a_quorum_queue_counts_only_its_single_active_consumer():
+    for kind, arguments, counted in (("classic", {}, 2), ("quorum", QUORUM, 1)):
+        with queue(f"single.{kind}", arguments={**arguments, "x-single-active-consumer": True}) as q:
+            active, _ = Consumer(q, 1), Consumer(q, 1)
+            q.publish(b"1")
+            active.wait_for(1)
+            equal(q.counts(), (0, counted), q.name)
+
+
 def a_quorum_queue_counts_whoever_has_unacked_jobs():
     for q in _of_each_type("counted"):
         extra = int(q.name.endswith("quorum"))

@@ -93,16 +93,17 @@ static bool may_start_at_once(const struct forward_consumers *c, const struct fo
 {
     if (c->verdict == FORWARD_UNCOUNTED)
         return c->intake_workers == 0 || f->work.consumers > 1 || f->work.ready == 0;
-    return c->verdict == FORWARD_NO_WORKERS && !c->is_deserted && !f->intake.single_active;
+    if (c->verdict == FORWARD_NO_WORKERS)
+        return !c->is_deserted && !f->intake.single_active;
+    return c->verdict == FORWARD_NO_OBSTACLE;
 }
 
 /* How long the counts must contradict the verdict. */
 static mono_t patience(const struct forward_consumers *c, const struct forward_facts *f)
 {
-    bool forwards = forward_verdict_allows(c->verdict, f);
     if (forward_verdict_allows(c->latest, f))
-        return forwards || may_start_at_once(c, f) ? 0 : RESUME_AFTER + c->jitter;
-    if (forwards)
+        return may_start_at_once(c, f) ? 0 : RESUME_AFTER + c->jitter;
+    if (forward_verdict_allows(c->verdict, f))
         return has_only_too_few(c, f) ? STOP_IF_FEWER_AFTER : STOP_AFTER;
     return c->verdict == FORWARD_UNCOUNTED && c->latest == FORWARD_NO_WORKERS ? 0
                                                                               : NEW_REASON_AFTER;

@@ -74,6 +74,18 @@ static uint32_t forwardable_at_once(const struct forward_facts *f)
     return (uint32_t)n + (f->options.has_exchange ? p->n_retrying : 0) + p->n_stuck;
 }
 
+/* A quorum queue does not count the consumers that wait behind a single active one. So until workers have come, the sidecar
+ * is subscribed only while it has something to forward. See `a_quorum_queue_counts_only_its_single_active_consumer` in the
+ * suite `peer` (RabbitMQ 3.10 to 4.3). */
+static bool would_hide_workers(const struct forward_consumers *c, const struct forward_facts *f,
+                               const struct forward_decision *d)
+{
+    bool has_work = c->latest == FORWARD_NO_WORKERS && d->obstacle != FORWARD_NO_WORKERS &&
+                    (f->intake.ready > 0 || f->intake.has_unacked);
+    return f->intake.single_active && !f->intake.is_classic && c->verdict == FORWARD_NO_WORKERS &&
+           !has_work;
+}
+
 /* A ration is taken one job at a time. The sidecar gets rid of a job only by publishing it, so it subscribes only when
  * that can work. */
 static void take_jobs(const struct forward *state, const struct forward_facts *f,
@@ -113,7 +125,8 @@ struct forward_decision forward_step(struct forward *state, const struct forward
     d.requeues = f->is_stopping || (d.is_frozen && is_refused(f)) ||
                  (!d.publishes && c->verdict != FORWARD_UNCOUNTED);
     /* Failing to consume a lost intake is what makes the daemon check it again. */
-    if (!d.is_frozen && (d.publishes || (f->intake.is_gone && !f->is_stopping)))
+    bool consumes = d.publishes || (f->intake.is_gone && !f->is_stopping);
+    if (consumes && !d.is_frozen && !would_hide_workers(c, f, &d))
         take_jobs(state, f, &d);
     return d;
 }

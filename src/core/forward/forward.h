@@ -51,8 +51,8 @@ struct forward_intake {
     bool link_is_up;
     bool is_gone; /* it is missing, or its node is down */
     bool is_classic, single_active, auto_delete, has_ttl;
-    bool outlives_consumers; /* it is known to be neither auto-delete nor expiring */
-    uint32_t consumers;      /* at the latest count; 0 if RabbitMQ refuses to tell */
+    bool outlives_consumers;   /* it is known to be neither auto-delete nor expiring */
+    uint32_t ready, consumers; /* at the latest count; 0 if RabbitMQ refuses to tell */
 
     uint32_t own_consumers; /* the most that RabbitMQ counts for this replica */
     bool is_subscribed;

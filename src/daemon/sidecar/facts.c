@@ -16,6 +16,7 @@ static struct forward_intake gather_intake(const struct sidecar *s)
         .auto_delete = facts->auto_delete,
         .has_ttl = facts->message_ttl_ms.is_set,
         .outlives_consumers = facts->arguments_known && !facts->auto_delete && !facts->expires,
+        .ready = count.waiting,
         .consumers = count.consumers,
     };
     if (s->intake != NULL) {

@@ -69,6 +69,19 @@ def workers_that_return_to_the_intake_get_all_but_ten_jobs():
                     equal(sorted(received()), bodies[10:])
 
 
+def workers_of_both_queues_keep_an_intake_with_a_single_active_consumer():
+    for kind in KINDS:
+        with Vhost() as v:
+            v.declare(INTAKE, {**kind, "x-single-active-consumer": True})
+            with Daemon(uri=v.uri()) as daemon:
+                wait_until(lambda: daemon.status()["work"]["obstacle"] != "uncounted", what=daemon.status)
+                with _worker(v, INTAKE, arguments={"x-priority": -1}) as direct, _worker(v, WORK):
+                    daemon.wait_log("obstacle=single_active")
+                    wait_until(lambda: not harness.prefetches(INTAKE, "^harbinger[.]", v.name), what="the daemon's cancel")
+                    bodies = _publish(v, 20)
+                    wait_until(lambda: direct() == bodies, what=daemon.status)
+
+
 def jobs_that_fall_due_during_an_alarm_reach_the_intakes_workers_once():
     for kind in KINDS:
         with Vhost() as v:

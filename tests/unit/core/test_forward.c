@@ -141,6 +141,27 @@ START_TEST(a_single_active_consumer_allows_only_workers_of_the_work_queue)
 }
 END_TEST
 
+START_TEST(an_idle_subscription_does_not_hide_the_workers_behind_a_single_active_consumer)
+{
+    struct replica r = replica_with(0, 0);
+    r.facts.intake.single_active = true;
+    pass(&r, 5);
+    ck_assert(!r.facts.intake.is_subscribed);
+    r.facts.intake.ready = 50;
+    count(&r);
+    ck_assert(r.facts.intake.is_subscribed);
+    r.facts.work.ready = RATION;
+    count(&r);
+    set_consumers(&r, 0, 1);
+    count(&r);
+    ck_assert(!r.facts.intake.is_subscribed);
+    set_consumers(&r, 1, 1);
+    r.facts.work.ready = 0;
+    pass(&r, 1);
+    ck_assert(is_stopped_by(&r, FORWARD_SINGLE_ACTIVE) && r.n_stops == 1);
+}
+END_TEST
+
 START_TEST(the_ration_lasts_until_a_worker_is_seen_and_returns_after_a_rollback)
 {
     struct replica r = replica_with(0, 0);
@@ -435,6 +456,7 @@ Suite *suite(void)
         nothing_is_forwarded_until_the_last_worker_has_the_line,
         a_deploy_in_which_some_worker_is_always_subscribing_stops_nothing,
         a_single_active_consumer_allows_only_workers_of_the_work_queue,
+        an_idle_subscription_does_not_hide_the_workers_behind_a_single_active_consumer,
         the_ration_lasts_until_a_worker_is_seen_and_returns_after_a_rollback,
         a_canary_does_not_end_the_ration,
         waiting_for_workers_takes_no_job_and_ends_at_the_first_count,
