@@ -22,13 +22,16 @@ worker has started its last task, the worker stays where it is, and tries again 
 # mypy: allow-untyped-decorators, allow-subclassing-any
 import functools
 import os
+import signal
 import socket
+import threading
 import time
 from typing import Any, Callable, Iterable, Optional, Union
 
 import amqp.exceptions
 import kombu
 from celery import bootsteps, signals
+from celery.exceptions import WorkerShutdown
 from celery.utils.log import get_logger
 from celery.worker import state
 
@@ -134,6 +137,7 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
         self.prefetch: dict[str, int] = {}  # for each work queue, the worker's prefetch when its consumer was started
 
     def start(self, c: Any) -> None:
+        _defer_shutdown()
         consumer = c.task_consumer
         self.per_consumer = self.per_consumer or not _has_global_prefetch(c)
         if self.per_consumer:
@@ -290,6 +294,26 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
             self.note_refusal(work, error)
             self.stop(c)
             _end_socket(c)  # RabbitMQ has closed the channel, and with it the other consumers
+
+
+@functools.lru_cache(maxsize=None)  # once, and not for each connection
+def _defer_shutdown() -> None:
+    """Makes SIGTERM take effect at the next turn of the event loop, as it does in Celery 5.6.
+
+    Celery 5.2 raises WorkerShutdown wherever the signal finds the worker. In one of this module's calls to RabbitMQ, that can
+    leave a frame half read, or another exception can replace it. Either way the worker would never exit.
+    """
+    handler = signal.getsignal(signal.SIGTERM)
+    if not callable(handler) or threading.current_thread() is not threading.main_thread():
+        return
+    signal.signal(signal.SIGTERM, functools.partial(_on_sigterm, handler))
+
+
+def _on_sigterm(handler: Callable[..., object], *arguments: Any) -> None:
+    try:
+        handler(*arguments)
+    except WorkerShutdown as shutdown:
+        state.should_stop = shutdown.code or 0
 
 
 def _has_global_prefetch(c: Any) -> bool:

@@ -5,7 +5,6 @@ import os
 import pathlib
 import re
 import shutil
-import signal
 import subprocess
 import sys
 import tempfile
@@ -86,11 +85,9 @@ class Shop:
 
     def __exit__(self, kind, *_):
         if self.process is not None:
-            self.process.send_signal(signal.SIGTERM)
-            try:
-                self.process.wait(LIMIT)
-            finally:
-                self.process.kill()
+            # Plain Celery 5.2 can hang after a SIGTERM, depending on the line that it interrupts. The pool dies with its parent.
+            self.process.kill()
+            self.process.wait()
             if kind is not None:
                 print("# " + (self.dir / "log").read_text(encoding="utf-8")[-4000:].replace("\n", "\n# "), file=sys.stderr)
         shutil.rmtree(self.dir, ignore_errors=True)

@@ -123,8 +123,6 @@ def a_limit_counts_a_task_until_its_end():
             for name in "a", "b", "c", "d", "ignored":
                 (shop.dir / name).touch()
         expect(["a", "b", "c", "d", "ignored"], 0, 0)
-        shop.process.terminate()  # without the proxy, it would try to reconnect for long
-        shop.process.wait(60)
 
 
 def a_worker_without_events_is_warned_of_and_blocks_no_limit():

@@ -5,7 +5,7 @@ import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
-from celery_shop import SETTINGS, Shop  # noqa: E402
+from celery_shop import LIMIT, SETTINGS, Shop  # noqa: E402
 from harness import Daemon, equal, wait_until  # noqa: E402
 from restricted import user_without  # noqa: E402
 
@@ -132,11 +132,25 @@ def a_solo_worker_consumes_both_queues_before_its_first_task():
     with Shop(SETTINGS) as shop:
         _declare(WORK)
         shop.run("sleep.delay(3600).id")
-        try:
-            shop.work(harness.AMQP, "-P", "solo", *ALONE, until=b"received")
-            _wait_for_consumers({"celery": 1, WORK: 1})
-        finally:
-            shop.process.kill()
+        shop.work(harness.AMQP, "-P", "solo", *ALONE, until=b"received")
+        _wait_for_consumers({"celery": 1, WORK: 1})
+
+
+def a_worker_obeys_a_sigterm_that_interrupts_the_search_for_its_work_queue():
+    """The signal arrives after RabbitMQ has closed the spare channel, and before py-amqp has reopened it."""
+    interrupt = """
+import amqp, signal
+def revive(channel, original=amqp.Channel._do_revive):
+    if os.path.exists("stop"):
+        os.remove("stop")
+        signal.raise_signal(signal.SIGTERM)
+    original(channel)
+amqp.Channel._do_revive = revive
+"""
+    with Shop(SETTINGS + interrupt) as shop:
+        shop.work(harness.AMQP, *ALONE)
+        (shop.dir / "stop").touch()
+        equal(shop.process.wait(LIMIT), 0, "the worker's exit code")
 
 
 def each_queue_needs_a_work_queue_of_its_own():
