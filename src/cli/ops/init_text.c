@@ -148,33 +148,10 @@ static void put_intake(struct init_writer *w, const struct found_queue *q)
              "  # Your application declares the queue, with its own arguments.\n  create: false\n");
 }
 
-/* `comments` has one for each option, or NULL. */
-static void put_options(struct init_writer *w, const struct kept *k, const char *indent,
-                        const char *const comments[N_KEPT])
-{
-    const char *previous = "";
-    for (int i = 0; i < N_KEPT; i++) {
-        const struct conf_option *o = kept_row((enum kept_option)i);
-        size_t n = strcspn(o->key, ".");
-        if (k->value[i] == NULL)
-            continue;
-        if (strncmp(previous, o->key, n + 1) != 0)
-            init_put(w, "%s%.*s:\n", indent, (int)n, o->key);
-        previous = o->key;
-        if (comments[i] != NULL)
-            init_put(w, "%s  # %s\n", indent, comments[i]);
-        init_put(w, "%s  %s: ", indent, o->key + n + 1);
-        if (o->type == CONF_T_TEXT)
-            init_put_quoted(w, k->value[i], false);
-        else
-            init_put(w, "%s", k->value[i]);
-        init_put(w, "\n");
-    }
-}
-
-/* A new sidecar starts with these. The built-in defaults differ, because existing files rely on
- * them. With `routing_key: both`, a retry loop can double a job while Harbinger does not consume the
- * intake (config/route.h), and no binding can depend on the name of a new work queue yet. */
+/* A queue that is new to the sidecar starts with these. The built-in defaults differ, because
+ * existing files rely on them. With `routing_key: both`, a retry loop can double a job while
+ * Harbinger does not consume the intake (config/route.h), and no binding can depend on the name of
+ * a new work queue yet. */
 static const struct {
     enum kept_option option;
     const char *value, *comment;
@@ -185,25 +162,59 @@ static const struct {
      "A rejected job is dead-lettered with its own routing key, as without Harbinger."},
 };
 
+static void put_options(struct init_writer *w, const struct kept *k, const char *indent)
+{
+    const char *previous = "";
+    for (int i = 0; i < N_KEPT; i++) {
+        const struct conf_option *o = kept_row((enum kept_option)i);
+        size_t n = strcspn(o->key, ".");
+        if (k->value[i] == NULL)
+            continue;
+        if (strncmp(previous, o->key, n + 1) != 0)
+            init_put(w, "%s%.*s:\n", indent, (int)n, o->key);
+        previous = o->key;
+        for (size_t j = 0; j < ARRAY_SIZE(recommended); j++)
+            if ((int)recommended[j].option == i && strcmp(k->value[i], recommended[j].value) == 0)
+                init_put(w, "%s  # %s\n", indent, recommended[j].comment);
+        init_put(w, "%s  %s: ", indent, o->key + n + 1);
+        if (o->type == CONF_T_TEXT)
+            init_put_quoted(w, k->value[i], false);
+        else
+            init_put(w, "%s", k->value[i]);
+        init_put(w, "\n");
+    }
+}
+
+static bool had_sidecar(const struct conf *old)
+{
+    return old != NULL && conf_uses_backend(old, CONF_BACKEND_RABBITMQ);
+}
+
+/* Adds those recommended options to *k that the old file does not set at its top level. */
+static void recommend(struct init_writer *w, const struct init_request *request, struct kept *k)
+{
+    struct kept top = {0};
+    if (request->conf->backend != CONF_BACKEND_RABBITMQ)
+        return;
+    init_writer_check(w, kept_at_top(request->old, true, &top));
+    for (size_t i = 0; i < ARRAY_SIZE(recommended); i++) {
+        enum kept_option option = recommended[i].option;
+        if (top.value[option] == NULL && (k->value[option] = strdup(recommended[i].value)) == NULL)
+            w->result = ERR_NOMEM;
+    }
+    kept_fini(&top);
+}
+
 static void put_top_options(struct init_writer *w, const struct init_request *request,
                             bool has_list)
 {
-    const char *comments[N_KEPT] = {0};
     struct kept k = {0};
-    bool is_new_sidecar =
-        request->conf->backend == CONF_BACKEND_RABBITMQ &&
-        (request->old == NULL || !conf_uses_backend(request->old, CONF_BACKEND_RABBITMQ));
     init_writer_check(w, kept_at_top(request->old, has_list, &k));
-    for (size_t i = 0; i < ARRAY_SIZE(recommended); i++) {
-        char **value = &k.value[recommended[i].option];
-        if (is_new_sidecar && *value == NULL && (*value = strdup(recommended[i].value)) == NULL)
-            w->result = ERR_NOMEM;
-        if (*value != NULL && strcmp(*value, recommended[i].value) == 0)
-            comments[recommended[i].option] = recommended[i].comment;
-    }
+    if (!had_sidecar(request->old))
+        recommend(w, request, &k);
     if (!kept_is_empty(&k))
         init_put(w, "\n");
-    put_options(w, &k, "", comments);
+    put_options(w, &k, "");
     kept_fini(&k);
 }
 
@@ -218,7 +229,7 @@ static void put_entry_options(struct init_writer *w, const char *vhost, const st
     if (!kept_is_empty(k))
         init_put(
             w, "    # Kept from the previous file, because workers and stored data rely on it.\n");
-    put_options(w, k, "    ", (const char *[N_KEPT]){0});
+    put_options(w, k, "    ");
 }
 
 static void put_entry(struct init_writer *w, const struct init_request *request,
@@ -229,6 +240,12 @@ static void put_entry(struct init_writer *w, const struct init_request *request,
     put_name_and_note(w, q);
     init_writer_check(w, kept_for_queue(request->old, q->vhost, q->name, &k));
     put_entry_options(w, strcmp(q->vhost, request->conf->vhost) != 0 ? q->vhost : NULL, &k);
+    /* At the top level, these options would change the old file's queues too. */
+    if (had_sidecar(request->old) && !kept_is_intake(request->old, q->vhost, q->name) &&
+        conf_entry_for(request->old, q->vhost, q->name) == NULL) {
+        recommend(w, request, &k);
+        put_options(w, &k, "    ");
+    }
     kept_fini(&k);
 }
 

@@ -258,7 +258,8 @@ def force_keeps_the_names_and_the_snapshot_of_an_intake():
         said, text = _force(v, folder, "jobs", v.declare("media"))
         equal(_work_queues(said), {"jobs": "harbinger.work", "media": "harbinger.work.media"})
         assert text.endswith(":9690 queues: - name: jobs work: queue: harbinger.work parked: queue: harbinger.parked "
-                             "reports: queue: harbinger.reports snapshot: path: auto - name: media"), text
+                             "reports: queue: harbinger.reports snapshot: path: auto - name: media "
+                             "work: wait_for_workers: true routing_key: original"), text
         assert (folder / "predictor.snapshot").exists()
         for n_inherited in 1, 0:
             with Daemon({"snapshot.path": "auto"}, **options) as daemon:
@@ -274,8 +275,10 @@ def force_keeps_the_names_of_a_list():
         for old, work, end in (
                 ("queues: [{name: a}, {name: b}]", "harbinger.work.a", "queues: - name: a"),
                 ("work: {queue: w}\nqueues: [{name: a}]", "w.a", "work: queue: w queues: - name: a"),
-                ("work: {queue: w}\nintake: {queue: b}", "harbinger.work.a", "queues: - name: a"),
-                ("queues: [{name: a, vhost: other, work: {queue: w}}]", "harbinger.work.a", "queues: - name: a"),
+                ("work: {queue: w}\nintake: {queue: b}", "harbinger.work.a", f"queues: - name: a {new}"),
+                ("queues: [{name: a, vhost: other, work: {queue: w}}]", "harbinger.work.a", f"queues: - name: a {new}"),
+                ("work: {wait_for_workers: false}\nqueues: [{name: b}]", "harbinger.work.a",
+                 "work: wait_for_workers: false queues: - name: a work: routing_key: original"),
                 ("typo: 1\nqueues: [{}, {name: a, work: {queue: w}}]", "w", "queues: - name: a work: queue: w"),
                 ("typo: [", "harbinger.work.a", f"{new} queues: - name: a"),
                 (proxy, "harbinger.work.a", f"{new} queues: - name: a parked: queue: p.a")):
