@@ -36,6 +36,8 @@
 
 #define WATCH_EVERY     (100 * MONO_MS)
 #define COUNT_FRESH_FOR (20 * MONO_MS)
+/* A busy intake has room only for moments, so it is counted as often as after so short a wait. */
+#define BUSY_IDLE_FOR (160 * MONO_MS)
 /* Jobs that are not delivered for so long have expired, or were purged or fetched. */
 #define SILENCE_FOR (5 * MONO_S)
 /* A quorum queue counts a cancelled consumer until it has applied its acks. One that stays for
@@ -83,6 +85,7 @@ struct restore {
     struct channel *channel; /* NULL after a failure */
     struct restore_gauge gauge;
     bool awaits_count;
+    mono_t changed_at; /* its depth */
     mono_t fresh_until;
     uint32_t n_consumers;
     uint64_t n_expected; /* the least that the next count should find; 0 if that is unknown */
@@ -195,6 +198,8 @@ static void on_count(void *ctx, const amqp_method_t *reply)
 {
     struct restore *r = ctx;
     const amqp_queue_declare_ok_t *ok = reply->decoded;
+    if (ok->message_count != r->gauge.ready)
+        r->changed_at = clock_now();
     restore_gauge_count(&r->gauge, ok->message_count);
     r->n_consumers = ok->consumer_count;
     if (watches_growth(r) && ok->message_count < r->n_expected && !has_failed(r))
@@ -422,7 +427,7 @@ static void plan_batch(struct restore *r, const struct restore_reader_view *v)
     else if (r->must_yield)
         yield_to_consumer(r);
     else if (r->prefetch == 0)
-        pause_in(r, WAITING, r->moved_at);
+        pause_in(r, WAITING, mono_max(r->moved_at, r->changed_at - BUSY_IDLE_FOR));
     else
         enter(r, PROBING);
 }

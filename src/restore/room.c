@@ -9,7 +9,8 @@
  *
  * Producers publish between a count and the copies, so the daemon leaves them half of the capacity.
  * They may keep the intake above that mark for ever. The daemon then takes half of the free places
- * every few seconds, provided that workers are taking jobs.
+ * every few seconds, provided that workers are taking jobs. It does so without a pause while the
+ * intake keeps outgrowing a capacity that was only assumed.
  */
 #include "restore/room.h"
 
@@ -18,6 +19,7 @@
 void restore_gauge_count(struct restore_gauge *g, uint64_t ready)
 {
     g->has_shrunk = g->has_shrunk || ready < g->ready;
+    g->has_deepened = g->has_deepened || (ready > g->deepest && g->published_jobs > 0);
     g->ready = ready;
     g->deepest = maximum(g->deepest, ready);
     if (ready == 0) {
@@ -28,7 +30,8 @@ void restore_gauge_count(struct restore_gauge *g, uint64_t ready)
 
 void restore_gauge_publish(struct restore_gauge *g, uint64_t body_bytes)
 {
-    g->has_shrunk = false;
+    g->has_shrunk = g->has_deepened = false;
+    g->published_jobs++;
     g->published_bytes += body_bytes;
 }
 
@@ -66,8 +69,10 @@ struct restore_room restore_room(const struct restore_gauge *g, mono_t idle_for)
     struct restore_room room = {.n_to_take = without(capacity - capacity / 2, g->ready),
                                 .n_fitting = without(capacity, g->ready),
                                 .bytes = limit_of(g->facts->max_length_bytes)};
-    if (room.n_to_take == 0 && g->has_shrunk && idle_for >= RESTORE_STARVED_AFTER)
-        room.n_to_take = room.n_fitting / 2;
+    bool is_assumed = !g->facts->policies_known && capacity < limit_of(g->facts->max_length) / 2;
+    bool is_due = idle_for >= RESTORE_STARVED_AFTER || (is_assumed && g->has_deepened);
+    if (room.n_to_take == 0 && g->has_shrunk && is_due)
+        room.n_to_take = (room.n_fitting + is_assumed) / 2;
     return room;
 }
 

@@ -20,8 +20,9 @@ struct restore_gauge {
     bool is_command, ignores_limit, intake_rejects; /* as in struct restore_options */
     uint64_t ready;                                 /* at the latest count */
     uint64_t deepest;                               /* of all counts */
-    bool has_shrunk;                                /* since the latest publish */
+    bool has_shrunk, has_deepened;                  /* since the latest publish */
     uint64_t published_bytes;                       /* since it was last empty */
+    uint64_t published_jobs;                        /* in this run */
     bool was_empty;
 };
 

@@ -50,6 +50,22 @@ START_TEST(a_starved_mover_uses_headroom_only_while_workers_take_jobs)
 }
 END_TEST
 
+START_TEST(a_level_backlog_with_unseen_policies_does_not_starve_the_restore)
+{
+    struct queue_facts facts = {0};
+    struct restore_gauge g = {.facts = &facts};
+    restore_gauge_count(&g, 20);
+    ck_assert_uint_eq(room_at(&g, 19).n_to_take, 0);
+    ck_assert_uint_eq(restore_room(&g, RESTORE_STARVED_AFTER).n_to_take, 1);
+    restore_gauge_publish(&g, 0);
+    ck_assert_uint_eq(room_at(&g, 21).n_to_take, 0);
+    ck_assert_uint_eq(room_at(&g, 20).n_to_take, 1);
+    restore_gauge_publish(&g, 0);
+    restore_gauge_count(&g, 21); /* the intake has stopped growing, so this may be its limit */
+    ck_assert_uint_eq(room_at(&g, 20).n_to_take, 0);
+}
+END_TEST
+
 START_TEST(no_limit_is_exceeded_and_an_empty_queue_gets_a_job)
 {
     for (unsigned i = 0; i < 40; i++) {
@@ -109,6 +125,7 @@ Suite *suite(void)
                                   an_unseen_policy_allows_only_a_depth_that_was_seen,
                                   a_starved_mover_uses_headroom_only_while_workers_take_jobs,
                                   no_limit_is_exceeded_and_an_empty_queue_gets_a_job,
+                                  a_level_backlog_with_unseen_policies_does_not_starve_the_restore,
                                   with_a_limit_in_bytes_the_daemon_waits_for_an_empty_queue,
                                   a_command_counts_bytes_from_an_empty_queue,
                                   pauses_grow_from_a_millisecond_to_a_second,
