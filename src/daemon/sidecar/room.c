@@ -96,7 +96,8 @@ static void watch_refusal(struct work_room *r, uint32_t waiting)
 static void note_length(struct work_room *r, uint64_t length)
 {
     uint64_t limit = limit_of(r);
-    if (r->refused || length >= limit - minimum(limit / 2, UNSEEN_JOBS))
+    bool was_unwatched = r->crowded_until == 0 && limit != UINT64_MAX;
+    if (r->refused || was_unwatched || length >= limit - minimum(limit / 2, UNSEEN_JOBS))
         r->crowded_until = clock_now() + CROWDED_FOR;
 }
 

@@ -56,7 +56,8 @@ bool work_room_is_absent(const struct work_room *r);
 bool work_room_is_uncountable(const struct work_room *r);
 /* Whether RabbitMQ has last reported the queue at its limit. */
 bool work_room_is_full(const struct work_room *r);
-/* Whether the queue has lately been so close to its limit that it may have refused a dead letter. */
+/* Whether the queue has lately been so close to its limit that it may have refused a dead letter. The time before the
+ * first count is taken to be so. */
 bool work_room_was_crowded(const struct work_room *r);
 /* How many jobs fit into the queue, at least 1. Without a known limit it returns UINT64_MAX. */
 uint64_t work_room_limit(const struct work_room *r);
