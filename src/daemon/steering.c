@@ -167,6 +167,18 @@ static void step(struct queue *q)
 
 /* ---- backend: rabbitmq ---- */
 
+/* Nobody notices if the queue is replaced while the sidecar is not subscribed. Its workers then subscribe again. */
+static void look_when_workers_come(struct queue *q, const struct work_stats *work)
+{
+    struct steering *s = &q->steering;
+    bool looks =
+        s->held_back && (!work->holds_back || (work->intake_workers > 0 && !s->had_intake_workers));
+    s->held_back = work->holds_back;
+    s->had_intake_workers = work->intake_workers > 0;
+    if (looks)
+        survey_look(&q->survey);
+}
+
 /* Jobs wait in the intake only while it does not take them all. */
 static void size_for_forwarding(struct queue *q)
 {
@@ -178,7 +190,12 @@ static void size_for_forwarding(struct queue *q)
     struct intake_view view = intake_view(q->intake);
     struct intake_order lanes = {
         .limit = view.limit, .lean = COPIER_WINDOW, .is_frozen = view.is_frozen};
-    spill_steer(q->spill, SPILL_FEEDS, &lanes);
+    struct backend_stats backend;
+    queue_backend_stats(q, &backend);
+    look_when_workers_come(q, &backend.work);
+    /* Jobs that the proxy has left in spill queues go wherever the workers are. */
+    bool is_bypassed = backend.work.holds_back && view.limit == 0;
+    spill_steer(q->spill, is_bypassed ? SPILL_RESTORES_UNREAD : SPILL_FEEDS, &lanes);
     bool leaves_jobs = !q->survey.in_doubt && (view.channels_up == 0 || is_nearly_full(q));
     q->backlog.in_intake =
         leaves_jobs && queue_depth_value(q->steering.depth, &depth) ? depth.waiting : 0;

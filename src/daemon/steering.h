@@ -24,6 +24,9 @@ struct steering {
     struct proxy_workers workers; /* at the latest step */
     bool has_drained_intake;
 
+    /* The sidecar, at the latest step. */
+    bool held_back, had_intake_workers;
+
     /* steering_report.c */
     bool sleeps;
     uint64_t n_given_back;     /* to other replicas */

@@ -18,7 +18,7 @@
 #define STOP_IF_FEWER_AFTER (5 * MONO_S)    /* if only some of the workers would get them */
 #define RESUME_AFTER        (1 * MONO_S)    /* plus the jitter */
 #define NEW_REASON_AFTER    (2 * MONO_S)
-#define ANNOUNCED_WITHIN    (600 * MONO_MS)
+#define ANNOUNCED_WITHIN    (900 * MONO_MS)
 
 /* RabbitMQ counts the consumers of a frozen replica until it misses its heartbeats. */
 #define SILENT_COUNTED_FOR (180 * MONO_S)

@@ -76,7 +76,7 @@ static uint32_t forwardable_at_once(const struct forward_facts *f)
 
 /* A quorum queue does not count the consumers that wait behind a single active one. So until workers have come, the sidecar
  * is subscribed only while it has something to forward. See `a_quorum_queue_counts_only_its_single_active_consumer` in the
- * suite `peer` (RabbitMQ 3.10 to 4.3). */
+ * suite `peer` (RabbitMQ 3.10 and 4.2). */
 static bool would_hide_workers(const struct forward_consumers *c, const struct forward_facts *f,
                                const struct forward_decision *d)
 {

@@ -60,6 +60,7 @@ struct forward_intake {
 };
 
 struct forward_work {
+    bool is_classic;
     bool is_absent;      /* it is missing, or its node is down */
     bool is_uncountable; /* RabbitMQ refuses to count it */
     bool is_known;       /* otherwise the next two are 0 */
@@ -92,7 +93,8 @@ struct forward_replicas {
     uint32_t rank;       /* how many of them have a lower id than this replica */
     bool is_restoring;   /* one of them */
     bool has_untold;     /* a replica of release 0.4.0 or earlier does not announce its consumers */
-    bool are_unheard;    /* replicas cannot exchange messages, so any may exist */
+    bool shares_work_queue; /* the daemon of another intake feeds it too */
+    bool are_unheard;       /* replicas cannot exchange messages, so any may exist */
 };
 
 struct forward_facts {
@@ -149,8 +151,8 @@ struct forward_consumers {
 struct forward_restoring {
     mono_t due_at; /* 0 while the work queue has a worker */
     mono_t ended_at, stopping_since;
-    unsigned n_runs;   /* since the work queue last stayed empty */
-    uint32_t n_before; /* the jobs that the latest run found */
+    unsigned n_runs; /* since the work queue last stayed empty */
+    uint32_t ready;  /* in the work queue at the previous count */
     bool is_running;
 };
 

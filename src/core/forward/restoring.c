@@ -1,12 +1,14 @@
 /*
  * Decides when the jobs of a work queue without workers go back to the intake.
  *
- * That is so whenever the consumers forbid forwarding, because then the workers, or the autoscaler that would start them,
- * look at the intake. A short absence is only a restart. Replicas try in the order of their ranks, and one's
- * restore postpones the others'.
+ * A short absence of its workers is only a restart. Replicas try in the order of their ranks, and one's restore postpones
+ * the others'.
  */
 #include "base/num.h"
 #include "core/forward/forward_internal.h"
+
+/* The first worker after a long absence gets this long to subscribe to the work queue too. */
+#define SUBSCRIBES_WITHIN (5 * MONO_S)
 
 /* A work queue that is empty this long after a restore has not been refilled. */
 #define STAYS_EMPTY_FOR (5 * MONO_S)
@@ -17,6 +19,12 @@ enum { MOST_DOUBLINGS = 4 };
 static mono_t turn(struct forward *state, const struct forward_facts *f)
 {
     return f->replicas.are_unheard ? forward_jitter(state) : f->replicas.rank * (2 * MONO_S);
+}
+
+/* Whether a replica that this one cannot hear might forward to a work queue without consumers. */
+static bool may_have_unheard_forwarder(const struct forward_facts *f)
+{
+    return f->replicas.are_unheard && !f->options.waits_for_workers;
 }
 
 static void follow_runs(struct forward *state, const struct forward_facts *f, mono_t now)
@@ -31,7 +39,10 @@ static void follow_runs(struct forward *state, const struct forward_facts *f, mo
     r->is_running = f->is_restoring;
     if (r->is_running || !f->has_new_count)
         return;
-    if (f->work.consumers > 0 || f->replicas.is_restoring || !f->work.is_known)
+    bool is_polled = may_have_unheard_forwarder(f) && r->n_runs == 0 && f->work.ready < r->ready &&
+                     !f->intake.has_ttl;
+    r->ready = f->work.ready;
+    if (f->work.consumers > 0 || is_polled || f->replicas.is_restoring || !f->work.is_known)
         r->due_at = 0;
     else if (r->due_at == 0)
         r->due_at = now + FORWARD_RESTORE_AFTER + turn(state, f);
@@ -44,13 +55,19 @@ static void follow_runs(struct forward *state, const struct forward_facts *f, mo
  * when it has done so, or as a single consumer beside a ration that this replica has not published. */
 static bool would_circle(const struct forward_restoring *r, const struct forward_facts *f)
 {
-    bool have_come_back =
-        r->n_runs > 0 && !r->is_running && f->restore_was_complete && f->work.ready >= r->n_before;
-    bool is_its_ration = !f->options.waits_for_workers && !f->publishing.has_confirms &&
-                         !r->is_running && f->intake.consumers == 1 &&
+    bool have_come_back = r->n_runs > 0 && f->restore_was_complete;
+    bool is_its_ration = !f->publishing.has_confirms && f->intake.consumers == 1 &&
                          f->work.ready == f->options.ration;
     return f->replicas.has_untold || f->replicas.consumers > 0 ||
-           (f->replicas.are_unheard && (have_come_back || is_its_ration));
+           (may_have_unheard_forwarder(f) && !r->is_running && (have_come_back || is_its_ration));
+}
+
+/* Without any worker, a restore only serves to wake an autoscaler of an empty intake. That is not worth breaking a strict
+ * order, or resetting the delivery count of a job that may have crashed the workers. */
+static bool is_useful(const struct forward_consumers *c, const struct forward_facts *f)
+{
+    return c->intake_workers > 0 ||
+           (f->intake.ready == 0 && !f->intake.single_active && f->work.is_classic);
 }
 
 /* A daemon that stops does not wait, tries once, and leaves half of its time for the last batch. */
@@ -74,12 +91,13 @@ bool forward_should_restore(struct forward *state, const struct forward_facts *f
 
     bool is_wanted = c->verdict != FORWARD_UNCOUNTED && !forward_verdict_allows(c->verdict, f);
     bool can_publish = f->publishing.link_is_up && !f->publishing.is_blocked;
-    if (!is_wanted || would_circle(r, f) || !is_time(state, f, now))
+    if (r->due_at != 0 && f->has_new_count && !(is_wanted && is_useful(c, f)))
+        r->due_at = mono_max(r->due_at, now + SUBSCRIBES_WITHIN + turn(state, f));
+    if (!is_wanted || f->replicas.shares_work_queue || would_circle(r, f) ||
+        !is_time(state, f, now))
         return false;
     bool is_deserted = f->work.ready > 0 && f->work.consumers == 0 && !f->replicas.is_restoring;
-    if (!r->is_running && is_deserted && can_publish && !forward_verdict_allows(c->latest, f)) {
+    if (is_deserted && is_useful(c, f) && can_publish && !forward_verdict_allows(c->latest, f))
         r->is_running = true;
-        r->n_before = f->work.ready;
-    }
     return r->is_running;
 }

@@ -186,6 +186,7 @@ struct hold_replicas replica_queue_others(const struct replica_queue *q,
 struct forward_replicas replica_queue_sidecars(const struct replica_queue *q)
 {
     struct forward_replicas all = {.n_silenced = q->n_silenced,
+                                   .shares_work_queue = q->conflict_with != 0,
                                    .are_unheard = !replicas_stats(q->replicas).connected};
     for (size_t i = 0; i < q->n_views; i++) {
         const struct peer_view *v = &q->views[i];

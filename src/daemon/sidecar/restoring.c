@@ -1,9 +1,12 @@
 /* Runs the code of `harbinger work restore` while core/forward asks for it, and logs what it does and what it leaves. */
 #include "base/num.h"
 #include "daemon/sidecar/sidecar_internal.h"
+#include "io/os/clock.h"
 #include "restore/restore.h"
 
 #include <inttypes.h>
+
+#define SLOW_AFTER (60 * MONO_S)
 
 #define BY_HAND "run `harbinger work restore` while no harbingerd serves the queue"
 
@@ -29,6 +32,18 @@ static void log_outcome(const struct sidecar *s, const struct restore_outcome *o
         log_event(s->context.log, outcome->n_misrouted > 0 ? LOG_WARN : LOG_INFO, "work.restored",
                   "queue=" LOG_Q " jobs=%" PRIu64 " without_routing_key=%" PRIu64, queue,
                   outcome->n_moved, outcome->n_misrouted);
+}
+
+static void log_if_slow(struct sidecar *s, uint32_t n_jobs)
+{
+    if (s->restoring.run == NULL || clock_now() < s->restoring.slow_at)
+        return;
+    s->restoring.slow_at = MONO_NEVER;
+    log_event(s->context.log, LOG_WARN, "work.restore_slow",
+              "queue=" LOG_Q " jobs=%" PRIu32 " reason=" LOG_Q " fix=" LOG_Q,
+              s->context.conf->work.queue, n_jobs,
+              "jobs are restored only as the intake is known to have room",
+              s->context.facts->policies_known ? "add workers" : "set management.uri, or " BY_HAND);
 }
 
 static void on_end(void *ctx)
@@ -63,6 +78,7 @@ static void start(struct sidecar *s, uint32_t n_jobs)
                                       .ctx = s};
     s->restoring.n_jobs = n_jobs;
     s->restoring.was_complete = false;
+    s->restoring.slow_at = clock_now() + SLOW_AFTER;
     if (restore_start(&options, &s->restoring.run) == 0)
         log_event(c->log, LOG_INFO, "work.restoring",
                   "queue=" LOG_Q " intake=" LOG_Q " jobs=%" PRIu32, c->conf->work.queue,
@@ -77,6 +93,7 @@ void sidecar_steer_restore(struct sidecar *s)
         start(s, depth.waiting);
     else if (!s->decision.restores && s->restoring.run != NULL)
         restore_finish(s->restoring.run);
+    log_if_slow(s, depth.waiting);
     if (s->draining && s->restoring.run == NULL)
         log_what_is_left(s, depth.waiting, depth.consumers > 0);
 }

@@ -27,6 +27,7 @@ struct sidecar_restoring {
     uint32_t n_jobs;     /* that the latest run has found */
     uint64_t n_moved;    /* by the runs that have ended */
     bool was_complete;   /* the latest run */
+    mono_t slow_at;      /* when the run deserves a warning; MONO_NEVER after that */
     bool has_logged_rest;
 };
 

@@ -290,10 +290,15 @@ static void check_aside(struct world *w, mono_t within)
  *
  * - The exception of `aside` applies.
  * - An intake that has a length limit, or may have one in a hidden policy, need only be kept from running dry.
+ * - Without any worker, an autoscaler need only find a job in the intake, and a quorum work queue keeps its jobs with their counts.
  */
 static void check_empty(struct world *w)
 {
-    bool is_fed = may_be_limited(w) && w->now - w->site->audit.intake_fed_at <= 2 * MONO_S;
+    bool is_idle = w->site->audit.staffing == STAFF_NONE;
+    if (is_idle && w->work->is_quorum)
+        return;
+    bool is_fed =
+        (is_idle || may_be_limited(w)) && w->now - w->site->audit.intake_fed_at <= 2 * MONO_S;
     if (is_steady_for(w, RESTORES_WITHIN) && w->work->n_ready > 0 && !is_fed)
         world_fail(w, INVARIANT_EMPTY, "%u jobs stay in a work queue without workers",
                    w->work->n_ready);

@@ -1,5 +1,6 @@
 """With backend rabbitmq, no job is kept where no worker can reach it (docs/reference/work-queue.md)."""
 import contextlib
+import signal
 
 import pika
 from vhost import INTAKE, QUORUM, WORK, Daemon, Vhost, harness
@@ -80,6 +81,27 @@ def workers_of_both_queues_keep_an_intake_with_a_single_active_consumer():
                     wait_until(lambda: not harness.prefetches(INTAKE, "^harbinger[.]", v.name), what="the daemon's cancel")
                     bodies = _publish(v, 20)
                     wait_until(lambda: direct() == bodies, what=daemon.status)
+
+
+def the_rules_of_an_intake_that_is_replaced_while_nobody_consumes_it_are_noticed():
+    with Vhost() as v, Daemon({"work.wait_for_workers": "true"}, uri=v.uri()) as daemon:
+        daemon.wait_log("obstacle=no_workers")
+        seen_at = daemon.status()["uptime_s"]
+        wait_until(lambda: daemon.status()["uptime_s"] > seen_at + 2, what="a tick without workers")
+        daemon.signal(signal.SIGSTOP)
+        v.channel.queue_delete(INTAKE)
+        v.declare(INTAKE, {"x-single-active-consumer": True})
+        daemon.signal(signal.SIGCONT)
+        with _worker(v, INTAKE), _worker(v, WORK):
+            daemon.wait_log("obstacle=single_active")
+
+
+def jobs_that_the_proxy_has_spilled_reach_workers_without_the_line():
+    with Vhost() as v:
+        v.declare(INTAKE)
+        bodies = _publish(v, 30, v.declare(f"harbinger.spill.{INTAKE}.8ms"))
+        with _worker(v, INTAKE) as received, Daemon(uri=v.uri()) as daemon:
+            wait_until(lambda: received() == bodies, what=daemon.status)
 
 
 def jobs_that_fall_due_during_an_alarm_reach_the_intakes_workers_once():

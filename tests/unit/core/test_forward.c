@@ -319,10 +319,37 @@ END_TEST
 START_TEST(jobs_are_restored_for_an_autoscaler_of_the_intake)
 {
     struct replica r = rolled_back();
-    r.facts.options.waits_for_workers = true;
+    r.facts.options.waits_for_workers = r.facts.work.is_classic = true;
     set_consumers(&r, 0, 0);
+    struct replica exceptions[] = {r, r, r};
+    exceptions[0].facts.intake.ready = 1;
+    exceptions[1].facts.intake.single_active = true;
+    exceptions[2].facts.work.is_classic = false;
     pass(&r, 18);
     ck_assert(r.d.restores);
+    for (size_t i = 0; i < 3; i++) {
+        pass(&exceptions[i], 60);
+        ck_assert_uint_eq(exceptions[i].n_restores, 0);
+    }
+}
+END_TEST
+
+START_TEST(a_work_queue_that_another_intake_feeds_is_not_restored)
+{
+    struct replica r = rolled_back();
+    r.facts.replicas.shares_work_queue = true;
+    pass(&r, 60);
+    ck_assert_uint_eq(r.n_restores, 0);
+}
+END_TEST
+
+START_TEST(jobs_that_an_unheard_replica_forwards_to_polling_workers_are_not_restored)
+{
+    struct replica r = rolled_back();
+    r.facts.replicas.are_unheard = true;
+    for (; r.facts.work.ready > 0; r.facts.work.ready--)
+        pass(&r, 5);
+    ck_assert_uint_eq(r.n_restores, 0);
 }
 END_TEST
 
@@ -468,6 +495,8 @@ Suite *suite(void)
         of_two_replicas_that_cannot_hear_each_other_one_forwards_in_the_end,
         jobs_are_restored_after_15_seconds_without_a_worker,
         jobs_are_restored_for_an_autoscaler_of_the_intake,
+        a_work_queue_that_another_intake_feeds_is_not_restored,
+        jobs_that_an_unheard_replica_forwards_to_polling_workers_are_not_restored,
         an_announced_restore_is_no_worker_and_postpones_the_next_rank,
         the_ration_of_an_unheard_replica_is_not_restored,
         the_restore_of_an_unheard_replica_is_no_worker,
