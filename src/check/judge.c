@@ -265,7 +265,7 @@ static void judge_missing(const struct judge *j, const struct topology_object *o
     bool created = evidence_awaits(j->evidence, o->kind, o->name);
     if (is_intake && (!created || strcmp(o->name, DEFAULT_INTAKE) != 0))
         verdict_found(j->verdict, where,
-                      "check the name in intake.queue and the vhost in amqp.uri, or let the "
+                      "check the queue's name and vhost in the configuration, or let the "
                       "application declare the queue",
                       "does not exist%s",
                       created ? ": harbingerd would create it, and get no jobs if the name is wrong"

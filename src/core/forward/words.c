@@ -6,6 +6,10 @@
 /* The worker modules find a work queue with this prefix by themselves. */
 #define USUAL_PREFIX "harbinger.work."
 
+#define ADD_THE_LINE(arguments)                               \
+    "add Harbinger's line to every worker. For Celery it is " \
+    "`harbinger_celery.use_work_queue(app, " arguments ")`, and docs/workers.md has the others"
+
 enum { LITERAL_BYTES = 512 };
 
 static const char *failure_or(const struct forward_subject *s, const char *otherwise)
@@ -54,12 +58,12 @@ static void name_the_line(const struct forward_subject *s, struct forward_words 
     size_t n = strlen(USUAL_PREFIX);
     bool is_usual =
         strncmp(s->work_queue, USUAL_PREFIX, n) == 0 && strcmp(s->work_queue + n, s->intake) == 0;
-    (void)snprintf(out->fix, sizeof out->fix,
-                   "add Harbinger's line to every worker. For Celery it is "
-                   "`harbinger_celery.use_work_queue(app, queue=\"%s%s%s\")`, and docs/workers.md "
-                   "has the others",
-                   escaped(s->intake, intake), is_usual ? "" : "\", work=\"",
-                   is_usual ? "" : escaped(s->work_queue, work));
+    if (is_usual)
+        (void)snprintf(out->fix, sizeof out->fix, ADD_THE_LINE("queue=[\"%s\"]"),
+                       escaped(s->intake, intake));
+    else
+        (void)snprintf(out->fix, sizeof out->fix, ADD_THE_LINE("queue=\"%s\", work=\"%s\""),
+                       escaped(s->intake, intake), escaped(s->work_queue, work));
 }
 
 void forward_words(enum forward_obstacle obstacle, const struct forward_subject *subject,

@@ -10,7 +10,9 @@ import harness
 from harness import equal, wait_until
 
 APPLICATION = '''
-import os, time, celery
+import os, threading, time, celery
+# Without a second thread, Celery 5.2 shuts down inside its signal handler, and can hang there.
+threading.Thread(target=threading.Event().wait, daemon=True).start()
 app = celery.Celery("shop", broker=os.environ["BROKER"])
 worker = os.environ["WORKER"]
 

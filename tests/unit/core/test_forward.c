@@ -469,7 +469,7 @@ START_TEST(the_line_names_the_work_queue_only_if_the_module_would_not_find_it)
     struct forward_words words;
     struct forward_subject subject = {.intake = "mail", .work_queue = "harbinger.work.mail"};
     forward_words(FORWARD_INTAKE_WORKERS, &subject, &words);
-    ck_assert_ptr_nonnull(strstr(words.fix, "use_work_queue(app, queue=\"mail\")"));
+    ck_assert_ptr_nonnull(strstr(words.fix, "use_work_queue(app, queue=[\"mail\"])"));
     subject.intake = "a\"b";
     forward_words(FORWARD_INTAKE_WORKERS, &subject, &words);
     ck_assert_ptr_nonnull(strstr(words.fix, "queue=\"a\\\"b\", work=\"harbinger.work.mail\")"));
