@@ -103,8 +103,8 @@ class Fleet:
                "PYTHONDONTWRITEBYTECODE": "1"}
         with open(self.folder / f"{name}.log", "wb") as log:
             self.workers[name] = subprocess.Popen(
-                [sys.executable, "-m", "celery", "-A", name, "worker", "-n", f"{name}@shop", "-Q", queues, "-c", "1", "-l", "DEBUG",
-                 "--without-mingle"],
+                [sys.executable, "-m", "celery", "-A", name, "worker", "-n", f"{name}@shop", "-Q", queues, "-c", "1",
+                 "-l", "DEBUG", "--without-mingle"],
                 stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=self.folder, env=env, start_new_session=True)
         wait_until(lambda: f"{name}@shop ready." in self._log(name), what=lambda: self._log(name))
 

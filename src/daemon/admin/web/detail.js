@@ -103,7 +103,8 @@ const HOLD_STATES = {
 /** @param {Queue} queue */
 function showForwarding({ ready, mode, work }) {
   if (ready && work && work.obstacle !== "") {
-    fill(byId("hold"), element("span", `pill ${work.unordered ? "warn" : "muted"}`, "waiting"), " Not forwarding: new jobs stay in the intake.",
+    fill(byId("hold"), element("span", `pill ${work.unordered ? "warn" : "muted"}`, "waiting"),
+      " Not forwarding: new jobs stay in the intake.",
       work.restoring ? " Those in the work queue are moving back to it." : "",
       " Obstacle: ", element("code", "", work.obstacle), " – ", ...prose(work.why));
     return;
