@@ -27,7 +27,8 @@ static size_t keep_in_headers(const struct message *m, struct header out[MAX_KEP
     return n;
 }
 
-int parked_copy_props(const struct message *m, enum parked_copy_form form, struct buf *out)
+int parked_copy_props(const struct message *m, enum parked_copy_form form, bool persist,
+                      struct buf *out)
 {
     struct props props = message_props(m);
     if (props.opaque)
@@ -38,6 +39,7 @@ int parked_copy_props(const struct message *m, enum parked_copy_form form, struc
     memcpy(strip + UNFORWARD_N_STRIPPED, deaths_headers, sizeof deaths_headers);
     struct props_edit edit = {
         .priority = -1,
+        .persist = persist && form != PARKED_COPY_LEAST,
         /* RabbitMQ refuses both of these from any other publisher. */
         .drop_user_id = true,
         .drop_reply_to = text_is(props_text(&props, PROP_REPLY_TO), DIRECT_REPLY_TO),

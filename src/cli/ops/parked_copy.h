@@ -15,7 +15,7 @@ enum parked_copy_form {
 };
 
 /* Appends the raw properties to `out`. Returns as props_edit. */
-int parked_copy_props(const struct message *m, enum parked_copy_form form,
+int parked_copy_props(const struct message *m, enum parked_copy_form form, bool persist,
                       struct buf *out) MUST_CHECK;
 
 #endif

@@ -9,6 +9,7 @@
 #include <inttypes.h>
 #include <signal.h>
 #include <stdlib.h>
+#include <string.h>
 
 #define BATCH_BYTES  ((size_t)256 << 20)
 #define TAKE_AT_ONCE 64
@@ -135,7 +136,9 @@ static void send_copy(struct rotation *r, struct taken *t, const char *queue)
     int code = PUBLISHER_TOO_BIG;
     for (int form = 0; form < PARKED_COPY_N_FORMS && code == PUBLISHER_TOO_BIG; form++) {
         buf_reset(&r->props);
-        if (parked_copy_props(t->message, (enum parked_copy_form)form, &r->props) < 0)
+        /* The overflow queue is classic, so a restart would drop a transient job there. */
+        bool persist = strcmp(queue, r->overflow) == 0;
+        if (parked_copy_props(t->message, (enum parked_copy_form)form, persist, &r->props) < 0)
             return;
         struct publish copy = {.routing_key = text_of(queue),
                                .props = {r->props.p, r->props.n},

@@ -83,6 +83,7 @@ static int publish(struct parking *p, struct parking_job *job)
         .reason = job->level_reason,
         .level = job->level,
         .priority = -1,
+        .persist = p->options.intake->type != TOPOLOGY_CLASSIC,
         /* The job may be parked precisely because RabbitMQ refuses its user_id. */
         .impersonate = false,
         .add_address = true,

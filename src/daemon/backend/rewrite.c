@@ -136,6 +136,7 @@ int rewrite_props(const struct rewrite *o, enum rewrite_form form, struct buf *o
         a.headers[a.n++] = header_int32(X_HARBINGER_LEFT_OUT, (uint32_t)own.n, a.left_out);
     struct props_edit edit = {
         .priority = form < REWRITE_LEAST ? o->priority : -1,
+        .persist = o->persist && form != REWRITE_LEAST,
         .drop_reply_to = text_is(props_text(&props, PROP_REPLY_TO), DIRECT_REPLY_TO),
         .drop_user_id = !o->impersonate,
         .drop_expiration = parked,

@@ -3,6 +3,7 @@
  * body byte for byte, properties and headers kept in type and order, except
  *
  *   priority        set from the level, unless the producer's own stands
+ *   delivery_mode   set to persistent if the caller says so
  *   CC, BCC         removed, CC kept as x-harbinger-cc: RabbitMQ would route a second copy
  *   user_id         moved to x-harbinger-user-id unless this user may impersonate (406 otherwise)
  *   reply_to        removed where it is RabbitMQ's name for "this channel", which is refused elsewhere
@@ -34,7 +35,7 @@
  * one goes out with fewer additions. The first that fits is used. What must go is removed in each. */
 enum rewrite_form {
     REWRITE_WHOLE, /* all of the above */
-    REWRITE_BARE,  /* no header added; priority and expiration set */
+    REWRITE_BARE,  /* no header added; priority, delivery mode and expiration set */
     REWRITE_LEAST, /* nor are those; parked, it is without what dead-lettering has added, too */
     /* Only parked, and fits any frame: its own headers are left out, x-harbinger-left-out being their bytes. Not
      * while a larger amqp.frame_max would save them. */
@@ -47,9 +48,10 @@ struct rewrite {
     struct text id, key; /* a header each; empty ones are not written */
     const char *reason;  /* why this level, as hb_reason_name; NULL: neither is written */
     unsigned level;
-    int priority;              /* -1 keeps the producer's */
-    bool impersonate;          /* keep user_id */
-    bool add_address;          /* tell the original exchange and routing key */
+    int priority;     /* -1 keeps the producer's */
+    bool persist;     /* the intake may have kept the job on disk, whatever its delivery mode */
+    bool impersonate; /* keep user_id */
+    bool add_address; /* tell the original exchange and routing key */
     struct text second_key;    /* another routing key, sent as BCC; absent = none */
     const char *parked_reason; /* NULL unless it is being parked */
     struct text origin;        /* the intake that a parked job came from; absent = not written */

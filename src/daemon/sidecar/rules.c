@@ -62,6 +62,8 @@ int job_rules_apply(struct job_rules *rules, bool keep_priority, mono_t lives_fo
     if (!keep_priority)
         set_priority(rules, &props, o);
     set_expiration(rules, lives_for, o);
+    /* A quorum queue keeps even a transient job through a restart, and a classic one does not. */
+    o->persist = rules->view.intake->type != TOPOLOGY_CLASSIC;
     /* The intake has counted Harbinger's returns, which are no failures of the job. */
     o->drop_delivery_count = rules->view.intake->type != TOPOLOGY_CLASSIC;
     if (!server_version_at_least(rules->view.version, 4, 0))

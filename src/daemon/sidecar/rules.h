@@ -1,6 +1,6 @@
 /*
  * Applies the intake's rules to each job on its way into the work queue (docs/reference/work-queue.md): the
- * producer's priority, the TTL, the dead-letter history and the delivery count. It also reports the rules
+ * producer's priority, the durability, the TTL, the dead-letter history and the delivery count. It also reports the rules
  * that the work queue cannot keep.
  */
 #ifndef HARBINGER_DAEMON_SIDECAR_RULES_H

@@ -76,6 +76,7 @@ bool props_header_next(const struct props *p, size_t *at, struct header *out) MU
 
 struct props_edit {
     int priority; /* 0..255 sets it; -1 keeps what is there */
+    bool persist; /* sets the delivery mode 2 */
     bool drop_reply_to;
     bool drop_user_id;
     struct text user_id; /* sets it, at most 255 bytes; absent = as above */

@@ -89,10 +89,28 @@ START_TEST(the_intakes_delivery_count_stays_behind)
 }
 END_TEST
 
+static int64_t delivery_mode(enum topology_queue_type type, bool is_persistent)
+{
+    intake = (struct queue_facts){.type = type};
+    struct props props =
+        forwarded((struct props_edit){.priority = -1, .persist = is_persistent}, MONO_NEVER);
+    return props_number(&props, PROP_DELIVERY_MODE);
+}
+
+START_TEST(a_job_is_as_durable_as_in_the_intake)
+{
+    work = (struct queue_facts){.type = TOPOLOGY_CLASSIC};
+    ck_assert_int_eq(delivery_mode(TOPOLOGY_QUORUM, false), 2);
+    ck_assert_int_eq(delivery_mode(TOPOLOGY_UNKNOWN, false), 2);
+    ck_assert_int_eq(delivery_mode(TOPOLOGY_CLASSIC, false), -1);
+    ck_assert_int_eq(delivery_mode(TOPOLOGY_CLASSIC, true), 2);
+}
+END_TEST
+
 Suite *suite(void)
 {
-    const TTest *const tests[] = {the_remaining_life_goes_with_the_job,
-                                  a_returning_job_has_its_producers_priority,
-                                  the_intakes_delivery_count_stays_behind, NULL};
+    const TTest *const tests[] = {
+        the_remaining_life_goes_with_the_job, a_returning_job_has_its_producers_priority,
+        the_intakes_delivery_count_stays_behind, a_job_is_as_durable_as_in_the_intake, NULL};
     return suite_of("republish_rules", tests);
 }
