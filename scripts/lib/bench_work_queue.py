@@ -4,8 +4,8 @@ Called by scripts/bench, beside a private RabbitMQ 4. Each variant has a quorum 
 sleep for each job's duration. The daemons have their default settings, apart from work.type, and learn from the workers' reports
 during a warm-up that is not counted. All variants get the same jobs at the same time, so a busy machine slows them alike.
 
-There are two mixes of jobs, because a quorum queue before RabbitMQ 4.3 gives high priorities only two deliveries in three. That
-helps short jobs only if they are fewer than two in three. Each mix has daemons of its own.
+There are two mixes of jobs, because a quorum queue before RabbitMQ 4.3 gives high priorities only two deliveries in three. So
+Harbinger gives one to at most half of the jobs. Each mix has daemons of its own.
 
 A round has two parts. In the steady part, jobs arrive at random (Poisson) and keep the workers busy for 90 % of the time. In the
 backlog, all jobs are published at once. Latency runs from just before the publish to the end of the job.

@@ -141,6 +141,17 @@ uint8_t work_priority(const struct work_view *v, unsigned level, int64_t produce
     return (uint8_t)(work.kind == PRIORITIES_TWO && slot > 0 ? work.standard + 1U : slot);
 }
 
+unsigned work_rationed_level(const struct work_view *v, struct credit *credit, unsigned level,
+                             int64_t producer)
+{
+    unsigned last = v->conf->levels - 1;
+    if (queue_priorities_of(v->work, v->version).kind != PRIORITIES_TWO ||
+        v->conf->work.priorities.n > 0 || !work_is_usual(v, producer))
+        return level;
+    bool overtakes = work_priority(v, level, producer) > work_priority(v, last, producer);
+    return credit_admit(credit, overtakes) || !overtakes ? level : last;
+}
+
 int64_t work_producer_priority(const struct props *props)
 {
     int64_t priority = props_number(props, PROP_PRIORITY);

@@ -20,6 +20,7 @@
 #define HARBINGER_CONFIG_WORK_PRIORITY_H
 
 #include "config/conf.h"
+#include "core/pipeline/credit.h"
 #include "io/amqp/queue_facts.h"
 #include "io/amqp/props.h"
 
@@ -58,6 +59,11 @@ unsigned work_new_max_priority(const struct work_view *v);
 
 /* The job's priority in the work queue. `producer` is the producer's priority, or negative if there is none. */
 uint8_t work_priority(const struct work_view *v, unsigned level, int64_t producer);
+
+/* The level with which a new job is published: the last one if the work queue has two priorities and the job cannot pay for
+ * the high one. Priorities that come from the producer or from `work.priorities` are not rationed. */
+unsigned work_rationed_level(const struct work_view *v, struct credit *credit, unsigned level,
+                             int64_t producer);
 
 /* The priority that a job's producer has set, or -1. A job that returns through a retry loop or from the parked queue has
  * the priority that Harbinger gave it, and the header "PRODUCER/GIVEN". If its priority is another one, someone has set it on

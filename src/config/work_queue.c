@@ -27,12 +27,11 @@ static bool is_bounded(const struct queue_facts *q)
 
 /* ---- a new queue ---- */
 
-/* Before 4.3, a quorum queue has at most two priorities, which cost most of the gain. */
+/* Replicated jobs stay replicated, although that costs gain before 4.3. */
 enum topology_queue_type work_queue_type(const struct work_view *v)
 {
-    bool suits = v->intake->type == TOPOLOGY_QUORUM && server_version_at_least(v->version, 4, 3);
-    bool quorum =
-        v->conf->work.type == CONF_WORK_AUTO ? suits : v->conf->work.type == CONF_WORK_QUORUM;
+    bool quorum = v->conf->work.type == CONF_WORK_AUTO ? v->intake->type == TOPOLOGY_QUORUM
+                                                       : v->conf->work.type == CONF_WORK_QUORUM;
     return quorum ? TOPOLOGY_QUORUM : TOPOLOGY_CLASSIC;
 }
 
@@ -238,7 +237,7 @@ const struct work_gap_words *work_gap_words(enum work_gap gap)
              "the intake is a quorum queue and the work queue is classic, so "
              "jobs are not replicated, workers see no x-delivery-count, and "
              "a job that always fails is delivered for ever",
-             "set work.type: quorum, which auto means from RabbitMQ 4.3 on, and " REPLACE},
+             "set work.type to auto or quorum, and " REPLACE},
         [WORK_GAP_DELIVERY_LIMIT] = {"delivery-limit",
                                      "the work queue's delivery limit differs from the intake's, "
                                      "unless a policy makes them equal",
@@ -261,7 +260,8 @@ const struct work_gap_words *work_gap_words(enum work_gap gap)
         [WORK_GAP_LEVELS] =
             {"levels", "the work queue has too few priorities, so some levels are served alike",
              "lower `levels`, or " REPLACE "; a quorum queue has no priorities "
-             "before RabbitMQ 4.0, and only two priorities before 4.3"},
+             "before RabbitMQ 4.0, and only two priorities before 4.3, so there the full "
+             "gain needs the proxy, or work.type: classic, which is not replicated"},
         [WORK_GAP_RANKS] =
             {"max-priority",
              "the work queue has too few priorities for those of the producers and the levels, so "

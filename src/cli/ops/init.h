@@ -6,11 +6,13 @@
 #include "base/buf.h"
 #include "base/err.h"
 #include "config/conf.h"
+#include "io/amqp/queue_facts.h"
 
 struct found_queue {
     char *vhost, *name;   /* owned */
     const char *left_out; /* why it gets no entry, as a static text; NULL if it gets one */
     size_t position;      /* in `v` before it was sorted */
+    bool is_quorum;       /* as far as is known */
     char note[80];        /* what was seen of it; may be empty */
 };
 
@@ -20,6 +22,7 @@ struct found_queues {
     size_t n;
     size_t n_reserved;     /* reply and control queues and Harbinger's own, which are not in `v` */
     size_t n_celery_signs; /* Celery's default queue, control queues and control exchange */
+    struct server_version version;
 };
 
 struct init_request {

@@ -202,12 +202,34 @@ static void put_sidecar_steps(struct init_writer *w, const struct init_plan *pla
     init_put(w, "%s     For Celery, the line also turns on the task events, as -E does.\n", prefix);
 }
 
+static void put_quorum_choices(struct init_writer *w, const struct init_plan *plan,
+                               const char *prefix)
+{
+    struct server_version version = plan->found->version;
+    const struct found_queue *q;
+    bool has_quorum = false;
+    for (size_t at = 0; (q = next_queue(plan, &at)) != NULL;)
+        has_quorum = has_quorum || q->is_quorum;
+    if (!has_quorum || server_version_at_least(version, 4, 3))
+        return;
+    init_put(w,
+             "%s     A quorum queue gets a quorum work queue, which gains %s.\n"
+             "%s     For the full gain, use the proxy, or set work.type: classic (not replicated) "
+             "before step 2.\n",
+             prefix,
+             server_version_at_least(version, 4, 0) ? "about half as much before RabbitMQ 4.3"
+                                                    : "nothing on RabbitMQ 3",
+             prefix);
+}
+
 int init_next_steps(const struct init_plan *plan, const char *prefix, struct buf *out)
 {
     struct init_writer w = {.out = out};
     init_put(&w, "%sNext steps:\n", prefix);
     put_command(&w, plan, prefix,
                 "1. Review the list of queues, and check the setup: harbinger check");
+    if (plan->request->conf->backend == CONF_BACKEND_RABBITMQ)
+        put_quorum_choices(&w, plan, prefix);
     put_command(&w, plan, prefix, "2. Start the daemon: harbingerd");
     if (plan->request->conf->backend == CONF_BACKEND_RABBITMQ)
         put_sidecar_steps(&w, plan, prefix);

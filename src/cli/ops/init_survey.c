@@ -122,6 +122,7 @@ static void describe(struct found_queue *q, const json_t *answer, struct server_
         return;
     struct queue_facts facts = settings_facts(&settings);
     settings_fini(&settings);
+    q->is_quorum = facts.type == TOPOLOGY_QUORUM;
     if (q->left_out == NULL)
         q->left_out = queue_unkept_rule(&facts, version);
     if (json_is_integer(consumers))
@@ -173,6 +174,9 @@ static void look_up(struct rabbit *r, const json_t *answers, struct found_queue 
             q->left_out = "it is exclusive to one connection";
         snprintf(q->note, sizeof q->note, "%s",
                  r->refused_with == AMQP_NOT_FOUND ? "does not exist yet; check the name" : "");
+    } else if (answers == NULL && r->conf->backend == CONF_BACKEND_RABBITMQ) {
+        struct queue_facts facts = {0};
+        q->is_quorum = ask_facts(r, q->name, &facts) && facts.type == TOPOLOGY_QUORUM;
     }
     for (size_t i = 0; i < json_array_size(answers); i++) {
         const json_t *answer = json_array_get(answers, i);
@@ -208,6 +212,7 @@ static int find(const struct init_request *request, struct rabbit *r, struct fou
     if (request->conf->management.uri[0] != '\0' && (answers = ask_for_queues(r, e)) == NULL)
         return e->code;
     found->v = calloc(json_array_size(answers) + request->n_names + 1, sizeof *found->v);
+    found->version = link_server_version(r->link);
     int code = ERR_NOMEM;
     if (found->v != NULL && request->n_names > 0)
         code = take_named(request, r, answers, found);

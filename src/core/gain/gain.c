@@ -199,6 +199,10 @@ static int replay_all(struct timeline *t, const struct waits_record *record,
                       struct gain_reserve *reserve)
 {
     struct replay_reserve seen;
+    if (o->is_fifo) {
+        copy_starts(t, t->measured, t->measured == GAIN_FIFO ? GAIN_HARBINGER : GAIN_FIFO);
+        return 0;
+    }
     bool can_reserve = o->broker.order == HB_ORDER_SEPT && record->n_queues <= 1;
     int r = can_reserve ? replay_reserve(t, record, pool, o, reserve) : 0;
     if (r < 0)
@@ -250,6 +254,8 @@ int gain_compute(const struct waits_record *record, const struct gain_options *o
     *out = (struct gain){.measured = o->measured,
                          .finding = GAIN_TOO_FEW,
                          .republishes = o->republishes,
+                         .is_fifo = o->is_fifo,
+                         .has_two_priorities = o->high_per_normal > 0,
                          .n_queues = record->n_queues,
                          .n_jobs = t.n_finished};
     if (o->is_bypassed)

@@ -33,6 +33,10 @@ struct gain_options {
     int reserve;      /* slots or SCHEDULER_RESERVE_AUTO; only the order by keys has one */
     bool is_bypassed; /* some workers do not come through Harbinger */
     bool republishes; /* the backend is rabbitmq */
+    bool is_fifo;     /* the work queue is a quorum queue without priorities */
+    /* Unless it is 0, the work queue has two priorities, and serves so many high jobs for each normal one. */
+    unsigned high_per_normal;
+    bool rations; /* the high one of these is rationed (core/pipeline/credit.h) */
 };
 
 /* The first three are latencies. Quantiles are by nearest rank. */
@@ -67,7 +71,8 @@ enum gain_finding {
     GAIN_NO_DURATIONS, /* most jobs have ended without a duration; there are no figures */
     GAIN_BYPASSED,     /* the record lacks the jobs of some workers; there are no figures */
     GAIN_NO_WAITS,
-    GAIN_ALIKE, /* the kinds take about equally long */
+    GAIN_NO_PRIORITIES, /* the work queue cannot reorder jobs */
+    GAIN_ALIKE,         /* the kinds take about equally long */
     GAIN_SMALL,
     GAIN_BETTER,
     GAIN_WORSE,
@@ -77,10 +82,11 @@ struct gain {
     enum gain_order measured;
     enum gain_finding finding;
     bool republishes; /* both orders then include a cost that a plain queue does not have */
-    size_t n_jobs;    /* those that are compared; without figures, those that have finished */
-    size_t n_open;    /* those of them that have not finished */
-    size_t n_split;   /* recorded jobs whose kinds were split by a field */
-    size_t n_queues;  /* the figures cover so many queues, which share their workers */
+    bool is_fifo, has_two_priorities; /* of the work queue */
+    size_t n_jobs;   /* those that are compared; without figures, those that have finished */
+    size_t n_open;   /* those of them that have not finished */
+    size_t n_split;  /* recorded jobs whose kinds were split by a field */
+    size_t n_queues; /* the figures cover so many queues, which share their workers */
     unsigned workers;
     mono_t span; /* from the first arrival to the last end */
     double

@@ -3,6 +3,7 @@
 #include "base/heap.h"
 #include "base/num.h"
 #include "core/broker/owner.h"
+#include "core/pipeline/credit.h"
 #include "core/pipeline/scheduler.h"
 #include "core/predict/hindsight.h"
 #include "core/predict/snapshot.h"
@@ -23,6 +24,7 @@ struct gain_attempt {
 /* One for each queue of the record. */
 struct gain_line {
     struct scheduler *scheduler;
+    struct credit credit;
     size_t n_waiting;
     mono_t used; /* worker time, or the number of jobs in FIFO */
 };
@@ -31,6 +33,7 @@ struct replay {
     struct timeline *timeline;
     const struct waits_record *record;
     const struct pool *pool;
+    const struct gain_options *options;
     enum gain_order order;
     int reserve;
     bool has_withheld;
@@ -94,11 +97,26 @@ static mono_t next_end(const struct replay *r)
     return r->busy.top != NULL ? ((const struct gain_attempt *)r->busy.top)->free_at : MONO_NEVER;
 }
 
+/* A work queue with two priorities is replayed as FIFO with two ranks. */
+static uint8_t rank_of(struct replay *r, const struct timeline_job *j, const struct job *job,
+                       mono_t now)
+{
+    const struct gain_options *o = r->options;
+    if (o->high_per_normal == 0)
+        return j->rank;
+    if (j->rank > 0 || r->order == GAIN_FIFO)
+        return j->rank > 0;
+    struct decision decision;
+    pipeline_decide(r->pipeline, job, now, &decision);
+    bool is_short = decision.level + 1 < o->predictor.levels;
+    return o->rations ? credit_admit(&line_of(r, j)->credit, is_short) : is_short;
+}
+
 static int arrive(struct replay *r, mono_t now)
 {
     struct timeline_job *j = &r->timeline->jobs[r->n_arrived++];
     struct job job = job_of(r, j);
-    struct scheduler_message m = {.job = &job, .owner = j, .rank = j->rank};
+    struct scheduler_message m = {.job = &job, .owner = j, .rank = rank_of(r, j, &job, now)};
     struct gain_line *l = line_of(r, j);
     l->n_waiting++;
     l->used = mono_max(l->used, r->used);
@@ -174,7 +192,7 @@ static struct hb_broker_options broker_options_of(const struct replay *r,
     b.ttl_ns = b.lease_ns = 0;
     b.max_messages = b.max_bytes = 0;
     b.history_entries = 1;
-    if (r->order == GAIN_FIFO)
+    if (r->order == GAIN_FIFO || o->high_per_normal > 0)
         b.order = HB_ORDER_FIFO;
     return b;
 }
@@ -209,6 +227,8 @@ static int make_parts(struct replay *r, const struct gain_options *o)
         r->lines[r->n_lines].scheduler = scheduler_new(&scheduler, &err);
         if (r->lines[r->n_lines].scheduler == NULL)
             return err.code;
+        broker_limit_rank_runs(scheduler_broker(r->lines[r->n_lines].scheduler),
+                               o->high_per_normal);
     } while (++r->n_lines < r->record->n_queues);
     r->attempts = calloc(r->timeline->n, sizeof *r->attempts);
     return r->attempts != NULL ? 0 : ERR_NOMEM;
@@ -263,6 +283,7 @@ int replay_in_order(struct timeline *t, const struct waits_record *record, const
     struct replay r = {.timeline = t,
                        .record = record,
                        .pool = pool,
+                       .options = o,
                        .order = order,
                        .reserve = replay_reserve_of(o, order)};
     int result = make_parts(&r, o);

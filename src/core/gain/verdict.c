@@ -28,6 +28,8 @@ enum gain_finding gain_judge(const struct gain *g)
     double change = change_of(g->by);
     if (hardly_waits(&g->by[GAIN_FIFO]) && hardly_waits(&g->by[GAIN_HARBINGER]))
         return GAIN_NO_WAITS;
+    if (g->is_fifo)
+        return GAIN_NO_PRIORITIES;
     if (fabs(change) >= LEAST_CHANGE)
         return change < 0 ? GAIN_BETTER : GAIN_WORSE;
     return g->kind_spread < LEAST_SPREAD && g->n_split == 0 ? GAIN_ALIKE : GAIN_SMALL;
@@ -144,6 +146,11 @@ void gain_verdict(const struct gain *g, char out[GAIN_VERDICT_BYTES])
                  "matter.",
                  time_text(g->by[g->measured].mean_wait_ms, wait));
         break;
+    case GAIN_NO_PRIORITIES:
+        snprintf(out, GAIN_VERDICT_BYTES,
+                 "Ordering gains nothing, because a quorum work queue has no priorities before "
+                 "RabbitMQ 4.0: use the proxy, or a classic work queue, which is not replicated.");
+        break;
     case GAIN_ALIKE:
         snprintf(out, GAIN_VERDICT_BYTES,
                  "These kinds do not differ in duration, and no field is known to tell short jobs "
@@ -161,6 +168,10 @@ void gain_verdict(const struct gain *g, char out[GAIN_VERDICT_BYTES])
     if (gain_has_figures(g))
         add_tail(g, out);
     size_t n = strlen(out);
+    if (g->has_two_priorities && g->finding == GAIN_SMALL)
+        snprintf(out + n, GAIN_VERDICT_BYTES - n,
+                 " A quorum work queue has only two priorities before RabbitMQ 4.3, so the proxy "
+                 "may gain more.");
     if (g->republishes && g->finding == GAIN_BETTER)
         snprintf(out + n, GAIN_VERDICT_BYTES - n,
                  " Both orders include the cost of republishing and of reports, so the gain "

@@ -1,6 +1,6 @@
 pipeline_uses = [broker_dep, dep_jansson]
 pipeline_lib = static_library('pipeline',
-  'census.c', 'field_cells.c', 'field_kind.c', 'field_walk.c', 'fields.c',
+  'census.c', 'credit.c', 'field_cells.c', 'field_kind.c', 'field_walk.c', 'fields.c',
   'id.c', 'journal.c', 'json_scan.c', 'key.c', 'key_name.c', 'key_source.c', 'overdue.c', 'pipeline.c',
   'report.c', 'recording.c', 'routing_key.c', 'saved.c', 'scheduler.c', 'seen.c', 'symfony.c',
   dependencies: pipeline_uses)

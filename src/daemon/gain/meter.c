@@ -110,6 +110,9 @@ static int describe(void *ctx, struct waits_record *record, struct gain_options 
                                                               : m->conf->sept.reserve,
         .is_bypassed = m->is_bypassed,
         .republishes = m->conf->backend == CONF_BACKEND_RABBITMQ,
+        .is_fifo = m->is_fifo,
+        .high_per_normal = m->has_two_priorities ? QUEUE_HIGH_PER_NORMAL : 0,
+        .rations = m->conf->work.priorities.n == 0,
         .predictor = *hb_predictor_options(pipeline_predictor(m->pipeline)),
         .chain = m->conf->key.chain && m->conf->policy == CONF_POLICY_SEPT,
     };
@@ -159,6 +162,8 @@ void meter_tick(struct meter *m, const struct meter_facts *facts, mono_t now)
     m->all = facts->all;
     m->fleet = facts->fleet;
     m->priorities = facts->priorities;
+    m->is_fifo = facts->is_fifo;
+    m->has_two_priorities = facts->has_two_priorities;
     size_t n_queues = facts->n_queues > 0 ? facts->n_queues : 1;
     waits_set_limit(m->waits, m->conf->memory.gain_jobs / n_queues);
     waits_tick(m->waits, facts->backlog, facts->n_upstream, now);

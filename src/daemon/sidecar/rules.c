@@ -17,6 +17,14 @@ void job_rules_fini(struct job_rules *rules)
     buf_fini(&rules->deaths);
 }
 
+unsigned job_rules_level(struct job_rules *rules, const struct message *m, unsigned level)
+{
+    struct props props = message_props(m);
+    int64_t producer =
+        props_number(&props, PROP_PRIORITY) < 0 ? -1 : work_producer_priority(&props);
+    return work_rationed_level(&rules->view, &rules->credit, level, producer);
+}
+
 static void set_priority(struct job_rules *rules, const struct props *props, struct rewrite *o)
 {
     struct queue_priorities intake = work_intake_priorities(&rules->view);

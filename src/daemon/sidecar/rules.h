@@ -14,6 +14,7 @@
 /* Set `view`, and zero the rest. */
 struct job_rules {
     struct work_view view;
+    struct credit credit;
     bool saw_unusual;    /* a priority that is not work_is_usual; it affects only the report */
     unsigned gaps;       /* as of the latest job_rules_report */
     char gap_names[160]; /* their names, separated by commas */
@@ -24,6 +25,9 @@ struct job_rules {
 };
 
 void job_rules_fini(struct job_rules *rules);
+
+/* As work_rationed_level. Call it once for each job, however often that is published. */
+unsigned job_rules_level(struct job_rules *rules, const struct message *m, unsigned level);
 
 /* Completes `o`, whose message and level are set. `lives_for` is delivery_lives_for, and positive.
  * `o` is valid until the next call. Returns 0 or ERR_NOMEM. */

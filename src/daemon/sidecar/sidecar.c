@@ -47,6 +47,8 @@ static int submit(struct backend *backend, struct delivery *d, const struct job 
     mono_t arrived_at = d->queued_at != 0 ? d->queued_at : now;
     s->published_at = now;
     pipeline_decide(s->context.pipeline, job, now, &decision);
+    if (!decision.keep_priority)
+        decision.level = job_rules_level(&s->rules, &d->message, decision.level);
     size_t n_id = pipeline_print_id(s->context.pipeline, &decision, id);
     struct pending *pending = pending_new(&s->all, d, &decision, (struct text){id, n_id});
     int r = pending != NULL ? sidecar_forward(s, pending, now) : ERR_NOMEM;
@@ -106,6 +108,9 @@ static void stats(const struct backend *backend, struct backend_stats *out)
     work->full = work_room_is_full(s->room);
     work->limit = work_room_limit(s->room);
     describe_decision(s, work);
+    work->is_fifo = work_slots(&s->rules.view) == 1 && s->rules.view.work->type == TOPOLOGY_QUORUM;
+    work->has_two_priorities =
+        queue_priorities_of(s->rules.view.work, s->rules.view.version).kind == PRIORITIES_TWO;
     work->differences = s->rules.gap_names;
 }
 

@@ -133,7 +133,7 @@ class System:
             wait_until(lambda: len(queue.finished()) >= goal, f"finished jobs of {queue.name}")
 
     def restart_node(self, node):
-        """The classic queues and work queues may be on that node, so only the others must go on meanwhile."""
+        """The classic queues may be on that node. The proxy's quorum queues must go on meanwhile."""
         self.settle()
         with cluster.stopped(node):
             self.work([queue for queue in self.quorum_queues if queue.spec.backend == "harbinger"], node.peers()[0])

@@ -155,6 +155,13 @@ def the_steps_for_the_sidecar_work_with_one_queue():
         assert "both queues" in said and 'queueName: "harbinger.work.jobs"' in said, said
 
 
+def the_sidecar_names_the_choices_for_a_quorum_queue():
+    with Vhost() as v, _folder() as folder:
+        for name, kind, words in ("plain", None, []), ("probed", QUORUM, []), ("listed", QUORUM, [_management()]):
+            said = _init(folder, "--backend=sidecar", f"--uri={v.uri()}", f"--queue={v.declare(name, kind)}", "--out=-", *words)
+            equal("or set work.type: classic" in said, kind == QUORUM and harness.rabbitmq_version() < (4, 3), said)
+
+
 def the_steps_for_the_sidecar_name_each_work_queue():
     names = "jobs", 'say "\\n" é', "x" * 250
     with Vhost() as v, _folder() as folder:

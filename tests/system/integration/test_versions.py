@@ -19,12 +19,11 @@ def own_queues_get_a_type_and_no_delivery_limit():
     unlimited = {"x-delivery-limit": -1} if harness.rabbitmq_major() >= 4 else {}
     for intake, limit in (("quorum", unlimited), ("classic", {})):
         parked = (intake, {"x-queue-type": intake, **limit})
-        work = intake if harness.rabbitmq_version() >= (4, 3) else "classic"
         with Vhost("quorum") as v:
             v.declare(INTAKE, {"x-queue-type": intake})
             with Daemon(uri=v.uri()):
                 queues = v.queues()
-            equal((queues[PARKED], queues[WORK][0], queues[REPORTS][0]), (parked, work, "classic"))
+            equal((queues[PARKED], queues[WORK][0], queues[REPORTS][0]), (parked, intake, "classic"))
             equal(v.findings(PARKED), "")
 
 

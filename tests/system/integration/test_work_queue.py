@@ -156,6 +156,8 @@ def the_producers_priority_goes_first_and_then_the_shortest():
     for kind in ({"x-max-priority": 10}, QUORUM)[:2 if harness.rabbitmq_major() >= 4 else 1]:
         with Vhost() as v:
             v.declare(INTAKE, kind)
+            if kind == QUORUM and harness.rabbitmq_version() < (4, 3):
+                v.declare(WORK, {"x-max-priority": 5})  # a quorum queue would have too few priorities
             has_few_bands = kind == QUORUM and harness.rabbitmq_version() >= (4, 3)
             equal(_mixed_priorities(v, BY_KIND),
                   ["long.9", "short.9", "long.1", "short.1"] if has_few_bands else ["short.9", "long.9", "short.1", "long.1"])
@@ -265,7 +267,7 @@ def a_quorum_work_queue_that_may_not_dead_letter_has_no_delivery_limit():
                 v.channel.basic_reject(v.get(WORK)[0].delivery_tag, requeue=True)
 
 
-def a_quorum_intake_gets_a_quorum_work_queue_from_4_3_on():
+def a_quorum_work_queue_has_bands_from_4_3_on():
     with Vhost() as v:
         v.declare(INTAKE, {**QUORUM, **TO_DEAD})
         with LaterRabbit(harness.amqp_port(), "4.3.5") as relay, Daemon(BY_KIND, uri=v.uri(port=relay.port)) as daemon:

@@ -107,7 +107,7 @@ def _restarts_before_a_full_work_queue_lose_nothing(count, settings=None):
             end()
             daemon.start()
             _holds_some(daemon)
-        scene.clear_policy(WORK)
+        scene.make_room()
         scene.finish_all(daemon, at_most_twice=3)
 
 
@@ -116,7 +116,7 @@ def restarts_before_a_full_work_queue_lose_nothing():
 
 
 def restarts_before_a_full_work_queue_do_not_wear_out_a_single_job():
-    """A quorum work queue, the default from RabbitMQ 4.3 on, refuses jobs only when it is over its limit, so both would fit."""
+    """A quorum work queue refuses jobs only when it is over its limit, so both would fit."""
     _restarts_before_a_full_work_queue_lose_nothing(2, {"work.type": "classic"})
 
 

@@ -84,7 +84,7 @@ static unsigned gaps(void)
     "dead-letter-exchange=;dead-letter-routing-key=harbinger.parked;" \
     "dead-letter-strategy=at-least-once;overflow=reject-publish;"
 
-START_TEST(a_quorum_intake_gets_a_quorum_queue_from_4_3_on)
+START_TEST(a_new_queue_has_the_intakes_type)
 {
     given("", v4_3, quorum(), classic(32));
     ck_assert_uint_eq(gaps(), GAP(DELIVERY_COUNT) | GAP(NO_TIMEOUT));
@@ -93,11 +93,40 @@ START_TEST(a_quorum_intake_gets_a_quorum_queue_from_4_3_on)
     given(CLASSIC, v4_3, quorum(), classic(0));
     ck_assert_str_eq(created(), "queue-type=classic;max-priority=35;");
     given("", v4_2, quorum(), classic(0));
-    ck_assert_int_eq(work_queue_type(&view), TOPOLOGY_CLASSIC);
+    ck_assert_int_eq(work_queue_type(&view), TOPOLOGY_QUORUM);
+    given("", v3_13, quorum(), classic(0));
+    ck_assert_int_eq(work_queue_type(&view), TOPOLOGY_QUORUM);
     given("", v4_3, classic(0), classic(0));
     ck_assert_int_eq(work_queue_type(&view), TOPOLOGY_CLASSIC);
     given("", v4_3, (struct queue_facts){0}, classic(0));
     ck_assert_int_eq(work_queue_type(&view), TOPOLOGY_CLASSIC);
+}
+END_TEST
+
+/* How many of 100 jobs keep their level. */
+static unsigned n_kept(struct credit *credit, unsigned level, int64_t producer)
+{
+    unsigned n = 0;
+    for (unsigned i = 0; i < 100; i++)
+        n += work_rationed_level(&view, credit, level, producer) == level;
+    return n;
+}
+
+START_TEST(half_of_the_jobs_get_the_higher_of_two_priorities)
+{
+    struct credit credit = {0};
+    given("", v4_2, quorum(), quorum());
+    ck_assert_uint_eq(n_kept(&credit, 0, -1), 65);
+    ck_assert_uint_eq(n_kept(&credit, 1, 0), 50);
+    ck_assert_uint_eq(n_kept(&credit, 0, 9), 100);
+    ck_assert_uint_eq(n_kept(&credit, 2, -1), 100);
+    ck_assert_uint_eq(n_kept(&credit, 0, -1), 65);
+    given("work: {priorities: [9, 5, 0]}", v4_2, quorum(), quorum());
+    ck_assert_uint_eq(n_kept(&credit, 0, -1), 100);
+    given("", v4_3, quorum(), quorum());
+    ck_assert_uint_eq(n_kept(&credit, 0, -1), 100);
+    given("", v4_2, quorum(), classic(5));
+    ck_assert_uint_eq(n_kept(&credit, 0, -1), 100);
 }
 END_TEST
 
@@ -135,7 +164,7 @@ START_TEST(a_queue_without_a_limit_leaves_dead_letters_to_policies)
     unlimited.delivery_limit = -1;
     given("", v4_3, unlimited, classic(0));
     ck_assert_str_eq(created(), "queue-type=quorum;delivery-limit=-1;");
-    given("", v4_2, quorum(), classic(0));
+    given(CLASSIC, v4_2, quorum(), classic(0));
     intake.policies_known = false;
     ck_assert_str_eq(created(), "queue-type=classic;max-priority=5;");
 }
@@ -152,7 +181,7 @@ START_TEST(a_lost_consumer_timeout_is_a_gap)
     given(CLASSIC, v4_3, timed, classic(0));
     ck_assert_ptr_null(strstr(created(), "consumer-timeout"));
     ck_assert_uint_eq(gaps(), GAP(DELIVERY_COUNT) | GAP(NO_TIMEOUT));
-    given("", v4_2, timed, classic(0));
+    given(CLASSIC, v4_2, timed, classic(0));
     ck_assert_ptr_nonnull(strstr(created(), "consumer-timeout=2000"));
     ck_assert_uint_eq(gaps(), GAP(DELIVERY_COUNT));
     timed.type = TOPOLOGY_CLASSIC; /* which ignores such a policy from 4.3 on */
@@ -222,7 +251,7 @@ START_TEST(a_quorum_queue_takes_over_the_delivery_limit)
     ck_assert_uint_eq(gaps(), GAP(DELIVERY_LIMIT));
     ck_assert_str_eq(created(), "queue-type=quorum;delivery-limit=5;");
     ck_assert_uint_eq(gaps(), 0);
-    given("", v4_2, quorum(), classic(0));
+    given(CLASSIC, v4_2, quorum(), classic(0));
     ck_assert_str_eq(created(), "queue-type=classic;max-priority=5;");
     ck_assert_uint_eq(gaps(), GAP(DELIVERY_COUNT));
 }
@@ -364,7 +393,8 @@ Suite *suite(void)
                                   scarce_priorities_go_to_the_usual_ranks,
                                   a_small_existing_queue_keeps_two_levels_for_a_quorum_intake,
                                   leaving_shadow_mode_moves_no_band,
-                                  a_quorum_intake_gets_a_quorum_queue_from_4_3_on,
+                                  a_new_queue_has_the_intakes_type,
+                                  half_of_the_jobs_get_the_higher_of_two_priorities,
                                   a_delivery_limit_never_comes_without_a_known_end,
                                   a_queue_without_a_limit_leaves_dead_letters_to_policies,
                                   a_lost_consumer_timeout_is_a_gap,

@@ -37,6 +37,8 @@ struct world {
     unsigned starved;
     int reserve; /* in Harbinger's order */
     bool is_bypassed;
+    bool is_fifo, rations; /* these and the next only affect the replay */
+    unsigned high_per_normal;
     enum gain_order order;
 
     struct waits *waits;
@@ -228,6 +230,9 @@ static struct gain play(enum gain_order order)
     world.order = order;
     o.is_bypassed = world.is_bypassed;
     o.reserve = world.reserve;
+    o.is_fifo = world.is_fifo;
+    o.rations = world.rations;
+    o.high_per_normal = world.high_per_normal;
     scheduler_set_reserve(s, world.reserve, world.workers);
     world.waits = waits_new(pipeline_predictor(pipeline), (struct hash_seed){1, 2});
     pipeline_set_meter(pipeline, &(struct witness){.arrived = on_arrived});
@@ -542,6 +547,31 @@ START_TEST(a_burst_at_a_cold_start_is_foretold_for_known_kinds)
 }
 END_TEST
 
+static double foretold_ratio(void)
+{
+    struct gain g = play(GAIN_FIFO);
+    double ratio = ratio_of(&g);
+    gain_fini(&g);
+    return ratio;
+}
+
+START_TEST(the_forecast_knows_what_a_quorum_work_queue_can_do)
+{
+    world = (struct world){.workers = 1};
+    for (int i = 0; i < 1000; i++)
+        plan(i * (10 * MONO_MS), i % 5 ? "short" : "long", i % 5 ? 2 : 60);
+    double strict = foretold_ratio();
+    world.high_per_normal = 2;
+    ck_assert_double_gt(foretold_ratio(), 0.9);
+    world.rations = true;
+    ck_assert_double_lt(foretold_ratio(), 0.8);
+    ck_assert_double_gt(foretold_ratio(), strict + 0.1);
+    world.is_fifo = true;
+    ck_assert_double_eq(foretold_ratio(), 1);
+    check_verdict(GAIN_FIFO, GAIN_NO_PRIORITIES, "use the proxy");
+}
+END_TEST
+
 START_TEST(kinds_with_one_job_each_get_no_hindsight)
 {
     static char names[400][8];
@@ -738,6 +768,7 @@ Suite *suite(void)
                                   jobs_that_still_wait_count_in_both_orders,
                                   a_burst_at_a_cold_start_is_foretold_for_known_kinds,
                                   kinds_with_one_job_each_get_no_hindsight,
+                                  the_forecast_knows_what_a_quorum_work_queue_can_do,
                                   priorities_hold_in_both_orders,
                                   the_verdict_names_the_gain_and_who_pays,
                                   the_verdict_names_the_cost_of_republishing,
