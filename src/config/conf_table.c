@@ -141,7 +141,7 @@ const struct conf_option conf_options[] = {
     {ROW("work.type", ENUM, work.type, "auto"), .names = work_type_names,
      HELP("Type of work.queue when the sidecar creates it. auto means quorum for a quorum intake, "
           "and classic otherwise. A quorum queue is replicated and inherits the intake's delivery limit. It has no "
-          "priorities before RabbitMQ 4.0, and only two before 4.3, which give about half of the gain.")},
+          "priorities before RabbitMQ 4.0, and only two before 4.3, which cost much of the gain.")},
     {ROW("work.exchange", TEXT, work.exchange, ""), .syntax = CONF_S_NAME_OR_EMPTY, .example = "tasks",
      HELP("Exchange to republish jobs to, with their original routing key. If it is empty, jobs go directly to work.queue.")},
     {ROW("work.routing_key", ENUM, work.routing_key, "both"), .names = routing_key_names,
