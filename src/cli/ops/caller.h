@@ -1,6 +1,6 @@
 /*
  * Asks the replicas about the configuration's queue with a roll call (core/replica/roll_call.h). The answers arrive in an
- * exclusive queue, which goes with the command's connection.
+ * auto-delete queue, which goes with the command's connection.
  */
 #ifndef HARBINGER_CLI_OPS_CALLER_H
 #define HARBINGER_CLI_OPS_CALLER_H

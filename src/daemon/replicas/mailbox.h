@@ -1,6 +1,6 @@
 /*
  * Carries bulletins between the replicas of one vhost. They share the direct exchange
- * `<reports.exchange>.replicas`. Each binds an exclusive queue to it, with the key "all", with the key of
+ * `<reports.exchange>.replicas`. Each binds a private queue to it, with the key "all", with the key of
  * roll calls and with its own id. RabbitMQ deletes the queue with its connection, and the exchange with its last queue.
  *
  * Delivery is best effort: nothing is confirmed, and a full queue drops its oldest bulletins. A failure is

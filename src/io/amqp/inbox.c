@@ -6,10 +6,11 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 enum {
     QUEUE_MAX_MESSAGES = 10000,
-    QUEUE_EXPIRES_MS = 60000, /* removes a queue that its user may declare but not consume */
+    QUEUE_EXPIRES_MS = 60000, /* removes a queue that never gets a consumer, as after a restore */
 };
 
 #define RETRY_MAX    (600 * MONO_S) /* RabbitMQ logs each refusal as an error */
@@ -59,6 +60,19 @@ static void on_cancel(void *ctx)
     inbox_fail(ctx, &(struct loss){.kind = LOSS_CANCEL, .text = "its queue was deleted"});
 }
 
+/* The queue of a failed node keeps its bindings, and RabbitMQ nacks every message that is routed to it. That would reach the
+ * publishers of an exchange that is not Harbinger's own. */
+static void unbind_previous(struct inbox *in)
+{
+    amqp_queue_unbind_t unbind = {.queue = lib_string(in->last_bound),
+                                  .exchange = lib_string(in->o.exchange)};
+    for (const char *const *key = in->o.keys; *key != NULL; key++) {
+        unbind.routing_key = lib_string(*key);
+        if (channel_call(in->channel, AMQP_QUEUE_UNBIND_METHOD, &unbind, NULL) < 0)
+            return;
+    }
+}
+
 static void on_bound(void *ctx, const amqp_method_t *reply)
 {
     struct inbox *in = ctx;
@@ -66,6 +80,9 @@ static void on_bound(void *ctx, const amqp_method_t *reply)
     in->next_attempt_at = clock_now() + REBIND_AFTER;
     if (in->is_open)
         return;
+    if (!in->o.declares_exchange && in->last_bound[0] != '\0')
+        unbind_previous(in);
+    memcpy(in->last_bound, in->queue, sizeof in->last_bound);
     in->is_open = true;
     backoff_up(&in->backoff, clock_now());
     in->o.on_open(in->o.ctx);
@@ -79,20 +96,34 @@ static amqp_table_entry_t number_argument(const char *name, int32_t value)
                                 .value = {.kind = AMQP_FIELD_KIND_I32, .value.i32 = value}};
 }
 
-/* Each attempt uses a new name, because the queue of a lost connection may still be locked. */
+static amqp_table_entry_t text_argument(const char *name, const char *value)
+{
+    return (amqp_table_entry_t){
+        .key = lib_string(name),
+        .value = {.kind = AMQP_FIELD_KIND_UTF8, .value.bytes = lib_string(value)}};
+}
+
+/* Each attempt uses a new name, because the queue of a lost connection may still have its consumer. The texts override the
+ * vhost's defaults and policies. No exchange has the queue's name, so a dropped message reaches nobody's dead letters. */
 static int declare_queue(struct inbox *in)
 {
+    bool has_locator = server_version_at_least(link_server_version(in->o.link), 4, 0);
+    (void)snprintf(in->queue, sizeof in->queue, "%s.%016" PRIx64, in->o.prefix, random_seed());
     amqp_table_entry_t arguments[] = {
         number_argument("x-max-length", QUEUE_MAX_MESSAGES),
         number_argument("x-max-length-bytes", in->o.max_queue_bytes),
         number_argument("x-expires", QUEUE_EXPIRES_MS),
+        text_argument("x-queue-type", "classic"),
+        text_argument("x-overflow", "drop-head"),
+        text_argument("x-dead-letter-exchange", in->queue),
+        text_argument("x-queue-leader-locator", "client-local"), /* must be the last */
     };
-    (void)snprintf(in->queue, sizeof in->queue, "%s.%016" PRIx64, in->o.prefix, random_seed());
     amqp_queue_declare_t declare = {
         .queue = lib_string(in->queue),
-        .exclusive = true,
+        .durable = true, /* RabbitMQ 4.3 refuses a transient queue that is not exclusive */
         .auto_delete = true,
-        .arguments = {.num_entries = ARRAY_SIZE(arguments), .entries = arguments},
+        .arguments = {.num_entries = (int)ARRAY_SIZE(arguments) - (has_locator ? 0 : 1),
+                      .entries = arguments},
     };
     return channel_call(in->channel, AMQP_QUEUE_DECLARE_METHOD, &declare, NULL);
 }
@@ -115,7 +146,7 @@ static int open_queue(struct inbox *in, struct conn *conn)
         r = declare_queue(in);
     if (r == 0)
         r = channel_call(in->channel, AMQP_BASIC_QOS_METHOD, &qos, NULL);
-    amqp_basic_consume_t consume = {.queue = lib_string(in->queue)};
+    amqp_basic_consume_t consume = {.queue = lib_string(in->queue), .exclusive = true};
     return r < 0 ? r : channel_call(in->channel, AMQP_BASIC_CONSUME_METHOD, &consume, NULL);
 }
 

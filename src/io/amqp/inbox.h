@@ -1,6 +1,9 @@
 /*
  * A private queue that is bound to an exchange, and its consumer. The queue is bounded and drops its oldest messages.
- * RabbitMQ deletes it with the consumer.
+ * RabbitMQ deletes it with the consumer, or after a minute without one.
+ *
+ * Only the consumer is exclusive. RabbitMQ exports the bindings of an exclusive queue without the queue, and then cannot
+ * import those definitions.
  *
  * The owner calls inbox_bind whenever inbox_is_due. That opens the queue, at first and after each failure, with growing
  * delays. It also renews the bindings once a minute, because RabbitMQ does not tell a consumer that the exchange was
@@ -41,6 +44,7 @@ struct inbox {
     bool is_open;
     struct channel *channel; /* NULL while closed */
     char queue[256];
+    char last_bound[256];   /* the latest queue that was open, or "" */
     mono_t next_attempt_at; /* the owner may set it to 0 */
     bool is_binding;        /* RabbitMQ has not answered the latest attempt yet */
     struct backoff backoff;

@@ -67,8 +67,9 @@ def quorum_states(*queues):
 
 
 def durable_queues():
+    """Leaves out the daemons' auto-delete inboxes, which hold no jobs."""
     names = HOME.evaluate("[binary_to_list(element(4, amqqueue:get_name(Q))) "
-                          "|| Q <- rabbit_amqqueue:list(), amqqueue:is_durable(Q)].")
+                          "|| Q <- rabbit_amqqueue:list(), amqqueue:is_durable(Q), not amqqueue:is_auto_delete(Q)].")
     return re.findall(r'"([^"]+)"', names)
 
 
