@@ -10,6 +10,9 @@
  * AMQP asks for an exchange with a passive declare, and RabbitMQ logs an error if it is missing. `exchange.delete` with
  * if-unused is the opposite: it is silent about a missing exchange, and is refused for one that has a binding. That is
  * why each marker is the source of a binding. Whoever asks picks the method that is silent for the expected answer.
+ *
+ * The markers are internal, and earlier releases rely on that flag. RabbitMQ exports the bindings of an internal exchange
+ * without the exchange, and cannot import the result. So no marker may stay longer than it is needed.
  */
 #ifndef HARBINGER_CONFIG_BYPASS_H
 #define HARBINGER_CONFIG_BYPASS_H

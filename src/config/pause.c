@@ -52,3 +52,11 @@ void pause_record_take(struct pause_record *r, bool is_found, const char *words)
             end_place(r, n >= 0);
     }
 }
+
+bool pause_record_is_spent(const struct pause_record *r)
+{
+    for (unsigned place = 0; place < r->n_places; place++)
+        if (r->kinds[place][0] != '\0')
+            return false;
+    return r->n_places > 0;
+}

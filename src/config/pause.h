@@ -7,7 +7,8 @@
  *
  * The names begin like those of a bypass, so that a daemon that may read bypasses needs no further permission.
  * The 1 is the format's version, and HASH stands for the queue. Each paused kind has a *place*. Places are numbered from 0 without
- * a gap, and outlast their pauses, because the first ones each have a spill queue that may still hold jobs.
+ * a gap, and outlast their pauses, because the first ones each have a spill queue that may still hold jobs. They are
+ * deleted when all pauses have ended and those queues have drained, because their bindings spoil RabbitMQ's exports (bypass.h).
  *
  * AMQP cannot list exchanges, so a name cannot carry the kind. But RabbitMQ refuses to declare an exchange with other
  * arguments than it has, and says what they are. So the percent-encoded kind stands in the argument alternate-exchange, which is
@@ -60,5 +61,8 @@ static inline void pause_record_subject(const struct pause_record *r, const char
 /* Takes the answer to the next question. A part that is read counts as found if RabbitMQ has refused the declaration, and
  * `words` are that refusal, which may be any text. */
 void pause_record_take(struct pause_record *r, bool is_found, const char *words);
+
+/* Whether there are places, and none of them has a kind. */
+bool pause_record_is_spent(const struct pause_record *r);
 
 #endif

@@ -1,6 +1,7 @@
 #include "daemon/bypass.h"
 
 #include "config/bypass.h"
+#include "daemon/pause_cleanup.h"
 #include "io/amqp/channel.h"
 #include "io/amqp/lib.h"
 #include "io/os/clock.h"
@@ -99,6 +100,21 @@ static bool is_about_pauses(const struct bypasses *all)
            all->record.next != PAUSE_IS_READ;
 }
 
+static void stop_cleanup(struct bypass *b)
+{
+    pause_cleanup_free(b->cleanup);
+    b->cleanup = NULL;
+}
+
+/* Without the mailbox, another replica may not have heard of the resume, and still fill a lane. */
+static void review_cleanup(struct bypasses *all, struct bypass *b)
+{
+    stop_cleanup(b);
+    if (pause_record_is_spent(&all->record) && !b->must_read &&
+        replicas_stats(all->replicas).connected)
+        b->cleanup = pause_cleanup_new(all->link, b->conf, b->n_places);
+}
+
 static void settle_pauses(struct bypasses *all, enum marker marker, const char *words)
 {
     struct bypass *b = all->reading;
@@ -110,6 +126,7 @@ static void settle_pauses(struct bypasses *all, enum marker marker, const char *
     pause_record_take(&all->record, marker == MARKER_PRESENT, words);
     if (all->record.next == PAUSE_IS_READ) {
         b->n_places = all->record.n_places;
+        review_cleanup(all, b);
         b->on_pauses(b->ctx, &all->record);
     }
 }
@@ -339,6 +356,7 @@ static bool on_call(void *ctx, const struct roll_call *call, struct roll_answer 
         ask_soon(all);
     }
     if (call->order == ROLL_PAUSES || call->order == ROLL_RESUMES) {
+        stop_cleanup(b);
         b->must_read = true;
         ask_soon(all);
     }
@@ -430,6 +448,7 @@ void bypass_leave(struct bypass *b)
         b->all->question.about = NULL;
     if (b->all->reading == b)
         b->all->reading = NULL;
+    stop_cleanup(b);
     list_remove(&b->node);
     b->all = NULL;
 }

@@ -24,6 +24,7 @@ struct bypasses; /* one per vhost */
 /* One queue. Its owner sets the first group of fields and calls bypass_join. Only bypass.c changes the others. */
 struct bypass {
     const char *queue;
+    const struct conf *conf;
     const struct log_sink *log;
     void (*on_change)(void *ctx); /* of is_known or is_on; called from the loop */
     /* The pauses have been read. `record` is valid in the call, and NULL if RabbitMQ has refused. */
@@ -42,7 +43,8 @@ struct bypass {
     bool must_read, expects_marker;
     bool is_blind; /* RabbitMQ has refused the latest reading, which counts as no bypass */
     mono_t read_at;
-    unsigned n_places; /* of its pauses, at the latest reading */
+    unsigned n_places;             /* of its pauses, at the latest reading */
+    struct pause_cleanup *cleanup; /* NULL unless that reading has found only ended pauses */
 };
 
 /* Everything is borrowed. `conf` is the daemon's. Returns 0 or ERR_NOMEM. */

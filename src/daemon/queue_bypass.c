@@ -101,6 +101,7 @@ static void on_pauses(void *ctx, const struct pause_record *record)
 void queue_join_bypasses(struct queue *q)
 {
     q->bypass = (struct bypass){.queue = name_of(q),
+                                .conf = q->options.conf,
                                 .log = q->options.log,
                                 .on_change = on_change,
                                 .on_pauses = on_pauses,

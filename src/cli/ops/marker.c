@@ -94,6 +94,16 @@ bool marker_read(struct rabbit *r, const char *queue, bool *is_set)
     return find(r, name, true, is_set);
 }
 
+void marker_print_export_note(const char *until)
+{
+    (void)fflush(stdout);
+    fprintf(stderr,
+            "harbinger: note: until %s, RabbitMQ exports definitions that it cannot import or boot "
+            "from. To repair such a backup, delete its bindings whose source begins "
+            "with " CONF_BYPASS_MARKER "\n",
+            until);
+}
+
 /* ---- pauses ---- */
 
 /* A reader that crosses a resume creates the part again, without a text. That would block its place, so it is deleted. */
@@ -118,6 +128,36 @@ bool marker_read_pauses(struct rabbit *r, struct pause_record *out)
     return true;
 }
 
+bool marker_set_places(struct rabbit *r, unsigned n_places)
+{
+    char name[CONF_MARKER_NAME_BYTES];
+    for (unsigned place = 0; place < n_places; place++) {
+        conf_pause_marker_name(r->conf->intake.queue, place, PAUSE_NO_PART, name);
+        if (!declare_bound(r, name, name) || !declare_bound(r, CONF_BYPASS_MARKER, name))
+            return false;
+    }
+    return true;
+}
+
+/* This looks for a pause after each deletion, and a pause declares its places after its kind. So if the two cross, one of them
+ * restores the place. */
+bool marker_remove_places(struct rabbit *r, unsigned n_places)
+{
+    char place[CONF_MARKER_NAME_BYTES], kind[CONF_MARKER_NAME_BYTES], next[CONF_MARKER_NAME_BYTES];
+    for (unsigned n = n_places; n > 0; n--) {
+        bool has_kind, has_next;
+        conf_pause_marker_name(r->conf->intake.queue, n - 1, PAUSE_NO_PART, place);
+        conf_pause_marker_name(r->conf->intake.queue, n - 1, 0, kind);
+        conf_pause_marker_name(r->conf->intake.queue, n, PAUSE_NO_PART, next);
+        if (!delete_exchange(r, place, false) || !find(r, kind, false, &has_kind) ||
+            !find(r, next, true, &has_next))
+            return false;
+        if (has_kind || has_next)
+            return marker_set_places(r, n);
+    }
+    return true;
+}
+
 bool marker_set_pause(struct rabbit *r, unsigned place, const char *kind)
 {
     char name[CONF_MARKER_NAME_BYTES], printed[KEY_PRINT_BYTES], part[CONF_MARKER_NAME_BYTES];
@@ -131,7 +171,7 @@ bool marker_set_pause(struct rabbit *r, unsigned place, const char *kind)
         (void)snprintf(part, sizeof part, PAUSE_PART_PREFIX "%.*s", PAUSE_PART_BYTES, printed + at);
         ok = declare_plain(r, name, false, part);
     }
-    return ok;
+    return ok && marker_set_places(r, place + 1);
 }
 
 /* The first part goes last, because it keeps other commands from the place. */

@@ -18,5 +18,12 @@ bool marker_read_pauses(struct rabbit *r, struct pause_record *out) MUST_CHECK;
 bool marker_set_pause(struct rabbit *r, unsigned place, const char *kind) MUST_CHECK;
 /* Removes whatever kind the place has. If `and_place` is true, the place must be the last one. */
 bool marker_remove_pause(struct rabbit *r, unsigned place, bool and_place) MUST_CHECK;
+/* Declares the first `n_places` again, which somebody may have deleted as spent. */
+bool marker_set_places(struct rabbit *r, unsigned n_places) MUST_CHECK;
+/* Deletes the places of a spent record, whose lanes must be empty. It keeps those that a new pause needs. */
+bool marker_remove_places(struct rabbit *r, unsigned n_places) MUST_CHECK;
+
+/* Tells the operator that the markers spoil an export of RabbitMQ's definitions, and until when. */
+void marker_print_export_note(const char *until);
 
 #endif

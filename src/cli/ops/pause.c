@@ -271,6 +271,36 @@ static int bring_back(struct pause *p)
     return ask_failed(r);
 }
 
+/* A daemon finds a lane by its place, so the places stay while a lane may have jobs. The daemon deletes them later. */
+static void remove_spent_places(struct pause *p)
+{
+    struct rabbit *r = p->caller->rabbit;
+    struct resumed_lanes lanes;
+    if (p->record.n_places == 0)
+        return;
+    bool ok = marker_read_pauses(r, &p->record) && count_resumed_lanes(p, &lanes);
+    if (ok && p->record.n_places > 0 && !pause_record_is_spent(&p->record))
+        marker_print_export_note("all kinds are resumed");
+    else if (ok && (lanes.filled | lanes.read) != 0)
+        marker_print_export_note("the resumed jobs have run");
+    else if (!ok || !marker_remove_places(r, p->record.n_places))
+        marker_print_export_note("'harbinger spill restore --delete' removes the markers");
+}
+
+/* A daemon may have been deleting spent places until it got the call. Returns false if RabbitMQ fails. */
+static bool confirm_pause(struct pause *p)
+{
+    struct caller *c = p->caller;
+    struct pause_record now;
+    unsigned place = place_of(&p->record, c->call.kind);
+    if (place == PAUSE_PLACES || c->roll.n_answers == 0)
+        return true;
+    if (!marker_read_pauses(c->rabbit, &now))
+        return false;
+    return now.n_places > place ||
+           (marker_set_places(c->rabbit, place + 1) && call(c, ROLL_PAUSES));
+}
+
 /* Without the permissions for the record, the replicas still obey the call. */
 static int change(struct caller *c, enum roll_order order, const char *name)
 {
@@ -284,10 +314,21 @@ static int change(struct caller *c, enum roll_order order, const char *name)
         return ask_failed(r);
     if (order == ROLL_PAUSES && p.unrecorded.code == 0 && !record_pause(&p))
         p.unrecorded = r->why;
-    if (!call(c, order))
+    if (!call(c, order) || !confirm_pause(&p))
         return ask_failed(r);
     int code = report(&p);
-    return code == CLI_OK && order == ROLL_RESUMES ? bring_back(&p) : code;
+    if (order == ROLL_PAUSES) {
+        if (p.unrecorded.code == 0)
+            marker_print_export_note("the pause ends");
+        return code;
+    }
+    if (code == CLI_OK)
+        code = bring_back(&p);
+    if (code == CLI_OK)
+        remove_spent_places(&p);
+    else if (p.record.n_places > 0)
+        marker_print_export_note("a resume succeeds, or 'harbinger spill restore --delete' does");
+    return code;
 }
 
 static int tell_replicas(const struct conf *all, const struct conf *own, enum roll_order order,

@@ -263,15 +263,20 @@ static void follow_pauses(struct spill *s, enum spill_mode mode)
         s->resting = ~0U;
     else
         s->resting = mode == SPILL_FEEDS || s->mode == SPILL_FEEDS ? paused : s->resting | paused;
-    if (paused == s->store.paused && p->n_lanes == s->store.n_pause_lanes)
+    /* A lane outlasts its place, because a copy may have been on its way when the place was deleted. */
+    unsigned n_lanes = p->n_lanes;
+    for (unsigned k = n_lanes; k < s->store.n_pause_lanes; k++)
+        if (s->store.lanes[SPILL_FIRST_PAUSED + k].exists)
+            n_lanes = k + 1;
+    if (paused == s->store.paused && n_lanes == s->store.n_pause_lanes)
         return;
     s->store.paused = paused;
-    s->store.n_pause_lanes = p->n_lanes;
+    s->store.n_pause_lanes = n_lanes;
     s->swept &= paused;
     for (unsigned k = 0; k < SPILL_PAUSED_LANES; k++) {
         struct store_lane *lane = &s->store.lanes[SPILL_FIRST_PAUSED + k];
         lane->not_before = 0;
-        if (k >= p->n_lanes) { /* it has been deleted, and is not asked for again */
+        if (k >= n_lanes) { /* it has been deleted, and is not asked for again */
             lane->exists = lane->must_purge = false;
             lane->ready = 0;
         }

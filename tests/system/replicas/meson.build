@@ -1,5 +1,5 @@
 # Several daemons on one queue, and one that takes over from another.
-foreach name : ['backlog', 'bypass', 'commands', 'learning', 'takeover']
+foreach name : ['backlog', 'backup', 'bypass', 'commands', 'learning', 'takeover']
   test('replicas-' + name, with_rabbit, args: [python.full_path(), files('test_@0@.py'.format(name))],
     suite: ['replicas', 'integration'], protocol: 'tap', env: live_env, timeout: 300,
     depends: [harbingerd, harbinger_cli])
