@@ -20,6 +20,7 @@ A long task must not keep the worker's other processes idle. If one still runs H
 worker has started its last task, the worker stays where it is, and tries again five minutes later.
 """
 # mypy: allow-untyped-decorators, allow-subclassing-any
+import contextlib
 import functools
 import os
 import signal
@@ -41,6 +42,7 @@ MIN_PAUSE_S, MAX_PAUSE_S = 2.0, 300.0  # before a move; doubles with each, so th
 CALM_S = 60.0  # on the first address, after which the pause is short again
 LOGIN_TIMEOUT_S = 1.0
 POLL_S = 0.1
+ANSWER_S = 2.0  # how long the worker waits for an answer about a queue before it goes on without one
 DEFAULT_PREFETCH_MULTIPLIER = 4  # Celery's
 SHARED_WORK = "harbinger.work"  # the work queue of a configuration that has intake.queue instead of a list
 MAX_NAME_BYTES = 255
@@ -92,11 +94,72 @@ def _work_queues(app: Any) -> dict[str, str]:
     return getattr(app, "harbinger_work_queues", {})
 
 
+class _Scout:
+    """Asks for a queue's length from another thread, and on a connection of its own.
+
+    RabbitMQ 4 takes a minute to refuse a request about a classic queue whose node is down. In the event loop, that would stop
+    the worker. A missing queue is refused at once, so polling for one needs neither the thread nor the connection.
+    """
+
+    def __init__(self, queue: str) -> None:
+        self.queue = queue
+        self.thread: Optional[threading.Thread] = None
+        self.connection: Any = None
+        self.answer: Optional[int] = None
+        self.has_answer = self.is_missing = self.is_down = False
+
+    def is_asking(self) -> bool:
+        return self.thread is not None
+
+    def length(self, c: Any, will_repeat: bool = False) -> Optional[int]:
+        """Returns the number of waiting tasks, or None after a refusal and while the answer is outstanding."""
+        if self.thread is None:
+            if self.is_missing:
+                return self.ask(c.connection)
+            wait_s, self.has_answer = 0 if self.is_down else ANSWER_S, False
+            self.thread = threading.Thread(target=self.run, args=(c.connection, will_repeat), name="harbinger-scout", daemon=True)
+            self.thread.start()
+            self.thread.join(wait_s)
+        if self.thread.is_alive():
+            return None
+        self.thread = None
+        return self.answer if self.has_answer else self.ask(c.connection)  # the user may be at a limit of connections
+
+    def run(self, template: Any, stays_connected: bool) -> None:
+        for _ in range(3):  # a load balancer may still lead to the dead node
+            try:
+                self.connection = self.connection or template.clone(heartbeat=0)
+                self.connection.ensure_connection(max_retries=0)
+                self.answer, self.has_answer = self.ask(self.connection), True
+                break
+            except Exception as error:  # each layer has its own exceptions
+                logger.debug("Cannot ask for queue '%s': %r", self.queue, error)
+                self.disconnect()
+        if not stays_connected:
+            self.disconnect()
+
+    def disconnect(self) -> None:
+        connection, self.connection = self.connection, None
+        with contextlib.suppress(Exception):
+            connection.release()
+
+    def ask(self, connection: Any) -> Optional[int]:
+        """A refusal closes the channel, so each question has its own."""
+        self.is_missing = self.is_down = False
+        with connection.channel() as channel:
+            try:
+                return channel.queue_declare(self.queue, passive=True).message_count
+            except amqp.exceptions.ChannelError as error:
+                self.is_down = isinstance(error, amqp.exceptions.NotFound) and "- no queue" not in str(error)
+                self.is_missing = not self.is_down
+                return None
+
+
 class _Search:
     """Looks for one work queue. The attempts become rarer, because each miss leaves a line in RabbitMQ's log."""
 
     def __init__(self, queue: str) -> None:
-        self.queue = queue
+        self.scout = _Scout(queue)
         self.has_existed = False
         self.exists = False  # until the worker subscribes; from then on its consumer tells
         self.misses = 0
@@ -108,7 +171,9 @@ class _Search:
         else:
             pause_s = min(0.5 * 1.5 ** min(self.misses, 20), 300.0)
         if not self.exists and (self.misses == 0 or time.monotonic() >= self.missed_at + pause_s):
-            self.exists = _length(c, self.queue) is not None
+            self.exists = self.scout.length(c) is not None
+            if self.scout.is_asking():
+                return False
             self.has_existed |= self.exists
             self.misses, self.missed_at = 0 if self.exists else self.misses + 1, time.monotonic()
         return self.exists
@@ -157,7 +222,7 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
         before one can arrive, and get their consumers together with the intakes."""
         c.task_consumer.consume = consume
         for search in self.searches.values():
-            search.exists, search.missed_at = False, 0.0
+            search.exists, search.missed_at, search.scout.is_missing = False, 0.0, False
         intakes = [queue.name for queue in c.task_consumer.queues if queue.name in self.pairs]
         found = [(intake, self.pairs[intake]) for intake in intakes if self.finds(c, self.pairs[intake])]
         if any(intake in self.sharers for intake in intakes):
@@ -216,7 +281,7 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
             if self.sharer is not None and self.sharer in intakes and self.follow(c, self.sharer, SHARED_WORK):
                 served.add(self.sharer)
         for intake in set(intakes) - served - self.warned:
-            logger.warning("The work queue '%s' is missing or forbidden. Tasks are not ordered until it is there.",
+            logger.warning("The work queue '%s' is missing, forbidden or down. Tasks are not ordered until it is there.",
                            self.pairs[intake])
         self.warned = set(intakes) - served
 
@@ -247,13 +312,16 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
         when its own queue disappears, because SHARED_WORK may belong to another application."""
         def has_own(intake: str) -> bool:
             work = self.pairs[intake]
-            return work not in self.forbidden and (self.searches[work].has_existed or self.finds(c, work))
+            search = self.searches[work]
+            return work not in self.forbidden and (search.has_existed or self.finds(c, work) or search.scout.is_down
+                                                   or (search.scout.is_asking() and intake != self.sharer))
 
         sharer = next((intake for intake in self.sharers if not has_own(intake)), None)
         if sharer == self.sharer:
             return
         # The daemon no longer looks after the queue that the worker leaves, so the worker empties it first.
-        if sharer is None and self.searches[SHARED_WORK].has_existed and _length(c, SHARED_WORK):
+        shared = self.searches[SHARED_WORK]
+        if sharer is None and shared.has_existed and (shared.scout.length(c, will_repeat=True) or shared.scout.is_asking()):
             return
         c.task_consumer.cancel_by_queue(SHARED_WORK)
         self.sharer = sharer
@@ -279,7 +347,7 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
         outgrow it. Processes then idle beside waiting tasks, until a new consumer makes room."""
         is_outdated = c.qos.value > c.initial_prefetch_count or self.prefetch.get(work, 0) < c.initial_prefetch_count
         has_room = len(state.reserved_requests) < c.pool.num_processes
-        return self.per_consumer and is_outdated and has_room and bool(_length(c, work))
+        return self.per_consumer and is_outdated and has_room and bool(self.searches[work].scout.length(c, will_repeat=True))
 
     def subscribe(self, c: Any, intake: str, work: str) -> None:
         queue = c.task_consumer.add_queue(kombu.Queue(work, no_declare=True))
@@ -322,15 +390,6 @@ def _has_global_prefetch(c: Any) -> bool:
     if [int(part) for part in version if part.isdigit()] >= [4, 3]:
         return False
     return not any((queue.queue_arguments or {}).get("x-queue-type") == "quorum" for queue in c.app.amqp.queues.values())
-
-
-def _length(c: Any, queue: str) -> Optional[int]:
-    """Returns the number of waiting tasks, or None for a missing queue. RabbitMQ then closes the channel, so this has its own."""
-    with c.connection.channel() as channel:
-        try:
-            return channel.queue_declare(queue, passive=True).message_count
-        except amqp.exceptions.ChannelError:
-            return None
 
 
 def _consume(c: Any, intake: str, work: str, tag: str, callback: Callable[[Any], None], **options: Any) -> None:

@@ -13,6 +13,7 @@ const MAX_ID_LENGTH = 2048;
 const MAX_WAITING_REPORTS = 10000;
 const FLUSH_TIMEOUT_MS = 5000;
 const POLL_MS = 250;
+const ANSWER_MS = 2000; // how long the worker waits for an answer about a queue before it goes on without one
 const MAX_NAME_BYTES = 255;
 const SOCKET_OPTIONS = { noDelay: true, keepAlive: true, keepAliveDelay: 60000, timeout: 10000 };
 
@@ -143,6 +144,7 @@ async function* links(url, stop) {
 class Subscription {
   retry = new Retry();
   hasConsumed = false;
+  isAsking = false;
   dueAt = 0;
   triedAt = 0;
   deliveredAt = 0;
@@ -158,10 +160,22 @@ class Subscription {
 
   /**
    * Starts the consumer if it is not running: at first, and after RabbitMQ has cancelled it or closed its channel.
+   * RabbitMQ 4 takes a minute to refuse a classic queue whose node is down, and the other queues must not wait for that.
    * @param {Link} link
    */
   async renew(link, note = '') {
-    if (this.isActive || performance.now() < this.dueAt) return;
+    if (this.isActive || this.isAsking || performance.now() < this.dueAt) return;
+    const answered = new AbortController();
+    this.isAsking = true;
+    Promise.race([this.subscribe(link, note), pause(Infinity, link.closed, answered.signal)]).then(() => {
+      this.isAsking = false;
+      answered.abort();
+    });
+    await pause(ANSWER_MS, answered.signal);
+  }
+
+  /** @param {Link} link @param {string} note */
+  async subscribe(link, note) {
     const consumer = { tag: '', isCancelled: false };
     Object.assign(this, { consumer, triedAt: performance.now() });
     try {
@@ -225,7 +239,7 @@ class Queues {
     if (isUrgent || performance.now() >= work.triedAt + Math.min(500 * 1.5 ** work.retry.failures, 300000)) {
       await work.renew(link, `, so the worker falls back to '${shared.queue}'`);
     }
-    if (shared.hasConsumed || !work.hasConsumed) await shared.renew(link);
+    if (shared.hasConsumed || (work.retry.failures > 0 && !work.hasConsumed)) await shared.renew(link);
     // The daemon no longer looks after the queue that the worker leaves, so the worker empties it first. It never goes back,
     // because that queue may come to belong to another application.
     if (work.hasConsumed && !link.closed.aborted && await shared.endIfEmpty()) this.shared = undefined;
@@ -247,7 +261,10 @@ async function serve(link, queues, jobs, stop) {
   if (link.closed.aborted) return;
   await jobs.finished();
   // This sends the last acks, and returns the jobs that have not been started.
-  await Promise.all([...queues.all].map(({ channel }) => channel?.close()));
+  const all = [...queues.all];
+  await Promise.all(all.filter(({ isAsking }) => !isAsking).map(({ channel }) => channel?.close()));
+  // A clean close would wait for the outstanding answer.
+  if (all.some(({ isAsking }) => isAsking)) link.part.connection.stream.destroy(new Error('a queue does not answer'));
 }
 
 /** Runs the deliveries of both queues, at most `concurrency` at a time. */

@@ -24,6 +24,7 @@ MAX_WAITING_REPORTS = 10_000
 FLUSH_TIMEOUT_S = 5.0
 POLL_S = 0.25
 QUIET_S = 1.0  # how long a queue must be empty before the worker leaves it
+ANSWER_S = 2.0  # how long the worker waits for an answer about a queue before it goes on without one
 MAX_NAME_BYTES = 255
 
 logger = logging.getLogger("harbinger")
@@ -50,7 +51,7 @@ def consume(url: str, queue: str, handle: Callable[..., object], work: str = "ha
     parameters.tcp_options = parameters.tcp_options or {"TCP_KEEPIDLE": 60, "TCP_KEEPINTVL": 10, "TCP_KEEPCNT": 6}
     with _stop_condition(stop) as is_stopping, contextlib.closing(_Reporter(parameters, reports)) as reporter:
         run = _job_runner(handle, reporter)
-        queues = _Queues(queue, work)
+        queues = _Queues(parameters, queue, work)
         for connection in _connections(parameters, is_stopping):
             try:
                 _serve(connection, queues, run, is_stopping)
@@ -124,13 +125,59 @@ def _connections(parameters: Any, is_stopping: Callable[[], bool]) -> Iterator[A
         yield connection
 
 
+class _Scout:
+    """Asks for a queue before the worker subscribes, from another thread and on a connection of its own.
+
+    RabbitMQ 4 takes a minute to refuse a request about a classic queue whose node is down, and pika blocks for that long.
+    """
+
+    def __init__(self, parameters: Any, queue: str) -> None:
+        self.parameters, self.queue = parameters, queue
+        self.thread: Optional[threading.Thread] = None
+        self.refusal: Optional[Exception] = None
+
+    def has_answer(self, wait_s: float) -> bool:
+        """Waits only if the question is new. Raises RabbitMQ's refusal if the queue is missing or its node is down."""
+        if self.thread is None:
+            self.refusal = None
+            self.thread = threading.Thread(target=self.run, name="harbinger-scout", daemon=True)
+            self.thread.start()
+            self.thread.join(wait_s)
+        if self.thread.is_alive():
+            return False
+        self.thread = None
+        if self.refusal is not None:
+            raise self.refusal
+        return True
+
+    def run(self) -> None:
+        """A load balancer may still lead to the dead node. If no attempt connects, the worker has to find out by subscribing."""
+        _block_signals()
+        for _ in range(3):
+            connection = None
+            try:
+                connection = pika.BlockingConnection(self.parameters)
+                connection.channel().queue_declare(self.queue, passive=True)
+                return
+            except pika.exceptions.ChannelClosedByBroker as error:
+                self.refusal = error if error.reply_code == pika.spec.NOT_FOUND else None  # consuming may still be permitted
+                return
+            except Exception as error:  # pika's failures to connect have no common base class
+                logger.debug("Cannot ask for queue '%s': %r", self.queue, error)
+            finally:
+                _close(connection)
+
+
 class _Subscription:
     """The consumer of one queue. It has its own channel, because RabbitMQ closes the channel if the queue is missing."""
 
-    def __init__(self, queue: str, arguments: dict[str, int], deliveries: collections.deque[Any]) -> None:
+    def __init__(self, parameters: Any, queue: str, arguments: dict[str, int], deliveries: collections.deque[Any]) -> None:
         self.queue, self.arguments, self.deliveries = queue, arguments, deliveries
         self.channel: Any = None
         self.retry = _Retry()
+        self.scout = _Scout(parameters, queue)
+        self.needs_scout = True
+        self.connection: Any = None  # of the latest attempt
         self.has_consumed = False
         self.empty_since: Optional[float] = None
         self.tried_at = self.delivered_at = 0.0
@@ -149,15 +196,22 @@ class _Subscription:
         """Starts the consumer if it is not running: at first, and after RabbitMQ has cancelled it or closed its channel."""
         if self.is_active() or not self.retry.is_due():
             return
-        self.tried_at = time.monotonic()
+        is_first, self.connection = connection is not self.connection, connection
+        self.needs_scout |= is_first
         try:
+            # The first attempt waits, so that the queues get their consumers together and in order.
+            if self.needs_scout and not self.scout.has_answer(ANSWER_S if is_first else 0):
+                return
             if not self.is_open():
                 self.channel = connection.channel()
                 self.channel.basic_qos(prefetch_count=1)  # a job that waits in a worker cannot be overtaken
             self.channel.basic_consume(self.queue, self.on_delivery, arguments=self.arguments)
-            self.retry, self.has_consumed = _Retry(), True
+            self.retry, self.has_consumed, self.needs_scout = _Retry(), True, True
         except pika.exceptions.ChannelClosedByBroker as error:
             self.retry.fail(f"Cannot consume queue '{self.queue}'{note}", error)
+            # A queue that is missing or forbidden is refused at once, so polling for it takes no further connections.
+            self.needs_scout = error.reply_code == pika.spec.NOT_FOUND and "- no queue" not in error.reply_text
+        self.tried_at = time.monotonic()
 
     def end_if_empty(self) -> bool:
         """Returns whether the consumer has ended. The channel stays open for the last ack.
@@ -185,14 +239,14 @@ class _Subscription:
 class _Queues:
     """A worker's subscriptions. `shared` is harbinger.work, while it stands in for the queue's own work queue."""
 
-    def __init__(self, queue: str, work: str) -> None:
+    def __init__(self, parameters: Any, queue: str, work: str) -> None:
         self.deliveries: collections.deque[Any] = collections.deque()
         own = f"{work}.{queue}"
         may_share = isinstance(work, _Default) and queue != work and len(own.encode()) <= MAX_NAME_BYTES
-        self.work = _Subscription(own if may_share else work, {}, self.deliveries)
-        self.shared = _Subscription(work, {}, self.deliveries) if may_share else None
+        self.work = _Subscription(parameters, own if may_share else work, {}, self.deliveries)
+        self.shared = _Subscription(parameters, work, {}, self.deliveries) if may_share else None
         # With a lower priority than Harbinger's consumer, the worker gets only the jobs that Harbinger does not take.
-        self.intake = _Subscription(queue, {"x-priority": -1}, self.deliveries) if queue != work else self.work
+        self.intake = _Subscription(parameters, queue, {"x-priority": -1}, self.deliveries) if queue != work else self.work
 
     def renew(self, connection: Any) -> None:
         """The work queue comes first, because Harbinger stops forwarding if the intake has more consumers."""
@@ -208,7 +262,7 @@ class _Queues:
         is_urgent = not shared.is_active() or self.intake.delivered_at > work.tried_at
         if is_urgent or time.monotonic() >= work.tried_at + min(0.5 * 1.5 ** min(work.retry.failures, 20), 300):
             work.renew(connection, f", so the worker falls back to '{shared.queue}'")
-        if shared.has_consumed or not work.has_consumed:
+        if shared.has_consumed or (work.retry.failures > 0 and not work.has_consumed):
             shared.renew(connection)
         # The daemon no longer looks after the queue that the worker leaves, so the worker empties it first. It never goes back,
         # because that queue may come to belong to another application.

@@ -312,7 +312,8 @@ def modules_choose_the_work_queue():
                 case.channel.queue_declare(OWN, durable=True)
                 case.channel.queue_declare(long, durable=True)
                 case.start(queues)
-                case.wait_for_consumer(queues[0])  # the intake is the last
+                case.wait_for_consumer(queues[0])
+                case.wait_for_consumer(OWN if wanted[0] else WORK)
                 equal((case.consumers(OWN), case.consumers(WORK)), wanted, f"consumers of {command} with {queues}")
                 case.channel.queue_delete(long)
 
