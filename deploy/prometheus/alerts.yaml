@@ -44,7 +44,7 @@ groups:
           action: "If the log has event=parking.failed, the parked queue is missing, full or forbidden. If it has event=publisher.waits,
             that queue does not confirm, so check its node. Harbinger resumes by itself after the fix."
       - alert: HarbingerQueueUnhealthy
-        expr: harbinger_health_problem{problem=~"failing|growing|hung"} == 1
+        expr: harbinger_health_problem{problem=~"node_down|failing|growing|hung"} == 1
         for: 2m
         labels: {severity: warning}
         annotations:

@@ -12,6 +12,8 @@
 #define EVERY (5 * MONO_S)
 
 const struct checkup_words checkup_words[HEALTH_PROBLEMS] = {
+    {"node_down", "the RabbitMQ node of the queue or its work queue is down or does not answer: "
+                  "bring it back, because the jobs on it wait until then"},
     {"no_workers", "jobs wait, and there is no worker: start the workers, or find out why the "
                    "autoscaler does not"},
     {"failing",
@@ -61,6 +63,8 @@ void checkup_judge(struct queue *q, const struct stock *s, mono_t now)
         .overdue_for_ms = s->inventory.overdue_for_ms,
         .kinds = waits_kinds(q->meter.waits),
         .is_unordered = misses_order(s, q),
+        .is_node_down = s->work.is_away || facts_of(q)->away ||
+                        (queue_lacks_stand_in(q) && q->topology.work_facts->away),
     };
     const struct kind *failing = health_judge(&c->health, &facts, now);
     c->problem = NULL;

@@ -70,6 +70,7 @@ const struct kind *health_judge(struct health *h, const struct health_facts *f, 
 {
     const struct kind *failing = most_failing(f->kinds, now);
     follow_periods(h, f, now);
+    h->has[HEALTH_NODE_DOWN] = f->is_node_down;
     h->has[HEALTH_NO_WORKERS] = lacks_workers(h, f, now);
     h->has[HEALTH_FAILING] = failing != NULL;
     h->has[HEALTH_GROWING] =

@@ -11,6 +11,7 @@
 
 /* The most urgent comes first. The last one is known only if the workers come through Harbinger. */
 enum health_problem {
+    HEALTH_NODE_DOWN,
     HEALTH_NO_WORKERS,
     HEALTH_FAILING,
     HEALTH_GROWING,
@@ -27,6 +28,7 @@ struct health_facts {
     double overdue_for_ms;     /* the longest that a running job has been overdue */
     const struct kinds *kinds; /* may be NULL */
     bool is_unordered;         /* and the operator has not asked for that */
+    bool is_node_down;         /* of the intake, or of a work queue that is in use */
 };
 
 /* Zero it before the first use. */

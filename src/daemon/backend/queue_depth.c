@@ -104,6 +104,11 @@ bool queue_depth_is_asking(const struct queue_depth *q)
     return q->asking;
 }
 
+mono_t queue_depth_silent_for(const struct queue_depth *q, mono_t now)
+{
+    return q->asking ? now - q->asked_at : 0;
+}
+
 void queue_depth_hurry(struct queue_depth *q)
 {
     q->not_before = 0;

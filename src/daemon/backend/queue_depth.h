@@ -34,6 +34,8 @@ void queue_depth_notify(struct queue_depth *q, void (*on_answer)(void *ctx), voi
 /* Sends a request, unless one is in flight or RabbitMQ has recently refused one. Returns whether it did. */
 bool queue_depth_ask(struct queue_depth *q, mono_t now);
 bool queue_depth_is_asking(const struct queue_depth *q);
+/* How long the request in flight has been unanswered; 0 without one. */
+mono_t queue_depth_silent_for(const struct queue_depth *q, mono_t now);
 /* Ends the pause after a refusal. Call it when the queue may have been created. */
 void queue_depth_hurry(struct queue_depth *q);
 

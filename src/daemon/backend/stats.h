@@ -17,6 +17,7 @@ struct work_stats {
     const char *state;       /* "flowing", "paused" or "trial" */
     const char *reason;      /* why publishing fails, or "" */
     bool failing;            /* there is such a reason */
+    bool is_away;            /* the work queue's node is down */
     bool full;               /* the work queue is at its length limit, so jobs wait for room */
     uint64_t limit;          /* that limit in jobs, as far as it is known; else UINT64_MAX */
     const char *held_back;   /* `why` if the obstacle lies with the workers, or "" */

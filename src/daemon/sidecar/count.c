@@ -45,7 +45,8 @@ void sidecar_count(struct sidecar *s, bool hurry)
         return;
     if (hurry)
         queue_depth_hurry(s->count.intake);
-    s->count.awaits_work_queue = work_room_ask(s->room, hurry);
+    /* An answer about a queue whose node is down takes a minute. */
+    s->count.awaits_work_queue = work_room_ask(s->room, hurry) && !work_room_is_away(s->room);
     if (!s->count.awaits_work_queue)
         ask_intake(s);
 }

@@ -1,6 +1,7 @@
 #include "daemon/sidecar/room.h"
 
 #include "base/err.h"
+#include "core/forward/away.h"
 #include "io/amqp/link.h"
 #include "io/os/clock.h"
 #include "io/os/timer.h"
@@ -166,9 +167,25 @@ bool work_room_has_drained(struct work_room *r)
     return drained;
 }
 
+bool work_room_is_away(const struct work_room *r)
+{
+    if (r == NULL)
+        return false;
+    struct queue_depth_value depth;
+    struct forward_signs signs = {
+        .count_says_away = queue_depth_not_found(r->depth) && !queue_depth_is_missing(r->depth),
+        .check_says_away = r->options.facts->away,
+        .has_count = queue_depth_value(r->depth, &depth),
+        .has_nacked = r->refused,
+        .silent_for = queue_depth_silent_for(r->depth, clock_now()),
+    };
+    return !r->options.facts->missing && forward_is_away(&signs);
+}
+
 bool work_room_is_absent(const struct work_room *r)
 {
-    return r != NULL && (r->options.facts->missing || queue_depth_not_found(r->depth));
+    return r != NULL &&
+           (r->options.facts->missing || queue_depth_not_found(r->depth) || work_room_is_away(r));
 }
 
 bool work_room_is_full(const struct work_room *r)

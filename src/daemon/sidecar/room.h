@@ -50,6 +50,8 @@ void work_room_accepted(struct work_room *r);
 /* Whether the depth has fallen since a nack. It returns true once for each fall. */
 bool work_room_has_drained(struct work_room *r);
 
+/* Whether the queue's node is down, as core/forward/away.h judges it. */
+bool work_room_is_away(const struct work_room *r);
 /* Whether the queue is missing or its node is down, so that no worker can consume it. */
 bool work_room_is_absent(const struct work_room *r);
 /* Whether the queue exists, and RabbitMQ refuses to tell its depth. */

@@ -109,6 +109,8 @@ static int publish(struct sidecar *s, struct publisher *p, struct pending *job, 
  * sidecar cannot tell whether the cause has been fixed. */
 const char *sidecar_failure(const struct sidecar *s)
 {
+    if (work_room_is_away(s->room))
+        return "the work queue does not answer, or its node is down";
     bool untried =
         s->breaker.sm.state != BREAKER_PAUSED && !s->breaker.is_refused && list_empty(&s->all);
     if (!untried && s->breaker.why[0] != '\0')

@@ -106,6 +106,7 @@ static void stats(const struct backend *backend, struct backend_stats *out)
     work->unconfirmed = sidecar_n_unconfirmed(s);
     work->depth_known = work_room_depth(s->room, &work->depth);
     work->full = work_room_is_full(s->room);
+    work->is_away = work_room_is_away(s->room);
     work->limit = work_room_limit(s->room);
     describe_decision(s, work);
     work->is_fifo = work_slots(&s->rules.view) == 1 && s->rules.view.work->type == TOPOLOGY_QUORUM;

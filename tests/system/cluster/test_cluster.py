@@ -12,6 +12,7 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import cluster  # noqa: E402
 import harness  # noqa: E402
+import modules  # noqa: E402
 import workers  # noqa: E402
 from clients import Producer  # noqa: E402
 from cluster import FOLLOWER, HOME, LEADER, NODES, wait_until  # noqa: E402
@@ -296,6 +297,38 @@ def workers_of_a_quorum_intake_are_served_while_the_work_queues_node_is_down():
             equal(sorted(old.started + new.started), sorted(producer.confirmed), "the jobs that were started")
             equal(daemon.status()["broker"]["proxy"]["delivered"], 30, "jobs that Harbinger delivered")
             equal(daemon.http("/readyz")[0], 200, "the status of /readyz")
+
+
+def _run_jobs_before_rabbitmq_refuses(applications):
+    """RabbitMQ takes a minute to refuse a request about the dead work queue, so whoever waits for that misses this limit."""
+    for application in applications:
+        application.send(10)
+    harness.wait_until(lambda: all(application.is_done() for application in applications) or time.sleep(0.5), 50,
+                       lambda: f"jobs of {[application.describe() for application in applications if not application.is_done()]}")
+
+
+def the_sidecars_workers_go_on_while_the_work_queues_node_is_down():
+    """The daemon of the Node worker loses its connections too. Workers are replaced during the outage."""
+    with contextlib.ExitStack() as stack:
+        applications = [stack.enter_context(modules.Application(*item)) for item in modules.commands().items()]
+        for application in applications:
+            application.start("quorum" if application.name == "pika" else "classic",
+                              [FOLLOWER, HOME] if application.name == "node" else [HOME])
+        for application in applications:
+            application.wait_until_forwarding()
+        with cluster.killed(FOLLOWER):
+            _run_jobs_before_rabbitmq_refuses(applications)
+            for application in applications:
+                application.worker.terminate()
+                equal(application.worker.wait(30), 0, f"the exit code of the {application.name} worker")
+                application.start_worker()
+            _run_jobs_before_rabbitmq_refuses(applications)
+            for application in applications:
+                wait_until(lambda: application.daemon.status()["health"]["node_down"], application.describe)
+                equal(application.daemon.status()["work"]["confirmed"], 0, "jobs that did not go straight to the worker")
+        for application in applications:
+            application.wait_until_forwarding()
+            wait_until(lambda: not application.daemon.status()["health"]["node_down"], application.describe)
 
 
 def _daemon_at_follower(name, settings):

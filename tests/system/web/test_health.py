@@ -107,7 +107,7 @@ def _see_the_outage_on_the_page(daemon: Any) -> None:
         equal(page.text("#queues thead").split(), ["Queue", "State", "Backlog", "Oldest", "Workers"], "on a phone")
         assert page.column("#queues", 4) != ["–"], "the oldest job's age"
         pills = {"failing": "jobs fail", "growing": "growing", "unordered": "unordered", "hung": "job hangs",
-                 "no_workers": "no workers"}
+                 "node_down": "node down", "no_workers": "no workers"}
         equal({"problems", *pills}, set(value(daemon, "health")))
         for problem, pill in pills.items():
             page.run(WITH_PROBLEM, problem)

@@ -1,5 +1,6 @@
 #include "core/forward/words.h"
 
+#include "core/forward/away.h"
 #include "lib/testmain.h"
 
 #include <string.h>
@@ -476,9 +477,28 @@ START_TEST(the_line_names_the_work_queue_only_if_the_module_would_not_find_it)
 }
 END_TEST
 
+START_TEST(a_work_queue_that_nacks_and_is_silent_is_away_but_a_full_or_slow_one_is_not)
+{
+    static const struct {
+        struct forward_signs signs;
+        bool is_away;
+    } cases[] = {
+        {{.has_count = true, .has_nacked = true, .silent_for = 5 * MONO_S}, true},
+        {{.has_count = true, .has_nacked = true, .silent_for = 4 * MONO_S}, false},
+        {{.silent_for = 50 * MONO_S}, false},
+        {{.count_says_away = true}, true},
+        {{.check_says_away = true}, true},
+        {{.check_says_away = true, .has_count = true}, false},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
+        ck_assert_msg(forward_is_away(&cases[i].signs) == cases[i].is_away, "case %zu", i);
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {
+        a_work_queue_that_nacks_and_is_silent_is_away_but_a_full_or_slow_one_is_not,
         a_rollback_stops_forwarding_within_a_second,
         nothing_is_forwarded_until_the_last_worker_has_the_line,
         a_deploy_in_which_some_worker_is_always_subscribing_stops_nothing,

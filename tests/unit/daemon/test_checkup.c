@@ -9,6 +9,7 @@
 
 static struct hb_predictor *predictor;
 static struct conf conf;
+static struct queue_facts intake, work;
 static struct queue q;
 static struct stock stock;
 
@@ -19,7 +20,9 @@ static void begin(void)
     hb_predictor_options_init(&o);
     predictor = hb_predictor_new(&o);
     conf = (struct conf){.mode = CONF_MODE_PREDICTIVE};
+    intake = work = (struct queue_facts){0};
     q = (struct queue){.options.conf = &conf,
+                       .topology = {.intake_facts = &intake, .work_facts = &work},
                        .meter.waits = waits_new(predictor, (struct hash_seed){1, 2})};
     stock = (struct stock){.is_known = true, .slots = 1, .total.waiting = 10};
     stock.inventory.kinds[stock.inventory.n_kinds++] =
@@ -105,6 +108,24 @@ START_TEST(with_limits_the_jobs_at_other_replicas_may_wait_for_their_turn)
 }
 END_TEST
 
+START_TEST(a_dead_node_ranks_before_its_effects_if_its_queue_is_in_use)
+{
+    begin();
+    stock.slots = 0;
+    work.away = true;
+    ck_assert_str_eq(verdict(), "no_workers");
+    q.stand_in_losses = 1;
+    ck_assert_str_eq(verdict(), "node_down");
+    work.away = false;
+    stock.work.is_away = true;
+    ck_assert_str_eq(verdict(), "node_down");
+    stock.work.is_away = false;
+    intake.away = true;
+    ck_assert_str_eq(verdict(), "node_down");
+    end();
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {
@@ -113,6 +134,7 @@ Suite *suite(void)
         a_sidecars_obstacle_counts_unless_the_order_is_deliberate,
         limited_jobs_lack_a_worker_if_there_is_none_but_paused_ones_do_not,
         with_limits_the_jobs_at_other_replicas_may_wait_for_their_turn,
+        a_dead_node_ranks_before_its_effects_if_its_queue_is_in_use,
         NULL};
     return suite_of("checkup", tests);
 }

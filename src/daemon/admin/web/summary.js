@@ -8,6 +8,7 @@ import { numbers, Table } from "./table.js";
 
 /** @type {Record<string, {text: string, tone: string}>} */
 const PROBLEMS = {
+  node_down: { text: "node down", tone: "bad" },
   no_workers: { text: "no workers", tone: "bad" },
   failing: { text: "jobs fail", tone: "bad" },
   growing: { text: "growing", tone: "warn" },
@@ -17,7 +18,7 @@ const PROBLEMS = {
 
 /** @param {Queue} queue */
 function stateOf(queue) {
-  if (!queue.ready) return { text: "not ready", tone: "bad" };
+  if (!queue.ready && queue.problem !== "node_down") return { text: "not ready", tone: "bad" };
   if (queue.problem !== null) return PROBLEMS[queue.problem];
   if (queue.hold.obstacle === "bypass") return { text: "bypassed", tone: "warn" };
   if (queue.hold.unordered) return { text: "passed on", tone: "warn" };

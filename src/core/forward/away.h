@@ -1,0 +1,20 @@
+/* Judges whether the work queue's node is down. RabbitMQ 4 says so only after a minute, during which the sidecar would keep
+ * new jobs from the intake's workers. The module is pure. */
+#ifndef HARBINGER_CORE_FORWARD_AWAY_H
+#define HARBINGER_CORE_FORWARD_AWAY_H
+
+#include "base/mono.h"
+
+#include <stdbool.h>
+
+struct forward_signs {
+    bool count_says_away; /* RabbitMQ has refused the latest count for that reason */
+    bool check_says_away; /* the latest check of the topology, which may be outdated */
+    bool has_count;       /* a recent one */
+    bool has_nacked;      /* and the queue has not been seen to work since */
+    mono_t silent_for;    /* the count in flight; 0 without one */
+};
+
+bool forward_is_away(const struct forward_signs *signs);
+
+#endif
