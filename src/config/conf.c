@@ -252,7 +252,7 @@ unsigned conf_channel_window(const struct conf *c)
 {
     if (c->intake.window > 0)
         return c->intake.window;
-    return c->backend == CONF_BACKEND_HARBINGER ? 500 : 2000;
+    return c->backend == CONF_BACKEND_HARBINGER ? 500 : 250;
 }
 
 unsigned conf_intake_window(const struct conf *c)

@@ -107,8 +107,8 @@ const struct conf_option conf_options[] = {
           "classic queue, one channel holds the combined window.")},
     {ROW("intake.window", UNSIGNED, intake.window, "0"), RANGE("0", "65535"),
      HELP("Number of waiting jobs that Harbinger holds on each channel; at most 200000 on all channels together. With 0, the "
-          "sidecar holds 2000. The proxy backend holds 500, and up to 4000 when a classic queue has a deep "
-          "backlog.")},
+          "sidecar holds 250, and its crash can repeat as many jobs. The proxy backend holds 500, and up to 4000 when a classic "
+          "queue has a deep backlog.")},
     {ROW("intake.window_bytes", SIZE, intake.window_bytes, "32MiB"), RANGE("4KiB", "4GiB"),
      HELP("Limit on the bytes of waiting jobs that Harbinger holds. While half of it is free, a job of any size is accepted. "
           "Jobs that can neither run nor be parked have a separate allowance of the same size.")},

@@ -183,7 +183,7 @@ def unbound_work_exchange_is_waited_for_and_a_lone_wrong_key_is_parked():
         channel.exchange_declare("jobs.in", "fanout", durable=True)
         channel.exchange_declare("jobs.out", "direct", durable=True)
         channel.queue_declare(WORK, durable=True, arguments={"x-max-priority": 2})  # as it is bound
-        with Daemon({"work.exchange": "jobs.out"}, wait=False) as daemon:
+        with Daemon({"work.exchange": "jobs.out", "intake.window": WINDOW}, wait=False) as daemon:
             daemon.wait_log("event=ready")
             channel.queue_bind(INTAKE, "jobs.in")
             channel.queue_bind(WORK, "jobs.out", "good")

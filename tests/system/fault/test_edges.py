@@ -354,7 +354,7 @@ def a_path_of_one_byte_a_second_fills_no_memory():
         _publish(channel, count, b"x" * 2000)
         time.sleep(3)
         equal(daemon.http("/livez")[0], 200, "/livez")
-        assert daemon.status()["intake"]["held"] <= 2000, daemon.status()["intake"]
+        assert daemon.status()["intake"]["held"] <= 250, daemon.status()["intake"]
         grown = daemon.memory_kib() - memory
         assert not harness.PLAIN or grown < 32 * 1024, f"grew by {grown} KiB"
         between("rate all up 0")

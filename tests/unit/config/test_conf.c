@@ -33,7 +33,7 @@ START_TEST(defaults_are_the_documented_ones)
     ck_assert_int_eq(c.amqp.heartbeat, 20 * MONO_S);
     ck_assert_uint_eq(c.amqp.frame_max, 131072);
     ck_assert_int_eq(c.amqp.reconnect_min, 500 * MONO_MS);
-    ck_assert_uint_eq(conf_intake_window(&c), 2000);
+    ck_assert_uint_eq(conf_intake_window(&c), 250);
     ck_assert_uint_eq(c.intake.window_bytes, 32u << 20);
     ck_assert_uint_eq(c.work.priorities.n, 0);
     ck_assert(!c.work.impersonate);
