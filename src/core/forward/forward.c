@@ -7,6 +7,12 @@
 /* Returned jobs are forwarded so many at a time, and a crash costs each of them another delivery. */
 enum { RETURNS_AT_ONCE = 16 };
 
+/* A work queue with less room than this could fill up with the jobs that a few replicas have returned. */
+enum { AMPLE_ROOM = 1000 };
+
+/* Several replicas may take a job for the same free place, so returned jobs leave this many, or a third of a small queue. */
+enum { SPARE_PLACES = 8 };
+
 /* ---- publishing ---- */
 
 static bool is_refused(const struct forward_facts *f)
@@ -45,6 +51,34 @@ static bool awaits_room(const struct forward *state, const struct forward_facts 
     return state->full_depth > 0 && !f->intake.is_classic && !f->intake.is_subscribed;
 }
 
+/* ---- a work queue with a length limit ---- */
+
+static uint64_t room_of(const struct forward_work *work)
+{
+    return without(work->limit, work->ready + work->n_unseen);
+}
+
+/*
+ * A job that waits in the sidecar loses a delivery at each restart, so a returned job is taken only if it fits into the work
+ * queue. The sidecar does not subscribe without room. When a returned job has used up the room, it cancels before that
+ * job's ack can bring the next one. It cancels only while no job waits or can be on its way, because that job would be requeued.
+ *
+ * New jobs may wait in the sidecar. That costs them one delivery, and saves a subscription for each job.
+ */
+static void follow_room(struct forward *state, const struct forward_facts *f)
+{
+    const struct forward_intake *i = &f->intake;
+    bool may_leave = !i->is_classic && i->outlives_consumers && !i->single_active && !i->is_gone;
+    if (!may_leave || !f->work.is_known ||
+        room_of(&f->work) > minimum(f->work.limit / 3, SPARE_PLACES))
+        state->lacks_room = false;
+    else if (!i->has_waiting && !awaits_room(state, f) &&
+             (!i->is_subscribed || (i->has_returned && i->is_saturated)))
+        state->lacks_room = true;
+    if (state->lacks_room)
+        state->full_depth = 0;
+}
+
 /* ---- the decision ---- */
 
 /* A cause ranks before its effects. */
@@ -70,8 +104,9 @@ static enum forward_obstacle find_obstacle(const struct forward *state,
 static uint32_t forwardable_at_once(const struct forward_facts *f)
 {
     const struct forward_publishing *p = &f->publishing;
-    uint64_t n = p->has_confirms && is_flowing(f) ? minimum(f->work.limit, RETURNS_AT_ONCE) : 1;
-    return (uint32_t)n + (f->options.has_exchange ? p->n_retrying : 0) + p->n_stuck;
+    bool all_fit = p->has_confirms && is_flowing(f) && room_of(&f->work) >= AMPLE_ROOM;
+    return (all_fit ? RETURNS_AT_ONCE : 1) + (f->options.has_exchange ? p->n_retrying : 0) +
+           p->n_stuck;
 }
 
 /* A quorum queue does not count the consumers that wait behind a single active one. So until workers have come, the sidecar
@@ -87,13 +122,15 @@ static bool would_hide_workers(const struct forward_consumers *c, const struct f
 }
 
 /* A ration is taken one job at a time. The sidecar gets rid of a job only by publishing it, so it subscribes only when
- * that can work. */
+ * that can work. A work queue that is half full keeps its workers busy, so a wider prefetch would gain little, and would
+ * collect the jobs that other replicas return. */
 static void take_jobs(const struct forward *state, const struct forward_facts *f,
                       struct forward_decision *d)
 {
     d->is_exact = d->ration > 0;
     d->limit = d->is_exact ? 1 + f->publishing.n_stuck : UINT32_MAX;
     d->lean = forwardable_at_once(f);
+    d->stays_lean = room_of(&f->work) <= minimum(f->work.limit / 2, AMPLE_ROOM);
     d->probes = !f->intake.is_subscribed && !f->publishing.is_proven;
     d->is_frozen = d->probes || awaits_room(state, f);
 }
@@ -109,6 +146,7 @@ struct forward_decision forward_step(struct forward *state, const struct forward
 {
     const struct forward_consumers *c = &state->consumers;
     follow_publishing(state, f, now);
+    follow_room(state, f);
     forward_follow_consumers(state, f, now);
 
     struct forward_decision d = {.intake_workers = c->intake_workers};
@@ -126,7 +164,7 @@ struct forward_decision forward_step(struct forward *state, const struct forward
                  (!d.publishes && c->verdict != FORWARD_UNCOUNTED);
     /* Failing to consume a lost intake is what makes the daemon check it again. */
     bool consumes = d.publishes || (f->intake.is_gone && !f->is_stopping);
-    if (consumes && !d.is_frozen && !would_hide_workers(c, f, &d))
+    if (consumes && !d.is_frozen && !state->lacks_room && !would_hide_workers(c, f, &d))
         take_jobs(state, f, &d);
     return d;
 }

@@ -57,6 +57,9 @@ struct forward_intake {
     uint32_t own_consumers; /* the most that RabbitMQ counts for this replica */
     bool is_subscribed;
     bool has_unacked;
+    bool has_returned; /* an unacked job has a delivery count */
+    bool has_waiting;  /* an unacked job has not been published yet */
+    bool is_saturated; /* no job arrives before the next ack */
 };
 
 struct forward_work {
@@ -65,6 +68,7 @@ struct forward_work {
     bool is_uncountable; /* RabbitMQ refuses to count it */
     bool is_known;       /* otherwise the next two are 0 */
     uint32_t ready, consumers;
+    uint64_t n_unseen;   /* published jobs that `ready` may not include */
     uint64_t limit;      /* how many jobs fit, at least 1; UINT64_MAX without a limit */
     uint64_t n_returned; /* jobs that did not find it; counts up */
     uint64_t n_reports;  /* of workers about forwarded jobs; counts up */
@@ -117,7 +121,7 @@ struct forward_decision {
 
     /* As in struct intake_order. */
     uint32_t limit, lean;
-    bool is_exact, is_frozen;
+    bool stays_lean, is_exact, is_frozen;
 
     uint32_t ration; /* the most jobs that the work queue may have; 0 for any number */
     bool publishes;  /* jobs that the sidecar has may go to the work queue */
@@ -163,6 +167,7 @@ struct forward {
     struct forward_restoring restoring;
     mono_t down_since;   /* the publishing connection */
     uint32_t full_depth; /* at which the work queue has refused jobs; else 0 */
+    bool lacks_room;     /* the sidecar stays unsubscribed until the work queue has shrunk */
 };
 
 /* Replicas need different seeds. */

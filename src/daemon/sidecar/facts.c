@@ -20,9 +20,13 @@ static struct forward_intake gather_intake(const struct sidecar *s)
         .consumers = count.consumers,
     };
     if (s->intake != NULL) {
+        const struct intake_stats *stats = intake_stats(s->intake);
         out.own_consumers = intake_counted_consumers(s->intake);
         out.is_subscribed = intake_view(s->intake).subscriptions.most > 0;
-        out.has_unacked = intake_stats(s->intake)->unacked > 0;
+        out.has_unacked = stats->unacked > 0;
+        out.has_returned = stats->returned > 0;
+        out.has_waiting = stats->waiting > 0 || !list_empty(&s->resend);
+        out.is_saturated = stats->unacked >= stats->prefetch;
     }
     return out;
 }
@@ -47,6 +51,7 @@ static struct forward_work gather_work(const struct sidecar *s)
         .is_known = is_known,
         .ready = count.waiting,
         .consumers = count.consumers,
+        .n_unseen = work_room_unseen(s->room),
         .limit = work_room_limit(s->room),
         .n_returned = s->stats.returned,
         .n_reports = count_reports(pipeline_stats(s->context.pipeline)),

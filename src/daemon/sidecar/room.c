@@ -120,7 +120,7 @@ bool work_room_admits(struct work_room *r, uint32_t ration)
     struct queue_depth_value depth;
     if (!work_room_depth(r, &depth))
         return ration == 0 || work_room_is_absent(r);
-    uint64_t most = depth.waiting + (r->n_published - r->n_covered);
+    uint64_t most = depth.waiting + work_room_unseen(r);
     note_length(r, most);
     if (most < limit_of(r) && (ration == 0 || most < ration))
         return true;
@@ -202,6 +202,11 @@ bool work_room_was_crowded(const struct work_room *r)
 uint64_t work_room_limit(const struct work_room *r)
 {
     return r != NULL ? limit_of(r) : UINT64_MAX;
+}
+
+uint64_t work_room_unseen(const struct work_room *r)
+{
+    return r != NULL ? r->n_published - r->n_covered : 0;
 }
 
 bool work_room_depth(const struct work_room *r, struct queue_depth_value *out)

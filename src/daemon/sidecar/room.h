@@ -63,6 +63,8 @@ bool work_room_is_full(const struct work_room *r);
 bool work_room_was_crowded(const struct work_room *r);
 /* How many jobs fit into the queue, at least 1. Without a known limit it returns UINT64_MAX. */
 uint64_t work_room_limit(const struct work_room *r);
+/* The published jobs that the latest depth may not include. */
+uint64_t work_room_unseen(const struct work_room *r);
 /* As queue_depth_value. */
 bool work_room_depth(const struct work_room *r, struct queue_depth_value *out);
 

@@ -9,6 +9,7 @@ static void apply_decision(struct sidecar *s)
     struct intake_order order = {
         .limit = d->limit,
         .lean = d->lean,
+        .stays_lean = d->stays_lean,
         .is_exact = d->is_exact,
         .is_frozen = d->is_frozen,
         .has_other_consumers = d->requeues && d->intake_workers > 0,

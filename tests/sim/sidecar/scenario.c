@@ -248,6 +248,25 @@ static void full_work_queue(struct world *w)
     add_faults_in_bursts(w, MISHAP_ALARM);
 }
 
+/* The intake's length limit rules out copies, so each stop costs the jobs in that replica a delivery. The limit allows for
+ * each replica's first stop, and for two later ones that strike while the same job is being delivered. */
+static void rollouts_behind_full_queue(struct world *w)
+{
+    add_worker(w, START, 0, moved_role(w));
+    w->rabbit.is_quorum = true;
+    w->rabbit.delivery_limit = w->n_replicas + 2;
+    w->rabbit.max_length = MAX_JOBS;
+    w->work->max_length = 10 + world_below(w, 30);
+    w->usual_job = world_ms(w, 500, 1500);
+    add_jobs(w, w->work->max_length + 40, SETTLED, SETTLED + MONO_S);
+    mono_t at = SETTLED + 2 * MONO_S;
+    for (unsigned i = 0; i < MAX_FAULTS; i++, at += world_ms(w, 2000, 4000)) {
+        struct replica *r = &w->replicas[i % w->n_replicas];
+        incident_plan(w, (struct incident){MISHAP_STOP, r, at, world_ms(w, 1, 1000)});
+    }
+    add_jobs(w, 20, SETTLED, at);
+}
+
 static void add_echoes(struct world *w)
 {
     w->site->retry_loop = RETRY_BY_KEYS;
@@ -350,6 +369,7 @@ static const struct story stories[] = {
     {"echoes", echoes},
     {"a refused retry", refused_retry},
     {"churn", churn},
+    {"rollouts behind a full work queue", rollouts_behind_full_queue},
 };
 
 /* For the seeds from FIRST_UNSOLVED on. */

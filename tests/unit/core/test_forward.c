@@ -443,6 +443,54 @@ START_TEST(only_a_refusal_requeues_the_jobs_that_were_taken)
 }
 END_TEST
 
+START_TEST(a_replica_that_starts_behind_a_full_work_queue_takes_nothing_and_is_ready)
+{
+    struct replica r = replica_with(2, 2);
+    r.facts.work.limit = r.facts.work.ready = 100;
+    r.facts.publishing.has_confirms = true;
+    struct replica classic = r, expiring = r;
+    classic.facts.intake.is_classic = true;
+    expiring.facts.intake.outlives_consumers = false;
+    count(&r);
+    count(&classic);
+    count(&expiring);
+    ck_assert(is_stopped_by(&r, FORWARD_NO_OBSTACLE));
+    ck_assert(forwards_all(&classic) && forwards_all(&expiring));
+    r.facts.work.ready = 92;
+    count(&r);
+    ck_assert(is_stopped_by(&r, FORWARD_NO_OBSTACLE));
+    r.facts.work.ready = 91;
+    count(&r);
+    ck_assert(forwards_all(&r) && r.d.stays_lean && r.d.lean == 1);
+    r.facts.work.ready = 49;
+    count(&r);
+    ck_assert(forwards_all(&r) && !r.d.stays_lean);
+}
+END_TEST
+
+START_TEST(a_returned_job_that_fills_the_work_queue_ends_the_subscription)
+{
+    struct replica r = forwarding_to(1);
+    r.facts.work.limit = 5;
+    r.facts.work.ready = 3;
+    r.facts.work.n_unseen = 1;
+    r.facts.intake.has_unacked = r.facts.intake.has_returned = r.facts.intake.is_saturated = true;
+    struct replica fresh = r, waiting = r, receiving = r;
+    fresh.facts.intake.has_returned = false;
+    waiting.facts.intake.has_waiting = true;
+    receiving.facts.intake.is_saturated = false;
+    count(&r);
+    count(&fresh);
+    count(&waiting);
+    count(&receiving);
+    ck_assert(is_stopped_by(&r, FORWARD_NO_OBSTACLE) && !r.d.requeues);
+    ck_assert(forwards_all(&fresh) && forwards_all(&waiting) && forwards_all(&receiving));
+    r.facts.work.ready = 5;
+    count(&r);
+    ck_assert(is_stopped_by(&r, FORWARD_NO_OBSTACLE));
+}
+END_TEST
+
 START_TEST(a_lost_subscription_waits_for_a_probe_and_for_room)
 {
     struct replica r = forwarding_to(1);
@@ -453,7 +501,7 @@ START_TEST(a_lost_subscription_waits_for_a_probe_and_for_room)
     r.facts.intake.has_unacked = r.facts.intake.is_subscribed = false;
     count(&r);
     ck_assert(r.d.obstacle == FORWARD_FULL && r.d.is_frozen);
-    r.facts.work.ready--;
+    r.facts.work.ready -= 2;
     r.facts.publishing.is_proven = false;
     count(&r);
     ck_assert(r.d.probes && r.d.is_frozen);
@@ -523,6 +571,8 @@ Suite *suite(void)
         a_failed_restore_is_repeated_ever_more_rarely_and_an_undone_one_never,
         a_stop_restores_at_once_and_for_half_of_its_time,
         only_a_refusal_requeues_the_jobs_that_were_taken,
+        a_replica_that_starts_behind_a_full_work_queue_takes_nothing_and_is_ready,
+        a_returned_job_that_fills_the_work_queue_ends_the_subscription,
         a_lost_subscription_waits_for_a_probe_and_for_room,
         the_line_names_the_work_queue_only_if_the_module_would_not_find_it,
         NULL};
