@@ -157,6 +157,7 @@ static void other(struct proxy_world *w, uint8_t what)
         break;
     case 4:
         w->intake.passes = !w->intake.passes;
+        w->intake.is_quorum = w->n_messages % 4 >= 2;
         w->queue->times_consumers = w->n_messages % 2 != 0;
         break;
     case 5: local_review(w->queue); break;

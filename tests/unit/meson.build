@@ -97,6 +97,7 @@ unit_tests = {
     'proxy_intake': proxy_talk_dep,
     'proxy_trial': proxy_talk_dep,
     'proxy_moves': proxy_talk_dep,
+    'proxy_linger': proxy_talk_dep,
     'proxy_passed': proxy_talk_dep,
     'proxy_workers': proxy_talk_dep,
     'proxy_login': proxy_talk_dep,

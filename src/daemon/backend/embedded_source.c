@@ -81,11 +81,13 @@ static void describe(void *ctx, struct proxy_intake *out)
         .passes = b->context.hold->passes,
         .leaves_next =
             view.leaves_returns && !scheduler_has_limits(b->scheduler) && !has_startable(b),
+        .restricts = scheduler_has_limits(b->scheduler),
         .is_quorum = b->context.facts->type == TOPOLOGY_QUORUM,
         .may_be_quorum = b->context.facts->type == TOPOLOGY_UNKNOWN,
         .single_active = b->context.facts->single_active,
         .own_consumers = view.subscriptions,
         .ack_timeout = *b->context.consumer_timeout,
+        .assumed_timeout = b->context.conf->intake.delivery_timeout,
         .times_consumers = server_version_at_least(link_server_version(b->context.consume), 4, 3),
     };
 }

@@ -70,6 +70,7 @@ void chan_free(struct chan *ch)
         c->unsettled = 0;
         c->awaited = c->joining = false;
         c->trial.stage = TRIAL_NONE;
+        c->linger.stage = LINGER_NONE;
         chan_consumer_cancel(c);
     }
     list_remove(&ch->returning);
@@ -125,7 +126,8 @@ struct proxy_consumer *chan_consumer_find(struct chan *ch, struct text tag, enum
 {
     for (struct list *node = ch->consumers.next; node != &ch->consumers; node = node->next) {
         struct proxy_consumer *c = LIST_ENTRY(node, struct proxy_consumer, node);
-        if ((c->over && !c->joining) || !text_equal(chan_consumer_tag(c, side), tag))
+        bool is_gone = c->over && !c->joining && c->linger.stage == LINGER_NONE;
+        if (is_gone || !text_equal(chan_consumer_tag(c, side), tag))
             continue;
         list_remove(node);
         list_push_front(&ch->consumers, node);
@@ -182,7 +184,8 @@ void chan_consumer_cancel(struct proxy_consumer *c)
 
 void chan_consumer_release(struct proxy_consumer *c)
 {
-    if (!c->over || c->awaited || c->joining || c->trial.stage != TRIAL_NONE || c->unsettled > 0)
+    if (!c->over || c->awaited || c->joining || c->trial.stage != TRIAL_NONE ||
+        c->linger.stage != LINGER_NONE || c->unsettled > 0)
         return;
     if (c->queue != NULL && c->queue->context->shut)
         proxy_queue_touch(c->queue);
@@ -190,6 +193,7 @@ void chan_consumer_release(struct proxy_consumer *c)
     c->chan->session->n_consumers--;
     list_remove(&c->of_queue);
     buf_fini(&c->arguments);
+    free(c->linger.acks);
     pacing_free(c->pacing);
     free(c);
 }

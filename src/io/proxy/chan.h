@@ -11,6 +11,7 @@
  *   queue_methods.c   declare, purge and delete
  *   declarations.c    what a declaration says      workers.c    what RabbitMQ counts as consumers
  *   passed.c          RabbitMQ's own deliveries from a served intake
+ *   linger.c          subscriptions that stay until their jobs are done
  *   jobs.c            which jobs run, and which wait inside a worker
  *   permission.c      how long its verdict lasts     arrival.c    the first worker of an idle service
  */
@@ -50,9 +51,19 @@ struct trial {
     enum { TRIAL_NONE, TRIAL_SUBSCRIBED, TRIAL_CANCELLED } stage;
     bool acks;    /* the proxy acks its jobs, because the client does not */
     uint64_t job; /* RabbitMQ's tag of a job that has come before the cancel could be sent; or 0 */
+    bool lingers; /* the cancel waits until the client settles that job */
     bool answers_client; /* its cancel-ok stands for the one that the client awaits */
     mono_t quiet_at;     /* no delivery is expected after this time */
     char tag[32];
+};
+
+/* The state of linger.c. */
+struct lingering {
+    enum { LINGER_NONE, LINGER_SUBSCRIBED, LINGER_CANCELLED } stage;
+    uint32_t n_jobs; /* that the client has not settled */
+    uint64_t *acks;  /* RabbitMQ's tags of the withheld acks */
+    size_t n_acks, cap;
+    mono_t oldest_at; /* the earliest delivery among those */
 };
 
 /* A consumer of any queue: RabbitMQ's deliveries name theirs, and it must be known whether those are
@@ -84,6 +95,8 @@ struct proxy_consumer {
     bool joining;         /* the proxy has cancelled its subscription, and cancel-ok has not come */
     bool was_real;        /* the proxy has cancelled a subscription of it before */
     struct trial trial;
+    struct lingering linger;
+    uint64_t subscribed_after; /* chan.last_tag when the proxy last subscribed for it */
     bool is_doubted; /* its client's credentials have changed since its latest trial began */
     bool exclusive;
     bool timed_out; /* the proxy has cancelled it for that */
@@ -209,6 +222,7 @@ struct chan {
     const struct proxy_consumer *unannounced; /* trial.c: its consume-ok is held back; or NULL */
     struct barrier barrier;
     struct chan_move move;
+    unsigned n_lingering; /* consumers in LINGER_SUBSCRIBED */
     struct arrival arrival;
     struct passing passing;
 

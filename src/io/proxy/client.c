@@ -5,6 +5,7 @@
 #include "io/proxy/arrival.h"
 #include "io/proxy/chan.h"
 #include "io/proxy/frames.h"
+#include "io/proxy/linger.h"
 #include "io/proxy/local.h"
 #include "io/proxy/move.h"
 #include "io/proxy/permission.h"
@@ -77,11 +78,11 @@ bool session_outlives_client(struct session *s)
     if (session_state(s) == SESSION_OPEN) {
         sm_move(&s->sm, SESSION_CLOSING);
         session_leave(s, PROXY_FAIL);
-        s->leaves = s->in_flight > 0 &&
+        s->leaves = session_needs_close_ok(s) &&
                     frames_put_close(&s->out[SIDE_UPSTREAM].bytes, REPLY_SUCCESS, "", 0) == 0;
         session_touch(s);
     }
-    return s->leaves && s->in_flight > 0;
+    return s->leaves && session_needs_close_ok(s);
 }
 
 /* The answer to RabbitMQ's close: what the client sent before has been heard. */
@@ -292,6 +293,8 @@ static int on_cancel(struct proxy_call *c)
     consumer->left_quietly = (*bits & NOWAIT) != 0;
     *bits = (char)(*bits & ~NOWAIT);
     chan_consumer_stop(consumer);
+    if (linger_end(consumer) < 0)
+        return ERR_NOMEM;
     int r = trial_client_cancels(consumer);
     return r != FORWARD ? r : move_retag(c, consumer, SIDE_UPSTREAM);
 }
@@ -346,14 +349,17 @@ static int unknown_tag(struct proxy_call *c, char *at)
     if (!c->ch->has_unknown_tag)
         c->ch->unknown_tag = wire_get64(at);
     c->ch->has_unknown_tag = true;
-    return forward_tag(at, NO_TAG);
+    return linger_end_all(c->ch) < 0 ? ERR_NOMEM : forward_tag(at, NO_TAG);
 }
 
+/* Returns FORWARD if RabbitMQ is to be told, SWALLOW, or an error. */
 static int settle_tag(struct proxy_call *c, struct tag *tag, enum proxy_outcome outcome,
                       uint32_t batch)
 {
     tag->nacked = wire_get32(c->f->payload) == AMQP_BASIC_NACK_METHOD;
-    return tx_settle(c->ch, tag, outcome, batch);
+    int verdict = tag->kind == TAG_UPSTREAM ? linger_settles(tag, outcome) : SWALLOW;
+    int r = verdict < 0 ? verdict : tx_settle(c->ch, tag, outcome, batch);
+    return r < 0 ? r : verdict;
 }
 
 static int settle_one(struct proxy_call *c, char *at, enum proxy_outcome outcome)
@@ -361,12 +367,19 @@ static int settle_one(struct proxy_call *c, char *at, enum proxy_outcome outcome
     struct tag *tag = tags_find(&c->ch->tags, wire_get64(at));
     if (tag == NULL)
         return unknown_tag(c, at);
-    bool ours = tag->kind == TAG_OURS;
     uint64_t id = tag->id;
     int r = settle_tag(c, tag, outcome, 0);
-    if (r < 0)
-        return r;
-    return ours ? SWALLOW : forward_tag(at, id);
+    return r != FORWARD ? r : forward_tag(at, id);
+}
+
+enum { MULTIPLE = 1 };
+
+/* Sends a copy of a multiple ack or nack that names only one delivery. SWALLOW or ERR_NOMEM. */
+static int forward_single(struct proxy_call *c, char *at, uint64_t id)
+{
+    wire_put64(at, id);
+    at[8] = (char)(at[8] & ~MULTIPLE);
+    return buf_append(chan_to_upstream(c->ch), c->f->raw, c->f->n_raw) < 0 ? ERR_NOMEM : SWALLOW;
 }
 
 /* All up to one; 0 means all that the client has seen, which RabbitMQ must not be told so: it has
@@ -383,19 +396,21 @@ static int settle_up_to(struct proxy_call *c, char *at, enum proxy_outcome outco
     struct tag *tag = tags_from(tags, 0);
     const struct tag *second = tag != NULL ? tags_from(tags, tag->client + 1) : NULL;
     bool is_batch = second != NULL && second->client <= last;
+    bool splits = c->ch->n_lingering > 0; /* or RabbitMQ would include the withheld acks */
     uint32_t n = 0;
     for (uint64_t from = 0; (tag = tags_from(tags, from)) != NULL && tag->client <= last;) {
         from = tag->client + 1;
-        if (tag->kind == TAG_UPSTREAM)
-            id = tag->id;
+        uint64_t own = tag->id;
         int r = settle_tag(c, tag, outcome, is_batch ? ++n : 0);
+        if (r == FORWARD && splits)
+            r = forward_single(c, at, own);
+        if (r == FORWARD)
+            id = own;
         if (r < 0)
             return r;
     }
     return id > 0 ? forward_tag(at, id) : SWALLOW;
 }
-
-enum { MULTIPLE = 1 };
 
 static int on_ack(struct proxy_call *c)
 {
@@ -428,6 +443,8 @@ static int on_reject(struct proxy_call *c)
 static int on_recover(struct proxy_call *c)
 {
     bool requeue = args_u8(&c->a) != 0;
+    if (linger_end_all(c->ch) < 0 || trial_jobs_end(c->ch) < 0)
+        return ERR_NOMEM;
     if (requeue && !c->a.cut)
         chan_recover(c->ch);
     return FORWARD;

@@ -73,8 +73,9 @@ static void broken(struct proxy_conn *c, enum side side, int r)
 static void await_goodbye(struct proxy_conn *c)
 {
     if (!evtimer_pending(c->deadline, NULL))
-        timer_in(c->deadline, c->session.in_flight > 0 ? c->server->context.options.goodbye_timeout
-                                                       : END_WITHIN);
+        timer_in(c->deadline, session_needs_close_ok(&c->session)
+                                  ? c->server->context.options.goodbye_timeout
+                                  : END_WITHIN);
 }
 
 /* A socket ended by itself. A worker that went without a goodbye may have failed at its job;
@@ -378,7 +379,7 @@ static void follow_state(struct proxy_conn *c)
         break;
     case SESSION_REFUSED:
         hosts_give_up(c);
-        if (c->session.in_flight == 0)
+        if (!session_needs_close_ok(&c->session))
             finish_side(c, SIDE_UPSTREAM);
         await_goodbye(c);
         break;

@@ -6,9 +6,11 @@
  * delivery, cancels its consumer, and ignores a late ack. A consumer can then also choose its own timeout. The channel is
  * still closed if there is no consumer to cancel, or if the client would not understand a cancel.
  */
+#include "base/err.h"
 #include "io/amqp/codec.h"
 #include "io/proxy/chan.h"
 #include "io/proxy/frames.h"
+#include "io/proxy/linger.h"
 #include "io/proxy/local.h"
 
 #include <inttypes.h>
@@ -16,6 +18,8 @@
 
 int chan_refuse(struct chan *ch, const struct proxy_queue *q, enum chan_refusal why)
 {
+    if (linger_end_all(ch) < 0)
+        return ERR_NOMEM;
     ch->refusal = why;
     ch->refused_for = q;
     int r = frames_put_ack(chan_to_upstream(ch), ch->number, NO_TAG);

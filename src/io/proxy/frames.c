@@ -188,6 +188,14 @@ int frames_put_ack(struct buf *out, uint16_t channel, uint64_t tag)
     return put_settlement(out, channel, AMQP_BASIC_ACK_METHOD, tag);
 }
 
+int frames_put_multiple_ack(struct buf *out, uint16_t channel, uint64_t tag)
+{
+    int r = frames_put_ack(out, channel, tag);
+    if (r == 0)
+        out->p[out->n - 2] = 1; /* the flags, which precede the frame's end */
+    return r;
+}
+
 int frames_put_reject(struct buf *out, uint16_t channel, uint64_t tag)
 {
     return put_settlement(out, channel, AMQP_BASIC_REJECT_METHOD, tag);

@@ -38,6 +38,7 @@ int frames_put_flow(struct buf *out, uint16_t channel) MUST_CHECK;
 
 /* basic.ack of one delivery. */
 int frames_put_ack(struct buf *out, uint16_t channel, uint64_t tag) MUST_CHECK;
+int frames_put_multiple_ack(struct buf *out, uint16_t channel, uint64_t tag) MUST_CHECK;
 
 /* basic.reject without requeue. */
 int frames_put_reject(struct buf *out, uint16_t channel, uint64_t tag) MUST_CHECK;

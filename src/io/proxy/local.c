@@ -3,6 +3,7 @@
 #include "base/err.h"
 #include "base/hash.h"
 #include "io/amqp/header.h"
+#include "io/proxy/linger.h"
 #include "io/proxy/move.h"
 #include "io/proxy/trial.h"
 
@@ -158,6 +159,7 @@ void local_review(struct proxy_queue *q)
     for (struct list *node = q->consumers.next, *next; node != &q->consumers; node = next) {
         struct proxy_consumer *c = LIST_ENTRY(node, struct proxy_consumer, of_queue);
         next = node->next;
+        linger_review(c);
         if (c->owes_cancel && !c->over)
             tell_cancelled(c);
         else

@@ -4,6 +4,7 @@
 #include "io/proxy/arrival.h"
 #include "io/proxy/defer.h"
 #include "io/proxy/frames.h"
+#include "io/proxy/linger.h"
 #include "io/proxy/local.h"
 #include "io/proxy/trial.h"
 #include "io/proxy/workers.h"
@@ -23,8 +24,10 @@ static bool wants_to_move(const struct proxy_consumer *c, bool passes)
 {
     bool may_move =
         c->chan->session->context->shut ? !passes && workers_may_retire(c) : c->is_movable;
-    bool awaits_trial = c->trial.stage != TRIAL_NONE && (!passes || c->exclusive);
-    return may_move && !awaits_trial && c->active && !c->joining && c->local == passes;
+    bool awaits_trial =
+        c->trial.stage != TRIAL_NONE && !c->trial.lingers && (!passes || c->exclusive);
+    return may_move && !awaits_trial && c->active && c->linger.stage != LINGER_CANCELLED &&
+           !c->joining && c->local == passes;
 }
 
 /* The service may have changed its mind since the review. */
@@ -80,7 +83,7 @@ int move_put_subscription(struct chan *ch, const struct frames_consume *request,
     return 0;
 }
 
-static int make_real(struct proxy_consumer *c)
+static int subscribe(struct proxy_consumer *c)
 {
     struct session *s = c->chan->session;
     if (c->was_real)
@@ -95,6 +98,15 @@ static int make_real(struct proxy_consumer *c)
     if (r < 0)
         return r;
     c->share.is_subscribed = true;
+    c->subscribed_after = c->chan->last_tag;
+    return 0;
+}
+
+static int make_real(struct proxy_consumer *c)
+{
+    int r = c->linger.stage == LINGER_SUBSCRIBED ? linger_resume(c) : subscribe(c);
+    if (r < 0)
+        return r;
     local_set(c, false);
     chan_consumer_set_ours(c, false);
     return 0;
@@ -139,8 +151,14 @@ static void send_cancels(struct chan *ch)
     struct buf *out = &ch->session->out[SIDE_UPSTREAM].bytes;
     for (struct list *node = ch->consumers.next; node != &ch->consumers; node = node->next) {
         struct proxy_consumer *c = consumer_at(node);
-        if (!is_due(c, false) ||
-            frames_put_cancel(out, ch->number, chan_consumer_tag(c, SIDE_UPSTREAM), false) < 0)
+        if (!is_due(c, false))
+            continue;
+        if (linger_begin(c)) {
+            local_set(c, true);
+            chan_consumer_set_ours(c, true);
+            continue;
+        }
+        if (frames_put_cancel(out, ch->number, chan_consumer_tag(c, SIDE_UPSTREAM), false) < 0)
             continue;
         c->joining = c->was_real = true;
         ch->move.n_joining++;

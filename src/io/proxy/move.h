@@ -13,6 +13,7 @@
  * deliveries may be on their way that count against its prefetch. Meanwhile the client's frames on that channel wait
  * (defer.h), so no cancel or close of its own crosses the proxy's. A quorum queue takes back a delivery that crosses a
  * cancel, and marks it as redelivered. There the frames wait from a moment earlier, so that no ack makes room for one.
+ * Where a cancel could strand the jobs that the worker still has, it is postponed (linger.h).
  *
  * At a stop, the consumers of served queues move only to the proxy, where they get nothing more.
  */

@@ -3,6 +3,7 @@
 #include "base/err.h"
 #include "io/amqp/codec.h"
 #include "io/proxy/frames.h"
+#include "io/proxy/linger.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -101,7 +102,7 @@ static bool reject(struct chan *ch)
     struct tag *tag = current_tag(ch);
     if (tag == NULL || tag->consumer == NULL || ch->tx || ch->recovering ||
         ch->state != CHAN_OPEN || session_state(s) != SESSION_OPEN ||
-        content_is_under_way(&ch->content[SIDE_CLIENT]) ||
+        content_is_under_way(&ch->content[SIDE_CLIENT]) || linger_settles(tag, PROXY_DISCARD) < 0 ||
         frames_put_reject(&s->out[SIDE_UPSTREAM].bytes, ch->number, tag->id) < 0)
         return false;
     session_touch(s);

@@ -104,19 +104,27 @@ struct proxy_settlement {
 struct proxy_intake {
     bool passes;        /* its consumers go straight to RabbitMQ */
     bool leaves_next;   /* it has no job to hand out, and leaves the next one in RabbitMQ */
+    bool restricts;     /* a pause or a limit keeps some jobs from starting */
     bool is_quorum;     /* such a queue has no exclusive consumers */
     bool may_be_quorum; /* its type is not known */
     bool single_active; /* it delivers to one consumer at a time */
     struct subscriptions_count
-        own_consumers;    /* the service's subscriptions, which RabbitMQ counts as consumers */
-    mono_t ack_timeout;   /* RabbitMQ's consumer timeout; 0 if there is none or it is not known */
-    bool times_consumers; /* as from RabbitMQ 4.3 on: see evict.c */
+        own_consumers;      /* the service's subscriptions, which RabbitMQ counts as consumers */
+    mono_t ack_timeout;     /* RabbitMQ's consumer timeout; 0 if there is none or it is not known */
+    mono_t assumed_timeout; /* what to reckon with in that case; 0 if there is none */
+    bool times_consumers;   /* as from RabbitMQ 4.3 on: see evict.c */
 };
 
 /* Whether cancels and counts of consumers need the care that a quorum queue needs. */
 static inline bool proxy_intake_needs_care(struct proxy_intake intake)
 {
     return intake.is_quorum || intake.may_be_quorum;
+}
+
+/* Whether a node's failure would strand the jobs of a cancelled subscription (linger.h). */
+static inline bool proxy_intake_strands(struct proxy_intake intake)
+{
+    return proxy_intake_needs_care(intake) && !intake.times_consumers && !intake.single_active;
 }
 
 /* What all queues of a server share. */

@@ -69,9 +69,12 @@ void session_touch(struct session *s)
 
 void session_leave(struct session *s, enum proxy_outcome outcome)
 {
-    for (unsigned i = 0; i < s->n_channels; i++)
-        if (s->channels[i] != NULL)
-            chan_leave(s->channels[i], s->forced ? PROXY_PUT_BACK : outcome);
+    for (unsigned i = 0; i < s->n_channels; i++) {
+        if (s->channels[i] == NULL)
+            continue;
+        s->had_lingering = s->had_lingering || s->channels[i]->n_lingering > 0;
+        chan_leave(s->channels[i], s->forced ? PROXY_PUT_BACK : outcome);
+    }
 }
 
 void session_end(struct session *s, enum proxy_outcome outcome)
@@ -335,7 +338,7 @@ static int hear_after_refusal(struct session *s, enum side from, struct frame *f
         int r = handle_method(s, from, f);
         return r < 0 ? r : SWALLOW;
     }
-    if (f->channel == 0 && f->n >= 4 && s->in_flight == 0 &&
+    if (f->channel == 0 && f->n >= 4 && !session_needs_close_ok(s) &&
         wire_get32(f->payload) == AMQP_CONNECTION_CLOSE_OK_METHOD)
         session_end(s, PROXY_FAIL);
     return SWALLOW;

@@ -71,13 +71,14 @@ struct session {
     uint16_t channel_max, heartbeat_s; /* heartbeat_s: once tuned; 0 = none */
     uint32_t frame_offer;              /* the largest frame_max that RabbitMQ lets it ask for */
     uint32_t frame_max;
-    bool was_let_in;   /* RabbitMQ has accepted its login */
-    bool chosen;       /* it has asked for a virtual host */
-    bool has_vhost;    /* `vhost` is that one */
-    bool forced;       /* the connection ends for a reason that is not the client's */
-    bool leaves;       /* RabbitMQ was told connection.close, by the client or in its place */
-    bool has_passed;   /* it has had a job that passed.c has watched */
-    bool hears_cancel; /* the client has the capability consumer_cancel_notify */
+    bool was_let_in;    /* RabbitMQ has accepted its login */
+    bool chosen;        /* it has asked for a virtual host */
+    bool has_vhost;     /* `vhost` is that one */
+    bool forced;        /* the connection ends for a reason that is not the client's */
+    bool had_lingering; /* withheld acks (linger.h) may have been sent just before its end */
+    bool leaves;        /* RabbitMQ was told connection.close, by the client or in its place */
+    bool has_passed;    /* it has had a job that passed.c has watched */
+    bool hears_cancel;  /* the client has the capability consumer_cancel_notify */
     bool
         may_ignore_global; /* by default, RabbitMQ 4.3 takes a global prefetch for that of each consumer */
     bool rechecks_consumers; /* RabbitMQ does so after connection.update-secret */
@@ -139,6 +140,13 @@ int session_resume(struct session *s) MUST_CHECK;
  * blame: not for RabbitMQ's nonsense, nor for our lack of memory. Where it is, the end waits for what it had acked, as
  * in session_outlives_client. */
 void session_break(struct session *s, enum side from, int error);
+
+/* Whether acks depend on RabbitMQ's answer to connection.close. RabbitMQ drops those that follow a cancel if the socket
+ * closes at once. */
+static inline bool session_needs_close_ok(const struct session *s)
+{
+    return s->in_flight > 0 || s->had_lingering;
+}
 
 /* The client is gone without a goodbye, and has failed at what it had. What it had acked counts: true while that
  * waits for a publish to arrive, which RabbitMQ's answer to a connection.close in the client's place tells. Else

@@ -3,6 +3,7 @@
 
 #include "base/err.h"
 #include "io/proxy/frames.h"
+#include "io/proxy/linger.h"
 #include "io/proxy/local.h"
 #include "io/proxy/passed.h"
 #include "io/proxy/workers.h"
@@ -336,6 +337,8 @@ void chan_settle_all(struct chan *ch, enum proxy_outcome outcome)
 
 void chan_leave(struct chan *ch, enum proxy_outcome outcome)
 {
+    int r = linger_end_all(ch);
+    (void)r; /* out of memory: the jobs whose acks were withheld run again */
     ch->state = CHAN_LEAVING;
     local_channel_ends(ch);
     chan_settle_all(ch, outcome);

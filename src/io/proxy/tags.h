@@ -27,7 +27,7 @@ enum tag_kind {
     TAG_RETURNED, /* ours, and settled as the client sees it: how it ends is not decided yet */
 };
 
-/* Of RabbitMQ's deliveries, only a watched one has times, a job, and the flags that describe it. */
+/* Of RabbitMQ's deliveries, only a watched one has a duration, a job, and the flags that describe it. */
 struct tag {
     enum tag_kind kind;
     uint8_t tx_outcome; /* the enum proxy_outcome that its commit applies */
@@ -43,6 +43,7 @@ struct tag {
     bool is_judged;     /* the same */
     bool timed_out;     /* ours, and the service has it back, so its settlement changes nothing */
     bool is_counted;    /* RabbitMQ's, and yet a part of chan.counted, because a trial has got it */
+    bool is_of_trial;   /* RabbitMQ has delivered it under a trial's consumer tag */
     bool nacked;        /* settled by basic.nack */
     uint32_t
         commit; /* the number of the commit that will settle it, from 1; 0: the client has not settled it */

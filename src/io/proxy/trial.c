@@ -93,6 +93,7 @@ static int cancel(struct proxy_consumer *c)
     if (r < 0)
         return r;
     c->trial.stage = TRIAL_CANCELLED;
+    c->trial.lingers = false;
     return release_job(c);
 }
 
@@ -102,6 +103,38 @@ static bool can_do_without(const struct proxy_consumer *c, struct proxy_intake i
 {
     return intake.is_quorum || intake.own_consumers.least > 0 || c->share.is_subscribed ||
            c->stopped || c->queue->context->shut || (c->exclusive && intake.passes);
+}
+
+/* New credentials need a new trial, which cannot wait for the job. */
+static int cancel_or_linger(struct proxy_consumer *c)
+{
+    c->trial.lingers = c->trial.stage == TRIAL_SUBSCRIBED && c->trial.job != 0 && c->active &&
+                       !c->no_ack && !c->exclusive && !c->is_doubted &&
+                       (c->trial.lingers || proxy_intake_strands(proxy_queue_describe(c->queue)));
+    if (!c->trial.lingers)
+        return cancel(c);
+    if (trial_announce(c->chan) < 0)
+        return ERR_NOMEM;
+    if (c->local && !c->ours && !c->joining)
+        chan_consumer_set_ours(c, true);
+    return 0;
+}
+
+int trial_job_ends(struct proxy_consumer *c)
+{
+    if (c->trial.lingers)
+        return cancel(c);
+    if (!c->trial.acks)
+        c->trial.job = 0;
+    return 0;
+}
+
+int trial_jobs_end(struct chan *ch)
+{
+    for (struct list *node = ch->consumers.next; node != &ch->consumers; node = node->next)
+        if (trial_job_ends(LIST_ENTRY(node, struct proxy_consumer, node)) < 0)
+            return ERR_NOMEM;
+    return 0;
 }
 
 int trial_begin(struct proxy_consumer *c, bool unasked)
@@ -146,7 +179,7 @@ static mono_t step(struct proxy_consumer *c)
     if (c->trial.stage != TRIAL_SUBSCRIBED || c->awaited)
         return MONO_NEVER;
     struct proxy_intake intake = proxy_queue_describe(c->queue);
-    if (!can_do_without(c, intake)) {
+    if (!c->trial.lingers && !can_do_without(c, intake)) {
         /* The service may have jobs without being subscribed. They must not wait for that. */
         if (c->local && !c->ours && proxy_queue_waiting(c->queue) > 0 &&
             !content_is_under_way(&c->chan->content[SIDE_UPSTREAM]) &&
@@ -156,7 +189,7 @@ static mono_t step(struct proxy_consumer *c)
     }
     if (proxy_intake_needs_care(intake) && c->trial.job == 0 && now_of(c) < c->trial.quiet_at)
         return c->trial.quiet_at;
-    return cancel(c) < 0 ? soon : MONO_NEVER;
+    return cancel_or_linger(c) < 0 ? soon : MONO_NEVER;
 }
 
 mono_t trial_step(struct chan *ch)
@@ -166,7 +199,8 @@ mono_t trial_step(struct chan *ch)
     for (struct list *node = ch->consumers.next; node != &ch->consumers; node = node->next) {
         struct proxy_consumer *c = LIST_ENTRY(node, struct proxy_consumer, node);
         next = mono_min(next, step(c));
-        has_job = has_job || (c->trial.stage == TRIAL_SUBSCRIBED && c->trial.job != 0);
+        has_job = has_job ||
+                  (c->trial.stage == TRIAL_SUBSCRIBED && c->trial.job != 0 && !c->trial.lingers);
     }
     if (ch->move.defers_for_trial && !has_job) {
         ch->move.defers_for_trial = false;
@@ -214,8 +248,10 @@ int trial_delivered(struct proxy_consumer *c, uint64_t id)
     struct chan *ch = c->chan;
     c->trial.job = ch->recovering ? 0 : id;
     c->trial.quiet_at = now_of(c) + MOVE_QUIET_BEFORE_CANCEL;
-    if (can_do_without(c, proxy_queue_describe(c->queue)) && cancel(c) < 0)
+    if (can_do_without(c, proxy_queue_describe(c->queue)) && cancel_or_linger(c) < 0)
         return ERR_NOMEM;
+    if (c->trial.lingers)
+        return 0;
     bool can_defer = is_open(ch) && !content_is_under_way(&ch->content[SIDE_CLIENT]) &&
                      (ch->move.defers_for_trial || defer_is_free(ch->session));
     if (c->trial.stage == TRIAL_CANCELLED || c->ours || !can_defer)
@@ -251,7 +287,7 @@ int trial_ended(struct proxy_consumer *c)
     workers_unsubscribed(c);
     c->share.is_subscribed = is_real;
     c->trial = (struct trial){0};
-    if (c->local && !c->is_doubted)
+    if (c->local && !c->is_doubted && !c->joining)
         chan_consumer_set_ours(c, true);
     move_schedule(ch);
     if (answers)

@@ -9,7 +9,8 @@
  *
  * The proxy cancels the trial as soon as that does no harm. RabbitMQ deletes an auto-delete queue with its last consumer, so
  * another subscription must be there first. A quorum queue marks a delivery that crosses a cancel, so there the trial must
- * have its job, or have been quiet for a moment.
+ * have its job, or have been quiet for a moment. Where a cancel could strand that job (linger.h), the trial stays until
+ * the client settles it. It is full, so the service's jobs need not wait for its end.
  */
 #ifndef HARBINGER_IO_PROXY_TRIAL_H
 #define HARBINGER_IO_PROXY_TRIAL_H
@@ -39,5 +40,8 @@ int trial_revoked(struct proxy_consumer *c) MUST_CHECK;
 int trial_ended(struct proxy_consumer *c) MUST_CHECK;
 /* A job has come with RabbitMQ's delivery tag `id`. 0 or ERR_NOMEM. */
 int trial_delivered(struct proxy_consumer *c, uint64_t id) MUST_CHECK;
+/* RabbitMQ is about to hear that the trial's job is settled, or that all jobs of the channel are requeued. 0 or ERR_NOMEM. */
+int trial_job_ends(struct proxy_consumer *c) MUST_CHECK;
+int trial_jobs_end(struct chan *ch) MUST_CHECK;
 
 #endif

@@ -1,5 +1,7 @@
 #include "io/proxy/tx.h"
 
+#include "io/proxy/linger.h"
+
 /* Commits are numbered from 1, and 0 is skipped when the number wraps. */
 static uint32_t after(uint32_t commit)
 {
@@ -15,10 +17,11 @@ int tx_settle(struct chan *ch, struct tag *tag, enum proxy_outcome outcome, uint
     return 0;
 }
 
+/* Withheld acks must not become part of a transaction. */
 int tx_on_select(struct proxy_call *c)
 {
     c->ch->tx = true;
-    return FORWARD;
+    return linger_end_all(c->ch);
 }
 
 int tx_on_commit(struct proxy_call *c)

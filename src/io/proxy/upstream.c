@@ -4,6 +4,7 @@
 #include "io/proxy/chan.h"
 #include "io/proxy/defer.h"
 #include "io/proxy/frames.h"
+#include "io/proxy/linger.h"
 #include "io/proxy/local.h"
 #include "io/proxy/move.h"
 #include "io/proxy/passed.h"
@@ -178,6 +179,10 @@ static int on_cancel_ok(struct proxy_call *c)
     if (consumer == NULL)
         return FORWARD;
     workers_unsubscribed(consumer);
+    if (consumer->linger.stage == LINGER_CANCELLED) {
+        linger_cancelled(consumer);
+        return SWALLOW;
+    }
     if (consumer->joining) {
         move_cancelled(consumer);
         return SWALLOW;
@@ -207,6 +212,8 @@ static int on_cancel(struct proxy_call *c)
     if (consumer != NULL)
         return trial_revoked(consumer);
     consumer = c->a.cut ? NULL : chan_consumer_find(c->ch, tag, SIDE_UPSTREAM);
+    if (consumer != NULL && linger_end(consumer) < 0)
+        return ERR_NOMEM;
     if (consumer != NULL)
         workers_unsubscribed(consumer);
     if (consumer != NULL && consumer->over)
@@ -222,18 +229,16 @@ static int on_cancel(struct proxy_call *c)
 
 /* ---- deliveries ---- */
 
-/* RabbitMQ's own delivery gets the client's next number. `intake` is NULL if it comes from another queue. */
-static int number(struct proxy_call *c, char *at, struct proxy_consumer *consumer,
-                  struct proxy_queue *intake, bool no_ack)
+/* RabbitMQ's own delivery gets the client's next number. `new` says where it comes from. */
+static int number(struct proxy_call *c, char *at, struct tag new, bool no_ack)
 {
     struct chan *ch = c->ch;
-    struct tag new = {.kind = TAG_UPSTREAM,
-                      .client = ch->last_tag + 1,
-                      .id = wire_get64(at),
-                      .is_counted =
-                          !no_ack && consumer != NULL && consumer->trial.stage != TRIAL_NONE,
-                      .queue = intake,
-                      .consumer = consumer};
+    struct proxy_consumer *consumer = new.consumer;
+    new.kind = TAG_UPSTREAM;
+    new.client = ch->last_tag + 1;
+    new.id = wire_get64(at);
+    new.at = c->s->context->now;
+    new.is_counted = !no_ack &&new.is_of_trial;
     int r = no_ack ? 0 : tags_append(&ch->tags, &new);
     if (r < 0)
         return r;
@@ -241,10 +246,11 @@ static int number(struct proxy_call *c, char *at, struct proxy_consumer *consume
         ch->theirs++;
         ch->counted += new.is_counted;
         consumer->unsettled++;
+        linger_delivered(&new);
     }
     workers_delivered(ch, &new, no_ack);
     wire_put64(at, ++ch->last_tag);
-    return passed_begin(c, intake, consumer, no_ack);
+    return passed_begin(c, new.queue, consumer, no_ack);
 }
 
 static int on_deliver(struct proxy_call *c)
@@ -254,13 +260,14 @@ static int on_deliver(struct proxy_call *c)
     if (c->a.cut)
         return FORWARD;
     struct proxy_consumer *consumer = chan_consumer_find(c->ch, tag, SIDE_UPSTREAM);
-    if (consumer == NULL && (consumer = trial_find(c->ch, tag)) != NULL &&
-        trial_delivered(consumer, wire_get64(at)) < 0)
+    bool is_of_trial = consumer == NULL && (consumer = trial_find(c->ch, tag)) != NULL;
+    if (is_of_trial && trial_delivered(consumer, wire_get64(at)) < 0)
         return ERR_NOMEM;
     bool no_ack = consumer != NULL && consumer->no_ack;
     struct proxy_queue *intake =
         consumer != NULL && consumer->names_intake ? consumer->queue : NULL;
-    int r = c->ch->state == CHAN_LEAVING ? FORWARD : number(c, at, consumer, intake, no_ack);
+    struct tag new = {.consumer = consumer, .queue = intake, .is_of_trial = is_of_trial};
+    int r = c->ch->state == CHAN_LEAVING ? FORWARD : number(c, at, new, no_ack);
     return r != FORWARD ? r : move_retag(c, consumer, SIDE_CLIENT);
 }
 
@@ -294,7 +301,8 @@ static int on_get_ok(struct proxy_call *c)
         permission_granted(c->ch, a.queue);
         note_overtaking(c->ch, a.queue, c->a);
     }
-    return number(c, at, NULL, known && a.is_passed ? a.queue : NULL, known && a.no_ack);
+    return number(c, at, (struct tag){.queue = known && a.is_passed ? a.queue : NULL},
+                  known && a.no_ack);
 }
 
 /* What it had sent between the client's recover and this is void too. */

@@ -43,8 +43,7 @@ void workers_delivered(struct chan *ch, const struct tag *tag, bool no_ack)
     if (q == NULL)
         return;
     struct queue_use *use = chan_find_use(ch, q);
-    bool is_trial = tag->consumer != NULL && tag->consumer->trial.stage != TRIAL_NONE;
-    q->n_newcomers += is_trial || use->n_passed_deliveries == 0;
+    q->n_newcomers += tag->is_of_trial || use->n_passed_deliveries == 0;
     use->n_passed_deliveries++;
     q->n_passed_deliveries++;
     ch->session->delivered++;

@@ -1,5 +1,6 @@
 """Each obstacle passes the workers to RabbitMQ on their old connections, and its end brings ordering back."""
 import signal
+import socket
 
 import held
 from held import ALL, CLASSIC, JOBS, QUORUM, equal, everywhere, harness, proxied, wait_state, wait_until
@@ -165,6 +166,34 @@ def behind_a_deeper_backlog_such_workers_are_passed_to_rabbitmq(stage):
     wait_until(lambda: "obstacle=turnover" in stage.daemon.log(), what="the obstacle in the log")
     done += map(int, stage.worker().work(JOBS - 17))
     equal(sorted(done), [*range(10), *range(26, JOBS)], "the remaining jobs")
+
+
+@proxied(QUORUM)
+def the_acks_of_a_worker_that_has_moved_with_its_jobs_count_however_it_goes_on(stage):
+    """Before RabbitMQ 4.3, the proxy withholds them at first."""
+    stage.declare()
+    stage.start({"shutdown.timeout": "1s"})
+    foreign = stage.worker(uri=harness.AMQP)
+    workers = [stage.worker(prefetch=3) for _ in range(6)]
+    wait_state(stage, "passing", "foreign")
+    wait_until(lambda: stage.daemon.status()["hold"]["passed_workers"] == 6, what="passed workers")
+    stage.publish(range(19))
+    finishes, commits, recovers, closes, dies, _stays = hands = [[worker.take() for _ in range(3)] for worker in workers]
+    foreign.take().ack()
+    foreign.close()
+    wait_until(lambda: stage.daemon.status()["broker"]["proxy"]["consumers"] == 6, what="workers that the daemon serves")
+    for hand in hands:
+        hand[1].ack()
+    finishes[2].channel.basic_ack(finishes[2].tag, multiple=True)
+    commits[0].channel.tx_select()
+    commits[0].ack()
+    commits[0].channel.tx_commit()
+    recovers[0].channel.basic_recover(requeue=True)
+    closes[0].channel.close()
+    dies[0].channel.connection._impl._transport._sock.shutdown(socket.SHUT_WR)
+    wait_until(lambda: stage.unsettled() <= 10, what="the acks of the first five workers")
+    stage.daemon.stop()
+    wait_until(lambda: stage.unsettled() == 9, what=lambda: f"9 unfinished jobs, not {stage.unsettled()}")
 
 
 harness.main(globals())

@@ -618,6 +618,8 @@ START_TEST(client_proxy_and_rabbitmq_agree)
     memset(&a, 0, sizeof a);
     a.rng.state = (uint64_t)_i;
     proxy_world_init(&a.w, NULL);
+    a.w.intake.assumed_timeout = 2 * MONO_S; /* so withheld acks go out during settle_down */
+    a.w.intake.may_be_quorum = _i % 3 == 0;
     for (int i = 0; i < STEPS; i++) {
         step(&a);
         if (i % 500 == 499) {

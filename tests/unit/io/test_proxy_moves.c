@@ -292,7 +292,7 @@ END_TEST
 START_TEST(on_a_quorum_queue_acks_wait_from_before_the_cancel_until_its_answer)
 {
     real_worker();
-    talk.intake.is_quorum = true;
+    talk.intake.is_quorum = talk.intake.times_consumers = true;
     talk_upstream_delivers("c", 7, "u7");
     passes(false);
     talk_ack(1, 0);

@@ -170,7 +170,7 @@ END_TEST
 START_TEST(on_a_quorum_queue_the_trial_ends_with_its_job_or_after_a_quiet_moment)
 {
     begin(0);
-    talk.intake.is_quorum = true;
+    talk.intake.is_quorum = talk.intake.times_consumers = true;
     consume("c", 0);
     accept_trial();
     pass_time(49 * MONO_MS);
@@ -180,6 +180,28 @@ START_TEST(on_a_quorum_queue_the_trial_ends_with_its_job_or_after_a_quiet_moment
     else
         pass_time(MONO_MS);
     UPSTREAM_GETS("cancel");
+    talk_finish();
+}
+END_TEST
+
+START_TEST(before_4_3_the_trial_stays_until_its_job_is_settled_or_recovered)
+{
+    begin(0);
+    talk.intake.is_quorum = true;
+    consume("c", 0);
+    accept_trial();
+    talk_upstream_delivers(trial, 7, "u7");
+    proxy_world_put(&talk, 1);
+    pass_time(MONO_S);
+    UPSTREAM_GETS(TRIAL);
+    ck_assert_int_eq(talk.message[1].state, AT_WORKER);
+    if (_i == 0) {
+        talk_ack(1, 0);
+    } else {
+        put_method(&talk_bytes, 1, AMQP_BASIC_RECOVER_METHOD, "b", 1U);
+        talk_feed(SIDE_CLIENT);
+    }
+    UPSTREAM_GETS(_i == 0 ? "cancel ack 7/0" : "cancel method:3932270");
     talk_finish();
 }
 END_TEST
@@ -395,6 +417,7 @@ Suite *suite(void)
                                a_client_that_hears_no_cancels_is_tried_after_its_new_secret, NULL});
     TCase *tc = tcase_create("variants");
     tcase_add_loop_test(tc, the_trials_job_counts_against_the_prefetch, 0, 2);
+    tcase_add_loop_test(tc, before_4_3_the_trial_stays_until_its_job_is_settled_or_recovered, 0, 2);
     tcase_add_loop_test(tc, on_a_quorum_queue_the_trial_ends_with_its_job_or_after_a_quiet_moment,
                         0, 2);
     tcase_add_loop_test(tc, a_trial_is_never_the_last_consumer_to_leave, 0, 2);

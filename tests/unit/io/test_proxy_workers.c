@@ -121,7 +121,7 @@ END_TEST
 START_TEST(a_quorum_queue_counts_each_earlier_subscription_with_a_job)
 {
     passed_worker();
-    talk.intake.is_quorum = true;
+    talk.intake.is_quorum = talk.intake.times_consumers = true;
     talk_upstream_delivers("c", 1, "u1");
     passes(false);
     COUNTS(1, 0, 1);
