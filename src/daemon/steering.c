@@ -221,6 +221,7 @@ void steering_review(struct queue *q)
 {
     bool has_count = q->steering.has_new_answer;
     struct queue_depth_value depth;
+    evtimer_del(q->steering.postponed);
     if (queue_can_hold(q))
         step(q);
     else
@@ -238,15 +239,19 @@ void steering_review_soon(void *ctx)
     timer_soon(q->steering.timer);
 }
 
-/* A step now and then is enough while the workers are served, whether from a backlog or one job at a time. */
+/* A step now and then is enough while the workers are served, whether from a backlog or one job at a time. But while jobs
+ * wait, an ack must get its proof even if no further job ends soon. */
 void steering_used(void *ctx)
 {
     const struct queue *q = ctx;
     const struct hold_decision *d = &q->steering.hold.decision;
     bool is_settled = d->state == HOLD_HOLDING ? link_is_up(q->options.consume) && !d->proves_each
                                                : d->state == HOLD_PASSING && d->limit > 1;
-    if (!is_settled || clock_now() - q->steering.hold.stepped_at >= HOLD_STEP_WHILE_SERVING)
+    mono_t due_in = q->steering.hold.stepped_at + HOLD_STEP_WHILE_SERVING - clock_now();
+    if (!is_settled || due_in <= 0)
         steering_review_soon(ctx);
+    else if (d->load.waiting > 0 && !evtimer_pending(q->steering.postponed, NULL))
+        timer_in(q->steering.postponed, due_in);
 }
 
 static void on_timer(evutil_socket_t fd, short what, void *ctx)
@@ -271,7 +276,9 @@ int steering_init(struct queue *q)
     struct steering *s = &q->steering;
     hold_init(&s->hold, clock_now());
     s->timer = timer_new(link_base(q->options.consume), on_timer, q);
-    if (s->timer == NULL || queue_depth_new(q->options.consume, name_of(q), &s->depth) < 0)
+    s->postponed = timer_new(link_base(q->options.consume), on_timer, q);
+    if (s->timer == NULL || s->postponed == NULL ||
+        queue_depth_new(q->options.consume, name_of(q), &s->depth) < 0)
         return ERR_NOMEM;
     queue_depth_notify(s->depth, on_answer, q);
     return 0;
@@ -281,4 +288,5 @@ void steering_fini(struct queue *q)
 {
     queue_depth_free(q->steering.depth);
     timer_free(q->steering.timer);
+    timer_free(q->steering.postponed);
 }

@@ -18,6 +18,7 @@ struct queue_depth;
 struct steering {
     struct hold hold;
     struct event *timer;
+    struct event *postponed; /* for a step that would have followed the previous one too closely */
     struct queue_depth *depth; /* asks for the intake's messages and consumers */
     bool has_new_answer;
     uint64_t n_arrived;           /* as of the latest answer */

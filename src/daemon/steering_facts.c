@@ -59,6 +59,10 @@ static struct hold_queue gather_queue(struct queue *q, const struct spill_stats 
         .single_active = f->single_active,
         .auto_delete = f->auto_delete,
         .expires = f->expires,
+        .delivery_limit =
+            f->type != TOPOLOGY_CLASSIC && f->has_delivery_limit && f->delivery_limit > 0
+                ? clamped((uint64_t)f->delivery_limit)
+                : 0,
         .spilled = queue_holds(q) ? without(spill->left, spill->limited) : spill->left,
         .cannot_restore = spill->cannot_restore || is_out_of_time(q),
         .paused_kinds = q->options.conf->mode != CONF_MODE_SHADOW ? q->fairness.n_paused : 0,

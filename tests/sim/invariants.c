@@ -66,6 +66,12 @@ static unsigned largest_window(const struct world *w)
     return may_be_quorum(&w->rabbit) ? w->options.window : w->options.deep_window;
 }
 
+static bool has_too_many_replicas(const struct world *w)
+{
+    const struct rabbit *q = &w->rabbit;
+    return shows_limits(q) && q->delivery_limit > 0 && q->delivery_limit <= w->n_replicas;
+}
+
 static bool drops_jobs(const struct rabbit *q)
 {
     return q->ttl > 0 || q->max_length > 0;
@@ -454,6 +460,7 @@ static void compare_marks(struct world *w, const struct world *plain)
  *
  * - After a foreign consumer, a stall or turnover it waits for 5 s, or twice as long as before if jobs had to go back.
  *   Repeated turnover takes a minute. After a refusal it waits for its consumer's backoff.
+ * - Replicas that are too many for the delivery limit step aside.
  */
 static void note_setback(struct world *w, struct replica *r, const struct hold *before)
 {
@@ -474,7 +481,7 @@ static void note_setback(struct world *w, struct replica *r, const struct hold *
 
 static void note_order(struct world *w, mono_t span)
 {
-    if (w->now < w->ledger.paused_until + FAULT_COSTS)
+    if (w->now < w->ledger.paused_until + FAULT_COSTS || has_too_many_replicas(w))
         return;
     for (int kind = 0; kind < N_FAULT_KINDS; kind++)
         if (w->on[kind] > 0 && kind != FAULT_WORKER_AWAY && kind != FAULT_COPIES &&
@@ -596,7 +603,8 @@ void check_deletion(struct world *w, bool has_expired)
         if (r == NULL || k->presence != WORKER_PRESENT || k->kind != WORKER_CONSUMER ||
             is_recent(w, k->connected_at, 500 * MONO_MS) || is_plain(w))
             continue;
-        if (!is_cut_off(w, r) && !is_recent(w, r->troubled_at, 2 * MONO_S))
+        bool has_cancelled = k->stays_for > 0 && k->n_taken >= k->stays_for;
+        if (!has_cancelled && !is_cut_off(w, r) && !is_recent(w, r->troubled_at, 2 * MONO_S))
             world_fail(w, INVARIANT_LIFETIME, "the queue %s although worker %d consumes it",
                        has_expired ? "expires" : "is auto-deleted", NUMBER(w, workers, k));
     }
@@ -685,6 +693,7 @@ void check_step(struct world *w, struct replica *r, const struct hold *before)
  * recovers: after the last fault the queue becomes empty, and each replica that has a worker holds again.
  *
  * - An exclusive consumer that has been passed stays at RabbitMQ, which `ordered` allows too.
+ * - Replicas that are too many for the delivery limit must not hold.
  * - A partition can strand the jobs of cancelled subscriptions until an election. So can the death of a node, if another fault
  *   has kept them from going back. The model then holds an election.
  */
@@ -699,6 +708,8 @@ static bool has_recovered(struct world *w, const struct replica *r)
 {
     if (!r->is_running || r->is_stopping || !r->has_queue)
         return false;
+    if (has_too_many_replicas(w))
+        return r->decision.obstacle == HOLD_RULE;
     FOR_EACH_WORKER (k, w)
         if (k->replica == r && (r->decision.state != HOLD_HOLDING || k->form != FORM_LOCAL) &&
             !k->is_exclusive)

@@ -231,6 +231,8 @@ void replica_touch(struct world *w, struct replica *r)
                                                : d->state == HOLD_PASSING && d->limit > 1;
     if (!is_settled || w->now - r->hold.stepped_at >= HOLD_STEP_WHILE_SERVING)
         replica_step_at(w, r, w->now);
+    else if (d->load.waiting > 0)
+        replica_step_at(w, r, r->hold.stepped_at + HOLD_STEP_WHILE_SERVING);
 }
 
 static void tick(struct world *w, const struct action *e)

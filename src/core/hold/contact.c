@@ -26,6 +26,7 @@
  */
 #include "core/hold/hold_internal.h"
 
+#define PROVES_FOR        (2 * MONO_MS)
 #define LATE_AFTER        (10 * MONO_MS)
 #define UNREACHABLE_AFTER (2 * MONO_S)
 #define CATCHES_UP_IN     (1 * MONO_S)
@@ -134,7 +135,9 @@ void contact_note(const struct step *s, bool starts_over)
     bool may_swallow = c->has_zeros || (has_answer && shows_zeros(s));
     if (may_swallow)
         c->n_swallowed += f->workers.n_finished - c->n_proven;
-    if (may_swallow || (has_delivered && !s->h->decision.proves_each) || !f->intake.link_is_up)
+    /* A delivery says nothing about the acks that have followed it. */
+    bool is_delivering = has_delivered && !has_lasted(s, f->intake.heard_at, PROVES_FOR);
+    if (may_swallow || (is_delivering && !s->h->decision.proves_each) || !f->intake.link_is_up)
         c->n_proven = c->n_asked_about = f->workers.n_finished;
     if (has_answer)
         note_answer(s);

@@ -22,6 +22,8 @@
 #define AWAIT_FOR  (2 * MONO_S)
 #define STEP_AGAIN (20 * MONO_MS)
 
+#define ALL_CANCEL_WITHIN (500 * MONO_MS)
+
 /* Jobs that cannot go to RabbitMQ tend to come one after another. */
 #define PINNED_FOR (10 * MONO_S)
 
@@ -63,6 +65,8 @@ static struct peers add_up(const struct hold_replicas *r)
         p.one_has_spare = p.one_has_spare || (shares && r->loads[i].waiting > 0);
         p.one_is_idle = p.one_is_idle || r->loads[i].held < r->loads[i].slots;
         p.one_has_returns = p.one_has_returns || one->has_returns;
+        p.one_serves = p.one_serves || (one->state == HOLD_HOLDING && r->loads[i].slots > 0);
+        p.n_staying += !one->is_going;
         p.one_stays = p.one_stays || (one->is_told && !one->is_going);
     }
     return p;
@@ -104,6 +108,16 @@ static bool has_workers_elsewhere(const struct step *s)
             s->h->count.consumers > sum(s->f->intake.counted, s->peers.holding));
 }
 
+/* Workers that poll cannot keep an auto-delete queue alive, so the intake stays subscribed. A job that it requeued would come
+ * straight back, and they would never find it in RabbitMQ. */
+static bool anchor_hides_job(const struct step *s)
+{
+    const struct hold_facts *f = s->f;
+    return f->queue.auto_delete && s->h->decision.passes && !was_taking(s) && is_subscribed(s) &&
+           f->intake.startable > 0 && f->workers.has_polled &&
+           f->workers.local + f->workers.passed == 0;
+}
+
 static void note_workers(const struct step *s)
 {
     struct hold *h = s->h;
@@ -114,7 +128,7 @@ static void note_workers(const struct step *s)
         h->pulled_at = s->now;
     if (w->has_bound)
         h->bound_at = s->now;
-    if (s->f->intake.has_pinned)
+    if (s->f->intake.has_pinned || anchor_hides_job(s))
         h->pinned_at = s->now;
     if (w->n_started != h->n_started)
         h->job_started_at = s->now;
@@ -186,12 +200,12 @@ static bool has_bound_workers(const struct step *s)
                       s->o->idle_after > 0 ? mono_min(s->o->idle_after, PATIENCE) : PATIENCE);
 }
 
-/* Only a worker that Harbinger serves can get a pinned job. But a queue that expires needs some consumer at RabbitMQ. */
+/* Only a worker that Harbinger serves can get a pinned job. But an expiring or auto-delete queue needs a consumer at RabbitMQ. */
 static bool keeps_workers_for_pinned(const struct step *s, enum hold_obstacle obstacle)
 {
     bool lingers = can_consume(s) && obstacle != HOLD_REFUSED && obstacle != HOLD_STALL;
-    bool would_expire =
-        s->f->queue.expires && !is_subscribed(s) && (!lingers || s->f->intake.is_refused);
+    bool would_expire = (s->f->queue.expires || s->f->queue.auto_delete) && !is_subscribed(s) &&
+                        (!lingers || s->f->intake.is_refused);
     return !is_going(s) && !would_expire && has_passable_workers(s) &&
            was_within(s, s->h->pinned_at, lingers ? PINNED_FOR : 1);
 }
@@ -231,8 +245,10 @@ static bool needs_anchor(const struct step *s, const struct hold_decision *d)
     const struct hold_facts *f = s->f;
     if (h->decision.limit == 0 || !is_subscribed(s) || f->is_stopping || f->workers.has_exclusive)
         return false;
+    /* The subscription would keep a job from the workers of a replica whose own intake keeps the queue alive. */
+    bool is_in_the_way = d->obstacle == HOLD_IDLE && f->intake.waiting > 0 && s->peers.one_serves;
     if (f->workers.local + f->workers.passed == 0)
-        return f->queue.auto_delete && !f->is_removed && h->count.foreign == 0;
+        return f->queue.auto_delete && !f->is_removed && h->count.foreign == 0 && !is_in_the_way;
     /* Another replica's intake may be about to cancel too, so only a count that lacks nobody will do. One that
      * has left is counted without being known, so no count will do for a queue that is known to be auto-delete. */
     bool has_others = !f->queue.auto_delete && f->answer.is_new &&
@@ -269,6 +285,13 @@ static uint32_t surplus_of(const struct step *s, const struct hold_decision *d)
     return d->limit == 0 || over > spare ? spare : over;
 }
 
+/* Replicas leave together. A job that went back at once could reach one that has not cancelled yet, and lose a second delivery. */
+static bool awaits_replicas(const struct step *s, const struct hold_decision *d)
+{
+    return !s->f->queue.is_classic && s->peers.consumers > 0 && d->passes && !is_going(s) &&
+           was_within(s, s->h->leaving_since, ALL_CANCEL_WITHIN);
+}
+
 /* A job that went back before the subscriptions are cancelled would come again at once. The slots of bound workers come and
  * go, so their surplus has to last. The backlog that a setback finds here need not. A recent count must also show whether
  * jobs are ready behind them, because that decides how they go back. */
@@ -277,7 +300,7 @@ static bool may_give_back(const struct step *s, const struct hold_decision *d)
     const struct hold *h = s->h;
     if (has_lasted(s, h->surplus_since, AWAIT_FOR))
         return true;
-    if (h->count.as_of < h->leaving_since && s->f->answer.is_due)
+    if ((h->count.as_of < h->leaving_since && s->f->answer.is_due) || awaits_replicas(s, d))
         return false;
     if (d->limit > 0 && h->surplus_since == h->interrupted_at)
         return has_lasted(s, h->surplus_since, ASK_OFTEN) && s->f->intake.prefetch <= d->limit;

@@ -89,6 +89,8 @@ struct hold_queue {
     bool has_rule;     /* one that Harbinger cannot keep */
     bool is_classic;   /* otherwise it is, or may be, a quorum queue */
     bool single_active, auto_delete, expires;
+    /* 0 if it has none, or none is known. */
+    uint32_t delivery_limit;
     uint64_t spilled; /* jobs that are in spill queues or on their way to or from them */
     bool cannot_restore;
     uint32_t paused_kinds;
@@ -246,6 +248,11 @@ struct hold {
     mono_t emptied_at, worked_at, polled_at, pulled_at, bound_at, pinned_at, job_started_at;
     mono_t any_worker_at; /* here, at another replica, or directly at RabbitMQ */
     mono_t shared_until;
+    mono_t excess_for; /* see has_frequent_excess() */
+
+    /* The replicas are too many for the delivery limit: since when, and until when that is an obstacle. */
+    mono_t too_many_since, too_many_until;
+    uint32_t too_low_limit; /* that limit during the obstacle; else 0 */
 
     /* since when each has lasted */
     mono_t workers_since, joining_since, passing_since, changed_at;

@@ -24,10 +24,12 @@
 /* The other replicas, added up. */
 struct peers {
     uint32_t consumers, slots;
-    uint32_t holding;  /* the consumers of those that hold, which are their intakes */
-    bool is_uncounted; /* one of them may have consumers that it has not told */
+    uint32_t holding;   /* the consumers of those that hold, which are their intakes */
+    uint32_t n_staying; /* those that neither stop nor give the queue up */
+    bool is_uncounted;  /* one of them may have consumers that it has not told */
     bool one_insists, one_holds, one_stays;
     bool one_has_returns;
+    bool one_serves;    /* it holds, and has workers */
     bool one_is_idle;   /* it has a free slot */
     bool one_has_spare; /* jobs wait there that it would give to a free worker here */
 };

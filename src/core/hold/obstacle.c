@@ -13,6 +13,10 @@
  */
 #include "core/hold/hold_internal.h"
 
+/* A replica that has crashed is counted beside its successor until it has been silent for 5 s. */
+#define TOO_MANY_AFTER (7 * MONO_S)
+#define TOO_MANY_FOR   (60 * MONO_S)
+
 const char *hold_obstacle_name(enum hold_obstacle obstacle)
 {
 #define HOLD_OBSTACLE_NAME(name, word) [name] = (word),
@@ -70,9 +74,9 @@ static bool has_stalled(const struct step *s)
               has_room && f->workers.n_started == h->n_started && !sorts_out);
     h->n_put_aside = f->queue.n_put_aside;
     h->n_started = f->workers.n_started;
-    /* An intake that cannot subscribe has an obstacle of its own, which ends without a pause. */
+    /* An intake that cannot subscribe has an obstacle of its own, which ends without a pause. Its time begins a count later. */
     return f->workers.has_room && has_lasted(s, h->stalled_since, PATIENCE) &&
-           !has_lasted(s, h->unsubscribed_since, PATIENCE);
+           !has_lasted(s, h->unsubscribed_since, PATIENCE - ASK_USUALLY);
 }
 
 static void note_setback(const struct step *s, enum hold_obstacle setback)
@@ -84,9 +88,24 @@ static void note_setback(const struct step *s, enum hold_obstacle setback)
         h->interrupted_at = s->now;
     }
     h->setback = setback;
-    /* One answer can miss a foreign consumer while a worker at the proxy comes or goes. Passed workers lose nothing by
-     * waiting for more answers, but a first worker that is passed takes its whole prefetch. */
-    h->calm_at = s->now + mono_max(h->pause, h->decision.passes ? HEADCOUNT_LASTS : 0);
+    /* One answer can miss a foreign consumer while a worker at the proxy comes or goes, or the intake subscribes.
+     * Workers that are passed, or served for a pinned job, lose nothing by waiting for more answers.
+     * But a first worker that is passed takes its whole prefetch. */
+    bool can_wait = h->decision.passes || s->f->intake.has_pinned;
+    h->calm_at = s->now + mono_max(h->pause, can_wait ? HEADCOUNT_LASTS : 0);
+}
+
+/* While the intakes keep adding subscriptions, no second is steady enough for headcount.h. But a lag causes only brief excesses, so
+ * one that is there for more than two thirds of the time is a foreign consumer too. */
+static bool has_frequent_excess(const struct step *s)
+{
+    struct hold *h = s->h;
+    mono_t span = mono_min(s->now - h->stepped_at, ASK_OFTEN);
+    bool has_excess = h->count.excess_since != 0 && was_within(s, h->count.as_of, 2 * ASK_OFTEN);
+    h->excess_for = h->decision.state == HOLD_HOLDING && obstacle_heeds_count(s)
+                        ? mono_max(h->excess_for + (has_excess ? span : -2 * span), 0)
+                        : 0;
+    return h->excess_for >= 3 * HEADCOUNT_LASTS;
 }
 
 static enum hold_obstacle find_setback(const struct step *s)
@@ -95,7 +114,7 @@ static enum hold_obstacle find_setback(const struct step *s)
     if (has_lasted(s, h->interrupted_at, CALM_RESETS) && h->setback != HOLD_TURNOVER)
         h->pause = 0;
     bool stalled = has_stalled(s), turns_over = turnover_does_harm(s);
-    if (h->count.foreign > 0 && obstacle_heeds_count(s))
+    if (has_frequent_excess(s) || (h->count.foreign > 0 && obstacle_heeds_count(s)))
         note_setback(s, HOLD_FOREIGN);
     else if (stalled)
         note_setback(s, HOLD_STALL);
@@ -141,6 +160,25 @@ static bool is_unchecked(const struct step *s)
            (q->is_in_doubt && (s->h->decision.passes || s->f->workers.local == 0));
 }
 
+/* When the replicas lose their connections one after another, each costs a waiting job a delivery, and sharing the job may have
+ * cost one before. To step aside costs one too, so the obstacle outlasts the restart of a replica. */
+static bool has_too_many_replicas(const struct step *s)
+{
+    struct hold *h = s->h;
+    uint32_t limit = s->f->queue.delivery_limit;
+    bool are_too_many = limit > 0 && s->peers.n_staying > 0 && s->peers.n_staying + 1 >= limit;
+    bool is_held = h->decision.state == HOLD_HOLDING || s->peers.holding > 0;
+    bool is_free = !is_held && was_within(s, h->started_at, TOO_MANY_AFTER);
+    track(s, &h->too_many_since, are_too_many);
+    if (has_lasted(s, h->too_many_since, is_free ? 0 : TOO_MANY_AFTER)) {
+        h->too_many_until = s->now + TOO_MANY_FOR;
+        h->too_low_limit = limit;
+    } else if (s->now >= h->too_many_until || limit != h->too_low_limit) {
+        h->too_low_limit = 0;
+    }
+    return h->too_low_limit > 0;
+}
+
 enum hold_obstacle obstacle_find(const struct step *s)
 {
     const struct hold_facts *f = s->f;
@@ -152,7 +190,8 @@ enum hold_obstacle obstacle_find(const struct step *s)
         [HOLD_CONNECTION] = lacks_connection(s),
         [HOLD_UNCHECKED] = is_unchecked(s),
         /* RabbitMQ would refuse the intake beside an exclusive consumer. */
-        [HOLD_RULE] = f->queue.has_rule || (f->workers.has_exclusive && f->workers.passed > 0),
+        [HOLD_RULE] = has_too_many_replicas(s) || f->queue.has_rule ||
+                      (f->workers.has_exclusive && f->workers.passed > 0),
         [HOLD_DRAIN] = f->is_drained,
         [HOLD_SHADOW] = s->o->is_shadow && !s->o->always,
         [HOLD_FOREIGN] = setback == HOLD_FOREIGN,

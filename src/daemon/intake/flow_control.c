@@ -94,7 +94,7 @@ static uint32_t bounded_limit(const struct intake *i)
             i->typical_bytes > 0 ? (uint64_t)q->max_length_bytes.value / i->typical_bytes : 1;
         most = minimum(n, most);
     }
-    most = maximum(most + i->order.worker_slots, 1);
+    most = maximum(most + i->slots, 1);
     bool counts_workers = i->order.is_exact && i->order.limit < whole_window(i);
     uint32_t limit = i->order.limit + (counts_workers ? 0 : i->for_workers + i->transit);
     return minimum(most, limit);
@@ -304,6 +304,7 @@ void intake_flow_start_over(struct intake *i)
 {
     i->expects_returns = true;
     i->lean = i->order.lean;
+    i->slots = i->order.worker_slots;
     set_prefetch(i, intake_starts_gradually(i) || i->paused_for_bytes ? intake_ceiling(i) > 0
                                                                       : intake_ceiling(i));
 }
@@ -383,6 +384,9 @@ void intake_steer(struct intake *i, const struct intake_order *order)
     i->expects_returns = i->expects_returns || (i->order.stays_lean && !order->stays_lean);
     uint32_t before = intake_ceiling(i);
     i->order = *order;
+    /* A worker that leaves must not cancel a subscription of a quorum queue; see follow_workers_down(). */
+    if (order->worker_slots > i->slots || !i->queue.may_count || order->is_exact)
+        i->slots = order->worker_slots;
     i->lean = needs_slots ? order->lean : i->lean;
     i->order.limit = minimum(order->limit, whole_window(i));
     if (i->stats.awaiting_redelivery == 0)

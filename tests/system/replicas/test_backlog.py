@@ -56,6 +56,17 @@ def returned_jobs_stay_in_rabbitmq_for_whichever_replica_has_a_free_worker():
         equal([value(daemon, "replicas.given_back") for daemon in (first, second)], [0, 0], "jobs that were given back")
 
 
+def replicas_that_are_too_many_for_the_delivery_limit_step_aside():
+    with Group({"x-queue-type": "quorum", "x-delivery-limit": 3}) as group:
+        daemons = [group.daemon() for _ in range(3)]
+        for daemon in daemons:
+            wait_for(daemon, "intake.stepped_aside", lambda reason: "number of replicas" in (reason or ""))
+        workers = [group.worker(daemon) for daemon in daemons]
+        group.publish(30)
+        harness.wait_until(lambda: group.ready() == 27, what="the waiting jobs in RabbitMQ")
+        _finish(group, workers)
+
+
 def a_replica_takes_its_whole_window_when_the_other_is_gone():
     with Group() as group:
         first, second = group.daemon(), group.daemon()
