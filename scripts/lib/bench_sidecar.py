@@ -3,7 +3,7 @@
 Called by scripts/bench, beside a private RabbitMQ. Each round measures plain RabbitMQ (publish straight
 to the work queue) right beside the sidecar (publish to the intake), with the same programs; and on a backlog
 RabbitMQ's own shovel, which moves the same messages to the same queue, confirmed before acked, with a prefetch of
-500 (with 2,000, the sidecar's window, it is a seventh faster). It sets no priority, and RabbitMQ has less to do
+500 (with 2,000 it is a seventh faster). It sets no priority, and RabbitMQ has less to do
 when all messages have the same one: so it moves some that bring as many priorities as the sidecar sets, and some
 without. The backlog's messages have an id and a content type, as most producers send: very small properties are
 cheaper for RabbitMQ, and the sidecar's header would be what makes them larger. The result of each number is the median of the rounds; the spread is the lowest and the highest.
