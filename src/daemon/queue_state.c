@@ -99,7 +99,9 @@ const char *queue_not_ready(const struct queue *q)
     if (reason[0] != '\0')
         return reason;
     struct intake_view intake = intake_view(q->intake);
-    if (!intake.is_up && q->aside[0] == '\0')
+    /* The sidecar subscribes whenever workers or room appear, and waiting for RabbitMQ's answer is no failure. */
+    bool is_subscribing = !queue_can_hold(q) && !intake.is_lost && !intake.is_off_limits;
+    if (!intake.is_up && !is_subscribing && q->aside[0] == '\0')
         return "the intake queue is not consumed";
     if (queue_lacks_stand_in(q))
         return "workers name work.queue, which RabbitMQ cannot serve now";

@@ -132,7 +132,7 @@ struct intake_view {
     uint32_t bound; /* the most messages that it would hold now */
     bool is_up; /* every channel that should consume does so, or was paused by the intake itself */
     bool is_full; /* nothing arrives until a delivery is settled */
-    bool is_frozen;
+    bool is_frozen, is_off_limits;
     bool leaves_returns; /* returned jobs may be ready, which it takes only for free slots */
     bool is_lost;        /* its first channel has lost its consumer, or was refused one */
     bool is_idle;        /* it is drained, so that on_idle has been or would be called */
