@@ -186,7 +186,9 @@ def a_work_queue_that_does_not_confirm_holds_up_no_other():
     with Site() as site:
         for name in "stuck", "good":
             site.home.declare(name)
-        site.start(_names("stuck", "good"), {"backend": "rabbitmq", "proxy.listen": "", "amqp.confirm_timeout": "1h"})
+        # The default window is too small to bring the connection into flow control.
+        site.start(_names("stuck", "good"),
+                   {"backend": "rabbitmq", "proxy.listen": "", "amqp.confirm_timeout": "1h", "intake.window": 2000})
         with harness.suspended_queue("harbinger.work.stuck", site.home.name):
             publish(site.home, "stuck", range(1500))
             wait_until(lambda: _has_connection_in_flow_control(site.home.name), what="a blocked connection")
