@@ -92,7 +92,8 @@ static bool has_only_too_few(const struct forward_consumers *c, const struct for
 static bool may_start_at_once(const struct forward_consumers *c, const struct forward_facts *f)
 {
     if (c->verdict == FORWARD_UNCOUNTED)
-        return c->intake_workers == 0 || f->work.consumers > 1 || f->work.ready == 0;
+        return c->intake_workers == 0 || f->work.consumers > 1 ||
+               (f->work.ready == 0 && !c->is_deserted);
     if (c->verdict == FORWARD_NO_WORKERS)
         return !c->is_deserted && !f->intake.single_active;
     return c->verdict == FORWARD_NO_OBSTACLE;
