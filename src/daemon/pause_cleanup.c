@@ -10,7 +10,6 @@
 #include <event2/event.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #define COUNT_EVERY (1 * MONO_S)
 
@@ -67,7 +66,7 @@ static void on_closed(void *ctx, const struct loss *why)
 {
     struct pause_cleanup *c = ctx;
     bool is_missing = why->kind == LOSS_CHANNEL && why->code == AMQP_NOT_FOUND &&
-                      (c->step != COUNT_LANE || strstr(why->text, "- no queue '") != NULL);
+                      (c->step != COUNT_LANE || loss_says_missing(why));
     close_channel(c);
     if (is_missing)
         advance(c);

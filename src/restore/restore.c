@@ -32,7 +32,6 @@
 
 #include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
 
 #define WATCH_EVERY     (100 * MONO_MS)
 #define COUNT_FRESH_FOR (20 * MONO_MS)
@@ -214,13 +213,12 @@ static void on_count(void *ctx, const amqp_method_t *reply)
     wake(r);
 }
 
-/* RabbitMQ also answers 404 for a queue whose node is down. */
 static void on_closed(void *ctx, const struct loss *why)
 {
     struct restore *r = ctx;
     if (why->kind != LOSS_CHANNEL)
         check(r, ERR_LOST);
-    else if (why->code == AMQP_NOT_FOUND && strstr(why->text, "- no queue '") != NULL)
+    else if (loss_says_missing(why))
         fail(r, ERR_REFUSED, "the queue does not exist; declare it first");
     else
         fail(r, ERR_REFUSED, why->text);

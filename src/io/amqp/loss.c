@@ -83,3 +83,8 @@ uint64_t loss_consumer_quota(const struct loss *why)
 {
     return number_between(why->text, "reached maximum (", ") of consumers per channel");
 }
+
+bool loss_says_missing(const struct loss *why)
+{
+    return why->code == 404 && strstr(why->text, "- no queue '") != NULL;
+}

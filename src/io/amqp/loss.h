@@ -63,6 +63,8 @@ static inline enum log_level loss_level(const struct loss *why)
     return why->kind == LOSS_CLOSED ? LOG_DEBUG : LOG_WARN;
 }
 
+/* Whether RabbitMQ says that the queue does not exist. The code 404 alone does not show that. */
+bool loss_says_missing(const struct loss *why);
 /* Whether a 404 is about a queue that exists, and whose node or process is down. */
 bool loss_says_away(const struct loss *why);
 

@@ -32,7 +32,7 @@ static enum probe_result probe_result_of(enum probe_kind kind, const struct loss
         return passed ? PROBE_GRANTED : PROBE_DENIED;
     }
     /* RabbitMQ also answers 404, with other words, about a queue whose node is down. */
-    bool missing = why->code == 404 && strstr(why->text, "- no queue '") != NULL;
+    bool missing = loss_says_missing(why);
     if (missing && (kind == PROBE_READ_QUEUE || kind == PROBE_COUNT))
         return PROBE_MISSING;
     return kind == PROBE_COUNT ? PROBE_UNANSWERED : PROBE_GRANTED;
