@@ -82,6 +82,8 @@ static struct hold_intake gather_intake(struct queue *q, const struct backend_st
     const struct intake_stats *s = intake_stats(q->intake);
     const struct hb_broker_stats *jobs = &backend->broker.totals;
     struct intake_view view = intake_view(q->intake);
+    struct link_stats link;
+    link_stats(q->options.consume, &link);
     uint64_t in_backend = without(backend->broker.deliveries, s->in_hand + spill->in_hand);
     if (view.subscriptions.least > 0)
         q->losses.forbidden = false;
@@ -89,6 +91,7 @@ static struct hold_intake gather_intake(struct queue *q, const struct backend_st
     out.least_subscribed = view.subscriptions.least;
     out.most_subscribed = view.subscriptions.most;
     out.counted = intake_counted_consumers(q->intake);
+    out.n_failovers = link.n_failovers;
     out.heard_at = link_heard_at(q->options.consume);
     out.n_received = s->received;
     out.prefetch = s->prefetch;

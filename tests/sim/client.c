@@ -103,6 +103,7 @@ static void connect_link(struct world *w, const struct action *e)
 static void notice_loss(struct world *w, const struct action *e)
 {
     struct link *l = e->object;
+    l->n_failovers += l->connection.replica->on[FAULT_NODE] > 0;
     go_down(l, &(struct loss){.kind = LOSS_SOCKET});
     replica_step_at(w, e->host, w->now);
     at_link(w, l, world_ms(w, 100, 250), connect_link);

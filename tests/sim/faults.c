@@ -108,6 +108,8 @@ static void switch_fault(struct world *w, const struct action *e)
         q->leaderless_until = f->until;
     if (begins && f->kind == FAULT_ALARM)
         q->alarm_until = mono_max(q->alarm_until, f->until);
+    if (!w->on[FAULT_NODE])
+        q->n_dead = 0;
     if (f->worker != NULL)
         send_away(w, f->worker, f->kind == FAULT_FOREIGN ? -n : n);
     bool moves_workers = f->kind == FAULT_WORKERS_AWAY || f->kind == FAULT_NODE ||

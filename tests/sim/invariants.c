@@ -633,6 +633,7 @@ static void check_expiry(struct world *w)
  * - A job that waits at another replica for 5 s while a worker here has room is a cause. So is the last message of one
  *   that has ended, is cut off, or is parted from the queue.
  * - A count is out of date if a freeze or a cut link has delayed it, or if a known consumer has just come or gone.
+ * - A second fault can keep a replica from knowing which consumers have died with its node.
  */
 bool is_stranger(const struct world *w, const struct taker *s, const struct replica *asker)
 {

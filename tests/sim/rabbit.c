@@ -299,6 +299,8 @@ static void end_session(struct world *w, struct session *s, bool node_died)
     int n = 0;
     s->is_open = false;
     list_remove(&s->node);
+    for (unsigned i = 0; i < w->rabbit.n_live && node_died && w->rabbit.is_quorum; i++)
+        w->rabbit.n_dead += w->rabbit.live[i]->session == s;
     for (struct list *node; (node = list_first(&s->checkouts)) != NULL; list_remove(node)) {
         struct checkout *d = LIST_ENTRY(node, struct checkout, node);
         const struct rabbit *q = d->taker->queue;
@@ -539,7 +541,7 @@ static void answer(struct world *w, const struct action *e)
     struct session *s = e->object;
     struct replica *r = s->connection->replica;
     bool reaches = q->silent_until <= w->now && !is_parted(w, s->connection);
-    uint32_t n_consumers = 0;
+    uint32_t n_consumers = reaches ? q->n_dead : 0;
     if (!q->is_quorum)
         q->used_at = w->now;
     for (unsigned i = 0; i < q->n_live && reaches; i++) {
@@ -549,6 +551,8 @@ static void answer(struct world *w, const struct action *e)
         if (is_stranger(w, q->live[i], r))
             r->stranger_at = w->now;
     }
+    if (reaches && q->n_dead > 0 && w->n_faults > 1) /* see `recognised` in invariants.c */
+        r->stranger_at = w->now;
     if (s->is_open)
         reply(w, s, reaches ? q->n_ready : 0, n_consumers);
 }

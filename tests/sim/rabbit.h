@@ -27,6 +27,7 @@
  *     a full queue refuses it without telling anybody
  *
  *   quirk                                                      test in test_cluster_quirks.py
+ *   a quorum queue counts the consumers of a dead node         a_dead_nodes_consumers_count_until_it_is_back
  *   a quorum queue keeps the jobs of a cancelled               a_dead_node_strands_the_jobs_of_a_cancelled_consumer
  *     subscription when its node dies
  *   a quorum queue that cannot be reached answers with zeros   an_unreachable_quorum_queue_answers_with_zeros

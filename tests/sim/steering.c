@@ -145,6 +145,7 @@ static struct hold_intake intake_facts(struct replica *r)
     out.least_subscribed = view.subscriptions.least;
     out.most_subscribed = view.subscriptions.most;
     out.counted = intake_counted_consumers(r->intake);
+    out.n_failovers = r->consume.n_failovers;
     out.heard_at = link_heard_at(&r->consume);
     out.n_received = s->received;
     out.prefetch = s->prefetch;

@@ -36,6 +36,16 @@ def a_dead_node_strands_the_jobs_of_a_cancelled_consumer():
         harness.equal(q.take_all(), [(b"cancelled", True)])
 
 
+def a_dead_nodes_consumers_count_until_it_is_back():
+    _needs_rabbitmq_4()
+    with queue("counted", LEADER.uri, arguments=QUORUM) as q:
+        q.publish(b"1")
+        Consumer(q, 1, q.open_channel(FOLLOWER.uri)).wait_for(1)
+        with cluster.killed(FOLLOWER):
+            cluster.wait_until(lambda: q.counts() == (1, 1), "the return of the job, with its consumer still counted")
+        cluster.wait_until(lambda: q.counts() == (1, 0), "the end of the consumer")
+
+
 def an_unreachable_quorum_queue_answers_with_zeros():
     """The queue's only member is on the node that dies."""
     _needs_rabbitmq_4()

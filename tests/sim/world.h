@@ -192,6 +192,7 @@ struct rabbit {
     unsigned n_ready, n_stranded, n_spilled;
     struct taker *live[MAX_LIVE]; /* active ones, and cancelled ones with unacked deliveries */
     unsigned n_live, turn;
+    unsigned n_dead; /* consumers of dead nodes */
 };
 
 /* ---- workers ---- */
@@ -291,7 +292,7 @@ struct link {
     struct conn conn;
     bool is_up, is_refused;
     mono_t heard_at;
-    uint64_t n_answers;
+    uint64_t n_answers, n_failovers;
     struct list users, channels;
 };
 

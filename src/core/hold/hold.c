@@ -77,6 +77,17 @@ static uint32_t own_consumers(const struct step *s)
     return sum(s->f->intake.counted, s->f->workers.counted);
 }
 
+/* A classic queue forgets the consumers of a dead node. */
+static void note_casualties(const struct step *s)
+{
+    const struct hold_facts *f = s->f;
+    struct casualties_facts facts = {.link_is_up = f->intake.link_is_up,
+                                     .n_failovers = f->intake.n_failovers,
+                                     .own = f->queue.is_classic ? 0 : own_consumers(s),
+                                     .workers = sum(f->workers.local, f->workers.passed)};
+    casualties_note(&s->h->casualties, &facts, s->now);
+}
+
 static void note_answer(const struct step *s)
 {
     struct hold *h = s->h;
@@ -91,12 +102,16 @@ static void note_answer(const struct step *s)
         h->stalled_since = h->unsubscribed_since = 0;
     }
     headcount_know(&h->count, sum(own_consumers(s), s->peers.consumers));
+    note_casualties(s);
     /* A quorum queue that cannot be reached answers with zeros, also while a cancel or a passed worker waits for it.
      * See `an_unreachable_quorum_queue_answers_with_zeros` in the suite `peer` (RabbitMQ 4.2). */
     bool may_be_empty = !is_subscribed(s) && (f->queue.is_classic || f->answer.ready > 0 ||
                                               f->intake.most_subscribed + f->workers.passed == 0);
-    if (f->answer.is_new && (f->answer.consumers > 0 || may_be_empty))
-        headcount_answer(&h->count, f->answer.ready, f->answer.consumers, s->now);
+    if (f->answer.is_new && (f->answer.consumers > 0 || may_be_empty)) {
+        uint32_t live =
+            casualties_deduct(&h->casualties, f->answer.consumers, h->count.most_known, s->now);
+        headcount_answer(&h->count, f->answer.ready, live, s->now);
+    }
 }
 
 /* RabbitMQ's count shows direct and passed workers, but also the intakes, which an idle_after of 0 keeps subscribed without any
@@ -362,7 +377,8 @@ static mono_t pause_between_questions(const struct step *s, const struct hold_de
         return 0;
     if (is_anchored)
         return STEP_AGAIN;
-    if (contact_is_watched(s) || (c->excess_since != 0 && c->foreign == 0) ||
+    if (contact_is_watched(s) || casualties_are_in_doubt(&h->casualties) ||
+        (c->excess_since != 0 && c->foreign == 0) ||
         (d->state == HOLD_JOINING && c->as_of < needed_since) ||
         (h->was_watched && s->o->is_shadow))
         return ASK_OFTEN;
@@ -370,7 +386,7 @@ static mono_t pause_between_questions(const struct step *s, const struct hold_de
     bool is_deserted =
         h->worked_at != s->now && was_within(s, h->worked_at, mono_add(s->o->idle_after, PATIENCE));
     bool is_busy = is_deserted || f->intake.unacked > 0 || h->was_watched ||
-                   h->stalled_since != 0 || h->contact.is_lost ||
+                   h->stalled_since != 0 || h->contact.is_lost || h->casualties.n > 0 ||
                    (h->workers_since != 0 && (c->ready > 0 || c->foreign > 0));
     return is_busy || !s->o->asks_rarely ? ASK_USUALLY : ASK_RARELY;
 }
@@ -416,7 +432,7 @@ static struct replica_stance stance_of(const struct step *s, const struct hold_d
         .insists = (is_own || is_in_doubt) && !s->f->is_stopping && depends_on_rabbitmq,
         .is_going = is_going(s),
         .has_returns = s->f->intake.returned > maximum(d->lean, 1),
-        .consumers = own_consumers(s),
+        .consumers = sum(own_consumers(s), casualties_claimed(&s->h->casualties)),
     };
 }
 

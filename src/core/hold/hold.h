@@ -25,6 +25,7 @@
 #define HARBINGER_CORE_HOLD_HOLD_H
 
 #include "base/mono.h"
+#include "core/hold/casualties.h"
 #include "core/hold/headcount.h"
 #include "core/replica/share.h"
 #include "core/replica/stance.h"
@@ -100,9 +101,10 @@ struct hold_queue {
 
 struct hold_intake {
     bool link_is_up, login_is_refused;
-    mono_t heard_at;     /* the latest byte on the link, for whichever queue */
-    uint64_t n_received; /* it counts up */
-    bool is_refused;     /* RabbitMQ has refused a subscription, and has accepted none since */
+    uint64_t n_failovers; /* times that the link has broken, and come up at another node */
+    mono_t heard_at;      /* the latest byte on the link, for whichever queue */
+    uint64_t n_received;  /* it counts up */
+    bool is_refused;      /* RabbitMQ has refused a subscription, and has accepted none since */
     /* RabbitMQ has at least and at most so many subscriptions. The two differ while one is added or cancelled. */
     uint32_t least_subscribed, most_subscribed;
     uint32_t counted; /* the most consumers that RabbitMQ counts for it */
@@ -239,6 +241,7 @@ struct turnover {
 struct hold {
     struct hold_decision decision; /* the latest */
     struct headcount count;
+    struct casualties casualties;
     struct contact contact;
     struct share share;
     struct turnover turnover;

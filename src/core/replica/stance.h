@@ -11,7 +11,7 @@ struct replica_stance {
     bool insists;       /* its workers need their jobs from RabbitMQ for a reason of its own */
     bool is_going;      /* it stops, or gives the queue up */
     bool has_returns;   /* it holds more jobs with a delivery count than its workers can run */
-    uint32_t consumers; /* the most that RabbitMQ counts for its intake and its passed workers */
+    uint32_t consumers; /* the most that RabbitMQ counts for it, on dead nodes too */
 };
 
 static inline bool replica_stances_equal(const struct replica_stance *a,

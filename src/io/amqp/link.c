@@ -43,7 +43,8 @@ struct link {
     char name[64], connection_name[128], peer[URI_PRINT_MAX];
     struct uri *uris;
     size_t n_uris, at_uri;
-    size_t n_tried; /* URIs that failed in a row */
+    const struct uri *broke_at; /* the URI of the latest connection, if that ended unannounced */
+    size_t n_tried;             /* URIs that failed in a row */
     struct backoff backoff;
     struct rng rng;
     struct conn *conn;
@@ -208,6 +209,9 @@ static void on_conn_closed(void *ctx, const struct loss *why)
     conn_free(l->conn);
     l->conn = NULL;
     l->stats.n_losses += was_up;
+    if (was_up &&
+        (why->kind == LOSS_SOCKET || why->kind == LOSS_HEARTBEAT || why->kind == LOSS_TIMEOUT))
+        l->broke_at = &l->uris[l->at_uri];
     char words[320];
     loss_format(why, words, sizeof words);
     if (l->sm.state == CLOSING) {
@@ -230,6 +234,8 @@ static void on_conn_up(void *ctx)
     struct link *l = ctx;
     life_enter(&l->life);
     sm_move(&l->sm, UP);
+    l->stats.n_failovers += l->broke_at != NULL && l->broke_at != &l->uris[l->at_uri];
+    l->broke_at = NULL;
     l->version = conn_server_version(l->conn);
     l->hurried = false;
     l->down_reason[0] = '\0';

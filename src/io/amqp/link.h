@@ -73,6 +73,8 @@ struct link_options {
 
 struct link_stats {
     uint64_t n_losses;
+    /* Losses that the broker did not announce, and after which it came up at another URI. */
+    uint64_t n_failovers;
     uint64_t bytes_in, bytes_out;
 };
 

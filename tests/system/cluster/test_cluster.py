@@ -6,7 +6,9 @@ numbered, and every job that RabbitMQ confirmed must be finished by a worker.
 import contextlib
 import functools
 import pathlib
+import signal
 import sys
+import tempfile
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
@@ -331,7 +333,7 @@ def the_sidecars_workers_go_on_while_the_work_queues_node_is_down():
             wait_until(lambda: not application.daemon.status()["health"]["node_down"], application.describe)
 
 
-def _daemon_at_follower(name, settings):
+def _daemon_at_follower(name, settings, uri=FOLLOWER.uri, config=None):
     """Returns a daemon for a new quorum queue with this name, and the URI of its proxy."""
     address = workers.free_address()
     with harness.connect(HOME.uri) as connection:
@@ -339,7 +341,7 @@ def _daemon_at_follower(name, settings):
     own = {option: f"{name}-{option.split('.')[0]}"
            for option in ("work.queue", "parked.queue", "reports.exchange", "reports.queue")}
     settings = {"backend": "harbinger", "rpc.listen": "", "proxy.listen": address, "intake.queue": name, **own, **settings}
-    return harness.Daemon(settings, uri=FOLLOWER.uri), f"amqp://guest:guest@{address}/%2f"
+    return harness.Daemon(settings, uri=uri, config=config), f"amqp://guest:guest@{address}/%2f"
 
 
 def _bodies_at_home(queue, count):
@@ -379,6 +381,51 @@ def a_node_that_dies_after_workers_have_left_strands_no_job():
         with cluster.killed(FOLLOWER):
             equal(_bodies_at_home("asleep", 1), [0], "the job that had failed")
             equal(_bodies_at_home("fewer", 40), list(range(40)), "the jobs that were held")
+
+
+def _wait_for_counts(daemon):
+    """A foreign consumer would be found in this time."""
+    since = daemon.status()["uptime_s"]
+    wait_until(lambda: daemon.status()["uptime_s"] > since + 3, "three counts of the consumers")
+
+
+def a_node_that_dies_after_workers_have_moved_strands_no_job_and_ordering_goes_on():
+    """Each worker still has a job from RabbitMQ when the node dies. One replica is connected to that node, and one is not."""
+    cluster.take_back_at_once("moved", "^moved$")
+    with tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as stack:
+        config = pathlib.Path(folder, "harbinger.yaml")
+        config.write_text("mode: shadow\n", encoding="ascii")
+        replicas, fleet = [], []
+
+        def start_worker(uri):
+            fleet.append(Worker([uri], "moved"))
+            stack.callback(setattr, fleet[-1], "stopping", True)
+
+        def wait_for_hold(**wanted):
+            wait_until(lambda: all(wanted.items() <= replica.status()["hold"].items() for replica in replicas),
+                       lambda: f"{wanted}: {[replica.status()['hold'] for replica in replicas]}")
+
+        for name, uri in ("struck", f"[{FOLLOWER.uri}, {HOME.uri}]"), ("spared", HOME.uri):
+            daemon, proxy = _daemon_at_follower("moved", {"instance": name}, uri, config)
+            replicas.append(stack.enter_context(daemon))
+            start_worker(proxy)
+        Producer(HOME.uri, "moved").publish(20)
+        wait_until(lambda: all(worker.holds_a_job() for worker in fleet), "a job at each worker")
+        config.write_text("mode: predictive\n", encoding="ascii")
+        for replica in replicas:
+            replica.signal(signal.SIGHUP)
+        wait_for_hold(state="holding")
+        _wait_for_counts(replicas[0])
+
+        with cluster.killed(FOLLOWER):
+            wait_until(lambda: fleet[0].interrupted and fleet[0].holds_a_job(), "a new job at the worker that was cut off")
+            for worker in fleet:
+                worker.allow(40)
+            wait_until(lambda: {job for worker in fleet for job in worker.finished} == set(range(20)), "all jobs finished")
+            _wait_for_counts(replicas[0])
+            wait_for_hold(state="holding", foreign_consumers=0)
+            start_worker(HOME.uri)
+            wait_for_hold(state="passing", obstacle="foreign")
 
 
 harness.main(globals())

@@ -992,6 +992,114 @@ START_TEST(it_stays_aside_while_one_of_too_many_replicas_restarts)
 }
 END_TEST
 
+/* ---- a dead node ---- */
+
+static void hold_a_quorum_queue(void)
+{
+    begin();
+    facts.queue.is_classic = false;
+    limit_for(1);
+    ck_assert_int_eq(after_ms(2000)->state, HOLD_HOLDING);
+}
+
+/* Afterwards RabbitMQ counts `n_unknown` consumers besides the known ones. */
+static void reconnect(mono_t down_for_ms, uint32_t n_unknown)
+{
+    facts.intake.link_is_up = false;
+    after_ms(down_for_ms);
+    facts.intake.link_is_up = true;
+    n_foreign = n_unknown;
+}
+
+static void fail_over(uint32_t n_unknown)
+{
+    reconnect(300, n_unknown);
+    facts.intake.n_failovers++;
+}
+
+START_TEST(it_holds_beside_its_own_dead_subscription_and_tells_the_replicas)
+{
+    hold_a_quorum_queue();
+    fail_over(1);
+    for (int i = 0; i < 100; i++)
+        ck_assert_int_eq(after_ms(1000)->state, HOLD_HOLDING);
+    ck_assert_uint_eq(settle()->stance.consumers, 2);
+    fail_over(2);
+    ck_assert_int_eq(after_ms(4000)->state, HOLD_HOLDING);
+}
+END_TEST
+
+START_TEST(passed_workers_die_with_the_node_too)
+{
+    hold_a_quorum_queue();
+    facts.bypassed = true;
+    facts.workers.local = 3;
+    after_ms(5000);
+    facts.workers.passed = 0;
+    fail_over(3);
+    facts.bypassed = false;
+    after_ms(3000);
+    facts.workers.local = 3;
+    ck_assert_int_eq(after_ms(10000)->state, HOLD_HOLDING);
+}
+END_TEST
+
+START_TEST(it_waits_for_a_replica_to_claim_its_dead_subscription)
+{
+    hold_a_quorum_queue();
+    add_peer((struct replica_load){0});
+    fail_over(2);
+    ck_assert_int_eq(after_ms(4000)->obstacle, HOLD_FOREIGN);
+    n_foreign--;
+    peer_stance.consumers++;
+    ck_assert_int_eq(after_ms(10000)->state, HOLD_HOLDING);
+}
+END_TEST
+
+/* The node returns and then a foreign consumer comes, or the other way round. */
+START_TEST(a_foreign_consumer_cannot_take_the_place_of_a_dead_one)
+{
+    for (uint32_t between = 0; between <= 2; between += 2) {
+        hold_a_quorum_queue();
+        fail_over(1);
+        after_ms(4000);
+        n_foreign = between;
+        ck_assert_int_eq(after_ms(2200)->passes, between > 0);
+        n_foreign = 1;
+        ck_assert_int_eq(after_ms(20000)->obstacle, HOLD_FOREIGN);
+    }
+}
+END_TEST
+
+START_TEST(a_worker_that_fails_over_to_rabbitmq_is_not_taken_for_dead)
+{
+    hold_a_quorum_queue();
+    facts.workers.local = 2;
+    after_ms(2000);
+    facts.workers.local = 1;
+    fail_over(1);
+    ck_assert_int_eq(after_ms(3000)->obstacle, HOLD_FOREIGN);
+    ck_assert_uint_eq(after_ms(30000)->stance.consumers, 1);
+    facts.workers.local++;
+    ck_assert_int_eq(after_ms(20000)->obstacle, HOLD_FOREIGN);
+}
+END_TEST
+
+START_TEST(an_excess_after_a_reconnect_is_foreign_when_in_doubt)
+{
+    enum { SAME_NODE, CLASSIC, LONG_OUTAGE, EARLIER_EXCESS, N_DOUBTS };
+    for (int doubt = 0; doubt < N_DOUBTS; doubt++) {
+        hold_a_quorum_queue();
+        facts.queue.is_classic = doubt == CLASSIC;
+        n_foreign = doubt == EARLIER_EXCESS;
+        after_ms(1000);
+        reconnect(doubt == LONG_OUTAGE ? 31000 : 300, 1);
+        facts.intake.n_failovers += doubt != SAME_NODE;
+        ck_assert_msg(after_ms(20000)->obstacle == HOLD_FOREIGN, "doubt %d", doubt);
+    }
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {
@@ -1056,6 +1164,12 @@ Suite *suite(void)
         a_direct_consumer_is_a_worker_unless_the_count_of_an_expiring_queue_is_stale,
         it_steps_aside_unless_the_delivery_limit_is_above_the_replicas,
         it_stays_aside_while_one_of_too_many_replicas_restarts,
+        it_holds_beside_its_own_dead_subscription_and_tells_the_replicas,
+        passed_workers_die_with_the_node_too,
+        it_waits_for_a_replica_to_claim_its_dead_subscription,
+        a_foreign_consumer_cannot_take_the_place_of_a_dead_one,
+        a_worker_that_fails_over_to_rabbitmq_is_not_taken_for_dead,
+        an_excess_after_a_reconnect_is_foreign_when_in_doubt,
         NULL};
     return suite_of("hold", tests);
 }

@@ -1,0 +1,75 @@
+#include "core/hold/casualties.h"
+
+#include "base/num.h"
+#include "core/hold/headcount.h"
+
+/* Enough for an election, and for workers and replicas to reconnect. A longer gap could hide any change of the fleet. */
+#define UNCONFIRMED_FOR (30 * MONO_S)
+
+/* Workers may give up on a node before the daemon does. */
+#define WORKERS_MISSED_FOR (5 * MONO_S)
+
+void casualties_note(struct casualties *c, const struct casualties_facts *f, mono_t now)
+{
+    c->facts = *f;
+    c->survivors = (uint32_t)minimum(c->survivors, f->own);
+    if (!f->link_is_up && !c->is_interrupted) {
+        c->is_interrupted = true;
+        c->expires_at = now + UNCONFIRMED_FOR;
+    }
+    if (now >= c->expires_at)
+        c->n = 0;
+}
+
+static void add_lost(struct casualties *c, mono_t now)
+{
+    if (c->facts.n_failovers != c->n_failovers && now < c->expires_at) {
+        c->n = clamped(c->n + without(c->at_stake, c->survivors));
+        c->are_plausible = false;
+    }
+    c->is_interrupted = c->are_confirmed = false;
+    c->at_stake = 0;
+    c->differs_since = 0;
+}
+
+static void confirm(struct casualties *c, mono_t now)
+{
+    c->are_confirmed = true;
+    c->expires_at = now + UNCONFIRMED_FOR;
+    c->differs_since = 0;
+    c->n_failovers = c->facts.n_failovers;
+    c->at_stake = c->survivors = c->facts.own;
+    if (c->facts.workers >= c->workers || now - c->workers_at >= WORKERS_MISSED_FOR) {
+        c->workers = c->facts.workers;
+        c->workers_at = now;
+    }
+}
+
+/* The known figure is off for a moment whenever a consumer comes or goes. */
+static void contradict(struct casualties *c, mono_t now)
+{
+    if (c->differs_since == 0)
+        c->differs_since = now;
+    if (now - c->differs_since >= HEADCOUNT_LASTS)
+        c->n = c->at_stake = 0;
+}
+
+uint32_t casualties_deduct(struct casualties *c, uint32_t consumers, uint32_t known, mono_t now)
+{
+    if (c->is_interrupted && c->facts.link_is_up)
+        add_lost(c, now);
+    if (consumers < c->n)
+        c->n = 0;
+    c->are_plausible = c->are_plausible || without(c->workers, c->facts.workers) < c->n;
+    uint32_t live = consumers - c->n;
+    if (live > known)
+        c->at_stake = 0;
+    /* At first, the count may include the casualties of replicas that have yet to claim them. */
+    if (live < known || (live > known && c->are_confirmed))
+        contradict(c, now);
+    else if (live == known && casualties_claimed(c) == c->n)
+        confirm(c, now);
+    else
+        c->differs_since = 0;
+    return live < known ? consumers : consumers - casualties_claimed(c);
+}

@@ -1,0 +1,64 @@
+/*
+ * Tells how many of a quorum queue's consumers are this daemon's own that have died with their node. RabbitMQ counts them until
+ * that node is back. See `a_dead_nodes_consumers_count_until_it_is_back` in the suite `peer` (RabbitMQ 4.2).
+ *
+ * A count cannot tell such *casualties* from foreign workers, and holding would starve those. So they are deducted only if
+ * all of this is true:
+ *
+ * - The last count before the link broke showed no foreign consumer, and the link has had to move to another node.
+ * - Too few workers are missing from the proxy to explain the excess. They might have failed over to RabbitMQ.
+ * - The excess is exactly what was lost. A lower one means that the node is back. A higher one is a foreign consumer, which
+ *   could pass for a casualty after the node's return. Either ends the deduction for good.
+ *
+ * The module is pure.
+ */
+#ifndef HARBINGER_CORE_HOLD_CASUALTIES_H
+#define HARBINGER_CORE_HOLD_CASUALTIES_H
+
+#include "base/mono.h"
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct casualties_facts {
+    bool link_is_up;
+    uint64_t n_failovers; /* it counts up */
+    uint32_t own;         /* the live consumers that RabbitMQ counts for this daemon */
+    uint32_t workers;     /* consumers at the proxy, whoever serves them */
+};
+
+/* Zero it before the first use. Only casualties.c changes the fields. A time of 0 means never, or not now. */
+struct casualties {
+    struct casualties_facts facts; /* the latest */
+    uint32_t n;
+    bool are_plausible;  /* enough workers have come back */
+    bool are_confirmed;  /* by a count */
+    bool is_interrupted; /* the link has been down since the latest count */
+    mono_t expires_at, differs_since;
+
+    /* From the latest count that was as expected. */
+    uint64_t n_failovers;
+    uint32_t at_stake;  /* this daemon's consumers */
+    uint32_t survivors; /* the fewest that it has had since */
+    uint32_t workers;   /* the most of the seconds before */
+    mono_t workers_at;
+};
+
+/* Call it whenever a fact may have changed, and before casualties_deduct. */
+void casualties_note(struct casualties *c, const struct casualties_facts *f, mono_t now);
+/* Takes RabbitMQ's count of the consumers and the number of known ones. Returns the count without the casualties. */
+uint32_t casualties_deduct(struct casualties *c, uint32_t consumers, uint32_t known, mono_t now);
+
+/* How many the other replicas should deduct. */
+static inline uint32_t casualties_claimed(const struct casualties *c)
+{
+    return c->are_plausible ? c->n : 0;
+}
+
+/* Whether the next count should come soon. */
+static inline bool casualties_are_in_doubt(const struct casualties *c)
+{
+    return c->n > 0 && c->differs_since != 0;
+}
+
+#endif
