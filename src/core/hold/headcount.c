@@ -50,3 +50,11 @@ void headcount_start_over(struct headcount *c)
     c->as_of = 0;
     c->excess_since = 0;
 }
+
+void headcount_watch(struct headcount *c, bool is_wanted, mono_t now)
+{
+    mono_t span = mono_min(now - c->watched_at, HEADCOUNT_AGAIN);
+    bool has_excess = c->excess_since != 0 && now - c->as_of < 2 * HEADCOUNT_AGAIN;
+    c->excess_for = is_wanted ? mono_max(c->excess_for + (has_excess ? span : -2 * span), 0) : 0;
+    c->watched_at = now;
+}

@@ -16,6 +16,8 @@
 #include <stdint.h>
 
 #define HEADCOUNT_LASTS (1 * MONO_S)
+/* The pause between questions while an excess is not certain. */
+#define HEADCOUNT_AGAIN (100 * MONO_MS)
 
 /* Zero it before the first use. Only headcount.c changes the fields. A time of 0 means never. */
 struct headcount {
@@ -29,6 +31,9 @@ struct headcount {
     mono_t excess_since;  /* the first of the answers in a row that have had an excess */
     uint32_t least_count; /* of those answers */
     uint32_t most_known_in_excess;
+
+    mono_t watched_at;
+    mono_t excess_for; /* the time with an excess, less twice the time without */
 };
 
 /* Call it whenever the number of known consumers may have changed, and before each of the two calls below. */
@@ -37,6 +42,15 @@ void headcount_ask(struct headcount *c, uint32_t known, mono_t now);
 void headcount_answer(struct headcount *c, uint32_t ready, uint32_t consumers, mono_t now);
 /* Forgets an excess that is not certain yet, and that a question is overdue. */
 void headcount_start_over(struct headcount *c);
+/* Call it regularly. It adds up the time with an excess while `is_wanted`, and forgets it otherwise. */
+void headcount_watch(struct headcount *c, bool is_wanted, mono_t now);
+
+/* While the intakes keep adding subscriptions, no second is steady enough for `foreign`. But a lag causes only brief excesses, so
+ * one that is there for more than two thirds of the time is a foreign consumer too. */
+static inline bool headcount_has_frequent_excess(const struct headcount *c)
+{
+    return c->excess_for >= 3 * HEADCOUNT_LASTS;
+}
 
 /* Whether a question that was asked at `since` or later has shown that every consumer is known. */
 static inline bool headcount_is_clear(const struct headcount *c, mono_t since)

@@ -251,7 +251,6 @@ struct hold {
     mono_t emptied_at, worked_at, polled_at, pulled_at, bound_at, pinned_at, job_started_at;
     mono_t any_worker_at; /* here, at another replica, or directly at RabbitMQ */
     mono_t shared_until;
-    mono_t excess_for; /* see has_frequent_excess() */
 
     /* The replicas are too many for the delivery limit: since when, and until when that is an obstacle. */
     mono_t too_many_since, too_many_until;

@@ -17,7 +17,7 @@
 #define CALM_RESETS   (600 * MONO_S)
 
 /* The pauses between questions. The usual one ends just before the next tick. */
-#define ASK_OFTEN   (100 * MONO_MS)
+#define ASK_OFTEN   HEADCOUNT_AGAIN
 #define ASK_USUALLY (900 * MONO_MS)
 #define ASK_RARELY  (15 * MONO_S)
 

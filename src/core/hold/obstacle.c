@@ -95,17 +95,12 @@ static void note_setback(const struct step *s, enum hold_obstacle setback)
     h->calm_at = s->now + mono_max(h->pause, can_wait ? HEADCOUNT_LASTS : 0);
 }
 
-/* While the intakes keep adding subscriptions, no second is steady enough for headcount.h. But a lag causes only brief excesses, so
- * one that is there for more than two thirds of the time is a foreign consumer too. */
-static bool has_frequent_excess(const struct step *s)
+static bool has_foreign_consumer(const struct step *s)
 {
     struct hold *h = s->h;
-    mono_t span = mono_min(s->now - h->stepped_at, ASK_OFTEN);
-    bool has_excess = h->count.excess_since != 0 && was_within(s, h->count.as_of, 2 * ASK_OFTEN);
-    h->excess_for = h->decision.state == HOLD_HOLDING && obstacle_heeds_count(s)
-                        ? mono_max(h->excess_for + (has_excess ? span : -2 * span), 0)
-                        : 0;
-    return h->excess_for >= 3 * HEADCOUNT_LASTS;
+    bool heeds = obstacle_heeds_count(s);
+    headcount_watch(&h->count, heeds && h->decision.state == HOLD_HOLDING, s->now);
+    return heeds && (h->count.foreign > 0 || headcount_has_frequent_excess(&h->count));
 }
 
 static enum hold_obstacle find_setback(const struct step *s)
@@ -114,7 +109,7 @@ static enum hold_obstacle find_setback(const struct step *s)
     if (has_lasted(s, h->interrupted_at, CALM_RESETS) && h->setback != HOLD_TURNOVER)
         h->pause = 0;
     bool stalled = has_stalled(s), turns_over = turnover_does_harm(s);
-    if (has_frequent_excess(s) || (h->count.foreign > 0 && obstacle_heeds_count(s)))
+    if (has_foreign_consumer(s))
         note_setback(s, HOLD_FOREIGN);
     else if (stalled)
         note_setback(s, HOLD_STALL);
