@@ -42,6 +42,8 @@
 /* A quorum queue counts a cancelled consumer until it has applied its acks. One that stays for
  * longer than this is somebody else. */
 #define LINGER_FOR (3 * MONO_S)
+/* After a daemon's last batch, the wait keeps jobs from a new worker, and core/forward doubts a new consumer anyway. */
+#define LAST_LINGER_FOR (1 * MONO_S)
 /* A consumer that is there at every count for so long is a worker, or a mover that goes on. */
 #define SHARED_FOR (300 * MONO_MS)
 /* The longest pause after meeting a consumer. It is random, so that two movers do not meet again. */
@@ -491,6 +493,11 @@ static void settle_jobs(struct restore *r)
     enter(r, LEAVING);
 }
 
+static mono_t lingers_for(const struct restore *r)
+{
+    return is_ending(r) && !r->o.is_command ? LAST_LINGER_FOR : LINGER_FOR;
+}
+
 /* If only the intake is silent, the jobs can still be settled. */
 static bool awaits_replies(struct restore *r, const struct restore_reader_view *v)
 {
@@ -531,7 +538,7 @@ static void step(struct restore *r)
     case CANCELLING: replace_jobs(r); break;
     case REPLACING: settle_jobs(r); break;
     case LEAVING:
-        if (v.is_counted && clock_now() - r->settled_at < LINGER_FOR)
+        if (v.is_counted && clock_now() - r->settled_at < lingers_for(r))
             pause_in(r, LINGERING, r->settled_at);
         else
             count_or_end(r);

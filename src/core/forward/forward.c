@@ -34,8 +34,8 @@ static void follow_publishing(struct forward *state, const struct forward_facts 
 
     if (f->work.is_known && f->intake.has_unacked)
         state->full_depth = is_flowing(f) || is_refused(f) ? 0 : f->work.ready;
-    else if (f->work.is_known && f->work.ready < state->full_depth)
-        state->full_depth = 0;
+    else if (f->work.is_known && state->full_depth > 0) /* other replicas may fill it further */
+        state->full_depth = f->work.ready < state->full_depth ? 0 : f->work.ready;
 }
 
 static bool cannot_publish(const struct forward *state, const struct forward_facts *f, mono_t now)

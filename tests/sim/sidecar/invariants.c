@@ -209,6 +209,7 @@ void check_overflow(struct world *w)
  *
  * - For 4 s after a change, one replica may restore while another forwards.
  * - A retry or an excused repeat is another job.
+ * - A job that the work queue has refused has never left the intake. Its copy is no restore, but saves it from the delivery limit.
  * - Without any worker and without work.wait_for_workers, a replica cannot tell an unheard one from a worker of the intake until
  *   the jobs have come back. So each may restore them once.
  */
@@ -220,7 +221,9 @@ void check_routed(struct world *w, const struct session *s, const struct content
     a->is_routing = false;
     if (!is_taken)
         end_flight(w, s, t);
-    if (!is_taken || rabbit_route(w, c) == w->work)
+    bool is_forward = rabbit_route(w, c) == w->work, was_refused = job->is_refused;
+    job->is_refused = is_forward && !is_taken;
+    if (!is_taken || is_forward || was_refused)
         return;
     job->n_restores =
         (job->era == a->era ? job->n_restores : 0) + (w->now - a->staffed_at > STOPS_WITHIN);

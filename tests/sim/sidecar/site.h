@@ -94,6 +94,7 @@ struct job_record {
     unsigned n_excused;  /* repeats */
     unsigned n_restores; /* since `era` began */
     unsigned era;
+    bool is_refused; /* its latest publish, by the work queue */
 };
 
 struct audit {
