@@ -216,6 +216,11 @@ void restore_reader_take(struct restore_reader *s)
     l->n_allowed--;
 }
 
+void restore_reader_allow_again(struct restore_reader *s)
+{
+    s->lanes[0].n_allowed++;
+}
+
 struct restore_job *restore_reader_job(struct restore_reader *s, size_t i)
 {
     struct reader_lane *l = &s->lanes[0];

@@ -49,6 +49,8 @@ void restore_reader_expect_no_more(struct restore_reader *s);
 struct restore_job *restore_reader_peek(struct restore_reader *s);
 /* Takes that job. It stays valid until it is acknowledged or requeued. */
 void restore_reader_take(struct restore_reader *s);
+/* A job that was taken from the work queue will come again, and must not count twice. */
+void restore_reader_allow_again(struct restore_reader *s);
 /* The work queue's unsettled delivery number `i`, taken or not; NULL after the last. */
 struct restore_job *restore_reader_job(struct restore_reader *s, size_t i);
 

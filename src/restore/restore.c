@@ -255,7 +255,8 @@ static void on_copied(void *ctx, void *cookie, enum copier_result result)
     job->is_copied = result == COPIER_COPIED;
     wake(r);
     if (r->phase == REPLACING) {
-        if (!job->is_copied)
+        /* The job is requeued. A new run would meet the intake's limit again, which this one has learned. */
+        if (!job->is_copied && r->gauge.ceiling == 0)
             fail(r, ERR_REFUSED, "the work queue has refused a job that could not be moved");
     } else if (job->is_copied) {
         r->outcome.n_moved++;
@@ -264,7 +265,10 @@ static void on_copied(void *ctx, void *cookie, enum copier_result result)
         r->moved_at = clock_now();
         canary_note_confirm(r->canary);
     } else if (stats.cause == COPIER_FULL) {
-        fail_when_full(r, "length limit, or has failed");
+        if (reads_work_queue(r) && restore_gauge_refuse(&r->gauge))
+            restore_reader_allow_again(r->reader);
+        else
+            fail_when_full(r, "length limit, or has failed");
     } else if (stats.cause == COPIER_FRAME) {
         fail(r, ERR_REFUSED, "the headers do not fit into a frame of amqp.frame_max");
     } else {

@@ -35,6 +35,13 @@ void restore_gauge_publish(struct restore_gauge *g, uint64_t body_bytes)
     g->published_bytes += body_bytes;
 }
 
+/* Requeued jobs can take a queue beyond its limit, so its depth has promised too much. Halving keeps the refusals few. */
+bool restore_gauge_refuse(struct restore_gauge *g)
+{
+    g->ceiling = maximum(g->ready / 2, 1);
+    return !g->is_command && !g->ignores_limit && g->ready > 0;
+}
+
 static uint64_t limit_of(struct queue_number limit)
 {
     return limit.is_set && limit.value >= 0 ? (uint64_t)limit.value : UINT64_MAX;
@@ -54,6 +61,8 @@ static struct restore_room room_for_command(const struct restore_gauge *g)
 static uint64_t known_capacity(const struct restore_gauge *g)
 {
     uint64_t limit = limit_of(g->facts->max_length);
+    if (g->ceiling > 0)
+        limit = minimum(limit, g->ceiling);
     if (g->facts->max_length_bytes.is_set)
         return minimum(limit, 1);
     return g->facts->policies_known ? limit : minimum(limit, maximum(g->deepest, 1));

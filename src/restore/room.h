@@ -23,6 +23,7 @@ struct restore_gauge {
     bool has_shrunk, has_deepened;                  /* since the latest publish */
     uint64_t published_bytes;                       /* since it was last empty */
     uint64_t published_jobs;                        /* in this run */
+    uint64_t ceiling;                               /* of the capacity, after a refusal; else 0 */
     bool was_empty;
 };
 
@@ -35,6 +36,8 @@ struct restore_room {
 
 void restore_gauge_count(struct restore_gauge *g, uint64_t ready);
 void restore_gauge_publish(struct restore_gauge *g, uint64_t body_bytes);
+/* The intake has refused a job. Returns whether the mover should try again when the intake is shorter. */
+bool restore_gauge_refuse(struct restore_gauge *g);
 
 /* The room at the latest count. `idle_for` is the time since a job was last moved. */
 struct restore_room restore_room(const struct restore_gauge *g, mono_t idle_for);

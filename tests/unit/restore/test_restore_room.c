@@ -36,6 +36,16 @@ START_TEST(an_unseen_policy_allows_only_a_depth_that_was_seen)
 }
 END_TEST
 
+START_TEST(a_refusal_halves_the_capacity_unless_the_queue_is_empty)
+{
+    struct restore_gauge g = {.facts = &(struct queue_facts){0}};
+    restore_gauge_count(&g, 40);
+    ck_assert(restore_gauge_refuse(&g));
+    ck_assert_uint_eq(room_at(&g, 0).n_fitting, 20);
+    ck_assert(!restore_gauge_refuse(&g));
+}
+END_TEST
+
 START_TEST(a_starved_mover_uses_headroom_only_while_workers_take_jobs)
 {
     struct queue_facts facts = {.policies_known = true, .max_length = {true, 100}};
@@ -123,6 +133,7 @@ Suite *suite(void)
     const TTest *const tests[] = {a_queue_without_limits_takes_everything,
                                   producers_keep_half_of_a_known_limit,
                                   an_unseen_policy_allows_only_a_depth_that_was_seen,
+                                  a_refusal_halves_the_capacity_unless_the_queue_is_empty,
                                   a_starved_mover_uses_headroom_only_while_workers_take_jobs,
                                   no_limit_is_exceeded_and_an_empty_queue_gets_a_job,
                                   a_level_backlog_with_unseen_policies_does_not_starve_the_restore,
