@@ -69,14 +69,24 @@ static uint32_t count_work_consumers(const struct forward_consumers *c,
     return may_restore && f->work.consumers == 1 ? 0 : f->work.consumers;
 }
 
-static enum forward_obstacle judge(const struct forward_consumers *c, const struct forward_facts *f,
+/* Stepping aside would starve a worker of only the work queue, and would cost a job that waits here a delivery. */
+static bool may_step_aside(const struct forward_facts *f, uint32_t intake_workers)
+{
+    return intake_workers >= f->work.consumers && !f->intake.has_waiting;
+}
+
+static enum forward_obstacle judge(const struct forward *state, const struct forward_facts *f,
                                    uint32_t intake_workers)
 {
+    const struct forward_consumers *c = &state->consumers;
     enum forward_obstacle latest = forward_judge_consumers(
         intake_workers, count_work_consumers(c, f), f->intake.single_active);
     /* These workers will come back to the intake, and newer jobs would then overtake a ration. */
     if (latest == FORWARD_NO_WORKERS && c->verdict == FORWARD_SINGLE_ACTIVE)
         return FORWARD_SINGLE_ACTIVE;
+    if (latest == FORWARD_NO_OBSTACLE && state->deliveries.are_scarce &&
+        may_step_aside(f, intake_workers))
+        return FORWARD_DELIVERY_LIMIT;
     return latest;
 }
 
@@ -121,7 +131,7 @@ static void take_count(struct forward *state, const struct forward_facts *f, mon
     struct forward_consumers *c = &state->consumers;
     bool allowed = forward_verdict_allows(c->latest, f);
     uint32_t intake_workers = count_intake_workers(c, f, now);
-    enum forward_obstacle latest = judge(c, f, intake_workers);
+    enum forward_obstacle latest = judge(state, f, intake_workers);
     /* In a large deploy some worker is always between its two subscriptions, but the work queue keeps catching up. */
     bool catches_up = has_only_too_few(c, f) && f->work.consumers >= c->fewest_workers;
 

@@ -63,7 +63,7 @@ static uint64_t room_of(const struct forward_work *work)
  * queue. The sidecar does not subscribe without room. When a returned job has used up the room, it cancels before that
  * job's ack can bring the next one. It cancels only while no job waits or can be on its way, because that job would be requeued.
  *
- * New jobs may wait in the sidecar. That costs them one delivery, and saves a subscription for each job.
+ * New jobs may wait in the sidecar if they can spare a delivery, which saves a subscription for each job.
  */
 static void follow_room(struct forward *state, const struct forward_facts *f)
 {
@@ -73,7 +73,8 @@ static void follow_room(struct forward *state, const struct forward_facts *f)
         room_of(&f->work) > minimum(f->work.limit / 3, SPARE_PLACES))
         state->lacks_room = false;
     else if (!i->has_waiting && !awaits_room(state, f) &&
-             (!i->is_subscribed || (i->has_returned && i->is_saturated)))
+             (!i->is_subscribed ||
+              ((i->has_returned || state->deliveries.are_scarce) && i->is_saturated)))
         state->lacks_room = true;
     if (state->lacks_room)
         state->full_depth = 0;
@@ -131,6 +132,8 @@ static void take_jobs(const struct forward *state, const struct forward_facts *f
     d->limit = d->is_exact ? 1 + f->publishing.n_stuck : UINT32_MAX;
     d->lean = forwardable_at_once(f);
     d->stays_lean = room_of(&f->work) <= minimum(f->work.limit / 2, AMPLE_ROOM);
+    if (d->is_sparing)
+        d->limit = minimum(d->limit, d->lean);
     d->probes = !f->intake.is_subscribed && !f->publishing.is_proven;
     d->is_frozen = d->probes || awaits_room(state, f);
 }
@@ -146,10 +149,12 @@ struct forward_decision forward_step(struct forward *state, const struct forward
 {
     const struct forward_consumers *c = &state->consumers;
     follow_publishing(state, f, now);
+    forward_follow_deliveries(&state->deliveries, f, now);
     follow_room(state, f);
     forward_follow_consumers(state, f, now);
 
-    struct forward_decision d = {.intake_workers = c->intake_workers};
+    struct forward_decision d = {.intake_workers = c->intake_workers,
+                                 .is_sparing = state->deliveries.are_scarce};
     d.restores = forward_should_restore(state, f, now);
     d.recounts = c->differs_since != 0 || (f->is_stopping && d.restores);
     d.ration = c->has_seen_worker || f->work.is_uncountable ? 0 : f->options.ration;
@@ -195,6 +200,7 @@ const char *forward_obstacle_name(enum forward_obstacle obstacle)
     case FORWARD_NO_WORKERS: return "no_workers";
     case FORWARD_INTAKE_WORKERS: return "intake_workers";
     case FORWARD_SINGLE_ACTIVE: return "single_active";
+    case FORWARD_DELIVERY_LIMIT: return "delivery_limit";
     }
     return "";
 }

@@ -34,9 +34,10 @@ enum forward_obstacle {
     FORWARD_NO_WORKERS,     /* neither queue has a worker */
     FORWARD_INTAKE_WORKERS, /* some workers consume only the intake */
     FORWARD_SINGLE_ACTIVE,  /* workers consume an intake that has a single active consumer */
+    FORWARD_DELIVERY_LIMIT, /* the intake's is too low, and all workers can get the jobs there */
 };
 
-enum { FORWARD_N_OBSTACLES = FORWARD_SINGLE_ACTIVE + 1 };
+enum { FORWARD_N_OBSTACLES = FORWARD_DELIVERY_LIMIT + 1 };
 
 /* ---- facts ---- */
 
@@ -53,6 +54,8 @@ struct forward_intake {
     bool is_classic, single_active, auto_delete, has_ttl;
     bool outlives_consumers;   /* it is known to be neither auto-delete nor expiring */
     uint32_t ready, consumers; /* at the latest count; 0 if RabbitMQ refuses to tell */
+    bool has_delivery_limit;   /* one that is set explicitly, and visible */
+    uint32_t delivery_limit;
 
     uint32_t own_consumers; /* the most that RabbitMQ counts for this replica */
     bool is_subscribed;
@@ -92,6 +95,7 @@ struct forward_announcement {
 
 /* The other sidecars of the same intake. All zero means that there is none. */
 struct forward_replicas {
+    uint32_t n;
     uint32_t consumers;  /* that they have announced */
     uint64_t n_silenced; /* consumers of replicas that then fell silent; counts up */
     uint32_t rank;       /* how many of them have a lower id than this replica */
@@ -124,6 +128,7 @@ struct forward_decision {
     bool stays_lean, is_exact, is_frozen;
 
     uint32_t ration; /* the most jobs that the work queue may have; 0 for any number */
+    bool is_sparing; /* the delivery limit is too low for any job to wait in the sidecar */
     bool publishes;  /* jobs that the sidecar has may go to the work queue */
     bool requeues;   /* those that are not in flight go back to the intake */
     bool probes;     /* a probe must pass before the intake subscribes */
@@ -160,11 +165,20 @@ struct forward_restoring {
     bool is_running;
 };
 
+struct forward_deliveries {
+    bool are_scarce;
+    uint32_t limit; /* UINT32_MAX for none */
+    mono_t started_at;
+    mono_t enough_at;      /* the limit was last above the number of replicas */
+    mono_t too_many_until; /* the replicas count as too many */
+};
+
 /* Only core/forward changes the fields. */
 struct forward {
     struct rng rng;
     struct forward_consumers consumers;
     struct forward_restoring restoring;
+    struct forward_deliveries deliveries;
     mono_t down_since;   /* the publishing connection */
     uint32_t full_depth; /* at which the work queue has refused jobs; else 0 */
     bool lacks_room;     /* the sidecar stays unsubscribed until the work queue has shrunk */

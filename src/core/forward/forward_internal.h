@@ -17,6 +17,11 @@ void forward_follow_consumers(struct forward *state, const struct forward_facts 
 /* Whether jobs may be forwarded under this verdict on the consumers. */
 bool forward_verdict_allows(enum forward_obstacle verdict, const struct forward_facts *f);
 
+/* deliveries.c */
+
+void forward_follow_deliveries(struct forward_deliveries *d, const struct forward_facts *f,
+                               mono_t now);
+
 /* restoring.c */
 
 /* Call it after forward_follow_consumers. Returns whether a restore is to start or go on. */

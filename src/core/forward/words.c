@@ -35,6 +35,8 @@ static const char *why(enum forward_obstacle obstacle, const struct forward_subj
     case FORWARD_SINGLE_ACTIVE:
         return "the queue has a single active consumer, and workers of two queues would run its "
                "jobs out of order";
+    case FORWARD_DELIVERY_LIMIT:
+        return "the queue's delivery limit is so low that restarts of Harbinger could drop a job";
     }
     return "";
 }
@@ -75,6 +77,8 @@ void forward_words(enum forward_obstacle obstacle, const struct forward_subject 
     else if (obstacle == FORWARD_SINGLE_ACTIVE)
         fix = "remove the queue from Harbinger's configuration, because its jobs must keep their "
               "order";
+    else if (obstacle == FORWARD_DELIVERY_LIMIT)
+        fix = "raise the delivery limit to 3 or more, and above the number of replicas";
     (void)snprintf(out->why, sizeof out->why, "%s", why(obstacle, subject));
     (void)snprintf(out->fix, sizeof out->fix, "%s", fix);
     if (obstacle == FORWARD_INTAKE_WORKERS)

@@ -48,7 +48,8 @@ static void on_valued(void *ctx, struct witness_id id, uint32_t value_hash)
 
 bool meter_is_bypassed_by(enum forward_obstacle obstacle)
 {
-    return obstacle == FORWARD_INTAKE_WORKERS || obstacle == FORWARD_SINGLE_ACTIVE;
+    return obstacle == FORWARD_INTAKE_WORKERS || obstacle == FORWARD_SINGLE_ACTIVE ||
+           obstacle == FORWARD_DELIVERY_LIMIT;
 }
 
 enum gain_order meter_measured(const struct meter *m)

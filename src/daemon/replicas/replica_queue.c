@@ -191,6 +191,7 @@ struct forward_replicas replica_queue_sidecars(const struct replica_queue *q)
     for (size_t i = 0; i < q->n_views; i++) {
         const struct peer_view *v = &q->views[i];
         all.consumers = clamped((uint64_t)all.consumers + v->sidecar.consumers);
+        all.n += v->announces || v->has_work_queue;
         all.rank += v->announces && v->id < q->replicas->mailbox.id;
         all.is_restoring = all.is_restoring || v->sidecar.is_restoring;
         all.has_untold = all.has_untold || (v->has_work_queue && !v->announces);

@@ -8,6 +8,8 @@ static struct forward_intake gather_intake(const struct sidecar *s)
     const struct queue_facts *facts = s->context.facts;
     struct queue_depth_value count = {0};
     (void)queue_depth_value(s->count.intake, &count);
+    bool is_unlimited =
+        facts->delivery_limit < 0 && server_version_at_least(s->rules.view.version, 4, 0);
     struct forward_intake out = {
         .link_is_up = link_is_up(s->context.consume),
         .is_gone = facts->missing || facts->away || queue_depth_not_found(s->count.intake),
@@ -18,6 +20,9 @@ static struct forward_intake gather_intake(const struct sidecar *s)
         .outlives_consumers = facts->arguments_known && !facts->auto_delete && !facts->expires,
         .ready = count.waiting,
         .consumers = count.consumers,
+        .has_delivery_limit =
+            facts->type != TOPOLOGY_CLASSIC && facts->has_delivery_limit && !is_unlimited,
+        .delivery_limit = facts->delivery_limit > 0 ? clamped((uint64_t)facts->delivery_limit) : 0,
     };
     if (s->intake != NULL) {
         const struct intake_stats *stats = intake_stats(s->intake);

@@ -180,8 +180,9 @@ static void on_confirmed(void *ctx, void *cookie)
         work_room_accepted(s->room);
     for (unsigned i = 0; job->has_waited && i < TRIES_PER_CONFIRM; i++)
         pending_move_like(&s->nacked, &s->resend, job);
-    /* The ack would bring another returned job, for which the work queue may have no room. */
-    if (job->delivery->delivery_count > 0 && work_room_limit(s->room) != UINT64_MAX)
+    /* The ack would bring another job that must not wait, and the work queue may have no room for it. */
+    if ((job->delivery->delivery_count > 0 || s->decision.is_sparing) &&
+        work_room_limit(s->room) != UINT64_MAX)
         sidecar_step(s);
     pending_settle(job, END_DONE);
 }

@@ -58,12 +58,27 @@ static void log_obstacle(struct sidecar *s)
                   s->words.fix, forward_obstacle_name(obstacle));
 }
 
+/* Workers of only the work queue keep the sidecar from stepping aside, so there may be no obstacle to log. */
+static void log_low_limit(const struct sidecar *s)
+{
+    struct forward_words words;
+    forward_words(FORWARD_DELIVERY_LIMIT, &(struct forward_subject){0}, &words);
+    log_event(s->context.log, LOG_WARN, "intake.limited",
+              "queue=" LOG_Q " reason=" LOG_Q " effect=" LOG_Q " fix=" LOG_Q,
+              s->context.conf->intake.queue, words.why,
+              "Harbinger forwards a few jobs at a time, and none if all workers consume the intake",
+              words.fix);
+}
+
 void sidecar_step(struct sidecar *s)
 {
     struct forward_facts facts = sidecar_gather_facts(s);
+    bool was_sparing = s->decision.is_sparing;
     s->count.is_new = false;
     s->decision = forward_step(&s->state, &facts, clock_now());
     put_into_words(s, &facts);
+    if (s->decision.is_sparing && !was_sparing)
+        log_low_limit(s);
     log_obstacle(s);
     apply_decision(s);
 }

@@ -135,8 +135,11 @@ static void tick(struct world *w, const struct action *e)
 static struct queue_facts facts_of(const struct world *w, const struct rabbit *q)
 {
     bool shows_length = q->max_length > 0 && (shows_limits(q) || w->site->sees_policies);
+    bool sets_limit = q->is_quorum && q->delivery_limit != DEFAULT_DELIVERY_LIMIT;
     return (struct queue_facts){.type = q->is_quorum ? TOPOLOGY_QUORUM : TOPOLOGY_CLASSIC,
                                 .arguments_known = true,
+                                .has_delivery_limit = sets_limit,
+                                .delivery_limit = sets_limit ? q->delivery_limit : 0,
                                 .policies_known = w->site->sees_policies,
                                 .max_length = {shows_length, shows_length ? q->max_length : 0}};
 }
@@ -168,6 +171,8 @@ static void start_intake(struct world *w, struct replica *r)
         abort();
     intake_set_queue(r->intake, &(struct intake_queue){.may_count = w->rabbit.is_quorum,
                                                        .quorum = w->rabbit.is_quorum,
+                                                       .has_limit = r->facts.has_delivery_limit,
+                                                       .limit = (uint64_t)r->facts.delivery_limit,
                                                        .in_order = w->site->is_shadow,
                                                        .max_length = r->facts.max_length});
 }

@@ -78,7 +78,8 @@ struct forward_replicas peers_of(void *replica)
 {
     const struct replica *r = replica;
     const struct process *p = process_of(the_world, r);
-    struct forward_replicas all = {.n_silenced = p->n_silenced,
+    struct forward_replicas all = {.n = p->n_heard,
+                                   .n_silenced = p->n_silenced,
                                    .are_unheard =
                                        the_world->site->are_unheard || !r->consume.is_up};
     for (unsigned i = 0; i < p->n_heard; i++) {

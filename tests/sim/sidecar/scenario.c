@@ -10,7 +10,7 @@
 #define RESTORE_COSTS  (20 * MONO_S)
 #define FIRST_UNSOLVED 1000000000u
 
-enum { MOST_IN_FLEET = MAX_WORKERS / 2, DELIVERY_LIMIT = 20 };
+enum { MOST_IN_FLEET = MAX_WORKERS / 2 };
 
 /* The workers of one deployment. The next deployment gets the other half of the numbers. */
 struct deployment {
@@ -248,13 +248,12 @@ static void full_work_queue(struct world *w)
     add_faults_in_bursts(w, MISHAP_ALARM);
 }
 
-/* The intake's length limit rules out copies, so each stop costs the jobs in that replica a delivery. The limit allows for
- * each replica's first stop, and for two later ones that strike while the same job is being delivered. */
+/* The intake's length limit rules out copies, so each stop costs the jobs in that replica a delivery. */
 static void rollouts_behind_full_queue(struct world *w)
 {
     add_worker(w, START, 0, moved_role(w));
     w->rabbit.is_quorum = true;
-    w->rabbit.delivery_limit = w->n_replicas + 2;
+    w->rabbit.delivery_limit = 1 + world_below(w, w->n_replicas + 2);
     w->rabbit.max_length = MAX_JOBS;
     w->work->max_length = 10 + world_below(w, 30);
     w->usual_job = world_ms(w, 500, 1500);
@@ -383,7 +382,7 @@ static const struct story unsolved[] = {
 static void make_queue(struct rabbit *q, bool is_quorum)
 {
     q->is_quorum = is_quorum;
-    q->delivery_limit = is_quorum ? DELIVERY_LIMIT : 0;
+    q->delivery_limit = is_quorum ? DEFAULT_DELIVERY_LIMIT : 0;
     q->overflow = REJECT_PUBLISH;
     q->on_rejected = fleet_on_rejected;
 }

@@ -15,6 +15,8 @@
 #include "config/conf.h"
 #include "sim/rabbit.h"
 
+enum { DEFAULT_DELIVERY_LIMIT = 20 };
+
 /* ---- workers ---- */
 
 /* The queues that a worker consumes. With Harbinger's line it consumes both, and the intake at a low priority. */

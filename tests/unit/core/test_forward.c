@@ -511,6 +511,58 @@ START_TEST(a_lost_subscription_waits_for_a_probe_and_for_room)
 }
 END_TEST
 
+START_TEST(a_work_queue_that_others_fill_further_has_room_once_it_shrinks)
+{
+    struct replica r = forwarding_to(1);
+    r.facts.work.ready = 5;
+    r.facts.intake.has_unacked = r.facts.publishing.is_failing = true;
+    count(&r);
+    r.facts.intake.has_unacked = r.facts.publishing.is_failing = false;
+    r.facts.intake.is_subscribed = false;
+    r.facts.work.ready = 100;
+    count(&r);
+    r.facts.work.ready--;
+    count(&r);
+    ck_assert(forwards_all(&r));
+}
+END_TEST
+
+/* ---- the delivery limit ---- */
+
+START_TEST(too_many_replicas_step_aside_unless_one_has_only_crashed)
+{
+    struct replica r = forwarding_to(2);
+    r.facts.intake.has_delivery_limit = true;
+    r.facts.intake.delivery_limit = 3;
+    r.facts.replicas.n = 1;
+    pass(&r, 10);
+    r.facts.replicas.n = 2;
+    pass(&r, 6);
+    ck_assert(forwards_all(&r));
+    pass(&r, 2);
+    ck_assert(is_stopped_by(&r, FORWARD_DELIVERY_LIMIT));
+    r.facts.replicas.n = 1;
+    pass(&r, 50);
+    ck_assert(is_stopped_by(&r, FORWARD_DELIVERY_LIMIT));
+    r.facts.intake.delivery_limit = 4;
+    pass(&r, 4);
+    ck_assert(forwards_all(&r));
+}
+END_TEST
+
+START_TEST(a_low_limit_starves_no_worker_of_only_the_work_queue)
+{
+    struct replica r = replica_with(2, 2);
+    r.facts.intake.has_delivery_limit = true;
+    r.facts.intake.delivery_limit = 2;
+    pass(&r, 3);
+    ck_assert(is_stopped_by(&r, FORWARD_DELIVERY_LIMIT) && r.n_stops == 0);
+    set_consumers(&r, 2, 3);
+    pass(&r, 4);
+    ck_assert(r.d.publishes && r.d.is_sparing && r.d.limit == 1);
+}
+END_TEST
+
 /* ---- words ---- */
 
 START_TEST(the_line_names_the_work_queue_only_if_the_module_would_not_find_it)
@@ -574,6 +626,9 @@ Suite *suite(void)
         a_replica_that_starts_behind_a_full_work_queue_takes_nothing_and_is_ready,
         a_returned_job_that_fills_the_work_queue_ends_the_subscription,
         a_lost_subscription_waits_for_a_probe_and_for_room,
+        a_work_queue_that_others_fill_further_has_room_once_it_shrinks,
+        too_many_replicas_step_aside_unless_one_has_only_crashed,
+        a_low_limit_starves_no_worker_of_only_the_work_queue,
         the_line_names_the_work_queue_only_if_the_module_would_not_find_it,
         NULL};
     return suite_of("forward", tests);

@@ -1,0 +1,27 @@
+/*
+ * Judges whether the intake's delivery limit leaves jobs enough deliveries to wait in the sidecar. Each replica can cost such a
+ * job one, for example in a rollout. The rule and its times are the proxy's (core/hold/obstacle.c).
+ */
+#include "core/forward/forward_internal.h"
+
+#define TOO_MANY_AFTER (7 * MONO_S)  /* a replica that has crashed is still counted for a moment */
+#define TOO_MANY_FOR   (60 * MONO_S) /* longer than a replica's restart */
+
+enum { LEAST_LIMIT = 3 };
+
+void forward_follow_deliveries(struct forward_deliveries *d, const struct forward_facts *f,
+                               mono_t now)
+{
+    uint32_t limit = f->intake.has_delivery_limit ? f->intake.delivery_limit : UINT32_MAX;
+    if (d->started_at == 0)
+        d->started_at = now;
+    if (limit != d->limit)
+        d->too_many_until = 0;
+    d->limit = limit;
+
+    if (f->replicas.n + 1 < limit)
+        d->enough_at = now;
+    else if (now - d->enough_at >= TOO_MANY_AFTER || now - d->started_at < TOO_MANY_AFTER)
+        d->too_many_until = now + TOO_MANY_FOR;
+    d->are_scarce = limit < LEAST_LIMIT || now < d->too_many_until;
+}
