@@ -116,6 +116,8 @@ static mono_t held_up_until(const struct world *w, const struct action *e)
     if (e->session == NULL)
         return until;
     until = mono_max(until, e->session->busy_until);
+    if (e->queue != NULL && e->queue == w->work)
+        until = mono_max(until, w->work->silent_until);
     if (e->need >= NEEDS_LEADER)
         until = mono_max(until, w->rabbit.silent_until);
     if (e->need == NEEDS_QUEUE && r != NULL)

@@ -15,6 +15,7 @@ static const char *const names[] = {
     [MISHAP_ALARM] = "an alarm",
     [MISHAP_RETURNS] = "the work queue has lost its binding",
     [MISHAP_NACKS] = "the work queue refuses every job",
+    [MISHAP_WORK_NODE] = "the work queue's node is down",
 };
 
 static void lose(struct world *w, struct replica *r, struct link *l)
@@ -45,8 +46,8 @@ static void extend(mono_t *until, const struct incident *f)
 /* How long the daemons may be hindered. */
 static mono_t cost_of(const struct incident *f)
 {
-    bool backs_off =
-        f->kind == MISHAP_FORBIDDEN || f->kind == MISHAP_RETURNS || f->kind == MISHAP_NACKS;
+    bool backs_off = f->kind == MISHAP_FORBIDDEN || f->kind == MISHAP_RETURNS ||
+                     f->kind == MISHAP_NACKS || f->kind == MISHAP_WORK_NODE;
     return f->lasts == MONO_NEVER ? 0
                                   : f->lasts + (backs_off ? LONGEST_BACKOFF : RECONNECTS_WITHIN);
 }
@@ -82,6 +83,10 @@ static void begin(struct world *w, const struct action *e)
         break;
     case MISHAP_RETURNS: extend(&w->work->unbound_until, f); break;
     case MISHAP_NACKS: extend(&w->work->nacks_until, f); break;
+    case MISHAP_WORK_NODE:
+        extend(&w->work->nacks_until, f);
+        extend(&w->work->silent_until, f);
+        break;
     }
 }
 
@@ -91,6 +96,8 @@ static void end(struct world *w, const struct action *e)
     TRACE(w, "FAULT ends: %s (replica %d)", names[f->kind], NUMBER(w, replicas, f->replica));
     f->replica->on[FAULT_LINK] -= f->kind == MISHAP_LINKS;
     f->replica->on[FAULT_COPIES] -= f->kind == MISHAP_FORBIDDEN;
+    if (f->kind == MISHAP_WORK_NODE)
+        rabbit_dispatch(w);
     if (f->kind == MISHAP_ALARM && --w->on[FAULT_ALARM] == 0)
         FOR_EACH_REPLICA (r, w)
             r->publish.connection.is_blocked = false;

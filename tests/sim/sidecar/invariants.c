@@ -10,6 +10,7 @@
 #define STOPS_WITHIN    (4 * MONO_S)
 #define YIELDS_WITHIN   (8 * MONO_S)
 #define RESTORES_WITHIN (25 * MONO_S)
+#define RETURNS_WITHIN  (10 * MONO_S)
 #define STRANDED_AFTER  (90 * MONO_S)
 
 enum { RATION = 10 }; /* the default of work.limit_without_workers */
@@ -288,6 +289,17 @@ static void check_aside(struct world *w, mono_t within)
                        NUMBER(w, replicas, r));
 }
 
+/* Nor does a replica keep a job for 10 s while the work queue's node is down. */
+static void check_away(struct world *w, const struct session *s)
+{
+    for (struct list *node = s->checkouts.next; node != &s->checkouts; node = node->next) {
+        const struct checkout *d = LIST_ENTRY(node, struct checkout, node);
+        if (d->is_live && w->now - d->sent_at > RETURNS_WITHIN)
+            world_fail(w, INVARIANT_ASIDE, "job %d waits for a work queue whose node is down",
+                       NUMBER(w, tasks, d->entry.task));
+    }
+}
+
 /*
  * empty: a work queue that has had no worker for 25 s has no jobs.
  *
@@ -332,6 +344,9 @@ static void check_replicas(struct world *w)
     for (unsigned i = 0; i < q->n_live; i++)
         if (q->live[i]->is_active && q->live[i]->session->channel != NULL)
             a->subscribed_at[q->live[i]->session->connection->replica - w->replicas] = w->now;
+    for (unsigned i = 0; i < q->n_live && w->work->silent_until > w->now; i++)
+        if (q->live[i]->session->channel != NULL)
+            check_away(w, q->live[i]->session);
     *(q->n_ready == 0 ? &a->intake_empty_at : &a->intake_fed_at) = w->now;
     if (a->staffing == STAFF_NONE && !w->site->waits_for_workers) {
         check_ration(w);

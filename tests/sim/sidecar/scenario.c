@@ -318,6 +318,26 @@ static void churn(struct world *w)
     w->site->may_lag = MONO_NEVER;
 }
 
+static void rollback_into_hidden_refusals(struct world *w)
+{
+    rollback_into_limit(w);
+    w->rabbit.overflow = REJECT_PUBLISH;
+    w->rabbit.has_policy = true;
+    w->site->sees_policies = false;
+}
+
+/* The outage is shorter than the minute after which RabbitMQ 4 refuses a count. */
+static void work_node_down(struct world *w)
+{
+    deploy(w, START, moved_role(w), 1);
+    w->work->is_quorum = false;
+    w->work->delivery_limit = 0;
+    mono_t at = SETTLED + world_ms(w, 0, 1000), lasts = world_ms(w, 1000, 55000);
+    add_burst(w, SETTLED + world_ms(w, 0, 3000));
+    add_jobs(w, 40, SETTLED, at + lasts + 5 * MONO_S);
+    incident_plan(w, (struct incident){MISHAP_WORK_NODE, w->replicas, at, lasts});
+}
+
 /* ---- stories that the product does not survive ---- */
 
 static void echoes_of_full_queue(struct world *w)
@@ -332,14 +352,6 @@ static void echoes_in_rollback(struct world *w)
 {
     roll_back(w);
     add_echoes(w);
-}
-
-static void rollback_into_hidden_refusals(struct world *w)
-{
-    rollback_into_limit(w);
-    w->rabbit.overflow = REJECT_PUBLISH;
-    w->rabbit.has_policy = true;
-    w->site->sees_policies = false;
 }
 
 static void removal_without_policies(struct world *w)
@@ -369,13 +381,14 @@ static const struct story stories[] = {
     {"a refused retry", refused_retry},
     {"churn", churn},
     {"rollouts behind a full work queue", rollouts_behind_full_queue},
+    {"a rollback into a hidden limit that refuses jobs", rollback_into_hidden_refusals},
+    {"the work queue's node is down", work_node_down},
 };
 
 /* For the seeds from FIRST_UNSOLVED on. */
 static const struct story unsolved[] = {
     {"echoes of a full work queue, with faults", echoes_of_full_queue},
     {"echoes in a rollback", echoes_in_rollback},
-    {"a rollback into a hidden limit that refuses jobs", rollback_into_hidden_refusals},
     {"a removal without the management API", removal_without_policies},
 };
 

@@ -73,6 +73,7 @@ enum mishap {
     MISHAP_ALARM,
     MISHAP_RETURNS,
     MISHAP_NACKS,
+    MISHAP_WORK_NODE,
 };
 
 struct incident {
