@@ -132,6 +132,21 @@ def the_permissions_for_a_restore_are_warnings():
         equal([one["where"] for one in result["warnings"]], [f"queue '{WORK}'", f"exchange 'harbinger.copies.{INTAKE}'"])
 
 
+def a_low_delivery_limit_stops_the_sidecar_unless_a_worker_depends_on_it():
+    with Vhost() as v:
+        v.declare(INTAKE, {"x-queue-type": "quorum", "x-delivery-limit": 2})
+        with Daemon(uri=v.uri()) as daemon:
+            got = []
+            tag = v.channel.basic_consume(INTAKE, lambda *_: None)
+            v.channel.basic_consume(WORK, lambda *delivery: got.append(delivery[3]), auto_ack=True)
+            wait_until(lambda: daemon.status()["work"]["obstacle"] == "delivery_limit", what=daemon.status)
+            assert "event=intake.limited" in daemon.log(), daemon.log()
+            v.channel.basic_cancel(tag)
+            for _ in range(40):
+                v.channel.basic_publish("", INTAKE, b"job")
+            wait_until(lambda: v.connection.process_data_events(0.02) or len(got) == 40, what=daemon.status)
+
+
 def a_forgotten_line_is_named_everywhere():
     for mode in "predictive", "shadow":
         with Vhost() as v:
