@@ -74,21 +74,28 @@ static unsigned n_counted_workers(const struct rabbit *q)
 }
 
 /* A worker between its two subscriptions, or one that leaves, can hide a change from RabbitMQ's counts. The
- * replicas' time to react then begins anew. Once that time is up, such a worker excuses nothing. */
+ * replicas' time to react then begins anew. Once that time is up, such a worker excuses nothing.
+ *
+ * A work queue that reaches the intake's earlier number of workers hides it too. Those are the counts of a deploy in which one worker
+ * makes its second subscription as the next makes its first, and `ordered` forbids a stop there. */
 static bool is_change_hidden(const struct world *w)
 {
     const struct audit *a = &w->site->audit;
     bool has_enough = a->staffing == STAFF_ENOUGH;
+    unsigned n_intake = has_enough ? n_counted_workers(&w->rabbit) : a->n_fewest;
     /* A replica asks the work queue first, and a worker can leave before it asks the intake. */
     return a->staffing >= STAFF_TOO_FEW &&
            !is_steady_for(w, has_enough ? RESUMES_WITHIN : YIELDS_WITHIN) &&
-           has_enough != (a->n_counted >= n_counted_workers(&w->rabbit));
+           has_enough != (a->n_counted >= n_intake);
 }
 
 void check_time(struct world *w, mono_t now)
 {
     struct audit *a = &w->site->audit;
     unsigned n_consumers = rabbit_n_active(w->work);
+    unsigned n_intake = n_counted_workers(&w->rabbit);
+    if (a->staffed_at == w->now || n_intake < a->n_fewest)
+        a->n_fewest = n_intake;
     if (is_change_hidden(w))
         a->staffed_at = now;
     a->n_counted = n_counted_workers(w->work);

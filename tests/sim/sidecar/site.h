@@ -104,6 +104,7 @@ struct audit {
     enum staffing staffing;
     mono_t staffed_at;  /* since when it has been so */
     unsigned n_counted; /* workers of the work queue, before the latest event */
+    unsigned n_fewest;  /* workers of the intake, since `staffed_at` */
     mono_t troubled_until;
     mono_t subscribed_at[MAX_REPLICAS], intake_empty_at, intake_fed_at;
     mono_t backlog_at; /* the work queue last had jobs that it had had without a consumer */
