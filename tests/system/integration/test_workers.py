@@ -442,6 +442,33 @@ def c_worker_fails_when_its_queue_is_gone():
     _fails_when_its_queue_is_gone(_c())
 
 
+def c_worker_goes_on_without_its_work_queue():
+    with _Case(_c()) as case:
+        case.channel.queue_delete(WORK)
+        case.start(stderr=subprocess.PIPE, text=True)
+        assert "NOT_FOUND" in case.process.stderr.readline()
+        for number in 0, 2:
+            case.run_job(QUEUE, number)
+            case.channel.queue_declare(WORK, durable=True)
+            case.run_job(WORK, number + 1)
+            case.channel.queue_delete(WORK)  # RabbitMQ cancels the consumer
+        case.process.terminate()
+        equal(case.process.wait(60), 0, "exit code")
+
+
+def c_worker_does_not_wait_for_a_silent_work_queue():
+    """A suspended queue stands in for one whose node is down."""
+    process = f'amqqueue:get_pid(element(2, rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"{WORK}">>))))'
+    with _Case(_c()) as case:
+        harness.evaluate(f"sys:suspend({process}).")
+        try:
+            case.start()
+            case.run_job(QUEUE, 1)
+        finally:
+            harness.evaluate(f"sys:resume({process}).")
+        case.run_job(WORK, 2)
+
+
 def c_worker_names_what_is_not_there():
     for arguments, words in (([harness.AMQP, "t.none"], "queue 't.none'"),
                              ([harness.AMQP.replace(":guest@", ":wrong@")], "no login as guest to '/'"),
