@@ -339,6 +339,8 @@ static void on_retry(evutil_socket_t fd, short what, void *ctx)
     pending_move_all(&s->later, &s->resend);
     drop_all_useless(s, &s->nacked, clock_now());
     pending_move_one_of_each(&s->nacked, &s->resend);
+    if (s->rules.view.work->type != TOPOLOGY_CLASSIC)
+        publisher_start_over(s->main);
     breaker_try(&s->breaker);
     if (!list_empty(&s->nacked)) /* the rest needs the timer, however these retries end */
         breaker_retry(&s->breaker);

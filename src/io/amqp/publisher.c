@@ -47,6 +47,7 @@ struct publisher {
     struct confirms window;
     struct hash_seed seed;
     struct backoff backoff;
+    bool was_nacked;          /* on this channel */
     bool asking;              /* one by one: whether RabbitMQ has taken the newest */
     struct event *timer;      /* down: the next attempt; opening: the limit of the answers */
     struct event *watch;      /* looks whether publishes get to RabbitMQ; at the last tick: */
@@ -173,6 +174,7 @@ static void on_confirm(void *ctx, uint64_t tag, bool multiple, bool ack)
     life_enter(&p->life);
     got_through(p);
     p->n_timeouts = 0;
+    p->was_nacked = p->was_nacked || !ack;
     while (!p->life.dead && p->sm.state == UP &&
            confirms_take(&p->window, tag, multiple, &c) == 0) {
         settle(p, c.cookie, ack);
@@ -206,14 +208,19 @@ static void lose_window(struct publisher *p, const struct loss *why)
     p->asking = false;
 }
 
-static void go_down(struct publisher *p, const struct loss *why)
+static void close_channel(struct publisher *p)
 {
-    char words[320];
-    loss_format(why, words, sizeof words);
     channel_free(p->ch);
     p->ch = NULL;
     sm_move(&p->sm, DOWN);
     evtimer_del(p->watch);
+}
+
+static void go_down(struct publisher *p, const struct loss *why)
+{
+    char words[320];
+    loss_format(why, words, sizeof words);
+    close_channel(p);
     if (p->o.one_by_one && why->kind == LOSS_CHANNEL && p->window.n_open > 0)
         p->backoff.n_failures =
             0; /* that was about one message, and there may be thousands like it */
@@ -245,6 +252,7 @@ static void selected(void *ctx, const amqp_method_t *reply)
     sm_move(&p->sm, UP);
     evtimer_del(p->timer);
     backoff_up(&p->backoff, clock_now());
+    p->was_nacked = false;
     p->watched_tag = 0;
     p->watched_bytes = 0;
     p->n_late = p->n_stuck = 0;
@@ -424,6 +432,15 @@ int publisher_publish(struct publisher *p, const struct publish *what)
     if (r == 0 && p->o.one_by_one)
         ask_if_taken(p);
     return r;
+}
+
+void publisher_start_over(struct publisher *p)
+{
+    if (!publisher_is_up(p) || !p->was_nacked || p->window.n_open > 0 || p->asking)
+        return;
+    close_channel(p);
+    confirms_reset(&p->window);
+    timer_soon(p->timer);
 }
 
 bool publisher_is_up(const struct publisher *p)

@@ -105,6 +105,10 @@ void publisher_free(struct publisher *p);
  * sent; ERR_INVALID (exchange or key over 255 bytes); ERR_NOMEM. */
 int publisher_publish(struct publisher *p, const struct publish *what) MUST_CHECK;
 
+/* Replaces the channel if RabbitMQ has nacked a publish on it and none is unconfirmed; on_up follows. A quorum queue that was
+ * full can go on refusing that channel although it has room, and on RabbitMQ 3.10 for ever if its limit is removed. */
+void publisher_start_over(struct publisher *p);
+
 bool publisher_is_up(const struct publisher *p);
 /* It is up, and what is TOO_BIG for it is so for every client of this RabbitMQ. */
 bool publisher_is_largest(const struct publisher *p);

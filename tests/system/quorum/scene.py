@@ -82,10 +82,6 @@ class Scene(contextlib.ExitStack):
     def clear_policy(queue):
         harness.evaluate(f'rabbit_policy:delete(<<"/">>, <<"{queue}">>, <<"test">>).')
 
-    def make_room(self):
-        """If the limit were removed, a quorum queue of RabbitMQ 3.10 would go on refusing the channels that found it full."""
-        self.set_policy(WORK, {**FULL_WORK_QUEUE, "max-length": 1000000})
-
     def user(self, name, configure, write, read):
         """Adds a user, or changes its permissions; returns its URI."""
         harness.evaluate(f'catch rabbit_auth_backend_internal:add_user(<<"{name}">>, <<"secret">>, <<"test">>), '

@@ -118,7 +118,7 @@ def backend_rabbitmq_waits_while_both_queues_are_full():
         harness.time.sleep(3)  # it would have consumed again by now
         equal(intake(daemon)["received"], received, "deliveries")
         equal(daemon.http("/readyz")[0], 503, "/readyz")
-        scene.make_room()
+        scene.clear_policy(WORK)
         scene.finish_all(daemon, at_most_twice=2)
 
 

@@ -133,7 +133,7 @@ def _mix(backend):
             equal(scene.ready(DEAD), 0, f"seed {SEED}, dead-lettered at event {number}, after {events[:number][-6:]}")
         assert redelivered > 0, "no job was returned"
         run.worker.close()
-        scene.make_room()
+        scene.clear_policy(WORK)
         scene.finish_all(run.daemon, run.may_run_twice)
         print(f"# seed {SEED}: {EVENTS} events, {scene.published} jobs, {sum(scene.runs.values())} runs", flush=True)
 

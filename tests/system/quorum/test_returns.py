@@ -107,7 +107,7 @@ def _restarts_before_a_full_work_queue_lose_nothing(count, settings=None):
             end()
             daemon.start()
             _holds_some(daemon)
-        scene.make_room()
+        scene.clear_policy(WORK)
         scene.finish_all(daemon, at_most_twice=3)
 
 
