@@ -173,6 +173,8 @@ static enum intake_turn send_to(struct lane *lane, struct delivery *d, const str
         return any_stuck ? INTAKE_SUBMIT : INTAKE_WAIT;
     }
     struct copier_item item = delivery_item(d);
+    /* A quorum queue keeps even a transient job through a restart, and an existing spill queue may be classic. */
+    item.persist = s->store.facts->type != TOPOLOGY_CLASSIC;
     if (copier_put(lane->writer, &item) < 0)
         return INTAKE_SUBMIT;
     s->n_unconfirmed++;

@@ -299,6 +299,7 @@ static int make_props(struct copier *c, const struct entry *e)
         .user = keeps_own_user(c, e) ? COPY_USER_KEEP : c->user,
         .login = text_of(c->o.login),
         .bare = e->item.is_bare,
+        .persist = e->item.persist,
         .carries_deaths =
             !serves_command(c) && server_version_at_least(link_server_version(c->o.link), 4, 0),
     };

@@ -23,9 +23,12 @@
 #define DIED        COPY_PREFIX "-died"
 #define VERSION     COPY_PREFIX "-version"
 #define DEATHS      COPY_PREFIX "-deaths"
+#define MODE        COPY_PREFIX "-delivery-mode" /* the job's own byte; empty if it had none */
 
 /* A copy without the header VERSION has a user_id only if its job has one. */
 enum { SIGNED_VERSION = 2 };
+
+enum { PERSISTENT = 2 };
 
 #define TEXT(literal) (literal), sizeof(literal) - 1
 
@@ -103,8 +106,8 @@ static int64_t rejection_mark(const struct props *props)
 /* ---- making a copy ---- */
 
 struct copy_additions {
-    struct header headers[12];
-    char numbers[12][8];
+    struct header headers[13];
+    char numbers[13][8];
     size_t n;
 };
 
@@ -197,6 +200,10 @@ int copy_props(const struct message *m, const struct copy_request *request, stru
     add_text(&a, ROUTING_KEY, message_routing_key(m));
     add_text(&a, EXPIRATION, expiration);
     add_renamed(&a, &props, "CC", CC);
+    edit.persist = request->persist && props_number(&props, PROP_DELIVERY_MODE) != PERSISTENT;
+    struct text mode = props_field(&props, PROP_DELIVERY_MODE);
+    if (edit.persist)
+        add_text(&a, MODE, mode.p != NULL ? mode : text_of(""));
     if (moves_user)
         add_text(&a, USER_ID, user_id);
     if (signs)
@@ -269,6 +276,7 @@ static int restored_props(const struct props *props, const struct copy_route *ro
         edit.expiration = short_text(props, EXPIRATION);
         edit.drop_expiration = edit.expiration.p == NULL;
     }
+    edit.delivery_mode = short_text(props, MODE);
     add_renamed(&a, props, CC, "CC");
     struct buf deaths = {0};
     int r = restore_deaths(props, &a, &edit, &deaths);

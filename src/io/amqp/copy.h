@@ -64,6 +64,7 @@ struct copy_request {
     /* `login` becomes its user_id even if the job has none, unless `user` is COPY_USER_DROP. Sign only a copy that needs it,
      * because a consumer that publishes the message again as it is would be refused. */
     bool is_signed;
+    bool persist; /* it is persistent even if the job is not; ignored with `bare` */
 };
 
 /* Whether a copy that reaches `queue` through the default exchange would have another route than the job. */

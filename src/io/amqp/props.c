@@ -232,6 +232,8 @@ static int put_list(const struct props *p, const struct props_edit *edit,
             r = keep[i] ? put_table(p, edit, out) : 0;
         else if (i == PROP_DELIVERY_MODE && edit->persist)
             r = buf_append(out, "\2", 1);
+        else if (i == PROP_DELIVERY_MODE && edit->delivery_mode.n > 0)
+            r = buf_append(out, edit->delivery_mode.p, 1);
         else if (i == PROP_PRIORITY && edit->priority >= 0)
             r = buf_append(out, &priority, 1);
         else if (i == PROP_USER_ID && edit->user_id.p != NULL)
@@ -251,6 +253,8 @@ int props_edit(const struct props *p, const struct props_edit *edit, struct buf 
     for (unsigned i = 0; i < PROP_COUNT; i++)
         keep[i] = props_field(p, i).p != NULL;
     keep[PROP_HEADERS] = keep[PROP_HEADERS] || edit->n_add > 0;
+    if (edit->delivery_mode.p != NULL)
+        keep[PROP_DELIVERY_MODE] = edit->delivery_mode.n > 0;
     keep[PROP_DELIVERY_MODE] = keep[PROP_DELIVERY_MODE] || edit->persist;
     keep[PROP_PRIORITY] = keep[PROP_PRIORITY] || edit->priority >= 0;
     keep[PROP_REPLY_TO] = keep[PROP_REPLY_TO] && !edit->drop_reply_to;

@@ -75,8 +75,9 @@ struct text props_header_text(const struct props *p, struct text name);
 bool props_header_next(const struct props *p, size_t *at, struct header *out) MUST_CHECK;
 
 struct props_edit {
-    int priority; /* 0..255 sets it; -1 keeps what is there */
-    bool persist; /* sets the delivery mode 2 */
+    int priority;              /* 0..255 sets it; -1 keeps what is there */
+    bool persist;              /* sets the delivery mode 2 */
+    struct text delivery_mode; /* otherwise one byte sets it, and an empty text removes it */
     bool drop_reply_to;
     bool drop_user_id;
     struct text user_id; /* sets it, at most 255 bytes; absent = as above */

@@ -167,6 +167,7 @@ def work_restore_returns_the_jobs_as_they_were_published():
             equal((method.routing_key, {name: getattr(properties, name) for name in sent}),
                   ("mail.send", {**sent, "headers": {**sent["headers"], **added}}))
             equal((jobs[b"000"][0].routing_key, jobs[b"000"][1].headers or {}), (INTAKE, added))
+            equal(jobs[b"000"][1].delivery_mode, 2 if kind == QUORUM else None, "a transient job's delivery mode")
             assert "restored: 0\n" in v.cli("work", "restore")
 
 

@@ -140,14 +140,17 @@ def broker_ttl_parks_a_job_that_keeps_coming_back(stage):
     wait_until(lambda: worker.poll() and worker.take().requeue() or stage.ready(stage.parked) == 1, what="a parked job")
 
 
-@proxied(CLASSIC)
-def a_parked_job_names_its_kind(stage):
+@proxied()
+def a_parked_job_names_its_kind_and_is_as_durable_as_in_the_intake(stage):
     stage.declare()
+    stage.direct.queue_declare(stage.parked, durable=True)
     stage.start({"broker.max_attempts": 1})
     stage.channel().basic_publish("", stage.intake, "poison", pika.BasicProperties(type="invoice"))
     stage.worker().take().requeue()
     wait_until(lambda: stage.ready(stage.parked) == 1, what="a parked job")
-    key = stage.channel().basic_get(stage.parked, auto_ack=True)[1].headers["x-harbinger-key"]
+    properties = stage.channel().basic_get(stage.parked, auto_ack=True)[1]
+    equal(properties.delivery_mode, None if stage.kind == CLASSIC else 2, "the delivery mode")
+    key = properties.headers["x-harbinger-key"]
     assert key.endswith("/invoice"), key
     stage.daemon.wait_log(f"key={key} reason=")
 

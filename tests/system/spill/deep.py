@@ -32,6 +32,14 @@ def exists(queue):
         end.""")
 
 
+def persistent_jobs(queues):
+    """How many jobs of these classic queues a restart would keep."""
+    names = ", ".join(f'<<"{queue}">>' for queue in queues)
+    return int(harness.evaluate(f"""
+        lists:sum([N || Name <- [{names}], {{ok, Q}} <- [rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, Name))],
+                        {{_, N}} <- rabbit_amqqueue:info(Q, [messages_persistent])])."""))
+
+
 def start(stage, settings=None, taught=True):
     stage.callback(harness.delete_queues, *lanes(stage))
     stage.start({**SETTINGS, **(settings or {})})
@@ -52,11 +60,12 @@ def teach(stage):
 
 
 def flood(stage, bodies, exchange="", key=None, **properties):
-    """Publishes persistent jobs, and waits for one confirm at the end."""
+    """Publishes jobs, by default persistent ones, and waits for one confirm at the end."""
     channel = stage.channel(harness.AMQP)
     channel.tx_select()
+    properties.setdefault("delivery_mode", 2)
     for body in bodies:
-        channel.basic_publish(exchange, key or stage.intake, str(body), pika.BasicProperties(delivery_mode=2, **properties))
+        channel.basic_publish(exchange, key or stage.intake, str(body), pika.BasicProperties(**properties))
     channel.tx_commit()
     channel.connection.close()
 

@@ -113,11 +113,13 @@ def without_a_daemon_a_resume_fills_the_queue_only_to_its_limit_and_leaves_other
 
 @proxied(QUORUM)
 def a_purge_covers_paused_jobs_and_a_ttl_keeps_running(stage):
-    _start(stage)
+    lanes = _start(stage)
+    stage.direct.queue_declare(lanes[0], durable=True)  # as if the intake had been classic before
     worker = _holding_worker(stage)
     cli(stage, "pause", "export")
     stage.publish(["kept"], type="export")
     _wait_put_aside(stage, 1)
+    equal(deep.persistent_jobs(lanes[:1]), 1, "paused jobs that outlast a restart")
     stage.publish(["late"], type="export", expiration="500")
     wait_until(lambda: stage.unsettled() == 0, what="an empty intake")
     time.sleep(0.5)  # the job's expiration

@@ -64,12 +64,17 @@ def a_spilled_job_looks_as_its_producer_sent_it(stage):
     exchange = f"{stage.intake}.exchange"
     stage.direct.exchange_declare(exchange, "topic", auto_delete=True)
     stage.direct.queue_bind(stage.intake, exchange, "report.*")
+    for lane in deep.lanes(stage):  # as if the intake had been classic before
+        stage.direct.queue_declare(lane, durable=True)
     deep.start(stage)
     worker, _ = stage.busy_worker()
     sent = {"type": "long", "user_id": "guest", "expiration": "3600000", "message_id": "m", "reply_to": "answers", "priority": 4,
-            "timestamp": 1, "content_type": "text/plain", "headers": {"tenant": "ä", "CC": ["nowhere"], "n": 7}}
+            "timestamp": 1, "content_type": "text/plain", "headers": {"tenant": "ä", "CC": ["nowhere"], "n": 7},
+            "delivery_mode": 1}
     flood(stage, range(200), exchange, "report.monthly", **sent)
     deep.wait_spilled(stage, 80)
+    if stage.daemon:
+        equal(deep.persistent_jobs(deep.lanes(stage)) > 0, stage.kind != CLASSIC, "whether spilled jobs outlast a restart")
     channel, seen = stage.channel(), {}
     channel.basic_qos(prefetch_count=5)
     for method, properties, body in channel.consume(stage.intake, inactivity_timeout=60):

@@ -239,6 +239,31 @@ START_TEST(a_copy_is_faithful_only_if_a_publish_keeps_everything)
 }
 END_TEST
 
+static int64_t delivery_mode(const struct message *m)
+{
+    struct props props = message_props(m);
+    return props_number(&props, PROP_DELIVERY_MODE);
+}
+
+START_TEST(a_persistent_copy_gives_the_jobs_delivery_mode_back)
+{
+    static const char *const modes[] = {"", "\1", "\2"};
+    for (int i = 0; i < 3; i++) {
+        struct message *m =
+            job_at("", "jobs", (struct props_edit){.delivery_mode = text_of(modes[i])});
+        struct copy_request request = {.history.generation = 1, .persist = true};
+        struct buf raw = {0};
+        ck_assert_int_eq(copy_props(m, &request, &raw), 0);
+        message_free(m);
+        m = message_at("", "jobs", &raw);
+        ck_assert_int_eq(delivery_mode(m), 2);
+        m = restored_from(m).message;
+        ck_assert_int_eq(delivery_mode(m), i > 0 ? i : -1);
+        message_free(m);
+    }
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {a_copy_has_no_count_no_cc_our_user_and_the_time_that_is_left,
@@ -248,6 +273,7 @@ Suite *suite(void)
                                   a_copy_that_has_left_the_queue_has_no_history,
                                   the_counts_of_x_death_go_on_across_a_copy,
                                   a_copy_is_faithful_only_if_a_publish_keeps_everything,
+                                  a_persistent_copy_gives_the_jobs_delivery_mode_back,
                                   NULL};
     return suite_of("copy", tests);
 }
