@@ -457,6 +457,7 @@ static void compare_marks(struct world *w, const struct world *plain)
 
 /*
  * ordered: a replica with workers holds for 0.9 of the time without a fault. It has 3 s to return after each.
+ * A stop is a fault until the process has ended.
  *
  * - After a foreign consumer, a stall or turnover it waits for 5 s, or twice as long as before if jobs had to go back.
  *   Repeated turnover takes a minute. After a refusal it waits for its consumer's backoff.
@@ -488,7 +489,7 @@ static void note_order(struct world *w, mono_t span)
             kind != FAULT_PAUSE)
             return;
     FOR_EACH_REPLICA (r, w)
-        if (w->now < r->retries_until + FAULT_COSTS)
+        if (w->now < r->retries_until + FAULT_COSTS || r->is_stopping)
             return;
     FOR_EACH_REPLICA (r, w) {
         if (is_recent(w, w->disturbed_at, FAULT_COSTS) || !has_worker(w, r, WORKER_CONSUMER) ||

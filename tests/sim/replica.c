@@ -106,6 +106,7 @@ static void take_queue(struct world *w, struct replica *r)
 {
     r->has_queue = true;
     r->is_leaving = false;
+    r->pause = 0;
     r->troubled_at = w->now;
     steering_open(w, r);
     replica_step_at(w, r, w->now);

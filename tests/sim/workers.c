@@ -310,15 +310,9 @@ void worker_on_move(struct world *w, const struct action *e)
     set_presence(w, &w->workers[m->worker], m->presence);
 }
 
-void worker_review(struct world *w, struct worker *k)
+static void make_move(struct world *w, struct worker *k, enum presence presence)
 {
     struct replica *r = k->replica;
-    enum presence presence = k->n_absences > 0 || (r != NULL && !r->is_running) ? WORKER_AWAY
-                             : r != NULL && r->is_stopping                      ? WORKER_QUIET
-                                                                                : WORKER_PRESENT;
-    if (is_plain(w) || presence == k->presence ||
-        (presence == WORKER_QUIET && k->presence == WORKER_AWAY))
-        return;
     if (w->n_moves == MAX_MOVES)
         world_fail(w, INVARIANT_RECOVERS, "workers come and go without end");
     else
@@ -328,6 +322,21 @@ void worker_review(struct world *w, struct worker *k)
         workers_serve_soon(w, r);
         replica_touch(w, r);
     }
+}
+
+void worker_review(struct world *w, struct worker *k)
+{
+    struct replica *r = k->replica;
+    enum presence presence = k->n_absences > 0 || (r != NULL && !r->is_running) ? WORKER_AWAY
+                             : r != NULL && r->is_stopping                      ? WORKER_QUIET
+                                                                                : WORKER_PRESENT;
+    /* Its node has died and come back while the daemon was frozen. */
+    if (!is_plain(w) && k->presence != WORKER_AWAY && !k->connection.is_open)
+        make_move(w, k, WORKER_AWAY);
+    if (is_plain(w) || presence == k->presence ||
+        (presence == WORKER_QUIET && k->presence == WORKER_AWAY))
+        return;
+    make_move(w, k, presence);
 }
 
 struct hold_workers workers_facts(struct world *w, const struct replica *r)
