@@ -309,6 +309,13 @@ void intake_flow_start_over(struct intake *i)
                                                                       : intake_ceiling(i));
 }
 
+/* The renewed jobs keep their bytes until they have come again, so a pause would leave all workers with a prefetch of 1. */
+void intake_flow_renews_all(struct intake *i)
+{
+    i->paused_for_bytes = false;
+    intake_flow_start_over(i);
+}
+
 /* What the channel had delivered comes again, so the prefetch may exceed the limit until it has. On a
  * queue that counts deliveries these jobs have one delivery less, so the prefetch starts over. */
 void intake_flow_lost(struct intake *i)

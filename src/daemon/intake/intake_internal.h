@@ -185,6 +185,7 @@ void intake_flow_arrived(struct intake *i);
 void intake_flow_taken(struct intake *i); /* a worker has taken a job */
 void intake_flow_freed(struct intake *i);
 void intake_flow_lost(struct intake *i);
+void intake_flow_renews_all(struct intake *i);
 void intake_flow_tick(struct intake *i, bool silent);
 void intake_flow_stop(struct intake *i);
 /* Call before a delivery is settled, for intake_expects_more. */

@@ -139,7 +139,7 @@ static bool renew_if_older(void *ctx, void *owner, mono_t since)
     struct doubt *doubt = ctx;
     if (since < doubt->before && delivery_is_unstarted(owner) && !delivery_is_spent(owner)) {
         if (doubt->n_renewed++ == 0)
-            intake_flow_start_over(intake_of(owner));
+            intake_flow_renews_all(intake_of(owner));
         intake_renew(owner, clock_now());
     }
     return since < doubt->before;
@@ -290,6 +290,11 @@ bool intake_recognise(struct delivery *arrival)
     if (found != NULL) {
         resolve(i, found, arrival);
         return true;
+    }
+    /* The finished job has probably gone to another consumer. Its ack would hit this identical one, once that is requeued. */
+    if (!arrival->redelivered && i->queue.shared) {
+        redelivery_forget_settled(&i->redeliveries, arrival);
+        count(i);
     }
     struct delivery *d = find_taken_back(i, arrival);
     if (d != NULL) {

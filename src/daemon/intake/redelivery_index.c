@@ -207,6 +207,21 @@ struct awaited *redelivery_find(struct redelivery_index *ix, const struct delive
     return NULL;
 }
 
+void redelivery_forget_settled(struct redelivery_index *ix, const struct delivery *arrival)
+{
+    uint64_t digest[2];
+    if (ix->n == 0)
+        return;
+    digest_of(ix, &arrival->message, digest);
+    const struct redelivery_bucket *b = bucket_of(ix, digest);
+    for (struct list *node = b->all.next, *next; node != &b->all; node = next) {
+        struct awaited *a = LIST_ENTRY(node, struct awaited, bucket);
+        next = node->next;
+        if (a->delivery == NULL && is_equal(a, digest, arrival->generation))
+            redelivery_remove(ix, a);
+    }
+}
+
 struct awaited *redelivery_oldest(struct redelivery_index *ix)
 {
     struct list *first = list_first(&ix->order);

@@ -87,5 +87,7 @@ bool redelivery_is_same(const struct redelivery_index *ix, const struct delivery
 
 /* Returns NULL if the index is empty. */
 struct awaited *redelivery_oldest(struct redelivery_index *ix);
+/* Removes the recorded settlements that a redelivery of this message would match. */
+void redelivery_forget_settled(struct redelivery_index *ix, const struct delivery *arrival);
 
 #endif
