@@ -344,10 +344,15 @@ static bool is_wanted(const struct copier *c, const struct entry *e)
            !(c->o.keeps_route && would_differ(c, e));
 }
 
+static bool needs_exchange(const struct copier *c, const struct entry *e, mono_t now)
+{
+    return c->exchange[0] != '\0' && now >= c->fallback_until && has_own_route(c, e);
+}
+
 /* Returns false if nothing more can be sent now. */
 static bool send_next(struct copier *c, struct entry *e, mono_t now)
 {
-    e->via_exchange = c->exchange[0] != '\0' && now >= c->fallback_until && has_own_route(c, e);
+    e->via_exchange = needs_exchange(c, e, now);
     if (has_stopped(c) || !is_wanted(c, e)) {
         hand_back(c, e, COPIER_FAILED);
         return true;
@@ -386,6 +391,11 @@ static void send_due(void *ctx)
     struct loss refusal;
     if (list_empty(&c->unsent) && !(needs_canary(c) && now >= c->retry_at))
         return;
+    /* A crash would drop such a job until its copy is there, so the exchange does not wait for the canary. */
+    const struct entry *first = first_of(&c->unsent);
+    if (first != NULL && first->item.is_last_resort && c->exchange_state == EXCHANGE_UNKNOWN &&
+        link_is_up(c->o.link) && needs_exchange(c, first, now))
+        declare_exchange(c);
     bool is_clear =
         serves_command(c) || canary_is_clear(c->canary, text_of(""), text_of(c->o.queue));
     if (!is_clear || !publisher_is_up(c->publisher))
