@@ -1,5 +1,6 @@
 /*
  * hold_sim seeds N [FIRST]       runs N seeds
+ * hold_sim only SEED...          runs these seeds
  * hold_sim plants                shows that each planted bug breaks the invariant that it should
  * hold_sim replay SEED [PLANT]   runs one seed, and prints what happens
  *
@@ -106,6 +107,21 @@ static bool read_number(const char *text, uint64_t *out)
     return text[0] >= '0' && text[0] <= '9' && *end == '\0';
 }
 
+static bool run_only(struct world *w, const char *program, char **seeds, int n)
+{
+    bool ok = true;
+    printf("1..%d\n", n);
+    for (int i = 0; i < n; i++) {
+        uint64_t seed;
+        bool is_number = read_number(seeds[i], &seed);
+        bool breaks = is_number && world_run(w, &plain, seed, NULL, false) != INVARIANT_NONE;
+        if (breaks)
+            report(w, program, seed);
+        ok = tell(is_number && !breaks, "every invariant holds in seed ", seeds[i]) && ok;
+    }
+    return ok;
+}
+
 static bool find_plant(const char *name, const struct plant **out)
 {
     for (*out = plants; *out < plants + n_plants; ++*out)
@@ -120,12 +136,15 @@ int main(int argc, char **argv)
     const struct plant *plant = NULL;
     uint64_t number = 0, first = 1;
     bool has_number = (argc == 3 || argc == 4) && read_number(argv[2], &number);
+    if (argc > 2 && strcmp(argv[1], "only") == 0)
+        return !run_only(&world, argv[0], argv + 2, argc - 2);
     if (argc == 2 && strcmp(argv[1], "plants") == 0)
         return !run_plants(&world, argv[0]);
     if (has_number && strcmp(argv[1], "seeds") == 0 && (argc == 3 || read_number(argv[3], &first)))
         return !run_seeds(&world, argv[0], first, number);
     if (has_number && strcmp(argv[1], "replay") == 0 && (argc == 3 || find_plant(argv[3], &plant)))
         return !replay(&world, argv[0], number, plant);
-    fprintf(stderr, "usage: %s seeds N [FIRST] | plants | replay SEED [PLANT]\n", argv[0]);
+    fprintf(stderr, "usage: %s seeds N [FIRST] | only SEED... | plants | replay SEED [PLANT]\n",
+            argv[0]);
     return 2;
 }

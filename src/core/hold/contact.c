@@ -31,9 +31,6 @@
 #define UNREACHABLE_AFTER (2 * MONO_S)
 #define CATCHES_UP_IN     (1 * MONO_S)
 
-/* RabbitMQ waits for 250 ms before it answers for a busy queue with zeros (rabbit_quorum_queue:stat in 4.3). */
-#define PROMPT (200 * MONO_MS)
-
 /* A job takes at least this many round trips if it waits for the proof. */
 enum { TRIPS_PER_JOB = 20 };
 
@@ -74,6 +71,18 @@ static bool awaits_delivery(const struct step *s)
     return s->now < s->h->contact.resumes_at;
 }
 
+/* Whether a partition may have swallowed the last settlements of an intake that has cancelled its subscriptions. The passed
+ * workers would be in a true answer, and so would a backlog that nobody consumes. */
+static bool has_left_unheard(const struct step *s)
+{
+    const struct hold_answer *a = &s->f->answer;
+    const struct headcount *before = &s->h->count;
+    return a->is_new && a->ready == 0 && a->consumers == 0 && !s->f->queue.is_classic &&
+           s->h->contact.had_jobs_at > before->as_of &&
+           (before->ready > 0 ||
+            (s->f->workers.passed > 0 && has_lasted(s, s->h->workers_since, PROMPT)));
+}
+
 static void note_answer(const struct step *s)
 {
     struct contact *c = &s->h->contact;
@@ -83,6 +92,7 @@ static void note_answer(const struct step *s)
     c->has_zeros = shows_zeros(s);
     c->is_asking = c->is_late = false;
     c->n_swallowed += c->has_zeros && !had_zeros; /* a requeue, or an ack before the question */
+    c->n_swallowed += c->n_swallowed == 0 && has_left_unheard(s);
     if (c->has_zeros && (c->round_trips[0] < PROMPT || awaits_delivery(s)))
         c->resumes_at = s->now + UNREACHABLE_AFTER;
     if (!c->has_zeros) {
@@ -139,6 +149,8 @@ void contact_note(const struct step *s, bool starts_over)
     bool is_delivering = has_delivered && !has_lasted(s, f->intake.heard_at, PROVES_FOR);
     if (may_swallow || (is_delivering && !s->h->decision.proves_each) || !f->intake.link_is_up)
         c->n_proven = c->n_asked_about = f->workers.n_finished;
+    if (f->intake.unacked > 0)
+        c->had_jobs_at = s->now;
     if (has_answer)
         note_answer(s);
     if (starts_over || has_delivered || f->queue.is_unchecked || f->queue.is_in_doubt ||

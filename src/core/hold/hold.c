@@ -66,6 +66,8 @@ static struct peers add_up(const struct hold_replicas *r)
         p.one_is_idle = p.one_is_idle || r->loads[i].held < r->loads[i].slots;
         p.one_has_returns = p.one_has_returns || one->has_returns;
         p.one_serves = p.one_serves || (one->state == HOLD_HOLDING && r->loads[i].slots > 0);
+        p.one_retires =
+            p.one_retires || (one->state == HOLD_LEAVING && !one->insists && !one->is_going);
         p.n_staying += !one->is_going;
         p.one_stays = p.one_stays || (one->is_told && !one->is_going);
     }
@@ -105,8 +107,10 @@ static void note_answer(const struct step *s)
     note_casualties(s);
     /* A quorum queue that cannot be reached answers with zeros, also while a cancel or a passed worker waits for it.
      * See `an_unreachable_quorum_queue_answers_with_zeros` in the suite `peer` (RabbitMQ 4.2). */
-    bool may_be_empty = !is_subscribed(s) && (f->queue.is_classic || f->answer.ready > 0 ||
-                                              f->intake.most_subscribed + f->workers.passed == 0);
+    bool hides_backlog = f->intake.counted > 0 && h->count.ready > 0;
+    bool is_unused = f->intake.most_subscribed + f->workers.passed == 0 && !hides_backlog;
+    bool may_be_empty =
+        !is_subscribed(s) && (f->queue.is_classic || f->answer.ready > 0 || is_unused);
     if (f->answer.is_new && (f->answer.consumers > 0 || may_be_empty)) {
         uint32_t live =
             casualties_deduct(&h->casualties, f->answer.consumers, h->count.most_known, s->now);
@@ -159,6 +163,16 @@ static void note_workers(const struct step *s)
 
 /* ---- without an obstacle ---- */
 
+/* The zeros of a quorum queue that does not respond look like those of an unused one. But only the latter confirms a
+ * subscription promptly. Otherwise the intake takes a single job until a count shows its subscription. */
+static bool doubts_zeros(const struct step *s)
+{
+    const struct headcount *c = &s->h->count;
+    return !s->f->queue.is_classic && c->ready == 0 && c->consumers == 0 &&
+           s->h->decision.state != HOLD_HOLDING && obstacle_heeds_count(s) &&
+           has_lasted(s, c->as_of, PROMPT);
+}
+
 /* The intake subscribes only when every consumer is known, or it could take the backlog from foreign ones. Passed workers
  * stay at RabbitMQ until it has. */
 static void take(const struct step *s, struct hold_decision *d)
@@ -168,13 +182,14 @@ static void take(const struct step *s, struct hold_decision *d)
         h->joining_since = s->now;
     bool knows_all = !obstacle_heeds_count(s) || headcount_is_clear(&h->count, h->joining_since);
     bool may_subscribe = h->decision.state == HOLD_HOLDING || (knows_all && !s->f->is_uncountable);
-    bool holds = h->decision.state == HOLD_HOLDING || (may_subscribe && is_subscribed(s));
+    bool holds = h->decision.state == HOLD_HOLDING ||
+                 (may_subscribe && is_subscribed(s) && !doubts_zeros(s));
     d->state = holds ? HOLD_HOLDING : HOLD_JOINING;
     d->passes = !holds && h->decision.passes && has_passable_workers(s);
     /* Passed workers that poll can blur the count for as long as a foreign consumer stays. */
     d->restores =
         !may_subscribe && has_lasted(s, h->joining_since, AWAIT_FOR) && !s->peers.one_holds;
-    if (!may_subscribe || d->passes) {
+    if (!may_subscribe || d->passes || doubts_zeros(s)) {
         d->is_exact = true;
         d->limit = may_subscribe || s->f->intake.most_subscribed > 0;
     } else {
@@ -326,8 +341,13 @@ static void leave(const struct step *s, struct hold_decision *d)
 {
     struct hold *h = s->h;
     const struct hold_facts *f = s->f;
-    if (h->decision.state == HOLD_HOLDING)
+    if (h->decision.state == HOLD_HOLDING) {
+        h->held_until = s->now;
         h->leaving_since = s->now - ASK_OFTEN; /* a count of this age is recent enough */
+    }
+    /* Workers that go from replica to replica may all be here when the holding resumes, but not for long. */
+    if (s->peers.consumers > 0 && (d->obstacle == HOLD_TURNOVER || d->obstacle == HOLD_REPLICA))
+        h->shared_until = s->now + SHARED_FOR;
     mono_t deadline = s->now + (h->setback == HOLD_NO_OBSTACLE ? drain_time(d->obstacle) : 0);
     h->drains_until =
         h->decision.state == HOLD_HOLDING ? deadline : mono_min(h->drains_until, deadline);
@@ -365,6 +385,26 @@ static void leave(const struct step *s, struct hold_decision *d)
 
 /* ---- in every state ---- */
 
+/* A partition may have begun since the latest answer. Other replicas then get the held jobs, and return them as they leave too. */
+static bool awaits_contact(const struct step *s)
+{
+    const struct hold *h = s->h;
+    return !s->f->queue.is_classic && s->peers.consumers > 0 && s->f->intake.prefetch > 1 &&
+           can_subscribe(s) && h->count.as_of < h->held_until &&
+           was_within(s, h->held_until, PROMPT);
+}
+
+/* After an election or a partition, a queue delivers again before it reads a cancel, and each crossing delivery counts as
+ * failed. That holds up to RabbitMQ 4.2, where every return counts. The first sign of an election is a late answer.
+ * A daemon that stops or drains waits only if it has jobs to give back, which keep it until the queue is heard anyway. */
+static bool cancel_may_cross(const struct step *s)
+{
+    const struct contact *c = &s->h->contact;
+    if (c->has_zeros)
+        return can_subscribe(s) || (is_subscribed(s) && s->f->intake.waiting > 0);
+    return awaits_contact(s) || (c->is_late && !s->f->queue.is_classic && can_subscribe(s));
+}
+
 static mono_t pause_between_questions(const struct step *s, const struct hold_decision *d)
 {
     const struct hold *h = s->h;
@@ -373,13 +413,14 @@ static mono_t pause_between_questions(const struct step *s, const struct hold_de
     mono_t needed_since = d->state == HOLD_JOINING ? h->joining_since : h->workers_since;
     bool is_anchored = d->passes && d->limit > 0 && was_within(s, h->passing_since, AWAIT_FOR);
     if (c->asked_at == 0 || c->asked_at < mono_max(needed_since, h->leaving_since) ||
-        contact_needs_proof(s))
+        contact_needs_proof(s) || (awaits_contact(s) && c->asked_at < h->held_until))
         return 0;
     if (is_anchored)
         return STEP_AGAIN;
     if (contact_is_watched(s) || casualties_are_in_doubt(&h->casualties) ||
         (c->excess_since != 0 && c->foreign == 0) ||
-        (d->state == HOLD_JOINING && c->as_of < needed_since) ||
+        (d->state == HOLD_JOINING &&
+         (c->as_of < needed_since || (doubts_zeros(s) && is_subscribed(s)))) ||
         (h->was_watched && s->o->is_shadow))
         return ASK_OFTEN;
     /* The held jobs go back when the workers have left, and an autoscaler must see them in RabbitMQ at once. */
@@ -398,8 +439,9 @@ static void ask(const struct step *s, struct hold_decision *d)
 {
     struct hold *h = s->h;
     const struct hold_facts *f = s->f;
-    bool is_used =
-        h->worked_at == s->now || f->intake.most_subscribed > 0 || d->state == HOLD_JOINING;
+    /* Only an answer shows that a foreign consumer has gone, and another replica's consumers keep the queue alive anyway. */
+    bool is_used = h->worked_at == s->now || f->intake.most_subscribed > 0 ||
+                   d->state == HOLD_JOINING || (h->count.foreign > 0 && s->peers.consumers > 0);
     if (!f->intake.link_is_up || f->queue.is_unchecked || f->queue.is_in_doubt ||
         f->answer.is_due || (f->queue.expires && !is_used))
         return;
@@ -482,9 +524,8 @@ const struct hold_decision *hold_step(struct hold *h, const struct hold_options 
     } else {
         leave(&s, &d);
     }
-    /* A queue that elects a leader delivers again before it reads a cancel, and each crossing delivery counts as
-     * failed. That holds up to RabbitMQ 4.2, where every return counts. */
-    if (h->contact.has_zeros && d.limit < h->decision.limit && can_subscribe(&s)) {
+    if (d.limit < h->decision.limit && cancel_may_cross(&s)) {
+        d.state = d.state == HOLD_PASSING && awaits_contact(&s) ? HOLD_LEAVING : d.state;
         d.limit = h->decision.limit;
         d.is_exact = h->decision.is_exact;
     }

@@ -218,6 +218,7 @@ struct contact {
     mono_t parted_at;      /* the latest sign that the queue may have taken the deliveries back */
     mono_t heard_again_at; /* after that sign; else 0 */
     mono_t resumes_at;     /* after a partition, redeliveries may come until then */
+    mono_t had_jobs_at;    /* the latest step with an unacked delivery */
     mono_t round_trips[2]; /* the latest first */
     uint64_t n_received;   /* at the previous step */
     /* Of the finished jobs, those whose acks need no proof any more, and those that the latest answer is to prove. */
@@ -227,14 +228,16 @@ struct contact {
 
 /* See turnover.c. */
 struct turnover {
-    uint64_t n_overtakings; /* that no finished job has made up for */
-    uint64_t n_staying;     /* workers that have come during the setback, and have not left */
-    uint64_t n_finished;    /* jobs, at the previous step */
-    uint32_t n_connected;   /* workers, at the previous step */
-    mono_t widened_at;      /* the latest time that overtakings called for the whole window */
-    mono_t left_at;         /* the latest departure of a worker */
-    mono_t alone_at;        /* the latest time that no other replica had a worker */
-    mono_t handed_over_at;  /* the latest time that a departure sent jobs to other replicas */
+    uint64_t n_overtakings;   /* that no finished job has made up for */
+    uint64_t n_staying;       /* workers that have come during the setback, and have not left */
+    uint64_t n_finished;      /* jobs, at the previous step */
+    uint32_t n_connected;     /* workers, at the previous step */
+    mono_t widened_at;        /* the latest time that overtakings called for the whole window */
+    mono_t left_at;           /* the latest departure of a worker */
+    mono_t alone_at;          /* the latest time that no other replica had a worker */
+    mono_t handed_over_at;    /* the latest time that a departure sent jobs to other replicas */
+    mono_t taken_over_at;     /* the latest time that another replica left its jobs to this one */
+    uint32_t slots_elsewhere; /* at `left_at` */
 };
 
 /* Only the files in core/hold change the fields. A time of 0 means never, or not now. */
@@ -250,7 +253,7 @@ struct hold {
     /* when each was last seen */
     mono_t emptied_at, worked_at, polled_at, pulled_at, bound_at, pinned_at, job_started_at;
     mono_t any_worker_at; /* here, at another replica, or directly at RabbitMQ */
-    mono_t shared_until;
+    mono_t shared_until, held_until;
 
     /* The replicas are too many for the delivery limit: since when, and until when that is an obstacle. */
     mono_t too_many_since, too_many_until;

@@ -21,6 +21,12 @@
 #define ASK_USUALLY (900 * MONO_MS)
 #define ASK_RARELY  (15 * MONO_S)
 
+/* RabbitMQ waits for 250 ms before it answers for a busy queue with zeros (rabbit_quorum_queue:stat in 4.3). */
+#define PROMPT (200 * MONO_MS)
+
+/* Another replica that restarts or reconnects is away for a moment only. */
+#define SHARED_FOR (60 * MONO_S)
+
 /* The other replicas, added up. */
 struct peers {
     uint32_t consumers, slots;
@@ -30,6 +36,7 @@ struct peers {
     bool one_insists, one_holds, one_stays;
     bool one_has_returns;
     bool one_serves;    /* it holds, and has workers */
+    bool one_retires;   /* it stops holding, although it stays and needs nobody else to pass */
     bool one_is_idle;   /* it has a free slot */
     bool one_has_spare; /* jobs wait there that it would give to a free worker here */
 };

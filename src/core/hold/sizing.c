@@ -12,9 +12,6 @@
 #include "base/num.h"
 #include "core/hold/hold_internal.h"
 
-/* Another replica that restarts or reconnects is away for a moment only. */
-#define SHARED_FOR (60 * MONO_S)
-
 #define STILL_AFTER (2 * MONO_S) /* without the start of a job */
 
 static uint32_t smaller(uint64_t a, uint32_t b)
@@ -111,6 +108,14 @@ static uint32_t finished_in_time(const struct step *s)
     return clamped(maximum(w->slots, 1) * (uint64_t)(2 + s->o->timeout / 2 / w->mean_job));
 }
 
+/* Whether a job that has waited for just one other would still run at the consumer timeout. It is then requeued, and another
+ * replica would run it again. */
+static bool has_no_time_to_wait(const struct step *s)
+{
+    return s->peers.holding > 0 && s->o->timeout > 0 &&
+           s->f->workers.mean_job > s->o->timeout / 5 * 2;
+}
+
 void sizing_backlog(const struct step *s, struct hold_decision *d)
 {
     struct hold *h = s->h;
@@ -128,7 +133,8 @@ void sizing_backlog(const struct step *s, struct hold_decision *d)
 
     /* Each wide prefetch can cost a job a delivery. If a replica widened again after its fault, the returned jobs could go from
      * one to the other until they are dropped. Jobs that it awaits in vain are at a replica that has not said so yet. */
-    d->stays_lean = s->peers.one_has_returns || (s->peers.holding > 0 && i->awaited > d->lean);
+    d->stays_lean = s->peers.one_has_returns || (s->peers.holding > 0 && i->awaited > d->lean) ||
+                    has_no_time_to_wait(s);
 
     /* To lower the prefetch is to cancel a subscription. If the node of a cancelled subscription fails, a quorum
      * queue keeps its unacked jobs from everyone until it elects a leader. So there a lower limit only stops the

@@ -60,8 +60,12 @@ static bool is_overtaken(const struct step *s)
 static void note_departures(const struct step *s)
 {
     struct turnover *t = &s->h->turnover;
-    if (n_connected(s) < t->n_connected)
+    if (n_connected(s) < t->n_connected) {
         t->left_at = s->now;
+        t->slots_elsewhere = s->peers.slots;
+    }
+    if (s->peers.one_retires && !s->peers.one_insists && holds_startable(s))
+        t->taken_over_at = s->now;
     t->n_connected = n_connected(s);
     if (s->peers.slots == 0)
         t->alone_at = s->now;
@@ -87,6 +91,14 @@ static bool has_moved(const struct step *s)
     return n_connected(s) == 0 && (s->peers.one_is_idle || is_new_there);
 }
 
+/* Whether the jobs that have followed a worker to this replica would follow it to the next, and be the last in line again. */
+static bool hands_on(const struct step *s)
+{
+    const struct turnover *t = &s->h->turnover;
+    return n_connected(s) == 0 && s->peers.slots > t->slots_elsewhere &&
+           was_within(s, t->taken_over_at, PAUSE_AFTER_REPEAT);
+}
+
 /* Whether the other replicas would pass their workers too, and this one could do without a subscription. */
 static bool can_all_pass(const struct step *s)
 {
@@ -110,16 +122,18 @@ static bool is_deserted(const struct step *s)
             h->pause = mono_max(h->pause, PAUSE_AFTER_REPEAT / 2); /* the setback doubles it */
             return true;
         }
+        if (hands_on(s))
+            return true;
     }
     return has_moved(s);
 }
 
 /* Steps may miss a short absence, but not that more workers have come than are connected. */
-static bool goes_on(const struct step *s)
+static bool goes_on(const struct step *s, uint64_t n_left)
 {
     struct turnover *t = &s->h->turnover;
     uint64_t n_come = s->h->setback == HOLD_TURNOVER ? t->n_staying + s->f->workers.newcomers : 0;
-    t->n_staying = minimum(n_come, n_connected(s));
+    t->n_staying = minimum(without(n_come, n_left), n_connected(s));
     bool may_be_deserted = s->f->replicas.n > 0 && n_connected(s) <= FEW_WORKERS;
     return n_come > t->n_staying && (may_be_deserted || s->h->count.ready >= s->o->window);
 }
@@ -127,8 +141,9 @@ static bool goes_on(const struct step *s)
 /* Passing would start the jobs that an operator has paused or limited. */
 bool turnover_does_harm(const struct step *s)
 {
+    uint64_t n_left = without(s->h->turnover.n_connected, n_connected(s));
     note_departures(s);
     bool overtaken = is_overtaken(s);
     bool has_limited = s->f->intake.limited > 0 || s->f->queue.paused_kinds > 0;
-    return goes_on(s) || (!has_limited && (overtaken || is_deserted(s)));
+    return goes_on(s, n_left) || (!has_limited && (overtaken || is_deserted(s)));
 }

@@ -604,6 +604,8 @@ START_TEST(lasting_zeros_pass_the_workers_but_cancel_no_subscription_until_a_sto
         ck_assert_uint_eq(step_after_ms(100, zeros)->limit, limit);
     ck_assert(hold.decision.obstacle == HOLD_STALL && hold.decision.passes);
     facts.is_stopping = true;
+    ck_assert_uint_eq(step_after_ms(100, zeros)->limit, limit); /* it waits for its jobs anyway */
+    facts.intake.waiting = facts.intake.startable = 0;
     ck_assert_uint_eq(step_after_ms(100, zeros)->limit, 0);
 }
 END_TEST
