@@ -255,8 +255,8 @@ static void on_copied(void *ctx, void *cookie, enum copier_result result)
     job->is_copied = result == COPIER_COPIED;
     wake(r);
     if (r->phase == REPLACING) {
-        /* The job is requeued. A new run would meet the intake's limit again, which this one has learned. */
-        if (!job->is_copied && r->gauge.ceiling == 0)
+        /* The job is requeued. The run goes on if the cause has passed: a limit that it now knows, or another mover. */
+        if (!job->is_copied && r->gauge.ceiling == 0 && !r->must_yield)
             fail(r, ERR_REFUSED, "the work queue has refused a job that could not be moved");
     } else if (job->is_copied) {
         r->outcome.n_moved++;
