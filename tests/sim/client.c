@@ -169,6 +169,11 @@ bool link_is_blocked(const struct link *l)
     return l->connection.is_blocked;
 }
 
+void link_stats(const struct link *l, struct link_stats *out)
+{
+    *out = (struct link_stats){.n_failovers = l->n_failovers};
+}
+
 mono_t link_heard_at(const struct link *l)
 {
     return l->is_up ? l->heard_at : 0;

@@ -49,7 +49,10 @@ static uint32_t count_intake_workers(struct forward_consumers *c, const struct f
                                      mono_t now)
 {
     uint64_t known = (uint64_t)f->intake.own_consumers + f->replicas.consumers;
-    uint32_t others = (uint32_t)without(f->intake.consumers, known);
+    uint32_t live = f->intake.consumers;
+    if (live > 0) /* a queue that elects a leader answers with zeros */
+        live = casualties_deduct(&c->casualties, live, clamped(known), now);
+    uint32_t others = (uint32_t)without(live, known);
     uint32_t excess = (uint32_t)without(others, f->intake.single_active ? 0 : f->work.consumers);
     bool may_be_frozen =
         c->verdict == FORWARD_NO_OBSTACLE && now - c->silenced_at < SILENT_COUNTED_FOR;
@@ -192,6 +195,15 @@ static void note_losses(struct forward_consumers *c, const struct forward_facts 
         set_verdict(c, FORWARD_UNCOUNTED);
 }
 
+/* A classic queue forgets the consumers of a dead node. */
+static void note_casualties(struct forward_consumers *c, const struct forward_intake *i, mono_t now)
+{
+    struct casualties_facts facts = {.link_is_up = i->link_is_up,
+                                     .n_failovers = i->n_failovers,
+                                     .own = i->is_classic ? 0 : i->own_consumers};
+    casualties_note(&c->casualties, &facts, now);
+}
+
 void forward_follow_consumers(struct forward *state, const struct forward_facts *f, mono_t now)
 {
     struct forward_consumers *c = &state->consumers;
@@ -206,6 +218,7 @@ void forward_follow_consumers(struct forward *state, const struct forward_facts 
     }
     note_signs_of_workers(c, f);
     note_losses(c, f);
+    note_casualties(c, &f->intake, now);
     if (f->has_new_count && !f->intake.is_gone)
         take_count(state, f, now);
     c->work = f->work;

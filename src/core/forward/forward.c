@@ -156,7 +156,8 @@ struct forward_decision forward_step(struct forward *state, const struct forward
     struct forward_decision d = {.intake_workers = c->intake_workers,
                                  .is_sparing = state->deliveries.are_scarce};
     d.restores = forward_should_restore(state, f, now);
-    d.recounts = c->differs_since != 0 || (f->is_stopping && d.restores);
+    d.recounts = c->differs_since != 0 || casualties_are_in_doubt(&c->casualties) ||
+                 (f->is_stopping && d.restores);
     d.ration = c->has_seen_worker || f->work.is_uncountable ? 0 : f->options.ration;
     d.obstacle = find_obstacle(state, f, d.ration);
     d.publishes = forward_verdict_allows(c->verdict, f) && !f->is_restoring && !f->is_stopping;

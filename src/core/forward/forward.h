@@ -14,6 +14,7 @@
 
 #include "base/mono.h"
 #include "base/rng.h"
+#include "core/casualties/casualties.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -50,7 +51,8 @@ struct forward_options {
 
 struct forward_intake {
     bool link_is_up;
-    bool is_gone; /* it is missing, or its node is down */
+    uint64_t n_failovers; /* times that the link has broken, and come up at another node */
+    bool is_gone;         /* it is missing, or its node is down */
     bool is_classic, single_active, auto_delete, has_ttl;
     bool outlives_consumers;   /* it is known to be neither auto-delete nor expiring */
     uint32_t ready, consumers; /* at the latest count; 0 if RabbitMQ refuses to tell */
@@ -148,6 +150,7 @@ struct forward_consumers {
     mono_t jitter;
     uint32_t of_silent; /* consumers that are taken for those of silent replicas */
     mono_t silenced_at;
+    struct casualties casualties;
     bool has_seen_worker; /* of the work queue; this ends the ration */
     bool is_deserted;     /* jobs were left in the work queue without a consumer */
     bool work_was_gone;   /* at some time since the start */

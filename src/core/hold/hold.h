@@ -25,7 +25,7 @@
 #define HARBINGER_CORE_HOLD_HOLD_H
 
 #include "base/mono.h"
-#include "core/hold/casualties.h"
+#include "core/casualties/casualties.h"
 #include "core/hold/headcount.h"
 #include "core/replica/share.h"
 #include "core/replica/stance.h"

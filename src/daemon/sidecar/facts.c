@@ -10,8 +10,11 @@ static struct forward_intake gather_intake(const struct sidecar *s)
     (void)queue_depth_value(s->count.intake, &count);
     bool is_unlimited =
         facts->delivery_limit < 0 && server_version_at_least(s->rules.view.version, 4, 0);
+    struct link_stats link;
+    link_stats(s->context.consume, &link);
     struct forward_intake out = {
         .link_is_up = link_is_up(s->context.consume),
+        .n_failovers = link.n_failovers,
         .is_gone = facts->missing || facts->away || queue_depth_not_found(s->count.intake),
         .is_classic = facts->type == TOPOLOGY_CLASSIC,
         .single_active = facts->single_active,

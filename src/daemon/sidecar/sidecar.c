@@ -123,8 +123,9 @@ static void take_stock(const struct backend *backend, struct inventory *inv)
 static struct forward_announcement announce(struct backend *backend)
 {
     struct sidecar *s = sidecar_of(backend);
+    uint32_t live = s->intake != NULL ? intake_counted_consumers(s->intake) : 0;
     return (struct forward_announcement){
-        .consumers = s->intake != NULL ? intake_counted_consumers(s->intake) : 0,
+        .consumers = live + casualties_claimed(&s->state.consumers.casualties),
         .is_restoring = s->restoring.run != NULL};
 }
 

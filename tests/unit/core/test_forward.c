@@ -95,6 +95,27 @@ START_TEST(a_rollback_stops_forwarding_within_a_second)
 }
 END_TEST
 
+START_TEST(its_subscriptions_on_a_dead_node_are_no_workers)
+{
+    struct replica r = replica_with(0, 1);
+    pass(&r, 2);
+    r.facts.intake.link_is_up = false;
+    pass(&r, 1);
+    r.facts.intake.link_is_up = true;
+    r.facts.intake.n_failovers++;
+    count(&r); /* the zeros of an election */
+    set_consumers(&r, SUBSCRIPTIONS, 1);
+    pass(&r, 100);
+    ck_assert(forwards_all(&r));
+
+    set_consumers(&r, 0, 1); /* the node is back */
+    pass(&r, 2);
+    set_consumers(&r, SUBSCRIPTIONS, 1);
+    pass(&r, 6);
+    ck_assert(is_stopped_by(&r, FORWARD_INTAKE_WORKERS));
+}
+END_TEST
+
 START_TEST(nothing_is_forwarded_until_the_last_worker_has_the_line)
 {
     struct replica r = replica_with(6, 0);
@@ -600,6 +621,7 @@ Suite *suite(void)
     const TTest *const tests[] = {
         a_work_queue_that_nacks_and_is_silent_is_away_but_a_full_or_slow_one_is_not,
         a_rollback_stops_forwarding_within_a_second,
+        its_subscriptions_on_a_dead_node_are_no_workers,
         nothing_is_forwarded_until_the_last_worker_has_the_line,
         a_deploy_in_which_some_worker_is_always_subscribing_stops_nothing,
         a_single_active_consumer_allows_only_workers_of_the_work_queue,

@@ -1,7 +1,9 @@
-#include "core/hold/casualties.h"
+#include "core/casualties/casualties.h"
 
 #include "base/num.h"
-#include "core/hold/headcount.h"
+
+/* The known figure is off for a moment whenever a consumer comes or goes. */
+#define DIFFERS_FOR (1 * MONO_S)
 
 /* Enough for an election, and for workers and replicas to reconnect. A longer gap could hide any change of the fleet. */
 #define UNCONFIRMED_FOR (30 * MONO_S)
@@ -45,12 +47,11 @@ static void confirm(struct casualties *c, mono_t now)
     }
 }
 
-/* The known figure is off for a moment whenever a consumer comes or goes. */
 static void contradict(struct casualties *c, mono_t now)
 {
     if (c->differs_since == 0)
         c->differs_since = now;
-    if (now - c->differs_since >= HEADCOUNT_LASTS)
+    if (now - c->differs_since >= DIFFERS_FOR)
         c->n = c->at_stake = 0;
 }
 

@@ -2,7 +2,7 @@
  * Tells how many of a quorum queue's consumers are this daemon's own that have died with their node. RabbitMQ counts them until
  * that node is back. See `a_dead_nodes_consumers_count_until_it_is_back` in the suite `peer` (RabbitMQ 4.2).
  *
- * A count cannot tell such *casualties* from foreign workers, and holding would starve those. So they are deducted only if
+ * A count cannot tell such *casualties* from foreign workers, whom the intake would starve. So they are deducted only if
  * all of this is true:
  *
  * - The last count before the link broke showed no foreign consumer, and the link has had to move to another node.
@@ -12,8 +12,8 @@
  *
  * The module is pure.
  */
-#ifndef HARBINGER_CORE_HOLD_CASUALTIES_H
-#define HARBINGER_CORE_HOLD_CASUALTIES_H
+#ifndef HARBINGER_CORE_CASUALTIES_CASUALTIES_H
+#define HARBINGER_CORE_CASUALTIES_CASUALTIES_H
 
 #include "base/mono.h"
 
@@ -24,7 +24,7 @@ struct casualties_facts {
     bool link_is_up;
     uint64_t n_failovers; /* it counts up */
     uint32_t own;         /* the live consumers that RabbitMQ counts for this daemon */
-    uint32_t workers;     /* consumers at the proxy, whoever serves them */
+    uint32_t workers;     /* consumers at the proxy, whoever serves them; 0 for the sidecar */
 };
 
 /* Zero it before the first use. Only casualties.c changes the fields. A time of 0 means never, or not now. */
