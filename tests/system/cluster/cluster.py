@@ -82,6 +82,11 @@ def message_count(queue):
     return int(HOME.evaluate(f"[{{messages, N}}] = rabbit_amqqueue:info({_lookup(queue)}, [messages]), N."))
 
 
+def consumers(queue):
+    """The tag, the channel and the status of each consumer, as Erlang prints them."""
+    return HOME.evaluate(f"rabbit_amqqueue:consumers({_lookup(queue)}).")
+
+
 def limit_length(queue, length):
     """Makes a queue refuse publishes while `length` messages are ready.
 

@@ -1,4 +1,4 @@
-"""Two replicas serve ten queues on three nodes for 45 minutes, with spilling and a random fault every few seconds.
+"""Two replicas serve thirteen queues on three nodes for 45 minutes, with spilling and a random fault every few seconds.
 
 Runs under with-cluster. No job may be lost or stranded, and the memory of the first replica must stay flat once its tables are
 full. That replica suffers every fault except its own restart, so that a leak would add up. HARBINGER_SOAK_MINUTES and
@@ -21,6 +21,7 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import cluster  # noqa: E402
 import harness  # noqa: E402
+import module_traffic  # noqa: E402
 import traffic  # noqa: E402
 import workers  # noqa: E402
 from cluster import HOME, NODES  # noqa: E402
@@ -29,7 +30,10 @@ from harness import equal  # noqa: E402
 MINUTES = float(os.environ.get("HARBINGER_SOAK_MINUTES", "45"))
 SEED = int(os.environ.get("HARBINGER_FAULT_SEED", "1"))
 DEAD = "dead"
-QUEUES = [*3 * [("classic", "harbinger")], *5 * [("quorum", "harbinger")], *2 * [("quorum", "rabbitmq")]]
+QUEUES = [*3 * [("classic", "harbinger")], *5 * [("quorum", "harbinger")], *3 * [("quorum", "rabbitmq")],
+          ("classic", "rabbitmq"), ("quorum", "rabbitmq")]
+# These queues have a worker with a shipped module on each node. The sidecar's other workers consume only the work queue.
+MODULES = {"jobs10": "pika", "jobs11": "celery", "jobs12": "node"}
 # The tables are small enough to fill in the first quarter. At their default sizes they would look like a leak.
 SETTINGS = {"backend": "harbinger", "rpc.listen": "", "shutdown.timeout": "5s",
             "broker.history_entries": 64, "reports.remembered_ids": 256, "memory.gain_jobs": 512 * len(QUEUES)}
@@ -39,8 +43,7 @@ TABLES = [("harbinger_gain_jobs", "harbinger_gain_max_jobs", {"harbinger", "rabb
           ("harbinger_remembered_ids", "harbinger_max_remembered_ids", {"rabbitmq"})]
 HELD = ["harbinger_intake_held", "harbinger_intake_unbacked", "harbinger_spill_jobs", "harbinger_proxy_in_flight"]
 # The window is much smaller than the producers' bursts, so that a burst spills if it outruns the workers.
-ENTRIES = {"harbinger": {"spill": {"enabled": True, "window": 10}, "intake": {"channels": 1, "window": 40}},
-           "rabbitmq": {"work": {"type": "quorum"}}}
+ENTRIES = {"harbinger": {"spill": {"enabled": True, "window": 10}, "intake": {"channels": 1, "window": 40}}, "rabbitmq": {}}
 # From the first half of the run to its last quarter. Memory is judged by its medians, because a peak only shows how many bursts
 # happened to coincide. Files are judged by their peaks, because the medians depend on which replica the workers have chosen.
 MOST_GROWTH = 1.1
@@ -78,7 +81,7 @@ class System:
         for number in range(len(QUEUES)):
             self._add_clients(number)
         for client in self.workers + self.producers:
-            stack.callback(client.stopping.set)
+            stack.callback(client.stop)
             client.start()
 
     def _declare_queues(self):
@@ -97,8 +100,12 @@ class System:
     def _add_clients(self, number):
         name, is_proxied = self.names[number], QUEUES[number][1] == "harbinger"
         uris = [f"amqp://guest:guest@{address}/%2f" for address in self.addresses] if is_proxied else self.nodes
-        self.producers.append(traffic.BurstProducer(_rotated(self.nodes, number), name, self.ledgers[name], SEED + number))
-        self.producers[-1].kinds = ["short"]  # until begin_spilling
+        producer = module_traffic.CeleryProducer if MODULES.get(name) == "celery" else traffic.BurstProducer
+        self.producers.append(producer(_rotated(self.nodes, number), name, self.ledgers[name], SEED + number))
+        self.producers[-1].kinds = ["short"]  # until its tables are full
+        if name in MODULES:
+            self.workers += [module_traffic.ModuleWorker(MODULES[name], uri, name, self.ledgers[name]) for uri in uris]
+            return
         for place, kind in enumerate((traffic.SequentialWorker, traffic.PoolWorker, traffic.PollingWorker)):
             self.workers.append(kind(_rotated(uris, number + place), name if is_proxied else f"harbinger.work.{name}",
                                      self.ledgers[name]))
@@ -138,7 +145,8 @@ class System:
     def fill_tables(self, seconds):
         """Waits until the first replica's tables are full."""
         unfilled = {(name, size, limit): "not measured" for name, (_, backend) in zip(self.names, QUEUES)
-                    for size, limit, backends in TABLES if backend in backends}
+                    for size, limit, backends in TABLES if backend in backends
+                    and (MODULES.get(name), size) != ("celery", "harbinger_remembered_ids")}  # its events carry no job's id
 
         def are_full():
             time.sleep(1)
@@ -148,6 +156,9 @@ class System:
                 unfilled[table] = f"{size:.0f} of {limit:.0f}"
                 if size == limit:
                     del unfilled[table]
+            for name, producer in zip(self.names, self.producers):
+                if all(table[0] != name for table in unfilled):  # short jobs alone would take the others' CPU time
+                    producer.kinds = list(traffic.DURATIONS_S)
             return not unfilled
         harness.wait_until(are_full, seconds, lambda: f"full tables in the first quarter: {unfilled}")
 
@@ -186,11 +197,12 @@ class System:
     def finish(self):
         """Waits until every confirmed job has run and the workers have also finished all duplicates."""
         for producer in self.producers:
-            producer.stopping.set()
+            producer.stop()
             producer.join(cluster.LIMIT_S)
         harness.wait_until(lambda: not (self.missing() or self.leftovers()) or time.sleep(1), 3 * cluster.LIMIT_S,
                            lambda: f"all jobs; missing: {self.missing()}; stranded: {self.leftovers()}; "
-                                   f"{[replica.status()['queues'] for replica in self.replicas]}")
+                                   f"{[replica.status()['queues'] for replica in self.replicas]}; "
+                                   f"consumers: {[cluster.consumers(name) for name in self.missing()]}")
 
 
 def _take_node_away(fault, node):
@@ -253,7 +265,7 @@ def nothing_is_lost_and_memory_is_flat():
             print(f"# {name}, {kind}: {len(ledger.confirmed)} jobs, {ledger.repeats()} repeated", flush=True)
             assert len(ledger.confirmed) > traffic.HIGH, f"{name} never got beyond its first burst"
         print(f"# the first replica spilled {sum(system.spilled().values()):.0f} jobs", flush=True)
-        assert all(worker.is_alive() for worker in system.workers), "a worker has failed"
+        equal([worker.name for worker in system.workers if not worker.is_alive()], [], "the workers that have failed")
         for field in Sample._fields:
             _assert_flat(samples, field)
         equal([replica.stop() for replica in system.replicas], [0, 0], "the replicas' exit statuses")

@@ -62,6 +62,9 @@ class Client(threading.Thread):
     def serve(self, channel):
         raise NotImplementedError
 
+    def stop(self):
+        self.stopping.set()
+
     def crash(self):
         """Ends the connection without the closing handshake, as the death of the process would."""
         with contextlib.suppress(AttributeError, OSError):  # it is between two connections
@@ -85,10 +88,13 @@ class BurstProducer(Client):
             else:
                 self.connection.sleep(0.5)
 
+    def message(self, text, kind):
+        return text, pika.BasicProperties(delivery_mode=2, type=kind)
+
     def _publish(self, channel, number, kind):
-        body = f"{number} {kind} ".ljust(self.random.choice([100, 1000, 20_000]))
+        text = f"{number} {kind} ".ljust(self.random.choice([100, 1000, 20_000]))
         try:
-            channel.basic_publish("", self.queue, body, pika.BasicProperties(delivery_mode=2, type=kind), mandatory=True)
+            channel.basic_publish("", self.queue, *self.message(text, kind), mandatory=True)
             self.ledger.confirm(number)
         except (pika.exceptions.NackError, pika.exceptions.UnroutableError):
             self.connection.sleep(0.5)
