@@ -18,6 +18,7 @@
 #define STOP_IF_FEWER_AFTER (5 * MONO_S)    /* if only some of the workers would get them */
 #define RESUME_AFTER        (1 * MONO_S)    /* plus the jitter */
 #define NEW_REASON_AFTER    (2 * MONO_S)
+#define MAY_BE_DEAD_AFTER   (30 * MONO_S)
 #define ANNOUNCED_WITHIN    (900 * MONO_MS)
 
 /* RabbitMQ counts the consumers of a frozen replica until it misses its heartbeats. */
@@ -204,6 +205,18 @@ static void note_casualties(struct forward_consumers *c, const struct forward_in
     casualties_note(&c->casualties, &facts, now);
 }
 
+/* A quorum queue also counts dead consumers that no replica knows of. They take no job, so workers that consume only the work
+ * queue would idle until the node is back. Busy workers can look the same, and lose little to a ration. */
+static void note_stall(struct forward_consumers *c, const struct forward_facts *f, mono_t now)
+{
+    bool is_possible = c->verdict == FORWARD_INTAKE_WORKERS && !f->intake.is_classic &&
+                       count_work_consumers(c, f) > 0;
+    if (!is_possible || f->work.ready > 0 || f->intake.ready == 0 ||
+        f->intake.ready < c->intake_ready)
+        c->served_at = now;
+    c->may_be_dead = is_possible && (c->may_be_dead || now - c->served_at >= MAY_BE_DEAD_AFTER);
+}
+
 void forward_follow_consumers(struct forward *state, const struct forward_facts *f, mono_t now)
 {
     struct forward_consumers *c = &state->consumers;
@@ -221,6 +234,8 @@ void forward_follow_consumers(struct forward *state, const struct forward_facts 
     note_casualties(c, &f->intake, now);
     if (f->has_new_count && !f->intake.is_gone)
         take_count(state, f, now);
+    note_stall(c, f, now);
+    c->intake_ready = f->intake.ready;
     c->work = f->work;
     c->n_silenced = f->replicas.n_silenced;
 }

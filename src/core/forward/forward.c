@@ -159,8 +159,11 @@ struct forward_decision forward_step(struct forward *state, const struct forward
     d.recounts = c->differs_since != 0 || casualties_are_in_doubt(&c->casualties) ||
                  (f->is_stopping && d.restores);
     d.ration = c->has_seen_worker || f->work.is_uncountable ? 0 : f->options.ration;
+    if (c->may_be_dead)
+        d.ration = f->work.consumers;
     d.obstacle = find_obstacle(state, f, d.ration);
-    d.publishes = forward_verdict_allows(c->verdict, f) && !f->is_restoring && !f->is_stopping;
+    d.publishes = (forward_verdict_allows(c->verdict, f) || c->may_be_dead) && !f->is_restoring &&
+                  !f->is_stopping;
 
     /* An intake that ends with its last consumer would take the jobs with it. See
      * `an_auto_delete_queue_ends_with_its_last_consumer` in the suite `peer` (RabbitMQ 3.10 to 4.3). */

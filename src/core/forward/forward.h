@@ -154,8 +154,11 @@ struct forward_consumers {
     bool has_seen_worker; /* of the work queue; this ends the ration */
     bool is_deserted;     /* jobs were left in the work queue without a consumer */
     bool work_was_gone;   /* at some time since the start */
+    bool may_be_dead;     /* the intake's workers, so the work queue's get a ration */
+    mono_t served_at;     /* the latest count that gave no reason to think so */
 
     /* The facts of the previous step. */
+    uint32_t intake_ready;
     struct forward_work work;
     uint64_t n_silenced;
 };

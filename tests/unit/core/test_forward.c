@@ -116,6 +116,38 @@ START_TEST(its_subscriptions_on_a_dead_node_are_no_workers)
 }
 END_TEST
 
+START_TEST(idle_workers_get_a_ration_if_the_intakes_consumers_take_nothing)
+{
+    struct replica r = replica_with(SUBSCRIPTIONS, 2);
+    r.facts.intake.ready = 100;
+    pass(&r, 20);
+    ck_assert(is_stopped_by(&r, FORWARD_INTAKE_WORKERS));
+    pass(&r, 20);
+    r.facts.intake.ready = 98;
+    r.facts.work.ready = 2;
+    pass(&r, 1);
+    ck_assert_int_eq(r.d.obstacle, FORWARD_INTAKE_WORKERS);
+    ck_assert(r.d.publishes && !r.d.requeues && r.d.limit == 1 && r.d.ration == 2);
+
+    set_consumers(&r, SUBSCRIPTIONS, 0);
+    count(&r);
+    ck_assert(is_stopped_by(&r, FORWARD_INTAKE_WORKERS));
+}
+END_TEST
+
+START_TEST(slow_workers_of_the_intake_keep_its_jobs)
+{
+    struct replica r = replica_with(SUBSCRIPTIONS, 2);
+    for (r.facts.intake.ready = 5; r.facts.intake.ready > 0; r.facts.intake.ready--)
+        pass(&r, 25);
+    pass(&r, 100);
+    r.facts.intake.is_classic = true;
+    r.facts.intake.ready = 5;
+    pass(&r, 100);
+    ck_assert(is_stopped_by(&r, FORWARD_INTAKE_WORKERS) && r.n_stops == 0);
+}
+END_TEST
+
 START_TEST(nothing_is_forwarded_until_the_last_worker_has_the_line)
 {
     struct replica r = replica_with(6, 0);
@@ -622,6 +654,8 @@ Suite *suite(void)
         a_work_queue_that_nacks_and_is_silent_is_away_but_a_full_or_slow_one_is_not,
         a_rollback_stops_forwarding_within_a_second,
         its_subscriptions_on_a_dead_node_are_no_workers,
+        idle_workers_get_a_ration_if_the_intakes_consumers_take_nothing,
+        slow_workers_of_the_intake_keep_its_jobs,
         nothing_is_forwarded_until_the_last_worker_has_the_line,
         a_deploy_in_which_some_worker_is_always_subscribing_stops_nothing,
         a_single_active_consumer_allows_only_workers_of_the_work_queue,
