@@ -130,6 +130,16 @@ static void set_verdict(struct forward_consumers *c, enum forward_obstacle verdi
     c->differs_since = c->opposed_at = 0;
 }
 
+/* Replicas that have just resumed add a subscription about once a second, so each regular count could meet an unannounced one. */
+static void note_new_consumers(struct forward_consumers *c, const struct forward_facts *f,
+                               mono_t now)
+{
+    if (c->verdict == FORWARD_INTAKE_WORKERS && f->replicas.consumers > 0 &&
+        f->intake.consumers > c->of_intake)
+        c->unannounced_until = now + ANNOUNCED_WITHIN;
+    c->of_intake = f->intake.consumers;
+}
+
 static void take_count(struct forward *state, const struct forward_facts *f, mono_t now)
 {
     struct forward_consumers *c = &state->consumers;
@@ -232,8 +242,10 @@ void forward_follow_consumers(struct forward *state, const struct forward_facts 
     note_signs_of_workers(c, f);
     note_losses(c, f);
     note_casualties(c, &f->intake, now);
-    if (f->has_new_count && !f->intake.is_gone)
+    if (f->has_new_count && !f->intake.is_gone) {
+        note_new_consumers(c, f, now);
         take_count(state, f, now);
+    }
     note_stall(c, f, now);
     c->intake_ready = f->intake.ready;
     c->work = f->work;

@@ -157,7 +157,7 @@ struct forward_decision forward_step(struct forward *state, const struct forward
                                  .is_sparing = state->deliveries.are_scarce};
     d.restores = forward_should_restore(state, f, now);
     d.recounts = c->differs_since != 0 || casualties_are_in_doubt(&c->casualties) ||
-                 (f->is_stopping && d.restores);
+                 now < c->unannounced_until || (f->is_stopping && d.restores);
     d.ration = c->has_seen_worker || f->work.is_uncountable ? 0 : f->options.ration;
     if (c->may_be_dead)
         d.ration = f->work.consumers;

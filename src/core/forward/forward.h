@@ -148,7 +148,9 @@ struct forward_consumers {
     uint32_t fewest_workers; /* of the intake since then */
     mono_t opposed_at;       /* the latest count that would have started or stopped forwarding */
     mono_t jitter;
-    uint32_t of_silent; /* consumers that are taken for those of silent replicas */
+    uint32_t of_intake;       /* all of its consumers at the latest count */
+    mono_t unannounced_until; /* a new one may belong to a replica */
+    uint32_t of_silent;       /* consumers that are taken for those of silent replicas */
     mono_t silenced_at;
     struct casualties casualties;
     bool has_seen_worker; /* of the work queue; this ends the ration */
