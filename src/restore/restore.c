@@ -42,7 +42,8 @@
 /* A quorum queue counts a cancelled consumer until it has applied its acks. One that stays for
  * longer than this is somebody else. */
 #define LINGER_FOR (3 * MONO_S)
-/* After a daemon's last batch, the wait keeps jobs from a new worker, and core/forward doubts a new consumer anyway. */
+/* After a daemon's last batch, or once somebody else takes jobs, the wait keeps jobs from a new worker, and core/forward doubts
+ * a new consumer anyway. */
 #define LAST_LINGER_FOR (1 * MONO_S)
 /* A consumer that is there at every count for so long is a worker, or a mover that goes on. */
 #define SHARED_FOR (300 * MONO_MS)
@@ -81,6 +82,7 @@ struct restore {
     bool is_finishing;
     uint16_t prefetch;      /* for the next batch */
     uint64_t largest_bytes; /* of the jobs so far */
+    uint64_t most_left;     /* of the counts since the jobs were settled */
 
     /* The intake. */
     struct channel *channel; /* NULL after a failure */
@@ -88,6 +90,7 @@ struct restore {
     bool awaits_count;
     mono_t changed_at; /* its depth */
     mono_t fresh_until;
+    bool is_far; /* a count goes stale within a round trip */
     uint32_t n_consumers;
     uint64_t n_expected; /* the least that the next count should find; 0 if that is unknown */
 };
@@ -416,6 +419,7 @@ static void yield_to_consumer(struct restore *r)
 static void plan_batch(struct restore *r, const struct restore_reader_view *v)
 {
     struct restore_room room = room_now(r);
+    r->is_far = clock_now() - r->entered_at >= COUNT_FRESH_FOR;
     note_consumers(r, v);
     if (v->n_left == 0)
         r->is_finishing = true;
@@ -449,6 +453,8 @@ static void probe(struct restore *r, const struct restore_reader_view *v)
         unsubscribe(r);
     } else if (is_clear && v->prefetch > 0) {
         restore_reader_acknowledge(r->reader);
+        if (r->is_far) /* the answer comes with the jobs, which saves the recount */
+            count_intake(r);
         enter(r, TAKING);
     } else if (is_clear) {
         restore_reader_subscribe(r->reader, r->prefetch);
@@ -494,12 +500,14 @@ static void settle_jobs(struct restore *r)
     restore_reader_requeue(r->reader);
     restore_reader_count(r->reader);
     r->settled_at = clock_now();
+    r->most_left = 0;
     enter(r, LEAVING);
 }
 
-static mono_t lingers_for(const struct restore *r)
+static mono_t lingers_for(const struct restore *r, const struct restore_reader_view *v)
 {
-    return is_ending(r) && !r->o.is_command ? LAST_LINGER_FOR : LINGER_FOR;
+    bool is_consumed = v->n_left == 0 || v->n_left < r->most_left;
+    return (is_ending(r) || is_consumed) && !r->o.is_command ? LAST_LINGER_FOR : LINGER_FOR;
 }
 
 /* If only the intake is silent, the jobs can still be settled. */
@@ -542,7 +550,8 @@ static void step(struct restore *r)
     case CANCELLING: replace_jobs(r); break;
     case REPLACING: settle_jobs(r); break;
     case LEAVING:
-        if (v.is_counted && clock_now() - r->settled_at < lingers_for(r))
+        r->most_left = maximum(r->most_left, v.n_left);
+        if (v.is_counted && clock_now() - r->settled_at < lingers_for(r, &v))
             pause_in(r, LINGERING, r->settled_at);
         else
             count_or_end(r);
