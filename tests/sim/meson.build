@@ -16,6 +16,8 @@ test('sim-regressions', hold_sim, suite: 'sim', protocol: 'tap', args: ['only',
   '13005084'])
 test('sim-plants', hold_sim, args: 'plants', suite: 'sim', protocol: 'tap', timeout: 120, priority: -1)
 test('sim-sidecar-seeds', sidecar_sim, args: ['seeds', '2400'], suite: 'sim', protocol: 'tap', timeout: 600, priority: -1)
+test('sim-sidecar-regressions', sidecar_sim, suite: 'sim', protocol: 'tap', args: ['only',
+  '6023100', '6047504', '6049046', '1000000314', '1000000350', '1000000737'])
 test('sim-sidecar-plants', sidecar_sim, args: 'plants', suite: 'sim', protocol: 'tap', timeout: 120, priority: -1)
 
 # What the model takes for granted about RabbitMQ. The cluster needs RabbitMQ 4, as the suite `cluster` does.

@@ -93,6 +93,8 @@ struct forward_publishing {
 struct forward_announcement {
     uint32_t consumers; /* the most that RabbitMQ counts for it at the intake */
     bool is_restoring;
+    bool
+        was_nacked; /* lately, so the work queue may have a limit that only its publishers notice */
 };
 
 /* The other sidecars of the same intake. All zero means that there is none. */
@@ -102,6 +104,7 @@ struct forward_replicas {
     uint64_t n_silenced; /* consumers of replicas that then fell silent; counts up */
     uint32_t rank;       /* how many of them have a lower id than this replica */
     bool is_restoring;   /* one of them */
+    bool was_nacked;     /* one of them */
     bool has_untold;     /* a replica of release 0.4.0 or earlier does not announce its consumers */
     bool shares_work_queue; /* the daemon of another intake feeds it too */
     bool are_unheard;       /* replicas cannot exchange messages, so any may exist */

@@ -12,7 +12,7 @@ enum record {
     RECORD_FIELDS,
     RECORD_SIDECAR
 };
-enum { RESTORING = 1 };
+enum { RESTORING = 1, NACKED = 2 };
 enum { RECORD_HEAD_BYTES = 5 };
 enum { LEAVING = 1 };
 enum { ASKS = 1, GONE = 2, HAS_REPORTS = 4, CAPPED = 8 };
@@ -184,7 +184,7 @@ int bulletin_put_sidecar(struct buf *out, struct forward_announcement a)
     struct writer w = {.out = out};
     size_t start = begin_record(&w, RECORD_SIDECAR);
     put_uint(&w, a.consumers, 4);
-    put_uint(&w, flag(a.is_restoring, RESTORING), 1);
+    put_uint(&w, flag(a.is_restoring, RESTORING) | flag(a.was_nacked, NACKED), 1);
     return end_record(&w, start);
 }
 
@@ -310,7 +310,9 @@ static bool read_demand(struct reader *r, const struct bulletin_visitor *v)
 static bool read_sidecar(struct reader *r, const struct bulletin_visitor *v)
 {
     struct forward_announcement a = {.consumers = (uint32_t)get_uint(r, 4)};
-    a.is_restoring = get_uint(r, 1) & RESTORING;
+    uint64_t flags = get_uint(r, 1);
+    a.is_restoring = flags & RESTORING;
+    a.was_nacked = flags & NACKED;
     if (!r->short_ && v != NULL && v->sidecar != NULL)
         v->sidecar(v->ctx, a);
     return !r->short_;

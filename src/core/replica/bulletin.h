@@ -15,7 +15,7 @@
  *   3 summary   u8 count, and for each u64 sender and u64 sequence  text32 snapshot
  *   4 demand    from 0.3.0 on: f64 running, waiting, work_ms, slots
  *   5 fields    from 0.4.0 on: the bytes of fields_encode, with the choices only beside a summary
- *   6 sidecar   from 0.5.0 on: u32 consumers at the intake  u8 flags (1 restoring)
+ *   6 sidecar   from 0.5.0 on: u32 consumers at the intake  u8 flags (1 restoring, 2 nacked)
  *
  * The other records belong to the queue record before them. A reader skips records of unknown types,
  * unknown flags, and bytes after the fields that it knows. So a release can add to the format, and the

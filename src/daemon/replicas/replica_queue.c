@@ -194,6 +194,7 @@ struct forward_replicas replica_queue_sidecars(const struct replica_queue *q)
         all.n += v->announces || v->has_work_queue;
         all.rank += v->announces && v->id < q->replicas->mailbox.id;
         all.is_restoring = all.is_restoring || v->sidecar.is_restoring;
+        all.was_nacked = all.was_nacked || v->sidecar.was_nacked;
         all.has_untold = all.has_untold || (v->has_work_queue && !v->announces);
     }
     return all;
@@ -255,7 +256,8 @@ static void want_summary(struct replica_queue *q, mono_t now)
 static void announce(struct replica_queue *q, struct forward_announcement a)
 {
     q->has_news = q->has_news || a.consumers != q->sidecar.consumers ||
-                  a.is_restoring != q->sidecar.is_restoring;
+                  a.is_restoring != q->sidecar.is_restoring ||
+                  a.was_nacked != q->sidecar.was_nacked;
     q->sidecar = a;
 }
 

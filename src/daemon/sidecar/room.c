@@ -35,6 +35,7 @@ struct work_room {
     uint32_t learned_limit; /* 0 for none */
     mono_t learned_at;
     mono_t crowded_until;
+    mono_t nacked_until;
     bool depth_is_refused; /* at the latest answer; a lost link is no refusal */
 };
 
@@ -145,7 +146,10 @@ void work_room_published(struct work_room *r, size_t body_bytes)
 
 void work_room_refused(struct work_room *r)
 {
-    if (r == NULL || r->refused)
+    if (r == NULL)
+        return;
+    r->nacked_until = r->crowded_until = clock_now() + CROWDED_FOR;
+    if (r->refused)
         return;
     r->refused = true;
     r->drained = false;
@@ -197,6 +201,17 @@ bool work_room_is_full(const struct work_room *r)
 bool work_room_was_crowded(const struct work_room *r)
 {
     return r != NULL && clock_now() < r->crowded_until;
+}
+
+bool work_room_has_nacked(const struct work_room *r)
+{
+    return r != NULL && clock_now() < r->nacked_until;
+}
+
+void work_room_refused_another(struct work_room *r)
+{
+    if (r != NULL && !r->options.facts->policies_known)
+        r->crowded_until = clock_now() + CROWDED_FOR;
 }
 
 uint64_t work_room_limit(const struct work_room *r)

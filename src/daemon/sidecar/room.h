@@ -61,6 +61,10 @@ bool work_room_is_full(const struct work_room *r);
 /* Whether the queue has lately been so close to its limit that it may have refused a dead letter. The time before the
  * first count is taken to be so. */
 bool work_room_was_crowded(const struct work_room *r);
+/* Whether it has lately refused a job of this replica. */
+bool work_room_has_nacked(const struct work_room *r);
+/* Another replica says so of its own jobs. If a policy may hide a limit, the queue then counts as crowded. */
+void work_room_refused_another(struct work_room *r);
 /* How many jobs fit into the queue, at least 1. Without a known limit it returns UINT64_MAX. */
 uint64_t work_room_limit(const struct work_room *r);
 /* The published jobs that the latest depth may not include. */

@@ -126,7 +126,8 @@ static struct forward_announcement announce(struct backend *backend)
     uint32_t live = s->intake != NULL ? intake_counted_consumers(s->intake) : 0;
     return (struct forward_announcement){
         .consumers = live + casualties_claimed(&s->state.consumers.casualties),
-        .is_restoring = s->restoring.run != NULL};
+        .is_restoring = s->restoring.run != NULL,
+        .was_nacked = work_room_has_nacked(s->room)};
 }
 
 /* ---- events ---- */

@@ -86,6 +86,7 @@ struct forward_replicas peers_of(void *replica)
         all.consumers += p->heard[i].said.consumers;
         all.rank += p->heard[i].id < p->id;
         all.is_restoring = all.is_restoring || p->heard[i].said.is_restoring;
+        all.was_nacked = all.was_nacked || p->heard[i].said.was_nacked;
     }
     return all;
 }
