@@ -168,11 +168,16 @@ static void rescue(struct intake *i, mono_t now)
 }
 
 /* A spent job that is still here waits for a paused or limited kind, for a worker, or for room in the backend. A
- * crash could drop it meanwhile, so a copy with a fresh count replaces it. */
+ * crash could drop it meanwhile, so a copy with a fresh count replaces it. After an outage the publishing
+ * connection may be the last to come back, so the search is soon repeated. */
 static bool replace_if_spent(void *ctx, void *owner, mono_t since)
 {
+    struct intake *i = intake_of(owner);
+    const struct link *copies = i->options.copies.link;
     if (delivery_must_not_wait(owner) && delivery_take_back(owner))
         delivery_end(owner, END_STUCK);
+    else if (delivery_is_spent(owner) && copies != NULL && !link_is_up(copies))
+        intake_keep_hurry(i);
     return true;
 }
 
@@ -197,13 +202,13 @@ static void on_timer(evutil_socket_t fd, short what, void *ctx)
 {
     struct intake *i = ctx;
     mono_t now = clock_now();
+    intake_keep_rearm(i);
     intake_give_up_overdue(i, now);
     intake_suspend_awaited(i);
     renew_the_due(i, now);
     if (i->queue.may_count)
         intake_each(i, replace_if_spent, NULL);
     rescue(i, now);
-    intake_keep_rearm(i);
     intake_tell_if_idle(i);
 }
 
