@@ -129,10 +129,11 @@ void steering_report(struct queue *q, const struct hold_decision *before, size_t
     struct steering *s = &q->steering;
     const struct hold_decision *d = &s->hold.decision;
     if (q->aside[0] == '\0' && s->hold.too_low_limit > 0)
-        snprintf(q->aside, sizeof q->aside,
-                 "its delivery limit of %u is not above the number of replicas, each of which can "
-                 "cost a waiting job a delivery; raise the limit, or run fewer replicas",
-                 s->hold.too_low_limit);
+        snprintf(
+            q->aside, sizeof q->aside,
+            "its delivery limit of %u is too low for the number of replicas, each of which can "
+            "cost a waiting job a delivery; raise the limit, or run fewer replicas",
+            s->hold.too_low_limit);
     struct words words = words_for(q, d->obstacle);
     char reason[sizeof s->reason];
     snprintf(reason, sizeof reason, "%s%s", words.first, words.detail);

@@ -69,7 +69,8 @@ static unsigned largest_window(const struct world *w)
 static bool has_too_many_replicas(const struct world *w)
 {
     const struct rabbit *q = &w->rabbit;
-    return shows_limits(q) && q->delivery_limit > 0 && q->delivery_limit <= w->n_replicas;
+    return shows_limits(q) && q->delivery_limit > 0 && w->n_replicas > 1 &&
+           q->delivery_limit <= w->n_replicas + 1;
 }
 
 static bool drops_jobs(const struct rabbit *q)

@@ -13,7 +13,8 @@ test('sim-seeds', hold_sim, args: ['seeds', '3000'], suite: 'sim', protocol: 'ta
 test('sim-regressions', hold_sim, suite: 'sim', protocol: 'tap', args: ['only',
   '8004834', '8005728', '9000622', '9000751', '9005744', '9007880', '11001021', '11006867', '11018832', '11019780', '11020880',
   '11036048', '11039632', '11047106', '11055284', '11069944', '11072717', '11086152', '11099239', '12020895', '12209711',
-  '13005084'])
+  '13005084',
+  '11031606', '12078702', '13013361', '14036308', '14038027'])
 test('sim-plants', hold_sim, args: 'plants', suite: 'sim', protocol: 'tap', timeout: 120, priority: -1)
 test('sim-sidecar-seeds', sidecar_sim, args: ['seeds', '2400'], suite: 'sim', protocol: 'tap', timeout: 600, priority: -1)
 test('sim-sidecar-regressions', sidecar_sim, suite: 'sim', protocol: 'tap', args: ['only',

@@ -71,6 +71,7 @@ static void put_back(struct world *w, struct entry e)
     struct rabbit *q = e.queue;
     unsigned at = 0;
     e.n_returns++;
+    TRACE(w, "RabbitMQ: job %d has %u returns", NUMBER(w, tasks, e.task), (unsigned)e.n_returns);
     e.task->most_returns = (unsigned)maximum(e.task->most_returns, e.n_returns);
     e.task->is_worn =
         q->is_quorum && (e.n_returns >= 3 || (e.task->is_worn && e.task->n_published > 1));

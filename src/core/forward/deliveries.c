@@ -1,6 +1,7 @@
 /*
  * Judges whether the intake's delivery limit leaves jobs enough deliveries to wait in the sidecar. Each replica can cost such a
- * job one, for example in a rollout. The rule and its times are the proxy's (core/hold/obstacle.c).
+ * job one, for example in a rollout. The times are the proxy's (core/hold/obstacle.c), which needs one more delivery
+ * because it holds a backlog.
  */
 #include "core/forward/forward_internal.h"
 

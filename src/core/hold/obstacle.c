@@ -155,13 +155,13 @@ static bool is_unchecked(const struct step *s)
            (q->is_in_doubt && (s->h->decision.passes || s->f->workers.local == 0));
 }
 
-/* When the replicas lose their connections one after another, each costs a waiting job a delivery, and sharing the job may have
- * cost one before. To step aside costs one too, so the obstacle outlasts the restart of a replica. */
+/* When the replicas lose their connections one after another, each costs a waiting job a delivery. An earlier fault and sharing
+ * the job may have cost two before. To step aside costs one too, so the obstacle outlasts the restart of a replica. */
 static bool has_too_many_replicas(const struct step *s)
 {
     struct hold *h = s->h;
     uint32_t limit = s->f->queue.delivery_limit;
-    bool are_too_many = limit > 0 && s->peers.n_staying > 0 && s->peers.n_staying + 1 >= limit;
+    bool are_too_many = limit > 0 && s->peers.n_staying > 0 && s->peers.n_staying + 2 >= limit;
     bool is_held = h->decision.state == HOLD_HOLDING || s->peers.holding > 0;
     bool is_free = !is_held && was_within(s, h->started_at, TOO_MANY_AFTER);
     track(s, &h->too_many_since, are_too_many);

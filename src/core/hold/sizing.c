@@ -132,9 +132,10 @@ void sizing_backlog(const struct step *s, struct hold_decision *d)
     d->lets_go = excess > 0 && s->peers.one_is_idle && !s->f->queue.is_classic;
 
     /* Each wide prefetch can cost a job a delivery. If a replica widened again after its fault, the returned jobs could go from
-     * one to the other until they are dropped. Jobs that it awaits in vain are at a replica that has not said so yet. */
+     * one to the other until they are dropped. Jobs that it awaits in vain are at a replica that has not said so yet.
+     * Replicas that seem to be too many for the delivery limit take no backlog that they would soon give back. */
     d->stays_lean = s->peers.one_has_returns || (s->peers.holding > 0 && i->awaited > d->lean) ||
-                    has_no_time_to_wait(s);
+                    has_no_time_to_wait(s) || h->too_many_since != 0;
 
     /* To lower the prefetch is to cancel a subscription. If the node of a cancelled subscription fails, a quorum
      * queue keeps its unacked jobs from everyone until it elects a leader. So there a lower limit only stops the

@@ -24,7 +24,7 @@ from reconnecting import Worker  # noqa: E402
 
 SETUPS = [
     Setup("harbinger", "harbinger"),
-    Setup("harbinger-limit3", "harbinger", delivery_limit=3),
+    Setup("harbinger-limit4", "harbinger", delivery_limit=4),
     Setup("rabbitmq-full", "rabbitmq", full_work_queue=True),
     Setup("rabbitmq-full-limit3", "rabbitmq", delivery_limit=3, full_work_queue=True),
     Setup("rabbitmq-limit3", "rabbitmq", delivery_limit=3),
@@ -32,7 +32,7 @@ SETUPS = [
 PLAIN = Setup("plain", None)
 ALONE = Setup("harbinger-alone", "harbinger", delivery_limit=3, replicas=(1,))
 
-KILLS = 24 if harness.LONG else 8  # more than the default delivery limit, or than the limit of 3
+KILLS = 24 if harness.LONG else 8  # more than the default delivery limit, or than a limit of 3 or 4
 
 
 def _scenario(play):

@@ -34,7 +34,7 @@ class Spec:
 
 
 # The queues are placed on the nodes in turn, so each node has a classic queue that is away while it restarts.
-SPECS = [*3 * [Spec("classic")], *3 * [Spec("quorum")], *2 * [Spec("quorum", delivery_limit=3)],
+SPECS = [*3 * [Spec("classic")], *3 * [Spec("quorum")], *2 * [Spec("quorum", delivery_limit=4)],
          *2 * [Spec("quorum", "rabbitmq")]]
 
 

@@ -42,7 +42,7 @@ def a_replica_gives_back_what_exceeds_its_share():
 
 def returned_jobs_stay_in_rabbitmq_for_whichever_replica_has_a_free_worker():
     """Each job has been returned twice, so it could not afford to move between the replicas."""
-    with Group({"x-queue-type": "quorum", "x-delivery-limit": 3}) as group:
+    with Group({"x-queue-type": "quorum", "x-delivery-limit": 4}) as group:
         first, second = group.daemon(), group.daemon()
         meet(first, second)
         group.publish(100)
@@ -57,7 +57,7 @@ def returned_jobs_stay_in_rabbitmq_for_whichever_replica_has_a_free_worker():
 
 
 def replicas_that_are_too_many_for_the_delivery_limit_step_aside():
-    with Group({"x-queue-type": "quorum", "x-delivery-limit": 3}) as group:
+    with Group({"x-queue-type": "quorum", "x-delivery-limit": 4}) as group:
         daemons = [group.daemon() for _ in range(3)]
         for daemon in daemons:
             wait_for(daemon, "intake.stepped_aside", lambda reason: "number of replicas" in (reason or ""))

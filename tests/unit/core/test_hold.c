@@ -969,24 +969,25 @@ static void hold_beside_two_replicas(uint32_t delivery_limit, bool one_goes)
     facts.replicas = (struct hold_replicas){.loads = loads, .stances = stances, .n = 2};
 }
 
-START_TEST(it_steps_aside_unless_the_delivery_limit_is_above_the_replicas)
+START_TEST(it_steps_aside_unless_the_delivery_limit_is_two_above_the_replicas)
 {
     hold_beside_two_replicas(0, false);
     ck_assert_int_eq(after_ms(8000)->state, HOLD_HOLDING);
-    hold_beside_two_replicas(3, true);
+    hold_beside_two_replicas(4, true);
     ck_assert_int_eq(after_ms(8000)->state, HOLD_HOLDING);
-    hold_beside_two_replicas(3, false);
+    hold_beside_two_replicas(4, false);
     ck_assert_int_eq(after_ms(6000)->state, HOLD_HOLDING);
+    ck_assert(hold.decision.stays_lean);
     ck_assert_int_eq(after_ms(2000)->obstacle, HOLD_RULE);
     ck_assert(hold.decision.passes && hold.decision.may_copy);
-    facts.queue.delivery_limit = 4;
+    facts.queue.delivery_limit = 5;
     ck_assert_int_eq(after_ms(1000)->state, HOLD_HOLDING);
 }
 END_TEST
 
 START_TEST(it_stays_aside_while_one_of_too_many_replicas_restarts)
 {
-    hold_beside_two_replicas(3, false);
+    hold_beside_two_replicas(4, false);
     after_ms(8000);
     facts.replicas.n = 1;
     ck_assert_int_eq(after_ms(59000)->obstacle, HOLD_RULE);
@@ -1164,7 +1165,7 @@ Suite *suite(void)
         a_pause_does_not_wake_it_without_a_lane_or_if_the_queue_expires,
         the_intake_of_another_replica_is_no_worker,
         a_direct_consumer_is_a_worker_unless_the_count_of_an_expiring_queue_is_stale,
-        it_steps_aside_unless_the_delivery_limit_is_above_the_replicas,
+        it_steps_aside_unless_the_delivery_limit_is_two_above_the_replicas,
         it_stays_aside_while_one_of_too_many_replicas_restarts,
         it_holds_beside_its_own_dead_subscription_and_tells_the_replicas,
         passed_workers_die_with_the_node_too,
