@@ -104,6 +104,7 @@ static struct hold_intake gather_intake(struct queue *q, const struct backend_st
     out.returning = clamped(view.requeuing + s->copying);
     out.stuck = clamped(view.stuck_copies + backend->parking.n_waiting + backend->parking.n_stuck);
     out.awaited = clamped(s->awaiting_redelivery);
+    out.has_had_worn = s->worn > 0;
     out.returned = clamped(view.requeuing + s->returned);
     out.has_pinned = jobs->waiting > in_backend || view.keeps_spent;
     return out;

@@ -14,6 +14,9 @@
 
 #define STILL_AFTER (2 * MONO_S) /* without the start of a job */
 
+/* A daemon that has run this long is taken not to be in a crash loop. It is too short to cause a stall. */
+#define PROBATION (3 * MONO_S)
+
 static uint32_t smaller(uint64_t a, uint32_t b)
 {
     return (uint32_t)minimum(a, b);
@@ -157,12 +160,15 @@ static uint32_t slots_with(const struct step *s, uint64_t blocked)
     return slots == 0 || s->f->queue.single_active ? 1 : smaller(slots, s->o->window);
 }
 
-/* Blocked jobs may be the first of many, so their room doubles with every step. */
+/* Blocked jobs may be the first of many, so their room doubles with every step. But in a crash loop, each
+ * process would take all jobs of a paused kind again, and use up their deliveries. */
 uint32_t sizing_slots(const struct step *s)
 {
     const struct hold_intake *i = &s->f->intake;
     bool has_workers = has_passable_workers(s) || was_within(s, s->h->bound_at, PATIENCE);
-    return has_workers ? slots_with(s, i->stuck + 2 * (uint64_t)i->blocked) : 0;
+    bool may_crash_again = i->has_had_worn && was_within(s, s->h->started_at, PROBATION);
+    uint64_t blocked = without(i->blocked, may_crash_again ? i->limited : 0);
+    return has_workers ? slots_with(s, i->stuck + 2 * blocked) : 0;
 }
 
 void sizing_lean(const struct step *s, struct hold_decision *d)

@@ -161,6 +161,7 @@ void intake_on_delivery(void *ctx, struct delivery_id id, bool redelivered, stru
     i->stats.redelivered += redelivered;
     d->id = id;
     bool is_recalled = intake_recall(d);
+    i->stats.worn += !is_recalled && d->delivery_count > 1;
     if (!is_recalled || d->delivery_count > d->charged)
         intake_flow_note_count(c, d->delivery_count);
     if (d->delivery_count > 0 && delivery_is_spent(d))

@@ -153,6 +153,8 @@ struct intake_view {
 
 struct intake_stats {
     uint64_t received, redelivered;
+    uint64_t
+        worn; /* arrivals with a delivery count above 1, unless this intake has returned them */
     uint64_t acked, discarded, requeued;
     uint64_t stale;       /* settlements that came too late, so that RabbitMQ redelivers */
     uint64_t expired;     /* their own expiration passed before the backend took them */

@@ -176,7 +176,8 @@ static bool replace_if_spent(void *ctx, void *owner, mono_t since)
     const struct link *copies = i->options.copies.link;
     if (delivery_must_not_wait(owner) && delivery_take_back(owner))
         delivery_end(owner, END_STUCK);
-    else if (delivery_is_spent(owner) && copies != NULL && !link_is_up(copies))
+    else if (delivery_is_spent(owner) && copies != NULL &&
+             (!link_is_up(copies) || link_is_blocked(copies)))
         intake_keep_hurry(i);
     return true;
 }

@@ -638,6 +638,17 @@ START_TEST(returned_jobs_get_the_workers_slots_and_room_for_jobs_that_cannot_sta
 }
 END_TEST
 
+START_TEST(paused_jobs_get_no_room_while_the_daemon_may_be_in_a_crash_loop)
+{
+    begin();
+    facts.intake.blocked = facts.intake.limited = 3;
+    facts.intake.has_had_worn = true;
+    limit_for(3);
+    ck_assert_uint_eq(after_ms(2900)->lean, 3);
+    ck_assert_uint_eq(after_ms(100)->lean, 9);
+}
+END_TEST
+
 START_TEST(a_quorum_queue_is_held_only_as_far_as_the_workers_get_in_half_the_consumer_timeout)
 {
     for (int is_classic = 0; is_classic < 2; is_classic++) {
@@ -1145,6 +1156,7 @@ Suite *suite(void)
         lasting_zeros_pass_the_workers_but_cancel_no_subscription_until_a_stop,
         jobs_that_go_back_are_not_taken_for_a_backlog_behind_the_others,
         returned_jobs_get_the_workers_slots_and_room_for_jobs_that_cannot_start,
+        paused_jobs_get_no_room_while_the_daemon_may_be_in_a_crash_loop,
         a_quorum_queue_is_held_only_as_far_as_the_workers_get_in_half_the_consumer_timeout,
         workers_that_connect_for_each_job_widen_the_intake_if_the_backlog_fits,
         behind_a_deeper_backlog_they_are_passed_until_they_stay_or_it_fits,
