@@ -132,7 +132,10 @@ void sizing_backlog(const struct step *s, struct hold_decision *d)
     d->limit = h->share.cap > 0 ? smaller((uint64_t)h->share.cap + i->limited, h->own_limit)
                                 : h->own_limit;
     d->limit = smaller((uint64_t)finished_in_time(s) + i->limited, d->limit);
-    d->lets_go = excess > 0 && s->peers.one_is_idle && !s->f->queue.is_classic;
+    /* Jobs that one replica has let go could reach the wide prefetch of a third with a single delivery left. */
+    bool would_bounce =
+        s->peers.n_staying > 1 && s->f->queue.delivery_limit == 0 && i->returned > d->lean;
+    d->lets_go = excess > 0 && s->peers.one_is_idle && !s->f->queue.is_classic && !would_bounce;
 
     /* Each wide prefetch can cost a job a delivery. If a replica widened again after its fault, the returned jobs could go from
      * one to the other until they are dropped. Jobs that it awaits in vain are at a replica that has not said so yet.
