@@ -37,6 +37,15 @@ enum { TRIPS_PER_JOB = 20 };
 /* Half of the 32 commands that a channel may have pending at a quorum queue, because copies are acked too. */
 enum { MOST_UNPROVEN_ACKS = 16 };
 
+/* A node that is parted from the queue does not confirm a cancel, and the workers would finish all held jobs unheard. */
+static bool drains_unconfirmed(const struct step *s)
+{
+    const struct hold *h = s->h;
+    return s->now < h->drains_until && h->decision.state == HOLD_LEAVING &&
+           h->decision.limit == 0 && s->f->intake.most_subscribed > 0 &&
+           has_lasted(s, h->changed_at, PROMPT);
+}
+
 /* Once zeros have begun, the intake may have lost its subscription. The workers' consumers then stand in for it. */
 static bool expects_consumers(const struct step *s)
 {
@@ -44,7 +53,8 @@ static bool expects_consumers(const struct step *s)
     const struct hold_facts *f = s->f;
     if (c->has_zeros)
         return f->intake.most_subscribed + f->workers.local + f->workers.passed > 0;
-    return c->was_subscribed && is_subscribed(s) && !f->queue.is_classic;
+    return ((c->was_subscribed && is_subscribed(s)) || drains_unconfirmed(s)) &&
+           !f->queue.is_classic;
 }
 
 /* A refusal has no numbers, but it proves the link. */
@@ -135,6 +145,20 @@ static void note_leftovers(const struct step *s)
         c->parted_at = c->heard_again_at = s->now;
 }
 
+/* After an election, the queue fills the room in the prefetch. If it keeps its ready jobs instead, the lack of redeliveries
+ * does not rule a partition out. */
+static void note_missing_deliveries(const struct step *s)
+{
+    struct contact *c = &s->h->contact;
+    const struct hold_intake *i = &s->f->intake;
+    if (!c->lacks_delivery || c->has_zeros || awaits_delivery(s))
+        return;
+    c->lacks_delivery = false;
+    if (c->resumes_at != 0 && c->parted_at == 0 && is_subscribed(s) && i->waiting > 0 &&
+        i->unacked < i->prefetch && s->h->count.ready >= i->unacked)
+        c->parted_at = c->heard_again_at = s->now;
+}
+
 void contact_note(const struct step *s, bool starts_over)
 {
     struct contact *c = &s->h->contact;
@@ -164,6 +188,8 @@ void contact_note(const struct step *s, bool starts_over)
         c->resumes_at = mono_min(c->resumes_at, s->now + CATCHES_UP_IN);
     if (!f->intake.link_is_up)
         c->resumes_at = c->parted_at = c->n_swallowed = 0;
+    c->lacks_delivery = c->has_zeros ? awaits_delivery(s) : c->lacks_delivery && !has_delivered;
+    note_missing_deliveries(s);
     note_leftovers(s);
     if (c->parted_at != 0 && c->heard_again_at == 0 && !c->has_zeros)
         c->heard_again_at = s->now;

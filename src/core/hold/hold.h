@@ -214,6 +214,7 @@ struct contact {
     bool is_asking, is_late;
     bool has_zeros; /* the latest answer lacked consumers that the queue must have */
     bool is_lost;
+    bool lacks_delivery;   /* since the zeros that have set `resumes_at` */
     bool was_subscribed;   /* at the latest question */
     mono_t silent_since;   /* the first question that the queue itself has not answered */
     mono_t parted_at;      /* the latest sign that the queue may have taken the deliveries back */

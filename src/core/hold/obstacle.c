@@ -74,9 +74,10 @@ static bool has_stalled(const struct step *s)
               has_room && f->workers.n_started == h->n_started && !sorts_out);
     h->n_put_aside = f->queue.n_put_aside;
     h->n_started = f->workers.n_started;
-    /* An intake that cannot subscribe has an obstacle of its own, which ends without a pause. Its time begins a count later. */
+    /* An intake that cannot subscribe has an obstacle of its own, which ends without a pause. Its time begins a count and
+     * up to a tick later. */
     return f->workers.has_room && has_lasted(s, h->stalled_since, PATIENCE) &&
-           !has_lasted(s, h->unsubscribed_since, PATIENCE - ASK_USUALLY);
+           !has_lasted(s, h->unsubscribed_since, PATIENCE - 2 * ASK_USUALLY);
 }
 
 static void note_setback(const struct step *s, enum hold_obstacle setback)
