@@ -297,6 +297,13 @@ static bool can_copy(const struct intake *i)
 
 /* ---- the exit ---- */
 
+/* A quorum queue that has taken other jobs back has probably taken this one too. It would then run as well as its copy. */
+static bool may_be_ready_again(const struct delivery *d)
+{
+    const struct intake *i = intake_of(d);
+    return i->counts_deliveries && is_unseen(d) && d->received_at < i->taken_back_at;
+}
+
 /* These facts cost a walk through the headers, so they are gathered only when they matter. */
 static void describe_way_back(const struct delivery *d, struct exit_facts *f)
 {
@@ -304,7 +311,7 @@ static void describe_way_back(const struct delivery *d, struct exit_facts *f)
     struct job job = intake_job_of(d);
     f->has_rule = !i->order.may_copy;
     f->is_unseen = is_unseen(d);
-    f->is_last = i->order.has_all;
+    f->is_last = i->order.has_all && !may_be_ready_again(d);
     f->is_faithful = copy_is_faithful(&d->message, job.queue);
     f->shuns_marks = symfony_is_sender(&job);
     f->expires = delivery_lives_for(d, d->received_at) != MONO_NEVER;

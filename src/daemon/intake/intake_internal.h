@@ -60,6 +60,7 @@ struct intake {
     bool is_hurried;        /* see intake_keep_hurry */
     bool counts_deliveries; /* a redelivery has shown that it is a quorum queue */
     mono_t taken_back_at;   /* the latest sign that RabbitMQ has taken deliveries back */
+    mono_t resolved_at;     /* the latest arrival of an awaited redelivery */
 
     /* returns.c */
     struct redelivery_index returned;

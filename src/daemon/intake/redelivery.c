@@ -18,6 +18,9 @@
 /* A queue redelivers in the order of delivery, so the search for an unannounced redelivery can end after the oldest jobs. */
 enum { MOST_SEARCHED = 8192 };
 
+/* A queue sends its redeliveries in one run, which has ended after such a gap. */
+#define LONGEST_GAP (500 * MONO_MS)
+
 /* ---- deliveries that await redelivery ---- */
 
 static void count(struct intake *i)
@@ -77,13 +80,17 @@ static bool others_may_get_them(const struct intake *i)
     return i->queue.shared || i->queue.may_count || i->counts_deliveries;
 }
 
-void intake_suspend_awaited(struct intake *i)
+static void suspend_all(struct intake *i)
 {
-    if (i->redeliveries.n == 0 || !others_may_get_them(i))
-        return;
     for (struct list *node = i->redeliveries.order.next; node != &i->redeliveries.order;
          node = node->next)
         suspend(i, LIST_ENTRY(node, struct awaited, order));
+}
+
+void intake_suspend_awaited(struct intake *i)
+{
+    if (i->redeliveries.n > 0 && others_may_get_them(i))
+        suspend_all(i);
 }
 
 bool delivery_is_suspended(const struct delivery *d)
@@ -169,6 +176,10 @@ static mono_t complete_since(const struct intake *i)
 void intake_give_up_overdue(struct intake *i, mono_t now)
 {
     mono_t since = complete_since(i);
+    /* A job that has not come again may have been dead-lettered, for example by a length limit that the intake cannot see. */
+    if (i->redeliveries.n > 0 &&
+        now - mono_max(since, mono_max(i->taken_back_at, i->resolved_at)) >= LONGEST_GAP)
+        suspend_all(i);
     for (size_t left = i->redeliveries.n; left > 0; left--) {
         struct awaited *a = redelivery_oldest(&i->redeliveries);
         if (!intake_takes_nothing(i) && now - mono_max(a->since, since) < REDELIVERED_WITHIN)
@@ -247,6 +258,7 @@ static void resolve(struct intake *i, struct awaited *found, const struct delive
     redelivery_remove(&i->redeliveries, found);
     count(i);
     i->stats.recognised++;
+    i->resolved_at = clock_now();
     if (was.delivery != NULL)
         adopt(i, was.delivery, arrival, was.suspended);
     else
