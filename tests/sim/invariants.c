@@ -458,7 +458,7 @@ static void compare_marks(struct world *w, const struct world *plain)
 
 /*
  * ordered: a replica with workers holds for 0.9 of the time without a fault. It has 3 s to return after each.
- * A stop is a fault until the process has ended.
+ * A replica that stops need not hold.
  *
  * - After a foreign consumer, a stall or turnover it waits for 5 s, or twice as long as before if jobs had to go back.
  *   Repeated turnover takes a minute. After a refusal it waits for its consumer's backoff.
@@ -490,11 +490,11 @@ static void note_order(struct world *w, mono_t span)
             kind != FAULT_PAUSE)
             return;
     FOR_EACH_REPLICA (r, w)
-        if (w->now < r->retries_until + FAULT_COSTS || r->is_stopping)
+        if (w->now < r->retries_until + FAULT_COSTS)
             return;
     FOR_EACH_REPLICA (r, w) {
         if (is_recent(w, w->disturbed_at, FAULT_COSTS) || !has_worker(w, r, WORKER_CONSUMER) ||
-            w->workers[0].is_exclusive)
+            w->workers[0].is_exclusive || r->is_stopping)
             continue;
         w->ledger.unobstructed += span;
         w->ledger.unordered += r->decision.state != HOLD_HOLDING ? span : 0;
@@ -635,7 +635,8 @@ static void check_expiry(struct world *w)
  * - A job that waits at another replica for 5 s while a worker here has room is a cause. So is the last message of one
  *   that has ended, is cut off, or is parted from the queue.
  * - A count is out of date if a freeze or a cut link has delayed it, or if a known consumer has just come or gone.
- * - A second fault can keep a replica from knowing which consumers have died with its node.
+ * - A second fault can keep a replica from knowing which consumers have died with its node, unless it has ended 10 s before
+ *   the node's death.
  */
 bool is_stranger(const struct world *w, const struct taker *s, const struct replica *asker)
 {

@@ -536,6 +536,19 @@ void rabbit_on_get(struct world *w, const struct action *e)
     deliver(w, s);
 }
 
+/* See `recognised` in invariants.c. */
+static bool has_second_fault(const struct world *w)
+{
+    mono_t died_at = w->now;
+    unsigned n = 0;
+    for (const struct fault *f = w->faults; f < w->faults + w->n_faults; f++)
+        if (f->kind == FAULT_NODE && f->until >= w->now)
+            died_at = mono_min(died_at, f->breaks_at);
+    for (const struct fault *f = w->faults; f < w->faults + w->n_faults; f++)
+        n += f->from <= w->now && f->until > died_at - 10 * MONO_S;
+    return n > 1;
+}
+
 static void answer(struct world *w, const struct action *e)
 {
     struct rabbit *q = e->queue;
@@ -552,7 +565,7 @@ static void answer(struct world *w, const struct action *e)
         if (is_stranger(w, q->live[i], r))
             r->stranger_at = w->now;
     }
-    if (reaches && q->n_dead > 0 && w->n_faults > 1) /* see `recognised` in invariants.c */
+    if (reaches && q->n_dead > 0 && has_second_fault(w))
         r->stranger_at = w->now;
     if (s->is_open)
         reply(w, s, reaches ? q->n_ready : 0, n_consumers);

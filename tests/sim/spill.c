@@ -22,6 +22,13 @@ enum intake_turn spill_divert(void *ctx, struct delivery *d, const struct job *j
     return INTAKE_DIVERTED;
 }
 
+/* The daemon subscribes to its spill queues, so further jobs come without a step. */
+static void feed_again(struct world *w, const struct action *e)
+{
+    if (e->host->has_queue && e->host->decision.state == HOLD_HOLDING)
+        spill_feed(w, e->host);
+}
+
 void spill_feed(struct world *w, struct replica *r)
 {
     struct rabbit *q = &w->rabbit;
@@ -31,6 +38,9 @@ void spill_feed(struct world *w, struct replica *r)
     unsigned n = r->decision.restores ? q->n_spilled : runs_short ? w->options.window / 2 : 0;
     if (!replica_is_linked(w, r))
         return;
+    if (n > 0 && n < q->n_spilled)
+        world_at(w, w->now + 4 * r->latency + HOLD_STEP_WHILE_SERVING,
+                 (struct action){.run = feed_again, .host = r, .epoch = &r->epoch});
     for (; n > 0 && q->n_spilled > 0; n--) {
         struct task *t = q->spilled[--q->n_spilled];
         t->n_messages -= rabbit_publish(w, q, t, &t->content);
