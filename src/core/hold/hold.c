@@ -528,6 +528,8 @@ const struct hold_decision *hold_step(struct hold *h, const struct hold_options 
         d.state = d.state == HOLD_PASSING && awaits_contact(&s) ? HOLD_LEAVING : d.state;
         d.limit = h->decision.limit;
         d.is_exact = h->decision.is_exact;
+        /* Further jobs would only have to go back. */
+        d.stays_lean = d.stays_lean || d.obstacle != HOLD_NO_OBSTACLE;
     }
     if (d.is_exact)
         h->own_limit = h->share.cap = 0;
