@@ -59,6 +59,7 @@ static struct hold_queue gather_queue(struct queue *q, const struct spill_stats 
         .single_active = f->single_active,
         .auto_delete = f->auto_delete,
         .expires = f->expires,
+        .hides_arguments = !f->arguments_known,
         .delivery_limit =
             f->type != TOPOLOGY_CLASSIC && f->has_delivery_limit && f->delivery_limit > 0
                 ? clamped((uint64_t)f->delivery_limit)

@@ -126,6 +126,7 @@ static struct hold_queue queue_facts(const struct world *w, const struct replica
         .is_classic = !may_be_quorum(q),
         .auto_delete = q->auto_delete && !q->hides_arguments,
         .expires = q->expires > 0 && !q->hides_arguments,
+        .hides_arguments = q->hides_arguments,
         .delivery_limit = (uint32_t)shown(q, q->delivery_limit).value,
         .spilled = r->n_spilled,
     };

@@ -234,7 +234,8 @@ static bool has_bound_workers(const struct step *s)
 static bool keeps_workers_for_pinned(const struct step *s, enum hold_obstacle obstacle)
 {
     bool lingers = can_consume(s) && obstacle != HOLD_REFUSED && obstacle != HOLD_STALL;
-    bool would_expire = (s->f->queue.expires || s->f->queue.auto_delete) && !is_subscribed(s) &&
+    const struct hold_queue *q = &s->f->queue;
+    bool would_expire = (q->expires || q->auto_delete || q->hides_arguments) && !is_subscribed(s) &&
                         (!lingers || s->f->intake.is_refused);
     return !is_going(s) && !would_expire && has_passable_workers(s) &&
            was_within(s, s->h->pinned_at, lingers ? PINNED_FOR : 1);

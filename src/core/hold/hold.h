@@ -90,6 +90,7 @@ struct hold_queue {
     bool has_rule;     /* one that Harbinger cannot keep */
     bool is_classic;   /* otherwise it is, or may be, a quorum queue */
     bool single_active, auto_delete, expires;
+    bool hides_arguments; /* so it may have any of those three */
     /* 0 if it has none, or none is known. */
     uint32_t delivery_limit;
     uint64_t spilled; /* jobs that are in spill queues or on their way to or from them */
