@@ -48,6 +48,7 @@ SHARED_WORK = "harbinger.work"  # the work queue of a configuration that has int
 MAX_NAME_BYTES = 255
 
 logger = get_logger(__name__)
+_everywhere: dict[str, str] = {}  # from use_work_queues_everywhere()
 
 
 def use_work_queue(app: Any, queue: Union[str, Iterable[str]] = "celery", work: str = "harbinger.work") -> None:
@@ -62,16 +63,9 @@ def use_work_queue(app: Any, queue: Union[str, Iterable[str]] = "celery", work: 
         raise ValueError(f"use_work_queue: queue and work must be names of queues, not {queue!r} and {work!r}")
     may_share = (isinstance(queue, str) and isinstance(work, _Default) and queue != work
                  and len(f"{work}.{queue}".encode()) <= MAX_NAME_BYTES)
-    pairs = dict(_work_queues(app))
+    pairs = dict(getattr(app, "harbinger_work_queues", {}))
     for name in names:
-        target = str(work) if isinstance(queue, str) and not may_share else f"{work}.{name}"
-        if len(target.encode()) > MAX_NAME_BYTES:
-            raise ValueError(f"use_work_queue: '{target}' is too long for a queue. Use the call that `harbinger init` prints.")
-        if pairs.setdefault(name, target) != target:
-            raise ValueError(f"use_work_queue: queue '{name}' already has the work queue '{pairs[name]}'. Remove one call.")
-        if target in pairs or name in pairs.values() or list(pairs.values()).count(target) > 1:
-            raise ValueError(f"use_work_queue: '{target}' cannot be the work queue of '{name}', because each queue needs its "
-                             "own. Name the application's queue in `queue`, and the daemon's work.queue for it in `work`.")
+        _add_pair(pairs, name, str(work) if isinstance(queue, str) and not may_share else f"{work}.{name}")
     app.harbinger_work_queues = pairs
     if may_share:
         app.harbinger_sharers = [*_sharers(app), queue]
@@ -84,6 +78,29 @@ class _Default(str):
 use_work_queue.__defaults__ = ("celery", _Default(SHARED_WORK))
 
 
+def use_work_queues_everywhere(pairs: dict[str, str]) -> None:
+    """Like use_work_queue(), for whichever application starts a worker or purges in this process.
+
+    `pairs` maps each queue to the full name of its work queue. An application's own call wins where the two disagree.
+    """
+    checked = dict(_everywhere)
+    for queue, work in pairs.items():
+        if not all(isinstance(name, str) and name for name in (queue, work)):
+            raise ValueError(f"use_work_queues_everywhere: {queue!r} and {work!r} must be names of queues")
+        _add_pair(checked, queue, work)
+    _everywhere.update(checked)
+
+
+def _add_pair(pairs: dict[str, str], queue: str, work: str) -> None:
+    if len(work.encode()) > MAX_NAME_BYTES:
+        raise ValueError(f"use_work_queue: '{work}' is too long for a queue. Use the call that `harbinger init` prints.")
+    if pairs.setdefault(queue, work) != work:
+        raise ValueError(f"use_work_queue: queue '{queue}' already has the work queue '{pairs[queue]}'. Remove one call.")
+    if work in pairs or queue in pairs.values() or list(pairs.values()).count(work) > 1:
+        raise ValueError(f"use_work_queue: '{work}' cannot be the work queue of '{queue}', because each queue needs its "
+                         "own. Name the application's queue in `queue`, and the daemon's work.queue for it in `work`.")
+
+
 def _sharers(app: Any) -> list[str]:
     """The intakes that may fall back to SHARED_WORK, in the order of the calls."""
     return [] if SHARED_WORK in _work_queues(app).values() else getattr(app, "harbinger_sharers", [])
@@ -91,7 +108,9 @@ def _sharers(app: Any) -> list[str]:
 
 def _work_queues(app: Any) -> dict[str, str]:
     """Maps each of the application's queues, an intake, to its work queue."""
-    return getattr(app, "harbinger_work_queues", {})
+    own: dict[str, str] = getattr(app, "harbinger_work_queues", {})
+    taken = {*own, *own.values()}
+    return {**own, **{queue: work for queue, work in _everywhere.items() if taken.isdisjoint((queue, work))}}
 
 
 class _Scout:
