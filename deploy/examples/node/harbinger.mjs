@@ -4,7 +4,11 @@
 //
 // The worker takes its jobs from the work queue, and from your own queue while Harbinger is down. It tells Harbinger how long
 // each job took. It declares nothing, so the worker and the daemon can start in either order.
+//
+// For an existing worker, use the package harbinger-worker instead (share/harbinger/clients/node). It keeps the worker's own
+// connection, acks and error handling, whereas this module drops or dead-letters every job whose handler throws.
 import { performance } from 'node:perf_hooks';
+import { types } from 'node:util';
 import amqp from 'amqplib';
 
 const BATCH_DELAY_MS = 200; // how long a report waits for others to join it
@@ -21,8 +25,11 @@ const SOCKET_OPTIONS = { noDelay: true, keepAlive: true, keepAliveDelay: 60000, 
  * Calls `handle(body, message)` for each job, and for at most `concurrency` jobs at a time.
  *
  * A job is acknowledged when the handler returns, and rejected without requeue when it throws. The call reconnects after a lost
- * connection, and waits for a queue that is missing. It fails if RabbitMQ refuses the first login. It finishes the running jobs
- * and resolves when `signal` is aborted, or without `signal` on SIGTERM.
+ * connection, and waits for a queue that is missing. It fails if RabbitMQ refuses the first login, or if the handler cannot run
+ * a job. When `signal` is aborted, or without `signal` on SIGTERM, it cancels its consumers, requeues the jobs that it has not
+ * started, finishes the running ones and resolves.
+ *
+ * Both connections use the URL's heartbeat, as in ?heartbeat=30. A handler must not block the event loop for that long.
  *
  * Without `work`, the work queue is harbinger.work.QUEUE, and harbinger.work for as long as that is missing or forbidden.
  *
@@ -36,7 +43,7 @@ export async function consume(url, queue, handle, options = {}) {
   const { work = 'harbinger.work', reports = 'harbinger.reports', concurrency = 1 } = options;
   if (!/^amqps?:\/\//.test(url)) throw new TypeError('url must start with amqp:// or amqps://');
   if (!queue || !work) throw new TypeError("queue and work must name the application's queue and Harbinger's work queue");
-  if (typeof handle !== 'function') throw new TypeError("handle must be a function that takes a job's body");
+  checkHandler(handle);
   if (!Number.isInteger(concurrency) || concurrency < 1 || concurrency > 65535) {
     throw new RangeError(`concurrency must be a whole number from 1 to 65535, not ${concurrency}`);
   }
@@ -56,6 +63,22 @@ export async function consume(url, queue, handle, options = {}) {
     await jobs.finished();
     await reporter.close();
     process.off('SIGTERM', terminate);
+  }
+}
+
+/**
+ * Refuses a handler with which every job would be rejected, or acknowledged without having run.
+ * @param {unknown} handle
+ */
+function checkHandler(handle) {
+  if (typeof handle !== 'function') throw new TypeError("handle must be a function that takes a job's body");
+  const isClass = Object.hasOwn(handle, 'prototype') && /^class\b/.test(Function.prototype.toString.call(handle));
+  if (isClass || types.isGeneratorFunction(handle)) {
+    throw new TypeError('handle must be a plain or async function that takes (body, message), not a class or a generator');
+  }
+  // JavaScript does not tell whether a parameter is optional, so such a handler may work.
+  if (handle.length > 2) {
+    console.warn(`harbinger: handle has ${handle.length} parameters, but gets only (body, message). If it throws, the job is rejected.`);
   }
 }
 
@@ -164,7 +187,7 @@ class Subscription {
    * @param {Link} link
    */
   async renew(link, note = '') {
-    if (this.isActive || this.isAsking || performance.now() < this.dueAt) return;
+    if (this.jobs.stop.aborted || this.isActive || this.isAsking || performance.now() < this.dueAt) return;
     const answered = new AbortController();
     this.isAsking = true;
     Promise.race([this.subscribe(link, note), pause(Infinity, link.closed, answered.signal)]).then(() => {
@@ -190,9 +213,21 @@ class Subscription {
       consumer.tag = (await channel.part.consume(this.queue, deliver, { priority })).consumerTag;
       this.hasConsumed = true;
       this.retry.failures = 0;
+      if (jobs.stop.aborted) await this.leave();
     } catch (error) {
       if (link.closed.aborted) return;
       this.dueAt = performance.now() + this.retry.fail(`cannot consume queue '${this.queue}'${note}`, error);
+    }
+  }
+
+  /** Gives the jobs that have not been started to other workers. It cancels first, or they would come back here. */
+  async leave() {
+    const { channel, consumer } = this;
+    try {
+      if (this.isActive) await channel.part.cancel(consumer.tag);
+      for (const message of this.jobs.takeWaiting(channel)) channel.part.reject(message, true);
+    } catch {
+      // The channel is closed, so RabbitMQ has requeued its jobs.
     }
   }
 
@@ -254,14 +289,17 @@ class Queues {
  * @param {AbortSignal} stop
  */
 async function serve(link, queues, jobs, stop) {
+  const all = [...queues.all];
+  const leave = () => all.forEach((subscription) => subscription.leave());
+  stop.addEventListener('abort', leave); // the loop may be waiting for a queue's answer
   while (!stop.aborted && !link.closed.aborted) {
     await queues.renew(link);
     await pause(POLL_MS, stop, link.closed);
   }
+  stop.removeEventListener('abort', leave);
   if (link.closed.aborted) return;
   await jobs.finished();
-  // This sends the last acks, and returns the jobs that have not been started.
-  const all = [...queues.all];
+  // This sends the last acks.
   await Promise.all(all.filter(({ isAsking }) => !isAsking).map(({ channel }) => channel?.close()));
   // A clean close would wait for the outstanding answer.
   if (all.some(({ isAsking }) => isAsking)) link.part.connection.stream.destroy(new Error('a queue does not answer'));
@@ -283,6 +321,13 @@ class Jobs {
   add(channel, message) {
     this.waiting.push([channel, message]);
     this.startWaiting();
+  }
+
+  /** Removes and returns a channel's messages that have not been started. @param {Link} channel */
+  takeWaiting(channel) {
+    const taken = this.waiting.filter(([source]) => source === channel);
+    this.waiting = this.waiting.filter(([source]) => source !== channel);
+    return taken.map(([, message]) => message);
   }
 
   startWaiting() {

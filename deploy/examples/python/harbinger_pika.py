@@ -4,15 +4,20 @@
 
 The worker takes its jobs from the work queue, and from your own queue while Harbinger is down. It tells Harbinger how long each
 job took. It declares nothing, so the worker and the daemon can start in either order.
+
+For an existing worker, use the package harbinger-worker instead (share/harbinger/clients/python). It keeps the worker's own
+connection, acks and error handling, whereas this module drops or dead-letters every job whose handler raises an exception.
 """
 import collections
 import contextlib
+import functools
 import inspect
 import json
 import logging
 import signal
 import threading
 import time
+import types
 from typing import Any, Callable, Iterator, NamedTuple, Optional
 
 import pika
@@ -36,18 +41,21 @@ def consume(url: str, queue: str, handle: Callable[..., object], work: str = "ha
 
     A job is acknowledged when the handler returns, and rejected without requeue when it raises an exception. The call reconnects
     after a lost connection, and waits for a queue that is missing. It raises pika's exception if RabbitMQ refuses the first
-    login. It finishes the current job and returns when `stop` is set, or without `stop` on SIGTERM.
+    login, and TypeError for a handler that cannot run a job. When `stop` is set, or without `stop` on SIGTERM, it cancels its
+    consumers, requeues the jobs that it has not started, finishes the current one and returns.
+
+    Heartbeats are off unless the URL asks for them, as with ?heartbeat=30. Another thread sends them during a job.
 
     Without `work`, the work queue is harbinger.work.QUEUE, and harbinger.work for as long as that is missing or forbidden.
     """
-    if not callable(handle):
-        raise TypeError(f"handle must be a function that takes a job's body, not {handle!r}")
+    _check_handler(handle)
     if not queue or not work:
         raise ValueError("queue and work must name the application's queue and Harbinger's work queue")
     if not url.startswith(("amqp://", "amqps://")):
         raise ValueError("url must start with amqp:// or amqps://")
     parameters = pika.URLParameters(url)
-    parameters.heartbeat = 0  # pika sends no heartbeat while a job runs, so TCP's keepalive has to find a dead peer
+    # A job that holds the GIL stops the heartbeats, so by default TCP's keepalive has to find a dead peer.
+    parameters.heartbeat = parameters.heartbeat or 0
     parameters.tcp_options = parameters.tcp_options or {"TCP_KEEPIDLE": 60, "TCP_KEEPINTVL": 10, "TCP_KEEPCNT": 6}
     with _stop_condition(stop) as is_stopping, contextlib.closing(_Reporter(parameters, reports)) as reporter:
         run = _job_runner(handle, reporter)
@@ -66,6 +74,43 @@ class _Default(str):
 
 
 consume.__defaults__ = (_Default("harbinger.work"), "harbinger.reports", None)
+
+
+def _wants_properties(handle: Callable[..., object]) -> bool:
+    try:
+        return "properties" in inspect.signature(handle).parameters
+    except ValueError:  # some built-in functions have no signature
+        return False
+
+
+def _is_python_function(function: Any) -> bool:
+    return issubclass(type(function), types.FunctionType)  # isinstance() would believe a proxy, such as wrapt's
+
+
+def _check_handler(handle: Callable[..., object]) -> None:
+    """Refuses a handler with which every job would be rejected, or acknowledged without having run.
+
+    A decorator may supply arguments or run a coroutine, so only the outermost function counts, and not the one that it wraps.
+    """
+    if not callable(handle):
+        raise TypeError(f"handle must be a function that takes a job's body, not {handle!r}")
+    function: Any = handle
+    while type(function) in (functools.partial, types.MethodType):
+        function = function.func if isinstance(function, functools.partial) else function.__func__
+    if not _is_python_function(function):
+        if hasattr(function, "__wrapped__") or hasattr(function, "__signature__"):
+            return
+        function = type(function).__call__
+    if not _is_python_function(function) or hasattr(function, "__signature__"):
+        return  # its real parameters are unknown
+    if function.__code__.co_flags & (inspect.CO_COROUTINE | inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR):
+        raise TypeError(f"handle must run the job when it is called, but {handle!r} only returns a coroutine or a generator. "
+                        "Pass a plain function, or use aio-pika with the package harbinger-worker.")
+    try:
+        inspect.signature(handle, follow_wrapped=False).bind(b"", **({"properties": None} if _wants_properties(handle) else {}))
+    except (TypeError, ValueError) as error:
+        raise TypeError(f"handle must take (body) or (body, properties), but {handle!r} does not: {error}. "
+                        "To keep a pika callback as it is, use the package harbinger-worker.") from None
 
 
 @contextlib.contextmanager
@@ -136,13 +181,16 @@ class _Scout:
         self.thread: Optional[threading.Thread] = None
         self.refusal: Optional[Exception] = None
 
-    def has_answer(self, wait_s: float) -> bool:
+    def has_answer(self, worker_connection: Any, wait_s: float) -> bool:
         """Waits only if the question is new. Raises RabbitMQ's refusal if the queue is missing or its node is down."""
         if self.thread is None:
             self.refusal = None
             self.thread = threading.Thread(target=self.run, name="harbinger-scout", daemon=True)
             self.thread.start()
-            self.thread.join(wait_s)
+            deadline = time.monotonic() + wait_s
+            while self.thread.is_alive() and time.monotonic() < deadline:
+                self.thread.join(POLL_S)
+                worker_connection.process_data_events(0)  # sends its heartbeats
         if self.thread.is_alive():
             return False
         self.thread = None
@@ -200,7 +248,7 @@ class _Subscription:
         self.needs_scout |= is_first
         try:
             # The first attempt waits, so that the queues get their consumers together and in order.
-            if self.needs_scout and not self.scout.has_answer(ANSWER_S if is_first else 0):
+            if self.needs_scout and not self.scout.has_answer(connection, ANSWER_S if is_first else 0):
                 return
             if not self.is_open():
                 self.channel = connection.channel()
@@ -212,6 +260,12 @@ class _Subscription:
             # A queue that is missing or forbidden is refused at once, so polling for it takes no further connections.
             self.needs_scout = error.reply_code == pika.spec.NOT_FOUND and "- no queue" not in error.reply_text
         self.tried_at = time.monotonic()
+
+    def cancel(self) -> None:
+        if self.is_open():
+            with contextlib.suppress(pika.exceptions.AMQPChannelError):
+                for tag in self.channel.consumer_tags:
+                    self.channel.basic_cancel(tag)
 
     def end_if_empty(self) -> bool:
         """Returns whether the consumer has ended. The channel stays open for the last ack.
@@ -229,8 +283,7 @@ class _Subscription:
             self.empty_since = self.empty_since or time.monotonic()
             if time.monotonic() < self.empty_since + QUIET_S:
                 return False
-            for tag in self.channel.consumer_tags:
-                self.channel.basic_cancel(tag)
+            self.cancel()
             return True
         except pika.exceptions.ChannelClosedByBroker:
             return True
@@ -269,15 +322,25 @@ class _Queues:
         if work.has_consumed and shared.end_if_empty():
             self.shared = None
 
+    def leave(self) -> None:
+        """Gives the jobs that have not been started to other workers. It cancels first, or they would come back here."""
+        for subscription in self.intake, self.work, self.shared:
+            if subscription is not None:
+                subscription.cancel()
+        while self.deliveries:
+            channel, method, _, _ = self.deliveries.popleft()
+            with contextlib.suppress(pika.exceptions.AMQPChannelError):  # RabbitMQ has requeued a closed channel's jobs
+                channel.basic_reject(method.delivery_tag, requeue=True)
+
 
 class _Keeper:
-    """Renews the subscriptions while a job runs, so that Harbinger need not wait for the end of a long job to see this worker.
+    """Does what cannot wait for the end of a long job: it sends heartbeats, and renews the subscriptions or cancels them.
 
     pika is not thread-safe. The application's thread therefore holds the lock at all times, except during a job.
     """
 
-    def __init__(self, connection: Any, queues: _Queues) -> None:
-        self.connection, self.queues = connection, queues
+    def __init__(self, connection: Any, queues: _Queues, is_stopping: Callable[[], bool]) -> None:
+        self.connection, self.queues, self.is_stopping = connection, queues, is_stopping
         self.error: Optional[Exception] = None
         self.closing = threading.Event()
         self.lock = threading.Lock()
@@ -304,7 +367,10 @@ class _Keeper:
                 continue
             try:
                 self.connection.process_data_events(0)
-                self.queues.renew(self.connection)
+                if self.is_stopping():
+                    self.queues.leave()
+                else:
+                    self.queues.renew(self.connection)
             except Exception as error:  # the application's thread handles it after the job
                 self.error = error
             finally:
@@ -318,7 +384,7 @@ def _block_signals() -> None:
 
 
 def _serve(connection: Any, queues: _Queues, run: Callable[[Any, bytes], bool], is_stopping: Callable[[], bool]) -> None:
-    with contextlib.closing(_Keeper(connection, queues)) as keeper:
+    with contextlib.closing(_Keeper(connection, queues, is_stopping)) as keeper:
         while not is_stopping():
             queues.renew(connection)
             connection.process_data_events(0 if queues.deliveries else POLL_S)
@@ -343,10 +409,7 @@ def _settle(channel: Any, tag: int, succeeded: bool) -> None:
 
 def _job_runner(handle: Callable[..., object], reporter: "_Reporter") -> Callable[[Any, bytes], bool]:
     """Returns a function that runs a job, reports its duration, and says whether it has succeeded."""
-    try:
-        wants_properties = "properties" in inspect.signature(handle).parameters
-    except ValueError:  # some built-in functions have no signature
-        wants_properties = False
+    wants_properties = _wants_properties(handle)
 
     def run(properties: Any, body: bytes) -> bool:
         job_id = (properties.headers or {}).get("x-harbinger-id")
@@ -401,6 +464,7 @@ class _Reporter:
     def run(self) -> None:
         _block_signals()
         while not self.closing.wait(BATCH_DELAY_S):
+            self.poll()
             if self.retry.is_due():
                 self.flush()
         self.flush()
@@ -416,10 +480,14 @@ class _Reporter:
         except Exception as error:  # no failure may end this thread
             self.retry.fail("Cannot send reports", error)
 
-    def open_channel(self) -> None:
+    def poll(self) -> None:
+        """Sends heartbeats, and notices what RabbitMQ has closed."""
         if self.connection is not None and self.connection.is_open:
-            with contextlib.suppress(pika.exceptions.AMQPError):
-                self.connection.process_data_events(0)  # notices what RabbitMQ has closed since the last batch
+            with contextlib.suppress(Exception):  # no failure may end this thread, and the next batch reconnects
+                self.connection.process_data_events(0)
+
+    def open_channel(self) -> None:
+        self.poll()
         if self.connection is None or not self.connection.is_open:
             self.connection, self.channel = pika.BlockingConnection(self.parameters), None
         if self.channel is not None and self.channel.is_open:

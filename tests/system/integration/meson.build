@@ -4,7 +4,7 @@ python = find_program('/usr/bin/python3')
 live_env = plain_env + {'HARBINGER_BUILD': meson.project_build_root(), 'PYTHONDONTWRITEBYTECODE': '1'}
 
 test('workers', with_rabbit, args: [python.full_path(), files('test_workers.py')],
-  suite: 'integration', protocol: 'tap', env: live_env, timeout: 180,
+  suite: 'integration', protocol: 'tap', env: live_env, timeout: 300,
   depends: example_worker)
 
 test('faultproxy', python, args: files('test_faultproxy.py'),

@@ -1,13 +1,16 @@
 """The example workers and their modules, beside plain queues that stand in for the daemon's."""
 import contextlib
+import functools
 import json
 import os
 import pathlib
+import runpy
 import shlex
 import signal
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
@@ -104,6 +107,33 @@ int nanosleep(const struct timespec *wanted, struct timespec *left)
     return _c(), harness.preload(folder / "gate.so")
 
 
+def _node_script(source):
+    module = harness.node_modules("deploy/examples/node", "node") / "harbinger.mjs"
+    return ["/usr/bin/node", "--input-type=module", "-e", f"import {{ consume }} from '{module.as_uri()}';{source}"]
+
+
+def _holding_workers():
+    """One for each module. The job "hold" prints "begun", and lasts until the worker's input is closed."""
+    yield ["/usr/bin/python3", "-c", f"""
+import sys
+sys.path.insert(0, {str(EXAMPLES / "python")!r})
+import harbinger_pika
+def handle(body):
+    if body == b"hold":
+        print("begun", flush=True)
+        sys.stdin.read()
+harbinger_pika.consume(sys.argv[1], sys.argv[2], handle, work=sys.argv[3])
+"""]
+    yield _node_script("""
+const [url, queue, work] = process.argv.slice(1);
+await consume(url, queue, async (body) => {
+  if (String(body) !== 'hold') return;
+  console.log('begun');
+  await new Promise((resolve) => process.stdin.on('end', resolve).resume());
+}, { work });
+""")
+
+
 class _Case:
     """A fresh queue with a dead-letter queue, the reports exchange, and one worker process."""
 
@@ -146,7 +176,7 @@ class _Case:
         self.channel.basic_publish("", queue, body, pika.BasicProperties(headers=headers, delivery_mode=2))
 
     def start(self, queues=(QUEUE, WORK), uri=None, **options):
-        self.process = subprocess.Popen([*self.command, uri or harness.AMQP, *queues], stdin=subprocess.DEVNULL, **options)
+        self.process = subprocess.Popen([*self.command, uri or harness.AMQP, *queues], **{"stdin": subprocess.DEVNULL, **options})
 
     def ready(self, queue):
         return harness.ready_count(self.channel, queue)
@@ -352,6 +382,107 @@ def modules_stay_on_the_shared_work_queue_if_their_own_is_forbidden():
                 case.channel.queue_declare(OWN, durable=True)
                 case.start([QUEUE], uri)
                 case.run_job(WORK, 1)
+
+
+def modules_give_up_their_other_jobs_at_sigterm():
+    for command in _holding_workers():
+        for busy, other in (WORK, QUEUE), (QUEUE, WORK):
+            with _Case(command) as case:
+                case.publish(b"hold", 1, busy)
+                case.start(stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+                equal(case.process.stdout.readline(), b"begun\n")
+                case.publish(b"prefetched", 2, other)
+                wait_until(lambda: case.ready(other) == 0, what="the second job's delivery")
+                case.process.terminate()
+                wait_until(lambda: (case.consumers(busy), case.consumers(other), case.ready(other)) == (0, 0, 1),
+                           what="no consumers, and the second job back in its queue")
+                equal((case.ready(busy), harness.message_count(busy)), (0, 1), "the running job stays with the worker")
+                case.process.stdin.close()
+                equal(case.process.wait(60), 0, "exit code")
+                wait_until(lambda: harness.message_count(busy) == 0, what="the ack")
+                equal([report["id"] for report in case.reports(1)], ["t-1/-/t"], "the finished job")
+                equal((case.ready(other), case.ready(DEAD)), (1, 0), "left over")
+
+
+def _bytes_received(heartbeat):
+    """What RabbitMQ has read from each connection with that heartbeat timeout, by the client's port."""
+    return dict(json.loads(harness.evaluate(f"""lists:flatten(io_lib:format("~w", [[[Port, Bytes]
+        || [{{timeout, {heartbeat}}}, {{peer_port, Port}}, {{recv_oct, Bytes}}]
+           <- rabbit_networking:connection_info_all([timeout, peer_port, recv_oct])]])).""").strip('"')))
+
+
+def modules_send_the_urls_heartbeats_on_both_connections_during_a_job():
+    timeout_s, frame_bytes = 3, 8
+    for command in _holding_workers():
+        with _Case(command) as case:
+            case.start(uri=f"{harness.AMQP}?heartbeat={timeout_s}", stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+            case.run_job(QUEUE, 1)  # the modules connect for their first report
+            case.publish(b"hold", 2, WORK)
+            equal(case.process.stdout.readline(), b"begun\n")
+            wait_until(lambda: len(_bytes_received(timeout_s)) == 2, what="two connections with the URL's heartbeat")
+            for port, before in _bytes_received(timeout_s).items():
+                wait_until(lambda: _bytes_received(timeout_s)[port] >= before + 3 * frame_bytes, what="three heartbeats")
+            case.process.stdin.close()
+            wait_until(lambda: harness.message_count(WORK) == 0, what="the ack")
+            equal([report["id"] for report in case.reports(1)], ["t-2/-/t"], "reports")
+
+
+def python_module_has_no_heartbeats_by_default():
+    with _Case(_python()) as case:
+        case.start()
+        case.run_job(WORK, 1)
+        wait_until(lambda: len(_bytes_received(0)) == 3, what="the worker's two connections and ours without heartbeats")
+
+
+def python_module_refuses_only_handlers_that_cannot_run_a_job():
+    consume, stop = runpy.run_path(str(EXAMPLES / "python/harbinger_pika.py"))["consume"], threading.Event()
+    stop.set()  # so the call ends before it connects
+
+    def is_refused(handle):
+        try:
+            consume(harness.AMQP, QUEUE, handle, stop=stop)
+        except TypeError as error:
+            assert str(error).startswith("handle must"), error
+            return True
+        return False
+
+    def callback(channel, method, properties, body):
+        pass
+
+    async def coroutine(*arguments):
+        pass
+
+    async def stream(body):
+        yield
+
+    def instance(call):
+        return type("Handler", (), {"__call__": call})()
+
+    def with_session(body, session):
+        pass
+
+    wrong = [None, callback, coroutine, stream, with_session, lambda: None, lambda body: (yield), lambda properties, body: None,
+             lambda *, body: None, functools.partial(coroutine), instance(coroutine), instance(callback),
+             instance(callback).__call__]
+    right = [print, bytes, [].append, json.loads, lambda body: None, lambda body, properties: None, lambda *arguments: None,
+             lambda body, *, properties: None, lambda body, retries=3: None, functools.partial(with_session, session=1),
+             instance(lambda self, body: None), instance(lambda self, body: None).__call__,
+             functools.wraps(with_session)(lambda body: None), functools.wraps(coroutine)(lambda body: None),
+             functools.wraps(with_session)(instance(lambda self, body: None))]
+    equal([handle for handle in wrong + right if is_refused(handle)], wrong, "refused handlers")
+
+
+def node_module_refuses_only_handlers_that_cannot_run_a_job():
+    done = subprocess.run([*_node_script("""
+const wrong = [null, class {}, function* (body) {}, async function* (body) {}];
+const right = [() => {}, async (body, message) => {}, { class(body) {} }.class, console.log, (body, message, optional) => {}];
+for (const handle of [...wrong, ...right]) {
+  const ended = consume(process.argv[1], 'jobs', handle, { signal: AbortSignal.abort() });
+  console.log(await ended.then(() => 'ok', ({ name }) => name));
+}
+"""), harness.AMQP], capture_output=True, text=True, timeout=60, check=True)
+    equal(done.stdout.split(), 4 * ["TypeError"] + 5 * ["ok"], "outcomes")
+    equal(done.stderr.count("gets only (body, message)"), 1, "warnings")
 
 
 def python_worker_sends_batches():
