@@ -1,0 +1,203 @@
+// Accounts for the unsettled deliveries of one channel. It does no I/O, and the caller supplies the time in milliseconds.
+//
+// RabbitMQ gives a consumer and its twin a full prefetch each. They share a Window here, and deliveries beyond it are held back.
+//
+// A delivery that the application has received may still wait inside it. Most workers start jobs in order, so a job counts as running
+// once it is among the `slots` oldest. An ack for a younger job proves that the worker runs more at once, and raises `slots`.
+'use strict';
+
+// The prefetch is too large once this many acks have each left this many jobs waiting per slot.
+const CROWDED_ACKS = 20;
+const CROWDED_JOBS_PER_SLOT = 8;
+
+/** @typedef {{ id: string, durationMs: number, outcome: 'ok' | 'error', endedAt: number }} Report */
+/** @typedef {{ tag: number, id?: string, deliver: () => void }} Delivery */
+/** @typedef {{ id?: string, window?: Window, since: number }} Job */
+/**
+ * @typedef {object} Window
+ * @property {number} size
+ * @property {number} used the unsettled deliveries that the application has received
+ * @property {boolean} isDraining the consumer is being cancelled, so an ack makes no room for another job
+ * @property {Set<Delivery>} held oldest first
+ */
+
+class Ledger {
+  #slots = 1;
+  #crowdedAcks = 0;
+  #pendingRecovers = 0;
+  #hadWindow = false;
+  /** @type {Set<Window>} */
+  #windows = new Set();
+  /** @type {Map<number, Job>} by delivery tag, in the order in which the application received them */
+  #running = new Map();
+  /** @type {Map<number, Job>} likewise, and all younger than the running jobs */
+  #waiting = new Map();
+
+  /** Whether far more jobs wait in the worker than it runs. Harbinger cannot order those. */
+  get isCrowded() {
+    return this.#crowdedAcks >= CROWDED_ACKS;
+  }
+
+  get canRelease() {
+    return this.#readyWindow() !== undefined;
+  }
+
+  /** @param {number} prefetch 0 means no limit */
+  openWindow(prefetch) {
+    /** @type {Window} */
+    const window = { size: prefetch || Infinity, used: 0, isDraining: false, held: new Set() };
+    this.#windows.add(window);
+    this.#hadWindow = true;
+    return window;
+  }
+
+  /**
+   * Admits only what a single consumer could already have on its way when it is cancelled.
+   * @param {Window} window
+   */
+  drainWindow(window) {
+    window.isDraining = true;
+  }
+
+  /**
+   * Admits nothing more.
+   * @param {Window} window
+   */
+  blockWindow(window) {
+    window.size = 0;
+  }
+
+  /**
+   * @param {Window} window
+   * @returns {number[]} the tags to requeue
+   */
+  closeWindow(window) {
+    const isOpen = this.#windows.delete(window);
+    return isOpen && this.#pendingRecovers === 0 ? [...window.held].map(({ tag }) => tag) : [];
+  }
+
+  /**
+   * Records a delivery that is never held back: one from another queue, or from basic.get.
+   * @param {number} tag
+   * @param {number} now
+   */
+  pass(tag, now) {
+    this.#add(tag, { since: now });
+  }
+
+  /**
+   * Holds a delivery until release() returns it.
+   * @param {Window} window
+   * @param {Delivery} delivery
+   */
+  hold(window, delivery) {
+    window.held.add(delivery);
+  }
+
+  /**
+   * @param {number} now
+   * @returns {Delivery | undefined} the next delivery for the application, if one fits into its window
+   */
+  release(now) {
+    const window = this.#readyWindow();
+    if (!window) return undefined;
+    const [delivery] = window.held;
+    window.held.delete(delivery);
+    window.used++;
+    this.#add(delivery.tag, { id: delivery.id, window, since: now });
+    return delivery;
+  }
+
+  /**
+   * Records an ack, a nack or a reject.
+   * @param {{ deliveryTag: number, multiple?: boolean }} frame
+   * @param {Report['outcome']} outcome
+   * @param {number} now
+   * @returns {{ singles?: number[], report?: Report }} `singles` are the tags to settle one by one, if the frame must not be sent as it is
+   */
+  settle({ deliveryTag, multiple }, outcome, now) {
+    const isKnown = this.#running.has(deliveryTag) || this.#waiting.has(deliveryTag) || (multiple && deliveryTag === 0);
+    if (!isKnown) return {}; // RabbitMQ will close the channel, as it would without the package
+    const { tags, mustSplit } = multiple ? this.#coveredBy(deliveryTag) : { tags: [deliveryTag], mustSplit: false };
+    if (outcome === 'ok' && tags.length === 1) this.#learnSlots(tags[0]);
+    const job = tags.length === 1 ? this.#running.get(tags[0]) : undefined;
+    for (const tag of tags) this.#remove(tag);
+    while (this.#waiting.size > 0 && this.#running.size < this.#slots) this.#startOldest().since = now;
+    return {
+      singles: mustSplit ? tags : undefined,
+      report: job?.id ? { id: job.id, durationMs: now - job.since, outcome, endedAt: now } : undefined,
+    };
+  }
+
+  /** RabbitMQ requeues all that it delivers before it answers basic.recover, so nothing is released until endRecover(). */
+  beginRecover() {
+    this.#pendingRecovers++;
+  }
+
+  endRecover() {
+    this.#pendingRecovers--;
+    for (const tag of this.#received()) this.#remove(tag);
+    for (const window of this.#windows) window.held.clear();
+  }
+
+  #received() {
+    return [...this.#running.keys(), ...this.#waiting.keys()];
+  }
+
+  #readyWindow() {
+    if (this.#pendingRecovers > 0) return undefined;
+    for (const window of this.#windows) {
+      if (window.held.size > 0 && window.used < window.size) return window;
+    }
+    return undefined;
+  }
+
+  /**
+   * The application means all that it received up to this delivery, while RabbitMQ would settle all lower tags. The two differ once
+   * a delivery was held back. Tag 0 would also cover the excess that is still on its way.
+   * @param {number} last
+   */
+  #coveredBy(last) {
+    const received = this.#received();
+    if (last === 0) return { tags: received, mustSplit: this.#hadWindow };
+    const end = received.indexOf(last) + 1;
+    const tags = received.slice(0, end);
+    const held = [...this.#windows].flatMap((window) => [...window.held].map(({ tag }) => tag));
+    return { tags, mustSplit: tags.some((tag) => tag > last) || [...received.slice(end), ...held].some((tag) => tag < last) };
+  }
+
+  /** @param {number} ackedTag */
+  #learnSlots(ackedTag) {
+    while (this.#waiting.has(ackedTag)) {
+      this.#startOldest();
+      this.#slots++;
+      this.#crowdedAcks = 0;
+    }
+    if (this.#waiting.size >= CROWDED_JOBS_PER_SLOT * this.#slots) this.#crowdedAcks++;
+  }
+
+  #startOldest() {
+    const [[tag, job]] = this.#waiting;
+    this.#waiting.delete(tag);
+    this.#running.set(tag, job);
+    return job;
+  }
+
+  /**
+   * @param {number} tag
+   * @param {Job} job
+   */
+  #add(tag, job) {
+    (this.#running.size < this.#slots ? this.#running : this.#waiting).set(tag, job);
+  }
+
+  /** @param {number} tag */
+  #remove(tag) {
+    const jobs = this.#running.has(tag) ? this.#running : this.#waiting;
+    const window = jobs.get(tag)?.window;
+    jobs.delete(tag);
+    if (window && !window.isDraining) window.used--;
+  }
+}
+
+module.exports = { Ledger };

@@ -1,0 +1,349 @@
+// Sits between one of the application's channels and RabbitMQ, and gives each consumer of a listed queue a twin on the work queue.
+//
+// A channel without such a consumer is only observed. It may get one later, and then its prefetch and unsettled deliveries matter.
+// amqplib sends a channel's requests one at a time and in order, so a request that is added here needs no waiting.
+'use strict';
+const { randomUUID } = require('node:crypto');
+const { setTimeout: sleep } = require('node:timers/promises');
+const { Ledger } = require('./ledger.js');
+const { isOpen } = require('./library.js');
+const { restoreForwarded, restoreReturned } = require('./restore.js');
+const { ignore, warnOnce, warnUnordered } = require('./warnings.js');
+
+/** @import { Window } from './ledger.js' */
+/** @import { Session } from './session.js' */
+/** @import { BaseChannel, Fields, Message, Reply, Wire } from './types' */
+/**
+ * @typedef {object} Pair a consumer and its twin
+ * @property {string} queue
+ * @property {string} work
+ * @property {string} tag
+ * @property {string} twinTag
+ * @property {'probing' | 'subscribed' | 'stopped'} twin 'stopped' is final
+ * @property {Fields} fields the application's basic.consume
+ * @property {number} prefetch
+ * @property {Window} window
+ */
+
+const PRIORITY_DROP = 1000;
+const QUICK_PROBES_FOR_MS = 60000;
+const QUICK_PROBE_DELAY_MS = 1000;
+const SLOW_PROBE_DELAY_MS = 10000;
+const ACCESS_REFUSED = 403;
+const INTERNAL_ERROR = 541;
+
+// A quorum queue refuses a consumer on such a channel by closing the connection, and a probe does not reveal a queue's type.
+const GLOBAL_PREFETCH = 'the channel has a global prefetch';
+
+/**
+ * Lowers a consumer's priority, so that the daemon gets the intake's jobs first. An invalid priority is left for RabbitMQ to refuse.
+ * @param {Fields} fields
+ */
+function withLowerPriority(fields) {
+  const given = fields.arguments['x-priority'] ?? 0;
+  const priority = given.value ?? given; // amqplib also takes { '!': TYPE, value }
+  if (!Number.isInteger(priority)) return fields;
+  return { ...fields, arguments: Object.create(fields.arguments, { 'x-priority': { value: priority - PRIORITY_DROP, enumerable: true } }) };
+}
+
+/**
+ * @param {Reply} reply
+ * @param {(frame: Parameters<Reply>[1]) => void} onSuccess runs before `reply`
+ * @returns {Reply}
+ */
+function before(reply, onSuccess) {
+  return (failure, frame) => {
+    if (!failure) onSuccess(frame);
+    return reply(failure, frame);
+  };
+}
+
+/** @implements {Wire} */
+class ChannelTap {
+  #channel;
+  #session;
+  #wire;
+  #defs;
+  #ledger = new Ledger();
+  #askedPrefetch = 0; // by the application
+  #sentPrefetch = 0; // the latest, which RabbitMQ gives to the next consumer
+  #hasGlobalPrefetch = false;
+  #hasSuggestedLimit = false;
+  /** @type {Map<string, Pair>} by both consumer tags */
+  #pairs = new Map();
+  /** @type {Set<string>} */
+  #noAckTags = new Set();
+
+  /**
+   * @param {BaseChannel} channel
+   * @param {Session} session
+   * @param {Wire} wire the channel's original methods
+   */
+  constructor(channel, session, wire) {
+    this.#channel = channel;
+    this.#session = session;
+    this.#wire = wire;
+    this.#defs = session.library.defs;
+  }
+
+  /** @type {Wire['sendOrEnqueue']} */
+  sendOrEnqueue(method, fields, reply) {
+    switch (method) {
+      case this.#defs.BasicConsume:
+        return this.#consume(fields, reply);
+      case this.#defs.BasicCancel:
+        return this.#cancel(fields, reply);
+      case this.#defs.BasicQos:
+        return this.#setPrefetch(fields, reply);
+      case this.#defs.BasicRecover:
+        this.#ledger.beginRecover();
+        return this.#wire.sendOrEnqueue(method, fields, before(reply, () => this.#ledger.endRecover()));
+      case this.#defs.BasicGet:
+        return this.#wire.sendOrEnqueue(method, fields, before(reply, (frame) => {
+          if (frame.id === this.#defs.BasicGetOk && !fields.noAck) this.#ledger.pass(frame.fields.deliveryTag, performance.now());
+        }));
+      default:
+        return this.#wire.sendOrEnqueue(method, fields, reply);
+    }
+  }
+
+  /** @type {Wire['sendImmediately']} */
+  sendImmediately(method, fields) {
+    const { BasicAck, BasicNack, BasicReject } = this.#defs;
+    const settles = method === BasicAck || method === BasicNack || method === BasicReject;
+    return settles && isOpen(this.#channel) ? this.#settle(method, fields) : this.#wire.sendImmediately(method, fields);
+  }
+
+  /** @type {Wire['dispatchMessage']} */
+  dispatchMessage(fields, message) {
+    const pair = this.#pairs.get(fields.consumerTag);
+    if (pair) return message ? this.#onDelivery(pair, message) : this.#onServerCancel(pair, fields);
+    if (!message) this.#noAckTags.delete(fields.consumerTag);
+    else if (!this.#noAckTags.has(fields.consumerTag)) this.#ledger.pass(fields.deliveryTag, performance.now());
+    return this.#wire.dispatchMessage(fields, message);
+  }
+
+  /**
+   * @param {Fields} fields
+   * @param {Reply} reply
+   */
+  #setPrefetch(fields, reply) {
+    if (fields.global) this.#usePrefetch(this.#askedPrefetch); // doing so later would make RabbitMQ lift the global limit
+    if (fields.global && fields.prefetchCount > 0) {
+      for (const pair of this.#pairs.values()) {
+        warnUnordered([pair.queue], GLOBAL_PREFETCH);
+        this.#stopTwin(pair);
+      }
+    }
+    this.#wire.sendOrEnqueue(this.#defs.BasicQos, fields, reply);
+    if (fields.global) this.#hasGlobalPrefetch = fields.prefetchCount > 0;
+    else this.#askedPrefetch = this.#sentPrefetch = fields.prefetchCount;
+  }
+
+  /** @param {number} prefetchCount for the next consumer */
+  #usePrefetch(prefetchCount) {
+    if (prefetchCount === this.#sentPrefetch) return;
+    this.#wire.sendOrEnqueue(this.#defs.BasicQos, { prefetchCount, prefetchSize: 0, global: false }, ignore);
+    this.#sentPrefetch = prefetchCount;
+  }
+
+  /**
+   * @param {Fields} fields
+   * @returns {string | undefined} why this consumer must not get a twin
+   */
+  #obstacle(fields) {
+    if (fields.noAck) return 'the consumer uses automatic acks (noAck)';
+    if (fields.exclusive) return 'the consumer is exclusive';
+    return this.#hasGlobalPrefetch ? GLOBAL_PREFETCH : undefined;
+  }
+
+  /**
+   * @param {Fields} fields
+   * @param {Reply} reply
+   */
+  #consume(fields, reply) {
+    const work = this.#session.settings.workQueues.get(fields.queue);
+    const obstacle = work && this.#obstacle(fields);
+    if (work && !obstacle) return this.#consumeWithTwin(fields, work, reply);
+    if (obstacle) warnUnordered([fields.queue], obstacle);
+    this.#usePrefetch(this.#askedPrefetch);
+    return this.#wire.sendOrEnqueue(this.#defs.BasicConsume, fields, before(reply, (frame) => {
+      if (fields.noAck) this.#noAckTags.add(frame.fields.consumerTag);
+    }));
+  }
+
+  /**
+   * @param {Fields} fields
+   * @param {string} work
+   * @param {Reply} reply
+   */
+  #consumeWithTwin(fields, work, reply) {
+    const limit = this.#session.settings.prefetch;
+    const prefetch = limit ? Math.min(this.#askedPrefetch || limit, limit) : this.#askedPrefetch;
+    this.#usePrefetch(prefetch);
+    this.#wire.sendOrEnqueue(this.#defs.BasicConsume, withLowerPriority(fields), before(reply, (frame) => {
+      /** @type {Pair} */
+      const pair = {
+        queue: fields.queue, work, tag: frame.fields.consumerTag, twinTag: `harbinger.${randomUUID()}`, twin: 'probing',
+        fields, prefetch, window: this.#ledger.openWindow(prefetch),
+      };
+      this.#pairs.set(pair.tag, pair).set(pair.twinTag, pair);
+      this.#startTwin(pair);
+    }));
+  }
+
+  /** @param {Pair} pair */
+  #startTwin(pair) {
+    pair.twin = 'probing';
+    this.#probeAndSubscribe(pair).catch((error) => warnOnce(`cannot consume the work queue '${pair.work}'`, error));
+  }
+
+  /** @param {Pair} pair */
+  async #probeAndSubscribe(pair) {
+    const slowFrom = performance.now() + QUICK_PROBES_FOR_MS;
+    const isWanted = () => pair.twin === 'probing' && isOpen(this.#channel);
+    while (isWanted()) {
+      const refusal = await this.#session.probe(pair.work);
+      if (!isWanted()) return;
+      if (!refusal) {
+        this.#subscribeTwin(pair);
+        return;
+      }
+      const state = refusal.code === ACCESS_REFUSED ? 'forbidden to this user' : 'missing or unavailable';
+      warnOnce(`the jobs of '${pair.queue}' are not ordered while the work queue '${pair.work}' is ${state}`, refusal);
+      await sleep(performance.now() < slowFrom ? QUICK_PROBE_DELAY_MS : SLOW_PROBE_DELAY_MS, undefined, { ref: false });
+    }
+  }
+
+  /** @param {Pair} pair */
+  #subscribeTwin(pair) {
+    if (this.#hasGlobalPrefetch) { // it was set before RabbitMQ had confirmed the consumer
+      warnUnordered([pair.queue], GLOBAL_PREFETCH);
+      this.#stopTwin(pair);
+      return;
+    }
+    pair.twin = 'subscribed';
+    this.#session.reporter.prepare();
+    this.#usePrefetch(pair.prefetch);
+    this.#wire.sendOrEnqueue(this.#defs.BasicConsume, { ...pair.fields, queue: pair.work, consumerTag: pair.twinTag }, ignore);
+  }
+
+  /** @param {Pair} pair */
+  #stopTwin(pair) {
+    if (pair.twin === 'subscribed') this.#cancelTwin(pair, ignore);
+    pair.twin = 'stopped';
+  }
+
+  /**
+   * @param {Pair} pair
+   * @param {Reply} reply RabbitMQ also answers if there is no such consumer
+   */
+  #cancelTwin(pair, reply) {
+    pair.twin = 'stopped';
+    this.#wire.sendOrEnqueue(this.#defs.BasicCancel, { consumerTag: pair.twinTag, nowait: false }, reply);
+  }
+
+  /**
+   * @param {Fields} fields
+   * @param {Reply} reply
+   */
+  #cancel(fields, reply) {
+    const known = this.#pairs.get(fields.consumerTag);
+    if (known) {
+      this.#ledger.drainWindow(known.window);
+      this.#stopTwin(known);
+    }
+    this.#wire.sendOrEnqueue(this.#defs.BasicCancel, fields, before(reply, () => {
+      this.#noAckTags.delete(fields.consumerTag);
+      const pair = this.#pairs.get(fields.consumerTag);
+      if (pair && pair === known) this.#forget(pair);
+      else if (pair) this.#retire(pair); // the application cancelled before RabbitMQ had confirmed the consumer
+    }));
+  }
+
+  /**
+   * @param {Pair} pair
+   * @param {Fields} fields
+   */
+  #onServerCancel(pair, fields) {
+    if (fields.consumerTag === pair.tag) {
+      this.#retire(pair);
+      this.#wire.dispatchMessage(fields, null);
+    } else if (pair.twin === 'subscribed') {
+      this.#startTwin(pair);
+    }
+  }
+
+  /**
+   * Ends a pair whose consumer has gone while its twin may still get deliveries. The application may reuse its tag at once.
+   * @param {Pair} pair
+   */
+  #retire(pair) {
+    this.#pairs.delete(pair.tag);
+    this.#ledger.blockWindow(pair.window);
+    this.#cancelTwin(pair, before(ignore, () => this.#forget(pair)));
+  }
+
+  /** @param {Pair} pair RabbitMQ has confirmed the end of both consumers */
+  #forget(pair) {
+    if (this.#pairs.get(pair.tag) === pair) this.#pairs.delete(pair.tag);
+    this.#pairs.delete(pair.twinTag);
+    for (const deliveryTag of this.#ledger.closeWindow(pair.window)) {
+      this.#wire.sendImmediately(this.#defs.BasicReject, { deliveryTag, requeue: true });
+    }
+  }
+
+  /**
+   * @param {Pair} pair
+   * @param {Message} message
+   */
+  #onDelivery(pair, message) {
+    const { fields } = message;
+    let id;
+    if (fields.consumerTag === pair.twinTag) id = restoreForwarded(message, pair);
+    else restoreReturned(message, pair);
+    fields.consumerTag = pair.tag;
+    this.#ledger.hold(pair.window, { tag: fields.deliveryTag, id, deliver: () => this.#wire.dispatchMessage(fields, message) });
+    this.#ledger.release(performance.now())?.deliver();
+  }
+
+  /**
+   * @param {number} method
+   * @param {Fields} fields
+   */
+  #settle(method, fields) {
+    const outcome = method === this.#defs.BasicAck ? 'ok' : 'error';
+    const frame = { deliveryTag: fields.deliveryTag, multiple: fields.multiple };
+    const { singles, report } = this.#ledger.settle(frame, outcome, performance.now());
+    const frames = singles?.map((deliveryTag) => ({ ...fields, deliveryTag, multiple: false })) ?? [fields];
+    for (const each of frames) this.#wire.sendImmediately(method, each);
+    if (this.#ledger.canRelease) setImmediate(() => this.#releaseHeld()); // amqplib never calls a handler from within ack()
+    if (!report) return;
+    this.#session.reporter.add(report);
+    if (this.#ledger.isCrowded) this.#suggestLimit();
+  }
+
+  /** This runs outside amqplib's read loop, so it must treat a handler's exception as that loop does. */
+  #releaseHeld() {
+    while (this.#ledger.canRelease && isOpen(this.#channel)) {
+      try {
+        this.#ledger.release(performance.now())?.deliver();
+      } catch (thrown) {
+        if (this.#channel.emit('handler-error', thrown, 'delivery') || !isOpen(this.#channel)) continue;
+        const error = thrown instanceof Error ? thrown : new Error(String(thrown));
+        this.#channel.closeWithError(undefined, 'Error while processing message', INTERNAL_ERROR, error);
+      }
+    }
+  }
+
+  #suggestLimit() {
+    if (this.#hasSuggestedLimit || this.#session.settings.prefetch) return;
+    this.#hasSuggestedLimit = true;
+    for (const { queue } of this.#pairs.values()) {
+      warnOnce(`the worker seems to prefetch far more jobs of '${queue}' than it runs at once, and those cannot be ordered. `
+        + 'Set HARBINGER_WORKER_PREFETCH to the number of jobs that it runs at once');
+    }
+  }
+}
+
+module.exports = { ChannelTap };

@@ -1,0 +1,2 @@
+// Importing this module calls instrument() with the settings of the environment.
+export {};
