@@ -1,0 +1,229 @@
+"""Wraps aiormq.Channel, which lies under aio-pika. Only public members are used.
+
+After a reconnect, aio-pika consumes again on a new channel, which gives the consumer a new twin.
+"""
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable
+from types import SimpleNamespace
+from typing import Any
+
+import aiormq
+from aiormq.tools import awaitable
+
+from . import _log, _patch, _rules
+from ._aiormq_link import AiormqOrigin
+from ._channel import ChannelWrapper, Consumer, is_twin, warn_of_unwrapped_channels
+from ._settings import Settings
+
+METHODS = ("basic_ack", "basic_cancel", "basic_consume", "basic_get", "basic_nack", "basic_qos", "basic_recover", "basic_reject",
+           "tx_commit", "tx_rollback", "tx_select")
+
+
+def install(settings: Callable[[], Settings]) -> None:
+    """Changes nothing if it raises."""
+    _patch.require_version(aiormq.__version__, "6", "7")
+    _patch.require(aiormq.Channel, "create_task", "is_closed")
+    plain = _patch.originals(aiormq.Channel, AiormqChannel, METHODS)
+
+    _patch.route(aiormq.Channel, plain, lambda channel: AiormqChannel(channel, plain, settings()))
+    _patch.remember_secrets(aiormq.Connection)
+    warn_of_unwrapped_channels(aiormq.Channel, settings)
+    _log.silence_own_threads("aiormq")
+
+
+class _ObservedConsumers(dict[str, Any]):
+    """Replaces Channel.consumers. When RabbitMQ cancels a consumer, aiormq 6 only removes it from there."""
+
+    on_removed: Callable[[str], None]
+
+    def pop(self, tag: str, *default: Any) -> Any:  # type: ignore[override]
+        handler = super().pop(tag, *default)
+        self.on_removed(tag)
+        return handler
+
+
+class AiormqChannel(ChannelWrapper):
+    def __init__(self, channel: Any, plain: SimpleNamespace, settings: Settings) -> None:
+        super().__init__(AiormqOrigin(channel.connection), settings)
+        self._channel, self._plain = channel, plain
+        self._lock = asyncio.Lock()  # keeps a basic.qos and its basic.consume together
+
+    async def basic_qos(self, *, prefetch_count: int | None = None, global_: bool = False, **options: Any) -> Any:
+        async with self._lock:
+            reply = await self._plain.basic_qos(self._channel, prefetch_count=prefetch_count, global_=global_, **options)
+            self._note_qos(prefetch_count or 0, global_)
+            return reply
+
+    async def basic_consume(self, queue: str, consumer_callback: Any, *, no_ack: bool = False, exclusive: bool = False,
+                            arguments: Any = None, **options: Any) -> Any:
+        consume = functools.partial(self._plain.basic_consume, self._channel, queue,
+                                    no_ack=no_ack, exclusive=exclusive, **options)
+        handler = awaitable(consumer_callback)
+        async with self._lock:
+            consumer = self._new_consumer(queue, handler, arguments, auto_ack=no_ack, exclusive=exclusive)
+            if not consumer:
+                return await consume(consumer_callback if no_ack else self._noting(handler), arguments=arguments)
+            self._observe_cancels()
+            async with self._prefetch_of(consumer):
+                reply = await consume(self._receiver(consumer), arguments=_rules.intake_arguments(arguments))
+                if reply.consumer_tag in self._channel.consumers:
+                    self._register(consumer, reply.consumer_tag)
+            return reply
+
+    async def basic_get(self, queue: str = "", no_ack: bool = False, *args: Any, **options: Any) -> Any:
+        message = await self._plain.basic_get(self._channel, queue, no_ack, *args, **options)
+        if not no_ack and isinstance(message.delivery, aiormq.spec.Basic.GetOk):
+            self._note_other_delivery(message.delivery_tag)
+        return message
+
+    async def basic_cancel(self, consumer_tag: str, **options: Any) -> Any:
+        consumer = self._consumers.pop(consumer_tag, None)
+        if not consumer:
+            return await self._plain.basic_cancel(self._channel, consumer_tag, **options)
+        consumer.is_open = False
+        await self._cancel_twin(consumer, options.get("timeout"))
+        reply = await self._plain.basic_cancel(self._channel, consumer_tag, **options)
+        await self._requeue_held(consumer)
+        return reply
+
+    async def basic_ack(self, delivery_tag: int, multiple: bool = False, *args: Any, **options: Any) -> None:
+        await self._send(self._settle(delivery_tag, multiple, is_ok=True),
+                         lambda *frame: self._plain.basic_ack(self._channel, *frame, *args, **options))
+
+    async def basic_nack(self, delivery_tag: int, multiple: bool = False, *args: Any, **options: Any) -> None:
+        await self._send(self._settle(delivery_tag, multiple, is_ok=False),
+                         lambda *frame: self._plain.basic_nack(self._channel, *frame, *args, **options))
+
+    async def basic_reject(self, delivery_tag: int, **options: Any) -> None:
+        await self._send(self._settle(delivery_tag, False, is_ok=False),
+                         lambda tag, _multiple: self._plain.basic_reject(self._channel, tag, **options))
+
+    async def basic_recover(self, **options: Any) -> Any:
+        self._ledger.recover()  # not after the reply, because the first redeliveries can overtake it inside aiormq
+        return await self._plain.basic_recover(self._channel, **options)
+
+    async def tx_select(self, *args: Any, **options: Any) -> Any:
+        reply = await self._plain.tx_select(self._channel, *args, **options)
+        self._ledger.is_transactional = True
+        return reply
+
+    async def tx_commit(self, *args: Any, **options: Any) -> Any:
+        reply = await self._plain.tx_commit(self._channel, *args, **options)
+        self._ledger.commit()
+        self._release_soon()
+        return reply
+
+    async def tx_rollback(self, *args: Any, **options: Any) -> Any:
+        self._ledger.roll_back(time.monotonic())
+        return await self._plain.tx_rollback(self._channel, *args, **options)
+
+    def _is_open(self) -> bool:
+        return not self._channel.is_closed and not self._channel.loop.is_closed()
+
+    def _obstacle(self) -> str | None:
+        has_address = all(hasattr(self._channel.connection, name) for name in ("url", "ssl_context"))
+        if has_address and type(getattr(self._channel, "consumers", None)) in (dict, _ObservedConsumers):
+            return None
+        return "this version of aiormq is not recognised"
+
+    def _noting(self, handler: Any) -> Any:
+        async def on_message(message: Any) -> None:
+            self._note_other_delivery(message.delivery.delivery_tag)
+            await handler(message)
+
+        return on_message
+
+    def _receiver(self, consumer: Consumer) -> Any:
+        async def on_message(message: Any) -> None:
+            self._arrive(consumer, message.delivery, message.header.properties, message)
+            if consumer.is_open:
+                await self._release(consumer)
+            elif not {consumer.tag, consumer.twin_tag} & self._channel.consumers.keys():  # else the cancel will requeue it
+                await self._requeue_held(consumer)
+
+        return on_message
+
+    @contextlib.asynccontextmanager
+    async def _prefetch_of(self, consumer: Consumer) -> AsyncIterator[None]:
+        """RabbitMQ gives a new consumer the channel's latest prefetch. The caller holds the lock."""
+        if consumer.limit == self._prefetch:
+            yield
+            return
+        await self._plain.basic_qos(self._channel, prefetch_count=consumer.limit)
+        try:
+            yield
+        finally:
+            with contextlib.suppress(Exception):  # a closed channel must not hide why the consumer was refused
+                await self._plain.basic_qos(self._channel, prefetch_count=self._prefetch)
+
+    def _in_background(self, action: Callable[[Consumer], Awaitable[None]], consumer: Consumer) -> None:
+        async def run() -> None:
+            with contextlib.suppress(Exception):  # the channel has closed, and aiormq tells the application
+                await action(consumer)
+
+        if self._is_open():
+            self._channel.create_task(run())
+
+    def _subscribe_soon(self, consumer: Consumer) -> None:
+        self._channel.loop.call_soon_threadsafe(self._in_background, self._subscribe, consumer)
+
+    async def _subscribe(self, consumer: Consumer) -> None:
+        async with self._lock:
+            if self._claim_twin(consumer):
+                async with self._prefetch_of(consumer):
+                    await self._plain.basic_consume(self._channel, consumer.work, self._receiver(consumer),
+                                                    consumer_tag=consumer.twin_tag, arguments=consumer.arguments)
+
+    async def _send(self, frames: list[tuple[int, bool]], send: Callable[..., Awaitable[None]]) -> None:
+        async def send_all() -> None:
+            try:
+                for frame in frames:
+                    await send(*frame)
+            finally:
+                self._release_soon()
+
+        # The parts of a multiple ack are all sent, even if the application's task is cancelled.
+        await (asyncio.shield(send_all()) if len(frames) > 1 else send_all())
+
+    def _release_soon(self) -> None:
+        for consumer in self._ledger.ready_windows():
+            if isinstance(consumer, Consumer) and self._is_open():
+                self._channel.create_task(self._release(consumer))
+
+    async def _release(self, consumer: Consumer) -> None:
+        """Runs one job, because aiormq gives each its own task. Taking it only here keeps the ledger in the handlers' order."""
+        message = self._ledger.take(consumer, time.monotonic())
+        if consumer.is_ready:
+            self._channel.create_task(self._release(consumer))
+        if message is not None:
+            await consumer.handler(message)
+
+    def _observe_cancels(self) -> None:
+        if not isinstance(self._channel.consumers, _ObservedConsumers):
+            self._channel.consumers = _ObservedConsumers(self._channel.consumers)
+            self._channel.consumers.on_removed = self._on_cancelled
+
+    def _on_cancelled(self, tag: str) -> None:
+        if is_twin(tag):
+            self._on_twin_cancelled(tag)
+        elif tag in self._consumers:
+            self._in_background(self._retire, self._consumers.pop(tag))
+
+    async def _retire(self, consumer: Consumer) -> None:
+        consumer.is_open = False
+        await self._cancel_twin(consumer, None)
+        await self._requeue_held(consumer)
+
+    async def _cancel_twin(self, consumer: Consumer, timeout: float | None) -> None:
+        async with self._lock:
+            if consumer.twin_tag in self._channel.consumers:
+                await self._plain.basic_cancel(self._channel, consumer.twin_tag, timeout=timeout)
+
+    async def _requeue_held(self, consumer: Consumer) -> None:
+        for tag in self._ledger.close(consumer):
+            await self._plain.basic_reject(self._channel, tag, requeue=True)

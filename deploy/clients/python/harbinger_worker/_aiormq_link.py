@@ -1,0 +1,105 @@
+"""The package's own connections for a worker that uses aio-pika. _service.py describes the methods.
+
+Each has its own event loop, so the last reports can be sent after the application's loop has ended.
+"""
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Hashable
+from typing import Any
+
+import aiormq
+
+from . import _patch, _rules
+from ._service import Link, LinkError
+
+CONNECT_SECONDS = 15
+
+
+class AiormqOrigin:
+    def __init__(self, connection: Any) -> None:
+        self._connection = connection
+
+    def key(self) -> Hashable:
+        url = self._connection.url
+        return "aiormq", url.host, url.port, url.path, url.user
+
+    def is_open(self) -> bool:
+        return not self._connection.is_closed and not self._connection.loop.is_closed()
+
+    def new_link(self) -> Link:
+        url = self._connection.url.update_query(name="harbinger-worker")
+        secret = getattr(self._connection, _patch.SECRET, None)
+        return AiormqLink(url.with_password(secret) if secret else url, self._connection.ssl_context)
+
+
+class AiormqLink:
+    def __init__(self, url: Any, ssl_context: Any) -> None:
+        self._url, self._ssl_context = url, ssl_context
+        self._connection: Any = None
+        self._publisher: Any = None
+        self._probes: set[asyncio.Task[None]] = set()  # the loop keeps only weak references
+        self._loop = _Loop()
+        self._loop.set_exception_handler(lambda _loop, _context: None)  # errors show in run() and publish()
+
+    def open(self) -> None:
+        self._connection = self._wait(aiormq.connect(self._url, context=self._ssl_context), CONNECT_SECONDS)
+
+    def run(self, seconds: float) -> None:
+        self._wait(asyncio.sleep(seconds))
+        if not self._connection.is_opened:
+            raise LinkError("the connection was closed")
+
+    def probe(self, queue: str, on_answer: Callable[[int], None]) -> None:
+        task = self._loop.create_task(self._probe(queue, on_answer))
+        self._probes.add(task)
+        task.add_done_callback(self._probes.discard)
+
+    def publish(self, exchange: str, body: bytes) -> None:
+        if not self._publisher:
+            self._publisher = self._wait(self._connection.channel(publisher_confirms=False))
+        self._wait(self._publisher.basic_publish(body, exchange=exchange))
+        self._wait(self._publisher.basic_qos())  # a round trip that, unlike a confirm, waits for no queue
+
+    def close(self) -> None:
+        try:
+            if self._connection:
+                self._wait(self._connection.close(), 0.5)
+        finally:
+            tasks = asyncio.all_tasks(self._loop)
+            for task in tasks:
+                task.cancel()
+            if tasks:
+                self._wait(asyncio.wait(tasks, timeout=0.5))
+            self._loop.close()
+
+    async def _probe(self, queue: str, on_answer: Callable[[int], None]) -> None:
+        try:
+            channel = await self._connection.channel(publisher_confirms=False)
+            await channel.basic_consume(queue, lambda _: None, arguments=_rules.PROBE_ARGUMENTS)
+            await channel.close()  # the server does not check the arguments
+            on_answer(_rules.USABLE)
+        except aiormq.exceptions.ChannelPreconditionFailed:
+            on_answer(_rules.USABLE)
+        except aiormq.exceptions.ChannelAccessRefused:
+            on_answer(_rules.FORBIDDEN)
+        except (Exception, asyncio.CancelledError):
+            if self._connection.is_opened:
+                on_answer(_rules.MISSING)
+
+    def _wait(self, awaitable: Awaitable[Any], seconds: float | None = None) -> Any:
+        try:
+            return self._loop.run_until_complete(asyncio.wait_for(awaitable, seconds))
+        except asyncio.CancelledError:
+            raise LinkError("the connection was closed") from None
+        except aiormq.exceptions.AMQPChannelError as error:
+            raise LinkError(str(error)) from None
+
+
+class _Loop(asyncio.SelectorEventLoop):
+    """Resolves names on its own thread. An executor would refuse work at the process's exit, and could delay that exit."""
+
+    def run_in_executor(self, executor: Any, func: Callable[..., Any], *args: Any) -> asyncio.Future[Any]:
+        future = self.create_future()
+        future.set_result(func(*args))
+        return future

@@ -1,0 +1,159 @@
+"""What the wrappers of pika's and aiormq's channels share. It runs on the channel's thread, and sends nothing."""
+from __future__ import annotations
+
+import abc
+import time
+import uuid
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from . import _patch, _restore, _rules
+from ._ledger import Job, Ledger, Report, Window
+from ._log import warn_once
+from ._prober import Prober, Watch
+from ._reporter import Reporter
+from ._service import Origin
+from ._settings import Settings
+
+_TWIN_PREFIX = "harbinger.twin."
+# A quorum queue would refuse the twin by closing the connection, and a probe does not show the queue's type.
+_GLOBAL_PREFETCH = "its channel has a global prefetch"
+
+
+def is_twin(tag: object) -> bool:
+    return isinstance(tag, str) and tag.startswith(_TWIN_PREFIX)
+
+
+def warn_unordered(queue: str, reason: str) -> None:
+    warn_once(reason, queue, f"the jobs of '{queue}' are not ordered, because {reason}.")
+
+
+def warn_of_unwrapped_channels(channel_class: type, settings: Callable[[], Settings]) -> None:
+    """The prefetch and the deliveries of a channel that is older than the wrapping are unknown."""
+    def check(channel: Any, queue: object = None, *_args: Any, **_kwargs: Any) -> None:
+        if not hasattr(channel, _patch.WRAPPER) and isinstance(queue, str) and queue in settings().work_queues:
+            warn_unordered(queue, "its channel was opened before the call of instrument()")
+
+    _patch.observe(channel_class, "basic_consume", check)
+
+
+class Consumer(Window):
+    """The application's consumer of a listed queue, with its twin."""
+
+    def __init__(self, queue: str, work: str, prefetch: int, handler: Any, arguments: Mapping[str, Any] | None) -> None:
+        super().__init__(prefetch, queue)
+        self.work, self.handler, self.arguments = work, handler, dict(arguments or {})
+        self.tag = ""
+        self.twin_tag: str | None = None
+        self.watch: Watch | None = None
+
+
+class ChannelWrapper(abc.ABC):
+    def __init__(self, origin: Origin, settings: Settings) -> None:
+        self.is_reporting = True
+        self._origin, self._settings = origin, settings
+        self._ledger = Ledger()
+        self._consumers: dict[str, Consumer] = {}
+        self._others = Window()
+        self._prefetch = self._global_prefetch = 0  # as the application has set them
+        self._reporter: Reporter | None = None
+        self._n_reports = 0
+
+    @abc.abstractmethod
+    def _is_open(self) -> bool:
+        """May be called from any thread."""
+
+    @abc.abstractmethod
+    def _subscribe_soon(self, consumer: Consumer) -> None:
+        """Asks the channel's thread to subscribe the twin. May be called from any thread."""
+
+    @abc.abstractmethod
+    def _obstacle(self) -> str | None:
+        """Returns the library's reason why this channel cannot have twins, if there is one."""
+
+    def _note_qos(self, prefetch: int, is_global: bool) -> None:
+        if is_global:
+            self._global_prefetch = prefetch
+        else:
+            self._prefetch = prefetch
+
+    def _new_consumer(self, queue: str, handler: Any, arguments: Any, *, auto_ack: bool, exclusive: bool) -> Consumer | None:
+        """Returns None for a consumer that must be left alone."""
+        if not isinstance(queue, str) or queue not in self._settings.work_queues:
+            return None
+        reason = self._obstacle()
+        if auto_ack:
+            reason = "its consumer uses automatic acks"
+        elif exclusive:
+            reason = "its consumer is exclusive"
+        elif self._global_prefetch:
+            reason = _GLOBAL_PREFETCH
+        if reason:
+            warn_unordered(queue, reason)
+            return None
+        prefetch = _rules.limited_prefetch(self._prefetch, self._settings.prefetch)
+        return Consumer(queue, self._settings.work_queues[queue], prefetch, handler, arguments)
+
+    def _register(self, consumer: Consumer, tag: str) -> None:
+        consumer.tag = tag
+        self._consumers[tag] = consumer
+        self._ledger.has_twins = True
+        self._seek_twin(consumer)
+
+    def _seek_twin(self, consumer: Consumer) -> None:
+        def is_wanted() -> bool:
+            return consumer.watch is watch and consumer.is_open and self._is_open()
+
+        watch: Watch = Watch(consumer.queue, consumer.work, is_wanted, lambda: self._subscribe_soon(consumer))
+        consumer.twin_tag, consumer.watch = None, watch
+        Prober.shared(self._origin).add(self._origin, watch)
+
+    def _claim_twin(self, consumer: Consumer) -> bool:
+        """Returns whether to subscribe the twin now. If so, it has a new tag."""
+        if not (consumer.watch and consumer.watch.is_usable and consumer.watch.is_wanted()):
+            return False
+        consumer.watch = None
+        if self._global_prefetch:
+            warn_unordered(consumer.queue, _GLOBAL_PREFETCH)
+            return False
+        consumer.twin_tag = _TWIN_PREFIX + uuid.uuid4().hex
+        return True
+
+    def _on_twin_cancelled(self, tag: str) -> None:
+        for consumer in self._consumers.values():
+            if consumer.twin_tag == tag:
+                self._seek_twin(consumer)
+
+    def _arrive(self, consumer: Consumer, method: Any, properties: Any, message: object) -> None:
+        job_id = None
+        if is_twin(method.consumer_tag):
+            method.consumer_tag = consumer.tag
+            job_id = _restore.restore_forwarded(method, properties, consumer.queue, consumer.work)
+        else:
+            _restore.restore_retried(properties, consumer.queue, consumer.work)
+        self._ledger.arrive(Job(consumer, method.delivery_tag, job_id, message))
+
+    def _note_other_delivery(self, tag: int) -> None:
+        """Any unsettled delivery of the channel takes up a slot, and may be part of a multiple ack."""
+        self._ledger.arrive(Job(self._others, tag, None, None))
+        self._ledger.take(self._others, time.monotonic())
+
+    def _settle(self, tag: int, multiple: bool, *, is_ok: bool) -> list[tuple[int, bool]]:
+        """Returns the delivery tag and the flag `multiple` of each frame to send."""
+        if not self._is_open():
+            return [(tag, multiple)]  # the library raises its usual error
+        frames, jobs, report = self._ledger.settle(tag, multiple, is_ok, time.monotonic())
+        if report and self.is_reporting:
+            self._report(report, jobs[0].window)
+        return frames
+
+    def _report(self, report: Report, window: Window) -> None:
+        self._reporter = self._reporter or Reporter.shared(self._origin, self._settings.reports)
+        self._reporter.add(self._origin, report)
+        self._n_reports += 1
+        if self._n_reports % _rules.JOBS_TO_LEARN_SLOTS or self._settings.prefetch:
+            return
+        if _rules.is_prefetch_excessive(window.limit, self._ledger.slots):
+            warn_once("prefetch", window.queue,
+                      f"the consumer of '{window.queue}' prefetches {window.limit or 'all'} jobs, and prefetched jobs cannot be "
+                      "reordered. Consider setting HARBINGER_WORKER_PREFETCH to the number of jobs that it should run at once.")

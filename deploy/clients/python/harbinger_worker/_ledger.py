@@ -1,0 +1,166 @@
+"""The unsettled deliveries of one channel. Pure: the time is an argument, in seconds.
+
+Prefetch. RabbitMQ gives a consumer and its twin a full prefetch each. They share a Window, which holds the excess back.
+
+Durations. A worker that prefetches more jobs than it can run starts them in order. So a job is taken to start when it is
+among the `slots` oldest unsettled ones. An ack for a younger job proves that the worker has more slots.
+
+Multiple acks. The application means the jobs that it has seen, but RabbitMQ would include those that are held back. Once
+the two can differ, every multiple ack is split into single ones.
+"""
+from __future__ import annotations
+
+from collections import OrderedDict, deque
+from typing import Any, NamedTuple
+
+
+class Report(NamedTuple):
+    job_id: str
+    began_at: float
+    ended_at: float
+    is_ok: bool
+
+
+class Window:
+    """The prefetch of one of the application's consumers. A limit of 0 holds nothing back."""
+
+    def __init__(self, limit: int = 0, queue: str = "") -> None:
+        self.limit, self.queue = limit, queue
+        self.n_shown = 0
+        self.held: deque[Job] = deque()
+        self.is_open = True
+
+    @property
+    def is_ready(self) -> bool:
+        """Whether Ledger.take() would return a job."""
+        return bool(self.held) and self.is_open and not 0 < self.limit <= self.n_shown
+
+
+class Job:
+    __slots__ = "window", "tag", "job_id", "message", "began_at", "rank"
+
+    def __init__(self, window: Window, tag: int, job_id: str | None, message: Any) -> None:
+        self.window, self.tag, self.job_id, self.message = window, tag, job_id, message
+        self.began_at = 0.0
+        self.rank = 0  # the order in which the application saw the jobs
+
+
+class Settlement(NamedTuple):
+    frames: list[tuple[int, bool]]  # the delivery tag and the flag `multiple` of each frame to send
+    jobs: list[Job]
+    report: Report | None
+
+
+class Ledger:
+    def __init__(self) -> None:
+        self.slots = 1
+        self.has_twins = False
+        self.is_transactional = False
+        self._must_split = False
+        self._n_taken = 0
+        self._running: dict[int, Job] = {}
+        self._waiting: OrderedDict[int, Job] = OrderedDict()
+        self._uncommitted: list[Job] = []
+        self._holding: dict[Window, None] = {}  # an ordered set
+
+    def arrive(self, job: Job) -> None:
+        """Records a delivery. Call take() next."""
+        window = job.window
+        window.held.append(job)
+        self._holding[window] = None
+        self._must_split |= not window.is_ready
+
+    def take(self, window: Window, now: float) -> Any:
+        """Returns the next message that the application may see, or None."""
+        if not window.is_ready:
+            return None
+        job = window.held.popleft()
+        if not window.held:
+            del self._holding[window]
+        window.n_shown += 1
+        self._n_taken += 1
+        job.began_at, job.rank = now, self._n_taken
+        (self._running if len(self._running) < self.slots else self._waiting)[job.tag] = job
+        message, job.message = job.message, None
+        return message
+
+    def ready_windows(self) -> list[Window]:
+        return [window for window in self._holding if window.is_ready]
+
+    def close(self, window: Window) -> list[int]:
+        """Ends a window, and returns the delivery tags to requeue. Call it again if more jobs arrive."""
+        tags = [job.tag for job in window.held]
+        window.held.clear()
+        window.is_open = False
+        self._holding.pop(window, None)
+        self._must_split |= self.is_transactional  # a rollback would undo the requeueing
+        return tags
+
+    def settle(self, tag: int, multiple: bool, is_ok: bool, now: float) -> Settlement:
+        """Records an ack, nack or reject. An unknown tag is passed on, for RabbitMQ to judge."""
+        means_all = multiple and tag == 0
+        if not (means_all or tag in self._running or tag in self._waiting):
+            return Settlement([(tag, multiple)], [], None)
+        tags = self._shown_up_to(tag) if multiple else [tag]
+        if is_ok and not multiple:
+            while tag in self._waiting:
+                self._promote()
+                self.slots += 1
+        report = self._report(tags[0], is_ok, now) if len(tags) == 1 else None
+        jobs = [self._running.pop(each, None) or self._waiting.pop(each) for each in tags]
+        self._fill_slots(now)
+        self._uncommitted += jobs
+        if not self.is_transactional:
+            self.commit()
+        self._must_split |= means_all and self.has_twins  # it would include excess jobs that are still on their way
+        return Settlement([(each, False) for each in tags] if self._must_split else [(tag, multiple)], jobs, report)
+
+    def commit(self) -> None:
+        """As in RabbitMQ, a job that is settled in a transaction uses up prefetch until the commit."""
+        for job in self._uncommitted:
+            job.window.n_shown -= 1
+        self._uncommitted.clear()
+
+    def roll_back(self, now: float) -> None:
+        for job in self._uncommitted:
+            job.job_id = None  # it has had its report
+        jobs = sorted([*self._uncommitted, *self._running.values(), *self._waiting.values()], key=lambda job: job.rank)
+        self._uncommitted.clear()
+        self._running.clear()
+        self._waiting = OrderedDict((job.tag, job) for job in jobs)
+        self._fill_slots(now)
+
+    def recover(self) -> None:
+        """Forgets the jobs that basic.recover has requeued."""
+        for jobs in self._running, self._waiting:
+            for job in jobs.values():
+                job.window.n_shown -= 1
+            jobs.clear()
+        for window in self._holding:
+            window.held.clear()
+        self._holding.clear()
+
+    def _shown_up_to(self, last: int) -> list[int]:
+        tags = []
+        for jobs in self._running, self._waiting:
+            for tag in jobs:
+                tags.append(tag)
+                if tag == last:
+                    return tags
+        return tags
+
+    def _report(self, tag: int, is_ok: bool, now: float) -> Report | None:
+        job = self._running.get(tag)
+        # After a cancel, the libraries reject the jobs that never reached the handler. Those have not failed.
+        if job and job.job_id and (is_ok or job.window.is_open):
+            return Report(job.job_id, job.began_at, now, is_ok)
+        return None
+
+    def _promote(self) -> Job:
+        tag, job = self._waiting.popitem(last=False)
+        self._running[tag] = job
+        return job
+
+    def _fill_slots(self, now: float) -> None:
+        while self._waiting and len(self._running) < self.slots:
+            self._promote().began_at = now

@@ -1,0 +1,212 @@
+"""Wraps pika.channel.Channel, which lies under every adapter, including BlockingConnection.
+
+Only public methods are replaced. Four private members are used, and checked first: Channel._rpc, Channel._consumers,
+Connection._adapter_add_callback_threadsafe and BlockingChannel._impl.
+"""
+from __future__ import annotations
+
+import contextlib
+import functools
+import time
+from collections.abc import Callable, Iterator
+from types import SimpleNamespace
+from typing import Any
+
+import pika
+from pika.adapters.blocking_connection import BlockingChannel
+from pika.channel import Channel
+from pika.connection import Connection
+
+from . import _log, _patch, _rules
+from ._channel import ChannelWrapper, Consumer, is_twin, warn_of_unwrapped_channels
+from ._pika_link import PikaOrigin
+from ._settings import Settings
+
+METHODS = ("add_on_cancel_callback", "basic_ack", "basic_cancel", "basic_consume", "basic_get", "basic_nack", "basic_qos",
+           "basic_recover", "basic_reject", "tx_commit", "tx_rollback", "tx_select")
+
+
+def install(settings: Callable[[], Settings]) -> None:
+    """Changes nothing if it raises."""
+    _patch.require_version(pika.__version__, "1")
+    _patch.require(Channel, "_rpc")
+    _patch.require(BlockingChannel, "basic_cancel", "cancel")
+    _patch.require(Connection, "_adapter_add_callback_threadsafe")
+    plain = _patch.originals(Channel, PikaChannel, METHODS)
+    all_tags = Channel.consumer_tags.fget
+
+    BlockingChannel.basic_cancel = _unreported(BlockingChannel.basic_cancel)
+    BlockingChannel.cancel = _unreported(BlockingChannel.cancel)
+    Channel.consumer_tags = property(lambda channel: [tag for tag in all_tags(channel) if not is_twin(tag)])
+    _patch.route(Channel, plain, lambda channel: PikaChannel(channel, plain, settings()))
+    _patch.remember_secrets(Connection)
+    warn_of_unwrapped_channels(Channel, settings)
+    _log.silence_own_threads("pika")
+
+
+def _unreported(cancel: Callable[..., Any]) -> Callable[..., Any]:
+    """Before BlockingChannel cancels a consumer, it rejects the jobs that the handler has not seen. Those have not failed."""
+    @functools.wraps(cancel)
+    def call(channel: Any, *args: Any, **kwargs: Any) -> Any:
+        wrapper = getattr(getattr(channel, "_impl", None), _patch.WRAPPER, None)
+        if not wrapper:
+            return cancel(channel, *args, **kwargs)
+        was_reporting, wrapper.is_reporting = wrapper.is_reporting, False
+        try:
+            return cancel(channel, *args, **kwargs)
+        finally:
+            wrapper.is_reporting = was_reporting
+
+    return call
+
+
+class PikaChannel(ChannelWrapper):
+    _origin: PikaOrigin
+
+    def __init__(self, channel: Any, plain: SimpleNamespace, settings: Settings) -> None:
+        super().__init__(PikaOrigin(channel.connection), settings)
+        self._channel, self._plain = channel, plain
+        plain.add_on_cancel_callback(channel, self._on_cancelled_by_broker)
+
+    def add_on_cancel_callback(self, callback: Any) -> None:
+        def unless_twin(frame: Any) -> None:
+            if not is_twin(frame.method.consumer_tag):
+                callback(frame)
+
+        self._plain.add_on_cancel_callback(self._channel, unless_twin)
+
+    def basic_qos(self, prefetch_size: int = 0, prefetch_count: int = 0, global_qos: bool = False, callback: Any = None) -> None:
+        self._plain.basic_qos(self._channel, prefetch_size, prefetch_count, global_qos, callback)
+        self._note_qos(prefetch_count, global_qos)
+
+    def basic_consume(self, queue: str, on_message_callback: Any, auto_ack: bool = False, exclusive: bool = False,
+                      consumer_tag: str | None = None, arguments: Any = None, callback: Any = None) -> str:
+        def consume(handler: Any, table: Any) -> str:
+            return self._plain.basic_consume(self._channel, queue, handler, auto_ack, exclusive, consumer_tag, table, callback)
+
+        consumer = self._new_consumer(queue, on_message_callback, arguments, auto_ack=auto_ack, exclusive=exclusive)
+        if not consumer or not callable(on_message_callback):
+            return consume(self._noting(on_message_callback, auto_ack), arguments)
+        with self._prefetch_of(consumer):
+            tag = consume(functools.partial(self._on_message, consumer), _rules.intake_arguments(arguments))
+        self._register(consumer, tag)
+        return tag
+
+    def basic_get(self, queue: str, callback: Any, auto_ack: bool = False) -> None:
+        self._plain.basic_get(self._channel, queue, self._noting(callback, auto_ack), auto_ack)
+
+    def basic_cancel(self, consumer_tag: str = "", callback: Any = None) -> None:
+        self._cancel_twin(consumer_tag)  # first, so that the application's cancel-ok covers both
+        self._plain.basic_cancel(self._channel, consumer_tag, callback)
+        self._retire(consumer_tag)
+
+    def basic_ack(self, delivery_tag: int = 0, multiple: bool = False) -> None:
+        for frame in self._settle(delivery_tag, multiple, is_ok=True):
+            self._plain.basic_ack(self._channel, *frame)
+        self._release_soon()
+
+    def basic_nack(self, delivery_tag: int = 0, multiple: bool = False, requeue: bool = True) -> None:
+        for frame in self._settle(delivery_tag, multiple, is_ok=False):
+            self._plain.basic_nack(self._channel, *frame, requeue)
+        self._release_soon()
+
+    def basic_reject(self, delivery_tag: int = 0, requeue: bool = True) -> None:
+        self._plain.basic_reject(self._channel, delivery_tag, requeue)
+        self._settle(delivery_tag, False, is_ok=False)
+        self._release_soon()
+
+    def basic_recover(self, requeue: bool = False, callback: Any = None) -> None:
+        def on_recovered(frame: Any) -> None:
+            self._ledger.recover()
+            if callback:
+                callback(frame)
+
+        self._plain.basic_recover(self._channel, requeue, on_recovered)
+
+    def tx_select(self, callback: Any = None) -> None:
+        self._plain.tx_select(self._channel, callback)
+        self._ledger.is_transactional = True
+
+    def tx_commit(self, callback: Any = None) -> None:
+        self._plain.tx_commit(self._channel, callback)
+        self._ledger.commit()
+        self._release_soon()
+
+    def tx_rollback(self, callback: Any = None) -> None:
+        self._plain.tx_rollback(self._channel, callback)
+        self._ledger.roll_back(time.monotonic())
+
+    def _is_open(self) -> bool:
+        return self._channel.is_open
+
+    def _obstacle(self) -> str | None:
+        if not isinstance(getattr(self._channel, "_consumers", None), dict):
+            return "this version of pika is not recognised"
+        return self._origin.obstacle()
+
+    def _noting(self, handler: Any, auto_ack: bool) -> Any:
+        def on_message(channel: Any, method: Any, properties: Any, body: bytes) -> None:
+            self._note_other_delivery(method.delivery_tag)
+            handler(channel, method, properties, body)
+
+        return on_message if callable(handler) and not auto_ack else handler
+
+    @contextlib.contextmanager
+    def _prefetch_of(self, consumer: Consumer) -> Iterator[None]:
+        """RabbitMQ gives a new consumer the channel's latest prefetch. pika queues the requests, so nothing waits here."""
+        if consumer.limit == self._prefetch:
+            yield
+            return
+        self._plain.basic_qos(self._channel, prefetch_count=consumer.limit)
+        try:
+            yield
+        finally:
+            self._plain.basic_qos(self._channel, prefetch_count=self._prefetch)
+
+    def _call_soon(self, function: Callable[..., None], *arguments: object) -> None:
+        self._channel.connection._adapter_add_callback_threadsafe(functools.partial(function, *arguments))
+
+    def _subscribe_soon(self, consumer: Consumer) -> None:
+        self._call_soon(self._subscribe, consumer)
+
+    def _subscribe(self, consumer: Consumer) -> None:
+        if not self._claim_twin(consumer):
+            return
+        # basic_consume() cannot set nowait, and BlockingChannel would mistake the reply for that of its own next consumer.
+        self._channel._consumers[consumer.twin_tag] = functools.partial(self._on_message, consumer)
+        with self._prefetch_of(consumer):
+            self._channel._rpc(pika.spec.Basic.Consume(queue=consumer.work, consumer_tag=consumer.twin_tag, nowait=True,
+                                                       arguments=consumer.arguments))
+
+    def _on_message(self, consumer: Consumer, _channel: Any, method: Any, properties: Any, body: bytes) -> None:
+        self._arrive(consumer, method, properties, (method, properties, body))
+        self._release(consumer)
+
+    def _release_soon(self) -> None:
+        """A handler must not be called from inside an ack."""
+        for consumer in self._ledger.ready_windows():
+            self._call_soon(self._release, consumer)
+
+    def _release(self, consumer: Consumer) -> None:
+        while consumer.is_ready and self._is_open():
+            consumer.handler(self._channel, *self._ledger.take(consumer, time.monotonic()))
+
+    def _on_cancelled_by_broker(self, frame: Any) -> None:
+        tag = frame.method.consumer_tag
+        if is_twin(tag):
+            self._on_twin_cancelled(tag)
+        else:
+            self._cancel_twin(tag)
+            self._retire(tag)
+
+    def _cancel_twin(self, tag: str) -> None:
+        """pika requeues the deliveries that cross the cancel."""
+        consumer = self._consumers.get(tag)
+        if consumer and consumer.twin_tag and self._is_open():
+            self._plain.basic_cancel(self._channel, consumer.twin_tag)
+
+    def _retire(self, tag: str) -> None:
+        consumer = self._consumers.pop(tag, None)
+        if consumer and self._is_open():
+            for delivery_tag in self._ledger.close(consumer):
+                self._plain.basic_reject(self._channel, delivery_tag, True)

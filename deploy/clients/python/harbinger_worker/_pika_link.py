@@ -1,0 +1,118 @@
+"""The package's own connections for a worker that uses pika. _service.py describes the methods."""
+from __future__ import annotations
+
+import copy
+import time
+from collections.abc import Callable, Hashable
+from typing import Any
+
+import pika
+
+from . import _patch, _rules
+from ._service import Link, LinkError
+
+
+class PikaOrigin:
+    def __init__(self, connection: Any) -> None:
+        self._connection = connection
+        self._peer: tuple[str, int] | None = None
+
+    def obstacle(self) -> str | None:
+        """Returns the reason why no second connection can be made, if there is one. Call it before the other methods."""
+        parameters = self._connection.params
+        if getattr(parameters.credentials, "erase_on_connect", False):
+            return "erase_on_connect leaves no login for a second connection"
+        if isinstance(self._connection, pika.BaseConnection):
+            return None
+        # With Twisted, the application opens the socket, so the parameters need not describe it.
+        try:
+            transport = self._connection._transport
+            self._peer = transport.getPeer().host, transport.getPeer().port
+        except AttributeError:
+            return "its pika adapter is not recognised"
+        if hasattr(transport, "getPeerCertificate") and not parameters.ssl_options:
+            return "its connection uses TLS, but its parameters have no ssl_options for a second connection"
+        return None
+
+    def key(self) -> Hashable:
+        parameters = self._connection.params
+        return "pika", self._address(), parameters.virtual_host, getattr(parameters.credentials, "username", None)
+
+    def is_open(self) -> bool:
+        return self._connection.is_open
+
+    def new_link(self) -> Link:
+        parameters = copy.copy(self._connection.params)
+        parameters.host, parameters.port = self._address()
+        parameters.connection_attempts = 1
+        parameters.blocked_connection_timeout = None
+        parameters.client_properties = {"connection_name": "harbinger-worker"}
+        secret = getattr(self._connection, _patch.SECRET, None)
+        if secret and isinstance(parameters.credentials, pika.PlainCredentials):
+            parameters.credentials = pika.PlainCredentials(parameters.credentials.username, secret)
+        return PikaLink(parameters)
+
+    def _address(self) -> tuple[str, int]:
+        return self._peer or (self._connection.params.host, self._connection.params.port)
+
+
+class PikaLink:
+    def __init__(self, parameters: Any) -> None:
+        self._error: Exception | None = None
+        self._publisher: Any = None
+        self._connection = pika.SelectConnection(parameters, self._resume, self._fail, self._fail)
+        self._loop = self._connection.ioloop
+
+    def open(self) -> None:
+        self._wait()
+
+    def run(self, seconds: float) -> None:
+        self._loop.call_later(seconds, self._resume)
+        self._wait()
+
+    def probe(self, queue: str, on_answer: Callable[[int], None]) -> None:
+        def on_open(channel: Any) -> None:
+            channel.add_on_close_callback(on_close)
+            channel.basic_consume(queue, lambda *_: None, arguments=_rules.PROBE_ARGUMENTS, callback=on_accepted)
+
+        def on_close(_channel: Any, reason: Exception) -> None:
+            if isinstance(reason, pika.exceptions.ChannelClosedByBroker):
+                on_answer(reason.reply_code)
+
+        def on_accepted(_frame: Any) -> None:  # by a server that does not check the arguments
+            channel.close()
+            on_answer(_rules.USABLE)
+
+        channel = self._connection.channel(on_open_callback=on_open)
+
+    def publish(self, exchange: str, body: bytes) -> None:
+        if not self._publisher:
+            self._publisher = self._connection.channel(on_open_callback=self._resume)
+            self._publisher.add_on_close_callback(self._fail)
+            self._wait()
+        self._publisher.basic_publish(exchange, "", body)
+        self._publisher.basic_qos(callback=self._resume)  # a round trip that, unlike a confirm, waits for no queue
+        self._wait()
+
+    def close(self) -> None:
+        try:
+            if self._connection.is_open:
+                self._connection.close()
+            deadline = time.monotonic() + 1
+            while not self._connection.is_closed and time.monotonic() < deadline:
+                self._loop.call_later(0.1, self._resume)
+                self._loop.start()
+        finally:
+            self._loop.close()
+
+    def _resume(self, *_: object) -> None:
+        self._loop.stop()
+
+    def _fail(self, _source: object, error: Exception) -> None:
+        self._error = LinkError(error.reply_text) if isinstance(error, pika.exceptions.ChannelClosedByBroker) else error
+        self._loop.stop()
+
+    def _wait(self) -> None:
+        self._loop.start()
+        if self._error:
+            raise self._error

@@ -1,0 +1,77 @@
+"""Sends the jobs' durations in batches. When the buffer is full, the oldest reports are dropped."""
+from __future__ import annotations
+
+import atexit
+import os
+import sys
+import threading
+import time
+from collections import deque
+
+from . import _rules
+from ._ledger import Report
+from ._log import warn_once
+from ._service import Origin, Service, describe
+
+MAX_REPORTS = 10_000
+BATCH_SECONDS = 0.2
+RETRY_SECONDS = 5
+FLUSH_SECONDS = 1
+LINGER_SECONDS = 2  # a worker that connects for each job keeps one connection for reports
+
+
+class Reporter(Service):
+    def __init__(self, origin: Origin, exchange: str) -> None:
+        super().__init__(origin)
+        self._exchange = exchange
+        self._reports: deque[Report] = deque(maxlen=MAX_REPORTS)
+        self._needed_at = 0.0
+        self._pid = os.getpid()
+        self._exiting = threading.Event()
+        atexit.register(self.flush)
+        if "multiprocessing.util" in sys.modules:  # its children, such as Dramatiq's workers, skip atexit
+            sys.modules["multiprocessing.util"].Finalize(None, self.flush, exitpriority=0)
+
+    def add(self, origin: Origin, report: Report) -> None:
+        self._reports.append(report)
+        self._needed_at = report.ended_at
+        self._start(origin)
+
+    def flush(self) -> None:
+        """Gives the last reports a moment before the process ends."""
+        if self._pid != os.getpid() or self._exiting.is_set():
+            return
+        self._exiting.set()
+        thread = self._thread
+        if thread:
+            thread.join(FLUSH_SECONDS)
+
+    def _has_work(self) -> bool:
+        if self._reports:
+            return True
+        if self._exiting.is_set() or not self._link:
+            return False
+        return self._origin.is_open() or time.monotonic() < self._needed_at + LINGER_SECONDS
+
+    def _work(self) -> None:
+        self._exiting.wait(BATCH_SECONDS)
+        self._keep_alive()
+        now = time.monotonic()
+        try:
+            while self._reports and self._reports[0].ended_at <= now:  # later ones wait for the next batch
+                self._connect().publish(self._exchange, _rules.take_batch(self._reports, time.monotonic()))
+        except Exception as error:
+            warn_once("reports", self._exchange, f"cannot send reports to the exchange '{self._exchange}' ({describe(error)}). "
+                                                 "Jobs still run, but their durations are not learned until that changes.")
+            self._disconnect()
+            if self._exiting.is_set() or not self._origin.is_open():
+                self._reports.clear()
+            self._exiting.wait(RETRY_SECONDS)
+
+    def _keep_alive(self) -> None:
+        """Losing an idle connection costs no report, so it gets no warning."""
+        try:
+            if self._link:
+                self._link.run(0.001)
+        except Exception:
+            self._disconnect()

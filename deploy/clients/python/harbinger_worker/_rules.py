@@ -1,0 +1,52 @@
+"""The contract's small decisions. Pure."""
+from __future__ import annotations
+
+import json
+from collections import deque
+from collections.abc import Mapping
+from typing import Any
+
+from ._ledger import Report
+
+# RabbitMQ checks the permission (403) and the queue (404) before the arguments (406), so a probe never takes a job.
+PROBE_ARGUMENTS = {"x-priority": "harbinger-probe"}
+FORBIDDEN, MISSING, USABLE = 403, 404, 406
+
+BATCH_BYTES = 128 * 1024  # half of the daemon's limit, which leaves room for the report that crosses it
+JOBS_TO_LEARN_SLOTS = 50
+
+
+def intake_arguments(arguments: Mapping[str, Any] | None) -> dict[str, Any]:
+    """Lowers a consumer's priority, so that it gets jobs only while Harbinger does not take them."""
+    lowered = dict(arguments or {})
+    priority = lowered.get("x-priority", 0)
+    if isinstance(priority, int) and not isinstance(priority, bool):  # RabbitMQ refuses anything else
+        priority -= 1000
+        lowered["x-priority"] = -129 if -128 <= priority < 0 else priority  # pamqp 3 cannot encode that range
+    return lowered
+
+
+def limited_prefetch(asked: int, limit: int) -> int:
+    """0 means unlimited."""
+    return min(asked, limit) if asked and limit else asked or limit
+
+
+def is_prefetch_excessive(prefetch: int, slots: int) -> bool:
+    return prefetch == 0 or prefetch > 10 * slots
+
+
+def probe_pause(probed_for: float) -> float:
+    """Probes slow down after a minute, because each leaves a line in RabbitMQ's log."""
+    return 1 if probed_for < 60 else 10
+
+
+def take_batch(reports: deque[Report], now: float) -> bytes:
+    """Removes the oldest reports, and returns them as the body of one message."""
+    entries, size = [], 0
+    while reports and size < BATCH_BYTES:
+        report = reports.popleft()
+        entries.append(f'{{"id":{json.dumps(report.job_id)},"duration_ms":{1000 * (report.ended_at - report.began_at):.3f},'
+                       f'"outcome":"{"ok" if report.is_ok else "error"}",'
+                       f'"ended_ago_ms":{1000 * max(0, now - report.ended_at):.3f}}}')
+        size += len(entries[-1]) + 1
+    return f"[{','.join(entries)}]".encode()

@@ -1,0 +1,117 @@
+"""The base of the prober and the reporter: a daemon thread with its own connection, which runs while it has work.
+
+They do not use the application's connection. An alarm blocks a connection that publishes, a probe that hangs would delay its
+close, and a channel beyond the user's limit would end it.
+"""
+from __future__ import annotations
+
+import abc
+import contextlib
+import os
+import threading
+from collections.abc import Callable, Hashable
+from typing import Any, Protocol, TypeVar
+
+from ._log import THREAD_PREFIX, warn_once
+
+
+class LinkError(Exception):
+    """Its text is safe to log."""
+
+
+class Link(Protocol):
+    """A connection that belongs to one thread. After an exception, only close() may be called."""
+
+    def open(self) -> None:
+        """Waits until it is connected."""
+
+    def run(self, seconds: float) -> None:
+        """Handles answers and heartbeats."""
+
+    def probe(self, queue: str, on_answer: Callable[[int], None]) -> None:
+        """Starts a probe on a new channel. run() passes RabbitMQ's reply code to `on_answer`."""
+
+    def publish(self, exchange: str, body: bytes) -> None:
+        """Waits until RabbitMQ has read the message, so that nothing piles up during an alarm."""
+
+    def close(self) -> None:
+        """Waits for a second at most."""
+
+
+class Origin(Protocol):
+    """One of the application's connections."""
+
+    def key(self) -> Hashable:
+        """Equal for connections with the same server, virtual host and user."""
+
+    def is_open(self) -> bool:
+        """May be called from any thread."""
+
+    def new_link(self) -> Link:
+        """Returns an unopened link with the same settings."""
+
+
+def describe(error: BaseException) -> str:
+    """A library's own text might contain the URL, and so the password."""
+    return str(error) if isinstance(error, LinkError) else type(error).__name__
+
+
+S = TypeVar("S", bound="Service")
+_services: dict[Hashable, Any] = {}
+
+
+class Service(abc.ABC):
+    def __init__(self, origin: Origin) -> None:
+        self._origin = origin
+        self._link: Link | None = None
+        self._lock = threading.Lock()
+        self._thread: threading.Thread | None = None
+
+    @classmethod
+    def shared(cls: type[S], origin: Origin, *arguments: Any) -> S:
+        """Returns this process's service. A forked child gets its own, and never touches its parent's locks or sockets."""
+        key = os.getpid(), cls, origin.key(), arguments
+        return _services.get(key) or _services.setdefault(key, cls(origin, *arguments))
+
+    @abc.abstractmethod
+    def _has_work(self) -> bool:
+        """Whether the thread must go on."""
+
+    @abc.abstractmethod
+    def _work(self) -> None:
+        """Does one round, and handles its errors."""
+
+    def _start(self, origin: Origin) -> None:
+        """Call it after adding work. The latest origin has the freshest login."""
+        with self._lock:
+            self._origin = origin
+            if self._thread:
+                return
+            thread = threading.Thread(target=self._run, name=THREAD_PREFIX + type(self).__name__.lower(), daemon=True)
+            try:
+                thread.start()
+                self._thread = thread
+            except RuntimeError as error:
+                warn_once("thread", "", f"cannot start a thread ({error}), so jobs may not be ordered.")
+
+    def _run(self) -> None:
+        while True:
+            while self._has_work():
+                self._work()
+            self._disconnect()
+            with self._lock:
+                if not self._has_work():
+                    self._thread = None
+                    return
+
+    def _connect(self) -> Link:
+        if not self._link:
+            self._link = self._origin.new_link()
+            self._link.open()
+        return self._link
+
+    def _disconnect(self) -> None:
+        link, self._link = self._link, None
+        if link:
+            with contextlib.suppress(Exception):
+                link.close()
