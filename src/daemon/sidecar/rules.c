@@ -29,13 +29,43 @@ static void set_priority(struct job_rules *rules, const struct props *props, str
 {
     struct queue_priorities intake = work_intake_priorities(&rules->view);
     int64_t producer = intake.kind != PRIORITIES_NONE ? work_producer_priority(props) : -1;
-    uint8_t given = work_priority(&rules->view, o->level, producer);
     rules->saw_unusual = rules->saw_unusual || !work_is_usual(&rules->view, producer);
-    o->priority = given;
-    if (queue_priority_rank(intake, given) == queue_priority_rank(intake, producer))
+    o->priority = work_priority(&rules->view, o->level, producer);
+}
+
+static bool ranks_as_none(const struct work_view *v, int64_t priority)
+{
+    struct queue_priorities intake = work_intake_priorities(v);
+    return queue_priority_rank(intake, priority) == queue_priority_rank(intake, -1);
+}
+
+/* Whether the job was forwarded before without a producer's priority, and still has the one that it got then. */
+static bool has_only_our_priority(const struct work_view *v, const struct props *props)
+{
+    int64_t priority = props_number(props, PROP_PRIORITY);
+    if (props_header_text(props, text_of(X_HARBINGER_ID)).n == 0 ||
+        props_header_text(props, text_of(X_HARBINGER_PRIORITY)).n > 0 ||
+        !ranks_as_none(v, priority))
+        return false;
+    for (unsigned level = 0; level < v->conf->levels; level++) {
+        if (work_priority(v, level, -1) == priority)
+            return true;
+    }
+    return false;
+}
+
+/* Workers restore the producer's priority from the header, so each job that has one gets it. Another job gets it, with
+ * the intake's default, only if it would otherwise change its rank when it returns to the intake. */
+static void tell_priority(struct job_rules *rules, const struct props *props, struct rewrite *o)
+{
+    const struct work_view *v = &rules->view;
+    int64_t own = props_number(props, PROP_PRIORITY), given = o->priority >= 0 ? o->priority : own;
+    bool has_none = own < 0 || has_only_our_priority(v, props);
+    if (has_none && ranks_as_none(v, given))
         return;
-    snprintf(rules->priority, sizeof rules->priority, "%u/%u",
-             (uint8_t)(producer >= 0 ? producer : intake.standard), given);
+    int64_t producer =
+        has_none ? work_intake_priorities(v).standard : work_producer_priority(props);
+    snprintf(rules->priority, sizeof rules->priority, "%u/%u", (uint8_t)producer, (uint8_t)given);
     o->producer_priority = text_of(rules->priority);
 }
 
@@ -69,6 +99,7 @@ int job_rules_apply(struct job_rules *rules, bool keep_priority, mono_t lives_fo
     o->priority = -1;
     if (!keep_priority)
         set_priority(rules, &props, o);
+    tell_priority(rules, &props, o);
     set_expiration(rules, lives_for, o);
     /* A quorum queue keeps even a transient job through a restart, and a classic one does not. */
     o->persist = rules->view.intake->type != TOPOLOGY_CLASSIC;

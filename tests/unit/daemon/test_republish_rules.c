@@ -6,6 +6,7 @@
 
 static struct conf conf = {.levels = 3, .work.respect_priority = CONF_RESPECT_AUTO};
 static struct queue_facts intake, work;
+static bool keeps_priority;
 static struct job_rules rules = {.view = {&conf, &intake, &work, {4, 2, 0}}};
 
 /* The properties that the work queue gets for a job of the last level with these properties. */
@@ -19,7 +20,7 @@ static struct props forwarded(struct props_edit job, mono_t lives_for)
     ck_assert_int_eq(props_edit(&props, &job, &in), 0);
     struct message *m = message_new(0, &address, (struct text){in.p, in.n}, 0);
     struct rewrite o = {.message = m, .level = 2};
-    ck_assert_int_eq(job_rules_apply(&rules, false, lives_for, &o), 0);
+    ck_assert_int_eq(job_rules_apply(&rules, keeps_priority, lives_for, &o), 0);
     ck_assert_int_eq(rewrite_props(&o, REWRITE_WHOLE, &out), 0);
     message_free(m);
     props_parse(&props, (struct text){out.p, out.n});
@@ -76,6 +77,54 @@ START_TEST(a_returning_job_has_its_producers_priority)
 }
 END_TEST
 
+/* The new x-harbinger-priority of a job. `carried` is NULL for a new job, and "" for one that returns without the header. */
+static const char *told(int of_message, const char *carried)
+{
+    static char out[16];
+    struct header headers[] = {header_text(X_HARBINGER_ID, text_of("a-1")),
+                               header_text(X_HARBINGER_PRIORITY, text_of(carried))};
+    struct props_edit job = {.priority = of_message, .add = headers};
+    if (carried != NULL)
+        job.n_add = carried[0] != '\0' ? 2 : 1;
+    struct props props = forwarded(job, MONO_NEVER);
+    struct text t = props_header_text(&props, text_of(X_HARBINGER_PRIORITY));
+    snprintf(out, sizeof out, "%.*s", (int)t.n, t.n > 0 ? t.p : "");
+    return out;
+}
+
+START_TEST(a_priority_is_told_even_if_the_intake_ignores_it)
+{
+    intake = (struct queue_facts){.type = TOPOLOGY_CLASSIC};
+    work = (struct queue_facts){.type = TOPOLOGY_CLASSIC, .max_priority = 2};
+    ck_assert_str_eq(told(-1, NULL), "");
+    ck_assert_str_eq(told(0, NULL), "0/0");
+    ck_assert_str_eq(told(255, NULL), "255/0");
+    ck_assert_str_eq(told(2, "7/2"), "7/0"); /* dead-lettered */
+    ck_assert_str_eq(told(7, "7/2"), "7/0"); /* retried with the restored priority */
+    ck_assert_str_eq(told(-1, "7/2"), "");
+    ck_assert_str_eq(told(2, ""), "");
+    ck_assert_str_eq(told(7, ""), "7/0");
+    keeps_priority = true;
+    ck_assert_str_eq(told(7, NULL), "7/7");
+    ck_assert_str_eq(told(-1, NULL), "");
+    keeps_priority = false;
+}
+END_TEST
+
+START_TEST(a_priority_is_told_even_if_its_rank_stays)
+{
+    intake = work = (struct queue_facts){.type = TOPOLOGY_QUORUM};
+    ck_assert_str_eq(told(-1, NULL), "");
+    ck_assert_str_eq(told(3, NULL), "3/0");
+    ck_assert_str_eq(told(9, NULL), "9/5");
+    ck_assert_str_eq(told(5, ""), "5/5");
+    intake = (struct queue_facts){.type = TOPOLOGY_CLASSIC, .max_priority = 10};
+    work = (struct queue_facts){.type = TOPOLOGY_CLASSIC, .max_priority = 32};
+    ck_assert_str_eq(told(10, NULL), "10/30");
+    ck_assert_str_eq(told(1, ""), "1/3");
+}
+END_TEST
+
 START_TEST(the_intakes_delivery_count_stays_behind)
 {
     struct header count = {text_of("x-delivery-count"), 'B', {"\1", 1}}, found;
@@ -109,8 +158,12 @@ END_TEST
 
 Suite *suite(void)
 {
-    const TTest *const tests[] = {
-        the_remaining_life_goes_with_the_job, a_returning_job_has_its_producers_priority,
-        the_intakes_delivery_count_stays_behind, a_job_is_as_durable_as_in_the_intake, NULL};
+    const TTest *const tests[] = {the_remaining_life_goes_with_the_job,
+                                  a_returning_job_has_its_producers_priority,
+                                  a_priority_is_told_even_if_the_intake_ignores_it,
+                                  a_priority_is_told_even_if_its_rank_stays,
+                                  the_intakes_delivery_count_stays_behind,
+                                  a_job_is_as_durable_as_in_the_intake,
+                                  NULL};
     return suite_of("republish_rules", tests);
 }
