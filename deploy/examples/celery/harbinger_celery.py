@@ -21,17 +21,23 @@ worker has started its last task, the worker stays where it is, and tries again 
 """
 # mypy: allow-untyped-decorators, allow-subclassing-any
 import contextlib
+import contextvars
 import functools
 import os
+import re
 import signal
 import socket
 import threading
 import time
+import warnings
 from typing import Any, Callable, Iterable, Optional, Union
 
 import amqp.exceptions
+import click
 import kombu
-from celery import bootsteps, signals
+import kombu.transport.pyamqp
+from celery import bootsteps, concurrency, signals
+from celery.app.control import Control
 from celery.exceptions import WorkerShutdown
 from celery.utils.log import get_logger
 from celery.worker import state
@@ -46,13 +52,18 @@ ANSWER_S = 2.0  # how long the worker waits for an answer about a queue before i
 DEFAULT_PREFETCH_MULTIPLIER = 4  # Celery's
 SHARED_WORK = "harbinger.work"  # the work queue of a configuration that has intake.queue instead of a list
 MAX_NAME_BYTES = 255
+MAX_PRIORITY = 255
+MAX_PURGE_ROUNDS = 10  # a busy producer never lets the work queue stay empty
 
 logger = get_logger(__name__)
 _everywhere: dict[str, str] = {}  # from use_work_queues_everywhere()
+_purging_app: contextvars.ContextVar[Any] = contextvars.ContextVar("purging_app", default=None)  # during app.control.purge()
 
 
 def use_work_queue(app: Any, queue: Union[str, Iterable[str]] = "celery", work: str = "harbinger.work") -> None:
-    """Makes each worker that consumes `queue` consume Harbinger's work queue too. Producers are not affected.
+    """Makes each worker that consumes `queue` consume Harbinger's work queue too, and Celery's purges empty both.
+
+    Producers are not affected, and neither is a worker whose broker is not RabbitMQ.
 
     Call it with a list of queues, or once for each. The work queues of a list are named `work`.QUEUE, as the daemon names those
     of its own list. For a single name, `work` is the full name. Without `work`, the worker then uses harbinger.work.QUEUE, and
@@ -69,6 +80,7 @@ def use_work_queue(app: Any, queue: Union[str, Iterable[str]] = "celery", work: 
     app.harbinger_work_queues = pairs
     if may_share:
         app.harbinger_sharers = [*_sharers(app), queue]
+    _extend_purges()
 
 
 class _Default(str):
@@ -89,6 +101,8 @@ def use_work_queues_everywhere(pairs: dict[str, str]) -> None:
             raise ValueError(f"use_work_queues_everywhere: {queue!r} and {work!r} must be names of queues")
         _add_pair(checked, queue, work)
     _everywhere.update(checked)
+    if _everywhere:
+        _extend_purges()
 
 
 def _add_pair(pairs: dict[str, str], queue: str, work: str) -> None:
@@ -111,6 +125,72 @@ def _work_queues(app: Any) -> dict[str, str]:
     own: dict[str, str] = getattr(app, "harbinger_work_queues", {})
     taken = {*own, *own.values()}
     return {**own, **{queue: work for queue, work in _everywhere.items() if taken.isdisjoint((queue, work))}}
+
+
+@functools.lru_cache(maxsize=None)  # once
+def _extend_purges() -> None:
+    """Celery has no hook for a purge, and its command and its API have only the channel's method in common. Wrapping that leaves
+    the choice of queues, the prompt and the total to Celery. Other callers of the method purge only the queue that they name."""
+    purge_app, purge_queue = Control.purge, kombu.transport.pyamqp.Channel.queue_purge
+
+    @functools.wraps(purge_app)
+    def purge(control: Any, *arguments: Any, **options: Any) -> Any:
+        token = _purging_app.set(control.app)
+        try:
+            return purge_app(control, *arguments, **options)
+        finally:
+            _purging_app.reset(token)
+
+    @functools.wraps(purge_queue)
+    def queue_purge(channel: Any, queue: str = "", *arguments: Any, **options: Any) -> Any:
+        count = purge_queue(channel, queue, *arguments, **options)  # first, because the intake would refill the work queue
+        app = _purging_app.get() or _app_of_purge_command()
+        if app is None or queue not in _work_queues(app):
+            return count
+        return (count or 0) + _purge_work_queue(app, channel.connection, queue)
+
+    Control.purge = Control.discard_all = purge
+    kombu.transport.pyamqp.Channel.queue_purge = queue_purge
+
+
+def _app_of_purge_command() -> Any:
+    context = click.get_current_context(silent=True)
+    return context.obj.app if context and getattr(context.command.callback, "__module__", None) == "celery.bin.purge" else None
+
+
+def _purge_work_queue(app: Any, connection: Any, intake: str) -> int:
+    """The tasks that the daemon is forwarding are in neither queue, so the purge is repeated until it finds no more."""
+    pairs, total = _work_queues(app), 0
+    work = pairs[intake]
+    if intake in _sharers(app) and intake == next((name for name in _sharers(app) if _is_missing(connection, pairs[name])), None):
+        work = SHARED_WORK
+    with connection.channel() as channel:  # a refusal closes the channel
+        try:
+            total = channel.queue_purge(work)
+            for _ in range(MAX_PURGE_ROUNDS):
+                time.sleep(POLL_S)
+                late = channel.queue_purge(work)
+                if not late:
+                    break
+                total += late
+        except amqp.exceptions.ChannelError as error:
+            if not _says_missing(error):  # `celery purge` does not set logging up
+                warnings.warn(f"The tasks in Harbinger's work queue '{work}' were not purged: {error}", RuntimeWarning)
+    return total
+
+
+def _is_missing(connection: Any, queue: str) -> bool:
+    with connection.channel() as channel:
+        try:
+            channel.queue_declare(queue, passive=True)
+            return False
+        except amqp.exceptions.ChannelError as error:
+            return _says_missing(error)
+
+
+def _says_missing(error: Exception) -> bool:
+    """RabbitMQ also answers 404 for a queue whose node is down."""
+    return isinstance(error, amqp.exceptions.NotFound) and "- no queue" in str(error)
 
 
 class _Scout:
@@ -169,7 +249,7 @@ class _Scout:
             try:
                 return channel.queue_declare(self.queue, passive=True).message_count
             except amqp.exceptions.ChannelError as error:
-                self.is_down = isinstance(error, amqp.exceptions.NotFound) and "- no queue" not in str(error)
+                self.is_down = isinstance(error, amqp.exceptions.NotFound) and not _says_missing(error)
                 self.is_missing = not self.is_down
                 return None
 
@@ -219,6 +299,13 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
         self.unordered_at = 0.0  # when a task last came straight from an intake
         self.warned: set[str] = set()  # the intakes whose missing work queue has been logged
         self.prefetch: dict[str, int] = {}  # for each work queue, the worker's prefetch when its consumer was started
+
+    def include_if(self, c: Any) -> bool:
+        if _uses_amqp(c.app):
+            return True
+        logger.warning("The broker is not RabbitMQ, so Harbinger does not order the tasks in %s.",
+                       ", ".join(map(repr, self.pairs)))
+        return False
 
     def start(self, c: Any) -> None:
         _defer_shutdown()
@@ -420,6 +507,8 @@ def _consume(c: Any, intake: str, work: str, tag: str, callback: Callable[[Any],
         headers = message.headers or {}
         message.delivery_info.update(exchange=headers.get("x-harbinger-exchange", ""),
                                      routing_key=headers.get("x-harbinger-routing-key", intake))
+        if "x-harbinger-id" in headers:
+            _restore_priority(message.properties, headers)
         callback(message)
 
     def forget() -> None:
@@ -428,6 +517,28 @@ def _consume(c: Any, intake: str, work: str, tag: str, callback: Callable[[Any],
 
     # Without on_cancel, Celery reconnects when the work queue is deleted or its node fails, and repeats unacknowledged tasks.
     consumer.channel.basic_consume(work, tag, callback=deliver, on_cancel=lambda _: c.call_soon(forget), **options)
+
+
+def _restore_priority(properties: dict[str, Any], headers: dict[str, Any]) -> None:
+    """Celery passes a task's priority on to its retries and its children, where the work queue's would count as a producer's."""
+    match = re.fullmatch(r"([0-9]{1,3})/[0-9]{1,3}", str(headers.get("x-harbinger-priority")))
+    if match and int(match[1]) <= MAX_PRIORITY:
+        properties["priority"] = int(match[1])
+        # A retry carries the header. If it asked for the second number as its priority, the daemon would give it the first.
+        headers["x-harbinger-priority"] = f"{match[1]}/{match[1]}"
+    elif headers.get("x-harbinger-reason") != "producer_priority":  # for which daemons up to 0.4.0 write no header
+        properties.pop("priority", None)
+
+
+def _uses_amqp(app: Any) -> bool:
+    return bool(app.connection_for_read().transport.driver_type == "amqp")
+
+
+def _acks_promptly(worker: Any) -> bool:
+    """An ack from a thread or a greenlet waits until the worker's loop wakes up, which takes a second or two when the prefetch is
+    full. So the throughput of such a pool is proportional to its prefetch."""
+    prompt = tuple(concurrency.get_implementation(name) for name in ("prefork", "solo"))
+    return issubclass(concurrency.get_implementation(worker.pool_cls), prompt)
 
 
 def _prepare_for_work_queues(worker: Any) -> None:
@@ -439,9 +550,8 @@ def _prepare_for_work_queues(worker: Any) -> None:
                 queues.consume_from.pop(name, None)  # if task_queues or -Q name it too
                 queues.pop(name, None)
             worker.task_events = True  # Harbinger learns the durations from them
-            if worker.prefetch_multiplier == DEFAULT_PREFETCH_MULTIPLIER:
+            if worker.prefetch_multiplier == DEFAULT_PREFETCH_MULTIPLIER and _acks_promptly(worker):
                 worker.prefetch_multiplier = 1  # a task that waits in a worker cannot be overtaken
-    worker.app.steps["consumer"].add(ConsumeWorkQueues)
 
 
 class ReturnToFirstAddress(bootsteps.StartStopStep):
@@ -562,6 +672,8 @@ def _end_socket(c: Any) -> None:
 @signals.worker_init.connect
 def _install(sender: Any, **_: Any) -> None:
     if _work_queues(sender.app):
-        _prepare_for_work_queues(sender)
-    else:
+        sender.app.steps["consumer"].add(ConsumeWorkQueues)
+        if _uses_amqp(sender.app):
+            _prepare_for_work_queues(sender)
+    elif _uses_amqp(sender.app):
         sender.app.steps["consumer"].add(ReturnToFirstAddress)

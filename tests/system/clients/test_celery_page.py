@@ -58,9 +58,9 @@ def the_pages_code_reports_and_chain_retry_and_countdown_do_what_it_says():
         shop.run("[celery.chain(sleep.s(0), sleep.s(), sleep.s()).delay().get(timeout=50),"
                  " celery.group(sleep.s(0), sleep.s(0)).delay().get(timeout=50)]")
         equal(came(), 10, "with a chain of three and a group of two")
-        equal(shop.run("again.delay().get(timeout=50)"), [1, 1], "retries, with the priority of the middle level")
+        equal(shop.run("again.delay().get(timeout=50)"), [1, 0], "retries, with the producer's priority")
         equal(came(), 12, "with a task that was tried twice")
-        equal(shop.run("again.delay('celery').get(timeout=50)"), [1, 1], "retries")
+        equal(shop.run("again.delay('celery').get(timeout=50)"), [1, 0], "retries")
         equal(came(), 14, "with one whose retry names the intake")
         shop.run("sleep.apply_async([0], countdown=2).get(timeout=50)")
         wait_until(lambda: daemon.status()["reports"]["messages"] == 15, what="a report for each task from Harbinger")

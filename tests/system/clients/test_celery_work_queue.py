@@ -1,6 +1,8 @@
 """harbinger_celery.use_work_queue, with Celery 5.2 and 5.6, and with classic and quorum queues."""
 import contextlib
+import os
 import pathlib
+import subprocess
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
@@ -151,6 +153,134 @@ amqp.Channel._do_revive = revive
         shop.work(harness.AMQP, *ALONE)
         (shop.dir / "stop").touch()
         equal(shop.process.wait(LIMIT), 0, "the worker's exit code")
+
+
+def _pythons():
+    yield "/usr/bin/python3"
+    yield _celery_5_6()
+
+
+FAMILY = """
+app.conf.update(task_queue_max_priority=10, task_inherit_parent_priority=True)
+
+@app.task(name="family", bind=True)
+def family(self, name):
+    note(f"{name}:{self.request.delivery_info['priority']}:{bool(self.request.get('x-harbinger-id'))}")
+    if name == "parent":
+        family.delay("child")
+    elif name == "child":
+        raise self.retry(["retry"], countdown=0)
+    elif name == "retry":
+        raise self.retry(["raised"], countdown=0, priority=7)
+"""
+
+
+def children_and_retries_inherit_the_producers_priority():
+    """In the work queue, priority 2 becomes 7. The last retry asks for that very number."""
+    for python in _pythons():
+        with Shop(SETTINGS + FAMILY, python) as shop:
+            _declare("celery", {"x-max-priority": 10})
+            with Daemon(INTAKE) as daemon:
+                shop.work(harness.AMQP, *ALONE)
+                _wait_for_consumers({"celery": 2, WORK: 1})
+                daemon.wait_room(4)
+                shop.run("family.apply_async(['parent'], priority=2).id")
+                wait_until(lambda: len(shop.notes()) == 4, what=shop.notes)
+                equal([note.split()[0] for note in shop.notes()],
+                      ["parent:2:True", "child:2:True", "retry:2:True", "raised:7:True"], "name, priority and whether forwarded")
+
+
+def a_task_without_a_usable_header_has_no_priority():
+    seen = "@app.task(name='seen', bind=True)\ndef seen(self):\n    return self.request.delivery_info['priority']\n"
+    forwarded = {"x-harbinger-id": "a-1"}
+    unusable = [forwarded, *({**forwarded, "x-harbinger-priority": value} for value in ("", "3", "-1/2", "256/2", 3, ["3/2"]))]
+    unchanged = [{}, {**forwarded, "x-harbinger-reason": "producer_priority"}]
+    with Shop(SETTINGS + seen) as shop:
+        _declare(WORK)
+        shop.work(harness.AMQP, *ALONE)
+        got = shop.run(f"[seen.apply_async(headers=headers, priority=2, queue=kombu.Queue({WORK!r}, no_declare=True))"
+                       f".get(timeout=50) for headers in {unusable + unchanged}]")
+        equal(got, [None] * len(unusable) + [2] * len(unchanged), "priorities")
+
+
+def only_pools_that_ack_promptly_get_a_lower_prefetch():
+    for python in _pythons():
+        with Shop(SETTINGS, python) as shop:
+            got = shop.run("[app.WorkController(pool_cls=pool, concurrency=3).consumer.initial_prefetch_count"
+                           " for pool in ('prefork', 'solo', 'threads', 'celery.concurrency.thread:TaskPool')]")
+            equal(got, [3, 3, 12, 12], "prefetch")
+
+
+def with_another_broker_the_line_only_warns():
+    send = """
+@celery.signals.worker_ready.connect
+def send(sender, **_):
+    note.apply_async([f"{sender.initial_prefetch_count} {sender.controller.task_events}"], ignore_result=True)
+"""
+    for python in _pythons():
+        with Shop(SETTINGS + send, python) as shop:
+            shop.work("memory://", "-P", "solo", "--purge", *ALONE)
+            equal(wait_until(shop.notes, what="a task"), ["4 False plain"], "prefetch and events")
+            equal((shop.dir / "log").read_text(errors="replace").count("The broker is not RabbitMQ"), 1, "warnings")
+
+
+def _fill(counts):
+    with harness.connect() as connection:
+        channel = connection.channel()
+        channel.confirm_delivery()
+        for queue, count in counts.items():
+            channel.queue_declare(queue, durable=True)
+            for _ in range(count):
+                channel.basic_publish("", queue, b"")
+
+
+def _expect_purge(shop, uri, arguments, *wanted):
+    said = subprocess.run([shop.python, "-m", "celery", "-A", "shop", "purge", "-f", *arguments], cwd=shop.dir, text=True,
+                          env={**os.environ, "SHOP_BROKER": uri}, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=True,
+                          timeout=LIMIT).stdout
+    assert all(words in said for words in wanted), said
+
+
+def each_way_to_purge_covers_the_work_queue():
+    for python in _pythons():
+        with Shop(SETTINGS, python) as shop:
+            _fill({"celery": 1})
+            equal(shop.run("app.control.purge()"), 1, "purged without a work queue")
+            _fill({"celery": 1, WORK: 2})
+            equal(shop.run("[app.connection().channel().queue_purge('celery'), app.control.purge()]"), [1, 2],
+                  "purged by kombu, and then by Celery")
+            _fill({"celery": 1, WORK: 2})
+            _expect_purge(shop, harness.AMQP, [], "Purged 3 messages from 1 known")
+            _fill({"celery": 1, WORK: 2})
+            shop.work(harness.AMQP, "--purge", *ALONE)
+            wait_until(lambda: b"Erased 3 messages" in (shop.dir / "log").read_bytes(), what="the worker's purge")
+
+
+def a_purge_spares_the_work_queues_of_other_intakes():
+    calls = SETTINGS + "harbinger_celery.use_work_queue(app, 'media')\n"
+    own = f"{WORK}.celery"
+    with user_without(own) as uri, contextlib.ExitStack() as stack, Shop(calls) as shop:
+        stack.callback(harness.delete_queues, "media", own)
+        _fill({"celery": 2, "media": 3, WORK: 10})
+        _expect_purge(shop, harness.AMQP, ["-Q", "celery,media", "-X", "celery"], "Purged 3 messages")
+        _fill({own: 4})
+        _expect_purge(shop, uri, [], "Purged 2 messages", f"'{own}' were not purged")
+        _expect_purge(shop, harness.AMQP, [], "Purged 4 messages")
+        equal(harness.message_count(WORK), 10, "tasks in the shared work queue")
+
+
+def work_queues_for_the_whole_process_yield_to_an_applications_own_line():
+    calls = f"""import harbinger_celery
+harbinger_celery.use_work_queues_everywhere({{'celery': 'overruled', 'media': 'sorted'}})
+harbinger_celery.use_work_queue(app, work={WORK!r})
+"""
+    with contextlib.ExitStack() as stack, Shop(calls) as shop:
+        stack.callback(harness.delete_queues, "media", "sorted", "overruled")
+        _fill({WORK: 0, "sorted": 0, "overruled": 2})
+        shop.work(harness.AMQP, "-Q", "celery,media", *ALONE)
+        _wait_for_consumers({WORK: 1, "sorted": 1, "overruled": 0})
+        equal(shop.run("[one.control.purge() for one in (app, celery.Celery(broker=app.conf.broker_url))]"), [0, 2],
+              "purged by the application, and by one without a line")
 
 
 def each_queue_needs_a_work_queue_of_its_own():
