@@ -1,0 +1,73 @@
+package harbinger.worker;
+
+import com.rabbitmq.client.AddressResolver;
+import com.rabbitmq.client.Connection;
+import com.rabbitmq.client.ConnectionFactory;
+import java.io.IOException;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.TimeoutException;
+
+/**
+ * A {@link ConnectionFactory} whose consumers get their jobs in the order that Harbinger's sidecar gives them.
+ *
+ * <p>Use it in place of {@code new ConnectionFactory()}, and configure it in the same way. It reads three environment variables:
+ *
+ * <dl>
+ * <dt>{@code HARBINGER_WORKER_QUEUES}</dt>
+ * <dd>Comma-separated {@code QUEUE} or {@code QUEUE=WORK}. The default work queue is {@code harbinger.work.QUEUE}.
+ *     Without queues, the factory returns plain connections.</dd>
+ * <dt>{@code HARBINGER_WORKER_PREFETCH}</dt>
+ * <dd>An optional prefetch limit for the consumers of those queues.</dd>
+ * <dt>{@code HARBINGER_WORKER_REPORTS}</dt>
+ * <dd>The exchange for the jobs' durations, by default {@code harbinger.reports}.</dd>
+ * </dl>
+ *
+ * <p>Connections and channels implement the same interfaces as the client's own, such as
+ * {@link com.rabbitmq.client.Recoverable}, but cannot be cast to the classes in {@code com.rabbitmq.client.impl}.
+ * Warnings go to the {@code java.util.logging} logger {@code harbinger.worker}.
+ */
+public class HarbingerConnectionFactory extends ConnectionFactory {
+    private final Settings settings;
+
+    /**
+     * Creates a factory with the client's defaults, and reads the environment variables.
+     *
+     * @throws IllegalArgumentException if a variable has an invalid value
+     */
+    public HarbingerConnectionFactory() {
+        this(new Settings(System.getenv()));
+    }
+
+    HarbingerConnectionFactory(Settings settings) {
+        this.settings = settings;
+    }
+
+    // Every other overload of newConnection() calls this one.
+    @Override
+    public Connection newConnection(ExecutorService executor, AddressResolver addresses, String name)
+            throws IOException, TimeoutException {
+        Connection connection = super.newConnection(executor, addresses, name);
+        if (settings.workQueues.isEmpty()) {
+            return connection;
+        }
+        if (!Internals.areRecognised()) {
+            Warnings.unordered(String.join(", ", settings.workQueues.keySet()), "this version of amqp-client is not supported");
+            return connection;
+        }
+        HarbingerConnectionFactory copy = (HarbingerConnectionFactory) clone();
+        Reporter reporter = new Reporter(settings.reports, () -> copy.connectForReports(addresses));
+        return new WrappedConnection(connection, settings, reporter, executor == null ? Daemons.POOL : executor).proxy();
+    }
+
+    /** Called on a copy of the factory. It keeps the login and the transport, because each transport has its own TLS settings. */
+    private Connection connectForReports(AddressResolver addresses) throws IOException, TimeoutException {
+        setAutomaticRecoveryEnabled(false);
+        setThreadFactory(Daemons::newThread);
+        setHeartbeatExecutor(null);
+        setShutdownExecutor(null);
+        setMetricsCollector(null);
+        setChannelRpcTimeout(0); // wait for the end of an alarm instead of reconnecting
+        setExceptionHandler(Internals.silentExceptionHandler());
+        return super.newConnection(null, addresses, "harbinger-reports");
+    }
+}

@@ -1,0 +1,320 @@
+package harbinger.worker;
+
+import java.util.ArrayDeque;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.Collections;
+import java.util.Deque;
+import java.util.HashSet;
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.TreeMap;
+
+/**
+ * The unsettled deliveries of one channel. It is thread-safe, does no I/O, and takes the time as monotonic nanoseconds.
+ *
+ * <p>RabbitMQ gives a consumer and its twin the full prefetch each. The ledger holds back what exceeds one prefetch. The
+ * application may therefore see tags out of order, and its multiple ack means the jobs that it has seen up to that one.
+ *
+ * <p>Jobs that the application has seen may still wait in a queue of its own. So a job counts as running once it is among the
+ * {@code slots} oldest. An ack for a younger job shows that there are more slots.
+ */
+final class Ledger {
+    /** The slots have had time to grow after this many reports. */
+    private static final int REPORTS_BEFORE_HINT = 50;
+    private static final int OVERSIZE_FACTOR = 8;
+
+    /** The prefetch that a consumer shares with its twin. */
+    static final class Account {
+        /** 0 means unlimited. */
+        final int prefetch;
+        private final Deque<Job> held = new ArrayDeque<>();
+        private int used;
+        private int pendingRecovers;
+        private boolean cancelled;
+        /** After a cancel, how many more jobs a single consumer could have had on their way. */
+        private int remaining;
+
+        private Account(int prefetch) {
+            this.prefetch = prefetch;
+        }
+
+        private int room() {
+            if (cancelled) {
+                return remaining;
+            }
+            return prefetch == 0 ? Integer.MAX_VALUE : prefetch - used;
+        }
+    }
+
+    /** What to send in place of the application's ack, nack or reject. */
+    static final class Settlement {
+        final List<Long> tags;
+        final boolean multiple;
+        /** May be null. */
+        final Report report;
+
+        private Settlement(List<Long> tags, boolean multiple, Report report) {
+            this.tags = tags;
+            this.multiple = multiple;
+            this.report = report;
+        }
+    }
+
+    private static final class Job {
+        private final long tag;
+        private Account account;
+        private String id;
+        private Runnable handler;
+        private boolean fetched;
+        /** Its place in the order in which the application saw the jobs. */
+        private long place;
+        private long startedAt;
+
+        private Job(long tag) {
+            this.tag = tag;
+        }
+    }
+
+    private final Set<Account> accounts = new HashSet<>();
+    private final Set<Account> holding = new LinkedHashSet<>();
+    /** The jobs that the application has seen, by tag. Each is also in running or in waiting, by place. */
+    private final TreeMap<Long, Job> seen = new TreeMap<>();
+    private final TreeMap<Long, Job> running = new TreeMap<>();
+    private final TreeMap<Long, Job> waiting = new TreeMap<>();
+    /** Settled in the open transaction. RabbitMQ counts them against the prefetch until the commit. */
+    private final List<Job> uncommitted = new ArrayList<>();
+    private boolean transactional;
+    private boolean everPaired;
+    private int slots = 1;
+    private long lastPlace;
+    private long reportCount;
+
+    /** Returns an empty ledger for the recovered channel. */
+    synchronized Ledger successor() {
+        Ledger next = new Ledger();
+        next.slots = slots;
+        next.transactional = transactional;
+        return next;
+    }
+
+    synchronized Account open(int prefetch) {
+        Account account = new Account(prefetch);
+        accounts.add(account);
+        everPaired = true;
+        return account;
+    }
+
+    /** In a transaction, a requeue would depend on a commit that may never come, so the consumer gets all its jobs instead. */
+    synchronized void cancel(Account account) {
+        account.remaining = transactional ? Integer.MAX_VALUE : account.room();
+        account.cancelled = true;
+    }
+
+    /** The application is told that its consumer has ended, so any later job is excess. */
+    synchronized void close(Account account) {
+        account.remaining = 0;
+        cancel(account);
+        accounts.remove(account);
+    }
+
+    /** Forgets the jobs that a cancelled consumer will not get, and returns their tags in order. */
+    synchronized List<Long> takeExcess(Account account) {
+        List<Long> tags = new ArrayList<>();
+        while (account.cancelled && account.held.size() > account.remaining) {
+            tags.add(account.held.removeLast().tag);
+        }
+        if (account.held.isEmpty()) {
+            holding.remove(account);
+        }
+        Collections.reverse(tags);
+        return tags;
+    }
+
+    /** Takes a delivery for a pair of consumers. next() returns its handler when it has room. The id may be null. */
+    synchronized void arrive(Account account, long tag, String id, Runnable handler) {
+        if (account.pendingRecovers > 0) {
+            return;
+        }
+        Job job = new Job(tag);
+        job.account = account;
+        job.id = id;
+        job.handler = handler;
+        account.held.add(job);
+        holding.add(account);
+    }
+
+    /** Notes a delivery for a consumer without a twin. */
+    synchronized void passed(long tag, long now) {
+        show(new Job(tag), now);
+    }
+
+    /** Notes the result of a basic.get. */
+    synchronized void fetched(long tag, long now) {
+        Job job = new Job(tag);
+        job.fetched = true;
+        show(job, now);
+    }
+
+    synchronized boolean hasNext() {
+        return readyAccount() != null;
+    }
+
+    /** Returns the handler of a job that has room, which the caller must run, or null. */
+    synchronized Runnable next(long now) {
+        Account account = readyAccount();
+        if (account == null) {
+            return null;
+        }
+        Job job = account.held.remove();
+        if (account.held.isEmpty()) {
+            holding.remove(account);
+        }
+        account.used++;
+        if (account.cancelled) {
+            account.remaining--;
+        }
+        show(job, now);
+        Runnable handler = job.handler;
+        job.handler = null; // it refers to the body
+        return handler;
+    }
+
+    /** An unknown tag is passed on unchanged, so that the client or RabbitMQ treats it as usual. */
+    synchronized Settlement settle(long tag, boolean multiple, boolean ok, long now) {
+        Job named = seen.get(tag);
+        if (named == null && !(multiple && tag == 0)) {
+            return new Settlement(Collections.singletonList(tag), multiple, null);
+        }
+        List<Job> jobs = multiple ? coveredBy(named) : Collections.singletonList(named);
+        boolean split = multiple && everPaired && !brokerAgrees(named, jobs);
+        while (ok && !multiple && waiting.containsKey(named.place)) {
+            startOldest();
+            slots = Math.max(slots, running.size());
+        }
+        Report report = jobs.size() == 1 ? report(jobs.get(0), ok, now) : null;
+        List<Long> tags = new ArrayList<>(jobs.size());
+        for (Job job : jobs) {
+            tags.add(job.tag);
+            remove(job);
+        }
+        while (running.size() < slots && !waiting.isEmpty()) {
+            startOldest().startedAt = now;
+        }
+        return split ? new Settlement(tags, false, report) : new Settlement(Collections.singletonList(tag), multiple, report);
+    }
+
+    synchronized void beginTransactions() {
+        transactional = true;
+    }
+
+    synchronized void commit() {
+        uncommitted.forEach(Ledger::refund);
+        uncommitted.clear();
+    }
+
+    /** The jobs are unsettled again, but are not reported twice. */
+    synchronized void rollback() {
+        for (Job job : uncommitted) {
+            job.id = null;
+            seen.put(job.tag, job);
+            running.put(job.place, job);
+        }
+        uncommitted.clear();
+    }
+
+    /** A basic.recover requeues every job, including those that arrive until resume() is called at the recover-ok. */
+    synchronized void recoverRequested() {
+        accounts.forEach(account -> account.pendingRecovers++);
+        holding.forEach(account -> account.held.clear());
+        holding.clear();
+        seen.values().forEach(Ledger::refund);
+        seen.clear();
+        running.clear();
+        waiting.clear();
+    }
+
+    /** Forgets the jobs that consumers without a twin got between the basic.recover and its recover-ok. */
+    synchronized void recovered() {
+        for (Map<Long, Job> jobs : Arrays.asList(seen, running, waiting)) {
+            jobs.values().removeIf(job -> job.account == null && !job.fetched);
+        }
+    }
+
+    synchronized void resume(Account account) {
+        account.pendingRecovers = Math.max(0, account.pendingRecovers - 1);
+    }
+
+    /** Whether the prefetch far exceeds the number of jobs that run at once. */
+    synchronized boolean isOversized(Account account) {
+        return reportCount >= REPORTS_BEFORE_HINT && (account.prefetch == 0 || account.prefetch > OVERSIZE_FACTOR * slots);
+    }
+
+    private Account readyAccount() {
+        for (Account account : holding) {
+            if (account.room() > 0) {
+                return account;
+            }
+        }
+        return null;
+    }
+
+    private void show(Job job, long now) {
+        job.place = ++lastPlace;
+        job.startedAt = now;
+        seen.put(job.tag, job);
+        (running.size() < slots ? running : waiting).put(job.place, job);
+    }
+
+    /** Returns the jobs that the application means by a multiple ack. Null stands for tag 0, which means all. */
+    private List<Job> coveredBy(Job last) {
+        if (last == null || !everPaired) {
+            return new ArrayList<>((last == null ? seen : seen.headMap(last.tag, true)).values());
+        }
+        List<Job> jobs = new ArrayList<>(running.headMap(last.place, true).values());
+        jobs.addAll(waiting.headMap(last.place, true).values());
+        jobs.removeIf(job -> job.fetched && job.tag > last.tag); // a basic.get overtakes deliveries without the package too
+        return jobs;
+    }
+
+    /** Whether RabbitMQ would settle just these jobs. Tag 0 and a fetched job's tag may cover jobs that have yet to arrive. */
+    private boolean brokerAgrees(Job last, List<Job> jobs) {
+        return last != null && !last.fetched
+            && holding.stream().allMatch(account -> account.held.element().tag > last.tag)
+            && jobs.stream().allMatch(job -> job.tag <= last.tag)
+            && seen.headMap(last.tag, true).size() == jobs.size();
+    }
+
+    private Report report(Job job, boolean ok, long now) {
+        if (job.id == null || !running.containsKey(job.place)) {
+            return null;
+        }
+        reportCount++;
+        return new Report(job.id, Math.max(0, now - job.startedAt), ok, now);
+    }
+
+    private Job startOldest() {
+        Job job = waiting.pollFirstEntry().getValue();
+        running.put(job.place, job);
+        return job;
+    }
+
+    private void remove(Job job) {
+        seen.remove(job.tag);
+        running.remove(job.place);
+        waiting.remove(job.place);
+        if (transactional) {
+            uncommitted.add(job);
+        } else {
+            refund(job);
+        }
+    }
+
+    private static void refund(Job job) {
+        if (job.account != null) {
+            job.account.used--;
+        }
+    }
+}

@@ -1,0 +1,92 @@
+package harbinger.worker;
+
+import com.rabbitmq.client.AMQP;
+import com.rabbitmq.client.Delivery;
+import com.rabbitmq.client.Envelope;
+
+/** The application's consumer of a listed queue. In each session it has a twin, and gets the jobs of both through the ledger. */
+final class PairedConsumer extends SerialConsumer {
+    private final Route route;
+    private final int firstPrefetch;
+    private volatile String consumerTag;
+    private volatile Twin twin;
+
+    PairedConsumer(ChannelState state, ConsumeCall call, Route route, int prefetch) {
+        super(state, call);
+        this.route = route;
+        firstPrefetch = prefetch;
+    }
+
+    @Override
+    synchronized void subscribed(Session session, String tag) {
+        if (twin != null && (twin.session == session || !session.bare.isOpen())) {
+            return;
+        }
+        consumerTag = tag;
+        int prefetch = twin == null ? firstPrefetch : state.connection.settings.limit(session.initialPrefetch);
+        twin = new Twin(this, route, session, session.ledger.open(prefetch));
+        state.connection.subscribeLater(twin);
+    }
+
+    /** The twin goes first, so that its last deliveries precede the application's cancel-ok. */
+    @Override
+    void beforeCancel() {
+        twin.cancel();
+    }
+
+    @Override
+    void afterCancel() {
+        Twin current = twin;
+        current.session.ledger.cancel(current.account);
+        current.session.requeueExcess(current.account);
+    }
+
+    @Override
+    public void handleDelivery(String tag, Envelope envelope, AMQP.BasicProperties properties, byte[] body) {
+        receive(twin, null, new Delivery(envelope, route.fromIntake(properties), body));
+    }
+
+    /** Takes a delivery from either queue. One from a closed channel is dropped, because RabbitMQ has requeued it. */
+    void receive(Twin current, String id, Delivery job) {
+        Session session = current.session;
+        long tag = job.getEnvelope().getDeliveryTag();
+        if (session.isEarlier(tag) || !session.bare.isOpen()) {
+            return;
+        }
+        Runnable handler = () -> guard(session, consumerTag, "handleDelivery",
+            () -> call.consumer.handleDelivery(consumerTag, job.getEnvelope(), job.getProperties(), job.getBody()));
+        session.dispatch(() -> {
+            session.ledger.arrive(current.account, tag, id, handler);
+            if (current.isCancelled()) {
+                session.requeueExcess(current.account);
+            }
+        });
+    }
+
+    @Override
+    public void handleCancelOk(String tag) {
+        end();
+        super.handleCancelOk(tag);
+    }
+
+    @Override
+    public void handleCancel(String tag) {
+        end();
+        super.handleCancel(tag);
+    }
+
+    @Override
+    public void handleRecoverOk(String tag) {
+        Twin current = twin;
+        current.session.ledger.resume(current.account);
+        super.handleRecoverOk(tag);
+    }
+
+    /** Hands over or requeues every job, before the application learns that its consumer has ended. */
+    private void end() {
+        Twin current = twin;
+        current.cancel();
+        current.session.dispatch(this::afterCancel);
+        current.session.ledger.close(current.account);
+    }
+}

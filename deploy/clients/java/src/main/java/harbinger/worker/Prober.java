@@ -1,0 +1,123 @@
+package harbinger.worker;
+
+import com.rabbitmq.client.AMQP;
+import com.rabbitmq.client.Channel;
+import com.rabbitmq.client.Connection;
+import com.rabbitmq.client.DefaultConsumer;
+import com.rabbitmq.client.ShutdownSignalException;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.TimeUnit;
+
+/**
+ * Waits until a work queue is usable, and then subscribes the twins of one connection. A refused consumer closes its channel, so
+ * the probe has its own. It also has its own thread, because RabbitMQ can take a minute to answer while the queue's node is down.
+ */
+final class Prober {
+    /** RabbitMQ checks the permission (403) and the queue (404) before the arguments (406), so a probe never takes a job. */
+    private static final Map<String, Object> INVALID_ARGUMENTS = Collections.singletonMap("x-priority", "harbinger-probe");
+    private static final int QUICK_ATTEMPTS = 60;
+    private static final int SLOW_PAUSE_SECONDS = 10;
+    private static final int MAX_CHANNEL = 65_535;
+
+    final Connection connection;
+    private final Route route;
+    private final Set<Twin> waiting = new LinkedHashSet<>();
+    private boolean running;
+
+    Prober(Connection connection, Route route) {
+        this.connection = connection;
+        this.route = route;
+    }
+
+    synchronized void add(Twin twin) {
+        waiting.add(twin);
+    }
+
+    synchronized void start() {
+        if (!running) {
+            running = true;
+            Daemons.POOL.execute(this::run);
+        }
+    }
+
+    /** A probe counts only for the twins that waited before it began: a later one may have seen the queue vanish. */
+    private synchronized List<Twin> takeWaiting() {
+        List<Twin> twins = new ArrayList<>(waiting);
+        waiting.clear();
+        twins.removeIf(twin -> !twin.isWanted());
+        running = !twins.isEmpty();
+        return twins;
+    }
+
+    private void run() {
+        long failures = 0;
+        for (List<Twin> twins = takeWaiting(); !twins.isEmpty(); twins = takeWaiting()) {
+            String problem = probe();
+            if (problem == null) {
+                failures = 0;
+                twins.forEach(Twin::subscribe);
+                continue;
+            }
+            twins.forEach(this::add);
+            if (connection.isOpen()) {
+                Warnings.once(problem, route.queue, "The work queue '" + route.work + "' " + problem + ". The jobs of '"
+                    + route.queue + "' are not ordered until that changes.");
+            }
+            try {
+                TimeUnit.SECONDS.sleep(++failures <= QUICK_ATTEMPTS ? 1 : SLOW_PAUSE_SECONDS);
+            } catch (InterruptedException stop) {
+                Thread.currentThread().interrupt();
+                return;
+            }
+        }
+    }
+
+    /** Returns what is wrong with the work queue, or null if it is usable. */
+    private String probe() {
+        try {
+            Channel channel = openChannel();
+            if (channel == null) {
+                return "cannot be probed, because the connection has no free channel";
+            }
+            try {
+                channel.basicConsume(route.work, false, INVALID_ARGUMENTS, new DefaultConsumer(channel));
+                return null;
+            } finally {
+                if (channel.isOpen()) {
+                    channel.abort();
+                }
+            }
+        } catch (IOException | RuntimeException error) {
+            switch (replyCode(error)) {
+                case AMQP.PRECONDITION_FAILED:
+                    return null;
+                case AMQP.ACCESS_REFUSED:
+                    return "is forbidden: the user needs permission to read it";
+                default:
+                    return "is missing or unavailable";
+            }
+        }
+    }
+
+    /** Takes the highest free number, to stay clear of an application that numbers its channels itself. */
+    private Channel openChannel() throws IOException {
+        Channel channel = null;
+        int highest = connection.getChannelMax() == 0 ? MAX_CHANNEL : connection.getChannelMax();
+        for (int number = highest; channel == null && number > 0; number--) {
+            channel = connection.createChannel(number);
+        }
+        return channel;
+    }
+
+    private static int replyCode(Exception error) {
+        Throwable cause = error.getCause();
+        Object reason = cause instanceof ShutdownSignalException ? ((ShutdownSignalException) cause).getReason() : null;
+        return reason instanceof AMQP.Channel.Close ? ((AMQP.Channel.Close) reason).getReplyCode() : 0;
+    }
+}

@@ -1,0 +1,87 @@
+package harbinger.worker;
+
+import com.rabbitmq.client.AMQP;
+import com.rabbitmq.client.Channel;
+import com.rabbitmq.client.Consumer;
+import com.rabbitmq.client.Envelope;
+import com.rabbitmq.client.ShutdownSignalException;
+import java.io.IOException;
+
+/**
+ * Passes a consumer's callbacks on unchanged. Even a consumer without a twin needs this, because a listed queue may share its
+ * channel: the callbacks of both must stay serial, and a multiple ack covers the jobs of both.
+ */
+class SerialConsumer implements Consumer {
+    final ChannelState state;
+    final ConsumeCall call;
+
+    SerialConsumer(ChannelState state, ConsumeCall call) {
+        this.state = state;
+        this.call = call;
+    }
+
+    /** RabbitMQ has accepted the consumer. This may be called twice for one session. */
+    void subscribed(Session session, String tag) { }
+
+    void beforeCancel() { }
+
+    void afterCancel() { }
+
+    @Override
+    public void handleConsumeOk(String tag) {
+        subscribed(state.session(), tag);
+        dispatch(tag, "handleConsumeOk", () -> call.consumer.handleConsumeOk(tag));
+    }
+
+    @Override
+    public void handleDelivery(String tag, Envelope envelope, AMQP.BasicProperties properties, byte[] body) throws IOException {
+        Session session = state.session();
+        if (session.isEarlier(envelope.getDeliveryTag())) {
+            call.consumer.handleDelivery(tag, envelope, properties, body);
+            return;
+        }
+        session.dispatch(() -> {
+            if (!call.autoAck) {
+                session.ledger.passed(envelope.getDeliveryTag(), System.nanoTime());
+            }
+            guard(session, tag, "handleDelivery", () -> call.consumer.handleDelivery(tag, envelope, properties, body));
+        });
+    }
+
+    @Override
+    public void handleCancelOk(String tag) {
+        dispatch(tag, "handleCancelOk", () -> call.consumer.handleCancelOk(tag));
+    }
+
+    @Override
+    public void handleCancel(String tag) {
+        state.forget(tag, this);
+        dispatch(tag, "handleCancel", () -> call.consumer.handleCancel(tag));
+    }
+
+    @Override
+    public void handleRecoverOk(String tag) {
+        state.session().ledger.recovered();
+        dispatch(tag, "handleRecoverOk", () -> call.consumer.handleRecoverOk(tag));
+    }
+
+    @Override
+    public void handleShutdownSignal(String tag, ShutdownSignalException signal) {
+        dispatch(tag, "handleShutdownSignal", () -> call.consumer.handleShutdownSignal(tag, signal));
+    }
+
+    private void dispatch(String tag, String name, Session.Action callback) {
+        Session session = state.session();
+        session.dispatch(() -> guard(session, tag, name, callback));
+    }
+
+    /** Treats an exception as the client does. The channel is wrapped, because an exception handler may reject the job. */
+    final void guard(Session session, String tag, String name, Session.Action callback) {
+        try {
+            callback.run();
+        } catch (Throwable error) {
+            Channel channel = new WrappedChannel(session.bare, state).proxy();
+            session.bare.getConnection().getExceptionHandler().handleConsumerException(channel, error, call.consumer, tag, name);
+        }
+    }
+}

@@ -1,0 +1,171 @@
+package harbinger.worker;
+
+import com.rabbitmq.client.AMQP;
+import com.rabbitmq.client.Channel;
+import com.rabbitmq.client.ShutdownSignalException;
+import java.io.IOException;
+import java.util.concurrent.RejectedExecutionException;
+import java.util.concurrent.locks.ReentrantLock;
+
+/**
+ * A channel from its opening to its end; automatic recovery starts a new session. It carries out what the ledger decides.
+ *
+ * <p>The locks are taken in the order callbacks, control, settling. An ack needs only the last, so it never waits for a handler
+ * or for a reply from RabbitMQ.
+ */
+final class Session {
+    /** A call of the application or of the client. */
+    interface Action {
+        void run() throws IOException;
+    }
+
+    /** Sends an ack, a nack or a reject. */
+    interface Sender {
+        void send(long tag, boolean multiple) throws IOException;
+    }
+
+    final Channel bare;
+    final Ledger ledger;
+    /** The prefetch with which automatic recovery subscribes the application's consumers. */
+    final int initialPrefetch;
+    /** Held while consumers or the prefetch change. */
+    final ReentrantLock control = new ReentrantLock();
+    /** Keeps callbacks serial, although a job that was held back does not come from the client's dispatcher. */
+    private final ReentrantLock callbacks = new ReentrantLock();
+    /** Sends acks in the ledger's order. Otherwise a multiple ack could overtake a requeue, and lose that job. */
+    private final ReentrantLock settling = new ReentrantLock();
+    private final ChannelState state;
+    private final long tagOffset;
+    private int sentPrefetch;
+
+    Session(ChannelState state, Channel bare, Ledger ledger, int prefetch) {
+        this.state = state;
+        this.bare = bare;
+        this.ledger = ledger;
+        initialPrefetch = prefetch;
+        sentPrefetch = prefetch;
+        tagOffset = Internals.tagOffset(bare);
+    }
+
+    /** Whether a delivery came before the recovery that began this session. */
+    boolean isEarlier(long tag) {
+        return tag <= tagOffset;
+    }
+
+    /** Sets the prefetch of the next consumer. Existing consumers keep theirs. */
+    void usePrefetch(int count) throws IOException {
+        if (sentPrefetch != count) {
+            bare.basicQos(count);
+            sentPrefetch = count;
+        }
+    }
+
+    void prefetchSent(int count) {
+        sentPrefetch = count;
+    }
+
+    /** Makes a call of the package's own, under the control lock. */
+    void quietly(Action action) {
+        control.lock();
+        try {
+            action.run();
+        } catch (IOException | ShutdownSignalException ignored) {
+            // The consumer or the channel is gone. The client tells the application about a closed channel.
+        } finally {
+            control.unlock();
+        }
+    }
+
+    void settle(long tag, boolean multiple, boolean ok, Sender sender) throws IOException {
+        Ledger.Settlement settlement;
+        settling.lock();
+        try {
+            settlement = ledger.settle(tag, multiple, ok, System.nanoTime());
+            for (long each : settlement.tags) {
+                sender.send(each, settlement.multiple);
+            }
+        } finally {
+            settling.unlock();
+        }
+        if (settlement.report != null) {
+            state.connection.reporter.add(settlement.report);
+        }
+        releaseLater();
+    }
+
+    AMQP.Tx.CommitOk commit() throws IOException {
+        AMQP.Tx.CommitOk reply = bare.txCommit();
+        ledger.commit();
+        releaseLater();
+        return reply;
+    }
+
+    void recoverRequested() {
+        settling.lock();
+        try {
+            ledger.recoverRequested();
+        } finally {
+            settling.unlock();
+        }
+    }
+
+    /** Requeues the jobs that a cancelled consumer will not get. */
+    void requeueExcess(Ledger.Account account) {
+        settling.lock();
+        try {
+            for (long tag : ledger.takeExcess(account)) {
+                bare.basicReject(tag, true);
+            }
+        } catch (IOException | ShutdownSignalException ignored) {
+            // RabbitMQ requeues the jobs of a closed channel itself.
+        } finally {
+            settling.unlock();
+        }
+    }
+
+    /** Runs a task for the client's dispatcher, when no other callback is running, and then every job that has room. */
+    void dispatch(Runnable task) {
+        callbacks.lock();
+        try {
+            task.run();
+            runReadyJobs();
+        } finally {
+            callbacks.unlock();
+            release();
+        }
+    }
+
+    /** The caller holds the callbacks lock. */
+    private void runReadyJobs() {
+        while (bare.isOpen()) {
+            Runnable job = ledger.next(System.nanoTime());
+            if (job == null) {
+                return;
+            }
+            job.run();
+        }
+    }
+
+    /** Never waits for the lock, because whoever holds it looks for ready jobs again after unlocking. */
+    private void release() {
+        while (ledger.hasNext() && bare.isOpen() && callbacks.tryLock()) {
+            try {
+                runReadyJobs();
+            } finally {
+                callbacks.unlock();
+            }
+        }
+    }
+
+    /** A handler must not run inside the application's call of basicAck(). */
+    private void releaseLater() {
+        if (callbacks.isLocked() || !ledger.hasNext()) {
+            return;
+        }
+        try {
+            state.connection.executor.execute(this::release);
+        } catch (RejectedExecutionException full) {
+            Daemons.POOL.execute(this::release);
+        }
+    }
+}

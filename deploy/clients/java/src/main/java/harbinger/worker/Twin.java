@@ -1,0 +1,77 @@
+package harbinger.worker;
+
+import com.rabbitmq.client.AMQP;
+import com.rabbitmq.client.DefaultConsumer;
+import com.rabbitmq.client.Envelope;
+import java.util.UUID;
+
+/**
+ * The hidden consumer of a work queue, for one session. It uses the bare channel, so automatic recovery does not record it:
+ * recovering it while the work queue is missing would close the application's channel.
+ */
+final class Twin extends DefaultConsumer {
+    final Route route;
+    final Session session;
+    final Ledger.Account account;
+    private final PairedConsumer owner;
+    private volatile boolean cancelled;
+    private boolean hinted;
+    /** Null unless it is subscribed. Guarded by the session's control lock. */
+    private String subscribedTag;
+
+    Twin(PairedConsumer owner, Route route, Session session, Ledger.Account account) {
+        super(session.bare);
+        this.owner = owner;
+        this.route = route;
+        this.session = session;
+        this.account = account;
+    }
+
+    boolean isCancelled() {
+        return cancelled;
+    }
+
+    boolean isWanted() {
+        return !cancelled && session.bare.isOpen();
+    }
+
+    /** Called after a successful probe. */
+    void subscribe() {
+        session.quietly(() -> {
+            if (isWanted() && owner.state.allowsTwin(owner.call)) {
+                session.usePrefetch(account.prefetch);
+                subscribedTag = session.bare.basicConsume(route.work, false, "harbinger." + UUID.randomUUID(), false, false,
+                    owner.call.arguments, this);
+            }
+        });
+    }
+
+    void cancel() {
+        cancelled = true;
+        session.quietly(() -> {
+            String tag = subscribedTag;
+            subscribedTag = null;
+            if (tag != null) {
+                session.bare.basicCancel(tag);
+            }
+        });
+    }
+
+    @Override
+    public void handleDelivery(String tag, Envelope envelope, AMQP.BasicProperties properties, byte[] body) {
+        owner.receive(this, Route.id(properties), route.fromWorkQueue(envelope, properties, body));
+        if (!hinted && owner.state.connection.settings.prefetch == 0 && session.ledger.isOversized(account)) {
+            hinted = true;
+            Warnings.once("prefetch", route.queue, "The consumer of '" + route.queue + "' prefetches far more jobs than it runs"
+                + " at once, and those cannot be reordered. Unless it gathers batches, set " + Settings.PREFETCH
+                + " to the number that it runs at once.");
+        }
+    }
+
+    /** The work queue was deleted, or its node is down. The application is not told. */
+    @Override
+    public void handleCancel(String tag) {
+        session.quietly(() -> subscribedTag = null);
+        owner.state.connection.subscribeLater(this);
+    }
+}

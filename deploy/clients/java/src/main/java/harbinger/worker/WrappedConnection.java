@@ -1,0 +1,80 @@
+package harbinger.worker;
+
+import com.rabbitmq.client.Channel;
+import com.rabbitmq.client.Connection;
+import com.rabbitmq.client.Recoverable;
+import com.rabbitmq.client.RecoveryListener;
+import java.lang.reflect.Method;
+import java.util.HashMap;
+import java.util.Map;
+import java.util.Optional;
+import java.util.concurrent.Executor;
+
+/** One of the application's connections. It wraps new channels, and holds what they share. */
+final class WrappedConnection extends Wrapper<Connection> implements RecoveryListener {
+    final Settings settings;
+    final Reporter reporter;
+    /** Runs the handler for a job that was held back. It is the application's own, if it has given the client one. */
+    final Executor executor;
+    private final Map<String, Prober> probers = new HashMap<>();
+    private boolean recovering;
+
+    WrappedConnection(Connection connection, Settings settings, Reporter reporter, Executor executor) {
+        super(Connection.class, connection);
+        this.settings = settings;
+        this.reporter = reporter;
+        this.executor = executor;
+        connection.addShutdownListener(cause -> reporter.finish());
+        if (connection instanceof Recoverable) {
+            ((Recoverable) connection).addRecoveryListener(this);
+        }
+    }
+
+    @Override
+    Object intercept(Method method, Object[] args) throws Throwable {
+        Object result = forward(method, args);
+        switch (method.getName()) {
+            case "createChannel":
+                return result == null ? null : wrap(result);
+            case "openChannel":
+                return ((Optional<?>) result).map(this::wrap);
+            case "close":
+            case "abort":
+                reporter.flushIfExiting();
+                return result;
+            default:
+                return result;
+        }
+    }
+
+    private Channel wrap(Object channel) {
+        return new WrappedChannel((Channel) channel, new ChannelState(this, (Channel) channel)).proxy();
+    }
+
+    /** Subscribes the twin in the background, as soon as its work queue is usable. */
+    synchronized void subscribeLater(Twin twin) {
+        Connection bare = twin.session.bare.getConnection();
+        if (!bare.isOpen()) {
+            return;
+        }
+        Prober prober = probers.compute(twin.route.work,
+            (work, known) -> known != null && known.connection == bare ? known : new Prober(bare, twin.route));
+        prober.add(twin);
+        if (!recovering) {
+            prober.start();
+        }
+    }
+
+    /** Twins wait for the end of a recovery, because a consumer that is recovered meanwhile could get a twin's prefetch. */
+    @Override
+    public synchronized void handleRecoveryStarted(Recoverable recoverable) {
+        recovering = true;
+    }
+
+    @Override
+    public synchronized void handleRecovery(Recoverable recoverable) {
+        recovering = false;
+        reporter.resume();
+        probers.values().forEach(Prober::start);
+    }
+}
