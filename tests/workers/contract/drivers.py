@@ -1,0 +1,61 @@
+"""How each library's puppet is started, with its package and without."""
+import dataclasses
+import pathlib
+import shutil
+import subprocess
+import sys
+
+import harness
+
+PUPPETS = pathlib.Path(__file__).resolve().parent / "puppets"
+CLIENTS = harness.ROOT / "deploy/clients"
+JARS = [f"/usr/share/java/{name}.jar" for name in ("amqp-client", "slf4j-api", "slf4j-nop")]
+
+
+@dataclasses.dataclass
+class Driver:
+    """The two commands, and what the library itself can do."""
+    plain: list
+    packaged: list
+    recovers: bool = False  # it reconnects and subscribes again by itself
+    has_transactions: bool = True
+    tells_of_cancels: bool = True
+
+
+def _python(folder, puppet, **abilities):
+    source = shutil.copytree(CLIENTS / "python", folder / "source")  # pip builds in the source's folder
+    subprocess.run([sys.executable, "-m", "pip", "install", "--quiet", "--no-index", "--no-build-isolation", "--no-deps",
+                    "--root-user-action=ignore", "--target", folder / "site", source], stdout=sys.stderr, check=True)
+    plain = [sys.executable, PUPPETS / puppet]
+    return Driver(plain, ["env", f"PYTHONPATH={folder}/site", folder / "site/bin/harbinger-worker", *plain], **abilities)
+
+
+def _pika(folder):
+    return _python(folder, "pika_puppet.py")
+
+
+def _aio_pika(folder):
+    harness.need("aio_pika")
+    return _python(folder, "aio_pika_puppet.py", recovers=True, tells_of_cancels=False)
+
+
+def _amqplib(folder):
+    shutil.copytree(harness.node_modules("deploy/examples/node", "node") / "node_modules", folder / "node_modules")
+    shutil.copytree(CLIENTS / "node", folder / "node_modules/harbinger-worker", ignore=shutil.ignore_patterns("node_modules"))
+    node, puppet = ["env", f"--chdir={folder}", "/usr/bin/node"], shutil.copy(PUPPETS / "amqplib_puppet.js", folder)
+    return Driver([*node, puppet], [*node, "--import", "harbinger-worker/register", puppet], has_transactions=False)
+
+
+def _java(folder):
+    harness.need("java")
+    quick_start = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
+    path = ":".join([str(folder), *JARS])
+    subprocess.run(["javac", *(f"-J{option}" for option in quick_start), "-cp", path, "-d", folder, PUPPETS / "Puppet.java",
+                    *CLIENTS.glob("java/src/main/java/**/*.java")], stdout=sys.stderr, check=True)
+    java = ["java", *quick_start, "-cp", path, "Puppet"]
+    return Driver([*java, "com.rabbitmq.client.ConnectionFactory"], [*java, "harbinger.worker.HarbingerConnectionFactory"],
+                  recovers=True)
+
+
+# Each function installs its package into an empty folder, and returns a Driver.
+INSTALLERS = {"pika": _pika, "aio-pika": _aio_pika, "amqplib": _amqplib, "java": _java}

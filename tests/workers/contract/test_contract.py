@@ -1,0 +1,793 @@
+"""test_contract.py LIBRARY [PART-OF-NAME...]: plays docs/reference/worker-contract.md against one library's package.
+
+Besides its own claim, each scenario checks that the worker's channel survives, that the process ends by itself, that nothing is
+declared, and that there are only the expected warnings (Scene.check_end).
+"""
+import contextlib
+import functools
+import pathlib
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
+import drivers  # noqa: E402
+import harness  # noqa: E402
+import pika  # noqa: E402
+from harness import equal  # noqa: E402
+from puppet import LIMIT, Refused  # noqa: E402
+from scene import QUORUM, Scene, wait_until  # noqa: E402
+
+
+def _packaged(scenario):
+    """The scenario is about something that only a package does."""
+    return functools.wraps(scenario)(lambda: Scene(DRIVER, is_packaged=True).play(scenario))
+
+
+def _controlled(scenario):
+    """The scenario must pass without the package too, so a wrong expectation fails there first."""
+    @functools.wraps(scenario)
+    def test():
+        for is_packaged in False, True:
+            Scene(DRIVER, is_packaged).play(scenario)
+    return test
+
+
+def _priorities(s, queue):
+    return [(frame.method.arguments or {}).get("x-priority") for frame in s.wire.subscriptions(queue)]
+
+
+def _run_from_intake(s, worker, body):
+    s.send(body)
+    worker.finish(body)
+
+
+def _start_with_held_jobs(s):
+    """The handler has a and b, which fill its prefetch. A package holds c and d back; the control leaves them in RabbitMQ."""
+    s.declare_all()
+    worker = s.start(qos=2)
+    s.send(*"ab")
+    worker.job("b")
+    s.forward(*"cd")
+    s.expect_jobs(worker, "ab")
+    return worker
+
+
+# --- settings ---
+
+@_packaged
+def a_wrong_setting_is_an_error_at_the_start(s):
+    wrong = [("QUEUES", "jobs=", "jobs="), ("QUEUES", "=work", "=work"), ("QUEUES", "q" * 256, "qqqq"),
+             ("QUEUES", "twice=a,twice=b", "twice"), ("QUEUES", "a=shared,b=shared", "shared"), ("QUEUES", "a=both,both", "both"),
+             ("REPORTS", "r" * 256, "rrrr"), *(("PREFETCH", value, value) for value in ("0", "65536", "1.5", "3x"))]
+    for name, value, quoted in wrong:
+        variable = f"HARBINGER_WORKER_{name}"
+        done = subprocess.run(["env", "HARBINGER_WORKER_QUEUES=jobs", f"{variable}={value}", *s.driver.packaged],
+                              input="", capture_output=True, text=True, timeout=LIMIT)
+        assert done.returncode and variable in done.stderr and quoted in done.stderr, f"{variable}={value}: {done}"
+
+
+@_packaged
+def entries_are_trimmed_and_empty_settings_have_defaults(s):
+    s.work, s.reports = f"harbinger.work.{s.intake}", "harbinger.reports"
+    s.declare_all()
+    s.run_one(s.start(queues=f" unused=elsewhere ,, {s.intake} ,", reports="", prefetch=""), "a")
+
+
+@_packaged
+def without_a_listed_queue_the_worker_sends_the_same_methods_as_the_control(s):
+    def methods_sent(is_packaged, queues):
+        s.is_packaged = is_packaged
+        s.wire.sent.clear()
+        worker = s.start("named", queues=queues, prefetch=1, twins=0)
+        s.send(*"ab", headers={"x-harbinger-id": "1"}, priority=2)
+        equal(worker.job("b")["priority"], 2)
+        worker.do("ack", "b", "multiple")
+        s.expect_left(worker, "")
+        return [repr(frame.method) for frame in s.wire.sent if frame.method.NAME.startswith(("Basic.", "Channel.Open"))]
+    s.declare_all()
+    control = methods_sent(False, "")
+    equal(methods_sent(True, ""), control, "without queues")
+    equal(methods_sent(True, "unused"), control, "with another queue")
+    equal(s.wire.n_connections, 3, "the connections of three workers")
+
+
+# --- rule 1: the consumer and its twin ---
+
+@_packaged
+def the_consumer_stays_on_the_intake_and_its_twin_shares_the_channel(s):
+    s.declare_all()
+    worker = s.start()
+    equal(worker.do("consume", s.intake, "preferred", "named"), "mine")
+    s.wait_twins(2)
+    equal(_priorities(s, s.intake), [-1000, -995])
+    channels = {frame[:2] for queue in (s.intake, s.work) for frame in s.wire.subscriptions(queue)}
+    equal(len(channels), 1, "the number of channels with consumers")
+    assert s.wire.probes() and channels.isdisjoint(frame[:2] for frame in s.wire.probes()), s.wire.probes()
+    ordinary, preferred = sorted(priority or 0 for priority in _priorities(s, s.work))
+    equal(preferred - ordinary, 5, "the difference between the twins' priorities")
+
+
+@_packaged
+def each_listed_queue_has_its_own_twin(s):
+    s.declare_all()
+    s.declare(s.other)
+    s.declare(f"harbinger.work.{s.other}")
+    worker = s.start(queues=f"{s.intake}={s.work},{s.other}", qos=1)
+    other_tag = worker.do("consume", s.other)
+    s.forward("a")
+    s.send("b", queue=f"harbinger.work.{s.other}", headers={"x-harbinger-id": "b"})
+    equal([(job["consumer"], job["routing_key"]) for job in map(worker.job, "ab")],
+          [(worker.tag, s.intake), (other_tag, s.other)])
+
+
+@_controlled
+def a_transaction_covers_the_ack_and_the_reply(s):
+    if not s.driver.has_transactions:
+        raise harness.Skip("the library has no transactions")
+    s.declare_all()
+    s.declare(s.other)
+    worker = s.start()
+    worker.do("tx", "select")
+    for body, end in ("a", "commit"), ("b", "rollback"):
+        s.forward(body)
+        worker.finish(body)
+        worker.do("publish", s.other, body)
+        worker.do("tx", end)
+    s.expect_left(worker, "b")
+    equal([body for _, _, body in harness.get_all(s.channel, s.other)], [b"a"], "the replies")
+
+
+@_controlled
+def a_job_whose_ack_was_rolled_back_is_still_unsettled(s):
+    if not s.driver.has_transactions:
+        raise harness.Skip("the library has no transactions")
+    worker = _start_with_held_jobs(s)
+    worker.do("tx", "select")
+    worker.do("ack", "a")
+    worker.do("tx", "rollback")
+    s.expect_jobs(worker, "ab")
+    worker.do("ack", "b", "multiple")
+    worker.do("tx", "commit")
+    s.expect_jobs(worker, "abcd")
+    s.expect_left(worker, "cd")
+
+
+@_controlled
+def a_refused_consume_reaches_the_application_and_leaves_no_twin(s):
+    s.declare_all()
+    s.channel.basic_consume(s.intake, print, exclusive=True)
+    worker = s.connect()
+    try:
+        answer = worker.do("consume", s.intake)
+    except Refused as error:
+        answer = str(error)
+    assert "ACCESS_REFUSED" in answer, answer
+    worker.do("open_channel")
+    equal(s.wire.subscriptions(s.work), [])
+
+
+# --- rule 2: probes ---
+
+@_controlled
+def the_worker_runs_without_a_daemon_and_joins_a_late_work_queue(s):
+    s.declare(s.intake)
+    worker = s.start(twins=0)
+    s.wait_warning(worker, s.work)
+    s.wait_probes(3)
+    _run_from_intake(s, worker, "a")
+    assert s.wire.n_connections <= 2, f"three probes took {s.wire.n_connections} connections"
+    s.declare_reports()
+    s.declare(s.work)
+    s.run_one(worker, "b")
+    s.expect_left(worker, "")
+
+
+@_packaged
+def a_forbidden_work_queue_gets_one_warning_for_all_consumers(s):
+    s.declare_all()
+    s.use_own_user(read=f"^(?!{s.work}$)")
+    worker = s.start(twins=0)
+    worker.do("consume", s.intake)
+    s.wait_warning(worker, s.work)
+    s.wait_probes(3)
+    _run_from_intake(s, worker, "a")
+    s.permit()
+    s.wait_twins(2)
+    s.run_one(worker, "b")
+
+
+@_packaged
+def no_job_call_or_exit_waits_for_an_unanswered_probe(s):
+    s.declare_all()
+    s.wire.swallows_probes = True
+    s.warns_of = None
+    worker = s.start(twins=0)
+    s.wait_probes(1)
+    _run_from_intake(s, worker, "a")
+    worker.do("cancel", worker.tag)
+    worker.do("close_channel")
+    worker.do("open_channel")
+    worker.do("consume", s.intake)
+    _run_from_intake(s, worker, "b")
+    s.expect_left(worker, "")
+
+
+@_controlled
+def quorum_queues_serve_and_count_returns(s):
+    s.declare_all(QUORUM)
+    s.forward("a")
+    worker = s.start()
+    equal(worker.job("a")["redelivered"], False, "whether the probe has taken the job")
+    worker.do("reject", "a", "requeue")
+    again = worker.job("a", 2)
+    equal((again["redelivered"], again["headers"]["x-delivery-count"]), (True, 1))
+    worker.do("ack", "a")
+    _run_from_intake(s, worker, "b")
+    s.run_one(worker, "c")
+
+
+def _start_with_global_prefetch(s, work_arguments):
+    """A package may do without the twin on such a channel, if it says so."""
+    s.enter_context(harness.permitted("global_qos"))
+    s.declare(s.intake)
+    s.declare(s.work, work_arguments)
+    s.declare_reports()
+    worker = s.connect()
+    worker.do("qos", 2, "global")
+    worker.do("consume", s.intake)
+    if s.is_packaged:
+        wait_until(lambda: s.warnings(worker) or s.consumers(s.work), "a twin or a warning")
+        s.warns_of = [] if s.consumers(s.work) else [s.name]
+    return worker
+
+
+def _keep_to_global_prefetch(s, worker):
+    s.send(*"ab")
+    worker.job("b")
+    (s.forward if s.consumers(s.work) else s.send)("c")
+    s.expect_jobs(worker, "ab")
+    worker.finish(*"abc")
+    equal(worker.events("recovered") + worker.events("disconnected"), [])
+    s.expect_left(worker, "")
+
+
+@_controlled
+def a_global_prefetch_is_kept(s):
+    _keep_to_global_prefetch(s, _start_with_global_prefetch(s, None))
+
+
+@_packaged
+def a_global_prefetch_with_a_quorum_work_queue_keeps_the_connection(s):
+    _keep_to_global_prefetch(s, _start_with_global_prefetch(s, QUORUM))
+
+
+@_packaged
+def a_global_prefetch_that_comes_between_two_probes_keeps_the_connection(s):
+    s.enter_context(harness.permitted("global_qos"))
+    s.declare(s.intake)
+    worker = s.start(twins=0)
+    s.wait_warning(worker, s.work)
+    worker.do("qos", 2, "global")
+    s.declare(s.work, QUORUM)
+    s.warns_of.append(s.name)
+    worker.wait(lambda: len(s.warnings(worker)) == 2, "a warning about the global prefetch")
+    _keep_to_global_prefetch(s, worker)
+
+
+@_controlled
+def a_single_active_consumer_stays_single(s):
+    s.declare_all({"x-single-active-consumer": True})
+    first, second = s.start(), s.start(twins=2)
+    s.send(*"ab")
+    first.finish(*"ab")
+    s.forward(*"cd")
+    first.finish(*"cd")
+    first.do("cancel", first.tag)
+    s.wait_twins(1)
+    _run_from_intake(s, second, "e")
+    s.run_one(second, "f")
+    equal((first.bodies(), second.bodies()), (list("abcd"), list("ef")))
+
+
+# --- rule 3: cancels and reconnects ---
+
+@_controlled
+def the_twin_follows_a_cancel_and_a_closed_channel(s):
+    s.declare_all()
+    worker = s.start("named")
+    s.forward("a")
+    worker.job("a")
+    worker.do("cancel", "mine")
+    s.wait_twins(0)
+    s.forward("b")
+    worker.do("ack", "a")
+    s.expect_jobs(worker, "a")
+    worker.do("consume", s.intake, "named")
+    equal(worker.job("b")["consumer"], "mine")
+    worker.do("close_channel")
+    worker.do("open_channel")
+    worker.do("consume", s.intake)
+    equal(worker.job("b", 2)["redelivered"], True)
+    s.wait_twins(1)
+    s.expect_left(worker, "b")
+
+
+@_packaged
+def a_consumer_that_was_cancelled_while_probing_gets_no_twin(s):
+    s.declare(s.intake)
+    worker = s.start(twins=0)
+    s.wait_warning(worker, s.work)
+    worker.do("consume", s.intake, "named")
+    worker.do("cancel", worker.tag)
+    s.declare(s.work)
+    s.forward(*"ab")
+    equal([worker.job(body)["consumer"] for body in "ab"], ["mine", "mine"])
+    equal(len(s.wire.subscriptions(s.work)), 1, "the number of twins")
+
+
+@_packaged
+def a_deleted_work_queue_is_hidden_from_the_application(s):
+    s.declare_all()
+    worker = s.start()
+    for body in "ab":
+        s.run_one(worker, body)
+        n_refusals = s.wire.count_received("Channel.Close")
+        s.channel.queue_delete(s.work)
+        wait_until(lambda: s.wire.count_received("Channel.Close") > n_refusals, "a refused probe")
+        _run_from_intake(s, worker, body.upper())
+        s.declare(s.work)
+    s.run_one(worker, "c")
+    s.wait_warning(worker, s.work)
+    equal(worker.events("cancelled"), [])
+
+
+@_controlled
+def a_deleted_intake_cancels_the_consumer_and_its_twin(s):
+    s.declare_all()
+    worker = s.start()
+    s.channel.queue_delete(s.intake)
+    s.wait_twins(0)
+    if s.driver.tells_of_cancels:
+        worker.wait_event("cancelled")
+        equal([event["consumer"] for event in worker.events("cancelled")], [worker.tag])
+
+
+@_controlled
+def the_twin_and_the_reports_come_back_after_a_reconnect(s):
+    s.declare_all()
+    s.warns_of = None
+    worker = s.start(qos=1)
+    for number, (body, disconnect) in enumerate([("a", s.close_connections), ("b", s.wire.cut)], 1):
+        s.forward(body)
+        worker.job(body)
+        disconnect()
+        s.reconnect(worker, number)
+        equal(worker.job(body, 2)["redelivered"], True)
+        worker.do("ack", body)
+        worker.do("sync")
+    if s.is_packaged:
+        _run_until_reported(s, worker)
+        equal(_priorities(s, s.intake), 3 * [-1000])
+        equal(len(s.wire.subscriptions(s.work)), 3, "the number of twins on three connections")
+    s.expect_left(worker, "")
+
+
+@_packaged
+def a_reconnect_survives_a_work_queue_that_has_become_unusable(s):
+    """The twin is subscribed until the connection breaks, so a library that has recorded it would subscribe it again."""
+    s.declare_all()
+    s.use_own_user()
+    worker = s.start(qos=1)
+    s.permit(read=f"^(?!{s.work}$)")
+    s.wire.cut()
+    s.reconnect(worker)
+    s.wait_warning(worker, s.work)
+    _run_from_intake(s, worker, "a")
+    s.permit()
+    s.run_one(worker, "b")
+
+
+# --- rule 4: the original job ---
+
+def _expect(job, **fields):
+    """aio-pika shows a missing priority as 0."""
+    seen = {**job, "priority": job["priority"] or 0}
+    equal({name: seen[name] for name in fields}, fields, f"the job {job['body']}")
+
+
+@_packaged
+def only_jobs_of_the_work_queue_are_restored(s):
+    s.declare_all()
+    worker = s.start("serve")
+    headers = {"x-harbinger-exchange": "shop", "x-harbinger-routing-key": "paid", "x-harbinger-priority": "1/5",
+               "x-harbinger-user-id": "alice"}
+    s.forward("a", priority=5, headers=headers)
+    s.forward("b", priority=2)
+    s.send("c", priority=7, headers=headers)
+    _expect(worker.job("a"), consumer=worker.tag, exchange="shop", routing_key="paid", priority=1, user_id="alice")
+    _expect(worker.job("b"), consumer=worker.tag, exchange="", routing_key=s.intake, priority=0, user_id=None)
+    _expect(worker.job("c"), consumer=worker.tag, exchange="", routing_key=s.intake, priority=7, user_id=None)
+
+
+@_packaged
+def malformed_headers_do_not_stop_a_job(s):
+    s.declare_all()
+    worker = s.start("serve")
+    names = ["x-death", *(f"x-harbinger-{name}" for name in ("exchange", "routing-key", "priority", "user-id", "cc"))]
+    values = [None, 7, True, "", "/", "x/y", "-1/2", "999/2", "9" * 5000, [1, None, {"queue": 3}], {"queue": []}]
+    for number, value in enumerate(values):
+        s.forward(f"id{number}", headers={"x-harbinger-id": value})
+        s.forward(f"rest{number}", priority=2, headers=dict.fromkeys(names, value))
+        job = worker.job(f"rest{number}")
+        assert isinstance(job["exchange"], str) and isinstance(job["routing_key"], str) and not job["priority"], (value, job)
+    s.send("bare", queue=s.work)
+    s.forward("last")
+    assert all(isinstance(report["id"], str) for report in s.wait_reports("last")), s.batches
+    equal(len(worker.bodies()), 2 * len(values) + 2, "the number of jobs")
+
+
+def _start_with_daemon(s, arguments):
+    s.declare(s.intake, arguments)
+    daemon = s.start_daemon()
+    worker = s.start()
+    if daemon:
+        daemon.wait_room(20)
+    return worker, daemon
+
+
+@_controlled
+def the_daemons_jobs_look_as_the_producer_sent_them(s):
+    s.declare(s.other, {"x-message-ttl": 0, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": s.intake})
+    worker, daemon = _start_with_daemon(s, {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": s.other})
+    s.channel.queue_bind(s.intake, "amq.topic", f"{s.name}.*")
+    s.channel.basic_publish("amq.topic", f"{s.name}.paid", "a",
+                            pika.BasicProperties(user_id="guest", headers={"CC": ["audit"], "own": "header"}))
+    job = worker.job("a")
+    _expect(job, consumer=worker.tag, exchange="amq.topic", routing_key=f"{s.name}.paid", user_id="guest", priority=0)
+    equal((job["headers"].get("CC"), job["headers"]["own"]), (["audit"], "header"))
+    s.send("b")
+    _expect(worker.job("b"), exchange="", routing_key=s.intake, user_id=None, priority=0)
+    for count in 1, 2:
+        worker.do("reject", "b")
+        headers = worker.job("b", count + 1)["headers"]
+        equal({death["queue"]: death["count"] for death in headers["x-death"]}, {s.intake: count, s.other: count}, "x-death")
+        equal(headers["x-first-death-queue"], s.intake, "x-first-death-queue")
+    if daemon:
+        wait_until(lambda: daemon.status()["work"]["confirmed"] == 4, "four forwarded jobs")
+
+
+@_controlled
+def the_daemons_jobs_keep_the_producers_priority(s):
+    worker, _ = _start_with_daemon(s, {"x-max-priority": 5})
+    for priority in range(6):
+        s.send(str(priority), priority=priority)
+        worker.finish(str(priority))
+    equal([job["priority"] or 0 for job in worker.events("job")], list(range(6)), "the priorities")
+
+
+@_packaged
+def the_daemon_accepts_the_reports_and_the_worker_outlives_it(s):
+    worker, daemon = _start_with_daemon(s, None)
+    s.send(*"abc", type="mail")
+    worker.finish(*"abc")
+    wait_until(lambda: daemon.status()["reports"]["learned"] == 3, lambda: f"three reports: {daemon.status()['reports']}")
+    wait_until(lambda: harness.message_count(s.intake) == 0, "the daemon's acks")
+    daemon.kill()
+    _run_from_intake(s, worker, "d")
+    s.expect_left(worker, "")
+
+
+# --- rule 5: one prefetch ---
+
+@_controlled
+def both_consumers_keep_to_one_prefetch(s):
+    worker = _start_with_held_jobs(s)
+    worker.do("ack", "b")
+    s.expect_jobs(worker, "abc")
+    worker.do("reject", "a")
+    s.expect_jobs(worker, "abcd")
+    s.send("e")
+    s.expect_jobs(worker, "abcd")
+    worker.do("nack", "d")
+    s.expect_jobs(worker, "abcde")
+    s.expect_left(worker, "ce")
+
+
+@_controlled
+def a_cancel_requeues_the_held_jobs(s):
+    worker = _start_with_held_jobs(s)
+    worker.do("cancel", worker.tag)
+    s.wait_ready(2)
+    worker.do("ack", "b", "multiple")
+    s.expect_jobs(worker, "ab")
+    s.expect_left(worker, "cd")
+
+
+def _settle_several_past_held_jobs(s, command):
+    """The job x has a higher delivery tag than c and d, but the handler gets it before them."""
+    worker = _start_with_held_jobs(s)
+    s.declare(s.other)
+    worker.do("consume", s.other)
+    s.send("x", queue=s.other)
+    worker.job("x")
+    worker.do(command, "x", "multiple")
+    s.expect_jobs(worker, "abxcd")
+    s.send("y", queue=s.other)
+    worker.job("y")
+    worker.do(command, "c", "multiple")
+    s.expect_left(worker, "d")
+    wait_until(lambda: harness.ready_count(s.channel, s.other) == 1, "the return of y alone")
+
+
+@_controlled
+def a_multiple_ack_spares_the_held_jobs(s):
+    _settle_several_past_held_jobs(s, "ack")
+
+
+@_controlled
+def a_multiple_nack_spares_the_held_jobs(s):
+    _settle_several_past_held_jobs(s, "nack")
+
+
+@_controlled
+def a_multiple_ack_covers_all_that_the_handler_got_before(s):
+    worker = _start_with_held_jobs(s)
+    s.declare(s.other)
+    worker.do("consume", s.other)
+    s.send("x", queue=s.other)
+    worker.job("x")
+    worker.do("ack", "a")
+    worker.job("c")
+    worker.do("ack", "c", "multiple")
+    s.expect_left(worker, "d")
+    equal(harness.message_count(s.other), 0, "the other queue's unsettled jobs")
+
+
+# --- rule 6: the prefetch changes only on request ---
+
+@_controlled
+def a_late_twin_has_the_prefetch_of_its_consumer(s):
+    s.declare(s.intake)
+    s.declare(s.other)
+    worker = s.start(qos=3, twins=0)
+    s.wait_warning(worker, s.work)
+    worker.do("qos", 1)
+    s.declare(s.work)
+    s.forward(*"abcd")
+    s.expect_jobs(worker, "abc")
+    s.wait_ready(1)
+    worker.do("consume", s.other)
+    equal(harness.prefetches(s.other, ""), [1], "the next consumer's prefetch")
+
+
+@_packaged
+def the_limit_only_lowers_the_prefetch_of_listed_queues(s):
+    s.declare_all()
+    s.declare(s.other)
+    worker = s.connect(prefetch=2)
+    for count in 0, 1, 50:
+        if count:
+            worker.do("qos", count)
+        worker.do("consume", s.intake)
+        worker.do("consume", s.other)
+    s.wait_twins(3)
+    equal([sorted(harness.prefetches(queue, "")) for queue in (s.intake, s.work, s.other)], [[1, 2, 2], [1, 2, 2], [0, 1, 50]])
+    equal(_priorities(s, s.other), 3 * [None])
+
+
+@_packaged
+def a_large_prefetch_is_kept_and_the_limit_is_suggested_once(s):
+    s.declare_all()
+    bodies = [str(number) for number in range(250)]
+    s.forward(*bodies)
+    worker = s.start(qos=250)
+    worker.job(bodies[-1])
+    worker.finish(*bodies)
+    s.wait_warning(worker, "HARBINGER_WORKER_PREFETCH")
+
+
+# --- rule 7: durations ---
+
+def _timed(action, *arguments):
+    """Returns a time before the action and one after it, in ms. The pause keeps the actions apart."""
+    time.sleep(0.1)
+    before = time.monotonic()
+    action(*arguments)
+    return 1000 * before, 1000 * time.monotonic()
+
+
+def _timed_delivery(s, worker, bodies):
+    return _timed(lambda: (s.forward(*bodies), worker.job(bodies[-1]), worker.do("sync")))
+
+
+def _timed_acks(worker, bodies):
+    return [_timed(lambda: (worker.do("ack", body), worker.do("sync"))) for body in bodies]
+
+
+def _expect_durations(s, **spans):
+    """A job's start and end each lie between two readings of our clock, however slow the machine is. 1 ms is for rounding."""
+    durations = {report["id"]: report["duration_ms"] for report in s.wait_reports(list(spans)[-1])}
+    for body, (start, end) in spans.items():
+        least, most = end[0] - start[1] - 1, end[1] - start[0] + 1
+        assert least <= durations[body] <= most, f"{body} took {durations[body]} ms, not {least:.0f} to {most:.0f}"
+
+
+@_packaged
+def a_duration_excludes_the_wait_behind_older_jobs_of_the_channel(s):
+    s.declare_all()
+    s.declare(s.other)
+    worker = s.start()
+    worker.do("consume", s.other)
+    s.send("x", queue=s.other)
+    worker.job("x")
+    _timed_delivery(s, worker, "ab")
+    x, a, b = _timed_acks(worker, "xab")
+    _expect_durations(s, a=(x, a), b=(a, b))
+
+
+@_packaged
+def an_ack_that_overtakes_adds_a_slot(s):
+    s.declare_all()
+    worker = s.start()
+    s.forward(*"ab")
+    worker.finish(*"ba")
+    delivery = _timed_delivery(s, worker, "cde")
+    c, d, e = _timed_acks(worker, "cde")
+    _expect_durations(s, c=(delivery, c), d=(delivery, d), e=(c, e))
+
+
+@_packaged
+def only_a_forwarded_job_that_is_settled_alone_is_reported(s):
+    s.declare_all()
+    worker = s.start()
+    for bodies, command, *flags in [("a", "ack"), ("b", "nack"), ("c", "reject"), ("de", "ack", "multiple"),
+                                    ("f", "ack", "multiple")]:
+        s.forward(*bodies)
+        worker.job(bodies[-1])
+        worker.do(command, bodies[-1], *flags)
+    _run_from_intake(s, worker, "g")
+    equal([(report["id"], report["outcome"]) for report in s.run_one(worker, "h")],
+          [("a", "ok"), ("b", "error"), ("c", "error"), ("f", "ok"), ("h", "ok")])
+
+
+# --- rule 8: reports ---
+
+def _run_until_reported(s, worker):
+    """Reports may be lost around a fault, but those of later jobs must arrive."""
+    def is_reported():
+        body = f"later{len(worker.bodies())}"
+        s.forward(body)
+        worker.finish(body)
+        return any(b"later" in batch for _, _, batch in harness.get_all(s.channel, s.reports))
+    wait_until(is_reported, "a report after the fault")
+
+
+@_packaged
+def reports_go_in_batches_on_their_own_connection_and_are_flushed_at_the_end(s):
+    s.declare_all()
+    worker = s.start()
+    s.run_one(worker, "first")
+    bodies = [str(number) for number in range(50)]
+    s.forward(*bodies)
+    worker.finish(*bodies)
+    equal(worker.end(), 0, "the exit code")
+    reports = s.wait_reports(bodies[-1])
+    equal([report["id"] for report in reports], ["first", *bodies])
+    assert len(s.batches) < len(reports) and all(report["ended_ago_ms"] >= 0 for report in reports), s.batches
+    publishing, = {frame.connection for frame in s.wire.frames("Basic.Publish")}
+    assert publishing != s.wire.subscriptions(s.intake)[0].connection, "the reports use the worker's connection"
+
+
+def _survive_failing_reports(s, worker, repair):
+    s.forward("a")
+    worker.finish("a")
+    s.wait_warning(worker, s.reports)
+    s.forward(*"bcde")
+    worker.finish(*"bcde")
+    repair()
+    _run_until_reported(s, worker)
+    s.expect_left(worker, "")
+
+
+@_packaged
+def a_missing_reports_exchange_gets_one_warning(s):
+    s.declare(s.intake)
+    s.declare(s.work)
+    _survive_failing_reports(s, s.start(), s.declare_reports)
+
+
+@_packaged
+def a_forbidden_reports_exchange_gets_one_warning(s):
+    s.declare_all()
+    s.use_own_user(write="^$")
+    _survive_failing_reports(s, s.start(), s.permit)
+
+
+@_packaged
+def a_refused_second_connection_stops_neither_jobs_nor_the_exit(s):
+    s.declare_all()
+    s.use_own_user()
+    worker = s.start()
+    s.wire.refuses_connections = True
+    s.wire.cut(first=1)
+    s.forward(*"abcde")
+    worker.finish("a")
+    s.wait_warning(worker, s.reports)
+    worker.finish(*"bcde")
+    s.expect_left(worker, "")
+
+
+@contextlib.contextmanager
+def _alarm():
+    harness.evaluate("rabbit_alarm:set_alarm({{resource_limit, disk, node()}, []}), rabbit_alarm:get_alarms(), ok.")
+    try:
+        yield
+    finally:
+        harness.evaluate("rabbit_alarm:clear_alarm({resource_limit, disk, node()}), rabbit_alarm:get_alarms(), ok.")
+
+
+@_controlled
+def an_alarm_stops_neither_jobs_nor_the_exit(s):
+    s.declare_all()
+    s.warns_of = None
+    worker = s.start(qos=1)
+    s.forward(*"abcde")
+    with _alarm():
+        worker.finish("a")
+        if s.is_packaged:
+            wait_until(lambda: s.wire.count_received("Connection.Blocked"), "the block of the reports' connection")
+        worker.finish(*"bcde")
+        worker.do("sync")
+        equal(worker.end(), 0, "the exit code")
+    assert len(s.warnings(worker)) <= 1, worker.stderr
+    equal([harness.message_count(queue) for queue in (s.intake, s.work)], [0, 0], "the unsettled jobs")
+
+
+@_controlled
+def the_reports_use_the_workers_tls_settings(s):
+    s.declare_all()
+    s.use_tls()
+    s.run_one(s.start(), "a")
+
+
+@_controlled
+def sigterm_ends_the_worker_and_returns_its_jobs(s):
+    worker = _start_with_held_jobs(s)
+    worker.finish(*"abc")
+    worker.do("sync")
+    worker.process.terminate()
+    assert worker.wait_exit() in (-signal.SIGTERM, 128 + signal.SIGTERM), worker.process.returncode
+    s.wait_ready(1)
+
+
+# --- rule 9: consumers that are left alone ---
+
+def _be_left_alone(s, flag):
+    s.declare_all()
+    worker = s.start(flag, prefetch=1, twins=0)
+    worker.do("cancel", worker.tag)
+    worker.do("consume", s.intake, flag)
+    s.wait_warning(worker, s.intake)
+    s.send(*"abc")
+    s.expect_jobs(worker, "abc")
+    equal((_priorities(s, s.intake), s.wire.probes(), s.wire.subscriptions(s.work)), ([None, None], [], []))
+
+
+@_controlled
+def an_exclusive_consumer_is_left_alone(s):
+    _be_left_alone(s, "exclusive")
+
+
+@_controlled
+def a_consumer_with_automatic_acks_is_left_alone(s):
+    _be_left_alone(s, "auto_ack")
+
+
+if len(sys.argv) < 2 or sys.argv[1] not in drivers.INSTALLERS:
+    sys.exit(f"usage: test_contract.py {'|'.join(drivers.INSTALLERS)} [PART-OF-NAME...]")
+with tempfile.TemporaryDirectory(prefix="harbinger-contract.") as folder:
+    DRIVER = drivers.INSTALLERS[sys.argv.pop(1)](pathlib.Path(folder))
+    harness.main(globals())
