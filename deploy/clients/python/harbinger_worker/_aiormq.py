@@ -41,7 +41,7 @@ class _ObservedConsumers(dict[str, Any]):
 
     on_removed: Callable[[str], None]
 
-    def pop(self, tag: str, *default: Any) -> Any:  # type: ignore[override]
+    def pop(self, tag: str, *default: Any) -> Any:
         handler = super().pop(tag, *default)
         self.on_removed(tag)
         return handler

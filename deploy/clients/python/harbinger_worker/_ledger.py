@@ -107,7 +107,7 @@ class Ledger:
                 self._promote()
                 self.slots += 1
         report = self._report(tags[0], is_ok, now) if len(tags) == 1 else None
-        jobs = [self._running.pop(each, None) or self._waiting.pop(each) for each in tags]
+        jobs = [(self._running if each in self._running else self._waiting).pop(each) for each in tags]
         self._fill_slots(now)
         self._uncommitted += jobs
         if not self.is_transactional:
