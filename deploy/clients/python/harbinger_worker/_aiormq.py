@@ -16,7 +16,7 @@ import aiormq
 from aiormq.tools import awaitable
 
 from . import _log, _patch, _rules
-from ._aiormq_link import AiormqOrigin
+from ._aiormq_link import AiormqOrigin, remember_options
 from ._channel import ChannelWrapper, Consumer, is_twin, warn_of_unwrapped_channels
 from ._settings import Settings
 
@@ -25,19 +25,19 @@ METHODS = ("basic_ack", "basic_cancel", "basic_consume", "basic_get", "basic_nac
 
 
 def install(settings: Callable[[], Settings]) -> None:
-    """Changes nothing if it raises."""
-    _patch.require_version(aiormq.__version__, "6", "7")
+    """Changes nothing if it raises. It checks members and signatures, because newer releases have no __version__."""
     _patch.require(aiormq.Channel, "create_task", "is_closed")
     plain = _patch.originals(aiormq.Channel, AiormqChannel, METHODS)
 
     _patch.route(aiormq.Channel, plain, lambda channel: AiormqChannel(channel, plain, settings()))
+    _patch.observe(aiormq.Connection, "__init__", remember_options)
     _patch.remember_secrets(aiormq.Connection)
     warn_of_unwrapped_channels(aiormq.Channel, settings)
     _log.silence_own_threads("aiormq")
 
 
 class _ObservedConsumers(dict[str, Any]):
-    """Replaces Channel.consumers. When RabbitMQ cancels a consumer, aiormq 6 only removes it from there."""
+    """Replaces Channel.consumers. When RabbitMQ cancels a consumer, aiormq only removes it from there."""
 
     on_removed: Callable[[str], None]
 

@@ -14,6 +14,12 @@ from . import _patch, _rules
 from ._service import Link, LinkError
 
 CONNECT_SECONDS = 15
+_OPTIONS = "_harbinger_options"
+
+
+def remember_options(connection: Any, *_args: Any, **options: Any) -> None:
+    """Keeps the arguments of Connection() that another connection needs too, such as `server_hostname`."""
+    setattr(connection, _OPTIONS, {name: value for name, value in options.items() if name not in ("url", "loop", "sock")})
 
 
 class AiormqOrigin:
@@ -30,12 +36,13 @@ class AiormqOrigin:
     def new_link(self) -> Link:
         url = self._connection.url.update_query(name="harbinger-worker")
         secret = getattr(self._connection, _patch.SECRET, None)
-        return AiormqLink(url.with_password(secret) if secret else url, self._connection.ssl_context)
+        options = {**getattr(self._connection, _OPTIONS, {}), "context": self._connection.ssl_context}
+        return AiormqLink(url.with_password(secret) if secret else url, options)
 
 
 class AiormqLink:
-    def __init__(self, url: Any, ssl_context: Any) -> None:
-        self._url, self._ssl_context = url, ssl_context
+    def __init__(self, url: Any, options: dict[str, Any]) -> None:
+        self._url, self._options = url, options
         self._connection: Any = None
         self._publisher: Any = None
         self._probes: set[asyncio.Task[None]] = set()  # the loop keeps only weak references
@@ -43,7 +50,7 @@ class AiormqLink:
         self._loop.set_exception_handler(lambda _loop, _context: None)  # errors show in run() and publish()
 
     def open(self) -> None:
-        self._connection = self._wait(aiormq.connect(self._url, context=self._ssl_context), CONNECT_SECONDS)
+        self._connection = self._wait(aiormq.connect(self._url, **self._options), CONNECT_SECONDS)
 
     def run(self, seconds: float) -> None:
         self._wait(asyncio.sleep(seconds))

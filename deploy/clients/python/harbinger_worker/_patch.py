@@ -21,11 +21,6 @@ def require(owner: object, *names: str) -> None:
             raise Unrecognised(f"{name} is missing")
 
 
-def require_version(version: str, *majors: str) -> None:
-    if version.partition(".")[0] not in majors:
-        raise Unrecognised(f"version {version}")
-
-
 def originals(channel_class: type, wrapper_class: type, names: Iterable[str]) -> SimpleNamespace:
     """Returns the library's methods, after checking that the wrapper's accept the same calls."""
     methods = {name: getattr(channel_class, name) for name in names}
@@ -45,7 +40,7 @@ def _accepts_calls_of(ours: Callable[..., Any], theirs: Callable[..., Any]) -> b
 
 
 def route(channel_class: Any, plain: SimpleNamespace, wrap: Callable[[Any], object]) -> None:
-    """Gives each new channel the wrapper `wrap(channel)`. Older channels, and those that get None, keep the `plain` methods."""
+    """Gives each new channel the wrapper `wrap(channel)`. Older channels keep the `plain` methods."""
     initialise = channel_class.__init__
 
     @functools.wraps(initialise)

@@ -28,7 +28,8 @@ METHODS = ("add_on_cancel_callback", "basic_ack", "basic_cancel", "basic_consume
 
 def install(settings: Callable[[], Settings]) -> None:
     """Changes nothing if it raises."""
-    _patch.require_version(pika.__version__, "1")
+    if not pika.__version__.startswith("1."):
+        raise _patch.Unrecognised(f"version {pika.__version__}")
     _patch.require(Channel, "_rpc")
     _patch.require(BlockingChannel, "basic_cancel", "cancel")
     _patch.require(Connection, "_adapter_add_callback_threadsafe")

@@ -20,8 +20,8 @@ def restore_forwarded(method: Any, properties: Any, queue: str, work: str) -> st
     if isinstance(headers.get("x-harbinger-cc"), list):
         headers["CC"] = headers["x-harbinger-cc"]
     _rename_deaths(headers, queue, work)
-    job_id = _text(headers, "x-harbinger-id", "")
-    return job_id if 0 < len(job_id) <= MAX_ID_LENGTH else None
+    job_id = headers.get("x-harbinger-id")
+    return job_id if isinstance(job_id, str) and 0 < len(job_id) <= MAX_ID_LENGTH else None
 
 
 def restore_retried(properties: Any, queue: str, work: str) -> None:
@@ -37,8 +37,9 @@ def restore_retried(properties: Any, queue: str, work: str) -> None:
 
 
 def _text(headers: dict[str, Any], name: str, default: str) -> str:
+    """Returns the header if it is one of AMQP's short strings."""
     value = headers.get(name)
-    return value if isinstance(value, str) else default
+    return value if isinstance(value, str) and len(value.encode(errors="replace")) <= 255 else default
 
 
 def _priorities(headers: dict[str, Any]) -> tuple[int | None, int | None]:
