@@ -1,0 +1,7 @@
+foreach name : ['logic', 'command']
+  test('worker-python-' + name, python, args: files('test_@0@.py'.format(name)), suite: 'script', protocol: 'tap',
+    env: {'PYTHONDONTWRITEBYTECODE': '1'})
+endforeach
+
+test('worker-python-libraries', with_rabbit, args: ['--needs', 'aio_pika celery', python.full_path(), files('test_libraries.py')],
+  suite: 'clients', protocol: 'tap', env: live_env, timeout: 180)

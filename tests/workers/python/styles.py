@@ -1,0 +1,138 @@
+"""styles.py NAME URL QUEUE N: an ordinary worker, written in the named style. It prints N jobs, acks them, and ends."""
+import asyncio
+import concurrent.futures
+import functools
+import itertools
+import multiprocessing
+import sys
+
+import pika
+from pika.adapters.asyncio_connection import AsyncioConnection
+
+URL, QUEUE, N_JOBS = sys.argv[2], sys.argv[3], int(sys.argv[4])
+
+
+def show(routing_key, body):
+    print(routing_key, body.decode(), flush=True)
+
+
+def blocking_channel(prefetch, erase=False):
+    parameters = pika.URLParameters(URL)
+    parameters.credentials.erase_on_connect = erase
+    channel = pika.BlockingConnection(parameters).channel()
+    channel.basic_qos(prefetch_count=prefetch)
+    return channel
+
+
+def generator(n_jobs=N_JOBS, erase=False):
+    channel = blocking_channel(1, erase)
+    for method, _, body in itertools.islice(channel.consume(QUEUE), n_jobs):
+        show(method.routing_key, body)
+        channel.basic_ack(method.delivery_tag)
+    channel.connection.close()
+
+
+def erased_login():
+    generator(erase=True)
+
+
+def forked():
+    """The parent's threads are running at the fork, and the child ends without atexit."""
+    generator(N_JOBS - 1)
+    child = multiprocessing.get_context("fork").Process(target=generator, args=[1])
+    child.start()
+    child.join()
+
+
+def thread_pool():
+    """Dramatiq works like this."""
+    channel, acked = blocking_channel(2), []
+
+    def ack(method, body):
+        show(method.routing_key, body)
+        channel.basic_ack(method.delivery_tag)
+        acked.append(body)
+
+    with concurrent.futures.ThreadPoolExecutor(2) as pool:
+        for method, _, body in channel.consume(QUEUE, inactivity_timeout=0.05):
+            if method:
+                pool.submit(channel.connection.add_callback_threadsafe, functools.partial(ack, method, body))
+            elif len(acked) == N_JOBS:
+                break
+    channel.connection.close()
+
+
+def generator_left_early():
+    """It runs one job, and closes while the others wait inside pika."""
+    channel = blocking_channel(N_JOBS)
+    method, _, body = next(channel.consume(QUEUE))
+    while channel.get_waiting_message_count() < N_JOBS - 1:
+        channel.connection.sleep(0.01)
+    show(method.routing_key, body)
+    channel.basic_ack(method.delivery_tag)
+    channel.connection.close()
+
+
+def recovering():
+    channel = blocking_channel(1)
+    next(channel.consume(QUEUE))
+    channel.basic_recover(requeue=True)
+    for method, _, body in itertools.islice(channel.consume(QUEUE), N_JOBS):
+        show(method.routing_key, body)
+        channel.basic_ack(method.delivery_tag)
+    channel.connection.close()
+
+
+def with_callbacks(adapter):
+    numbers = itertools.count(1)
+
+    def on_channel(channel):
+        channel.basic_qos(prefetch_count=2)
+        channel.basic_consume(QUEUE, on_message, consumer_tag="mine")
+
+    def on_message(channel, method, _properties, body):
+        assert channel.consumer_tags == [method.consumer_tag] == ["mine"], channel.consumer_tags
+        show(method.routing_key, body)
+        channel.basic_ack(method.delivery_tag)
+        if next(numbers) == N_JOBS:
+            channel.basic_cancel("mine", on_cancelled)
+
+    def on_cancelled(frame):
+        assert frame.method.consumer_tag == "mine", frame
+        connection.close()
+
+    connection = adapter(pika.URLParameters(URL), lambda _: connection.channel(on_open_callback=on_channel),
+                         on_close_callback=lambda *_: connection.ioloop.stop())
+    return connection.ioloop
+
+
+def select_adapter():
+    with_callbacks(pika.SelectConnection).start()
+
+
+def asyncio_adapter():
+    with_callbacks(functools.partial(AsyncioConnection, custom_ioloop=asyncio.new_event_loop())).run_forever()
+
+
+async def iterate(connect):
+    import aio_pika
+    async with await getattr(aio_pika, connect)(URL) as connection:
+        channel = await connection.channel()
+        await channel.set_qos(2)
+        async with (await channel.get_queue(QUEUE)).iterator() as messages:
+            for _ in range(N_JOBS):
+                message = await messages.__anext__()
+                async with message.process():
+                    show(message.routing_key, message.body)
+
+
+def iterator():
+    asyncio.run(iterate("connect"))
+
+
+def robust_iterator():
+    asyncio.run(iterate("connect_robust"))
+
+
+if __name__ == "__main__":
+    globals()[sys.argv[1]]()

@@ -1,0 +1,87 @@
+"""The command harbinger-worker and instrument(), without a broker."""
+import os
+import pathlib
+import re
+import signal
+import subprocess
+import sys
+import tempfile
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
+import harness  # noqa: E402
+from harness import equal  # noqa: E402
+
+PACKAGE = harness.ROOT / "deploy/clients/python"
+# The package is on the launcher's path only, as if the worker had another virtual environment.
+LAUNCHER = [sys.executable, "-c", f"import sys; sys.path.append({str(PACKAGE)!r}); import harbinger_worker.__main__"]
+COUNT_WRAPPERS = """
+import pika
+method, depth = pika.channel.Channel.basic_ack, 0
+while hasattr(method, "__wrapped__"):
+    method, depth = method.__wrapped__, depth + 1
+print(depth)
+"""
+
+
+def _run(*command, queues="jobs", path=""):
+    done = subprocess.run(command, capture_output=True, text=True, timeout=60,
+                          env={**os.environ, "HARBINGER_WORKER_QUEUES": queues, "PYTHONPATH": str(path)})
+    return done.returncode, done.stdout.strip(), done.stderr.strip()
+
+
+def _launch_python(source, **options):
+    return _run(*LAUNCHER, sys.executable, "-c", source, **options)
+
+
+def it_has_help_and_the_projects_version():
+    version = re.search(r"\bversion: '(.+?)'", (harness.ROOT / "meson.build").read_text())[1]
+    equal(_run(*LAUNCHER, "--version"), (0, f"harbinger-worker {version}", ""))
+    assert "HARBINGER_WORKER_QUEUES" in _run(*LAUNCHER, "--help")[1]
+
+
+def mistakes_get_a_message_and_a_shells_status():
+    for words, queues, status, text in [
+            ([], "a", 2, "usage:"), (["--queues"], "a", 2, "unknown option"), (["true"], "a=", 2, "QUEUES is 'a='"),
+            (["absent.py"], "a", 127, "python absent.py"), (["/"], "a", 126, "cannot run"), (["true"], ",", 0, "names no queue"),
+            (["env", "HARBINGER_WORKER_PREFETCH=x", sys.executable, "-c", ""], "a", 2, "PREFETCH is 'x'")]:
+        code, _, said = _run(*LAUNCHER, *words, queues=queues)
+        assert code == status and text in said and "Traceback" not in said, (words, code, said)
+
+
+def the_command_replaces_the_launcher_and_has_default_signals():
+    equal(_run(*LAUNCHER, "--", "sh", "-c", "echo $PPID $0; kill -PIPE $$", "--help"),
+          (-signal.SIGPIPE, f"{os.getpid()} --help", ""))
+
+
+def child_processes_are_wrapped():
+    equal(_launch_python(f"import subprocess, sys; subprocess.run([sys.executable, '-c', {COUNT_WRAPPERS!r}])"), (0, "1", ""))
+
+
+def no_library_is_imported_before_the_application_does():
+    source = "import sys; print(sorted({'pika', 'aiormq', 'celery', 'logging', 'socket', 'threading'} & set(sys.modules)))"
+    equal(_launch_python(source), _run(sys.executable, "-c", source))
+
+
+def another_sitecustomize_runs_once_even_under_two_launchers():
+    with tempfile.TemporaryDirectory() as folder:
+        pathlib.Path(folder, "sitecustomize.py").write_text("import builtins, pika; builtins.n = getattr(builtins, 'n', 0) + 1")
+        source = f"import sitecustomize; print(n, sitecustomize.__file__){COUNT_WRAPPERS}"
+        equal(_run(*LAUNCHER, *LAUNCHER, sys.executable, "-c", source, path=folder), (0, f"1 {folder}/sitecustomize.py\n1", ""))
+
+
+def instrument_wraps_once_in_any_order_and_only_with_queues():
+    for steps, depth in [("go(); go(); import pika; go()", "1"), ("import pika; go(); go()", "1"), ("go([])", "0"),
+                         ("go(); import importlib.util; importlib.util.find_spec('pika')", "1")]:
+        source = f"from harbinger_worker import instrument as go; {steps}{COUNT_WRAPPERS}"
+        equal(_run(sys.executable, "-c", source, path=PACKAGE), (0, depth, ""), steps)
+
+
+def an_unrecognised_library_is_left_alone_with_one_warning():
+    for change in "pika.__version__ = '2.0'", "del pika.channel.Channel._rpc", "pika.channel.Channel.tx_select = lambda s, x: 0":
+        source = f"import pika; {change}; from harbinger_worker import instrument as go; go(); go(){COUNT_WRAPPERS}"
+        code, depth, said = _run(sys.executable, "-c", source, path=PACKAGE)
+        equal((code, depth), (0, "0"), change)
+        assert re.fullmatch("harbinger-worker: .*pika is not recognised.*'jobs'.*", said), said
+
+
+harness.main(globals())

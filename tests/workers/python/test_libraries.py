@@ -1,0 +1,87 @@
+"""The ways to use pika and aio-pika that tests/workers/contract does not play. The test forwards the jobs itself."""
+import json
+import os
+import pathlib
+import subprocess
+import sys
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
+import harness  # noqa: E402
+import pika  # noqa: E402
+from harness import equal  # noqa: E402
+
+STYLES = pathlib.Path(__file__).with_name("styles.py")
+INTAKE, WORK, REPORTS = "styles", "harbinger.work.styles", "styles.reports"
+
+
+def _launch(*arguments, limit=""):
+    variables = {"PYTHONPATH": str(harness.ROOT / "deploy/clients/python"), "HARBINGER_WORKER_QUEUES": INTAKE,
+                 "HARBINGER_WORKER_REPORTS": REPORTS, "HARBINGER_WORKER_PREFETCH": limit}
+    done = subprocess.run([sys.executable, "-m", "harbinger_worker", sys.executable, *arguments],
+                          env={**os.environ, **variables}, capture_output=True, text=True, timeout=60)
+    equal(done.returncode, 0, done.stderr)
+    return done
+
+
+def _play(style, direct="abc", forwarded="uvwxyz", left="", warning=None, limit=""):
+    """Each letter is a job. All but those in `left` must run once, and be reported if they were forwarded."""
+    with harness.connect() as connection:
+        channel = connection.channel()
+        channel.confirm_delivery()
+        try:
+            channel.exchange_declare(REPORTS, "fanout")
+            for queue, bodies in (INTAKE, direct), (WORK, forwarded), (REPORTS, ""):
+                channel.queue_declare(queue, durable=True)
+                for body in bodies:
+                    channel.basic_publish("", queue, body, pika.BasicProperties(headers={"x-harbinger-id": body}))
+            channel.queue_bind(REPORTS, REPORTS)
+            # The bound of the last flush is not what is tested here, so a slow machine must not reach it.
+            patient = f"import harbinger_worker._reporter as r; r.FLUSH_SECONDS = 60; exec(open({str(STYLES)!r}).read())"
+            done = _launch("-c", patient, style, harness.AMQP, INTAKE, str(len(direct + forwarded)), limit=limit)
+            equal(sorted(done.stdout.splitlines()), [f"{INTAKE} {body}" for body in direct + forwarded if body not in left])
+            equal([bool(warning) and warning in line for line in done.stderr.splitlines()], [True] * bool(warning), done.stderr)
+            reports = [report for _, _, batch in harness.get_all(channel, REPORTS) for report in json.loads(batch)]
+            equal(sorted((report["id"], report["outcome"]) for report in reports),
+                  [(body, "ok") for body in forwarded if body not in left])
+            harness.wait_until(lambda: harness.ready_count(channel, INTAKE) + harness.ready_count(channel, WORK) == len(left))
+        finally:
+            harness.delete_queues(INTAKE, WORK, REPORTS, exchanges=[REPORTS])
+
+
+def a_generator_whose_jobs_are_acked_from_threads_is_served():
+    _play("thread_pool")
+
+
+def jobs_that_a_generator_never_yielded_are_no_errors():
+    _play("generator_left_early", direct="", left="vwxyz")
+
+
+def a_recover_frees_the_prefetch():
+    _play("recovering", direct="")
+
+
+def a_forked_child_probes_and_flushes_its_own_reports():
+    _play("forked", direct="")
+
+
+def an_erased_login_leaves_the_worker_alone():
+    _play("erased_login", forwarded="", warning="erase_on_connect")
+
+
+def pikas_asynchronous_adapters_never_see_the_twin():
+    _play("select_adapter", limit="1")
+    _play("asyncio_adapter")
+
+
+def aio_pikas_iterators_are_served():
+    _play("iterator", limit="1")
+    _play("robust_iterator")
+
+
+def celery_gets_the_queues_whatever_is_imported_first():
+    for modules in "harbinger_celery, celery.apps.worker", "celery.apps.worker", "celery.bin.celery":
+        done = _launch("-c", f"import {modules}, harbinger_celery; print(harbinger_celery._work_queues(celery.Celery()))")
+        equal((done.stdout.strip(), done.stderr), (str({INTAKE: WORK}), ""), modules)
+
+
+harness.main(globals())

@@ -1,0 +1,213 @@
+"""The pure modules of the Python package: settings, ledger, restoring and batches."""
+import collections
+import json
+import pathlib
+import random
+import sys
+from types import SimpleNamespace
+
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+sys.path[:0] = [str(ROOT / "tests/lib"), str(ROOT / "deploy/clients/python")]
+import harness  # noqa: E402
+from harbinger_worker import _restore, _rules  # noqa: E402
+from harbinger_worker._ledger import Job, Ledger, Report, Window  # noqa: E402
+from harbinger_worker._settings import parse  # noqa: E402
+from harness import equal  # noqa: E402
+
+
+def settings_are_trimmed_and_arguments_override_variables():
+    variables = {"HARBINGER_WORKER_QUEUES": " a ,, b = w,a", "HARBINGER_WORKER_PREFETCH": " 7", "HARBINGER_WORKER_REPORTS": ""}
+    equal(parse(variables), ({"a": "harbinger.work.a", "b": "w"}, 7, "harbinger.reports"))
+    equal(parse(variables, ["c,d=x"], 65535, "r"), ({"c,d": "x"}, 65535, "r"))
+    equal(parse(variables, []).work_queues, {})
+
+
+def a_wrong_setting_names_its_variable_and_value():
+    wrong = {"queues": ["a=", "=w", "é" * 128 + "=w", "q" * 241, "a=x,a=y", "a=w,b=w", "a=b,b", "a=a", "\udcff", 3, [3], b"a",
+                        {"a": "w"}],
+             "prefetch": [0, -1, 65536, 1.5, True, "auto", "²", "1_0", "9" * 5000], "reports": ["r" * 256, 3]}
+    for name, values in wrong.items():
+        for value in values:
+            try:
+                said = str(parse({}, **{name: value}))
+            except ValueError as error:
+                said = str(error)
+            assert f"HARBINGER_WORKER_{name.upper()}" in said and repr(value) in said, (value, said)
+
+
+def random_queue_lists_are_refused_or_unambiguous():
+    rng, n_accepted = random.Random(1), 0
+    for _ in range(3000):
+        try:
+            pairs = parse({}, "".join(rng.choices("aabbé,,= \t", k=rng.randrange(12)))).work_queues
+        except ValueError as error:
+            assert "HARBINGER_WORKER_QUEUES" in str(error), error
+            continue
+        n_accepted += 1
+        equal(len({*pairs, *pairs.values()} - {""}), 2 * len(pairs))
+        equal(parse({}, ",".join(map("=".join, pairs.items()))).work_queues, pairs)
+    assert 0 < n_accepted < 3000
+
+
+def _ledger_with(n_jobs, limit=0):
+    ledger, window = Ledger(), Window(limit)
+    for tag in range(1, n_jobs + 1):
+        ledger.arrive(Job(window, tag, str(tag), tag))
+        ledger.take(window, 0)
+    return ledger, window
+
+
+def a_job_starts_when_a_slot_is_free():
+    ledger, _ = _ledger_with(5)
+    equal([ledger.settle(tag, False, True, now).report.began_at for tag, now in [(2, 10), (1, 20), (3, 30), (5, 40), (4, 50)]],
+          [0, 0, 10, 30, 20])
+    equal(ledger.slots, 2)
+
+
+def only_a_job_that_has_run_and_is_settled_alone_is_reported():
+    ledger, window = _ledger_with(6)
+    equal(ledger.settle(6, False, False, 1).report, None)
+    equal(ledger.settle(2, True, True, 2).report, None)
+    equal(ledger.settle(3, False, False, 3).report, Report("3", 2, 3, False))
+    ledger.close(window)
+    equal(ledger.settle(4, True, True, 4).report, Report("4", 3, 4, True))
+    equal(ledger.settle(5, False, False, 5).report, None)
+
+
+def a_multiple_ack_is_split_only_if_it_could_cover_an_unseen_job():
+    equal(_ledger_with(3)[0].settle(2, True, True, 0).frames, [(2, True)])
+    equal(_ledger_with(3, limit=2)[0].settle(0, True, True, 0).frames, [(1, False), (2, False)])
+    equal(_ledger_with(3, limit=2)[0].settle(9, True, True, 0).frames, [(9, True)])
+    ledger, _ = _ledger_with(1)
+    ledger.has_twins = True
+    equal(ledger.settle(0, True, True, 0).frames, [(1, False)])
+
+
+class _Model:
+    """RabbitMQ's view of a channel and the application's, with a ledger between them."""
+
+    def __init__(self, rng):
+        self.rng, self.ledger = rng, Ledger()
+        self.ledger.is_transactional = rng.random() < 0.3
+        self.windows = [Window(0), Window(1), Window(3)]
+        self.owners, self.unacked, self.uncommitted, self.seen = {}, set(), set(), []
+
+    def deliver(self, now):
+        self.owners[now] = self.rng.choice(self.windows)
+        self.unacked.add(now)
+        self.ledger.arrive(Job(self.owners[now], now, "id", now))
+
+    def settle(self, now):
+        unsettled = [tag for tag in self.seen if tag in self.unacked]
+        tag = self.rng.choice([0, *unsettled])
+        multiple = not tag or self.rng.random() < 0.3
+        meant = unsettled[:unsettled.index(tag) + 1 if tag else None] if multiple else [tag]
+        frames, _, report = self.ledger.settle(tag, multiple, self.rng.random() < 0.8, now)
+        covered = [each for last, is_multiple in frames
+                   for each in ([each for each in self.unacked if each <= (last or now)] if is_multiple else [last])]
+        equal(sorted(covered), sorted(meant), "the jobs that RabbitMQ settles")
+        assert not report or meant[0] <= report.began_at <= now, report
+        self.remove(meant)
+
+    def remove(self, tags):
+        self.unacked -= set(tags)
+        if self.ledger.is_transactional:
+            self.uncommitted |= set(tags)
+
+    def cancel(self, _now):
+        window = self.windows.pop(self.rng.randrange(3))
+        self.windows.append(Window(window.limit))
+        requeued = self.ledger.close(window)
+        equal(set(requeued), self.of(window, self.unacked) - set(self.seen), "the requeued jobs")
+        self.remove(requeued)
+
+    def commit(self, _now):
+        self.ledger.commit()
+        self.uncommitted.clear()
+
+    def roll_back(self, now):
+        self.ledger.roll_back(now)
+        self.unacked |= self.uncommitted
+        self.uncommitted.clear()
+
+    def recover(self, _now):
+        self.ledger.recover()
+        self.unacked.clear()
+
+    def of(self, window, tags):
+        return {tag for tag in tags if self.owners[tag] is window}
+
+    def release_and_check(self, now):
+        for window in self.ledger.ready_windows():
+            self.seen += iter(lambda: self.ledger.take(window, now), None)
+        equal(len(set(self.seen)), len(self.seen))
+        for window in self.windows:
+            delivered = self.of(window, self.unacked | self.uncommitted)
+            equal(delivered & set(self.seen), set(sorted(delivered)[:window.limit or None]), "the jobs that the handler has")
+
+
+def the_ledger_fills_the_prefetch_and_settles_exactly_what_was_meant():
+    for seed in range(150):
+        m = _Model(random.Random(seed))
+        for now in range(1, 100):
+            step, = m.rng.choices([m.deliver, m.settle, m.commit, m.roll_back, m.cancel, m.recover], [24, 14, 4, 2, 1, 1])
+            step(now)
+            m.release_and_check(now)
+
+
+def _restored(headers, exchange="harbinger.to.w", routing_key="w"):
+    job = SimpleNamespace(exchange=exchange, routing_key=routing_key, headers=headers, priority=5, user_id=None)
+    job.id = _restore.restore_forwarded(job, job, "q", "w")
+    return job
+
+
+def a_forwarded_job_looks_as_it_was_sent():
+    added = {"id": "1", "exchange": "shop", "routing-key": "", "priority": "1/5", "user-id": "ann", "cc": ["audit"]}
+    job = _restored({**{f"x-harbinger-{name}": value for name, value in added.items()},
+                     "x-death": [{"queue": "w"}, {"queue": "retry"}], "x-last-death-queue": "w"})
+    equal((job.id, job.exchange, job.routing_key, job.priority, job.user_id), ("1", "shop", "", 1, "ann"))
+    equal([job.headers[name] for name in ("CC", "x-death", "x-last-death-queue")],
+          [["audit"], [{"queue": "q"}, {"queue": "retry"}], "q"])
+    equal(vars(_restored(None)), dict(id=None, exchange="", routing_key="q", headers=None, priority=None, user_id=None))
+    equal(_restored(None, exchange="").priority, 5, "the priority of a job that was published to the work queue")
+
+
+def a_retried_job_gets_its_priority_back_unless_it_has_a_new_one():
+    for priority, wanted in (5, 1), (7, 7), (None, None):
+        job = SimpleNamespace(priority=priority, headers={"x-harbinger-priority": "1/5", "x-death": [{"queue": "w"}]})
+        _restore.restore_retried(job, "q", "w")
+        equal((job.priority, job.headers["x-death"]), (wanted, [{"queue": "q"}]))
+
+
+def random_headers_leave_a_job_that_can_be_published():
+    rng = random.Random(1)
+    names = ["x-death", *(f"x-harbinger-{name}" for name in ("id", "exchange", "routing-key", "priority", "user-id", "cc"))]
+    for _ in range(3000):
+        values = [None, 1, b"\xff", {}, [None, {"queue": []}], "9" * 5000, "".join(rng.choices("019//-²", k=rng.randrange(6)))]
+        job = _restored({name: rng.choice(values) for name in names})
+        assert job.priority in (None, *range(256)), job
+        assert all(len(text.encode()) <= 255 for text in (job.exchange, job.routing_key, job.user_id or "")), job
+        assert job.id is None or len(job.id) <= _restore.MAX_ID_LENGTH, job
+
+
+def the_lowered_priority_avoids_what_pamqp_cannot_encode():
+    equal(_rules.intake_arguments(None), {"x-priority": -1000})
+    equal([_rules.intake_arguments({"x-priority": each})["x-priority"] for each in (5, 872, 999, 1000, "high")],
+          [-995, -129, -129, 0, "high"])
+
+
+def probes_slow_down_after_a_minute():
+    equal([_rules.probe_pause(seconds) for seconds in (0, 59, 60)], [1, 1, 10])
+
+
+def batches_keep_every_report_and_fit_the_daemons_limit():
+    ids = [f'{number}"' + "\U0001f600" * 2000 for number in range(30)]
+    reports, sent = collections.deque(Report(each, 1, 1.5, False) for each in ids), []
+    while reports:
+        body = _rules.take_batch(reports, 3)
+        assert len(body) <= 256 * 1024
+        sent += json.loads(body)
+    equal(sent, [{"id": each, "duration_ms": 500, "outcome": "error", "ended_ago_ms": 1500} for each in ids])
+
+
+harness.main(globals())
