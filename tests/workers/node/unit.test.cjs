@@ -1,0 +1,178 @@
+// The parts of the package that need no broker.
+'use strict';
+const assert = require('node:assert/strict');
+const { EventEmitter } = require('node:events');
+const { test } = require('node:test');
+const { Ledger } = require('../../../deploy/clients/node/lib/ledger.js');
+const { Reporter } = require('../../../deploy/clients/node/lib/reporter.js');
+const { restoreForwarded, restoreReturned } = require('../../../deploy/clients/node/lib/restore.js');
+const { parseSettings } = require('../../../deploy/clients/node/lib/settings.js');
+
+const ROUTE = { queue: 'jobs', work: 'work' };
+
+/** Returns a function that picks from an array, with Park and Miller's generator. */
+function picker(seed) {
+  return (choices) => {
+    seed = seed * 48271 % 2147483647;
+    return choices[seed % choices.length];
+  };
+}
+
+/** Jobs 1 to `count` have arrived at time 0. */
+function ledgerWith(count, prefetch = 0) {
+  const ledger = new Ledger();
+  const window = ledger.openWindow(prefetch);
+  for (let tag = 1; tag <= count; tag++) {
+    ledger.hold(window, { tag, id: `id${tag}` });
+    ledger.release(0);
+  }
+  return { ledger, window, ack: (deliveryTag, now = 0, multiple = false) => ledger.settle({ deliveryTag, multiple }, 'ok', now) };
+}
+
+test('settings are trimmed, and an empty variable is unset', () => {
+  assert.deepEqual(parseSettings({}, { HARBINGER_WORKER_QUEUES: ' a,, b = c ,a', HARBINGER_WORKER_PREFETCH: '' }),
+    { workQueues: new Map([['a', 'harbinger.work.a'], ['b', 'c']]), prefetch: 0, reports: 'harbinger.reports' });
+});
+
+test('an option overrides its variable', () => {
+  const environment = { HARBINGER_WORKER_QUEUES: '=', HARBINGER_WORKER_PREFETCH: 'x', HARBINGER_WORKER_REPORTS: 'other' };
+  assert.deepEqual(parseSettings({ queues: ['a=b'], prefetch: 65535, reports: 'r' }, environment),
+    { workQueues: new Map([['a', 'b']]), prefetch: 65535, reports: 'r' });
+});
+
+test('an error names the variable and the value', () => {
+  const invalid = {
+    HARBINGER_WORKER_QUEUES: ['a=', '=b', 'a=b,a=c', 'a=c,b=c', 'a=b,b', 'a=a', `${'é'.repeat(128)}=b`, 'q'.repeat(250)],
+    HARBINGER_WORKER_PREFETCH: ['0', '-1', '65536', '1.5', '1e2', '0x10', 'many'],
+    HARBINGER_WORKER_REPORTS: ['r'.repeat(256)],
+  };
+  for (const [variable, values] of Object.entries(invalid)) {
+    for (const value of values) {
+      assert.throws(() => parseSettings({}, { [variable]: value }), ({ message }) => message.includes(variable) && message.includes(value));
+    }
+  }
+  for (const options of [null, 'jobs', ['jobs'], { queue: 'jobs' }, { queues: [1] }, { prefetch: 0 }, { reports: 1 }]) {
+    assert.throws(() => parseSettings(options, {}), /harbinger-worker: /);
+  }
+});
+
+test('a random list of queues is refused, or has only distinct names', () => {
+  const pick = picker(1);
+  for (let round = 0; round < 3000; round++) {
+    const queues = Array.from({ length: round % 10 }, () => pick([...'ab=, \né'])).join('');
+    let names = [];
+    try {
+      names = [...parseSettings({ queues }, {}).workQueues].flat();
+    } catch (error) {
+      assert.match(error.message, /HARBINGER_WORKER_QUEUES/);
+    }
+    assert.equal(new Set(names.filter((name) => name.trim())).size, names.length, queues);
+  }
+});
+
+test("a returned job gets the producer's priority, unless it was given a new one", () => {
+  for (const [priority, expected] of [[5, 1], [9, 9]]) {
+    const properties = { priority, headers: { 'x-harbinger-priority': '1/5' } };
+    restoreReturned({ properties }, ROUTE);
+    assert.equal(properties.priority, expected);
+  }
+});
+
+test('deaths in both queues are added up', () => {
+  const death = (queue, count, reason = 'rejected') => ({ queue, count, reason });
+  const headers = { 'x-death': [death('retry', 5), death('work', 2), death('jobs', 3), death('work', 1, 'expired')] };
+  restoreReturned({ properties: { headers } }, ROUTE);
+  assert.deepEqual(headers['x-death'], [death('retry', 5), death('jobs', 5), death('jobs', 1, 'expired')]);
+});
+
+test('random headers yield a well-formed message', () => {
+  const pick = picker(2);
+  const values = [undefined, null, 7, '', '3/4', '999/1', 'x'.repeat(2000), Buffer.from('1/2'), {}, [null, 1, { queue: 'work' }]];
+  const names = ['x-death', ...['id', 'exchange', 'routing-key', 'priority', 'user-id', 'cc'].map((name) => `x-harbinger-${name}`)];
+  for (let round = 0; round < 2000; round++) {
+    const [fields, properties] = [{}, { headers: Object.fromEntries(names.map((name) => [name, structuredClone(pick(values))])) }];
+    assert.ok([undefined, '3/4', '999/1'].includes(restoreForwarded({ fields, properties }, ROUTE)));
+    assert.ok([undefined, 3].includes(properties.priority));
+    assert.ok([fields.exchange, fields.routingKey, properties.userId ?? ''].every((value) => typeof value === 'string'));
+  }
+});
+
+test('a duration excludes the wait behind older jobs', () => {
+  const { ack } = ledgerWith(3);
+  assert.deepEqual([ack(1, 400), ack(2, 410), ack(3, 810)].map(({ report }) => report.durationMs), [400, 10, 400]);
+});
+
+test('an ack that overtakes adds a slot', () => {
+  const { ack } = ledgerWith(3);
+  assert.deepEqual([ack(2, 10), ack(1, 400), ack(3, 410)].map(({ report }) => report.durationMs), [10, 400, 400]);
+});
+
+test('an ack for several jobs gives no report, and a nack gives an error', () => {
+  const { ledger, ack } = ledgerWith(3);
+  assert.deepEqual(ack(2, 10, true), { singles: undefined, report: undefined });
+  assert.deepEqual(ledger.settle({ deliveryTag: 3 }, 'error', 15).report, { id: 'id3', durationMs: 5, outcome: 'error', endedAt: 15 });
+});
+
+test('an ack during a cancel releases nothing', () => {
+  const { ledger, window, ack } = ledgerWith(2, 1);
+  ledger.drainWindow(window);
+  ack(1);
+  assert.equal(ledger.release(0), undefined);
+  assert.deepEqual([ledger.closeWindow(window), ledger.closeWindow(window)], [[2], []]);
+});
+
+test('what a recover requeues is neither released nor requeued again', () => {
+  const { ledger, window, ack } = ledgerWith(2, 1);
+  ack(1);
+  ledger.beginRecover();
+  assert.deepEqual([ledger.release(0), ledger.closeWindow(window)], [undefined, []]);
+});
+
+test('a large prefetch crowds a sequential worker, but not a concurrent one', () => {
+  const [sequential, concurrent] = [ledgerWith(100), ledgerWith(100)];
+  concurrent.ack(100);
+  for (let tag = 1; tag < 100; tag++) [sequential, concurrent].forEach(({ ack }) => ack(tag));
+  assert.deepEqual([sequential.ledger.isCrowded, concurrent.ledger.isCrowded], [true, false]);
+});
+
+test('in random histories, windows hold and RabbitMQ settles exactly what the application means', () => {
+  for (let seed = 1; seed <= 200; seed++) {
+    const [pick, ledger] = [picker(seed), new Ledger()];
+    const windows = [ledger.openWindow(1), ledger.openWindow(3)];
+    const unacked = new Map(); // RabbitMQ's view: the window of each tag
+    let received = [];
+    for (let step = 1; step <= 200; step++) {
+      if (received.length === 0 || pick([true, true, false])) {
+        const window = pick([...windows, undefined]);
+        unacked.set(step, window);
+        if (window) ledger.hold(window, { tag: step, id: 'id' });
+        else ledger.pass(step, step);
+        if (!window) received.push(step);
+      } else {
+        const deliveryTag = pick([0, ...received]);
+        const multiple = deliveryTag === 0 || pick([true, false]);
+        const meant = multiple ? received.slice(0, received.indexOf(deliveryTag) + 1 || Infinity) : [deliveryTag];
+        const { singles } = ledger.settle({ deliveryTag, multiple }, pick(['ok', 'error']), step);
+        const settled = singles ?? [...unacked.keys()].filter((tag) => (multiple ? tag <= (deliveryTag || Infinity) : tag === deliveryTag));
+        assert.deepEqual([...settled].sort(), [...meant].sort(), `seed ${seed}`);
+        settled.forEach((tag) => unacked.delete(tag));
+        received = received.filter((tag) => unacked.has(tag));
+      }
+      while (ledger.canRelease) received.push(ledger.release(step).tag);
+      for (const window of windows) {
+        const count = (tags) => [...tags].filter((tag) => unacked.get(tag) === window).length;
+        assert.equal(count(received), Math.min(window.size, count(unacked.keys())), `seed ${seed}`);
+      }
+    }
+  }
+});
+
+test('the reporter keeps 10,000 reports, and sends batches that the daemon accepts', async () => {
+  const bodies = [];
+  const channel = Object.assign(new EventEmitter(), { publish: (exchange, key, body) => bodies.push(body) > 0, close: async () => {} });
+  const reporter = new Reporter(Object.assign(new EventEmitter(), { openChannel: async () => channel }), 'reports');
+  for (let count = 0; count < 10500; count++) reporter.add({ id: '"'.repeat(1024), durationMs: 1, outcome: 'ok', endedAt: 0 });
+  await reporter.close();
+  assert.equal(bodies.flatMap((body) => JSON.parse(body)).length, 10000);
+  assert.ok(bodies.every((body) => body.length <= 256 * 1024));
+});
