@@ -10,6 +10,7 @@ final class PairedConsumer extends SerialConsumer {
     private final int firstPrefetch;
     private volatile String consumerTag;
     private volatile Twin twin;
+    private boolean cancelRequested;
 
     PairedConsumer(ChannelState state, ConsumeCall call, Route route, int prefetch) {
         super(state, call);
@@ -25,12 +26,17 @@ final class PairedConsumer extends SerialConsumer {
         consumerTag = tag;
         int prefetch = twin == null ? firstPrefetch : state.connection.settings.limit(session.initialPrefetch);
         twin = new Twin(this, route, session, session.ledger.open(prefetch));
-        state.connection.subscribeLater(twin);
+        if (!cancelRequested) {
+            state.connection.subscribeLater(twin);
+        }
     }
 
     /** The twin goes first, so that its last deliveries precede the application's cancel-ok. */
     @Override
     void beforeCancel() {
+        synchronized (this) {
+            cancelRequested = true;
+        }
         twin.cancel();
     }
 

@@ -3,6 +3,7 @@ package harbinger.worker;
 import com.rabbitmq.client.AMQP;
 import com.rabbitmq.client.DefaultConsumer;
 import com.rabbitmq.client.Envelope;
+import java.io.IOException;
 import java.util.UUID;
 
 /**
@@ -40,10 +41,21 @@ final class Twin extends DefaultConsumer {
         session.quietly(() -> {
             if (isWanted() && owner.state.allowsTwin(owner.call)) {
                 session.usePrefetch(account.prefetch);
-                subscribedTag = session.bare.basicConsume(route.work, false, "harbinger." + UUID.randomUUID(), false, false,
-                    owner.call.arguments, this);
+                consume();
             }
         });
+    }
+
+    private void consume() {
+        try {
+            subscribedTag = session.bare.basicConsume(route.work, false, "harbinger." + UUID.randomUUID(), false, false,
+                owner.call.arguments, this);
+        } catch (IOException error) {
+            if (session.bare.getConnection().isOpen()) {
+                Warnings.once("refused", route.queue, "Cannot consume the work queue '" + route.work
+                    + "', although its probe succeeded. The cause is: " + error.getCause());
+            }
+        }
     }
 
     void cancel() {
