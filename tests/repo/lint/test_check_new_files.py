@@ -19,7 +19,7 @@ REDUNDANT_C = "static inline int same(int a) { return a == a; }\n"
 @contextlib.contextmanager
 def _tree(files, exempt=()):
     """A project without git, as from an archive."""
-    for tool in "flake8", "mypy", "clang-tidy", "eslint", "tsc", "shellcheck":
+    for tool in "flake8", "mypy", "clang-tidy", "eslint", "tsc", "shellcheck", "checkstyle":
         if not shutil.which(tool, path="/usr/bin"):
             raise harness.Missing(f"{tool} is not installed")
     with tempfile.TemporaryDirectory() as folder:

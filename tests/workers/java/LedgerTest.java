@@ -1,0 +1,148 @@
+package harbinger.worker;
+
+import static org.junit.Assert.assertEquals;
+import static org.junit.Assert.assertFalse;
+import static org.junit.Assert.assertNotNull;
+import static org.junit.Assert.assertNull;
+import static org.junit.Assert.assertTrue;
+
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.List;
+import java.util.Random;
+import java.util.Set;
+import java.util.TreeMap;
+import java.util.TreeSet;
+import org.junit.Test;
+
+public class LedgerTest {
+    private final Ledger ledger = new Ledger();
+    private final List<Long> handled = new ArrayList<>();
+
+    private void deliver(Ledger.Account account, long... tags) {
+        for (long tag : tags) {
+            ledger.arrive(account, tag, "id", () -> handled.add(tag));
+        }
+        release();
+    }
+
+    private void release() {
+        while (ledger.hasNext()) {
+            ledger.next(0).run();
+        }
+    }
+
+    private Report ack(long tag, long now) {
+        return ledger.settle(tag, false, true, now).report;
+    }
+
+    @Test
+    public void aDurationExcludesTheWaitForASlot() {
+        deliver(ledger.open(0), 1, 2);
+        assertEquals(400, ack(1, 400).duration);
+        assertEquals(10, ack(2, 410).duration);
+    }
+
+    @Test
+    public void anAckThatOvertakesAddsASlot() {
+        deliver(ledger.open(0), 1, 2, 3);
+        assertEquals(10, ack(2, 10).duration);
+        assertEquals(20, ack(3, 30).duration);
+        assertEquals(400, ack(1, 400).duration);
+    }
+
+    @Test
+    public void anOrdinaryMultipleAckIsNeitherSplitNorReported() {
+        deliver(ledger.open(2), 1, 2, 3);
+        Ledger.Settlement settlement = ledger.settle(2, true, true, 0);
+        assertTrue(settlement.multiple);
+        assertNull(settlement.report);
+    }
+
+    @Test
+    public void aMultipleAckSparesJobsThatTheDispatcherStillHas() {
+        deliver(ledger.open(1), 1);
+        ledger.fetched(3, 0);
+        assertEquals(List.of(1L, 3L), ledger.settle(3, true, true, 0).tags);
+        assertEquals(List.of(), ledger.settle(0, true, true, 0).tags);
+    }
+
+    @Test
+    public void aCancelledConsumerGetsOnlyWhatOnePrefetchHadOnItsWay() {
+        Ledger.Account account = ledger.open(2);
+        deliver(account, 1);
+        ledger.cancel(account);
+        ack(1, 0);
+        deliver(account, 2, 3, 4);
+        assertEquals(List.of(1L, 2L), handled);
+        assertEquals(List.of(3L, 4L), ledger.takeExcess(account));
+    }
+
+    @Test
+    public void onlyACommitMakesRoom() {
+        ledger.beginTransactions();
+        deliver(ledger.open(1), 1, 2);
+        ack(1, 0);
+        ledger.rollback();
+        ledger.commit();
+        assertNull(ack(1, 0));
+        assertFalse(ledger.hasNext());
+        ledger.commit();
+        assertTrue(ledger.hasNext());
+    }
+
+    @Test
+    public void aRecoverDropsEveryJobUntilItsReply() {
+        Ledger.Account account = ledger.open(1);
+        deliver(account, 1, 2);
+        ledger.recoverRequested();
+        deliver(account, 3);
+        ledger.resume(account);
+        deliver(account, 4, 5);
+        assertEquals(List.of(1L, 4L), handled);
+    }
+
+    /** RabbitMQ is modelled as the unsettled tags, each with its consumer. */
+    @Test
+    public void randomHistoriesSettleExactlyWhatTheApplicationMeans() {
+        Random random = new Random(1);
+        TreeMap<Long, Ledger.Account> broker = new TreeMap<>();
+        Ledger.Account[] accounts = {ledger.open(1), ledger.open(2), ledger.open(3)};
+        for (long step = 1; step < 20_000; step++) {
+            int index = random.nextInt(accounts.length);
+            int choice = random.nextInt(20);
+            if (choice == 0) {
+                ledger.cancel(accounts[index]);
+                ledger.takeExcess(accounts[index]).forEach(tag -> assertNotNull(broker.remove(tag)));
+                ledger.close(accounts[index]);
+                accounts[index] = ledger.open(1 + random.nextInt(3));
+            } else if (choice < 14) {
+                broker.put(step, accounts[index]);
+                deliver(accounts[index], step);
+            } else if (!handled.isEmpty()) {
+                settleAtRandom(random, broker);
+            }
+            assertTrue(broker.keySet().containsAll(handled));
+            for (Ledger.Account account : accounts) {
+                assertEquals(Math.min(account.prefetch, Collections.frequency(broker.values(), account)),
+                    handled.stream().filter(tag -> broker.get(tag) == account).count());
+            }
+        }
+    }
+
+    private void settleAtRandom(Random random, TreeMap<Long, Ledger.Account> broker) {
+        int last = random.nextInt(handled.size());
+        boolean multiple = random.nextBoolean();
+        List<Long> meant = handled.subList(multiple ? 0 : last, last + 1);
+        Set<Long> expected = new TreeSet<>(broker.keySet());
+        expected.removeAll(meant);
+        Ledger.Settlement settlement = ledger.settle(handled.get(last), multiple, random.nextBoolean(), 0);
+        for (long tag : settlement.tags) {
+            assertNotNull(broker.remove(tag));
+            broker.headMap(settlement.multiple ? tag : 0).clear();
+        }
+        assertEquals(expected, broker.keySet());
+        meant.clear();
+        release();
+    }
+}
