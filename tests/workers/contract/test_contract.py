@@ -4,6 +4,7 @@ Besides its own claim, each scenario checks that the worker's channel survives, 
 declared, and that there are only the expected warnings (Scene.check_end).
 """
 import contextlib
+import ctypes
 import functools
 import pathlib
 import signal
@@ -36,7 +37,8 @@ def _controlled(scenario):
 
 
 def _priorities(s, queue):
-    return [(frame.method.arguments or {}).get("x-priority") for frame in s.wire.subscriptions(queue)]
+    priorities = [(frame.method.arguments or {}).get("x-priority") for frame in s.wire.subscriptions(queue)]
+    return [priority and ctypes.c_int64(priority).value for priority in priorities]  # pika 1.2 reads 64 bits as unsigned
 
 
 def _run_from_intake(s, worker, body):
@@ -393,9 +395,7 @@ def a_reconnect_survives_a_work_queue_that_has_become_unusable(s):
 # --- rule 4: the original job ---
 
 def _expect(job, **fields):
-    """aio-pika shows a missing priority as 0."""
-    seen = {**job, "priority": job["priority"] or 0}
-    equal({name: seen[name] for name in fields}, fields, f"the job {job['body']}")
+    equal({name: job[name] for name in fields}, fields, f"the job {job['body']}")
 
 
 @_packaged
@@ -408,7 +408,7 @@ def only_jobs_of_the_work_queue_are_restored(s):
     s.forward("b", priority=2)
     s.send("c", priority=7, headers=headers)
     _expect(worker.job("a"), consumer=worker.tag, exchange="shop", routing_key="paid", priority=1, user_id="alice")
-    _expect(worker.job("b"), consumer=worker.tag, exchange="", routing_key=s.intake, priority=0, user_id=None)
+    _expect(worker.job("b"), consumer=worker.tag, exchange="", routing_key=s.intake, priority=s.driver.no_priority, user_id=None)
     _expect(worker.job("c"), consumer=worker.tag, exchange="", routing_key=s.intake, priority=7, user_id=None)
 
 
@@ -446,10 +446,10 @@ def the_daemons_jobs_look_as_the_producer_sent_them(s):
     s.channel.basic_publish("amq.topic", f"{s.name}.paid", "a",
                             pika.BasicProperties(user_id="guest", headers={"CC": ["audit"], "own": "header"}))
     job = worker.job("a")
-    _expect(job, consumer=worker.tag, exchange="amq.topic", routing_key=f"{s.name}.paid", user_id="guest", priority=0)
+    _expect(job, consumer=worker.tag, exchange="amq.topic", routing_key=f"{s.name}.paid", user_id="guest")
     equal((job["headers"].get("CC"), job["headers"]["own"]), (["audit"], "header"))
     s.send("b")
-    _expect(worker.job("b"), exchange="", routing_key=s.intake, user_id=None, priority=0)
+    _expect(worker.job("b"), exchange="", routing_key=s.intake, user_id=None, priority=s.driver.no_priority)
     for count in 1, 2:
         worker.do("reject", "b")
         headers = worker.job("b", count + 1)["headers"]
@@ -465,7 +465,7 @@ def the_daemons_jobs_keep_the_producers_priority(s):
     for priority in range(6):
         s.send(str(priority), priority=priority)
         worker.finish(str(priority))
-    equal([job["priority"] or 0 for job in worker.events("job")], list(range(6)), "the priorities")
+    equal([job["priority"] for job in worker.events("job")], list(range(6)), "the priorities")
 
 
 @_packaged
