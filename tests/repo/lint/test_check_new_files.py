@@ -76,6 +76,13 @@ def sourced_shell_files_and_node_modules_are_linted_unless_exempt():
     assert "SC2086" in output and "eqeqeq" in output, output
 
 
+def java_files_are_linted():
+    with _tree({"tests/New.java": "import java.util.List;\n\nclass New { }\n"}, exempt=[]) as root:
+        status, output, failures = _check(root)
+    equal((status, failures), (1, {"checkstyle fails on tests/New.java"}), output)
+    assert "UnusedImports" in output, output
+
+
 def new_files_may_use_exempt_ones():
     files = {"scripts/old.py": UNUSED_IMPORT + UNTYPED, "scripts/new.py": "import old\n\nold.double(1)\n",
              "tests/old.h": REDUNDANT_C, "tests/new.c": '#include "old.h"\n'}

@@ -30,7 +30,7 @@ public class ConsumeCallTest {
 
     @Test
     public void thePriorityIsLoweredWithoutOverflow() throws Exception {
-        assertEquals(Map.of("x-priority", -1000L), withArguments(null).loweredArguments());
+        assertEquals(Map.of("x-priority", -1000), withArguments(null).loweredArguments());
         assertEquals(Map.of("x-priority", Integer.MIN_VALUE - 1000L),
             withArguments(Map.of("x-priority", Integer.MIN_VALUE)).loweredArguments());
     }

@@ -86,7 +86,12 @@ final class ConsumeCall {
     /** Returns the arguments for the intake, where the daemon's consumer must rank higher. */
     Map<String, Object> loweredArguments() {
         Map<String, Object> lowered = arguments == null ? new LinkedHashMap<>() : new LinkedHashMap<>(arguments);
-        lowered.put(PRIORITY, Math.max(((Number) priority()).longValue(), Long.MIN_VALUE + PRIORITY_STEP) - PRIORITY_STEP);
+        long priority = Math.max(((Number) priority()).longValue(), Long.MIN_VALUE + PRIORITY_STEP) - PRIORITY_STEP;
+        if (priority == (int) priority) {
+            lowered.put(PRIORITY, (int) priority); // AMQP implementations disagree about the sign of a 64-bit field
+        } else {
+            lowered.put(PRIORITY, priority);
+        }
         return lowered;
     }
 
