@@ -1,6 +1,7 @@
 """styles.py NAME URL QUEUE N: an ordinary worker, written in the named style. It prints N jobs, acks them, and ends."""
 import asyncio
 import concurrent.futures
+import contextvars
 import functools
 import itertools
 import multiprocessing
@@ -114,6 +115,11 @@ def asyncio_adapter():
     with_callbacks(functools.partial(AsyncioConnection, custom_ioloop=asyncio.new_event_loop())).run_forever()
 
 
+def gevent_adapter():
+    from pika.adapters.gevent_connection import GeventConnection
+    with_callbacks(GeventConnection).start()
+
+
 async def iterate(connect):
     import aio_pika
     async with await getattr(aio_pika, connect)(URL) as connection:
@@ -132,6 +138,31 @@ def iterator():
 
 def robust_iterator():
     asyncio.run(iterate("connect_robust"))
+
+
+async def handle_with_context():
+    """The first job is acked only when the twin has taken the second, which is then held."""
+    import aio_pika
+    current, ended = contextvars.ContextVar("current", default=b""), asyncio.Queue()
+
+    async def on_message(message):
+        current.set(current.get() + message.body)
+        for name in QUEUE, f"harbinger.work.{QUEUE}":
+            while (await channel.get_queue(name)).declaration_result.message_count:
+                await asyncio.sleep(0.01)
+        show(message.routing_key, current.get())
+        await ended.put(await message.ack())
+
+    async with await aio_pika.connect(URL) as connection:
+        channel = await connection.channel()
+        await channel.set_qos(1)
+        await (await channel.get_queue(QUEUE)).consume(on_message)
+        for _ in range(N_JOBS):
+            await ended.get()
+
+
+def context_variables():
+    asyncio.run(handle_with_context())
 
 
 if __name__ == "__main__":

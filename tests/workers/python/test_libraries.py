@@ -23,7 +23,7 @@ def _launch(*arguments, limit=""):
     return done
 
 
-def _play(style, direct="abc", forwarded="uvwxyz", left="", warning=None, limit=""):
+def _play(style, direct="abc", forwarded="uvwxyz", left="", warning=None, limit="", first_line=""):
     """Each letter is a job. All but those in `left` must run once, and be reported if they were forwarded."""
     with harness.connect() as connection:
         channel = connection.channel()
@@ -37,7 +37,8 @@ def _play(style, direct="abc", forwarded="uvwxyz", left="", warning=None, limit=
             channel.queue_bind(REPORTS, REPORTS)
             # The bound of the last flush is not what is tested here, so a slow machine must not reach it.
             patient = f"import harbinger_worker._reporter as r; r.FLUSH_SECONDS = 60; exec(open({str(STYLES)!r}).read())"
-            done = _launch("-c", patient, style, harness.AMQP, INTAKE, str(len(direct + forwarded)), limit=limit)
+            done = _launch("-c", f"{first_line}\n{patient}",
+                           style, harness.AMQP, INTAKE, str(len(direct + forwarded)), limit=limit)
             equal(sorted(done.stdout.splitlines()), [f"{INTAKE} {body}" for body in direct + forwarded if body not in left])
             equal([bool(warning) and warning in line for line in done.stderr.splitlines()], [True] * bool(warning), done.stderr)
             reports = [report for _, _, batch in harness.get_all(channel, REPORTS) for report in json.loads(batch)]
@@ -76,6 +77,15 @@ def pikas_asynchronous_adapters_never_see_the_twin():
 def aio_pikas_iterators_are_served():
     _play("iterator", limit="1")
     _play("robust_iterator")
+
+
+def a_held_job_does_not_inherit_another_jobs_context_variables():
+    _play("context_variables", direct="a", forwarded="z")
+
+
+def threads_start_from_inside_gevents_hub():
+    harness.need("gevent")
+    _play("gevent_adapter", first_line="from gevent import monkey; monkey.patch_all()")
 
 
 def celery_gets_the_queues_whatever_is_imported_first():

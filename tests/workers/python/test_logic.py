@@ -172,13 +172,6 @@ def a_forwarded_job_looks_as_it_was_sent():
     equal(_restored(None, exchange="").priority, 5, "the priority of a job that was published to the work queue")
 
 
-def a_retried_job_gets_its_priority_back_unless_it_has_a_new_one():
-    for priority, wanted in (5, 1), (7, 7), (None, None):
-        job = SimpleNamespace(priority=priority, headers={"x-harbinger-priority": "1/5", "x-death": [{"queue": "w"}]})
-        _restore.restore_retried(job, "q", "w")
-        equal((job.priority, job.headers["x-death"]), (wanted, [{"queue": "q"}]))
-
-
 def random_headers_leave_a_job_that_can_be_published():
     rng = random.Random(1)
     names = ["x-death", *(f"x-harbinger-{name}" for name in ("id", "exchange", "routing-key", "priority", "user-id", "cc"))]

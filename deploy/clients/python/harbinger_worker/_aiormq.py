@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import contextvars
 import functools
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable
@@ -52,6 +53,7 @@ class AiormqChannel(ChannelWrapper):
         super().__init__(AiormqOrigin(channel.connection), settings)
         self._channel, self._plain = channel, plain
         self._lock = asyncio.Lock()  # keeps a basic.qos and its basic.consume together
+        self._context = contextvars.copy_context()  # the one in which aiormq starts this channel's handlers
 
     async def basic_qos(self, *, prefetch_count: int | None = None, global_: bool = False, **options: Any) -> Any:
         async with self._lock:
@@ -191,9 +193,10 @@ class AiormqChannel(ChannelWrapper):
         await (asyncio.shield(send_all()) if len(frames) > 1 else send_all())
 
     def _release_soon(self) -> None:
+        """A held job must not inherit the context variables, such as a tenant or a trace, of the job that made room."""
         for consumer in self._ledger.ready_windows():
             if isinstance(consumer, Consumer) and self._is_open():
-                self._channel.create_task(self._release(consumer))
+                self._context.copy().run(self._channel.create_task, self._release(consumer))
 
     async def _release(self, consumer: Consumer) -> None:
         """Runs one job, because aiormq gives each its own task. Taking it only here keeps the ledger in the handlers' order."""

@@ -42,9 +42,7 @@ class Reporter(Service):
         if self._pid != os.getpid() or self._exiting.is_set():
             return
         self._exiting.set()
-        thread = self._thread
-        if thread:
-            thread.join(FLUSH_SECONDS)
+        self._stopped.wait(FLUSH_SECONDS)
 
     def _has_work(self) -> bool:
         if self._reports:

@@ -5,7 +5,7 @@ import re
 from typing import Any
 
 MAX_ID_LENGTH = 2048
-_PRIORITIES = re.compile(r"([0-9]{1,3})/([0-9]{1,3})")
+_PRIORITIES = re.compile(r"([0-9]{1,3})/[0-9]{1,3}")
 
 
 def restore_forwarded(method: Any, properties: Any, queue: str, work: str) -> str | None:
@@ -13,7 +13,7 @@ def restore_forwarded(method: Any, properties: Any, queue: str, work: str) -> st
     headers = properties.headers or {}
     # A job whose header frame is full gets Harbinger's priority, but none of its headers.
     if "x-harbinger-id" in headers or "x-harbinger-priority" in headers or method.exchange == f"harbinger.to.{work}":
-        properties.priority, _ = _priorities(headers)
+        properties.priority = _producers_priority(headers)
     method.exchange = _text(headers, "x-harbinger-exchange", "")
     method.routing_key = _text(headers, "x-harbinger-routing-key", queue if method.routing_key == work else method.routing_key)
     properties.user_id = _text(headers, "x-harbinger-user-id", properties.user_id)
@@ -24,27 +24,15 @@ def restore_forwarded(method: Any, properties: Any, queue: str, work: str) -> st
     return job_id if isinstance(job_id, str) and 0 < len(job_id) <= MAX_ID_LENGTH else None
 
 
-def restore_retried(properties: Any, queue: str, work: str) -> None:
-    """Edits a delivery from the intake, which may have been dead-lettered from the work queue before.
-
-    Any producer can write these headers, so they must not set the address or the user.
-    """
-    headers = properties.headers or {}
-    producers, harbingers = _priorities(headers)
-    if properties.priority == harbingers:
-        properties.priority = producers
-    _rename_deaths(headers, queue, work)
-
-
 def _text(headers: dict[str, Any], name: str, default: str) -> str:
     """Returns the header if it is one of AMQP's short strings."""
     value = headers.get(name)
     return value if isinstance(value, str) and len(value.encode(errors="replace")) <= 255 else default
 
 
-def _priorities(headers: dict[str, Any]) -> tuple[int | None, int | None]:
+def _producers_priority(headers: dict[str, Any]) -> int | None:
     match = _PRIORITIES.fullmatch(_text(headers, "x-harbinger-priority", ""))
-    return (int(match[1]), int(match[2])) if match and int(match[1]) <= 255 else (None, None)
+    return int(match[1]) if match and int(match[1]) <= 255 else None
 
 
 def _rename_deaths(headers: dict[str, Any], queue: str, work: str) -> None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 import abc
 import contextlib
 import os
+import sys
 import threading
 from collections.abc import Callable, Hashable
 from typing import Any, Protocol, TypeVar
@@ -65,7 +66,8 @@ class Service(abc.ABC):
         self._origin = origin
         self._link: Link | None = None
         self._lock = threading.Lock()
-        self._thread: threading.Thread | None = None
+        self._stopped = threading.Event()
+        self._stopped.set()
 
     @classmethod
     def shared(cls: type[S], origin: Origin, *arguments: Any) -> S:
@@ -85,14 +87,22 @@ class Service(abc.ABC):
         """Call it after adding work. The latest origin has the freshest login."""
         with self._lock:
             self._origin = origin
-            if self._thread:
+            if not self._stopped.is_set():
                 return
-            thread = threading.Thread(target=self._run, name=THREAD_PREFIX + type(self).__name__.lower(), daemon=True)
-            try:
-                thread.start()
-                self._thread = thread
-            except RuntimeError as error:
-                warn_once("thread", "", f"cannot start a thread ({error}), so jobs may not be ordered.")
+            self._stopped.clear()
+        monkey = sys.modules.get("gevent.monkey")
+        if monkey and monkey.is_module_patched("threading"):
+            # Thread.start() waits, which gevent forbids in its hub, where pika's adapter runs the application's callbacks.
+            sys.modules["gevent"].spawn(self._start_thread)
+        else:
+            self._start_thread()
+
+    def _start_thread(self) -> None:
+        try:
+            threading.Thread(target=self._run, name=THREAD_PREFIX + type(self).__name__.lower(), daemon=True).start()
+        except RuntimeError as error:
+            self._stopped.set()
+            warn_once("thread", "", f"cannot start a thread ({error}), so jobs may not be ordered.")
 
     def _run(self) -> None:
         while True:
@@ -101,7 +111,7 @@ class Service(abc.ABC):
             self._disconnect()
             with self._lock:
                 if not self._has_work():
-                    self._thread = None
+                    self._stopped.set()
                     return
 
     def _connect(self) -> Link:
