@@ -96,8 +96,7 @@ def the_notes_tell_the_workers_what_to_do():
         {"name": "jobs"}, {"name": "mail", "work": {"queue": "post"}, "reports": {"exchange": "times"}},
         {"name": "routed", "work": {"exchange": "out"}}, {"name": "x" * 250}]}})
     for words in ('use_work_queue(app, queue="jobs", work="sorted.jobs")', 'exchange "out"', "Set work.queue in its entry",
-                  'harbinger_pika.consume(url, "mail", handle, work="post", reports="times")',
-                  'consume(url, "jobs", handle, {work: "sorted.jobs", reports: "harbinger.reports"})'):
+                  '{name: HARBINGER_WORKER_QUEUES, value: "mail=post"}', '{name: HARBINGER_WORKER_REPORTS, value: "times"}'):
         assert words in notes, (words, notes)
     assert "5673" not in notes and notes.count("use_work_queue") == 2, notes
 

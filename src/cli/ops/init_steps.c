@@ -4,16 +4,15 @@
 #include "cli/ops/init_writer.h"
 #include "config/kept.h"
 #include "config/queues.h"
+#include "core/forward/worker_queues.h"
 
 #include <stdio.h>
 #include <string.h>
 
-#define MAX_CALLS 5 /* queues whose line for pika and amqplib is spelled out */
-
 static void put_shell_word(struct init_writer *w, const char *word)
 {
     static const char plain[] =
-        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-./";
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-./,=";
     const char *quote = word[strspn(word, plain)] != '\0' ? "'" : "";
     init_put(w, "%s", quote);
     for (; *word != '\0'; word++)
@@ -41,7 +40,7 @@ static void put_proxy_steps(struct init_writer *w, const struct init_plan *plan,
     init_put(w,
              "%s     So that they fall back to RabbitMQ and return (see docs/workers.md):\n"
              "%s       Celery: add RabbitMQ as a second address, and -I harbinger_celery "
-             "(examples/celery)\n"
+             "(pip install the wheel)\n"
              "%s       others: connect through HAProxy (examples/haproxy)\n",
              prefix, prefix, prefix);
     init_put(w,
@@ -70,12 +69,10 @@ static struct worker_names worker_names_of(struct init_writer *w, const struct i
         reports = top.value[KEPT_REPORTS_EXCHANGE];
     if (init_writer_check(
             w, conf_derived_name(base != NULL ? base : c->work.queue, q->name, &derived))) {
-        char usual[2 * sizeof names.work];
         snprintf(names.work, sizeof names.work, "%s", work != NULL ? work : derived.p);
         snprintf(names.reports, sizeof names.reports, "%s",
                  reports != NULL ? reports : c->reports.exchange);
-        snprintf(usual, sizeof usual, "%s.%s", c->work.queue, q->name);
-        names.is_usual = strcmp(names.work, usual) == 0;
+        names.is_usual = worker_queues_is_default(q->name, names.work);
     }
     buf_fini(&derived);
     kept_fini(&own);
@@ -105,10 +102,11 @@ static const struct found_queue *next_queue(const struct init_plan *plan, size_t
 static void put_celery_calls(struct init_writer *w, const struct init_plan *plan,
                              const char *prefix)
 {
-    static const char start[] = "         harbinger_celery.use_work_queue(app, queue=";
+    static const char start[] = "       harbinger_celery.use_work_queue(app, queue=";
     const struct found_queue *q;
     size_t n_usual = 0;
-    init_put(w, "%s       Celery, with celery/harbinger_celery.py:\n", prefix);
+    init_put(w, "%s     Instead, a Celery application can import harbinger_celery and call:\n",
+             prefix);
     for (size_t at = 0; (q = next_queue(plan, &at)) != NULL;) {
         struct worker_names names = worker_names_of(w, plan, q);
         if (names.is_usual)
@@ -132,37 +130,92 @@ static void put_celery_calls(struct init_writer *w, const struct init_plan *plan
         init_put(w, "])\n");
 }
 
-/* The texts before the queue, the work queue and the reports exchange, and after them. */
-static const struct worker_call {
-    const char *module, *queue, *work, *reports, *end;
-} worker_calls[] = {
-    {"pika, with python/harbinger_pika.py", "harbinger_pika.consume(url, ",
-     ", handle, work=", ", reports=", ")"},
-    {"amqplib, with node/harbinger.mjs", "consume(url, ", ", handle, {work: ", ", reports: ", "})"},
-};
+/* One set of variables serves the queues that have the same vhost and reports exchange. */
+static bool share_variables(struct init_writer *w, const struct init_plan *plan,
+                            const struct found_queue *a, const struct found_queue *b)
+{
+    return a == b ||
+           (strcmp(a->vhost, b->vhost) == 0 &&
+            strcmp(worker_names_of(w, plan, a).reports, worker_names_of(w, plan, b).reports) == 0);
+}
 
-static void put_calls(struct init_writer *w, const struct init_plan *plan, const char *prefix,
-                      const struct worker_call *call)
+static bool is_first_of_its_set(struct init_writer *w, const struct init_plan *plan,
+                                const struct found_queue *queue)
 {
     const struct found_queue *q;
-    size_t n_usual = 0;
-    init_put(w, "%s       %s:\n", prefix, call->module);
-    for (size_t at = 0; (q = next_queue(plan, &at)) != NULL;) {
-        struct worker_names names = worker_names_of(w, plan, q);
-        if (names.is_usual && ++n_usual > MAX_CALLS)
-            continue;
-        init_put(w, "%s         %s", prefix, call->queue);
-        init_put_name(w, q->name);
-        init_put(w, "%s", call->work);
-        init_put_name(w, names.work);
+    for (size_t at = 0; (q = next_queue(plan, &at)) != NULL && q != queue;)
+        if (share_variables(w, plan, q, queue))
+            return false;
+    return true;
+}
+
+static bool has_other_vhost(const struct init_plan *plan, const char *vhost)
+{
+    const struct found_queue *q;
+    for (size_t at = 0; (q = next_queue(plan, &at)) != NULL;)
+        if (strcmp(q->vhost, vhost) != 0)
+            return true;
+    return false;
+}
+
+/* Writes the variables for `first` and the queues that share them. */
+static void put_export(struct init_writer *w, const struct init_plan *plan, const char *prefix,
+                       const struct found_queue *first)
+{
+    const struct found_queue *q;
+    struct buf list = {0};
+    char entry[WORKER_QUEUES_ENTRY_BYTES];
+    for (size_t at = 0; (q = next_queue(plan, &at)) != NULL;)
+        if (share_variables(w, plan, first, q) &&
+            worker_queues_entry(q->name, worker_names_of(w, plan, q).work, entry))
+            init_writer_check(w, buf_printf(&list, "%s%s", list.p != NULL ? "," : "", entry));
+    if (w->result == 0 && list.p != NULL) {
+        struct worker_names names = worker_names_of(w, plan, first);
+        init_put(w, "%s       export " WORKER_QUEUES_VARIABLE "=", prefix);
+        put_shell_word(w, list.p);
         if (strcmp(names.reports, plan->request->conf->reports.exchange) != 0) {
-            init_put(w, "%s", call->reports);
-            init_put_name(w, names.reports);
+            init_put(w, " HARBINGER_WORKER_REPORTS=");
+            put_shell_word(w, names.reports);
         }
-        init_put(w, "%s\n", call->end);
+        if (has_other_vhost(plan, first->vhost)) {
+            init_put(w, " # in vhost ");
+            init_put_name(w, first->vhost);
+        }
+        init_put(w, "\n");
     }
-    if (n_usual > MAX_CALLS)
-        init_put(w, "%s         and likewise for the other queues\n", prefix);
+    buf_fini(&list);
+}
+
+static void put_variables(struct init_writer *w, const struct init_plan *plan, const char *prefix)
+{
+    const struct found_queue *q;
+    char entry[WORKER_QUEUES_ENTRY_BYTES];
+    for (size_t at = 0; (q = next_queue(plan, &at)) != NULL;) {
+        if (is_first_of_its_set(w, plan, q))
+            put_export(w, plan, prefix, q);
+        if (worker_queues_entry(q->name, worker_names_of(w, plan, q).work, entry))
+            continue;
+        init_put(w, "%s       " WORKER_QUEUES_VARIABLE " cannot hold ", prefix);
+        init_put_name(w, q->name);
+        init_put(w,
+                 ": its name or its work queue's has a comma,\n"
+                 "%s       an equals sign, or a space at one end. Use Celery's line below, "
+                 "or the proxy.\n",
+                 prefix);
+    }
+}
+
+static void put_packages(struct init_writer *w, const char *prefix)
+{
+    static const char *const lines[] = {
+        "3. Add a package to your workers. scripts/package builds them (see docs/workers.md).",
+        "     Celery, pika, aio-pika: pip install the wheel, and run: harbinger-worker COMMAND...",
+        "     amqplib: npm install the tarball, and run: node --import harbinger-worker/register",
+        "     Java: add the jar, and use new harbinger.worker.HarbingerConnectionFactory()",
+        "   Producers stay as they are. Restart the workers with this in their environment:",
+    };
+    for (size_t i = 0; i < ARRAY_SIZE(lines); i++)
+        init_put(w, "%s  %s\n", prefix, lines[i]);
 }
 
 static void put_scaling(struct init_writer *w, const char *prefix, const char *work)
@@ -186,20 +239,16 @@ static void put_sidecar_steps(struct init_writer *w, const struct init_plan *pla
     if (first == NULL)
         return;
     struct worker_names names = worker_names_of(w, plan, first);
-    init_put(w,
-             "%s  3. Copy a module from /usr/share/doc/harbinger/examples next to your workers, "
-             "import it,\n"
-             "%s     add the line for their queue, and restart them. Producers stay as they are.\n",
-             prefix, prefix);
+    put_packages(w, prefix);
+    put_variables(w, plan, prefix);
     put_celery_calls(w, plan, prefix);
-    for (size_t i = 0; i < ARRAY_SIZE(worker_calls); i++)
-        put_calls(w, plan, prefix, &worker_calls[i]);
     init_put(w, "%s     The workers' user must be able to read the work queue and write to ",
              prefix);
     init_put_escaped(w, names.reports, strlen(names.reports), true);
     init_put(w, ".\n");
     put_scaling(w, prefix, names.work);
-    init_put(w, "%s     For Celery, the line also turns on the task events, as -E does.\n", prefix);
+    init_put(w, "%s     For Celery, the package also turns on the task events, as -E does.\n",
+             prefix);
 }
 
 static void put_quorum_choices(struct init_writer *w, const struct init_plan *plan,

@@ -1,14 +1,12 @@
 #include "core/forward/words.h"
 
+#include "core/forward/worker_queues.h"
+
 #include <stdio.h>
-#include <string.h>
 
-/* The worker modules find a work queue with this prefix by themselves. */
-#define USUAL_PREFIX "harbinger.work."
-
-#define ADD_THE_LINE(arguments)                               \
-    "add Harbinger's line to every worker. For Celery it is " \
-    "`harbinger_celery.use_work_queue(app, " arguments ")`, and docs/workers.md has the others"
+#define ADD_THE_LINE(arguments)                                                          \
+    "add Harbinger's package to every worker (docs/workers.md)%s. For Celery, the line " \
+    "`harbinger_celery.use_work_queue(app, " arguments ")` is enough"
 
 enum { LITERAL_BYTES = 512 };
 
@@ -57,15 +55,16 @@ static const char *escaped(const char *name, char out[LITERAL_BYTES])
 static void name_the_line(const struct forward_subject *s, struct forward_words *out)
 {
     char intake[LITERAL_BYTES], work[LITERAL_BYTES];
-    size_t n = strlen(USUAL_PREFIX);
-    bool is_usual =
-        strncmp(s->work_queue, USUAL_PREFIX, n) == 0 && strcmp(s->work_queue + n, s->intake) == 0;
-    if (is_usual)
-        (void)snprintf(out->fix, sizeof out->fix, ADD_THE_LINE("queue=[\"%s\"]"),
+    char entry[WORKER_QUEUES_ENTRY_BYTES], variable[WORKER_QUEUES_ENTRY_BYTES + 48] = "";
+    if (worker_queues_entry(s->intake, s->work_queue, entry))
+        (void)snprintf(variable, sizeof variable, ", and list `%s` in " WORKER_QUEUES_VARIABLE,
+                       entry);
+    if (worker_queues_is_default(s->intake, s->work_queue))
+        (void)snprintf(out->fix, sizeof out->fix, ADD_THE_LINE("queue=[\"%s\"]"), variable,
                        escaped(s->intake, intake));
     else
         (void)snprintf(out->fix, sizeof out->fix, ADD_THE_LINE("queue=\"%s\", work=\"%s\""),
-                       escaped(s->intake, intake), escaped(s->work_queue, work));
+                       variable, escaped(s->intake, intake), escaped(s->work_queue, work));
 }
 
 void forward_words(enum forward_obstacle obstacle, const struct forward_subject *subject,

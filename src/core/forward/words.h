@@ -12,7 +12,7 @@ struct forward_subject {
 
 /* Either may be "". */
 struct forward_words {
-    char why[640], fix[1280];
+    char why[640], fix[1792];
 };
 
 void forward_words(enum forward_obstacle obstacle, const struct forward_subject *subject,

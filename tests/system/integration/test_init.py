@@ -109,17 +109,22 @@ def the_password_gets_a_file_of_its_own_and_the_daemon_runs():
         assert f'password_file: "{folder.resolve()}/harbinger.password"' in (folder / "again.yaml").read_text()
 
 
+def _variables(said):
+    """What a shell makes of each printed export: [queues, reports exchange]."""
+    show = 'printf "%s\\n" "$HARBINGER_WORKER_QUEUES" "$HARBINGER_WORKER_REPORTS"'
+    return [subprocess.check_output(["/bin/sh", "-c", f"{line}\n{show}"], env={}, text=True).splitlines()
+            for line in re.findall(r"^ +(export .*)", said, re.M)]
+
+
 def _work_queues(said):
-    """Each queue's work queue, on which the printed calls must agree."""
-    pairs = {call: {tuple(map(ast.literal_eval, found)) for found in re.findall(pattern, said)} for call, pattern in {
-        "Celery": r'harbinger_celery\.use_work_queue\(app, queue=(".*"), work=(".*")\)',
-        "pika": r'harbinger_pika\.consume\(url, (".*"), handle, work=(".*")\)',
-        "amqplib": r' consume\(url, (".*"), handle, {work: (".*")}\)'}.items()}
+    """Each queue's work queue, on which the variable and Celery's calls must agree."""
+    calls = re.findall(r'harbinger_celery\.use_work_queue\(app, queue=(".*"), work=(".*")\)', said)
+    pairs = dict(map(ast.literal_eval, call) for call in calls)
     for names in re.findall(r"use_work_queue\(app, queue=(\[.*\])\)", said):
-        pairs["Celery"] |= {(name, f"harbinger.work.{name}") for name in ast.literal_eval(names)}
-    equal(pairs["pika"], pairs["Celery"], said)
-    equal(pairs["amqplib"], pairs["Celery"], said)
-    return dict(pairs["Celery"])
+        pairs |= {name: f"harbinger.work.{name}" for name in ast.literal_eval(names)}
+    entries = [entry.partition("=") for queues, _ in _variables(said) for entry in queues.split(",")]
+    equal({name: work or f"harbinger.work.{name}" for name, _, work in entries}, pairs, said)
+    return pairs
 
 
 def _follow_steps(v, folder, said, work_queues):
@@ -163,13 +168,27 @@ def the_sidecar_names_the_choices_for_a_quorum_queue():
 
 
 def the_steps_for_the_sidecar_name_each_work_queue():
-    names = "jobs", 'say "\\n" é', "x" * 250
+    names = "jobs", 'say "\\n" é', "it's $HOME", "x" * 250
     with Vhost() as v, _folder() as folder:
         queues = [f"--queue={v.declare(name)}" for name in names]
         said = _init(folder, "--backend=sidecar", f"--uri={v.uri()}", *queues, "--out=my file.yaml")
         equal(_follow_steps(v, folder, said, len(names))["jobs"], "harbinger.work.jobs")
         said = _init(folder, "--backend=sidecar", f"--uri={v.uri()}", *(f"--queue=q{i}" for i in range(6)))
-        equal((said.count("use_work_queue"), said.count("likewise")), (1, 2), said)
+        equal((said.count("use_work_queue"), _variables(said)), (1, [["q0,q1,q2,q3,q4,q5", ""]]), said)
+
+
+def a_name_that_the_variable_cannot_hold_gets_a_note():
+    with Vhost() as v, _folder() as folder:
+        said, _ = _force(v, folder, "a,b", "jobs", "c=d")
+        equal((_variables(said), re.findall('cannot hold "(.*)"', said)), ([["jobs", ""]], ["a,b", "c=d"]), said)
+        equal(_variables(_force(v, folder, "a,b")[0]), [])
+
+
+def each_reports_exchange_gets_its_own_variables():
+    with Vhost() as v, _folder() as folder:
+        old = "queues: [{name: b, reports: {exchange: my times}}]"
+        (folder / "harbinger.yaml").write_text(f"amqp: {{uri: '{v.uri()}'}}\n{old}\n")
+        equal(_variables(_force(v, folder, "a", "b", "c")[0]), [["a,c", ""], ["b", "my times"]])
 
 
 def the_sidecar_gets_only_the_queues_that_have_a_consumer():
@@ -240,6 +259,7 @@ def the_readme_shows_the_call_that_init_prints():
         said = _init(folder, *re.sub(r"amqp://\S+", v.uri(), words).split())
         call = r"harbinger_celery\.use_work_queue\(.*?\)"
         equal(re.findall(call, said), re.findall(call, readme))
+        assert f"`HARBINGER_WORKER_QUEUES={_variables(said)[0][0]}`" in readme, said
 
 
 def _force(v, folder, *queues, backend="sidecar"):
@@ -258,6 +278,7 @@ def force_keeps_the_names_and_the_snapshot_of_an_intake():
         path.write_text(f"backend: rabbitmq\namqp: {{uri: '{v.uri()}'}}\nintake: {{queue: {v.declare('jobs')}, create: false}}\n")
         said, text = _force(v, folder, "jobs")
         equal(_work_queues(said), {"jobs": "harbinger.work"})
+        assert " HARBINGER_WORKER_QUEUES=jobs=harbinger.work\n" in said, said
         assert text.endswith(":9690 intake: queue: jobs create: false"), text
         options = {"uri": v.uri(), "config": path, "env": {"STATE_DIRECTORY": str(folder)}}
         with Daemon({"snapshot.path": "auto"}, **options) as daemon:

@@ -630,6 +630,31 @@ START_TEST(the_line_names_the_work_queue_only_if_the_module_would_not_find_it)
 }
 END_TEST
 
+START_TEST(the_fix_names_the_variable_if_that_can_hold_the_names)
+{
+    static const struct {
+        const char *intake, *work, *entry;
+    } cases[] = {
+        {"mail", "harbinger.work.mail", "`mail` in HARBINGER_WORKER_QUEUES"},
+        {"a b", "harbinger.work", "`a b=harbinger.work` in HARBINGER_WORKER_QUEUES"},
+        {"a,b", "harbinger.work.a,b", NULL},
+        {"a", "w=1", NULL},
+        {" a", "w", NULL},
+        {"a", "w ", NULL},
+        {"a\nb", "w", NULL},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct forward_words words;
+        struct forward_subject subject = {.intake = cases[i].intake, .work_queue = cases[i].work};
+        forward_words(FORWARD_INTAKE_WORKERS, &subject, &words);
+        if (cases[i].entry != NULL)
+            ck_assert_ptr_nonnull(strstr(words.fix, cases[i].entry));
+        else
+            ck_assert_ptr_null(strstr(words.fix, "HARBINGER_WORKER_QUEUES"));
+    }
+}
+END_TEST
+
 START_TEST(a_work_queue_that_nacks_and_is_silent_is_away_but_a_full_or_slow_one_is_not)
 {
     static const struct {
@@ -686,6 +711,7 @@ Suite *suite(void)
         too_many_replicas_step_aside_unless_one_has_only_crashed,
         a_low_limit_starves_no_worker_of_only_the_work_queue,
         the_line_names_the_work_queue_only_if_the_module_would_not_find_it,
+        the_fix_names_the_variable_if_that_can_hold_the_names,
         NULL};
     return suite_of("forward", tests);
 }

@@ -9,7 +9,7 @@ config:
     - name: celery
 worker:
   image: registry.example/shop:1.0
-  # The image has deploy/examples/harbinger_celery.py, which brings a worker back from its second address, RabbitMQ's.
+  # The image has the wheel harbinger-worker, which brings a worker back from its second address, RabbitMQ's.
   command: [celery, --app=shop, worker, --concurrency=4, --task-events, --include=harbinger_celery]
   env:
     - name: PASSWORD
