@@ -5,6 +5,15 @@ doc_dir = prefix / get_option('datadir') / 'doc' / 'harbinger'
 install_man('man/harbinger.1', 'man/harbingerd.8', 'man/harbinger.yaml.5')
 install_data('../src/io/grpc/harbinger.proto', install_dir: get_option('datadir') / 'harbinger')
 
+# The sources of the worker packages, without what their tools leave in a checkout. harbinger_celery.py is a symbolic link there.
+clients_dir = get_option('datadir') / 'harbinger' / 'clients'
+install_subdir('clients/python/harbinger_worker', exclude_directories: ['__pycache__', '_boot/__pycache__', '.mypy_cache'],
+  install_dir: clients_dir / 'python')
+install_data('clients/python/LICENSE', 'clients/python/README.md', 'clients/python/pyproject.toml', 'examples/celery/harbinger_celery.py',
+  install_dir: clients_dir / 'python')
+install_subdir('clients/node', exclude_directories: 'node_modules', install_dir: clients_dir)
+install_subdir('clients/java', exclude_directories: 'target', install_dir: clients_dir)
+
 # The manual's pages lie beside the README, so the manual's own README gets another name. link-docs adjusts the links.
 install_subdir('../docs', strip_directory: true, exclude_directories: 'measurements/results', exclude_files: 'README.md', install_dir: doc_dir)
 install_data('../docs/README.md', rename: 'index.md', install_dir: doc_dir)

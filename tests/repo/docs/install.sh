@@ -5,7 +5,7 @@ set -u
 build=$1
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-echo "1..6"
+echo "1..7"
 failed=0
 said=$(DESTDIR="$work" meson install -C "$1" --no-rebuild 2>&1) || { echo "$said" | sed 's/^/# /'; exit 1; }
 
@@ -13,9 +13,9 @@ uninstall() {
     said=$(ninja -C "$build" uninstall 2>&1) || left="$said"
     left=${left:-}$(find "$work" -mindepth 2)
     if [ -z "$left" ]; then
-        echo "ok 6 - ninja uninstall leaves nothing"
+        echo "ok 7 - ninja uninstall leaves nothing"
     else
-        echo "not ok 6 - ninja uninstall leaves:"
+        echo "not ok 7 - ninja uninstall leaves:"
         echo "$left" | sed 's/^/# /'
         failed=1
     fi
@@ -24,7 +24,7 @@ uninstall() {
 missing=$(for file in harbinger harbinger.1 harbingerd harbingerd.8 harbinger.yaml.5 harbingerd.service amqp.md backends.md grpc.md harbinger.proto harbinger-minimal.yaml harbinger.bash _harbinger lab-report plot \
     README.md LICENSE sept-short.svg worker.py worker.mjs worker.c \
     harbinger_celery.py harbinger_pika.py send.py harbinger.mjs harbinger_report.h; do
-    [ "$(find "$work" -type f -name "$file" | wc -l)" -eq 1 ] || echo "$file"
+    [ "$(find "$work" ! -path '*/share/harbinger/clients/*' -type f -name "$file" | wc -l)" -eq 1 ] || echo "$file"
 done)
 if [ -z "$missing" ]; then
     echo "ok 1 - everything is installed"
@@ -51,10 +51,21 @@ else
     failed=1
 fi
 
+clients=$(find "$work" -path '*/share/harbinger/clients')
+wrong=$(diff -rq -x __pycache__ -x '.*_cache' -x '*.egg-info' -x build -x dist -x node_modules -x target \
+    "$(dirname "$0")/../../../deploy/clients" "$clients" 2>&1; find "$clients" -type l -o -name __pycache__ -o -name node_modules)
+if [ -z "$wrong" ]; then
+    echo "ok 4 - the sources of the worker packages are installed as real files, without caches"
+else
+    echo "not ok 4 - the installed sources of the worker packages differ:"
+    echo "$wrong" | sed 's/^/# /'
+    failed=1
+fi
+
 # A sanitizer's runtime would have to be linked into the other program as well, and adds symbols.
 if [ "${HARBINGER_PLAIN:-1}" = 0 ]; then
-    echo "ok 4 - another program is built with the installed library # SKIP only in a plain build"
-    echo "ok 5 - what the headers declare is visible, and nothing else # SKIP only in a plain build"
+    echo "ok 5 - another program is built with the installed library # SKIP only in a plain build"
+    echo "ok 6 - what the headers declare is visible, and nothing else # SKIP only in a plain build"
     uninstall
     exit $failed
 fi
@@ -64,9 +75,9 @@ libs=$(dirname "$(find "$work" -name libharbinger.so)")
 # shellcheck disable=SC2086 # flags are words
 if cc -Wall -Werror "$(dirname "$0")/embed.c" -o "$work/embed" $flags &&
     said=$(LD_LIBRARY_PATH="$libs" "$work/embed") && [ "${said#* }" = "0 1" ]; then
-    echo "ok 4 - another program is built with the installed library"
+    echo "ok 5 - another program is built with the installed library"
 else
-    echo "not ok 4 - another program is built with the installed library: $flags: ${said:-}"
+    echo "not ok 5 - another program is built with the installed library: $flags: ${said:-}"
     failed=1
 fi
 
@@ -77,9 +88,9 @@ done | awk '{print $3}' | sort -u > "$work/visible"
 grep -hoE '\bhb_[a-z0-9_]+\(' "$include"/*.h | tr -d '(' | sort -u > "$work/declared"
 differ=$(comm -3 "$work/declared" "$work/visible" | tr -s '\t\n' ' ')
 if [ -s "$work/visible" ] && [ -z "$differ" ]; then
-    echo "ok 5 - what the headers declare is visible, and nothing else"
+    echo "ok 6 - what the headers declare is visible, and nothing else"
 else
-    echo "not ok 4 - only declared, or only visible: $differ"
+    echo "not ok 6 - only declared, or only visible: $differ"
     failed=1
 fi
 uninstall
