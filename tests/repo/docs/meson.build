@@ -14,9 +14,9 @@ test('links', python, args: files('test_links.py'), suite: 'docs', protocol: 'ta
 test('design', python, args: files('test_design.py'), suite: 'docs', protocol: 'tap')
 
 # These pages are scripts, which run on a private node. Each page of the manual continues where the previous one ends.
-test('README with Celery', with_rabbit, args: ['--needs', 'celery curl jq', files('run-page', '../../../README.md')],
+test('README with Celery', with_rabbit, args: ['--needs', 'celery curl jq pip', files('run-page', '../../../README.md')],
   suite: ['docs', 'broker', 'rabbitmq3'], protocol: 'tap', env: live_env, timeout: 600, depends: [harbingerd, harbinger_cli])
-test('manual', with_rabbit, args: ['--needs', 'celery curl jq', '--plugins', 'rabbitmq_shovel',
+test('manual', with_rabbit, args: ['--needs', 'celery curl jq pip', '--plugins', 'rabbitmq_shovel',
     files('run-page', '../../../docs/getting-started.md',
     '../../../docs/monitoring.md', '../../../docs/troubleshooting.md', '../../../docs/production.md', '../../../docs/sidecar.md')],
   suite: ['docs', 'broker'], protocol: 'tap', env: live_env, timeout: 600, depends: [harbingerd, harbinger_cli])

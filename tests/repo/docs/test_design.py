@@ -9,7 +9,7 @@ from harness import equal  # noqa: E402
 
 
 def _path(name: str) -> pathlib.Path:
-    return harness.ROOT / ("" if name.startswith(("docs/", "include/", "src/", "tests/")) else "src") / name
+    return harness.ROOT / ("" if name.startswith(("deploy/", "docs/", "include/", "src/", "tests/")) else "src") / name
 
 
 def _code(*files: pathlib.Path) -> str:
