@@ -98,10 +98,14 @@ def _autoscaled_celery():
     return Programs(worker, [PYTHON, "celery_app.py"], {"JOBS_ACKS_LATE": "1"})
 
 
+def java_command(classes):
+    """The two options halve the JVM's CPU time at start-up."""
+    return ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", f"{classes}:{JARS}", "SpringPattern"]
+
+
 def _java():
     _compile(HERE / "SpringPattern.java", BUILT / "SpringPattern.class", ["javac", "-cp", JARS, "-d", BUILT])
-    # The two options halve the JVM's CPU time at start-up.
-    return _with_roles("java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", f"{BUILT}:{JARS}", "SpringPattern")
+    return _with_roles(*java_command(BUILT))
 
 
 def go_program():
@@ -167,7 +171,7 @@ class Deployment:
         self._processes, self._output = [], collections.deque(maxlen=60)
 
     def __enter__(self):
-        programs, queues, uri = self.framework.prepare(), self.framework.queues, harness.AMQP
+        programs, queues = self._prepare(), self.framework.queues
         with contextlib.ExitStack() as stack:
             if self.framework.name.startswith("celery"):  # at its default settings
                 stack.enter_context(harness.permitted("transient_nonexcl_queues"))
@@ -175,10 +179,7 @@ class Deployment:
             with harness.connect() as connection:
                 for queue in queues:
                     connection.channel().queue_declare(queue, durable=True, arguments=self.queue_arguments)
-            if self.proxied:
-                address = free_address()
-                self.daemon = stack.enter_context(self._daemon(stack, address))
-                uri = self._worker_uri(stack, address)
+            uri = self._start_harbinger(stack)
             self._programs = stack.enter_context(contextlib.ExitStack())
             self._start(programs.worker, {**programs.env, "JOBS_BROKER": uri})
             self._producer = self._start(programs.producer, {**programs.env, "JOBS_BROKER": harness.AMQP})
@@ -188,6 +189,17 @@ class Deployment:
     def __exit__(self, *details):
         self._stack.__exit__(*details)
 
+    def _prepare(self):
+        return self.framework.prepare()
+
+    def _start_harbinger(self, stack):
+        """Returns the URI that the worker connects to."""
+        if not self.proxied:
+            return harness.AMQP
+        address = free_address()
+        self.daemon = stack.enter_context(self._daemon(stack, address))
+        return self._worker_uri(stack, address)
+
     def _worker_uri(self, _stack, address):
         return f"amqp://guest:guest@{address}/%2f"
 
@@ -195,9 +207,13 @@ class Deployment:
         settings = {"backend": "harbinger", "proxy.listen": address, "rpc.listen": "", **self.settings}
         if not self.framework.more_queues:
             return harness.Daemon({**settings, "intake.queue": self.framework.queue})
+        return harness.Daemon(settings, config=self._queue_list(stack))
+
+    def _queue_list(self, stack):
+        """A configuration file that only lists the queues."""
         config = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory())) / "harbinger.yaml"
         config.write_text(f"queues: {json.dumps([{'name': name} for name in self.framework.queues])}\n", encoding="utf-8")
-        return harness.Daemon(settings, config=config)
+        return config
 
     def _start(self, command, env):
         process = subprocess.Popen(command, cwd=HERE, env={**os.environ, "PYTHONDONTWRITEBYTECODE": "1", **env}, text=True,
