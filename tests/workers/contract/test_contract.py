@@ -399,7 +399,7 @@ def _expect(job, **fields):
 
 
 @_packaged
-def only_jobs_of_the_work_queue_are_restored(s):
+def only_jobs_of_the_work_queue_get_their_address_and_user_from_headers(s):
     s.declare_all()
     worker = s.start("serve")
     headers = {"x-harbinger-exchange": "shop", "x-harbinger-routing-key": "paid", "x-harbinger-priority": "1/5",
@@ -429,6 +429,38 @@ def malformed_headers_do_not_stop_a_job(s):
     equal(len(worker.bodies()), 2 * len(values) + 2, "the number of jobs")
 
 
+def _retry_loop(s):
+    """Returns the arguments of a queue whose rejected jobs come back through the intake."""
+    s.declare(s.other, {"x-message-ttl": 0, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": s.intake})
+    return {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": s.other}
+
+
+def _expect_retries(s, worker, body, n_retries):
+    worker.job(body)
+    for count in range(1, n_retries + 1):
+        worker.do("reject", body)
+        headers = worker.job(body, count + 1)["headers"]
+        deaths = sorted((death["queue"], death["count"]) for death in headers["x-death"])
+        equal(deaths, [(s.intake, count), (s.other, count)], "x-death")
+        equal(headers["x-first-death-queue"], s.intake, "x-first-death-queue")
+
+
+@_controlled
+def a_job_that_is_retried_through_the_intake_looks_original(s):
+    s.declare_all(_retry_loop(s))
+    worker = s.start()
+    s.forward("a", priority=5 if s.is_packaged else 1, headers={"x-harbinger-priority": "1/5"})
+    _expect_retries(s, worker, "a", 1)
+    _expect(worker.job("a", 2), priority=1)
+
+
+@_controlled
+def deaths_in_both_queues_are_added_up(s):
+    s.declare_all(_retry_loop(s))
+    s.forward("a")
+    _expect_retries(s, s.start(), "a", 2)
+
+
 def _start_with_daemon(s, arguments):
     s.declare(s.intake, arguments)
     daemon = s.start_daemon()
@@ -440,8 +472,7 @@ def _start_with_daemon(s, arguments):
 
 @_controlled
 def the_daemons_jobs_look_as_the_producer_sent_them(s):
-    s.declare(s.other, {"x-message-ttl": 0, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": s.intake})
-    worker, daemon = _start_with_daemon(s, {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": s.other})
+    worker, daemon = _start_with_daemon(s, _retry_loop(s))
     s.channel.queue_bind(s.intake, "amq.topic", f"{s.name}.*")
     s.channel.basic_publish("amq.topic", f"{s.name}.paid", "a",
                             pika.BasicProperties(user_id="guest", headers={"CC": ["audit"], "own": "header"}))
@@ -450,11 +481,7 @@ def the_daemons_jobs_look_as_the_producer_sent_them(s):
     equal((job["headers"].get("CC"), job["headers"]["own"]), (["audit"], "header"))
     s.send("b")
     _expect(worker.job("b"), exchange="", routing_key=s.intake, user_id=None, priority=s.driver.no_priority)
-    for count in 1, 2:
-        worker.do("reject", "b")
-        headers = worker.job("b", count + 1)["headers"]
-        equal({death["queue"]: death["count"] for death in headers["x-death"]}, {s.intake: count, s.other: count}, "x-death")
-        equal(headers["x-first-death-queue"], s.intake, "x-first-death-queue")
+    _expect_retries(s, worker, "b", 2)
     if daemon:
         wait_until(lambda: daemon.status()["work"]["confirmed"] == 4, "four forwarded jobs")
 
