@@ -74,8 +74,9 @@ def _send(kinds):
         channel = connection.channel()
         channel.confirm_delivery()
         for kind in kinds:
+            task_id = str(uuid.uuid4())
             channel.basic_publish("", "jobs", "[[], {}, {}]", pika.BasicProperties(
-                type=kind, content_type="application/json", headers={"task": kind, "id": str(uuid.uuid4())}))
+                type=kind, content_type="application/json", correlation_id=task_id, headers={"task": kind, "id": task_id}))
 
 
 def _orders_a_backlog(folder, *command):
