@@ -38,14 +38,14 @@ public class LedgerTest {
 
     @Test
     public void aDurationExcludesTheWaitForASlot() {
-        deliver(ledger.open(0), 1, 2);
+        deliver(ledger.open("jobs", 0), 1, 2);
         assertEquals(400, ack(1, 400).duration);
         assertEquals(10, ack(2, 410).duration);
     }
 
     @Test
     public void anAckThatOvertakesAddsASlot() {
-        deliver(ledger.open(0), 1, 2, 3);
+        deliver(ledger.open("jobs", 0), 1, 2, 3);
         assertEquals(10, ack(2, 10).duration);
         assertEquals(20, ack(3, 30).duration);
         assertEquals(400, ack(1, 400).duration);
@@ -53,7 +53,7 @@ public class LedgerTest {
 
     @Test
     public void anOrdinaryMultipleAckIsNeitherSplitNorReported() {
-        deliver(ledger.open(2), 1, 2, 3);
+        deliver(ledger.open("jobs", 2), 1, 2, 3);
         Ledger.Settlement settlement = ledger.settle(2, true, true, 0);
         assertTrue(settlement.multiple);
         assertNull(settlement.report);
@@ -61,7 +61,7 @@ public class LedgerTest {
 
     @Test
     public void aMultipleAckSparesJobsThatTheDispatcherStillHas() {
-        deliver(ledger.open(1), 1);
+        deliver(ledger.open("jobs", 1), 1);
         ledger.fetched(3, 0);
         assertEquals(List.of(1L, 3L), ledger.settle(3, true, true, 0).tags);
         assertEquals(List.of(), ledger.settle(0, true, true, 0).tags);
@@ -69,7 +69,7 @@ public class LedgerTest {
 
     @Test
     public void aCancelledConsumerGetsOnlyWhatOnePrefetchHadOnItsWay() {
-        Ledger.Account account = ledger.open(2);
+        Ledger.Account account = ledger.open("jobs", 2);
         deliver(account, 1);
         ledger.cancel(account);
         ack(1, 0);
@@ -81,7 +81,7 @@ public class LedgerTest {
     @Test
     public void onlyACommitMakesRoom() {
         ledger.beginTransactions();
-        deliver(ledger.open(1), 1, 2);
+        deliver(ledger.open("jobs", 1), 1, 2);
         ack(1, 0);
         ledger.rollback();
         ledger.commit();
@@ -93,7 +93,7 @@ public class LedgerTest {
 
     @Test
     public void aRecoverDropsEveryJobUntilItsReply() {
-        Ledger.Account account = ledger.open(1);
+        Ledger.Account account = ledger.open("jobs", 1);
         deliver(account, 1, 2);
         ledger.recoverRequested();
         deliver(account, 3);
@@ -102,12 +102,24 @@ public class LedgerTest {
         assertEquals(List.of(1L, 4L), handled);
     }
 
+    @Test
+    public void onlyALargePrefetchIsOversizedAndOnlyAfterFiftyJobs() {
+        ledger.open("modest", 4);
+        Ledger.Account account = ledger.open("jobs", 250);
+        for (long tag = 1; tag <= 50; tag++) {
+            assertEquals(List.of(), ledger.takeOversized());
+            deliver(account, tag);
+            ack(tag, 0);
+        }
+        assertEquals(List.of("jobs"), ledger.takeOversized());
+    }
+
     /** RabbitMQ is modelled as the unsettled tags, each with its consumer. */
     @Test
     public void randomHistoriesSettleExactlyWhatTheApplicationMeans() {
         Random random = new Random(1);
         TreeMap<Long, Ledger.Account> broker = new TreeMap<>();
-        Ledger.Account[] accounts = {ledger.open(1), ledger.open(2), ledger.open(3)};
+        Ledger.Account[] accounts = {ledger.open("jobs", 1), ledger.open("jobs", 2), ledger.open("jobs", 3)};
         for (long step = 1; step < 20_000; step++) {
             int index = random.nextInt(accounts.length);
             int choice = random.nextInt(20);
@@ -115,7 +127,7 @@ public class LedgerTest {
                 ledger.cancel(accounts[index]);
                 ledger.takeExcess(accounts[index]).forEach(tag -> assertNotNull(broker.remove(tag)));
                 ledger.close(accounts[index]);
-                accounts[index] = ledger.open(1 + random.nextInt(3));
+                accounts[index] = ledger.open("jobs", 1 + random.nextInt(3));
             } else if (choice < 14) {
                 broker.put(step, accounts[index]);
                 deliver(accounts[index], step);

@@ -3,11 +3,13 @@ package harbinger.worker;
 import static org.junit.Assert.assertEquals;
 import static org.junit.Assert.assertTrue;
 
+import com.rabbitmq.client.Connection;
 import java.nio.charset.StandardCharsets;
 import java.util.ArrayDeque;
 import java.util.Collections;
 import java.util.Deque;
 import java.util.List;
+import java.util.concurrent.CompletableFuture;
 import org.junit.Test;
 
 public class ReportTest {
@@ -23,5 +25,13 @@ public class ReportTest {
         Deque<Report> reports = new ArrayDeque<>(Collections.nCopies(100, new Report("\n".repeat(2048), 0, true, 0)));
         assertTrue(Report.takeBatch(reports, 0).length <= 256 * 1024);
         assertTrue(reports.size() < 100);
+    }
+
+    @Test
+    public void theBufferIsBoundedWhileConnectingHangs() {
+        Reporter reporter = new Reporter("reports", new CompletableFuture<Connection>()::get);
+        Collections.nCopies(10_001, new Report("id", 0, true, 0)).forEach(reporter::add);
+        assertEquals(10_000, reporter.backlog());
+        reporter.finish();
     }
 }

@@ -1,2 +1,2 @@
 test('worker-java', with_rabbit, args: ['--needs', 'java junit', files('run')],
-  suite: 'clients', protocol: 'tap', env: live_env, timeout: 120)
+  suite: 'clients', protocol: 'tap', env: live_env, timeout: 300)

@@ -30,6 +30,7 @@ final class Ledger {
     static final class Account {
         /** 0 means unlimited. */
         final int prefetch;
+        private final String queue;
         private final Deque<Job> held = new ArrayDeque<>();
         private int used;
         private int pendingRecovers;
@@ -37,7 +38,8 @@ final class Ledger {
         /** After a cancel, how many more jobs a single consumer could have had on their way. */
         private int remaining;
 
-        private Account(int prefetch) {
+        private Account(String queue, int prefetch) {
+            this.queue = queue;
             this.prefetch = prefetch;
         }
 
@@ -100,8 +102,8 @@ final class Ledger {
         return next;
     }
 
-    synchronized Account open(int prefetch) {
-        Account account = new Account(prefetch);
+    synchronized Account open(String queue, int prefetch) {
+        Account account = new Account(queue, prefetch);
         accounts.add(account);
         everPaired = true;
         return account;
@@ -247,9 +249,15 @@ final class Ledger {
         account.pendingRecovers = Math.max(0, account.pendingRecovers - 1);
     }
 
-    /** Whether the prefetch far exceeds the number of jobs that run at once. */
-    synchronized boolean isOversized(Account account) {
-        return reportCount >= REPORTS_BEFORE_HINT && (account.prefetch == 0 || account.prefetch > OVERSIZE_FACTOR * slots);
+    /** Returns the queues whose prefetch far exceeds the slots. It looks only after enough new reports. */
+    synchronized List<String> takeOversized() {
+        List<String> queues = new ArrayList<>();
+        if (reportCount >= REPORTS_BEFORE_HINT) {
+            reportCount = 0;
+            accounts.stream().filter(account -> account.prefetch == 0 || account.prefetch > OVERSIZE_FACTOR * slots)
+                .forEach(account -> queues.add(account.queue));
+        }
+        return queues;
     }
 
     private Account readyAccount() {

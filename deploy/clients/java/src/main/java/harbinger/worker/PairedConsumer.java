@@ -25,7 +25,7 @@ final class PairedConsumer extends SerialConsumer {
         }
         consumerTag = tag;
         int prefetch = twin == null ? firstPrefetch : state.connection.settings.limit(session.initialPrefetch);
-        twin = new Twin(this, route, session, session.ledger.open(prefetch));
+        twin = new Twin(this, route, session, session.ledger.open(route.queue, prefetch));
         if (!cancelRequested) {
             state.connection.subscribeLater(twin);
         }

@@ -90,7 +90,7 @@ final class Reporter {
         }
     }
 
-    private synchronized int backlog() {
+    synchronized int backlog() {
         return buffer.size();
     }
 

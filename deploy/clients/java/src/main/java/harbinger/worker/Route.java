@@ -41,8 +41,6 @@ final class Route {
             text(headers.get("x-harbinger-routing-key"), routingKey));
         if (headers.get("x-harbinger-cc") instanceof List) {
             headers.put("CC", headers.get("x-harbinger-cc"));
-        } else if (forwarded) {
-            headers.remove("CC");
         }
         return new Delivery(original, properties.builder()
             .headers(properties.getHeaders() == null ? null : headers)
@@ -53,7 +51,7 @@ final class Route {
 
     /** A job that was dead-lettered from the work queue can return through the intake while the daemon is down. */
     AMQP.BasicProperties fromIntake(AMQP.BasicProperties properties) {
-        if (id(properties) == null) {
+        if (properties.getHeaders() == null) {
             return properties;
         }
         Map<String, Object> headers = withDeathsRenamed(properties);
@@ -74,17 +72,31 @@ final class Route {
         headers.computeIfPresent("x-first-death-queue", (key, name) -> rename(name));
         headers.computeIfPresent("x-last-death-queue", (key, name) -> rename(name));
         if (headers.get("x-death") instanceof List) {
-            List<Object> deaths = new ArrayList<>((List<?>) headers.get("x-death"));
-            deaths.replaceAll(death -> death instanceof Map ? renameDeath((Map<?, ?>) death) : death);
-            headers.put("x-death", deaths);
+            headers.put("x-death", renameDeaths((List<?>) headers.get("x-death")));
         }
         return headers;
     }
 
-    private Map<Object, Object> renameDeath(Map<?, ?> death) {
-        Map<Object, Object> renamed = new HashMap<>(death);
-        renamed.computeIfPresent("queue", (key, name) -> rename(name));
-        return renamed;
+    /** RabbitMQ keeps one entry for each queue and reason, so deaths in both queues are added up in the newer entry. */
+    private List<Object> renameDeaths(List<?> deaths) {
+        List<Object> result = new ArrayList<>();
+        Map<String, Map<Object, Object>> byReason = new HashMap<>();
+        for (Object death : deaths) {
+            Object name = death instanceof Map ? rename(((Map<?, ?>) death).get("queue")) : null;
+            if (!queue.equals(text(name, null))) {
+                result.add(death);
+                continue;
+            }
+            Map<Object, Object> entry = new HashMap<>((Map<?, ?>) death);
+            entry.put("queue", name);
+            Map<Object, Object> newer = byReason.putIfAbsent(text(entry.get("reason"), ""), entry);
+            if (newer != null && newer.get("count") instanceof Number && entry.get("count") instanceof Number) {
+                newer.put("count", ((Number) newer.get("count")).longValue() + ((Number) entry.get("count")).longValue());
+            } else {
+                result.add(entry);
+            }
+        }
+        return result;
     }
 
     private Object rename(Object name) {

@@ -89,8 +89,17 @@ final class Session {
         }
         if (settlement.report != null) {
             state.connection.reporter.add(settlement.report);
+            ledger.takeOversized().forEach(this::suggestLimit);
         }
         releaseLater();
+    }
+
+    private void suggestLimit(String queue) {
+        if (state.connection.settings.prefetch == 0) {
+            Warnings.once("prefetch", queue, "The consumer of '" + queue + "' prefetches far more jobs than it runs at once,"
+                + " and those cannot be reordered. Unless it gathers batches, set " + Settings.PREFETCH
+                + " to the number that it runs at once.");
+        }
     }
 
     AMQP.Tx.CommitOk commit() throws IOException {

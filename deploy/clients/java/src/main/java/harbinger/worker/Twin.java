@@ -16,7 +16,6 @@ final class Twin extends DefaultConsumer {
     final Ledger.Account account;
     private final PairedConsumer owner;
     private volatile boolean cancelled;
-    private boolean hinted;
     /** Null unless it is subscribed. Guarded by the session's control lock. */
     private String subscribedTag;
 
@@ -72,12 +71,6 @@ final class Twin extends DefaultConsumer {
     @Override
     public void handleDelivery(String tag, Envelope envelope, AMQP.BasicProperties properties, byte[] body) {
         owner.receive(this, Route.id(properties), route.fromWorkQueue(envelope, properties, body));
-        if (!hinted && owner.state.connection.settings.prefetch == 0 && session.ledger.isOversized(account)) {
-            hinted = true;
-            Warnings.once("prefetch", route.queue, "The consumer of '" + route.queue + "' prefetches far more jobs than it runs"
-                + " at once, and those cannot be reordered. Unless it gathers batches, set " + Settings.PREFETCH
-                + " to the number that it runs at once.");
-        }
     }
 
     /** The work queue was deleted, or its node is down. The application is not told. */
