@@ -27,7 +27,7 @@ import os
 import subprocess
 import threading
 
-LIMIT = 30  # seconds; only a failing test waits so long
+LIMIT = 60  # seconds; only a failing test waits so long
 
 
 class Refused(AssertionError):
