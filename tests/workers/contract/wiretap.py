@@ -11,6 +11,9 @@ Frame = collections.namedtuple("Frame", "connection channel method")
 
 
 def is_probe(method):
+    """Whether it is either step of a probe."""
+    if method.NAME == "Queue.Declare":
+        return method.passive and "work" in method.queue.split(".")
     return method.NAME == "Basic.Consume" and isinstance((method.arguments or {}).get("x-priority"), (str, bytes))
 
 
