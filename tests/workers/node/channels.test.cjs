@@ -93,6 +93,19 @@ workerScenario('a deleted intake ends the twin and requeues the held job', async
   assert.deepEqual([s.bodies(), await s.consumers(s.work)], [['first', null], 0]);
 });
 
+workerScenario('the deletion of a quorum work queue leaves the connection open', async (s, context) => {
+  const warn = context.mock.method(console, 'warn', () => {});
+  const errors = [];
+  s.connection.on('error', (error) => errors.push(error));
+  await s.admin.deleteQueue(s.work);
+  await s.admin.assertQueue(s.work, { arguments: { 'x-queue-type': 'quorum' } });
+  await s.channel.consume(s.queue, s.collect);
+  await until(() => s.consumers(s.work));
+  await s.admin.deleteQueue(s.work);
+  await until(() => warn.mock.callCount() + errors.length > 0);
+  assert.deepEqual([errors, await s.consumers(s.queue)], [[], 1]);
+});
+
 workerScenario('a handler that throws on a held job closes the channel, as on any other', async (s) => {
   await holdOneBack(s, (message) => {
     if (s.collect(message) === 2) throw new Error('no database');

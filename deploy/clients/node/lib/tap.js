@@ -29,6 +29,9 @@ const PRIORITY_DROP = 1000;
 const QUICK_PROBES_FOR_MS = 60000;
 const QUICK_PROBE_DELAY_MS = 1000;
 const SLOW_PROBE_DELAY_MS = 10000;
+// A quorum queue cancels its consumers before its deletion is complete. Until then it passes a probe, but a real consumer would
+// close the connection. So after such a cancel, this many successful probes are ignored, unless one fails first.
+const DOUBTED_PROBES = 5;
 const ACCESS_REFUSED = 403;
 const INTERNAL_ERROR = 541;
 
@@ -192,25 +195,34 @@ class ChannelTap {
     }));
   }
 
-  /** @param {Pair} pair */
-  #startTwin(pair) {
+  /**
+   * @param {Pair} pair
+   * @param {number} doubts how many successful probes to ignore
+   */
+  #startTwin(pair, doubts = 0) {
     pair.twin = 'probing';
-    this.#probeAndSubscribe(pair).catch((error) => warnOnce(`cannot consume the work queue '${pair.work}'`, error));
+    this.#probeAndSubscribe(pair, doubts).catch((error) => warnOnce(`cannot consume the work queue '${pair.work}'`, error));
   }
 
-  /** @param {Pair} pair */
-  async #probeAndSubscribe(pair) {
+  /**
+   * @param {Pair} pair
+   * @param {number} doubts
+   */
+  async #probeAndSubscribe(pair, doubts) {
     const slowFrom = performance.now() + QUICK_PROBES_FOR_MS;
     const isWanted = () => pair.twin === 'probing' && isOpen(this.#channel);
     while (isWanted()) {
       const refusal = await this.#session.probe(pair.work);
       if (!isWanted()) return;
-      if (!refusal) {
+      if (!refusal && doubts === 0) {
         this.#subscribeTwin(pair);
         return;
       }
-      const state = refusal.code === ACCESS_REFUSED ? 'forbidden to this user' : 'missing or unavailable';
-      warnOnce(`the jobs of '${pair.queue}' are not ordered while the work queue '${pair.work}' is ${state}`, refusal);
+      doubts = refusal ? 0 : doubts - 1;
+      if (refusal) {
+        const state = refusal.code === ACCESS_REFUSED ? 'forbidden to this user' : 'missing or unavailable';
+        warnOnce(`the jobs of '${pair.queue}' are not ordered while the work queue '${pair.work}' is ${state}`, refusal);
+      }
       await sleep(performance.now() < slowFrom ? QUICK_PROBE_DELAY_MS : SLOW_PROBE_DELAY_MS, undefined, { ref: false });
     }
   }
@@ -270,7 +282,7 @@ class ChannelTap {
       this.#retire(pair);
       this.#wire.dispatchMessage(fields, null);
     } else if (pair.twin === 'subscribed') {
-      this.#startTwin(pair);
+      this.#startTwin(pair, DOUBTED_PROBES);
     }
   }
 
