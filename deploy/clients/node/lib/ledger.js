@@ -32,6 +32,11 @@ class Ledger {
   #running = new Map();
   /** @type {Map<number, Job>} likewise, and all younger than the running jobs */
   #waiting = new Map();
+  /** @type {Iterator<[number, Job]> | undefined} at the oldest waiting job; a new iterator would step over every deleted entry */
+  #cursor;
+  #highestTag = 0;
+  /** @type {Set<number>} the unsettled tags that the application received after a higher one */
+  #overtaken = new Set();
 
   /** Whether far more jobs wait in the worker than it runs. Harbinger cannot order those. */
   get isCrowded() {
@@ -158,12 +163,15 @@ class Ledger {
    * @param {number} last
    */
   #coveredBy(last) {
-    const received = this.#received();
-    if (last === 0) return { tags: received, mustSplit: this.#hadWindow };
-    const end = received.indexOf(last) + 1;
-    const tags = received.slice(0, end);
-    const held = [...this.#windows].flatMap((window) => [...window.held].map(({ tag }) => tag));
-    return { tags, mustSplit: tags.some((tag) => tag > last) || [...received.slice(end), ...held].some((tag) => tag < last) };
+    if (last === 0) return { tags: this.#received(), mustSplit: this.#hadWindow };
+    while (this.#waiting.has(last)) this.#startOldest();
+    const tags = [];
+    for (const tag of this.#running.keys()) {
+      tags.push(tag);
+      if (tag === last) break;
+    }
+    const holdsLowerTag = [...this.#windows].some(({ held: [oldest] }) => oldest && oldest.tag < last);
+    return { tags, mustSplit: holdsLowerTag || this.#overtaken.size > 0 };
   }
 
   /** @param {number} ackedTag */
@@ -177,7 +185,8 @@ class Ledger {
   }
 
   #startOldest() {
-    const [[tag, job]] = this.#waiting;
+    this.#cursor ??= this.#waiting.entries();
+    const [tag, job] = this.#cursor.next().value;
     this.#waiting.delete(tag);
     this.#running.set(tag, job);
     return job;
@@ -188,6 +197,8 @@ class Ledger {
    * @param {Job} job
    */
   #add(tag, job) {
+    if (tag < this.#highestTag) this.#overtaken.add(tag);
+    else this.#highestTag = tag;
     (this.#running.size < this.#slots ? this.#running : this.#waiting).set(tag, job);
   }
 
@@ -196,6 +207,8 @@ class Ledger {
     const jobs = this.#running.has(tag) ? this.#running : this.#waiting;
     const window = jobs.get(tag)?.window;
     jobs.delete(tag);
+    this.#overtaken.delete(tag);
+    if (jobs === this.#waiting) this.#cursor = undefined; // an idle iterator would keep the map's old tables alive
     if (window && !window.isDraining) window.used--;
   }
 }
