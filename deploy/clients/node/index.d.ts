@@ -13,6 +13,7 @@ export interface Options {
  *
  * Call it before the application connects; amqplib may already be loaded. Another call replaces the settings for later connections.
  *
+ * @param options An array is short for `{ queues }`.
  * @throws {Error} If a setting is invalid.
  */
-export function instrument(options?: Options): void;
+export function instrument(options?: Options | readonly string[]): void;

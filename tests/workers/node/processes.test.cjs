@@ -90,6 +90,13 @@ for (const flag of [IMPORT, '--require=harbinger-worker/register']) {
 test('instrument() may follow the import of amqplib', () => (
   joins([worker('worker.mjs', `${ES_MODULE} import { instrument } from 'harbinger-worker'; instrument();`)])));
 
+test('instrument() takes an array of queues, but no second argument', () => joins([worker('worker.cjs', `${COMMON_JS}
+  const { instrument } = require('harbinger-worker');
+  const queues = [process.env.HARBINGER_WORKER_QUEUES];
+  delete process.env.HARBINGER_WORKER_QUEUES;
+  require('node:assert').throws(() => instrument(queues, { prefetch: 1 }), /one argument/);
+  instrument(queues);`)]));
+
 test('two copies of the package act as one', () => {
   fs.cpSync(`${root}/node_modules/harbinger-worker`, `${root}/node_modules/second`, { recursive: true });
   return joins([IMPORT, worker('worker.cjs', `${COMMON_JS} require('second/register');`)]);
