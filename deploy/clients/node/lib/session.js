@@ -14,13 +14,14 @@ const CLOSE_TIMEOUT_MS = 500;
 
 /**
  * RabbitMQ checks a consumer's permission (403) and queue (404) before its arguments (406). So a consumer with an invalid priority
- * learns whether a valid one would be accepted, and never takes a job.
+ * learns whether a valid one would be accepted, and never takes a job. Only the passive declare asks the queue itself, and so
+ * notices that its node is down.
  * @param {Channel} channel is closed afterwards
  * @param {string} queue
  * @returns {Promise<Refusal | undefined>}
  */
 function probeOn(channel, queue) {
-  return channel.consume(queue, ignore, { arguments: { 'x-priority': 'harbinger-probe' } }).then(
+  return channel.checkQueue(queue).then(() => channel.consume(queue, ignore, { arguments: { 'x-priority': 'harbinger-probe' } })).then(
     () => channel.close().then(() => undefined),
     (error) => (error.code === PRECONDITION_FAILED ? undefined : error));
 }

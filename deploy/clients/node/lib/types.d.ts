@@ -32,6 +32,7 @@ export interface BaseChannel extends Wire, EventEmitter {
 export interface Channel extends BaseChannel {
   open(): Promise<unknown>;
   close(): Promise<void>;
+  checkQueue(queue: string): Promise<unknown>;
   consume(queue: string, callback: () => void, options: Table): Promise<unknown>;
   publish(exchange: string, routingKey: string, content: Buffer, options: Table): boolean;
 }
