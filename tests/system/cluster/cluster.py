@@ -24,7 +24,8 @@ class Node:
 
     def command(self, command, *arguments):
         done = subprocess.run([harness.ROOT / "scripts/lab/rabbit-node", command, self.folder, *arguments],
-                              stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+                              stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False,
+                              timeout=3 * LIMIT_S)
         assert done.returncode == 0, f"rabbit-node {command} {self.folder} {arguments}: {done.stdout}"
         return done.stdout.strip()
 
