@@ -30,12 +30,8 @@ from sidecar import WithSidecar, has_package  # noqa: E402
 
 ARMS = (*FRAMEWORKS, PIKA, *ON_SORTED_QUEUES, *PAUSING)
 BACKENDS = ("proxy", "sidecar")
-SIDECAR_SETTINGS = {
-    # These workers prefetch the whole backlog, and the sidecar cannot reorder jobs that have been delivered.
-    **dict.fromkeys(("java", "nestjs"), {"HARBINGER_WORKER_PREFETCH": "1"}),
-    # The package lowers the default multiplier of 4 to 1. Tasks that wait for their rate limit would fill that prefetch.
-    **dict.fromkeys(("celery-limit-events", "celery-limit-late-acks"), {"--prefetch-multiplier": "5"}),
-}
+# These workers prefetch the whole backlog, and the sidecar cannot reorder jobs that have been delivered.
+SIDECAR_SETTINGS = dict.fromkeys(("java", "nestjs"), {"HARBINGER_WORKER_PREFETCH": "1"})
 MILLISECONDS = {"short": 5, "long": 200, "limited": 5}
 MIX = ["long", "short", "short", "short"]
 BACKLOG_MS = 6000

@@ -1,4 +1,4 @@
-"""Sets a Celery worker up for Harbinger, with either backend. Copy this file beside your application.
+"""Sets a Celery worker up for Harbinger, with either backend. It comes with the package harbinger-worker.
 
 With the sidecar, add one line to the application:
 
@@ -541,6 +541,11 @@ def _acks_promptly(worker: Any) -> bool:
     return issubclass(concurrency.get_implementation(worker.pool_cls), prompt)
 
 
+def _has_rate_limits(worker: Any) -> bool:
+    """Tasks that wait for their rate limit take up prefetch, and the pool idles once they fill it."""
+    return not worker.disable_rate_limits and any(task.rate_limit for task in worker.app.tasks.values())
+
+
 def _prepare_for_work_queues(worker: Any) -> None:
     """Changes the worker and not app.conf, so it does not matter how and when the application loads its settings."""
     queues = worker.app.amqp.queues
@@ -550,7 +555,7 @@ def _prepare_for_work_queues(worker: Any) -> None:
                 queues.consume_from.pop(name, None)  # if task_queues or -Q name it too
                 queues.pop(name, None)
             worker.task_events = True  # Harbinger learns the durations from them
-            if worker.prefetch_multiplier == DEFAULT_PREFETCH_MULTIPLIER and _acks_promptly(worker):
+            if worker.prefetch_multiplier == DEFAULT_PREFETCH_MULTIPLIER and _acks_promptly(worker) and not _has_rate_limits(worker):
                 worker.prefetch_multiplier = 1  # a task that waits in a worker cannot be overtaken
 
 

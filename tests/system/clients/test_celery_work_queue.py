@@ -211,6 +211,14 @@ def only_pools_that_ack_promptly_get_a_lower_prefetch():
             equal(got, [3, 3, 12, 12], "prefetch")
 
 
+def an_application_with_a_rate_limit_keeps_its_prefetch():
+    for python in _pythons():
+        with Shop(SETTINGS + "@app.task(rate_limit='2/s')\ndef limited(): pass\n", python) as shop:
+            got = shop.run("[app.WorkController(concurrency=3, disable_rate_limits=off).consumer.initial_prefetch_count"
+                           " for off in (False, True)]")
+            equal(got, [12, 3], "prefetch")
+
+
 def with_another_broker_the_line_only_warns():
     send = """
 @celery.signals.worker_ready.connect
