@@ -172,6 +172,23 @@ def a_forwarded_job_looks_as_it_was_sent():
     equal(_restored(None, exchange="").priority, 5, "the priority of a job that was published to the work queue")
 
 
+def a_job_from_the_intake_gets_its_priority_back_only_if_it_still_has_harbingers():
+    for header, priority, expected in ("1/5", 5, 1), ("1/5", 4, 4), ("1/5", None, None), ("256/5", 5, 5), (None, 5, 5):
+        job = SimpleNamespace(headers={"x-harbinger-priority": header}, priority=priority)
+        _restore.restore_returned(job, "q", "w")
+        equal(job.priority, expected, header)
+
+
+def deaths_in_both_queues_are_merged_by_reason():
+    def deaths(*rows):
+        return {"x-death": [dict(zip(("queue", "reason", "count"), row)) for row in rows]}
+
+    others = ("retry", "rejected", 5), ("q", "expired", 1), ("q", [], 1), ("q", "rejected", "many")
+    job = SimpleNamespace(headers=deaths(("w", "rejected", 2), *others, ("q", "rejected", 3)), priority=None)
+    _restore.restore_returned(job, "q", "w")
+    equal(job.headers, deaths(("q", "rejected", 5), *others))
+
+
 def random_headers_leave_a_job_that_can_be_published():
     rng = random.Random(1)
     names = ["x-death", *(f"x-harbinger-{name}" for name in ("id", "exchange", "routing-key", "priority", "user-id", "cc"))]

@@ -129,6 +129,8 @@ class ChannelWrapper(abc.ABC):
         if is_twin(method.consumer_tag):
             method.consumer_tag = consumer.tag
             job_id = _restore.restore_forwarded(method, properties, consumer.queue, consumer.work)
+        else:
+            _restore.restore_returned(properties, consumer.queue, consumer.work)
         self._ledger.arrive(Job(consumer, method.delivery_tag, job_id, message))
 
     def _note_other_delivery(self, tag: int) -> None:
