@@ -1,11 +1,13 @@
 """styles.py NAME URL QUEUE N: an ordinary worker, written in the named style. It prints N jobs, acks them, and ends."""
 import asyncio
 import concurrent.futures
+import contextlib
 import contextvars
 import functools
 import itertools
 import multiprocessing
 import sys
+import time
 
 import pika
 from pika.adapters.asyncio_connection import AsyncioConnection
@@ -163,6 +165,64 @@ async def handle_with_context():
 
 def context_variables():
     asyncio.run(handle_with_context())
+
+
+def with_aiormq(style):
+    """Calls `style` with a channel, and the deliveries of its consumer "mine". The connection must survive."""
+    async def run():
+        import aiormq
+        connection, jobs = await aiormq.connect(URL), asyncio.Queue()
+        channel, spare = await connection.channel(), await connection.channel()
+        await channel.basic_qos(prefetch_count=3)
+        await channel.basic_consume(QUEUE, jobs.put, consumer_tag="mine")
+        await style(channel, jobs)
+        await spare.basic_qos()
+        await connection.close()
+
+    return lambda: asyncio.run(run())
+
+
+async def run_next(channel, jobs):
+    job = await jobs.get()
+    show(job.delivery.routing_key, job.body)
+    await channel.basic_ack(job.delivery.delivery_tag)
+
+
+@with_aiormq
+async def closing_during_a_cancel(channel, jobs):
+    await run_next(channel, jobs)
+    await asyncio.gather(channel.basic_cancel("mine"), channel.close())
+
+
+@with_aiormq
+async def closing_as_the_probe_is_answered(channel, _jobs):
+    """The loop stands still from just after channel.close until the answer, unless that has already come."""
+    watch = channel._harbinger_wrapper._consumers["mine"].watch
+    closing = asyncio.create_task(channel.close())
+    await asyncio.sleep(0)
+    while watch and watch.is_wanted() and not watch.is_usable:
+        time.sleep(0.01)
+    await closing
+
+
+@with_aiormq
+async def closing_during_a_multiple_ack(channel, jobs):
+    for _ in range(N_JOBS):
+        job = await jobs.get()
+        show(job.delivery.routing_key, job.body)
+    await asyncio.gather(channel.basic_ack(0, multiple=True), channel.close())
+
+
+@with_aiormq
+async def interrupted_cancel(channel, jobs):
+    await run_next(channel, jobs)
+    async with channel.lock:  # as during another task's slow request
+        with contextlib.suppress(asyncio.TimeoutError):
+            await asyncio.wait_for(channel.basic_cancel("mine"), 0.01)
+    for _ in range(N_JOBS - 1):
+        await run_next(channel, jobs)
+    await channel.basic_cancel("mine")
+    assert not channel.consumers, channel.consumers
 
 
 if __name__ == "__main__":

@@ -83,6 +83,16 @@ def a_held_job_does_not_inherit_another_jobs_context_variables():
     _play("context_variables", direct="a", forwarded="z")
 
 
+def aiormq_sends_nothing_after_a_channels_close():
+    _play("closing_as_the_probe_is_answered", direct="", forwarded="")
+    _play("closing_during_a_cancel", direct="", forwarded="z")
+    _play("closing_during_a_multiple_ack", forwarded="")
+
+
+def a_consumer_whose_cancel_was_interrupted_still_gets_jobs():
+    _play("interrupted_cancel", direct="")
+
+
 def threads_start_from_inside_gevents_hub():
     harness.need("gevent")
     _play("gevent_adapter", first_line="from gevent import monkey; monkey.patch_all()")

@@ -22,7 +22,7 @@ from ._channel import ChannelWrapper, Consumer, is_twin, warn_of_unwrapped_chann
 from ._settings import Settings
 
 METHODS = ("basic_ack", "basic_cancel", "basic_consume", "basic_get", "basic_nack", "basic_qos", "basic_recover", "basic_reject",
-           "tx_commit", "tx_rollback", "tx_select")
+           "rpc", "tx_commit", "tx_rollback", "tx_select")
 
 
 def install(settings: Callable[[], Settings]) -> None:
@@ -52,8 +52,16 @@ class AiormqChannel(ChannelWrapper):
     def __init__(self, channel: Any, plain: SimpleNamespace, settings: Settings) -> None:
         super().__init__(AiormqOrigin(channel.connection), settings)
         self._channel, self._plain = channel, plain
-        self._lock = asyncio.Lock()  # keeps a basic.qos and its basic.consume together
+        self._lock = asyncio.Lock()  # keeps the frames of one operation together, such as a basic.qos and its basic.consume
+        self._is_closing = False
         self._context = contextvars.copy_context()  # the one in which aiormq starts this channel's handlers
+
+    async def rpc(self, frame: Any, *args: Any, **options: Any) -> Any:
+        """A frame after channel.close makes RabbitMQ close the whole connection, and aiormq does not always prevent that."""
+        if isinstance(frame, aiormq.spec.Channel.Close):
+            async with self._lock:
+                self._is_closing = True
+        return await self._plain.rpc(self._channel, frame, *args, **options)
 
     async def basic_qos(self, *, prefetch_count: int | None = None, global_: bool = False, **options: Any) -> Any:
         async with self._lock:
@@ -84,14 +92,19 @@ class AiormqChannel(ChannelWrapper):
         return message
 
     async def basic_cancel(self, consumer_tag: str, **options: Any) -> Any:
-        consumer = self._consumers.pop(consumer_tag, None)
-        if not consumer:
-            return await self._plain.basic_cancel(self._channel, consumer_tag, **options)
-        consumer.is_open = False
-        await self._cancel_twin(consumer, options.get("timeout"))
-        reply = await self._plain.basic_cancel(self._channel, consumer_tag, **options)
-        await self._requeue_held(consumer)
-        return reply
+        async with self._lock:
+            consumer = self._consumers.pop(consumer_tag, None)
+            if not consumer:
+                return await self._plain.basic_cancel(self._channel, consumer_tag, **options)
+            consumer.is_open = False
+            try:
+                await self._cancel_twin(consumer, options.get("timeout"))
+                reply = await self._plain.basic_cancel(self._channel, consumer_tag, **options)
+            except BaseException:
+                self._on_cancel_interrupted(consumer)
+                raise
+            await asyncio.shield(self._requeue_held(consumer))
+            return reply
 
     async def basic_ack(self, delivery_tag: int, multiple: bool = False, *args: Any, **options: Any) -> None:
         await self._send(self._settle(delivery_tag, multiple, is_ok=True),
@@ -125,7 +138,7 @@ class AiormqChannel(ChannelWrapper):
         return await self._plain.tx_rollback(self._channel, *args, **options)
 
     def _is_open(self) -> bool:
-        return not self._channel.is_closed and not self._channel.loop.is_closed()
+        return not (self._is_closing or self._channel.is_closed or self._channel.loop.is_closed())
 
     def _obstacle(self) -> str | None:
         has_address = all(hasattr(self._channel.connection, name) for name in ("url", "ssl_context"))
@@ -189,8 +202,12 @@ class AiormqChannel(ChannelWrapper):
             finally:
                 self._release_soon()
 
-        # The parts of a multiple ack are all sent, even if the application's task is cancelled.
-        await (asyncio.shield(send_all()) if len(frames) > 1 else send_all())
+        async def send_together() -> None:
+            async with self._lock:
+                await send_all()
+
+        # The parts of a multiple ack are all sent, even if the application cancels its task or closes the channel.
+        await (asyncio.shield(send_together()) if len(frames) > 1 else send_all())
 
     def _release_soon(self) -> None:
         """A held job must not inherit the context variables, such as a tenant or a trace, of the job that made room."""
@@ -217,16 +234,31 @@ class AiormqChannel(ChannelWrapper):
         elif tag in self._consumers:
             self._in_background(self._retire, self._consumers.pop(tag))
 
+    def _on_cancel_interrupted(self, consumer: Consumer) -> None:
+        """A cancel that times out or is itself cancelled while it waits for its turn leaves the consumer subscribed."""
+        if not self._is_open():
+            return
+        if consumer.tag not in self._channel.consumers:
+            self._in_background(self._retire, consumer)
+            return
+        consumer.is_open = True
+        self._consumers[consumer.tag] = consumer
+        if consumer.twin_tag not in self._channel.consumers:
+            self._seek_twin(consumer)
+        self._release_soon()
+
     async def _retire(self, consumer: Consumer) -> None:
         consumer.is_open = False
-        await self._cancel_twin(consumer, None)
+        async with self._lock:
+            await self._cancel_twin(consumer, None)
         await self._requeue_held(consumer)
 
     async def _cancel_twin(self, consumer: Consumer, timeout: float | None) -> None:
-        async with self._lock:
-            if consumer.twin_tag in self._channel.consumers:
-                await self._plain.basic_cancel(self._channel, consumer.twin_tag, timeout=timeout)
+        """The caller holds the lock."""
+        if consumer.twin_tag in self._channel.consumers and self._is_open():
+            await self._plain.basic_cancel(self._channel, consumer.twin_tag, timeout=timeout)
 
     async def _requeue_held(self, consumer: Consumer) -> None:
         for tag in self._ledger.close(consumer):
-            await self._plain.basic_reject(self._channel, tag, requeue=True)
+            if self._is_open():
+                await self._plain.basic_reject(self._channel, tag, requeue=True)
