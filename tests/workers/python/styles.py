@@ -4,6 +4,7 @@ import concurrent.futures
 import contextlib
 import contextvars
 import functools
+import gc
 import itertools
 import multiprocessing
 import sys
@@ -74,6 +75,16 @@ def generator_left_early():
     show(method.routing_key, body)
     channel.basic_ack(method.delivery_tag)
     channel.connection.close()
+
+
+def dropped_connection():
+    """It leaves an unacked job on a connection that it never closes, as many reconnect loops do after an exception."""
+    next(blocking_channel(1).consume(QUEUE))
+    channel = blocking_channel(1)
+    while channel.queue_declare(QUEUE, passive=True).method.consumer_count:
+        gc.collect()
+    channel.connection.close()
+    generator()
 
 
 def recovering():

@@ -93,6 +93,10 @@ def a_consumer_whose_cancel_was_interrupted_still_gets_jobs():
     _play("interrupted_cancel", direct="")
 
 
+def a_dropped_connection_is_collected_and_returns_its_job():
+    _play("dropped_connection", direct="a", forwarded="")
+
+
 def threads_start_from_inside_gevents_hub():
     harness.need("gevent")
     _play("gevent_adapter", first_line="from gevent import monkey; monkey.patch_all()")

@@ -35,7 +35,7 @@ class AiormqOrigin:
 
     def new_link(self) -> Link:
         url = self._connection.url.update_query(name="harbinger-worker")
-        secret = getattr(self._connection, _patch.SECRET, None)
+        secret = _patch.login_of(self._connection).secret
         options = {**getattr(self._connection, _OPTIONS, {}), "context": self._connection.ssl_context}
         return AiormqLink(url.with_password(secret) if secret else url, options)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 import abc
 import time
 import uuid
+import weakref
 from collections.abc import Callable, Mapping
 from typing import Any
 
@@ -101,10 +102,17 @@ class ChannelWrapper(abc.ABC):
         self._seek_twin(consumer)
 
     def _seek_twin(self, consumer: Consumer) -> None:
-        def is_wanted() -> bool:
-            return consumer.watch is watch and consumer.is_open and self._is_open()
+        """The prober must not keep a dropped connection alive, because RabbitMQ requeues its jobs when it is collected."""
+        weak_self, weak_consumer = weakref.proxy(self), weakref.ref(consumer)
 
-        watch: Watch = Watch(consumer.queue, consumer.work, is_wanted, lambda: self._subscribe_soon(consumer))
+        def is_wanted() -> bool:
+            asker = weak_consumer()
+            try:
+                return asker is not None and asker.watch is watch and asker.is_open and weak_self._is_open()
+            except ReferenceError:
+                return False
+
+        watch: Watch = Watch(consumer.queue, consumer.work, is_wanted, lambda: weak_self._subscribe_soon(weak_consumer()))
         consumer.twin_tag, consumer.watch = None, watch
         Prober.shared(self._origin).add(self._origin, watch)
 

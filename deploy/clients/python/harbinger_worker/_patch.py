@@ -8,7 +8,6 @@ from types import SimpleNamespace
 from typing import Any
 
 WRAPPER = "_harbinger_wrapper"
-SECRET = "_harbinger_secret"
 
 
 class Unrecognised(Exception):
@@ -79,10 +78,15 @@ def _like(method: Callable[..., Any], call: Callable[..., Any]) -> Callable[...,
     return functools.wraps(method)(call_and_await if inspect.iscoroutinefunction(method) else call)
 
 
+def login_of(connection: object) -> SimpleNamespace:
+    """Returns a record that can outlive the connection. Its `secret` is the latest renewed token, or None."""
+    return vars(connection).setdefault("_harbinger_login", SimpleNamespace(secret=None))
+
+
 def remember_secrets(connection_class: type) -> None:
     """Keeps a connection's renewed token, which the libraries forget, for the package's own connections."""
     def remember(connection: Any, new_secret: str, *_args: Any, **_kwargs: Any) -> None:
-        setattr(connection, SECRET, new_secret)
+        login_of(connection).secret = new_secret
 
     if hasattr(connection_class, "update_secret"):
         observe(connection_class, "update_secret", remember)

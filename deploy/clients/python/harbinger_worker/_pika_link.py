@@ -3,6 +3,7 @@ from __future__ import annotations
 
 import copy
 import time
+import weakref
 from collections.abc import Callable, Hashable
 from typing import Any
 
@@ -13,20 +14,24 @@ from ._service import Link, LinkError
 
 
 class PikaOrigin:
+    """The services outlive the connection, and must not keep its socket open once the application has dropped it."""
+
     def __init__(self, connection: Any) -> None:
-        self._connection = connection
+        self._connection = weakref.ref(connection)
+        self._parameters, self._login = connection.params, _patch.login_of(connection)
         self._peer: tuple[str, int] | None = None
 
     def obstacle(self) -> str | None:
         """Returns the reason why no second connection can be made, if there is one. Call it before the other methods."""
-        parameters = self._connection.params
+        connection: Any = self._connection()
+        parameters = self._parameters
         if getattr(parameters.credentials, "erase_on_connect", False):
             return "erase_on_connect leaves no login for a second connection"
-        if isinstance(self._connection, pika.BaseConnection):
+        if isinstance(connection, pika.BaseConnection):
             return None
         # With Twisted, the application opens the socket, so the parameters need not describe it.
         try:
-            transport = self._connection._transport
+            transport = connection._transport
             self._peer = transport.getPeer().host, transport.getPeer().port
         except AttributeError:
             return "its pika adapter is not recognised"
@@ -35,25 +40,26 @@ class PikaOrigin:
         return None
 
     def key(self) -> Hashable:
-        parameters = self._connection.params
+        parameters = self._parameters
         return "pika", self._address(), parameters.virtual_host, getattr(parameters.credentials, "username", None)
 
     def is_open(self) -> bool:
-        return self._connection.is_open
+        connection = self._connection()
+        return connection is not None and connection.is_open
 
     def new_link(self) -> Link:
-        parameters = copy.copy(self._connection.params)
+        parameters = copy.copy(self._parameters)
         parameters.host, parameters.port = self._address()
         parameters.connection_attempts = 1
         parameters.blocked_connection_timeout = None
         parameters.client_properties = {"connection_name": "harbinger-worker"}
-        secret = getattr(self._connection, _patch.SECRET, None)
+        secret = self._login.secret
         if secret and isinstance(parameters.credentials, pika.PlainCredentials):
             parameters.credentials = pika.PlainCredentials(parameters.credentials.username, secret)
         return PikaLink(parameters)
 
     def _address(self) -> tuple[str, int]:
-        return self._peer or (self._connection.params.host, self._connection.params.port)
+        return self._peer or (self._parameters.host, self._parameters.port)
 
 
 class PikaLink:
