@@ -48,6 +48,14 @@ def forked():
     child.join()
 
 
+def idle_child():
+    """The child lives long enough to send the reports that were buffered at the fork."""
+    generator()
+    child = multiprocessing.get_context("fork").Process(target=time.sleep, args=[1])
+    child.start()
+    child.join()
+
+
 def thread_pool():
     """Dramatiq works like this."""
     channel, acked = blocking_channel(2), []

@@ -102,6 +102,11 @@ def threads_start_from_inside_gevents_hub():
     _play("gevent_adapter", first_line="from gevent import monkey; monkey.patch_all()")
 
 
+def a_child_under_gevent_does_not_repeat_its_parents_reports():
+    harness.need("gevent")
+    _play("idle_child", direct="", first_line="from gevent import monkey; monkey.patch_all()")
+
+
 def celery_gets_the_queues_whatever_is_imported_first():
     for modules in "harbinger_celery, celery.apps.worker", "celery.apps.worker", "celery.bin.celery":
         done = _launch("-c", f"import {modules}, harbinger_celery; print(harbinger_celery._work_queues(celery.Celery()))")

@@ -65,6 +65,7 @@ class Service(abc.ABC):
     def __init__(self, origin: Origin) -> None:
         self._origin = origin
         self._link: Link | None = None
+        self._greenlet: Any = None
         self._lock = threading.Lock()
         self._stopped = threading.Event()
         self._stopped.set()
@@ -93,18 +94,19 @@ class Service(abc.ABC):
         monkey = sys.modules.get("gevent.monkey")
         if monkey and monkey.is_module_patched("threading"):
             # Thread.start() waits, which gevent forbids in its hub, where pika's adapter runs the application's callbacks.
-            sys.modules["gevent"].spawn(self._start_thread)
+            self._greenlet = sys.modules["gevent"].spawn(self._run)
         else:
             self._start_thread()
 
     def _start_thread(self) -> None:
         try:
-            threading.Thread(target=self._run, name=THREAD_PREFIX + type(self).__name__.lower(), daemon=True).start()
+            threading.Thread(target=self._run, daemon=True).start()
         except RuntimeError as error:
             self._stopped.set()
             warn_once("thread", "", f"cannot start a thread ({error}), so jobs may not be ordered.")
 
     def _run(self) -> None:
+        threading.current_thread().name = THREAD_PREFIX + type(self).__name__.lower()
         while True:
             while self._has_work():
                 self._work()
@@ -125,3 +127,14 @@ class Service(abc.ABC):
         if link:
             with contextlib.suppress(Exception):
                 link.close()
+
+
+def _end_inherited_greenlets() -> None:
+    """Unlike a thread, a greenlet survives a fork, and would go on using the parent's socket."""
+    for service in _services.values():
+        if service._greenlet is not None:
+            service._greenlet.kill(block=False)
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_end_inherited_greenlets)
