@@ -273,6 +273,22 @@ public class LiveTest {
     }
 
     @Test
+    public void theConnectionsForProbesAndReportsEndWithTheWorkers() throws Exception {
+        for (int round = 1; round <= 3; round++) {
+            connect();
+            consume(intake, (tag, job) -> inbox.add(job));
+            send(work, 1);
+            channel.basicAck(tagOf(inbox.take()), false);
+            int expected = 3 * round;
+            waitUntil(() -> sockets.size() == expected);
+            expectLeft(0);
+            connection.close();
+        }
+        waitUntil(() -> sockets.stream().allMatch(Socket::isClosed));
+        assertEquals(9, sockets.size());
+    }
+
+    @Test
     public void reportsWorkWithNio() throws Exception {
         factory.useNio();
         connect();

@@ -27,6 +27,9 @@ import java.util.concurrent.TimeoutException;
  * Warnings go to the {@code java.util.logging} logger {@code harbinger.worker}.
  */
 public class HarbingerConnectionFactory extends ConnectionFactory {
+    /** A twin must not wait for the default of a minute because one of the addresses is dead. */
+    private static final int PROBE_CONNECT_TIMEOUT_MS = 3000;
+
     private final Settings settings;
 
     /**
@@ -54,13 +57,16 @@ public class HarbingerConnectionFactory extends ConnectionFactory {
             Warnings.unordered(String.join(", ", settings.workQueues.keySet()), "this version of amqp-client is not supported");
             return connection;
         }
-        HarbingerConnectionFactory copy = (HarbingerConnectionFactory) clone();
-        Reporter reporter = new Reporter(settings.reports, () -> copy.connectForReports(addresses));
-        return new WrappedConnection(connection, settings, reporter, executor == null ? Daemons.POOL : executor).proxy();
+        HarbingerConnectionFactory forReports = (HarbingerConnectionFactory) clone();
+        HarbingerConnectionFactory forProbes = (HarbingerConnectionFactory) clone();
+        forProbes.setConnectionTimeout(PROBE_CONNECT_TIMEOUT_MS);
+        Reporter reporter = new Reporter(settings.reports, () -> forReports.connectQuietly(addresses, "harbinger-reports"));
+        return new WrappedConnection(connection, settings, reporter,
+            () -> forProbes.connectQuietly(addresses, "harbinger-probes"), executor == null ? Daemons.POOL : executor).proxy();
     }
 
     /** Called on a copy of the factory. It keeps the login and the transport, because each transport has its own TLS settings. */
-    private Connection connectForReports(AddressResolver addresses) throws IOException, TimeoutException {
+    private Connection connectQuietly(AddressResolver addresses, String name) throws IOException, TimeoutException {
         setAutomaticRecoveryEnabled(false);
         setThreadFactory(Daemons::newThread);
         setHeartbeatExecutor(null);
@@ -68,6 +74,6 @@ public class HarbingerConnectionFactory extends ConnectionFactory {
         setMetricsCollector(null);
         setChannelRpcTimeout(0); // wait for the end of an alarm instead of reconnecting
         setExceptionHandler(Internals.silentExceptionHandler());
-        return super.newConnection(null, addresses, "harbinger-reports");
+        return super.newConnection(null, addresses, name);
     }
 }

@@ -25,13 +25,13 @@ final class Prober {
     private static final int SLOW_PAUSE_SECONDS = 10;
     private static final int MAX_CHANNEL = 65_535;
 
-    final Connection connection;
+    final ProbeLink link;
     private final Route route;
     private final Set<Twin> waiting = new LinkedHashSet<>();
     private boolean running;
 
-    Prober(Connection connection, Route route) {
-        this.connection = connection;
+    Prober(ProbeLink link, Route route) {
+        this.link = link;
         this.route = route;
     }
 
@@ -56,16 +56,29 @@ final class Prober {
     }
 
     private void run() {
+        link.acquire();
+        try {
+            probeWhileWanted();
+        } finally {
+            link.release();
+        }
+    }
+
+    private void probeWhileWanted() {
         long failures = 0;
         for (List<Twin> twins = takeWaiting(); !twins.isEmpty(); twins = takeWaiting()) {
             String problem = probe();
             if (problem == null) {
                 failures = 0;
-                twins.forEach(Twin::subscribe);
+                twins.removeIf(Twin::probeSucceeded);
+            } else {
+                twins.forEach(Twin::probeFailed);
+            }
+            if (twins.isEmpty()) {
                 continue;
             }
             twins.forEach(this::add);
-            if (connection.isOpen()) {
+            if (problem != null && link.served.isOpen()) {
                 Warnings.once(problem, route.queue, "The work queue '" + route.work + "' " + problem + ". The jobs of '"
                     + route.queue + "' are not ordered until that changes.");
             }
@@ -81,11 +94,12 @@ final class Prober {
     /** Returns what is wrong with the work queue, or null if it is usable. */
     private String probe() {
         try {
-            Channel channel = openChannel();
+            Channel channel = openChannel(link.connection());
             if (channel == null) {
                 return "cannot be probed, because the connection has no free channel";
             }
             try {
+                channel.queueDeclarePassive(route.work); // only this asks the queue, and so notices that its node is down
                 channel.basicConsume(route.work, false, INVALID_ARGUMENTS, new DefaultConsumer(channel));
                 return null;
             } finally {
@@ -106,7 +120,7 @@ final class Prober {
     }
 
     /** Takes the highest free number, to stay clear of an application that numbers its channels itself. */
-    private Channel openChannel() throws IOException {
+    private static Channel openChannel(Connection connection) throws IOException {
         Channel channel = null;
         int highest = connection.getChannelMax() == 0 ? MAX_CHANNEL : connection.getChannelMax();
         for (int number = highest; channel == null && number > 0; number--) {

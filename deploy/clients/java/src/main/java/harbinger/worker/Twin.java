@@ -11,11 +11,18 @@ import java.util.UUID;
  * recovering it while the work queue is missing would close the application's channel.
  */
 final class Twin extends DefaultConsumer {
+    /**
+     * A quorum queue cancels its consumers before its deletion is complete. Until then it passes a probe, but a real consumer
+     * would close the connection. So after such a cancel, this many successful probes are ignored, unless one fails first.
+     */
+    private static final int DOUBTED_PROBES = 5;
+
     final Route route;
     final Session session;
     final Ledger.Account account;
     private final PairedConsumer owner;
     private volatile boolean cancelled;
+    private volatile int doubts;
     /** Null unless it is subscribed. Guarded by the session's control lock. */
     private String subscribedTag;
 
@@ -35,8 +42,21 @@ final class Twin extends DefaultConsumer {
         return !cancelled && session.bare.isOpen();
     }
 
-    /** Called after a successful probe. */
-    void subscribe() {
+    /** Returns false if the twin needs another probe. */
+    boolean probeSucceeded() {
+        if (doubts > 0) {
+            doubts--;
+            return false;
+        }
+        subscribe();
+        return true;
+    }
+
+    void probeFailed() {
+        doubts = 0;
+    }
+
+    private void subscribe() {
         session.quietly(() -> {
             if (isWanted() && owner.state.allowsTwin(owner.call)) {
                 session.usePrefetch(account.prefetch);
@@ -77,6 +97,7 @@ final class Twin extends DefaultConsumer {
     @Override
     public void handleCancel(String tag) {
         session.quietly(() -> subscribedTag = null);
+        doubts = DOUBTED_PROBES;
         owner.state.connection.subscribeLater(this);
     }
 }

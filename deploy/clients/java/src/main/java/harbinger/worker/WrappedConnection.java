@@ -8,6 +8,7 @@ import java.lang.reflect.Method;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.Optional;
+import java.util.concurrent.Callable;
 import java.util.concurrent.Executor;
 
 /** One of the application's connections. It wraps new channels, and holds what they share. */
@@ -17,12 +18,16 @@ final class WrappedConnection extends Wrapper<Connection> implements RecoveryLis
     /** Runs the handler for a job that was held back. It is the application's own, if it has given the client one. */
     final Executor executor;
     private final Map<String, Prober> probers = new HashMap<>();
+    private final Callable<Connection> probeConnector;
+    private ProbeLink link;
     private boolean recovering;
 
-    WrappedConnection(Connection connection, Settings settings, Reporter reporter, Executor executor) {
+    WrappedConnection(Connection connection, Settings settings, Reporter reporter, Callable<Connection> probeConnector,
+            Executor executor) {
         super(Connection.class, connection);
         this.settings = settings;
         this.reporter = reporter;
+        this.probeConnector = probeConnector;
         this.executor = executor;
         connection.addShutdownListener(cause -> reporter.finish());
         if (connection instanceof Recoverable) {
@@ -57,8 +62,11 @@ final class WrappedConnection extends Wrapper<Connection> implements RecoveryLis
         if (!bare.isOpen()) {
             return;
         }
+        if (link == null || link.served != bare) {
+            link = new ProbeLink(bare, probeConnector);
+        }
         Prober prober = probers.compute(twin.route.work,
-            (work, known) -> known != null && known.connection == bare ? known : new Prober(bare, twin.route));
+            (work, known) -> known != null && known.link == link ? known : new Prober(link, twin.route));
         prober.add(twin);
         if (!recovering) {
             prober.start();
