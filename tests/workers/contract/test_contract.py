@@ -217,6 +217,21 @@ def no_job_call_or_exit_waits_for_an_unanswered_probe(s):
     s.expect_left(worker, "")
 
 
+@_packaged
+def a_silent_work_queue_blocks_neither_the_channel_nor_the_exit(s):
+    """Like a queue whose node is down, it passes the probe's consume, and then stalls any channel that addresses it."""
+    s.declare_all()
+    s.warns_of = None
+    process = f'amqqueue:get_pid(element(2, rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"{s.work}">>))))'
+    harness.evaluate(f"sys:suspend({process}).")
+    s.callback(harness.evaluate, f"sys:resume({process}).")
+    worker = s.start(twins=0)
+    wait_until(lambda: s.wire.subscriptions(s.work) or s.work in [frame.method.queue for frame in s.wire.frames("Queue.Declare")],
+               "a request to the work queue")
+    equal(s.wire.subscriptions(s.work), [], "the twins")
+    _run_from_intake(s, worker, "a")
+
+
 @_controlled
 def quorum_queues_serve_and_count_returns(s):
     s.declare_all(QUORUM)
@@ -344,6 +359,17 @@ def a_deleted_work_queue_is_hidden_from_the_application(s):
     s.run_one(worker, "c")
     s.wait_warning(worker, s.work)
     equal(worker.events("cancelled"), [])
+
+
+@_packaged
+def the_connection_survives_the_deletion_of_a_quorum_work_queue(s):
+    s.declare_all(QUORUM)
+    worker = s.start()
+    s.run_one(worker, "a")
+    s.channel.queue_delete(s.work)
+    s.wait_warning(worker, s.work)
+    equal(len(s.wire.subscriptions(s.work)), 1, "the number of twins")
+    _run_from_intake(s, worker, "b")
 
 
 @_controlled
