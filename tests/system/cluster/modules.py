@@ -1,13 +1,20 @@
-"""A sidecar, and a worker with one of the shipped modules. Only the classic work queue is on FOLLOWER."""
+"""A sidecar, and a worker with one of the shipped modules or packages. Only the classic work queue is on FOLLOWER."""
 import contextlib
 import json
+import pathlib
 import subprocess
+import sys
+import tempfile
 import uuid
 
 import cluster
 import harness
 import pika
 from cluster import FOLLOWER, HOME, wait_until
+
+sys.path.append(str(harness.ROOT / "tests/workers/contract"))
+import drivers  # noqa: E402
+from puppet import Puppet  # noqa: E402
 
 EXAMPLES = harness.ROOT / "deploy/examples"
 CELERY = """
@@ -54,6 +61,11 @@ class Application(contextlib.ExitStack):
                                                           stdin=subprocess.DEVNULL, cwd=EXAMPLES / "celery"))
         self.callback(self.worker.kill)
 
+    def stop_worker(self):
+        """Returns the exit code."""
+        self.worker.terminate()
+        return self.worker.wait(30)
+
     def wait_until_forwarding(self):
         def is_forwarding():
             work = self.daemon.status()["work"]
@@ -75,3 +87,26 @@ class Application(contextlib.ExitStack):
 
     def describe(self):
         return f"{self.name}: {self.daemon.status()['work']}"
+
+
+class PackagedApplication(Application):
+    """Its worker is a puppet of the packages' conformance suite."""
+
+    def __init__(self, library):
+        super().__init__(f"packaged-{library}", None)
+        folder = self.enter_context(tempfile.TemporaryDirectory(prefix="harbinger-package."))
+        self.command = drivers.INSTALLERS[library](pathlib.Path(folder)).packaged
+
+    def start_worker(self):
+        self.worker = self.enter_context(Puppet(self.command, queues=f"{self.intake}={self.work}"))
+        self.worker.connect(HOME.uri)
+        self.worker.do("qos", 1)
+        self.worker.do("consume", self.intake, "serve")
+
+    def stop_worker(self):
+        return self.worker.end()
+
+
+def applications():
+    yield from (Application(*item) for item in commands().items())
+    yield from map(PackagedApplication, drivers.INSTALLERS)

@@ -312,17 +312,16 @@ def _run_jobs_before_rabbitmq_refuses(applications):
 def the_sidecars_workers_go_on_while_the_work_queues_node_is_down():
     """The daemon of the Node worker loses its connections too. Workers are replaced during the outage."""
     with contextlib.ExitStack() as stack:
-        applications = [stack.enter_context(modules.Application(*item)) for item in modules.commands().items()]
+        applications = [stack.enter_context(application) for application in modules.applications()]
         for application in applications:
-            application.start("quorum" if application.name == "pika" else "classic",
+            application.start("quorum" if application.name in ("pika", "packaged-pika") else "classic",
                               [FOLLOWER, HOME] if application.name == "node" else [HOME])
         for application in applications:
             application.wait_until_forwarding()
         with cluster.killed(FOLLOWER):
             _run_jobs_before_rabbitmq_refuses(applications)
             for application in applications:
-                application.worker.terminate()
-                equal(application.worker.wait(30), 0, f"the exit code of the {application.name} worker")
+                equal(application.stop_worker(), 0, f"the exit code of the {application.name} worker")
                 application.start_worker()
             _run_jobs_before_rabbitmq_refuses(applications)
             for application in applications:
