@@ -83,6 +83,7 @@ class AiormqLink:
     async def _probe(self, queue: str, on_answer: Callable[[int], None]) -> None:
         try:
             channel = await self._connection.channel(publisher_confirms=False)
+            await channel.queue_declare(queue, passive=True)
             await channel.basic_consume(queue, lambda _: None, arguments=_rules.PROBE_ARGUMENTS)
             await channel.close()  # the server does not check the arguments
             on_answer(_rules.USABLE)

@@ -101,7 +101,7 @@ class ChannelWrapper(abc.ABC):
         self._ledger.has_twins = True
         self._seek_twin(consumer)
 
-    def _seek_twin(self, consumer: Consumer) -> None:
+    def _seek_twin(self, consumer: Consumer, doubts: int = 0) -> None:
         """The prober must not keep a dropped connection alive, because RabbitMQ requeues its jobs when it is collected."""
         weak_self, weak_consumer = weakref.proxy(self), weakref.ref(consumer)
 
@@ -113,6 +113,7 @@ class ChannelWrapper(abc.ABC):
                 return False
 
         watch: Watch = Watch(consumer.queue, consumer.work, is_wanted, lambda: weak_self._subscribe_soon(weak_consumer()))
+        watch.doubts = doubts
         consumer.twin_tag, consumer.watch = None, watch
         Prober.shared(self._origin).add(self._origin, watch)
 
@@ -130,7 +131,7 @@ class ChannelWrapper(abc.ABC):
     def _on_twin_cancelled(self, tag: str) -> None:
         for consumer in self._consumers.values():
             if consumer.twin_tag == tag:
-                self._seek_twin(consumer)
+                self._seek_twin(consumer, _rules.DOUBTED_PROBES)
 
     def _arrive(self, consumer: Consumer, method: Any, properties: Any, message: object) -> None:
         job_id = None

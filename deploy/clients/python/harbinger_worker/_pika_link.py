@@ -79,6 +79,9 @@ class PikaLink:
     def probe(self, queue: str, on_answer: Callable[[int], None]) -> None:
         def on_open(channel: Any) -> None:
             channel.add_on_close_callback(on_close)
+            channel.queue_declare(queue, passive=True, callback=on_declared)
+
+        def on_declared(_frame: Any) -> None:
             channel.basic_consume(queue, lambda *_: None, arguments=_rules.PROBE_ARGUMENTS, callback=on_accepted)
 
         def on_close(_channel: Any, reason: Exception) -> None:

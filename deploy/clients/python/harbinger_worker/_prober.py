@@ -24,11 +24,14 @@ class Watch:
     def __init__(self, queue: str, work: str, is_wanted: Callable[[], bool], on_usable: Callable[[], object]) -> None:
         self.queue, self.work, self.is_wanted, self.on_usable = queue, work, is_wanted, on_usable
         self.is_usable = False
+        self.doubts = 0  # how many successful probes to ignore
         self.began_at = self.due_at = time.monotonic()
 
     def record(self, is_usable: bool) -> None:
         now = time.monotonic()
-        self.is_usable, self.due_at = is_usable, now + _rules.probe_pause(now - self.began_at)
+        self.is_usable = is_usable and self.doubts == 0
+        self.doubts = max(self.doubts - 1, 0) if is_usable else 0
+        self.due_at = now + _rules.probe_pause(now - self.began_at)
 
     def fail(self, cause: str, state: str) -> None:
         self.record(False)
@@ -87,7 +90,8 @@ class Prober(Service):
             if code == _rules.USABLE:
                 watch.record(True)
                 with contextlib.suppress(Exception):  # the application may just have closed its event loop
-                    watch.on_usable()
+                    if watch.is_usable:
+                        watch.on_usable()
             elif code == _rules.FORBIDDEN:
                 watch.fail("forbidden", "is forbidden: the worker's user needs the permission to read it")
             else:

@@ -9,8 +9,12 @@ from typing import Any
 from ._ledger import Report
 
 # RabbitMQ checks the permission (403) and the queue (404) before the arguments (406), so a probe never takes a job.
+# A passive declare comes first, because only that notices that a classic queue's node is down.
 PROBE_ARGUMENTS = {"x-priority": "harbinger-probe"}
 FORBIDDEN, MISSING, USABLE = 403, 404, 406
+# A quorum queue cancels its consumers before its deletion is complete. Until then it passes a probe, but a twin would close the
+# connection. So after such a cancel, this many successful probes are ignored, unless one fails first.
+DOUBTED_PROBES = 5
 
 BATCH_BYTES = 128 * 1024  # half of the daemon's limit, which leaves room for the report that crosses it
 JOBS_TO_LEARN_SLOTS = 50
