@@ -555,7 +555,8 @@ def _prepare_for_work_queues(worker: Any) -> None:
                 queues.consume_from.pop(name, None)  # if task_queues or -Q name it too
                 queues.pop(name, None)
             worker.task_events = True  # Harbinger learns the durations from them
-            if worker.prefetch_multiplier == DEFAULT_PREFETCH_MULTIPLIER and _acks_promptly(worker) and not _has_rate_limits(worker):
+            needs_prefetch = not _acks_promptly(worker) or _has_rate_limits(worker)
+            if worker.prefetch_multiplier == DEFAULT_PREFETCH_MULTIPLIER and not needs_prefetch:
                 worker.prefetch_multiplier = 1  # a task that waits in a worker cannot be overtaken
 
 
