@@ -81,7 +81,7 @@ def has_package(framework):
 class WithSidecar(Deployment):
     """The worker connects to RabbitMQ. The daemon is told only the names of the queues.
 
-    `worker_settings` has environment variables, and options for the worker's command, whose names start with a dash.
+    `worker_settings` has environment variables.
     """
 
     def __init__(self, framework, worker_settings):
@@ -92,10 +92,8 @@ class WithSidecar(Deployment):
     def _prepare(self):
         programs = super()._prepare()
         join, = (join for prefix, join in _PACKAGES.items() if self.framework.name.startswith(prefix))
-        words = [f"{name}={value}" for name, value in self.worker_settings.items()]
-        options = [word for word in words if word.startswith("-")]
-        variables = [word for word in words if word not in options]
-        return dataclasses.replace(programs, worker=["env", *variables, "env", *join(programs.worker), *options])
+        variables = [f"{name}={value}" for name, value in self.worker_settings.items()]
+        return dataclasses.replace(programs, worker=["env", *variables, "env", *join(programs.worker)])
 
     def _start_harbinger(self, stack):
         stack.callback(harness.delete_topology)
