@@ -186,6 +186,29 @@ def context_variables():
     asyncio.run(handle_with_context())
 
 
+async def handle_once_started():
+    """FastStream ignores a job that comes before consume() has returned, and never settles it."""
+    import aio_pika
+    is_started, jobs = False, asyncio.Queue()
+
+    async def on_message(message):
+        jobs.put_nowait((message, is_started))
+
+    async with await aio_pika.connect(URL) as connection:
+        channel = await connection.channel()
+        await (await channel.get_queue(QUEUE)).consume(on_message)
+        is_started = True
+        for _ in range(N_JOBS):
+            message, was_started = await jobs.get()
+            assert was_started, message.body
+            show(message.routing_key, message.body)
+            await message.ack()
+
+
+def once_started():
+    asyncio.run(handle_once_started())
+
+
 def with_aiormq(style):
     """Calls `style` with a channel, and the deliveries of its consumer "mine". The connection must survive."""
     async def run():

@@ -79,6 +79,10 @@ def aio_pikas_iterators_are_served():
     _play("robust_iterator")
 
 
+def a_limit_lets_no_job_arrive_before_consume_returns():
+    _play("once_started", limit="2")
+
+
 def a_held_job_does_not_inherit_another_jobs_context_variables():
     _play("context_variables", direct="a", forwarded="z")
 

@@ -79,10 +79,16 @@ class AiormqChannel(ChannelWrapper):
             if not consumer:
                 return await consume(consumer_callback if no_ack else self._noting(handler), arguments=arguments)
             self._observe_cancels()
-            async with self._prefetch_of(consumer):
-                reply = await consume(self._receiver(consumer), arguments=_rules.intake_arguments(arguments))
-                if reply.consumer_tag in self._channel.consumers:
-                    self._register(consumer, reply.consumer_tag)
+            # Restoring the prefetch delays the return, and FastStream never settles a job that comes before it.
+            consumer.is_paused = consumer.limit != self._prefetch
+            try:
+                async with self._prefetch_of(consumer):
+                    reply = await consume(self._receiver(consumer), arguments=_rules.intake_arguments(arguments))
+                    if reply.consumer_tag in self._channel.consumers:
+                        self._register(consumer, reply.consumer_tag)
+            finally:
+                consumer.is_paused = False
+                self._release_soon()
             return reply
 
     async def basic_get(self, queue: str = "", no_ack: bool = False, *args: Any, **options: Any) -> Any:

@@ -29,11 +29,12 @@ class Window:
         self.n_shown = 0
         self.held: deque[Job] = deque()
         self.is_open = True
+        self.is_paused = False
 
     @property
     def is_ready(self) -> bool:
         """Whether Ledger.take() would return a job."""
-        return bool(self.held) and self.is_open and not 0 < self.limit <= self.n_shown
+        return bool(self.held) and self.is_open and not self.is_paused and not 0 < self.limit <= self.n_shown
 
 
 class Job:
