@@ -159,6 +159,7 @@ unit_tests = {
     'sim_model': sim_model_dep,
     'sim_changes': sim_model_dep,
     'loadgen': loadgen_dep,
+    'worker_prefetch': base_dep,
     'sim_mg1': [sim_model_dep, trace_dep],
   },
 }

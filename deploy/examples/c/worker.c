@@ -6,6 +6,7 @@
  * missing QUEUE ends it, and its supervisor starts it again. While WORK-QUEUE is missing or its node
  * is down, it goes on with QUEUE. With the file that `harbinger init` writes, WORK-QUEUE is
  * harbinger.work.QUEUE. */
+#include "harbinger_prefetch.h"
 #include "harbinger_report.h"
 
 #if __has_include(<rabbitmq-c/tcp_socket.h>)
@@ -66,36 +67,57 @@ static amqp_connection_state_t open_link(const char *uri)
     return c;
 }
 
-static void subscribe(amqp_connection_state_t c, const char *queue, int priority)
+static struct harbinger_prefetch prefetch = {.count = 1};
+
+struct consumer {
+    const char *queue;
+    amqp_channel_t channel;
+    int priority;
+    unsigned number; /* its tag */
+};
+
+/* Starts the consumer with the current prefetch, and cancels its predecessor, if any. It does not
+ * wait for answers, because RabbitMQ can take a minute to refuse a queue whose node is down. */
+static void subscribe(amqp_connection_state_t c, struct consumer *k)
 {
-    amqp_table_entry_t argument = {amqp_cstring_bytes("x-priority"),
-                                   {AMQP_FIELD_KIND_I32, {.i32 = priority}}};
-    if (!amqp_basic_consume(c, 1, amqp_cstring_bytes(queue), amqp_empty_bytes, 0, 0, 0,
-                            (amqp_table_t){priority != 0, &argument}))
-        errx(1, "queue '%s' cannot be consumed: has harbingerd made it?", queue);
+    char old_tag[16], tag[16];
+    snprintf(old_tag, sizeof old_tag, "%u", k->number);
+    snprintf(tag, sizeof tag, "%u", ++k->number);
+    amqp_table_entry_t priority = {amqp_cstring_bytes("x-priority"),
+                                   {AMQP_FIELD_KIND_I32, {.i32 = k->priority}}};
+    amqp_basic_qos_t qos = {.prefetch_count = prefetch.count};
+    amqp_basic_consume_t consume = {.queue = amqp_cstring_bytes(k->queue),
+                                    .consumer_tag = amqp_cstring_bytes(tag),
+                                    .arguments = {k->priority != 0, &priority}};
+    amqp_basic_cancel_t cancel = {.consumer_tag = amqp_cstring_bytes(old_tag)};
+    MUST(!amqp_send_method(c, k->channel, AMQP_BASIC_QOS_METHOD, &qos));
+    MUST(!amqp_send_method(c, k->channel, AMQP_BASIC_CONSUME_METHOD, &consume));
+    MUST(!amqp_send_method(c, k->channel, AMQP_BASIC_CANCEL_METHOD, &cancel));
 }
 
-/* Does not wait for the answers, because RabbitMQ can take a minute to refuse a queue whose node is down. */
-static void ask_for_work_queue(amqp_connection_state_t c, const char *queue)
+static void time_round_trips(amqp_connection_state_t c)
 {
-    amqp_basic_qos_t qos = {.prefetch_count = 1};
-    amqp_basic_consume_t consume = {.queue = amqp_cstring_bytes(queue)};
-    MUST(!amqp_send_method(c, WORK_CHANNEL, AMQP_CHANNEL_OPEN_METHOD, &(amqp_channel_open_t){0}));
-    MUST(!amqp_send_method(c, WORK_CHANNEL, AMQP_BASIC_QOS_METHOD, &qos));
-    MUST(!amqp_send_method(c, WORK_CHANNEL, AMQP_BASIC_CONSUME_METHOD, &consume));
+    for (int i = 0; i < 3; i++) {
+        double asked = harbinger_now_ms();
+        MUST(amqp_basic_qos(c, 1, 0, 1, 0));
+        harbinger_prefetch_trip(&prefetch, harbinger_now_ms() - asked);
+    }
 }
 
 /* Handles a frame that is not a job. Returns whether RabbitMQ has closed the work queue's channel. */
-static bool read_notice(amqp_connection_state_t c, const char *work_queue)
+static bool read_notice(amqp_connection_state_t c, const char *queue,
+                        struct consumer *of_work_queue)
 {
     amqp_frame_t frame;
     MUST(!amqp_simple_wait_frame(c, &frame));
-    if (frame.channel != WORK_CHANNEL)
+    amqp_method_number_t id = frame.payload.method.id;
+    if (frame.channel == 0 || (frame.channel == 1 && id == AMQP_BASIC_CANCEL_METHOD))
         errx(1, "RabbitMQ has ended the subscription or the connection");
-    amqp_basic_consume_t again = {.queue = amqp_cstring_bytes(work_queue)};
-    if (frame.payload.method.id == AMQP_BASIC_CANCEL_METHOD)
-        MUST(!amqp_send_method(c, WORK_CHANNEL, AMQP_BASIC_CONSUME_METHOD, &again));
-    if (frame.payload.method.id != AMQP_CHANNEL_CLOSE_METHOD)
+    if (frame.channel == 1 && id == AMQP_CHANNEL_CLOSE_METHOD)
+        errx(1, "queue '%s' cannot be consumed: has harbingerd made it?", queue);
+    if (id == AMQP_BASIC_CANCEL_METHOD)
+        subscribe(c, of_work_queue);
+    if (id != AMQP_CHANNEL_CLOSE_METHOD)
         return false;
     const amqp_channel_close_t *why = frame.payload.method.decoded;
     warnx("%.*s; trying again soon", (int)why->reply_text.len, (const char *)why->reply_text.bytes);
@@ -108,17 +130,20 @@ int main(int argc, char **argv)
 {
     const char *uri = argc > 1 ? argv[1] : "amqp://guest:guest@127.0.0.1:5672/%2f";
     const char *queue = argc > 2 ? argv[2] : "harbinger.work";
-    const char *work_queue = argc > 3 ? argv[3] : "";
+    struct consumer of_queue = {queue, 1, argc > 3 ? -1 : 0}; /* below Harbinger's consumer */
+    struct consumer of_work_queue = {argc > 3 ? argv[3] : "", WORK_CHANNEL};
     amqp_connection_state_t work = open_link(uri), reports = open_link(uri);
     static struct harbinger_reporter reporter;
     MUST(!harbinger_reporter_start(&reporter, reports));
     signal(SIGTERM, on_term);
-    MUST(amqp_basic_qos(work, 1, 0, 1, 0));    /* what a worker holds can no longer be overtaken */
-    subscribe(work, queue, argc > 3 ? -1 : 0); /* below Harbinger's consumer */
+    time_round_trips(work);
+    subscribe(work, &of_queue);
     double ask_at = argc > 3 ? 0 : HUGE_VAL;
     while (!stop) {
         if (harbinger_now_ms() >= ask_at) {
-            ask_for_work_queue(work, work_queue);
+            MUST(!amqp_send_method(work, WORK_CHANNEL, AMQP_CHANNEL_OPEN_METHOD,
+                                   &(amqp_channel_open_t){0}));
+            subscribe(work, &of_work_queue);
             ask_at = HUGE_VAL;
         }
         amqp_envelope_t job;
@@ -127,15 +152,21 @@ int main(int argc, char **argv)
         if (r.library_error == AMQP_STATUS_TIMEOUT)
             continue;
         if (r.library_error == AMQP_STATUS_UNEXPECTED_STATE) {
-            if (read_notice(work, work_queue))
+            if (read_notice(work, queue, &of_work_queue))
                 ask_at = harbinger_now_ms() + RETRY_MS;
             continue;
         }
         MUST(r.reply_type == AMQP_RESPONSE_NORMAL);
         double started = harbinger_now_ms();
         const char *end = handle(job.message.body);
-        MUST(!harbinger_reporter_add(&reporter, &job.message.properties.headers,
-                                     harbinger_now_ms() - started, end));
+        double ended = harbinger_now_ms();
+        MUST(!harbinger_reporter_add(&reporter, &job.message.properties.headers, ended - started,
+                                     end));
+        if (harbinger_prefetch_job(&prefetch, ended - started, ended)) {
+            subscribe(work, &of_queue);
+            if (argc > 3 && ask_at == HUGE_VAL)
+                subscribe(work, &of_work_queue);
+        }
         /* A rejected job is dead-lettered. */
         MUST(!(*end == 'o' ? amqp_basic_ack(work, job.channel, job.delivery_tag, 0)
                            : amqp_basic_reject(work, job.channel, job.delivery_tag, 0)));
