@@ -27,8 +27,8 @@ def by_hand(levels):
 
 
 # `way` is how messages go (see WAYS), `levels` what producers say of them, `settings` those of harbingerd, whose policy is the
-# paper's unless they say otherwise, and `snapshot` what it knows when it starts.
-Arm = collections.namedtuple("Arm", "name way words levels settings snapshot", defaults=(None, {}, ""))
+# paper's unless they say otherwise, `snapshot` what it knows when it starts, and `prefetch` that of AMQP workers.
+Arm = collections.namedtuple("Arm", "name way words levels settings snapshot prefetch", defaults=(None, {}, "", "1"))
 ARMS = {arm.name: arm for arm in (
     Arm("rabbitmq-fifo", "rabbitmq", "a plain queue"),
     Arm("rabbitmq-static-tuned", "rabbitmq", "priorities by somebody who knows the costs", TUNED),

@@ -209,7 +209,7 @@ class Lab:
                     words["levels"] = arm.levels if isinstance(arm.levels, str) else ",".join(
                         f"{name}:{level}" for name, level in arm.levels.items())
                 used = ServersCpu(server)
-                words = {**self.flow(seed), **self.words(seed), **words, "table": folder / "messages.tsv"}
+                words = {**self.flow(seed), **self.words(seed), **words, "prefetch": arm.prefetch, "table": folder / "messages.tsv"}
                 result = serve(words, folder, server, progress)
                 if why := self.refuse(result):
                     raise Failed(why)
@@ -225,7 +225,7 @@ class Lab:
                     server.stop()
                 clear_queues(options.uri)
         result = {"benchmark": self.name, "arm": arm.name, "what": arm.words, "node": self.node, **self.flow(seed), **result,
-                  "settings": arm.settings, "machine": self.machine}
+                  "settings": arm.settings, "prefetch": arm.prefetch, "machine": self.machine}
         part = folder / "run.json.part"
         part.write_text(json.dumps(result, indent=1) + "\n", encoding="utf-8")
         part.rename(folder / "run.json")

@@ -13,12 +13,13 @@
 
 struct worker;
 
-enum { FACE_CHANNELS_MAX = 64 };
+enum { FACE_CHANNELS_MAX = 64, FACE_PREFETCH_AUTO = 0 };
 
 /* Where, and what is special there. */
 struct face_options {
     const char *uri, *queue;
     unsigned channels; /* workers in one process: 1; AMQP: up to FACE_CHANNELS_MAX */
+    unsigned prefetch; /* AMQP: a number or FACE_PREFETCH_AUTO; 1 if there are several channels */
     bool reports;      /* AMQP: a report of each attempt goes to lab.prodflow.reports */
     bool streams;      /* gRPC: one call for many messages */
     /* AMQP: a failed message is rejected, for Harbinger to count and order it; else it is published again,

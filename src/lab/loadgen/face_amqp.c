@@ -7,6 +7,7 @@
 #include "lab/loadgen/worker.h"
 
 #define HARBINGER_REPORTS "lab.prodflow.reports"
+#include <harbinger_prefetch.h>
 #include <harbinger_report.h>
 
 #if __has_include(<rabbitmq-c/tcp_socket.h>)
@@ -195,7 +196,7 @@ static int close_link(void *link, struct err *e)
 
 /* ---- workers ---- */
 
-/* A worker: a channel with prefetch 1, and what it has in hand. */
+/* A worker: a channel, and the job that it runs. Prefetched jobs wait in the socket. */
 struct hand {
     bool busy;
     amqp_envelope_t job;
@@ -208,7 +209,32 @@ struct face_amqp_consumer {
     amqp_connection_state_t work;
     struct harbinger_reporter *reporter; /* NULL where nobody asks for reports */
     struct hand *hands;                  /* of channel 1 and those after it */
+    struct harbinger_prefetch prefetch;
+    unsigned n_consumers; /* so far; each has its number as its tag */
 };
+
+static int consume(struct face_amqp_consumer *c, amqp_channel_t channel, struct err *e)
+{
+    char tag[16];
+    snprintf(tag, sizeof tag, "%u", ++c->n_consumers);
+    amqp_basic_qos(c->work, channel, 0, c->prefetch.count, 0);
+    if (answered(c->work, "basic.qos", e) < 0)
+        return e->code;
+    amqp_basic_consume(c->work, channel, amqp_cstring_bytes(c->o->queue), amqp_cstring_bytes(tag),
+                       0, 0, 0, amqp_empty_table);
+    return answered(c->work, c->o->queue, e);
+}
+
+/* A new prefetch applies only to a new consumer. */
+static int replace_consumer(struct face_amqp_consumer *c, struct err *e)
+{
+    char old[16];
+    snprintf(old, sizeof old, "%u", c->n_consumers);
+    if (consume(c, 1, e) < 0)
+        return e->code;
+    amqp_basic_cancel(c->work, 1, amqp_cstring_bytes(old));
+    return answered(c->work, "basic.cancel", e);
+}
 
 /* A failed job goes behind all others of its priority; publish and ack are taken in their order. */
 static int settle(const struct face_amqp_consumer *c, const amqp_envelope_t *job, bool done,
@@ -246,7 +272,7 @@ static int begin_job(const struct face_amqp_consumer *c, struct err *e)
 }
 
 /* Reports are whole milliseconds, as the reference's. */
-static int end_job(const struct face_amqp_consumer *c, struct hand *h, struct err *e)
+static int end_job(struct face_amqp_consumer *c, struct hand *h, struct err *e)
 {
     double ms = 0;
     bool done = worker_end(c->worker, &h->attempt, &ms);
@@ -257,6 +283,9 @@ static int end_job(const struct face_amqp_consumer *c, struct hand *h, struct er
     int code = status == AMQP_STATUS_OK ? settle(c, &h->job, done, e) : failed(e, "report", status);
     amqp_destroy_envelope(&h->job);
     h->busy = false;
+    if (code == 0 && c->o->prefetch == FACE_PREFETCH_AUTO &&
+        harbinger_prefetch_job(&c->prefetch, ms, harbinger_now_ms()))
+        return replace_consumer(c, e);
     return code;
 }
 
@@ -279,7 +308,7 @@ static bool await_input(amqp_connection_state_t c, mono_t at_most)
     return amqp_frames_enqueued(c) || amqp_data_in_buffer(c) || ppoll(&socket, 1, &limit, NULL) > 0;
 }
 
-static int serve_next(const struct face_amqp_consumer *c, struct err *e)
+static int serve_next(struct face_amqp_consumer *c, struct err *e)
 {
     struct hand *h = first_due(c);
     if (h == NULL)
@@ -287,19 +316,23 @@ static int serve_next(const struct face_amqp_consumer *c, struct err *e)
     mono_t left = h->attempt.due_at - clock_now();
     if (left <= 0)
         return end_job(c, h, e);
+    if (c->o->prefetch != 1) {
+        clock_sleep_until(h->attempt.due_at);
+        return 0;
+    }
     return await_input(c->work, left) ? begin_job(c, e) : 0;
 }
 
-static int subscribe(const struct face_amqp_consumer *c, amqp_channel_t channel, struct err *e)
+static int subscribe(struct face_amqp_consumer *c, amqp_channel_t channel, struct err *e)
 {
     if (channel > 1 && open_channel(c->work, channel, e) < 0)
         return e->code;
-    amqp_basic_qos(c->work, channel, 0, 1, 0); /* what a worker holds can no longer be overtaken */
-    if (answered(c->work, "basic.qos", e) < 0)
-        return e->code;
-    amqp_basic_consume(c->work, channel, amqp_cstring_bytes(c->o->queue), amqp_empty_bytes, 0, 0, 0,
-                       amqp_empty_table);
-    return answered(c->work, c->o->queue, e);
+    for (int i = 0; c->o->prefetch == FACE_PREFETCH_AUTO && i < 3; i++) {
+        double asked = harbinger_now_ms();
+        amqp_basic_qos(c->work, channel, 0, 1, 0);
+        harbinger_prefetch_trip(&c->prefetch, harbinger_now_ms() - asked);
+    }
+    return consume(c, channel, e);
 }
 
 /* A worker is a process of its own that ends by a signal, so its reporter is never stopped. */
@@ -318,7 +351,11 @@ static int serve(const struct face_options *o, struct worker *w, struct err *e)
 {
     struct hand hands[FACE_CHANNELS_MAX] = {0};
     struct face_amqp_consumer c = {
-        .o = o, .worker = w, .work = connect_to(o->uri, e), .hands = hands};
+        .o = o,
+        .worker = w,
+        .work = connect_to(o->uri, e),
+        .hands = hands,
+        .prefetch.count = o->prefetch == FACE_PREFETCH_AUTO ? 1 : (uint16_t)o->prefetch};
     if (c.work == NULL || (o->reports && start_reporter(&c, e) < 0))
         return e->code;
     int code = 0;

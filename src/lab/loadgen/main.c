@@ -22,6 +22,7 @@ static const char usage[] =
     "  seed=11 seconds=300 rate_scale=1.8 workers=4 drain=180\n"
     "  levels=TYPE:LEVEL,...  or oracle: the level that producers give their messages\n"
     "  reports=1            workers report durations over AMQP\n"
+    "  prefetch=1           the AMQP workers' prefetch, or auto to let it follow the jobs\n"
     "  requeues=1           workers reject a failed job instead of publishing it again\n"
     "  streams=1            use one gRPC call for many messages\n"
     "instead of the production flow:\n"
@@ -40,7 +41,7 @@ struct live_words {
     const char *trace_path, *snapshot; /* NULL: none */
     const char *settings[SETTINGS_MAX];
     size_t n_settings;
-    double workers, windows, every;
+    double workers, windows, every, prefetch;
     double rate; /* of empty messages; 0: none */
     bool levels_in_turn;
 };
@@ -94,6 +95,7 @@ static int take_field(struct live_words *w, const char *name, const char *value)
         {"streams", .flag = &w->run.from.streams},
         {"seconds", .number = &w->trace.seconds, 0.1, 86400},
         {"workers", .number = &w->workers, 1, LIVE_WORKERS_MAX},
+        {"prefetch", .number = &w->prefetch, 1, UINT16_MAX},
         {"drain", .number = &w->run.drain_s, 1, 86400},
         {"rate_scale", .number = &w->flow.flow.rate_scale, 0.01, 1000},
         {"history", .number = &w->trace.history, 0, 0.9},
@@ -125,6 +127,10 @@ static int take(struct live_words *w, const char *name, const char *value)
         return num_parse_u64(value, strlen(value), &w->flow.flow.seed);
     if (strcmp(name, "levels") == 0)
         return take_levels(w, value);
+    if (strcmp(name, "prefetch") == 0 && strcmp(value, "auto") == 0) {
+        w->prefetch = FACE_PREFETCH_AUTO;
+        return 0;
+    }
     if (strcmp(name, "set") != 0)
         return take_field(w, name, value);
     if (w->n_settings == SETTINGS_MAX)
@@ -139,6 +145,7 @@ static bool take_words(struct live_words *w, char **words)
     w->trace =
         (struct live_trace_options){.history = 0.5, .speed = 1, .seconds = w->flow.flow.seconds};
     w->workers = 4;
+    w->prefetch = 1;
     w->windows = 28;
     w->run.drain_s = 180;
     for (int t = 0; t < PRODFLOW_N_TYPES; t++)
@@ -159,6 +166,7 @@ static bool take_words(struct live_words *w, char **words)
     w->run.when_due = w->trace_path != NULL || w->rate > 0;
     w->run.only_sleep = w->trace_path != NULL;
     w->run.every = (unsigned)w->every;
+    w->run.from.prefetch = (unsigned)w->prefetch;
     w->run.to.streams = w->run.from.streams;
     if (w->snapshot != NULL)
         return w->trace_path != NULL;

@@ -74,7 +74,8 @@ static int start_all(struct live_crew *c, struct err *e)
         code = start(c, c->live->jobs.services[i], e);
     c->n_producers = c->n;
     struct live_options *o = &c->live->o;
-    unsigned most = o->only_sleep && face_of(o->from.uri) == &face_amqp ? FACE_CHANNELS_MAX : 1;
+    bool can_share = o->only_sleep && face_of(o->from.uri) == &face_amqp && o->from.prefetch == 1;
+    unsigned most = can_share ? FACE_CHANNELS_MAX : 1;
     for (unsigned left = o->workers; code == 0 && left > 0; left -= o->from.channels) {
         o->from.channels = minimum(left, most);
         code = start(c, NULL, e);
