@@ -488,9 +488,9 @@ static void turn(struct proxy *p, bool *running)
     struct pollfd slots[2 + 2 * MAX_CONNECTIONS];
     mono_t now = clock_now(), deadline;
     nfds_t n = prepare(p, slots, now, &deadline);
-    mono_t wait_for = deadline - now;
-    int timeout_ms = deadline == MONO_NEVER ? -1 : (int)(wait_for > 0 ? wait_for / MONO_MS + 1 : 0);
-    if (poll(slots, n, timeout_ms) < 0 && errno != EINTR)
+    mono_t wait_for = mono_max(deadline - now, 0);
+    struct timespec limit = {wait_for / MONO_S, wait_for % MONO_S};
+    if (ppoll(slots, n, deadline == MONO_NEVER ? NULL : &limit, NULL) < 0 && errno != EINTR)
         die("poll");
     now = clock_now();
     const struct pollfd *slot = &slots[2];
