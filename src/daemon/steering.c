@@ -155,8 +155,6 @@ static void step(struct queue *q)
     fairness_follow_hold(q);
     if (d->pauses != before.pauses)
         scheduler_pause(q->backend->source->scheduler, d->pauses);
-    if (before.proves_each && (!d->proves_each || d->n_proven != before.n_proven))
-        notifier_notify(scheduler_available(q->backend->source->scheduler));
     if (d->passes != before.passes)
         job_source_review(q->backend->source);
     if (d->is_shared && !before.is_shared && q->intake != NULL)
@@ -245,7 +243,7 @@ void steering_used(void *ctx)
 {
     const struct queue *q = ctx;
     const struct hold_decision *d = &q->steering.hold.decision;
-    bool is_settled = d->state == HOLD_HOLDING ? link_is_up(q->options.consume) && !d->proves_each
+    bool is_settled = d->state == HOLD_HOLDING ? link_is_up(q->options.consume)
                                                : d->state == HOLD_PASSING && d->limit > 1;
     mono_t due_in = q->steering.hold.stepped_at + HOLD_STEP_WHILE_SERVING - clock_now();
     if (!is_settled || due_in <= 0)

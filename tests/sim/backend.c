@@ -180,8 +180,7 @@ static bool is_ahead(const struct world *w, const struct held *a, const struct h
 struct held *held_pull(struct world *w, struct replica *r, struct worker *k)
 {
     struct held *best = NULL;
-    bool lacks_proof = r->decision.proves_each && r->seen.n_finished != r->decision.n_proven;
-    if (r->decision.pauses || lacks_proof || r->on[FAULT_WEDGE] || r->is_stopping)
+    if (r->decision.pauses || r->on[FAULT_WEDGE] || r->is_stopping)
         return NULL;
     for (struct list *node = r->waiting.next; node != &r->waiting; node = node->next)
         if (!held_of(node)->is_suspended && !is_paused(r, held_of(node)) &&

@@ -282,9 +282,8 @@ static void compare_losses(struct world *w, const struct world *plain)
 /*
  * once: each fault adds at most the workers' slots to the plain queue's repeats. A dead letter of a job that ran is one too.
  *
- * - Short jobs do not wait for the proof of each ack. So when a daemon is not heard, those run again that it starts in the next
- *   15 ms and three round trips. With workers that poll, that time is 200 ms longer. A job
- *   that has only just come to wait may start without a proof too.
+ * - Jobs do not wait for the proof of an ack. So when a daemon is not heard, each slot may start one more. Of short jobs, all run
+ *   again that it starts in the next 15 ms and three round trips. With workers that poll, that time is 200 ms longer.
  * - A daemon that takes itself to be alone goes on from memory after a short partition, and for workers that it cannot pass
  *   when it has lost its connection to a classic queue. Up to a window runs again if another consumer has got those jobs, or
  *   the queue has dropped them.
@@ -338,15 +337,15 @@ static unsigned n_unproved(struct world *w, const struct fault *f)
         if (k->replica == NULL || (f->replica != NULL && f->replica != k->replica))
             continue;
         mono_t span = 15 * MONO_MS + 3 * round_trip_before(w, f, k->replica);
-        bool waits =
+        bool is_long =
             w->usual_job > 20 * MONO_MS + 50 * k->replica->latency * (1 + all_slots(w) / 10);
         FOR_EACH_WORKER (other, w)
             if (other->replica == k->replica && other->kind == WORKER_POLLER) {
                 span += 200 * MONO_MS;
-                waits = false;
+                is_long = false;
                 break;
             }
-        n += waits ? 1 : k->prefetch * (unsigned)(2 + span / short_job);
+        n += k->prefetch * (is_long ? 1 : (unsigned)(2 + span / short_job));
         is_in_doubt = is_in_doubt || (k->kind == WORKER_BOUND && !may_be_quorum(&w->rabbit) &&
                                       (f->kind != FAULT_CUT || f->breaks_at != MONO_NEVER));
     }

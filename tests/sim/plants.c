@@ -68,7 +68,6 @@ static void close_on_silence(const struct hold_facts *f, struct hold_decision *d
 
 static void start_without_proof(const struct hold_facts *f, struct hold_decision *d)
 {
-    d->proves_each = false;
     d->pauses = d->pauses && (d->is_out_of_reach || f->answer.is_new || !f->answer.is_due);
 }
 

@@ -309,6 +309,6 @@ void steering_step(struct world *w, struct replica *r)
     if (r->intake != NULL)
         carry_out(w, r, &f, &before.decision);
     workers_move(w, r);
-    if (before.decision.pauses || before.decision.proves_each)
+    if (before.decision.pauses)
         workers_serve_soon(w, r);
 }

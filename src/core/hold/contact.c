@@ -4,8 +4,8 @@
  * RabbitMQ does not answer an ack. When the link is cut or the node is parted from the queue, the workers could run every
  * held job while RabbitMQ gives the same jobs to others. On plain RabbitMQ they would pause, because no delivery comes. So
  * an ack needs a *proof*: a delivery, or the answer to a question about the queue's consumers. The question is asked as soon
- * as an ack lacks one. Where a round trip is nothing beside a job, the next job waits for the proof, so that a cut link repeats
- * no more jobs than on plain RabbitMQ. Shorter jobs go on until the answer is late.
+ * as an ack lacks one. Jobs go on starting until the answer is late, because waiting for it would idle the workers after
+ * each job. So a cut link repeats one more job for each slot than on plain RabbitMQ, and several if they are very short.
  *
  * Matching redeliveries against such acks would not do. Other consumers may get those jobs, and an ack that did arrive would
  * let an identical message pass for its job.
@@ -30,9 +30,6 @@
 #define LATE_AFTER        (10 * MONO_MS)
 #define UNREACHABLE_AFTER (2 * MONO_S)
 #define CATCHES_UP_IN     (1 * MONO_S)
-
-/* A job takes at least this many round trips if it waits for the proof. */
-enum { TRIPS_PER_JOB = 20 };
 
 /* Half of the 32 commands that a channel may have pending at a quorum queue, because copies are acked too. */
 enum { MOST_UNPROVEN_ACKS = 16 };
@@ -171,7 +168,7 @@ void contact_note(const struct step *s, bool starts_over)
         c->n_swallowed += f->workers.n_finished - c->n_proven;
     /* A delivery says nothing about the acks that have followed it. */
     bool is_delivering = has_delivered && !has_lasted(s, f->intake.heard_at, PROVES_FOR);
-    if (may_swallow || (is_delivering && !s->h->decision.proves_each) || !f->intake.link_is_up)
+    if (may_swallow || is_delivering || !f->intake.link_is_up)
         c->n_proven = c->n_asked_about = f->workers.n_finished;
     if (f->intake.unacked > 0)
         c->had_jobs_at = s->now;
@@ -214,21 +211,10 @@ static bool has_jobs_at_stake(const struct step *s)
     return s->f->intake.waiting > 0 || s->f->intake.unacked > 0;
 }
 
-/* All workers wait for each proof, so there must also be time for two between one job's end and the next. */
-static bool proves_each(const struct step *s)
-{
-    const struct hold_workers *w = &s->f->workers;
-    mono_t trips = mono_max(TRIPS_PER_JOB, 2 * (mono_t)w->slots);
-    return s->h->decision.state == HOLD_HOLDING && s->f->intake.link_is_up &&
-           !s->f->queue.is_in_doubt && s->f->intake.waiting > 0 && has_only_consumers(s) &&
-           w->mean_job > trips * round_trip(&s->h->contact);
-}
-
 bool contact_needs_proof(const struct step *s)
 {
     const struct contact *c = &s->h->contact;
-    return !c->has_zeros && s->f->workers.n_finished != c->n_proven && s->f->intake.waiting > 0 &&
-           (proves_each(s) || has_lasted(s, s->h->count.asked_at, HOLD_STEP_WHILE_SERVING));
+    return !c->has_zeros && s->f->workers.n_finished != c->n_proven && s->f->intake.waiting > 0;
 }
 
 /* Replicas would not notice a short partition in which no job ends. They also need a fresh count to give jobs away. */
@@ -260,8 +246,6 @@ void contact_decide(const struct step *s, struct hold_decision *d)
         recover(s, d);
     bool is_in_doubt = c->is_late || c->has_zeros || c->is_lost || c->parted_at != 0;
     d->is_out_of_reach = c->is_lost;
-    d->proves_each = proves_each(s);
-    d->n_proven = c->n_proven;
     d->pauses = (is_in_doubt || d->drops_channels || awaits_delivery(s)) && has_jobs_at_stake(s);
     /* A copy might be confirmed while the ack of its original is lost. */
     if (is_in_doubt || d->drops_channels)

@@ -414,8 +414,10 @@ static mono_t pause_between_questions(const struct step *s, const struct hold_de
     mono_t needed_since = d->state == HOLD_JOINING ? h->joining_since : h->workers_since;
     bool is_anchored = d->passes && d->limit > 0 && was_within(s, h->passing_since, AWAIT_FOR);
     if (c->asked_at == 0 || c->asked_at < mono_max(needed_since, h->leaving_since) ||
-        contact_needs_proof(s) || (awaits_contact(s) && c->asked_at < h->held_until))
+        (awaits_contact(s) && c->asked_at < h->held_until))
         return 0;
+    if (contact_needs_proof(s))
+        return HOLD_STEP_WHILE_SERVING;
     if (is_anchored)
         return STEP_AGAIN;
     if (contact_is_watched(s) || casualties_are_in_doubt(&h->casualties) ||

@@ -193,9 +193,6 @@ struct hold_decision {
 
     /* RabbitMQ may not get the acks, so no held job starts. */
     bool pauses;
-    /* No held job starts either once workers have finished more than n_proven, and each ack calls for a step. */
-    bool proves_each;
-    uint64_t n_proven;
     /* The queue has not been heard for seconds, although the link is up. */
     bool is_out_of_reach;
     /* The queue may have taken the deliveries back without saying so. The intake now renews the waiting jobs that arrived

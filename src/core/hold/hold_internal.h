@@ -90,7 +90,7 @@ static inline bool has_passable_workers(const struct step *s)
 void contact_note(const struct step *s, bool starts_over);
 /* A question is being asked. */
 void contact_ask(const struct step *s);
-/* Whether the next question should come at once, and whether it should come soon. */
+/* Whether an ack calls for a question, and whether questions should be frequent even without acks. */
 bool contact_needs_proof(const struct step *s);
 bool contact_is_watched(const struct step *s);
 /* Call it last in each step. */

@@ -105,23 +105,12 @@ static void hold(void *ctx, struct rpc_hold *out)
                              c->hold_reason != NULL ? c->hold_reason : ""};
 }
 
-/* Whether an ack still lacks the proof that RabbitMQ hears it (core/hold/contact.c). The steering sees an ack only
- * at the end of the turn, which is too late for that worker's next job. */
-static bool lacks_proof(const struct embedded *b)
-{
-    struct hb_broker_stats s;
-    if (!b->context.hold->proves_each)
-        return false;
-    hb_broker_stats(broker_of(b), &s);
-    return s.acked + s.rejected != b->context.hold->n_proven;
-}
-
 /* Where the queue's order counts, no job may overtake one that a worker has just returned. */
 static bool must_wait(void *ctx)
 {
     struct embedded *b = ctx;
-    bool awaits = lacks_proof(b) || (intake_of(b) != NULL && intake_expects_return(intake_of(b)) &&
-                                     embedded_retry_rules(b).in_order);
+    bool awaits = intake_of(b) != NULL && intake_expects_return(intake_of(b)) &&
+                  embedded_retry_rules(b).in_order;
     b->owes_notice = b->owes_notice || awaits;
     return awaits;
 }

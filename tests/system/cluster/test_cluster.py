@@ -18,7 +18,7 @@ import modules  # noqa: E402
 import workers  # noqa: E402
 from clients import Producer  # noqa: E402
 from cluster import FOLLOWER, HOME, LEADER, NODES, wait_until  # noqa: E402
-from deployment import Setup, deployments, intake_states, settle  # noqa: E402
+from deployment import WORKERS_PER_REPLICA, Setup, deployments, intake_states, settle  # noqa: E402
 from harness import equal  # noqa: E402
 from reconnecting import Worker  # noqa: E402
 
@@ -122,7 +122,7 @@ def _node_cut_off():
     """
     with deployments("cut", SETUPS) as group:
         holding = [deployment for deployment in group if deployment.setup.backend == "harbinger"]
-        # Further jobs would end at once, and jobs that short do not wait for the proof of an ack.
+        # Further jobs would end at once, before the replica can notice the partition.
         with _traffic(group, 1), cluster.cut_off(FOLLOWER):
             _wait_for_confirms(group)
             for deployment in holding:
@@ -145,16 +145,13 @@ def _node_cut_off_for_a_second():
     cluster.take_back_at_once("blip", f"^blip-({ALONE.name}|{SETUPS[1].name})-intake$")
     waiting = [SETUPS[0]] if cluster.waits_for_lost_consumers() else []  # its queue takes nothing back
     with deployments("blip", [ALONE, SETUPS[1], *waiting]) as group:
-        # Only jobs of 20 round trips wait for the proof of an ack. From 250 ms on, RabbitMQ answers with zeros, which pause too.
-        settle(group)
-        time.sleep(20 * 0.25)
-        _work_and_wait(group, 1)
-        settle(group)
         with cluster.cut_off(FOLLOWER):
+            _work(group, 1)  # further jobs would end at once, before the replica can notice the partition
+            wait_until(lambda: all(deployment.replicas[-1].status()["hold"]["paused"] for deployment in group), "the pauses")
             _work(group, 5)
             time.sleep(1)
         for deployment in group:
-            deployment.at_workers += len(deployment.workers)
+            deployment.at_workers += len(deployment.workers) + WORKERS_PER_REPLICA  # the jobs that start before the pause
         return _finish(group), [deployment.replicas[-1].log().count("event=intake.taken_back") for deployment in group[:2]]
 
 

@@ -147,7 +147,7 @@ def a_broker_restart_under_load_loses_nothing():
 
 
 def a_broker_restart_repeats_no_more_jobs_than_the_workers_can_have():
-    """Only a job of over 20 round trips waits for the proof of the previous ack, and a node that stops answers slowly."""
+    """The jobs are long, because jobs go on starting until an answer is late, and a node that stops answers slowly."""
     with arms.Arm() as arm, _workers(arm, count=3, prefetch=4, handle_ms=1500) as workers:
         producers = [_producer(arm, 36)]
         wait_until(lambda: len(workers.seen()) > 6, 30, "a flow")

@@ -389,20 +389,14 @@ START_TEST(a_worker_that_polls_gets_more_patience)
 }
 END_TEST
 
-START_TEST(a_job_of_twenty_round_trips_waits_for_the_proof_of_the_previous_ack)
+START_TEST(an_ack_behind_a_question_gets_its_own_while_jobs_go_on)
 {
     serve_a_backlog(true);
     facts.workers.n_finished++;
-    step_after_ms(5, proof);
-    step_after_ms(5, proof);
-    facts.workers.mean_job = 100 * MONO_MS;
-    ck_assert(!step_after_ms(0, (struct hold_answer){0})->proves_each);
-    facts.workers.mean_job++;
-    facts.workers.n_finished++;
-    ck_assert(step_after_ms(0, (struct hold_answer){0})->proves_each && hold.decision.asks);
-    facts.intake.n_received++; /* this delivery may be older than the ack */
-    ck_assert_uint_eq(step_after_ms(1, due)->n_proven, 2);
-    ck_assert_uint_eq(step_after_ms(1, proof)->n_proven, 3);
+    ck_assert(!step_after_ms(1, proof)->asks && !hold.decision.pauses);
+    ck_assert_int_eq(hold.decision.next, now + 4 * MONO_MS);
+    ck_assert(step_after_ms(4, (struct hold_answer){0})->asks && !hold.decision.pauses);
+    ck_assert(!step_after_ms(5, proof)->asks);
 }
 END_TEST
 
@@ -1137,7 +1131,7 @@ Suite *suite(void)
         always_holds_despite_shadow_mode_and_foreign_consumers,
         no_job_starts_while_an_answer_is_late,
         a_worker_that_polls_gets_more_patience,
-        a_job_of_twenty_round_trips_waits_for_the_proof_of_the_previous_ack,
+        an_ack_behind_a_question_gets_its_own_while_jobs_go_on,
         a_pause_counts_towards_the_five_seconds_without_a_link,
         a_refused_question_proves_the_link,
         the_patience_is_twice_the_round_trip,
