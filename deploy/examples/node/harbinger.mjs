@@ -8,6 +8,7 @@
 // For an existing worker, use the package harbinger-worker instead (share/harbinger/clients/node). It keeps the worker's own
 // connection, acks and error handling, whereas this module drops or dead-letters every job whose handler throws.
 import { performance } from 'node:perf_hooks';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { types } from 'node:util';
 import amqp from 'amqplib';
 
@@ -19,6 +20,8 @@ const FLUSH_TIMEOUT_MS = 5000;
 const POLL_MS = 250;
 const ANSWER_MS = 2000; // how long the worker waits for an answer about a queue before it goes on without one
 const MAX_NAME_BYTES = 255;
+const MAX_PREFETCH = 65535;
+const EXTRA_PREFETCH = [1, 14]; // of a queue's extra consumers, which raise the prefetch for each slot from 1 to 2 and to 16
 const SOCKET_OPTIONS = { noDelay: true, keepAlive: true, keepAliveDelay: 60000, timeout: 10000 };
 
 /**
@@ -28,6 +31,8 @@ const SOCKET_OPTIONS = { noDelay: true, keepAlive: true, keepAliveDelay: 60000, 
  * connection, and waits for a queue that is missing. It fails if RabbitMQ refuses the first login, or if the handler cannot run
  * a job. When `signal` is aborted, or without `signal` on SIGTERM, it cancels its consumers, requeues the jobs that it has not
  * started, finishes the running ones and resolves.
+ *
+ * The prefetch is `concurrency`, and 2 or 16 times that while the jobs are short compared with the round trip to RabbitMQ.
  *
  * Both connections use the URL's heartbeat, as in ?heartbeat=30. A handler must not block the event loop for that long.
  *
@@ -44,7 +49,7 @@ export async function consume(url, queue, handle, options = {}) {
   if (!/^amqps?:\/\//.test(url)) throw new TypeError('url must start with amqp:// or amqps://');
   if (!queue || !work) throw new TypeError("queue and work must name the application's queue and Harbinger's work queue");
   checkHandler(handle);
-  if (!Number.isInteger(concurrency) || concurrency < 1 || concurrency > 65535) {
+  if (!Number.isInteger(concurrency) || concurrency < 1 || concurrency > MAX_PREFETCH) {
     throw new RangeError(`concurrency must be a whole number from 1 to 65535, not ${concurrency}`);
   }
   const terminated = new AbortController();
@@ -163,7 +168,51 @@ async function* links(url, stop) {
   }
 }
 
-/** The consumer of one queue. It has its own channel, because RabbitMQ closes the channel if the queue is missing. */
+/**
+ * Chooses how many extra consumers each queue has. Times are in milliseconds.
+ *
+ * A job that waits in a worker cannot be overtaken, but a prefetch of 1 idles a slot for a round trip after each job.
+ */
+class Pace {
+  nExtras = 0;
+  shortestCall = Infinity;
+  /** @type {number[]} */
+  durations = [];
+  total = 0;
+  nLong = 0;
+  changedAt = -Infinity;
+
+  /** @param {number} duration */
+  noteCall(duration) {
+    this.shortestCall = Math.min(this.shortestCall, duration);
+  }
+
+  /** @param {number} duration @param {number} now @returns {boolean} Whether `nExtras` has changed. */
+  noteJob(duration, now) {
+    const oldest = this.durations.length === 256 ? this.durations.shift() : 0;
+    this.durations.push(duration);
+    this.total += duration - oldest;
+    this.nLong += Number(duration >= 50) - Number(oldest >= 50);
+    const wanted = this.wanted();
+    if (wanted === this.nExtras || (wanted > this.nExtras && now < this.changedAt + 1000)) return false;
+    Object.assign(this, { nExtras: wanted, changedAt: now });
+    return true;
+  }
+
+  wanted() {
+    const nJobs = this.durations.length;
+    const tripsPerJob = this.total / nJobs / (this.shortestCall + 0.5); // a delivery takes longer than the quickest call
+    if (nJobs < 16 || this.shortestCall === Infinity || tripsPerJob >= (this.nExtras > 0 ? 64 : 50)) return 0;
+    return nJobs >= 64 && this.nLong === 0 && tripsPerJob < (this.nExtras === 2 ? 4 : 2) ? 2 : 1;
+  }
+}
+
+/**
+ * The consumer of one queue. It has its own channel, because RabbitMQ closes the channel if the queue is missing.
+ *
+ * A consumer's prefetch is fixed, and replacing a single active consumer would cost it its place. So extra consumers provide any
+ * prefetch above the concurrency. Their priority is lower, so that RabbitMQ prefers an idle worker.
+ */
 class Subscription {
   retry = new Retry();
   hasConsumed = false;
@@ -199,32 +248,69 @@ class Subscription {
 
   /** @param {Link} link @param {string} note */
   async subscribe(link, note) {
-    const consumer = { tag: '', isCancelled: false };
+    const consumer = { tag: '', isCancelled: false, extraTags: [], resized: Promise.resolve() };
+    const leftovers = this.consumer?.extraTags.splice(0) ?? [];
     Object.assign(this, { consumer, triedAt: performance.now() });
     try {
-      if (!this.channel || this.channel.closed.aborted) this.channel = await link.channel();
+      if (!this.channel || this.channel.closed.aborted) this.channel = await this.timed(link.channel());
       const { channel, jobs, priority } = this;
-      const deliver = (message) => {
-        this.deliveredAt = performance.now();
-        if (message) jobs.add(channel, message);
-        else consumer.isCancelled = true;
-      };
-      await channel.part.prefetch(jobs.concurrency); // a job that waits in a worker cannot be overtaken
-      consumer.tag = (await channel.part.consume(this.queue, deliver, { priority })).consumerTag;
+      for (const tag of leftovers) await channel.part.cancel(tag);
+      consumer.tag = await this.addConsumer(1, priority, () => { consumer.isCancelled = true; });
       this.hasConsumed = true;
       this.retry.failures = 0;
       if (jobs.stop.aborted) await this.leave();
+      else this.resize();
     } catch (error) {
       if (link.closed.aborted) return;
       this.dueAt = performance.now() + this.retry.fail(`cannot consume queue '${this.queue}'${note}`, error);
     }
   }
 
+  /** @template T @param {Promise<T>} call */
+  async timed(call) {
+    const started = performance.now();
+    const result = await call;
+    this.jobs.pace.noteCall(performance.now() - started);
+    return result;
+  }
+
+  /** @param {number} prefetchPerSlot @param {number | undefined} priority @returns {Promise<string>} The consumer's tag. */
+  async addConsumer(prefetchPerSlot, priority, onCancelled = () => {}) {
+    const { channel, jobs } = this;
+    const deliver = (message) => {
+      this.deliveredAt = performance.now();
+      if (message) jobs.add(channel, message);
+      else onCancelled();
+    };
+    await this.timed(channel.part.prefetch(Math.min(prefetchPerSlot * jobs.concurrency, MAX_PREFETCH)));
+    return (await this.timed(channel.part.consume(this.queue, deliver, { priority }))).consumerTag;
+  }
+
+  /** Adds or cancels extra consumers, one change at a time. amqplib passes on the deliveries that cross a cancel. */
+  resize() {
+    if (!this.isActive) return;
+    const { channel, consumer } = this;
+    const { extraTags } = consumer;
+    consumer.resized = consumer.resized.then(async () => {
+      while (extraTags.length > this.jobs.pace.nExtras) await channel.part.cancel(extraTags.pop());
+      while (extraTags.length < this.jobs.pace.nExtras && !consumer.isCancelled) {
+        extraTags.push(await this.addConsumer(EXTRA_PREFETCH[extraTags.length], (this.priority ?? 0) - 1));
+      }
+    }).catch(() => {}); // the channel is closed, and renew() finds out why
+  }
+
+  async cancel() {
+    const { channel, consumer } = this;
+    consumer.isCancelled = true;
+    await consumer.resized;
+    for (const tag of [...consumer.extraTags.splice(0), consumer.tag]) await channel.part.cancel(tag);
+  }
+
   /** Gives the jobs that have not been started to other workers. It cancels first, or they would come back here. */
   async leave() {
-    const { channel, consumer } = this;
+    const { channel } = this;
     try {
-      if (this.isActive) await channel.part.cancel(consumer.tag);
+      if (this.isActive) await this.cancel();
       for (const message of this.jobs.takeWaiting(channel)) channel.part.reject(message, true);
     } catch {
       // The channel is closed, so RabbitMQ has requeued its jobs.
@@ -236,7 +322,7 @@ class Subscription {
     if (!this.isActive) return true;
     try {
       if ((await this.channel.part.checkQueue(this.queue)).messageCount > 0) return false;
-      await this.channel.part.cancel(this.consumer.tag);
+      await this.cancel();
       return true;
     } catch {
       return false; // the channel is closed, and renew() finds out why
@@ -255,6 +341,7 @@ class Queues {
     // With a lower priority than Harbinger's consumer, the worker gets only those jobs of `queue` that Harbinger does not take.
     this.intake = queue !== work ? new Subscription(queue, -1, jobs) : this.work;
     this.all = new Set([this.intake, this.work, this.shared ?? this.work]);
+    jobs.onPaceChanged = () => this.all.forEach((subscription) => subscription.resize());
   }
 
   /**
@@ -289,6 +376,7 @@ class Queues {
  * @param {AbortSignal} stop
  */
 async function serve(link, queues, jobs, stop) {
+  jobs.pace.shortestCall = Infinity; // this connection may lead to another node
   const all = [...queues.all];
   const leave = () => all.forEach((subscription) => subscription.leave());
   stop.addEventListener('abort', leave); // the loop may be waiting for a queue's answer
@@ -311,6 +399,8 @@ class Jobs {
   waiting = [];
   /** @type {Set<Promise<void>>} */
   running = new Set();
+  pace = new Pace();
+  onPaceChanged = () => {};
 
   /** @param {Function} handle @param {number} concurrency @param {Reporter} reporter @param {AbortSignal} stop */
   constructor(handle, concurrency, reporter, stop) {
@@ -354,8 +444,11 @@ class Jobs {
       console.error('harbinger: a job has failed, and is rejected:', error);
       outcome = 'error';
     }
-    if (typeof id === 'string' && id.length <= MAX_ID_LENGTH) {
-      this.reporter.add({ id, started, ended: performance.now(), outcome });
+    const ended = performance.now();
+    if (typeof id === 'string' && id.length <= MAX_ID_LENGTH) this.reporter.add({ id, started, ended, outcome });
+    if (this.pace.noteJob(ended - started, ended)) {
+      this.onPaceChanged();
+      await nextTurn(); // a cancel leaves before the ack makes room for another job
     }
     try {
       if (outcome === 'ok') channel.part.ack(message);
@@ -363,6 +456,9 @@ class Jobs {
     } catch (error) {
       console.warn(`harbinger: the job's channel is closed, so the job will run again: ${error.message}`);
     }
+    // amqplib takes up to two turns to write the ack, and the next handler may block the event loop.
+    await nextTurn();
+    await nextTurn();
   }
 
   async finished() {

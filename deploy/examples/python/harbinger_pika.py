@@ -14,6 +14,7 @@ import functools
 import inspect
 import json
 import logging
+import math
 import signal
 import threading
 import time
@@ -31,6 +32,7 @@ POLL_S = 0.25
 QUIET_S = 1.0  # how long a queue must be empty before the worker leaves it
 ANSWER_S = 2.0  # how long the worker waits for an answer about a queue before it goes on without one
 MAX_NAME_BYTES = 255
+EXTRA_PREFETCH = 1, 14  # of a queue's extra consumers, which raise the worker's prefetch from 1 to 2 and to 16
 
 logger = logging.getLogger("harbinger")
 
@@ -43,6 +45,8 @@ def consume(url: str, queue: str, handle: Callable[..., object], work: str = "ha
     after a lost connection, and waits for a queue that is missing. It raises pika's exception if RabbitMQ refuses the first
     login, and TypeError for a handler that cannot run a job. When `stop` is set, or without `stop` on SIGTERM, it cancels its
     consumers, requeues the jobs that it has not started, finishes the current one and returns.
+
+    The prefetch is 1, and rises to 2 or 16 while the jobs are short compared with the round trip to RabbitMQ.
 
     Heartbeats are off unless the URL asks for them, as with ?heartbeat=30. Another thread sends them during a job.
 
@@ -58,8 +62,8 @@ def consume(url: str, queue: str, handle: Callable[..., object], work: str = "ha
     parameters.heartbeat = parameters.heartbeat or 0
     parameters.tcp_options = parameters.tcp_options or {"TCP_KEEPIDLE": 60, "TCP_KEEPINTVL": 10, "TCP_KEEPCNT": 6}
     with _stop_condition(stop) as is_stopping, contextlib.closing(_Reporter(parameters, reports)) as reporter:
-        run = _job_runner(handle, reporter)
         queues = _Queues(parameters, queue, work)
+        run = _job_runner(handle, reporter, queues.pace)
         for connection in _connections(parameters, is_stopping):
             try:
                 _serve(connection, queues, run, is_stopping)
@@ -216,11 +220,52 @@ class _Scout:
                 _close(connection)
 
 
-class _Subscription:
-    """The consumer of one queue. It has its own channel, because RabbitMQ closes the channel if the queue is missing."""
+class _Pace:
+    """Chooses how many extra consumers each queue has. Times are in seconds.
 
-    def __init__(self, parameters: Any, queue: str, arguments: dict[str, int], deliveries: collections.deque[Any]) -> None:
-        self.queue, self.arguments, self.deliveries = queue, arguments, deliveries
+    A job that waits in a worker cannot be overtaken, but a prefetch of 1 idles the worker for a round trip after each job.
+    """
+
+    def __init__(self) -> None:
+        self.n_extras = 0
+        self.shortest_call = math.inf
+        self.durations: collections.deque[float] = collections.deque()
+        self.total = 0.0
+        self.n_long = 0
+        self.changed_at = -math.inf
+
+    def note_call(self, duration: float) -> None:
+        self.shortest_call = min(self.shortest_call, duration)
+
+    def note_job(self, duration: float, now: float) -> None:
+        oldest = self.durations.popleft() if len(self.durations) == 256 else 0
+        self.durations.append(duration)
+        self.total += duration - oldest
+        self.n_long += (duration >= 0.05) - (oldest >= 0.05)
+        wanted = self.wanted()
+        if wanted < self.n_extras or (wanted > self.n_extras and now >= self.changed_at + 1):
+            self.n_extras, self.changed_at = wanted, now
+
+    def wanted(self) -> int:
+        n_jobs = len(self.durations)
+        trips_per_job = self.total / n_jobs / (self.shortest_call + 0.0005)  # a delivery takes longer than the quickest call
+        if n_jobs < 16 or trips_per_job >= (64 if self.n_extras else 50):
+            return 0
+        return 2 if n_jobs >= 64 and not self.n_long and trips_per_job < (4 if self.n_extras == 2 else 2) else 1
+
+
+class _Subscription:
+    """The consumer of one queue. It has its own channel, because RabbitMQ closes the channel if the queue is missing.
+
+    A consumer's prefetch is fixed, and replacing a single active consumer would cost it its place. So extra consumers provide
+    any prefetch above 1. Their priority is lower, so that RabbitMQ prefers an idle worker.
+    """
+
+    def __init__(self, parameters: Any, queue: str, arguments: dict[str, int], deliveries: collections.deque[Any],
+                 pace: _Pace) -> None:
+        self.queue, self.arguments, self.deliveries, self.pace = queue, arguments, deliveries, pace
+        self.tag = ""
+        self.extra_tags: list[str] = []
         self.channel: Any = None
         self.retry = _Retry()
         self.scout = _Scout(parameters, queue)
@@ -228,13 +273,13 @@ class _Subscription:
         self.connection: Any = None  # of the latest attempt
         self.has_consumed = False
         self.empty_since: Optional[float] = None
-        self.tried_at = self.delivered_at = 0.0
+        self.tried_at = self.delivered_at = self.counted_at = 0.0
 
     def is_open(self) -> bool:
         return self.channel is not None and bool(self.channel.is_open)
 
     def is_active(self) -> bool:
-        return self.is_open() and bool(self.channel.consumer_tags)
+        return self.is_open() and self.tag in self.channel.consumer_tags
 
     def on_delivery(self, *delivery: Any) -> None:
         self.delivered_at = time.monotonic()
@@ -251,9 +296,9 @@ class _Subscription:
             if self.needs_scout and not self.scout.has_answer(connection, ANSWER_S if is_first else 0):
                 return
             if not self.is_open():
-                self.channel = connection.channel()
-                self.channel.basic_qos(prefetch_count=1)  # a job that waits in a worker cannot be overtaken
-            self.channel.basic_consume(self.queue, self.on_delivery, arguments=self.arguments)
+                self.channel = self.timed(connection.channel)
+            self.narrow(0)
+            self.tag = self.subscribe(1, self.arguments)
             self.retry, self.has_consumed, self.needs_scout = _Retry(), True, True
         except pika.exceptions.ChannelClosedByBroker as error:
             self.retry.fail(f"Cannot consume queue '{self.queue}'{note}", error)
@@ -261,7 +306,35 @@ class _Subscription:
             self.needs_scout = error.reply_code == pika.spec.NOT_FOUND and "- no queue" not in error.reply_text
         self.tried_at = time.monotonic()
 
+    def timed(self, call: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
+        started = time.monotonic()
+        result = call(*args, **kwargs)
+        self.pace.note_call(time.monotonic() - started)
+        return result
+
+    def subscribe(self, prefetch: int, arguments: dict[str, int]) -> str:
+        self.timed(self.channel.basic_qos, prefetch_count=prefetch)
+        return str(self.timed(self.channel.basic_consume, self.queue, self.on_delivery, arguments=arguments))
+
+    def widen(self, n_extras: int) -> None:
+        while len(self.extra_tags) < n_extras and self.is_active():
+            arguments = {"x-priority": self.arguments.get("x-priority", 0) - 1}
+            with contextlib.suppress(pika.exceptions.ChannelClosedByBroker):  # renew() finds out why
+                self.extra_tags.append(self.subscribe(EXTRA_PREFETCH[len(self.extra_tags)], arguments))
+
+    def narrow(self, n_extras: int) -> None:
+        """basic_cancel() requeues the deliveries that are on their way, so it is called only after the consumer has ended."""
+        while len(self.extra_tags) > n_extras:
+            tag = self.extra_tags.pop()
+            if self.is_open() and tag in self.channel.consumer_tags:
+                with contextlib.suppress(pika.exceptions.AMQPChannelError):
+                    self.channel._impl._rpc(pika.spec.Basic.Cancel(tag), None, [pika.spec.Basic.CancelOk])
+                    self.channel.basic_qos(prefetch_count=1)  # pika sends this after the cancel-ok
+                    self.channel.connection.process_data_events(0)
+                    self.channel.basic_cancel(tag)
+
     def cancel(self) -> None:
+        self.narrow(0)
         if self.is_open():
             with contextlib.suppress(pika.exceptions.AMQPChannelError):
                 for tag in self.channel.consumer_tags:
@@ -276,6 +349,9 @@ class _Subscription:
         try:
             if not self.is_active():
                 return True
+            if time.monotonic() < self.counted_at + POLL_S:  # a count after every job would cost a round trip each
+                return False
+            self.counted_at = time.monotonic()
             if self.channel.queue_declare(self.queue, passive=True).method.message_count:
                 self.empty_since = None
                 return False
@@ -294,12 +370,14 @@ class _Queues:
 
     def __init__(self, parameters: Any, queue: str, work: str) -> None:
         self.deliveries: collections.deque[Any] = collections.deque()
+        self.pace = _Pace()
+        subscription = functools.partial(_Subscription, parameters, deliveries=self.deliveries, pace=self.pace)
         own = f"{work}.{queue}"
         may_share = isinstance(work, _Default) and queue != work and len(own.encode()) <= MAX_NAME_BYTES
-        self.work = _Subscription(parameters, own if may_share else work, {}, self.deliveries)
-        self.shared = _Subscription(parameters, work, {}, self.deliveries) if may_share else None
+        self.work = subscription(own if may_share else work, {})
+        self.shared = subscription(work, {}) if may_share else None
         # With a lower priority than Harbinger's consumer, the worker gets only the jobs that Harbinger does not take.
-        self.intake = _Subscription(parameters, queue, {"x-priority": -1}, self.deliveries) if queue != work else self.work
+        self.intake = subscription(queue, {"x-priority": -1}) if queue != work else self.work
 
     def renew(self, connection: Any) -> None:
         """The work queue comes first, because Harbinger stops forwarding if the intake has more consumers."""
@@ -308,6 +386,14 @@ class _Queues:
         else:
             self.renew_either(connection, self.shared)
         self.intake.renew(connection)
+        for subscription in self.work, self.shared, self.intake:
+            if subscription is not None:
+                subscription.widen(self.pace.n_extras)
+
+    def narrow(self) -> None:
+        for subscription in self.intake, self.work, self.shared:
+            if subscription is not None:
+                subscription.narrow(self.pace.n_extras)
 
     def renew_either(self, connection: Any, shared: _Subscription) -> None:
         work = self.work
@@ -384,16 +470,19 @@ def _block_signals() -> None:
 
 
 def _serve(connection: Any, queues: _Queues, run: Callable[[Any, bytes], bool], is_stopping: Callable[[], bool]) -> None:
+    queues.pace.shortest_call = math.inf  # this connection may lead to another node
     with contextlib.closing(_Keeper(connection, queues, is_stopping)) as keeper:
         while not is_stopping():
-            queues.renew(connection)
-            connection.process_data_events(0 if queues.deliveries else POLL_S)
+            if not queues.deliveries:
+                queues.renew(connection)
+                connection.process_data_events(0 if queues.deliveries else POLL_S)
             if not queues.deliveries or is_stopping():
                 continue
             channel, method, properties, body = queues.deliveries.popleft()
             if channel.is_open:  # otherwise RabbitMQ has requeued the job
                 with keeper.in_charge():
                     succeeded = run(properties, body)
+                queues.narrow()  # before the ack makes room for another job
                 _settle(channel, method.delivery_tag, succeeded)
 
 
@@ -407,7 +496,7 @@ def _settle(channel: Any, tag: int, succeeded: bool) -> None:
         logger.warning("RabbitMQ has closed the job's channel, so the job will run again: %r", error)
 
 
-def _job_runner(handle: Callable[..., object], reporter: "_Reporter") -> Callable[[Any, bytes], bool]:
+def _job_runner(handle: Callable[..., object], reporter: "_Reporter", pace: _Pace) -> Callable[[Any, bytes], bool]:
     """Returns a function that runs a job, reports its duration, and says whether it has succeeded."""
     wants_properties = _wants_properties(handle)
 
@@ -420,6 +509,7 @@ def _job_runner(handle: Callable[..., object], reporter: "_Reporter") -> Callabl
             logger.exception("A job has failed, and is rejected")
             outcome = "error"
         ended = time.monotonic()
+        pace.note_job(ended - started, ended)
         if isinstance(job_id, str) and len(job_id) <= MAX_ID_LENGTH:  # a job that did not pass Harbinger has no id
             reporter.add(_Report(job_id, started, ended, outcome))
         return outcome == "ok"

@@ -600,6 +600,63 @@ def c_worker_does_not_wait_for_a_silent_work_queue():
         case.run_job(WORK, 2)
 
 
+def _workers_with_a_virtual_clock():
+    """Each prints a job's body, and moves its clock on by that many seconds. Calls to RabbitMQ take no time on that clock."""
+    yield ["/usr/bin/python3", "-c", f"""
+import sys, time, types
+sys.path.insert(0, {str(EXAMPLES / "python")!r})
+import harbinger_pika
+now = [1.0]
+harbinger_pika.time = types.SimpleNamespace(monotonic=lambda: now[0], sleep=time.sleep)
+def handle(body):
+    now[0] += float(body)
+    print(body.decode(), flush=True)
+harbinger_pika.consume(sys.argv[1], sys.argv[2], handle, work=sys.argv[3])
+"""]
+    yield _node_script("""
+const [url, queue, work] = process.argv.slice(1);
+let now = 1000;
+performance.now = () => now;
+await consume(url, queue, (body) => {
+  now += 1000 * Number(body);
+  console.log(String(body));
+}, { work });
+""")
+
+
+def _run_in_order(case, queue, seconds):
+    bodies = [f"{each:.3f}000{number:03}" for number, each in enumerate(seconds)]
+    for body in bodies:
+        case.publish(body, queue=queue)
+    equal([case.process.stdout.readline().strip() for _ in bodies], bodies, "the jobs")
+
+
+def the_modules_prefetch_follows_the_jobs_on_both_queues():
+    for command in _workers_with_a_virtual_clock():
+        with _Case(command) as case:
+            case.start(stdout=subprocess.PIPE, text=True)
+            for queue, seconds, prefetches in ((WORK, 15 * [0.02], [1]), (QUEUE, 60 * [0.02], [1, 1]),
+                                               (WORK, 256 * [0], [1, 1, 14]), (WORK, [0.06] + 30 * [0], [1, 1]),
+                                               (QUEUE, [10, 0, 0], [1])):
+                _run_in_order(case, queue, seconds)
+                wait_until(lambda: case.consumers(QUEUE) == case.consumers(WORK) == len(prefetches), what=f"{prefetches}")
+                if len(prefetches) == 3:
+                    equal(sorted(harness.prefetches(queue, "")), prefetches, "the consumers' prefetches")
+
+
+def a_single_active_consumer_keeps_its_place_when_the_prefetch_changes():
+    for command in _workers_with_a_virtual_clock():
+        with _Case(command) as case:
+            case.channel.queue_delete(QUEUE)
+            case.channel.queue_declare(QUEUE, durable=True, auto_delete=True, arguments={"x-single-active-consumer": True})
+            case.start(stdout=subprocess.PIPE, text=True)
+            case.wait_for_consumer(QUEUE)
+            case.channel.basic_consume(QUEUE, lambda *_: None)
+            for seconds, n_consumers in (20 * [0.02], 3), ([10], 2), ([0], 2):
+                _run_in_order(case, QUEUE, seconds)
+                wait_until(lambda: case.consumers(QUEUE) == n_consumers, what=f"{n_consumers} consumers")
+
+
 def c_worker_names_what_is_not_there():
     for arguments, words in (([harness.AMQP, "t.none"], "queue 't.none'"),
                              ([harness.AMQP.replace(":guest@", ":wrong@")], "no login as guest to '/'"),
