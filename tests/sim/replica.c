@@ -228,8 +228,8 @@ void replica_step_at(struct world *w, struct replica *r, mono_t at)
 void replica_touch(struct world *w, struct replica *r)
 {
     const struct hold_decision *d = &r->decision;
-    bool is_settled = d->state == HOLD_HOLDING ? r->consume.is_up
-                                               : d->state == HOLD_PASSING && d->limit > 1;
+    bool is_settled =
+        d->state == HOLD_HOLDING ? r->consume.is_up : d->state == HOLD_PASSING && d->limit > 1;
     if (!is_settled || w->now - r->hold.stepped_at >= HOLD_STEP_WHILE_SERVING)
         replica_step_at(w, r, w->now);
     else if (d->load.waiting > 0)
