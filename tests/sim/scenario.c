@@ -57,8 +57,8 @@ static void make_limits(struct world *w)
 {
     struct rabbit *q = &w->rabbit;
     uint32_t dice = world_below(w, 100);
-    q->has_policy = world_chance(w, 25);
-    q->delivery_limit = !q->is_quorum ? 0 : world_chance(w, 50) ? 3 : 20;
+    q->has_policy = w->is_harsh ? !q->hides_arguments : world_chance(w, 25);
+    q->delivery_limit = !q->is_quorum ? 0 : w->is_harsh || world_chance(w, 50) ? 3 : 20;
     if (dice < 10) {
         q->ttl = world_ms(w, 5000, 40000) / MONO_MS * MONO_MS;
     } else if (dice < 25) {
@@ -76,8 +76,8 @@ static void make_limits(struct world *w)
 static void make_queue(struct world *w)
 {
     struct rabbit *q = &w->rabbit;
-    q->is_quorum = world_chance(w, 55);
-    q->hides_arguments = world_chance(w, 15);
+    q->is_quorum = w->is_harsh || world_chance(w, 55);
+    q->hides_arguments = world_chance(w, w->is_harsh ? 50 : 15);
     q->used_at = w->now;
     make_limits(w);
     TRACE(w,
@@ -420,7 +420,8 @@ static void make_jobs(struct world *w)
 void scenario_make(struct world *w, uint64_t seed)
 {
     bool has_turnover = seed % TURNOVER_EVERY == 0;
-    w->n_replicas = world_chance(w, 45) && !has_turnover ? 1 : 2 + world_chance(w, 30);
+    bool is_alone = !w->is_harsh && world_chance(w, 45) && !has_turnover;
+    w->n_replicas = is_alone ? 1 : 2 + world_chance(w, w->is_harsh ? 50 : 30);
     w->calm_at = START + 10 * MONO_S;
     FOR_EACH_REPLICA (r, w)
         r->latency = 50 * MONO_US + (world_chance(w, 85) ? world_ms(w, 0, 2) : world_ms(w, 2, 20));

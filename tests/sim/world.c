@@ -156,12 +156,15 @@ static void look_around(struct world *w, const struct action *e)
     world_at(w, w->now + CHECK_EVERY, *e);
 }
 
+#define FIRST_HARSH_SEED UINT64_C(1000000000000)
+
 static void play(struct world *w, uint64_t seed, const struct plant *plant,
                  const struct world *rival, bool traces)
 {
     static const struct plant none = {.name = "none"};
     memset(w, 0, offsetof(struct world, agenda));
-    w->rng.state = seed;
+    w->is_harsh = seed / FIRST_HARSH_SEED == 1;
+    w->rng.state = w->is_harsh ? seed - FIRST_HARSH_SEED : seed;
     w->rng.state = rng_next(&w->rng);
     w->plant = plant != NULL ? plant : &none;
     w->rival = rival;

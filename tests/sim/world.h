@@ -422,6 +422,7 @@ struct plant {
 
 struct world {
     struct rng rng;
+    bool is_harsh; /* the proxy has replicas, and a delivery limit of 3 that they cannot see */
     const struct plant *plant;
     const struct world *rival; /* on the plain queue, the finished run with the replicas */
     bool traces;
