@@ -79,7 +79,9 @@ static bool awaits_delivery(const struct step *s)
 }
 
 /* Whether a partition may have swallowed the last settlements of an intake that has cancelled its subscriptions. The passed
- * workers would be in a true answer, and so would a backlog that nobody consumes. */
+ * workers would be in a true answer, and so would a backlog that nobody consumes.
+ * Only the jobs of the present channel count. Otherwise a silent queue would make the intake close one channel after another, and
+ * would later deliver the same job to each of them. */
 static bool has_left_unheard(const struct step *s)
 {
     const struct hold_answer *a = &s->f->answer;
@@ -170,7 +172,7 @@ void contact_note(const struct step *s, bool starts_over)
     bool is_delivering = has_delivered && !has_lasted(s, f->intake.heard_at, PROVES_FOR);
     if (may_swallow || is_delivering || !f->intake.link_is_up)
         c->n_proven = c->n_asked_about = f->workers.n_finished;
-    if (f->intake.unacked > 0)
+    if (f->intake.unacked > 0 && (has_delivered || c->had_jobs_at != 0))
         c->had_jobs_at = s->now;
     if (has_answer)
         note_answer(s);
@@ -184,7 +186,7 @@ void contact_note(const struct step *s, bool starts_over)
     if (has_delivered)
         c->resumes_at = mono_min(c->resumes_at, s->now + CATCHES_UP_IN);
     if (!f->intake.link_is_up)
-        c->resumes_at = c->parted_at = c->n_swallowed = 0;
+        c->resumes_at = c->parted_at = c->had_jobs_at = c->n_swallowed = 0;
     c->lacks_delivery = c->has_zeros ? awaits_delivery(s) : c->lacks_delivery && !has_delivered;
     note_missing_deliveries(s);
     note_leftovers(s);
@@ -232,7 +234,7 @@ static void recover(const struct step *s, struct hold_decision *d)
         d->renews_before = c->parted_at;
     } else if (has_lasted(s, c->heard_again_at, CATCHES_UP_IN)) {
         d->drops_channels = true;
-        c->n_swallowed = 0;
+        c->had_jobs_at = c->n_swallowed = 0;
     } else {
         return;
     }
