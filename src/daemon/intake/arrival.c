@@ -41,11 +41,11 @@ static bool offer(struct intake *i, struct delivery *d, mono_t now)
     return true;
 }
 
-/* A spent job would not survive the loss of its worker. A copy starts all the same, or a job that kills Harbinger too would
- * never end. */
+/* A spent job would not survive the loss of its worker. One whose count has been restarted before starts all the same, or a job
+ * that kills Harbinger too would never end. */
 static bool is_too_worn_to_start(const struct delivery *d)
 {
-    return d->generation == 0 && intake_starts_gradually(intake_of(d)) && delivery_must_not_wait(d);
+    return !d->is_recounted && intake_starts_gradually(intake_of(d)) && delivery_must_not_wait(d);
 }
 
 void intake_pump(struct intake *i)
@@ -114,6 +114,7 @@ static struct delivery *unwrap(struct intake_channel *c, struct message *m, bool
         return d;
     read_age(d, &copy);
     d->generation = copy.history.generation;
+    d->is_recounted = !copy.history.is_fresh || i->options.origin != NULL;
     d->failures = copy.history.failures;
     d->misrouted = copy.misrouted && i->options.origin == NULL;
     d->rejected = copy.history.is_rejected;

@@ -62,6 +62,8 @@ struct delivery {
     bool aside : 1;       /* see delivery_set_aside */
     bool misrouted : 1;   /* RabbitMQ has a copy whose routing key differs from the job's */
     bool failed_here : 1; /* `failures` is higher than the count in RabbitMQ's message */
+    /* It is spilled, or is the copy of a job that may have had a delivery count. */
+    bool is_recounted : 1;
 
     /* The rest belongs to backend/retries.c. */
     uint8_t streak_failures : 2; /* counted since the latest success of any job */

@@ -67,6 +67,18 @@ def a_job_that_crashes_have_spent_survives_the_loss_of_its_worker():
         scene.finish_all(daemon)
 
 
+def a_job_that_was_copied_before_crashes_spent_it_survives_the_loss_of_its_worker():
+    with Scene() as scene:
+        scene.publish(1, expiration="600000")  # so its copy has Harbinger's headers
+        hold_and_stop(scene, 1, COPY)
+        scene.wear(3)
+        daemon = scene.daemon()
+        worker = scene.worker(daemon, queue=WORK)
+        equal(count_of(worker.take()), 0, "the count")
+        worker.close()
+        scene.finish_all(daemon)
+
+
 def _job_that_is_spent_at_its_worker_survives(give_back):
     """Two crashes and a lost connection are Harbinger's doing, so on plain RabbitMQ this would be the job's first return."""
     with Scene() as scene, Proxy(harness.amqp_port()) as proxy:
