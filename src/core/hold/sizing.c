@@ -14,6 +14,8 @@
 
 #define STILL_AFTER (2 * MONO_S) /* without the start of a job */
 
+#define MAY_MOVE_AGAIN_FOR (60 * MONO_S)
+
 /* A daemon that has run this long is taken not to be in a crash loop. It is too short to cause a stall. */
 #define PROBATION (3 * MONO_S)
 
@@ -39,10 +41,13 @@ static uint32_t window_of(const struct step *s)
 static uint32_t limit_for_workers(const struct step *s, uint32_t window)
 {
     const struct hold_options *o = s->o;
-    uint32_t before = smaller(s->h->own_limit, window), slots = s->f->workers.slots;
     if (o->idle_after == 0 || o->spills || window > o->window ||
         was_within(s, s->h->turnover.widened_at, CALM_RESETS))
         return window;
+    /* Workers that have just gone to another replica may do so again, which would mark all jobs that are held by then. */
+    if (was_within(s, s->h->turnover.handed_over_at, MAY_MOVE_AGAIN_FOR))
+        window -= window / 2;
+    uint32_t before = smaller(s->h->own_limit, window), slots = s->f->workers.slots;
     if (slots == 0 && before > 0)
         return before;
     uint64_t wanted = (uint64_t)(slots > 0 ? slots : 1) * o->per_worker;
