@@ -13,6 +13,7 @@ struct field_cell {
     uint32_t hash;
     float n; /* 0 for a free cell */
     float mean;
+    uint32_t latest; /* the ordinal of the last to arrive among its jobs */
 };
 
 /* It starts zeroed. Call free() on `v`. */

@@ -8,6 +8,13 @@
 /* In jobs: what a mean duration and a score remember, what a choice needs, and how long a turn lasts. */
 enum { MEAN_MEMORY = 100, SCORE_MEMORY = 2000, LEAST_JOBS = 16, TURN = 500 };
 
+/* In jobs: what `recent` remembers, and how long a value must have been away to return. Producers' clocks differ, so a time
+ * may go back and forth for a few jobs. */
+enum { RECENT_MEMORY = 4, LEAST_ABSENCE = 16 };
+
+/* A run counts as over when this many other jobs have ended in a row. */
+enum { RUN_OVER = 64 };
+
 /* A busy machine can delay a job that takes no time by this much. */
 enum { INSTANT_MS = 8 };
 
@@ -95,12 +102,15 @@ struct field_sample *field_kind_sample(struct field_kind *k, uint64_t secret, co
         malloc(sizeof *sample + k->n_candidates * sizeof *sample->readings);
     if (sample == NULL)
         return NULL;
-    *sample = (struct field_sample){.kind_hash = k->hash, .n = k->n_candidates};
+    *sample = (struct field_sample){
+        .kind_hash = k->hash, .ordinal = ++k->n_sampled, .n = k->n_candidates};
     for (size_t i = 0; i < k->n_candidates; i++) {
         struct field_candidate *c = &k->candidates[i];
         uint32_t cell =
             s.cells[i] != 0 ? s.cells[i] : field_kind_hash_value(secret, c, (struct text){0});
-        sample->readings[i] = (struct field_reading){c->id, cell, c->latest_cell};
+        if (cell != c->latest_cell)
+            c->run_began = sample->ordinal;
+        sample->readings[i] = (struct field_reading){c->id, cell, c->latest_cell, c->run_began};
         c->latest_cell = cell;
     }
     return sample;
@@ -144,6 +154,38 @@ static void score(struct field_candidate *c, float y, float by_kind, float by_ow
     c->high = is_first ? by_own : fmaxf(by_own, c->high + (by_kind - c->high) / SCORE_MEMORY);
 }
 
+static float foretold_change(const struct field_return *r, float by_kind)
+{
+    return fminf(fabsf(r->by_own - r->by_recent), fabsf(r->by_own - by_kind));
+}
+
+/* With many workers, several runs end at the same time. The one that foretells the largest change is followed. */
+static void note_return(struct field_return *followed, struct field_return next, float by_kind)
+{
+    if (followed->n_others >= RUN_OVER ||
+        foretold_change(&next, by_kind) > foretold_change(followed, by_kind))
+        *followed = next;
+}
+
+/* Call it after score(). A job outside the followed run saves nothing. */
+static void score_return(struct field_candidate *c, const struct field_reading *r, float y,
+                         float by_kind)
+{
+    float saved = 0;
+    bool is_followed = r->run_began == c->returned.run_began;
+    c->returned.n_others = is_followed ? 0 : c->returned.n_others + 1;
+    if (is_followed)
+        saved = fminf(squared(y - c->returned.by_recent), squared(y - by_kind)) -
+                squared(y - c->returned.by_own);
+    add_saving(&c->over_recent, saved, c->n);
+}
+
+/* The distance between two ordinals, which is negative if `to` arrived first. */
+static int32_t jobs_since(uint32_t from, uint32_t to)
+{
+    return (int32_t)(to - from);
+}
+
 /* ---- the choice ---- */
 
 static float share_of(const struct field_candidate *c)
@@ -158,10 +200,16 @@ static bool is_beyond_chance(struct field_saving s, float n)
     return s.mean > 0 && n * squared(s.mean) > squared(STANDARD_ERRORS) * s.square;
 }
 
+/* The jobs of a run share their predictions, so even a tiny lead would repeat until it seemed beyond chance. */
+static bool foretells_runs(const struct field_candidate *c)
+{
+    return c->over_recent.mean > LEAST_SHARE * c->error && is_beyond_chance(c->over_recent, c->n);
+}
+
 static bool is_proved(const struct field_candidate *c)
 {
     return c->n >= LEAST_JOBS && is_beyond_chance(c->over_kind, c->n) &&
-           is_beyond_chance(c->over_neighbour, c->n);
+           (is_beyond_chance(c->over_neighbour, c->n) || foretells_runs(c));
 }
 
 /* Each change of the field gives the kind's jobs new keys, whose estimates have to be learned again. So a rival
@@ -197,15 +245,26 @@ void field_kind_learn(struct field_kind *k, const struct field_sample *sample, d
     float y = (float)log2(fmin(fmax(duration_ms, 1), 1e15)), by_kind = k->n > 0 ? k->mean : y;
     for (size_t i = 0; i < sample->n && i < k->n_candidates; i++) {
         const struct field_reading *r = &sample->readings[i];
-        if (r->id == 0 || r->id != k->candidates[i].id)
+        struct field_candidate *c = &k->candidates[i];
+        if (r->id == 0 || r->id != c->id)
             continue;
         struct field_cell own = field_cells_get(cells, r->cell);
-        score(&k->candidates[i], y, by_kind, predict(own, by_kind),
-              predict(field_cells_get(cells, r->neighbours_cell), by_kind));
+        float by_own = predict(own, by_kind);
+        if (own.n > 0 && jobs_since(own.latest, r->run_began) > LEAST_ABSENCE)
+            note_return(&c->returned, (struct field_return){r->run_began, by_own, k->recent},
+                        by_kind);
+        score(c, y, by_kind, by_own, predict(field_cells_get(cells, r->neighbours_cell), by_kind));
+        score_return(c, r, y, by_kind);
+        if (own.n <= 0 || jobs_since(own.latest, sample->ordinal) > 0)
+            own.latest = sample->ordinal;
         add_to_mean(&own.n, &own.mean, y);
         field_cells_put(cells, own, most_cells);
     }
     add_to_mean(&k->n, &k->mean, y);
+    if (jobs_since(k->newest_ended, sample->ordinal) > 0) {
+        k->recent += (y - k->recent) / fminf(k->n, RECENT_MEMORY);
+        k->newest_ended = sample->ordinal;
+    }
     k->n_instant = duration_ms < INSTANT_MS ? k->n_instant + 1 : 0;
     choose(k);
     if (++k->n_in_turn == TURN)

@@ -8,6 +8,11 @@
  * A time or a counter saves error too if durations drift, but it cannot tell which of two waiting jobs is the shorter. So a
  * candidate must also predict a job better by the job's own value than by that of the job which arrived before it. A field that
  * only tells the time has the same value for both, or an equally good one.
+ *
+ * That test learns only where the value changes, which is rare if values come in runs. But unlike a time, such a value *returns*
+ * after other jobs. So a candidate may pass a second test instead: what was known of a value before its return must predict the
+ * new run better than the jobs that had ended last, and better than the kind's mean. A return is judged by the order of arrival,
+ * so a value that only grows never returns, however deep the backlog and in whatever order the jobs end.
  */
 #ifndef HARBINGER_CORE_PIPELINE_FIELD_KIND_H
 #define HARBINGER_CORE_PIPELINE_FIELD_KIND_H
@@ -24,11 +29,20 @@ struct field_saving {
     float mean, square;
 };
 
+/* A run whose value had been seen before, and two predictions from before its first job ended. */
+struct field_return {
+    uint32_t run_began;
+    float by_own, by_recent;
+    uint32_t n_others; /* jobs that have ended since its latest one */
+};
+
 struct field_candidate {
     uint32_t id;          /* a hash of the path and the view; 0 for a free place */
     uint32_t latest_cell; /* that of the latest job to arrive */
+    uint32_t run_began;   /* the ordinal of the first job in a row with that cell */
     float n, error; /* the jobs that it was scored on, and the squared error of the kind's mean */
-    struct field_saving over_kind, over_neighbour;
+    struct field_saving over_kind, over_neighbour, over_recent;
+    struct field_return returned;
     float low, high; /* its smallest and its largest recent prediction */
     uint8_t view;    /* enum field_view */
     char path[FIELD_PATH_BYTES];
@@ -39,8 +53,11 @@ struct field_kind {
     struct key key;
     float weight; /* its claim to a place among the kinds */
     float n, mean;
-    uint32_t n_instant; /* the latest jobs in a row that have taken next to no time */
-    int chosen;         /* an index into `candidates`, or FIELD_NONE */
+    float recent; /* the mean of the last few jobs that ended before any later arrival did */
+    uint32_t newest_ended; /* the ordinal of the last of these */
+    uint32_t n_sampled;    /* gives each sample its *ordinal*, from 1; it may wrap around */
+    uint32_t n_instant;    /* the latest jobs in a row that have taken next to no time */
+    int chosen;            /* an index into `candidates`, or FIELD_NONE */
     struct field_candidate *candidates;
     size_t n_candidates, cap;
 
@@ -53,9 +70,10 @@ struct field_kind {
 /* What a job has shown on arrival. It has one reading for each place among the kind's candidates. */
 struct field_sample {
     uint64_t number, kind_hash;
+    uint32_t ordinal;
     size_t n;
     struct field_reading {
-        uint32_t id, cell, neighbours_cell;
+        uint32_t id, cell, neighbours_cell, run_began;
     } readings[];
 };
 
