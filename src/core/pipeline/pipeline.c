@@ -5,6 +5,7 @@
 #include "core/pipeline/seen.h"
 #include "core/predict/chain.h"
 #include "core/predict/hindsight.h"
+#include "core/predict/trials.h"
 #include "core/predict/value_key.h"
 
 #include <math.h>
@@ -38,6 +39,7 @@ struct pipeline {
     struct fields *fields;
     struct census *census;   /* may be NULL */
     struct overdue *overdue; /* may be NULL */
+    struct trials trials;
     struct pipeline_stats stats;
     struct pipeline_observer observer;
     void (*share)(void *ctx, const struct shared_sample *s); /* may be NULL */
@@ -159,6 +161,12 @@ static struct hb_key parent(const struct key *k)
 static struct text kind_of(const struct key *k)
 {
     return (struct text){k->raw, value_key_kind(whole(k)).n};
+}
+
+/* The key without its size bin or value. A parent that ends with the separator is a producer, not a kind. */
+static struct hb_key bare_kind(struct hb_key key, struct hb_key parent)
+{
+    return parent.n > 0 && parent.p[parent.n - 1] != KEY_SEPARATOR ? parent : key;
 }
 
 static void add_hash(struct key *k, uint32_t hash)
@@ -301,6 +309,19 @@ struct key pipeline_key(const struct pipeline *pl, const struct job *job, mono_t
     return decision.key;
 }
 
+/* The borrowed estimate does not order the rest of a flood, so those jobs must not count against the dial either. */
+static void try_new_kind(const struct pipeline *pl, struct decision *d)
+{
+    struct hb_key kind = bare_kind(whole(&d->key), parent(&d->key));
+    enum trial_verdict verdict = trials_judge(&pl->trials, pl->predictor, kind, d->level);
+    if (verdict == TRIAL_NOT_NEEDED)
+        return;
+    d->is_trial = verdict == TRIAL_GRANTED;
+    d->is_scored &= d->is_trial;
+    d->level = d->is_trial ? 0 : pl->shadow_level;
+    d->reason = d->is_trial ? PIPELINE_REASON_TRIAL : PIPELINE_REASON_NEW_KIND;
+}
+
 void pipeline_decide(struct pipeline *pl, const struct job *job, mono_t now, struct decision *out)
 {
     struct hb_prediction *p = &out->prediction;
@@ -313,17 +334,20 @@ void pipeline_decide(struct pipeline *pl, const struct job *job, mono_t now, str
 
     bool orders = (p->has_estimate || p->is_guess) && pl->rules.mode == PIPELINE_PREDICTIVE;
     out->estimate_ms = orders ? p->estimate_ms : -1;
-    out->has_arrived_before = out->is_passed = false;
+    out->has_arrived_before = out->is_passed = out->is_trial = false;
     out->is_scored = is_scored(pl, p);
     out->keep_priority = keeps_priority(pl, job);
     out->priority = job->priority;
     pipeline_choose_level(pl, p, label.text, out);
     if (out->keep_priority)
         out->reason = PIPELINE_REASON_PRODUCER;
+    else if (orders && p->reason != HB_PREDICTED)
+        try_new_kind(pl, out);
     out->is_demoted = pl->overdue != NULL && pl->rules.mode == PIPELINE_PREDICTIVE &&
                       !out->keep_priority && out->level != pl->shadow_level &&
                       overdue_is_due(pl->overdue, now);
     if (out->is_demoted) {
+        out->is_trial = false;
         out->level = pl->shadow_level;
         out->reason = PIPELINE_REASON_OVERDUE;
     }
@@ -357,6 +381,8 @@ void pipeline_commit(struct pipeline *pl, const struct decision *decision, mono_
     if (!decision->has_arrived_before)
         pipeline_note_arrival(pl, decision);
     count_job(pl, decision);
+    if (decision->is_trial)
+        trials_begin(&pl->trials, bare_kind(whole(&decision->key), parent(&decision->key)));
     if (pl->overdue != NULL)
         overdue_published(pl->overdue, pl->sequence,
                           decision->level == pl->shadow_level && !decision->keep_priority,
@@ -485,6 +511,8 @@ static bool observe(struct pipeline *pl, const struct hb_lesson *l, mono_t now)
 {
     bool learned = hindsight_learn(pl->predictor, l, now);
     pl->n_learned += learned;
+    if (learned)
+        trials_learned(&pl->trials, pl->predictor, bare_kind(l->key, l->parent), l->duration_ms);
     if (learned && pl->observer.learned != NULL)
         pl->observer.learned(pl->observer.ctx, l, now);
     return learned;

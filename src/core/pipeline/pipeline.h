@@ -67,6 +67,7 @@ struct decision {
     bool has_arrived_before; /* so the mix of sizes already counts it; the caller may set this */
     bool is_passed;          /* RabbitMQ serves it, whatever its level; the caller may set this */
     bool is_demoted;         /* it has the last level because a job there is overdue */
+    bool is_trial;           /* it has the first level so that its new kind is learned soon */
     bool is_scored;          /* its duration will be compared with the prediction */
     struct key key;
     struct census_visit visit;
@@ -131,6 +132,8 @@ const char *pipeline_report_result_name(enum pipeline_report_result r);
 #define PIPELINE_REASON_SHADOW   "shadow"
 #define PIPELINE_REASON_PRODUCER "producer_priority"
 #define PIPELINE_REASON_OVERDUE  "overdue"
+#define PIPELINE_REASON_TRIAL    "trial"
+#define PIPELINE_REASON_NEW_KIND "new_kind"
 
 /* The histogram of durations has these upper bounds, in ms, and one more bucket for longer
  * durations. */

@@ -27,8 +27,9 @@ struct keytable_entry {
     uint32_t hash;      /* low half: where it lies in the index */
     uint8_t n_key_less_one;
     uint8_t remembered_level;
-    uint8_t verdict; /* an enum hb_reason */
-    bool changed;    /* the history has moved on since estimate and verdict were computed */
+    uint8_t verdict;   /* an enum hb_reason */
+    bool changed : 1;  /* the history has moved on since estimate and verdict were computed */
+    bool is_split : 1; /* a value key of this kind has been learned */
     union {
         char near[KEYTABLE_INLINE];
         char *far; /* a longer key, owned */

@@ -1,4 +1,5 @@
 #include "base/num.h"
+#include "core/predict/hindsight.h"
 #include "core/predict/predictor_internal.h"
 
 #include <math.h>
@@ -198,6 +199,14 @@ static enum hb_reason estimate_by_chain(struct hb_predictor *p, struct hb_key ke
     return chain.reason;
 }
 
+static double summary_of(struct hb_predictor *p, uint32_t slot)
+{
+    struct keytable_entry *e = keytable_entry(p->table, slot);
+    if (e->changed)
+        refresh_entry(p, e, slot);
+    return e->estimate_ms;
+}
+
 /* The estimate, and in *slot whose it is; KEYTABLE_NONE: of no key. */
 static enum hb_reason estimate_sept(struct hb_predictor *p, struct hb_key key, struct hb_key parent,
                                     uint32_t *slot, double *estimate_ms)
@@ -206,14 +215,17 @@ static enum hb_reason estimate_sept(struct hb_predictor *p, struct hb_key key, s
         return estimate_by_chain(p, key, slot, estimate_ms);
     *slot = find(p, key);
     if (*slot != KEYTABLE_NONE && keytable_history(p->table, *slot)->n > 0) {
-        struct keytable_entry *e = keytable_entry(p->table, *slot);
-        if (e->changed)
-            refresh_entry(p, e, *slot);
-        *estimate_ms = e->estimate_ms;
+        *estimate_ms = summary_of(p, *slot);
         return HB_PREDICTED;
     }
     *slot = find(p, parent);
     const struct histogram *h = *slot != KEYTABLE_NONE ? keytable_history(p->table, *slot) : NULL;
+    /* Values often come in runs, and the kind's latest durations are then those of another value. In a priority queue, the whole
+     * run would keep that guess. */
+    if (h != NULL && h->n > 0 && hindsight_is_used(p) && value_key_hash(key) != 0) {
+        *estimate_ms = summary_of(p, *slot);
+        return HB_FAMILY;
+    }
     return predictor_guess(p, NULL, h, estimate_ms);
 }
 
@@ -407,8 +419,11 @@ static void learn(struct hb_predictor *p, struct hb_key key, struct histogram_sa
                   mono_t now)
 {
     struct histogram *h = history_for(p, key, now);
-    if (h != NULL)
-        histogram_add(p->layout, h, sample, p->growth);
+    if (h == NULL)
+        return;
+    histogram_add(p->layout, h, sample, p->growth);
+    if (h->n == 1 && value_key_hash(key) != 0)
+        predictor_sept_new_value(p, value_key_kind(key));
 }
 
 bool hb_predictor_observe(struct hb_predictor *p, struct hb_key key, struct hb_key parent,

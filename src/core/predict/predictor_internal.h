@@ -85,6 +85,9 @@ unsigned predictor_sept_level(const struct hb_predictor *p, double estimate_ms);
 void predictor_sept_learn(struct hb_predictor *p, struct hb_key key, struct hb_key parent,
                           double duration_ms);
 
+/* A value key of this kind has its first duration. */
+void predictor_sept_new_value(struct hb_predictor *p, struct hb_key kind);
+
 /* Publishes the boundaries that follow from the accounts. */
 void predictor_sept_publish(struct hb_predictor *p);
 

@@ -50,13 +50,32 @@ unsigned predictor_sept_level(const struct hb_predictor *p, double estimate_ms)
  * which say nothing, so its early dial draws more often. */
 enum { EARLY_DRAWS_WITH_MIN_DIAL = 16 };
 
-void predictor_workload_init(struct hb_workload *w, const struct hb_predictor_options *o)
+static void start_dials(struct hb_workload *w, const struct hb_predictor_options *o)
 {
-    accounting_init(&w->accounting, o->work_ratio);
     dial_init(&w->ingress, DOUBT);
     dial_init(&w->early, DOUBT_EARLY);
     if (o->min_dial > 0)
         w->early.draws = EARLY_DRAWS_WITH_MIN_DIAL;
+}
+
+void predictor_workload_init(struct hb_workload *w, const struct hb_predictor_options *o)
+{
+    accounting_init(&w->accounting, o->work_ratio);
+    start_dials(w, o);
+}
+
+#define LOW_DIAL 0.5
+
+/* A low dial has judged the estimates from before the split, and would need thousands of jobs to forget them. The split is
+ * recognized by the keys, so that other replicas and a journal's replay see it too. */
+void predictor_sept_new_value(struct hb_predictor *p, struct hb_key kind)
+{
+    uint32_t slot = predictor_key_valid(kind) ? keytable_find(p->table, kind) : KEYTABLE_NONE;
+    if (slot == KEYTABLE_NONE || keytable_entry(p->table, slot)->is_split)
+        return;
+    keytable_entry(p->table, slot)->is_split = true;
+    if (hb_workload_dial(&p->workload) < LOW_DIAL)
+        start_dials(&p->workload, &p->options);
 }
 
 /* Once the dial by ingress is as sure as this, the early one is not worth its time. */

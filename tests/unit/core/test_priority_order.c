@@ -4,6 +4,7 @@
 #include "core/gain/gain.h"
 #include "core/pipeline/pipeline.h"
 #include "core/predict/snapshot.h"
+#include "core/predict/trials.h"
 #include "lib/testmain.h"
 
 #include <math.h>
@@ -15,7 +16,8 @@ enum { LEVELS = 3, MOST_WORKERS = 4 };
 struct planned {
     mono_t at; /* since the run's start */
     double ms;
-    char kind[24];
+    char kind[24], body[24];
+    struct key key;
     unsigned level;
     char id[ID_PRINT_BYTES];
     struct planned *next; /* in its level */
@@ -106,13 +108,14 @@ static void stop(struct sidecar *s)
 
 static void publish(struct sidecar *s, struct planned *j)
 {
-    struct job job = {.app_id = text_of("p"), .type = text_of(j->kind)};
+    struct job job = {.app_id = text_of("p"), .type = text_of(j->kind), .body = text_of(j->body)};
     struct decision d;
     pipeline_decide(s->pipeline, &job, s->now, &d);
     (void)pipeline_print_id(s->pipeline, &d, j->id);
     pipeline_commit(s->pipeline, &d, s->now);
     pipeline_witness_arrival(s->pipeline, 0, &job, &d, s->now);
     j->level = d.level;
+    j->key = d.key;
     j->next = NULL;
     *(s->first[d.level] != NULL ? &s->last[d.level]->next : &s->first[d.level]) = j;
     s->last[d.level] = j;
@@ -132,8 +135,8 @@ static struct planned *deliver(struct sidecar *s)
 
 static void report(struct sidecar *s, const struct planned *j)
 {
-    char key[32];
-    snprintf(key, sizeof key, "p/%s", j->kind);
+    char key[KEY_PRINT_BYTES];
+    key_print(&j->key, key);
     struct report r = {
         .id = text_of(j->id), .key = text_of(key), .duration_ms = j->ms, .has_duration = true};
     pipeline_report(s->pipeline, &r, s->now);
@@ -286,6 +289,154 @@ START_TEST(a_new_kind_is_ordered_in_its_second_burst)
 }
 END_TEST
 
+static void start_warm(struct sidecar *s)
+{
+    start(s, 1);
+    watch(s, burst(1, 250, 50, 100 * MONO_MS));
+    watch(s, burst(1, 10, 0, 100 * MONO_MS));
+    s->options.rules.mode = PIPELINE_PREDICTIVE;
+    pipeline_set_rules(s->pipeline, &s->options.rules);
+}
+
+/* Serves 200 jobs of `n_kinds` new kinds, and returns how many of them were ahead of the last level. */
+static unsigned serve_new_kinds(struct sidecar *s, unsigned n_kinds, double ms, mono_t every)
+{
+    struct flow f = {.workers = 4};
+    unsigned n_ahead = 0;
+    for (unsigned i = 0; i < 200; i++) {
+        plan(&f, i * every, "", ms);
+        snprintf(f.jobs[i].kind, sizeof f.jobs[i].kind, "new%u", i % n_kinds);
+    }
+    serve(s, &f, PIPELINE_PREDICTIVE);
+    for (size_t i = 0; i < f.n; i++)
+        n_ahead += f.jobs[i].level < LEVELS - 1;
+    free(f.jobs);
+    return n_ahead;
+}
+
+START_TEST(new_kinds_get_only_a_few_trials_unless_they_prove_short)
+{
+    static const struct {
+        double ms;
+        mono_t every;
+        unsigned n_kinds, n_ahead;
+        bool has_size, has_chain;
+    } floods[] = {
+        {5000, MONO_US, 1, TRIALS_PER_KIND},
+        {5000, MONO_US, 1, TRIALS_PER_KIND, .has_size = true},
+        {5000, MONO_US, 1, TRIALS_PER_KIND, .has_size = true, .has_chain = true},
+        {5000, MONO_US, 2, 2 * TRIALS_PER_KIND},
+        {5000, MONO_US, 200, TRIALS_PLACES},
+        {5000, MONO_S, 200, 8}, /* until three have ended, which makes the guess long */
+        {10, 5 * MONO_MS, 1, 200},
+        {10, 5 * MONO_MS, 200, 200},
+        {10, 5 * MONO_MS, 200, 200, .has_size = true},
+    };
+    for (size_t i = 0; i < ARRAY_SIZE(floods); i++) {
+        struct sidecar s;
+        start_warm(&s);
+        s.options.rules.key.size.kind = floods[i].has_size ? KEY_BODY : KEY_NONE;
+        s.options.rules.key.chain = floods[i].has_chain;
+        unsigned n = serve_new_kinds(&s, floods[i].n_kinds, floods[i].ms, floods[i].every);
+        ck_assert_msg(n == floods[i].n_ahead, "flood %zu: %u jobs were ahead", i, n);
+        ck_assert_double_gt(hb_workload_dial(hb_predictor_workload(pipeline_predictor(s.pipeline))),
+                            0.5);
+        stop(&s);
+    }
+}
+END_TEST
+
+START_TEST(a_cold_start_has_no_trials)
+{
+    struct sidecar s;
+    start(&s, 1);
+    ck_assert_uint_eq(serve_new_kinds(&s, 5, 10, MONO_US), 0);
+    stop(&s);
+}
+END_TEST
+
+/* Publishes a job that is never reported. */
+static const char *reason_of(struct sidecar *s, struct job job)
+{
+    struct decision d;
+    job.app_id = text_of("p");
+    pipeline_decide(s->pipeline, &job, s->now, &d);
+    pipeline_decide(s->pipeline, &job, s->now, &d); /* as if the backend had been full at first */
+    pipeline_commit(s->pipeline, &d, s->now);
+    return d.reason;
+}
+
+START_TEST(a_kind_whose_reports_are_lost_is_tried_again)
+{
+    struct sidecar s;
+    struct job job = {.type = text_of("silent")};
+    start_warm(&s);
+    pipeline_set_meter(s.pipeline, &(struct witness){0});
+    for (int round = 0; round < 2; round++) {
+        for (int i = 0; i < 20; i++)
+            ck_assert_str_eq(reason_of(&s, job), i < TRIALS_PER_KIND ? "trial" : "new_kind");
+        struct flow f = burst(1, TRIALS_TERM - 200, 200, 100 * MONO_MS);
+        serve(&s, &f, PIPELINE_PREDICTIVE);
+        free(f.jobs);
+        f = burst(1, 10, 0, 100 * MONO_MS); /* makes the guess short */
+        serve(&s, &f, PIPELINE_PREDICTIVE);
+        free(f.jobs);
+    }
+    stop(&s);
+}
+END_TEST
+
+START_TEST(new_values_new_sizes_and_producers_priorities_need_no_trial)
+{
+    struct sidecar s;
+    start_warm(&s);
+    ck_assert_str_eq(reason_of(&s, (struct job){.type = text_of("mail"), .value_hash = 7}),
+                     "family");
+    s.options.rules.key.size.kind = KEY_BODY;
+    s.options.rules.respect_priority = PIPELINE_RESPECT_ALWAYS;
+    pipeline_set_rules(s.pipeline, &s.options.rules);
+    ck_assert_str_eq(reason_of(&s, (struct job){.type = text_of("mail"), .body_bytes = 99}),
+                     "family");
+    ck_assert_str_eq(reason_of(&s, (struct job){.type = text_of("new"), .has_priority = true}),
+                     "producer_priority");
+    stop(&s);
+}
+END_TEST
+
+/* Rounds of 200 jobs of one kind: a run of 30 slow ones, and five runs of quick ones. Only the body tells them apart. */
+static struct flow fan_out(uint64_t seed, unsigned rounds, double load, bool names_step)
+{
+    struct flow f = {.workers = 4};
+    struct rng rng = {seed};
+    for (unsigned i = 0; i < 200 * rounds; i++) {
+        unsigned step = (i % 200 + 10) / 40;
+        plan(&f, (mono_t)(i * 24 * (double)MONO_MS / load), "run",
+             (step == 0 ? 500 : 25) * (0.9 + 0.2 * rng_unit(&rng)));
+        if (names_step)
+            snprintf(f.jobs[i].body, sizeof f.jobs[i].body, "{\"step\": \"s%u\"}", step);
+    }
+    return f;
+}
+
+/* Before the split, the kind's estimate rises after each slow run, just when the quick jobs arrive. That turns the dial down. */
+START_TEST(the_estimates_are_trusted_again_after_a_split)
+{
+    static const double loads[] = {0.3, 0.9, 2.5, 1000};
+    for (uint64_t seed = 0; seed < 12; seed++) {
+        struct sidecar s;
+        start(&s, 1);
+        s.options.rules.key.fields = true;
+        watch(&s, fan_out(seed, seed % 3 * 10, 0.9, false));
+        watch(&s, fan_out(seed, 2, loads[seed % 4], true));
+        struct flow f = fan_out(seed, 2, 2.5, true);
+        double ordered_ms = serve(&s, &f, PIPELINE_PREDICTIVE);
+        ck_assert_double_lt(ordered_ms / serve(&s, &f, PIPELINE_SHADOW), 0.25);
+        free(f.jobs);
+        stop(&s);
+    }
+}
+END_TEST
+
 /* Returns the true ratio of the mean latencies, after checking the forecast against it. Frees the flow. */
 static double check_forecast(struct flow f, double points)
 {
@@ -346,6 +497,11 @@ Suite *suite(void)
                                   a_replica_that_has_seen_no_arrival_orders_its_first_burst,
                                   a_new_kind_is_ordered_in_its_second_burst,
                                   the_second_burst_is_foretold_after_the_first,
+                                  new_kinds_get_only_a_few_trials_unless_they_prove_short,
+                                  a_cold_start_has_no_trials,
+                                  a_kind_whose_reports_are_lost_is_tried_again,
+                                  new_values_new_sizes_and_producers_priorities_need_no_trial,
+                                  the_estimates_are_trusted_again_after_a_split,
                                   a_lasting_overload_is_foretold,
                                   kinds_with_one_job_each_are_not_known_in_advance,
                                   NULL};

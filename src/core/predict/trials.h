@@ -1,0 +1,49 @@
+/*
+ * Trial jobs for new kinds in a priority queue.
+ *
+ * A kind without durations borrows the latest ones of its producer, which are usually short. A published job keeps its level,
+ * so a flood of a new long kind would stay ahead of the jobs that are known to be short. Instead, a few of its jobs get the first
+ * level, to learn the kind soon, and all others get the last.
+ *
+ * Each trial takes one of a few places, which all kinds share. A kind that proves short gives its places back. Any other place
+ * stays taken until TRIALS_TERM more jobs have ended. So long jobs get few trials, however many new names they have, and a kind
+ * whose reports were lost is tried again.
+ *
+ * Only keys and durations count, so a journal's replay gives the same trials.
+ */
+#ifndef HARBINGER_CORE_PREDICT_TRIALS_H
+#define HARBINGER_CORE_PREDICT_TRIALS_H
+
+#include <harbinger/predictor.h>
+
+enum { TRIALS_PER_KIND = 8, TRIALS_PLACES = 32, TRIALS_TERM = 1024 };
+
+enum trial_verdict {
+    TRIAL_NOT_NEEDED, /* the predicted level applies */
+    TRIAL_GRANTED,    /* the first level */
+    TRIAL_REFUSED,    /* the last level */
+};
+
+/* It starts zeroed. */
+struct trials {
+    struct trial {
+        uint64_t kind; /* a hash */
+        unsigned age;  /* in jobs that have ended */
+    } places[TRIALS_PLACES];
+    unsigned n;
+};
+
+/* Changes nothing. `kind` is a key without its size bin or value, and `predicted_level` the level of the job's estimate. No trial is
+ * needed if the kind has a duration, if the predictor is not that of a priority queue, or if that level is the last, as it is
+ * below min_dial. On real logs, trials for jobs that seem long cost up to half of the gain. */
+enum trial_verdict trials_judge(const struct trials *t, const struct hb_predictor *p,
+                                struct hb_key kind, unsigned predicted_level);
+
+/* A job that was granted a trial has been published. */
+void trials_begin(struct trials *t, struct hb_key kind);
+
+/* Call it for each duration that the predictor learns. */
+void trials_learned(struct trials *t, const struct hb_predictor *p, struct hb_key kind,
+                    double duration_ms);
+
+#endif
