@@ -249,6 +249,14 @@ static void start_jobs(struct run *r)
     r->wakes_at = r->now + (is_lucky ? r->trip : from_ms(m->nap_ms));
 }
 
+static unsigned count_idle(const struct run *r)
+{
+    bool has_backlog = r->acked >= r->m->lone && r->sent < r->n;
+    return has_backlog && r->waiting == 0 && r->running < r->m->handlers
+               ? r->m->handlers - r->running
+               : 0;
+}
+
 static mono_t if_ahead(const struct run *r, mono_t at)
 {
     return at > r->now ? at : MONO_NEVER;
@@ -311,7 +319,10 @@ struct model_result model_run(const struct model_worker *m, bool windowed, bool 
         if (r.next_ack == r.n_acks || r.jobs[r.acks[r.next_ack]].at > r.now)
             deliver(&r);
         start_jobs(&r);
+        mono_t before = r.now;
+        unsigned n_idle = count_idle(&r);
         step(&r);
+        r.result.idle_ms += n_idle * mono_to_ms(r.now - before);
     }
     r.result.total_ms = mono_to_ms(r.now - r.backlog_at);
     r.result.accurate /= fmax(r.result.reported, 1);

@@ -51,6 +51,8 @@ struct model_worker {
 struct model_result {
     double total_ms;
     double
+        idle_ms; /* the sum of the times for which handlers had no job although the queue had some */
+    double
         waiting; /* the mean number of jobs that wait inside the worker when a job is delivered */
     double reported;       /* the share of jobs for which the window gave a duration */
     double accurate;       /* the share of those within 10 % and a round trip of the truth */

@@ -38,6 +38,11 @@ enum { RECORD_MARGIN = 8 };
 /* With more noise than this, ranks show the concurrency. */
 #define RANKS_SUFFICE 0.45
 
+/* The belief seems too high if both ranks and times say that it is off by this factor. */
+#define TOO_HIGH 1.5
+/* The logarithm of a single duration can be this much too low by chance. */
+#define LUCK 0.7
+
 #define RANK_PERIOD (5 * MONO_S)
 
 #define CLUMP_GAP     (200 * MONO_US)
@@ -123,7 +128,8 @@ static struct kind_times *kind_of(struct concurrency *c, uint64_t kind)
     struct kind_times *k = &c->kinds[c->next_kind];
     c->next_kind = (c->next_kind + 1) % CONCURRENCY_KINDS;
     c->n_kinds += c->n_kinds < CONCURRENCY_KINDS;
-    *k = (struct kind_times){.kind = kind, .cost = DURATION_UNKNOWN, .fastest = MONO_NEVER};
+    *k = (struct kind_times){
+        .kind = kind, .lowest_log_ns = HUGE_VAL, .cost = DURATION_UNKNOWN, .fastest = MONO_NEVER};
     return k;
 }
 
@@ -355,6 +361,22 @@ static void add_sample(struct baseline *b, double *deviation, double log_ns, uin
     *deviation += (seen - *deviation) / (seen > 3 * *deviation && slots == 1 ? 2 : 2 * memory);
 }
 
+bool concurrency_seems_too_high(const struct concurrency *c)
+{
+    if (c->slots <= TOO_HIGH * concurrency_proved(c))
+        return false;
+    for (const struct kind_times *k = c->kinds; k < c->kinds + c->n_kinds; k++)
+        if (k->baseline.n > 0 && k->baseline.log_ns > k->lowest_log_ns + log(TOO_HIGH))
+            return true;
+    return false;
+}
+
+void concurrency_accept_times(struct concurrency *c)
+{
+    for (unsigned i = 0; i < c->n_kinds; i++)
+        c->kinds[i].lowest_log_ns = HUGE_VAL;
+}
+
 static void add_evidence(struct concurrency *c, const struct flight *job, uint32_t min_samples,
                          mono_t now)
 {
@@ -516,7 +538,9 @@ enum concurrency_verdict concurrency_acked(struct concurrency *c, const struct f
     note_cost(c, job, now);
     if (job->ahead < c->slots && !may_be_in_one_read(c, job)) {
         double log_ns = log_of(now - job->sent_at);
-        add_sample(&kind_of(c, job->kind)->baseline, &c->noise, log_ns, c->slots);
+        struct kind_times *k = kind_of(c, job->kind);
+        add_sample(&k->baseline, &c->noise, log_ns, c->slots);
+        k->lowest_log_ns = fmin(k->lowest_log_ns, k->baseline.log_ns + LUCK / k->baseline.n);
         add_sample(&c->any_kind, &c->spread, log_ns, c->slots);
     } else if (min_samples > 0 && job->started_at >= 0) {
         /* A verdict comes before the first ack of a clump, so that it covers whole clumps. */

@@ -60,8 +60,9 @@ struct baseline {
 struct kind_times {
     uint64_t kind;
     struct baseline baseline;
-    mono_t cost;        /* a running mean of its durations by the model, or DURATION_UNKNOWN */
-    mono_t longest;     /* a slowly decaying maximum of them */
+    double lowest_log_ns; /* of its baseline, or HUGE_VAL */
+    mono_t cost;          /* a running mean of its durations by the model, or DURATION_UNKNOWN */
+    mono_t longest;       /* a slowly decaying maximum of them */
     mono_t longest_fed; /* the same over jobs that waited inside the worker; 0 if there was none */
     mono_t fastest;     /* the least time from a delivery to its ack */
 };
@@ -171,6 +172,12 @@ bool concurrency_jobs_vary(const struct concurrency *c);
 
 /* Whether its jobs differ so much in length that ranks alone show the concurrency. */
 bool concurrency_ranks_suffice(const struct concurrency *c);
+
+/* Whether jobs seem to wait for slots that the worker does not have: the ranks are far below the slots, and jobs take far
+ * longer than they once did. */
+bool concurrency_seems_too_high(const struct concurrency *c);
+/* The jobs have really become slower, so their earlier times no longer count. */
+void concurrency_accept_times(struct concurrency *c);
 
 /* The highest rank among the recent acks. */
 uint32_t concurrency_proved(const struct concurrency *c);

@@ -41,6 +41,10 @@ enum { HIDDEN_ROUND = 4 }; /* a round of a worker that holds its acks back, in w
 enum { HIDDEN_RETEST_SILENCES = 6 };
 enum { RETEST_SHARE = 50 }; /* the pauses for retests take one part in this many of the time */
 
+/* A routine retest may idle handlers for this long. It needs the time of about RETEST_JOBS jobs. */
+#define ROUTINE_RETEST (2 * MONO_S)
+enum { RETEST_JOBS = 4 };
+
 enum { WIDE_SAMPLES = 3 };    /* a baseline needs these while the window is kept wide */
 enum { BATCH_MEMORY = 1024 }; /* an ack for several jobs counts for this many such batches */
 
@@ -189,6 +193,8 @@ static void probe_failed(struct window *w, mono_t now)
     w->slow_start = false;
     if (w->worker.slots < w->retest_slots)
         w->retest_after = FIRST_RETEST;
+    else if (w->retest_slots > 0)
+        concurrency_accept_times(&w->worker);
     /* A retest that has at least halved the belief has idled no handler, and the next one may lower it further. */
     if (w->worker.slots <= w->retest_slots / 2 && concurrency_ranks_suffice(&w->worker))
         w->retest_at = now;
@@ -226,13 +232,22 @@ static void end_baseline(struct window *w, mono_t now)
     w->worker.evidence = (struct concurrency_evidence){0};
 }
 
+static void give_up_baseline(struct window *w, mono_t now)
+{
+    if (w->retesting)
+        concurrency_set_slots(&w->worker, maximum(w->worker.slots, w->retest_slots));
+    end_baseline(w, now);
+}
+
+/* If the belief is right, a retest idles handlers for the time of several jobs. With long jobs, it therefore needs a reason. */
 static bool retest_is_due(const struct window *w, mono_t now)
 {
     const struct concurrency *c = &w->worker;
     uint32_t round =
         concurrency_is_hidden(c) ? HIDDEN_ROUND * maximum(c->n_unacked, HIDDEN_PROBE) : c->slots;
     return (c->slots > concurrency_proved(c) || concurrency_is_hidden(c)) && now >= w->retest_at &&
-           w->worker.n_settled - w->retest_acks >= (uint64_t)w->retest_after * round;
+           w->worker.n_settled - w->retest_acks >= (uint64_t)w->retest_after * round &&
+           (c->mean_cost < ROUTINE_RETEST / RETEST_JOBS || concurrency_seems_too_high(c));
 }
 
 static void start_retest(struct window *w, mono_t now)
@@ -242,6 +257,7 @@ static void start_retest(struct window *w, mono_t now)
                         ? HIDDEN_PROBE
                         : maximum(inferred_size(w, (struct window_bounds){0}), slots + slots / 2);
     w->retesting = true;
+    w->retest_is_routine = !concurrency_seems_too_high(&w->worker);
     w->retest_slots = slots;
     w->retest_acks = w->worker.n_settled;
     w->retest_after = minimum(RETEST_GROWTH * (uint64_t)w->retest_after, LAST_RETEST);
@@ -267,6 +283,9 @@ static void advance(struct window *w, struct window_bounds bounds, mono_t now)
     if (w->phase == WINDOW_BASELINE) {
         if (is_kept_wide(w, bounds))
             end_baseline(w, now);
+        else if (w->retesting && w->retest_is_routine && c->n_unacked >= c->slots &&
+                 now - w->baseline_since > ROUTINE_RETEST)
+            give_up_baseline(w, now);
     } else if (w->stall.size == 0 && retest_is_due(w, now) &&
                (c->n_unacked == 0 ||
                 (bounds.least <= maximum(c->slots / 2, 1) && stall_floor(&w->stall) == 0))) {
@@ -304,11 +323,8 @@ void window_tick(struct window *w, struct window_bounds bounds, mono_t now)
         return;
     /* The probe that follows a baseline may be enough to end the silence. It still counts as a stall, or a worker
      * that needs a batch would wait again at every baseline. */
-    if (w->phase == WINDOW_BASELINE) {
-        if (w->retesting)
-            concurrency_set_slots(&w->worker, w->retest_slots);
-        end_baseline(w, now);
-    }
+    if (w->phase == WINDOW_BASELINE)
+        give_up_baseline(w, now);
     stall_widen(&w->stall, &w->worker, most, now);
 }
 

@@ -16,7 +16,8 @@
  *
  * A belief that ranks do not support is tested again from time to time. The belief is lowered, and the window
  * narrows to it until a few jobs have given fresh baselines. A probe at least as wide as the old window follows, or a
- * small one if the worker holds its acks back. These pauses take about 2 % of the time at most.
+ * small one if the worker holds its acks back. These pauses take about 2 % of the time at most. If the belief was right, they idle
+ * handlers. So unless jobs seem to wait inside the worker, only short jobs are used for this, and for two seconds at most.
  */
 #ifndef HARBINGER_CORE_WINDOW_WINDOW_H
 #define HARBINGER_CORE_WINDOW_WINDOW_H
@@ -55,6 +56,7 @@ struct window {
 
     uint32_t baseline_left; /* deliveries until the probe begins */
     bool retesting;         /* the baseline is for a lower belief */
+    bool retest_is_routine; /* nothing suggests that the old belief was wrong */
     uint32_t retest_slots;  /* the belief before the latest retest */
     uint32_t retest_after; /* the next retest is due this many rounds after the ack `retest_acks` */
     uint64_t retest_acks;

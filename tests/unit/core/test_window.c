@@ -181,6 +181,66 @@ START_TEST(an_autoscaled_pool_gets_enough_to_grow_within_a_second)
 }
 END_TEST
 
+/* A retest that halves the window would idle handlers for minutes. It may also begin among short jobs, and then meet long ones. */
+START_TEST(no_handler_idles_for_long_beside_jobs_of_minutes)
+{
+    const struct model_worker workers[] = {
+        {"pool of 3", 3, 12, EQUAL(180000), .sigma = 0.02, .rounds = 30},
+        {"pool of 4", 4, 16, EQUAL(50000), .sigma = 0.1, .rounds = 60},
+        {"pool of 8", 8, 32, EQUAL(120000), .sigma = 0.0001, .rounds = 30},
+        {"Celery, late acks", 4, 16, EQUAL(50000), BURST(60), .looks_like_celery = true},
+        {"short and long jobs", 8, 32, .short_ms = 100, .long_ms = 50000, .long_share = 0.5,
+         .sigma = 0.02, .rounds = 60},
+    };
+    for (size_t i = 0; i < ARRAY_SIZE(workers) * SEEDS; i++) {
+        const struct model_worker *m = &workers[i / SEEDS];
+        double idle_ms = model_run(m, true, true, 1 + i % SEEDS).idle_ms / m->handlers;
+        ck_assert_msg(idle_ms < 2000, "%s: each handler idles for %.0f ms", m->name, idle_ms);
+    }
+}
+END_TEST
+
+/* A belief that is too high by half is not worth a retest. */
+START_TEST(the_belief_follows_a_pool_that_shrinks_during_long_jobs)
+{
+    const struct model_worker m = {"shrinks",
+                                   8,
+                                   64,
+                                   .short_ms = 2000,
+                                   .long_ms = 60000,
+                                   .long_share = 0.5,
+                                   .sigma = 0.05,
+                                   .later = 2,
+                                   .rounds = 100};
+    for (unsigned seed = 1; seed <= SEEDS; seed++)
+        ck_assert_uint_le(model_run(&m, true, false, seed).slots, 3);
+}
+END_TEST
+
+START_TEST(the_window_hides_a_round_trip_as_a_prefetch_of_ten_does)
+{
+    const struct model_worker workers[] = {
+        {"2 ms", 1, 10, EQUAL(2), .sigma = 0.1},
+        {"20 ms", 1, 10, EQUAL(20), .sigma = 0.02},
+        {"20 ms, noisy", 1, 10, EQUAL(20), .sigma = 0.8},
+        {"45 ms", 1, 10, EQUAL(45), .sigma = 0.02},
+        {"mixed", 1, 10, MIXED, .sigma = 0.1},
+        {"pool of 4", 4, 10, EQUAL(20), .sigma = 0.02},
+        {"Celery", 4, 10, EQUAL(20), .sigma = 0.1, CELERY},
+    };
+    for (size_t i = 0; i < ARRAY_SIZE(workers); i++) {
+        for (unsigned trip_ms = 1; trip_ms <= 5; trip_ms++) {
+            struct model_worker m = workers[i];
+            m.trip_ms = trip_ms;
+            m.rounds = 1500;
+            double ratio =
+                model_run(&m, false, false, 1).total_ms / model_run(&m, true, false, 1).total_ms;
+            ck_assert_msg(ratio >= 0.97, "%s, round trip of %u ms: %.3f", m.name, trip_ms, ratio);
+        }
+    }
+}
+END_TEST
+
 START_TEST(a_worker_that_cannot_grow_gets_few_extra_jobs_and_only_once)
 {
     const struct model_worker m = {"sequential", 1, 250, EQUAL(6000), BURST(200)};
@@ -661,6 +721,9 @@ Suite *suite(void)
         workers_that_need_a_batch_keep_their_throughput,
         workers_that_pause_keep_their_throughput,
         an_autoscaled_pool_gets_enough_to_grow_within_a_second,
+        no_handler_idles_for_long_beside_jobs_of_minutes,
+        the_belief_follows_a_pool_that_shrinks_during_long_jobs,
+        the_window_hides_a_round_trip_as_a_prefetch_of_ten_does,
         a_worker_that_cannot_grow_gets_few_extra_jobs_and_only_once,
         a_worker_that_was_never_full_gets_more_long_jobs_up_to_its_share,
         an_overdue_short_job_shows_that_more_jobs_would_only_wait,
