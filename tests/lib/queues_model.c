@@ -7,7 +7,7 @@
 
 #define TRIP (300 * MONO_US)
 
-enum { SORTED_PERIOD = 160 };
+enum { SORTED_PERIOD = 160, ENDLESS = 1 << 30 };
 
 struct job {
     struct sharing_job flights;
@@ -19,10 +19,10 @@ struct job {
 struct consumer {
     const struct model_queue *m;
     struct sharing sharing;
-    struct rng rng;
-    unsigned n_sent, n_unacked, n_waiting, n_samples;
+    struct rng rng, arrivals;
+    unsigned n_published, n_sent, n_unacked, n_waiting, n_samples;
     uint64_t turn;
-    mono_t token_at;
+    mono_t token_at, publish_at;
     struct queue_result result;
 };
 
@@ -84,34 +84,64 @@ static struct job *take(struct list *stage)
     return job;
 }
 
+/* ---- the producers ---- */
+
+static void plan_publish(struct consumer *c)
+{
+    c->publish_at += (mono_t)(-log(uniform(&c->arrivals)) / c->m->per_s * (double)MONO_S);
+}
+
+/* Publishes the jobs that are due, and returns the time of the next one. */
+static mono_t publish(struct run *r)
+{
+    mono_t next = MONO_NEVER;
+    for (struct consumer *c = r->consumers; c < r->consumers + r->n; c++) {
+        if (c->m->per_s <= 0)
+            continue;
+        for (; c->publish_at <= r->now; plan_publish(c)) {
+            c->n_published++;
+            c->result.latency_ms += mono_to_ms(r->end - r->now);
+        }
+        next = mono_min(next, c->publish_at);
+    }
+    return next;
+}
+
 /* ---- the proxy ---- */
+
+static unsigned prefetch_of(const struct run *r, const struct consumer *c)
+{
+    return c->m->prefetch > 0 ? c->m->prefetch : r->m->prefetch;
+}
 
 static struct window_bounds bounds_of(const struct run *r, const struct consumer *c)
 {
     bool is_wide = c->m->wish != WISH_NARROW || sharing_is_crowded(&c->sharing);
-    return (struct window_bounds){.prefetch = r->m->prefetch,
-                                  .least = is_wide ? r->m->prefetch : 0};
+    return (struct window_bounds){.prefetch = prefetch_of(r, c),
+                                  .least = is_wide ? prefetch_of(r, c) : 0};
 }
 
-static bool has_jobs(const struct run *r, const struct consumer *c)
+static unsigned backlog_of(const struct run *r, const struct consumer *c)
 {
+    if (c->m->per_s > 0)
+        return c->n_published - c->n_sent;
     double part = (double)r->now / (double)r->end;
-    return part >= c->m->from && (c->m->until <= 0 || part <= c->m->until);
+    return part >= c->m->from && (c->m->until <= 0 || part <= c->m->until) ? ENDLESS : 0;
 }
 
 static bool has_room(const struct run *r, const struct consumer *c)
 {
     if (r->control == MODEL_PLAIN)
-        return c->n_unacked < r->m->prefetch;
+        return c->n_unacked < prefetch_of(r, c);
     return sharing_has_own_room(&c->sharing, bounds_of(r, c)) && sharing_has_room(&c->sharing);
 }
 
 static bool can_take(const struct run *r, const struct consumer *c)
 {
-    if (!has_jobs(r, c) || !has_room(r, c))
+    if (backlog_of(r, c) == 0 || !has_room(r, c))
         return false;
     for (const struct consumer *rival = r->consumers; rival < r->consumers + r->n; rival++)
-        if (has_jobs(r, rival) &&
+        if (backlog_of(r, rival) > 0 &&
             sharing_yields(&c->sharing, &rival->sharing, has_room(r, rival), r->now))
             return false;
     return true;
@@ -139,6 +169,8 @@ static void deliver_to(struct run *r, struct consumer *c)
         c->n_samples++;
     }
     sharing_delivered(&c->sharing, &job->flights, r->now);
+    for (struct consumer *each = r->consumers; each < r->consumers + r->n; each++)
+        sharing_note_backlog(&each->sharing, backlog_of(r, each), &c->sharing, &job->flights);
     c->token_at = mono_max(c->token_at + (mono_t)(c->m->token_ms * (double)MONO_MS), r->now);
     schedule(&r->deliveries, job, c->token_at + TRIP / 2);
 }
@@ -163,6 +195,7 @@ static void receive_ack(struct run *r, struct job *job)
     mono_t took = sharing_acked(&c->sharing, &job->flights, bounds_of(r, c), r->now);
     c->n_unacked--;
     c->result.n_done++;
+    c->result.latency_ms -= mono_to_ms(r->end - r->now);
     c->result.reported += took >= 0;
     c->result.accurate += took >= 0 && llabs(took - job->duration) <= job->duration / 10 + TRIP;
     free(job);
@@ -223,11 +256,11 @@ static void finish(struct run *r, struct job *job)
 
 /* ---- a run ---- */
 
-/* Moves the clock to the next event, and handles it. */
-static void step(struct run *r)
+/* Moves the clock to the next event, but not beyond `until`, and handles it. */
+static void step(struct run *r, mono_t until)
 {
     r->now = mono_min(mono_min(next_of(&r->running), next_of(&r->deliveries)),
-                      mono_min(next_of(&r->acks), mono_min(r->tick_at, r->end)));
+                      mono_min(next_of(&r->acks), mono_min(r->tick_at, until)));
     if (r->now == next_of(&r->running))
         finish(r, take(&r->running));
     else if (r->now == next_of(&r->deliveries))
@@ -253,6 +286,7 @@ static void set_up(struct run *r, uint64_t seed)
         struct consumer *c = &r->consumers[r->n];
         c->m = &r->m->queues[r->n];
         c->rng = (struct rng){seed * MODEL_QUEUES + r->n};
+        c->arrivals = (struct rng){~(seed * MODEL_QUEUES + r->n)};
         sharing_init(&c->sharing, 1, TRIP);
         c->sharing.wish = c->m->wish;
         if (r->control == MODEL_GROUPS)
@@ -280,13 +314,16 @@ struct queues_result queues_run(const struct queues_worker *m, enum model_contro
                     .end = (mono_t)((m->seconds > 0 ? m->seconds : 60) * (double)MONO_S)};
     set_up(&r, seed);
     while (r.now < r.end) {
+        mono_t publish_at = publish(&r);
         deliver(&r);
-        step(&r);
+        step(&r, mono_min(publish_at, r.end));
     }
     struct queues_result result = {.n_queues = r.n};
     for (unsigned i = 0; i < r.n; i++) {
         struct queue_result *q = &result.queues[i];
         *q = r.consumers[i].result;
+        q->latency_ms /= fmax(r.consumers[i].n_published, 1);
+        q->n_left = r.consumers[i].n_published - q->n_done;
         q->waiting /= fmax(r.consumers[i].n_samples, 1);
         q->accurate = q->reported > 0 ? q->accurate / q->reported : 1;
         q->reported /= fmax(q->n_done, 1);

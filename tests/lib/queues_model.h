@@ -6,15 +6,17 @@
 
 enum { MODEL_QUEUES = 4 };
 
-/* A queue with an endless backlog, and its consumer. Times are in milliseconds. */
+/* A queue and its consumer. Times are in milliseconds. */
 struct model_queue {
     unsigned pool, channel; /* consumers with the same number share it */
     double short_ms, long_ms, long_share;
     double from, until; /* it has jobs only in this part of the run; `until` 0 means to the end */
     enum sharing_wish
-        wish;         /* any other wish than WISH_NARROW gives its own window the whole prefetch */
-    unsigned gathers; /* its pool starts no job until this many have arrived */
-    double token_ms;  /* a rate limit: the worker lets one job in so much time into its pool */
+        wish;          /* any other wish than WISH_NARROW gives its own window the whole prefetch */
+    unsigned gathers;  /* its pool starts no job until this many have arrived */
+    double token_ms;   /* a rate limit: the worker lets one job in so much time into its pool */
+    double per_s;      /* jobs arrive at random at this rate; 0 means an endless backlog */
+    unsigned prefetch; /* 0 means the worker's */
 };
 
 struct queues_worker {
@@ -28,8 +30,10 @@ struct queues_worker {
 };
 
 struct queue_result {
-    double work_ms;  /* the time that handlers have spent on its jobs */
-    unsigned n_done; /* its acks */
+    double work_ms;    /* the time that handlers have spent on its jobs */
+    unsigned n_done;   /* its acks */
+    double latency_ms; /* the mean time from arrival to ack, if it has a rate */
+    unsigned n_left;   /* the jobs that are unacked or not delivered at the end, if it has a rate */
     double
         waiting; /* the mean number of its jobs that wait inside the worker at a delivery, after a quarter of the run */
     double reported; /* the share of its jobs with a duration */

@@ -5,6 +5,7 @@
 #include "core/broker/owner.h"
 #include "core/pipeline/credit.h"
 #include "core/pipeline/scheduler.h"
+#include "core/window/sharing.h"
 #include "core/predict/hindsight.h"
 #include "core/predict/snapshot.h"
 
@@ -26,7 +27,9 @@ struct gain_line {
     struct scheduler *scheduler;
     struct credit credit;
     size_t n_waiting;
-    mono_t used; /* worker time, or the number of jobs in FIFO */
+    mono_t used;    /* worker time, or the number of jobs in FIFO */
+    mono_t backlog; /* the durations of the jobs that wait */
+    mono_t ceded;   /* as in struct sharing */
 };
 
 struct replay {
@@ -86,6 +89,31 @@ static struct gain_line *next_line(struct replay *r)
     return next;
 }
 
+static mono_t mean_job_of(const struct gain_line *l)
+{
+    return l->n_waiting > 0 ? l->backlog / (mono_t)l->n_waiting : 0;
+}
+
+/* What a job of this line costs beyond its duration, so that lines with longer jobs get the turns that they claim. */
+static mono_t surcharge(const struct replay *r, const struct gain_line *served)
+{
+    mono_t most = 0;
+    for (const struct gain_line *l = r->lines; l < r->lines + r->n_lines; l++) {
+        struct sharing_backlog backlog = {(uint32_t)l->n_waiting, mean_job_of(l), l->ceded};
+        if (sharing_claims_turns(backlog, r->n_busy + 1))
+            most = mono_max(most, backlog.mean_job - mean_job_of(served));
+    }
+    return most;
+}
+
+static void take_from(struct replay *r, struct gain_line *served, mono_t duration)
+{
+    served->n_waiting--;
+    served->backlog -= duration;
+    for (struct gain_line *l = r->lines; l < r->lines + r->n_lines; l++)
+        l->ceded = l->n_waiting == 0 ? 0 : l->ceded + (l == served ? 0 : duration);
+}
+
 static mono_t next_arrival(const struct replay *r)
 {
     const struct timeline *t = r->timeline;
@@ -119,6 +147,7 @@ static int arrive(struct replay *r, mono_t now)
     struct scheduler_message m = {.job = &job, .owner = j, .rank = rank_of(r, j, &job, now)};
     struct gain_line *l = line_of(r, j);
     l->n_waiting++;
+    l->backlog += j->duration;
     l->used = mono_max(l->used, r->used);
     return scheduler_submit(l->scheduler, &m, now) == HB_BROKER_OK ? 0 : ERR_NOMEM;
 }
@@ -144,9 +173,9 @@ static bool start(struct replay *r, mono_t now)
     struct timeline_job *j = d.owner;
     struct gain_attempt *a = &r->attempts[j - r->timeline->jobs];
     j->started_at[r->order] = now;
-    l->n_waiting--;
     r->used = l->used;
-    l->used += r->order == GAIN_FIFO ? 1 : j->duration;
+    l->used += r->order == GAIN_FIFO ? 1 : j->duration + surcharge(r, l);
+    take_from(r, l, j->duration);
     *a = (struct gain_attempt){
         .free_at = now + j->duration + r->pool->gap, .id = d.id, .token = d.token};
     heap_add(&r->busy, &a->node, is_free_before);

@@ -33,6 +33,13 @@ enum { BUSY_TRIPS = 10 };
 /* A queue waits for a rival without room for at most the time of so many of its own jobs. */
 enum { MOST_HELD_JOBS = 3 };
 
+/* A queue cedes the time of so many of its jobs on each slot before it claims turns, so that bursts of short jobs go first. */
+enum { GRACE_JOBS = 4 };
+
+/* It claims them with up to this multiple of the ceded time as its backlog, because a queue that needs nearly all of the worker
+ * takes long to catch up. */
+#define CLAIM_MARGIN 1.5
+
 /* Celery can reorder two early acks by chance. */
 enum { KEPT_BACK_PASSES = 2 };
 
@@ -212,10 +219,55 @@ static mono_t next_start(const struct sharing *s, const struct sharing *arena)
     return mono_max(s->used, arena->used);
 }
 
+/* How many jobs of `b` RabbitMQ would deliver for each one of `a`, if both queues had a backlog. Each consumer then has its whole
+ * prefetch, and gets a new job whenever one has passed through the worker. Counted in acks, that takes one for each job in the
+ * worker's buffer, and those that the other handlers send while the job runs. */
+static double plain_ratio(const struct sharing *a, const struct sharing *b, uint32_t slots)
+{
+    if (a->prefetch == 0 || b->prefetch == 0)
+        return 1;
+    double buffered = fmax((double)a->prefetch + b->prefetch - slots, 0) + 1;
+    double acks_per_ns = 2.0 * (slots - 1) / (double)(a->longest + b->longest);
+    return (double)b->prefetch / a->prefetch * (buffered + acks_per_ns * (double)a->longest) /
+           (buffered + acks_per_ns * (double)b->longest);
+}
+
+/* What the mean job of `s` must cost, so that each consumer under `node` gets the turns that it claims. */
+static mono_t least_charge(const struct sharing *s, const struct sharing *node, uint32_t slots)
+{
+    mono_t least =
+        node->claims_turns ? (mono_t)((double)node->longest / plain_ratio(node, s, slots)) : 0;
+    for (struct list *link = node->members.next; link != &node->members; link = link->next)
+        least = mono_max(least, least_charge(s, member_at(link), slots));
+    return least;
+}
+
+bool sharing_claims_turns(struct sharing_backlog backlog, uint32_t slots)
+{
+    if (backlog.n_jobs == 0 || backlog.mean_job <= 0)
+        return false;
+    double ceded_jobs = (double)backlog.ceded / (double)backlog.mean_job;
+    return ceded_jobs / slots >= GRACE_JOBS && ceded_jobs * CLAIM_MARGIN >= backlog.n_jobs;
+}
+
+void sharing_note_backlog(struct sharing *s, uint32_t n_waiting, const struct sharing *served,
+                          const struct sharing_job *job)
+{
+    if (n_waiting == 0)
+        s->ceded = 0;
+    else if (s != served && arena_of(s) == arena_of(served))
+        s->ceded = mono_add(s->ceded, job->charge);
+    s->claims_turns =
+        sharing_claims_turns((struct sharing_backlog){n_waiting, s->longest, s->ceded},
+                             sharing_pool(s)->window.worker.slots);
+}
+
 /* `used` is a virtual clock. A job starts at the later of its consumer's clock and its group's, and moves the
  * consumer's clock on by its expected length. The consumer with the earliest clock goes next (sharing_yields), so
  * the clocks of busy consumers differ by about one job at most, which is to say that they get equal worker time. A
- * job of unknown length must not be cheap, or a backlog of them would starve the other queues. */
+ * job of unknown length must not be cheap, or a backlog of them would starve the other queues.
+ *
+ * While a queue claims turns, shorter jobs move their clocks as far as its own jobs do. */
 static void charge(struct sharing *s, struct sharing_job *job)
 {
     const struct sharing *arena = arena_of(s);
@@ -223,6 +275,8 @@ static void charge(struct sharing *s, struct sharing_job *job)
     mono_t start = next_start(s, arena);
     job->charge = mono_max(cost > 0 ? cost : arena->longest, s->window.worker.round_trip);
     s->used = start + job->charge;
+    if (cost > 0 && sharing_queues_differ(arena))
+        s->used += mono_max(least_charge(s, arena, arena->window.worker.slots) - s->longest, 0);
     if (cost > 0)
         s->longest = s->shortest +=
             (job->charge - s->shortest) / (s->shortest > 0 ? LENGTH_MEMORY : 1);
@@ -407,6 +461,7 @@ mono_t sharing_acked(struct sharing *s, struct sharing_job *job, struct window_b
                      mono_t now)
 {
     unsigned level = 1;
+    s->prefetch = bounds.prefetch > 0 ? bounds.prefetch : WINDOW_WIDE;
     correct_charge(s, job, now);
     for (struct sharing *member = s; member->parent != NULL; member = member->parent)
         compare(member, job, level++);

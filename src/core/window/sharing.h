@@ -24,7 +24,12 @@
  *
  * RabbitMQ gives a worker one job of each queue in turn, so every short job waits for a long one. If the queues of a group differ
  * in the length of their jobs, its members get equal shares of worker time instead (start-time fair queueing). A queue of short
- * jobs rarely needs its share, so its jobs go first. A queue of long jobs keeps its share, which bounds their wait.
+ * jobs rarely needs its share, so its jobs go first.
+ *
+ * But a queue of long jobs may need more than an equal share, and RabbitMQ's turns would give it that. So a consumer counts the
+ * time that it has *ceded* to other queues since its own was last empty. If the worker could cope with that queue alone, this time
+ * grows faster than the backlog. Once it would have cleared the backlog, the consumer *claims turns*: no other queue then gets more
+ * jobs for each of its own than on RabbitMQ. A flood claims none until it is nearly over, so short jobs still pass it.
  */
 #ifndef HARBINGER_CORE_WINDOW_SHARING_H
 #define HARBINGER_CORE_WINDOW_SHARING_H
@@ -73,6 +78,11 @@ struct sharing {
     /* The mean of a consumer's recent charges, twice, or 0. A group has the extremes among its consumers. */
     mono_t shortest, longest;
 
+    /* For consumers. */
+    mono_t ceded; /* the worker time that other queues have had since its own was last empty */
+    bool claims_turns;
+    uint32_t prefetch; /* at its latest ack; 0 before that */
+
     /* The rest is for groups. */
     struct list members;
     enum sharing_verdict verdict;
@@ -91,6 +101,14 @@ static inline bool sharing_queues_differ(const struct sharing *group)
 {
     return group->longest > 2 * group->shortest;
 }
+
+struct sharing_backlog {
+    uint32_t n_jobs;
+    mono_t mean_job, ceded;
+};
+
+/* Whether a queue with this backlog claims turns on a worker with so many slots. */
+bool sharing_claims_turns(struct sharing_backlog backlog, uint32_t slots);
 
 /* The arguments are those of window_init. */
 void sharing_init(struct sharing *s, uint32_t start, mono_t round_trip);
@@ -124,6 +142,11 @@ bool sharing_is_crowded(const struct sharing *s);
  * could take it now. The answer can change with time, so ask again about every WINDOW_TICK. */
 bool sharing_yields(const struct sharing *s, const struct sharing *rival, bool has_room,
                     mono_t now);
+
+/* The worker has just received `job` from `served`. Call it for each of its consumers, with the jobs that still wait in that
+ * consumer's queue, divided by the queue's consumers and rounded up. */
+void sharing_note_backlog(struct sharing *s, uint32_t n_waiting, const struct sharing *served,
+                          const struct sharing_job *job);
 
 void sharing_delivered(struct sharing *s, struct sharing_job *job, mono_t now);
 mono_t sharing_acked(struct sharing *s, struct sharing_job *job, struct window_bounds bounds,

@@ -297,6 +297,8 @@ uint32_t chan_window(const struct chan *ch);
 uint32_t chan_consumer_window(const struct proxy_consumer *c);
 /* Whether one of ours could take a message now. */
 bool chan_consumer_has_room(const struct proxy_consumer *c);
+/* Whether its queue has a job that competes with other queues for the worker. */
+bool chan_consumer_has_jobs(const struct proxy_consumer *c);
 /* The consumer may be able to take one: in line again, if it is in none. */
 void chan_consumer_wake(struct proxy_consumer *c);
 /* Out of the line, or of where it waits to get in. */

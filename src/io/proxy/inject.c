@@ -76,11 +76,17 @@ static bool has_room(const struct proxy_consumer *c)
            !session_is_full(c->chan->session);
 }
 
+bool chan_consumer_has_jobs(const struct proxy_consumer *c)
+{
+    const struct proxy_service *service = &c->queue->service;
+    return c->ours && c->active && service->claims_slot != NULL &&
+           service->claims_slot(service->ctx);
+}
+
 static bool yields_to(const struct proxy_consumer *c, const struct proxy_consumer *rival)
 {
     const struct proxy_queue *q = rival->queue;
-    return rival->pacing != NULL && q != c->queue && rival->ours && rival->active &&
-           q->service.claims_slot != NULL && q->service.claims_slot(q->service.ctx) &&
+    return rival->pacing != NULL && q != c->queue && chan_consumer_has_jobs(rival) &&
            sharing_yields(&c->pacing->sharing, &rival->pacing->sharing, has_room(rival),
                           q->context->now);
 }

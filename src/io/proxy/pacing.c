@@ -2,6 +2,7 @@
 
 #include "base/err.h"
 #include "base/hash.h"
+#include "base/num.h"
 #include "io/proxy/capacity.h"
 #include "io/proxy/chan.h"
 
@@ -210,6 +211,30 @@ static int start_pacing(struct chan *ch, struct proxy_consumer *c, struct pacing
     return r;
 }
 
+/* The consumer's part of the jobs that its queue could hand out, rounded up. */
+static uint32_t backlog_of(const struct proxy_consumer *c)
+{
+    const struct proxy_queue *q = c->queue;
+    if (!chan_consumer_has_jobs(c) || q->stats.consumers == 0)
+        return 0;
+    return clamped((proxy_queue_waiting(q) + q->stats.consumers - 1) / q->stats.consumers);
+}
+
+static void note_backlogs(const struct session *s, const struct sharing *served,
+                          const struct sharing_job *job)
+{
+    for (unsigned i = 0; i < s->n_channels; i++) {
+        if (s->channels[i] == NULL)
+            continue;
+        struct list *all = &s->channels[i]->consumers;
+        for (struct list *node = all->next; node != all; node = node->next) {
+            struct proxy_consumer *c = LIST_ENTRY(node, struct proxy_consumer, node);
+            if (c->pacing != NULL)
+                sharing_note_backlog(&c->pacing->sharing, backlog_of(c), served, job);
+        }
+    }
+}
+
 int pacing_delivered(struct chan *ch, struct tag *tag, const struct proxy_delivery *d)
 {
     struct proxy_consumer *c = tag->consumer;
@@ -230,6 +255,8 @@ int pacing_delivered(struct chan *ch, struct tag *tag, const struct proxy_delive
     tag->job->flights[0].kind = d->kind;
     tag->job->flights[0].estimate = d->estimate > 0 ? d->estimate : DURATION_UNKNOWN;
     sharing_delivered(&(*p)->sharing, tag->job, context->now);
+    if (ch->session->group != NULL && sharing_queues_differ(ch->session->group))
+        note_backlogs(ch->session, &(*p)->sharing, tag->job);
     return 0;
 }
 

@@ -1,6 +1,7 @@
 /* Simulated workers on several queues. Plain RabbitMQ, which fills each consumer's prefetch, is the control. */
 #include "core/window/sharing.h"
 
+#include "base/rng.h"
 #include "lib/queues_model.h"
 #include "lib/testmain.h"
 
@@ -253,7 +254,7 @@ static const struct queues_worker awkward[] = {
      .acks_early = true},
 };
 
-enum { RUNS = 4 };
+enum { RUNS = 4, DRAWN_WORKERS = 100 };
 
 static struct queues_result run(const struct queues_worker *m, enum model_control control, size_t i)
 {
@@ -388,6 +389,127 @@ START_TEST(queues_of_one_kind_each_share_the_time_too)
 }
 END_TEST
 
+static unsigned one_of(struct rng *rng, unsigned a, unsigned b, unsigned c)
+{
+    return (unsigned[]){a, b, c}[rng_next(rng) % 3];
+}
+
+static double mean_ms(const struct model_queue *q)
+{
+    return q->short_ms + q->long_share * (q->long_ms - q->short_ms);
+}
+
+/* Two to four queues on one pool. The first has an endless backlog or a high rate. The others get rates around the one that
+ * plain RabbitMQ's turns give a flood. */
+static struct queues_worker draw_worker(uint64_t seed)
+{
+    struct rng rng = {seed};
+    struct queues_worker m = {.name = "drawn", .handlers = {one_of(&rng, 1, 2, 8)}};
+    m.prefetch = m.handlers[0] * one_of(&rng, 1, 4, 10);
+    m.sigma = one_of(&rng, 3, 20, 60) / 100.0;
+    m.acks_early = m.looks_like_celery = one_of(&rng, 0, 0, 1);
+    unsigned n = one_of(&rng, 2, 3, 4), n_channels = one_of(&rng, 1, 1, n);
+    double round_ms = 0;
+    for (unsigned i = 0; i < n; i++) {
+        struct model_queue *q = &m.queues[i];
+        q->channel = i % n_channels;
+        q->short_ms = one_of(&rng, 5, 20, 80);
+        q->short_ms *= one_of(&rng, 1, 2, 3);
+        q->long_ms = 10 * q->short_ms;
+        q->long_share = one_of(&rng, 0, 0, 10) / 100.0;
+        q->wish = q->long_share > 0 ? WISH_NARROW : WISH_ANY;
+        round_ms += mean_ms(q);
+    }
+    m.seconds = 3000 * round_ms / 1000 / m.handlers[0];
+    m.queues[0].per_s = one_of(&rng, 0, 300, 700) * m.handlers[0] / mean_ms(&m.queues[0]);
+    for (unsigned i = 1; i < n; i++)
+        m.queues[i].per_s = (double)(500 + rng_next(&rng) % 700) * m.handlers[0] / round_ms;
+    return m;
+}
+
+/* A queue that gets 2 % less than it needs has a mean latency of a hundredth of the run. Returns the number of queues that are
+ * far below that on plain RabbitMQ. */
+static unsigned expect_to_keep_up(const struct queues_worker *m, unsigned seed)
+{
+    struct queues_result plain = queues_run(m, MODEL_PLAIN, false, seed),
+                         grouped = queues_run(m, MODEL_GROUPS, false, seed);
+    double run_ms = 1000 * m->seconds;
+    unsigned n = 0;
+    for (unsigned q = 0; q < plain.n_queues; q++) {
+        if (m->queues[q].per_s <= 0 || plain.queues[q].latency_ms > run_ms / 250)
+            continue;
+        ck_assert_msg(grouped.queues[q].latency_ms < run_ms / 100,
+                      "%s, seed %u, queue %u: %.0f ms instead of %.0f", m->name, seed, q,
+                      grouped.queues[q].latency_ms, plain.queues[q].latency_ms);
+        n++;
+    }
+    return n;
+}
+
+START_TEST(a_queue_that_keeps_up_on_plain_rabbitmq_keeps_up)
+{
+    unsigned n = 0;
+    for (unsigned seed = 1; seed <= DRAWN_WORKERS; seed++) {
+        struct queues_worker m = draw_worker(seed);
+        n += expect_to_keep_up(&m, seed);
+    }
+    ck_assert_uint_ge(n, DRAWN_WORKERS);
+}
+END_TEST
+
+/* The second queue of each needs more than an equal share of the time, or more than one turn in a round. */
+START_TEST(a_queue_gets_as_many_turns_as_its_prefetch_would_give_it)
+{
+    const struct queues_worker workers[] = {
+        {"a flood",
+         {1},
+         {{UNIFORM(50)}, {UNIFORM(500), .per_s = 1.5}},
+         .sigma = 0.05,
+         .prefetch = 1,
+         .seconds = 2000},
+        {"short jobs within their share",
+         {4},
+         {{UNIFORM(50), .per_s = 32}, {UNIFORM(500), .per_s = 6}},
+         .sigma = 0.05,
+         .prefetch = 16,
+         .seconds = 1000},
+        {"a larger prefetch",
+         {1},
+         {{UNIFORM(50)}, {UNIFORM(150), .per_s = 5.5, .prefetch = 40}},
+         .sigma = 0.05,
+         .prefetch = 4,
+         .seconds = 1000},
+        {"a prefetch of one for each handler",
+         {2},
+         {{UNIFORM(60), .per_s = 27}, {UNIFORM(20), .per_s = 27}},
+         .sigma = 0.2,
+         .prefetch = 2,
+         .seconds = 400},
+    };
+    for (size_t i = 0; i < ARRAY_SIZE(workers); i++)
+        ck_assert_uint_eq(expect_to_keep_up(&workers[i], 1), 1);
+}
+END_TEST
+
+/* The long jobs alone are a load of 0.7, 1.4 and 2.8, and the short ones add 0.2. */
+START_TEST(short_jobs_still_pass_the_long_ones_of_another_queue)
+{
+    for (unsigned factor = 1; factor <= 4; factor *= 2) {
+        const struct queues_worker m = {
+            "mail and reports",
+            {1},
+            {{UNIFORM(10), .per_s = 20}, {UNIFORM(500), .per_s = 1.4 * factor}},
+            .sigma = 0.05,
+            .prefetch = 1,
+            .seconds = 600};
+        double plain = run(&m, MODEL_PLAIN, 0).queues[0].latency_ms,
+               grouped = run(&m, MODEL_GROUPS, 0).queues[0].latency_ms;
+        ck_assert_msg(grouped < plain / (factor == 1 ? 2 : 100), "factor %u: %.0f ms against %.0f",
+                      factor, grouped, plain);
+    }
+}
+END_TEST
+
 START_TEST(a_queue_in_shadow_mode_crowds_out_no_other)
 {
     const struct queues_worker m = {
@@ -473,6 +595,9 @@ Suite *suite(void)
                                   few_jobs_wait_inside_a_worker,
                                   backlogged_queues_get_about_as_much_worker_time,
                                   queues_of_one_kind_each_share_the_time_too,
+                                  a_queue_that_keeps_up_on_plain_rabbitmq_keeps_up,
+                                  a_queue_gets_as_many_turns_as_its_prefetch_would_give_it,
+                                  short_jobs_still_pass_the_long_ones_of_another_queue,
                                   a_queue_in_shadow_mode_crowds_out_no_other,
                                   early_acks_get_a_narrow_window_and_give_no_durations,
                                   groups_change_nothing_for_a_single_consumer,
