@@ -5,6 +5,7 @@ tests/unit/core/test_sharing.c has the throughput and the durations.
 """
 import collections
 import json
+import re
 
 from listed import Site, harness, publish
 from harness import equal, wait_until
@@ -93,6 +94,26 @@ def a_queue_of_short_jobs_gets_several_for_each_long_job_of_another():
             return gain["compared_queues"], sorted(kind["name"] for kind in gain["kinds"])
         wait_until(lambda: has_runs_of_short_jobs() and kinds_in_gain() == (2, ["-/a", "-/b"]),
                    what=lambda: f"both kinds in {site.daemon.http('/gain?queue=a')[1]}")
+
+
+def a_queue_of_long_jobs_gets_its_turns_back_beside_a_flood():
+    """The long queue always has about five jobs. An equal share of the time would put a dozen short ones between them."""
+    with Site() as site:
+        queues = {name: site.home.declare(name) for name in NAMES}
+        publish(site.home, queues["a"], range(6000), type="a")
+        publish(site.home, queues["b"], range(5), type="b")
+        site.start([{"name": name} for name in NAMES])
+        for name in NAMES:
+            site.wait_for(name, ready=True)
+        worker, order = site.worker(*NAMES, prefetch=1), ""
+        while not re.search("ba{4,}b.*(ab){6}", order):
+            assert order.count("b") < 100, order
+            queue, tag, _ = worker.take()
+            if queue == "b":
+                publish(site.home, queues["b"], range(1), type="b")
+            worker.connection.sleep(0.3 if queue == "b" else 0.02)
+            worker.channel.basic_ack(tag)
+            order += queue
 
 
 harness.main(globals())

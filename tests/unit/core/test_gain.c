@@ -740,6 +740,42 @@ START_TEST(queues_with_the_same_workers_are_compared_together)
 }
 END_TEST
 
+/* One worker has served a flood of 10 ms jobs in turn with a job of 100 ms that came every 110 ms. With equal shares, the last
+ * long job would wait for 9 s. */
+START_TEST(a_flood_starves_no_other_queue_in_the_replay)
+{
+    enum { LONG_JOBS = 100, SHORT_JOBS = 1000 };
+    struct waits_record records[2];
+    for (int is_long = 0; is_long <= 1; is_long++) {
+        struct waits_record *r = &records[is_long];
+        *r = (struct waits_record){.jobs = calloc(SHORT_JOBS, sizeof *r->jobs),
+                                   .keys = calloc(1, sizeof *r->keys),
+                                   .n_keys = 1,
+                                   .n_queues = 1};
+        ck_assert(r->jobs != NULL && r->keys != NULL);
+        *r->keys =
+            is_long ? (struct recorded_key){3, "p\037l"} : (struct recorded_key){3, "p\037s"};
+        for (mono_t i = 0; i < (is_long ? LONG_JOBS : SHORT_JOBS); i++)
+            r->jobs[r->n_jobs++] = (struct recorded_job){
+                .arrived_at = BEGIN + (is_long ? 110 * i : 0) * MONO_MS,
+                .ended_at =
+                    BEGIN + (10 * (i + 1) + 100 * mono_min(i + is_long, LONG_JOBS)) * MONO_MS,
+                .duration_ms = is_long ? 100 : 10,
+                .state = RECORDED_FINISHED};
+    }
+    struct gain_options o = options_for(GAIN_FIFO);
+    struct gain g;
+    ck_assert_int_eq(waits_record_add(&records[0], &records[1]), 0);
+    ck_assert_int_eq(gain_compute(&records[0], &o, &g), 0);
+    ck_assert_uint_eq(g.n_kinds, 2);
+    const struct gain_kind *slow = &g.kinds[g.kinds[1].n_jobs == LONG_JOBS];
+    ck_assert_double_lt(slow->by[GAIN_HARBINGER].longest_wait_ms, 1000);
+    gain_fini(&g);
+    waits_record_fini(&records[0]);
+    waits_record_fini(&records[1]);
+}
+END_TEST
+
 START_TEST(only_the_time_that_each_queues_record_covers_is_compared)
 {
     struct gain g = compare_two_queues(GAIN_FIFO, BEGIN + 1);
@@ -776,6 +812,7 @@ Suite *suite(void)
                                   the_verdict_says_why_there_is_no_gain,
                                   any_record_gives_sound_figures,
                                   queues_with_the_same_workers_are_compared_together,
+                                  a_flood_starves_no_other_queue_in_the_replay,
                                   only_the_time_that_each_queues_record_covers_is_compared,
                                   NULL};
     return suite_of("gain", tests);

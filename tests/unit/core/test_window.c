@@ -200,20 +200,19 @@ START_TEST(no_handler_idles_for_long_beside_jobs_of_minutes)
 }
 END_TEST
 
-/* A belief that is too high by half is not worth a retest. */
 START_TEST(the_belief_follows_a_pool_that_shrinks_during_long_jobs)
 {
     const struct model_worker m = {"shrinks",
                                    8,
                                    64,
-                                   .short_ms = 2000,
-                                   .long_ms = 60000,
+                                   .short_ms = 400,
+                                   .long_ms = 12000,
                                    .long_share = 0.5,
                                    .sigma = 0.05,
                                    .later = 2,
-                                   .rounds = 100};
+                                   .rounds = 400};
     for (unsigned seed = 1; seed <= SEEDS; seed++)
-        ck_assert_uint_le(model_run(&m, true, false, seed).slots, 3);
+        ck_assert_uint_eq(model_run(&m, true, false, seed).slots, 2);
 }
 END_TEST
 
