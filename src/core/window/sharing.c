@@ -40,6 +40,9 @@ enum { GRACE_JOBS = 4 };
  * takes long to catch up. */
 #define CLAIM_MARGIN 1.5
 
+/* It gets at most so many turns for one job of a rival, because the charge for that job outlasts the claim. */
+enum { MOST_TURNS = 10 };
+
 /* Celery can reorder two early acks by chance. */
 enum { KEPT_BACK_PASSES = 2 };
 
@@ -235,8 +238,8 @@ static double plain_ratio(const struct sharing *a, const struct sharing *b, uint
 /* What the mean job of `s` must cost, so that each consumer under `node` gets the turns that it claims. */
 static mono_t least_charge(const struct sharing *s, const struct sharing *node, uint32_t slots)
 {
-    mono_t least =
-        node->claims_turns ? (mono_t)((double)node->longest / plain_ratio(node, s, slots)) : 0;
+    double turns = node->claims_turns ? fmin(1 / plain_ratio(node, s, slots), MOST_TURNS) : 0;
+    mono_t least = (mono_t)(turns * (double)node->longest);
     for (struct list *link = node->members.next; link != &node->members; link = link->next)
         least = mono_max(least, least_charge(s, member_at(link), slots));
     return least;

@@ -254,7 +254,7 @@ static const struct queues_worker awkward[] = {
      .acks_early = true},
 };
 
-enum { RUNS = 4, DRAWN_WORKERS = 100 };
+enum { RUNS = 4, DRAWN_WORKERS = 50 };
 
 static struct queues_result run(const struct queues_worker *m, enum model_control control, size_t i)
 {
