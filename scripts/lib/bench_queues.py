@@ -7,6 +7,9 @@ A second set of queues has the same workers on plain RabbitMQ, so that both vari
 A run publishes persistent messages of 256 bytes to some of the queues in turn, with at most 1,000 in flight in total. The other
 queues and their workers stay idle. All clients are in C (tests/lib/crowd.c). A result is the median of the rounds, and a ratio
 is the median of each round's ratio.
+
+With --against, this build and another one each serve 50 queues in vhosts of their own, and take turns: first as proxies, and then
+as sidecars. Only the daemons' CPU time is compared.
 """
 import argparse
 import contextlib
@@ -25,10 +28,11 @@ from measure import broker_pid, cpu_us, median_ratio, say, spread  # first: it f
 import harness
 import workers
 
-PLAIN, PROXY = "plain", "proxy"  # the variants, and the prefixes of their queues' names
+PLAIN, PROXY, SIDECAR = "plain", "proxy", "sidecar"  # the variants, and the prefixes of their queues' names
 MIB = 1024 * 1024
 WINDOW = 1000  # messages in flight
 LIMIT_S = 120
+REPORTS_S = 0.25  # a worker sends its last reports within this time
 
 Figures = dict[str, float]
 Rounds = dict[str, dict[int, list[Figures]]]  # by variant and by the number of busy queues
@@ -38,14 +42,16 @@ Rounds = dict[str, dict[int, list[Figures]]]  # by variant and by the number of 
 class Plan:
     sizes: tuple[int, int] = (20, 200)  # queues
     vhosts: int = 5
+    vhost_prefix: str = "crowd"
     workers: int = 10  # for each queue
     busy: int = 50  # queues, or all of them if there are fewer
     messages: int = 10000  # in a run
     rounds: int = 5
+    compared_rounds: int = 9  # with --against
     idle_s: float = 5
 
 
-QUICK = Plan(sizes=(4, 12), vhosts=2, workers=2, busy=6, messages=600, rounds=1, idle_s=0.2)
+QUICK = Plan(sizes=(4, 12), vhosts=2, workers=2, busy=6, messages=600, rounds=1, compared_rounds=1, idle_s=0.2)
 
 FOOTPRINT = {
     "start_s": "time until all queues are ready, s",
@@ -75,7 +81,11 @@ class Crowd:
     """The workers and publishers of one variant. The constructor returns when all workers consume."""
 
     def __init__(self, plan: Plan, variant: str, size: int, uri: str, stack: contextlib.ExitStack) -> None:
-        command = [harness.BUILD / "tests/lib/crowd", harness.AMQP, uri, variant, plan.vhosts, size, plan.workers]
+        command = [harness.BUILD / "tests/lib/crowd", harness.AMQP, uri, plan.vhost_prefix, variant, plan.vhosts, size,
+                   plan.workers]
+        self.reports = variant == SIDECAR
+        if self.reports:
+            command.append(f"harbinger.work.{variant}")
         self.process = stack.enter_context(
             subprocess.Popen(list(map(str, command)), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True))
         stack.callback(self.process.kill)
@@ -91,6 +101,8 @@ class Crowd:
         daemon, rabbitmq = cpu_us(daemon_pid), cpu_us(broker_pid())
         print(busy, count, WINDOW, file=self.process.stdin, flush=True)
         answer = self._answer()
+        if self.reports:
+            time.sleep(REPORTS_S)
         return {"per_s": count / answer["seconds"], "clients_us": 1e6 * answer["cpu_seconds"] / count,
                 "daemon_us": (cpu_us(daemon_pid) - daemon) / count, "rabbitmq_us": (cpu_us(broker_pid()) - rabbitmq) / count}
 
@@ -102,10 +114,10 @@ class Crowd:
 # ---- RabbitMQ ----
 
 def vhost_of(plan: Plan, queue: int) -> str:
-    return f"crowd-{queue % plan.vhosts}"
+    return f"{plan.vhost_prefix}-{queue % plan.vhosts}"
 
 
-def declare_queues(plan: Plan, size: int) -> None:
+def declare_queues(plan: Plan, size: int, variants: tuple[str, ...] = (PLAIN, PROXY)) -> None:
     for first in range(plan.vhosts):
         vhost = vhost_of(plan, first)
         harness.evaluate(f'rabbit_vhost:add(<<"{vhost}">>, <<"bench">>), rabbit_auth_backend_internal:set_permissions('
@@ -113,7 +125,7 @@ def declare_queues(plan: Plan, size: int) -> None:
         with harness.connect(virtual_host=vhost) as connection:
             channel = connection.channel()
             for number in range(first, size, plan.vhosts):
-                for variant in PLAIN, PROXY:
+                for variant in variants:
                     channel.queue_declare(f"{variant}-{number}", durable=True)
 
 
@@ -140,6 +152,21 @@ def idle_cpu_percent(plan: Plan, *pids: int) -> list[float]:
 
 # ---- the daemon ----
 
+class Daemon(harness.Daemon):
+    """The daemon of any build."""
+
+    def __init__(self, program: pathlib.Path, settings: dict[str, str], **options: Any) -> None:
+        self.program = program
+        super().__init__(settings, **options)
+
+    def arguments(self) -> list[str]:
+        return [str(self.program), *super().arguments()[1:]]
+
+
+def total(daemon: harness.Daemon, metric: str) -> float:
+    return float(sum(value for name, value in daemon.metrics().items() if name.startswith(metric)))
+
+
 def wait_for_all(daemon: harness.Daemon, **wanted: object) -> None:
     def lagging() -> list[Any]:
         return [queue for queue in daemon.status()["queues"] if not wanted.items() <= queue.items()]
@@ -151,14 +178,17 @@ def wait_for_all(daemon: harness.Daemon, **wanted: object) -> None:
 
 
 @contextlib.contextmanager
-def started_daemon(plan: Plan, size: int, figures: Figures) -> Iterator[harness.Daemon]:
+def started_daemon(plan: Plan, size: int, figures: Figures, variant: str = PROXY,
+                   program: pathlib.Path = harness.DAEMON) -> Iterator[harness.Daemon]:
     with tempfile.TemporaryDirectory() as folder:
         config = pathlib.Path(folder, "harbinger.yaml")
-        entries = [{"name": f"{PROXY}-{number}", "vhost": vhost_of(plan, number)} for number in range(size)]
+        entries = [{"name": f"{variant}-{number}", "vhost": vhost_of(plan, number)} for number in range(size)]
         config.write_text(f"queues: {json.dumps(entries)}\n", encoding="utf-8")
-        settings = {"backend": "harbinger", "proxy.listen": workers.free_address(), "rpc.listen": "", "snapshot.path": "auto"}
+        settings = {"backend": "rabbitmq", "snapshot.path": "auto"}
+        if variant == PROXY:
+            settings |= {"backend": "harbinger", "proxy.listen": workers.free_address(), "rpc.listen": ""}
         started = time.monotonic()
-        with harness.Daemon(settings, config=config, env={"STATE_DIRECTORY": folder}) as daemon:
+        with Daemon(program, settings, config=config, env={"STATE_DIRECTORY": folder}) as daemon:
             wait_for_all(daemon, ready=True)
             figures.update(start_s=time.monotonic() - started, start_cpu_ms=cpu_us(daemon.process.pid) / 1000,
                            bare_mib=daemon.memory_kib() / 1024)
@@ -193,7 +223,7 @@ def run_rounds(plan: Plan, size: int, crowds: dict[str, Crowd], daemon: harness.
                 rounds[variant][busy].append(crowd.run(busy, plan.messages, daemon.process.pid))
     # A queue that the proxy passes through to RabbitMQ would deliver its jobs too, but at another cost.
     wait_for_all(daemon, passed_through=False)
-    delivered = sum(value for name, value in daemon.metrics().items() if name.startswith("harbinger_proxy_delivered_total"))
+    delivered = total(daemon, "harbinger_proxy_delivered_total")
     harness.equal(delivered, plan.messages * (1 + 2 * plan.rounds), "jobs that Harbinger delivered")
     return rounds
 
@@ -233,6 +263,59 @@ def measure_start(plan: Plan) -> dict[str, Any]:
     with started_daemon(plan, size, figures):
         rabbitmq_ms = (cpu_us(broker_pid()) - before) / 1000
     return {**start_target(size, figures), "daemon_cpu_ms": round(figures["start_cpu_ms"]), "rabbitmq_cpu_ms": round(rabbitmq_ms)}
+
+
+# ---- comparing two builds ----
+
+@contextlib.contextmanager
+def warm_daemon(plan: Plan, variant: str, program: pathlib.Path) -> Iterator[tuple[harness.Daemon, Crowd]]:
+    with started_daemon(plan, plan.busy, {}, variant, program) as daemon, contextlib.ExitStack() as stack:
+        uri = f"amqp://guest:guest@{daemon.settings['proxy.listen']}" if variant == PROXY else harness.AMQP
+        crowd = Crowd(plan, variant, plan.busy, uri, stack)
+        if variant == PROXY:
+            wait_for_all(daemon, passed_through=False, consumers=plan.workers)
+        crowd.run(plan.busy, plan.messages, daemon.process.pid)
+        yield daemon, crowd
+        crowd.close()
+
+
+def run_in_turn(plan: Plan, variant: str, programs: dict[str, pathlib.Path]) -> Rounds:
+    """The result is by build instead of by variant."""
+    rounds: Rounds = {build: {1: [], plan.busy: []} for build in programs}
+    with contextlib.ExitStack() as stack:
+        sides = {build: stack.enter_context(warm_daemon(dataclasses.replace(plan, vhost_prefix=build), variant, program))
+                 for build, program in programs.items()}
+        for number in range(plan.compared_rounds):
+            say(f"{variant}: round {number + 1} of {plan.compared_rounds}")
+            for busy in 1, plan.busy:
+                for build in sorted(sides, reverse=number % 2 == 1):
+                    daemon, crowd = sides[build]
+                    rounds[build][busy].append(crowd.run(busy, plan.messages, daemon.process.pid))
+        metric = "harbinger_proxy_delivered_total" if variant == PROXY else "harbinger_work_published_total"
+        for build, (daemon, _) in sides.items():
+            harness.equal(total(daemon, metric), plan.messages * (1 + 2 * plan.compared_rounds), f"{metric} ({build} build)")
+    return rounds
+
+
+def compare(plan: Plan, other: pathlib.Path, out: TextIO) -> dict[str, Any]:
+    programs = {"this": harness.DAEMON, "other": other}
+    for build in programs:
+        declare_queues(dataclasses.replace(plan, vhost_prefix=build), plan.busy, (PROXY, SIDECAR))
+    measured = {variant: run_in_turn(plan, variant, programs) for variant in (PROXY, SIDECAR)}
+    for build in programs:
+        delete_vhosts(dataclasses.replace(plan, vhost_prefix=build))
+    results: dict[str, Any] = {"load_average": round(os.getloadavg()[0], 1), "targets": []}
+    print(f"\ndaemon's CPU us/message, at a load average of {results['load_average']}", file=out)
+    print(f"{'':<20}{'this build':<24}{'the other':<24}ratio", file=out)
+    for variant, rounds in measured.items():
+        for busy in 1, plan.busy:
+            used = {build: [run["daemon_us"] for run in rounds[build][busy]] for build in programs}
+            spreads = {build: spread(values, 1) for build, values in used.items()}
+            what, ratio = f"{variant}, {busy} busy", round(median_ratio(used["this"], used["other"]), 2)
+            results["targets"].append({"what": what, "value": ratio, "wanted": "<= 1", "met": ratio <= 1, **spreads})
+            print(f"  {what:<18}" + "".join("{} [{}-{}]".format(*numbers).ljust(24) for numbers in spreads.values())
+                  + f"{ratio:<6}{'met' if ratio <= 1 else 'NOT MET'}", file=out)
+    return results
 
 
 # ---- reporting ----
@@ -299,14 +382,22 @@ def main() -> None:
     parser.add_argument("--json", action="store_true", help="print one object with the numbers as the last line")
     parser.add_argument("--quick", action="store_true", help="use few queues and messages, to see that the benchmark works")
     parser.add_argument("--start", action="store_true", help="measure only the time until all queues are ready")
+    parser.add_argument("--against", type=pathlib.Path, metavar="HARBINGERD",
+                        help="compare only the CPU time per message with that of another release build, for both backends")
     arguments = parser.parse_args()
+    if arguments.against and not arguments.against.is_file():
+        parser.error(f"--against: {arguments.against} is not a file")
     plan = QUICK if arguments.quick else Plan()
     if arguments.start:
         print(json.dumps(measure_start(plan)))
         return
-    results = report(plan, {size: measure(plan, size) for size in plan.sizes}, sys.stderr if arguments.json else sys.stdout)
-    if arguments.quick:  # a test runs it, on a node that other tests use too
-        delete_vhosts(plan)
+    out = sys.stderr if arguments.json else sys.stdout
+    if arguments.against:
+        results = compare(plan, arguments.against.resolve(), out)
+    else:
+        results = report(plan, {size: measure(plan, size) for size in plan.sizes}, out)
+        if arguments.quick:  # a test runs it, on a node that other tests use too
+            delete_vhosts(plan)
     if arguments.json:
         print(json.dumps(results))
 

@@ -1,9 +1,10 @@
 /*
- * crowd PUBLISH-URI CONSUME-URI PREFIX VHOSTS QUEUES WORKERS
+ * crowd PUBLISH-URI CONSUME-URI VHOST-PREFIX PREFIX VHOSTS QUEUES WORKERS [WORK-PREFIX]
  *
  * Thousands of workers on many queues, in one process and on librabbitmq's own client. Queue number
- * i is named PREFIX-i, and is in the vhost crowd-(i mod VHOSTS). Each queue gets WORKERS
+ * i is named PREFIX-i, and is in the vhost VHOST-PREFIX-(i mod VHOSTS). Each queue gets WORKERS
  * connections, which consume with prefetch 1 and ack at once. Each vhost gets one publisher.
+ * With WORK-PREFIX the workers are a sidecar's: they consume WORK-PREFIX-i, and report in batches.
  *
  * The program prints a line of JSON when all workers consume. Then it reads lines of the form
  * "BUSY COUNT WINDOW" from standard input. For each line it publishes COUNT persistent messages with
@@ -11,6 +12,8 @@
  * a line of JSON. At most WINDOW messages are unconfirmed, and at most WINDOW are not acked by a
  * worker. It fails if a message arrives twice or at a worker of another queue.
  */
+#include "../../deploy/examples/c/harbinger_report.h"
+
 #if __has_include(<rabbitmq-c/tcp_socket.h>)
 #include <rabbitmq-c/tcp_socket.h>
 #else
@@ -34,6 +37,7 @@ enum {
     BODY_BYTES = 256,
     N_CONNECTING = 16, /* threads that open the connections */
     N_TYPES = 3,
+    REPORTED_MS = 1,
     IDLE_S = 60,
     NAME_BYTES = 256,
     N_EVENTS = 64
@@ -41,7 +45,10 @@ enum {
 
 struct client {
     amqp_connection_state_t conn;
-    size_t queue; /* of a worker */
+
+    /* Of a worker. */
+    size_t queue;
+    struct harbinger_reporter *reporter; /* or NULL */
 
     /* Of a publisher. `confirmed` is indexed by the delivery tag minus `first_tag`. */
     bool *confirmed;
@@ -49,7 +56,8 @@ struct client {
 };
 
 struct crowd {
-    const char *publish_uri, *consume_uri, *prefix;
+    const char *publish_uri, *consume_uri, *vhost_prefix, *prefix, *work_prefix;
+    struct harbinger_reporter *reporters; /* one for each queue, or NULL */
     size_t n_vhosts, n_queues, n_clients;
     struct client *clients; /* the publishers, and then the workers */
     atomic_size_t next_client;
@@ -69,15 +77,15 @@ static double seconds_of(clockid_t clock)
     return (double)t.tv_sec + (double)t.tv_nsec / 1e9;
 }
 
-static amqp_bytes_t queue_name(const struct crowd *c, size_t queue, char name[NAME_BYTES])
+static amqp_bytes_t queue_name(const char *prefix, size_t queue, char name[NAME_BYTES])
 {
-    snprintf(name, NAME_BYTES, "%s-%zu", c->prefix, queue);
+    snprintf(name, NAME_BYTES, "%s-%zu", prefix, queue);
     return amqp_cstring_bytes(name);
 }
 
 /* ---- connecting ---- */
 
-static amqp_connection_state_t open_conn(const char *uri, size_t vhost)
+static amqp_connection_state_t open_conn(const struct crowd *c, const char *uri, size_t vhost)
 {
     struct amqp_connection_info to;
     char name[NAME_BYTES];
@@ -87,7 +95,7 @@ static amqp_connection_state_t open_conn(const char *uri, size_t vhost)
     MUST(amqp_parse_url(copy, &to) == 0);
     MUST(amqp_set_handshake_timeout(conn, &(struct timeval){IDLE_S, 0}) == 0);
     MUST(amqp_socket_open(amqp_tcp_socket_new(conn), to.host, to.port) == 0);
-    snprintf(name, sizeof name, "crowd-%zu", vhost);
+    snprintf(name, sizeof name, "%s-%zu", c->vhost_prefix, vhost);
     amqp_rpc_reply_t r = amqp_login(conn, name, 0, AMQP_DEFAULT_FRAME_SIZE, 0,
                                     AMQP_SASL_METHOD_PLAIN, to.user, to.password);
     MUST(r.reply_type == AMQP_RESPONSE_NORMAL);
@@ -98,7 +106,7 @@ static amqp_connection_state_t open_conn(const char *uri, size_t vhost)
 
 static void open_publisher(const struct crowd *c, struct client *p, size_t vhost)
 {
-    p->conn = open_conn(c->publish_uri, vhost);
+    p->conn = open_conn(c, c->publish_uri, vhost);
     p->next_tag = 1;
     MUST(amqp_confirm_select(p->conn, 1));
 }
@@ -107,10 +115,11 @@ static void open_worker(const struct crowd *c, struct client *w, size_t queue)
 {
     char name[NAME_BYTES];
     w->queue = queue;
-    w->conn = open_conn(c->consume_uri, queue % c->n_vhosts);
+    w->reporter = c->reporters != NULL ? &c->reporters[queue] : NULL;
+    w->conn = open_conn(c, c->consume_uri, queue % c->n_vhosts);
     MUST(amqp_basic_qos(w->conn, 1, 0, 1, 0));
-    MUST(amqp_basic_consume(w->conn, 1, queue_name(c, queue, name), amqp_empty_bytes, 0, 0, 0,
-                            amqp_empty_table));
+    MUST(amqp_basic_consume(w->conn, 1, queue_name(c->work_prefix, queue, name), amqp_empty_bytes,
+                            0, 0, 0, amqp_empty_table));
 }
 
 static void *open_clients(void *ctx)
@@ -148,6 +157,25 @@ static void in_threads(struct crowd *c, void *(*work)(void *ctx))
         MUST(pthread_join(threads[i], NULL) == 0);
 }
 
+static void start_reporters(struct crowd *c)
+{
+    c->reporters = calloc(c->n_queues, sizeof *c->reporters);
+    MUST(c->reporters != NULL);
+    for (size_t i = 0; i < c->n_queues; i++) {
+        amqp_connection_state_t conn = open_conn(c, c->consume_uri, i % c->n_vhosts);
+        MUST(harbinger_reporter_start(&c->reporters[i], conn) == 0);
+    }
+}
+
+static void stop_reporters(struct crowd *c)
+{
+    for (size_t i = 0; c->reporters != NULL && i < c->n_queues; i++) {
+        harbinger_reporter_stop(&c->reporters[i]);
+        MUST(amqp_destroy_connection(c->reporters[i].connection) == 0);
+    }
+    free(c->reporters);
+}
+
 /* ---- publishing ---- */
 
 static void publish_one(const struct crowd *c, struct run *r)
@@ -165,8 +193,8 @@ static void publish_one(const struct crowd *c, struct run *r)
                                      .delivery_mode = 2,
                                      .headers = {1, &header}};
     memcpy(body, &number, sizeof number);
-    MUST(amqp_basic_publish(p->conn, 1, amqp_empty_bytes, queue_name(c, queue, name), 0, 0, &props,
-                            (amqp_bytes_t){sizeof body, body}) == AMQP_STATUS_OK);
+    MUST(amqp_basic_publish(p->conn, 1, amqp_empty_bytes, queue_name(c->prefix, queue, name), 0, 0,
+                            &props, (amqp_bytes_t){sizeof body, body}) == AMQP_STATUS_OK);
     p->next_tag++;
 }
 
@@ -210,6 +238,8 @@ static void take_job(const struct client *w, struct run *r)
     MUST(job.message.body.len == BODY_BYTES);
     memcpy(&number, job.message.body.bytes, sizeof number);
     MUST(number < r->n_published && !r->seen[number] && number % r->n_busy == w->queue);
+    MUST(w->reporter == NULL || harbinger_reporter_add(w->reporter, &job.message.properties.headers,
+                                                       REPORTED_MS, "ok") == 0);
     MUST(amqp_basic_ack(w->conn, 1, job.delivery_tag, 0) == AMQP_STATUS_OK);
     r->seen[number] = true;
     r->n_acked++;
@@ -267,18 +297,23 @@ static void measure(const struct crowd *c, size_t n_busy, size_t count, size_t w
 
 int main(int argc, char **argv)
 {
-    if (argc != 7)
-        errx(2, "usage: crowd PUBLISH-URI CONSUME-URI PREFIX VHOSTS QUEUES WORKERS");
+    if (argc != 8 && argc != 9)
+        errx(2, "usage: crowd PUBLISH-URI CONSUME-URI VHOST-PREFIX PREFIX VHOSTS QUEUES WORKERS "
+                "[WORK-PREFIX]");
     struct crowd c = {.publish_uri = argv[1],
                       .consume_uri = argv[2],
-                      .prefix = argv[3],
-                      .n_vhosts = strtoul(argv[4], NULL, 10),
-                      .n_queues = strtoul(argv[5], NULL, 10),
+                      .vhost_prefix = argv[3],
+                      .prefix = argv[4],
+                      .work_prefix = argc == 9 ? argv[8] : argv[4],
+                      .n_vhosts = strtoul(argv[5], NULL, 10),
+                      .n_queues = strtoul(argv[6], NULL, 10),
                       .epoll = epoll_create1(EPOLL_CLOEXEC)};
     MUST(c.n_vhosts > 0 && c.n_queues > 0 && c.epoll >= 0);
-    c.n_clients = c.n_vhosts + c.n_queues * strtoul(argv[6], NULL, 10);
+    c.n_clients = c.n_vhosts + c.n_queues * strtoul(argv[7], NULL, 10);
     c.clients = calloc(c.n_clients, sizeof *c.clients);
     MUST(c.clients != NULL && setvbuf(stdout, NULL, _IOLBF, 0) == 0);
+    if (argc == 9)
+        start_reporters(&c);
     double started = seconds_of(CLOCK_MONOTONIC);
     in_threads(&c, open_clients);
     printf("{\"seconds\": %.4f}\n", seconds_of(CLOCK_MONOTONIC) - started);
@@ -288,6 +323,7 @@ int main(int argc, char **argv)
         measure(&c, n_busy, count, strtoul(rest, NULL, 10));
     }
     in_threads(&c, close_clients);
+    stop_reporters(&c);
     free(c.clients);
     return 0;
 }
