@@ -1,6 +1,6 @@
 /*
  * Exercises src/core/pipeline on what workers send: report bodies, printed keys and ids (report.c, key.c,
- * id.c, pipeline.c).
+ * report_scan.c, id.c, pipeline.c).
  *
  * Every element of a body ends in exactly one count, only the learned ones reach the predictor, and
  * a key or id that is accepted prints as it was read.
@@ -8,6 +8,7 @@
 #include "core/pipeline/id.h"
 #include "core/pipeline/pipeline.h"
 #include "fuzz/target.h"
+#include "lib/report_oracle.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -59,6 +60,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     hb_predictor_stats(pipeline_predictor(f), &p);
     must(p.observations == s->reports[PIPELINE_LEARNED]);
     must(hb_predictor_check(pipeline_predictor(f)) == NULL);
+    must(report_oracle_agrees(t));
     reads_as_it_prints(t);
     pipeline_free(f);
     return 0;

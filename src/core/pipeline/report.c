@@ -2,6 +2,7 @@
 
 #include "base/num.h"
 #include "core/pipeline/id.h"
+#include "core/pipeline/report_scan.h"
 
 #include <jansson.h>
 
@@ -71,8 +72,31 @@ static void emit(const json_t *object, report_fn *fn, void *ctx)
     fn(ctx, report_of(object, &r) ? &r : NULL);
 }
 
+struct receiver {
+    report_fn *fn;
+    void *ctx;
+};
+
+static void emit_scanned(void *ctx, const struct report_members *m)
+{
+    const struct receiver *to = ctx;
+    struct report r = {.id = m->id,
+                       .key = m->key,
+                       .duration_ms = report_scan_number(m->duration_ms),
+                       .ended_ago_ms = report_scan_number(m->ended_ago_ms),
+                       .has_duration = m->duration_ms.p != NULL,
+                       .outcome = REPORT_OK,
+                       .queue = m->queue};
+    split_id(&r);
+    bool usable = m->outcome.p == NULL || outcome_of(m->outcome, &r.outcome);
+    to->fn(to->ctx, usable ? &r : NULL);
+}
+
 void report_parse(const char *body, size_t n, report_fn *fn, void *ctx)
 {
+    struct receiver to = {fn, ctx};
+    if (n <= REPORT_MAX_BYTES && report_scan((struct text){body, n}, emit_scanned, &to))
+        return;
     json_t *root = n <= REPORT_MAX_BYTES ? json_loadb(body, n, JSON_REJECT_DUPLICATES, NULL) : NULL;
     if (!json_is_array(root)) {
         emit(root, fn, ctx);

@@ -40,7 +40,7 @@ double predictor_mean_job_ms(const struct hb_predictor *p, double most_ms)
 {
     const struct histogram_layout *l = p->layout;
     double cut_sum = 0, beyond = 0, mean_ms = histogram_mean(p->pooled);
-    for (unsigned i = 0; i < l->bins; i++) {
+    for (unsigned i = 0; isfinite(most_ms) && i < l->bins; i++) {
         double weight = histogram_weight(l, p->pooled, i), ms = (l->edge[i] + l->edge[i + 1]) / 2;
         cut_sum += weight * fmin(ms, most_ms);
         beyond += ms > most_ms ? weight : 0;

@@ -1,5 +1,6 @@
 #include "core/pipeline/report.h"
 
+#include "lib/report_oracle.h"
 #include "lib/testmain.h"
 
 #include <stdio.h>
@@ -125,9 +126,35 @@ START_TEST(fields_follow_the_same_rules)
 }
 END_TEST
 
+static void count_scanned(void *ctx, const struct report_members *m)
+{
+    ++*(size_t *)ctx;
+}
+
+/* A usual body needs no tree. If it is cut off or any byte changes, the scanner never disagrees with jansson. */
+START_TEST(the_scanner_agrees_with_jansson)
+{
+    char body[] = "[{\"id\":\"1-2/a\",\"duration_ms\":102.003,\"outcome\":\"ok\",\"ended_ago_ms\":  0.1},\n"
+                  "{\"key\": \"\", \"queue\": \"q\", \"duration_ms\": 10.123456789012345678}] ";
+    size_t n = strlen(body), n_scanned = 0;
+    ck_assert(report_scan(text_of(body), count_scanned, &n_scanned));
+    ck_assert_uint_eq(n_scanned, 2);
+    for (size_t i = 0; i < n; i++) {
+        char original = body[i];
+        ck_assert(report_oracle_agrees((struct text){body, i}));
+        for (int byte = 0; byte < 256; byte++) {
+            body[i] = (char)byte;
+            if (!report_oracle_agrees((struct text){body, n}))
+                ck_abort_msg("byte %d at %zu", byte, i);
+        }
+        body[i] = original;
+    }
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {bodies_and_their_elements, deep_nesting_is_refused,
-                                  long_lists_are_refused, fields_follow_the_same_rules, NULL};
+                                  long_lists_are_refused, fields_follow_the_same_rules, the_scanner_agrees_with_jansson, NULL};
     return suite_of("report", tests);
 }
