@@ -47,11 +47,11 @@ class Plan:
     busy: int = 50  # queues, or all of them if there are fewer
     messages: int = 10000  # in a run
     rounds: int = 5
-    compared_rounds: int = 9  # with --against
     idle_s: float = 5
 
 
-QUICK = Plan(sizes=(4, 12), vhosts=2, workers=2, busy=6, messages=600, rounds=1, compared_rounds=1, idle_s=0.2)
+COMPARED = Plan(messages=5000, rounds=9)
+QUICK = Plan(sizes=(4, 12), vhosts=2, workers=2, busy=6, messages=600, rounds=1, idle_s=0.2)
 
 FOOTPRINT = {
     "start_s": "time until all queues are ready, s",
@@ -285,15 +285,15 @@ def run_in_turn(plan: Plan, variant: str, programs: dict[str, pathlib.Path]) -> 
     with contextlib.ExitStack() as stack:
         sides = {build: stack.enter_context(warm_daemon(dataclasses.replace(plan, vhost_prefix=build), variant, program))
                  for build, program in programs.items()}
-        for number in range(plan.compared_rounds):
-            say(f"{variant}: round {number + 1} of {plan.compared_rounds}")
+        for number in range(plan.rounds):
+            say(f"{variant}: round {number + 1} of {plan.rounds}")
             for busy in 1, plan.busy:
                 for build in sorted(sides, reverse=number % 2 == 1):
                     daemon, crowd = sides[build]
                     rounds[build][busy].append(crowd.run(busy, plan.messages, daemon.process.pid))
         metric = "harbinger_proxy_delivered_total" if variant == PROXY else "harbinger_work_published_total"
         for build, (daemon, _) in sides.items():
-            harness.equal(total(daemon, metric), plan.messages * (1 + 2 * plan.compared_rounds), f"{metric} ({build} build)")
+            harness.equal(total(daemon, metric), plan.messages * (1 + 2 * plan.rounds), f"{metric} ({build} build)")
     return rounds
 
 
@@ -387,7 +387,7 @@ def main() -> None:
     arguments = parser.parse_args()
     if arguments.against and not arguments.against.is_file():
         parser.error(f"--against: {arguments.against} is not a file")
-    plan = QUICK if arguments.quick else Plan()
+    plan = QUICK if arguments.quick else COMPARED if arguments.against else Plan()
     if arguments.start:
         print(json.dumps(measure_start(plan)))
         return

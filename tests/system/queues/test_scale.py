@@ -19,6 +19,13 @@ def the_benchmark_runs():
         assert figures["proxy"]["busy_1"]["per_s"]["median"] > 0, figures
 
 
+def the_benchmark_compares_two_builds():
+    command = [sys.executable, harness.ROOT / "scripts/lib/bench_queues.py", "--quick", "--json", "--against", harness.DAEMON]
+    targets = json.loads(subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout)["targets"]
+    equal([target["what"] for target in targets if target["value"] > 0],
+          ["proxy, 1 busy", "proxy, 6 busy", "sidecar, 1 busy", "sidecar, 6 busy"], "the compared figures")
+
+
 def a_queue_uses_further_channels_only_for_a_backlog():
     with Site() as site:
         site.start([{"name": site.home.declare("jobs")}], {"intake.window": 20})
