@@ -42,11 +42,11 @@ struct channel_content {
     uint64_t tag;
     bool redelivered;
     uint16_t code;
-    char why[256], consumer_tag[256], exchange[256], routing_key[256];
     size_t n_why, n_consumer_tag, n_exchange, n_routing_key;
     struct message *m; /* NULL until the header came, or while it is skipped */
     bool has_header;
     uint64_t body_bytes, got_bytes;
+    char consumer_tag[256], exchange[256], routing_key[256], why[256];
 };
 
 struct channel {
@@ -54,12 +54,11 @@ struct channel {
     struct life life;
     struct conn *conn; /* NULL once detached */
     uint16_t number;
-    bool wants_flush;
-    bool aborted; /* closing by channel_abort: the owner is to be told `abort_why` */
-    struct loss abort_why;
+    bool aborted;      /* closing by channel_abort: the owner is to be told `abort_why` */
     struct list calls; /* the first one is on the wire */
-    struct channel_content content;
     struct channel_options o;
+    struct channel_content content;
+    struct loss abort_why;
 };
 
 static void drop_content(struct channel *ch)
@@ -186,21 +185,21 @@ void channel_want_flush(struct channel *ch)
 {
     if (ch->conn == NULL)
         return;
-    ch->wants_flush = true;
+    conn_mark_for_flush(ch->conn, ch->number, true);
     conn_wake(ch->conn);
 }
 
 bool channel_put_off(struct channel *ch, bool after_pause)
 {
-    ch->wants_flush = ch->conn != NULL && conn_put_off(ch->conn, after_pause);
-    return ch->wants_flush;
+    if (ch->conn == NULL)
+        return false;
+    bool waits = conn_put_off(ch->conn, after_pause);
+    conn_mark_for_flush(ch->conn, ch->number, waits);
+    return waits;
 }
 
-void channel_flush(struct channel *ch, bool all)
+void channel_flush(struct channel *ch)
 {
-    if (!ch->wants_flush && !all)
-        return;
-    ch->wants_flush = false;
     life_enter(&ch->life);
     if (ch->aborted && !ch->life.dead) {
         /* The owner is done with it; what is left waits for the broker's answer. */

@@ -146,6 +146,11 @@ void conn_wake(struct conn *c)
     }
 }
 
+void conn_mark_for_flush(struct conn *c, uint16_t number, bool wanted)
+{
+    c->wants_flush[number] = wanted;
+}
+
 mono_t conn_heard_at(const struct conn *c)
 {
     return c->heard_at;
@@ -209,15 +214,28 @@ static void begin_close(struct conn *c)
     timer_in(c->deadline, c->o.close_limit_for);
 }
 
+/* Returns the number of the next channel to flush, or 0. Before a close, that is every channel. */
+static size_t next_to_flush(const struct conn *c, size_t after)
+{
+    if (after >= c->channel_max || c->sm.state != CONN_UP || c->life.dead)
+        return 0;
+    if (c->close_pending)
+        return after + 1;
+    const bool *next = memchr(&c->wants_flush[after + 1], true, c->channel_max - after);
+    return next != NULL ? (size_t)(next - c->wants_flush) : 0;
+}
+
 /* The channels' last words in this turn. */
 static void flush_channels(struct conn *c)
 {
     mono_t now = clock_now();
     c->holding = now < c->hold_until && !c->close_pending;
     c->put_off = false;
-    for (unsigned i = 1; i <= c->channel_max && c->sm.state == CONN_UP && !c->life.dead; i++)
+    for (size_t i = next_to_flush(c, 0); i != 0; i = next_to_flush(c, i)) {
+        c->wants_flush[i] = false;
         if (c->channels[i] != NULL)
-            channel_flush(c->channels[i], c->close_pending);
+            channel_flush(c->channels[i]);
+    }
     if (c->sm.state != CONN_UP || c->life.dead)
         return;
     if (!c->holding && c->tx.n > 0)
@@ -405,4 +423,5 @@ uint16_t conn_attach(struct conn *c, struct channel *ch)
 void conn_detach(struct conn *c, uint16_t number)
 {
     c->channels[number] = NULL;
+    c->wants_flush[number] = false;
 }

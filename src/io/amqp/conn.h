@@ -102,6 +102,8 @@ struct buf *conn_output(struct conn *c);
 /* The end of this turn's writing will flush; every channel that called channel_want_flush is asked first.
  */
 void conn_wake(struct conn *c);
+/* Sets whether the next end of a turn calls channel_flush for the channel with this number. */
+void conn_mark_for_flush(struct conn *c, uint16_t number, bool wanted);
 /* At the end of a turn, for what is not urgent. True: it waits, and another end of a turn comes by
  * itself, within 10 ms. False: now is the time. With `after_pause` it waits also when nothing was
  * written lately, unless the connection closes. */

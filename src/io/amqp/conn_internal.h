@@ -76,6 +76,7 @@ struct conn {
     int n_silent;
     bool blocked;
 
+    bool wants_flush[CONN_CHANNELS + 1]; /* kept here, so that a turn touches no idle channel */
     struct channel *channels[CONN_CHANNELS + 1];
     uint16_t last_number; /* given to a channel */
 };
