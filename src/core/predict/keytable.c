@@ -123,7 +123,7 @@ static uint32_t tag_of(uint64_t hash)
     return (uint32_t)(hash >> TAG_SHIFT) << SLOT_BITS;
 }
 
-uint32_t keytable_find(const struct keytable *t, struct hb_key key)
+static uint32_t find_in_index(const struct keytable *t, struct hb_key key)
 {
     uint64_t hash = hash_bytes(&t->seed, key.p, key.n);
     for (uint32_t i = (uint32_t)hash & t->index_mask;; i = (i + 1) & t->index_mask) {
@@ -134,6 +134,22 @@ uint32_t keytable_find(const struct keytable *t, struct hb_key key)
         if ((c & ~SLOT_MASK) == tag_of(hash) && entry_is(keytable_entry(t, slot), hash, key))
             return slot;
     }
+}
+
+/* Comparing so many adjacent entries costs less than the hash and a cache miss in the index. */
+enum { FEW_KEYS = 8 };
+
+uint32_t keytable_find(const struct keytable *t, struct hb_key key)
+{
+    bool has_gaps = t->count != t->n_used;
+    if (t->count > FEW_KEYS || has_gaps)
+        return find_in_index(t, key);
+    for (uint32_t slot = 0; slot < t->count; slot++) {
+        struct hb_key known = keytable_key(keytable_entry(t, slot));
+        if (known.n == key.n && memcmp(known.p, key.p, key.n) == 0)
+            return slot;
+    }
+    return KEYTABLE_NONE;
 }
 
 static void index_add(struct keytable *t, uint64_t hash, uint32_t slot)
@@ -344,7 +360,7 @@ static const char *check_index(const struct keytable *t)
     if (n != t->count)
         return "the index holds another number of keys than the table";
     for (uint32_t s = t->newest; s != KEYTABLE_NONE; s = t->links[s].older)
-        if (keytable_find(t, keytable_key(keytable_entry(t, s))) != s)
+        if (find_in_index(t, keytable_key(keytable_entry(t, s))) != s)
             return "a key is not found where it lies";
     return NULL;
 }
