@@ -21,7 +21,8 @@ static inline bool report_oracle_text(const json_t *object, const char *name, st
 static inline bool report_oracle_number(const json_t *object, const char *name, struct text t)
 {
     const json_t *v = json_object_get(object, name);
-    return (t.p == NULL ? v == NULL : json_is_number(v)) && json_number_value(v) == report_scan_number(t);
+    return (t.p == NULL ? v == NULL : json_is_number(v)) &&
+           json_number_value(v) == report_scan_number(t);
 }
 
 static inline void report_oracle_compare(void *ctx, const struct report_members *m)
@@ -29,13 +30,19 @@ static inline void report_oracle_compare(void *ctx, const struct report_members 
     struct report_oracle *o = ctx;
     const json_t *v = json_is_array(o->root) ? json_array_get(o->root, o->n_objects) : o->root;
     o->n_objects++;
-    o->agrees = o->agrees && json_is_object(v) && report_oracle_text(v, "id", m->id) && report_oracle_text(v, "key", m->key) && report_oracle_text(v, "outcome", m->outcome) && report_oracle_text(v, "queue", m->queue) && report_oracle_number(v, "duration_ms", m->duration_ms) && report_oracle_number(v, "ended_ago_ms", m->ended_ago_ms);
+    o->agrees = o->agrees && json_is_object(v) && report_oracle_text(v, "id", m->id) &&
+                report_oracle_text(v, "key", m->key) &&
+                report_oracle_text(v, "outcome", m->outcome) &&
+                report_oracle_text(v, "queue", m->queue) &&
+                report_oracle_number(v, "duration_ms", m->duration_ms) &&
+                report_oracle_number(v, "ended_ago_ms", m->ended_ago_ms);
 }
 
 /* Whether the scanner either leaves the body alone, or reads what jansson reads. */
 static inline bool report_oracle_agrees(struct text body)
 {
-    struct report_oracle o = {.root = json_loadb(body.p, body.n, JSON_REJECT_DUPLICATES, NULL), .agrees = true};
+    struct report_oracle o = {.root = json_loadb(body.p, body.n, JSON_REJECT_DUPLICATES, NULL),
+                              .agrees = true};
     size_t n = json_is_array(o.root) ? json_array_size(o.root) : 1;
     bool is_usual = report_scan(body, report_oracle_compare, &o);
     json_decref(o.root);

@@ -134,8 +134,9 @@ static void count_scanned(void *ctx, const struct report_members *m)
 /* A usual body needs no tree. If it is cut off or any byte changes, the scanner never disagrees with jansson. */
 START_TEST(the_scanner_agrees_with_jansson)
 {
-    char body[] = "[{\"id\":\"1-2/a\",\"duration_ms\":102.003,\"outcome\":\"ok\",\"ended_ago_ms\":  0.1},\n"
-                  "{\"key\": \"\", \"queue\": \"q\", \"duration_ms\": 10.123456789012345678}] ";
+    char body[] =
+        "[{\"id\":\"1-2/a\",\"duration_ms\":102.003,\"outcome\":\"ok\",\"ended_ago_ms\":  0.1},\n"
+        "{\"key\": \"\", \"queue\": \"q\", \"duration_ms\": 10.123456789012345678}] ";
     size_t n = strlen(body), n_scanned = 0;
     ck_assert(report_scan(text_of(body), count_scanned, &n_scanned));
     ck_assert_uint_eq(n_scanned, 2);
@@ -154,7 +155,8 @@ END_TEST
 
 Suite *suite(void)
 {
-    const TTest *const tests[] = {bodies_and_their_elements, deep_nesting_is_refused,
-                                  long_lists_are_refused, fields_follow_the_same_rules, the_scanner_agrees_with_jansson, NULL};
+    const TTest *const tests[] = {bodies_and_their_elements,       deep_nesting_is_refused,
+                                  long_lists_are_refused,          fields_follow_the_same_rules,
+                                  the_scanner_agrees_with_jansson, NULL};
     return suite_of("report", tests);
 }
