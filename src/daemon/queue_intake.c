@@ -10,8 +10,8 @@
 static void update_limited(struct queue *q, const struct intake_queue *queue)
 {
     char limited[sizeof q->limited] = "";
-    const char *cause =
-        intake_view(q->intake).is_frozen ? q->backend->ops->not_ready(q->backend) : "";
+    bool is_frozen = !queue_can_hold(q) && intake_view(q->intake).is_frozen;
+    const char *cause = is_frozen ? q->backend->ops->not_ready(q->backend) : "";
     if (cause[0] != '\0')
         snprintf(limited, sizeof limited,
                  "Harbinger takes no job, because it could not forward it: %s", cause);

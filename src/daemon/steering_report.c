@@ -123,6 +123,20 @@ static void advise_spilling(struct queue *q, mono_t now)
                   (unsigned long long)q->backlog.in_intake, q->advice.deep_backlog);
 }
 
+static void update_reason(struct queue *q, const struct hold_decision *before)
+{
+    struct steering *s = &q->steering;
+    const struct hold_decision *d = &s->hold.decision;
+    struct words words = words_for(q, d->obstacle);
+    char reason[sizeof s->reason];
+    snprintf(reason, sizeof reason, "%s%s", words.first, words.detail);
+    bool is_news = d->obstacle != before->obstacle ||
+                   (d->obstacle == HOLD_RULE && strcmp(reason, s->reason) != 0);
+    memcpy(s->reason, reason, sizeof reason);
+    if (is_news)
+        log_obstacle(q, d->obstacle);
+}
+
 void steering_report(struct queue *q, const struct hold_decision *before, size_t n_given_back,
                      mono_t now)
 {
@@ -134,14 +148,8 @@ void steering_report(struct queue *q, const struct hold_decision *before, size_t
             "its delivery limit of %u is too low for the number of replicas, each of which can "
             "cost a waiting job a delivery; raise the limit, or run fewer replicas",
             s->hold.too_low_limit);
-    struct words words = words_for(q, d->obstacle);
-    char reason[sizeof s->reason];
-    snprintf(reason, sizeof reason, "%s%s", words.first, words.detail);
-    bool is_news = d->obstacle != before->obstacle ||
-                   (d->obstacle == HOLD_RULE && strcmp(reason, s->reason) != 0);
-    memcpy(s->reason, reason, sizeof reason);
-    if (is_news)
-        log_obstacle(q, d->obstacle);
+    if (d->obstacle != HOLD_NO_OBSTACLE || before->obstacle != HOLD_NO_OBSTACLE)
+        update_reason(q, before);
     log_sleep(q, d);
     if (d->state == HOLD_HOLDING && before->state != HOLD_HOLDING)
         log_event(q->options.log, LOG_INFO, "queue.holds", "queue=" LOG_Q, name_of(q));

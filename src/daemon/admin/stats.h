@@ -116,6 +116,11 @@ struct stats {
         bool has_obstacle[FORWARD_N_OBSTACLES];
     } forward;
     size_t work_retries; /* jobs that wait to be published again, including suspects */
+    struct {
+        struct hb_level_stats levels[CONF_MAX_LEVELS];
+        bool has_budget;
+        struct hb_budget budget;
+    } broker;
     double oldest_wait_s[CONF_MAX_LEVELS];
     struct pipeline_stats pipeline;
     const struct waits_totals *waits;

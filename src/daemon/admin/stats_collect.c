@@ -39,6 +39,16 @@ static void collect_intake(const struct queue *q, struct stats *s)
     s->intake.consumers = view.subscriptions.least;
 }
 
+static void collect_broker(const struct hb_broker *broker, unsigned n_levels, struct stats *s)
+{
+    mono_t now = clock_now();
+    s->broker.has_budget = hb_broker_budget(broker, now, &s->broker.budget);
+    for (unsigned i = 0; i < n_levels; i++) {
+        hb_broker_level_stats(broker, i, now, &s->broker.levels[i]);
+        s->oldest_wait_s[i] = (double)s->broker.levels[i].oldest_wait_ns / (double)MONO_S;
+    }
+}
+
 static void collect_hold(const struct queue *q, struct stats *s)
 {
     const struct hold *h = &q->steering.hold;
@@ -108,8 +118,8 @@ static void collect_queue(const struct queue *q, struct stats *s)
     s->waits = waits_totals(q->meter.waits);
     s->gain_record = waits_fill(q->meter.waits);
     s->work_retries = s->backend.work.n_resend + s->backend.work.n_suspects;
-    for (size_t i = 0; i < ARRAY_SIZE(s->oldest_wait_s); i++)
-        s->oldest_wait_s[i] = (double)s->backend.broker.levels[i].oldest_wait_ns / (double)MONO_S;
+    if (s->backend.broker.present)
+        collect_broker(s->backend.broker.broker, q->options.conf->levels, s);
     s->pipeline = *pipeline_stats(q->pipeline);
     collect_predictor(pipeline_predictor(q->pipeline), s);
     if (pipeline_reads_fields(q->pipeline))

@@ -260,8 +260,8 @@ json_t *stats_queues(const struct stats *s)
 /* The budget is null if RabbitMQ orders the jobs, or if no job waits. */
 json_t *stats_budget(const struct stats *s)
 {
-    const struct hb_budget *b = &s->backend.broker.budget;
-    if (!s->backend.broker.has_budget)
+    const struct hb_budget *b = &s->broker.budget;
+    if (!s->broker.has_budget)
         return json_null();
     return json_pack("{s:f, s:f, s:f, s:f}", "oldest_waited_ms", b->waited_ms, "overtaken_ms",
                      b->delay_ms, "limit_ms", b->limit_ms, "workers", b->workers);

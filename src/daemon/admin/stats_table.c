@@ -21,7 +21,7 @@
 #define ALWAYS                {.section = true}
 
 #define EACH(a, array) .axis = &stats_##a, .stride = sizeof VALUE_OF(array)[0]
-#define EACH_LEVEL     EACH(levels, backend.broker.levels)
+#define EACH_LEVEL     EACH(levels, broker.levels)
 #define FROM_MS        .divisor = 1000
 
 const struct stat_row stats_table[] = {
@@ -261,21 +261,21 @@ const struct stat_row stats_table[] = {
         "Limit on the messages in the broker. 0 means no limit."),
     GAUGE(NULL, conf.broker.history_entries, "harbinger_broker_max_history", "Limit on harbinger_broker_history."),
 
-    GAUGE("broker.levels.#.waiting", backend.broker.levels[0].waiting, "harbinger_broker_waiting",
+    GAUGE("broker.levels.#.waiting", broker.levels[0].waiting, "harbinger_broker_waiting",
         "Waiting messages, by level.", EACH_LEVEL),
-    GAUGE("broker.levels.#.promoted", backend.broker.levels[0].promoted, "harbinger_broker_promoted",
+    GAUGE("broker.levels.#.promoted", broker.levels[0].promoted, "harbinger_broker_promoted",
         "Waiting messages that aging has moved above their original level.", EACH_LEVEL),
     GAUGE("broker.levels.#.oldest_wait_s", oldest_wait_s[0], "harbinger_broker_oldest_wait_seconds",
         "How long the next message of each level has waited.", EACH(levels, oldest_wait_s)),
-    COUNTER("broker.levels.#.pulls", backend.broker.levels[0].pulls, "harbinger_broker_level_pulls_total",
+    COUNTER("broker.levels.#.pulls", broker.levels[0].pulls, "harbinger_broker_level_pulls_total",
         "Deliveries to workers, by level.", EACH_LEVEL),
-    COUNTER("broker.levels.#.promotions", backend.broker.levels[0].promotions, "harbinger_broker_promotions_total",
+    COUNTER("broker.levels.#.promotions", broker.levels[0].promotions, "harbinger_broker_promotions_total",
         "Messages that aging moved up, by the level that they left.", EACH_LEVEL),
-    GAUGE("broker.levels.#.clock_ms", backend.broker.levels[0].clock_ms, "harbinger_broker_clock_seconds",
+    GAUGE("broker.levels.#.clock_ms", broker.levels[0].clock_ms, "harbinger_broker_clock_seconds",
         "Virtual clock of each level, if broker.weights is set.", EACH_LEVEL, FROM_MS),
-    STATUS("broker.levels.#.charged_ms", backend.broker.levels[0].charged_ms, EACH_LEVEL),
-    STATUS("broker.levels.#.average_ms", backend.broker.levels[0].average_ms, EACH_LEVEL),
-    COUNTER(NULL, backend.broker.levels[0].waited_ms, "harbinger_broker_waited_seconds_total",
+    STATUS("broker.levels.#.charged_ms", broker.levels[0].charged_ms, EACH_LEVEL),
+    STATUS("broker.levels.#.average_ms", broker.levels[0].average_ms, EACH_LEVEL),
+    COUNTER(NULL, broker.levels[0].waited_ms, "harbinger_broker_waited_seconds_total",
         "Total time that delivered messages waited since their arrival, by level.", EACH_LEVEL, FROM_MS),
 
     STATUS("broker.parking.queue", conf.parked.queue),
@@ -525,9 +525,9 @@ const struct stat_row stats_table[] = {
         "Jobs that are expected to take longer than this keep their order among themselves.", FROM_MS),
     {.path = "policy.budget", .json = stats_budget},
     ONLY_IF(policy.is_sept_with_broker, NULL),
-    GAUGE(NULL, backend.broker.budget.delay_ms, "harbinger_sept_overtaken_seconds",
+    GAUGE(NULL, broker.budget.delay_ms, "harbinger_sept_overtaken_seconds",
         "How long later jobs have delayed the oldest waiting job so far.", FROM_MS),
-    GAUGE(NULL, backend.broker.budget.limit_ms, "harbinger_sept_limit_seconds",
+    GAUGE(NULL, broker.budget.limit_ms, "harbinger_sept_limit_seconds",
         "Limit on harbinger_sept_overtaken_seconds. Above it, the oldest job goes next.", FROM_MS),
     STATUS("policy.reserve.state", backend.broker.reserve.state),
     GAUGE("policy.reserve.slots", backend.broker.reserve.kept, "harbinger_sept_reserve_slots",

@@ -351,11 +351,8 @@ static void stats(const struct backend *backend, struct backend_stats *out)
     out->broker.broker = broker;
     out->broker.expired = b->n_expired;
     out->broker.deliveries = b->n_deliveries;
-    out->broker.has_budget = hb_broker_budget(broker, now, &out->broker.budget);
     out->broker.reserve = broker_reserve(broker, now);
     hb_broker_stats(broker, &out->broker.totals);
-    for (unsigned i = 0; i < b->context.conf->levels; i++)
-        hb_broker_level_stats(broker, i, now, &out->broker.levels[i]);
 }
 
 /* Jobs that were submitted over gRPC exist only in the scheduler, and end with it. */

@@ -48,11 +48,8 @@ struct work_stats {
 struct broker_stats {
     bool present;
     struct hb_broker_stats totals;
-    struct hb_level_stats levels[CONF_MAX_LEVELS];
-    bool has_budget;
-    struct hb_budget budget;
     struct broker_reserve reserve;
-    const struct hb_broker *broker; /* for its tenants and limits */
+    const struct hb_broker *broker; /* for its levels, budget, tenants and limits */
     uint64_t expired;               /* discarded because their own expiration passed */
     size_t deliveries;              /* its jobs that came from RabbitMQ */
 };

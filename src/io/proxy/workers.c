@@ -173,9 +173,8 @@ bool workers_is_busy(const struct session *s)
 
 struct proxy_workers proxy_queue_workers(const struct proxy_queue *q)
 {
-    bool is_quorum = proxy_intake_needs_care(proxy_queue_describe(q));
+    uint32_t if_quorum = q->n_open_gets; /* only a quorum queue counts these as consumers */
     struct proxy_workers w = {.local = q->n_local + q->n_arriving,
-                              .counted = is_quorum ? q->n_open_gets : 0,
                               .pollers = q->n_pollers,
                               .passed_jobs =
                                   q->n_passed_jobs + (q->context->shut ? q->n_settling_uses : 0),
@@ -191,11 +190,14 @@ struct proxy_workers proxy_queue_workers(const struct proxy_queue *q)
         w.passed += is_passed;
         w.passed_jobs += delays_stop(c);
         w.bound += is_active && !c->names_intake;
-        if (!c->chan->deaf)
-            w.counted += c->share.is_subscribed + (c->trial.stage != TRIAL_NONE) +
-                         (is_quorum ? c->share.n_ended : 0);
+        if (!c->chan->deaf) {
+            w.counted += c->share.is_subscribed + (c->trial.stage != TRIAL_NONE);
+            if_quorum += c->share.n_ended;
+        }
         w.has_exclusive = w.has_exclusive || (is_passed && c->exclusive);
         w.has_room = w.has_room || (c->local && chan_consumer_has_room(c));
     }
+    if (if_quorum > 0 && proxy_intake_needs_care(proxy_queue_describe(q)))
+        w.counted += if_quorum;
     return w;
 }
