@@ -103,6 +103,13 @@ void concurrency_set_slots(struct concurrency *c, uint32_t slots)
     fill_slots(c, DURATION_UNKNOWN);
 }
 
+void concurrency_take_back(struct concurrency *c, uint32_t slots)
+{
+    concurrency_set_slots(c, minimum(c->slots, slots));
+    c->top_rank[0] = minimum(c->top_rank[0], slots);
+    c->top_rank[1] = minimum(c->top_rank[1], slots);
+}
+
 void concurrency_start_over(struct concurrency *c, uint32_t slots)
 {
     concurrency_set_slots(c, slots);

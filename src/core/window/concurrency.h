@@ -130,6 +130,9 @@ void concurrency_set_slots(struct concurrency *c, uint32_t slots);
 /* Forgets the baselines too, because they were measured under the old belief. */
 void concurrency_start_over(struct concurrency *c, uint32_t slots);
 
+/* Lowers the belief, and withdraws the proof of more slots. */
+void concurrency_take_back(struct concurrency *c, uint32_t slots);
+
 void concurrency_delivered(struct concurrency *c, struct flight *job, mono_t now);
 
 /* The job's position among the unacked ones, from 1. It counts no further than 1,025. */

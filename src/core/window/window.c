@@ -146,7 +146,7 @@ bool window_has_room(const struct window *w, struct window_bounds bounds)
     uint32_t n = w->worker.n_unacked;
     if (bounds.prefetch > 0 && n >= bounds.prefetch)
         return false;
-    return n < window_size(w, bounds) || may_send_ahead(w);
+    return n < (uint64_t)window_size(w, bounds) + w->skip_lead || may_send_ahead(w);
 }
 
 /* ---- probes ---- */
@@ -348,6 +348,7 @@ void window_delivered(struct window *w, struct flight *job, mono_t now)
     concurrency_delivered(&w->worker, job, now);
     job->is_short = is_short(w, job);
     w->n_short += job->is_short;
+    w->skip_lead = skips_lead(&w->skips, &w->worker, now);
     if (w->phase == WINDOW_BASELINE && w->worker.slots > 1 && --w->baseline_left == 0)
         end_baseline(w, now);
     if (was_idle)
@@ -384,8 +385,26 @@ static uint32_t samples_needed(const struct window *w, struct window_bounds boun
     return is_kept_wide(w, bounds) ? WIDE_SAMPLES : w->phase == WINDOW_PROBING;
 }
 
+static void remove_skipped(struct window *w, struct flight *job, mono_t now)
+{
+    (void)window_removed(w, job, now);
+    /* The jobs just before this one may have been skipped too. */
+    w->worker.evidence = (struct concurrency_evidence){0};
+    uint32_t slots = skips_take_back(&w->skips);
+    if (slots == 0)
+        return;
+    concurrency_take_back(&w->worker, slots);
+    start_baseline(w, slots + maximum(slots / 2, 1), now);
+}
+
 mono_t window_acked(struct window *w, struct flight *job, struct window_bounds bounds, mono_t now)
 {
+    enum skip skip = w->acks_early ? SKIP_NONE : skips_acked(&w->skips, &w->worker, job, now);
+    if (skip != SKIP_NONE) {
+        remove_skipped(w, job, now);
+        return skip == SKIP_INSTANT ? now - job->sent_at : DURATION_UNKNOWN;
+    }
+    uint32_t slots = w->worker.slots;
     bool was_full = w->worker.n_unacked != bounds.prefetch && !window_has_room(w, bounds);
     struct stall_ack ack = {.job = job, .is_early = w->acks_early, .was_full = was_full};
     bool has_paused = stall_acked(&w->stall, &w->worker, ack, now) && job->ahead == 0;
@@ -393,7 +412,10 @@ mono_t window_acked(struct window *w, struct flight *job, struct window_bounds b
     if (w->acks_early)
         detect_late_acks(w, job, now);
     switch (concurrency_acked(&w->worker, job, samples_needed(w, bounds), now)) {
-    case VERDICT_MORE: probe_succeeded(w, now); break;
+    case VERDICT_MORE:
+        skips_note_rise(&w->skips, slots, now);
+        probe_succeeded(w, now);
+        break;
     case VERDICT_CONFIRMED: probe_failed(w, now); break;
     case VERDICT_NO_BASELINE:
         if (w->phase == WINDOW_PROBING)

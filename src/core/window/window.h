@@ -12,6 +12,7 @@
  *   Floor.        A window at which the acks come late is not used again for some time (stall.h).
  *   Send-ahead.   Behind a short job the next one is delivered early, and very short jobs up to a few round
  *                 trips of work, so that the worker does not wait for the network.
+ *   Skips.        A series of jobs that the worker acks without running them is sent ahead too (skips.h).
  *   Batch acks.   A consumer that acks several jobs at once, or holds acks back, gets its whole prefetch.
  *
  * A belief that ranks do not support is tested again from time to time. The belief is lowered, and the window
@@ -23,6 +24,7 @@
 #define HARBINGER_CORE_WINDOW_WINDOW_H
 
 #include "core/window/concurrency.h"
+#include "core/window/skips.h"
 #include "core/window/stall.h"
 
 /* The wide window of a consumer without a prefetch. Probes and stalls can go beyond it. */
@@ -61,6 +63,9 @@ struct window {
     uint32_t retest_after; /* the next retest is due this many rounds after the ack `retest_acks` */
     uint64_t retest_acks;
     mono_t baseline_since, retest_at;
+
+    struct skips skips;
+    uint32_t skip_lead; /* skips_lead at the latest delivery */
 
     struct stall stall;
     uint32_t batch;         /* the most jobs that one of its recent acks has covered */

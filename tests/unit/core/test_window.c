@@ -711,6 +711,85 @@ START_TEST(a_wide_probe_takes_only_an_equal_share_of_the_backlog)
 }
 END_TEST
 
+/* A worker like Celery's, with late acks: its main process acks a revoked job on arrival, even if all handlers are busy.
+ * The revocation comes a moment after the burst, so the first revoked jobs wait inside until a handler is free. */
+enum { POOL = 4, POOL_PREFETCH = 32 };
+#define POOL_JOB  (400 * MONO_MS)
+#define POOL_TRIP (2 * MONO_MS)
+
+/* Serves `n_real` jobs and then `n_revoked` of the same kind, after a pause. Returns the most that were unacked at once. */
+static uint32_t serve_burst(struct window *w, unsigned n_real, unsigned n_revoked, mono_t *now)
+{
+    struct window_bounds bounds = {.prefetch = POOL_PREFETCH};
+    struct flight jobs[POOL_PREFETCH];
+    mono_t ack_at[POOL_PREFETCH] = {0}, free_at[POOL] = {0};
+    uint32_t sent = 0, most = 0;
+    mono_t revoked_at = *now + MONO_S + 3 * POOL_JOB / 4;
+    for (*now += MONO_S; sent < n_real + n_revoked || w->worker.n_unacked > 0; *now += MONO_MS) {
+        for (size_t i = 0; i < POOL_PREFETCH; i++) {
+            if (ack_at[i] == *now)
+                (void)window_acked(w, &jobs[i], bounds, *now);
+            if (ack_at[i] > *now || sent == n_real + n_revoked || !window_has_room(w, bounds))
+                continue;
+            jobs[i] = (struct flight){.kind = 1, .estimate = POOL_JOB};
+            window_delivered(w, &jobs[i], *now);
+            ack_at[i] = *now + POOL_TRIP;
+            if (sent < n_real) {
+                ack_at[i] =
+                    mono_max(ack_at[i], free_at[sent % POOL]) + POOL_JOB + sent * 7 % 11 * MONO_MS;
+                free_at[sent % POOL] = ack_at[i];
+            } else if (*now < revoked_at) {
+                ack_at[i] = mono_max(ack_at[i], free_at[n_real % POOL] - sent % 4 * MONO_MS);
+            }
+            sent++;
+        }
+        most = w->worker.n_unacked > most ? w->worker.n_unacked : most;
+        if (!window_has_room(w, bounds))
+            window_tick(w, bounds, *now);
+    }
+    return most;
+}
+
+START_TEST(revoked_jobs_leave_the_window_narrow_for_the_next_backlog)
+{
+    for (unsigned n_before = 0; n_before <= 2 * POOL; n_before++) {
+        struct window w;
+        mono_t now = 0;
+        window_init(&w, 1, POOL_TRIP);
+        (void)serve_burst(&w, 200, 0, &now);
+        uint32_t usual = serve_burst(&w, 200, 0, &now);
+        ck_assert_uint_le(usual, 2 * (uintmax_t)POOL);
+        for (unsigned i = 0; i < 8; i++) {
+            (void)serve_burst(&w, n_before, 100, &now);
+            ck_assert_uint_le(w.worker.slots, POOL);
+            ck_assert_uint_le(serve_burst(&w, 40 + i, 0, &now), usual);
+        }
+    }
+}
+END_TEST
+
+START_TEST(a_long_series_of_revoked_jobs_does_not_wait_for_the_network)
+{
+    struct window w;
+    mono_t now = 0;
+    window_init(&w, 1, POOL_TRIP);
+    (void)serve_burst(&w, 200, 0, &now);
+    ck_assert_uint_eq(serve_burst(&w, 0, 1000, &now), POOL_PREFETCH);
+}
+END_TEST
+
+START_TEST(cache_hits_between_real_runs_do_not_count_as_skipped)
+{
+    struct window w;
+    mono_t now = 0;
+    window_init(&w, 1, POOL_TRIP);
+    (void)serve_burst(&w, 200, 0, &now);
+    for (unsigned i = 0; i < 8; i++)
+        (void)serve_burst(&w, 1, 20, &now);
+    ck_assert_int_lt(concurrency_fastest(&w.worker, &(struct flight){.kind = 1}), POOL_JOB);
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {
@@ -727,6 +806,9 @@ Suite *suite(void)
         a_worker_that_was_never_full_gets_more_long_jobs_up_to_its_share,
         an_overdue_short_job_shows_that_more_jobs_would_only_wait,
         a_napping_worker_keeps_a_narrow_window,
+        revoked_jobs_leave_the_window_narrow_for_the_next_backlog,
+        a_long_series_of_revoked_jobs_does_not_wait_for_the_network,
+        cache_hits_between_real_runs_do_not_count_as_skipped,
         nearly_all_drawn_workers_keep_their_throughput,
         a_worker_with_slow_outliers_does_not_keep_its_prefetch,
         concurrency_and_durations_are_found,
