@@ -20,9 +20,11 @@ A long task must not keep the worker's other processes idle. If one still runs H
 worker has started its last task, the worker stays where it is, and tries again five minutes later.
 """
 # mypy: allow-untyped-decorators, allow-subclassing-any
+import collections
 import contextlib
 import contextvars
 import functools
+import math
 import os
 import re
 import signal
@@ -50,6 +52,8 @@ LOGIN_TIMEOUT_S = 1.0
 POLL_S = 0.1
 ANSWER_S = 2.0  # how long the worker waits for an answer about a queue before it goes on without one
 DEFAULT_PREFETCH_MULTIPLIER = 4  # Celery's
+MAX_PREFETCH_MULTIPLIER = 16
+MAX_LIMITED_S, MAX_LIMITED_TASKS = 180.0, 1000  # bounds on the extra tasks that wait in a worker for their rate limit
 SHARED_WORK = "harbinger.work"  # the work queue of a configuration that has intake.queue instead of a list
 MAX_NAME_BYTES = 255
 MAX_PRIORITY = 255
@@ -278,6 +282,161 @@ class _Search:
         return self.exists
 
 
+class _PrefetchRule:
+    """Chooses the prefetch multiplier from the durations of the latest tasks. It is pure, and times are in seconds.
+
+    A prefetched task cannot be overtaken, but without one a process idles for a round trip after each task. So the multiplier is
+    1 while that costs at most 2 %. The limits for narrowing are higher than those for widening, so that it does not flap.
+    """
+
+    def __init__(self, most: int) -> None:
+        self.most = most
+        self.durations: collections.deque[float] = collections.deque(maxlen=256)
+        self.changed_at = -math.inf
+
+    def choose(self, current: int, round_trip: float, now: float) -> int:
+        count = len(self.durations)
+        trips = sum(self.durations) / max(count, 1) / (round_trip + 0.0005)
+        if count < 16 or trips >= (64 if current > 1 else 50):
+            wanted = 1
+        elif count >= 64 and trips < (4 if current > 2 else 2) and max(self.durations) < 0.05:
+            wanted = self.most
+        else:
+            wanted = min(2, self.most)
+        if wanted == current or (wanted > current and now < self.changed_at + 1):
+            return current
+        self.changed_at = now
+        return wanted
+
+
+def _room_for_limited(buckets: Iterable[tuple[int, float]]) -> int:
+    """Of the tasks that wait for a rate limit, how many need not count against the prefetch. Each bucket is its number of tasks
+    and its rate per second. The bound keeps them from RabbitMQ's consumer timeout, and leaves a long backlog to other workers."""
+    return min(sum(min(waiting, int(rate * MAX_LIMITED_S)) for waiting, rate in buckets), MAX_LIMITED_TASKS)
+
+
+class _Pacer:
+    """Adapts the prefetch of a worker with the prefork or the solo pool, whose callbacks all run in the event loop.
+
+    All queues share the worker's processes, so they share one history and one multiplier too.
+    """
+
+    def __init__(self, c: Any, step: "ConsumeWorkQueues", most: int) -> None:
+        self.c, self.step, self.most = c, step, most
+        self.rule = _PrefetchRule(min(most, MAX_PREFETCH_MULTIPLIER))
+        self.round_trip = math.inf
+        self.timer: Any = None
+        self.buckets: dict[str, Any] = {}  # of the tasks that have a rate limit
+        self.extra = 0  # the part of a global prefetch that is for the tasks in those buckets
+        self.surplus: set[Any] = set()  # the requests that wider consumers have left, and that have not started
+        c.pool.apply_async = functools.partial(self.apply_timed, c.pool.apply_async)
+        c._limit_task = functools.partial(_limit_task, c._limit_task)
+
+    def start(self) -> None:
+        c = self.c
+        self.round_trip, self.extra, self.surplus = math.inf, 0, set()
+        for _ in range(3):
+            began = time.monotonic()
+            c.qos.callback(prefetch_count=min(c.qos.value, 0xFFFF))
+            self.round_trip = min(self.round_trip, time.monotonic() - began)
+        self.find_buckets()
+        self.timer = c.timer.call_repeatedly(POLL_S if self.buckets else 1.0, c.call_soon, (self.tick,))
+
+    def stop(self) -> None:
+        if self.timer is not None:
+            self.timer.cancel()
+        self.timer = None
+
+    def apply_timed(self, apply: Callable[..., Any], *arguments: Any, **options: Any) -> Any:
+        """Celery's signals for the end of a task fire in the child process, so the pool's callbacks time it instead."""
+        if not all(options.get(name) for name in ("accept_callback", "callback", "error_callback")):
+            return apply(*arguments, **options)
+        began = time.monotonic()
+
+        def accepted(pid: int, at: float) -> Any:
+            nonlocal began
+            began = at
+            return options["accept_callback"](pid, at)
+
+        def ended(name: str, *outcome: Any, **details: Any) -> Any:
+            self.rule.durations.append(time.monotonic() - began)
+            self.c.call_soon(self.adapt)
+            return options[name](*outcome, **details)
+
+        return apply(*arguments, **{**options, "accept_callback": accepted, "callback": functools.partial(ended, "callback"),
+                                    "error_callback": functools.partial(ended, "error_callback")})
+
+    def is_running(self) -> bool:
+        return self.timer is not None and self.c.blueprint.state == bootsteps.RUN
+
+    def find_buckets(self) -> None:
+        """The command rate_limit can change them at any time."""
+        if not self.c.disable_rate_limits:
+            self.buckets = {name: bucket for name, bucket in self.c.task_buckets.items() if bucket}
+
+    def tick(self) -> None:
+        if not self.is_running():
+            return
+        self.find_buckets()
+        self.adapt()
+        if not self.step.per_consumer:
+            # Small steps share the tasks among the workers, each of which has its own rate limit.
+            growth = self.c.pool.num_processes if self.is_held_up() else 0
+            extra = min(self.extra + growth, _room_for_limited(self.limited().values()))
+            self.change_count(extra - self.extra)
+            self.extra = extra
+
+    def limited(self) -> dict[str, tuple[int, float]]:
+        return {name: (len(bucket.contents), bucket.fill_rate) for name, bucket in self.buckets.items() if bucket.contents}
+
+    def is_held_up(self) -> bool:
+        """Harbinger sends all short tasks first, even if they have a rate limit. They then fill the prefetch, and processes idle
+        while other tasks wait behind them. A worker that has never run another task gains nothing from taking more."""
+        limited = self.limited()
+        counted = sum(waiting for waiting, _ in limited.values()) - _room_for_limited(limited.values())
+        return (any("x-harbinger-id" in self.buckets[name].contents[-1][0].request_dict for name in limited)
+                and any(name not in limited for name in state.total_count)
+                and counted < self.c.initial_prefetch_count and len(state.reserved_requests) < self.c.pool.num_processes)
+
+    def change_count(self, difference: int) -> None:
+        """Celery also counts the tasks that wait for their ETA in there."""
+        if difference:
+            qos = self.c.qos
+            (qos.increment_eventually if difference > 0 else qos.decrement_eventually)(abs(difference))
+            qos.update()
+
+    def adapt(self) -> None:
+        if not self.is_running():
+            return
+        c, old = self.c, self.c.prefetch_multiplier
+        new = self.most if self.buckets else self.rule.choose(old, self.round_trip, time.monotonic())
+        if new != old:
+            before = c.initial_prefetch_count
+            c.prefetch_multiplier, c.initial_prefetch_count = new, max(before // old, 1) * new
+            self.surplus = _waiting_requests() if new < old and self.step.per_consumer else set()
+            self.change_count(c.initial_prefetch_count - before)
+        elif self.surplus and self.surplus.isdisjoint(_waiting_requests()):
+            self.surplus = set()
+        else:
+            return
+        if self.step.per_consumer:
+            # A new consumer gets its whole prefetch beside the tasks of the old one, so it gets 1 until those have started.
+            self.step.replace_consumers(c, 1 if self.surplus else c.initial_prefetch_count)
+
+
+def _limit_task(limit: Callable[..., None], request: Any, bucket: Any, tokens: int) -> None:
+    """Celery starts a repeating timer for each task in a bucket, and its loop sleeps for a second whenever ten timers are due at
+    once. A fuller bucket would therefore empty more slowly. The first task's timer serves them all."""
+    if bucket.contents:
+        bucket.add((request, tokens))
+    else:
+        limit(request, bucket, tokens)
+
+
+def _waiting_requests() -> set[Any]:
+    return set(state.reserved_requests) - set(state.active_requests)
+
+
 class ConsumeWorkQueues(bootsteps.StartStopStep):
     """Consumes a work queue whenever it exists and the worker consumes its intake. `c` is the worker's Consumer.
 
@@ -299,6 +458,8 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
         self.unordered_at = 0.0  # when a task last came straight from an intake
         self.warned: set[str] = set()  # the intakes whose missing work queue has been logged
         self.prefetch: dict[str, int] = {}  # for each work queue, the worker's prefetch when its consumer was started
+        most = getattr(c.controller, "harbinger_max_multiplier", None)
+        self.pacer = _Pacer(c, self, most) if most else None
 
     def include_if(self, c: Any) -> bool:
         if _uses_amqp(c.app):
@@ -315,6 +476,8 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
             # Celery adds the tasks that wait for their ETA to the count. A new consumer must not get that many.
             c.qos.callback = lambda prefetch_count: consumer.qos(prefetch_count=c.initial_prefetch_count, apply_global=False)
             c.qos.update()
+        if self.pacer:
+            self.pacer.start()
         for queue in consumer.queues:
             self.yield_to_harbinger(queue)
         consumer.add_queue = functools.partial(self.add_queue, c, consumer.add_queue)
@@ -343,6 +506,8 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
         if self.timer is not None:
             self.timer.cancel()
         self.timer = None
+        if self.pacer:
+            self.pacer.stop()
 
     shutdown = stop
 
@@ -449,11 +614,33 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
             self.forbidden.add(work)
 
     def is_starved(self, c: Any, work: str) -> bool:
-        """RabbitMQ fixes a consumer's own prefetch when it starts. Tasks that wait for their ETA can fill it, and a pool can
-        outgrow it. Processes then idle beside waiting tasks, until a new consumer makes room."""
-        is_outdated = c.qos.value > c.initial_prefetch_count or self.prefetch.get(work, 0) < c.initial_prefetch_count
+        """RabbitMQ fixes a consumer's own prefetch when it starts. Tasks that wait for their ETA or a rate limit can fill it,
+        and a pool can outgrow it. Processes then idle beside waiting tasks, until a new consumer makes room."""
+        is_outdated = (c.qos.value > c.initial_prefetch_count or self.prefetch.get(work, 0) < c.initial_prefetch_count
+                       or (self.pacer is not None and self.pacer.is_held_up()))
         has_room = len(state.reserved_requests) < c.pool.num_processes
         return self.per_consumer and is_outdated and has_room and bool(self.searches[work].scout.length(c, will_repeat=True))
+
+    def replace_consumers(self, c: Any, prefetch: int) -> None:
+        """Each new consumer starts before the old one ends, so no queue is ever without one. The work queues are the first to get
+        a second consumer and the last to lose it, because the daemon steps aside if an intake has more workers than they do."""
+        consumer, tags = c.task_consumer, c.task_consumer._active_tags
+        fixed = {queue.name for queue in consumer.queues if queue.name not in self.prefetch and _may_have_single_consumer(queue)}
+        fixed |= {work for intake, work in (*self.pairs.items(), (self.sharer, SHARED_WORK)) if intake in fixed}
+        queues = [queue for queue in consumer.queues if queue.name in tags and queue.name not in fixed]
+        self.prefetch.update(dict.fromkeys(self.prefetch, c.initial_prefetch_count))
+        consumer.qos(prefetch_count=prefetch, apply_global=False)
+        old_tags = []
+        for queue in sorted(queues, key=lambda queue: queue.name not in self.prefetch):
+            old_tags.append(tags.pop(queue.name))
+            try:
+                consumer._basic_consume(queue, no_ack=consumer.no_ack, nowait=False)
+            except (amqp.exceptions.AccessRefused, amqp.exceptions.NotFound):
+                self.stop(c)
+                _end_socket(c)  # RabbitMQ has closed the channel
+                return
+        for tag in reversed(old_tags):
+            consumer.channel.basic_cancel(tag)
 
     def subscribe(self, c: Any, intake: str, work: str) -> None:
         queue = c.task_consumer.add_queue(kombu.Queue(work, no_declare=True))
@@ -488,6 +675,11 @@ def _on_sigterm(handler: Callable[..., object], *arguments: Any) -> None:
         handler(*arguments)
     except WorkerShutdown as shutdown:
         state.should_stop = shutdown.code or 0
+
+
+def _may_have_single_consumer(queue: Any) -> bool:
+    """A single active consumer would lose its place if it were replaced. An undeclared queue's arguments are unknown."""
+    return bool(queue.no_declare or (queue.queue_arguments or {}).get("x-single-active-consumer"))
 
 
 def _has_global_prefetch(c: Any) -> bool:
@@ -548,16 +740,17 @@ def _has_rate_limits(worker: Any) -> bool:
 
 def _prepare_for_work_queues(worker: Any) -> None:
     """Changes the worker and not app.conf, so it does not matter how and when the application loads its settings."""
-    queues = worker.app.amqp.queues
+    queues, own = worker.app.amqp.queues, worker.prefetch_multiplier
+    may_adapt = own == DEFAULT_PREFETCH_MULTIPLIER or os.environ.get("HARBINGER_WORKER_PREFETCH", "").strip() == "auto"
     for intake, work in _work_queues(worker.app).items():
         if intake in queues.consume_from:
             for name in (work, SHARED_WORK) if intake in _sharers(worker.app) else (work,):
                 queues.consume_from.pop(name, None)  # if task_queues or -Q name it too
                 queues.pop(name, None)
             worker.task_events = True  # Harbinger learns the durations from them
-            needs_prefetch = not _acks_promptly(worker) or _has_rate_limits(worker)
-            if worker.prefetch_multiplier == DEFAULT_PREFETCH_MULTIPLIER and not needs_prefetch:
-                worker.prefetch_multiplier = 1  # a task that waits in a worker cannot be overtaken
+            if may_adapt and _acks_promptly(worker):
+                worker.harbinger_max_multiplier = own or MAX_PREFETCH_MULTIPLIER  # 0 means no limit
+                worker.prefetch_multiplier = worker.harbinger_max_multiplier if _has_rate_limits(worker) else 1
 
 
 class ReturnToFirstAddress(bootsteps.StartStopStep):
