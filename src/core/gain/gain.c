@@ -230,6 +230,7 @@ static int compare_orders(struct timeline *t, const struct waits_record *record,
         out->n_split += record->jobs[i].value_hash != 0;
     out->workers = pool.usual;
     out->idle_share = pool.idle_share;
+    out->seems_rate_limited = record->n_queues <= 1 && timeline_seems_rate_limited(t);
     out->n_open = t->n_open;
     out->span = t->ends_at - pool.begins_at;
     out->finding = gain_judge(out);

@@ -83,6 +83,7 @@ struct gain {
     enum gain_finding finding;
     bool republishes; /* both orders then include a cost that a plain queue does not have */
     bool is_fifo, has_two_priorities; /* of the work queue */
+    bool seems_rate_limited;          /* the replay knows no such limit */
     size_t n_jobs;   /* those that are compared; without figures, those that have finished */
     size_t n_open;   /* those of them that have not finished */
     size_t n_split;  /* recorded jobs whose kinds were split by a field */

@@ -153,3 +153,36 @@ void timeline_sort_times(mono_t *times, size_t n)
 {
     qsort(times, n, sizeof *times, by_time);
 }
+
+#define LEAST_PAUSE  (50 * MONO_MS) /* longer than a round trip */
+#define PAUSED_SHARE 0.2
+
+/* Two waiting jobs of one kind that have arrived in a row are neighbours in either order. So the second one should start when the
+ * first one ends, at the latest. */
+static bool follows_pause(const struct timeline_job *first, const struct timeline_job *second,
+                          enum gain_order order)
+{
+    mono_t began_at = first->started_at[order];
+    return first->kind == second->kind && first->rank == second->rank && began_at != MONO_NEVER &&
+           second->arrived_at < began_at &&
+           second->started_at[order] - began_at - first->duration >
+               mono_max(LEAST_PAUSE, first->duration);
+}
+
+bool timeline_seems_rate_limited(const struct timeline *t)
+{
+    size_t n_paused = 0;
+    double paused = 0, all = 0;
+    for (size_t i = 1; i < t->n; i++) {
+        const struct timeline_job *j = &t->jobs[i];
+        if (!j->is_compared || j->started_at[t->measured] == MONO_NEVER)
+            continue;
+        double wait = (double)(j->started_at[t->measured] - j->arrived_at);
+        all += wait;
+        if (follows_pause(j - 1, j, t->measured)) {
+            n_paused++;
+            paused += wait;
+        }
+    }
+    return n_paused >= GAIN_LEAST_JOBS && paused >= PAUSED_SHARE * all;
+}

@@ -31,6 +31,9 @@ int timeline_init(struct timeline *t, const struct waits_record *record,
                   enum gain_order measured) MUST_CHECK;
 void timeline_fini(struct timeline *t);
 
+/* Whether much of the measured wait is that of jobs which the workers have started with pauses between them. */
+bool timeline_seems_rate_limited(const struct timeline *t);
+
 /* Sorts times, the earliest first. */
 void timeline_sort_times(mono_t *times, size_t n);
 

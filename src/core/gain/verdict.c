@@ -168,6 +168,12 @@ void gain_verdict(const struct gain *g, char out[GAIN_VERDICT_BYTES])
     if (gain_has_figures(g))
         add_tail(g, out);
     size_t n = strlen(out);
+    if (g->seems_rate_limited) {
+        snprintf(out + n, GAIN_VERDICT_BYTES - n,
+                 " Do not rely on this comparison: many jobs have started with pauses between "
+                 "them, as under a rate limit, and the replay knows no such limit.");
+        return;
+    }
     if (g->has_two_priorities && g->finding == GAIN_SMALL)
         snprintf(out + n, GAIN_VERDICT_BYTES - n,
                  " A quorum work queue has only two priorities before RabbitMQ 4.3, so the proxy "

@@ -633,6 +633,25 @@ START_TEST(the_verdict_names_the_cost_of_republishing)
 }
 END_TEST
 
+START_TEST(the_verdict_doubts_itself_under_a_rate_limit)
+{
+    world = (struct world){.workers = 1, .gap = 490 * MONO_MS};
+    for (mono_t i = 0; i < 40; i++)
+        plan(i * MONO_MS, "short", 10);
+    char verdict[GAIN_VERDICT_BYTES];
+    struct gain limited = play(GAIN_HARBINGER);
+    gain_verdict(&limited, verdict);
+    ck_assert_ptr_nonnull(strstr(verdict, "as under a rate limit"));
+    gain_fini(&limited);
+
+    plan_mix(9, 1.2, 10, 300);
+    world.gap = 20 * MONO_MS;
+    struct gain g = play(GAIN_HARBINGER);
+    ck_assert(!g.seems_rate_limited);
+    gain_fini(&g);
+}
+END_TEST
+
 START_TEST(the_verdict_says_why_there_is_no_gain)
 {
     plan_mix(10, 0.1, 10, 300);
@@ -808,6 +827,7 @@ Suite *suite(void)
                                   priorities_hold_in_both_orders,
                                   the_verdict_names_the_gain_and_who_pays,
                                   the_verdict_names_the_cost_of_republishing,
+                                  the_verdict_doubts_itself_under_a_rate_limit,
                                   the_verdict_tells_of_a_longer_tail_whatever_the_mean_does,
                                   the_verdict_says_why_there_is_no_gain,
                                   any_record_gives_sound_figures,
