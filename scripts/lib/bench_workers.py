@@ -31,12 +31,13 @@ from sidecar import WithSidecar, has_package  # noqa: E402
 ARMS = (*FRAMEWORKS, PIKA, *ON_SORTED_QUEUES, *PAUSING)
 BACKENDS = ("proxy", "sidecar")
 # These workers prefetch the whole backlog, and the sidecar cannot reorder jobs that have been delivered.
-SIDECAR_SETTINGS = dict.fromkeys(("java", "nestjs"), {"HARBINGER_WORKER_PREFETCH": "1"})
+SIDECAR_SETTINGS = dict.fromkeys(("java", "nestjs"), {"HARBINGER_WORKER_PREFETCH": "auto"})
 MILLISECONDS = {"short": 5, "long": 200, "limited": 5}
 MIX = ["long", "short", "short", "short"]
 BACKLOG_MS = 6000
 WARM_UP_MS, MIN_WARM_UP_JOBS = 2000, 112  # even a sequential worker shows the daemon 28 long jobs
 LIMITED_WARM_UP_JOBS, TOKEN_S = 24, 0.25  # their kind is learned from tasks that stay within the rate limit
+SETTLE_S = 0.5  # a worker whose jobs block its event loop can change its prefetch only after the warm-up
 GIVE_UP_S = 40
 MAX_LATENCY_RATIO, MIN_THROUGHPUT_RATIO = 0.2, 0.95
 
@@ -82,6 +83,7 @@ def measure(deployment: Deployment) -> Run:
             deployment.send(["limited"], MILLISECONDS)
             deployment.wait_done()
             time.sleep(TOKEN_S)
+        time.sleep(SETTLE_S)
         # The backlog arrives while a job is running. An idle Symfony worker would first sleep for up to a second.
         lead, = deployment.send(["long"], MILLISECONDS)
         deployment.wait(lambda: lead in deployment.begun, "the start of a job")

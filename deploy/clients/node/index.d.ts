@@ -2,8 +2,8 @@
 export interface Options {
   /** Entries of the form `QUEUE` or `QUEUE=WORK`, in an array or separated by commas (`HARBINGER_WORKER_QUEUES`). */
   queues?: string | readonly string[];
-  /** A limit from 1 to 65535 on the prefetch of those queues' consumers (`HARBINGER_WORKER_PREFETCH`). */
-  prefetch?: number;
+  /** A limit from 1 to 65535 on the prefetch of those queues' consumers, or `auto` to follow the jobs (`HARBINGER_WORKER_PREFETCH`). */
+  prefetch?: number | 'auto';
   /** The reports exchange, by default `harbinger.reports` (`HARBINGER_WORKER_REPORTS`). */
   reports?: string;
 }

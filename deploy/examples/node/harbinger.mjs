@@ -287,7 +287,7 @@ class Subscription {
   }
 
   /** Adds or cancels extra consumers, one change at a time. amqplib passes on the deliveries that cross a cancel. */
-  resize() {
+  async resize() {
     if (!this.isActive) return;
     const { channel, consumer } = this;
     const { extraTags } = consumer;
@@ -297,6 +297,7 @@ class Subscription {
         extraTags.push(await this.addConsumer(EXTRA_PREFETCH[extraTags.length], (this.priority ?? 0) - 1));
       }
     }).catch(() => {}); // the channel is closed, and renew() finds out why
+    await consumer.resized;
   }
 
   async cancel() {
@@ -341,7 +342,7 @@ class Queues {
     // With a lower priority than Harbinger's consumer, the worker gets only those jobs of `queue` that Harbinger does not take.
     this.intake = queue !== work ? new Subscription(queue, -1, jobs) : this.work;
     this.all = new Set([this.intake, this.work, this.shared ?? this.work]);
-    jobs.onPaceChanged = () => this.all.forEach((subscription) => subscription.resize());
+    jobs.onPaceChanged = () => Promise.all([...this.all].map((subscription) => subscription.resize()));
   }
 
   /**
@@ -400,7 +401,7 @@ class Jobs {
   /** @type {Set<Promise<void>>} */
   running = new Set();
   pace = new Pace();
-  onPaceChanged = () => {};
+  onPaceChanged = async () => {};
 
   /** @param {Function} handle @param {number} concurrency @param {Reporter} reporter @param {AbortSignal} stop */
   constructor(handle, concurrency, reporter, stop) {
@@ -447,8 +448,7 @@ class Jobs {
     const ended = performance.now();
     if (typeof id === 'string' && id.length <= MAX_ID_LENGTH) this.reporter.add({ id, started, ended, outcome });
     if (this.pace.noteJob(ended - started, ended)) {
-      this.onPaceChanged();
-      await nextTurn(); // a cancel leaves before the ack makes room for another job
+      await Promise.race([this.onPaceChanged(), pause(POLL_MS, this.stop)]); // a cancel comes before the ack makes room for another job
     }
     try {
       if (outcome === 'ok') channel.part.ack(message);

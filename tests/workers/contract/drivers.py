@@ -20,6 +20,7 @@ class Driver:
     recovers: bool = False  # it reconnects and subscribes again by itself
     has_transactions: bool = True
     tells_of_cancels: bool = True
+    has_synchronous_handlers: bool = True
     no_priority: int | None = None  # what the handler sees if a job has none
 
 
@@ -37,7 +38,8 @@ def _pika(folder):
 
 def _aio_pika(folder):
     harness.need("aio_pika")
-    return _python(folder, "aio_pika_puppet.py", recovers=True, tells_of_cancels=False, no_priority=0)
+    return _python(folder, "aio_pika_puppet.py", recovers=True, tells_of_cancels=False, no_priority=0,
+                   has_synchronous_handlers=False)
 
 
 def _amqplib(folder):

@@ -642,6 +642,63 @@ def a_large_prefetch_is_kept_and_the_limit_is_suggested_once(s):
     s.wait_warning(worker, "HARBINGER_WORKER_PREFETCH")
 
 
+def _wait_for_new_twin(s, number):
+    wait_until(lambda: len(s.wire.subscriptions(s.work)) >= number and len(s.wire.frames("Basic.Cancel")) >= number - 1,
+               f"twin {number}")
+
+
+def _finish_in_a_line(s, worker, bodies):
+    """Each of the first jobs stays with the worker over a quarter longer than the one before, however slow the machine is."""
+    began = time.monotonic()
+    s.forward(*bodies[:7])
+    worker.job(bodies[6])
+    spread = time.monotonic() - began
+    for body in bodies[:7]:
+        time.sleep(spread + 0.3 * (time.monotonic() - began))
+        worker.finish(body)
+    s.forward(*bodies[7:])
+    worker.finish(*bodies[7:])
+
+
+@_packaged
+def auto_narrows_for_one_job_at_a_time_and_gives_way_to_concurrency(s):
+    s.declare_all()
+    worker = s.start(qos=8, prefetch="auto")
+    s.run_one(worker, "first")
+    _finish_in_a_line(s, worker, "abcdefghijklmno")
+    _wait_for_new_twin(s, 2)
+    worker.do("sync")
+    s.forward(*"pqrstuvwxyz")
+    s.expect_jobs(worker, ["first", *"abcdefghijklmnopq"])
+    s.wait_ready(9)
+    worker.finish("q")
+    _wait_for_new_twin(s, 3)
+    s.expect_jobs(worker, ["first", *"abcdefghijklmnopqrstuvwx"])
+    s.wait_twins(1)
+    equal({(job["consumer"], job["redelivered"]) for job in worker.events("job")}, {(worker.tag, False)})
+    equal((len(s.wire.subscriptions(s.intake)), worker.events("cancelled")), (1, []), "the application's consumer")
+    worker.do("cancel", worker.tag)
+    s.wait_twins(0)
+    s.expect_left(worker, "prstuvwxyz")
+
+
+@_packaged
+def auto_requeues_nothing_while_jobs_flow(s):
+    if not s.driver.has_synchronous_handlers:
+        raise harness.Skip("the library runs its handlers at once")
+    s.declare_all()
+    bodies = [str(number) for number in range(50)]
+    s.forward(*bodies)
+    worker = s.start("serve", qos=20, prefetch="auto", twins=0)
+    while not s.wire.frames("Basic.Cancel") and len(bodies) < 100_000:
+        bodies.append(str(len(bodies)))
+        s.forward(bodies[-1])
+    _wait_for_new_twin(s, 2)
+    s.expect_jobs(worker, bodies)
+    equal([job for job in worker.events("job") if job["redelivered"]], [], "redeliveries")
+    s.expect_left(worker, [])
+
+
 # --- rule 7: durations ---
 
 def _timed(action, *arguments):

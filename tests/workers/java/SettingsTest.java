@@ -27,9 +27,16 @@ public class SettingsTest {
     }
 
     @Test
+    public void autoBeginsWithTheApplicationsPrefetch() {
+        Settings settings = new Settings(Map.of(Settings.PREFETCH, " auto"));
+        assertTrue(settings.autoPrefetch);
+        assertEquals(250, settings.limit(250));
+    }
+
+    @Test
     public void anErrorNamesTheVariableAndItsValue() {
         expectErrors(Settings.QUEUES, "a=", "=w", "a=v,a=w", "a=w,b=w", "a=b,b", "a=a", "q".repeat(241));
-        expectErrors(Settings.PREFETCH, "0", "-1", "+1", "65536", "1.5", "auto", "99999999999");
+        expectErrors(Settings.PREFETCH, "0", "-1", "+1", "65536", "1.5", "automatic", "99999999999");
         expectErrors(Settings.REPORTS, "\u00e9".repeat(128));
     }
 

@@ -4,6 +4,7 @@ const assert = require('node:assert/strict');
 const { EventEmitter } = require('node:events');
 const { test } = require('node:test');
 const { Ledger } = require('../../../deploy/clients/node/lib/ledger.js');
+const { Pace } = require('../../../deploy/clients/node/lib/pace.js');
 const { Reporter } = require('../../../deploy/clients/node/lib/reporter.js');
 const { restoreForwarded, restoreReturned } = require('../../../deploy/clients/node/lib/restore.js');
 const { parseSettings } = require('../../../deploy/clients/node/lib/settings.js');
@@ -175,4 +176,34 @@ test('the reporter keeps 10,000 reports, and sends batches that the daemon accep
   await reporter.close();
   assert.equal(bodies.flatMap((body) => JSON.parse(body)).length, 10000);
   assert.ok(bodies.every((body) => body.length <= 256 * 1024));
+});
+
+test('the pace follows the durations', () => {
+  const pace = new Pace();
+  for (const [now, count, ms, limit] of [[0, 15, 300, 0], [0, 1, 300, 1], [900, 256, 20, 1], [1000, 1, 20, 2], [2000, 256, 15, 2],
+    [3000, 256, 2, 16], [4000, 256, 15, 16], [4000, 1, 50, 2], [5000, 256, 300, 2], [6000, 256, 330, 1]]) {
+    for (let i = 0; i < count; i++) {
+      pace.noteJob(0, ms, true);
+      pace.update(4.5, now);
+    }
+    assert.equal(pace.limit, limit, `after ${count} jobs of ${ms} ms`);
+  }
+});
+
+test('the pace limits only a consumer that runs one job at a time', () => {
+  const line = Array.from({ length: 20 }, (_, i) => [i + 1, false, 1000 * (i + 1)]);
+  const together = line.map(([tag]) => [tag, false, (tag < 10 ? 1000 : 9000) + tag]);
+  for (const [acks, limit] of [[line, 2], [together, 0], [[...line, [22, false, 21000]], 0], [[...line, [22, true, 21000]], 0]]) {
+    const ledger = new Ledger();
+    const window = Object.assign(ledger.openWindow(0), { pace: new Pace() });
+    for (let tag = 1; tag <= 22; tag++) {
+      ledger.hold(window, { tag });
+      ledger.release(0);
+    }
+    for (const [deliveryTag, multiple, now] of acks) {
+      ledger.settle({ deliveryTag, multiple }, 'ok', now);
+      window.pace.update(1, now);
+    }
+    assert.equal(window.pace.limit, limit, `after ${acks.at(-1)}`);
+  }
 });

@@ -11,6 +11,7 @@ sys.path[:0] = [str(ROOT / "tests/lib"), str(ROOT / "deploy/clients/python")]
 import harness  # noqa: E402
 from harbinger_worker import _restore, _rules  # noqa: E402
 from harbinger_worker._ledger import Job, Ledger, Report, Window  # noqa: E402
+from harbinger_worker._pace import Pace  # noqa: E402
 from harbinger_worker._settings import parse  # noqa: E402
 from harness import equal  # noqa: E402
 
@@ -25,7 +26,7 @@ def settings_are_trimmed_and_arguments_override_variables():
 def a_wrong_setting_names_its_variable_and_value():
     wrong = {"queues": ["a=", "=w", "é" * 128 + "=w", "q" * 241, "a=x,a=y", "a=w,b=w", "a=b,b", "a=a", "\udcff", 3, [3], b"a",
                         {"a": "w"}],
-             "prefetch": [0, -1, 65536, 1.5, True, "auto", "²", "1_0", "9" * 5000], "reports": ["r" * 256, 3]}
+             "prefetch": [0, -1, 65536, 1.5, True, "automatic", "²", "1_0", "9" * 5000], "reports": ["r" * 256, 3]}
     for name, values in wrong.items():
         for value in values:
             try:
@@ -218,6 +219,31 @@ def batches_keep_every_report_and_fit_the_daemons_limit():
         assert len(body) <= 256 * 1024
         sent += json.loads(body)
     equal(sent, [{"id": each, "duration_ms": 500, "outcome": "error", "ended_ago_ms": 1500} for each in ids])
+
+
+def the_pace_follows_the_durations():
+    pace = Pace()
+    for now, count, ms, limit in ((0, 15, 300, 0), (0, 1, 300, 1), (0.9, 256, 20, 1), (1, 1, 20, 2), (2, 256, 15, 2),
+                                  (3, 256, 2, 16), (4, 256, 15, 16), (4, 1, 50, 2), (5, 256, 300, 2), (6, 256, 330, 1)):
+        for _ in range(count):
+            pace.note_job(0, ms / 1000, is_inline=True)
+            pace.update(0.0045, now)
+        equal(pace.limit, limit, f"after {count} jobs of {ms} ms")
+
+
+def the_pace_limits_only_a_consumer_that_runs_one_job_at_a_time():
+    line = [(tag, False, tag) for tag in range(1, 21)]
+    together = [(tag, False, (1 if tag < 10 else 9) + tag / 1000) for tag in range(1, 21)]
+    for acks, limit in (line, 2), (together, 0), ([*line, (22, False, 21)], 0), ([*line, (22, True, 21)], 0):
+        ledger, window = Ledger(), Window()
+        window.pace = Pace()
+        for tag in range(1, 23):
+            ledger.arrive(Job(window, tag, None, None))
+            ledger.take(window, 0)
+        for tag, multiple, now in acks:
+            ledger.settle(tag, multiple, True, now)
+            window.pace.update(0.001, now)
+        equal(window.pace.limit, limit, f"after {acks[-1]}")
 
 
 harness.main(globals())

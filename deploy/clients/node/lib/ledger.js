@@ -12,16 +12,18 @@ const CROWDED_JOBS_PER_SLOT = 8;
 
 /** @typedef {{ id: string, durationMs: number, outcome: 'ok' | 'error', endedAt: number }} Report */
 /** @typedef {{ tag: number, id?: string, deliver: () => void }} Delivery */
-/** @typedef {{ id?: string, window?: Window, since: number }} Job */
+/** @typedef {{ id?: string, window?: Window, shownAt: number, since: number }} Job */
 /**
  * @typedef {object} Window
  * @property {number} size
  * @property {number} used the unsettled deliveries that the application has received
  * @property {boolean} isDraining the consumer is being cancelled, so an ack makes no room for another job
  * @property {Set<Delivery>} held oldest first
+ * @property {import('./pace.js').Pace} [pace]
  */
 
 class Ledger {
+  turnBeganAt = Infinity; // no later than the first release in this turn of the event loop
   #slots = 1;
   #crowdedAcks = 0;
   #pendingRecovers = 0;
@@ -41,6 +43,10 @@ class Ledger {
   /** Whether far more jobs wait in the worker than it runs. Harbinger cannot order those. */
   get isCrowded() {
     return this.#crowdedAcks >= CROWDED_ACKS;
+  }
+
+  get slots() {
+    return this.#slots;
   }
 
   get canRelease() {
@@ -87,7 +93,7 @@ class Ledger {
    * @param {number} now
    */
   pass(tag, now) {
-    this.#add(tag, { since: now });
+    this.#add(tag, { shownAt: now, since: now });
   }
 
   /**
@@ -109,7 +115,7 @@ class Ledger {
     const [delivery] = window.held;
     window.held.delete(delivery);
     window.used++;
-    this.#add(delivery.tag, { id: delivery.id, window, since: now });
+    this.#add(delivery.tag, { id: delivery.id, window, shownAt: now, since: now });
     return delivery;
   }
 
@@ -126,6 +132,7 @@ class Ledger {
     const { tags, mustSplit } = multiple ? this.#coveredBy(deliveryTag) : { tags: [deliveryTag], mustSplit: false };
     if (outcome === 'ok' && tags.length === 1) this.#learnSlots(tags[0]);
     const job = tags.length === 1 ? this.#running.get(tags[0]) : undefined;
+    this.#informPaces(tags, now);
     for (const tag of tags) this.#remove(tag);
     while (this.#waiting.size > 0 && this.#running.size < this.#slots) this.#startOldest().since = now;
     return {
@@ -172,6 +179,20 @@ class Ledger {
     }
     const holdsLowerTag = [...this.#windows].some(({ held: [oldest] }) => oldest && oldest.tag < last);
     return { tags, mustSplit: holdsLowerTag || this.#overtaken.size > 0 };
+  }
+
+  /**
+   * @param {number[]} tags
+   * @param {number} now
+   */
+  #informPaces(tags, now) {
+    for (const tag of tags) {
+      const job = this.#running.get(tag) ?? this.#waiting.get(tag);
+      const pace = job?.window?.pace;
+      if (!job || !pace) continue;
+      if (this.#slots > 1 || tags.length > 1) pace.isConcurrent = true;
+      else if (this.#running.has(tag)) pace.noteJob(job.since - job.shownAt, now - job.since, job.shownAt >= this.turnBeganAt);
+    }
   }
 
   /** @param {number} ackedTag */

@@ -9,7 +9,7 @@ const OPTIONS = ['queues', 'prefetch', 'reports'];
 /**
  * @typedef {object} Settings
  * @property {Map<string, string>} workQueues the work queue of each listed queue
- * @property {number} prefetch the limit, or 0 for none
+ * @property {number | 'auto'} prefetch the limit, or 0 for none
  * @property {string} reports the reports exchange
  */
 /** @typedef {(advice: string) => Error} Invalid makes the error for one setting */
@@ -54,9 +54,10 @@ function parseQueues(value, invalid) {
  */
 function parsePrefetch(value, invalid) {
   if (value === '') return 0;
+  if (value === 'auto') return value;
   const count = typeof value === 'string' && /^\d+$/.test(value) ? Number(value) : value;
   if (typeof count === 'number' && Number.isInteger(count) && count >= 1 && count <= MAX_PREFETCH) return count;
-  throw invalid(`Use a whole number from 1 to ${MAX_PREFETCH}, or leave it unset.`);
+  throw invalid(`Use auto or a whole number from 1 to ${MAX_PREFETCH}, or leave it unset.`);
 }
 
 /**

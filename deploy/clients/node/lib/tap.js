@@ -7,6 +7,7 @@ const { randomUUID } = require('node:crypto');
 const { setTimeout: sleep } = require('node:timers/promises');
 const { Ledger } = require('./ledger.js');
 const { isOpen } = require('./library.js');
+const { Pace } = require('./pace.js');
 const { restoreForwarded, restoreReturned } = require('./restore.js');
 const { ignore, warnOnce, warnUnordered } = require('./warnings.js');
 
@@ -20,6 +21,7 @@ const { ignore, warnOnce, warnUnordered } = require('./warnings.js');
  * @property {string} tag
  * @property {string} twinTag
  * @property {'probing' | 'subscribed' | 'stopped'} twin 'stopped' is final
+ * @property {symbol} [search] identifies the running series of probes
  * @property {Fields} fields the application's basic.consume
  * @property {number} prefetch
  * @property {Window} window
@@ -50,6 +52,14 @@ function withLowerPriority(fields) {
 }
 
 /**
+ * @param {number} asked 0 means unlimited
+ * @param {number} limit likewise
+ */
+function limited(asked, limit = 0) {
+  return limit ? Math.min(asked || limit, limit) : asked;
+}
+
+/**
  * @param {Reply} reply
  * @param {(frame: Parameters<Reply>[1]) => void} onSuccess runs before `reply`
  * @returns {Reply}
@@ -72,6 +82,9 @@ class ChannelTap {
   #sentPrefetch = 0; // the latest, which RabbitMQ gives to the next consumer
   #hasGlobalPrefetch = false;
   #hasSuggestedLimit = false;
+  #shortestCallMs = Infinity;
+  /** @type {[number, Fields][] | undefined} the acks that wait while a twin is replaced */
+  #deferred;
   /** @type {Map<string, Pair>} by both consumer tags */
   #pairs = new Map();
   /** @type {Set<string>} */
@@ -85,8 +98,24 @@ class ChannelTap {
   constructor(channel, session, wire) {
     this.#channel = channel;
     this.#session = session;
-    this.#wire = wire;
+    this.#wire = session.settings.prefetch === 'auto' ? this.#timed(wire) : wire;
     this.#defs = session.library.defs;
+  }
+
+  /**
+   * @param {Wire} wire
+   * @returns {Wire} one that measures the round trip to RabbitMQ
+   */
+  #timed(wire) {
+    return {
+      ...wire,
+      sendOrEnqueue: (method, fields, reply) => {
+        const sentAt = performance.now();
+        wire.sendOrEnqueue(method, fields, before(reply, () => {
+          this.#shortestCallMs = Math.min(this.#shortestCallMs, performance.now() - sentAt);
+        }));
+      },
+    };
   }
 
   /** @type {Wire['sendOrEnqueue']} */
@@ -114,6 +143,7 @@ class ChannelTap {
   sendImmediately(method, fields) {
     const { BasicAck, BasicNack, BasicReject } = this.#defs;
     const settles = method === BasicAck || method === BasicNack || method === BasicReject;
+    if (method === this.#defs.ChannelClose) this.#sendDeferred();
     return settles && isOpen(this.#channel) ? this.#settle(method, fields) : this.#wire.sendImmediately(method, fields);
   }
 
@@ -182,7 +212,7 @@ class ChannelTap {
    */
   #consumeWithTwin(fields, work, reply) {
     const limit = this.#session.settings.prefetch;
-    const prefetch = limit ? Math.min(this.#askedPrefetch || limit, limit) : this.#askedPrefetch;
+    const prefetch = limit === 'auto' ? this.#askedPrefetch : limited(this.#askedPrefetch, limit);
     this.#usePrefetch(prefetch);
     this.#wire.sendOrEnqueue(this.#defs.BasicConsume, withLowerPriority(fields), before(reply, (frame) => {
       /** @type {Pair} */
@@ -190,6 +220,7 @@ class ChannelTap {
         queue: fields.queue, work, tag: frame.fields.consumerTag, twinTag: `harbinger.${randomUUID()}`, twin: 'probing',
         fields, prefetch, window: this.#ledger.openWindow(prefetch),
       };
+      if (limit === 'auto') pair.window.pace = new Pace();
       this.#pairs.set(pair.tag, pair).set(pair.twinTag, pair);
       this.#startTwin(pair);
     }));
@@ -201,6 +232,14 @@ class ChannelTap {
    */
   #startTwin(pair, doubts = 0) {
     pair.twin = 'probing';
+    this.#search(pair, doubts);
+  }
+
+  /**
+   * @param {Pair} pair
+   * @param {number} doubts
+   */
+  #search(pair, doubts) {
     this.#probeAndSubscribe(pair, doubts).catch((error) => warnOnce(`cannot consume the work queue '${pair.work}'`, error));
   }
 
@@ -210,11 +249,14 @@ class ChannelTap {
    */
   async #probeAndSubscribe(pair, doubts) {
     const slowFrom = performance.now() + QUICK_PROBES_FOR_MS;
-    const isWanted = () => pair.twin === 'probing' && isOpen(this.#channel);
+    const search = Symbol(pair.work);
+    pair.search = search;
+    const isWanted = () => pair.search === search && pair.twin !== 'stopped' && isOpen(this.#channel);
     while (isWanted()) {
       const refusal = await this.#session.probe(pair.work);
       if (!isWanted()) return;
       if (!refusal && doubts === 0) {
+        pair.search = undefined;
         this.#subscribeTwin(pair);
         return;
       }
@@ -234,10 +276,38 @@ class ChannelTap {
       this.#stopTwin(pair);
       return;
     }
+    const oldTag = pair.twin === 'subscribed' && pair.twinTag;
+    if (oldTag) {
+      pair.twinTag = `harbinger.${randomUUID()}`;
+      this.#pairs.set(pair.twinTag, pair);
+    }
     pair.twin = 'subscribed';
     this.#session.reporter.prepare();
-    this.#usePrefetch(pair.prefetch);
+    this.#usePrefetch(limited(pair.prefetch, pair.window.pace?.limit));
     this.#wire.sendOrEnqueue(this.#defs.BasicConsume, { ...pair.fields, queue: pair.work, consumerTag: pair.twinTag }, ignore);
+    if (!oldTag) return;
+    this.#deferred ??= []; // a quorum queue requeues a delivery that crosses a cancel, so no ack should make room for one
+    this.#wire.sendOrEnqueue(this.#defs.BasicCancel, { consumerTag: oldTag, nowait: false }, before(ignore, () => {
+      this.#pairs.delete(oldTag);
+      this.#sendDeferred();
+    }));
+  }
+
+  #sendDeferred() {
+    const frames = this.#deferred ?? [];
+    this.#deferred = undefined;
+    if (isOpen(this.#channel)) frames.forEach((frame) => this.#wire.sendImmediately(...frame));
+  }
+
+  /** A new prefetch needs a new twin. The old one serves until a probe has succeeded. */
+  #followPaces() {
+    for (const pair of this.#pairs.values()) {
+      const { pace } = pair.window;
+      if (!pace) return;
+      const prefetch = limited(pair.prefetch, pace.limit);
+      pace.update(this.#shortestCallMs, performance.now());
+      if (limited(pair.prefetch, pace.limit) !== prefetch && !pair.search) this.#search(pair, 0);
+    }
   }
 
   /** @param {Pair} pair */
@@ -281,7 +351,7 @@ class ChannelTap {
     if (fields.consumerTag === pair.tag) {
       this.#retire(pair);
       this.#wire.dispatchMessage(fields, null);
-    } else if (pair.twin === 'subscribed') {
+    } else if (pair.twin === 'subscribed' && fields.consumerTag === pair.twinTag) {
       this.#startTwin(pair, DOUBTED_PROBES);
     }
   }
@@ -312,11 +382,21 @@ class ChannelTap {
   #onDelivery(pair, message) {
     const { fields } = message;
     let id;
-    if (fields.consumerTag === pair.twinTag) id = restoreForwarded(message, pair);
+    if (fields.consumerTag !== pair.tag) id = restoreForwarded(message, pair);
     else restoreReturned(message, pair);
     fields.consumerTag = pair.tag;
     this.#ledger.hold(pair.window, { tag: fields.deliveryTag, id, deliver: () => this.#wire.dispatchMessage(fields, message) });
-    this.#ledger.release(performance.now())?.deliver();
+    this.#releaseOne();
+  }
+
+  #releaseOne() {
+    const now = performance.now();
+    if (this.#session.settings.prefetch === 'auto' && this.#ledger.turnBeganAt === Infinity) {
+      this.#ledger.turnBeganAt = now;
+      // A tick that a microtask has queued runs after all promise callbacks, and before any timer or I/O.
+      queueMicrotask(() => process.nextTick(() => { this.#ledger.turnBeganAt = Infinity; }));
+    }
+    this.#ledger.release(now)?.deliver();
   }
 
   /**
@@ -328,8 +408,12 @@ class ChannelTap {
     const frame = { deliveryTag: fields.deliveryTag, multiple: fields.multiple };
     const { singles, report } = this.#ledger.settle(frame, outcome, performance.now());
     const frames = singles?.map((deliveryTag) => ({ ...fields, deliveryTag, multiple: false })) ?? [fields];
-    for (const each of frames) this.#wire.sendImmediately(method, each);
+    for (const each of frames) {
+      if (this.#deferred) this.#deferred.push([method, each]);
+      else this.#wire.sendImmediately(method, each);
+    }
     if (this.#ledger.canRelease) setImmediate(() => this.#releaseHeld()); // amqplib never calls a handler from within ack()
+    this.#followPaces();
     if (!report) return;
     this.#session.reporter.add(report);
     if (this.#ledger.isCrowded) this.#suggestLimit();
@@ -339,7 +423,7 @@ class ChannelTap {
   #releaseHeld() {
     while (this.#ledger.canRelease && isOpen(this.#channel)) {
       try {
-        this.#ledger.release(performance.now())?.deliver();
+        this.#releaseOne();
       } catch (thrown) {
         if (this.#channel.emit('handler-error', thrown, 'delivery') || !isOpen(this.#channel)) continue;
         const error = thrown instanceof Error ? thrown : new Error(String(thrown));
@@ -349,11 +433,13 @@ class ChannelTap {
   }
 
   #suggestLimit() {
-    if (this.#hasSuggestedLimit || this.#session.settings.prefetch) return;
+    const { prefetch } = this.#session.settings;
+    const isSerial = this.#ledger.slots === 1;
+    if (this.#hasSuggestedLimit || (prefetch === 'auto' ? isSerial : prefetch)) return;
     this.#hasSuggestedLimit = true;
     for (const { queue } of this.#pairs.values()) {
       warnOnce(`the worker seems to prefetch far more jobs of '${queue}' than it runs at once, and those cannot be ordered. `
-        + 'Set HARBINGER_WORKER_PREFETCH to the number of jobs that it runs at once');
+        + `Unless it gathers batches, set HARBINGER_WORKER_PREFETCH to ${isSerial ? 'auto' : 'the number of jobs that it runs at once'}`);
     }
   }
 }

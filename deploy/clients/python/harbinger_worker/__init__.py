@@ -16,11 +16,12 @@ __all__ = ["instrument"]
 __version__ = "0.4.0"
 
 
-def instrument(queues: str | Iterable[str] | None = None, prefetch: int | None = None, reports: str | None = None) -> None:
+def instrument(queues: str | Iterable[str] | None = None, prefetch: int | str | None = None,
+               reports: str | None = None) -> None:
     """Wraps the consumers of `queues`. Call it before the worker opens its channels; the order of imports does not matter.
 
     queues:   entries of the form QUEUE or QUEUE=WORK, as a list or separated by commas
-    prefetch: a prefetch limit for those queues
+    prefetch: a prefetch limit for those queues, or "auto" for one that follows the jobs
     reports:  the exchange that receives the jobs' durations
 
     An omitted argument comes from HARBINGER_WORKER_QUEUES, HARBINGER_WORKER_PREFETCH or HARBINGER_WORKER_REPORTS. Another call

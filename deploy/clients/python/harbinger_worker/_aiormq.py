@@ -61,7 +61,11 @@ class AiormqChannel(ChannelWrapper):
         if isinstance(frame, aiormq.spec.Channel.Close):
             async with self._lock:
                 self._is_closing = True
-        return await self._plain.rpc(self._channel, frame, *args, **options)
+        began_at = time.monotonic()
+        reply = await self._plain.rpc(self._channel, frame, *args, **options)
+        if reply is not None:
+            self._note_call(began_at)
+        return reply
 
     async def basic_qos(self, *, prefetch_count: int | None = None, global_: bool = False, **options: Any) -> Any:
         async with self._lock:
@@ -82,7 +86,7 @@ class AiormqChannel(ChannelWrapper):
             # Restoring the prefetch delays the return, and FastStream never settles a job that comes before it.
             consumer.is_paused = consumer.limit != self._prefetch
             try:
-                async with self._prefetch_of(consumer):
+                async with self._next_prefetch(consumer.limit):
                     reply = await consume(self._receiver(consumer), arguments=_rules.intake_arguments(arguments))
                     if reply.consumer_tag in self._channel.consumers:
                         self._register(consumer, reply.consumer_tag)
@@ -170,12 +174,12 @@ class AiormqChannel(ChannelWrapper):
         return on_message
 
     @contextlib.asynccontextmanager
-    async def _prefetch_of(self, consumer: Consumer) -> AsyncIterator[None]:
+    async def _next_prefetch(self, count: int) -> AsyncIterator[None]:
         """RabbitMQ gives a new consumer the channel's latest prefetch. The caller holds the lock."""
-        if consumer.limit == self._prefetch:
+        if count == self._prefetch:
             yield
             return
-        await self._plain.basic_qos(self._channel, prefetch_count=consumer.limit)
+        await self._plain.basic_qos(self._channel, prefetch_count=count)
         try:
             yield
         finally:
@@ -195,10 +199,18 @@ class AiormqChannel(ChannelWrapper):
 
     async def _subscribe(self, consumer: Consumer) -> None:
         async with self._lock:
-            if self._claim_twin(consumer):
-                async with self._prefetch_of(consumer):
+            old_tag = consumer.twin_tag
+            if not self._claim_twin(consumer):
+                return
+            self._is_replacing = old_tag is not None
+            try:
+                async with self._next_prefetch(consumer.twin_prefetch):
                     await self._plain.basic_consume(self._channel, consumer.work, self._receiver(consumer),
                                                     consumer_tag=consumer.twin_tag, arguments=consumer.arguments)
+                if old_tag in self._channel.consumers:
+                    await self._plain.basic_cancel(self._channel, old_tag)
+            finally:
+                self._is_replacing = False
 
     async def _send(self, frames: list[tuple[int, bool]], send: Callable[..., Awaitable[None]]) -> None:
         async def send_all() -> None:
@@ -213,7 +225,7 @@ class AiormqChannel(ChannelWrapper):
                 await send_all()
 
         # The parts of a multiple ack are all sent, even if the application cancels its task or closes the channel.
-        await (asyncio.shield(send_together()) if len(frames) > 1 else send_all())
+        await (asyncio.shield(send_together()) if len(frames) > 1 or self._is_replacing else send_all())
 
     def _release_soon(self) -> None:
         """A held job must not inherit the context variables, such as a tenant or a trace, of the job that made room."""

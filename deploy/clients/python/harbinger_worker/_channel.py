@@ -2,6 +2,7 @@
 from __future__ import annotations
 
 import abc
+import math
 import time
 import uuid
 import weakref
@@ -11,6 +12,7 @@ from typing import Any
 from . import _patch, _restore, _rules
 from ._ledger import Job, Ledger, Report, Window
 from ._log import warn_once
+from ._pace import Pace
 from ._prober import Prober, Watch
 from ._reporter import Reporter
 from ._service import Origin
@@ -46,7 +48,12 @@ class Consumer(Window):
         self.work, self.handler, self.arguments = work, handler, dict(arguments or {})
         self.tag = ""
         self.twin_tag: str | None = None
+        self.replaced_tags: list[str] = []  # of earlier twins that the library still knows
         self.watch: Watch | None = None
+
+    @property
+    def twin_prefetch(self) -> int:
+        return _rules.limited_prefetch(self.limit, self.pace.limit if self.pace else 0)
 
 
 class ChannelWrapper(abc.ABC):
@@ -59,6 +66,9 @@ class ChannelWrapper(abc.ABC):
         self._prefetch = self._global_prefetch = 0  # as the application has set them
         self._reporter: Reporter | None = None
         self._n_reports = 0
+        self._shortest_call = math.inf
+        # A quorum queue requeues a delivery that crosses a cancel, so no ack should make room for one while a twin is replaced.
+        self._is_replacing = False
 
     @abc.abstractmethod
     def _is_open(self) -> bool:
@@ -71,6 +81,9 @@ class ChannelWrapper(abc.ABC):
     @abc.abstractmethod
     def _obstacle(self) -> str | None:
         """Returns the library's reason why this channel cannot have twins, if there is one."""
+
+    def _note_call(self, began_at: float) -> None:
+        self._shortest_call = min(self._shortest_call, time.monotonic() - began_at)
 
     def _note_qos(self, prefetch: int, is_global: bool) -> None:
         if is_global:
@@ -92,8 +105,12 @@ class ChannelWrapper(abc.ABC):
         if reason:
             warn_unordered(queue, reason)
             return None
-        prefetch = _rules.limited_prefetch(self._prefetch, self._settings.prefetch)
-        return Consumer(queue, self._settings.work_queues[queue], prefetch, handler, arguments)
+        consumer = Consumer(queue, self._settings.work_queues[queue], self._prefetch, handler, arguments)
+        if isinstance(self._settings.prefetch, int):
+            consumer.limit = _rules.limited_prefetch(self._prefetch, self._settings.prefetch)
+        else:
+            consumer.pace = Pace()
+        return consumer
 
     def _register(self, consumer: Consumer, tag: str) -> None:
         consumer.tag = tag
@@ -102,6 +119,10 @@ class ChannelWrapper(abc.ABC):
         self._seek_twin(consumer)
 
     def _seek_twin(self, consumer: Consumer, doubts: int = 0) -> None:
+        consumer.twin_tag = None
+        self._probe(consumer, doubts)
+
+    def _probe(self, consumer: Consumer, doubts: int = 0) -> None:
         """The prober must not keep a dropped connection alive, because RabbitMQ requeues its jobs when it is collected."""
         weak_self, weak_consumer = weakref.proxy(self), weakref.ref(consumer)
 
@@ -114,7 +135,7 @@ class ChannelWrapper(abc.ABC):
 
         watch: Watch = Watch(consumer.queue, consumer.work, is_wanted, lambda: weak_self._subscribe_soon(weak_consumer()))
         watch.doubts = doubts
-        consumer.twin_tag, consumer.watch = None, watch
+        consumer.watch = watch
         Prober.shared(self._origin).add(self._origin, watch)
 
     def _claim_twin(self, consumer: Consumer) -> bool:
@@ -154,15 +175,27 @@ class ChannelWrapper(abc.ABC):
         frames, jobs, report = self._ledger.settle(tag, multiple, is_ok, time.monotonic())
         if report and self.is_reporting:
             self._report(report, jobs[0].window)
+        for job in jobs:
+            if job.window.pace and isinstance(job.window, Consumer):
+                self._follow_pace(job.window, job.window.pace)
         return frames
+
+    def _follow_pace(self, consumer: Consumer, pace: Pace) -> None:
+        """A new prefetch needs a new twin. The old one serves until a probe has succeeded."""
+        before = consumer.twin_prefetch
+        pace.update(self._shortest_call, time.monotonic())
+        if consumer.twin_prefetch != before and not consumer.watch:
+            self._probe(consumer)
 
     def _report(self, report: Report, window: Window) -> None:
         self._reporter = self._reporter or Reporter.shared(self._origin, self._settings.reports)
         self._reporter.add(self._origin, report)
         self._n_reports += 1
-        if self._n_reports % _rules.JOBS_TO_LEARN_SLOTS or self._settings.prefetch:
+        is_limited = not window.pace.is_concurrent if window.pace else self._settings.prefetch
+        if self._n_reports % _rules.JOBS_TO_LEARN_SLOTS or is_limited:
             return
         if _rules.is_prefetch_excessive(window.limit, self._ledger.slots):
+            value = "the number of jobs that it should run at once" if window.pace or self._ledger.slots > 1 else "auto"
             warn_once("prefetch", window.queue,
                       f"the consumer of '{window.queue}' prefetches {window.limit or 'all'} jobs, and prefetched jobs cannot be "
-                      "reordered. Consider setting HARBINGER_WORKER_PREFETCH to the number of jobs that it should run at once.")
+                      f"reordered. Unless it gathers batches, set HARBINGER_WORKER_PREFETCH to {value}.")

@@ -17,7 +17,7 @@ options:
 environment:
   HARBINGER_WORKER_QUEUES    comma-separated QUEUE or QUEUE=WORK, as `harbinger init` prints it;
                              the default work queue is harbinger.work.QUEUE
-  HARBINGER_WORKER_PREFETCH  an optional prefetch limit for those queues
+  HARBINGER_WORKER_PREFETCH  an optional prefetch limit for those queues: a number, or auto
   HARBINGER_WORKER_REPORTS   the reports exchange (default: harbinger.reports)
 
 examples:

@@ -13,6 +13,8 @@ from __future__ import annotations
 from collections import OrderedDict, deque
 from typing import Any, NamedTuple
 
+from ._pace import Pace
+
 
 class Report(NamedTuple):
     job_id: str
@@ -30,6 +32,7 @@ class Window:
         self.held: deque[Job] = deque()
         self.is_open = True
         self.is_paused = False
+        self.pace: Pace | None = None
 
     @property
     def is_ready(self) -> bool:
@@ -38,11 +41,11 @@ class Window:
 
 
 class Job:
-    __slots__ = "window", "tag", "job_id", "message", "began_at", "rank"
+    __slots__ = "window", "tag", "job_id", "message", "shown_at", "began_at", "rank"
 
     def __init__(self, window: Window, tag: int, job_id: str | None, message: Any) -> None:
         self.window, self.tag, self.job_id, self.message = window, tag, job_id, message
-        self.began_at = 0.0
+        self.shown_at = self.began_at = 0.0
         self.rank = 0  # the order in which the application saw the jobs
 
 
@@ -57,6 +60,7 @@ class Ledger:
         self.slots = 1
         self.has_twins = False
         self.is_transactional = False
+        self.handled_tag = 0  # of the job whose synchronous handler is running
         self._must_split = False
         self._n_taken = 0
         self._running: dict[int, Job] = {}
@@ -80,7 +84,7 @@ class Ledger:
             del self._holding[window]
         window.n_shown += 1
         self._n_taken += 1
-        job.began_at, job.rank = now, self._n_taken
+        job.shown_at, job.began_at, job.rank = now, now, self._n_taken
         (self._running if len(self._running) < self.slots else self._waiting)[job.tag] = job
         message, job.message = job.message, None
         return message
@@ -108,6 +112,7 @@ class Ledger:
                 self._promote()
                 self.slots += 1
         report = self._report(tags[0], is_ok, now) if len(tags) == 1 else None
+        self._inform_paces(tags, now)
         jobs = [(self._running if each in self._running else self._waiting).pop(each) for each in tags]
         self._fill_slots(now)
         self._uncommitted += jobs
@@ -149,6 +154,15 @@ class Ledger:
                 if tag == last:
                     return tags
         return tags
+
+    def _inform_paces(self, tags: list[int], now: float) -> None:
+        for tag in tags:
+            job = self._running.get(tag) or self._waiting[tag]
+            pace = job.window.pace
+            if pace and (self.slots > 1 or len(tags) > 1 or self._uncommitted):
+                pace.is_concurrent = True
+            elif pace and tag in self._running:
+                pace.note_job(job.began_at - job.shown_at, now - job.began_at, is_inline=tag == self.handled_tag)
 
     def _report(self, tag: int, is_ok: bool, now: float) -> Report | None:
         job = self._running.get(tag)

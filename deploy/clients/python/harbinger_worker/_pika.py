@@ -24,6 +24,7 @@ from ._settings import Settings
 
 METHODS = ("add_on_cancel_callback", "basic_ack", "basic_cancel", "basic_consume", "basic_get", "basic_nack", "basic_qos",
            "basic_recover", "basic_reject", "tx_commit", "tx_rollback", "tx_select")
+_REPLACED_TWINS_KEPT = 8
 
 
 def install(settings: Callable[[], Settings]) -> None:
@@ -31,13 +32,14 @@ def install(settings: Callable[[], Settings]) -> None:
     if not pika.__version__.startswith("1."):
         raise _patch.Unrecognised(f"version {pika.__version__}")
     _patch.require(Channel, "_rpc")
-    _patch.require(BlockingChannel, "basic_cancel", "cancel")
+    _patch.require(BlockingChannel, "basic_cancel", "basic_consume", "cancel")
     _patch.require(Connection, "_adapter_add_callback_threadsafe")
     plain = _patch.originals(Channel, PikaChannel, METHODS)
     all_tags = Channel.consumer_tags.fget
 
     BlockingChannel.basic_cancel = _unreported(BlockingChannel.basic_cancel)
     BlockingChannel.cancel = _unreported(BlockingChannel.cancel)
+    BlockingChannel.basic_consume = _with_watched_handler(BlockingChannel.basic_consume)
     Channel.consumer_tags = property(lambda channel: [tag for tag in all_tags(channel) if not is_twin(tag)])
     _patch.route(Channel, plain, lambda channel: PikaChannel(channel, plain, settings()))
     _patch.remember_secrets(Connection)
@@ -61,6 +63,16 @@ def _unreported(cancel: Callable[..., Any]) -> Callable[..., Any]:
     return call
 
 
+def _with_watched_handler(consume: Callable[..., Any]) -> Callable[..., Any]:
+    """BlockingChannel buffers deliveries, so its handlers run outside those of the wrapped channel."""
+    @functools.wraps(consume)
+    def call(channel: Any, queue: Any, on_message_callback: Any, *args: Any, **kwargs: Any) -> Any:
+        wrapper = getattr(getattr(channel, "_impl", None), _patch.WRAPPER, None)
+        return consume(channel, queue, wrapper.watched(on_message_callback) if wrapper else on_message_callback, *args, **kwargs)
+
+    return call
+
+
 class PikaChannel(ChannelWrapper):
     _origin: PikaOrigin
 
@@ -68,6 +80,19 @@ class PikaChannel(ChannelWrapper):
         super().__init__(PikaOrigin(channel.connection), settings)
         self._channel, self._plain = channel, plain
         plain.add_on_cancel_callback(channel, self._on_cancelled_by_broker)
+
+    def watched(self, handler: Any) -> Any:
+        """Lets the ledger see whether the handler settles its job before it returns."""
+        def on_message(channel: Any, method: Any, properties: Any, body: bytes) -> None:
+            if self._is_replacing and isinstance(channel, BlockingChannel) and channel.is_open and not self._global_prefetch:
+                channel.basic_qos(prefetch_count=self._prefetch)  # waits for the requests before it
+            outer, self._ledger.handled_tag = self._ledger.handled_tag, method.delivery_tag
+            try:
+                handler(channel, method, properties, body)
+            finally:
+                self._ledger.handled_tag = outer
+
+        return on_message if callable(handler) and self._settings.prefetch == "auto" else handler
 
     def add_on_cancel_callback(self, callback: Any) -> None:
         def unless_twin(frame: Any) -> None:
@@ -85,10 +110,12 @@ class PikaChannel(ChannelWrapper):
         def consume(handler: Any, table: Any) -> str:
             return self._plain.basic_consume(self._channel, queue, handler, auto_ack, exclusive, consumer_tag, table, callback)
 
-        consumer = self._new_consumer(queue, on_message_callback, arguments, auto_ack=auto_ack, exclusive=exclusive)
+        consumer = self._new_consumer(queue, self.watched(on_message_callback), arguments, auto_ack=auto_ack, exclusive=exclusive)
         if not consumer or not callable(on_message_callback):
             return consume(self._noting(on_message_callback, auto_ack), arguments)
-        with self._prefetch_of(consumer):
+        if consumer.pace:
+            self._time_calls()
+        with self._next_prefetch(consumer.limit):
             tag = consume(functools.partial(self._on_message, consumer), _rules.intake_arguments(arguments))
         self._register(consumer, tag)
         return tag
@@ -153,16 +180,28 @@ class PikaChannel(ChannelWrapper):
         return on_message if callable(handler) and not auto_ack else handler
 
     @contextlib.contextmanager
-    def _prefetch_of(self, consumer: Consumer) -> Iterator[None]:
+    def _next_prefetch(self, count: int) -> Iterator[None]:
         """RabbitMQ gives a new consumer the channel's latest prefetch. pika queues the requests, so nothing waits here."""
-        if consumer.limit == self._prefetch:
+        if count == self._prefetch:
             yield
             return
-        self._plain.basic_qos(self._channel, prefetch_count=consumer.limit)
+        self._plain.basic_qos(self._channel, prefetch_count=count)
         try:
             yield
         finally:
             self._plain.basic_qos(self._channel, prefetch_count=self._prefetch)
+
+    def _time_calls(self) -> None:
+        """Measures the round trip before a job can delay a reply. pika sends each request when the last has been answered."""
+        sent_at = time.monotonic()
+
+        def on_reply(_frame: Any) -> None:
+            nonlocal sent_at
+            self._note_call(sent_at)
+            sent_at = time.monotonic()
+
+        for _ in range(3):
+            self._plain.basic_qos(self._channel, prefetch_count=self._prefetch, callback=on_reply)
 
     def _call_soon(self, function: Callable[..., None], *arguments: object) -> None:
         self._channel.connection._adapter_add_callback_threadsafe(functools.partial(function, *arguments))
@@ -171,13 +210,28 @@ class PikaChannel(ChannelWrapper):
         self._call_soon(self._subscribe, consumer)
 
     def _subscribe(self, consumer: Consumer) -> None:
+        old_tag = consumer.twin_tag
         if not self._claim_twin(consumer):
             return
         # basic_consume() cannot set nowait, and BlockingChannel would mistake the reply for that of its own next consumer.
         self._channel._consumers[consumer.twin_tag] = functools.partial(self._on_message, consumer)
-        with self._prefetch_of(consumer):
+        with self._next_prefetch(consumer.twin_prefetch):
             self._channel._rpc(pika.spec.Basic.Consume(queue=consumer.work, consumer_tag=consumer.twin_tag, nowait=True,
                                                        arguments=consumer.arguments))
+        if old_tag:
+            self._cancel_replaced(consumer, old_tag)
+
+    def _cancel_replaced(self, consumer: Consumer, tag: str) -> None:
+        """basic_cancel() would requeue the deliveries that are on their way. So pika learns of the cancel only much later."""
+        def on_subscribed(_frame: Any) -> None:
+            self._is_replacing = False
+
+        self._is_replacing = True
+        self._plain.basic_qos(self._channel, prefetch_count=self._prefetch, callback=on_subscribed)
+        self._channel._rpc(pika.spec.Basic.Cancel(consumer_tag=tag, nowait=True))
+        consumer.replaced_tags.append(tag)
+        if len(consumer.replaced_tags) > _REPLACED_TWINS_KEPT:
+            self._channel._consumers.pop(consumer.replaced_tags.pop(0), None)
 
     def _on_message(self, consumer: Consumer, _channel: Any, method: Any, properties: Any, body: bytes) -> None:
         self._arrive(consumer, method, properties, (method, properties, body))
@@ -203,8 +257,10 @@ class PikaChannel(ChannelWrapper):
     def _cancel_twin(self, tag: str) -> None:
         """pika requeues the deliveries that cross the cancel."""
         consumer = self._consumers.get(tag)
-        if consumer and consumer.twin_tag and self._is_open():
-            self._plain.basic_cancel(self._channel, consumer.twin_tag)
+        if consumer and self._is_open():
+            for twin_tag in (*consumer.replaced_tags, consumer.twin_tag):
+                if twin_tag in self._channel._consumers:
+                    self._plain.basic_cancel(self._channel, twin_tag)
 
     def _retire(self, tag: str) -> None:
         consumer = self._consumers.pop(tag, None)

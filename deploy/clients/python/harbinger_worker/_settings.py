@@ -2,7 +2,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 MAX_NAME_BYTES = 255
 MAX_PREFETCH = 65535
@@ -10,7 +10,7 @@ MAX_PREFETCH = 65535
 
 class Settings(NamedTuple):
     work_queues: Mapping[str, str]  # by the name of the intake
-    prefetch: int  # 0 means no limit
+    prefetch: int | Literal["auto"]  # 0 means no limit
     reports: str
 
 
@@ -75,12 +75,14 @@ def _work_queues(setting: _Setting) -> dict[str, str]:
     return work_queues
 
 
-def _prefetch(setting: _Setting) -> int:
+def _prefetch(setting: _Setting) -> int | Literal["auto"]:
     if setting.value is None:
         return 0
+    if setting.value == "auto":
+        return "auto"
     text = str(setting.value).lstrip("0")
     if not (text.isascii() and text.isdigit() and len(text) <= 5 and int(text) <= MAX_PREFETCH):
-        raise setting.error(f"use a whole number from 1 to {MAX_PREFETCH}, or leave it unset")
+        raise setting.error(f"use auto or a whole number from 1 to {MAX_PREFETCH}, or leave it unset")
     return int(text)
 
 

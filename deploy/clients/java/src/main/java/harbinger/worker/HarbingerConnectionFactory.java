@@ -17,7 +17,7 @@ import java.util.concurrent.TimeoutException;
  * <dd>Comma-separated {@code QUEUE} or {@code QUEUE=WORK}. The default work queue is {@code harbinger.work.QUEUE}.
  *     Without queues, the factory returns plain connections.</dd>
  * <dt>{@code HARBINGER_WORKER_PREFETCH}</dt>
- * <dd>An optional prefetch limit for the consumers of those queues.</dd>
+ * <dd>An optional prefetch limit for the consumers of those queues, or {@code auto} for one that follows the jobs.</dd>
  * <dt>{@code HARBINGER_WORKER_REPORTS}</dt>
  * <dd>The exchange for the jobs' durations, by default {@code harbinger.reports}.</dd>
  * </dl>

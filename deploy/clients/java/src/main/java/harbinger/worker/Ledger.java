@@ -26,12 +26,20 @@ final class Ledger {
     private static final int REPORTS_BEFORE_HINT = 50;
     private static final int OVERSIZE_FACTOR = 8;
 
+    /** Learns how a consumer's jobs end. It is called on the settling thread, under the ledger's lock. */
+    interface Observer {
+        void ranAlone(long tag, long waited, long duration);
+
+        void ranWithOthers();
+    }
+
     /** The prefetch that a consumer shares with its twin. */
     static final class Account {
         /** 0 means unlimited. */
         final int prefetch;
         private final String queue;
         private final Deque<Job> held = new ArrayDeque<>();
+        private Observer observer;
         private int used;
         private int pendingRecovers;
         private boolean cancelled;
@@ -73,6 +81,7 @@ final class Ledger {
         private boolean fetched;
         /** Its place in the order in which the application saw the jobs. */
         private long place;
+        private long shownAt;
         private long startedAt;
 
         private Job(long tag) {
@@ -107,6 +116,14 @@ final class Ledger {
         accounts.add(account);
         everPaired = true;
         return account;
+    }
+
+    synchronized void observe(Account account, Observer observer) {
+        account.observer = observer;
+    }
+
+    synchronized int slots() {
+        return slots;
     }
 
     /** In a transaction, a requeue would depend on a commit that may never come, so the consumer gets all its jobs instead. */
@@ -200,6 +217,7 @@ final class Ledger {
         List<Long> tags = new ArrayList<>(jobs.size());
         for (Job job : jobs) {
             tags.add(job.tag);
+            inform(job, slots == 1 && jobs.size() == 1 && uncommitted.isEmpty(), now);
             remove(job);
         }
         while (running.size() < slots && !waiting.isEmpty()) {
@@ -271,6 +289,7 @@ final class Ledger {
 
     private void show(Job job, long now) {
         job.place = ++lastPlace;
+        job.shownAt = now;
         job.startedAt = now;
         seen.put(job.tag, job);
         (running.size() < slots ? running : waiting).put(job.place, job);
@@ -293,6 +312,17 @@ final class Ledger {
             && holding.stream().allMatch(account -> account.held.element().tag > last.tag)
             && jobs.stream().allMatch(job -> job.tag <= last.tag)
             && seen.headMap(last.tag, true).size() == jobs.size();
+    }
+
+    private void inform(Job job, boolean alone, long now) {
+        if (job.account == null || job.account.observer == null) {
+            return;
+        }
+        if (!alone) {
+            job.account.observer.ranWithOthers();
+        } else if (running.containsKey(job.place)) {
+            job.account.observer.ranAlone(job.tag, job.startedAt - job.shownAt, Math.max(0, now - job.startedAt));
+        }
     }
 
     private Report report(Job job, boolean ok, long now) {

@@ -8,6 +8,9 @@ import com.rabbitmq.client.Envelope;
 final class PairedConsumer extends SerialConsumer {
     private final Route route;
     private final int firstPrefetch;
+    private final Thread subscriber = Thread.currentThread();
+    private volatile Thread handlerThread;
+    private volatile long handledTag;
     private volatile String consumerTag;
     private volatile Twin twin;
     private boolean cancelRequested;
@@ -18,6 +21,14 @@ final class PairedConsumer extends SerialConsumer {
         firstPrefetch = prefetch;
     }
 
+    /** Returns where the calling thread is settling this job. */
+    Pace.Site site(long tag) {
+        if (Thread.currentThread() == handlerThread && tag == handledTag) {
+            return Pace.Site.HANDLER;
+        }
+        return Thread.currentThread() == subscriber ? Pace.Site.LOOP : Pace.Site.ELSEWHERE;
+    }
+
     @Override
     synchronized void subscribed(Session session, String tag) {
         if (twin != null && (twin.session == session || !session.bare.isOpen())) {
@@ -26,6 +37,9 @@ final class PairedConsumer extends SerialConsumer {
         consumerTag = tag;
         int prefetch = twin == null ? firstPrefetch : state.connection.settings.limit(session.initialPrefetch);
         twin = new Twin(this, route, session, session.ledger.open(route.queue, prefetch));
+        if (state.connection.settings.autoPrefetch) {
+            session.ledger.observe(twin.account, twin);
+        }
         if (!cancelRequested) {
             state.connection.subscribeLater(twin);
         }
@@ -59,8 +73,13 @@ final class PairedConsumer extends SerialConsumer {
         if (session.isEarlier(tag) || !session.bare.isOpen()) {
             return;
         }
-        Runnable handler = () -> guard(session, consumerTag, "handleDelivery",
-            () -> call.consumer.handleDelivery(consumerTag, job.getEnvelope(), job.getProperties(), job.getBody()));
+        Runnable handler = () -> {
+            handledTag = tag;
+            handlerThread = Thread.currentThread();
+            guard(session, consumerTag, "handleDelivery",
+                () -> call.consumer.handleDelivery(consumerTag, job.getEnvelope(), job.getProperties(), job.getBody()));
+            handlerThread = null;
+        };
         session.dispatch(() -> {
             session.ledger.arrive(current.account, tag, id, handler);
             if (current.isCancelled()) {

@@ -10,8 +10,8 @@ import java.util.concurrent.locks.ReentrantLock;
 /**
  * A channel from its opening to its end; automatic recovery starts a new session. It carries out what the ledger decides.
  *
- * <p>The locks are taken in the order callbacks, control, settling. An ack needs only the last, so it never waits for a handler
- * or for a reply from RabbitMQ.
+ * <p>The locks are taken in the order callbacks, control, settling. An ack needs only the last, so it never waits for a handler.
+ * It waits for a reply from RabbitMQ only while a twin is replaced.
  */
 final class Session {
     /** A call of the application or of the client. */
@@ -37,6 +37,7 @@ final class Session {
     private final ChannelState state;
     private final long tagOffset;
     private int sentPrefetch;
+    private volatile long shortestCall = Long.MAX_VALUE;
 
     Session(ChannelState state, Channel bare, Ledger ledger, int prefetch) {
         this.state = state;
@@ -55,8 +56,28 @@ final class Session {
     /** Sets the prefetch of the next consumer. Existing consumers keep theirs. */
     void usePrefetch(int count) throws IOException {
         if (sentPrefetch != count) {
+            long sentAt = System.nanoTime();
             bare.basicQos(count);
+            noteCall(sentAt);
             sentPrefetch = count;
+        }
+    }
+
+    /** RabbitMQ has just answered a request. The caller holds the control lock. */
+    private void noteCall(long sentAt) {
+        shortestCall = Math.min(shortestCall, System.nanoTime() - sentAt);
+    }
+
+    long shortestCall() {
+        return shortestCall;
+    }
+
+    /** Measures the round trip with requests that change nothing, because a cold JVM inflates the first ones. */
+    void timeCalls() throws IOException {
+        for (int i = 0; i < 3; i++) {
+            long sentAt = System.nanoTime();
+            bare.basicQos(sentPrefetch);
+            noteCall(sentAt);
         }
     }
 
@@ -73,6 +94,16 @@ final class Session {
             // The consumer or the channel is gone. The client tells the application about a closed channel.
         } finally {
             control.unlock();
+        }
+    }
+
+    /** Makes acks wait. A quorum queue requeues a delivery that crosses a cancel, so none should make room for one. */
+    void withoutAcks(Action action) throws IOException {
+        settling.lock();
+        try {
+            action.run();
+        } finally {
+            settling.unlock();
         }
     }
 
@@ -95,10 +126,12 @@ final class Session {
     }
 
     private void suggestLimit(String queue) {
-        if (state.connection.settings.prefetch == 0) {
+        Settings settings = state.connection.settings;
+        boolean serial = ledger.slots() == 1;
+        if (settings.prefetch == 0 && !(settings.autoPrefetch && serial)) {
             Warnings.once("prefetch", queue, "The consumer of '" + queue + "' prefetches far more jobs than it runs at once,"
                 + " and those cannot be reordered. Unless it gathers batches, set " + Settings.PREFETCH
-                + " to the number that it runs at once.");
+                + (serial ? " to auto." : " to the number that it runs at once."));
         }
     }
 

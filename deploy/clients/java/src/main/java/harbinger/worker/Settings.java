@@ -19,11 +19,15 @@ final class Settings {
     final Map<String, String> workQueues;
     /** The prefetch limit, or 0 for none. */
     final int prefetch;
+    /** Whether the twins' prefetch follows the jobs. */
+    final boolean autoPrefetch;
     final String reports;
 
     Settings(Map<String, String> environment) {
         workQueues = parseQueues(environment.getOrDefault(QUEUES, ""));
-        prefetch = parsePrefetch(environment.getOrDefault(PREFETCH, "").trim());
+        String limit = environment.getOrDefault(PREFETCH, "").trim();
+        autoPrefetch = "auto".equals(limit);
+        prefetch = autoPrefetch ? 0 : parsePrefetch(limit);
         String exchange = environment.getOrDefault(REPORTS, "").trim();
         checkLength(REPORTS, exchange, exchange);
         reports = exchange.isEmpty() ? "harbinger.reports" : exchange;
@@ -31,7 +35,11 @@ final class Settings {
 
     /** Returns the prefetch for a listed queue, given the application's. In both, 0 means unlimited. */
     int limit(int asked) {
-        return prefetch == 0 || asked == 0 ? Math.max(prefetch, asked) : Math.min(prefetch, asked);
+        return limit(asked, prefetch);
+    }
+
+    static int limit(int asked, int limit) {
+        return limit == 0 || asked == 0 ? Math.max(limit, asked) : Math.min(limit, asked);
     }
 
     private static Map<String, String> parseQueues(String value) {
@@ -70,7 +78,7 @@ final class Settings {
             return 0;
         }
         if (!value.matches("0*[1-9][0-9]{0,4}") || Integer.parseInt(value) > MAX_PREFETCH) {
-            throw invalid(PREFETCH, value, "use a whole number from 1 to " + MAX_PREFETCH + ", or unset it.");
+            throw invalid(PREFETCH, value, "use auto or a whole number from 1 to " + MAX_PREFETCH + ", or unset it.");
         }
         return Integer.parseInt(value);
     }

@@ -10,7 +10,7 @@ import java.util.UUID;
  * The hidden consumer of a work queue, for one session. It uses the bare channel, so automatic recovery does not record it:
  * recovering it while the work queue is missing would close the application's channel.
  */
-final class Twin extends DefaultConsumer {
+final class Twin extends DefaultConsumer implements Ledger.Observer {
     /**
      * A quorum queue cancels its consumers before its deletion is complete. Until then it passes a probe, but a real consumer
      * would close the connection. So after such a cancel, this many successful probes are ignored, unless one fails first.
@@ -21,10 +21,12 @@ final class Twin extends DefaultConsumer {
     final Session session;
     final Ledger.Account account;
     private final PairedConsumer owner;
+    private final Pace pace = new Pace();
     private volatile boolean cancelled;
     private volatile int doubts;
     /** Null unless it is subscribed. Guarded by the session's control lock. */
     private String subscribedTag;
+    private int subscribedPrefetch;
 
     Twin(PairedConsumer owner, Route route, Session session, Ledger.Account account) {
         super(session.bare);
@@ -56,12 +58,50 @@ final class Twin extends DefaultConsumer {
         doubts = 0;
     }
 
+    @Override
+    public void ranAlone(long tag, long waited, long duration) {
+        pace.noteJob(waited, duration, owner.site(tag));
+        followPace();
+    }
+
+    @Override
+    public void ranWithOthers() {
+        pace.noteConcurrency();
+        followPace();
+    }
+
+    /** A new prefetch needs a new subscription. The old one serves until a probe has succeeded. */
+    private void followPace() {
+        int before = prefetch();
+        if (pace.update(session.shortestCall(), System.nanoTime()) && prefetch() != before) {
+            Daemons.POOL.execute(() -> owner.state.connection.subscribeLater(this));
+        }
+    }
+
+    private int prefetch() {
+        return Settings.limit(account.prefetch, pace.limit());
+    }
+
     private void subscribe() {
         session.quietly(() -> {
-            if (isWanted() && owner.state.allowsTwin(owner.call)) {
-                session.usePrefetch(account.prefetch);
-                consume();
+            String oldTag = subscribedTag;
+            int prefetch = prefetch();
+            if (!isWanted() || oldTag != null && prefetch == subscribedPrefetch || !owner.state.allowsTwin(owner.call)) {
+                return;
             }
+            if (oldTag == null && owner.state.connection.settings.autoPrefetch) {
+                session.timeCalls();
+            }
+            session.usePrefetch(prefetch);
+            subscribedPrefetch = prefetch;
+            if (oldTag == null) {
+                consume();
+                return;
+            }
+            session.withoutAcks(() -> {
+                consume();
+                session.bare.basicCancel(oldTag);
+            });
         });
     }
 
@@ -96,7 +136,7 @@ final class Twin extends DefaultConsumer {
     /** The work queue was deleted, or its node is down. The application is not told. */
     @Override
     public void handleCancel(String tag) {
-        session.quietly(() -> subscribedTag = null);
+        session.quietly(() -> subscribedTag = tag.equals(subscribedTag) ? null : subscribedTag);
         doubts = DOUBTED_PROBES;
         owner.state.connection.subscribeLater(this);
     }
