@@ -125,9 +125,12 @@ static void sum_up_forwarded(struct stock *s, const struct queue *q)
     struct inventory *inv = &s->inventory;
     struct backend_stats b;
     queue_backend_stats(q, &b);
+    s->slots = stock_sidecar_workers(&b.work);
     if (b.work.depth_known) {
         struct demand_work_queue counted = {b.work.depth.waiting, b.work.depth.consumers,
                                             inventory_recent_concurrency(inv)};
+        counted.consumers = demand_distinct_consumers(counted, inv->mean_job);
+        s->slots -= b.work.depth.consumers - counted.consumers;
         counted.unknown = age_unknown_kinds(s, counted);
         double share = demand_share_waiting(s->total, counted);
         s->total = demand_of_work_queue(s->total, counted, inv->mean_job);
@@ -140,7 +143,6 @@ static void sum_up_forwarded(struct stock *s, const struct queue *q)
                                            .work_ms = fmax(s->total.work_ms - named.work_ms, 0)});
     }
     s->work = b.work;
-    s->slots = stock_sidecar_workers(&b.work);
     /* The intake's workers are busy if RabbitMQ has jobs for them. */
     if (q->backlog.in_intake > 0)
         s->total.running = fmax(s->total.running, b.work.intake_workers);

@@ -4,6 +4,8 @@
 
 /* Of a work queue: the most jobs that a consumer is taken to have without proof. */
 enum { MOST_PER_CONSUMER = 64 };
+/* The modules add consumers while the mean job takes under 64 round trips. This covers round trips of up to 7 ms. */
+enum { MOST_CONSUMERS_PER_WORKER = 3, SHORT_JOB_MS = 500 };
 
 struct demand_cost demand_cost_of(double estimate_ms)
 {
@@ -27,6 +29,15 @@ void demand_add(struct demand *sum, struct demand more)
 double demand_wanted_slots(struct demand d)
 {
     return d.slots > 0 ? fmax(d.running + d.slots, 1) : d.running;
+}
+
+uint32_t demand_distinct_consumers(struct demand_work_queue counted, struct demand_cost mean_job)
+{
+    if (counted.waiting == 0 || counted.proved == 0 || mean_job.work_ms >= SHORT_JOB_MS ||
+        counted.consumers / 2 < counted.proved)
+        return counted.consumers;
+    uint32_t least = counted.consumers / MOST_CONSUMERS_PER_WORKER;
+    return counted.proved > least ? counted.proved : least;
 }
 
 double demand_share_waiting(struct demand unreported, struct demand_work_queue counted)

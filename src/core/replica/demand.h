@@ -40,6 +40,12 @@ struct demand_work_queue {
 };
 
 /*
+ * The consumers without those that only add prefetch, of which a worker's module has up to two while its jobs are short. Behind a
+ * backlog of such jobs every worker is busy and reports often, so extra consumers show as a multiple of the jobs that run at once.
+ */
+uint32_t demand_distinct_consumers(struct demand_work_queue counted, struct demand_cost mean_job);
+
+/*
  * The demand of a queue whose jobs go to the workers through a work queue. Of `unreported`, `waiting` counts the jobs without a
  * report, although workers have some of them and others may have expired. `running` is what the latest reports have proved.
  *

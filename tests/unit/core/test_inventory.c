@@ -289,11 +289,28 @@ START_TEST(kinds_are_ranked_by_their_work_without_a_forecast)
 }
 END_TEST
 
+static uint32_t distinct(struct demand_work_queue counted, double mean_ms)
+{
+    return demand_distinct_consumers(counted, demand_cost_of(mean_ms));
+}
+
+START_TEST(consumers_that_only_add_prefetch_are_not_slots)
+{
+    ck_assert_uint_eq(distinct((struct demand_work_queue){100, 8, 4}, 20), 4);
+    ck_assert_uint_eq(distinct((struct demand_work_queue){100, 12, 2}, 2), 4);
+    ck_assert_uint_eq(distinct((struct demand_work_queue){100, 8, 5}, 20), 8);
+    ck_assert_uint_eq(distinct((struct demand_work_queue){100, 8, 0}, 20), 8);
+    ck_assert_uint_eq(distinct((struct demand_work_queue){100, 8, 4}, 1000), 8);
+    ck_assert_uint_eq(distinct((struct demand_work_queue){0, 8, 4}, 20), 8);
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {
         an_unknown_job_is_a_mean_job_and_each_duration_is_cut_before_the_mean,
         kinds_share_their_limit,
+        consumers_that_only_add_prefetch_are_not_slots,
         there_is_no_forecast_while_the_workers_spend_their_time_elsewhere,
         unreported_jobs_of_a_new_kind_run_unless_they_are_too_many_for_the_consumers,
         an_unknown_kind_takes_as_long_as_its_jobs_have_run_and_may_run_inside_a_worker,
