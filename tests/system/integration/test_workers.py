@@ -161,7 +161,7 @@ class _Case:
         return self.channel.queue_declare(queue, passive=True).method.consumer_count
 
     def wait_for_consumer(self, queue):
-        wait_until(lambda: self.consumers(queue) == 1, what=f"a consumer of {queue}")
+        wait_until(lambda: self.consumers(queue) > 0, what=f"a consumer of {queue}")
 
     def run_job(self, queue, number):
         """Publishes a job, and waits for its report."""
