@@ -8,8 +8,8 @@
 #include <string.h>
 
 /* With a larger prefetch, many of the waiting jobs cannot be overtaken. Celery's default is 4 for each
- * process, and Spring's is 250. */
-#define LARGE_PREFETCH 10
+ * process, and Spring's is 250. The automatic prefetch goes up to this value for very short jobs. */
+#define LARGE_PREFETCH 16
 
 /* What a full queue throws away. */
 static const char *const victims[] = {
@@ -160,8 +160,10 @@ static void judge_consumers(const struct judge *j, const struct judged_queue *q)
         j->verdict, q->where,
         j->conf->backend == CONF_BACKEND_HARBINGER
             ? "let the workers ack each job after the work, and keep proxy.narrow_windows on"
-            : "prefetch 1 and manual acks (Celery: worker_prefetch_multiplier = 1, "
-              "task_acks_late)",
+            : "use manual acks and a prefetch near the number of jobs that run at once, or "
+              "HARBINGER_WORKER_PREFETCH=auto for one job at a time (Celery: leave "
+              "worker_prefetch_multiplier at its default, and set task_acks_late if the tasks are "
+              "idempotent)",
         "%zu of %zu consumers have a large prefetch (up to %s): the jobs that they hold "
         "cannot be reordered",
         n_wide, json_array_size(q->settings.consumers), largest);

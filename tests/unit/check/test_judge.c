@@ -1,5 +1,6 @@
 #include "check/judge.h"
 
+#include "../../../deploy/examples/c/harbinger_prefetch.h"
 #include "check/guess.h"
 #include "lib/testmain.h"
 
@@ -498,6 +499,25 @@ START_TEST(a_guess_has_the_known_arguments_only)
 }
 END_TEST
 
+static void work_queue_with_prefetch(int n)
+{
+    given(MANAGED, v4_2);
+    json_t *info = queue_info("classic", "{'x-max-priority': 2}", "{}");
+    json_object_set_new(info, "consumer_details", json_pack("[{s:i}]", "prefetch_count", n));
+    answer(QUESTION_QUEUE(conf.work.queue), info);
+}
+
+START_TEST(the_automatic_prefetch_is_advised_and_is_no_finding)
+{
+    work_queue_with_prefetch(HARBINGER_PREFETCH_WIDE);
+    ck_assert_str_eq(judged("findings"), "[]");
+    work_queue_with_prefetch(HARBINGER_PREFETCH_WIDE + 1);
+    says("findings", "1 of 1 consumers have a large prefetch (up to 17)");
+    says("findings", "HARBINGER_WORKER_PREFETCH=auto");
+    says("findings", "leave worker_prefetch_multiplier at its default");
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {each_obstacle_is_a_finding_with_its_fix,
@@ -521,6 +541,7 @@ Suite *suite(void)
                                   the_policy_in_the_statistics_yields_to_the_current_one,
                                   a_404_means_missing_only_beside_a_visible_intake,
                                   a_guess_has_the_known_arguments_only,
+                                  the_automatic_prefetch_is_advised_and_is_no_finding,
                                   NULL};
     return suite_of("judge", tests);
 }
