@@ -7,7 +7,7 @@
  *     static struct harbinger_prefetch prefetch = {.count = 1};
  *     harbinger_prefetch_trip(&prefetch, ms);                      after a few synchronous calls
  *     if (harbinger_prefetch_job(&prefetch, duration_ms, now_ms))  after each job
- *         ... replace the consumer by one with prefetch.count ...
+ *         ... apply prefetch.count, which takes a new consumer ...
  *
  * worker.c is a complete worker.
  */

@@ -15,6 +15,7 @@
 #include <amqp_tcp_socket.h>
 #endif
 
+#include <ctype.h>
 #include <err.h>
 #include <math.h>
 #include <signal.h>
@@ -73,26 +74,45 @@ struct consumer {
     const char *queue;
     amqp_channel_t channel;
     int priority;
-    unsigned number; /* its tag */
+    unsigned n_extras; /* so far; each extra consumer has its number as its tag */
 };
 
-/* Starts the consumer with the current prefetch, and cancels its predecessor, if any. It does not
- * wait for answers, because RabbitMQ can take a minute to refuse a queue whose node is down. */
+/* Does not wait for the answers, because RabbitMQ can take a minute to refuse a queue whose node is down. */
+static void consume(amqp_connection_state_t c, const struct consumer *k, const char *tag, int count,
+                    int priority)
+{
+    amqp_table_entry_t argument = {amqp_cstring_bytes("x-priority"),
+                                   {AMQP_FIELD_KIND_I32, {.i32 = priority}}};
+    amqp_basic_qos_t qos = {.prefetch_count = (uint16_t)count};
+    amqp_basic_consume_t request = {.queue = amqp_cstring_bytes(k->queue),
+                                    .consumer_tag = amqp_cstring_bytes(tag),
+                                    .arguments = {priority != 0, &argument}};
+    MUST(!amqp_send_method(c, k->channel, AMQP_BASIC_QOS_METHOD, &qos));
+    MUST(!amqp_send_method(c, k->channel, AMQP_BASIC_CONSUME_METHOD, &request));
+}
+
+/* A consumer's prefetch is fixed, and replacing a single active consumer would cost it its place.
+ * So an extra consumer provides any prefetch above 1. RabbitMQ ignores the cancel of an unknown tag. */
+static void replace_extra(amqp_connection_state_t c, struct consumer *k)
+{
+    char tag[16];
+    snprintf(tag, sizeof tag, "%u", k->n_extras);
+    amqp_basic_cancel_t cancel = {.consumer_tag = amqp_cstring_bytes(tag)};
+    MUST(!amqp_send_method(c, k->channel, AMQP_BASIC_CANCEL_METHOD, &cancel));
+    snprintf(tag, sizeof tag, "%u", ++k->n_extras);
+    if (prefetch.count > 1)
+        consume(c, k, tag, prefetch.count - 1, k->priority - 1);
+}
+
 static void subscribe(amqp_connection_state_t c, struct consumer *k)
 {
-    char old_tag[16], tag[16];
-    snprintf(old_tag, sizeof old_tag, "%u", k->number);
-    snprintf(tag, sizeof tag, "%u", ++k->number);
-    amqp_table_entry_t priority = {amqp_cstring_bytes("x-priority"),
-                                   {AMQP_FIELD_KIND_I32, {.i32 = k->priority}}};
-    amqp_basic_qos_t qos = {.prefetch_count = prefetch.count};
-    amqp_basic_consume_t consume = {.queue = amqp_cstring_bytes(k->queue),
-                                    .consumer_tag = amqp_cstring_bytes(tag),
-                                    .arguments = {k->priority != 0, &priority}};
-    amqp_basic_cancel_t cancel = {.consumer_tag = amqp_cstring_bytes(old_tag)};
-    MUST(!amqp_send_method(c, k->channel, AMQP_BASIC_QOS_METHOD, &qos));
-    MUST(!amqp_send_method(c, k->channel, AMQP_BASIC_CONSUME_METHOD, &consume));
-    MUST(!amqp_send_method(c, k->channel, AMQP_BASIC_CANCEL_METHOD, &cancel));
+    consume(c, k, "worker", 1, k->priority);
+    replace_extra(c, k);
+}
+
+static bool is_of_extra(const amqp_basic_cancel_t *cancel)
+{
+    return isdigit(*(const unsigned char *)cancel->consumer_tag.bytes);
 }
 
 static void time_round_trips(amqp_connection_state_t c)
@@ -115,7 +135,7 @@ static bool read_notice(amqp_connection_state_t c, const char *queue,
         errx(1, "RabbitMQ has ended the subscription or the connection");
     if (frame.channel == 1 && id == AMQP_CHANNEL_CLOSE_METHOD)
         errx(1, "queue '%s' cannot be consumed: has harbingerd made it?", queue);
-    if (id == AMQP_BASIC_CANCEL_METHOD)
+    if (id == AMQP_BASIC_CANCEL_METHOD && !is_of_extra(frame.payload.method.decoded))
         subscribe(c, of_work_queue);
     if (id != AMQP_CHANNEL_CLOSE_METHOD)
         return false;
@@ -163,9 +183,9 @@ int main(int argc, char **argv)
         MUST(!harbinger_reporter_add(&reporter, &job.message.properties.headers, ended - started,
                                      end));
         if (harbinger_prefetch_job(&prefetch, ended - started, ended)) {
-            subscribe(work, &of_queue);
+            replace_extra(work, &of_queue);
             if (argc > 3 && ask_at == HUGE_VAL)
-                subscribe(work, &of_work_queue);
+                replace_extra(work, &of_work_queue);
         }
         /* A rejected job is dead-lettered. */
         MUST(!(*end == 'o' ? amqp_basic_ack(work, job.channel, job.delivery_tag, 0)

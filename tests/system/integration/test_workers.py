@@ -587,6 +587,19 @@ def c_worker_goes_on_without_its_work_queue():
         equal(case.process.wait(60), 0, "exit code")
 
 
+def c_worker_prefetches_short_jobs_from_both_queues():
+    with _Case(_c()) as case:
+        case.start()
+        for number in range(300):
+            case.publish(b'{"ms": 0}', number, WORK)
+        case.reports(300)
+        wait_until(lambda: case.consumers(QUEUE) == case.consumers(WORK) == 2, what="an extra consumer of each queue")
+        case.channel.queue_delete(WORK)
+        case.channel.queue_declare(WORK, durable=True)
+        case.run_job(WORK, 300)
+        wait_until(lambda: case.consumers(WORK) == 2, what="both consumers of the new work queue")
+
+
 def c_worker_does_not_wait_for_a_silent_work_queue():
     """A suspended queue stands in for one whose node is down."""
     process = f'amqqueue:get_pid(element(2, rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"{WORK}">>))))'
