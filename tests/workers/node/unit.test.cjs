@@ -3,8 +3,10 @@
 const assert = require('node:assert/strict');
 const { EventEmitter } = require('node:events');
 const { test } = require('node:test');
+const { setImmediate: nextTurn } = require('node:timers/promises');
 const { Ledger } = require('../../../deploy/clients/node/lib/ledger.js');
 const { Pace } = require('../../../deploy/clients/node/lib/pace.js');
+const { ChannelTap } = require('../../../deploy/clients/node/lib/tap.js');
 const { Reporter } = require('../../../deploy/clients/node/lib/reporter.js');
 const { restoreForwarded, restoreReturned } = require('../../../deploy/clients/node/lib/restore.js');
 const { parseSettings } = require('../../../deploy/clients/node/lib/settings.js');
@@ -206,4 +208,35 @@ test('the pace limits only a consumer that runs one job at a time', () => {
     }
     assert.equal(window.pace.limit, limit, `after ${acks.at(-1)}`);
   }
+});
+
+test("the application's request does not overtake an ack that waits for a new twin", async () => {
+  const [sent, received] = [[], []];
+  const session = {
+    settings: { prefetch: 'auto', workQueues: new Map([['jobs', 'work']]) },
+    library: { defs: new Proxy({}, { get: (_, name) => name }) },
+    reporter: { prepare() {} },
+    probe: async () => undefined,
+  };
+  const tap = new ChannelTap({ connection: {} }, session, {
+    sendOrEnqueue(method, fields, reply) {
+      sent.push(method);
+      if (method !== 'BasicCancel') reply(null, { fields });
+    },
+    sendImmediately: (method) => sent.push(method),
+    dispatchMessage: (fields) => received.push(fields.deliveryTag),
+  });
+  const run = (deliveryTag) => {
+    const fields = { consumerTag: 'app', deliveryTag };
+    tap.dispatchMessage(fields, { fields, properties: {} });
+    tap.sendImmediately('BasicAck', { deliveryTag: received.pop() });
+  };
+  tap.sendOrEnqueue('BasicConsume', { queue: 'jobs', consumerTag: 'app', arguments: {} }, () => {});
+  await nextTurn();
+  for (let tag = 1; tag <= 16; tag++) run(tag);
+  await nextTurn();
+  run(17);
+  assert.equal(sent.at(-1), 'BasicCancel');
+  tap.sendOrEnqueue('BasicRecover', {}, () => {});
+  assert.deepEqual(sent.slice(-2), ['BasicAck', 'BasicRecover']);
 });

@@ -120,6 +120,7 @@ class ChannelTap {
 
   /** @type {Wire['sendOrEnqueue']} */
   sendOrEnqueue(method, fields, reply) {
+    this.#sendDeferred(); // the reply tells the application that RabbitMQ has its earlier acks
     switch (method) {
       case this.#defs.BasicConsume:
         return this.#consume(fields, reply);
