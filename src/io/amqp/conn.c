@@ -221,7 +221,7 @@ static size_t next_to_flush(const struct conn *c, size_t after)
         return 0;
     if (c->close_pending)
         return after + 1;
-    const bool *next = memchr(&c->wants_flush[after + 1], true, c->channel_max - after);
+    const bool *next = memchr(&c->wants_flush[after + 1], 1, c->channel_max - after);
     return next != NULL ? (size_t)(next - c->wants_flush) : 0;
 }
 
