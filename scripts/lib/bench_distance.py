@@ -4,7 +4,7 @@ A relay delays all traffic between RabbitMQ and the producers, workers and daemo
 have a prefetch of 10. The proxy's workers have the same prefetch, and run beside the proxy. The sidecar's workers choose theirs
 with harbinger_prefetch.h. Each daemon starts untrained, with its default settings.
 
-The workers sleep for each job's duration, and the three arms get the same jobs at the same time, so a busy machine slows them alike.
+The workers only sleep, and the three arms get the same jobs at the same time, so a busy machine slows them alike.
 """
 import argparse
 import concurrent.futures
