@@ -210,30 +210,33 @@ struct face_amqp_consumer {
     struct harbinger_reporter *reporter; /* NULL where nobody asks for reports */
     struct hand *hands;                  /* of channel 1 and those after it */
     struct harbinger_prefetch prefetch;
-    unsigned n_consumers; /* so far; each has its number as its tag */
+    unsigned n_extras; /* so far; each extra consumer has its number as its tag */
 };
 
-static int consume(struct face_amqp_consumer *c, amqp_channel_t channel, struct err *e)
+static int consume(const struct face_amqp_consumer *c, amqp_channel_t channel, const char *tag,
+                   uint16_t count, int priority, struct err *e)
 {
-    char tag[16];
-    snprintf(tag, sizeof tag, "%u", ++c->n_consumers);
-    amqp_basic_qos(c->work, channel, 0, c->prefetch.count, 0);
+    amqp_table_entry_t argument = {amqp_cstring_bytes("x-priority"),
+                                   {AMQP_FIELD_KIND_I32, {.i32 = priority}}};
+    amqp_basic_qos(c->work, channel, 0, count, 0);
     if (answered(c->work, "basic.qos", e) < 0)
         return e->code;
     amqp_basic_consume(c->work, channel, amqp_cstring_bytes(c->o->queue), amqp_cstring_bytes(tag),
-                       0, 0, 0, amqp_empty_table);
+                       0, 0, 0, (amqp_table_t){priority != 0, &argument});
     return answered(c->work, c->o->queue, e);
 }
 
-/* A new prefetch applies only to a new consumer. */
-static int replace_consumer(struct face_amqp_consumer *c, struct err *e)
+/* As in the worker packages, an extra consumer of a lower priority provides any prefetch above 1, so
+ * that RabbitMQ prefers an idle worker to a busy one. */
+static int replace_extra(struct face_amqp_consumer *c, struct err *e)
 {
-    char old[16];
-    snprintf(old, sizeof old, "%u", c->n_consumers);
-    if (consume(c, 1, e) < 0)
+    char tag[16];
+    snprintf(tag, sizeof tag, "%u", c->n_extras);
+    amqp_basic_cancel(c->work, 1, amqp_cstring_bytes(tag));
+    if (answered(c->work, "basic.cancel", e) < 0)
         return e->code;
-    amqp_basic_cancel(c->work, 1, amqp_cstring_bytes(old));
-    return answered(c->work, "basic.cancel", e);
+    snprintf(tag, sizeof tag, "%u", ++c->n_extras);
+    return c->prefetch.count > 1 ? consume(c, 1, tag, (uint16_t)(c->prefetch.count - 1), -1, e) : 0;
 }
 
 /* A failed job goes behind all others of its priority; publish and ack are taken in their order. */
@@ -285,7 +288,7 @@ static int end_job(struct face_amqp_consumer *c, struct hand *h, struct err *e)
     h->busy = false;
     if (code == 0 && c->o->prefetch == FACE_PREFETCH_AUTO &&
         harbinger_prefetch_job(&c->prefetch, ms, harbinger_now_ms()))
-        return replace_consumer(c, e);
+        return replace_extra(c, e);
     return code;
 }
 
@@ -332,7 +335,7 @@ static int subscribe(struct face_amqp_consumer *c, amqp_channel_t channel, struc
         amqp_basic_qos(c->work, channel, 0, 1, 0);
         harbinger_prefetch_trip(&c->prefetch, harbinger_now_ms() - asked);
     }
-    return consume(c, channel, e);
+    return consume(c, channel, "worker", c->prefetch.count, 0, e);
 }
 
 /* A worker is a process of its own that ends by a signal, so its reporter is never stopped. */
