@@ -29,13 +29,18 @@ static const char *const effects[N_NEEDS] = {
     [NEED_READ_SPILL] = "harbingerd cannot get spilled jobs back",
 };
 
-static const char *const permissions[] = {
-    [PROBE_READ_QUEUE] = "read permission",
-    [PROBE_WRITE_EXCHANGE] = "write permission",
-    [PROBE_BIND] = "write permission, or read permission on reports.exchange",
-    [PROBE_CONFIGURE_QUEUE] = "configure permission",
-    [PROBE_CONFIGURE_EXCHANGE] = "configure permission",
-};
+static const char *permission_of(enum probe_kind kind)
+{
+    switch (kind) {
+    case PROBE_READ_QUEUE: return "read permission";
+    case PROBE_WRITE_EXCHANGE: return "write permission";
+    case PROBE_BIND: return "write permission, or read permission on reports.exchange";
+    case PROBE_CONFIGURE_QUEUE:
+    case PROBE_CONFIGURE_EXCHANGE:
+    case PROBE_COUNT: break;
+    }
+    return "configure permission";
+}
 
 static void judge_permission(const struct judge *j, enum need need, const struct probe *p)
 {
@@ -46,7 +51,7 @@ static void judge_permission(const struct judge *j, enum need need, const struct
              p->name[0] != '\0' ? p->name : "amq.default");
     snprintf(what, sizeof what, "the permissions on %s", where);
     if (result == PROBE_DENIED)
-        verdict_found(j->verdict, where, GRANT, "the user has no %s: %s", permissions[p->kind],
+        verdict_found(j->verdict, where, GRANT, "the user has no %s: %s", permission_of(p->kind),
                       effects[need]);
     else if (result == PROBE_UNANSWERED)
         verdict_unseen(j->verdict, what, "RabbitMQ has not answered");

@@ -12,12 +12,17 @@
 #define LARGE_PREFETCH 16
 
 /* What a full queue throws away. */
-static const char *const victims[] = {
-    [JUDGED_INTAKE] = "the oldest messages",
-    [JUDGED_WORK] = "the highest priorities first",
-    [JUDGED_PARKED] = "the oldest parked messages",
-    [JUDGED_REPORTS] = "the oldest messages",
-};
+static const char *victims(enum judged_role role)
+{
+    switch (role) {
+    case JUDGED_WORK: return "the highest priorities first";
+    case JUDGED_PARKED: return "the oldest parked messages";
+    case JUDGED_INTAKE:
+    case JUDGED_REPORTS:
+    case N_JUDGED_ROLES: break;
+    }
+    return "the oldest messages";
+}
 
 static void judge_length(const struct judge *j, const struct judged_queue *q)
 {
@@ -34,7 +39,7 @@ static void judge_length(const struct judge *j, const struct judged_queue *q)
         if (s.value != NULL)
             verdict_found(j->verdict, q->where, fix,
                           "when it is full, %s with drop-head throws away %s", s.words,
-                          victims[q->role]);
+                          victims(q->role));
     }
 }
 

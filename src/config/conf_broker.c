@@ -3,11 +3,15 @@
 
 #include <harbinger/broker.h>
 
-static const enum hb_pause pauses[] = {
-    [CONF_PAUSE_AUTO] = HB_PAUSE_WITH_WEIGHTS,
-    [CONF_PAUSE_ALWAYS] = HB_PAUSE_ALWAYS,
-    [CONF_PAUSE_NEVER] = HB_PAUSE_NEVER,
-};
+static enum hb_pause pause_of(enum conf_pause pause)
+{
+    switch (pause) {
+    case CONF_PAUSE_ALWAYS: return HB_PAUSE_ALWAYS;
+    case CONF_PAUSE_NEVER: return HB_PAUSE_NEVER;
+    case CONF_PAUSE_AUTO: break;
+    }
+    return HB_PAUSE_WITH_WEIGHTS;
+}
 
 static enum hb_order order_of(const struct conf *c)
 {
@@ -31,7 +35,7 @@ void conf_broker_options(const struct conf *c, struct hb_broker_options *out)
     out->weighted = c->broker.weights.n > 0;
     for (size_t i = 0; i < c->broker.weights.n; i++)
         out->weights[i] = (uint16_t)c->broker.weights.v[i];
-    out->pause = pauses[c->broker.pause_when_behind];
+    out->pause = pause_of(c->broker.pause_when_behind);
     out->ttl_ns = c->broker.ttl;
     out->max_attempts =
         c->broker.max_attempts > 0 ? (uint32_t)c->broker.max_attempts : CONF_USUAL_ATTEMPTS;

@@ -3,11 +3,15 @@
 
 #include <harbinger/predictor.h>
 
-static const enum hb_summary summaries[] = {
-    [CONF_SUMMARY_MEDIAN] = HB_SUMMARY_MEDIAN,
-    [CONF_SUMMARY_P75] = HB_SUMMARY_P75,
-    [CONF_SUMMARY_MEAN] = HB_SUMMARY_MEAN,
-};
+static enum hb_summary summary_of(enum conf_summary summary)
+{
+    switch (summary) {
+    case CONF_SUMMARY_P75: return HB_SUMMARY_P75;
+    case CONF_SUMMARY_MEAN: return HB_SUMMARY_MEAN;
+    case CONF_SUMMARY_MEDIAN: break;
+    }
+    return HB_SUMMARY_MEDIAN;
+}
 
 /* In RabbitMQ's queue nothing holds the levels above back: more of the work must lie in the last one,
  * and while estimates say little, all of it. */
@@ -30,7 +34,7 @@ void conf_predictor_options(const struct conf *c, struct hb_predictor_options *o
     hb_predictor_options_init(out);
     out->levels = c->levels;
     out->default_level = conf_default_level(c);
-    out->summary = summaries[c->predictor.summary];
+    out->summary = summary_of(c->predictor.summary);
     out->min_samples = (uint32_t)c->predictor.min_samples;
     out->spread_quantile = c->predictor.spread_quantile;
     out->max_spread_ratio = c->predictor.max_spread_ratio;

@@ -620,30 +620,40 @@ static void append_sources(unsigned allowed, char *out, size_t size)
     append_names(names, out, size);
 }
 
-static const char *const syntax_words[] = {
-    [CONF_S_ANY] = "a text",
-    [CONF_S_NAME] = "a name of 1 to 255 bytes",
-    [CONF_S_NAME_OR_EMPTY] = "a name of at most 255 bytes, or \"\"",
-    [CONF_S_INSTANCE] = "at most 64 letters, digits, '.', '_' or '-'",
-    [CONF_S_URI] = "an amqp:// or amqps:// URI, or a list of them",
-    [CONF_S_LISTEN] = "ADDRESS:PORT, or \"\"",
-    [CONF_S_HTTP_URI] = "an http:// or https:// URI, or \"\"",
-};
+static const char *syntax_words(enum conf_syntax syntax)
+{
+    switch (syntax) {
+    case CONF_S_ANY: return "a text";
+    case CONF_S_NAME: return "a name of 1 to 255 bytes";
+    case CONF_S_NAME_OR_EMPTY: return "a name of at most 255 bytes, or \"\"";
+    case CONF_S_INSTANCE: return "at most 64 letters, digits, '.', '_' or '-'";
+    case CONF_S_URI: return "an amqp:// or amqps:// URI, or a list of them";
+    case CONF_S_LISTEN: return "ADDRESS:PORT, or \"\"";
+    case CONF_S_HTTP_URI: return "an http:// or https:// URI, or \"\"";
+    }
+    return "";
+}
 
-static const char *const type_words[] = {
-    [CONF_T_BOOL] = "true or false",
-    [CONF_T_ENUM] = "",
-    [CONF_T_SOURCE] = "",
-    [CONF_T_SOURCES] = "a list of ",
-    [CONF_T_UNSIGNED] = "an integer, ",
-    [CONF_T_U64] = "an integer, ",
-    [CONF_T_DOUBLE] = "a number, ",
-    [CONF_T_DURATION] = "a duration with a unit (ns, us, ms, s, min, h, d), ",
-    [CONF_T_SIZE] = "a size with a unit (B, KiB, MiB, GiB), ",
-    [CONF_T_LEVEL] = "auto or an integer, ",
-    [CONF_T_NUMBERS] = "a list of integers, each ",
-    [CONF_T_LABELS] = "labels with integers, each ",
-};
+static const char *type_words(const struct conf_option *o)
+{
+    switch (o->type) {
+    case CONF_T_TEXT:
+    case CONF_T_TEXTS: return syntax_words(o->syntax);
+    case CONF_T_BOOL: return "true or false";
+    case CONF_T_SOURCES: return "a list of ";
+    case CONF_T_UNSIGNED:
+    case CONF_T_U64: return "an integer, ";
+    case CONF_T_DOUBLE: return "a number, ";
+    case CONF_T_DURATION: return "a duration with a unit (ns, us, ms, s, min, h, d), ";
+    case CONF_T_SIZE: return "a size with a unit (B, KiB, MiB, GiB), ";
+    case CONF_T_LEVEL: return "auto or an integer, ";
+    case CONF_T_NUMBERS: return "a list of integers, each ";
+    case CONF_T_LABELS: return "labels with integers, each ";
+    case CONF_T_ENUM:
+    case CONF_T_SOURCE: break;
+    }
+    return "";
+}
 
 static void append_allowed(const struct conf_option *o, char *out, size_t size)
 {
@@ -668,7 +678,6 @@ void conf_table_range(const struct conf_option *o, char *out, size_t size)
 
 void conf_table_expected(const struct conf_option *o, char *out, size_t size)
 {
-    bool is_text = o->type == CONF_T_TEXT || o->type == CONF_T_TEXTS;
-    snprintf(out, size, "%s", is_text ? syntax_words[o->syntax] : type_words[o->type]);
+    snprintf(out, size, "%s", type_words(o));
     append_allowed(o, out, size);
 }

@@ -54,28 +54,32 @@ void conf_value_fini(const struct conf_option *o, struct conf *c)
     }
 }
 
-static const size_t value_bytes[] = {
-    [CONF_T_TEXT] = sizeof(char *),
-    [CONF_T_TEXTS] = sizeof(struct conf_texts),
-    [CONF_T_BOOL] = sizeof(bool),
-    [CONF_T_UNSIGNED] = sizeof(unsigned),
-    [CONF_T_U64] = sizeof(uint64_t),
-    [CONF_T_SIZE] = sizeof(uint64_t),
-    [CONF_T_DOUBLE] = sizeof(double),
-    [CONF_T_DURATION] = sizeof(mono_t),
-    [CONF_T_ENUM] = sizeof(int),
-    [CONF_T_LEVEL] = sizeof(int),
-    [CONF_T_NUMBERS] = sizeof(struct conf_numbers),
-    [CONF_T_SOURCE] = sizeof(struct conf_source),
-    [CONF_T_SOURCES] = sizeof(struct conf_sources),
-    [CONF_T_LABELS] = sizeof(struct conf_labels),
-};
+static size_t value_size(enum conf_type type)
+{
+    switch (type) {
+    case CONF_T_TEXT: return sizeof(char *);
+    case CONF_T_TEXTS: return sizeof(struct conf_texts);
+    case CONF_T_BOOL: return sizeof(bool);
+    case CONF_T_UNSIGNED: return sizeof(unsigned);
+    case CONF_T_U64:
+    case CONF_T_SIZE: return sizeof(uint64_t);
+    case CONF_T_DOUBLE: return sizeof(double);
+    case CONF_T_DURATION: return sizeof(mono_t);
+    case CONF_T_ENUM:
+    case CONF_T_LEVEL: return sizeof(int);
+    case CONF_T_NUMBERS: return sizeof(struct conf_numbers);
+    case CONF_T_SOURCE: return sizeof(struct conf_source);
+    case CONF_T_SOURCES: return sizeof(struct conf_sources);
+    case CONF_T_LABELS: return sizeof(struct conf_labels);
+    }
+    return 0;
+}
 
 /* Bytes may be exchanged because every value is a plain struct that nothing points into. */
 void conf_value_swap(const struct conf_option *o, struct conf *a, struct conf *b)
 {
     char *x = conf_field(o, a), *y = conf_field(o, b);
-    for (size_t i = 0; i < value_bytes[o->type]; i++) {
+    for (size_t i = 0; i < value_size(o->type); i++) {
         char t = x[i];
         x[i] = y[i];
         y[i] = t;
@@ -84,7 +88,7 @@ void conf_value_swap(const struct conf_option *o, struct conf *a, struct conf *b
 
 void conf_value_borrow(const struct conf_option *o, struct conf *to, const struct conf *from)
 {
-    memcpy(conf_field(o, to), conf_field(o, from), value_bytes[o->type]);
+    memcpy(conf_field(o, to), conf_field(o, from), value_size(o->type));
 }
 
 static int text_copy(char **to, const char *from)
@@ -185,6 +189,6 @@ bool conf_value_equal(const struct conf_option *o, const struct conf *a, const s
     case CONF_T_SOURCE: return source_equal(x, y);
     case CONF_T_SOURCES: return sources_equal(x, y);
     case CONF_T_LABELS: return labels_equal(x, y);
-    default: return memcmp(x, y, value_bytes[o->type]) == 0;
+    default: return memcmp(x, y, value_size(o->type)) == 0;
     }
 }

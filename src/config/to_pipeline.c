@@ -6,14 +6,19 @@
 
 struct key_source rules_source(const struct conf_source *s)
 {
-    static const enum key_source_kind kinds[] = {
-        [CONF_SOURCE_NONE] = KEY_NONE,         [CONF_SOURCE_USER_ID] = KEY_USER_ID,
-        [CONF_SOURCE_APP_ID] = KEY_APP_ID,     [CONF_SOURCE_TYPE] = KEY_TYPE,
-        [CONF_SOURCE_BODY] = KEY_BODY,         [CONF_SOURCE_HEADER] = KEY_HEADER,
-        [CONF_SOURCE_JSON] = KEY_JSON,         [CONF_SOURCE_ROUTING_KEY] = KEY_ROUTING_KEY,
-        [CONF_SOURCE_EXCHANGE] = KEY_EXCHANGE, [CONF_SOURCE_AUTO] = KEY_AUTO,
-    };
-    return (struct key_source){kinds[s->kind], s->name};
+    switch (s->kind) {
+    case CONF_SOURCE_USER_ID: return (struct key_source){KEY_USER_ID, NULL};
+    case CONF_SOURCE_APP_ID: return (struct key_source){KEY_APP_ID, NULL};
+    case CONF_SOURCE_TYPE: return (struct key_source){KEY_TYPE, NULL};
+    case CONF_SOURCE_BODY: return (struct key_source){KEY_BODY, NULL};
+    case CONF_SOURCE_HEADER: return (struct key_source){KEY_HEADER, s->name};
+    case CONF_SOURCE_JSON: return (struct key_source){KEY_JSON, s->name};
+    case CONF_SOURCE_ROUTING_KEY: return (struct key_source){KEY_ROUTING_KEY, NULL};
+    case CONF_SOURCE_EXCHANGE: return (struct key_source){KEY_EXCHANGE, NULL};
+    case CONF_SOURCE_AUTO: return (struct key_source){KEY_AUTO, NULL};
+    case CONF_SOURCE_NONE: break;
+    }
+    return (struct key_source){KEY_NONE, NULL};
 }
 
 static size_t sources_of(const struct conf_sources *s, struct key_source out[KEY_MAX_SOURCES])
@@ -29,25 +34,32 @@ static int static_level(const void *ctx, struct text label)
     return conf_static_level(ctx, label.p, label.n);
 }
 
-static const enum pipeline_mode modes[] = {
-    [CONF_MODE_STATIC] = PIPELINE_STATIC,
-    [CONF_MODE_SHADOW] = PIPELINE_SHADOW,
-    [CONF_MODE_PREDICTIVE] = PIPELINE_PREDICTIVE,
-};
+static enum pipeline_mode mode_of(enum conf_mode mode)
+{
+    switch (mode) {
+    case CONF_MODE_STATIC: return PIPELINE_STATIC;
+    case CONF_MODE_SHADOW: return PIPELINE_SHADOW;
+    case CONF_MODE_PREDICTIVE: break;
+    }
+    return PIPELINE_PREDICTIVE;
+}
 
-/* With `auto` the backends apply the priority, and levels stay as they are. */
-static const enum pipeline_respect respects[] = {
-    [CONF_RESPECT_NEVER] = PIPELINE_RESPECT_NEVER,
-    [CONF_RESPECT_NONZERO] = PIPELINE_RESPECT_NONZERO,
-    [CONF_RESPECT_ALWAYS] = PIPELINE_RESPECT_ALWAYS,
-    [CONF_RESPECT_AUTO] = PIPELINE_RESPECT_NEVER,
-};
+static enum pipeline_respect respect_of(enum conf_respect respect)
+{
+    switch (respect) {
+    case CONF_RESPECT_NONZERO: return PIPELINE_RESPECT_NONZERO;
+    case CONF_RESPECT_ALWAYS: return PIPELINE_RESPECT_ALWAYS;
+    case CONF_RESPECT_AUTO: /* the backends apply it, and levels stay as they are */
+    case CONF_RESPECT_NEVER: break;
+    }
+    return PIPELINE_RESPECT_NEVER;
+}
 
 void rules_of(const struct conf *c, struct pipeline_rules *out)
 {
     *out = (struct pipeline_rules){
-        .mode = modes[c->mode],
-        .respect_priority = respects[c->work.respect_priority],
+        .mode = mode_of(c->mode),
+        .respect_priority = respect_of(c->work.respect_priority),
         .max_duration_ms = mono_to_ms(c->reports.max_duration),
         .static_level = static_level,
         .static_ctx = c,

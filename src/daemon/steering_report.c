@@ -21,27 +21,14 @@ struct words {
     const char *first, *detail;
 };
 
-/* An obstacle needs a row here, or a case in words_for if its words depend on the queue. */
-static const struct words fixed_words[HOLD_N_OBSTACLES] = {
-    [HOLD_NO_OBSTACLE] = {"", ""},
-    [HOLD_STOPPING] = {"the daemon is stopping", ""},
-    [HOLD_REMOVED] = {"the daemon is giving the queue up", ""},
-    [HOLD_BYPASS] =
-        {"an operator has bypassed the queue; end that with `harbinger bypass QUEUE --off`", ""},
-    [HOLD_DRAIN] = {"an operator has drained the daemon; restart it to hold jobs again", ""},
-    [HOLD_SHADOW] = {"shadow mode only watches; set `mode: predictive` to order the jobs", ""},
-    [HOLD_TURNOVER] = {"workers have left or changed the replica before they got the held jobs",
-                       "; Harbinger will try again when they stay connected"},
-    [HOLD_REFUSED] = {"RabbitMQ does not let the daemon consume the queue; its user needs "
-                      "the read permission",
-                      ""},
-    [HOLD_REPLICA] = {"another replica passes its workers to RabbitMQ; its /status says why", ""},
-    [HOLD_IDLE] = {"no workers", ""},
-};
-
 static struct words words_for(const struct queue *q, enum hold_obstacle obstacle)
 {
     switch (obstacle) {
+    case HOLD_STOPPING: return (struct words){"the daemon is stopping", ""};
+    case HOLD_REMOVED: return (struct words){"the daemon is giving the queue up", ""};
+    case HOLD_BYPASS:
+        return (struct words){
+            "an operator has bypassed the queue; end that with `harbinger bypass QUEUE --off`", ""};
     case HOLD_CONNECTION:
         return (struct words){"the daemon has ", link_down_reason(q->options.consume)[0] != '\0'
                                                      ? link_down_reason(q->options.consume)
@@ -55,6 +42,12 @@ static struct words words_for(const struct queue *q, enum hold_obstacle obstacle
         return (struct words){"Harbinger steps aside for the queue, because ",
                               q->aside[0] != '\0' ? q->aside
                                                   : "it has an exclusive consumer at RabbitMQ"};
+    case HOLD_DRAIN:
+        return (struct words){"an operator has drained the daemon; restart it to hold jobs again",
+                              ""};
+    case HOLD_SHADOW:
+        return (struct words){"shadow mode only watches; set `mode: predictive` to order the jobs",
+                              ""};
     case HOLD_FOREIGN:
         return (struct words){
             q->steering.hold.count.foreign > 0
@@ -67,8 +60,22 @@ static struct words words_for(const struct queue *q, enum hold_obstacle obstacle
                                   ? STEERING_OUT_OF_REACH
                                   : "a job could not start although a worker had room",
                               "; Harbinger will try again"};
-    default: return fixed_words[obstacle];
+    case HOLD_TURNOVER:
+        return (struct words){
+            "workers have left or changed the replica before they got the held jobs",
+            "; Harbinger will try again when they stay connected"};
+    case HOLD_REFUSED:
+        return (struct words){"RabbitMQ does not let the daemon consume the queue; its user needs "
+                              "the read permission",
+                              ""};
+    case HOLD_REPLICA:
+        return (struct words){
+            "another replica passes its workers to RabbitMQ; its /status says why", ""};
+    case HOLD_IDLE: return (struct words){"no workers", ""};
+    case HOLD_NO_OBSTACLE:
+    case HOLD_N_OBSTACLES: break;
     }
+    return (struct words){"", ""};
 }
 
 static void log_obstacle(const struct queue *q, enum hold_obstacle obstacle)

@@ -22,10 +22,12 @@
 
 static enum topology_mode mode_of(const struct conf *c)
 {
-    static const enum topology_mode modes[] = {[CONF_TOPOLOGY_DECLARE] = TOPOLOGY_DECLARE,
-                                               [CONF_TOPOLOGY_CHECK] = TOPOLOGY_CHECK,
-                                               [CONF_TOPOLOGY_OFF] = TOPOLOGY_OFF};
-    return modes[c->amqp.topology];
+    switch (c->amqp.topology) {
+    case CONF_TOPOLOGY_CHECK: return TOPOLOGY_CHECK;
+    case CONF_TOPOLOGY_OFF: return TOPOLOGY_OFF;
+    case CONF_TOPOLOGY_DECLARE: break;
+    }
+    return TOPOLOGY_DECLARE;
 }
 
 static void stop(struct survey *s)

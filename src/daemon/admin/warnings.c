@@ -52,13 +52,13 @@ static int put_harbinger(struct buf *out, const struct page_warnings *w, const s
 static int put_command(struct buf *out, const struct page_warnings *w, const struct stats *s,
                        enum remedy remedy)
 {
-    static const char *const commands[] = {[RUN_CHECK] = "check",
-                                           [RUN_TOP] = "top",
-                                           [RUN_JOBS] = "jobs",
-                                           [RUN_KEYS] = "keys",
-                                           [RUN_RESTORE] = "spill restore"};
     long pid = (long)getpid();
     switch (remedy) {
+    case RUN_CHECK: return put_harbinger(out, w, s, "check", " --queue ");
+    case RUN_TOP: return put_harbinger(out, w, s, "top", " --queue ");
+    case RUN_JOBS: return put_harbinger(out, w, s, "jobs", " --queue ");
+    case RUN_KEYS: return put_harbinger(out, w, s, "keys", " --queue ");
+    case RUN_RESTORE: return put_harbinger(out, w, s, "spill restore", " --queue ");
     case END_BYPASS:
         return put_harbinger(out, w, s, "bypass --off",
                              s->conf.intake.queue[0] == '-' ? " -- " : " ");
@@ -66,8 +66,8 @@ static int put_command(struct buf *out, const struct page_warnings *w, const str
     case ENABLE_EVENTS: return buf_printf(out, "celery -A YOUR_APP control enable_events");
     case RELOAD: return buf_printf(out, "kill -HUP %ld", pid);
     case RESTART: return buf_printf(out, pid == 1 ? "kill %ld" : "kill -USR2 %ld", pid);
-    default: return put_harbinger(out, w, s, commands[remedy], " --queue ");
     }
+    return 0;
 }
 
 static json_t *command_json(const struct page_warnings *w, const struct stats *s,

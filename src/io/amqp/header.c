@@ -8,16 +8,30 @@
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>
-#include <limits.h>
 
 int header_width(char type)
 {
-    static const signed char widths[UCHAR_MAX + 1] = {
-        ['t'] = 1, ['b'] = 1,  ['B'] = 1,  ['s'] = 2,  ['u'] = 2, ['I'] = 4,
-        ['i'] = 4, ['f'] = 4,  ['D'] = 5,  ['l'] = 8,  ['L'] = 8, ['d'] = 8,
-        ['T'] = 8, ['S'] = -1, ['x'] = -1, ['A'] = -1, ['F'] = -1};
-    int width = (int)widths[(unsigned char)type];
-    return width != 0 || type == 'V' ? width : -2; /* only a void has no bytes */
+    switch (type) {
+    case 'V': return 0;
+    case 't':
+    case 'b':
+    case 'B': return 1;
+    case 's':
+    case 'u': return 2;
+    case 'I':
+    case 'i':
+    case 'f': return 4;
+    case 'D': return 5;
+    case 'l':
+    case 'L':
+    case 'd':
+    case 'T': return 8;
+    case 'S':
+    case 'x':
+    case 'A':
+    case 'F': return -1;
+    default: return -2;
+    }
 }
 
 int header_next(struct text table, bool named, size_t *at, struct header *out)

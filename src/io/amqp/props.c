@@ -10,7 +10,7 @@
 /* How a property's content is laid out. */
 enum shape { SHORT_TEXT, TABLE, OCTET, LONGLONG };
 
-static const unsigned char shapes[PROP_COUNT] = {
+static const enum shape shapes[PROP_COUNT] = {
     [PROP_HEADERS] = TABLE,
     [PROP_DELIVERY_MODE] = OCTET,
     [PROP_PRIORITY] = OCTET,
@@ -29,9 +29,13 @@ static unsigned flag_of(unsigned prop)
 /* The length prefix in front of a property's content. */
 static size_t prefix_of(unsigned prop)
 {
-    static const unsigned char bytes[] = {
-        [SHORT_TEXT] = 1, [TABLE] = 4, [OCTET] = 0, [LONGLONG] = 0};
-    return bytes[shapes[prop]];
+    switch (shapes[prop]) {
+    case SHORT_TEXT: return 1;
+    case TABLE: return 4;
+    case OCTET:
+    case LONGLONG: break;
+    }
+    return 0;
 }
 
 /* The content's bytes, its prefix being at `p` with `n` bytes left; SIZE_MAX when that is not

@@ -95,12 +95,14 @@ static const struct topology_object *current(const struct topology *t)
 
 static const char *kind_name(const struct topology_object *o)
 {
-    static const char *const names[] = {[TOPOLOGY_QUEUE] = "queue",
-                                        [TOPOLOGY_EXCHANGE] = "exchange",
-                                        [TOPOLOGY_EXCHANGE_ACCESS] = "access to exchange",
-                                        [TOPOLOGY_QUEUE_ACCESS] = "binding of queue",
-                                        [TOPOLOGY_BINDING] = "binding of queue"};
-    return names[o->kind];
+    switch (o->kind) {
+    case TOPOLOGY_QUEUE: return "queue";
+    case TOPOLOGY_EXCHANGE: return "exchange";
+    case TOPOLOGY_EXCHANGE_ACCESS: return "access to exchange";
+    case TOPOLOGY_QUEUE_ACCESS:
+    case TOPOLOGY_BINDING: break;
+    }
+    return "binding of queue";
 }
 
 /* The result. */

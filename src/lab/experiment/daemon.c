@@ -19,11 +19,15 @@ bool daemon_arm_knows(struct text name)
 
 /* ---- from the configuration to the simulator's options ---- */
 
-static const enum sim_router routers[] = {
-    [CONF_MODE_STATIC] = SIM_MAP,
-    [CONF_MODE_SHADOW] = SIM_SHADOW,
-    [CONF_MODE_PREDICTIVE] = SIM_FLOW,
-};
+static enum sim_router router_of(enum conf_mode mode)
+{
+    switch (mode) {
+    case CONF_MODE_STATIC: return SIM_MAP;
+    case CONF_MODE_SHADOW: return SIM_SHADOW;
+    case CONF_MODE_PREDICTIVE: break;
+    }
+    return SIM_FLOW;
+}
 
 /* Only the order is taken over. Simulated jobs neither fail nor expire. */
 static void take_order(struct hb_broker_options *to, const struct conf *c)
@@ -45,7 +49,7 @@ static void take_order(struct hb_broker_options *to, const struct conf *c)
 
 static void take_conf(struct sim_options *o, const struct conf *c)
 {
-    o->router = routers[c->mode];
+    o->router = router_of(c->mode);
     o->size_bins = c->key.size.kind != CONF_SOURCE_NONE;
     o->fields = c->key.fields == CONF_FIELDS_AUTO ? SIM_FIELDS_AUTO : SIM_FIELDS_OFF;
     o->chain = c->key.chain && c->policy == CONF_POLICY_SEPT;
