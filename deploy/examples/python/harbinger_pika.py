@@ -3,7 +3,7 @@
     harbinger_pika.consume("amqp://guest:guest@127.0.0.1:5672/", "jobs", handle)
 
 The worker takes its jobs from the work queue, and from your own queue while Harbinger is down. It tells Harbinger how long each
-job took. It declares nothing, so the worker and the daemon can start in either order.
+job took, and what runs now. It declares nothing, so the worker and the daemon can start in either order.
 
 For an existing worker, use the package harbinger-worker instead (share/harbinger/clients/python). It keeps the worker's own
 connection, acks and error handling, whereas this module drops or dead-letters every job whose handler raises an exception.
@@ -15,7 +15,9 @@ import inspect
 import json
 import logging
 import math
+import os
 import signal
+import socket
 import threading
 import time
 import types
@@ -28,6 +30,7 @@ BATCH_DELAY_S = 0.2  # how long a report waits for others to join it
 BATCH_SIZE, MAX_ID_LENGTH = 100, 2048  # together they keep a batch below the daemon's limit of 256 KiB
 MAX_WAITING_REPORTS = 10_000
 FLUSH_TIMEOUT_S = 5.0
+MAX_STATUS_BYTES = 3400  # a message's properties must fit into the smallest frame
 POLL_S = 0.25
 QUIET_S = 1.0  # how long a queue must be empty before the worker leaves it
 ANSWER_S = 2.0  # how long the worker waits for an answer about a queue before it goes on without one
@@ -61,8 +64,8 @@ def consume(url: str, queue: str, handle: Callable[..., object], work: str = "ha
     # A job that holds the GIL stops the heartbeats, so by default TCP's keepalive has to find a dead peer.
     parameters.heartbeat = parameters.heartbeat or 0
     parameters.tcp_options = parameters.tcp_options or {"TCP_KEEPIDLE": 60, "TCP_KEEPINTVL": 10, "TCP_KEEPCNT": 6}
-    with _stop_condition(stop) as is_stopping, contextlib.closing(_Reporter(parameters, reports)) as reporter:
-        queues = _Queues(parameters, queue, work)
+    queues = _Queues(parameters, queue, work)
+    with _stop_condition(stop) as is_stopping, contextlib.closing(_Reporter(parameters, reports, _Status(queues))) as reporter:
         run = _job_runner(handle, reporter, queues.pace)
         for connection in _connections(parameters, is_stopping):
             try:
@@ -502,7 +505,10 @@ def _job_runner(handle: Callable[..., object], reporter: "_Reporter", pace: _Pac
 
     def run(properties: Any, body: bytes) -> bool:
         job_id = (properties.headers or {}).get("x-harbinger-id")
+        if not isinstance(job_id, str) or len(job_id) > MAX_ID_LENGTH:
+            job_id = None  # the job did not pass Harbinger
         started, outcome = time.monotonic(), "ok"
+        reporter.status.begin(job_id, properties.message_id or properties.correlation_id, started)
         try:
             handle(body, **({"properties": properties} if wants_properties else {}))
         except Exception:
@@ -510,7 +516,8 @@ def _job_runner(handle: Callable[..., object], reporter: "_Reporter", pace: _Pac
             outcome = "error"
         ended = time.monotonic()
         pace.note_job(ended - started, ended)
-        if isinstance(job_id, str) and len(job_id) <= MAX_ID_LENGTH:  # a job that did not pass Harbinger has no id
+        reporter.status.job = None
+        if job_id is not None:
             reporter.add(_Report(job_id, started, ended, outcome))
         return outcome == "ok"
     return run
@@ -527,6 +534,50 @@ class _Report(NamedTuple):
                 "ended_ago_ms": round(1000 * (now - self.ended), 3)}
 
 
+class _Status:
+    """Describes the worker for Harbinger's lists of workers and running jobs. The reporter's thread reads it."""
+
+    def __init__(self, queues: _Queues) -> None:
+        self.queues = queues
+        self.name = f"{socket.gethostname()[:64]}:{os.getpid()}/{os.urandom(3).hex()}"  # containers can share the first two
+        self.job: Optional[tuple[Optional[str], object, float]] = None  # Harbinger's id, the producer's, and the start
+        self.has_seen_id = False
+        self.sent = ""
+        self.sent_at = -math.inf
+        self.pause_s = 1
+
+    def begin(self, job_id: Optional[str], message_id: object, now: float) -> None:
+        self.job = job_id, message_id, now
+        self.has_seen_id |= job_id is not None
+
+    def is_serving(self) -> bool:
+        """Without a work queue or a job from Harbinger, there is probably no reports exchange either."""
+        queues = self.queues
+        return any(each is not None and each.has_consumed and each.is_open() and (self.has_seen_id or each is not queues.intake)
+                   for each in (queues.work, queues.shared, queues.intake))
+
+    def encode(self, job: Optional[tuple[Optional[str], object, float]], now: float) -> str:
+        job_id, message_id, started = job or (None, None, now)
+        running = [{"id": job_id, "running_ms": int(1000 * (now - started))}] if job_id and now - started >= 1 else []
+        if running and isinstance(message_id, str) and 0 < len(message_id.encode()) <= 128:
+            running[0]["message_id"] = message_id
+        work = self.queues.shared or self.queues.work
+        entry = {"queue": self.queues.intake.queue, "consumers": 1 + len(work.extra_tags) if work.is_open() else 0,
+                 "slots": 1, "busy": int(job is not None), "running": running}
+        text = json.dumps({"name": self.name, "queues": [entry]})
+        return self.encode((None, None, started), now) if running and len(text) > MAX_STATUS_BYTES else text
+
+    def take(self, now: float) -> Optional[str]:
+        """Returns the header to send: a change after a second, and a repetition after four."""
+        if now < self.sent_at + self.pause_s or not self.is_serving():
+            return None
+        text = self.encode(self.job, now)
+        if text == self.sent and now < self.sent_at + 4:
+            return None
+        self.sent, self.sent_at = text, now
+        return text
+
+
 class _Reporter:
     """Publishes reports in batches, from its own thread and on its own connection.
 
@@ -534,8 +585,8 @@ class _Reporter:
     get through. Reports that cannot be sent are dropped, the oldest first: Harbinger learns from them, but no job depends on one.
     """
 
-    def __init__(self, parameters: Any, exchange: str) -> None:
-        self.parameters, self.exchange = parameters, exchange
+    def __init__(self, parameters: Any, exchange: str, status: _Status) -> None:
+        self.parameters, self.exchange, self.status = parameters, exchange, status
         self.connection: Any = None
         self.channel: Any = None
         self.retry = _Retry()
@@ -556,8 +607,11 @@ class _Reporter:
         while not self.closing.wait(BATCH_DELAY_S):
             self.poll()
             if self.retry.is_due():
+                self.send_status(self.status.take(time.monotonic()))  # first, so that it hides no refusal of the reports
                 self.flush()
         self.flush()
+        if self.status.sent and self.channel is not None and self.channel.is_open:
+            self.send_status(json.dumps({"name": self.status.name, "queues": []}))
         _close(self.connection)  # without a clean close, RabbitMQ may drop the last batch
 
     def flush(self) -> None:
@@ -570,6 +624,20 @@ class _Reporter:
         except Exception as error:  # no failure may end this thread
             self.retry.fail("Cannot send reports", error)
 
+    def send_status(self, text: Optional[str]) -> None:
+        """A failure gets no warning, and ever rarer retries, because each leaves a line in RabbitMQ's log."""
+        if text is None:
+            return
+        try:
+            self.open_channel()
+            properties = pika.BasicProperties(headers={"x-harbinger-worker": text}, expiration="5000")
+            self.channel.basic_publish(self.exchange, "", b"[]", properties)
+            self.channel.basic_qos()  # a round trip, which reveals a refusal
+            self.status.pause_s = 1
+        except Exception:  # no failure may end this thread
+            self.channel = None
+            self.status.pause_s = min(max(4 * self.status.pause_s, 5), 600)
+
     def poll(self) -> None:
         """Sends heartbeats, and notices what RabbitMQ has closed."""
         if self.connection is not None and self.connection.is_open:
@@ -581,7 +649,7 @@ class _Reporter:
         if self.connection is None or not self.connection.is_open:
             self.connection, self.channel = pika.BlockingConnection(self.parameters), None
         if self.channel is not None and self.channel.is_open:
-            self.retry = _Retry()
+            self.retry, self.status.pause_s = _Retry(), 1
             return
         if self.channel is not None:
             self.retry.fail(f"Cannot send reports to exchange '{self.exchange}'", LookupError("it is missing or forbidden"))

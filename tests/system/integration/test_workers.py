@@ -149,7 +149,7 @@ class _Case:
         self.declare_daemons_objects()
         self.command = command
         self.process = None
-        self.batch_bytes = []
+        self.batch_bytes, self.batches, self.statuses = [], [], []
 
     def declare_daemons_objects(self):
         self.channel.exchange_declare(REPORTS, "fanout", durable=True)
@@ -181,14 +181,32 @@ class _Case:
     def ready(self, queue):
         return harness.ready_count(self.channel, queue)
 
+    def n_batches(self):
+        """Returns how many batches of reports have arrived that reports() has not returned."""
+        for method, properties, body in harness.get_all(self.channel, REPORTS):
+            assert properties.delivery_mode != 2, "reports are transient"
+            equal((method.exchange, method.routing_key), (REPORTS, ""), "published to")
+            if body == b"[]":
+                self.statuses.append(json.loads(properties.headers["x-harbinger-worker"]))
+            else:
+                self.batches.append(body)
+        return len(self.batches)
+
+    def wait_status(self, condition):
+        """Waits until the queues of the latest status meet the condition, and returns them."""
+        def is_met():
+            self.n_batches()
+            return self.statuses and condition(self.statuses[-1]["queues"])
+        wait_until(is_met, what=lambda: f"another status than {self.statuses[-1:]}")
+        return self.statuses[-1]["queues"]
+
     def reports(self, count):
         """Waits for so many reports, in batches of any size, and returns them."""
         found = []
 
         def arrived():
-            for method, properties, body in harness.get_all(self.channel, REPORTS):
-                assert properties.delivery_mode != 2, "reports are transient"
-                equal((method.exchange, method.routing_key), (REPORTS, ""), "published to")
+            while self.n_batches():
+                body = self.batches.pop(0)
                 self.batch_bytes.append(len(body))
                 found.extend(json.loads(body))
             return len(found) >= count
@@ -230,7 +248,7 @@ def _reports_each_job_once_and_only_those_that_passed_the_sidecar(command):
         wait_until(lambda: case.ready(QUEUE) == 0, what="an empty queue")
         case.process.send_signal(signal.SIGTERM)
         equal(case.process.wait(60), 0, "exit code")
-        equal((case.ready(QUEUE), case.ready(REPORTS), case.ready(DEAD)), (0, 0, 0), "left over")
+        equal((case.ready(QUEUE), case.n_batches(), case.ready(DEAD)), (0, 0, 0), "left over")
 
 
 def _dead_letters_what_fails_and_reports_an_error(command):
@@ -278,8 +296,8 @@ def _holds_one_job_on_two_connections_and_finishes_it_at_sigterm(gated):
             case.process.send_signal(signal.SIGTERM)
             equal(case.process.wait(60), 0, "exit code")
             equal(log.read_text(encoding="ascii").split(), ["begun", "finished"], "one whole job, and none after SIGTERM")
-            wait_until(lambda: (case.ready(REPORTS), case.ready(QUEUE)) == (1, 2),
-                       what=lambda: f"one job done and two in the queue: {case.ready(REPORTS)}, {case.ready(QUEUE)}")
+            wait_until(lambda: (case.n_batches(), case.ready(QUEUE)) == (1, 2),
+                       what=lambda: f"one job done and two in the queue: {case.n_batches()}, {case.ready(QUEUE)}")
             equal([report["id"] for report in case.reports(1)], ["t-0/-/t"], "the finished job")
             equal(case.ready(DEAD), 0, "dead letters")
 
@@ -323,7 +341,7 @@ def _outlives_missing_objects_and_lost_connections(command):
         case.run_job(WORK, 2)
         harness.evaluate("""Workers = [P || [{connection, P}, {confirm, false}] <- rabbit_channel:info_all([connection, confirm])],
                             [rabbit_networking:close_connection(P, "test") || P <- lists:usort(Workers)], ok.""")
-        wait_until(lambda: case.publish(b'{"ms": 0}', 3, WORK) or case.ready(REPORTS), what="a report on a new connection")
+        wait_until(lambda: case.publish(b'{"ms": 0}', 3, WORK) or case.n_batches(), what="a report on a new connection")
         case.wait_for_consumer(QUEUE)
 
         # Harbinger's consumer has the default priority, and gets every job for which it has room.
@@ -360,7 +378,7 @@ def modules_empty_the_shared_work_queue_when_they_move_to_their_own():
             equal(sorted(report["id"] for report in case.reports(9)), [f"t-{number}/-/t" for number in range(9)], "runs")
             wait_until(lambda: [case.consumers(queue) for queue in (QUEUE, OWN, WORK)] == [1, 1, 0], what="the move")
             case.process.terminate()
-            equal((case.process.wait(60), case.ready(WORK), case.ready(REPORTS)), (0, 0, 0), "exit code, and what is left")
+            equal((case.process.wait(60), case.ready(WORK), case.n_batches()), (0, 0, 0), "exit code, and what is left")
 
 
 def modules_subscribe_while_a_long_job_runs():
@@ -425,6 +443,18 @@ def modules_send_the_urls_heartbeats_on_both_connections_during_a_job():
             case.process.stdin.close()
             wait_until(lambda: harness.message_count(WORK) == 0, what="the ack")
             equal([report["id"] for report in case.reports(1)], ["t-2/-/t"], "reports")
+
+
+def python_module_sends_its_status_while_idle_during_a_job_and_at_its_end():
+    with _Case(next(_holding_workers())) as case:
+        case.start(stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        equal(case.wait_status(bool), [{"queue": QUEUE, "consumers": 1, "slots": 1, "busy": 0, "running": []}])
+        case.publish(b"hold", 2, WORK)
+        entry, = case.wait_status(lambda queues: queues[0]["running"])
+        equal((entry["busy"], entry["running"][0]["id"]), (1, "t-2/-/t"))
+        case.process.terminate()
+        case.process.stdin.close()
+        case.wait_status(lambda queues: not queues)
 
 
 def python_module_has_no_heartbeats_by_default():

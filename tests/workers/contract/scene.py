@@ -33,7 +33,7 @@ class Scene(contextlib.ExitStack):
         self.channel.confirm_delivery()
         self.wire = self.enter_context(contextlib.closing(Wiretap(harness.amqp_port())))
         self.address = [f"amqp://guest:guest@127.0.0.1:{self.wire.port}/%2f"]
-        self.workers, self.batches = [], []
+        self.workers, self.batches, self.statuses = [], [], []
         self.warns_of = []  # a name for each warning that the package must give; None allows any
 
     # --- setting up ---
@@ -131,10 +131,29 @@ class Scene(contextlib.ExitStack):
             self.send(body, queue=self.work if self.is_packaged else self.intake,
                       headers={"x-harbinger-id": body, **(headers or {})}, **properties)
 
+    def read_reports(self):
+        for _, properties, body in harness.get_all(self.channel, self.reports):
+            status = (properties.headers or {}).get("x-harbinger-worker")
+            if status:
+                equal((body, properties.expiration), (b"[]", "5000"), "the body and the expiration of a status")
+                self.statuses.append(json.loads(status))
+            else:
+                self.batches.append(json.loads(body))
+
+    def wait_status(self, *queues):
+        """Waits until the latest status has these queues, each as (name, slots, busy, ids), and returns it."""
+        def is_latest():
+            self.read_reports()
+            return self.statuses and sorted(queues) == sorted(
+                (each["queue"], each["slots"], each["busy"], [job["id"] for job in each["running"]])
+                for each in self.statuses[-1]["queues"])
+        wait_until(is_latest, lambda: f"a status with {queues}, not {self.statuses[-1:]}")
+        return self.statuses[-1]
+
     def wait_reports(self, last):
         """Waits for the report with this id, and returns all so far."""
         def all_reports():
-            self.batches += [json.loads(body) for _, _, body in harness.get_all(self.channel, self.reports)]
+            self.read_reports()
             return [report for batch in self.batches for report in (batch if isinstance(batch, list) else [batch])]
         wait_until(lambda: any(report["id"] == last for report in all_reports()), lambda: f"{last} among {self.batches}")
         return all_reports()

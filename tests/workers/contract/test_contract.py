@@ -181,6 +181,7 @@ def the_worker_runs_without_a_daemon_and_joins_a_late_work_queue(s):
     s.wait_probes(3)
     _run_from_intake(s, worker, "a")
     assert s.wire.n_connections <= 2, f"three probes took {s.wire.n_connections} connections"
+    equal(s.wire.frames("Basic.Publish"), [], "statuses without a work queue")
     s.declare_reports()
     s.declare(s.work)
     s.run_one(worker, "b")
@@ -894,6 +895,41 @@ def an_exclusive_consumer_is_left_alone(s):
 @_controlled
 def a_consumer_with_automatic_acks_is_left_alone(s):
     _be_left_alone(s, "auto_ack")
+
+
+# --- rule 10: the status ---
+
+@_packaged
+def the_status_follows_the_worker_from_its_twin_to_its_end(s):
+    s.declare_all()
+    began = time.monotonic()
+    worker = s.start(qos=4)
+    name = s.wait_status((s.intake, 1, 0, []))["name"]
+    assert f":{worker.process.pid}/" in name, name
+    s.forward(*"ab", correlation_id="order é")
+    worker.finish("b")  # shows a second slot
+    s.send("without an id")
+    worker.job("without an id")
+    s.forward("waiting")
+    entry, = s.wait_status((s.intake, 2, 2, ["a"]))["queues"]
+    job, = entry["running"]
+    equal((entry["consumers"], job["message_id"]), (1, "order é"))
+    assert 1000 <= job["running_ms"] <= 1000 * (time.monotonic() - began), job
+    assert len(s.statuses) <= 1 + time.monotonic() - began, f"more than one a second: {s.statuses}"
+    equal(worker.end(), 0, "the exit code")
+    s.wait_status()
+    equal({status["name"] for status in s.statuses}, {name})
+
+
+@_packaged
+def a_refused_status_gets_no_warning_and_a_report_resumes_it(s):
+    s.declare(s.intake)
+    s.declare(s.work)
+    worker = s.start()
+    wait_until(lambda: any(s.reports in getattr(frame.method, "reply_text", "") for frame in s.wire.received), "the refusal")
+    s.declare_reports()
+    s.run_one(worker, "a")
+    s.wait_status((s.intake, 1, 0, []))
 
 
 if len(sys.argv) < 2 or sys.argv[1] not in drivers.INSTALLERS:

@@ -21,7 +21,7 @@ public class LedgerTest {
 
     private void deliver(Ledger.Account account, long... tags) {
         for (long tag : tags) {
-            ledger.arrive(account, tag, "id", () -> handled.add(tag));
+            ledger.arrive(account, tag, "id", null, () -> handled.add(tag));
         }
         release();
     }

@@ -296,7 +296,11 @@ public class LiveTest {
         consume(intake, (tag, job) -> inbox.add(job));
         send(work, 1);
         channel.basicAck(tagOf(inbox.take()), false);
-        waitUntil(() -> producer.messageCount(other) == 1);
-        assertTrue(new String(producer.basicGet(other, true).getBody(), StandardCharsets.UTF_8).startsWith("[{\"id\":\"id\""));
+        producer.basicConsume(other, true, (tag, message) -> inbox.add(message), tag -> { });
+        String body;
+        do {
+            body = new String(inbox.take().getBody(), StandardCharsets.UTF_8);
+        } while (body.equals("[]")); // a status
+        assertTrue(body.startsWith("[{\"id\":\"id\""));
     }
 }

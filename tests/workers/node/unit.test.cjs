@@ -10,6 +10,7 @@ const { ChannelTap } = require('../../../deploy/clients/node/lib/tap.js');
 const { Reporter } = require('../../../deploy/clients/node/lib/reporter.js');
 const { restoreForwarded, restoreReturned } = require('../../../deploy/clients/node/lib/restore.js');
 const { parseSettings } = require('../../../deploy/clients/node/lib/settings.js');
+const { Status } = require('../../../deploy/clients/node/lib/status.js');
 
 const ROUTE = { queue: 'jobs', work: 'work' };
 
@@ -180,6 +181,51 @@ test('the reporter keeps 10,000 reports, and sends batches that the daemon accep
   assert.ok(bodies.every((body) => body.length <= 256 * 1024));
 });
 
+test("a queue's slots keep to its prefetch, and outlast a cancel", () => {
+  const ledger = new Ledger();
+  const [narrow, wide] = [ledger.openWindow(1, 'narrow'), ledger.openWindow(0, 'wide')];
+  const usages = () => ledger.usages().map(({ queue, slots, jobs }) => [queue, slots, jobs.map(({ since }) => since)]);
+  ledger.pass(1, 0);
+  [narrow, wide, wide, wide].forEach((window, index) => {
+    ledger.hold(window, { tag: index + 2 });
+    ledger.release(0);
+  });
+  ledger.settle({ deliveryTag: 3 }, 'ok', 7);
+  assert.deepEqual(usages(), [['narrow', 1, [0]], ['wide', 3, [7]]]);
+  ledger.settle({ deliveryTag: 2 }, 'ok', 8);
+  [narrow, wide].forEach((window) => ledger.closeWindow(window));
+  assert.deepEqual(usages(), [['wide', 2, [7, 8]]]);
+});
+
+const usage = (queue, ...jobs) => (
+  { queue, twins: 1, slots: 3, jobs: jobs.map(([id, since]) => ({ id, since, messageId: 'é'.repeat(65) })) });
+
+test('a status adds up channels, and lists the longest jobs that fit', () => {
+  const encode = (usages) => new Status('w').take(usages, 10000);
+  const text = encode([usage('q', ['young', 9500], [undefined, 0], ['b', 9000]), usage('q', ['é'.repeat(2000), 0], ['"', 2000])]);
+  const running = [{ id: '"', running_ms: 8000 }, { id: 'b', running_ms: 1000 }];
+  assert.deepEqual(JSON.parse(text).queues, [{ queue: 'q', consumers: 2, slots: 6, busy: 5, running }]);
+  assert.equal(encode(Array(40).fill(usage('q', ['a', 0]))).match(/running_ms/g).length, 32);
+  const size = Buffer.byteLength(encode(Array.from({ length: 200 }, (_, i) => usage(`ééé${i}`, ['a', 0]))));
+  assert.ok(size > 3000 && size < 3500, `${size} bytes`);
+});
+
+test('a status is sent on a change, then repeated, and withdrawn once', () => {
+  const status = new Status('w');
+  const channels = [0, 1, 2, 2, 2, 2, 2, 0, 0, 0, 0, 0, 0];
+  assert.deepEqual([...channels.keys()].filter((i) => status.take(Array(channels[i]).fill(usage('q')), 1000 * i)), [1, 2, 6, 7]);
+});
+
+test('a refused status is tried ever more rarely', () => {
+  const [status, attempts] = [new Status('w'), []];
+  for (let now = 0; now < 2000000; now += 1000) {
+    if (!status.mayRetry(now) || !status.take([usage('q')], now)) continue;
+    attempts.push(now / 1000);
+    status.backOff(now);
+  }
+  assert.deepEqual(attempts, [0, 5, 25, 105, 425, 1025, 1625]);
+});
+
 test('the pace follows the durations', () => {
   const pace = new Pace();
   for (const [now, count, ms, limit] of [[0, 15, 300, 0], [0, 1, 300, 1], [900, 256, 20, 1], [1000, 1, 20, 2], [2000, 256, 15, 2],
@@ -215,7 +261,7 @@ test("the application's request does not overtake an ack that waits for a new tw
   const session = {
     settings: { prefetch: 'auto', workQueues: new Map([['jobs', 'work']]) },
     library: { defs: new Proxy({}, { get: (_, name) => name }) },
-    reporter: { prepare() {} },
+    reporter: { watch() {} },
     probe: async () => undefined,
   };
   const tap = new ChannelTap({ connection: {} }, session, {

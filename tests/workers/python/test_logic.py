@@ -10,9 +10,10 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path[:0] = [str(ROOT / "tests/lib"), str(ROOT / "deploy/clients/python")]
 import harness  # noqa: E402
 from harbinger_worker import _restore, _rules  # noqa: E402
-from harbinger_worker._ledger import Job, Ledger, Report, Window  # noqa: E402
+from harbinger_worker._ledger import Job, Ledger, Report, Running, Usage, Window  # noqa: E402
 from harbinger_worker._pace import Pace  # noqa: E402
 from harbinger_worker._settings import parse  # noqa: E402
+from harbinger_worker._status import Status, encode  # noqa: E402
 from harness import equal  # noqa: E402
 
 
@@ -244,6 +245,45 @@ def the_pace_limits_only_a_consumer_that_runs_one_job_at_a_time():
             ledger.settle(tag, multiple, True, now)
             window.pace.update(0.001, now)
         equal(window.pace.limit, limit, f"after {acks[-1]}")
+
+
+def a_queues_slots_keep_to_its_prefetch_and_outlast_a_cancel():
+    ledger, narrow, wide, unlisted = Ledger(), Window(1, "narrow"), Window(0, "wide"), Window()
+    for tag, window in enumerate([narrow, unlisted, wide, wide, wide], 1):
+        ledger.arrive(Job(window, tag, str(tag), None))
+        ledger.take(window, 0)
+    ledger.settle(3, False, True, 7)
+    equal(ledger.usages([narrow, wide]), [Usage("narrow", 1, [Running("1", 0)]), Usage("wide", 3, [Running("4", 7)])])
+    ledger.settle(1, False, True, 8)
+    equal(ledger.usages([]), [Usage("wide", 2, [Running("4", 7), Running("5", 8)])])
+
+
+def a_status_adds_up_channels_and_lists_the_longest_jobs_that_fit():
+    usages = [Usage("q", 3, [Running("young", 9.5), Running(None, 0), Running("b", 9, b"\xff")], 1),
+              Usage("q", 3, [Running("é" * 2000, 0), Running('"', 2, "é" * 65)], 1)]
+    running = [{"id": '"', "running_ms": 8000}, {"id": "b", "running_ms": 1000}]
+    equal(json.loads(encode("w", usages, 10))["queues"],
+          [{"queue": "q", "consumers": 2, "slots": 6, "busy": 5, "running": running}])
+    equal(encode("w", [Usage("q", 1, [Running("a", 0)])] * 40, 10).count("running_ms"), 32)
+    assert 3000 < len(encode("w", [Usage(f"é{number}", 1, [Running("a", 0)]) for number in range(200)], 10).encode()) < 3500
+
+
+def a_status_is_sent_on_a_change_then_repeated_and_withdrawn_once():
+    status = Status("w")
+    slots = [0, 1, 2, 2, 2, 2, 2, 0, 0, 0, 0, 0, 0]
+    equal([now for now, count in enumerate(slots) if status.take([Usage("q", 1, [])] * count, now)], [1, 2, 6, 7])
+    equal([status.is_due(now) for now in (12.9, 13)], [False, True])
+
+
+def a_refused_status_is_tried_ever_more_rarely():
+    status, attempts = Status("w"), []
+    for now in range(2000):
+        if status.is_due(now) and status.take([Usage("q", 1, [])], now):
+            attempts.append(now)
+            status.back_off(now)
+    equal(attempts, [0, 5, 25, 105, 425, 1025, 1625])
+    status.resume()
+    assert status.is_due(2000)
 
 
 harness.main(globals())

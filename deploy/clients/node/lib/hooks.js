@@ -39,7 +39,7 @@ function patchConnections(library, settings) {
     return open.call(this, login, done);
   };
   prototype.close = function (done) {
-    sessions.get(this)?.reporter.flush(); // the application may call process.exit() as soon as RabbitMQ answers
+    sessions.get(this)?.reporter.leave(); // the application may call process.exit() as soon as RabbitMQ answers
     return close.call(this, done);
   };
   if (!updateSecret) return;

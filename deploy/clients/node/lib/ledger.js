@@ -11,10 +11,12 @@ const CROWDED_ACKS = 20;
 const CROWDED_JOBS_PER_SLOT = 8;
 
 /** @typedef {{ id: string, durationMs: number, outcome: 'ok' | 'error', endedAt: number }} Report */
-/** @typedef {{ tag: number, id?: string, deliver: () => void }} Delivery */
-/** @typedef {{ id?: string, window?: Window, shownAt: number, since: number }} Job */
+/** @typedef {{ tag: number, id?: string, messageId?: string, deliver: () => void }} Delivery */
+/** @typedef {{ id?: string, messageId?: string, window?: Window, shownAt: number, since: number }} Job */
+/** @typedef {{ queue: string, slots: number, jobs: Job[], twins?: number }} Usage what one channel runs for one queue */
 /**
  * @typedef {object} Window
+ * @property {string} queue
  * @property {number} size
  * @property {number} used the unsettled deliveries that the application has received
  * @property {boolean} isDraining the consumer is being cancelled, so an ack makes no room for another job
@@ -53,10 +55,30 @@ class Ledger {
     return this.#readyWindow() !== undefined;
   }
 
-  /** @param {number} prefetch 0 means no limit */
-  openWindow(prefetch) {
+  /** A cancelled consumer counts until its jobs have ended. */
+  usages() {
+    /** @type {Map<string, Usage>} */
+    const usages = new Map();
+    for (const { queue, size } of this.#windows) {
+      usages.set(queue, { queue, slots: Math.min((usages.get(queue)?.slots ?? 0) + size, this.#slots), jobs: [] });
+    }
+    for (const job of this.#running.values()) {
+      if (!job.window) continue;
+      const usage = usages.get(job.window.queue) ?? { queue: job.window.queue, slots: 0, jobs: [] };
+      usage.jobs.push(job);
+      usage.slots = Math.max(usage.slots, usage.jobs.length);
+      usages.set(usage.queue, usage);
+    }
+    return [...usages.values()];
+  }
+
+  /**
+   * @param {number} prefetch 0 means no limit
+   * @param {string} queue
+   */
+  openWindow(prefetch, queue) {
     /** @type {Window} */
-    const window = { size: prefetch || Infinity, used: 0, isDraining: false, held: new Set() };
+    const window = { queue, size: prefetch || Infinity, used: 0, isDraining: false, held: new Set() };
     this.#windows.add(window);
     this.#hadWindow = true;
     return window;
@@ -115,7 +137,7 @@ class Ledger {
     const [delivery] = window.held;
     window.held.delete(delivery);
     window.used++;
-    this.#add(delivery.tag, { id: delivery.id, window, shownAt: now, since: now });
+    this.#add(delivery.tag, { id: delivery.id, messageId: delivery.messageId, window, shownAt: now, since: now });
     return delivery;
   }
 

@@ -118,6 +118,12 @@ class ChannelTap {
     };
   }
 
+  usages() {
+    if (!isOpen(this.#channel)) return undefined;
+    const subscribed = [...new Set(this.#pairs.values())].filter(({ twin }) => twin === 'subscribed');
+    return this.#ledger.usages().map((usage) => ({ ...usage, twins: subscribed.filter(({ queue }) => queue === usage.queue).length }));
+  }
+
   /** @type {Wire['sendOrEnqueue']} */
   sendOrEnqueue(method, fields, reply) {
     this.#sendDeferred(); // the reply tells the application that RabbitMQ has its earlier acks
@@ -219,7 +225,7 @@ class ChannelTap {
       /** @type {Pair} */
       const pair = {
         queue: fields.queue, work, tag: frame.fields.consumerTag, twinTag: `harbinger.${randomUUID()}`, twin: 'probing',
-        fields, prefetch, window: this.#ledger.openWindow(prefetch),
+        fields, prefetch, window: this.#ledger.openWindow(prefetch, fields.queue),
       };
       if (limit === 'auto') pair.window.pace = new Pace();
       this.#pairs.set(pair.tag, pair).set(pair.twinTag, pair);
@@ -283,7 +289,7 @@ class ChannelTap {
       this.#pairs.set(pair.twinTag, pair);
     }
     pair.twin = 'subscribed';
-    this.#session.reporter.prepare();
+    this.#session.reporter.watch(this);
     this.#usePrefetch(limited(pair.prefetch, pair.window.pace?.limit));
     this.#wire.sendOrEnqueue(this.#defs.BasicConsume, { ...pair.fields, queue: pair.work, consumerTag: pair.twinTag }, ignore);
     if (!oldTag) return;
@@ -386,7 +392,8 @@ class ChannelTap {
     if (fields.consumerTag !== pair.tag) id = restoreForwarded(message, pair);
     else restoreReturned(message, pair);
     fields.consumerTag = pair.tag;
-    this.#ledger.hold(pair.window, { tag: fields.deliveryTag, id, deliver: () => this.#wire.dispatchMessage(fields, message) });
+    const messageId = message.properties.messageId || message.properties.correlationId;
+    this.#ledger.hold(pair.window, { tag: fields.deliveryTag, id, messageId, deliver: () => this.#wire.dispatchMessage(fields, message) });
     this.#releaseOne();
   }
 

@@ -62,10 +62,10 @@ class AiormqLink:
         self._probes.add(task)
         task.add_done_callback(self._probes.discard)
 
-    def publish(self, exchange: str, body: bytes) -> None:
+    def publish(self, exchange: str, body: bytes, **properties: Any) -> None:
         if not self._publisher:
             self._publisher = self._wait(self._connection.channel(publisher_confirms=False))
-        self._wait(self._publisher.basic_publish(body, exchange=exchange))
+        self._wait(self._publisher.basic_publish(body, exchange=exchange, properties=aiormq.spec.Basic.Properties(**properties)))
         self._wait(self._publisher.basic_qos())  # a round trip that, unlike a confirm, waits for no queue
 
     def close(self) -> None:

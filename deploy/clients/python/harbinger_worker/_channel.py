@@ -2,6 +2,7 @@
 from __future__ import annotations
 
 import abc
+import functools
 import math
 import time
 import uuid
@@ -10,7 +11,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from . import _patch, _restore, _rules
-from ._ledger import Job, Ledger, Report, Window
+from ._ledger import Job, Ledger, Report, Usage, Window
 from ._log import warn_once
 from ._pace import Pace
 from ._prober import Prober, Watch
@@ -47,7 +48,6 @@ class Consumer(Window):
         super().__init__(prefetch, queue)
         self.work, self.handler, self.arguments = work, handler, dict(arguments or {})
         self.tag = ""
-        self.twin_tag: str | None = None
         self.replaced_tags: list[str] = []  # of earlier twins that the library still knows
         self.watch: Watch | None = None
 
@@ -64,7 +64,6 @@ class ChannelWrapper(abc.ABC):
         self._consumers: dict[str, Consumer] = {}
         self._others = Window()
         self._prefetch = self._global_prefetch = 0  # as the application has set them
-        self._reporter: Reporter | None = None
         self._n_reports = 0
         self._shortest_call = math.inf
         # A quorum queue requeues a delivery that crosses a cancel, so no ack should make room for one while a twin is replaced.
@@ -81,6 +80,14 @@ class ChannelWrapper(abc.ABC):
     @abc.abstractmethod
     def _obstacle(self) -> str | None:
         """Returns the library's reason why this channel cannot have twins, if there is one."""
+
+    @functools.cached_property
+    def _reporter(self) -> Reporter:
+        return Reporter.shared(self._origin, self._settings.reports)
+
+    def _usages(self) -> list[Usage] | None:
+        """Runs on the reporter's thread, so a handler that blocks does not silence the worker."""
+        return self._ledger.usages(self._consumers.copy().values()) if self._is_open() else None
 
     def _note_call(self, began_at: float) -> None:
         self._shortest_call = min(self._shortest_call, time.monotonic() - began_at)
@@ -147,6 +154,7 @@ class ChannelWrapper(abc.ABC):
             warn_unordered(consumer.queue, _GLOBAL_PREFETCH)
             return False
         consumer.twin_tag = _TWIN_PREFIX + uuid.uuid4().hex
+        self._reporter.watch(self._origin, self._usages)
         return True
 
     def _on_twin_cancelled(self, tag: str) -> None:
@@ -161,7 +169,8 @@ class ChannelWrapper(abc.ABC):
             job_id = _restore.restore_forwarded(method, properties, consumer.queue, consumer.work)
         else:
             _restore.restore_returned(properties, consumer.queue, consumer.work)
-        self._ledger.arrive(Job(consumer, method.delivery_tag, job_id, message))
+        message_id = properties.message_id or properties.correlation_id
+        self._ledger.arrive(Job(consumer, method.delivery_tag, job_id, message, message_id))
 
     def _note_other_delivery(self, tag: int) -> None:
         """Any unsettled delivery of the channel takes up a slot, and may be part of a multiple ack."""
@@ -188,7 +197,6 @@ class ChannelWrapper(abc.ABC):
             self._probe(consumer)
 
     def _report(self, report: Report, window: Window) -> None:
-        self._reporter = self._reporter or Reporter.shared(self._origin, self._settings.reports)
         self._reporter.add(self._origin, report)
         self._n_reports += 1
         is_limited = not window.pace.is_concurrent if window.pace else self._settings.prefetch

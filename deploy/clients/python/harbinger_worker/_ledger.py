@@ -10,7 +10,8 @@ the two can differ, every multiple ack is split into single ones.
 """
 from __future__ import annotations
 
-from collections import OrderedDict, deque
+from collections import Counter, OrderedDict, deque
+from collections.abc import Iterable
 from typing import Any, NamedTuple
 
 from ._pace import Pace
@@ -23,6 +24,20 @@ class Report(NamedTuple):
     is_ok: bool
 
 
+class Running(NamedTuple):
+    job_id: str | None
+    began_at: float
+    message_id: object = None  # the producer's, unchecked
+
+
+class Usage(NamedTuple):
+    """What one channel does for one queue."""
+    queue: str
+    slots: int
+    jobs: list[Running]
+    n_twins: int = 0
+
+
 class Window:
     """The prefetch of one of the application's consumers. A limit of 0 holds nothing back."""
 
@@ -32,6 +47,7 @@ class Window:
         self.held: deque[Job] = deque()
         self.is_open = True
         self.is_paused = False
+        self.twin_tag: str | None = None
         self.pace: Pace | None = None
 
     @property
@@ -41,10 +57,11 @@ class Window:
 
 
 class Job:
-    __slots__ = "window", "tag", "job_id", "message", "shown_at", "began_at", "rank"
+    __slots__ = "window", "tag", "job_id", "message", "message_id", "shown_at", "began_at", "rank"
 
-    def __init__(self, window: Window, tag: int, job_id: str | None, message: Any) -> None:
+    def __init__(self, window: Window, tag: int, job_id: str | None, message: Any, message_id: object = None) -> None:
         self.window, self.tag, self.job_id, self.message = window, tag, job_id, message
+        self.message_id = message_id
         self.shown_at = self.began_at = 0.0
         self.rank = 0  # the order in which the application saw the jobs
 
@@ -91,6 +108,20 @@ class Ledger:
 
     def ready_windows(self) -> list[Window]:
         return [window for window in self._holding if window.is_ready]
+
+    def usages(self, windows: Iterable[Window]) -> list[Usage]:
+        """May be called from any thread. `windows` are the open ones; a cancelled consumer counts until its jobs have ended."""
+        slots: dict[str, int] = {}
+        jobs: dict[str, list[Running]] = {}
+        n_twins: Counter[str] = Counter()
+        for window in windows:
+            slots[window.queue] = min(slots.get(window.queue, 0) + (window.limit or self.slots), self.slots)
+            jobs[window.queue] = []
+            n_twins[window.queue] += window.twin_tag is not None
+        for job in self._running.copy().values():
+            jobs.setdefault(job.window.queue, []).append(Running(job.job_id, job.began_at, job.message_id))
+        return [Usage(queue, max(slots.get(queue, 0), len(running)), running, n_twins[queue])
+                for queue, running in jobs.items() if queue]
 
     def close(self, window: Window) -> list[int]:
         """Ends a window, and returns the delivery tags to requeue. Call it again if more jobs arrive."""
@@ -171,11 +202,11 @@ class Ledger:
             return Report(job.job_id, job.began_at, now, is_ok)
         return None
 
-    def _promote(self) -> Job:
+    def _promote(self) -> None:
         tag, job = self._waiting.popitem(last=False)
         self._running[tag] = job
-        return job
 
     def _fill_slots(self, now: float) -> None:
         while self._waiting and len(self._running) < self.slots:
-            self._promote().began_at = now
+            next(iter(self._waiting.values())).began_at = now  # before usages() can see it
+            self._promote()

@@ -94,12 +94,12 @@ class PikaLink:
 
         channel = self._connection.channel(on_open_callback=on_open)
 
-    def publish(self, exchange: str, body: bytes) -> None:
+    def publish(self, exchange: str, body: bytes, **properties: Any) -> None:
         if not self._publisher:
             self._publisher = self._connection.channel(on_open_callback=self._resume)
             self._publisher.add_on_close_callback(self._fail)
             self._wait()
-        self._publisher.basic_publish(exchange, "", body)
+        self._publisher.basic_publish(exchange, "", body, pika.BasicProperties(**properties))
         self._publisher.basic_qos(callback=self._resume)  # a round trip that, unlike a confirm, waits for no queue
         self._wait()
 

@@ -1,15 +1,18 @@
-"""Sends the jobs' durations in batches. When the buffer is full, the oldest reports are dropped."""
+"""Sends the jobs' durations in batches, and the worker's status. When the buffer is full, the oldest reports are dropped."""
 from __future__ import annotations
 
 import atexit
 import os
+import socket
 import sys
 import threading
 import time
+import weakref
 from collections import deque
+from collections.abc import Callable
 
-from . import _rules
-from ._ledger import Report
+from . import _rules, _status
+from ._ledger import Report, Usage
 from ._log import warn_once
 from ._service import Origin, Service, describe
 
@@ -27,6 +30,9 @@ class Reporter(Service):
         self._reports: deque[Report] = deque(maxlen=MAX_REPORTS)
         self._needed_at = 0.0
         self._pid = os.getpid()
+        self._channels: set[weakref.WeakMethod[Callable[[], list[Usage] | None]]] = set()
+        # Containers can share both a host name and a process id.
+        self._status = _status.Status(f"{socket.gethostname()[:64]}:{self._pid}/{os.urandom(3).hex()}")
         self._exiting = threading.Event()
         atexit.register(self.flush)
         if "multiprocessing.util" in sys.modules:  # its children, such as Dramatiq's workers, skip atexit
@@ -37,6 +43,12 @@ class Reporter(Service):
         self._needed_at = report.ended_at
         self._start(origin)
 
+    def watch(self, origin: Origin, usages: Callable[[], list[Usage] | None]) -> None:
+        """Includes a channel in the status, until its method `usages` returns None or the application drops it."""
+        self._channels.add(weakref.WeakMethod(usages))
+        self._status.resume()
+        self._start(origin)
+
     def flush(self) -> None:
         """Gives the last reports a moment before the process ends."""
         if self._pid != os.getpid() or self._exiting.is_set():
@@ -45,7 +57,7 @@ class Reporter(Service):
         self._stopped.wait(FLUSH_SECONDS)
 
     def _has_work(self) -> bool:
-        if self._reports:
+        if self._reports or self._status.is_listed or (self._channels and not self._exiting.is_set()):
             return True
         if self._exiting.is_set() or not self._link:
             return False
@@ -58,13 +70,42 @@ class Reporter(Service):
         try:
             while self._reports and self._reports[0].ended_at <= now:  # later ones wait for the next batch
                 self._connect().publish(self._exchange, _rules.take_batch(self._reports, time.monotonic()))
+                self._status.resume()
         except Exception as error:
             warn_once("reports", self._exchange, f"cannot send reports to the exchange '{self._exchange}' ({describe(error)}). "
                                                  "Jobs still run, but their durations are not learned until that changes.")
             self._disconnect()
+            self._status.back_off(time.monotonic())
             if self._exiting.is_set() or not self._origin.is_open():
                 self._reports.clear()
             self._exiting.wait(RETRY_SECONDS)
+        else:
+            self._send_status()
+
+    def _send_status(self) -> None:
+        """A failure gets no warning, because the first report that meets it gives one."""
+        is_exiting = self._exiting.is_set()
+        if not (is_exiting or self._status.is_due(time.monotonic())):
+            return
+        try:
+            text = self._status.take([] if is_exiting else self._usages(), time.monotonic())
+            if text and (self._link or self._status.is_listed):  # leaving is not worth a new connection
+                self._connect().publish(self._exchange, b"[]", headers={_status.HEADER: text}, expiration=_status.EXPIRATION_MS)
+                self._status.resume()
+        except Exception:
+            self._disconnect()
+            self._status.back_off(time.monotonic())
+
+    def _usages(self) -> list[Usage]:
+        found = []
+        for channel in self._channels.copy():
+            method = channel()
+            usages = method() if method else None
+            if usages is None:
+                self._channels.discard(channel)
+            else:
+                found += usages
+        return found
 
     def _keep_alive(self) -> None:
         """Losing an idle connection costs no report, so it gets no warning."""

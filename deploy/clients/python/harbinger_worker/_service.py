@@ -32,7 +32,7 @@ class Link(Protocol):
     def probe(self, queue: str, on_answer: Callable[[int], None]) -> None:
         """Starts a probe on a new channel. run() passes RabbitMQ's reply code to `on_answer`."""
 
-    def publish(self, exchange: str, body: bytes) -> None:
+    def publish(self, exchange: str, body: bytes, **properties: Any) -> None:
         """Waits until RabbitMQ has read the message, so that nothing piles up during an alarm."""
 
     def close(self) -> None:

@@ -11,6 +11,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.TreeMap;
+import java.util.concurrent.TimeUnit;
 
 /**
  * The unsettled deliveries of one channel. It is thread-safe, does no I/O, and takes the time as monotonic nanoseconds.
@@ -37,6 +38,7 @@ final class Ledger {
     static final class Account {
         /** 0 means unlimited. */
         final int prefetch;
+        volatile boolean hasTwin;
         private final String queue;
         private final Deque<Job> held = new ArrayDeque<>();
         private Observer observer;
@@ -77,6 +79,7 @@ final class Ledger {
         private final long tag;
         private Account account;
         private String id;
+        private String messageId;
         private Runnable handler;
         private boolean fetched;
         /** Its place in the order in which the application saw the jobs. */
@@ -126,6 +129,29 @@ final class Ledger {
         return slots;
     }
 
+    /** A cancelled consumer counts until its jobs have ended. */
+    synchronized List<Usage> usages(long now) {
+        Map<String, Usage> usages = new TreeMap<>();
+        for (Account account : accounts) {
+            Usage usage = usages.computeIfAbsent(account.queue, Usage::new);
+            usage.twins += account.hasTwin ? 1 : 0;
+            usage.slots = account.prefetch == 0 ? slots : Math.min(usage.slots + account.prefetch, slots);
+        }
+        for (Job job : running.values()) {
+            if (job.account == null) {
+                continue;
+            }
+            Usage usage = usages.computeIfAbsent(job.account.queue, Usage::new);
+            usage.busy++;
+            usage.slots = Math.max(usage.slots, usage.busy);
+            if (job.id != null) {
+                long runningMs = TimeUnit.NANOSECONDS.toMillis(now - job.startedAt);
+                usage.jobs.add(new Usage.Job(usage.queue, job.id, job.messageId, runningMs));
+            }
+        }
+        return new ArrayList<>(usages.values());
+    }
+
     /** In a transaction, a requeue would depend on a commit that may never come, so the consumer gets all its jobs instead. */
     synchronized void cancel(Account account) {
         account.remaining = transactional ? Integer.MAX_VALUE : account.room();
@@ -152,14 +178,15 @@ final class Ledger {
         return tags;
     }
 
-    /** Takes a delivery for a pair of consumers. next() returns its handler when it has room. The id may be null. */
-    synchronized void arrive(Account account, long tag, String id, Runnable handler) {
+    /** Takes a delivery for a pair of consumers. next() returns its handler when it has room. The ids may be null. */
+    synchronized void arrive(Account account, long tag, String id, String messageId, Runnable handler) {
         if (account.pendingRecovers > 0) {
             return;
         }
         Job job = new Job(tag);
         job.account = account;
         job.id = id;
+        job.messageId = messageId;
         job.handler = handler;
         account.held.add(job);
         holding.add(account);

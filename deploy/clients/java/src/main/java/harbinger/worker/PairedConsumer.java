@@ -80,8 +80,10 @@ final class PairedConsumer extends SerialConsumer {
                 () -> call.consumer.handleDelivery(consumerTag, job.getEnvelope(), job.getProperties(), job.getBody()));
             handlerThread = null;
         };
+        AMQP.BasicProperties properties = job.getProperties();
+        String messageId = properties.getMessageId() == null ? properties.getCorrelationId() : properties.getMessageId();
         session.dispatch(() -> {
-            session.ledger.arrive(current.account, tag, id, handler);
+            session.ledger.arrive(current.account, tag, id, messageId, handler);
             if (current.isCancelled()) {
                 session.requeueExcess(current.account);
             }

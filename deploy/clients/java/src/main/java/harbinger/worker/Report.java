@@ -32,16 +32,21 @@ final class Report {
         return batch.toString().getBytes(StandardCharsets.US_ASCII);
     }
 
-    private String toJson(long now) {
-        StringBuilder json = new StringBuilder("{\"id\":\"");
-        for (char each : id.toCharArray()) {
+    /** Returns a JSON string in ASCII. */
+    static String quote(String text) {
+        StringBuilder json = new StringBuilder("\"");
+        for (char each : text.toCharArray()) {
             if (each < ' ' || each > '~' || each == '"' || each == '\\') {
                 json.append(String.format("\\u%04x", (int) each));
             } else {
                 json.append(each);
             }
         }
-        return json.append("\",\"duration_ms\":").append(milliseconds(duration))
+        return json.append('"').toString();
+    }
+
+    private String toJson(long now) {
+        return new StringBuilder("{\"id\":").append(quote(id)).append(",\"duration_ms\":").append(milliseconds(duration))
             .append(",\"outcome\":\"").append(ok ? "ok" : "error")
             .append("\",\"ended_ago_ms\":").append(milliseconds(now - endedAt)).append('}').toString();
     }

@@ -1,32 +1,47 @@
 package harbinger.worker;
 
+import com.rabbitmq.client.AMQP;
 import com.rabbitmq.client.Channel;
 import com.rabbitmq.client.Connection;
 import java.io.IOException;
+import java.lang.management.ManagementFactory;
 import java.util.ArrayDeque;
+import java.util.ArrayList;
+import java.util.Collections;
 import java.util.Deque;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Set;
+import java.util.UUID;
 import java.util.concurrent.Callable;
 import java.util.concurrent.TimeUnit;
 import java.util.function.BooleanSupplier;
 
 /**
  * Sends the reports of one connection over a second one, because RabbitMQ stops reading a publisher's acks during an alarm.
- * Its thread and connection start with the first report, and end with the application's connection.
+ * It also sends the worker's status. It starts with the first twin, and ends with the application's connection.
  */
 final class Reporter {
     private static final int CAPACITY = 10_000;
     private static final int BATCH_DELAY_MS = 200;
     private static final int RETRY_DELAY_MS = 2000;
     private static final int FLUSH_LIMIT_MS = 1000;
+    private static final int STATUS_POLL_MS = 250;
+    private static final String STATUS_EXPIRATION_MS = "5000";
 
     private final String exchange;
     private final Callable<Connection> connector;
     private final Deque<Report> buffer = new ArrayDeque<>();
-    /** Null before the first report, and after finish(). */
+    private final Set<Session> sessions = new HashSet<>();
+    /** The runs that have yet to tell the daemon of their end. */
+    private final Set<Run> listed = new HashSet<>();
+    /** Null before the first twin, and after finish(). */
     private Run run;
     private boolean finished;
     private boolean sending;
     private boolean exiting;
+    /** Until then, an alarm costs no report and gets no warning. */
+    private volatile boolean hasReported;
 
     Reporter(String exchange, Callable<Connection> connector) {
         this.exchange = exchange;
@@ -39,11 +54,27 @@ final class Reporter {
             buffer.remove();
         }
         buffer.add(report);
+        hasReported = true;
+        start();
+        if (buffer.size() == 1) {
+            notifyAll();
+        }
+    }
+
+    /** Includes a channel in the status until it closes. */
+    synchronized void watch(Session session) {
+        sessions.removeIf(each -> !each.bare.isOpen());
+        sessions.add(session);
+        start();
+        if (run != null) {
+            run.hasNewTwin = true;
+        }
+    }
+
+    private void start() {
         if (run == null && !finished) {
             run = new Run();
             run.start();
-        } else if (buffer.size() == 1) {
-            notifyAll();
         }
     }
 
@@ -76,7 +107,7 @@ final class Reporter {
     }
 
     private void flush() {
-        await(() -> buffer.isEmpty() && !sending, FLUSH_LIMIT_MS);
+        await(() -> buffer.isEmpty() && !sending && listed.stream().noneMatch(Run::isLeaving), FLUSH_LIMIT_MS);
     }
 
     private synchronized void await(BooleanSupplier condition, int limitMs) {
@@ -104,10 +135,36 @@ final class Reporter {
         notifyAll();
     }
 
+    private synchronized List<Usage> usages(long now) {
+        List<Usage> usages = new ArrayList<>();
+        sessions.removeIf(session -> !session.bare.isOpen());
+        sessions.forEach(session -> usages.addAll(session.ledger.usages(now)));
+        return usages;
+    }
+
+    private synchronized void setListed(Run which, boolean isListed) {
+        if (isListed) {
+            listed.add(which);
+        } else if (listed.remove(which)) {
+            notifyAll();
+        }
+    }
+
+    /** May wait for a name server. The suffix is random, because containers can share both a host name and a process id. */
+    private static String workerName() {
+        String suffix = "/" + UUID.randomUUID().toString().substring(0, 6);
+        try {
+            return ManagementFactory.getRuntimeMXBean().getName().replaceFirst("^(\\d+)@(.{0,64}).*", "$2:$1") + suffix;
+        } catch (LinkageError | SecurityException unavailable) {
+            return "java" + suffix;
+        }
+    }
+
     /** The sending thread, with its connection and its shutdown hook. */
     private final class Run {
         private final Thread hook = Daemons.newThread(Reporter.this::exit);
         private volatile boolean stopped;
+        private volatile boolean hasNewTwin;
         private volatile Connection connection;
         private Channel channel;
 
@@ -134,18 +191,62 @@ final class Reporter {
         }
 
         private void loop() {
+            Status status = new Status(workerName(), System.nanoTime());
             while (!stopped && !Thread.currentThread().isInterrupted()) {
-                try {
-                    connect();
-                    await(() -> run != this || exiting || backlog() >= Report.MAX_BATCH_SIZE, BATCH_DELAY_MS);
-                    sendBatch();
-                } catch (Exception error) {
-                    warn(error.getCause() == null ? error : error.getCause());
-                    await(() -> stopped, RETRY_DELAY_MS);
+                if (hasNewTwin) {
+                    hasNewTwin = false;
+                    status.resume();
                 }
-                await(() -> stopped || backlog() > 0, Integer.MAX_VALUE);
+                if (backlog() > 0) {
+                    sendReports(status);
+                }
+                sendStatus(status);
+                await(() -> stopped || backlog() > 0 || isLeaving() && status.isListed(), STATUS_POLL_MS);
             }
+            setListed(this, false);
             disconnect();
+        }
+
+        private boolean isLeaving() {
+            synchronized (Reporter.this) {
+                return run != this || exiting;
+            }
+        }
+
+        private void sendReports(Status status) {
+            try {
+                connect();
+                await(() -> isLeaving() || backlog() >= Report.MAX_BATCH_SIZE, BATCH_DELAY_MS);
+                sendBatch();
+                status.resume();
+            } catch (Exception error) {
+                status.backOff(System.nanoTime());
+                setListed(this, false);
+                warn(error.getCause() == null ? error : error.getCause());
+                await(() -> stopped, RETRY_DELAY_MS);
+            }
+        }
+
+        /** A failure gets no warning, because the first report that meets it gives one. */
+        private void sendStatus(Status status) {
+            long now = System.nanoTime();
+            boolean leaving = isLeaving();
+            String text = leaving || status.isDue(now) ? status.take(leaving ? Collections.emptyList() : usages(now), now) : null;
+            if (text == null) {
+                return;
+            }
+            setListed(this, true);
+            try {
+                if (!leaving) {
+                    connect();
+                }
+                publish(new AMQP.BasicProperties.Builder().headers(Collections.singletonMap("x-harbinger-worker", text))
+                    .expiration(STATUS_EXPIRATION_MS).build(), new byte[] {'[', ']'});
+                status.resume();
+            } catch (Exception error) {
+                status.backOff(System.nanoTime());
+            }
+            setListed(this, status.isListed());
         }
 
         private void connect() throws Exception {
@@ -159,15 +260,19 @@ final class Reporter {
         }
 
         /**
-         * The round trip after a batch reveals a refusal. It also keeps the socket from filling during an alarm, which would
+         * The round trip after a message reveals a refusal. It also keeps the socket from filling during an alarm, which would
          * stall the I/O thread that NIO connections share.
          */
+        private void publish(AMQP.BasicProperties properties, byte[] body) throws IOException {
+            channel.basicPublish(exchange, "", properties, body);
+            channel.basicQos(0);
+        }
+
         private void sendBatch() throws IOException {
             byte[] batch = takeBatch();
             try {
                 if (batch != null) {
-                    channel.basicPublish(exchange, "", null, batch);
-                    channel.basicQos(0);
+                    publish(null, batch);
                 }
             } finally {
                 batchDone();
@@ -182,7 +287,7 @@ final class Reporter {
         }
 
         private void warn(Object reason) {
-            if (!stopped) {
+            if (!stopped && hasReported) {
                 Warnings.once("reports", exchange, "Cannot send reports to the exchange '" + exchange
                     + "', and will keep trying. Jobs are not affected. The cause is: " + reason);
             }

@@ -96,6 +96,7 @@ final class Twin extends DefaultConsumer implements Ledger.Observer {
             subscribedPrefetch = prefetch;
             if (oldTag == null) {
                 consume();
+                owner.state.connection.reporter.watch(session);
                 return;
             }
             session.withoutAcks(() -> {
@@ -107,8 +108,8 @@ final class Twin extends DefaultConsumer implements Ledger.Observer {
 
     private void consume() {
         try {
-            subscribedTag = session.bare.basicConsume(route.work, false, "harbinger." + UUID.randomUUID(), false, false,
-                owner.call.arguments, this);
+            setTag(session.bare.basicConsume(route.work, false, "harbinger." + UUID.randomUUID(), false, false,
+                owner.call.arguments, this));
         } catch (IOException error) {
             if (session.bare.getConnection().isOpen()) {
                 Warnings.once("refused", route.queue, "Cannot consume the work queue '" + route.work
@@ -117,11 +118,16 @@ final class Twin extends DefaultConsumer implements Ledger.Observer {
         }
     }
 
+    private void setTag(String tag) {
+        subscribedTag = tag;
+        account.hasTwin = tag != null;
+    }
+
     void cancel() {
         cancelled = true;
         session.quietly(() -> {
             String tag = subscribedTag;
-            subscribedTag = null;
+            setTag(null);
             if (tag != null) {
                 session.bare.basicCancel(tag);
             }
@@ -136,7 +142,7 @@ final class Twin extends DefaultConsumer implements Ledger.Observer {
     /** The work queue was deleted, or its node is down. The application is not told. */
     @Override
     public void handleCancel(String tag) {
-        session.quietly(() -> subscribedTag = tag.equals(subscribedTag) ? null : subscribedTag);
+        session.quietly(() -> setTag(tag.equals(subscribedTag) ? null : subscribedTag));
         doubts = DOUBTED_PROBES;
         owner.state.connection.subscribeLater(this);
     }

@@ -1,0 +1,91 @@
+// What a worker tells the daemon about itself, and when. It does no I/O, and the caller supplies the time in milliseconds.
+'use strict';
+
+/** @import { Usage } from './ledger.js' */
+
+const MAX_BYTES = 3400; // a message's properties must fit into the smallest frame
+const MAX_JOBS = 32;
+const MAX_MESSAGE_ID_BYTES = 128;
+const LONG_JOB_MS = 1000;
+const REPEAT_MS = 3500; // at the fourth of the reporter's ticks
+const FIRST_RETRY_MS = 5000;
+const LAST_RETRY_MS = 600000;
+
+/**
+ * Adds up the channels of each queue, and leaves out what does not fit.
+ * @param {string} name
+ * @param {Usage[]} usages
+ * @param {number} now
+ */
+function encode(name, usages, now) {
+  let room = MAX_BYTES - Buffer.byteLength(JSON.stringify({ name, queues: [] }));
+  const takeRoom = (/** @type {object} */ value) => {
+    const size = Buffer.byteLength(JSON.stringify(value)) + 1;
+    if (size > room) return false;
+    room -= size;
+    return true;
+  };
+  /** @type {Map<string, { queue: string, consumers: number, slots: number, busy: number, running: object[] }>} */
+  const totals = new Map();
+  for (const { queue, slots, jobs, twins = 0 } of usages) {
+    const sum = totals.get(queue) ?? { consumers: 0, slots: 0, busy: 0 };
+    totals.set(queue, { queue, consumers: sum.consumers + twins, slots: sum.slots + slots, busy: sum.busy + jobs.length, running: [] });
+  }
+  const queues = new Map([...totals].filter(([, entry]) => takeRoom(entry)));
+  const longJobs = usages.flatMap(({ queue, jobs }) => jobs.map((job) => ({ ...job, queue })))
+    .filter(({ queue, id, since }) => id && queues.has(queue) && now - since >= LONG_JOB_MS);
+  for (const { queue, id, messageId, since } of longJobs.sort((a, b) => a.since - b.since).slice(0, MAX_JOBS)) {
+    const hasMessageId = messageId && Buffer.byteLength(messageId) <= MAX_MESSAGE_ID_BYTES;
+    const job = { id, running_ms: Math.floor(now - since), message_id: hasMessageId ? messageId : undefined };
+    if (takeRoom(job)) queues.get(queue)?.running.push(job);
+  }
+  return JSON.stringify({ name, queues: [...queues.values()] });
+}
+
+class Status {
+  #name;
+  #isListed = false; // the latest status has named a queue
+  #text = '';
+  #sentAt = 0;
+  #failedAt = 0;
+  #retryPauseMs = 0;
+
+  /** @param {string} name */
+  constructor(name) {
+    this.#name = name;
+  }
+
+  /**
+   * @param {Usage[]} usages
+   * @param {number} now
+   * @returns {string | undefined} the header to send, if the daemon needs one
+   */
+  take(usages, now) {
+    if (usages.length === 0 && !this.#isListed) return undefined;
+    const text = encode(this.#name, usages, now);
+    if (text === this.#text && now < this.#sentAt + REPEAT_MS) return undefined;
+    if (this.#isListed) this.#retryPauseMs = 0; // RabbitMQ has not refused the previous one
+    this.#isListed = usages.length > 0;
+    this.#text = text;
+    this.#sentAt = now;
+    return text;
+  }
+
+  /**
+   * Each failure leaves lines in RabbitMQ's log, and an idle worker would otherwise add them for ever.
+   * @param {number} now
+   */
+  backOff(now) {
+    this.#isListed = false;
+    this.#text = '';
+    this.#failedAt = now;
+    this.#retryPauseMs = Math.min(4 * this.#retryPauseMs || FIRST_RETRY_MS, LAST_RETRY_MS);
+  }
+
+  /** @param {number} now */
+  mayRetry(now) {
+    return now >= this.#failedAt + this.#retryPauseMs;
+  }
+}
+
+module.exports = { Status };

@@ -1,0 +1,87 @@
+package harbinger.worker;
+
+import static org.junit.Assert.assertEquals;
+import static org.junit.Assert.assertFalse;
+import static org.junit.Assert.assertTrue;
+
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.List;
+import org.junit.Test;
+
+public class StatusTest {
+    private static final long SECOND = 1_000_000_000;
+
+    private final Status status = new Status("w", 0);
+
+    /** A channel whose only job has run for so long. */
+    private static Usage usage(String queue, String id, long seconds) {
+        Ledger ledger = new Ledger();
+        ledger.arrive(ledger.open(queue, 0), 1, id, "m".repeat(129), () -> { });
+        ledger.next(0);
+        return ledger.usages(seconds * SECOND).get(0);
+    }
+
+    private static String slotsAndBusy(Ledger ledger) {
+        return ledger.usages(0).stream().map(each -> each.queue + each.slots + each.busy + " ").reduce("", String::concat);
+    }
+
+    @Test
+    public void aQueuesSlotsKeepToItsPrefetchAndOutlastACancel() {
+        Ledger ledger = new Ledger();
+        Ledger.Account narrow = ledger.open("narrow", 1);
+        Ledger.Account wide = ledger.open("wide", 0);
+        ledger.passed(1, 0);
+        for (long tag = 2; tag <= 5; tag++) {
+            ledger.arrive(tag == 2 ? narrow : wide, tag, null, null, () -> { });
+            ledger.next(0);
+        }
+        ledger.settle(3, false, true, 0);
+        assertEquals("narrow11 wide31 ", slotsAndBusy(ledger));
+        ledger.settle(2, false, true, 0);
+        List.of(narrow, wide).forEach(ledger::close);
+        assertEquals("wide22 ", slotsAndBusy(ledger));
+    }
+
+    @Test
+    public void itAddsUpChannelsAndListsTheLongestJobsThatFit() {
+        List<Usage> usages = new ArrayList<>(List.of(usage("q", "young", 0), usage("q", null, 9), usage("q", "b", 1),
+            usage("q", "\n".repeat(2000), 9), usage("q", "\"", 8)));
+        assertEquals("{'name':'w','queues':[{'queue':'q','consumers':0,'slots':5,'busy':5,'running':"
+            + "[{'id':'\\u0022','running_ms':8000},{'id':'b','running_ms':1000}]}]}", status.take(usages, 0).replace('"', '\''));
+        assertEquals(32, status.take(Collections.nCopies(40, usage("q", "a", 1)), 0).split("running_ms").length - 1);
+        for (int i = 0; i < 200; i++) {
+            usages.add(usage("q" + i, "a", 1));
+        }
+        int size = status.take(usages, 0).length();
+        assertTrue(size > 3000 && size < 3500);
+    }
+
+    @Test
+    public void itIsSentOnAChangeThenRepeatedAndWithdrawnOnce() {
+        int[] channels = {0, 1, 2, 2, 2, 2, 2, 0, 0, 0, 0, 0, 0};
+        List<Integer> sent = new ArrayList<>();
+        for (int i = 0; i < channels.length; i++) {
+            if (status.take(Collections.nCopies(channels[i], usage("q", null, 0)), i * SECOND) != null) {
+                sent.add(i);
+            }
+        }
+        assertEquals(List.of(1, 2, 6, 7), sent);
+        assertFalse(status.isDue(13 * SECOND - 1));
+        assertTrue(status.isDue(13 * SECOND));
+    }
+
+    @Test
+    public void aRefusedOneIsTriedEverMoreRarely() {
+        List<Integer> attempts = new ArrayList<>();
+        for (int i = 0; i < 2000; i++) {
+            if (status.isDue(i * SECOND) && status.take(List.of(usage("q", null, 0)), i * SECOND) != null) {
+                attempts.add(i);
+                status.backOff(i * SECOND);
+            }
+        }
+        assertEquals(List.of(0, 5, 25, 105, 425, 1025, 1625), attempts);
+        status.resume();
+        assertTrue(status.isDue(2000 * SECOND));
+    }
+}
