@@ -132,6 +132,32 @@ workerScenario('a later global prefetch ends the twin, with one warning', async 
   assert.deepEqual([await s.consumers(s.queue), await s.consumers(s.work), warn.mock.callCount()], [1, 0, 1]);
 });
 
+workerScenario('closing the connection keeps the acks that wait for a new twin', async (s) => {
+  const connection = await require(s.library).connect(BROKER, { noDelay: true });
+  const channel = await connection.createChannel();
+  const { BasicConsumeOk } = require(`${process.env.NODE_PATH}/${s.library}/lib/defs.js`);
+  const { accept } = connection.connection;
+  let [subscriptions, acks] = [0, 0];
+  connection.connection.accept = function (frame) { // the answer for the second twin never arrives
+    if (frame.id !== BasicConsumeOk || ++subscriptions < 3) accept.call(this, frame);
+  };
+  try {
+    await channel.prefetch(50);
+    await channel.consume(s.queue, (message) => {
+      channel.ack(message);
+      acks++;
+    });
+    for (let i = 0; i < 16; i++) await s.send(s.work, 'teaches the pace');
+    await until(() => subscriptions === 3);
+    for (let i = 0; i < 3; i++) await s.send(s.queue, 'its ack waits');
+    await until(() => acks === 19);
+  } finally {
+    await connection.close();
+  }
+  await until(async () => await s.consumers(s.queue) === 0);
+  assert.equal(await s.ready(s.queue), 0);
+}, { prefetch: 'auto' });
+
 workerScenario('the callback API gets jobs and reports them', async (s) => {
   const connection = await promisify(require(`${s.library}/callback_api`).connect)(BROKER);
   try {

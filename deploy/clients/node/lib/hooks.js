@@ -40,6 +40,9 @@ function patchConnections(library, settings) {
   };
   prototype.close = function (done) {
     sessions.get(this)?.reporter.leave(); // the application may call process.exit() as soon as RabbitMQ answers
+    for (const entry of this.channels ?? []) {
+      if (entry) taps.get(entry.channel)?.beforeConnectionClose();
+    }
     return close.call(this, done);
   };
   if (!updateSecret) return;

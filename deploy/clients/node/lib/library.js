@@ -56,6 +56,15 @@ function isOpen(channel) {
 }
 
 /**
+ * Moves a channel's buffered frames to the socket now. amqplib does so in a later turn, and lets connection.close overtake them.
+ * @param {BaseChannel} channel
+ */
+function writeBuffered({ connection, ch }) {
+  const buffer = connection.channels?.[ch]?.buffer;
+  for (let frame = buffer?.read(); frame; frame = buffer?.read()) connection.stream.write(frame);
+}
+
+/**
  * Opens a channel whose errors the application never sees.
  * @param {Library} library
  * @param {Connection} connection
@@ -67,4 +76,4 @@ async function openChannel(library, connection, onError) {
   return channel;
 }
 
-module.exports = { findManifests, isOpen, loadLibrary, openChannel };
+module.exports = { findManifests, isOpen, loadLibrary, openChannel, writeBuffered };

@@ -6,7 +6,7 @@
 const { randomUUID } = require('node:crypto');
 const { setTimeout: sleep } = require('node:timers/promises');
 const { Ledger } = require('./ledger.js');
-const { isOpen } = require('./library.js');
+const { isOpen, writeBuffered } = require('./library.js');
 const { Pace } = require('./pace.js');
 const { restoreForwarded, restoreReturned } = require('./restore.js');
 const { ignore, warnOnce, warnUnordered } = require('./warnings.js');
@@ -85,6 +85,7 @@ class ChannelTap {
   #shortestCallMs = Infinity;
   /** @type {[number, Fields][] | undefined} the acks that wait while a twin is replaced */
   #deferred;
+  #hasReplacedTwin = false;
   /** @type {Map<string, Pair>} by both consumer tags */
   #pairs = new Map();
   /** @type {Set<string>} */
@@ -122,6 +123,13 @@ class ChannelTap {
     if (!isOpen(this.#channel)) return undefined;
     const subscribed = [...new Set(this.#pairs.values())].filter(({ twin }) => twin === 'subscribed');
     return this.#ledger.usages().map((usage) => ({ ...usage, twins: subscribed.filter(({ queue }) => queue === usage.queue).length }));
+  }
+
+  /** Without the package, the acks that have waited for a new twin would be in the socket by now. */
+  beforeConnectionClose() {
+    if (!this.#hasReplacedTwin) return;
+    this.#sendDeferred();
+    writeBuffered(this.#channel);
   }
 
   /** @type {Wire['sendOrEnqueue']} */
@@ -293,6 +301,7 @@ class ChannelTap {
     this.#usePrefetch(limited(pair.prefetch, pair.window.pace?.limit));
     this.#wire.sendOrEnqueue(this.#defs.BasicConsume, { ...pair.fields, queue: pair.work, consumerTag: pair.twinTag }, ignore);
     if (!oldTag) return;
+    this.#hasReplacedTwin = true;
     this.#deferred ??= []; // a quorum queue requeues a delivery that crosses a cancel, so no ack should make room for one
     this.#wire.sendOrEnqueue(this.#defs.BasicCancel, { consumerTag: oldTag, nowait: false }, before(ignore, () => {
       this.#pairs.delete(oldTag);

@@ -1,6 +1,7 @@
 // The parts of amqplib that the package uses. library.js checks each copy for them.
 import type { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
+import type { Readable } from 'node:stream';
 
 export type Table = Record<string, unknown>;
 
@@ -26,6 +27,8 @@ export interface Wire {
 
 export interface BaseChannel extends Wire, EventEmitter {
   connection: Connection;
+  /** The channel's number. */
+  ch: number;
   closeWithError(method: number | undefined, reason: string, code: number, error: Error): void;
 }
 
@@ -46,6 +49,7 @@ export interface Login {
 
 export interface Connection extends EventEmitter {
   stream: Socket;
+  channels?: ({ channel: BaseChannel; buffer?: Readable } | null)[];
   heartbeater?: { sendTimer?: NodeJS.Timeout; recvTimer?: NodeJS.Timeout } | null;
   open(login: Login, done: (error: Error | null) => void): void;
   close(done?: () => void): void;
