@@ -265,6 +265,16 @@ static void update_advice(struct queue *q)
     advice_update(&q->advice, &facts, q->options.conf, q->options.log);
 }
 
+/* Nothing has shown yet what kind of workers they are. */
+static bool has_unknown_workers(const struct queue *q)
+{
+    struct backend_stats backend;
+    if (q->celery_events == NULL || q->crew->n > 0 || pipeline_stats(q->pipeline)->jobs > 0)
+        return false;
+    queue_backend_stats(q, &backend);
+    return backend.work.depth_known && backend.work.depth.consumers > 0;
+}
+
 void queue_tick(struct queue *q, mono_t now)
 {
     checkup_tick(q, now); /* first, because after a late tick the steering counts the jobs again */
@@ -278,8 +288,9 @@ void queue_tick(struct queue *q, mono_t now)
     if (q->sm.state == QUEUE_RUNNING) {
         survey_tick(&q->survey, stand_in_was_lost(q) || may_lack_topology(q), now);
         queue_check_tick(q->check, queue_has_had_jobs(q), now);
-        celery_events_tick(q->celery_events, now);
+        celery_events_tick(q->celery_events, has_unknown_workers(q), now);
     }
+    crew_tick(q->crew, now);
     fairness_tick(q);
     stock_tell_replicas(q, now);
     parked_depth_tick(&q->parked_depth, now);
@@ -447,10 +458,11 @@ static int make_parts(struct queue *q, struct err *err)
     int r = snapshots_new(base, o->log, o->conf, q->pipeline, &q->snapshots);
     if (r < 0)
         return err_set(err, r, "snapshots: %s", err_name(r));
-    if (meter_init(&q->meter, o->conf, q->pipeline) < 0)
+    q->crew = crew_new((struct worker_queue){o->conf->intake.queue, o->conf->work.queue});
+    if (q->crew == NULL || meter_init(&q->meter, o->conf, q->pipeline) < 0)
         return err_plain(err, ERR_NOMEM);
     if (reads_celery_events(o->conf))
-        r = celery_events_new(o->consume, o->conf->celery.event_exchange, q->pipeline,
+        r = celery_events_new(o->consume, o->conf->celery.event_exchange, q->pipeline, q->crew,
                               &q->celery_events);
     if (r < 0)
         return err_set(err, r, "celery.event_exchange: %s", err_name(r));
@@ -485,6 +497,12 @@ static void on_replica_news(void *ctx)
     steering_review(ctx);
 }
 
+static void on_relayed_worker(void *ctx, struct text status)
+{
+    const struct queue *q = ctx;
+    (void)crew_hear(q->crew, status, CREW_FROM_REPLICA, clock_now());
+}
+
 static int join_replicas(struct queue *q, struct err *err)
 {
     struct replica_queue_options o = {q->options.conf,
@@ -492,7 +510,8 @@ static int join_replicas(struct queue *q, struct err *err)
                                       q->pipeline,
                                       q->backend,
                                       queue_can_hold(q) ? on_replica_news : NULL,
-                                      q};
+                                      q,
+                                      queue_can_hold(q) ? NULL : on_relayed_worker};
     int r = replica_queue_new(q->options.replicas, &o, &q->replicas);
     return r < 0 ? err_plain(err, r) : 0;
 }
@@ -564,6 +583,7 @@ void queue_free(struct queue *q)
     fairness_fini(&q->fairness);
     parked_depth_fini(&q->parked_depth);
     celery_events_free(q->celery_events);
+    crew_free(q->crew);
     meter_fini(&q->meter);
     snapshots_free(q->snapshots);
     pipeline_free(q->pipeline);

@@ -18,6 +18,7 @@
 #include "config/conf.h"
 #include "config/step_aside.h"
 #include "config/to_topology.h"
+#include "core/inventory/crew.h"
 #include "core/pipeline/pipeline.h"
 #include "daemon/advice.h"
 #include "daemon/backend.h"
@@ -100,6 +101,7 @@ struct queue {
     struct reports *reports; /* NULL until it is needed */
     struct own_queues own;
     struct celery_events *celery_events; /* NULL unless events are read from RabbitMQ */
+    struct crew *crew;                   /* stays empty with the proxy */
     struct advice advice;
     struct checkup checkup;
     struct fairness fairness;

@@ -27,12 +27,20 @@ static void set_on_demand(struct queue *q, bool on_demand)
     reports_object(q)[0].on_demand = reports_object(q)[1].on_demand = on_demand;
 }
 
+static void on_worker(void *ctx, struct text status)
+{
+    const struct queue *q = ctx;
+    if (crew_hear(q->crew, status, CREW_FROM_WORKER, clock_now()))
+        replica_queue_tell_worker(q->replicas, status);
+}
+
 static int consume_reports(struct queue *q)
 {
     struct reports_options o = {.queue = q->options.conf->reports.queue,
                                 .exchange = q->options.conf->reports.exchange,
                                 .pipeline = q->pipeline,
                                 .on_change = steering_review_soon,
+                                .on_worker = queue_can_hold(q) ? NULL : on_worker,
                                 .ctx = q};
     set_on_demand(q, false); /* from now on a check brings it back */
     return reports_new(q->options.consume, &o, &q->reports);

@@ -25,9 +25,13 @@ static void add_limits(struct inventory *inv, const struct hb_broker *broker)
     }
 }
 
-static struct demand take_own(struct inventory *inv, const struct queue *q, mono_t now)
+static void begin(struct inventory *inv, const struct queue *q, mono_t now)
 {
     inventory_init(inv, pipeline_predictor(q->pipeline), q->meter.waits, q->meter.seed, now);
+}
+
+static struct demand take_own(struct inventory *inv, const struct queue *q)
+{
     q->backend->ops->take_stock(q->backend, inv);
     if (queue_can_hold(q)) {
         job_source_take_stock(q->backend->source, inv);
@@ -38,13 +42,15 @@ static struct demand take_own(struct inventory *inv, const struct queue *q, mono
     return forecast_own_demand(inv);
 }
 
+/* Each replica knows the whole crew, so its jobs are no part of what is told. */
 void stock_tell_replicas(struct queue *q, mono_t now)
 {
     bool is_due = now >= q->tells_demand_at && replica_queue_stats(q->replicas).peers > 0;
     struct inventory *inv = is_due ? malloc(sizeof *inv) : NULL;
     if (inv == NULL)
         return;
-    struct demand own = take_own(inv, q, now);
+    begin(inv, q, now);
+    struct demand own = take_own(inv, q);
     free(inv);
     replica_queue_tell_demand(q->replicas, own);
     q->tells_demand_at = now + mono_min((mono_t)own.waiting * REST_PER_JOB, LONGEST_REST);
@@ -86,7 +92,7 @@ static void sum_up_held(struct stock *s, const struct queue *q, struct demand of
         s->total.running += h->count.foreign;
     s->is_known = s->is_known && is_intake_counted(q);
     s->is_ordered = s->is_ordered && queue_holds(q);
-    s->sees_workers = true;
+    s->sees_workers = s->lists_running = true;
     struct proxy_slots slots = job_source_slots(q->backend->source);
     uint32_t consumers = q->steering.workers.local + q->steering.workers.passed;
     s->slots = fmax(slots.known, consumers);
@@ -94,7 +100,7 @@ static void sum_up_held(struct stock *s, const struct queue *q, struct demand of
         s->slots = fmax(s->slots, inventory_recent_concurrency(&s->inventory));
 }
 
-/* Nothing tells when a job in a work queue has started, so a kind's oldest job counts from its arrival. That holds only while
+/* Unless the workers tell when a job has started, a kind's oldest job counts from its arrival. That holds only while such
  * workers have jobs and reports come. Returns the number of jobs without an estimate. */
 static double age_unknown_kinds(struct stock *s, struct demand_work_queue counted)
 {
@@ -106,7 +112,8 @@ static double age_unknown_kinds(struct stock *s, struct demand_work_queue counte
         if (k->estimate_ms >= 0 || k->waiting <= 0)
             continue;
         n += k->waiting;
-        k->least_ms = has_started ? mono_to_ms(inv->now - k->oldest_at) : 0;
+        if (has_started)
+            k->least_ms = fmax(k->least_ms, mono_to_ms(inv->now - k->oldest_at));
     }
     struct demand aged = forecast_own_demand(inv);
     s->total.work_ms += aged.work_ms - s->own.work_ms;
@@ -114,9 +121,44 @@ static double age_unknown_kinds(struct stock *s, struct demand_work_queue counte
     return n;
 }
 
-uint32_t stock_sidecar_workers(const struct work_stats *work)
+static struct crew_totals count_crew(struct inventory *inv, const struct queue *q)
 {
-    return clamped(maximum(work->depth_known ? work->depth.consumers : 0, work->intake_workers));
+    struct crew_count count = {q->crew, inv, pipeline_instance(q->pipeline)};
+    crew_count_begin(&count);
+    celery_events_count(q->celery_events, &count);
+    return crew_count_end(&count);
+}
+
+/* A worker usually consumes both the intake and the work queue, and counts once. */
+static uint32_t unlisted_consumers(struct crew_totals crew, const struct work_stats *work)
+{
+    uint64_t all = maximum(work->depth_known ? work->depth.consumers : 0, work->intake_workers);
+    return clamped(without(all, crew.consumers));
+}
+
+uint32_t stock_sidecar_workers(const struct crew *crew, const struct work_stats *work)
+{
+    struct crew_totals totals = crew_totals(crew);
+    return clamped((uint64_t)totals.workers + unlisted_consumers(totals, work));
+}
+
+/* The slots of the consumers outside the crew are a guess, by which it corrects s->slots. */
+static struct demand_work_queue count_work_queue(struct stock *s, struct queue_depth_value depth)
+{
+    uint32_t proved = inventory_recent_concurrency(&s->inventory);
+    struct demand_work_queue others = {depth.waiting,
+                                       clamped(without(depth.consumers, s->crew.consumers)),
+                                       clamped(without(proved, s->crew.slots))};
+    uint32_t distinct = demand_distinct_consumers(others, s->inventory.mean_job);
+    s->slots -= others.consumers - distinct;
+    return (struct demand_work_queue){
+        .waiting = depth.waiting,
+        .consumers = depth.consumers > 0 ? distinct + s->crew.hidden_slots : 0,
+        .proved = proved,
+        .told_slots = s->crew.slots - s->crew.hidden_slots,
+        .told_running = s->crew.running,
+        .left_out = s->inventory.n_open_running,
+    };
 }
 
 /* Without a count, as behind work.exchange, every job without a report is taken for a waiting one. */
@@ -125,12 +167,12 @@ static void sum_up_forwarded(struct stock *s, const struct queue *q)
     struct inventory *inv = &s->inventory;
     struct backend_stats b;
     queue_backend_stats(q, &b);
-    s->slots = stock_sidecar_workers(&b.work);
+    s->unlisted_consumers = unlisted_consumers(s->crew, &b.work);
+    s->slots = (double)s->crew.slots + s->unlisted_consumers;
+    s->lists_running = s->crew.workers > 0 || (q->crew->has_had_workers && b.work.depth_known &&
+                                               s->unlisted_consumers == 0);
     if (b.work.depth_known) {
-        struct demand_work_queue counted = {b.work.depth.waiting, b.work.depth.consumers,
-                                            inventory_recent_concurrency(inv)};
-        counted.consumers = demand_distinct_consumers(counted, inv->mean_job);
-        s->slots -= b.work.depth.consumers - counted.consumers;
+        struct demand_work_queue counted = count_work_queue(s, b.work.depth);
         counted.unknown = age_unknown_kinds(s, counted);
         double share = demand_share_waiting(s->total, counted);
         s->total = demand_of_work_queue(s->total, counted, inv->mean_job);
@@ -143,9 +185,11 @@ static void sum_up_forwarded(struct stock *s, const struct queue *q)
                                            .work_ms = fmax(s->total.work_ms - named.work_ms, 0)});
     }
     s->work = b.work;
-    /* The intake's workers are busy if RabbitMQ has jobs for them. */
-    if (q->backlog.in_intake > 0)
-        s->total.running = fmax(s->total.running, b.work.intake_workers);
+    /* The intake's workers that do not tell are busy if RabbitMQ has jobs for them. */
+    uint64_t untold =
+        minimum(b.work.intake_workers, (uint64_t)s->unlisted_consumers + s->crew.hidden_slots);
+    s->total.running =
+        fmax(s->total.running, s->crew.running + (q->backlog.in_intake > 0 ? (double)untold : 0));
     s->is_ordered = s->is_ordered && !b.work.is_unordered &&
                     b.work.obstacle != FORWARD_NO_WORKERS && b.work.obstacle != FORWARD_UNCOUNTED;
     struct demand in_transit = demand_of_waiting((double)queue_in_transit(q), inv->mean_job);
@@ -157,7 +201,9 @@ static void sum_up_forwarded(struct stock *s, const struct queue *q)
 void stock_take(struct stock *out, const struct queue *q, mono_t now)
 {
     struct inventory *inv = &out->inventory;
-    out->own = out->total = take_own(inv, q, now);
+    begin(inv, q, now);
+    out->crew = count_crew(inv, q);
+    out->own = out->total = take_own(inv, q);
     struct demand of_peers = replica_queue_demand_of_peers(q->replicas, inv->mean_job);
     demand_add(&out->total, of_peers);
     out->n_peers = replica_queue_stats(q->replicas).peers;
@@ -165,6 +211,7 @@ void stock_take(struct stock *out, const struct queue *q, mono_t now)
     out->is_ordered = q->options.conf->mode != CONF_MODE_SHADOW;
     out->sees_workers = false;
     out->slots = 0;
+    out->unlisted_consumers = 0;
     out->work = (struct work_stats){0};
     if (queue_can_hold(q))
         sum_up_held(out, q, of_peers);

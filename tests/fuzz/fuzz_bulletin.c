@@ -68,6 +68,12 @@ static void on_sidecar(void *ctx, struct forward_announcement a)
     must(bulletin_put_sidecar(&w->copy, a) == 0);
 }
 
+static void on_worker(void *ctx, struct text status)
+{
+    struct world *w = ctx;
+    must(bulletin_put_worker(&w->copy, status) == 0);
+}
+
 static void on_demand(void *ctx, const struct demand *d)
 {
     struct world *w = ctx;
@@ -82,9 +88,9 @@ static int take(struct text bytes, struct buf *copy)
     o.predictor.max_keys = 4;
     struct world w = {.pipeline = pipeline_new(&o, NULL)};
     must(w.pipeline != NULL);
-    int r =
-        bulletin_read(bytes, &(struct bulletin_visitor){on_head, on_queue, on_sample, on_summary,
-                                                        &w, on_demand, .sidecar = on_sidecar});
+    int r = bulletin_read(
+        bytes, &(struct bulletin_visitor){on_head, on_queue, on_sample, on_summary, &w, on_demand,
+                                          .sidecar = on_sidecar, .worker = on_worker});
     must(hb_predictor_check(pipeline_predictor(w.pipeline)) == NULL);
     pipeline_free(w.pipeline);
     *copy = w.copy;

@@ -39,6 +39,7 @@ fuzz_targets = {
   'losses': declare_dependency(sources: files('../../src/daemon/losses.c'), dependencies: [config_dep, amqp_dep]),
   'submitted': amqp_dep,
   'trace': trace_dep,
+  'worker_status': inventory_dep,
 }
 
 foreach name, dep : fuzz_targets

@@ -61,6 +61,7 @@ unit_tests = {
     'waits': waits_dep,
     'inventory': inventory_dep,
     'health': inventory_dep,
+    'crew': inventory_dep,
     'gain': gain_dep,
     'priority_order': gain_dep,
   },

@@ -58,6 +58,7 @@ SHARED_WORK = "harbinger.work"  # the work queue of a configuration that has int
 MAX_NAME_BYTES = 255
 MAX_PRIORITY = 255
 MAX_PURGE_ROUNDS = 10  # a busy producer never lets the work queue stay empty
+MAX_LISTED_TASKS, LISTED_AFTER_S = 32, 1.0  # the running tasks that a heartbeat names
 
 logger = get_logger(__name__)
 _everywhere: dict[str, str] = {}  # from use_work_queues_everywhere()
@@ -437,6 +438,27 @@ def _waiting_requests() -> set[Any]:
     return set(state.reserved_requests) - set(state.active_requests)
 
 
+def _status(c: Any, intakes: Iterable[str]) -> dict[str, Any]:
+    """What the daemon shows of this worker. All queues share the pool, so each of them is told all of its slots."""
+    slots = c.pool.limit if c.pool.is_green else c.pool.num_processes
+    tasks = [(request.message.delivery_info.get("harbinger_intake"), request)
+             for request in sorted(state.active_requests, key=lambda request: request.time_start)]
+    busy = collections.Counter(intake for intake, _ in tasks)
+    entries: dict[str, dict[str, Any]] = {
+        intake: {"queue": intake, "slots": slots, "running": []}
+        for intake in intakes if busy[intake] or c.task_consumer.consuming_from(intake)}
+    if not isinstance(c.pool, concurrency.get_implementation("solo")):  # whose heartbeats all fall between its tasks
+        for intake, entry in entries.items():
+            entry["busy"] = busy[intake]
+    forwarded = [(intake, request) for intake, request in tasks if intake in entries and "x-harbinger-id" in request.request_dict]
+    for intake, request in forwarded[:MAX_LISTED_TASKS]:
+        seconds = time.time() - request.time_start
+        if seconds >= LISTED_AFTER_S:
+            entries[intake]["running"].append({"id": str(request.request_dict["x-harbinger-id"]),
+                                               "running_ms": round(1000 * seconds), "message_id": str(request.id)})
+    return {"name": c.hostname, "queues": list(entries.values())}
+
+
 class ConsumeWorkQueues(bootsteps.StartStopStep):
     """Consumes a work queue whenever it exists and the worker consumes its intake. `c` is the worker's Consumer.
 
@@ -485,6 +507,18 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
         # With gevent or eventlet, timers run in other greenlets. call_soon() leads back to the one that owns the connection.
         self.timer = c.timer.call_repeatedly(1.0, c.call_soon, (self.follow_intakes, c))
         consumer.consume = functools.partial(self.first_consume, c, consumer.consume)
+        if c.event_dispatcher:  # each connection has a new one
+            c.event_dispatcher.publish = functools.partial(self.publish_event, c, c.event_dispatcher.publish)
+
+    def publish_event(self, c: Any, publish: Callable[..., Any], type: str, fields: dict[str, Any], *arguments: Any,
+                      **options: Any) -> Any:
+        """Celery's heartbeat names neither the queues nor the pool's size. A status in it needs no connection or permission."""
+        if type == "worker-heartbeat":
+            try:
+                fields = {**fields, "harbinger": _status(c, self.pairs)}
+            except Exception as error:  # a pool's threads can change the set of tasks meanwhile
+                logger.debug("This heartbeat has no status: %r", error)
+        return publish(type, fields, *arguments, **options)
 
     def first_consume(self, c: Any, consume: Callable[[], None]) -> None:
         """Celery's event loop begins with this call. The solo pool is blocked by its first task, so the work queues are found
@@ -521,6 +555,7 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
     def consume_intake(self, queue: Any, tag: str, callback: Callable[[Any], None], **options: Any) -> Any:
         def deliver(message: Any) -> None:
             self.unordered_at = time.monotonic()
+            message.delivery_info["harbinger_intake"] = queue.name
             callback(message)
         return type(queue).consume(queue, tag, deliver, **options)
 
@@ -698,7 +733,7 @@ def _consume(c: Any, intake: str, work: str, tag: str, callback: Callable[[Any],
         # Celery sends a retry to the address that the task came from. With the original address, it passes Harbinger again.
         headers = message.headers or {}
         message.delivery_info.update(exchange=headers.get("x-harbinger-exchange", ""),
-                                     routing_key=headers.get("x-harbinger-routing-key", intake))
+                                     routing_key=headers.get("x-harbinger-routing-key", intake), harbinger_intake=intake)
         if "x-harbinger-id" in headers:
             _restore_priority(message.properties, headers)
         callback(message)

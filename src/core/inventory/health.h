@@ -9,7 +9,7 @@
 
 #include "core/waits/kinds.h"
 
-/* The most urgent comes first. The last one is known only if the workers come through Harbinger. */
+/* The most urgent comes first. */
 enum health_problem {
     HEALTH_NODE_DOWN,
     HEALTH_NO_WORKERS,

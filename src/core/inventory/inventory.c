@@ -130,6 +130,24 @@ static bool goes_before(const struct inventory_running *a, const struct inventor
     return a->is_overdue != b->is_overdue ? a->is_overdue : a->started_at < b->started_at;
 }
 
+static bool is_open(const struct recorded_job *j)
+{
+    return j != NULL && j->state == RECORDED_OPEN && j->kind != KINDS_NONE && !j->is_scheduled;
+}
+
+static bool runs(const struct inventory *inv, uint64_t number)
+{
+    return inv->runs[number % WAITS_MOST_JOBS / 8] >> number % 8 & 1;
+}
+
+static void mark_running(struct inventory *inv, uint64_t number)
+{
+    if (!is_open(waits_job(inv->waits, number)) || runs(inv, number))
+        return;
+    inv->runs[number % WAITS_MOST_JOBS / 8] |= (uint8_t)(1U << number % 8);
+    inv->n_open_running++;
+}
+
 void inventory_add_running(struct inventory *inv, const struct inventory_job *job,
                            const char *worker, bool is_exact)
 {
@@ -147,6 +165,7 @@ void inventory_add_running(struct inventory *inv, const struct inventory_job *jo
     inv->n_overdue += row.is_overdue;
     inv->overdue_for_ms = fmax(inv->overdue_for_ms, overdue_for_ms);
     inv->n_running++;
+    mark_running(inv, job->number);
     if (kind != NULL) {
         kind->running++;
         kind->least_ms = fmax(kind->least_ms, mono_to_ms(inv->now - job->since));
@@ -187,9 +206,10 @@ static void add_open(struct inventory *inv, const struct recorded_job *j)
 void inventory_add_unreported(struct inventory *inv)
 {
     const struct recorded_job *j;
+    inv->n_running = 0;
     for (uint64_t n = waits_last(inv->waits); (j = waits_job(inv->waits, n)) != NULL; n--) {
         inv->n_running += ran_at(j, inv->now - REPORTS_LAG);
-        if (j->state == RECORDED_OPEN && j->kind != KINDS_NONE && !j->is_scheduled)
+        if (is_open(j) && !runs(inv, n))
             add_open(inv, j);
     }
 }

@@ -82,7 +82,9 @@ struct inventory {
     struct inventory_running running[INVENTORY_RUNNING];
     size_t n_listed;
     uint64_t n_running, n_overdue;
-    double overdue_for_ms; /* the longest that one of them has been overdue */
+    double overdue_for_ms;             /* the longest that one of them has been overdue */
+    uint8_t runs[WAITS_MOST_JOBS / 8]; /* a bit for each running job that the record has as open */
+    uint32_t n_open_running;           /* the number of those bits */
 };
 
 struct inventory_job {
@@ -102,8 +104,8 @@ void inventory_add_running(struct inventory *inv, const struct inventory_job *jo
                            const char *worker, bool is_exact);
 void inventory_add_pile(struct inventory *inv, enum inventory_place place, struct demand demand);
 
-/* For jobs that were forwarded to a work queue: adds those without a report as waiting, and counts as running what the reports
- * prove. See demand_of_work_queue. */
+/* For jobs that were forwarded to a work queue: adds those without a report as waiting, unless they have been added as running.
+ * It replaces n_running by what the reports prove, which is the figure that replicas can add up. See demand_of_work_queue. */
 void inventory_add_unreported(struct inventory *inv);
 
 /* The arrival of the oldest job that waits here or in the intake, or MONO_NEVER. */

@@ -115,6 +115,11 @@ int pipeline_bound_waits(struct pipeline *pl)
     return pl->is_sept && pl->overdue == NULL ? ERR_NOMEM : 0;
 }
 
+uint64_t pipeline_instance(const struct pipeline *pl)
+{
+    return pl->instance;
+}
+
 struct hb_predictor *pipeline_predictor(struct pipeline *pl)
 {
     return pl->predictor;

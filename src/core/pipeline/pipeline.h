@@ -175,6 +175,8 @@ int pipeline_bound_waits(struct pipeline *pl) MUST_CHECK;
 /* Gives access to the predictor's statistics, keys and snapshot. The pipeline owns the
  * predictor. */
 struct hb_predictor *pipeline_predictor(struct pipeline *pl);
+/* The first part of the ids that it gives. */
+uint64_t pipeline_instance(const struct pipeline *pl);
 const struct pipeline_stats *pipeline_stats(struct pipeline *pl);
 /* What is known about the kinds' fields. It is kept while the rule key.fields is off, but neither used nor added to. */
 struct fields *pipeline_fields(struct pipeline *pl);

@@ -10,7 +10,8 @@ enum record {
     RECORD_SUMMARY,
     RECORD_DEMAND,
     RECORD_FIELDS,
-    RECORD_SIDECAR
+    RECORD_SIDECAR,
+    RECORD_WORKER
 };
 enum { RESTORING = 1, NACKED = 2 };
 enum { RECORD_HEAD_BYTES = 5 };
@@ -188,6 +189,15 @@ int bulletin_put_sidecar(struct buf *out, struct forward_announcement a)
     return end_record(&w, start);
 }
 
+int bulletin_put_worker(struct buf *out, struct text status)
+{
+    struct writer w = {.out = out};
+    size_t start = begin_record(&w, RECORD_WORKER);
+    if (status.n > 0)
+        put_bytes(&w, status.p, status.n);
+    return end_record(&w, start);
+}
+
 /* ---- reading ---- */
 
 static struct text get_text(struct reader *r, size_t length_bytes)
@@ -337,6 +347,10 @@ static bool read_records(struct reader r, const struct bulletin_visitor *v)
         case RECORD_FIELDS:
             if (has_queue && v != NULL && v->fields != NULL)
                 v->fields(v->ctx, bytes);
+            break;
+        case RECORD_WORKER:
+            if (has_queue && v != NULL && v->worker != NULL)
+                v->worker(v->ctx, bytes);
             break;
         default: break;
         }

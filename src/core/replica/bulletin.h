@@ -16,6 +16,7 @@
  *   4 demand    from 0.3.0 on: f64 running, waiting, work_ms, slots
  *   5 fields    from 0.4.0 on: the bytes of fields_encode, with the choices only beside a summary
  *   6 sidecar   from 0.5.0 on: u32 consumers at the intake  u8 flags (1 restoring, 2 nacked)
+ *   7 worker    from 0.5.0 on: a worker's status, as it came through the reports queue
  *
  * The other records belong to the queue record before them. A reader skips records of unknown types,
  * unknown flags, and bytes after the fields that it knows. So a release can add to the format, and the
@@ -79,6 +80,7 @@ int bulletin_put_summary(struct buf *out, const struct bulletin_summary *s) MUST
 int bulletin_put_demand(struct buf *out, const struct demand *d) MUST_CHECK;
 int bulletin_put_fields(struct buf *out, const struct fields *f, bool with_choices) MUST_CHECK;
 int bulletin_put_sidecar(struct buf *out, struct forward_announcement a) MUST_CHECK;
+int bulletin_put_worker(struct buf *out, struct text status) MUST_CHECK;
 
 /* The texts point into the bulletin. */
 struct bulletin_visitor {
@@ -90,6 +92,7 @@ struct bulletin_visitor {
     void (*demand)(void *ctx, const struct demand *d);         /* may be NULL */
     void (*fields)(void *ctx, struct text bytes);              /* may be NULL */
     void (*sidecar)(void *ctx, struct forward_announcement a); /* may be NULL */
+    void (*worker)(void *ctx, struct text status);             /* may be NULL */
 };
 
 /* Checks the whole bulletin, which may be any bytes, and only then visits its parts. Returns 0,

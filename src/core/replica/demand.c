@@ -48,21 +48,25 @@ double demand_share_waiting(struct demand unreported, struct demand_work_queue c
 /*
  * The jobs at the workers run as far as the workers have shown slots, which is at least one for each consumer. Beyond that, jobs of
  * an unknown kind count as running too, because no report comes before a long job's end, and the others count by their estimates.
- * More jobs than the consumers can plausibly have mean that reports are lost.
+ * More jobs than the consumers can plausibly have mean that reports are lost. If every worker tells what it runs, nothing else does.
  */
 struct demand demand_of_work_queue(struct demand unreported, struct demand_work_queue counted,
                                    struct demand_cost mean_job)
 {
     double share = demand_share_waiting(unreported, counted);
-    double gone = fmax(unreported.waiting - counted.waiting, 0),
-           slots = fmax(counted.consumers, counted.proved);
-    double plausible =
-        counted.consumers > 0 ? fmax(MOST_PER_CONSUMER * (double)counted.consumers, slots) : 0;
-    double at_workers = fmin(gone, plausible);
-    double busy =
-        fmin(at_workers, gone <= plausible ? slots + (1 - share) * counted.unknown : slots);
-    struct demand d = {.running = fmax(unreported.running,
-                                       counted.waiting > 0 ? fmax(busy, counted.consumers) : busy),
+    double gone = fmax(unreported.waiting - counted.waiting -
+                           fmax((double)counted.told_running - counted.left_out, 0),
+                       0);
+    double slots = fmax(counted.consumers, (double)counted.proved - counted.told_slots);
+    double takers = (double)counted.consumers + counted.told_slots;
+    double plausible = takers > 0 ? fmax(MOST_PER_CONSUMER * takers, slots) : 0;
+    double at_workers = fmin(gone, plausible), busy = 0, running = counted.told_running;
+    if (counted.consumers > 0 || counted.told_slots == 0) {
+        busy = fmin(at_workers, gone <= plausible ? slots + (1 - share) * counted.unknown : slots);
+        running = fmax(unreported.running,
+                       running + (counted.waiting > 0 ? fmax(busy, counted.consumers) : busy));
+    }
+    struct demand d = {.running = running,
                        .waiting = fmin(unreported.waiting, counted.waiting),
                        .work_ms = share * unreported.work_ms,
                        .slots = share * unreported.slots};

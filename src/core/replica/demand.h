@@ -37,6 +37,10 @@ struct demand_work_queue {
     uint32_t waiting, consumers; /* as RabbitMQ counts them */
     uint32_t proved;             /* the most jobs that reports have lately shown to run at once */
     double unknown;              /* the unreported jobs whose kinds have no estimate */
+
+    /* What workers have told. `consumers` then counts only the slots of which they have not. */
+    uint32_t told_slots, told_running;
+    uint32_t left_out; /* of the unreported jobs, because they are among those that run */
 };
 
 /*

@@ -40,7 +40,7 @@ static json_t *kind_json(const struct stock *s, const struct inventory_kind *k)
     return json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "key",
                      key_json(k->key, key_print), "name", key_json(k->key, key_name_print),
                      "waiting", count_json(k->waiting), "running",
-                     s->sees_workers ? json_integer(k->running) : json_null(), "oldest_ms",
+                     s->lists_running ? json_integer(k->running) : json_null(), "oldest_ms",
                      age_json(&s->inventory, k->waiting > 0 ? k->oldest_at : MONO_NEVER),
                      "estimate_ms", ms_json(k->estimate_ms), "work_ms", ms_json(k->work_ms),
                      "done_in_ms", ms_json(k->done_in_ms), "limit",
@@ -115,7 +115,7 @@ static json_t *stock_json(const struct member *m, struct stock *s)
     json_t *kinds = kinds_json(s, &n_omitted);
     return json_pack(
         "{s:o, s:o, s:b, s:I, s:o, s:o, s:o, s:o, s:I, s:o, s:o, s:o, s:I, s:o, s:o, s:o, s:s?, "
-        "s:o}",
+        "s:o, s:I}",
         "vhost", text_json(m->conf.vhost), "queue", text_json(m->conf.intake.queue), "ordered",
         (int)s->is_ordered, "replicas", (json_int_t)s->n_peers + 1, "wanted_slots",
         s->is_known ? slots_json(demand_wanted_slots(s->total)) : json_null(), "slots",
@@ -123,8 +123,9 @@ static json_t *stock_json(const struct member *m, struct stock *s)
         count_json(s->total.waiting), "scheduled_jobs", (json_int_t)inv->n_scheduled,
         "waiting_work_ms", work_json(inv, s->total.work_ms), "done_in_ms", ms_json(done_in_ms),
         "kinds", kinds, "omitted_kinds", (json_int_t)n_omitted, "elsewhere", piles_json(inv),
-        "running", s->sees_workers ? running_json(inv) : json_null(), "failed_kinds",
-        failing_json(s), "problem", m->queue->checkup.problem, "work", stats_work(&s->work));
+        "running", s->lists_running ? running_json(inv) : json_null(), "failed_kinds",
+        failing_json(s), "problem", m->queue->checkup.problem, "work", stats_work(&s->work),
+        "unlisted_consumers", (json_int_t)s->unlisted_consumers);
 }
 
 json_t *jobs_of_queue(const struct member *m)

@@ -72,6 +72,7 @@ struct stats {
     bool reports_consuming;
     uint64_t report_messages;
     struct celery_events_stats celery_events;
+    uint32_t sidecar_workers;
     struct celery_control_stats celery_control;
     struct replicas_stats replicas; /* of the vhost */
     struct replica_queue_stats sharing;

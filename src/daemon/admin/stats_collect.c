@@ -1,5 +1,6 @@
 #include "base/num.h"
 #include "daemon/admin/stats.h"
+#include "daemon/stock.h"
 #include "io/os/clock.h"
 #include "config/queues.h"
 
@@ -110,6 +111,7 @@ static void collect_queue(const struct queue *q, struct stats *s)
     collect_hold(q, s);
     collect_check(queue_check_verdict(q->check), s);
     queue_backend_stats(q, &s->backend);
+    s->sidecar_workers = stock_sidecar_workers(q->crew, &s->backend.work);
     s->forward.obstacle = forward_obstacle_name(s->backend.work.obstacle);
     s->forward.has_obstacle[s->backend.work.obstacle] = true;
     s->spill = spill_stats(q->spill);

@@ -1,7 +1,6 @@
 #include "daemon/admin/stats_parts.h"
 
 #include "check/warnings.h"
-#include "daemon/stock.h"
 #include "io/http/json.h"
 
 #include <inttypes.h>
@@ -102,7 +101,7 @@ const struct stat_axis stats_pieces_of_advice = {.count = count_advice};
 
 static size_t count_problems(const struct stats *s)
 {
-    return s->hold.present ? HEALTH_PROBLEMS : HEALTH_HUNG;
+    return HEALTH_PROBLEMS;
 }
 
 static const char *name_problems(const struct stats *s, size_t index)
@@ -227,7 +226,7 @@ static json_t *queue_summary(const struct stats *s)
 {
     const struct backend_stats *b = &s->backend;
     uint64_t waiting = b->broker.present ? b->broker.totals.waiting : b->work.depth.waiting;
-    uint64_t workers = b->broker.present ? s->served.consumers : stock_sidecar_workers(&b->work);
+    uint64_t workers = b->broker.present ? s->served.consumers : s->sidecar_workers;
     size_t n_warnings =
         s->n_advice + s->check.n_findings + (b->work.is_unordered && s->queue_ready);
     char id[17];

@@ -449,6 +449,7 @@ const struct stat_row stats_table[] = {
         .help = "Waiting jobs that this daemon can see, for the kinds with the most waiting work.", .samples = stats_kind_waiting},
     {.metric = "harbinger_kind_oldest_wait_seconds", .type = METRICS_GAUGE,
         .help = "Age of the oldest job in harbinger_kind_waiting_jobs.", .samples = stats_kind_oldest},
+    GAUGE(NULL, jobs.n_overdue, "harbinger_overdue_jobs", "Jobs at this daemon's workers that have run far longer than usual for their kind."),
 
     ONLY_IF(jobs.is_known, NULL),
     GAUGE(NULL, jobs.wanted_slots, "harbinger_wanted_slots",
@@ -456,9 +457,6 @@ const struct stat_row stats_table[] = {
     GAUGE(NULL, jobs.running, "harbinger_running_jobs", "Jobs that run. Each replica counts the whole queue."),
     GAUGE(NULL, jobs.work_ms, "harbinger_waiting_work_seconds",
         "Expected duration of all waiting jobs that are not paused. Each replica counts the whole queue.", FROM_MS),
-
-    ONLY_IF(hold.present, NULL),
-    GAUGE(NULL, jobs.n_overdue, "harbinger_overdue_jobs", "Jobs at this daemon's workers that have run far longer than usual for their kind."),
 
     ONLY_IF(gain.is_known, NULL),
     GAUGE(NULL, gain.by[0].mean_ms, "harbinger_gain_mean_latency_seconds",

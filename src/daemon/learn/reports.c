@@ -1,6 +1,7 @@
 #include "daemon/learn/reports.h"
 
 #include "io/amqp/consumer.h"
+#include "io/amqp/header_names.h"
 #include "io/os/clock.h"
 
 #include <stdio.h>
@@ -39,6 +40,17 @@ static void take_headers(struct reports *r, const struct message *m)
     pipeline_report(r->options.pipeline, usable ? &report : NULL, clock_now());
 }
 
+/* Without an expiration, the status may have waited in the queue since long before its worker's end. */
+static void take_status(const struct reports *r, const struct message *m)
+{
+    struct props props = message_props(m);
+    if (r->options.on_worker == NULL || props_text(&props, PROP_EXPIRATION).n == 0)
+        return;
+    struct text status = field(m, X_HARBINGER_WORKER);
+    if (status.n > 0 && text_is(message_exchange(m), r->options.exchange))
+        r->options.on_worker(r->options.ctx, status);
+}
+
 /* Whoever may write to the default exchange can reach any queue. Only the reports exchange has a permission of its own. */
 static void on_delivery(void *ctx, struct delivery_id id, bool redelivered, struct message *m)
 {
@@ -51,6 +63,7 @@ static void on_delivery(void *ctx, struct delivery_id id, bool redelivered, stru
                              clock_now());
     else
         take_headers(r, m);
+    take_status(r, m);
     message_free(m);
     (void)consumer_ack(r->consumer, id); /* a report that comes again is told by its id */
 }

@@ -20,7 +20,8 @@ struct reports_options {
     const char *queue;
     const char *exchange; /* a message that has not come through it counts as malformed */
     struct pipeline *pipeline;
-    void (*on_change)(void *ctx); /* the consumer has come up, or has failed */
+    void (*on_change)(void *ctx);                     /* the consumer has come up, or has failed */
+    void (*on_worker)(void *ctx, struct text status); /* may be NULL */
     void *ctx;
 };
 

@@ -11,6 +11,10 @@
 #define SAMPLES_BYTES \
     ((size_t)32 << 10) /* of one queue in one bulletin; more samples are dropped */
 
+/* The workers' statuses that wait for a bulletin are dropped beyond this size or age. */
+#define WORKERS_BYTES     ((size_t)256 << 10)
+#define WORKERS_FRESH_FOR (2 * MONO_S)
+
 #define SPEED_EVERY   (1 * MONO_S) /* a busy queue is described this often even if its counts stay */
 #define ANSWER_WITHIN (5 * MONO_S)
 #define SUMMARY_EVERY (60 * MONO_S) /* at most */
@@ -108,6 +112,9 @@ void replica_queue_put_news(struct replica_queue *q, struct buf *out, mono_t now
         q->stats.samples_dropped += q->n_samples;
     buf_fini(&q->samples);
     q->n_samples = 0;
+    if (described && q->workers.n > 0 && now - q->workers_since < WORKERS_FRESH_FOR)
+        described = buf_append(out, q->workers.p, q->workers.n) == 0;
+    buf_fini(&q->workers);
     if (!described)
         return;
     q->has_news = q->asks = q->must_want = false;
@@ -218,6 +225,16 @@ void replica_queue_tell_demand(struct replica_queue *q, struct demand demand)
     q->has_news = q->has_news || demand.running != q->demand.running ||
                   demand.waiting != q->demand.waiting || demand.slots != q->demand.slots;
     q->demand = demand;
+}
+
+void replica_queue_tell_worker(struct replica_queue *q, struct text status)
+{
+    if (q->n_views == 0 || q->workers.n >= WORKERS_BYTES)
+        return;
+    if (q->workers.n == 0)
+        q->workers_since = clock_now();
+    if (bulletin_put_worker(&q->workers, status) == 0)
+        q->has_news = true;
 }
 
 struct demand replica_queue_demand_of_peers(const struct replica_queue *q,
@@ -468,6 +485,7 @@ int replica_queue_new(struct replicas *r, const struct replica_queue_options *o,
                                 .pipeline = o->pipeline,
                                 .backend = o->backend,
                                 .on_news = o->on_news,
+                                .on_worker = o->on_worker,
                                 .ctx = o->ctx,
                                 .asks = true};
     list_push_back(&r->queues, &q->node);
@@ -497,6 +515,7 @@ void replica_queue_free(struct replica_queue *q)
     pipeline_share_with(q->pipeline, NULL, NULL);
     list_remove(&q->node);
     buf_fini(&q->samples);
+    buf_fini(&q->workers);
     free(q->views);
     free(q->marks);
     free(q);

@@ -166,6 +166,14 @@ static void on_sidecar(void *ctx, struct forward_announcement a)
     }
 }
 
+static void on_worker(void *ctx, struct text status)
+{
+    const struct reading *in = ctx;
+    const struct replica_queue *q = in->source.queue;
+    if (q != NULL && q->on_worker != NULL && in->source.same_reports)
+        q->on_worker(q->ctx, status);
+}
+
 static void on_open(void *ctx)
 {
     struct replicas *r = ctx;
@@ -199,8 +207,8 @@ static bool on_bulletin(void *ctx, const struct message *m)
     if (answer_call(r, m))
         return false;
     struct reading in = {.replicas = r};
-    struct bulletin_visitor visitor = {on_head, on_queue,  on_sample, on_summary,
-                                       &in,     on_demand, on_fields, on_sidecar};
+    struct bulletin_visitor visitor = {on_head,   on_queue,  on_sample,  on_summary, &in,
+                                       on_demand, on_fields, on_sidecar, on_worker};
     int result = bulletin_read(message_body(m), &visitor);
     if (in.is_own)
         return true;

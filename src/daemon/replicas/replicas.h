@@ -78,6 +78,7 @@ struct replica_queue_options {
      * replicas, and when one of them changes its stance. May be NULL. */
     void (*on_news)(void *ctx);
     void *ctx;
+    void (*on_worker)(void *ctx, struct text status); /* a peer has passed it on; may be NULL */
 };
 
 /* Adds a queue. Returns 0 or ERR_NOMEM. */
@@ -95,6 +96,8 @@ struct forward_replicas replica_queue_sidecars(const struct replica_queue *q);
 void replica_queue_tell(struct replica_queue *q, const struct replica_load *load,
                         const struct replica_stance *stance);
 void replica_queue_tell_demand(struct replica_queue *q, struct demand demand);
+/* Passes a worker's status on, because RabbitMQ gives each message of the reports queue to one replica. */
+void replica_queue_tell_worker(struct replica_queue *q, struct text status);
 /* The sum of the other replicas' demands. `mean_job` stands for the waiting jobs of one that tells only their number. */
 struct demand replica_queue_demand_of_peers(const struct replica_queue *q,
                                             struct demand_cost mean_job);

@@ -61,6 +61,7 @@ struct replica_queue {
     struct pipeline *pipeline;
     struct backend *backend;
     void (*on_news)(void *ctx);
+    void (*on_worker)(void *ctx, struct text status);
     void *ctx;
 
     struct peer_view *views;
@@ -75,6 +76,8 @@ struct replica_queue {
     struct forward_announcement sidecar;
     struct buf samples; /* as records */
     size_t n_samples;
+    struct buf workers; /* their statuses, as records */
+    mono_t workers_since;
     mono_t described_at;
 
     uint64_t wants_from; /* the peer whose summary is awaited, or 0 */

@@ -23,6 +23,9 @@
 #define X_HARBINGER_PRIORITY      "x-harbinger-priority"
 #define X_HARBINGER_DEATHS        "x-harbinger-deaths"
 
+/* Workers send this one to the reports exchange. */
+#define X_HARBINGER_WORKER "x-harbinger-worker"
+
 /* With the intake's name, this is the exchange through which a job's copy keeps its routing key. */
 #define COPIES_EXCHANGE_PREFIX "harbinger.copies."
 

@@ -22,7 +22,7 @@ struct inbox_options {
     struct link *link;
     const char *prefix; /* of the queue's name */
     const char *exchange;
-    const char *keys[4];    /* one to three, and then NULL */
+    const char *keys[10];   /* at least one, and then NULL */
     bool declares_exchange; /* as a direct one, which goes with its last queue */
     uint16_t prefetch;
     uint64_t max_message_bytes; /* a larger message comes without its body */

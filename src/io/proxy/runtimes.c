@@ -16,15 +16,16 @@ enum { WAYS = 4 }; /* the neighbouring slots in which a task can be */
 #define START_TOLD_WITHIN (5 * MONO_S)
 
 struct runtimes_entry {
-    uint64_t id;        /* the task's, hashed; 0 = empty */
-    uint64_t turn;      /* a later task has a higher one */
-    const void *sender; /* of the event that it has started; NULL unless it runs */
-    uint64_t followed;  /* its delivery's id while it is followed, or else 0 */
-    uint64_t job;       /* its latest delivery's id; 0 once that has ended */
+    uint64_t id;       /* the task's, hashed; 0 = empty */
+    uint64_t turn;     /* a later task has a higher one */
+    void *sender;      /* of the event that it has started; NULL unless it runs */
+    uint64_t followed; /* its delivery's id while it is followed, or else 0 */
+    uint64_t job;      /* its latest delivery's id; 0 once that has ended */
     void *owner, *receiver;
     struct list node; /* runtimes.running, while it runs or is followed */
     mono_t started_at, expected, lost_at;
     char worker[PROXY_NAME_BYTES];
+    uint16_t n_attempts; /* that were put and have not failed; a retry may go to another table */
     uint16_t n;
     char lesson[PROXY_LESSON_MAX];
 };
@@ -125,6 +126,7 @@ static uint64_t put(struct runtimes *r, struct text task_id, const struct proxy_
     if (e == NULL)
         return task;
     stop(r, e);
+    e->n_attempts = (uint16_t)(e->id == task ? e->n_attempts + 1 : 1);
     e->id = task;
     e->turn = ++r->n_remembered;
     e->job = d->id;
@@ -203,13 +205,18 @@ static struct text member(const json_t *event, const char *name)
     return (struct text){json_string_value(value), json_string_length(value)};
 }
 
+static void *sender_of(const struct runtimes_sender *from)
+{
+    return from->worker != NULL ? from->worker : from->ctx;
+}
+
 /* Without heartbeats, a task is lost once it has run far longer than expected. */
 static void start(struct runtimes *r, struct runtimes_entry *e, struct text worker,
                   const struct runtimes_sender *from)
 {
     if (is_listed(e))
         list_remove(&e->node);
-    e->sender = from->ctx;
+    e->sender = sender_of(from);
     e->started_at = from->now;
     e->lost_at =
         mono_add(from->now, e->expected > 0 ? mono_add(3 * mono_min(e->expected, MONO_NEVER / 3),
@@ -233,12 +240,12 @@ static void take_pulse(struct runtimes *r, const json_t *active, const struct ru
     if (from->pulse == NULL || !json_is_integer(active))
         return;
     for (struct list *node = r->running.next; node != &r->running; node = node->next)
-        n += LIST_ENTRY(node, struct runtimes_entry, node)->sender == from->ctx;
+        n += LIST_ENTRY(node, struct runtimes_entry, node)->sender == sender_of(from);
     size_t excess = n > counted ? n - counted : 0, most = from->pulse->excess;
     for (struct list *node = r->running.prev, *prev; node != &r->running; node = prev) {
         struct runtimes_entry *e = LIST_ENTRY(node, struct runtimes_entry, node);
         prev = node->prev;
-        if (e->sender != from->ctx)
+        if (e->sender != sender_of(from))
             continue;
         if (excess > 0 && most > 0 && e->started_at <= from->pulse->at) {
             stop(r, e);
@@ -262,14 +269,23 @@ static bool read_event(struct runtimes *r, const json_t *json, const struct runt
     if (event == EVENT_OTHER || id.n == 0)
         return false;
     struct runtimes_entry *e = find(r, number_of(r, id));
+    if (event == EVENT_STARTED && from->worker != NULL) {
+        bool is_known = e != NULL && e->n_attempts > 0;
+        if (is_known)
+            start(r, e, member(json, "hostname"), from);
+        from->started(from->ctx, is_known);
+        return false;
+    }
     if (e == NULL || (from->may_tell != NULL && !from->may_tell(from->ctx, e->owner)))
         return false;
     if (event == EVENT_STARTED && from->may_tell != NULL)
         start(r, e, member(json, "hostname"), from);
-    else if (event == EVENT_SUCCEEDED || event == EVENT_REVOKED || e->sender == from->ctx)
+    else if (event == EVENT_SUCCEEDED || event == EVENT_REVOKED || e->sender == sender_of(from))
         stop(r, e);
     if ((event == EVENT_FAILED || event == EVENT_RETRIED) && from->failed != NULL)
         from->failed(from->ctx, e->owner, (struct text){e->lesson, e->n}, event == EVENT_FAILED);
+    if (event == EVENT_RETRIED && e->n_attempts > 0)
+        e->n_attempts--;
     const json_t *runtime = json_object_get(json, "runtime");
     double ms = json_is_number(runtime) ? json_number_value(runtime) * 1000 : -1;
     if (event != EVENT_SUCCEEDED || !isfinite(ms) || ms < 0)
@@ -351,6 +367,7 @@ void runtimes_each_running(const struct runtimes *r, const void *owner, proxy_jo
                                           .worker = e->worker,
                                           .lesson = {e->lesson, e->n},
                                           .since = e->started_at,
-                                          .is_exact = true});
+                                          .is_exact = true,
+                                          .sender = e->sender});
     }
 }

@@ -30,9 +30,8 @@ enum {
     RUNTIMES_EVENT_BYTES = 256 << 10, /* larger ones are not read */
 };
 
-/* The routing keys of a single task-succeeded event, and of a list of task events. */
-#define RUNTIMES_KEY_SINGLE "task.succeeded"
-#define RUNTIMES_KEY_BATCH  "task.multi"
+/* The routing key of a list of task events. */
+#define RUNTIMES_KEY_BATCH "task.multi"
 
 #define RUNTIMES_BELIEVED_FOR (60 * MONO_S) /* after an event that told of a delivery */
 
@@ -79,6 +78,11 @@ struct runtimes_sender {
     struct runtimes_pulse *pulse; /* may be NULL */
     /* An attempt of a remembered task has failed. Unless that is final, Celery retries it. May be NULL. */
     void (*failed)(void *ctx, void *owner, struct text lesson, bool is_final);
+
+    /* For a reader of the events of all workers. `worker` stands for the sender in place of `ctx`, and its tasks are listed without
+     * may_tell. `started` hears of each start, and whether that is of an attempt that was put here. */
+    void *worker;
+    void (*started)(void *ctx, bool is_known);
 };
 
 /* Parses one event or a list of events. Calls `learn` for each remembered task that has succeeded, forgets that

@@ -81,8 +81,8 @@ def jobs_without_a_worker_are_an_outage_until_one_comes() -> None:
         with Scene() as scene:
             daemon = scene.start(settings, backend)
             equal(value(daemon, "health.problems"), 0)
-            equal("hung" in value(daemon, "health"), backend == "harbinger")
-            equal("harbinger_overdue_jobs" in daemon.metrics(), backend == "harbinger")
+            assert not value(daemon, "health.hung")
+            equal(daemon.metrics()["harbinger_overdue_jobs"], 0)
             scene.publish(200)
             scene.wait_problem("no_workers")
             assert "problem     jobs wait, and there is no worker" in scene.cli("status")

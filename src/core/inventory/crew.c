@@ -1,0 +1,222 @@
+#include "core/inventory/crew.h"
+
+#include "base/array.h"
+#include "base/num.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+/* A replica passes a status on within this time. */
+#define RELAYED_WITHIN (1 * MONO_S)
+/* A status lists the jobs that have run for a second. The rest is for the delay of the events. */
+#define IN_STATUS_AFTER (1500 * MONO_MS)
+
+/* ---- the list ---- */
+
+/* Sets *at to the worker's place, or to where it belongs. */
+static struct crew_worker *find(const struct crew *c, const char *name, uint32_t pid, size_t *at)
+{
+    size_t low = 0, high = c->n;
+    while (low < high) {
+        *at = (low + high) / 2;
+        struct crew_worker *w = c->v[*at];
+        int order = strcmp(name, w->name);
+        if (order == 0 && pid == w->pid)
+            return w;
+        if (order < 0 || (order == 0 && pid < w->pid))
+            high = *at;
+        else
+            low = *at + 1;
+    }
+    *at = low;
+    return NULL;
+}
+
+struct crew_worker *crew_enter(struct crew *c, const char *name, uint32_t pid)
+{
+    size_t at, each = sizeof(struct crew_worker *);
+    struct crew_worker *w = find(c, name, pid, &at);
+    if (w != NULL || c->n == CREW_MOST_WORKERS ||
+        array_reserve((void *)&c->v, &c->cap, c->n + 1, each) < 0)
+        return w;
+    w = calloc(1, sizeof *w);
+    if (w == NULL)
+        return NULL;
+    (void)snprintf(w->name, sizeof w->name, "%s", name);
+    w->pid = pid;
+    memmove((void *)(c->v + at + 1), (void *)(c->v + at), (c->n++ - at) * each);
+    c->v[at] = w;
+    return w;
+}
+
+static void remove_at(struct crew *c, size_t at)
+{
+    struct crew_worker *w = c->v[at];
+    if (c->on_forget != NULL)
+        c->on_forget(c->ctx, w);
+    memmove((void *)(c->v + at), (void *)(c->v + at + 1),
+            (--c->n - at) * sizeof(struct crew_worker *));
+    free(w->jobs);
+    free(w);
+}
+
+void crew_forget(struct crew *c, struct crew_worker *w)
+{
+    size_t at;
+    if (find(c, w->name, w->pid, &at) != NULL)
+        remove_at(c, at);
+}
+
+void crew_tick(struct crew *c, mono_t now)
+{
+    for (size_t i = c->n; i-- > 0;)
+        if (now >= c->v[i]->silent_at)
+            remove_at(c, i);
+}
+
+struct crew *crew_new(struct worker_queue queue)
+{
+    struct crew *c = calloc(1, sizeof *c);
+    if (c != NULL)
+        c->queue = queue;
+    return c;
+}
+
+void crew_free(struct crew *c)
+{
+    if (c == NULL)
+        return;
+    crew_tick(c, MONO_NEVER);
+    free((void *)c->v);
+    free(c);
+}
+
+/* ---- statuses ---- */
+
+/* A worker that has left is kept for a moment, or a replica's copy of its previous status would bring it back. */
+void crew_take_status(struct crew_worker *w, const struct worker_status *status, mono_t now)
+{
+    size_t bytes = status->n_jobs * sizeof *w->jobs;
+    free(w->jobs);
+    w->jobs = bytes > 0 ? malloc(bytes) : NULL;
+    w->n_jobs = w->jobs != NULL ? status->n_jobs : 0;
+    if (w->jobs != NULL)
+        memcpy(w->jobs, status->jobs, bytes);
+    w->serves = status->serves;
+    w->counts = status->counts;
+    w->has_status = true;
+    w->status_at = now;
+    w->silent_at = now + (w->serves ? CREW_SILENT_AFTER : RELAYED_WITHIN);
+}
+
+bool crew_hear(struct crew *c, struct text json, enum crew_source source, mono_t now)
+{
+    struct worker_status status;
+    size_t at;
+    if (!worker_status_read(json, c->queue, &status))
+        return false;
+    struct crew_worker *w =
+        status.serves ? crew_enter(c, status.name, 0) : find(c, status.name, 0, &at);
+    if (w == NULL)
+        return false;
+    if (source == CREW_FROM_WORKER || w->serves || now >= w->silent_at)
+        crew_take_status(w, &status, now);
+    return true;
+}
+
+/* ---- counting ---- */
+
+static uint64_t number_of(const struct crew_count *count, struct id id)
+{
+    return id.instance == count->instance ? id.sequence : 0;
+}
+
+/* A job that another replica has forwarded may have ended unseen, and its successor be listed already. */
+static bool has_room(const struct crew_worker *w)
+{
+    return !w->has_status || w->counts.slots == 0 ||
+           w->n_running < maximum(w->counts.slots, w->counts.busy);
+}
+
+static bool is_covered_by_status(const struct crew_worker *w, struct id id, mono_t started_at)
+{
+    for (size_t i = 0; i < w->n_jobs; i++)
+        if (w->jobs[i].id.sequence == id.sequence && w->jobs[i].id.instance == id.instance)
+            return true;
+    return w->has_status && started_at < w->status_at - IN_STATUS_AFTER;
+}
+
+void crew_count_begin(const struct crew_count *count)
+{
+    for (size_t i = 0; i < count->crew->n; i++)
+        count->crew->v[i]->n_running = 0;
+}
+
+/* In the heartbeats' count, other tasks can hide that this one has ended without an event. So it is then never overdue. */
+void crew_count_task(const struct crew_count *count, struct crew_worker *w, struct id id,
+                     struct inventory_job task)
+{
+    if (!w->serves || !has_room(w) || is_covered_by_status(w, id, task.since))
+        return;
+    task.number = number_of(count, id);
+    inventory_add_running(count->inventory, &task, w->name, w->has_status || !w->has_other_tasks);
+    w->n_running++;
+}
+
+/* An end that is recorded near the start or before it is that of an earlier attempt. */
+static bool has_ended(const struct inventory *inv, const struct inventory_job *job)
+{
+    const struct recorded_job *j = waits_job(inv->waits, job->number);
+    return j != NULL && j->state != RECORDED_OPEN && j->ended_at != RECORDED_NEVER &&
+           j->ended_at > job->since + MONO_S;
+}
+
+static void count_status(const struct crew_count *count, struct crew_worker *w)
+{
+    uint32_t n_ended = 0;
+    for (size_t i = 0; i < w->n_jobs; i++) {
+        const struct worker_job *told = &w->jobs[i];
+        struct inventory_job job = {.number = number_of(count, told->id),
+                                    .key = {told->key.raw, told->key.n},
+                                    .since = w->status_at - told->running_for,
+                                    .name = text_of(told->name)};
+        if (has_ended(count->inventory, &job)) {
+            n_ended++;
+        } else if (has_room(w)) {
+            inventory_add_running(count->inventory, &job, w->name, true);
+            w->n_running++;
+        }
+    }
+    /* Behind a backlog, the next job has taken the slot. */
+    bool has_backlog =
+        count->inventory->now - waits_backlog_at(count->inventory->waits) < 2 * MONO_S;
+    w->n_running =
+        clamped(maximum(w->n_running, without(w->counts.busy, has_backlog ? 0 : n_ended)));
+}
+
+struct crew_totals crew_count_end(const struct crew_count *count)
+{
+    struct crew *c = count->crew;
+    for (size_t i = 0; i < c->n; i++) {
+        count_status(count, c->v[i]);
+        c->has_had_workers = c->has_had_workers || c->v[i]->serves;
+    }
+    return crew_totals(c);
+}
+
+struct crew_totals crew_totals(const struct crew *c)
+{
+    struct crew_totals sum = {0};
+    for (size_t i = 0; i < c->n; i++) {
+        const struct crew_worker *w = c->v[i];
+        if (!w->serves)
+            continue;
+        uint32_t slots = clamped(maximum(maximum(w->counts.slots, w->n_running), 1));
+        sum.workers++;
+        sum.consumers += clamped(maximum(w->counts.consumers, 1));
+        sum.slots += slots;
+        sum.running += w->n_running;
+        sum.hidden_slots += w->counts.has_busy ? 0 : slots - w->n_running;
+    }
+    return sum;
+}

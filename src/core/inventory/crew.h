@@ -1,0 +1,94 @@
+/*
+ * The crew of a sidecar's queue: the workers that have told of themselves, by a status or by Celery's events.
+ *
+ * A status replaces all that was known of its worker. Events add only the tasks that are too young to be in it, so a task whose end
+ * no event tells does not stay listed. For a worker without a status, the events are all there is.
+ *
+ * The module is pure. If memory is short or the crew is full, a worker is not listed, and counts like one that tells nothing.
+ */
+#ifndef HARBINGER_CORE_INVENTORY_CREW_H
+#define HARBINGER_CORE_INVENTORY_CREW_H
+
+#include "core/inventory/inventory.h"
+#include "core/inventory/worker_status.h"
+
+enum { CREW_MOST_WORKERS = 1024 };
+
+#define CREW_SILENT_AFTER (15 * MONO_S)
+
+struct crew_worker {
+    char name[WORKER_NAME_BYTES];
+    uint32_t pid; /* tells Celery's workers of one name apart; otherwise 0 */
+    bool serves;  /* the queue; otherwise it is not listed */
+    mono_t silent_at;
+    struct worker_counts counts;
+
+    bool has_status;
+    mono_t status_at;
+    struct worker_job *jobs;
+    size_t n_jobs;
+
+    /* The reader of Celery's events keeps these. */
+    bool has_tasks; /* it has started some that this daemon has forwarded for this queue */
+    bool has_other_tasks;
+    mono_t pulse_at;
+    size_t pulse_excess;
+
+    uint32_t n_running; /* at the latest count */
+};
+
+struct crew {
+    struct worker_queue queue;
+    struct crew_worker **v; /* by name */
+    size_t n, cap;
+    bool has_had_workers;
+    /* The worker is about to be freed. May be NULL. */
+    void (*on_forget)(void *ctx, const struct crew_worker *w);
+    void *ctx;
+};
+
+/* Borrows the names. Returns NULL if memory is short. */
+struct crew *crew_new(struct worker_queue queue) MUST_CHECK;
+void crew_free(struct crew *c);
+
+/* ---- news ---- */
+
+enum crew_source { CREW_FROM_WORKER, CREW_FROM_REPLICA };
+
+/* Takes a status, which may be any bytes. Returns whether it concerned this queue. */
+bool crew_hear(struct crew *c, struct text json, enum crew_source source, mono_t now);
+
+/* Finds the worker, or adds it as one that does not serve. Returns NULL if there is no room. */
+struct crew_worker *crew_enter(struct crew *c, const char *name, uint32_t pid);
+void crew_take_status(struct crew_worker *w, const struct worker_status *status, mono_t now);
+void crew_forget(struct crew *c, struct crew_worker *w);
+
+/* Call it once a second. It forgets the silent workers. */
+void crew_tick(struct crew *c, mono_t now);
+
+/* ---- counting ---- */
+
+struct crew_totals {
+    uint32_t workers;
+    uint32_t consumers, slots; /* at least one of each for a worker */
+    uint32_t running;
+    uint32_t hidden_slots; /* of which their workers do not tell whether they are busy */
+};
+
+/* A count adds the running jobs to an inventory, which then borrows from the crew. */
+struct crew_count {
+    struct crew *crew;
+    struct inventory *inventory;
+    uint64_t instance; /* of the ids whose jobs are in the inventory's record */
+};
+
+/* Call these in their order, the second for each task that runs according to the events. */
+void crew_count_begin(const struct crew_count *count);
+void crew_count_task(const struct crew_count *count, struct crew_worker *w, struct id id,
+                     struct inventory_job task);
+struct crew_totals crew_count_end(const struct crew_count *count);
+
+/* The running jobs are those of the latest count. */
+struct crew_totals crew_totals(const struct crew *c);
+
+#endif

@@ -1,0 +1,108 @@
+"""The sidecar lists the workers that tell of themselves, and their running jobs."""
+import json
+
+import pika
+from stock import JOBS, Group, counts, equal, harness, jobs, meet, teach, wait_for, wait_slots, wait_until
+
+WORK = "harbinger.work"
+
+
+def _workers(daemon):
+    rows = json.loads(daemon.http(f"/overview?queue={JOBS}")[1])["detail"]["workers"]
+    return [(row["name"], row["concurrency"], row["in_flight"]) for row in rows]
+
+
+def _waiting(daemon):
+    now = jobs(daemon)
+    return [row["waiting"] for row in now["kinds"] + now["elsewhere"]]
+
+
+def _consume(group, prefetch):
+    """Returns a function that gives the ids of the jobs that the new consumer has got."""
+    connection, ids = group.enter_context(harness.connect(group.vhost.uri())), []
+    channel = connection.channel()
+    channel.basic_qos(prefetch_count=prefetch)
+    channel.basic_consume(WORK, lambda _, __, properties, ___: ids.append(properties.headers["x-harbinger-id"]))
+    return lambda: connection.process_data_events(0) or ids
+
+
+def _tell(group, name, queues, expiration="60000", body="[]"):
+    headers = {"x-harbinger-worker": json.dumps({"name": name, "queues": queues})}
+    group.channel.basic_publish("harbinger.reports", "", body, pika.BasicProperties(headers=headers, expiration=expiration))
+
+
+def a_status_gives_the_slots_the_running_jobs_and_the_verdict():
+    with Group() as group:
+        daemon = group.daemon(backend="rabbitmq")
+        teach(group, daemon)
+        group.publish(12, "short")
+        wait_until(lambda: jobs(daemon)["waiting_jobs"] == sum(_waiting(daemon)) == 12, what=lambda: jobs(daemon))
+        taken = _consume(group, 4)
+        wait_until(lambda: len(taken()) == 4 and counts(daemon) == {"p/short": (8, None)}, what=lambda: jobs(daemon))
+        equal(jobs(daemon)["running"], None)
+
+        running = [{"id": taken()[0], "running_ms": 600_000, "message_id": "order 7"}]
+        entries = [{"queue": JOBS, "slots": 4, "busy": 4, "running": running}, {"queue": "other", "slots": 9, "busy": 9}]
+        wait_until(lambda: _tell(group, "<b>", entries) or jobs(daemon)["problem"] == "hung", what=lambda: jobs(daemon))
+        now = jobs(daemon)
+        equal([(job["name"], job["worker"], job["id"], job["overdue"]) for job in now["running"]],
+              [("p/short", "<b>", "order 7", True)])
+        equal((now["slots"], now["running_jobs"], now["unlisted_consumers"], round(now["done_in_ms"], -3)), (4, 4, 0, 12000))
+        equal((_workers(daemon), daemon.metrics()["harbinger_overdue_jobs"]), ([("<b>", 4, 4)], 1))
+        wait_slots(daemon, 4 + 8 / 10)
+
+        _consume(group, 1)  # a worker that tells nothing
+        wait_until(lambda: _tell(group, "<b>", entries)
+                   or [jobs(daemon)[name] for name in ("slots", "running_jobs", "unlisted_consumers")] == [5, 5, 1],
+                   what=lambda: jobs(daemon))
+
+
+def replicas_pass_statuses_on_and_ignore_those_that_may_be_stale():
+    with Group() as group:
+        daemons = [group.daemon(backend="rabbitmq") for _ in range(2)]
+        meet(*daemons)
+        for one in daemons:
+            wait_for(one, "reports.consuming", True)
+        entries = [{"queue": WORK, "slots": 2, "busy": 1}]
+        _tell(group, "stale", entries, expiration=None)
+        _tell(group, None, 7, body=json.dumps({"key": "p/long", "duration_ms": 1}))
+        for name in "ab":
+            _tell(group, name, entries)
+        for one in daemons:
+            wait_until(lambda: _workers(one) == [("a", 2, 1), ("b", 2, 1)], what=lambda: _workers(one))
+            equal((jobs(one)["slots"], jobs(one)["running_jobs"]), (4, 2))
+        equal(sum(one.status()["reports"]["learned"] for one in daemons), 1, "reports beside a malformed status")
+        for name in "ab":
+            _tell(group, name, [])
+        wait_until(lambda: all(_workers(one) == jobs(one)["running"] == [] for one in daemons))
+
+
+def a_celery_worker_without_a_status_is_known_by_its_events():
+    with Group() as group:
+        def send(kind, pid, **fields):
+            event = {"hostname": "celery@host", "pid": pid, "type": kind, **fields}
+            group.channel.basic_publish("celeryev", kind.replace("-", "."), json.dumps(event))
+
+        def expect(workers, tasks):
+            wait_until(lambda: (_workers(daemon), [job["id"] for job in jobs(daemon)["running"] or []]) == (workers, tasks),
+                       what=lambda: (_workers(daemon), jobs(daemon)))
+        group.channel.exchange_declare("celeryev", "topic")
+        daemon = group.daemon(backend="rabbitmq")
+        taken = _consume(group, 2)
+        for task in "t1", "t2":
+            group.channel.basic_publish("", JOBS, "", pika.BasicProperties(correlation_id=task, headers={"task": "mail"}))
+        wait_until(lambda: len(taken()) == 2)
+        wait_for(daemon, "celery.events.consuming", True)
+        send("task-started", 2, uuid="of another queue")
+        send("task-started", 1, uuid="t1")
+        send("worker-heartbeat", 1, active=3, freq=60)
+        expect([("celery@host", 3, 1)], ["t1"])
+        send("task-retried", 1, uuid="t1")
+        send("task-started", 1, uuid="t1")  # the retry has gone to another queue
+        send("task-started", 1, uuid="t2")
+        expect([("celery@host", 3, 1)], ["t2"])
+        send("worker-offline", 1)
+        expect([], [])
+
+
+harness.main(globals())

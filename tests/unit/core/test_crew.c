@@ -1,0 +1,203 @@
+#include "core/inventory/crew.h"
+#include "core/inventory/forecast.h"
+
+#include "lib/testmain.h"
+
+#include <stdio.h>
+
+#define AT(s)          ((1000 + (s)) * MONO_S)
+#define ENTRY(members) "{'name':'w','queues':[{'queue':'jobs'," members "}]}"
+
+enum { INSTANCE = 0xa };
+static const struct hb_key KEY = {"k", 1};
+
+static struct hb_predictor *predictor;
+static struct waits *waits;
+static struct crew *crew;
+static struct inventory inv;
+
+/* Three jobs of a second each have been forwarded. */
+static void begin(void)
+{
+    struct hb_predictor_options o;
+    hb_predictor_options_init(&o);
+    predictor = hb_predictor_new(&o);
+    waits = waits_new(predictor, (struct hash_seed){1, 2});
+    crew = crew_new((struct worker_queue){"jobs", "work"});
+    for (int i = 0; i < 3; i++) {
+        ck_assert(hb_predictor_observe(predictor, KEY, (struct hb_key){0}, 1000, AT(0)));
+        waits_arrived(waits, &(struct waits_arrival){.key = KEY, .at = AT(0)}, AT(0));
+    }
+}
+
+static void end(void)
+{
+    crew_free(crew);
+    waits_free(waits);
+    hb_predictor_free(predictor);
+}
+
+static bool hear_from(enum crew_source source, const char *status, mono_t now)
+{
+    char json[512];
+    (void)snprintf(json, sizeof json, "%s", status);
+    for (char *p = json; (p = strchr(p, '\'')) != NULL;)
+        *p = '"';
+    return crew_hear(crew, text_of(json), source, now);
+}
+
+static bool hear(const char *status, mono_t now)
+{
+    return hear_from(CREW_FROM_WORKER, status, now);
+}
+
+/* Unless `task` is 0, the events say that the first worker runs that job. */
+static struct crew_totals count(mono_t now, uint64_t task, mono_t since)
+{
+    struct crew_count c = {crew, &inv, INSTANCE};
+    inventory_init(&inv, predictor, waits, (struct hash_seed){3, 4}, now);
+    crew_tick(crew, now);
+    crew_count_begin(&c);
+    if (task != 0)
+        crew_count_task(&c, crew->v[0], (struct id){INSTANCE, task},
+                        (struct inventory_job){0, KEY, since});
+    return crew_count_end(&c);
+}
+
+START_TEST(only_the_entries_of_this_queue_count)
+{
+    begin();
+    ck_assert(!hear("{'name':'v','queues':[{'queue':'other','slots':9}]}", AT(0)));
+    ck_assert(hear(
+        "{'new':[{}],'name':'w','queues':[{'queue':'other','slots':9,'busy':9},"
+        "{'queue':'jobs','slots':4,'busy':1,'consumers':3},{'queue':'work','slots':1,'busy':1}]}",
+        AT(0)));
+    struct crew_totals t = count(AT(0), 0, 0);
+    ck_assert(t.workers == 1 && t.slots == 5 && t.running == 2 && t.consumers == 4 &&
+              t.hidden_slots == 0);
+    end();
+}
+END_TEST
+
+START_TEST(malformed_parts_are_left_out_and_names_stay_text)
+{
+    static const char *const refused[] = {"", "[]", "{'name':'w'}",
+                                          "{'name':7,'queues':[{'queue':'jobs'}]}",
+                                          "{'name':'w','queues':[{'queue':'jobs'}"};
+    begin();
+    for (size_t i = 0; i < ARRAY_SIZE(refused); i++)
+        ck_assert(!hear(refused[i], AT(0)));
+    ck_assert(
+        hear("{'name':'\\u001b\\u0000\xff<\\u00e9','queues':[{'queue':'jobs','slots':1e9,'busy':-1,"
+             "'running':[{'id':'x/k','running_ms':1},{'id':'a-1-0-x/k','running_ms':1e300}]}]}",
+             AT(0)));
+    struct crew_totals t = count(AT(0), 0, 0);
+    ck_assert(t.slots == 1 && t.running == 0 && t.hidden_slots == 1);
+    ck_assert_str_eq(crew->v[0]->name, "?\?\?<\xc3\xa9");
+    end();
+}
+END_TEST
+
+START_TEST(the_crew_has_a_limit_and_silent_workers_make_room)
+{
+    char status[100];
+    begin();
+    for (int i = 0; i <= CREW_MOST_WORKERS; i++) {
+        (void)snprintf(status, sizeof status, "{'name':'%d','queues':[{'queue':'jobs'}]}", i);
+        ck_assert_int_eq(hear(status, AT(i > 0)), i < CREW_MOST_WORKERS);
+    }
+    ck_assert_uint_eq(count(AT(14), 0, 0).workers, CREW_MOST_WORKERS);
+    ck_assert_uint_eq(count(AT(15), 0, 0).workers, CREW_MOST_WORKERS - 1);
+    ck_assert(hear(status, AT(15)));
+    ck_assert_uint_eq(count(AT(16), 0, 0).workers, 1);
+    end();
+}
+END_TEST
+
+START_TEST(a_late_copy_from_a_replica_does_not_bring_a_worker_back)
+{
+    begin();
+    hear_from(CREW_FROM_REPLICA, ENTRY("'slots':1"), AT(0));
+    ck_assert(hear("{'name':'w','queues':[]}", AT(1)));
+    hear_from(CREW_FROM_REPLICA, ENTRY("'slots':1"), AT(1));
+    ck_assert_uint_eq(count(AT(1), 0, 0).workers, 0);
+    hear(ENTRY("'slots':1"), AT(1));
+    ck_assert_uint_eq(count(AT(1), 0, 0).workers, 1);
+    end();
+}
+END_TEST
+
+START_TEST(a_job_runs_until_its_report_and_does_not_wait_meanwhile)
+{
+    begin();
+    waits_failed(waits, 2, 100, AT(1));
+    hear(ENTRY("'slots':4,'busy':3,'running':[{'id':'a-1-0-x/k','running_ms':9000},"
+               "{'id':'a-2-0-x/k','running_ms':9000},{'id':'b-3-0-x/k','running_ms':1000}]"),
+         AT(10));
+    ck_assert_uint_eq(count(AT(11), 0, 0).running, 3);
+    ck_assert_uint_eq(inv.n_overdue, 2);
+    inventory_add_unreported(&inv);
+    ck_assert_double_eq(forecast_own_demand(&inv).waiting, 1);
+    waits_finished(waits, 1, 10000, AT(11));
+    ck_assert_uint_eq(count(AT(11), 0, 0).running, 2);
+    ck_assert_uint_eq(inv.n_listed, 2);
+    end();
+}
+END_TEST
+
+START_TEST(events_add_only_the_tasks_that_are_too_young_for_the_status)
+{
+    begin();
+    hear(ENTRY("'slots':4,'busy':1,'running':[{'id':'a-1-0-x/k','running_ms':1000}]"), AT(10));
+    ck_assert_uint_eq(count(AT(11), 1, AT(9)).running, 1);
+    ck_assert_uint_eq(count(AT(11), 2, AT(10)).running, 2);
+    ck_assert_uint_eq(count(AT(11), 2, AT(5)).running, 1);
+    end();
+}
+END_TEST
+
+START_TEST(without_a_status_a_task_is_overdue_only_if_no_other_can_hide_its_end)
+{
+    begin();
+    struct crew_worker *w = crew_enter(crew, "celery@host", 1);
+    w->serves = true;
+    w->silent_at = MONO_NEVER;
+    ck_assert_ptr_ne(crew_enter(crew, "celery@host", 2), w);
+    for (int i = 0; i < 2; i++) {
+        w->has_other_tasks = i;
+        ck_assert_uint_eq(count(AT(60), 1, AT(0)).running, 1);
+        ck_assert_int_eq(inv.running[0].is_overdue, !i);
+    }
+    end();
+}
+END_TEST
+
+/* The worker has prefetched four of these jobs, but another queue's jobs take three of its slots. */
+START_TEST(only_workers_that_do_not_tell_are_taken_to_be_busy)
+{
+    struct demand_cost each = demand_cost_of(6000);
+    struct demand_work_queue counted = {
+        .waiting = 10, .proved = 4, .told_slots = 4, .told_running = 1, .left_out = 1};
+    struct demand d = demand_of_work_queue(demand_of_waiting(14, each), counted, each);
+    ck_assert_double_eq(d.running, 1);
+    ck_assert_double_eq_tol(d.slots, 1.4, 1e-9);
+    counted.consumers = 2;
+    ck_assert_double_eq(demand_of_work_queue(demand_of_waiting(14, each), counted, each).running,
+                        3);
+}
+END_TEST
+
+Suite *suite(void)
+{
+    const TTest *const tests[] = {
+        only_the_entries_of_this_queue_count,
+        malformed_parts_are_left_out_and_names_stay_text,
+        the_crew_has_a_limit_and_silent_workers_make_room,
+        a_late_copy_from_a_replica_does_not_bring_a_worker_back,
+        a_job_runs_until_its_report_and_does_not_wait_meanwhile,
+        events_add_only_the_tasks_that_are_too_young_for_the_status,
+        without_a_status_a_task_is_overdue_only_if_no_other_can_hide_its_end,
+        only_workers_that_do_not_tell_are_taken_to_be_busy,
+        NULL};
+    return suite_of("crew", tests);
+}
