@@ -15,7 +15,7 @@ install_subdir('clients/node', exclude_directories: 'node_modules', install_dir:
 install_subdir('clients/java', exclude_directories: 'target', install_dir: clients_dir)
 
 # The manual's pages lie beside the README, so the manual's own README gets another name. link-docs adjusts the links.
-install_subdir('../docs', strip_directory: true, exclude_directories: 'measurements/results', exclude_files: 'README.md', install_dir: doc_dir)
+install_subdir('../docs', strip_directory: true, exclude_files: 'README.md', install_dir: doc_dir)
 install_data('../docs/README.md', rename: 'index.md', install_dir: doc_dir)
 # Release 0.1.0 installed these pages at the top.
 foreach old, page : {'amqp': 'reference/amqp', 'backends': 'reference/backends', 'broker': 'reference/grpc', 'celery': 'reference/celery',

@@ -7,8 +7,6 @@ test('usage', find_program('usage.sh'), args: meson.project_source_root(), suite
 test('installation', find_program('install.sh'), args: meson.project_build_root(), depends: [harbingerd, harbinger_cli, libharbinger, libharbinger_client],
   suite: ['docs', 'release'], protocol: 'tap', env: plain_env)
 test('README', find_program('commands.sh'), args: meson.project_source_root(), suite: 'docs', protocol: 'tap')
-test('kept results', needs, args: ['gnuplot', files('results.sh'), meson.project_source_root()],
-  suite: 'docs', protocol: 'tap', env: plain_env, timeout: 300)
 
 test('links', python, args: files('test_links.py'), suite: 'docs', protocol: 'tap')
 test('design', python, args: files('test_design.py'), suite: 'docs', protocol: 'tap')

@@ -19,6 +19,8 @@ test('lab_hol', with_rabbit, args: [python.full_path(), files('test_lab_hol.py')
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 300)
 test('lab_prodflow', with_rabbit, args: [python.full_path(), files('test_lab_prodflow.py')],
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 240, depends: [harbinger_cli, prodflow])
+test('sidecar_experiment', with_rabbit, args: ['--needs', 'gnuplot', python.full_path(), files('test_sidecar_experiment.py')],
+  suite: 'integration', protocol: 'tap', env: live_env, timeout: 240, depends: [harbinger_cli, harbingerd, prodflow])
 test('lab_normal', python, args: files('test_lab_normal.py'),
   suite: 'integration', protocol: 'tap', env: live_env, depends: harbinger_cli)
 test('lab_studies', python, args: files('test_lab_studies.py'),
