@@ -19,7 +19,7 @@ install_subdir('../docs', strip_directory: true, exclude_files: 'README.md', ins
 install_data('../docs/README.md', rename: 'index.md', install_dir: doc_dir)
 # Release 0.1.0 installed these pages at the top.
 foreach old, page : {'amqp': 'reference/amqp', 'backends': 'reference/backends', 'broker': 'reference/grpc', 'celery': 'reference/celery',
-    'drop-in': 'getting-started', 'experiments': 'measurements/experiments', 'faults': 'contributing/faults', 'sept': 'reference/sept',
+    'drop-in': 'proxy', 'experiments': 'measurements/experiments', 'faults': 'contributing/faults', 'sept': 'reference/sept',
     'simulate': 'reference/simulate', 'trace': 'reference/trace'}
   install_symlink(old + '.md', pointing_to: page + '.md', install_dir: doc_dir)
 endforeach

@@ -1,4 +1,4 @@
-"""A Celery application with two queues, for trying Harbinger as README.md describes. It has no code for Harbinger.
+"""A Celery application with two queues, for trying the proxy as docs/proxy.md describes. It has no code for Harbinger.
 
     celery -A shop -b URL worker -Q orders,media -c 4 -E     runs the tasks
     python3 shop.py URL                                      sends a burst of tasks, and waits for their results

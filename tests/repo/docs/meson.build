@@ -12,12 +12,15 @@ test('links', python, args: files('test_links.py'), suite: 'docs', protocol: 'ta
 test('design', python, args: files('test_design.py'), suite: 'docs', protocol: 'tap')
 
 # These pages are scripts, which run on a private node. Each page of the manual continues where the previous one ends.
-test('README with Celery', with_rabbit, args: ['--needs', 'celery curl jq pip', files('run-page', '../../../README.md')],
-  suite: ['docs', 'broker', 'rabbitmq3'], protocol: 'tap', env: live_env, timeout: 600, depends: [harbingerd, harbinger_cli])
-test('manual', with_rabbit, args: ['--needs', 'celery curl jq pip', '--plugins', 'rabbitmq_shovel',
+test('README as a script', with_rabbit, args: ['--needs', 'celery curl java jq node pip', files('run-page', '../../../README.md')],
+  suite: ['docs', 'broker', 'rabbitmq3'], protocol: 'tap', env: live_env, timeout: 900, depends: [harbingerd, harbinger_cli])
+test('manual', with_rabbit, args: ['--needs', 'curl jq pip', '--plugins', 'rabbitmq_shovel',
     files('run-page', '../../../docs/getting-started.md',
-    '../../../docs/monitoring.md', '../../../docs/troubleshooting.md', '../../../docs/production.md', '../../../docs/sidecar.md')],
+    '../../../docs/monitoring.md', '../../../docs/troubleshooting.md', '../../../docs/sidecar.md', '../../../docs/production.md')],
   suite: ['docs', 'broker'], protocol: 'tap', env: live_env, timeout: 600, depends: [harbingerd, harbinger_cli])
+test('manual for the proxy', with_rabbit, args: ['--needs', 'celery curl jq pip',
+    files('run-page', '../../../docs/proxy.md', '../../../docs/monitoring.md', '../../../docs/troubleshooting.md')],
+  suite: ['docs', 'broker', 'rabbitmq3'], protocol: 'tap', env: live_env, timeout: 600, depends: [harbingerd, harbinger_cli])
 test('deploy', with_rabbit, args: ['--needs', 'curl promtool systemd-analyze yaml', '--plugins', 'rabbitmq_prometheus',
     python.full_path(), files('test_deploy.py')],
   suite: ['docs', 'broker', 'release'], protocol: 'tap', env: live_env, timeout: 180, depends: [harbingerd, harbinger_cli])

@@ -61,6 +61,15 @@ def the_pages_that_programs_and_examples_name_exist() -> None:
     equal(missing, set(), "missing pages")
 
 
+def the_pages_and_headings_that_alerts_name_exist() -> None:
+    alerts = (harness.ROOT / "deploy/prometheus/alerts.yaml").read_text(encoding="utf-8")
+    named = re.findall(r'([\w/-]+\.md)(?:, \\"([^"]+)\\")?', alerts)
+    assert any(heading for _, heading in named), named
+    for page, heading in named:
+        text = _prose(harness.ROOT / "docs" / page)
+        assert not heading or f"# {heading}\n" in text, f"docs/{page} lacks the heading {heading!r}"
+
+
 def a_missing_file_and_a_missing_heading_are_found() -> None:
     with tempfile.TemporaryDirectory() as folder:
         page = pathlib.Path(folder) / "a.md"

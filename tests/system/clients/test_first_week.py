@@ -1,4 +1,4 @@
-"""A Celery fleet under load goes through its first week with the sidecar, by the commands of docs/sidecar.md."""
+"""A Celery fleet under load goes through its first week with the sidecar, by the commands of the manual."""
 import collections
 import contextlib
 import pathlib

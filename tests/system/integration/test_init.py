@@ -252,13 +252,13 @@ def each_backend_has_two_names():
             assert texts[0] == texts[1] and f"\nbackend: {new}\n" in texts[0], texts
 
 
-def the_readme_shows_the_call_that_init_prints():
+def the_manual_shows_the_call_and_the_variable_that_init_prints():
     readme = (harness.ROOT / "README.md").read_text()
     words = re.search(r"^harbinger init (--backend sidecar .*)", readme, re.M)[1]
     with Vhost() as v, _folder() as folder:
         said = _init(folder, *re.sub(r"amqp://\S+", v.uri(), words).split())
         call = r"harbinger_celery\.use_work_queue\(.*?\)"
-        equal(re.findall(call, said), re.findall(call, readme))
+        equal(re.findall(call, said), re.findall(call, (harness.ROOT / "docs/workers.md").read_text())[:1])
         assert f"`HARBINGER_WORKER_QUEUES={_variables(said)[0][0]}`" in readme, said
 
 
