@@ -273,6 +273,16 @@ unsigned conf_priority(const struct conf *c, unsigned level)
     return c->work.priorities.n > level ? c->work.priorities.v[level] : c->levels - 1 - level;
 }
 
+const char *conf_obstacle_to_tiers(const struct conf *c)
+{
+    if (c->work.priorities.n > 0)
+        return "work.priorities";
+    if (c->work.respect_priority == CONF_RESPECT_ALWAYS ||
+        c->work.respect_priority == CONF_RESPECT_NONZERO)
+        return "work.respect_priority";
+    return c->work.exchange[0] != '\0' ? "work.exchange" : NULL;
+}
+
 unsigned conf_highest_priority(const struct conf *c)
 {
     unsigned highest = 0;

@@ -482,6 +482,9 @@ unsigned conf_priority(const struct conf *c, unsigned level);
 /* Of all levels: the x-max-priority that the work queue needs. */
 unsigned conf_highest_priority(const struct conf *c);
 
+/* The option that fixes the work queue's priorities, so that the sidecar cannot apply fair.tenant; NULL if there is none. */
+const char *conf_obstacle_to_tiers(const struct conf *c);
+
 /* The number that a table gives to a label of n bytes, or -1. */
 int conf_label_value(const struct conf_labels *table, const char *label, size_t n);
 /* The level that `static` gives to a label of n bytes, or -1. */

@@ -216,6 +216,18 @@ static void check_needs_broker(struct conf_checker *k, const char *key, bool is_
                  key);
 }
 
+/* If the option may be meant for other queues, the sidecar reports a gap instead (work_queue.h). */
+static void check_tenants(struct conf_checker *k)
+{
+    const char *other = k->c->fair.tenant.n > 0 ? conf_obstacle_to_tiers(k->c) : NULL;
+    if (other != NULL && !is_inherited(k->c, "fair.tenant") &&
+        !conf_uses_backend(k->c, CONF_BACKEND_HARBINGER))
+        disagree(k, "fair.tenant", other,
+                 "fair.tenant: the sidecar must choose its work queue's priorities itself; remove "
+                 "%s, or set backend: proxy",
+                 other);
+}
+
 /* Only the order by keys can leave a slot idle. */
 static void check_reserve(struct conf_checker *k)
 {
@@ -317,7 +329,7 @@ bool conf_queue_options_agree(const struct conf *c, const struct conf *presets,
     check_sept(&k, presets);
     check_chain(&k);
     check_reserve(&k);
-    check_needs_broker(&k, "fair.tenant", c->fair.tenant.n > 0);
+    check_tenants(&k);
     check_needs_broker(&k, "max_running", c->max_running.n > 0);
     return k.n_failures == 0;
 }

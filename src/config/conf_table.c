@@ -341,8 +341,9 @@ const struct conf_option conf_options[] = {
      HELP("Fixed levels for mode: static, as LABEL: LEVEL. Other labels get default_level.")},
 
     {ROW("fair.tenant", SOURCES, fair.tenant, "[]"), .sources = PRODUCERS | BIT(CONF_SOURCE_TYPE), R, .example = "[header:tenant]",
-     HELP("Sources of a job's tenant, as for key.producer. A free worker gets a job of the tenant with the fewest running jobs. "
-          "An empty list turns that off.")},
+     HELP("Sources of a job's tenant, as for key.producer. With the proxy, a free worker gets a job of the tenant with the "
+          "fewest running jobs. The sidecar gives lower priorities to tenants with a backlog, so its work queue needs three times "
+          "as many (docs/reference/fairness.md). An empty list turns that off.")},
 
     {ROW("max_running", LABELS, max_running, ""), RANGE("0", "1000000"), R, .example = "export_report: 2", SCOPE(QUEUE),
      HELP("The maximum number of running jobs of a kind, as LABEL: COUNT. 0 pauses the kind. It needs the proxy backend, and is not "

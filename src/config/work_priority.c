@@ -6,7 +6,7 @@
 /* RabbitMQ recommends priorities up to 10, so these ranks are kept apart before any levels are. */
 enum { COMMON_RANKS = 11 };
 
-/* Each priority of a classic queue costs RabbitMQ time. A new one gets more only to keep ranks apart. */
+/* Each priority of a classic queue costs RabbitMQ time. A new one gets more only to keep ranks or tiers apart. */
 enum { MOST_NEW_SLOTS = 3 * COMMON_RANKS };
 
 struct queue_priorities work_intake_priorities(const struct work_view *v)
@@ -50,7 +50,8 @@ unsigned work_slots(const struct work_view *v)
 /* ---- bands ---- */
 
 struct bands {
-    unsigned n_slots, n_ranks, n_levels;
+    unsigned n_slots, n_ranks;
+    unsigned n_levels; /* of all tiers together */
     unsigned standard; /* the rank of a job without a priority */
     unsigned n_usual;  /* 1 if that is rank 0, and otherwise 2 */
 };
@@ -60,11 +61,6 @@ static struct bands bands_of(const struct work_view *v, unsigned n_slots, unsign
     struct queue_priorities intake = work_intake_priorities(v);
     unsigned standard = queue_priority_rank(intake, -1);
     return (struct bands){n_slots, intake.highest + 1U, n_levels, standard, standard > 0 ? 2 : 1};
-}
-
-static struct bands existing_bands(const struct work_view *v)
-{
-    return bands_of(v, work_slots(v), v->intake->single_active ? 1 : work_level_slots(v->conf));
 }
 
 static bool is_scarce(struct bands b)
@@ -85,6 +81,30 @@ static unsigned usual_width(const struct work_view *v, struct bands b)
     return minimum(maximum(width, v->intake->max_priority > 0 ? 1 : 2), b.n_levels);
 }
 
+bool work_wants_tiers(const struct work_view *v)
+{
+    return v->conf->fair.tenant.n > 0 && conf_obstacle_to_tiers(v->conf) == NULL &&
+           !v->intake->single_active;
+}
+
+bool work_has_tiers(const struct work_view *v)
+{
+    if (!work_wants_tiers(v))
+        return false;
+    struct bands plain = bands_of(v, work_slots(v), v->conf->levels), b = plain;
+    b.n_levels *= N_TIERS;
+    if (!is_scarce(b))
+        return b.n_levels <= b.n_slots;
+    bool costs_no_level = is_scarce(plain) || plain.n_levels == 1;
+    return costs_no_level && usual_width(v, b) == b.n_levels;
+}
+
+static struct bands existing_bands(const struct work_view *v)
+{
+    unsigned n_levels = v->intake->single_active ? 1 : work_level_slots(v->conf);
+    return bands_of(v, work_slots(v), work_has_tiers(v) ? N_TIERS * n_levels : n_levels);
+}
+
 bool work_is_usual(const struct work_view *v, int64_t producer)
 {
     struct queue_priorities intake = work_intake_priorities(v);
@@ -103,9 +123,10 @@ unsigned work_new_max_priority(const struct work_view *v)
 {
     const struct conf *c = v->conf;
     struct bands b = bands_of(v, UINT8_MAX + 1, c->work.priorities.n > 0 ? 1 : work_level_slots(c));
-    unsigned most = maximum(b.n_ranks + b.n_usual * (b.n_levels - 1), MOST_NEW_SLOTS);
-    unsigned wanted = b.n_ranks * b.n_levels;
-    unsigned n_slots = minimum(minimum(wanted, most), b.n_slots);
+    unsigned width = work_wants_tiers(v) ? N_TIERS * b.n_levels : b.n_levels;
+    unsigned scarce = maximum(b.n_ranks + b.n_usual * (width - 1), MOST_NEW_SLOTS);
+    unsigned wanted = b.n_ranks * b.n_levels <= MOST_NEW_SLOTS ? b.n_ranks * width : scarce;
+    unsigned n_slots = minimum(wanted, b.n_slots);
     return maximum(n_slots - 1, conf_highest_priority(c));
 }
 
@@ -127,12 +148,20 @@ static unsigned scarce_slot(struct bands b, unsigned width, unsigned rank, unsig
 
 uint8_t work_priority(const struct work_view *v, unsigned level, int64_t producer)
 {
+    return work_priority_in(v, TIER_BOTTOM, level, producer);
+}
+
+uint8_t work_priority_in(const struct work_view *v, enum tier tier, unsigned level,
+                         int64_t producer)
+{
     const struct conf *c = v->conf;
     struct bands b = existing_bands(v);
     unsigned configured = conf_priority(c, v->intake->single_active ? c->levels - 1 : level);
     if (c->work.priorities.n > 0 && (work_orders_levels(v) || b.n_ranks == 1))
         return (uint8_t)configured;
     unsigned height = v->intake->single_active ? 0 : n_priorities_below(c, configured);
+    if (b.n_levels > c->levels)
+        height += tier * c->levels;
     unsigned rank = queue_priority_rank(work_intake_priorities(v), producer);
     unsigned slot = is_scarce(b)
                         ? minimum(scarce_slot(b, usual_width(v, b), rank, height), b.n_slots - 1)

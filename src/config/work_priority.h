@@ -13,6 +13,9 @@
  * other rank gets one slot. A band that is too narrow merges the levels of the shortest work. If the slots
  * still run out, neighbouring ranks share one, but a lower rank never gets a higher slot.
  *
+ * With `fair.tenant`, a band has the levels once for each tier (core/pipeline/tiers.h). There are tiers only if
+ * every rank that would have a band without them gets all three.
+ *
  * The numbers in `work.priorities` are sent as they are, because other publishers or queues may rely on them.
  * Ranks then get bands only while levels play no role.
  */
@@ -21,6 +24,7 @@
 
 #include "config/conf.h"
 #include "core/pipeline/credit.h"
+#include "core/pipeline/tiers.h"
 #include "io/amqp/queue_facts.h"
 #include "io/amqp/props.h"
 
@@ -44,6 +48,11 @@ unsigned work_level_slots(const struct conf *c);
 /* False in shadow mode and with a single active consumer, where jobs keep the intake's order. */
 bool work_orders_levels(const struct work_view *v);
 
+/* Whether fair.tenant is set and would apply in a work queue with enough priorities. `v->work` is not used. */
+bool work_wants_tiers(const struct work_view *v);
+/* Whether the work queue also has those priorities. The mode plays no role. */
+bool work_has_tiers(const struct work_view *v);
+
 /* Whether a producer's priority has one of the usual ranks. `producer` is negative if there is none. */
 bool work_is_usual(const struct work_view *v, int64_t producer);
 
@@ -59,6 +68,9 @@ unsigned work_new_max_priority(const struct work_view *v);
 
 /* The job's priority in the work queue. `producer` is the producer's priority, or negative if there is none. */
 uint8_t work_priority(const struct work_view *v, unsigned level, int64_t producer);
+/* The same for a job in any tier, and not only in the bottom one. A work queue without tiers ignores `tier`. */
+uint8_t work_priority_in(const struct work_view *v, enum tier tier, unsigned level,
+                         int64_t producer);
 
 /* The level with which a new job is published: the last one if the work queue has two priorities and the job cannot pay for
  * the high one. Priorities that come from the producer or from `work.priorities` are not rationed. */

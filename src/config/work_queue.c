@@ -195,6 +195,9 @@ unsigned work_queue_gaps(const struct work_view *v, bool all_ranks)
         [WORK_GAP_RANKS] = !listed && !work->missing && work_lacks_bands(v, all_ranks),
         [WORK_GAP_LISTED] = listed && work_intake_priorities(v).highest > 0 &&
                             (all_ranks || intake->max_priority > 0),
+        [WORK_GAP_TIERS] =
+            work_wants_tiers(v) && !work->missing && !work->away && !work_has_tiers(v),
+        [WORK_GAP_TENANTS] = v->conf->fair.tenant.n > 0 && !work_wants_tiers(v),
     };
     unsigned gaps = 0;
     for (unsigned gap = 0; gap < WORK_N_GAPS; gap++)
@@ -273,6 +276,17 @@ const struct work_gap_words *work_gap_words(enum work_gap gap)
              "work.priorities sets each job's priority, so the producers' priorities "
              "are ignored",
              "remove work.priorities, or set work.respect_priority: never"},
+        [WORK_GAP_TIERS] =
+            {"tenants",
+             "fair.tenant has no effect, because it needs three of the work queue's priorities for "
+             "each level",
+             "lower `levels`, or " REPLACE "; a quorum queue has too few before RabbitMQ 4.3, so "
+             "there use the proxy, or work.type: classic, which is not replicated"},
+        [WORK_GAP_TENANTS] =
+            {"tenants",
+             "fair.tenant has no effect with a single active consumer, work.priorities, "
+             "work.exchange, or work.respect_priority: always or nonzero",
+             "remove that setting, or set fair.tenant to [] for this queue"},
     };
     return &words[gap];
 }

@@ -32,6 +32,8 @@ enum work_gap {
     WORK_GAP_LEVELS,
     WORK_GAP_RANKS,
     WORK_GAP_LISTED,
+    WORK_GAP_TIERS,
+    WORK_GAP_TENANTS,
     WORK_N_GAPS
 };
 

@@ -35,7 +35,7 @@ says() {
     result "$name" "$("$@" > out 2>&1 || echo "exit code $?"; grep -qF -- "$text" out || { echo "expected: $text"; cat out; })"
 }
 
-echo "1..25"
+echo "1..26"
 frozen=$here/../compat/trace-2/tenants.hbt
 golden tenants_export 0 "$harbinger" trace export "$frozen"
 "$harbinger" trace export "$frozen" | "$harbinger" trace convert --producer producer --size size --tenant tenant --out again.hbt 2> err
@@ -60,9 +60,12 @@ has "the default arms show fair share" "runs[-1]['arm'] == 'daemon:fair=true' an
 has "fair.tenant applies to the daemon" "runs[-1]['arm'] == 'daemon:fair=false' and others[1] == 500 and others[-1] == 42500" \
     "${small[@]}" -c fair.yaml
 has "also from --set" "others == [500]" "${small[@]}" --arms daemon --set 'backend=harbinger,fair.tenant=[header:tenant]'
-says "the other backend gets a hint" "Try --set backend=harbinger" "$harbinger" simulate "${small[@]}"
-refuses "and has no fair share" 2 "--arms: arm daemon: fair share needs backend: proxy" \
-    "$harbinger" simulate "${small[@]}" --arms daemon:fair=true
+has "the sidecar's tiers reach past any backlog" "runs[-1]['arm'] == 'daemon:fair=true' and others[1] > 1900000 and others[-1] == 500 and
+runs[-1]['ended_s'] == 2501" deep.hbt --workers 8 --history 0
+# The first quiet job waits for the flood's 16 jobs in the top tier.
+has "and let the start of a flood go first" "[run['top_tenants'][1]['mean_wait_ms'] for run in runs] == [7500, 7500, 500]" "${small[@]}" \
+    --arms daemon:fair=true,sept-priorities:fair=true,sept-fair
+says "an option that rules them out is named" "no fair share with work.exchange" "$harbinger" simulate "${small[@]}" --set work.exchange=x
 says "a trace without tenants gets a note" "trace convert --tenant" "$harbinger" simulate small.csv --history 0 -c fair.yaml
 says "so does static mode" "fair share is simulated only in predictive mode" \
     "$harbinger" simulate "${small[@]}" -c fair.yaml --set mode=static,policy=paper

@@ -41,6 +41,7 @@ unit_tests = {
     'value_keys': [pipeline_dep, broker_check_dep],
     'census': pipeline_dep,
     'overdue': pipeline_dep,
+    'tiers': gain_dep,
     'id': pipeline_dep,
     'journal': pipeline_dep,
     'seen': pipeline_dep,

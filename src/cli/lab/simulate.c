@@ -253,8 +253,8 @@ static int offer_fair_share(struct simulate *s, struct sim_options *base)
     const struct simulate_run *fifo = &s->runs[0], *daemon = &s->runs[1];
     struct err e;
     bool has_tenants = s->input.file_has_tenants || s->input.set.tenants.n > 0;
-    if (!has_tenants || daemon->conf->backend != CONF_BACKEND_HARBINGER ||
-        daemon->o.router != SIM_FLOW)
+    if (!has_tenants || daemon->o.router != SIM_FLOW ||
+        (daemon->o.by_priorities && conf_obstacle_to_tiers(daemon->conf) != NULL))
         return CLI_OK;
     s->arms[s->n_arms++] = daemon->o.fair ? DAEMON_ARM ":fair=false" : DAEMON_ARM ":fair=true";
     base->intake.body_bytes = fifo->o.intake.body_bytes; /* a recording may have set it */

@@ -50,11 +50,11 @@ static void print_daemon(const struct simulate *s, unsigned arm)
     if (r->o.intake.window > 0)
         print_window(s, arm);
     else
-        printf(", %u priorities.\n", r->conf->levels);
+        printf(", %u priorities.\n", r->conf->levels * r->result.n_tiers);
     if (r->result.is_fair)
         puts("  The workers are shared fairly between the trace's tenants, as with fair.tenant.");
-    if (r->conf->backend == CONF_BACKEND_RABBITMQ && s->info.n_tenants > 0)
-        puts("  Fair share between tenants needs the other backend. Try --set backend=harbinger.");
+    if (r->o.by_priorities && s->info.n_tenants > 0 && conf_obstacle_to_tiers(r->conf) != NULL)
+        printf("  The sidecar has no fair share with %s.\n", conf_obstacle_to_tiers(r->conf));
     if (r->conf->mode == CONF_MODE_SHADOW)
         puts("  Shadow mode keeps the order. Try --set mode=predictive.");
     if (r->conf->backend == CONF_BACKEND_RABBITMQ && r->conf->work.type == CONF_WORK_QUORUM)

@@ -47,7 +47,7 @@ static mono_t duration_of(const struct builder *b, const struct recorded_job *j)
 
 static int place_of(const struct recorded_job *j)
 {
-    return 1 + (UINT8_MAX - j->rank) * (UINT8_MAX + 1) + j->level;
+    return 1 + ((UINT8_MAX - j->rank) << 16 | (UINT8_MAX - j->tier) << 8 | j->level);
 }
 
 /* Not every job gets an outcome: a report can be lost, or go to another replica. Jobs of one kind and priority start

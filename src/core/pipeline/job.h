@@ -20,6 +20,7 @@ struct job {
     struct text body; /* may be absent although body_bytes is known */
     bool has_priority;
     uint8_t priority;
+    uint8_t rank; /* of that priority in its queue; needed only with tiers (tiers.h) */
     uint64_t body_bytes;
     uint32_t
         value_hash; /* in a replay: the hash that its key had (core/predict/value_key.h); else 0 */

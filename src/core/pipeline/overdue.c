@@ -59,6 +59,12 @@ void overdue_reported(struct overdue *o, uint64_t number, double duration_ms)
         o->first = place_of(o, 1);
 }
 
+void overdue_reported_elsewhere(struct overdue *o, double duration_ms, bool is_ahead)
+{
+    o->reported.all_ms += fmax(duration_ms, 0);
+    o->reported.ahead_ms += is_ahead ? fmax(duration_ms, 0) : 0;
+}
+
 bool overdue_is_due(const struct overdue *o, mono_t now)
 {
     if (o->n_marks == 0)

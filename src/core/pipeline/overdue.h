@@ -48,11 +48,13 @@ struct overdue {
     unsigned first, n_marks;
 };
 
-/* Jobs are numbered from 1, without gaps. `estimate_ms` is negative if there is none. */
+/* Jobs have rising numbers above 0. `estimate_ms` is negative if there is none. */
 void overdue_published(struct overdue *o, uint64_t number, bool is_last_level, double estimate_ms,
                        mono_t now);
 /* An attempt has ended. `duration_ms` is negative if it is not known. */
 void overdue_reported(struct overdue *o, uint64_t number, double duration_ms);
+/* The same for a job of another tier (tiers.h). `is_ahead` says whether it counts as overtaking. */
+void overdue_reported_elsewhere(struct overdue *o, double duration_ms, bool is_ahead);
 
 bool overdue_is_due(const struct overdue *o, mono_t now);
 

@@ -28,7 +28,7 @@ const double pipeline_duration_bounds_ms[PIPELINE_N_DURATION_BOUNDS] = {
 struct pipeline {
     struct pipeline_rules rules;
     struct hb_predictor *predictor;
-    unsigned default_level, shadow_level;
+    unsigned n_levels, default_level, shadow_level;
     bool is_sept; /* the predictor's rule is SEPT, so it also tracks the workload as a whole */
     struct hash_seed seed;
     const char *queue;
@@ -39,6 +39,7 @@ struct pipeline {
     struct fields *fields;
     struct census *census;   /* may be NULL */
     struct overdue *overdue; /* may be NULL */
+    struct tiers *tiers;     /* may be NULL */
     struct trials trials;
     struct pipeline_stats stats;
     struct pipeline_observer observer;
@@ -65,6 +66,7 @@ struct pipeline *pipeline_new(const struct pipeline_options *o, struct err *err)
     struct pipeline *pl = calloc(1, sizeof *pl);
     if (pl == NULL)
         goto out;
+    pl->n_levels = o->predictor.levels;
     pl->default_level = o->predictor.default_level;
     pl->is_sept = o->predictor.rule == HB_RULE_SEPT;
     /* SEPT puts most of the work into the last level. If an operator switches back to shadow mode
@@ -99,6 +101,7 @@ void pipeline_free(struct pipeline *pl)
     fields_free(pl->fields);
     census_free(pl->census);
     free(pl->overdue);
+    tiers_free(pl->tiers);
     free(pl);
 }
 
@@ -118,6 +121,21 @@ int pipeline_bound_waits(struct pipeline *pl)
 uint64_t pipeline_instance(const struct pipeline *pl)
 {
     return pl->instance;
+}
+
+int pipeline_allow_tiers(struct pipeline *pl, bool is_allowed)
+{
+    bool is_wanted = is_allowed && pipeline_has_tenants(pl);
+    if (is_wanted == (pl->tiers != NULL))
+        return 0;
+    tiers_free(pl->tiers);
+    pl->tiers = is_wanted ? tiers_new(pl->n_levels) : NULL;
+    return is_wanted && pl->tiers == NULL ? ERR_NOMEM : 0;
+}
+
+struct tiers *pipeline_tiers(struct pipeline *pl)
+{
+    return pl->tiers;
 }
 
 struct hb_predictor *pipeline_predictor(struct pipeline *pl)
@@ -327,6 +345,35 @@ static void try_new_kind(const struct pipeline *pl, struct decision *d)
     d->reason = d->is_trial ? PIPELINE_REASON_TRIAL : PIPELINE_REASON_NEW_KIND;
 }
 
+static void demote(const struct pipeline *pl, struct decision *d)
+{
+    d->is_demoted = true;
+    d->is_trial = false;
+    d->level = pl->shadow_level;
+    d->reason = PIPELINE_REASON_OVERDUE;
+}
+
+static bool may_demote(const struct pipeline *pl, const struct decision *d)
+{
+    return pl->overdue != NULL && pl->rules.mode == PIPELINE_PREDICTIVE && !d->keep_priority &&
+           d->level != pl->shadow_level;
+}
+
+/* The tier follows the final level. Otherwise demoted jobs would not count for their successors, and a flood would stay on top. */
+static void choose_tier(const struct pipeline *pl, const struct job *job, mono_t now,
+                        struct decision *d)
+{
+    char scratch[JOB_SCRATCH_BYTES];
+    struct text tenant = pipeline_tenant(pl, job, scratch);
+    d->fair = (struct tiers_job){.tenant = (uint32_t)hash_bytes(&pl->seed, tenant.p, tenant.n),
+                                 .rank = job->rank,
+                                 .level = (uint8_t)d->level};
+    if (may_demote(pl, d) && tiers_is_overdue(pl->tiers, d->fair, now))
+        demote(pl, d);
+    d->fair.level = (uint8_t)d->level;
+    d->fair.tier = (uint8_t)tiers_choose(pl->tiers, d->fair);
+}
+
 void pipeline_decide(struct pipeline *pl, const struct job *job, mono_t now, struct decision *out)
 {
     struct hb_prediction *p = &out->prediction;
@@ -339,7 +386,8 @@ void pipeline_decide(struct pipeline *pl, const struct job *job, mono_t now, str
 
     bool orders = (p->has_estimate || p->is_guess) && pl->rules.mode == PIPELINE_PREDICTIVE;
     out->estimate_ms = orders ? p->estimate_ms : -1;
-    out->has_arrived_before = out->is_passed = out->is_trial = false;
+    out->has_arrived_before = out->is_passed = out->is_trial = out->is_demoted = false;
+    out->fair = (struct tiers_job){0};
     out->is_scored = is_scored(pl, p);
     out->keep_priority = keeps_priority(pl, job);
     out->priority = job->priority;
@@ -348,14 +396,10 @@ void pipeline_decide(struct pipeline *pl, const struct job *job, mono_t now, str
         out->reason = PIPELINE_REASON_PRODUCER;
     else if (orders && p->reason != HB_PREDICTED)
         try_new_kind(pl, out);
-    out->is_demoted = pl->overdue != NULL && pl->rules.mode == PIPELINE_PREDICTIVE &&
-                      !out->keep_priority && out->level != pl->shadow_level &&
-                      overdue_is_due(pl->overdue, now);
-    if (out->is_demoted) {
-        out->is_trial = false;
-        out->level = pl->shadow_level;
-        out->reason = PIPELINE_REASON_OVERDUE;
-    }
+    if (pl->tiers != NULL)
+        choose_tier(pl, job, now, out);
+    else if (may_demote(pl, out) && overdue_is_due(pl->overdue, now))
+        demote(pl, out);
 }
 
 bool pipeline_has_tenants(const struct pipeline *pl)
@@ -392,6 +436,8 @@ void pipeline_commit(struct pipeline *pl, const struct decision *decision, mono_
         overdue_published(pl->overdue, pl->sequence,
                           decision->level == pl->shadow_level && !decision->keep_priority,
                           decision->estimate_ms, now);
+    if (pl->tiers != NULL)
+        tiers_published(pl->tiers, pl->sequence, decision->fair, decision->estimate_ms, now);
     if (pl->census != NULL)
         census_count(pl->census, &decision->visit, &decision->key, now);
     if (pl->observer.decided != NULL)
@@ -442,6 +488,8 @@ static uint32_t tell_own_outcome(const struct pipeline *pl, struct witness_id id
 {
     if (id.instance != pl->instance)
         return 0;
+    if (pl->tiers != NULL)
+        tiers_reported(pl->tiers, id.number, duration_ms);
     if (pl->meter.ended != NULL)
         pl->meter.ended(pl->meter.ctx, id, outcome, duration_ms, now);
     if (!pl->rules.key.fields)

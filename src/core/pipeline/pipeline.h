@@ -25,6 +25,7 @@
 #include "core/pipeline/job.h"
 #include "core/pipeline/key.h"
 #include "core/pipeline/report.h"
+#include "core/pipeline/tiers.h"
 #include "core/pipeline/witness.h"
 
 #include <harbinger/broker.h>
@@ -69,6 +70,7 @@ struct decision {
     bool is_demoted;         /* it has the last level because a job there is overdue */
     bool is_trial;           /* it has the first level so that its new kind is learned soon */
     bool is_scored;          /* its duration will be compared with the prediction */
+    struct tiers_job fair;   /* all zero unless the pipeline has tiers */
     struct key key;
     struct census_visit visit;
 };
@@ -171,6 +173,11 @@ void pipeline_set_rules(struct pipeline *pl, const struct pipeline_rules *rules)
 /* Call it before the first job if the levels are strict priorities. Under the rule SEPT, the pipeline then bounds the wait of
  * the last level's jobs (overdue.h). Returns 0 or ERR_NOMEM. */
 int pipeline_bound_waits(struct pipeline *pl) MUST_CHECK;
+/* Says whether those priorities have room for tiers. The pipeline uses them while jobs have tenants, and forgets their counts
+ * otherwise. Call it again before the first decision under new rules. Returns 0 or ERR_NOMEM. */
+int pipeline_allow_tiers(struct pipeline *pl, bool is_allowed) MUST_CHECK;
+/* Returns NULL unless tiers are in use. */
+struct tiers *pipeline_tiers(struct pipeline *pl);
 
 /* Gives access to the predictor's statistics, keys and snapshot. The pipeline owns the
  * predictor. */

@@ -53,10 +53,12 @@ int scheduler_submit(struct scheduler *s, struct scheduler_message *m, mono_t no
     submission.headers = m->headers;
     submission.owner = m->owner;
     submission.ttl_ns = m->ttl_ns;
+    bool has_tiers = pipeline_tiers(s->options.pipeline) != NULL;
     struct broker_extras extras = {
         .waited_for = m->waited_for,
-        .rank = m->rank,
-        .tenant = pipeline_tenant(s->options.pipeline, m->job, scratch),
+        .rank = has_tiers ? decision.fair.tier : m->rank,
+        .tenant =
+            has_tiers ? (struct text){0} : pipeline_tenant(s->options.pipeline, m->job, scratch),
         .is_guess = is_guess(&decision),
     };
     int r = broker_submit_with(s->broker, &submission, extras, now, &m->id, &m->message);

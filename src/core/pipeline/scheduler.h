@@ -2,6 +2,8 @@
  * The scheduler joins a pipeline and a broker. The pipeline estimates each submitted job, the broker orders
  * the waiting jobs, and the pipeline learns the duration of each job that a worker acknowledges.
  *
+ * If the pipeline has tiers, as in a simulation of the sidecar, they take the place of both ranks and tenants.
+ *
  * It does not know where a job comes from, so several intakes can feed one scheduler. The module is pure.
  */
 #ifndef HARBINGER_CORE_PIPELINE_SCHEDULER_H

@@ -38,6 +38,7 @@ struct waits_arrival {
     struct hb_key key;
     mono_t at; /* in the past if the job has waited in a spill queue */
     unsigned level;
+    uint8_t tier;      /* within a rank, higher tiers go first (core/pipeline/tiers.h) */
     uint8_t rank;      /* its producer's priority; higher ranks go first in any order */
     bool is_scheduled; /* it is meant to run later, so its time until then is no wait */
     bool is_passed;    /* RabbitMQ has served it, in its own order */
@@ -115,7 +116,7 @@ struct recorded_job {
     float failed_ms;     /* the durations of the attempts before the latest one */
     uint32_t value_hash; /* of a value key, whose kind is `kind`; else 0 */
     uint16_t kind;       /* or KINDS_NONE */
-    uint8_t level, rank;
+    uint8_t level, tier, rank;
     uint8_t state; /* enum recorded_state */
     uint8_t queue; /* in a record of several queues: below its n_queues */
     bool is_scheduled, is_passed;

@@ -48,6 +48,7 @@ struct rewrite {
     struct text id, key; /* a header each; empty ones are not written */
     const char *reason;  /* why this level, as hb_reason_name; NULL: neither is written */
     unsigned level;
+    unsigned tier;    /* for sidecar/rules.h, which sets the priority */
     int priority;     /* -1 keeps the producer's */
     bool persist;     /* the intake may have kept the job on disk, whatever its delivery mode */
     bool impersonate; /* keep user_id */

@@ -30,7 +30,9 @@ static void on_work_answer(void *ctx)
 {
     struct sidecar *s = ctx;
     struct queue_depth_value depth = {0};
-    (void)work_room_depth(s->room, &depth);
+    struct tiers *tiers = pipeline_tiers(s->context.pipeline);
+    if (work_room_depth(s->room, &depth) && tiers != NULL)
+        tiers_counted(tiers, depth.waiting, work_room_unseen(s->room));
     if (s->count.awaits_work_queue || depth.consumers != s->count.work_consumers)
         ask_intake(s);
     s->count.work_consumers = depth.consumers;

@@ -15,6 +15,7 @@ struct pending *pending_new(struct list *all, struct delivery *d, const struct d
         .delivery = d,
         .reason = decision->reason,
         .level = decision->level,
+        .tier = decision->fair.tier,
         .keep_priority = decision->keep_priority,
         .n_id = id.n,
         .n_key = n_key,

@@ -24,7 +24,7 @@ struct pending {
     struct list node;
     struct delivery *delivery;
     const char *reason;
-    unsigned level;
+    unsigned level, tier;
     bool keep_priority;
     bool has_waited; /* work.exchange has refused it, and it has waited while others went on */
     /* 1 + the backend's count of confirms when this job was last refused; 0 if it never was. */

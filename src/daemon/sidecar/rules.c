@@ -17,6 +17,15 @@ void job_rules_fini(struct job_rules *rules)
     buf_fini(&rules->deaths);
 }
 
+uint8_t job_rules_rank(const struct job_rules *rules, const struct message *m)
+{
+    struct queue_priorities intake = work_intake_priorities(&rules->view);
+    if (intake.kind == PRIORITIES_NONE)
+        return 0;
+    struct props props = message_props(m);
+    return queue_priority_rank(intake, work_producer_priority(&props));
+}
+
 unsigned job_rules_level(struct job_rules *rules, const struct message *m, unsigned level)
 {
     struct props props = message_props(m);
@@ -30,7 +39,7 @@ static void set_priority(struct job_rules *rules, const struct props *props, str
     struct queue_priorities intake = work_intake_priorities(&rules->view);
     int64_t producer = intake.kind != PRIORITIES_NONE ? work_producer_priority(props) : -1;
     rules->saw_unusual = rules->saw_unusual || !work_is_usual(&rules->view, producer);
-    o->priority = work_priority(&rules->view, o->level, producer);
+    o->priority = work_priority_in(&rules->view, (enum tier)o->tier, o->level, producer);
 }
 
 static bool ranks_as_none(const struct work_view *v, int64_t priority)
@@ -48,8 +57,9 @@ static bool has_only_our_priority(const struct work_view *v, const struct props 
         !ranks_as_none(v, priority))
         return false;
     for (unsigned level = 0; level < v->conf->levels; level++) {
-        if (work_priority(v, level, -1) == priority)
-            return true;
+        for (enum tier tier = TIER_BOTTOM; tier < N_TIERS; tier++)
+            if (work_priority_in(v, tier, level, -1) == priority)
+                return true;
     }
     return false;
 }

@@ -26,10 +26,13 @@ struct job_rules {
 
 void job_rules_fini(struct job_rules *rules);
 
+/* The rank of the producer's priority. */
+uint8_t job_rules_rank(const struct job_rules *rules, const struct message *m);
+
 /* As work_rationed_level. Call it once for each job, however often that is published. */
 unsigned job_rules_level(struct job_rules *rules, const struct message *m, unsigned level);
 
-/* Completes `o`, whose message and level are set. `lives_for` is delivery_lives_for, and positive.
+/* Completes `o`, whose message, level and tier are set. `lives_for` is delivery_lives_for, and positive.
  * `o` is valid until the next call. Returns 0 or ERR_NOMEM. */
 int job_rules_apply(struct job_rules *rules, bool keep_priority, mono_t lives_for,
                     struct rewrite *o) MUST_CHECK;

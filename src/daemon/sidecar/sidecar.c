@@ -36,6 +36,24 @@ static void on_wake(evutil_socket_t fd, short what, void *ctx)
     sidecar_go_on(ctx);
 }
 
+/* A reload or a new work queue can bring or end the tiers at any time. Returns 0 or ERR_NOMEM. */
+static int decide(struct sidecar *s, const struct message *m, const struct job *job, mono_t now,
+                  struct decision *out)
+{
+    struct job ranked;
+    bool has_tiers = work_has_tiers(&s->rules.view);
+    if (pipeline_allow_tiers(s->context.pipeline, has_tiers) < 0)
+        return ERR_NOMEM;
+    if (has_tiers) {
+        ranked = *job;
+        ranked.rank = job_rules_rank(&s->rules, m);
+    }
+    pipeline_decide(s->context.pipeline, has_tiers ? &ranked : job, now, out);
+    if (!out->keep_priority)
+        out->level = job_rules_level(&s->rules, m, out->level);
+    return 0;
+}
+
 /* In a backlog a quarter of the deliveries wait for room, so room is checked before the prediction. */
 static int submit(struct backend *backend, struct delivery *d, const struct job *job, mono_t now)
 {
@@ -46,9 +64,8 @@ static int submit(struct backend *backend, struct delivery *d, const struct job 
         return BACKEND_FULL;
     mono_t arrived_at = d->queued_at != 0 ? d->queued_at : now;
     s->published_at = now;
-    pipeline_decide(s->context.pipeline, job, now, &decision);
-    if (!decision.keep_priority)
-        decision.level = job_rules_level(&s->rules, &d->message, decision.level);
+    if (decide(s, &d->message, job, now, &decision) < 0)
+        return ERR_NOMEM;
     size_t n_id = pipeline_print_id(s->context.pipeline, &decision, id);
     struct pending *pending = pending_new(&s->all, d, &decision, (struct text){id, n_id});
     int r = pending != NULL ? sidecar_forward(s, pending, now) : ERR_NOMEM;

@@ -53,7 +53,8 @@ static void take_conf(struct sim_options *o, const struct conf *c)
     o->size_bins = c->key.size.kind != CONF_SOURCE_NONE;
     o->fields = c->key.fields == CONF_FIELDS_AUTO ? SIM_FIELDS_AUTO : SIM_FIELDS_OFF;
     o->chain = c->key.chain && c->policy == CONF_POLICY_SEPT;
-    o->fair = c->fair.tenant.n > 0 && c->backend == CONF_BACKEND_HARBINGER;
+    o->fair = c->fair.tenant.n > 0;
+    o->by_priorities = c->backend == CONF_BACKEND_RABBITMQ;
     o->reserve = c->sept.reserve == CONF_RESERVE_AUTO ? SIM_RESERVE_AUTO : c->sept.reserve;
     conf_predictor_options(c, &o->predictor);
     take_order(&o->broker, c);
@@ -139,8 +140,8 @@ static int apply(struct sim_options *o, struct conf *c, const char *settings, co
     for (size_t i = 0; i < s.n_later; i++)
         if (sim_option_assign(o, s.later[i], e) < 0)
             return e->code;
-    if (o->fair && c->backend != CONF_BACKEND_HARBINGER)
-        return err_set(e, ERR_INVALID, "fair share needs backend: proxy");
+    if (o->by_priorities && conf_obstacle_to_tiers(c) != NULL)
+        o->fair = false;
     take_limits(o, c);
     return 0;
 }

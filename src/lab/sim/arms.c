@@ -224,6 +224,7 @@ static bool take_order(const struct sim_setting *s, struct text value, struct si
     int word;
     if (!take_word(s, value, &word))
         return false;
+    o->by_priorities = text_is(value, "priorities");
     switch (word) {
     case 0: o->broker.order = sept ? HB_ORDER_SEPT : HB_ORDER_PAPER; break;
     case 1: o->broker.order = sept ? HB_ORDER_SEPT_LEVELS : HB_ORDER_PAPER; break;

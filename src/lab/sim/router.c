@@ -167,6 +167,8 @@ int router_init(struct router *r, const struct sim_plan *plan, const struct sim_
     r->pipeline = pipeline_new(&pipeline, e);
     if (r->pipeline == NULL)
         return e->code;
+    if (pipeline_allow_tiers(r->pipeline, o->by_priorities) < 0)
+        return err_set(e, ERR_NOMEM, "no memory for fair share");
     r->scheduler = scheduler_new(
         &(struct scheduler_options){
             .pipeline = r->pipeline, .broker = o->broker, .ended = ended, .ctx = r},
@@ -272,10 +274,23 @@ static int submit_by_hand(struct router *r, struct routed_job *to, mono_t now)
         &to->message);
 }
 
+/* The sidecar asks for its work queue's length once a second. */
+static void count_for_tiers(struct router *r, mono_t now)
+{
+    struct tiers *tiers = pipeline_tiers(r->pipeline);
+    struct hb_broker_stats stats;
+    if (tiers == NULL || now < r->counts_at)
+        return;
+    hb_broker_stats(scheduler_broker(r->scheduler), &stats);
+    tiers_counted(tiers, stats.waiting, 0);
+    r->counts_at = mono_add(now, MONO_S);
+}
+
 static int submit_to_flow(struct router *r, struct routed_job *to, mono_t waited_for, mono_t now)
 {
     struct job view = job_of(r, &to->job);
     struct scheduler_message m = {.job = &view, .owner = to, .waited_for = waited_for};
+    count_for_tiers(r, now);
     int result = scheduler_submit(r->scheduler, &m, now);
     to->level = (uint8_t)m.level;
     to->reason = m.reason;

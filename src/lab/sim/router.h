@@ -18,6 +18,7 @@ struct router {
     void (*died)(void *ctx,
                  struct routed_job *job); /* after its last attempt; set before router_init */
     void *ctx;
+    mono_t counts_at;            /* when the tiers next learn the queue's length */
     const struct sim_job *shown; /* the job of the latest view for the pipeline */
     uint16_t *by_key;            /* what is known of it; ROUTER_NEW at first */
 };

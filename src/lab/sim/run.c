@@ -547,6 +547,7 @@ static int report(struct sim_run *r, struct sim_result *out, struct err *e)
     measure_finish(&r->measure, out);
     tenant_waits_finish(&r->tenant_waits, out->by_tenant);
     out->is_fair = r->o.fair;
+    out->n_tiers = pipeline_tiers(r->router.pipeline) != NULL ? N_TIERS : 1;
     out->compress = r->compress;
     out->ended_at = r->now;
     if (r->now > 0)

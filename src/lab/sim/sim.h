@@ -182,6 +182,7 @@ struct sim_options {
     enum sim_fields fields;   /* the option key.fields */
     bool chain;               /* the option key.chain */
     bool fair;                /* share the workers between tenants; only with SIM_FLOW */
+    bool by_priorities;       /* do that as the sidecar does, with tiers */
     uint64_t seed;            /* of SIM_RANDOM */
     int reserve;              /* slots or SIM_RESERVE_AUTO; only the order by keys has one */
     uint32_t split_workers;   /* SIM_SPLIT: the workers of the short keys; 0 = by their load */
@@ -266,9 +267,10 @@ struct sim_result {
     uint32_t split_workers;     /* SIM_SPLIT: both as they applied */
     mono_t split_below;
     uint64_t promotions;
-    uint64_t died; /* of the jobs: their last attempt was cut off by its lease, too */
-    bool is_fair;  /* fair share applied */
-    bool learns;   /* the predictor had a part in it */
+    uint64_t died;    /* of the jobs: their last attempt was cut off by its lease, too */
+    unsigned n_tiers; /* 1 without the sidecar's fair share */
+    bool is_fair;     /* fair share applied */
+    bool learns;      /* the predictor had a part in it */
     struct hb_predictor_stats predictor;
     struct sim_choices choices;
 };

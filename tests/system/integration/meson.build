@@ -96,7 +96,7 @@ test('recorder', with_rabbit, args: [python.full_path(), files('test_recorder.py
 
 # What depends on RabbitMQ's version, its delivery limits and its dead-lettering.
 foreach name, tags : {'amqp10': [], 'parked': ['rabbitmq3'], 'routing_key': [], 'safe_state': [],
-                     'tokens': ['rabbitmq3'], 'work_queue': ['rabbitmq3'], 'work_stranding': []}
+                     'tokens': ['rabbitmq3'], 'work_queue': ['rabbitmq3'], 'work_stranding': [], 'work_tenants': []}
   test(name, with_rabbit, args: [python.full_path(), files('test_@0@.py'.format(name))],
     suite: ['integration'] + tags, protocol: 'tap', env: live_env, timeout: 300, priority: 1,
     depends: [harbinger_cli, harbingerd])

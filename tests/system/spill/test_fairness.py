@@ -216,11 +216,10 @@ def a_label_may_be_in_both_tables_but_only_once_in_each():
         equal((done.returncode == 0, "duplicate key" in done.stdout), (is_valid, not is_valid), done.stdout)
 
 
-def the_rabbitmq_backend_refuses_both():
-    for option in "fair.tenant=[app_id]", "max_running.export=2":
-        done = subprocess.run([str(harness.BUILD / "src/daemon/harbingerd"), "--set", "backend=rabbitmq", "--set", option,
-                               "--set", f"amqp.uri={harness.AMQP}"], text=True, check=False, stderr=subprocess.PIPE, timeout=30)
-        assert done.returncode != 0 and "needs backend: proxy" in done.stderr, done.stderr
+def the_rabbitmq_backend_refuses_limits():
+    done = subprocess.run([str(harness.DAEMON), "--set", "backend=rabbitmq", "--set", "max_running.export=2",
+                           "--set", f"amqp.uri={harness.AMQP}"], text=True, check=False, stderr=subprocess.PIPE, timeout=30)
+    assert done.returncode != 0 and "needs backend: proxy" in done.stderr, done.stderr
 
 
 harness.main(globals())

@@ -382,6 +382,93 @@ START_TEST(ranks_keep_their_order)
 }
 END_TEST
 
+#define FAIR "fair: {tenant: [app_id]}\n"
+
+/* The priorities of the longest level, the top tier first. */
+static const char *tiers_at(int64_t producer)
+{
+    static char out[32];
+    unsigned p[N_TIERS];
+    for (enum tier tier = TIER_BOTTOM; tier < N_TIERS; tier++)
+        p[tier] = work_priority_in(&view, tier, conf.levels - 1, producer);
+    snprintf(out, sizeof out, "%u %u %u", p[TIER_TOP], p[TIER_MIDDLE], p[TIER_BOTTOM]);
+    return out;
+}
+
+START_TEST(tiers_need_three_times_the_priorities)
+{
+    const struct {
+        const char *yaml;
+        struct server_version version;
+        struct queue_facts intake, work;
+        int64_t producer;
+        const char *tiers;
+        bool is_gap;
+    } rows[] = {
+        {"", v4_2, classic(0), classic(8), -1, "0 0 0"},
+        {FAIR, v4_2, classic(0), classic(8), -1, "6 3 0"},
+        {FAIR, v4_2, classic(0), classic(7), -1, "0 0 0", true},
+        {FAIR "levels: 1", v4_2, classic(0), classic(2), -1, "2 1 0"},
+        {FAIR, v4_2, classic(10), classic(98), 10, "96 93 90"},
+        {FAIR, v4_2, classic(10), classic(32), 10, "30 30 30", true},
+        {FAIR, v4_2, classic(0), {0}, -1, "0 0 0", true},
+        {FAIR, v3_13, quorum(), quorum(), -1, "0 0 0", true},
+        {FAIR, v4_2, quorum(), quorum(), -1, "0 0 0", true},
+        {FAIR "levels: 1", v4_2, quorum(), quorum(), -1, "0 0 0", true},
+        {FAIR, v4_2, quorum(), classic(17), 5, "15 12 9"},
+        {FAIR, v4_3, quorum(), quorum(), 0, "6 3 0"},
+        {FAIR, v4_3, quorum(), quorum(), 1, "9 9 9"},
+        {FAIR, v4_3, quorum(), quorum(), -1, "18 15 12"},
+        {FAIR, v4_3, quorum(), quorum(), 5, "21 21 21"},
+        {FAIR, v4_3, quorum(), quorum(), 15, "31 31 31"},
+        {FAIR "levels: 4", v4_3, quorum(), quorum(), 0, "0 0 0", true},
+    };
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+        given(rows[i].yaml, rows[i].version, rows[i].intake, rows[i].work);
+        ck_assert_str_eq(tiers_at(rows[i].producer), rows[i].tiers);
+        ck_assert_uint_eq(gaps() & GAP(TIERS), rows[i].is_gap ? GAP(TIERS) : 0);
+    }
+    given(FAIR, v4_2, classic(10), classic(32));
+    ck_assert_str_eq(levels_at(1), "5 4 3");
+}
+END_TEST
+
+START_TEST(a_new_classic_queue_has_tiers_below_the_next_rank)
+{
+    for (unsigned levels = 1; levels <= 10; levels++) {
+        char yaml[96];
+        snprintf(yaml, sizeof yaml, FAIR CLASSIC "\nlevels: %u", levels);
+        given(yaml, v4_3, quorum(), classic(0));
+        for (uint8_t highest = 0; highest < 40; intake = classic(highest++)) {
+            created();
+            bool is_right = work_has_tiers(&view);
+            for (unsigned rank = 1; rank <= work_intake_priorities(&view).highest; rank++)
+                is_right &= work_priority(&view, levels - 1, rank) >
+                            work_priority_in(&view, TIER_TOP, 0, rank - 1);
+            ck_assert_msg(is_right, "%u levels, x-max-priority %u", levels, intake.max_priority);
+        }
+    }
+}
+END_TEST
+
+START_TEST(fixed_priorities_rule_tenants_out)
+{
+    static const char *const refused[] = {
+        FAIR "work: {priorities: [9, 5, 1]}", FAIR "work: {exchange: x}",
+        FAIR "work: {respect_priority: always}", FAIR "work: {respect_priority: nonzero}"};
+    for (size_t i = 0; i < ARRAY_SIZE(refused); i++) {
+        struct conf c;
+        struct conf_errors errors = {0};
+        ck_assert_int_lt(conf_load_text("test", refused[i], strlen(refused[i]), &c, &errors), 0);
+        ck_assert_ptr_nonnull(strstr(errors.line[0], "fair.tenant: the sidecar"));
+    }
+    given(FAIR, v4_2, classic(0), classic(8));
+    intake.single_active = work.single_active = true;
+    ck_assert_str_eq(tiers_at(-1), "0 0 0");
+    ck_assert_uint_eq(gaps(), GAP(TENANTS));
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {a_new_queue_inherits_and_has_no_gap,
@@ -400,6 +487,9 @@ Suite *suite(void)
                                   a_lost_consumer_timeout_is_a_gap,
                                   listed_priorities_are_sent_as_they_are,
                                   ranks_keep_their_order,
+                                  tiers_need_three_times_the_priorities,
+                                  a_new_classic_queue_has_tiers_below_the_next_rank,
+                                  fixed_priorities_rule_tenants_out,
                                   NULL};
     return suite_of("work_queue", tests);
 }

@@ -111,6 +111,19 @@ START_TEST(a_priority_is_told_even_if_the_intake_ignores_it)
 }
 END_TEST
 
+START_TEST(a_tiers_priority_is_not_taken_for_the_producers)
+{
+    static char no_exchange[] = "";
+    intake = (struct queue_facts){.type = TOPOLOGY_CLASSIC};
+    work = (struct queue_facts){.type = TOPOLOGY_CLASSIC, .max_priority = 8};
+    conf.fair.tenant.n = 1;
+    conf.work.exchange = no_exchange;
+    ck_assert_str_eq(told(8, ""), "");
+    ck_assert_str_eq(told(9, ""), "9/0");
+    conf.fair.tenant.n = 0;
+}
+END_TEST
+
 START_TEST(a_priority_is_told_even_if_its_rank_stays)
 {
     intake = work = (struct queue_facts){.type = TOPOLOGY_QUORUM};
@@ -162,6 +175,7 @@ Suite *suite(void)
                                   a_returning_job_has_its_producers_priority,
                                   a_priority_is_told_even_if_the_intake_ignores_it,
                                   a_priority_is_told_even_if_its_rank_stays,
+                                  a_tiers_priority_is_not_taken_for_the_producers,
                                   the_intakes_delivery_count_stays_behind,
                                   a_job_is_as_durable_as_in_the_intake,
                                   NULL};

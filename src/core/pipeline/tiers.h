@@ -1,0 +1,64 @@
+/*
+ * Fair share between tenants in a priority queue, where a job cannot be moved once it is published.
+ *
+ * The queue has three *tiers*, each with a priority for every level. A new job's tier follows from its tenant's outstanding jobs of
+ * the same or a shorter level: a few jobs stay in the top tier, a batch reaches the middle one, and a flood sinks to the bottom.
+ * Longer jobs do not count, so a tenant's short jobs still overtake them. A job never gets a higher tier than one that counts.
+ * Otherwise a backlog that hovers around a threshold would starve the jobs that have once crossed it.
+ *
+ * Only publishes, reports and the queue's length are known. A report ends its job and all earlier ones of the same or a higher
+ * priority, which must have left the queue. So lost reports hardly matter.
+ *
+ * Each tier has its own overtake budget (overdue.h). Work in a higher tier is charged to it only if the tenant has jobs in both.
+ * So a tenant cannot starve its own long jobs, and a flood that is overdue demotes no quiet tenant.
+ *
+ * Memory is fixed: only the latest TIERS_JOBS jobs count, and tenants are hashed into TIERS_ACCOUNTS accounts. Pure.
+ */
+#ifndef HARBINGER_CORE_PIPELINE_TIERS_H
+#define HARBINGER_CORE_PIPELINE_TIERS_H
+
+#include "base/compiler.h"
+#include "base/mono.h"
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* Without fair share, all jobs have the bottom tier. */
+enum tier { TIER_BOTTOM, TIER_MIDDLE, TIER_TOP, N_TIERS };
+
+enum {
+    TIERS_QUIET_JOBS = 16,  /* a tenant with fewer jobs is in the top tier */
+    TIERS_FLOOD_WORK = 512, /* a flood has the work of so many mean jobs, */
+    TIERS_FLOOD_PART = 16,  /* and one part in so many of all outstanding work */
+    TIERS_JOBS = 1 << 16,
+    TIERS_ACCOUNTS = 4096,
+};
+
+struct tiers_job {
+    uint32_t tenant; /* a hash of its name */
+    uint8_t rank;    /* its producer's priority; a tenant has an account for each */
+    uint8_t level;
+    uint8_t tier;
+};
+
+struct tiers;
+
+/* Returns NULL if memory is short. */
+struct tiers *tiers_new(unsigned n_levels) MUST_CHECK;
+void tiers_free(struct tiers *t);
+
+/* Returns the tier for a job of this tenant, rank and level. */
+enum tier tiers_choose(const struct tiers *t, struct tiers_job job);
+/* Whether the job must take the last level instead, because it would overtake a job that is overdue. */
+bool tiers_is_overdue(const struct tiers *t, struct tiers_job job, mono_t now);
+
+/* Jobs are numbered without gaps, from any number above 0. `estimate_ms` is negative if there is none. */
+void tiers_published(struct tiers *t, uint64_t number, struct tiers_job job, double estimate_ms,
+                     mono_t now);
+/* An attempt has ended. `duration_ms` is negative if it is not known. */
+void tiers_reported(struct tiers *t, uint64_t number, double duration_ms);
+/* The queue has `n_waiting` jobs, of any publisher, and may not have had the latest `n_unseen` yet. Outstanding jobs beyond
+ * that are ended in the queue's order. They run, have expired or were purged, or their workers do not report. */
+void tiers_counted(struct tiers *t, uint64_t n_waiting, uint64_t n_unseen);
+
+#endif
