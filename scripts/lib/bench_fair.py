@@ -1,8 +1,8 @@
-"""Quiet tenants beside one that has 100,000 jobs waiting, on plain RabbitMQ and with `fair.tenant`.
+"""Quiet tenants beside one that has 100,000 jobs waiting, on plain RabbitMQ and with `fair.tenant` in both backends.
 
 Called by scripts/bench, beside a private RabbitMQ. Eight workers with a prefetch of 1 sleep for each job. Five quiet tenants each
 send two jobs of 50 ms a second, and the flood's jobs take 20 ms. The measurement begins when the flood has been published, and
-spilled where spilling is on. In one arm, each job of the flood has a tenant of its own.
+spilled by the proxy or forwarded by the sidecar. In one arm, each job of the flood has a tenant of its own.
 
 The last arm has a real Celery worker with eight processes, `-E` and its default acks. One tenant floods it with tasks of 1.5 s,
 and another sends a backlog of tasks of 0.1 s.
@@ -30,6 +30,8 @@ WORKERS, QUIET_TENANTS, QUIET_PER_S = 8, 5, 2
 SECONDS = {"webhook": 0.02, "invoice": 0.05}
 MIN_THROUGHPUT_RATIO, MAX_FLOOD_PROCESSES = 0.95, 6
 FAIR = {"fair.tenant": "[header:tenant]", "spill.enabled": "true"}
+WORK_QUEUE, SIDECAR_EXTRA_MS = f"{QUEUE}.work", 50
+SIDECAR = {"backend": "sidecar", "fair.tenant": FAIR["fair.tenant"], "intake.queue": QUEUE, "work.queue": WORK_QUEUE}
 
 
 @dataclasses.dataclass(frozen=True)
@@ -39,6 +41,13 @@ class Arm:
     flood_tenants: int = 1  # 0 for no flood
 
 
+class ReportingWorker(Worker):
+    def finish(self, tag: int, properties: Any, run: Run) -> None:
+        super().finish(tag, properties, run)
+        report = {"id": properties.headers["x-harbinger-id"], "duration_ms": 1000 * (run.ended - run.began)}
+        self.channel.basic_publish("harbinger.reports", "", json.dumps(report).encode())
+
+
 def publish(channel: Any, kind: str, tenant: str) -> None:
     channel.basic_publish("", QUEUE, json.dumps([kind, SECONDS[kind], time.monotonic()]).encode(),
                           pika.BasicProperties(type=kind, headers={"tenant": tenant}))
@@ -46,7 +55,9 @@ def publish(channel: Any, kind: str, tenant: str) -> None:
 
 def play(arm: Arm, uri: str, daemon: Any, n_flood: int, seconds: float) -> dict[str, float]:
     runs: list[Run] = []
-    workers = [Worker(uri, QUEUE, 1, 0, runs) for _ in range(WORKERS)]
+    is_sidecar = arm.settings == SIDECAR
+    workers = [ReportingWorker(uri, WORK_QUEUE, 1, 0, runs) if is_sidecar else Worker(uri, QUEUE, 1, 0, runs)
+               for _ in range(WORKERS)]
     dice, n_quiet = random.Random(1), round(seconds * QUIET_TENANTS * QUIET_PER_S)
     try:
         with harness.connect() as connection:
@@ -56,6 +67,9 @@ def play(arm: Arm, uri: str, daemon: Any, n_flood: int, seconds: float) -> dict[
             harness.ready_count(channel, QUEUE)  # RabbitMQ has then read the flood
             if arm.settings == FAIR and arm.flood_tenants == 1:
                 harness.wait_until(lambda: harness.ready_count(channel, QUEUE) == 0, 300, "the flood to be spilled")
+            if is_sidecar:
+                harness.wait_until(lambda: (work := daemon.status()["work"]).get("consumers") == WORKERS
+                                   and work["confirmed"] >= n_flood * arm.flood_tenants, 300, "the flood to be forwarded")
             start = time.monotonic()
             for number, at in enumerate(sorted(dice.uniform(0, seconds) for _ in range(n_quiet))):
                 time.sleep(max(start + at - time.monotonic(), 0))
@@ -80,6 +94,9 @@ def measure(arm: Arm, n_flood: int, seconds: float) -> dict[str, float]:
     try:
         if arm.settings is None:
             return play(arm, harness.AMQP, None, n_flood, seconds)
+        if arm.settings == SIDECAR:
+            with harness.Daemon(SIDECAR) as daemon:
+                return play(arm, harness.AMQP, daemon, n_flood, seconds)
         with harness.Daemon({"backend": "harbinger", "proxy.listen": address, "rpc.listen": "", "intake.queue": QUEUE,
                              **arm.settings}) as daemon:
             try:
@@ -88,7 +105,7 @@ def measure(arm: Arm, n_flood: int, seconds: float) -> dict[str, float]:
                 with harness.connect(f"amqp://guest:guest@{address}/%2f") as connection:
                     connection.channel().queue_purge(QUEUE)  # or the stop would copy the flood back
     finally:
-        harness.delete_queues(QUEUE, *harness.spill_queues(QUEUE), *harness.crowd_queues(QUEUE))
+        harness.delete_queues(QUEUE, WORK_QUEUE, *harness.spill_queues(QUEUE), *harness.crowd_queues(QUEUE))
 
 
 def measure_celery(seconds: float) -> dict[str, float]:
@@ -103,6 +120,15 @@ def measure_celery(seconds: float) -> dict[str, float]:
         harness.delete_queues(QUEUE)
 
 
+def verdicts(results: dict[str, dict[str, float]], backend: str, arm: str, extra_ms: float) -> list[str]:
+    wait_ms, most = results[arm]["median_wait_ms"], 2 * results[f"{arm}, no flood"]["median_wait_ms"] + extra_ms
+    ratio = results[arm]["busy_workers"] / results["plain"]["busy_workers"]
+    return [f"{backend}: quiet tenants' median wait: {wait_ms:.1f} ms, at most {most:.1f}: "
+            f"{'met' if wait_ms <= most else 'NOT MET'}",
+            f"{backend}: throughput, to plain: {ratio:.3f}, at least {MIN_THROUGHPUT_RATIO}: "
+            f"{'met' if ratio >= MIN_THROUGHPUT_RATIO else 'NOT MET'}"]
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(prog="scripts/bench fair", description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
@@ -111,7 +137,7 @@ def main() -> None:
     options = parser.parse_args()
     n_flood, seconds = (8000, 3) if options.quick else (110_000, 15)
     arms = [Arm("plain, no flood", None, 0), Arm("plain", None), Arm("fair, no flood", FAIR, 0), Arm("fair", FAIR),
-            Arm("fair, a tenant for each job", FAIR, n_flood)]
+            Arm("fair, a tenant for each job", FAIR, n_flood), Arm("sidecar, no flood", SIDECAR, 0), Arm("sidecar", SIDECAR)]
     out, results = sys.stderr if options.json else sys.stdout, {}
     for number, arm in enumerate(arms, 1):
         say(f"{number} of {len(arms) + 1}: {arm.name}")
@@ -123,11 +149,8 @@ def main() -> None:
     for name, row in results.items():
         wait = f"{row['median_wait_ms']:.1f}" if math.isfinite(row["median_wait_ms"]) else "did not start"
         print(f"{name:<30}{wait:>24}{row['busy_workers']:>14.2f}{row['peak_mib'] or '-':>13}", file=out)
-    wait_ms, most = results["fair"]["median_wait_ms"], 2 * results["fair, no flood"]["median_wait_ms"] + 1000 * SECONDS["webhook"]
-    ratio = results["fair"]["busy_workers"] / results["plain"]["busy_workers"]
-    print(f"\nquiet tenants' median wait: {wait_ms:.1f} ms, at most {most:.1f}: {'met' if wait_ms <= most else 'NOT MET'}",
-          f"throughput, to plain: {ratio:.3f}, at least {MIN_THROUGHPUT_RATIO}: "
-          f"{'met' if ratio >= MIN_THROUGHPUT_RATIO else 'NOT MET'}",
+    print("", *verdicts(results, "proxy", "fair", 1000 * SECONDS["webhook"]),
+          *verdicts(results, "sidecar", "sidecar", SIDECAR_EXTRA_MS),
           f"Celery's processes: {shares['quiet_processes']:.1f} for the quiet tenant and {flood:.1f} for the flood, "
           f"at most {MAX_FLOOD_PROCESSES}: {'met' if flood <= MAX_FLOOD_PROCESSES else 'NOT MET'}", sep="\n", file=out)
     results[CELERY_ARM] = shares

@@ -93,15 +93,19 @@ class Worker(threading.Thread):
         self.connection = harness.connect(uri)
         self.channel = self.connection.channel()
         self.channel.basic_qos(prefetch_count=POOL_PREFETCH if threads > 1 else 1)
-        self.channel.basic_consume(queue, lambda _c, method, _p, body: self.pool.submit(self.work, method.delivery_tag, body))
+        self.channel.basic_consume(queue, lambda _c, method, p, body: self.pool.submit(self.work, method.delivery_tag, p, body))
         self.start()
 
-    def work(self, tag: int, body: bytes) -> None:
+    def work(self, tag: int, properties: Any, body: bytes) -> None:
         kind, seconds, sent = json.loads(body)
         began = time.monotonic() - self.zero
         time.sleep(seconds)
-        self.runs.append(Run(kind, sent, began, time.monotonic() - self.zero))
-        self.connection.add_callback_threadsafe(lambda: self.channel.basic_ack(tag))
+        run = Run(kind, sent, began, time.monotonic() - self.zero)
+        self.runs.append(run)
+        self.connection.add_callback_threadsafe(lambda: self.finish(tag, properties, run))
+
+    def finish(self, tag: int, properties: Any, run: Run) -> None:  # pylint: disable=unused-argument
+        self.channel.basic_ack(tag)
 
     def run(self) -> None:
         while not self.stopping.is_set():
