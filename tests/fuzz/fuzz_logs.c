@@ -1,6 +1,7 @@
 /*
  * Exercises the readers of job logs in src/lab/trace whose format is detected: encodings, wrappers, separated and aligned
- * tables with their dates and numbers, JSON, key=value pairs, and workers' logs. The input is the file as it is.
+ * tables with their dates and numbers, JSON, key=value pairs, workers' logs, and the exports of log services. The input is
+ * the file as it is. It is also read as a worker's log, which takes damaged exports past the detection.
  *
  * What is accepted is in order and in range, and every job is counted as a row.
  */
@@ -28,18 +29,18 @@ static void check(const struct trace_set *set, const struct rows *rows)
     }
 }
 
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+static void read_as(const char *format, const uint8_t *data, size_t size)
 {
     struct convert_options o;
     struct trace_set set;
     struct rows rows = {0};
     struct input *in;
     struct err e = {0};
-    must(convert_options_for("auto", &o));
+    must(convert_options_for(format, &o));
     if (size > 0 && memmem(data, size, "tenant", strlen("tenant")) != NULL)
         o.tenant = "tenant";
     if (input_open_bytes(&in, "input", data, size, &e) < 0)
-        return 0;
+        return;
     trace_set_init(&set);
     int r = convert_read(&set, in, &o, &rows, &e);
     must(r == 0 || (r < 0 && e.msg[0] != '\0'));
@@ -47,5 +48,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         check(&set, &rows);
     input_close(in);
     trace_set_fini(&set);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    read_as("auto", data, size);
+    read_as("worker-log", data, size);
     return 0;
 }

@@ -1,6 +1,7 @@
 # What the command line says, byte for byte (NAME.expect), and of real logs, where there are some.
 test('golden trace', find_program('trace.sh'), args: harbinger_cli, suite: 'golden', protocol: 'tap')
 test('golden logs', find_program('logs.sh'), args: harbinger_cli, suite: 'golden', protocol: 'tap', timeout: 120)
+test('golden exports', find_program('exports.py'), args: harbinger_cli, suite: 'golden', protocol: 'tap', timeout: 240)
 test('golden simulate', find_program('simulate.sh'), args: harbinger_cli, suite: 'golden', protocol: 'tap', timeout: 120)
 test('golden simulate daemon', find_program('simulate_daemon.sh'), args: harbinger_cli, suite: 'golden', protocol: 'tap',
   timeout: 120)

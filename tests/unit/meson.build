@@ -150,6 +150,7 @@ unit_tests = {
     'convert_logs': trace_dep,
     'generators': trace_dep,
     'info': trace_dep,
+    'log_sort': trace_dep,
     'plausible': trace_dep,
     'prodflow': trace_dep,
     'trace': trace_dep,

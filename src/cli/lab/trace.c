@@ -88,7 +88,8 @@ static int check_options(const struct args *w, const char *format)
         {strcmp(format, "json") == 0 || strcmp(format, "logfmt") == 0, {"separator"}},
         {native || swf || celery || worker,
          {"arrival", "start", "end", "cost", "duration", "unit", "duration-unit", "separator",
-          "decimal", "date-order"}},
+          "decimal"}},
+        {native || swf, {"date-order"}},
         {native || celery, {"key", "producer", "tenant", "fields", "size"}},
         {native, {"encoding", "strict", "force"}},
     };

@@ -6,6 +6,7 @@
 #include "lab/trace/decode.h"
 #include "lab/trace/detect.h"
 #include "lab/trace/job_line.h"
+#include "lab/trace/json_rows.h"
 #include "lab/trace/unwrap.h"
 
 #include <inttypes.h>
@@ -297,39 +298,85 @@ static enum wrapper wrapper_of(const struct conversion *c, struct text sample)
     return is_content || is_worker_log(c, sample) ? WRAPPER_NONE : w;
 }
 
-/* Whether the sample is a JSON document whose objects hold the lines of a log, as CloudWatch exports them. */
-static bool is_array_of_lines(const struct conversion *c, struct text sample)
+/* What the records in an export turn out to be. */
+enum contents { CONTENTS_UNKNOWN, CONTENTS_WORKER_LOG, CONTENTS_LINES, CONTENTS_JOBS };
+
+static enum contents contents_of(const struct conversion *c, struct text sample, enum wrapper w)
 {
     struct err e;
     struct conversion trial = {.e = &e};
     struct text rows = {0};
-    if (detect_syntax(sample) != CONVERT_JSON || memmem(sample.p, sample.n, "}\n{\"", 4) != NULL)
-        return false;
+    enum contents found = CONTENTS_UNKNOWN;
     /* With this limit, an envelope that the sample cuts off is entered like one that is too long. The rows before the cut
      * stay readable after its error. */
     if (input_open_bytes(&trial.lines.in, "sample", sample.p, sample.n, &e) == 0 &&
-        unwrap_open(&trial.lines.in, WRAPPER_ARRAY, sample.n - 1, &e) == 0 &&
+        unwrap_open(&trial.lines.in, w, sample.n - 1, DATE_DAY_FIRST, &e) == 0 &&
         read_sample(&trial, DETECT_BYTES, &rows) < 0)
         (void)read_sample(&trial, 0, &rows);
-    bool has_lines = is_worker_log(c, rows) || wrapper_of(c, rows) == WRAPPER_STRING;
+    if (w == WRAPPER_TABLE ? job_lines_loggers(rows, LOG_TIME_NONE) != 0 : is_worker_log(c, rows))
+        found = CONTENTS_WORKER_LOG;
+    else if (rows.n > 0 && has_columns(c, rows, convert_json))
+        found = CONTENTS_JOBS;
+    else if (wrapper_detect(rows) == WRAPPER_STRING)
+        found = CONTENTS_LINES;
     input_close(trial.lines.in);
-    return has_lines;
+    return found;
+}
+
+/* A job can hold a list with a name such as "events" too. So JSON that has the columns of jobs is read as it is, unless
+ * its layout is certainly a log service's and the columns were only guessed. */
+static bool is_json_export(const struct conversion *c, struct text sample)
+{
+    struct err e;
+    struct json_rows j = {.max_bytes = sample.n, .opens_batches = true};
+    if (input_open_bytes(&j.in, "sample", sample.p, sample.n, &e) < 0)
+        return false;
+    for (json_t *row; json_rows_next(&j, &row, &e) == 1;)
+        json_decref(row);
+    bool has_batches = j.export.n_batches > 0, is_certain = j.export.n_reshaped > 0;
+    input_close(j.in);
+    json_rows_fini(&j);
+    if (is_certain)
+        return !convert_names_columns(c->options) || !has_columns(c, sample, convert_json);
+    if (!has_batches && memmem(sample.p, sample.n, "}\n{\"", 4) != NULL)
+        return false;
+    switch (contents_of(c, sample, WRAPPER_ARRAY)) {
+    case CONTENTS_WORKER_LOG: return true;
+    case CONTENTS_LINES: return !has_batches || !has_columns(c, sample, convert_json);
+    case CONTENTS_JOBS: return has_batches && !has_columns(c, sample, convert_json);
+    case CONTENTS_UNKNOWN: break;
+    }
+    return false;
+}
+
+/* The wrapper that a log service has put around the whole file, or else that of its lines. */
+static enum wrapper outer_wrapper_of(const struct conversion *c, struct text sample)
+{
+    if (detect_syntax(sample) == CONVERT_JSON && is_json_export(c, sample))
+        return WRAPPER_ARRAY;
+    if (c->options->syntax != CONVERT_TABLE &&
+        contents_of(c, sample, WRAPPER_TABLE) != CONTENTS_UNKNOWN &&
+        !has_columns(c, sample, convert_table))
+        return WRAPPER_TABLE;
+    return wrapper_of(c, sample);
 }
 
 /* Sets *sample to the first bytes within the wrappers. */
 static int unwrap(struct conversion *c, struct text *sample)
 {
     const struct convert_options *o = c->options;
+    bool is_own_json = false; /* the rows of a table have become JSON, which is nothing to tell */
     int r = read_sample(c, DETECT_BYTES, sample);
     for (int i = 0; r == 0 && i < WRAPPERS_MAX && (o->guess || o->syntax == CONVERT_WORKER_LOG);
          i++) {
-        enum wrapper w =
-            i == 0 && is_array_of_lines(c, *sample) ? WRAPPER_ARRAY : wrapper_of(c, *sample);
+        enum wrapper w = i == 0 ? outer_wrapper_of(c, *sample) : wrapper_of(c, *sample);
         if (w == WRAPPER_NONE)
             break;
-        if (unwrap_open(&c->lines.in, w, CONVERT_ROW_BYTES, c->e) < 0)
+        if (unwrap_open(&c->lines.in, w, CONVERT_ROW_BYTES, o->date_order, c->e) < 0)
             return ERR_NOMEM;
-        conversion_note(c, "reading each line without %s", wrapper_name(w));
+        if (!is_own_json || w != WRAPPER_STRING)
+            conversion_note(c, "reading each line without %s", wrapper_name(w));
+        is_own_json = w == WRAPPER_TABLE;
         r = read_sample(c, DETECT_BYTES, sample);
     }
     return r;

@@ -88,8 +88,8 @@ bool convert_unit_of(const char *text, enum convert_unit *out);
 
 /*
  * Reads all of the input into the empty set. 0; or negative, *e naming file and line: the input's
- * errors, ERR_INVALID (no text, no such column, an ambiguous value, a strict row, an implausible result), ERR_NOMEM.
- * `rows` says what became of them, and calls its `progress` now and then.
+ * errors, ERR_INVALID (no text, no such column, an ambiguous value, a strict row, an implausible result), ERR_NOMEM,
+ * ERR_SYSTEM (the temporary file of a long worker's log). `rows` says what became of them, and calls its `progress` now and then.
  */
 int convert_read(struct trace_set *out, struct input *in, const struct convert_options *o,
                  struct rows *rows, struct err *e) MUST_CHECK;

@@ -3,11 +3,13 @@
 #include "base/hash.h"
 #include "base/num.h"
 #include "lab/trace/detect.h"
+#include "lab/trace/log_record.h"
 #include "lab/trace/wrapper.h"
 
 #include <math.h>
 
 enum { LINE_BYTES = 1024 }; /* the rest of a line is a result or an exception */
+enum { JSON_DEPTH = 200 };
 
 /* The messages, in the notation of pattern.h and without double quotes. The match that begins first in a line counts,
  * and of two that begin together, the upper one. A JSON record's context follows its message, with sorted members. */
@@ -31,11 +33,10 @@ static const struct {
     {LOGGER_SYMFONY, JOB_LINE_FAILED,
      "Error thrown while handling message ({class}. *{class:%n|%n. )"},
 
-    /* Up to Laravel 8. */
-    {LOGGER_LARAVEL, JOB_LINE_BEGAN, ":##]([%i]|) Processing: %n"},
-    {LOGGER_LARAVEL, JOB_LINE_SUCCEEDED, ":##]([%i]|) Processed: %n"},
-    {LOGGER_LARAVEL, JOB_LINE_FAILED, ":##]([%i]|) Failed: %n"},
-    /* Since then the name follows the time. The time of a prefix, and the scheduler's lines, look the same. */
+    {LOGGER_LARAVEL_8, JOB_LINE_BEGAN, ":##]([%i]|) Processing: %n"},
+    {LOGGER_LARAVEL_8, JOB_LINE_SUCCEEDED, ":##]([%i]|) Processed: %n"},
+    {LOGGER_LARAVEL_8, JOB_LINE_FAILED, ":##]([%i]|) Failed: %n"},
+    /* Since Laravel 9, the name follows the time. The time of a prefix, and the scheduler's lines, look the same. */
     {LOGGER_LARAVEL, JOB_LINE_NONE, "##:##:## (*##:##:## |Running [)"},
     {LOGGER_LARAVEL, JOB_LINE_BEGAN, "##:##:## %n *RUNNING$"},
     {LOGGER_LARAVEL, JOB_LINE_SUCCEEDED, "##:##:## %n *%d( #*MB|) DONE$"},
@@ -130,11 +131,54 @@ static int read_bare(struct line_reading *r, struct text line)
     char plain[LINE_BYTES], context[LINE_BYTES] = " ";
     (void)json_dumpb(r->context, context + 1, sizeof context - 2, JSON_COMPACT | JSON_SORT_KEYS);
     size_t n = add_plain(text_of(context), plain, add_plain(line, plain, 0));
-    return find_message(value_trim((struct text){plain, n}), &r->line) ? r->take(r->ctx, &r->line)
-                                                                       : 0;
+    r->line.text = value_trim((struct text){plain, n});
+    return find_message(r->line.text, &r->line) ? r->take(r->ctx, &r->line) : 0;
 }
 
-/* A JSON string may hold several lines. NOLINTNEXTLINE(misc-no-recursion): at most WRAPPERS_MAX + 1 deep */
+/* NOLINTBEGIN(misc-no-recursion): through at most WRAPPERS_MAX wrappers, and JSON_DEPTH levels in each */
+
+static int read_lines(const struct line_reading *outer, struct text lines);
+
+/* Reads every string in JSON of an unknown layout. A time applies to the values that follow it in its object or array. */
+static int read_strings(struct line_reading *outer, json_t *value, int depth)
+{
+    if (json_is_string(value)) {
+        struct text t = {json_string_value(value), json_string_length(value)}, rest = t;
+        struct log_time time = log_time_take(&rest);
+        if (time.kind > outer->line.time.kind)
+            outer->line.time = time;
+        return read_lines(outer, t);
+    }
+    if (depth == JSON_DEPTH)
+        return 0;
+    struct line_reading r = *outer;
+    struct log_time time = log_time_of_json(json_array_get(value, 0));
+    json_t *line = log_record_line(value, &time, &r.context);
+    r.line.time = time.kind >= r.line.time.kind ? time : r.line.time;
+    r.line.source += log_record_source(value);
+    if (line != NULL)
+        return read_strings(&r, line, depth + 1);
+    int code = 0;
+    for (size_t i = 0; code == 0 && i < json_array_size(value); i++)
+        code = read_strings(&r, json_array_get(value, i), depth + 1);
+    for (void *i = json_object_iter(value); code == 0 && i != NULL;
+         i = json_object_iter_next(value, i))
+        code = read_strings(&r, json_object_iter_value(i), depth + 1);
+    return code;
+}
+
+static int read_unwrapped(struct line_reading *r, struct text line)
+{
+    struct pattern_parts parts;
+    json_t *all = NULL;
+    if (r->depth <= WRAPPERS_MAX && pattern_match("({|[(\"|{|[))", line, &parts))
+        all = json_loadb(line.p, line.n, JSON_ALLOW_NUL, NULL);
+    int code = all != NULL ? read_strings(r, all, 0) : read_bare(r, line);
+    json_decref(all);
+    return code;
+}
+
+/* A JSON string may hold several lines. */
 static int read_lines(const struct line_reading *outer, struct text lines)
 {
     int code = 0;
@@ -145,19 +189,22 @@ static int read_lines(const struct line_reading *outer, struct text lines)
         while (w < WRAPPER_NONE && (w == WRAPPER_LEVEL || !wrapper_open(w, line, &inner)))
             w++;
         if (w == WRAPPER_NONE) {
-            code = read_bare(&r, line);
+            code = read_unwrapped(&r, line);
             continue;
         }
         r.line.time = inner.time.kind >= r.line.time.kind ? inner.time : r.line.time;
         if (inner.source.n > 0)
             r.line.source =
                 hash_bytes(&(struct hash_seed){r.line.source, 0}, inner.source.p, inner.source.n);
+        r.line.source += log_record_source(inner.json);
         r.context = inner.context;
         code = read_lines(&r, inner.line);
         json_decref(inner.json);
     }
     return code;
 }
+
+/* NOLINTEND(misc-no-recursion) */
 
 int job_lines_read(struct text lines, int (*take)(void *ctx, const struct job_line *l), void *ctx)
 {

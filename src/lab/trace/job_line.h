@@ -8,6 +8,7 @@
 enum job_logger {
     LOGGER_CELERY,
     LOGGER_SYMFONY,
+    LOGGER_LARAVEL_8, /* and earlier versions, which log no durations */
     LOGGER_LARAVEL,
     LOGGER_SIDEKIQ,
     LOGGER_ACTIVE_JOB
@@ -29,6 +30,7 @@ struct job_line {
     struct log_time time; /* its own, or else its wrapper's */
     /* `id` is empty unless it is needed to pair the lines. `us` is NAN, or the duration unless the event says otherwise. */
     struct pattern_parts parts;
+    struct text text;    /* without its wrappers */
     struct text process; /* such as ForkPoolWorker-1, in Celery's default format; otherwise empty */
     uint64_t source;     /* a hash of the containers, hosts and processes that the wrappers name */
 };

@@ -6,6 +6,8 @@
 
 #include <math.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <time.h>
 
 static const int64_t day = INT64_C(86400000000);
 
@@ -49,12 +51,44 @@ struct log_time log_time_of_json(json_t *value)
     double number = json_number_value(value);
     if (t.n > 0 && num_parse_double(t.p, t.n, &number) < 0)
         return log_time_take(&t);
+    return log_time_of_number(number);
+}
+
+struct log_time log_time_of_number(double number)
+{
     if (number < 1e8 || number > 1e19)
         return (struct log_time){0};
     /* In microseconds, the years from 1973 to 5138 lie between these bounds, and in no other unit. */
     while (number < 1e14)
         number *= 1000;
     return (struct log_time){LOG_TIME_FULL, llround(number < 1e17 ? number : number / 1000)};
+}
+
+const char *log_time_format(int64_t us, char out[LOG_TIME_BYTES])
+{
+    time_t seconds = us / 1000000;
+    struct tm tm;
+    size_t n = strftime(out, LOG_TIME_BYTES, "%FT%T", gmtime_r(&seconds, &tm));
+    snprintf(out + n, LOG_TIME_BYTES - n, ".%06d", (int)(us % 1000000));
+    return out;
+}
+
+/* Without dates, a step of more than an hour may go either way. */
+void log_steps_add(struct log_steps *steps, struct log_time time)
+{
+    int64_t step = time.kind == steps->latest.kind ? time.us - steps->latest.us : 0;
+    steps->latest = time;
+    if (time.kind == LOG_TIME_NO_DATE && llabs(step) > day / 24)
+        return;
+    steps->n_forward += step > 0;
+    steps->n_back += step < 0;
+}
+
+enum log_order log_steps_order(const struct log_steps *steps)
+{
+    if (steps->n_forward >= 2 * steps->n_back)
+        return LOG_OLDEST_FIRST;
+    return steps->n_back >= 2 * steps->n_forward ? LOG_NEWEST_FIRST : LOG_UNORDERED;
 }
 
 /* -1 before 29 February 2000, 0 on that day, and 1 after it. */
@@ -65,7 +99,7 @@ static int side_of_leap_day(int64_t us)
 }
 
 /* Only the step from the previous time matters. It is known up to whole years or days, and the shortest one is taken.
- * Without dates, a step is at most an hour back, because a log is quiet for half a day more often than it runs backwards.
+ * Without dates, a step goes at most an hour against the log's order, because a log may well be quiet for half a day.
  * A year counts as a leap year only if the log has a line on 29 February. */
 int64_t log_time_place(struct log_clock *clock, struct log_time time)
 {
@@ -74,11 +108,14 @@ int64_t log_time_place(struct log_clock *clock, struct log_time time)
     int leap_days = (side_of_leap_day(time.us) - side_of_leap_day(clock->latest.us)) / 2;
     int64_t step = time.us - clock->latest.us - leap_days * day;
     int64_t period = time.kind == LOG_TIME_NO_YEAR ? 365 * day : day;
-    int64_t back = period / (period > day ? 2 : 24);
-    if (clock->latest.kind == time.kind)
-        clock->placed_us += (step + back + 2 * period) % period - back;
-    else
-        clock->placed_us = time.us;
-    clock->latest = time;
-    return clock->placed_us;
+    int64_t back = period / 2;
+    if (period == day && clock->order != LOG_UNORDERED)
+        back = clock->order == LOG_OLDEST_FIRST ? day / 24 : day - day / 24;
+    bool follows = clock->latest.kind == time.kind;
+    int64_t us = follows ? clock->placed_us + (step + back + 2 * period) % period - back : time.us;
+    if (!follows || clock->order != LOG_UNORDERED) {
+        clock->latest = time;
+        clock->placed_us = us;
+    }
+    return us;
 }

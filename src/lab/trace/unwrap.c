@@ -1,66 +1,102 @@
 #include "lab/trace/unwrap.h"
 
 #include "base/num.h"
+#include "lab/trace/export_table.h"
 #include "lab/trace/json_rows.h"
 #include "lab/trace/lines.h"
 #include "lab/trace/logfmt.h"
+#include "lab/trace/pattern.h"
 #include "lab/trace/value.h"
 
-#include <stdio.h>
 #include <stdlib.h>
-#include <time.h>
 
 struct unwrapper {
     struct lines lines;
     struct json_rows rows; /* instead of `lines`, for WRAPPER_ARRAY */
+    struct export_table table;
     enum wrapper wrapper;
+    struct log_steps steps;
     struct log_clock clock;
-    char *made;           /* a line that is not part of the input */
+    struct buf made;      /* lines that are not part of the input */
     struct wrapped inner; /* inner.line is what remains to be passed on */
     size_t n_ends; /* the line ends that are owed; those of a split line follow its last part */
 };
 
-/* Writes the next object into `made` as one line. A bad row stays a bad one. Results as json_rows_next. */
-static int next_row(struct unwrapper *u, struct err *e)
+static int append(const char *p, size_t n, void *buf)
 {
-    int r = json_rows_next(&u->rows, &u->inner.json, e);
-    u->inner.line = text_of(r == 1 ? "invalid" : "");
-    u->made = json_dumps(u->inner.json, JSON_COMPACT);
-    return u->made == NULL && u->inner.json != NULL ? ERR_NOMEM : r;
+    return buf_append(buf, p, n) < 0 ? -1 : 0;
 }
 
-/* Writes a record into `made`, with its wrapper's time in front. False if memory is short. */
-static bool add_time(struct unwrapper *u)
+/* Makes one line of the next record. A bad row stays a bad one. Results as json_rows_next. */
+static int next_row(struct unwrapper *u, struct err *e)
 {
-    struct text line = u->inner.line;
-    bool is_json = value_take(&line, "{\"");
-    if (u->inner.time.kind == LOG_TIME_NONE || !(is_json || logfmt_is_line(line)))
-        return true;
-    int64_t us = log_time_place(&u->clock, u->inner.time);
-    time_t seconds = us / 1000000;
-    struct tm tm;
-    char date[32];
-    strftime(date, sizeof date, "%FT%T", gmtime_r(&seconds, &tm));
-    return asprintf(&u->made,
-                    is_json ? "{\"" LOG_TIME_COLUMN "\":\"%s.%06d\",\"%.*s"
-                            : LOG_TIME_COLUMN "=%s.%06d %.*s",
-                    date, (int)(us % 1000000), (int)line.n, line.p) >= 0;
+    json_t **row = &u->inner.json;
+    int r = u->wrapper == WRAPPER_ARRAY ? json_rows_next(&u->rows, row, e)
+                                        : export_table_next(&u->table, row, e);
+    if (r != 1)
+        return r;
+    if (*row != NULL && json_dump_callback(*row, append, &u->made, JSON_COMPACT) < 0)
+        return ERR_NOMEM;
+    u->inner.line = *row != NULL ? buf_text(&u->made) : text_of(UNWRAP_BAD_ROW);
+    return 1;
+}
+
+/* The lines are passed on as they come, so only the earlier ones can show that the newest is first. */
+static int64_t place_time(struct unwrapper *u)
+{
+    log_steps_add(&u->steps, u->inner.time);
+    u->clock.order =
+        log_steps_order(&u->steps) == LOG_NEWEST_FIRST ? LOG_NEWEST_FIRST : LOG_OLDEST_FIRST;
+    return log_time_place(&u->clock, u->inner.time);
+}
+
+/* Takes the brace that opens a JSON record off the front. */
+static bool take_brace(struct text *line)
+{
+    struct pattern_parts parts;
+    if (!pattern_match("( |){( |)\"", *line, &parts))
+        return false;
+    (void)text_cut(line, '{');
+    return true;
+}
+
+/* Puts the wrapper's time in front of each record in it. 0, or ERR_NOMEM. */
+static int add_time(struct unwrapper *u)
+{
+    char date[LOG_TIME_BYTES];
+    log_time_format(place_time(u), date);
+    for (struct text rest = u->inner.line; rest.n > 0;) {
+        struct text line = text_cut(&rest, '\n');
+        int r = 0;
+        if (take_brace(&line))
+            r = buf_printf(&u->made, "{\"" LOG_TIME_COLUMN "\":\"%s\",", date);
+        else if (logfmt_is_line(line))
+            r = buf_printf(&u->made, LOG_TIME_COLUMN "=%s ", date);
+        if (r < 0 || buf_append(&u->made, line.p, line.n + (rest.p != NULL)) < 0)
+            return ERR_NOMEM;
+    }
+    u->inner.line = buf_text(&u->made);
+    return 0;
+}
+
+/* Results as lines_next. */
+static int next_wrapped(struct unwrapper *u, struct err *e)
+{
+    struct text line;
+    int r = lines_next(&u->lines, &line, e);
+    if (r == 1 && !wrapper_open(u->wrapper, line, &u->inner))
+        u->inner = (struct wrapped){.line = line};
+    return u->n_ends == 0 && u->inner.time.kind != LOG_TIME_NONE && add_time(u) < 0 ? ERR_NOMEM : r;
 }
 
 static int next_line(struct unwrapper *u, struct err *e)
 {
-    struct text line = {0};
     json_decref(u->inner.json);
-    free(u->made);
+    buf_reset(&u->made);
     u->inner = (struct wrapped){0};
-    u->made = NULL;
-    int r = u->wrapper == WRAPPER_ARRAY ? next_row(u, e) : lines_next(&u->lines, &line, e);
-    if (r == 1 && u->wrapper != WRAPPER_ARRAY && !wrapper_open(u->wrapper, line, &u->inner))
-        u->inner = (struct wrapped){.line = line};
-    if (r == ERR_NOMEM || (u->n_ends == 0 && !add_time(u)))
+    int r = u->wrapper > WRAPPER_NONE ? next_row(u, e) : next_wrapped(u, e);
+    if (r == ERR_NOMEM)
         return err_set(e, ERR_NOMEM, "%s: out of memory", input_name(u->lines.in));
-    if (u->made != NULL)
-        u->inner.line = text_of(u->made);
     u->n_ends += r == 1;
     return r;
 }
@@ -89,19 +125,23 @@ static void unwrap_close(void *ctx)
     struct unwrapper *u = ctx;
     json_decref(u->inner.json);
     json_rows_fini(&u->rows);
-    free(u->made);
+    export_table_fini(&u->table);
+    buf_fini(&u->made);
     input_close(u->lines.in);
     free(u);
 }
 
-int unwrap_open(struct input **inout, enum wrapper w, size_t max_bytes, struct err *e)
+int unwrap_open(struct input **inout, enum wrapper w, size_t max_bytes, enum date_order order,
+                struct err *e)
 {
     struct input *in;
     struct unwrapper *u = calloc(1, sizeof *u);
     if (u == NULL)
         return err_set(e, ERR_NOMEM, "%s: out of memory", input_name(*inout));
     u->lines = (struct lines){.in = *inout, .max_bytes = max_bytes, .allow_nul = true};
-    u->rows = (struct json_rows){.in = *inout, .max_bytes = max_bytes};
+    u->rows = (struct json_rows){.in = *inout, .max_bytes = max_bytes, .opens_batches = true};
+    u->table.lines = &u->lines;
+    u->table.date_order = order;
     u->wrapper = w;
     const struct input_source source = {unwrap_read, unwrap_close, u};
     int r = input_open_source(&in, input_name(*inout), &source, e);

@@ -1,6 +1,7 @@
 #include "lab/trace/wrapper.h"
 
 #include "lab/trace/detect.h"
+#include "lab/trace/log_record.h"
 #include "lab/trace/pattern.h"
 #include "lab/trace/value.h"
 
@@ -121,44 +122,12 @@ static bool open_timestamp(struct wrapped *out)
     return take_timestamp(&out->line);
 }
 
-/* The first of the members in the list that has this type; with JSON_NULL, of any type. */
-static json_t *member_of(json_t *object, const char *names, json_type type)
-{
-    for (struct text list = text_of(names), name; (name = text_cut(&list, ' ')).n > 0;) {
-        json_t *value = json_object_getn(object, name.p, name.n);
-        if (value != NULL && (type == JSON_NULL || json_typeof(value) == type))
-            return value;
-    }
-    return NULL;
-}
-
-/* The member that holds the line. A collector may have parsed a JSON line, and put its members one level down. */
-static json_t *find_line(json_t *object, struct wrapped *out)
-{
-    json_t *string = NULL;
-    for (; object != NULL && string == NULL;
-         object = member_of(object, "jsonPayload _source fields @message", JSON_OBJECT)) {
-        struct log_time time =
-            log_time_of_json(member_of(object,
-                                       "asctime timestamp @timestamp time ts datetime date created "
-                                       "__REALTIME_TIMESTAMP _time " LOG_TIME_COLUMN,
-                                       JSON_NULL));
-        out->time = time.kind >= out->time.kind ? time : out->time;
-        out->context = member_of(object, "context ctx", JSON_OBJECT);
-        string = member_of(object,
-                           "log MESSAGE textPayload line message @message Message msg event text "
-                           "body Body content short_message _raw",
-                           JSON_STRING);
-    }
-    return string;
-}
-
 static bool open_string(struct wrapped *out)
 {
     if (out->line.n == 0 || strchr("{\"", *out->line.p) == NULL)
         return false;
     json_t *all = json_loadb(out->line.p, out->line.n, JSON_DECODE_ANY | JSON_ALLOW_NUL, NULL);
-    json_t *string = json_is_string(all) ? all : find_line(all, out);
+    json_t *string = json_is_string(all) ? all : log_record_line(all, &out->time, &out->context);
     if (string == NULL) {
         json_decref(all);
         return false;
@@ -169,8 +138,6 @@ static bool open_string(struct wrapped *out)
     out->line = (struct text){t.p, t.n - ends};
     out->continues = is_docker && !ends && t.n >= DOCKER_SPLIT_BYTES;
     out->is_certain = is_docker || json_object_get(all, "__CURSOR") != NULL;
-    out->source =
-        text_of(json_string_value(member_of(all, "logStreamName @logStream", JSON_STRING)));
     out->json = all;
     return true;
 }
@@ -187,6 +154,7 @@ static const struct {
     [WRAPPER_COMPOSE] = {open_compose, "the prefix of docker compose"},
     [WRAPPER_TIMESTAMP] = {open_timestamp, "the leading timestamp"},
     [WRAPPER_ARRAY] = {NULL, "the array around it"},
+    [WRAPPER_TABLE] = {NULL, "the table around it"},
 };
 
 bool wrapper_open(enum wrapper w, struct text line, struct wrapped *out)
@@ -201,10 +169,20 @@ const char *wrapper_name(enum wrapper w)
     return wrappers[w].name;
 }
 
-static bool holds_record(struct text line)
+/* A message may have several lines, and each may have a prefix of its own. */
+static bool holds_record(enum wrapper w, struct text lines)
 {
-    (void)take_timestamp(&line);
-    return detect_is_record(line);
+    for (struct text line; detect_next_line(&lines, &line);) {
+        struct wrapped inner;
+        for (enum wrapper prefix = WRAPPER_CRI; w == WRAPPER_STRING && prefix < WRAPPER_NONE;
+             prefix++)
+            if (wrapper_open(prefix, line, &inner) && detect_is_record(inner.line))
+                return true;
+        (void)take_timestamp(&line);
+        if (detect_is_record(line))
+            return true;
+    }
+    return false;
 }
 
 /* The rows of a table can begin like a prefix, but then its header does not. So the first line must be wrapped for
@@ -221,7 +199,7 @@ static bool is_wrapped(enum wrapper w, struct text sample)
         if (!wrapper_open(w, line, &inner))
             continue;
         n_wrapped++;
-        is_proven = is_proven || (n_lines == 1 && inner.is_certain) || holds_record(inner.line);
+        is_proven = is_proven || (n_lines == 1 && inner.is_certain) || holds_record(w, inner.line);
         json_decref(inner.json);
     }
     return is_proven && 2 * n_wrapped > n_lines;

@@ -16,12 +16,14 @@ enum wrapper {
     WRAPPER_COMPOSE,   /* worker-1  | LINE */
     WRAPPER_TIMESTAMP, /* 2026-12-01T11:39:30.123Z LINE */
     WRAPPER_NONE,
-    WRAPPER_ARRAY, /* of JSON objects that hold lines; it is around a whole file, so only unwrap.h opens it */
+    /* These are around a whole file, so only unwrap.h opens them. */
+    WRAPPER_ARRAY, /* JSON of any layout whose entries hold lines */
+    WRAPPER_TABLE, /* CSV with a column of lines */
 };
 
 struct wrapped {
     struct text line;   /* in the wrapped line, or in `json` */
-    struct text source; /* the container or process that wrote it, where the wrapper names one */
+    struct text source; /* the container or process that wrote it, where a prefix names one */
     struct log_time time;
     bool continues;  /* the runtime split a long line, and the next one has more of it */
     bool is_certain; /* no row of a table or of a job log looks like this */

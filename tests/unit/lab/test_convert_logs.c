@@ -73,6 +73,22 @@ static void expect_each(const char *const *logs)
         expect(*logs, TWO_JOBS, 0);
 }
 
+/* The log as it is, and with its last line first. */
+static void expect_both_ways(const char *log, const char *want)
+{
+    char reversed[2000] = "";
+    ck_assert_uint_lt(strlen(log), sizeof reversed);
+    for (size_t at = 0, size = strlen(log), n; at < size; at += n) {
+        n = strcspn(log + at, "\n") + 1;
+        memcpy(reversed + size - at - n, log + at, n);
+    }
+    reset();
+    expect(log, want, 0);
+    struct rows forward = rows;
+    expect(reversed, want, 0);
+    ck_assert_mem_eq(rows.skipped, forward.skipped, sizeof rows.skipped);
+}
+
 static void expect_refusal(const char *log, const char *part)
 {
     ck_assert_msg(read_bytes(log, strlen(log)) == ERR_INVALID, "read as\n%sfor:\n%s", jobs, log);
@@ -426,6 +442,67 @@ START_TEST(several_workers_logs_keep_all_their_jobs)
            "sidekiq-1  | 2026-12-01T11:39:30.125Z pid=7 tid=a class=mail jid=a1 elapsed=0.125 INFO: done\n"
            "sneakers-1 | 2026-12-01T11:39:52.500Z Performed report (Job ID: 2) from Sneakers(default) in 12500.0ms\n",
            TWO_JOBS, 0);
+}
+END_TEST
+
+#define BEGAN(time) time " INFO [messenger] Received message a\n"
+#define ENDED(time) time " INFO [messenger] a was handled successfully (acknowledging to transport).\n"
+#define S(second)   BEGAN("2026-12-01 11:00:" second)
+#define E(second)   ENDED("2026-12-01 11:00:" second)
+
+START_TEST(retries_are_paired_by_their_times)
+{
+    expect_both_ways(LINE("39:30,000", "MainProcess", "Task mail[a] received")
+                     LINE("39:31,000", "MainProcess", "Task mail[a] received")
+                     LINE("39:31,000", "ForkPoolWorker-1", "Task mail[a] retry: Retry in 5s")
+                     LINE("39:37,000", "ForkPoolWorker-1", "Task report[b] succeeded in 3s: None")
+                     LINE("39:39,000", "ForkPoolWorker-1", "Task mail[a] raised unexpected: KeyError()"),
+                     "0 1000000 mail\n4000000 3000000 report\n6000000 2000000 mail\n");
+    expect_both_ways("Dec  1 11:39:30 shop celery[7]: Task mail[a] received\n"
+                     "Dec  1 11:39:30 shop celery[7]: Task mail[a] retry: Retry in 1s\n"
+                     "Dec  1 11:39:30 shop celery[7]: Task mail[a] received\n"
+                     "Dec  1 11:39:33 shop celery[7]: Task mail[a] raised unexpected: KeyError()\n",
+                     "0 0 mail\n1000000 2000000 mail\n");
+}
+END_TEST
+
+START_TEST(lines_may_share_an_instant)
+{
+    static const char busy[] = "0 5000000 a\n5000000 4000000 a\n", quick[] = "0 0 a\n5000000 0 a\n";
+    expect_both_ways(S("00") E("05") S("05") E("09"), busy);
+    expect_both_ways(E("00") S("00") E("05") S("05") E("09"), busy);
+    expect_both_ways(S("00") E("05") S("05") E("09") S("09"), busy);
+    ck_assert_uint_eq(rows.skipped[ROW_NOT_DONE], 1);
+    expect_both_ways(S("00") E("00") S("05") E("05"), quick);
+    expect(S("05") E("05") S("00") E("00"), quick, 0);
+    expect_both_ways(S("00") S("10") E("10") S("15") E("15"), quick); /* the first one was killed */
+    expect_both_ways("2026-12-01 11:39:30 a .... RUNNING\n"
+                     "2026-12-01 11:39:31 a .... 300ms DONE\n"
+                     "2026-12-01 11:39:31 a .... RUNNING\n"
+                     "2026-12-01 11:39:36 a .... 5s DONE\n",
+                     "0 300000 a\n1000000 5000000 a\n");
+}
+END_TEST
+
+START_TEST(joined_logs_stay_apart_and_pages_come_together)
+{
+    expect_both_ways(S("00") E("09") S("01") E("02"), "0 9000000 a\n1000000 1000000 a\n");
+    expect_both_ways(S("00") E("12") S("20") E("23") E("01") S("10"), "0 1000000 a\n10000000 2000000 a\n20000000 3000000 a\n");
+    expect_both_ways(E("12") S("20") E("23") S("00") E("01") S("10"), "0 1000000 a\n10000000 2000000 a\n20000000 3000000 a\n");
+    expect_both_ways(LINE("39:30,000", "MainProcess", "Task mail[a] received")
+                     LINE("39:39,000", "ForkPoolWorker-1", "Task mail[a] raised unexpected: KeyError()")
+                     LINE("39:32,000", "MainProcess", "Task mail[b] received")
+                     LINE("39:33,000", "ForkPoolWorker-1", "Task mail[b] succeeded in 1s: None"),
+                     "0 9000000 mail\n2000000 1000000 mail\n");
+}
+END_TEST
+
+START_TEST(times_without_dates_follow_the_order_of_the_log)
+{
+    expect_both_ways(BEGAN("23:59:58") ENDED("00:00:01") BEGAN("14:00:00") ENDED("14:00:01"),
+                     "0 3000000 a\n50402000000 1000000 a\n");
+    expect(BEGAN("02:00:00") ENDED("02:00:01") ENDED("23:00:03") BEGAN("23:00:00"), "0 3000000 a\n10800000000 1000000 a\n", 0);
+    ck_assert_ptr_nonnull(strstr(notes, "within 12 hours"));
 }
 END_TEST
 
@@ -869,6 +946,10 @@ Suite *suite(void)
                                   sidekiq_logs_are_read,
                                   active_job_logs_are_read,
                                   a_line_without_a_time_gets_that_of_its_wrapper,
+                                  retries_are_paired_by_their_times,
+                                  lines_may_share_an_instant,
+                                  joined_logs_stay_apart_and_pages_come_together,
+                                  times_without_dates_follow_the_order_of_the_log,
                                   lines_may_come_in_an_array,
                                   a_long_array_of_lines_is_read,
                                   a_record_may_stand_behind_a_time_and_a_level,

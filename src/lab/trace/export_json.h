@@ -1,0 +1,40 @@
+/*
+ * The layouts in which log services export many lines as one JSON document. A *batch* is an object with a list of entries
+ * or of further batches: a page, a stream, a table. Its other members are *details*, which may name the source or the
+ * columns of the entries after them. json_rows.h walks the document, and this module knows what the parts mean.
+ */
+#ifndef HARBINGER_LAB_TRACE_EXPORT_JSON_H
+#define HARBINGER_LAB_TRACE_EXPORT_JSON_H
+
+#include "base/compiler.h"
+#include "lab/trace/log_record.h"
+
+/* The members that make a batch of an outermost object. */
+#define EXPORT_JSON_LISTS                                                                     \
+    "data,result,streams,values,events,logEvents,results,responses,hits,logs,entries,tables," \
+    "rows,records,resourceLogs,scopeLogs,logRecords,lines,messages"
+
+/* Zero it first. */
+struct export_json {
+    json_t *columns; /* of the latest table */
+    uint64_t n_batches;
+    uint64_t n_reshaped; /* entries in a layout that only a log service writes */
+};
+
+/* The members that make a batch of an object in the member `name`, whose value opens with `bracket`. NULL if none do. */
+const char *export_json_lists(struct text name, int bracket);
+
+/* Whether a member of a batch is a detail, even if it holds a list of objects. */
+bool export_json_is_detail(struct text name);
+
+/* Notes what a detail says, and adds to the batch's *source. Borrows the value. 0, or ERR_NOMEM. */
+int export_json_detail(struct export_json *x, struct text name, json_t *value,
+                       uint64_t *source) MUST_CHECK;
+
+/* Turns an entry, which it borrows, into an object that log_record.h understands. The caller frees the result, which is
+ * NULL if memory is short. */
+json_t *export_json_record(struct export_json *x, json_t *entry, uint64_t source);
+
+void export_json_fini(struct export_json *x);
+
+#endif
