@@ -54,6 +54,17 @@ def install_afresh(name):
         run("install", "-d", "-o", "nobody", folder)
 
 
+def configure(init_words, replacements, added=""):
+    """Runs the installed `harbinger init`, turns ordering on, and edits the file as an operator would."""
+    run("harbinger", "init", *init_words, "--out", CONFIG)
+    text = outside(CONFIG).read_text(encoding="utf-8")
+    for old, new in {"\nmode: shadow": "\nmode: predictive", **replacements}.items():
+        assert old in text, f"{old!r} is not in the file of harbinger init"
+        text = text.replace(old, new)
+    outside(CONFIG).write_text(text + added, encoding="utf-8")
+    run("chown", "-R", "nobody", "/etc/harbinger")
+
+
 class Service:
     """`pid` is the main process. Use `with`."""
 

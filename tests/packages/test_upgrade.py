@@ -1,8 +1,9 @@
-"""An upgrade from the package of release 0.3.0 loses no job, repeats none and alters none. tests/packages/run prepares the root.
+"""An upgrade from the package of release 0.4.0 loses no job, repeats none and alters none. tests/packages/run prepares the root.
 
 The old daemon has learned durations and parked jobs. Each worker is in the middle of a job, and a backlog waits: in the daemon
 and its spill queues, or in the work queue. Then dpkg installs the new package, and the daemon is replaced as the manual says.
-The new daemon meets copied jobs after a stop, and spilled ones after a takeover or a kill.
+The new daemon meets copied jobs after a stop, and spilled ones after a takeover or a kill. With the proxy, one kind is paused
+throughout.
 """
 import contextlib
 import json
@@ -18,11 +19,12 @@ import harness  # noqa: E402
 import installation  # noqa: E402
 import workers  # noqa: E402
 from application import EXCHANGE, N_VARIANTS, QUEUE, SECONDS, Application  # noqa: E402
+from depths import depths  # noqa: E402
 from installation import CONFIG, PATIENCE_S, outside, run  # noqa: E402
-from vhost import Vhost, erlang  # noqa: E402
+from vhost import Vhost  # noqa: E402
 
 equal = harness.equal
-WORK, PARKED = f"harbinger.work.{QUEUE}", f"harbinger.parked.{QUEUE}"
+WORK, PARKED, PAUSED = f"harbinger.work.{QUEUE}", f"harbinger.parked.{QUEUE}", f"harbinger.spill.{QUEUE}.paused"
 N_WORKERS, N_SAMPLES, N_LONG, N_SHORT = 3, 24, 4, 12
 BACKLOG = {"report": 70, "mail": 240, "unseen": 70}  # each kind has a spill queue of its own
 N_LEFT = 150  # at least so many of these wait in the spill queues or in the work queue
@@ -66,7 +68,7 @@ class Upgrade(contextlib.ExitStack):
         self.options = ADDED_OPTIONS[backend] + options
         self.user_id = None if self.holds else False  # for Application.publish
         self.store = "harbinger.spill." if self.holds else WORK
-        self.may_repeat = []
+        self.may_repeat, self.paused = [], []
 
     def set_up(self):
         assert harness.rabbitmq_major() >= 4, "the test needs RabbitMQ 4"
@@ -81,31 +83,13 @@ class Upgrade(contextlib.ExitStack):
         self.service.start()
 
     def _configure(self, proxy, http):
-        run("harbinger", "init", "--uri", self.vhost.uri(self.vhost.user(".*", ".*", ".*")), "--queue", QUEUE, "--out", CONFIG)
-        text = outside(CONFIG).read_text(encoding="utf-8").replace("\nbackend: proxy", "\nbackend: harbinger")
-        for old, new in (("\nmode: shadow", "\nmode: predictive"), ("\nbackend: harbinger", f"\nbackend: {self.backend}"),
-                         ('"127.0.0.1:5673"', f'"{proxy if self.holds else ""}"'), ('"127.0.0.1:9690"', f'"{http}"')):
-            assert old in text, f"{old!r} is not in the file of harbinger init"
-            text = text.replace(old, new)
-        outside(CONFIG).write_text(text + self.options, encoding="utf-8")
-        run("chown", "-R", "nobody", "/etc/harbinger")
+        replacements = {"\nbackend: harbinger": f"\nbackend: {self.backend}", "127.0.0.1:9690": http,
+                        '"127.0.0.1:5673"': f'"{proxy if self.holds else ""}"'}
+        uri = self.vhost.uri(self.vhost.user(".*", ".*", ".*"))
+        installation.configure(["--uri", uri, "--queue", QUEUE], replacements, self.options)
 
     def _depths(self, prefix="", ready=False):
-        """The messages in the queues whose names have this prefix, including unacked ones unless `ready` is set.
-
-        A quorum queue's statistics are seconds old, so its state machine is asked. RabbitMQ lists a new one, such as the
-        parked queue at its first use, before that machine runs.
-        """
-        item, member = ("messages_ready", "num_ready_messages") if ready else ("messages", "num_messages")
-        return int(harness.evaluate(f"""
-            lists:sum([case amqqueue:get_pid(Q) of
-                           Pid when is_pid(Pid) -> element(2, hd(rabbit_amqqueue:info(Q, [{item}])));
-                           Leader -> case ra:member_overview(Leader) of
-                                         {{ok, #{{machine := Machine}}, _}} -> maps:get({member}, Machine);
-                                         {{error, noproc}} -> 0
-                                     end
-                       end || Q <- rabbit_amqqueue:list({erlang(self.vhost.name)}),
-                              string:prefix(element(4, amqqueue:get_name(Q)), "{prefix}") =/= nomatch])."""))
+        return depths(self.vhost, prefix, ready)
 
     def _samples(self):
         keys = self.service.get(f"/keys?queue={QUEUE}")["keys"]
@@ -122,13 +106,31 @@ class Upgrade(contextlib.ExitStack):
         self.listed = json.loads(_parked("list", "--json"))
         equal(sorted(job["message_id"] for job in self.listed["messages"]), sorted(self.poison), "the parked jobs")
 
+    def _publish_paused(self):
+        _wait_until(lambda: self.service.get(f"/status?queue={QUEUE}")["hold"]["state"] == "holding", "the state holding")
+        self.paused += self.app.publish("export", N_VARIANTS)
+        _wait_until(lambda: self._depths(PAUSED) == len(self.paused) and self._depths(QUEUE) == 0, "the paused jobs")
+
+    def pause(self):
+        self.app.wait_started(self.app.publish("export", 1))  # so that the daemon knows the kind
+        run("harbinger", "pause", "export", "-c", CONFIG, "--queue", QUEUE)
+        self._publish_paused()
+
+    def resume(self):
+        """The new daemon has kept the old one's paused jobs, and pauses new ones too."""
+        _wait_until(lambda: self._depths() == len(self.paused + self.poison), "only paused and parked jobs")
+        self._publish_paused()
+        equal([name for name in self.paused if name in self.app.runs], [], "paused jobs that have run")
+        run("harbinger", "resume", "export", "-c", CONFIG, "--queue", QUEUE)
+        self.app.wait_started(self.paused)
+
     def build_backlog(self):
         self.running, self.failed = self.app.occupy_workers(), []
         if self.holds:  # a job that has failed goes back in another way than one that no worker has had
             self.failed = self.app.publish("mail", N_VARIANTS)
             self.app.fail_once(self.failed)
         self.backlog = [name for kind, count in BACKLOG.items() for name in self.app.publish(kind, count, self.user_id)]
-        n_jobs = len(self.running + self.failed + self.backlog + self.poison)  # a job in transit counts twice
+        n_jobs = len(self.running + self.failed + self.backlog + self.poison + self.paused)  # a job in transit counts twice
         _wait_until(lambda: self._depths(QUEUE, ready=True) == 0 and self._depths() == n_jobs and
                     self._depths(self.store, ready=True) >= N_LEFT, "the daemon to take the backlog")
         assert not self.holds or self._depths(QUEUE) > N_WORKERS + len(self.failed), "the daemon holds none of the backlog"
@@ -144,7 +146,7 @@ class Upgrade(contextlib.ExitStack):
         os.kill(self.service.pid, signal.SIGTERM)
         self.service.wait_log("event=stopping")
         if self.holds:  # the old daemon copies the spilled jobs to their queue, and waits for the running jobs
-            _wait_until(lambda: self._depths(self.store) == 0, "empty spill queues")
+            _wait_until(lambda: self._depths(self.store) == len(self.paused), "only paused jobs in the spill queues")
         assert self._depths(QUEUE if self.holds else WORK) >= N_LEFT, "the old daemon has left no backlog"
         if self.holds:
             self.app.gate.set()
@@ -172,7 +174,7 @@ class Upgrade(contextlib.ExitStack):
         self._kill()
         self.app.stop_workers()
         self.service.start()
-        _wait_until(lambda: self._depths(self.store) == 0, "empty spill queues")
+        _wait_until(lambda: self._depths(self.store) == len(self.paused), "only paused jobs in the spill queues")
         for _ in range(N_WORKERS):
             self.app.start_worker()
 
@@ -258,10 +260,14 @@ def _upgrade(backend, queue_type, replace_daemon, options=""):
     with Upgrade(backend, queue_type, options) as upgrade:
         upgrade.set_up()
         upgrade.learn_and_park()
+        if upgrade.holds:
+            upgrade.pause()
         upgrade.build_backlog()
         upgrade.install()
         replace_daemon(upgrade)
         upgrade.check_the_new_daemon()
+        if upgrade.holds:
+            upgrade.resume()
         upgrade.redrive()
         upgrade.check_the_order()
         upgrade.check_the_jobs()
