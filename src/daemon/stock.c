@@ -123,7 +123,8 @@ static double age_unknown_kinds(struct stock *s, struct demand_work_queue counte
 
 static struct crew_totals count_crew(struct inventory *inv, const struct queue *q)
 {
-    struct crew_count count = {q->crew, inv, pipeline_instance(q->pipeline)};
+    struct crew_count count = {q->crew, inv, pipeline_instance(q->pipeline),
+                               replica_queue_stats(q->replicas).peers > 0};
     crew_count_begin(&count);
     celery_events_count(q->celery_events, &count);
     return crew_count_end(&count);
@@ -190,6 +191,9 @@ static void sum_up_forwarded(struct stock *s, const struct queue *q)
         minimum(b.work.intake_workers, (uint64_t)s->unlisted_consumers + s->crew.hidden_slots);
     s->total.running =
         fmax(s->total.running, s->crew.running + (q->backlog.in_intake > 0 ? (double)untold : 0));
+    if (s->crew.workers > 0 && !s->crew.may_have_more && s->unlisted_consumers == 0 &&
+        b.work.depth_known)
+        s->total.running = fmin(s->total.running, s->crew.slots);
     s->is_ordered = s->is_ordered && !b.work.is_unordered &&
                     b.work.obstacle != FORWARD_NO_WORKERS && b.work.obstacle != FORWARD_UNCOUNTED;
     struct demand in_transit = demand_of_waiting((double)queue_in_transit(q), inv->mean_job);

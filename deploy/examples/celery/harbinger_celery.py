@@ -58,7 +58,7 @@ SHARED_WORK = "harbinger.work"  # the work queue of a configuration that has int
 MAX_NAME_BYTES = 255
 MAX_PRIORITY = 255
 MAX_PURGE_ROUNDS = 10  # a busy producer never lets the work queue stay empty
-MAX_LISTED_TASKS, LISTED_AFTER_S = 32, 1.0  # the running tasks that a heartbeat names
+MAX_LISTED_TASKS = 32  # the running tasks that a heartbeat names
 
 logger = get_logger(__name__)
 _everywhere: dict[str, str] = {}  # from use_work_queues_everywhere()
@@ -452,10 +452,8 @@ def _status(c: Any, intakes: Iterable[str]) -> dict[str, Any]:
             entry["busy"] = busy[intake]
     forwarded = [(intake, request) for intake, request in tasks if intake in entries and "x-harbinger-id" in request.request_dict]
     for intake, request in forwarded[:MAX_LISTED_TASKS]:
-        seconds = time.time() - request.time_start
-        if seconds >= LISTED_AFTER_S:
-            entries[intake]["running"].append({"id": str(request.request_dict["x-harbinger-id"]),
-                                               "running_ms": round(1000 * seconds), "message_id": str(request.id)})
+        entries[intake]["running"].append({"id": str(request.request_dict["x-harbinger-id"]), "message_id": str(request.id),
+                                           "running_ms": max(round(1000 * (time.time() - request.time_start)), 0)})
     return {"name": c.hostname, "queues": list(entries.values())}
 
 

@@ -8,7 +8,9 @@
 
 /* A replica passes a status on within this time. */
 #define RELAYED_WITHIN (1 * MONO_S)
-/* A status lists the jobs that have run for a second. The rest is for the delay of the events. */
+/* A job that is younger in a status is only counted, because it may end unseen long before the next one. */
+#define LISTED_AFTER (1 * MONO_S)
+/* A task that has run this long is in the status, even if its event was late. */
 #define IN_STATUS_AFTER (1500 * MONO_MS)
 
 /* ---- the list ---- */
@@ -138,12 +140,12 @@ static bool has_room(const struct crew_worker *w)
            w->n_running < maximum(w->counts.slots, w->counts.busy);
 }
 
-static bool is_covered_by_status(const struct crew_worker *w, struct id id, mono_t started_at)
+static const struct worker_job *in_status(const struct crew_worker *w, struct id id)
 {
     for (size_t i = 0; i < w->n_jobs; i++)
         if (w->jobs[i].id.sequence == id.sequence && w->jobs[i].id.instance == id.instance)
-            return true;
-    return w->has_status && started_at < w->status_at - IN_STATUS_AFTER;
+            return &w->jobs[i];
+    return NULL;
 }
 
 void crew_count_begin(const struct crew_count *count)
@@ -156,19 +158,22 @@ void crew_count_begin(const struct crew_count *count)
 void crew_count_task(const struct crew_count *count, struct crew_worker *w, struct id id,
                      struct inventory_job task)
 {
-    if (!w->serves || !has_room(w) || is_covered_by_status(w, id, task.since))
+    const struct worker_job *told = in_status(w, id);
+    bool is_settled = told != NULL ? told->running_for >= LISTED_AFTER
+                                   : w->has_status && task.since < w->status_at - IN_STATUS_AFTER;
+    if (!w->serves || !has_room(w) || is_settled)
         return;
     task.number = number_of(count, id);
     inventory_add_running(count->inventory, &task, w->name, w->has_status || !w->has_other_tasks);
-    w->n_running++;
+    w->n_running += told == NULL;
 }
 
-/* An end that is recorded near the start or before it is that of an earlier attempt. */
+/* A failure that is recorded near the start or before it is that of an earlier attempt. */
 static bool has_ended(const struct inventory *inv, const struct inventory_job *job)
 {
     const struct recorded_job *j = waits_job(inv->waits, job->number);
     return j != NULL && j->state != RECORDED_OPEN && j->ended_at != RECORDED_NEVER &&
-           j->ended_at > job->since + MONO_S;
+           j->ended_at > job->since + (j->state == RECORDED_FINISHED ? -MONO_S : MONO_S);
 }
 
 static void count_status(const struct crew_count *count, struct crew_worker *w)
@@ -183,15 +188,17 @@ static void count_status(const struct crew_count *count, struct crew_worker *w)
         if (has_ended(count->inventory, &job)) {
             n_ended++;
         } else if (has_room(w)) {
-            inventory_add_running(count->inventory, &job, w->name, true);
+            if (told->running_for >= LISTED_AFTER)
+                inventory_add_running(count->inventory, &job, w->name, true);
             w->n_running++;
         }
     }
-    /* Behind a backlog, the next job has taken the slot. */
+    /* Behind a backlog the next job has taken the slot, which only the events would show. */
     bool has_backlog =
         count->inventory->now - waits_backlog_at(count->inventory->waits) < 2 * MONO_S;
-    w->n_running =
-        clamped(maximum(w->n_running, without(w->counts.busy, has_backlog ? 0 : n_ended)));
+    if (has_backlog && (!w->has_tasks || count->has_peers))
+        n_ended = 0;
+    w->n_running = clamped(maximum(w->n_running, without(w->counts.busy, n_ended)));
 }
 
 struct crew_totals crew_count_end(const struct crew_count *count)
@@ -213,6 +220,7 @@ struct crew_totals crew_totals(const struct crew *c)
             continue;
         uint32_t slots = clamped(maximum(maximum(w->counts.slots, w->n_running), 1));
         sum.workers++;
+        sum.may_have_more = sum.may_have_more || !w->has_status || w->counts.slots == 0;
         sum.consumers += clamped(maximum(w->counts.consumers, 1));
         sum.slots += slots;
         sum.running += w->n_running;

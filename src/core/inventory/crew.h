@@ -73,6 +73,7 @@ struct crew_totals {
     uint32_t consumers, slots; /* at least one of each for a worker */
     uint32_t running;
     uint32_t hidden_slots; /* of which their workers do not tell whether they are busy */
+    bool may_have_more;    /* slots, because a worker has not told its own */
 };
 
 /* A count adds the running jobs to an inventory, which then borrows from the crew. */
@@ -80,6 +81,7 @@ struct crew_count {
     struct crew *crew;
     struct inventory *inventory;
     uint64_t instance; /* of the ids whose jobs are in the inventory's record */
+    bool has_peers;    /* the events of their tasks are not counted here */
 };
 
 /* Call these in their order, the second for each task that runs according to the events. */

@@ -152,6 +152,15 @@ START_TEST(events_add_only_the_tasks_that_are_too_young_for_the_status)
     ck_assert_uint_eq(count(AT(11), 1, AT(9)).running, 1);
     ck_assert_uint_eq(count(AT(11), 2, AT(10)).running, 2);
     ck_assert_uint_eq(count(AT(11), 2, AT(5)).running, 1);
+    hear(ENTRY("'slots':4,'busy':2,'running':[{'id':'a-2-0-x/k','running_ms':9},"
+               "{'id':'a-3-0-x/k','running_ms':5}]"),
+         AT(12));
+    ck_assert_uint_eq(count(AT(13), 2, AT(12)).running, 2);
+    ck_assert_uint_eq(inv.n_listed, 1);
+    crew->v[0]->has_tasks = true;
+    waits_tick(waits, 10, 0, AT(13));
+    waits_finished(waits, 3, 10, AT(12));
+    ck_assert_uint_eq(count(AT(13), 2, AT(12)).running, 1);
     end();
 }
 END_TEST
