@@ -195,8 +195,10 @@ static void size_for_forwarding(struct queue *q)
     bool is_bypassed = backend.work.holds_back && view.limit == 0;
     spill_steer(q->spill, is_bypassed ? SPILL_RESTORES_UNREAD : SPILL_FEEDS, &lanes);
     bool leaves_jobs = !q->survey.in_doubt && (view.channels_up == 0 || is_nearly_full(q));
-    q->backlog.in_intake =
-        leaves_jobs && queue_depth_value(q->steering.depth, &depth) ? depth.waiting : 0;
+    if (!leaves_jobs || !queue_depth_value(q->steering.depth, &depth))
+        q->backlog.in_intake = 0;
+    else if (q->steering.has_new_answer) /* the jobs of an older one may have been forwarded */
+        q->backlog.in_intake = depth.waiting;
     if (leaves_jobs && !q->steering.has_new_answer)
         (void)queue_depth_ask(q->steering.depth, clock_now());
     q->steering.has_new_answer = false;
