@@ -822,6 +822,7 @@ def a_refused_second_connection_stops_neither_jobs_nor_the_exit(s):
     s.declare_all()
     s.use_own_user()
     worker = s.start()
+    s.wait_status((s.intake, 1, 0, []))  # a connection that is still opening would escape the cut
     s.wire.refuses_connections = True
     s.wire.cut(first=1)
     s.forward(*"abcde")
