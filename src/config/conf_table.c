@@ -478,7 +478,7 @@ static const struct {
     {"celery", CONF_SCOPE_VHOST, "How Harbinger gets durations from Celery's task events (docs/reference/celery.md)."},
     {"key", CONF_SCOPE_QUEUE, "How jobs are grouped into kinds. The sources user_id, app_id and type are AMQP properties. "
         "routing_key has its ids replaced by *. json:FIELD is a member of a JSON body, or a path such as json:job.name."},
-    {"fair", CONF_SCOPE_QUEUE, "How the proxy backend shares the workers between tenants (docs/reference/fairness.md)."},
+    {"fair", CONF_SCOPE_QUEUE, "How the workers are shared between tenants (docs/reference/fairness.md)."},
     {"predictor", CONF_SCOPE_QUEUE, "How durations are learned and turned into levels. Policy sept uses only decay, "
         "idle_eviction, cold_eviction_grace and max_keys. The other options apply to policy paper."},
     {"snapshot", CONF_SCOPE_QUEUE, "How the learned durations survive a restart."},
