@@ -55,6 +55,15 @@ size_t key_name_print(const struct key *k, char out[KEY_PRINT_BYTES])
     return n;
 }
 
+const char *key_name_shown(const char *name)
+{
+    size_t n = strlen(KEY_NAME_NO_PRODUCER);
+    if (strncmp(name, KEY_NAME_NO_PRODUCER, n) != 0)
+        return name;
+    const char *kind = name + n;
+    return kind[0] == '\0' || strcmp(kind, "-") == 0 || strpbrk(kind, "/%") != NULL ? name : kind;
+}
+
 int key_name_parse(struct text name, bool families, struct key *out)
 {
     struct key k = {0};

@@ -15,6 +15,13 @@
 /* Writes the name as terminated, valid UTF-8, and returns its length. */
 size_t key_name_print(const struct key *k, char out[KEY_PRINT_BYTES]);
 
+/* What a name begins with if its jobs have no producer. */
+#define KEY_NAME_NO_PRODUCER "-/"
+
+/* Returns the end of `name` that sentences and tables show: `export` for `-/export`. JSON, metrics and the log have the whole
+ * name. The prefix stays if a command would misread the rest, which is when that has a '/' or a '%', or is "-". */
+const char *key_name_shown(const char *name);
+
 /* Reads a name, or the fully encoded form of key_print. Returns 0 or ERR_INVALID, like key_parse. */
 int key_name_parse(struct text name, bool families, struct key *out) MUST_CHECK;
 

@@ -48,9 +48,20 @@ START_TEST(impossible_names_are_refused)
 }
 END_TEST
 
+START_TEST(a_missing_producer_is_shown_only_where_the_kind_would_be_misread)
+{
+    static const char *const whole[] = {"",      "-",       "-/",       "-/-",       "-//s3",
+                                        "-/a/b", "-/%2541", "-/job/s3", "shop/mail", "-a/b"};
+    ck_assert_str_eq(key_name_shown("-/shop.mail"), "shop.mail");
+    for (size_t i = 0; i < ARRAY_SIZE(whole); i++)
+        ck_assert_str_eq(key_name_shown(whole[i]), whole[i]);
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {names_and_encoded_forms_mean_the_same_key,
+                                  a_missing_producer_is_shown_only_where_the_kind_would_be_misread,
                                   impossible_names_are_refused, NULL};
     return suite_of("key_name", tests);
 }
