@@ -525,6 +525,12 @@ void pipeline_meter_failure(const struct pipeline *pl, uint64_t number, bool is_
         tell_own_outcome(pl, id, WITNESS_DEAD, -1, now);
 }
 
+void pipeline_meter_poll(const struct pipeline *pl, uint64_t number)
+{
+    if (pl->meter.polled != NULL)
+        pl->meter.polled(pl->meter.ctx, (struct witness_id){pl->instance, number});
+}
+
 /* The witnesses infer the waits and the number of workers from the times at which jobs end. Without `ended_ago_ms`, all jobs
  * of a batch would seem to have run at once. An absurd value is taken for a clock error. */
 static mono_t ended_at(const struct pipeline *pl, const struct report *r, mono_t now)

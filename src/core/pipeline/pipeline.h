@@ -277,6 +277,8 @@ void pipeline_witness_outcome(const struct pipeline *pl, uint64_t number,
 
 /* For a failure that a worker's event tells of, apart from the job's ack. The first witness is not told. */
 void pipeline_meter_failure(const struct pipeline *pl, uint64_t number, bool is_final, mono_t now);
+/* The same for an acked attempt that has only asked to be run again. */
+void pipeline_meter_poll(const struct pipeline *pl, uint64_t number);
 
 /* Signs that Harbinger cannot help as it is set up. They describe the latest complete period of 60
  * s. */

@@ -36,6 +36,8 @@ struct witness {
     void *ctx;
     /* The job has ended, and its key would now have this hash (core/predict/value_key.h). May be NULL. */
     void (*valued)(void *ctx, struct witness_id id, uint32_t value_hash);
+    /* An attempt that was told as WITNESS_OK has only asked to be run again. May be NULL. */
+    void (*polled)(void *ctx, struct witness_id id);
 };
 
 #endif

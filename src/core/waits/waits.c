@@ -326,6 +326,17 @@ void waits_failed(struct waits *w, uint64_t job, double duration_ms, mono_t now)
     w->version++;
 }
 
+/* If polls counted as successes, they would hide the tasks that poll until they give up. */
+void waits_polled(struct waits *w, uint64_t job)
+{
+    const struct recorded_job *j = job_at(w, job);
+    struct kind *kind = j != NULL ? kind_at(w, j->kind) : NULL;
+    if (kind == NULL)
+        return;
+    kind->n_retries++;
+    kind->recent_jobs = kind->recent_jobs > 1 ? kind->recent_jobs - 1 : 0;
+}
+
 void waits_withdrawn(struct waits *w, uint64_t job)
 {
     struct recorded_job *j = job_at(w, job);

@@ -51,6 +51,8 @@ void waits_arrived(struct waits *w, const struct waits_arrival *a, mono_t now);
 void waits_finished(struct waits *w, uint64_t job, double duration_ms, mono_t now);
 /* An attempt has failed. Its duration counts as load in a replay, whether or not another attempt succeeds. */
 void waits_failed(struct waits *w, uint64_t job, double duration_ms, mono_t now);
+/* An attempt that has counted as finished has only asked to be run again. `job` may be any attempt of that task. */
+void waits_polled(struct waits *w, uint64_t job);
 /* The job has left without success. If a worker has run it, that attempt was its last. */
 void waits_dropped(struct waits *w, uint64_t job);
 /* The job has gone back to RabbitMQ. The call does nothing if a worker has run it. */

@@ -47,6 +47,12 @@ static void on_valued(void *ctx, struct witness_id id, uint32_t value_hash)
     waits_set_value(m->waits, id.number, value_hash);
 }
 
+static void on_polled(void *ctx, struct witness_id id)
+{
+    const struct meter *m = ctx;
+    waits_polled(m->waits, id.number);
+}
+
 bool meter_is_bypassed_by(enum forward_obstacle obstacle)
 {
     return obstacle == FORWARD_INTAKE_WORKERS || obstacle == FORWARD_SINGLE_ACTIVE ||
@@ -139,7 +145,7 @@ int meter_init(struct meter *m, const struct conf *conf, struct pipeline *pipeli
                         .order = {.describe = describe, .ctx = m}};
     if (m->waits == NULL)
         return ERR_NOMEM;
-    pipeline_set_meter(pipeline, &(struct witness){on_arrived, on_ended, m, on_valued});
+    pipeline_set_meter(pipeline, &(struct witness){on_arrived, on_ended, m, on_valued, on_polled});
     return 0;
 }
 

@@ -371,6 +371,12 @@ static void failed(void *ctx, struct text packed, bool is_final)
                            is_final, clock_now());
 }
 
+static void polled(void *ctx, struct text packed)
+{
+    const struct serve_amqp *w = ctx;
+    pipeline_meter_poll(scheduler_pipeline(w->source->scheduler), sample_job_id(packed));
+}
+
 /* ---- jobs that RabbitMQ delivers itself ---- */
 
 static_assert(PROXY_WATCHED_BODY_BYTES >= KEY_JSON_BODY_BYTES, "a passed job gets the same key");
@@ -531,6 +537,7 @@ int serve_amqp_new(struct listeners *l, const struct job_source *source, struct 
         .waiting = waiting,
         .learn = learn,
         .failed = failed,
+        .polled = polled,
         .counts_runs = counts_runs,
         .follow = follow,
         .watch = watch,

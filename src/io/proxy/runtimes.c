@@ -259,6 +259,27 @@ static void take_pulse(struct runtimes *r, const json_t *active, const struct ru
     *from->pulse = (struct runtimes_pulse){from->now, excess};
 }
 
+/* A task polls if it asks for a retry without an exception. The event has the exception's repr(). With Celery 5.6, a pool
+ * without processes gives that of the Retry instead, whose second argument is the exception. */
+static bool is_poll(const json_t *retried)
+{
+    struct text exception = member(retried, "exception");
+    struct text wrapped = text_of("Retry(Retry(...), None,");
+    return text_is(exception, "None") ||
+           (exception.n >= wrapped.n && memcmp(exception.p, wrapped.p, wrapped.n) == 0);
+}
+
+static void tell_setback(const struct runtimes_entry *e, enum event event, const json_t *json,
+                         const struct runtimes_sender *from)
+{
+    struct text lesson = {e->lesson, e->n};
+    bool polls = event == EVENT_RETRIED && is_poll(json);
+    if (polls && from->polled != NULL)
+        from->polled(from->ctx, e->owner, lesson);
+    else if (!polls && from->failed != NULL)
+        from->failed(from->ctx, e->owner, lesson, event == EVENT_FAILED);
+}
+
 /* Returns whether the event has taught a duration. A retry can start elsewhere before the end of the first attempt is told. */
 static bool read_event(struct runtimes *r, const json_t *json, const struct runtimes_sender *from)
 {
@@ -282,8 +303,8 @@ static bool read_event(struct runtimes *r, const json_t *json, const struct runt
         start(r, e, member(json, "hostname"), from);
     else if (event == EVENT_SUCCEEDED || event == EVENT_REVOKED || e->sender == sender_of(from))
         stop(r, e);
-    if ((event == EVENT_FAILED || event == EVENT_RETRIED) && from->failed != NULL)
-        from->failed(from->ctx, e->owner, (struct text){e->lesson, e->n}, event == EVENT_FAILED);
+    if (event == EVENT_FAILED || event == EVENT_RETRIED)
+        tell_setback(e, event, json, from);
     if (event == EVENT_RETRIED && e->n_attempts > 0)
         e->n_attempts--;
     const json_t *runtime = json_object_get(json, "runtime");

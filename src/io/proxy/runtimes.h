@@ -78,6 +78,8 @@ struct runtimes_sender {
     struct runtimes_pulse *pulse; /* may be NULL */
     /* An attempt of a remembered task has failed. Unless that is final, Celery retries it. May be NULL. */
     void (*failed)(void *ctx, void *owner, struct text lesson, bool is_final);
+    /* It has asked for a retry without an exception, which is no failure. May be NULL. */
+    void (*polled)(void *ctx, void *owner, struct text lesson);
 
     /* For a reader of the events of all workers. `worker` stands for the sender in place of `ctx`, and its tasks are listed without
      * may_tell. `started` hears of each start, and whether that is of an attempt that was put here. */

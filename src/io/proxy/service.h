@@ -210,6 +210,8 @@ struct proxy_service {
     void (*learn)(void *ctx, struct text lesson, double duration_ms);
     /* Such an event tells that the job has failed, although its worker acks it. May be NULL. */
     void (*failed)(void *ctx, struct text lesson, bool is_final);
+    /* Or that the job waits for something, and has asked to be run again. May be NULL. */
+    void (*polled)(void *ctx, struct text lesson);
 
     /* Whether the service needs to know how long its jobs run after their acks. May be NULL: no, and `follow` is not used. */
     bool (*counts_runs)(void *ctx);

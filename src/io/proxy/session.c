@@ -243,15 +243,22 @@ static void tell_failure(void *ctx, void *owner, struct text lesson, bool is_fin
         q->service.failed(q->service.ctx, lesson, is_final);
 }
 
+static void tell_poll(void *ctx, void *owner, struct text lesson)
+{
+    const struct proxy_queue *q = owner;
+    if (q->service.polled != NULL)
+        q->service.polled(q->service.ctx, lesson);
+}
+
 static void read_event(struct session *s, uint16_t channel)
 {
     struct proxy_context *w = s->context;
     if (s->event_channel != channel)
         return;
     s->event_channel = 0;
-    runtimes_match(
-        &w->runtimes, buf_text(&s->event),
-        &(struct runtimes_sender){s, learn_runtime, may_tell, w->now, &s->pulse, tell_failure});
+    runtimes_match(&w->runtimes, buf_text(&s->event),
+                   &(struct runtimes_sender){s, learn_runtime, may_tell, w->now, &s->pulse,
+                                             tell_failure, tell_poll});
     buf_fini(&s->event);
 }
 

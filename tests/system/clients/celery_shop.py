@@ -34,7 +34,7 @@ def note(self, name, retry_in=None):
 @app.task(name="again", bind=True, max_retries=1)
 def again(self, queue=None):
     if self.request.retries == 0:
-        raise self.retry(countdown=0, **({"queue": queue} if queue else {}))
+        raise self.retry(countdown=0, **({"queue": queue, "exc": OSError()} if queue else {}))
     return [self.request.retries, self.request.delivery_info["priority"]]
 '''
 

@@ -63,9 +63,9 @@ def the_pages_code_reports_and_chain_retry_and_countdown_do_what_it_says():
         equal(shop.run("again.delay('celery').get(timeout=50)"), [1, 0], "retries")
         equal(came(), 14, "with one whose retry names the intake")
         shop.run("sleep.apply_async([0], countdown=2).get(timeout=50)")
-        wait_until(lambda: daemon.status()["reports"]["messages"] == 15, what="a report for each task from Harbinger")
+        wait_until(lambda: daemon.status()["reports"]["messages"] == 14, what="a report for each attempt but the poll")
         reports = daemon.status()["reports"]
-        equal((reports["learned"], reports["error"]), (13, 2), "learned, but for the attempts that failed")
+        equal((reports["learned"], reports["error"]), (13, 1), "learned, but for the attempt that failed")
         _expect_no_countdown(daemon, shop.longest_s())
 
 

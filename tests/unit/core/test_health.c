@@ -154,6 +154,28 @@ START_TEST(a_kind_fails_while_half_of_its_recent_jobs_do)
 }
 END_TEST
 
+START_TEST(polls_are_neither_failures_nor_successes)
+{
+    struct hb_predictor_options o;
+    hb_predictor_options_init(&o);
+    struct hb_predictor *predictor = hb_predictor_new(&o);
+    struct waits *w = waits_new(predictor, (struct hash_seed){1, 2});
+    begin();
+    for (int i = 0; i < 100; i++) {
+        run(w, "export", 1, 0);
+        waits_polled(w, waits_last(w));
+    }
+    const struct kind *export = run(w, "export", 3, 0);
+    ck_assert_ptr_null(health_judge(&h, &f, now));
+    ck_assert_uint_eq(export->n_failures, 0);
+    ck_assert_uint_eq(export->n_retries, 100);
+    run(w, "export", 6, 6);
+    ck_assert_ptr_eq(health_judge(&h, &f, now), export);
+    waits_free(w);
+    hb_predictor_free(predictor);
+}
+END_TEST
+
 START_TEST(a_long_spell_of_failures_is_over_within_minutes)
 {
     struct hb_predictor_options o;
@@ -181,6 +203,7 @@ Suite *suite(void)
         a_lasting_overload_is_growth_but_bursts_and_a_steady_backlog_are_not,
         spells_without_order_add_up_and_are_forgotten_within_an_hour,
         a_slow_job_does_not_hang_yet,
+        polls_are_neither_failures_nor_successes,
         a_long_spell_of_failures_is_over_within_minutes,
         a_kind_fails_while_half_of_its_recent_jobs_do,
         NULL};

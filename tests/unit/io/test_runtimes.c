@@ -247,6 +247,41 @@ static void note_failure(void *ctx, void *owner, struct text lesson, bool is_fin
     counts[is_final]++;
 }
 
+static void note_poll(void *ctx, void *owner, struct text lesson)
+{
+    unsigned *counts = ctx;
+    counts[2]++;
+}
+
+START_TEST(a_retry_without_an_exception_is_a_poll)
+{
+    static const struct {
+        const char *type, *exception;
+        unsigned counts[3]; /* retried, final, polled */
+    } rows[] = {
+        {"retried", "None", {0, 0, 1}},
+        {"retried", "Retry(Retry(...), None, 1)", {0, 0, 1}},
+        {"retried", "NoneLeft()", {1, 0, 0}},
+        {"retried", "Retry(Retry(...), KeyError(None), 1)", {1, 0, 0}},
+        {"failed", "None", {0, 1, 0}},
+    };
+    struct runtimes r = {.seed = {1, 2}};
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+        unsigned counts[3] = {0};
+        char event[128];
+        remember(&r, 1);
+        (void)snprintf(event, sizeof event,
+                       "{\"type\":\"task-%s\",\"uuid\":\"t1\",\"exception\":\"%s\"}", rows[i].type,
+                       rows[i].exception);
+        runtimes_match(
+            &r, text_of(event),
+            &(struct runtimes_sender){counts, .failed = note_failure, .polled = note_poll});
+        ck_assert_mem_eq(counts, rows[i].counts, sizeof counts);
+    }
+    runtimes_fini(&r);
+}
+END_TEST
+
 START_TEST(failures_and_retries_of_known_tasks_are_told)
 {
     struct runtimes r = {.seed = {1, 2}};
@@ -269,6 +304,7 @@ Suite *suite(void)
 {
     const TTest *const tests[] = {a_task_is_learned_once,
                                   failures_and_retries_of_known_tasks_are_told,
+                                  a_retry_without_an_exception_is_a_poll,
                                   a_task_ends_once_wherever_its_ack_falls_between_its_events,
                                   a_retry_a_revocation_and_a_closed_connection_end_a_followed_task,
                                   a_task_is_lost_without_signs_of_life,
