@@ -143,7 +143,7 @@ static void judge_workers(const struct judge *j, const struct judged_queue *inta
         verdict_found(j->verdict, work->where,
                       republishes ? "let the workers consume it"
                                   : "let a worker consume it at RabbitMQ until it is empty",
-                      "has jobs and no consumer");
+                      JUDGE_NO_CONSUMER);
     struct forward_words words;
     if (!j->evidence->is_of_daemon &&
         judge_forwarding(j->evidence, clamped(count_foreign_consumers(intake)), &words) !=

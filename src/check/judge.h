@@ -8,6 +8,8 @@
 
 /* The rule of the finding that only the intake has workers. */
 #define JUDGE_RULE_WORKERS "workers"
+/* The text of a finding about the work queue. */
+#define JUDGE_NO_CONSUMER "has jobs and no consumer"
 
 /* Adds the findings, what could not be checked, and the intake's rules to `out`. */
 void judge(const struct evidence *e, struct verdict *out);

@@ -26,6 +26,8 @@ static const char *no_reports(const struct advice *a, const struct advice_facts 
 {
     if (!a->pipeline.no_reports || conf->mode == CONF_MODE_STATIC) /* static needs no durations */
         return NULL;
+    if (facts->lacks_workers)
+        return NULL;
     if (facts->proxy != NULL)
         return "no worker's ack tells how long its job took: start Celery's workers with -E or set "
                "celery.enable_events; let other workers ack each job after the work";

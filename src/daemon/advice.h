@@ -22,6 +22,7 @@ struct advice {
 struct advice_facts {
     const struct proxy_stats *proxy; /* NULL without a proxy */
     bool workers_have_everything;    /* the intake is full, and no job waits */
+    bool lacks_workers;              /* jobs wait, and nobody could report on them */
 };
 
 /* Call it when pipeline_advise has returned true. It logs each piece of advice. */

@@ -67,6 +67,8 @@ void checkup_judge(struct queue *q, const struct stock *s, mono_t now)
                         (queue_lacks_stand_in(q) && q->topology.work_facts->away),
     };
     const struct kind *failing = health_judge(&c->health, &facts, now);
+    if (c->health.has[HEALTH_NO_WORKERS]) /* that is why no report has come */
+        q->advice.no_reports = NULL;
     c->problem = NULL;
     for (size_t i = HEALTH_PROBLEMS; i-- > 0;)
         if (c->health.has[i])

@@ -261,6 +261,7 @@ static void update_advice(struct queue *q)
         .proxy = job_source_proxy_stats(q->backend->source),
         .workers_have_everything = jobs->waiting == 0 && jobs->in_flight > 0 && q->intake != NULL &&
                                    intake_view(q->intake).is_full,
+        .lacks_workers = q->checkup.health.unserved > 0,
     };
     advice_update(&q->advice, &facts, q->options.conf, q->options.log);
 }

@@ -50,7 +50,10 @@ static void warn_of_backlog(struct rabbit *r, const struct evidence *e, struct h
 {
     struct queue_count count;
     char what[80];
-    if (e->found[0].away || link_is_blocked(r->link) ||
+    const struct probe *work = &e->probes[NEED_COUNT_WORK];
+    bool is_finding =
+        r->conf->backend == CONF_BACKEND_RABBITMQ && work->n_ready > 0 && work->n_consumers == 0;
+    if (is_finding || e->found[0].away || link_is_blocked(r->link) ||
         !ask_count(r, r->conf->intake.queue, &count) || count.ready == 0 || count.consumers > 0)
         return;
     (void)snprintf(what, sizeof what, "has no consumer, and jobs wait (%" PRIu32 ")", count.ready);
@@ -166,7 +169,7 @@ static void print_entries(const json_t *entries, const struct column *columns, s
     }
 }
 
-/* The findings are printed already. */
+/* The findings are printed already. The rules come last, because they call for no action. */
 static void print_rest(const struct verdict *v, const struct hold_report *h, const json_t *warnings)
 {
     static const struct column unseen[] = {{"not checked: ", "what"}, {": ", "why"}, {0}};
@@ -176,15 +179,15 @@ static void print_rest(const struct verdict *v, const struct hold_report *h, con
         {"state: ", "state"}, {", daemon ", "instance"}, {", obstacle ", "obstacle"}, {0}};
     static const struct column warning[] = {
         {"warning: ", "where"}, {": ", "what"}, {"; fix: ", "fix"}, {0}};
+    print_entries(warnings, warning, 1);
     print_entries(v->unseen, unseen, h->n_queues);
-    print_entries(v->rules, rule, h->n_queues);
     print_entries(h->states, state, h->n_queues);
     if (h->unknown[0] != '\0') {
         fputs("state: unknown, see 'harbinger top': ", stdout);
         cli_print_string(h->unknown, SIZE_MAX);
         puts("");
     }
-    print_entries(warnings, warning, 1);
+    print_entries(v->rules, rule, h->n_queues);
 }
 
 static void print_conclusion(const struct verdict *v, const json_t *warnings,
@@ -297,7 +300,10 @@ static int conclude(const struct args *w, const struct verdict *all, const struc
         return cli_no_memory();
     if (args_given(w, "json")) {
         print_json(all, hold->states, warnings, configuration);
-    } else {
+    } else if (verdict_is_complete(all) || json_array_size(all->rules) > 0) {
+        print_conclusion(all, warnings, configuration);
+        print_rest(all, hold, warnings);
+    } else { /* no queue was seen, so the reason for that matters most */
         print_rest(all, hold, warnings);
         print_conclusion(all, warnings, configuration);
     }

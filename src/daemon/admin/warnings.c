@@ -1,5 +1,6 @@
 #include "daemon/admin/warnings.h"
 
+#include "check/judge.h"
 #include "io/http/json.h"
 
 #include <stdio.h>
@@ -178,13 +179,23 @@ static bool is_covered(const struct stats *s, const char *advice)
            (advice == checkup_words[HEALTH_UNORDERED].text || advice == s->intake.limited);
 }
 
+/* The verdict on health tells of missing workers. Unlike the finding, it gives an autoscaler time, and ends as soon as a worker
+ * comes. It says nothing if the intake has workers. */
+static bool is_left_to_health(const struct stats *s, const json_t *finding)
+{
+    return s->conf.backend == CONF_BACKEND_RABBITMQ &&
+           has_text(finding, "what", JUDGE_NO_CONSUMER) && s->backend.work.intake_workers == 0;
+}
+
 size_t warnings_count(const struct stats *s)
 {
-    size_t n_advice = 0;
+    size_t n_advice = 0, n_findings = 0;
+    for (size_t i = 0; i < s->check.n_findings; i++)
+        n_findings += !is_left_to_health(s, json_array_get(s->check.verdict->findings, i));
     for (size_t i = 0; i < s->n_advice; i++)
         n_advice += !is_covered(s, s->advice[i]);
-    return (n_advice > 0 || s->queue_ready ? n_advice : 1) + s->check.n_findings +
-           warns_of_order(s) + warns_of_forwarding(s);
+    return (n_advice > 0 || s->queue_ready ? n_advice : 1) + n_findings + warns_of_order(s) +
+           warns_of_forwarding(s);
 }
 
 static void warn_of_forwarding(struct page_warnings *w, const struct stats *s)
@@ -222,8 +233,11 @@ void warn_of_queue(struct page_warnings *w, const struct member *m, const struct
             warn_in_two(w, s, "", s->advice[i], ": ",
                         i < s->n_problems ? RUN_JOBS : remedy_for_advice(q, s, s->advice[i]));
     }
-    for (size_t i = 0; i < s->check.n_findings; i++)
-        warn_of_finding(w, s, json_array_get(s->check.verdict->findings, i));
+    for (size_t i = 0; i < s->check.n_findings; i++) {
+        json_t *finding = json_array_get(s->check.verdict->findings, i);
+        if (!is_left_to_health(s, finding))
+            warn_of_finding(w, s, finding);
+    }
     if (s->backend.parking.n_stuck > 0)
         warn(w, s, "some jobs cannot be parked and stay unacknowledged",
              "make sure that parked.queue exists and has room; the log event parking.failed gives "

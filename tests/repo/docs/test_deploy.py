@@ -308,9 +308,10 @@ def jobs_that_are_all_alike_and_workers_that_report_nothing_are_told():
         env, clock = _false_clock(name)
         with Daemon({"amqp.heartbeat": "1h"}, env=env) as daemon:
             channel = connection.channel()
+            channel.basic_consume(oracle.WORK, lambda *_: None, auto_ack=True)
             for _ in range(100):
                 channel.basic_publish("", oracle.INTAKE, b"", pika.BasicProperties(type="t"))
-            wait_until(lambda: harness.ready_count(channel, oracle.WORK) == 100, what="100 jobs in the work queue")
+            wait_until(lambda: daemon.status()["work"]["confirmed"] == 100, what="100 forwarded jobs")
             wait_until(lambda: daemon.status()["uptime_s"] > 2, what="a minute that has begun")
             clock.write_text("+61", encoding="ascii")
             daemon.wait_log("event=useless.no_reports")

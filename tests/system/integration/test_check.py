@@ -78,7 +78,7 @@ def check_reassures_only_when_it_has_seen_everything():
         said = v.cli("check", code=3, settings=PROXY)
         assert "nothing wrong" not in said and "the check is incomplete" in said, said
         assert f"not checked: the delivery limit of queue '{INTAKE}'" in said, said
-        wait_until(lambda: "nothing wrong found" in v.cli("check", code=None, settings=_managed(PROXY)))
+        wait_until(lambda: "nothing wrong found" in v.cli("check", code=None, settings=_managed(PROXY)).splitlines()[0])
 
 
 def jobs_without_a_consumer_are_a_warning():
@@ -103,6 +103,9 @@ def check_finds_a_mistyped_name_and_jobs_without_workers():
         v.channel.basic_publish("", WORK, b"job")
         assert "has jobs and no consumer" in v.findings(WORK)
         v.declare(INTAKE)
+        v.channel.basic_publish("", INTAKE, b"job")
+        v.wait_depth(INTAKE, 1)
+        equal(v.cli("check", code=1).count("no consumer,"), 0, "warnings beside the finding")
         v.channel.basic_consume(INTAKE, lambda *_: None)
         wait_until(lambda: "the work queue has none" in v.findings(INTAKE, settings=_managed()))
 

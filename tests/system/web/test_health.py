@@ -88,6 +88,7 @@ def jobs_without_a_worker_are_an_outage_until_one_comes() -> None:
             assert "problem     jobs wait, and there is no worker" in scene.cli("status")
             assert "problem: no_workers" in scene.cli("jobs")
             if backend == "rabbitmq":
+                _see_one_warning(scene)
                 scene.channel.basic_qos(prefetch_count=1)
                 scene.channel.basic_consume("harbinger.work", lambda *_: None)
             elif settings:
@@ -96,6 +97,20 @@ def jobs_without_a_worker_are_an_outage_until_one_comes() -> None:
                 _see_the_outage_on_the_page(daemon)
                 scene.worker(daemon)
             scene.wait_problem("no_workers", False)
+
+
+def _see_one_warning(scene: Scene) -> None:
+    """The advice and the check are renewed once a minute."""
+    def is_renewed() -> bool:
+        scene.skip_a_little()
+        return scene.skipped_s > 70 and "has jobs and no consumer" in scene.harbinger.log()
+    wait_until(is_renewed, what="the check's finding")
+    scene.wait_problem("no_workers")
+    overview = json.loads(scene.harbinger.http("/overview")[1])
+    whats = [warning["what"] for warning in overview["warnings"] if "the same key" not in warning["what"]]
+    equal(whats, ["jobs wait, and there is no worker"])
+    equal(overview["queues"][0]["warnings"], len(overview["warnings"]))
+    assert "useless.no_reports" not in scene.harbinger.log()
 
 
 def _see_the_outage_on_the_page(daemon: Any) -> None:
