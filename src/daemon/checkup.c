@@ -79,7 +79,7 @@ void checkup_judge(struct queue *q, const struct stock *s, mono_t now)
     char name[KEY_PRINT_BYTES];
     memcpy(key.raw, failing->key, key.n);
     key_name_print(&key, name);
-    snprintf(c->failing, sizeof c->failing, "the kind %s %s", name,
+    snprintf(c->failing, sizeof c->failing, "the kind %s %s", key_name_shown(name),
              checkup_words[HEALTH_FAILING].text);
 }
 

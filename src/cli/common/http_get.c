@@ -3,6 +3,7 @@
 #include "base/buf.h"
 #include "cli/common/cli.h"
 #include "cli/common/http_target.h"
+#include "core/pipeline/key_name.h"
 #include "io/http/client.h"
 
 #include <event2/event.h>
@@ -213,7 +214,7 @@ const char *http_key_name(const json_t *key)
     const char *name = json_string_value(json_object_get(key, "name"));
     if (name == NULL) /* the daemon is of release 0.1.0 */
         name = json_string_value(json_object_get(key, "key"));
-    return name != NULL ? name : "";
+    return name != NULL ? key_name_shown(name) : "";
 }
 
 bool http_is_family(const json_t *key)

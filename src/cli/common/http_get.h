@@ -38,7 +38,7 @@ bool http_says_by_keys(const json_t *answer);
 /* Whether a key of /keys sums others up: "producer/". */
 bool http_is_family(const json_t *key);
 
-/* Returns the name to show for an element of /keys, or for the answer of /why. Never NULL. */
+/* Returns the name to show for an element of /keys, a kind or job of /jobs, or the answer of /why. Never NULL. */
 const char *http_key_name(const json_t *key);
 
 #endif

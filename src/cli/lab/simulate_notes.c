@@ -2,6 +2,7 @@
 #include "base/num.h"
 #include "cli/common/cli.h"
 #include "cli/lab/simulate.h"
+#include "core/pipeline/key_name.h"
 #include "io/http/json.h"
 
 #include <inttypes.h>
@@ -123,7 +124,8 @@ json_t *simulate_choices_json(const struct sim_choices *choices)
 void simulate_print_choices(const char *arm, const struct sim_choices *choices, size_t limit)
 {
     for (size_t i = 0; i < choices->n && i < limit; i++) {
-        printf("%s%s%s is split by ", arm, arm[0] != '\0' ? ": " : "", choices->v[i].kind);
+        printf("%s%s%s is split by ", arm, arm[0] != '\0' ? ": " : "",
+               key_name_shown(choices->v[i].kind));
         cli_print_text(choices->v[i].name, strlen(choices->v[i].name), SIZE_MAX);
         printf(", which explains %.0f %%.\n", 100 * choices->v[i].explains);
     }

@@ -63,7 +63,7 @@ static void print_kinds(const json_t *q, size_t limit)
     printf("\n%-*s %8s %9s %9s %9s %8s\n", KIND_WIDTH, "kind, by waiting work", "waiting", "oldest",
            "work", "done in", "running");
     for (size_t i = 0; i < json_array_size(kinds) && i < limit; i++) {
-        cli_print_column(answer_text(json_array_get(kinds, i), "name"), KIND_WIDTH);
+        cli_print_column(http_key_name(json_array_get(kinds, i)), KIND_WIDTH);
         print_waiting(json_array_get(kinds, i));
     }
     print_rest((double)json_array_size(kinds) + answer_number(q, "omitted_kinds"), limit);
@@ -85,7 +85,7 @@ static void print_running(const json_t *q, size_t limit)
     for (size_t i = 0; i < n; i++) {
         const json_t *job = json_array_get(jobs, i);
         char elapsed[32], estimate[32];
-        cli_print_column(answer_text(job, "name"), JOB_WIDTH);
+        cli_print_column(http_key_name(job), JOB_WIDTH);
         fputs(" ", stdout);
         cli_print_column(answer_text(job, "worker"), WORKER_WIDTH);
         printf(" %9s %9s%s", time_of(job, "elapsed_ms", elapsed),
@@ -105,7 +105,7 @@ static void print_failures(const json_t *q, size_t limit)
         printf("\n%-*s %8s %9s\n", KIND_WIDTH, "kind, since the start", "failures", "retries");
     for (size_t i = 0; i < json_array_size(kinds) && i < limit; i++) {
         const json_t *kind = json_array_get(kinds, i);
-        cli_print_column(answer_text(kind, "name"), KIND_WIDTH);
+        cli_print_column(http_key_name(kind), KIND_WIDTH);
         printf(" %8.0f", answer_number(kind, "failures"));
         if (has(kind, "retries"))
             printf(" %9.0f", answer_number(kind, "retries"));

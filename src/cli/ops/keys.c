@@ -80,7 +80,8 @@ static json_t *sort(const json_t *keys)
  * because other commands take it as an argument. */
 static void print_key(const json_t *k, const char *rank)
 {
-    size_t columns = cli_print_string(http_key_name(k), SIZE_MAX);
+    const char *whole = answer_text(k, "name"); /* with "-/", which has a row of its own here */
+    size_t columns = cli_print_string(whole[0] != '\0' ? whole : http_key_name(k), SIZE_MAX);
     if (columns > KEY_WIDTH) {
         puts("");
         columns = 0;

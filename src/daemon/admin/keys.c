@@ -197,6 +197,27 @@ static json_t *candidates_json(struct pipeline *pl, const struct key *kind)
     return all;
 }
 
+static bool has_seen(const struct member *m, const struct key *key)
+{
+    struct hb_key_info info;
+    return census_find(census_of(m), (struct text){key->raw, key->n}) != NULL ||
+           hb_predictor_explain(predictor_of(m), (struct hb_key){key->raw, key->n}, clock_now(),
+                                &info);
+}
+
+/* A single part is a producer whose jobs have no kind, or a kind as key_name_shown gives it. Turns it into the latter, if only
+ * that has been seen. */
+static void complete_key(const struct member *m, bool families, struct key *key)
+{
+    char name[sizeof KEY_NAME_NO_PRODUCER + KEY_PRINT_BYTES] = KEY_NAME_NO_PRODUCER;
+    struct key kind;
+    if (memchr(key->raw, KEY_SEPARATOR, key->n) != NULL || has_seen(m, key))
+        return;
+    key_print(key, name + strlen(name));
+    if (key_parse(text_of(name), families, &kind) == 0 && has_seen(m, &kind))
+        *key = kind;
+}
+
 /* A report may name a key whose third part is no size bin. Only the encoded form can express such a key, so
  * that form is tried first. */
 static int read_key(const struct member *m, struct text typed, struct key *out)
@@ -207,7 +228,10 @@ static int read_key(const struct member *m, struct text typed, struct key *out)
         hb_predictor_explain(predictor_of(m), (struct hb_key){out->raw, out->n}, clock_now(),
                              &info))
         return 0;
-    return key_name_parse(typed, families, out);
+    int r = key_name_parse(typed, families, out);
+    if (r == 0)
+        complete_key(m, families, out);
+    return r;
 }
 
 json_t *keys_explain(const struct member *m, struct text typed)

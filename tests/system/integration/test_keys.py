@@ -68,7 +68,7 @@ def kinds_are_listed_before_any_duration_is_known():
         table = _cli(daemon, "keys")
         assert re.search(r"^-/Billing::InvoiceJob +0 +- +- .* \d+ \w+$", table, re.M), table
         assert max(map(len, table.splitlines())) <= 80, table
-        for typed, name in (("-/größe/ändern",) * 2, ("-/Billing::InvoiceJob",) * 2, ("-/App%5CPing", "-/App\\Ping")):
+        for typed, name in (("-/größe/ändern",) * 2, ("Billing::InvoiceJob",) * 2, ("-/App%5CPing", "App\\Ping")):
             said = _cli(daemon, "why", typed)
             assert said.startswith(f"{name}: ") and "\nsource      " in said and "none yet" in said, said
     _with_each_backend(test)
@@ -110,7 +110,7 @@ def the_chain_estimates_a_new_size_from_its_kind():
                 why = json.loads(_cli(daemon, "why", "--json", "-/ocr/s2"))
                 equal((why["reason"], why["estimate_ms"]), ("family", keys[1]["estimate_ms"]))
                 said = _cli(daemon, "why", "-/ocr/s2")
-                assert re.search(r"for -/ocr \(.* from 1 duration\)\n.* for -/ocr/s2 \(no durations\)", said), said
+                assert re.search(r"for ocr \(.* from 1 duration\)\n.* for -/ocr/s2 \(no durations\)", said), said
 
 
 def _finish_one_job(v, daemon):

@@ -105,6 +105,18 @@ def the_command_beside_a_warning_works_in_a_shell_whatever_the_queue_is_called()
             harness.wait_until(lambda: page.text("#warnings") == "", what=lambda: page.text("#warnings"))
 
 
+def a_comparison_has_one_unit_and_a_kind_no_missing_producer():
+    pairs = {(120000, 118000): ["120 s", "118 s"], (8180, 60.3): ["8.18 s", "0.06 s"], (900, 0.5): ["900 ms", "0.5 ms"],
+             (7200e3, 180e3): ["120 min", "3 min"], (600e3, 2): ["600 s", "0.002 s"], (40, None): ["40 ms", "–"]}
+    whole = ["-", "-/", "-/-", "-/a/b", "-/%2541", "shop/mail"]
+    with Group() as group, Page(group.daemon()) as page:
+        def call(module, function, *arguments):
+            return page.run(f"return import('{page.url}web/{module}').then(m => m.{function}(...arguments))", *arguments)
+        for pair, wanted in pairs.items():
+            equal([call("format.js", "durationBeside", *order) for order in (pair, pair[::-1])], wanted)
+        equal([call("dom.js", "shownKind", name) for name in ("-/mail", *whole)], ["mail", *whole])
+
+
 def names_stay_text():
     with Site() as site:
         site.home.declare(ODD_QUEUE)

@@ -1,8 +1,8 @@
 // The lower part of the page: the chosen queue.
 import { showCharts } from "./charts.js";
-import { byId, element, fill, kindName, name, prose, visible } from "./dom.js";
+import { byId, element, fill, kindName, name, prose, shownKind, visible } from "./dom.js";
 import { showFairness } from "./fairness.js";
-import { change, changeOf, count, counted, duration, NONE, rate } from "./format.js";
+import { change, changeOf, count, counted, duration, durationBeside, NONE, rate } from "./format.js";
 import { jobTiles, showJobs } from "./jobs.js";
 import { alarming } from "./summary.js";
 import { numbers, Table } from "./table.js";
@@ -15,27 +15,37 @@ import { numbers, Table } from "./table.js";
 const FIGURES = [["Mean latency", "mean_ms"], ["Median latency", "median_ms"], ["p99 latency", "p99_ms"],
   ["Longest wait", "longest_wait_ms"]];
 
+/**
+ * @param {Figures | null} own
+ * @param {Figures | null} other
+ * @param {keyof Figures} figure
+ */
+function compared(own, other, figure) {
+  return durationBeside(own && own[figure], other && other[figure]);
+}
+
 /** @type {import("./table.js").Column<FigureRow>[]} */
 const gainColumns = [
   { title: "", show: row => row.title, style: "wrap" },
-  { title: "FIFO", show: ({ of, figure }) => duration(of.fifo && of.fifo[figure]), style: "number" },
-  { title: "Harbinger", show: ({ of, figure }) => duration(of.harbinger && of.harbinger[figure]), style: "number" },
+  { title: "FIFO", show: ({ of, figure }) => compared(of.fifo, of.harbinger, figure), style: "number" },
+  { title: "Harbinger", show: ({ of, figure }) => compared(of.harbinger, of.fifo, figure), style: "number" },
   { title: "Change", show: ({ of, figure }) => change(changeOf(of, figure)), style: "number" },
 ];
 
 /** @param {KindRow} row */
 function kindCell({ key, name: text, field }) {
   if (field === null) return kindName(key, text);
-  const range = `${duration(field.shortest_ms)} to ${duration(field.longest_ms)}, explains ${count(100 * field.explains)} %`;
+  const { shortest_ms: least, longest_ms: most } = field;
+  const range = `${durationBeside(least, most)} to ${durationBeside(most, least)}, explains ${count(100 * field.explains)} %`;
   return element("div", "", kindName(key, text), element("small", "muted", name(`split by ${field.name}`), name(range)));
 }
 
 /** @type {import("./table.js").Column<KindRow>[]} */
 const kindColumns = [
-  { title: "Kind", sortBy: row => row.name, show: kindCell },
+  { title: "Kind", sortBy: row => shownKind(row.name), show: kindCell },
   numbers("Jobs", row => row.jobs, count, { minor: true, help: "Arrivals since the daemon started" }),
   numbers("Failures", row => row.failures, alarming, { help: "Failed attempts since the daemon started" }),
-  numbers("Retries", row => row.retries, count, { minor: true, help: "Failed attempts that were not a job's last" }),
+  numbers("Retries", row => row.retries, count, { minor: true, help: "Attempts that were not a job's last" }),
   numbers("Work", row => row.share, share => share === null ? NONE : `${rate(100 * share)} %`,
     { minor: true, help: "Share of the workers' time" }),
   numbers("Duration", row => row.samples > 0 ? row.median_ms : null, duration, { help: "Median" }),

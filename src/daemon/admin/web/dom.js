@@ -52,11 +52,19 @@ export function name(text, href) {
 }
 
 /**
+ * Leaves out a missing producer, by the rule of key_name_shown().
+ * @param {string} text a key's name
+ */
+export function shownKind(text) {
+  return text.replace(/^-\/(?!-$)(?=[^/%]+$)/, "");
+}
+
+/**
  * @param {string} key
  * @param {string} text its name
  */
 export function kindName(key, text) {
-  return key === "-" ? element("i", "muted", "unnamed jobs") : name(text);
+  return key === "-" ? element("i", "muted", "unnamed jobs") : name(shownKind(text));
 }
 
 /**

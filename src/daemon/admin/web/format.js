@@ -5,6 +5,7 @@ export const NONE = "–";
 
 const whole = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 const short = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
+const fraction = new Intl.NumberFormat("en", { maximumSignificantDigits: 2 });
 
 /** @param {number | null} n */
 export function count(n) {
@@ -24,14 +25,34 @@ export function rate(n) {
   return n === null || n >= 100 ? count(n) : n.toFixed(1);
 }
 
+/**
+ * @param {number} ms
+ * @returns {[number, string]} the length of the unit that suits it, and its name
+ */
+function unitFor(ms) {
+  if (ms < 999.5) return [1, "ms"];
+  if (ms < 120e3) return [1e3, "s"];
+  if (ms < 7200e3) return [60e3, "min"];
+  return ms < 172800e3 ? [3600e3, "h"] : [86400e3, "days"];
+}
+
 /** @param {number | null} ms */
 export function duration(ms) {
+  return durationBeside(ms, ms);
+}
+
+/**
+ * A duration in the unit that it shares with the one it is compared to. That is the smaller one's, but seconds if only the smaller
+ * one is below a second.
+ * @param {number | null} ms
+ * @param {number | null} other
+ */
+export function durationBeside(ms, other) {
   if (typeof ms !== "number") return NONE;
-  if (ms < 1) return `${Number(ms.toFixed(2))} ms`;
-  if (ms < 999.5) return `${short.format(ms)} ms`;
-  if (ms < 120e3) return `${short.format(ms / 1e3)} s`;
-  if (ms < 7200e3) return `${short.format(ms / 60e3)} min`;
-  return ms < 172800e3 ? `${short.format(ms / 3600e3)} h` : `${short.format(ms / 86400e3)} days`;
+  const [least, most] = [Math.min(ms, other ?? ms), Math.max(ms, other ?? ms)];
+  const [length, unit] = unitFor(Math.max(least, Math.min(most, 1e3)));
+  if (ms >= length) return `${short.format(ms / length)} ${unit}`;
+  return `${length === 1 ? Number(ms.toFixed(2)) : fraction.format(ms / length)} ${unit}`;
 }
 
 /** @param {number} seconds */

@@ -1,6 +1,6 @@
 // The chosen queue's waiting and running jobs.
-import { byId, element, fill, kindName, name } from "./dom.js";
-import { count, counted, duration, NONE } from "./format.js";
+import { byId, element, fill, kindName, name, shownKind } from "./dom.js";
+import { count, counted, duration, durationBeside, NONE } from "./format.js";
 import { numbers, Table } from "./table.js";
 
 /** @typedef {Partial<WaitingKind> & Waiting & {place?: string}} WaitingRow */
@@ -29,7 +29,7 @@ function ifWaiting(ms, row) {
 
 /** @type {import("./table.js").Column<WaitingRow>[]} */
 const waitingColumns = [
-  { title: "Kind", sortBy: row => row.name || null, show: title },
+  { title: "Kind", sortBy: row => row.name ? shownKind(row.name) : null, show: title },
   numbers("Waiting", row => row.waiting, count),
   numbers("Oldest", row => row.oldest_ms, duration, { help: "How long the oldest waiting job has waited" }),
   numbers("Work", row => ifWaiting(row.work_ms, row), duration, { minor: true, help: "Expected duration of the waiting jobs, added up" }),
@@ -44,17 +44,19 @@ function runningJob({ key, name: text, id }) {
 }
 
 /** @param {RunningJob} job */
-function elapsed({ elapsed_ms: ms, overdue }) {
-  return overdue ? element("span", "bad", element("span", "pill", "overdue"), ` ${duration(ms)}`) : duration(ms);
+function elapsed({ elapsed_ms: ms, estimate_ms: estimate, overdue }) {
+  const text = durationBeside(ms, estimate);
+  return overdue ? element("span", "bad", element("span", "pill", "overdue"), ` ${text}`) : text;
 }
 
 /** @type {import("./table.js").Column<RunningJob>[]} */
 const runningColumns = [
-  { title: "Kind", sortBy: row => row.name, show: runningJob },
+  { title: "Kind", sortBy: row => shownKind(row.name), show: runningJob },
   { title: "Worker", sortBy: row => row.worker, show: row => name(row.worker), style: "minor" },
   { title: "Elapsed", sortBy: row => row.elapsed_ms, show: elapsed, style: "number",
     help: "A job is overdue after three times its estimate, if that is also beyond its kind's p99" },
-  numbers("Estimate", row => row.estimate_ms, duration, { minor: true, help: "The mean duration of its kind" }),
+  { title: "Estimate", sortBy: row => row.estimate_ms, show: row => durationBeside(row.estimate_ms, row.elapsed_ms), style: "number minor",
+    help: "The mean duration of its kind" },
 ];
 
 const waiting = new Table(byId("waiting"), waitingColumns, { sortedBy: "Work" });
