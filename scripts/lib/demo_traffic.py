@@ -8,8 +8,9 @@ from typing import Iterator, NamedTuple
 
 MS_PER_PAGE = 2.0  # a job's body has its number of pages
 ROUND_S = 40.0
-STEADY = [("thumbnail", 2.0, 30.0), ("email", 15.0, 10.0), ("invoice", 250.0, 1.5)]  # type, ms, jobs a second
-BURSTS = [("report", 100.0, 500), ("export", 1200.0, 35)]  # type, ms, mean number of jobs in a round
+STEADY = [("thumbnail", 2.0, 30.0), ("email", 15.0, 10.0), ("invoice", 250.0, 1.5),
+          ("video", 8000.0, 0.075)]  # type, ms, jobs a second
+BURSTS = [("report", 100.0, 500), ("export", 1200.0, 15)]  # type, ms, mean number of jobs in a round
 
 
 class Arrival(NamedTuple):

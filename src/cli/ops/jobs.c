@@ -12,14 +12,19 @@ enum { KIND_WIDTH = 32, JOB_WIDTH = 26, WORKER_WIDTH = 24, USUAL_ROWS = 15, MOST
 
 const struct command_option cli_jobs_options[] = {
     HTTP_GET_OPTIONS,
-    {"limit", "N", "the number of kinds, and of running jobs, to list for each queue [15]"},
-    {"json", NULL, "the answer of /jobs, with up to 100 of each"},
+    {"limit", "N", "the number of kinds, running jobs and workers to list for each queue [15]"},
+    {"json", NULL, "the answer of /jobs, with up to 100 kinds and running jobs"},
     {0},
 };
 
 static bool has(const json_t *o, const char *member)
 {
     return json_is_number(json_object_get(o, member));
+}
+
+static bool is_of_sidecar(const json_t *q)
+{
+    return json_is_object(json_object_get(q, "work"));
 }
 
 static const char *time_of(const json_t *o, const char *member, char out[32])
@@ -60,8 +65,8 @@ static void print_kinds(const json_t *q, size_t limit)
     const json_t *kinds = json_object_get(q, "kinds"), *piles = json_object_get(q, "elsewhere");
     if (json_array_size(kinds) + json_array_size(piles) == 0)
         return;
-    printf("\n%-*s %8s %9s %9s %9s %8s\n", KIND_WIDTH, "kind, by waiting work", "waiting", "oldest",
-           "work", "done in", "running");
+    printf("\n%-*s %8s %9s %9s %9s%s\n", KIND_WIDTH, "kind, by waiting work", "waiting", "oldest",
+           "work", "done in", json_is_array(json_object_get(q, "running")) ? "  running" : "");
     for (size_t i = 0; i < json_array_size(kinds) && i < limit; i++) {
         cli_print_column(http_key_name(json_array_get(kinds, i)), KIND_WIDTH);
         print_waiting(json_array_get(kinds, i));
@@ -98,6 +103,33 @@ static void print_running(const json_t *q, size_t limit)
         print_rest(answer_number(q, "running_jobs"), n);
 }
 
+static void print_count(const json_t *row, const char *member)
+{
+    if (has(row, member))
+        printf(" %9.0f", answer_number(row, member));
+    else
+        printf(" %9s", "-");
+}
+
+static void print_workers(const json_t *q, size_t limit)
+{
+    const json_t *workers = json_object_get(q, "workers");
+    if (json_array_size(workers) == 0)
+        return;
+    printf("\n%-*s %9s %9s\n", JOB_WIDTH + 1 + WORKER_WIDTH, "worker", "slots", "running");
+    for (size_t i = 0; i < json_array_size(workers) && i < limit; i++) {
+        const json_t *worker = json_array_get(workers, i);
+        cli_print_column(answer_text(worker, "name"), JOB_WIDTH + 1 + WORKER_WIDTH);
+        print_count(worker, "slots");
+        print_count(worker, "running");
+        puts("");
+    }
+    print_rest((double)json_array_size(workers), limit);
+    if (answer_number(q, "unlisted_consumers") > 0)
+        printf("Other consumers, whose jobs cannot be listed: %.0f\n",
+               answer_number(q, "unlisted_consumers"));
+}
+
 static void print_failures(const json_t *q, size_t limit)
 {
     const json_t *kinds = json_object_get(q, "failed_kinds");
@@ -131,10 +163,12 @@ static void print_totals(const json_t *q)
     else
         puts("\nRabbitMQ has not counted its jobs, so these figures may be too low.");
     if (answer_number(q, "replicas") > 1)
-        printf("These totals cover %.0f replicas. The tables list this one's jobs.\n",
-               answer_number(q, "replicas"));
+        printf("These totals cover %.0f replicas. The %s this one's jobs.\n",
+               answer_number(q, "replicas"), is_of_sidecar(q) ? "kinds count" : "tables list");
     if (json_is_null(json_object_get(q, "running")))
         puts("Workers consume from RabbitMQ, so the kinds and the running jobs are estimates.");
+    else if (is_of_sidecar(q))
+        puts("The kinds' counts are estimates. A job is listed after a second or two.");
 }
 
 static void print_obstacle(const json_t *work)
@@ -156,6 +190,7 @@ static void print_queue(const json_t *q, size_t limit)
     print_failures(q, limit);
     print_kinds(q, limit);
     print_running(q, limit);
+    print_workers(q, limit);
 }
 
 int cli_jobs(struct args *w)

@@ -15,6 +15,7 @@
 #define QUEUES_MAX    12 /* the longest ones are listed */
 #define FAIRNESS_ROWS 5  /* of tenants, and of limited kinds */
 #define CONSUMERS_MAX 4  /* of each one */
+#define RUNNING_MAX   5  /* of the sidecar's running jobs */
 
 /* No line is wider than WIDTH. Most lines begin with a label. */
 enum { WIDTH = 80, LABEL_WIDTH = 12, KEY_WIDTH = 24 };
@@ -28,6 +29,7 @@ const struct command_option cli_top_options[] = {
 /* One look, and the one before, for rates. */
 struct top_look {
     json_t *status, *keys; /* NULL: there was no answer */
+    json_t *jobs;          /* only with the sidecar */
     mono_t at;
 };
 
@@ -465,12 +467,55 @@ static void print_client(const json_t *client)
     printf("  %s", counts);
 }
 
+/* The overdue jobs come first, and then the oldest. */
+static bool draw_running(struct top *t, const json_t *jobs)
+{
+    bool room = true;
+    for (size_t i = 0; i < json_array_size(jobs) && i < RUNNING_MAX && room; i++) {
+        const json_t *job = json_array_get(jobs, i);
+        printf("%-*s", LABEL_WIDTH, json_is_true(at(job, "overdue")) ? "overdue" : "running");
+        cli_print_column(http_key_name(job), KEY_WIDTH);
+        answer_print_time(job, "elapsed_ms");
+        fputs(" at ", stdout);
+        print_word(job, "worker", 30);
+        room = screen_line(&t->screen);
+    }
+    return room;
+}
+
+/* The sidecar's workers, if any tell of themselves. */
+static bool draw_crew(struct top *t)
+{
+    const json_t *queue = json_array_get(at(t->now.jobs, "queues"), 0);
+    size_t n = json_array_size(at(queue, "workers"));
+    if (n == 0)
+        return true;
+    screen_line(&t->screen);
+    printf("workers     slots %.0f, running %.0f", value(queue, "slots"),
+           value(queue, "running_jobs"));
+    if (value(queue, "unlisted_consumers") > 0)
+        printf("; unlisted consumers %.0f", value(queue, "unlisted_consumers"));
+    bool room = screen_line(&t->screen);
+    for (size_t i = 0; i < n && i < CLIENTS_MAX && room; i++) {
+        const json_t *worker = json_array_get(at(queue, "workers"), i);
+        fputs("  ", stdout);
+        print_column(worker, "name", 34);
+        print_count(worker, "slots", "unknown");
+        if (json_is_number(at(worker, "running")))
+            printf("running %.0f", value(worker, "running"));
+        else
+            fputs("running unknown", stdout);
+        room = screen_line(&t->screen);
+    }
+    return room && draw_running(t, at(queue, "running"));
+}
+
 static bool draw_workers(struct top *t)
 {
     const json_t *s = t->now.status, *clients = at(s, "broker.proxy.clients"), *one;
     size_t i, n_shown = 0;
     if (!json_is_object(at(s, "broker")))
-        return true;
+        return draw_crew(t);
     screen_line(&t->screen);
     printf("workers     %.0f connections over gRPC, %.0f over AMQP%s",
            value(s, "broker.rpc.connections"), value(s, "broker.proxy.connections"),
@@ -562,7 +607,21 @@ static void forget(struct top_look *look)
 {
     json_decref(look->status);
     json_decref(look->keys);
+    json_decref(look->jobs);
     *look = (struct top_look){0};
+}
+
+/* Without a name, /jobs would walk the jobs of every queue. An old daemon has no such route, which is no error. */
+static json_t *ask_for_jobs(const struct top *t)
+{
+    struct args about = *t->words;
+    struct err ignored = {0};
+    int code;
+    if (has_list(t)) {
+        args_set(&about, "queue", word(t->now.status, "intake.queue"));
+        args_set(&about, "vhost", word(t->now.status, "vhost"));
+    }
+    return http_try_queue(&about, "/jobs", &code, &ignored);
 }
 
 /* An exit code; what went wrong is in t->trouble. */
@@ -575,6 +634,8 @@ static int look(struct top *t)
     t->now.status = http_try_queue(t->words, "/status", &code, &t->trouble);
     if (at(t->now.status, "intake") != NULL)
         t->now.keys = http_try_queue(t->words, "/keys?limit=200", &code, &t->trouble);
+    if (t->now.keys != NULL && !json_is_object(at(t->now.status, "broker")))
+        t->now.jobs = ask_for_jobs(t);
     return code;
 }
 

@@ -10,7 +10,7 @@
 #include <math.h>
 #include <stdlib.h>
 
-enum { MOST_KINDS = 100 };
+enum { MOST_KINDS = 100, MOST_WORKERS = 200 };
 
 static json_t *count_json(double n)
 {
@@ -107,6 +107,23 @@ static json_t *running_json(const struct inventory *inv)
     return all;
 }
 
+/* Taking stock has counted the crew's jobs. */
+static json_t *workers_json(const struct stock *s, const struct crew *crew)
+{
+    if (s->sees_workers || !s->lists_running)
+        return json_null();
+    json_t *all = json_array();
+    for (size_t i = 0; i < crew->n && json_array_size(all) < MOST_WORKERS; i++) {
+        const struct crew_worker *w = crew->v[i];
+        bool is_counted = w->counts.has_busy || !w->has_status;
+        if (w->serves)
+            rows_append(&all, json_pack("{s:o, s:o?, s:o?}", "name", text_json(w->name), "slots",
+                                        w->counts.slots > 0 ? json_integer(w->counts.slots) : NULL,
+                                        "running", is_counted ? json_integer(w->n_running) : NULL));
+    }
+    return all;
+}
+
 static json_t *stock_json(const struct member *m, struct stock *s)
 {
     const struct inventory *inv = &s->inventory;
@@ -115,7 +132,7 @@ static json_t *stock_json(const struct member *m, struct stock *s)
     json_t *kinds = kinds_json(s, &n_omitted);
     return json_pack(
         "{s:o, s:o, s:b, s:I, s:o, s:o, s:o, s:o, s:I, s:o, s:o, s:o, s:I, s:o, s:o, s:o, s:s?, "
-        "s:o, s:I}",
+        "s:o, s:I, s:o}",
         "vhost", text_json(m->conf.vhost), "queue", text_json(m->conf.intake.queue), "ordered",
         (int)s->is_ordered, "replicas", (json_int_t)s->n_peers + 1, "wanted_slots",
         s->is_known ? slots_json(demand_wanted_slots(s->total)) : json_null(), "slots",
@@ -125,7 +142,8 @@ static json_t *stock_json(const struct member *m, struct stock *s)
         "kinds", kinds, "omitted_kinds", (json_int_t)n_omitted, "elsewhere", piles_json(inv),
         "running", s->lists_running ? running_json(inv) : json_null(), "failed_kinds",
         failing_json(s), "problem", m->queue->checkup.problem, "work", stats_work(&s->work),
-        "unlisted_consumers", (json_int_t)s->unlisted_consumers);
+        "unlisted_consumers", (json_int_t)s->unlisted_consumers, "workers",
+        workers_json(s, m->queue->crew));
 }
 
 json_t *jobs_of_queue(const struct member *m)

@@ -43,22 +43,6 @@ static void add_worker(void *ctx, const struct proxy_client_row *client)
     }
 }
 
-/* The rows have the proxy's members, although only a connection would tell most of them. */
-static void add_crew(json_t *list, const struct crew *crew)
-{
-    for (size_t i = 0; i < crew->n && json_array_size(list) < MAX_WORKERS; i++) {
-        const struct crew_worker *w = crew->v[i];
-        bool is_counted = w->counts.has_busy || !w->has_status;
-        if (w->serves)
-            (void)json_array_append_new(
-                list, json_pack("{s:o, s:s, s:s, s:s, s:n, s:I, s:o?, s:n, s:s}", "name",
-                                text_json(w->name), "peer", "", "user", "", "product", "",
-                                "prefetch", "concurrency", (json_int_t)w->counts.slots, "in_flight",
-                                is_counted ? json_integer(w->n_running) : NULL, "delivered", "acks",
-                                "unknown"));
-    }
-}
-
 static json_t *parked_json(const struct member *m, const struct stats *s)
 {
     const struct parking_stats *p = &s->backend.parking;
@@ -77,14 +61,12 @@ static json_t *parked_json(const struct member *m, const struct stats *s)
 static json_t *detail_json(const struct member *m, const struct stats *s)
 {
     struct workers workers = {s, json_array()};
-    json_t *jobs = jobs_of_queue(m); /* first, because it counts the crew's jobs */
-    add_crew(workers.list, m->queue->crew);
     if (s->backend.broker.present)
         listeners_proxy_clients(s->proxy_clients, MAX_CLIENTS, add_worker, &workers);
-    return json_pack("{s:s, s:o, s:I, s:o, s:o, s:o, s:o}", "policy", s->policy.name, "jobs", jobs,
-                     "grpc_connections", (json_int_t)s->listeners.grpc.connections, "workers",
-                     workers.list, "parked", parked_json(m, s), "tenants", stats_tenants(s),
-                     "limits", stats_limits(s));
+    return json_pack("{s:s, s:o, s:I, s:o, s:o, s:o, s:o}", "policy", s->policy.name, "jobs",
+                     jobs_of_queue(m), "grpc_connections",
+                     (json_int_t)s->listeners.grpc.connections, "workers", workers.list, "parked",
+                     parked_json(m, s), "tenants", stats_tenants(s), "limits", stats_limits(s));
 }
 
 /* ---- all queues ---- */

@@ -15,7 +15,7 @@ def _expect(daemon, tasks):
     def seen(queue):
         detail = json.loads(daemon.http(f"/overview?queue={queue}")[1])["detail"]
         jobs = detail["jobs"]
-        return ([(row["name"], row["concurrency"], row["in_flight"]) for row in detail["workers"]],
+        return ([(row["name"], row["slots"], row["running"]) for row in detail["jobs"]["workers"] or []],
                 jobs["slots"], jobs["running_jobs"], sorted(job["id"] for job in jobs["running"] or []))
     for queue, ids in tasks.items():
         wait_until(lambda: seen(queue) == ([("shop@host", 4, len(ids))], 4, len(ids), sorted(ids)), what=lambda: seen(queue))

@@ -61,6 +61,34 @@ def _event_queues():
         " <- rabbit_amqqueue:list_names()]))."))
 
 
+POLLING = """
+@app.task(name="poll", bind=True, max_retries=3)
+def poll(self, gives_up):
+    if gives_up or self.request.retries < 3:
+        raise self.retry(countdown=0)
+
+@app.task(name="broken", autoretry_for=[OSError], max_retries=2, default_retry_delay=0)
+def broken():
+    raise OSError()
+"""
+
+
+def tasks_that_poll_fail_only_when_they_give_up():
+    address = workers.free_address()
+    proxy = {"backend": "harbinger", "proxy.listen": address, "rpc.listen": ""}
+    for module, settings, uri in (SETTINGS, {}, harness.AMQP), ("", proxy, f"amqp://guest:guest@{address}//"):
+        with Shop(module + POLLING) as shop, Daemon({"intake.queue": "celery", **settings}) as daemon:
+            def failures():
+                return {row["name"]: row["failures"] for row in json.loads(daemon.http("/jobs")[1])["queues"][0]["failed_kinds"]}
+            shop.work(uri, "-E", "--without-mingle")
+            _run_tasks_until_one_is_learned(shop, daemon)
+            shop.run("[poll.delay(False).get(timeout=50) for _ in range(3)] + [broken.delay().id]")
+            wait_until(lambda: failures() == {"-/broken": 3}, what=failures)
+            equal(daemon.status()["health"]["problems"], 0)
+            shop.run("[poll.delay(True).id for _ in range(8)]")
+            wait_until(lambda: "the kind poll keeps failing" in str(daemon.status()["advice"]), what=failures)
+
+
 def durations_come_from_events_with_nothing_configured():
     with Shop(SETTINGS) as shop, Daemon({"intake.queue": "celery"}) as daemon:
         shop.work(harness.AMQP)

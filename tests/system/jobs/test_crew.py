@@ -8,8 +8,7 @@ WORK = "harbinger.work"
 
 
 def _workers(daemon):
-    rows = json.loads(daemon.http(f"/overview?queue={JOBS}")[1])["detail"]["workers"]
-    return [(row["name"], row["concurrency"], row["in_flight"]) for row in rows]
+    return [(row["name"], row["slots"], row["running"]) for row in jobs(daemon)["workers"] or []]
 
 
 def _waiting(daemon):

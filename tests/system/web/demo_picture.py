@@ -26,7 +26,9 @@ def save(url, path):
         page.resize(WIDTH, 1200)
         time.sleep(TRAFFIC_S)
         page.wait_text("#gain", "Mean latency")
-        harness.wait_until(lambda: "–" not in page.text("#tiles"), what="the rate of arrivals")
+        harness.wait_until(lambda: "–" not in page.text("#tiles") and page.column("#running")
+                           and len(page.column("#waiting")) > 2, 120, "a backlog and a long job")
+        page.run("window.fetch = () => new Promise(() => {})")  # keeps this moment
         bottom = page.run("return document.querySelector('#kinds').parentElement.getBoundingClientRect().bottom")
         page.resize(WIDTH, round(bottom) + 12)
         page.run("document.documentElement.style.overflow = 'hidden'")
@@ -39,8 +41,7 @@ def main():
         sys.exit(__doc__)
     with Page("about:blank"):  # Chromium's start takes the processors from the workers, so it comes before the demo
         pass
-    with subprocess.Popen([harness.ROOT / "scripts/demo", "--backend", "harbinger", "--stay"], stderr=subprocess.PIPE,
-                          text=True) as demo:
+    with subprocess.Popen([harness.ROOT / "scripts/demo", "--stay"], stderr=subprocess.PIPE, text=True) as demo:
         try:
             save(wait_for_address(demo), sys.argv[1])
         finally:

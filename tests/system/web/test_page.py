@@ -29,11 +29,14 @@ def a_daemon_without_queues_says_so():
 
 
 def a_queue_without_jobs_says_so_with_both_backends():
-    for backend, workers in ("harbinger", "No AMQP worker"), ("rabbitmq", "consume from RabbitMQ"):
+    for backend in "harbinger", "rabbitmq":
         with Group() as group, Page(group.daemon(backend=backend)) as page:
             page.wait_text("#kinds", "No job has arrived yet")
             page.wait_text("#waits-chart", "Nothing has been measured yet")
-            page.wait_text("#workers", workers)
+            if backend == "harbinger":
+                page.wait_text("#workers", "No AMQP worker")
+            else:
+                equal((page.text("#workers-card"), page.text("#running-card")), ("", ""), "panels that cannot be filled")
             page.wait_text("#parked-depth", "harbinger.parked holds 0 jobs")
             page.check_looks(f"idle-{backend}")
 

@@ -117,7 +117,8 @@ function isAwaited(gain) {
 async function updateHistory() {
   const now = performance.now();
   const isFresh = past && past.of === chosen && now - past.at < HISTORY_EVERY_MS && !isAwaited(gains.get(chosen));
-  if (chosen === "" || isFresh) return;
+  const hasFirstJobs = past?.keys.total === 0 && !refused.has("keys") && Boolean(latest?.overview.detail?.jobs.kinds.length);
+  if (chosen === "" || (isFresh && !hasFirstJobs)) return;
   const keys = await getPart("keys", `limit=${MAX_KINDS}&${chosen}`, { total: 0, keys: [] });
   const waits = await getPart("waits", chosen, { short_up_to_ms: null, points: [] });
   gains = new Map([...gains, ...await getGains(chosen)]);

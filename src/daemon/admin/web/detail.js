@@ -45,7 +45,7 @@ const kindColumns = [
   { title: "Kind", sortBy: row => shownKind(row.name), show: kindCell },
   numbers("Jobs", row => row.jobs, count, { minor: true, help: "Arrivals since the daemon started" }),
   numbers("Failures", row => row.failures, alarming, { help: "Failed attempts since the daemon started" }),
-  numbers("Retries", row => row.retries, count, { minor: true, help: "Attempts that were not a job's last" }),
+  numbers("Retries", row => row.retries, count, { minor: true, optional: true, help: "Attempts that were not a job's last" }),
   numbers("Work", row => row.share, share => share === null ? NONE : `${rate(100 * share)} %`,
     { minor: true, help: "Share of the workers' time" }),
   numbers("Duration", row => row.samples > 0 ? row.median_ms : null, duration, { help: "Median" }),
@@ -73,6 +73,13 @@ const workerColumns = [
   numbers("Delivered", row => row.delivered, count, { minor: true, help: "To the whole connection" }),
 ];
 
+/** @type {import("./table.js").Column<CrewWorker>[]} */
+const crewColumns = [
+  { title: "Worker", sortBy: row => row.name, show: row => name(row.name) },
+  numbers("Slots", row => row.slots, count, { optional: true, help: "Jobs that it can run at once" }),
+  numbers("Running", row => row.running, count, { optional: true, help: "Jobs of this queue" }),
+];
+
 /** @type {import("./table.js").Column<ParkedReason>[]} */
 const parkedColumns = [
   { title: "Reason, since the daemon started", show: row => visible(row.reason), style: "wrap" },
@@ -85,6 +92,7 @@ const kinds = new Table(byId("kinds"), kindColumns, {
   filter: { input: byId("kinds-filter"), text: row => row.name },
 });
 const workers = new Table(byId("workers"), workerColumns, { sortedBy: "Worker" });
+const crew = new Table(byId("crew"), crewColumns, { sortedBy: "Worker" });
 const reasons = new Table(byId("parked"), parkedColumns, { sortedBy: "Jobs" });
 
 /**
@@ -170,11 +178,19 @@ function showKinds(keys, gain) {
  * @param {Detail} detail
  */
 function showWorkers(queue, detail) {
+  const { workers: listed, unlisted_consumers: others } = detail.jobs;
+  const areOutOfSight = queue.backend === "rabbitmq" || (queue.passed_through && queue.workers > 0);
+  byId("workers-card").hidden = areOutOfSight && (listed || detail.workers).length === 0;
+  byId("workers").hidden = listed !== null;
+  byId("crew").hidden = listed === null;
+  if (listed !== null) {
+    fill(byId("workers-count"), count(listed.length), others > 0 ? `, and ${counted(others, "unlisted consumer")}` : "");
+    crew.show(listed, "");
+    return;
+  }
   const grpc = detail.grpc_connections > 0 ? `; the daemon has ${counted(detail.grpc_connections, "gRPC connection")}` : "";
   fill(byId("workers-count"), counted(queue.workers, "AMQP consumer") + grpc);
-  workers.show(detail.workers, queue.backend === "rabbitmq" || queue.passed_through ?
-    "This queue's workers consume from RabbitMQ, whose management UI lists them." :
-    "No AMQP worker consumes this queue through Harbinger.");
+  workers.show(detail.workers, "No AMQP worker consumes this queue through Harbinger.");
 }
 
 /** @param {Detail} detail */

@@ -35,7 +35,7 @@ const waitingColumns = [
   numbers("Work", row => ifWaiting(row.work_ms, row), duration, { minor: true, help: "Expected duration of the waiting jobs, added up" }),
   { title: "Done in", sortBy: row => ifWaiting(row.done_in_ms, row), style: "number minor", help: "If no other jobs arrive",
     show: row => row.limit === 0 ? element("span", "warn", "paused") : duration(ifWaiting(row.done_in_ms, row)) },
-  numbers("Running", row => typeof row.running === "number" ? row.running : null, count, { minor: true }),
+  numbers("Running", row => typeof row.running === "number" ? row.running : null, count, { minor: true, optional: true }),
 ];
 
 /** @param {RunningJob} job */
@@ -66,10 +66,19 @@ const running = new Table(byId("running"), runningColumns);
 function waitingNote(jobs) {
   return [
     jobs.elsewhere.length > 0 ? "Harbinger cannot see the kinds in the grey rows, so their work is a rough estimate." : "",
-    jobs.running === null && jobs.kinds.length > 0 ? "The kinds' counts are estimated from the jobs without a report." : "",
+    jobs.work !== null && jobs.kinds.length > 0 ? "The kinds' counts are estimated from the jobs without a report." : "",
     jobs.omitted_kinds > 0 ? `${counted(jobs.omitted_kinds, "kind")} with less work are not listed.` : "",
     jobs.scheduled_jobs > 0 ? `Not counted: ${counted(jobs.scheduled_jobs, "task")} with an ETA in the future.` : "",
   ].filter(Boolean).join(" ");
+}
+
+/**
+ * @param {Jobs} jobs
+ * @param {number} nListed
+ */
+function runningNote(jobs, nListed) {
+  if (jobs.unlisted_consumers > 0) return `The jobs of ${counted(jobs.unlisted_consumers, "other consumer")} cannot be listed.`;
+  return jobs.work !== null && nListed < jobs.running_jobs ? "A job is listed once it has run for a second or two." : "";
 }
 
 /**
@@ -96,9 +105,10 @@ export function showJobs(jobs) {
   waiting.show([...jobs.kinds, ...jobs.elsewhere], "No job waits.");
   fill(byId("waiting-count"), jobs.waiting_work_ms ? `${duration(jobs.waiting_work_ms)} of work` : "");
   fill(byId("waiting-note"), waitingNote(jobs));
-  running.show(listed, jobs.running === null ? "These workers consume from RabbitMQ, so Harbinger cannot list their jobs." :
-    "No job runs at this daemon's workers.");
+  byId("running-card").hidden = jobs.running === null;
+  running.show(listed, jobs.work === null ? "No job runs at this daemon's workers." : jobs.running_jobs > 0 ? "" : "No job runs.");
+  fill(byId("running-note"), runningNote(jobs, listed.length));
   fill(byId("running-count"), count(jobs.running_jobs),
-    listed.length > 0 && listed.length < jobs.running_jobs ? `, of which ${count(listed.length)} are listed` : "",
+    listed.length > 0 && listed.length < jobs.running_jobs ? `, ${count(listed.length)} of them listed` : "",
     nOverdue > 0 ? element("span", "bad", `, ${count(nOverdue)} overdue`) : "");
 }

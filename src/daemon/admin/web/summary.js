@@ -45,7 +45,7 @@ const columns = [
   { title: "State", sortBy: row => stateOf(row).text, show: row => element("span", `pill ${stateOf(row).tone}`, stateOf(row).text) },
   numbers("Backlog", row => row.backlog, count, { help: "Jobs that wait for a worker" }),
   numbers("Oldest", row => row.oldest_ms, duration, { help: "How long the oldest waiting job has waited" }),
-  numbers("Workers", row => row.workers, count, { help: "AMQP consumers" }),
+  numbers("Workers", row => row.workers, count, { help: "AMQP consumers; a worker that the sidecar lists counts once" }),
   numbers("In/s", row => row.rate, rate, { minor: true, help: "Arrivals" }),
   numbers("Done/s", row => row.endRate, rate, { minor: true, help: "Jobs that end, with or without success" }),
   { title: "vs FIFO", sortBy: row => changeOf(row.gain), show: gainOf, style: "number minor",

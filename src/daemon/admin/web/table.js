@@ -9,6 +9,7 @@ import { element, fill } from "./dom.js";
  * @property {(row: Row) => number | string | null} [sortBy] without it, the column cannot be sorted
  * @property {string} [style] "number" aligns right and sorts largest first; "minor" is hidden on narrow screens
  * @property {string} [help]
+ * @property {boolean} [optional] the column is hidden while `sortBy` gives null for every row
  */
 
 const collator = new Intl.Collator("en", { numeric: true });
@@ -98,6 +99,10 @@ export class Table {
     while (this.body.rows.length < rows.length) {
       this.body.append(element("tr", "", ...this.columns.map(column => element("td", column.style || ""))));
     }
+    this.columns.forEach(({ optional, sortBy }, k) => {
+      const isEmpty = Boolean(optional && sortBy && this.rows.every(row => sortBy(row) === null));
+      for (const line of this.table.rows) line.cells[k].hidden = isEmpty;
+    });
     rows.forEach((row, i) => {
       const line = this.body.rows[i];
       this.columns.forEach((column, k) => fill(line.cells[k], column.show(row)));
@@ -116,9 +121,9 @@ export class Table {
  * @param {string} title
  * @param {(row: Row) => number | null} value
  * @param {(value: number | null) => Node | string} format
- * @param {{minor?: boolean, help?: string}} options
+ * @param {{minor?: boolean, help?: string, optional?: boolean}} options
  * @returns {Column<Row>}
  */
-export function numbers(title, value, format, { minor = false, help = "" } = {}) {
-  return { title, sortBy: value, show: row => format(value(row)), style: minor ? "number minor" : "number", help };
+export function numbers(title, value, format, { minor = false, help = "", optional = false } = {}) {
+  return { title, sortBy: value, show: row => format(value(row)), style: minor ? "number minor" : "number", help, optional };
 }

@@ -53,7 +53,7 @@ interface Detail {
   parked: { queue: string; depth: number | null; jobs: number; reasons: ParkedReason[] };
 }
 
-/** An element of `queues` in GET /jobs. `running` is null if the workers consume from a work queue. */
+/** An element of `queues` in GET /jobs. `running` is null if the sidecar hears from no worker. */
 interface Jobs {
   wanted_slots: number | null;
   slots: number;
@@ -66,7 +66,13 @@ interface Jobs {
   omitted_kinds: number;
   elsewhere: (Waiting & { place: string })[];
   running: RunningJob[] | null;
+  /** The sidecar's. Null with the proxy, and whenever `running` is. */
+  workers: CrewWorker[] | null;
+  unlisted_consumers: number;
+  work: Work | null;
 }
+
+interface CrewWorker { name: string; slots: number | null; running: number | null }
 
 interface Waiting { waiting: number; oldest_ms: number | null; work_ms: number | null }
 interface WaitingKind extends Waiting { key: string; name: string; running: number | null; done_in_ms: number | null; limit: number | null }
