@@ -1,5 +1,6 @@
 #include "cli/common/answer.h"
 
+#include "base/time_pair.h"
 #include "cli/common/cli.h"
 
 #include <string.h>
@@ -70,15 +71,14 @@ void answer_print_durations(const json_t *key)
 
 void answer_print_field(const char *before, const json_t *field)
 {
-    char shortest[32], longest[32];
     const char *name = answer_text(field, "name");
     if (!json_is_object(field))
         return;
-    cli_format_ms(answer_number(field, "shortest_ms"), shortest);
-    cli_format_ms(answer_number(field, "longest_ms"), longest);
+    struct time_pair range =
+        time_pair_of(answer_number(field, "shortest_ms"), answer_number(field, "longest_ms"));
     fputs(before, stdout);
     cli_print_string(name, SIZE_MAX);
-    printf(": %s to %s, explains %.0f %%", shortest, longest,
+    printf(": %s to %s, explains %.0f %%", range.from, range.to,
            100 * answer_number(field, "explains"));
 }
 

@@ -30,7 +30,7 @@ void answer_print_time(const json_t *key, const char *member);
 /* The same for its median and p99 duration. Without samples they are 0 in the answer, and are printed as "-". */
 void answer_print_durations(const json_t *key);
 
-/* Prints `before`, and then a field as "json:pages: 40 ms to 95 s, explains 81 %". It prints nothing for null. */
+/* Prints `before`, and then a field as "json:pages: 0.040 s to 95.0 s, explains 81 %". It prints nothing for null. */
 void answer_print_field(const char *before, const json_t *field);
 
 /* Prints the whole answer if the command has --json, and otherwise calls `print` for each queue. */

@@ -1,8 +1,10 @@
 /* harbinger gain: what ordering would do to a queue's latest jobs, or has done. */
+#include "base/time_pair.h"
 #include "cli/common/answer.h"
 #include "cli/common/cli.h"
 #include "cli/common/http_get.h"
 #include "cli/ops/commands.h"
+#include "core/pipeline/key_name.h"
 #include "io/os/clock.h"
 
 #include <inttypes.h>
@@ -21,11 +23,11 @@ const struct command_option cli_gain_options[] = {
     {0},
 };
 
-static void print_time(const json_t *o, const char *order, const char *figure, int width)
+static struct time_pair times_of(const json_t *o, const char *from, const char *to,
+                                 const char *figure)
 {
-    char text[32];
-    cli_format_ms(answer_number(json_object_get(o, order), figure), text);
-    printf(" %*s", width, text);
+    return time_pair_of(answer_number(json_object_get(o, from), figure),
+                        answer_number(json_object_get(o, to), figure));
 }
 
 static void print_change(const json_t *o, const char *from, const char *to, const char *figure)
@@ -48,9 +50,8 @@ static void print_figures(const json_t *q)
     printf("\n%-16s %16s %21s %7s\n", "", is_forecast ? "FIFO (measured)" : "FIFO (replayed)",
            is_forecast ? "Harbinger (replayed)" : "Harbinger (measured)", "change");
     for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
-        printf("%-16s", rows[i][0]);
-        print_time(q, "fifo", rows[i][1], 16);
-        print_time(q, "harbinger", rows[i][1], 21);
+        struct time_pair times = times_of(q, "fifo", "harbinger", rows[i][1]);
+        printf("%-16s %16s %21s", rows[i][0], times.from, times.to);
         print_change(q, "fifo", "harbinger", rows[i][1]);
         puts("");
     }
@@ -64,13 +65,12 @@ static void print_kinds(const json_t *kinds, size_t limit)
            "Harbinger", "change", "FIFO", "Harbinger");
     for (size_t i = 0; i < json_array_size(kinds) && i < limit; i++) {
         const json_t *k = json_array_get(kinds, i);
-        cli_print_column(answer_text(k, "name"), NAME_WIDTH);
-        printf(" %6.0f", answer_number(k, "jobs"));
-        print_time(k, "fifo", "mean_ms", 8);
-        print_time(k, "harbinger", "mean_ms", 9);
+        struct time_pair mean = times_of(k, "fifo", "harbinger", "mean_ms");
+        struct time_pair wait = times_of(k, "fifo", "harbinger", "longest_wait_ms");
+        cli_print_column(key_name_shown(answer_text(k, "name")), NAME_WIDTH);
+        printf(" %6.0f %8s %9s", answer_number(k, "jobs"), mean.from, mean.to);
         print_change(k, "fifo", "harbinger", "mean_ms");
-        print_time(k, "fifo", "longest_wait_ms", 8);
-        print_time(k, "harbinger", "longest_wait_ms", 9);
+        printf(" %8s %9s", wait.from, wait.to);
         answer_print_field("\n  split by ", json_object_get(k, "field"));
         puts("");
     }
@@ -96,9 +96,8 @@ static void print_reserve(const json_t *r)
         const json_t *side = json_object_get(r, rows[i][1]);
         if (answer_number(side, "jobs") < 1)
             continue;
-        printf("%-*s", NAME_WIDTH, rows[i][0]);
-        print_time(side, "without", rows[i][2], 18);
-        print_time(side, "with", rows[i][2], 16);
+        struct time_pair times = times_of(side, "without", "with", rows[i][2]);
+        printf("%-*s %18s %16s", NAME_WIDTH, rows[i][0], times.from, times.to);
         print_change(side, "without", "with", rows[i][2]);
         puts("");
     }

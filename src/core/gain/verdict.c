@@ -1,3 +1,4 @@
+#include "base/time_pair.h"
 #include "core/gain/gain.h"
 #include "core/pipeline/key_name.h"
 
@@ -11,7 +12,7 @@
 #define LEAST_TAIL    0.25 /* a p99 rests on few jobs */
 #define LEAST_IDLE    0.02
 
-enum { NAME_BYTES = 80, TIME_BYTES = 24 };
+enum { NAME_BYTES = 80 };
 
 static double change_of(const struct gain_figures *by)
 {
@@ -33,17 +34,6 @@ enum gain_finding gain_judge(const struct gain *g)
     if (fabs(change) >= LEAST_CHANGE)
         return change < 0 ? GAIN_BETTER : GAIN_WORSE;
     return g->kind_spread < LEAST_SPREAD && g->n_split == 0 ? GAIN_ALIKE : GAIN_SMALL;
-}
-
-static const char *time_text(double ms, char out[TIME_BYTES])
-{
-    if (ms < 999.5)
-        snprintf(out, TIME_BYTES, "%.*f ms", ms < 10, ms);
-    else if (ms < 120000)
-        snprintf(out, TIME_BYTES, "%.1f s", ms / 1000);
-    else
-        snprintf(out, TIME_BYTES, "%.0f min", ms / 60000);
-    return out;
 }
 
 /* The kind whose mean latency grows by the largest share, or NULL if none grows noticeably. */
@@ -71,13 +61,13 @@ static void print_name(const struct recorded_key *recorded, char out[KEY_PRINT_B
 
 static void tell_better(const struct gain *g, char out[GAIN_VERDICT_BYTES])
 {
-    char from[TIME_BYTES], to[TIME_BYTES], name[KEY_PRINT_BYTES];
+    char name[KEY_PRINT_BYTES];
+    struct time_pair mean = time_pair_of(g->by[GAIN_FIFO].mean_ms, g->by[GAIN_HARBINGER].mean_ms);
     bool is_forecast = g->measured == GAIN_FIFO;
     const struct gain_kind *payer = who_pays(g);
     size_t n = (size_t)snprintf(
         out, GAIN_VERDICT_BYTES, "Ordering %s the mean latency by %.0f %%, from %s to %s, ",
-        is_forecast ? "would cut" : "has cut", -100 * change_of(g->by),
-        time_text(g->by[GAIN_FIFO].mean_ms, from), time_text(g->by[GAIN_HARBINGER].mean_ms, to));
+        is_forecast ? "would cut" : "has cut", -100 * change_of(g->by), mean.from, mean.to);
     if (payer == NULL) {
         snprintf(out + n, GAIN_VERDICT_BYTES - n, "and no kind %s noticeably later.",
                  is_forecast ? "would finish" : "has finished");
@@ -85,7 +75,8 @@ static void tell_better(const struct gain *g, char out[GAIN_VERDICT_BYTES])
     }
     print_name(&payer->key, name);
     snprintf(out + n, GAIN_VERDICT_BYTES - n, "and %.*s %s the most, with %.0f %% more latency.",
-             NAME_BYTES, name, is_forecast ? "would pay" : "has paid", 100 * change_of(payer->by));
+             NAME_BYTES, key_name_shown(name), is_forecast ? "would pay" : "has paid",
+             100 * change_of(payer->by));
 }
 
 static void tell_worse(const struct gain *g, char out[GAIN_VERDICT_BYTES])
@@ -109,18 +100,17 @@ static void tell_worse(const struct gain *g, char out[GAIN_VERDICT_BYTES])
 /* A mean that falls or hardly moves can hide long jobs that wait far longer. */
 static void add_tail(const struct gain *g, char out[GAIN_VERDICT_BYTES])
 {
-    char from[TIME_BYTES], to[TIME_BYTES];
     double fifo_ms = g->by[GAIN_FIFO].p99_ms, ordered_ms = g->by[GAIN_HARBINGER].p99_ms;
+    struct time_pair p99 = time_pair_of(fifo_ms, ordered_ms);
     size_t n = strlen(out);
     if (ordered_ms - fifo_ms >= fmax(LEAST_TAIL * fifo_ms, LEAST_WAIT_MS))
         snprintf(out + n, GAIN_VERDICT_BYTES - n, " The p99 latency %s from %s to %s.",
-                 g->measured == GAIN_FIFO ? "would rise" : "has risen", time_text(fifo_ms, from),
-                 time_text(ordered_ms, to));
+                 g->measured == GAIN_FIFO ? "would rise" : "has risen", p99.from, p99.to);
 }
 
 void gain_verdict(const struct gain *g, char out[GAIN_VERDICT_BYTES])
 {
-    char wait[TIME_BYTES];
+    double wait_ms = g->by[g->measured].mean_wait_ms;
     bool is_forecast = g->measured == GAIN_FIFO;
     switch (g->finding) {
     case GAIN_TOO_FEW:
@@ -144,7 +134,7 @@ void gain_verdict(const struct gain *g, char out[GAIN_VERDICT_BYTES])
         snprintf(out, GAIN_VERDICT_BYTES,
                  "Nothing waits here: jobs start after %s on average, so their order does not "
                  "matter.",
-                 time_text(g->by[g->measured].mean_wait_ms, wait));
+                 time_pair_of(wait_ms, wait_ms).from);
         break;
     case GAIN_NO_PRIORITIES:
         snprintf(out, GAIN_VERDICT_BYTES,

@@ -619,6 +619,29 @@ START_TEST(the_verdict_tells_of_a_longer_tail_whatever_the_mean_does)
 }
 END_TEST
 
+START_TEST(the_verdict_compares_in_one_unit_and_names_no_missing_producer)
+{
+    static const struct {
+        double from_ms, to_ms;
+        const char *words;
+    } cases[] = {
+        {999, 0.52, "from 999 ms to 0.5 ms,"},      {1000, 940, "from 1.0 s to 0.94 s,"},
+        {130e3, 118e3, "from 130.0 s to 118.0 s,"}, {9e6, 4, "from 9000 s to 0.0040 s,"},
+        {144e3, 126e3, "from 2.4 min to 2.1 min,"}, {9e6, 6e5, "from 150 min to 10.0 min,"},
+        {18e6, 9e6, "from 5.0 h to 2.5 h,"}};
+    char verdict[GAIN_VERDICT_BYTES];
+    struct gain_kind kind = {.key = {6, "-\037long"}, .by = {{.mean_ms = 1}, {.mean_ms = 2}}};
+    struct gain g = {.finding = GAIN_BETTER, .kinds = &kind, .n_kinds = 1};
+    for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+        g.by[GAIN_FIFO].mean_ms = cases[i].from_ms;
+        g.by[GAIN_HARBINGER].mean_ms = cases[i].to_ms;
+        gain_verdict(&g, verdict);
+        ck_assert_msg(strstr(verdict, cases[i].words) != NULL, "%s", verdict);
+    }
+    ck_assert_ptr_nonnull(strstr(verdict, ", and long would pay"));
+}
+END_TEST
+
 START_TEST(the_verdict_names_the_cost_of_republishing)
 {
     char verdict[GAIN_VERDICT_BYTES];
@@ -826,6 +849,7 @@ Suite *suite(void)
                                   the_forecast_knows_what_a_quorum_work_queue_can_do,
                                   priorities_hold_in_both_orders,
                                   the_verdict_names_the_gain_and_who_pays,
+                                  the_verdict_compares_in_one_unit_and_names_no_missing_producer,
                                   the_verdict_names_the_cost_of_republishing,
                                   the_verdict_doubts_itself_under_a_rate_limit,
                                   the_verdict_tells_of_a_longer_tail_whatever_the_mean_does,
