@@ -64,6 +64,7 @@ unit_tests = {
     'health': inventory_dep,
     'crew': inventory_dep,
     'gain': gain_dep,
+    'gain_sidecar': gain_dep,
     'priority_order': gain_dep,
   },
   'io': {

@@ -219,7 +219,7 @@ static int compare_orders(struct timeline *t, const struct waits_record *record,
                           const struct gain_options *o, struct gain *out)
 {
     struct pool pool;
-    int r = pool_infer(&pool, t, &record->staffing);
+    int r = pool_infer(&pool, t, &record->staffing, o->republishes);
     if (r == 0)
         r = replay_all(t, record, &pool, o, &out->reserve);
     if (r == 0)
@@ -230,7 +230,10 @@ static int compare_orders(struct timeline *t, const struct waits_record *record,
         out->n_split += record->jobs[i].value_hash != 0;
     out->workers = pool.usual;
     out->idle_share = pool.idle_share;
-    out->seems_rate_limited = record->n_queues <= 1 && timeline_seems_rate_limited(t);
+    /* A pause in which a job of another queue has started is no sign of a limit. */
+    if (record->n_queues > 1)
+        timeline_sort_by_start(t);
+    out->seems_rate_limited = timeline_seems_rate_limited(t);
     out->n_open = t->n_open;
     out->span = t->ends_at - pool.begins_at;
     out->finding = gain_judge(out);
@@ -242,9 +245,9 @@ int gain_update_snapshot(struct waits_record *record, const struct gain_options 
 {
     if (!o->republishes || o->measured != GAIN_FIFO || record->n_jobs < GAIN_LEAST_JOBS)
         return 0;
-    buf_reset(&record->snapshot);
+    buf_reset(&record->snapshots[0]);
     return snapshot_encode_within(predictor, "", SNAPSHOT_BYTES, record->taken_at,
-                                  &record->snapshot);
+                                  &record->snapshots[0]);
 }
 
 int gain_compute(const struct waits_record *record, const struct gain_options *o, struct gain *out)

@@ -100,8 +100,9 @@ struct gain {
     size_t n_kinds;
 };
 
-/* Call it before gain_compute. A priority queue orders a burst only by what was known before it. So for that backend's
- * forecast, this replaces the record's snapshot by what the predictor knows now. Returns 0 or an error of the snapshot. */
+/* Call it for each queue's own record, before gain_compute. A priority queue orders a burst only by what was known before it.
+ * So for that backend's forecast, this replaces the record's snapshot by what the predictor knows now.
+ * Returns 0 or an error of the snapshot. */
 int gain_update_snapshot(struct waits_record *record, const struct gain_options *o,
                          const struct hb_predictor *predictor) MUST_CHECK;
 

@@ -23,7 +23,7 @@ unsigned pool_workers_at(const struct pool *p, mono_t at, mono_t *until)
     return i < POOL_PERIODS && p->workers[i] >= 0 ? (unsigned)p->workers[i] : p->usual;
 }
 
-/* A job that has started. */
+/* A job that has started, or its failed attempts if the last one came later. */
 struct run {
     struct heap_node node; /* must be first */
     mono_t arrived_at, started_at, duration, free_at;
@@ -43,6 +43,7 @@ struct study {
     struct steps steps[N_STEPS];
     mono_t *in_period, *in_all; /* by the number of running jobs: for how long others queued */
     unsigned peak;
+    bool prefetches; /* a job may wait behind each running one, which FIFO must not inherit */
     /* Of the periods in which jobs queued throughout: the idle time of all workers, and the jobs that started. */
     double idle;
     size_t n_starts;
@@ -54,13 +55,27 @@ static int by_start(const void *a, const void *b)
     return (x->started_at > y->started_at) - (x->started_at < y->started_at);
 }
 
+/* If failed attempts counted at the time of the last one, a worker would seem to be missing first, and one too many later. */
+static void add_runs(struct study *s, const struct timeline_job *j, mono_t started_at)
+{
+    struct run last = {
+        .arrived_at = j->arrived_at, .started_at = started_at, .duration = j->duration};
+    if (j->paused_for > 0) {
+        s->runs[s->n_runs++] = (struct run){.arrived_at = j->arrived_at,
+                                            .started_at = started_at - j->paused_for,
+                                            .duration = j->failed_for};
+        last.started_at += j->failed_for;
+        last.duration -= j->failed_for;
+        last.arrived_at = last.started_at - j->paused_for;
+    }
+    s->runs[s->n_runs++] = last;
+}
+
 static void collect_runs(struct study *s, const struct timeline *t)
 {
     for (const struct timeline_job *j = t->jobs; j < t->jobs + t->n; j++)
         if (j->started_at[t->measured] != MONO_NEVER)
-            s->runs[s->n_runs++] = (struct run){.arrived_at = j->arrived_at,
-                                                .started_at = j->started_at[t->measured],
-                                                .duration = j->duration};
+            add_runs(s, j, j->started_at[t->measured]);
     qsort(s->runs, s->n_runs, sizeof *s->runs, by_start);
 }
 
@@ -87,12 +102,14 @@ static void add_span(struct study *s, size_t up, size_t down, mono_t from, mono_
 
 static void collect_steps(struct study *s, const struct timeline *t, mono_t transit)
 {
-    for (const struct timeline_job *j = t->jobs; j < t->jobs + t->n; j++) {
-        mono_t start = j->started_at[t->measured];
-        add_span(s, JOINS, LEAVES, j->arrived_at + 2 * transit + JITTER, start);
-        if (start != MONO_NEVER)
-            add_span(s, STARTS, ENDS, start, start + j->duration);
+    mono_t grace = 2 * transit + JITTER;
+    for (const struct run *r = s->runs; r < s->runs + s->n_runs; r++) {
+        add_span(s, JOINS, LEAVES, r->arrived_at + grace, r->started_at);
+        add_span(s, STARTS, ENDS, r->started_at, r->started_at + r->duration);
     }
+    for (const struct timeline_job *j = t->jobs; j < t->jobs + t->n; j++)
+        if (j->started_at[t->measured] == MONO_NEVER)
+            add_span(s, JOINS, LEAVES, j->arrived_at + grace, MONO_NEVER);
     for (size_t i = 0; i < N_STEPS; i++)
         timeline_sort_times(s->steps[i].times, s->steps[i].n);
 }
@@ -145,10 +162,11 @@ static int32_t study_period(struct study *s, mono_t from, mono_t to)
         unsigned running = (unsigned)(s->steps[STARTS].passed - s->steps[ENDS].passed);
         if (running > s->peak)
             s->peak = running;
-        if (s->steps[JOINS].passed == s->steps[LEAVES].passed)
-            continue;
-        s->in_period[running] += next - now;
-        s->in_all[running] += running > 0 ? next - now : 0;
+        size_t waiting = s->steps[JOINS].passed - s->steps[LEAVES].passed;
+        if (waiting > (s->prefetches ? running : 0))
+            s->in_period[running] += next - now;
+        if (waiting > 0 && running > 0)
+            s->in_all[running] += next - now;
     }
     if ((double)sum_of(s->in_period, s->peak) < QUEUED_SHARE * (double)(to - from))
         return -1;
@@ -238,7 +256,7 @@ static void infer(struct pool *p, struct study *s, const struct timeline *t)
     fit_usual(s, p, measured);
     fit_gap(s, p, measured);
     if (t->measured == GAIN_HARBINGER && s->n_starts >= LEAST_STARTS)
-        p->gap = mono_max(p->gap, (mono_t)(s->idle / (double)s->n_starts));
+        p->gap = mono_max(s->prefetches ? 0 : p->gap, (mono_t)(s->idle / (double)s->n_starts));
 }
 
 /* The median time from an end to the start of a job that was waiting for it, or MONO_NEVER if no job has waited so. */
@@ -278,11 +296,15 @@ static void add_idle_time(struct pool *p, const struct staffing *staffing, const
     p->gap = mono_min(p->gap, usual_handover(s));
 }
 
-int pool_infer(struct pool *p, const struct timeline *t, const struct staffing *staffing)
+int pool_infer(struct pool *p, const struct timeline *t, const struct staffing *staffing,
+               bool republishes)
 {
     size_t room = t->n + 1;
+    for (size_t i = 0; i < t->n; i++)
+        room += t->jobs[i].paused_for > 0;
     mono_t *times = calloc((N_STEPS + 2) * room, sizeof *times);
-    struct study s = {.runs = malloc(room * sizeof *s.runs)};
+    struct study s = {.runs = malloc(room * sizeof *s.runs),
+                      .prefetches = republishes && t->measured == GAIN_HARBINGER};
     bool has_memory = times != NULL && s.runs != NULL;
     if (has_memory) {
         for (size_t i = 0; i < N_STEPS; i++)

@@ -14,6 +14,9 @@
  * Harbinger's order can leave workers idle while jobs wait, which FIFO would not. The times alone would show that as fewer
  * workers or a longer gap, and so blame FIFO for it too. The staffing tells the two apart. This also covers
  * the slots that a reserve keeps for short jobs.
+ *
+ * The sidecar has no staffing, but its workers prefetch: a job can wait behind a running one while other workers idle. So in its
+ * order, jobs count as queueing only while they outnumber the running ones, and the gap is the one observed in those periods.
  */
 #ifndef HARBINGER_CORE_GAIN_POOL_H
 #define HARBINGER_CORE_GAIN_POOL_H
@@ -32,8 +35,8 @@ struct pool {
 };
 
 /* The timeline must have a job that has started. Returns 0 or ERR_NOMEM. */
-int pool_infer(struct pool *p, const struct timeline *t,
-               const struct staffing *staffing) MUST_CHECK;
+int pool_infer(struct pool *p, const struct timeline *t, const struct staffing *staffing,
+               bool republishes) MUST_CHECK;
 
 /* The number of workers at a time. *until is the next time at which it may change, or MONO_NEVER. */
 unsigned pool_workers_at(const struct pool *p, mono_t at, mono_t *until);

@@ -24,10 +24,11 @@ struct gain_attempt {
 
 /* One for each queue of the record. */
 struct gain_line {
+    struct pipeline *pipeline;
     struct scheduler *scheduler;
     struct credit credit;
     size_t n_waiting;
-    mono_t used;    /* worker time, or the number of jobs in FIFO */
+    mono_t used;    /* worker time, or the number of jobs if the lines take turns */
     mono_t backlog; /* the durations of the jobs that wait */
     mono_t ceded;   /* as in struct sharing */
 };
@@ -41,19 +42,24 @@ struct replay {
     int reserve;
     bool has_withheld;
     struct pipeline_rules rules;
-    struct pipeline *pipeline;
     struct gain_line lines[WAITS_MOST_QUEUES];
     size_t n_lines;
     mono_t used; /* of the line that was served last, before that job */
     struct gain_attempt *attempts;
     struct heap busy;
     unsigned n_busy;
+    double owed; /* worker time that jobs have taken beyond the pool's */
     size_t n_arrived, n_started;
 };
 
 static bool is_free_before(const struct heap_node *a, const struct heap_node *b)
 {
     return ((const struct gain_attempt *)a)->free_at < ((const struct gain_attempt *)b)->free_at;
+}
+
+static struct gain_line *line_of(struct replay *r, const struct timeline_job *j)
+{
+    return &r->lines[r->record->jobs[j->number].queue];
 }
 
 /* Makes up a message that has the recorded key. A key's third part is "s" and the logarithm of the size. */
@@ -70,13 +76,8 @@ static struct job job_of(struct replay *r, const struct timeline_job *j)
     bool has_bin = bin.n > 1 && num_parse_u64(bin.p + 1, bin.n - 1, &power) == 0 && power < 64;
     job.body_bytes = has_bin ? UINT64_C(1) << power : 0;
     r->rules.key.size.kind = has_bin ? KEY_BODY : KEY_NONE;
-    pipeline_set_rules(r->pipeline, &r->rules);
+    pipeline_set_rules(line_of(r, j)->pipeline, &r->rules);
     return job;
-}
-
-static struct gain_line *line_of(struct replay *r, const struct timeline_job *j)
-{
-    return &r->lines[r->record->jobs[j->number].queue];
 }
 
 /* A job must be waiting. */
@@ -135,7 +136,7 @@ static uint8_t rank_of(struct replay *r, const struct timeline_job *j, const str
     if (j->rank > 0 || r->order == GAIN_FIFO)
         return j->rank > 0;
     struct decision decision;
-    pipeline_decide(r->pipeline, job, now, &decision);
+    pipeline_decide(line_of(r, j)->pipeline, job, now, &decision);
     bool is_short = decision.level + 1 < o->predictor.levels;
     return o->rations ? credit_admit(&line_of(r, j)->credit, is_short) : is_short;
 }
@@ -174,7 +175,8 @@ static bool start(struct replay *r, mono_t now)
     struct gain_attempt *a = &r->attempts[j - r->timeline->jobs];
     j->started_at[r->order] = now;
     r->used = l->used;
-    l->used += r->order == GAIN_FIFO ? 1 : j->duration + surcharge(r, l);
+    bool takes_turns = r->order == GAIN_FIFO || r->options->republishes;
+    l->used += takes_turns ? 1 : j->duration + surcharge(r, l);
     take_from(r, l, j->duration);
     *a = (struct gain_attempt){
         .free_at = now + j->duration + r->pool->gap, .id = d.id, .token = d.token};
@@ -182,6 +184,18 @@ static bool start(struct replay *r, mono_t now)
     r->n_busy++;
     r->n_started++;
     return true;
+}
+
+/* The pool shrinks whenever its workers turn to jobs that the record lacks, such as another replica's. A replayed job runs on
+ * regardless. Unless idle workers make up for that time, the replayed order has more capacity than the measured one had.
+ * Returns `until`, or the earlier time at which nothing is owed. */
+static mono_t settle_time(struct replay *r, unsigned workers, mono_t now, mono_t until)
+{
+    double spare = (double)workers - r->n_busy;
+    if (r->owed > 0 && r->owed < spare * (double)(until - now))
+        until = now + (mono_t)(r->owed / spare) + 1;
+    r->owed = fmax(r->owed - spare * (double)(until - now), 0);
+    return until;
 }
 
 /* Handles all that happens at *now, and advances it to the next event. Aging is done whenever something else
@@ -199,7 +213,7 @@ static int step(struct replay *r, mono_t *now)
         result = arrive(r, *now);
     for (size_t i = 0; i < r->n_lines; i++)
         (void)hb_broker_tick(scheduler_broker(r->lines[i].scheduler), *now);
-    while (result == 0 && r->n_busy < workers && r->n_started < r->n_arrived) {
+    while (result == 0 && r->owed <= 0 && r->n_busy < workers && r->n_started < r->n_arrived) {
         if (start(r, *now))
             continue;
         if (broker_reserve(scheduler_broker(first), *now).kept == 0)
@@ -208,7 +222,8 @@ static int step(struct replay *r, mono_t *now)
         until = mono_min(until, hb_broker_tick(scheduler_broker(first), *now));
         break;
     }
-    *now = mono_min(until, mono_min(next_arrival(r), next_end(r)));
+    until = mono_min(until, mono_min(next_arrival(r), next_end(r)));
+    *now = settle_time(r, workers, *now, until);
     return result;
 }
 
@@ -226,10 +241,31 @@ static struct hb_broker_options broker_options_of(const struct replay *r,
     return b;
 }
 
-static int make_parts(struct replay *r, const struct gain_options *o)
+static int make_line(struct replay *r, struct gain_line *l, const struct buf *snapshot)
 {
+    const struct gain_options *o = r->options;
     struct err err = {0};
     struct snapshot_loaded loaded;
+    l->pipeline = pipeline_new(
+        &(struct pipeline_options){.rules = r->rules, .predictor = o->predictor}, &err);
+    if (l->pipeline == NULL)
+        return err.code;
+    if (snapshot->n > 0 && snapshot_decode(pipeline_predictor(l->pipeline), "", next_arrival(r),
+                                           snapshot->p, snapshot->n, &loaded, &err) == ERR_NOMEM)
+        return ERR_NOMEM;
+    if (o->republishes)
+        hindsight_forget_singles(pipeline_predictor(l->pipeline));
+    struct scheduler_options scheduler = {.pipeline = l->pipeline,
+                                          .broker = broker_options_of(r, o)};
+    l->scheduler = scheduler_new(&scheduler, &err);
+    if (l->scheduler == NULL)
+        return err.code;
+    broker_limit_rank_runs(scheduler_broker(l->scheduler), o->high_per_normal);
+    return 0;
+}
+
+static int make_parts(struct replay *r, const struct gain_options *o)
+{
     r->rules = (struct pipeline_rules){
         .mode = r->order == GAIN_FIFO ? PIPELINE_STATIC : PIPELINE_PREDICTIVE,
         .key = {.producer = {{KEY_APP_ID, NULL}},
@@ -240,32 +276,19 @@ static int make_parts(struct replay *r, const struct gain_options *o)
                 .chain = o->chain},
         .max_duration_ms = (double)INFINITY,
     };
-    r->pipeline = pipeline_new(
-        &(struct pipeline_options){.rules = r->rules, .predictor = o->predictor}, &err);
-    if (r->pipeline == NULL)
-        return err.code;
-    const struct buf *snapshot = &r->record->snapshot;
-    if (snapshot->n > 0 && snapshot_decode(pipeline_predictor(r->pipeline), "", next_arrival(r),
-                                           snapshot->p, snapshot->n, &loaded, &err) == ERR_NOMEM)
-        return ERR_NOMEM;
-    if (o->republishes)
-        hindsight_forget_singles(pipeline_predictor(r->pipeline));
-    struct scheduler_options scheduler = {.pipeline = r->pipeline,
-                                          .broker = broker_options_of(r, o)};
-    do {
-        r->lines[r->n_lines].scheduler = scheduler_new(&scheduler, &err);
-        if (r->lines[r->n_lines].scheduler == NULL)
-            return err.code;
-        broker_limit_rank_runs(scheduler_broker(r->lines[r->n_lines].scheduler),
-                               o->high_per_normal);
-    } while (++r->n_lines < r->record->n_queues);
+    r->n_lines = maximum(r->record->n_queues, 1);
+    for (size_t i = 0; i < r->n_lines; i++) {
+        int result = make_line(r, &r->lines[i], &r->record->snapshots[i]);
+        if (result < 0)
+            return result;
+    }
     r->attempts = calloc(r->timeline->n, sizeof *r->attempts);
     return r->attempts != NULL ? 0 : ERR_NOMEM;
 }
 
 static void teach(struct replay *r, const struct timeline_job *j)
 {
-    struct hb_predictor *p = pipeline_predictor(r->pipeline);
+    struct hb_predictor *p = pipeline_predictor(line_of(r, j)->pipeline);
     struct job job = job_of(r, j);
     struct key key;
     struct key_part label;
@@ -323,9 +346,10 @@ int replay_in_order(struct timeline *t, const struct waits_record *record, const
     if (result == 0)
         *out = (struct replay_reserve){
             r.has_withheld, broker_reserve(scheduler_broker(r.lines->scheduler), 0).short_below_ms};
-    for (size_t i = 0; i < r.n_lines; i++)
+    for (size_t i = 0; i < r.n_lines; i++) {
         scheduler_free(r.lines[i].scheduler);
-    pipeline_free(r.pipeline);
+        pipeline_free(r.lines[i].pipeline);
+    }
     free(r.attempts);
     return result;
 }

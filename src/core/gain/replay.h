@@ -2,8 +2,8 @@
  * durations of each frequent kind. It learns the others only when their jobs end in the replay. gain_update_snapshot
  * may have made that snapshot a current one.
  *
- * The queues of a record share the workers. They take turns in FIFO, and get equal shares of worker time in Harbinger's order,
- * unless one claims turns (core/window/sharing.h). */
+ * The queues of a record share the workers, but each has its own predictor. RabbitMQ lets them take turns, so they do in FIFO and
+ * with the sidecar. The proxy gives them equal shares of worker time, unless one claims turns (core/window/sharing.h). */
 #ifndef HARBINGER_CORE_GAIN_REPLAY_H
 #define HARBINGER_CORE_GAIN_REPLAY_H
 

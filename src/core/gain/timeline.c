@@ -87,6 +87,8 @@ static void add(struct timeline *t, const struct builder *b, const struct record
         to->arrived_at = to->started_at[t->measured];
     else if (is_in_measured_order(t, j) && place_of(j) > facts_of(b, j)->last_place)
         facts_of(b, j)->last_place = place_of(j);
+    to->paused_for = mono_min((mono_t)((double)j->paused_ms * (double)MONO_MS),
+                              to->started_at[t->measured] - to->arrived_at);
     t->n_finished += to->is_compared;
     t->n_timed += to->is_compared && j->duration_ms >= 0;
 }
@@ -142,6 +144,24 @@ void timeline_fini(struct timeline *t)
 {
     free(t->jobs);
     *t = (struct timeline){0};
+}
+
+static int by_fifo_start(const void *a, const void *b)
+{
+    const struct timeline_job *x = a, *y = b;
+    return compare(x->started_at[GAIN_FIFO], y->started_at[GAIN_FIFO]);
+}
+
+static int by_harbinger_start(const void *a, const void *b)
+{
+    const struct timeline_job *x = a, *y = b;
+    return compare(x->started_at[GAIN_HARBINGER], y->started_at[GAIN_HARBINGER]);
+}
+
+void timeline_sort_by_start(struct timeline *t)
+{
+    qsort(t->jobs, t->n, sizeof *t->jobs,
+          t->measured == GAIN_FIFO ? by_fifo_start : by_harbinger_start);
 }
 
 static int by_time(const void *a, const void *b)

@@ -8,6 +8,7 @@ struct timeline_job {
     mono_t arrived_at;
     mono_t duration;   /* of all its attempts, as if each had followed the last at once */
     mono_t failed_for; /* the part of `duration` before the last attempt */
+    mono_t paused_for; /* in the measured order, that part really ran this much earlier */
     mono_t started_at[GAIN_ALL_ORDERS]; /* MONO_NEVER if it had not started by the horizon */
     uint32_t number;                    /* its index in the record */
     uint16_t kind;                      /* or KINDS_NONE */
@@ -33,6 +34,9 @@ void timeline_fini(struct timeline *t);
 
 /* Whether much of the measured wait is that of jobs which the workers have started with pauses between them. */
 bool timeline_seems_rate_limited(const struct timeline *t);
+
+/* Puts the jobs into the measured order. The timeline cannot be replayed afterwards. */
+void timeline_sort_by_start(struct timeline *t);
 
 /* Sorts times, the earliest first. */
 void timeline_sort_times(mono_t *times, size_t n);

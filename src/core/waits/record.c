@@ -19,6 +19,9 @@ int waits_record_add(struct waits_record *r, const struct waits_record *other)
     if (array_reserve(&r->jobs, &jobs_room, r->n_jobs + other->n_jobs, sizeof *r->jobs) < 0 ||
         array_reserve(&r->keys, &keys_room, r->n_keys + other->n_keys, sizeof *r->keys) < 0)
         return ERR_NOMEM;
+    const struct buf *snapshot = &other->snapshots[0];
+    if (snapshot->n > 0 && buf_append(&r->snapshots[r->n_queues], snapshot->p, snapshot->n) < 0)
+        return ERR_NOMEM;
     for (size_t i = 0; i < other->n_jobs; i++) {
         struct recorded_job *j = &r->jobs[r->n_jobs++];
         *j = other->jobs[i];
@@ -39,6 +42,7 @@ void waits_record_fini(struct waits_record *r)
 {
     free(r->jobs);
     free(r->keys);
-    buf_fini(&r->snapshot);
+    for (size_t i = 0; i < WAITS_MOST_QUEUES; i++)
+        buf_fini(&r->snapshots[i]);
     *r = (struct waits_record){0};
 }

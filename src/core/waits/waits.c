@@ -6,6 +6,7 @@
 #include "core/predict/value_key.h"
 #include "core/waits/marks.h"
 
+#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -251,8 +252,10 @@ static void count(struct waits *w, struct recorded_job *j, mono_t now)
 static void set_end(struct recorded_job *j, double duration_ms, mono_t acked_at, mono_t now)
 {
     mono_t most = mono_max(0, now - j->arrived_at);
-    if (j->state == RECORDED_FAILED && j->duration_ms > 0)
+    if (j->state == RECORDED_FAILED && j->duration_ms > 0) {
         j->failed_ms += j->duration_ms;
+        j->paused_ms += (float)fmax(mono_to_ms(now - j->ended_at) - fmax(duration_ms, 0), 0);
+    }
     j->ended_at = j->arrived_at + most;
     j->duration_ms = -1;
     if (!(duration_ms >= 0))
@@ -535,6 +538,6 @@ int waits_copy_record(const struct waits *w, mono_t now, struct waits_record *ou
         out->jobs[out->n_jobs++] = w->ring[job & (w->room - 1)];
     if (first > 1 && out->n_jobs > w->room / 4)
         out->whole_since = w->ring[first & (w->room - 1)].arrived_at;
-    return from->snapshot.n > 0 ? buf_append(&out->snapshot, from->snapshot.p, from->snapshot.n)
+    return from->snapshot.n > 0 ? buf_append(&out->snapshots[0], from->snapshot.p, from->snapshot.n)
                                 : 0;
 }

@@ -116,13 +116,14 @@ struct recorded_job {
     mono_t arrived_at, ended_at;
     float duration_ms;   /* negative if it is not known */
     float failed_ms;     /* the durations of the attempts before the latest one */
+    float paused_ms;     /* the time between its attempts */
     uint32_t value_hash; /* of a value key, whose kind is `kind`; else 0 */
     uint16_t kind;       /* or KINDS_NONE */
     uint8_t level, tier, rank;
     uint8_t state; /* enum recorded_state */
     uint8_t queue; /* in a record of several queues: below its n_queues */
-    bool is_scheduled, is_passed;
-    bool is_counted; /* it is in the histograms */
+    bool is_scheduled : 1, is_passed : 1;
+    bool is_counted : 1; /* it is in the histograms */
 };
 
 /* The number of the latest job. */
@@ -144,8 +145,8 @@ struct waits_record {
     struct recorded_key *keys; /* by kind */
     size_t n_keys, n_queues;
     mono_t whole_since; /* older jobs may have been forgotten; 0 if none was */
-    struct buf
-        snapshot; /* of the predictor before the first job, with the context ""; may be empty */
+    /* Of each queue's predictor before the first job, with the context "". They may be empty. */
+    struct buf snapshots[WAITS_MOST_QUEUES];
     mono_t taken_at;
     bool has_backlog; /* jobs were waiting at the latest tick */
     struct staffing staffing;

@@ -84,14 +84,22 @@ static size_t list_fleet(const struct meter *m, const struct meter *out[WAITS_MO
     return n;
 }
 
-static int copy_records(const struct meter *m, struct waits_record *out)
+static int copy_record(const struct meter *m, const struct gain_options *o,
+                       struct waits_record *out)
+{
+    int r = waits_copy_record(m->waits, clock_now(), out);
+    return r < 0 ? r : gain_update_snapshot(out, o, pipeline_predictor(m->pipeline));
+}
+
+static int copy_records(const struct meter *m, const struct gain_options *o,
+                        struct waits_record *out)
 {
     const struct meter *fleet[WAITS_MOST_QUEUES];
     size_t n = list_fleet(m, fleet);
-    int r = waits_copy_record(fleet[0]->waits, clock_now(), out);
+    int r = copy_record(fleet[0], o, out);
     for (size_t i = 1; r == 0 && i < n; i++) {
         struct waits_record other;
-        r = waits_copy_record(fleet[i]->waits, clock_now(), &other);
+        r = copy_record(fleet[i], o, &other);
         if (r == 0)
             r = waits_record_add(out, &other);
         waits_record_fini(&other);
@@ -130,8 +138,7 @@ static int describe(void *ctx, struct waits_record *record, struct gain_options 
         hb_broker_options_init(&o->broker);
     o->broker.seed[0] = random_seed();
     o->broker.seed[1] = random_seed();
-    int r = copy_records(m, record);
-    return r < 0 ? r : gain_update_snapshot(record, o, pipeline_predictor(m->pipeline));
+    return copy_records(m, o, record);
 }
 
 int meter_init(struct meter *m, const struct conf *conf, struct pipeline *pipeline)

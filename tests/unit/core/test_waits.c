@@ -190,7 +190,7 @@ START_TEST(the_record_and_its_kinds_are_bounded)
         arrive(name, AT(i));
     }
     ck_assert_int_eq(waits_copy_record(w, AT(10000), &r), 0);
-    ck_assert(r.n_jobs >= 512 && r.n_jobs <= 1024 && r.n_keys == 64 && r.snapshot.n > 0);
+    ck_assert(r.n_jobs >= 512 && r.n_jobs <= 1024 && r.n_keys == 64 && r.snapshots[0].n > 0);
     for (size_t i = 0; i < r.n_jobs; i++) {
         int number = (int)(10000 - r.n_jobs + i);
         snprintf(name, sizeof name, "k%d", number / 8);

@@ -1,0 +1,320 @@
+/* Plays the same jobs through a model of the sidecar in both modes, and holds what `gain` says of each run against the other. */
+#include "core/gain/gain.h"
+
+#include "base/rng.h"
+#include "core/broker/owner.h"
+#include "core/pipeline/scheduler.h"
+#include "lib/testmain.h"
+
+#include <math.h>
+#include <string.h>
+
+enum { MOST_JOBS = 8000, N_QUEUES = 2, N_WORKERS = 4 };
+
+#define TICK (1 * MONO_MS) /* a worker also loses one between two jobs */
+
+struct planned {
+    unsigned at_ms, ms, queue;
+    const char *kind;
+    unsigned fails_after_ms; /* its first attempt does, and it goes to the back of its priority */
+    uint64_t number;         /* in the record; 0 until it has arrived */
+    bool has_failed;
+};
+
+struct work_queue {
+    struct pipeline *pipeline;
+    struct scheduler *scheduler;
+    struct waits *waits;
+};
+
+struct worker {
+    struct hb_delivery held[2]; /* the first one runs */
+    unsigned n_held;
+    mono_t ends_at; /* 0 until that has started */
+};
+
+static struct world {
+    struct planned jobs[MOST_JOBS];
+    size_t n_jobs, n_done;
+    unsigned prefetch, n_compared; /* gain sees only the first queues */
+    struct gain_options options;
+    struct work_queue queues[N_QUEUES];
+    struct worker workers[N_WORKERS];
+    unsigned turn;
+    mono_t now;
+} world;
+
+static struct pipeline_rules rules_for(enum gain_order order)
+{
+    return (struct pipeline_rules){
+        .mode = order == GAIN_FIFO ? PIPELINE_SHADOW : PIPELINE_PREDICTIVE,
+        .key = {.label = {{KEY_TYPE, NULL}}, .n_label = 1, .families = true},
+        .max_duration_ms = 1e9};
+}
+
+static void on_arrived(void *ctx, struct witness_id id, const struct job *job,
+                       const struct decision *d, mono_t at)
+{
+    struct planned *j = &world.jobs[(const struct planned *)job->message - world.jobs];
+    struct work_queue *q = &world.queues[j->queue];
+    struct waits_arrival a = {.key = {d->key.raw, d->key.n}, .at = at, .level = d->level};
+    if (j->has_failed)
+        return;
+    waits_arrived(q->waits, &a, at);
+    j->number = waits_last(q->waits);
+}
+
+static void begin(void)
+{
+    world =
+        (struct world){.prefetch = 1, .n_compared = 1, .options.republishes = true, .now = MONO_S};
+    struct gain_options *o = &world.options;
+    struct err err = {0};
+    hb_broker_options_init(&o->broker);
+    hb_predictor_options_init(&o->predictor);
+    hb_predictor_options_sept(&o->predictor);
+    o->predictor.work_ratio = 1.5;
+    o->predictor.min_dial = 0.5;
+    for (struct work_queue *q = world.queues; q < world.queues + N_QUEUES; q++) {
+        q->pipeline = pipeline_new(
+            &(struct pipeline_options){.rules = rules_for(GAIN_FIFO), .predictor = o->predictor},
+            &err);
+        q->scheduler = scheduler_new(
+            &(struct scheduler_options){.pipeline = q->pipeline, .broker = o->broker}, &err);
+        ck_assert_msg(q->scheduler != NULL, "%s", err.msg);
+        q->waits = waits_new(pipeline_predictor(q->pipeline), (struct hash_seed){1, 2});
+        pipeline_set_meter(q->pipeline, &(struct witness){.arrived = on_arrived});
+    }
+}
+
+static void end(void)
+{
+    for (struct work_queue *q = world.queues; q < world.queues + N_QUEUES; q++) {
+        waits_free(q->waits);
+        scheduler_free(q->scheduler);
+        pipeline_free(q->pipeline);
+    }
+}
+
+static void publish(struct planned *j)
+{
+    struct job job = {.type = text_of(j->kind), .message = j};
+    struct scheduler_message m = {.job = &job, .owner = j};
+    ck_assert_int_eq(scheduler_submit(world.queues[j->queue].scheduler, &m, world.now),
+                     HB_BROKER_OK);
+}
+
+/* The queues take turns, and an idle worker comes before a busy one. */
+static void deliver(void)
+{
+    for (unsigned held = 0; held < world.prefetch; held++)
+        for (struct worker *w = world.workers; w < world.workers + N_WORKERS; w++)
+            for (unsigned i = 0; i < N_QUEUES && w->n_held == held; i++) {
+                struct hb_broker *b =
+                    scheduler_broker(world.queues[world.turn++ % N_QUEUES].scheduler);
+                w->n_held +=
+                    hb_broker_pull_unleased(b, 0, world.now, &w->held[held]) == HB_BROKER_OK;
+            }
+}
+
+static void work(struct worker *w)
+{
+    struct planned *j = w->held->owner;
+    struct work_queue *q = &world.queues[j->queue];
+    bool fails = j->fails_after_ms > 0 && !j->has_failed;
+    unsigned ms = fails ? j->fails_after_ms : j->ms;
+    if (w->ends_at == 0)
+        w->ends_at = world.now + ms * MONO_MS;
+    if (world.now < w->ends_at)
+        return;
+    struct hb_settlement ack = {.id = w->held->id, .token = w->held->token, .duration_ms = ms};
+    ck_assert_int_eq(hb_broker_ack(scheduler_broker(q->scheduler), &ack, world.now), HB_BROKER_OK);
+    *w = (struct worker){.held = {w->held[1]}, .n_held = w->n_held - 1};
+    j->has_failed = fails;
+    if (fails) {
+        waits_failed(q->waits, j->number, ms, world.now);
+        publish(j);
+    } else {
+        waits_finished(q->waits, j->number, ms, world.now);
+        world.n_done++;
+    }
+}
+
+static struct gain ask(void)
+{
+    struct waits_record records[N_QUEUES];
+    struct gain g;
+    for (unsigned i = 0; i < N_QUEUES; i++) {
+        const struct work_queue *q = &world.queues[i];
+        ck_assert_int_eq(waits_copy_record(q->waits, world.now, &records[i]), 0);
+        ck_assert_int_eq(
+            gain_update_snapshot(&records[i], &world.options, pipeline_predictor(q->pipeline)), 0);
+        if (i > 0 && i < world.n_compared)
+            ck_assert_int_eq(waits_record_add(records, &records[i]), 0);
+    }
+    ck_assert_int_eq(gain_compute(records, &world.options, &g), 0);
+    for (unsigned i = 0; i < N_QUEUES; i++)
+        waits_record_fini(&records[i]);
+    return g;
+}
+
+/* The mean latency of all jobs and of the kind "long", by order. */
+struct said {
+    double all_ms[GAIN_ORDERS], long_ms[GAIN_ORDERS];
+    unsigned workers;
+    bool seems_rate_limited;
+};
+
+static struct said said_by(const struct gain *g)
+{
+    struct said s = {.workers = g->workers, .seems_rate_limited = g->seems_rate_limited};
+    for (unsigned order = 0; order < GAIN_ORDERS; order++) {
+        s.all_ms[order] = g->by[order].mean_ms;
+        for (const struct gain_kind *k = g->kinds; k < g->kinds + g->n_kinds; k++)
+            if (text_is((struct text){k->key.raw, k->key.n}, "-\037long"))
+                s.long_ms[order] = k->by[order].mean_ms;
+    }
+    return s;
+}
+
+static struct said play(enum gain_order order)
+{
+    struct pipeline_rules rules = rules_for(order);
+    world.options.measured = order;
+    world.n_done = 0;
+    for (struct work_queue *q = world.queues; q < world.queues + N_QUEUES; q++) {
+        pipeline_set_rules(q->pipeline, &rules);
+        waits_start_over(q->waits);
+    }
+    for (unsigned ms = 0, next = 0; world.n_done < world.n_jobs; ms++, world.now += TICK) {
+        while (next < world.n_jobs && world.jobs[next].at_ms <= ms)
+            publish(&world.jobs[next++]);
+        deliver();
+        for (struct worker *w = world.workers; w < world.workers + N_WORKERS; w++)
+            if (w->n_held > 0)
+                work(w);
+    }
+    struct gain g = ask();
+    struct said s = said_by(&g);
+    gain_fini(&g);
+    return s;
+}
+
+static double change(const double *fifo, const double *ordered)
+{
+    return 100 * (ordered[GAIN_HARBINGER] / fifo[GAIN_FIFO] - 1);
+}
+
+static void check_said(const struct said *s, const struct said *fifo, const struct said *ordered,
+                       double points)
+{
+    ck_assert_double_eq_tol(change(s->long_ms, s->long_ms), change(fifo->long_ms, ordered->long_ms),
+                            points);
+    ck_assert_double_eq_tol(change(s->all_ms, s->all_ms), change(fifo->all_ms, ordered->all_ms),
+                            points);
+}
+
+/* Returns what the long kind has paid. */
+static double check_both_modes(double points)
+{
+    struct said fifo = play(GAIN_FIFO), ordered = play(GAIN_HARBINGER);
+    check_said(&fifo, &fifo, &ordered, points);
+    check_said(&ordered, &fifo, &ordered, points);
+    return change(fifo.long_ms, ordered.long_ms);
+}
+
+static struct planned *plan(struct rng *rng, double at_ms, const char *kind, double ms)
+{
+    struct planned *j = &world.jobs[world.n_jobs++];
+    *j = (struct planned){
+        .at_ms = (unsigned)at_ms, .ms = (unsigned)(ms * (0.8 + 0.4 * rng_unit(rng))), .kind = kind};
+    return j;
+}
+
+/* Each short job that overtakes a long one also gives the other queue a turn, so the long one loses far more than its duration. */
+START_TEST(long_jobs_pay_for_the_turns_of_another_queue)
+{
+    for (uint64_t seed = 1; seed <= 3; seed++) {
+        struct rng rng = {seed};
+        begin();
+        for (unsigned i = 0; i < 300; i++) {
+            bool is_long = rng_unit(&rng) < 0.2;
+            plan(&rng, i, is_long ? "long" : "short", is_long ? 1000 : 10);
+            plan(&rng, i, "other", 200)->queue = 1;
+        }
+        world.n_compared = 2;
+        ck_assert_double_gt(check_both_modes(3), 25);
+        ck_assert(!play(GAIN_HARBINGER).seems_rate_limited);
+        end();
+    }
+}
+END_TEST
+
+/* The README's example. The workers seem to come and go, as they also do when another replica forwards half of the jobs. */
+START_TEST(workers_that_also_run_unseen_jobs_give_the_replay_no_extra_time)
+{
+    for (uint64_t seed = 1; seed <= 3; seed++) {
+        struct rng rng = {seed};
+        begin();
+        for (unsigned i = 0; i < 500; i++) {
+            unsigned queue = i % 2;
+            bool is_long = (i / 2 + 2 * queue) % 5 == 0;
+            plan(&rng, i, is_long ? "long" : "short", (is_long ? 1000 : 10) * (1 + 0.5 * queue))
+                ->queue = queue;
+        }
+        struct said fifo = play(GAIN_FIFO), ordered = play(GAIN_HARBINGER);
+        check_said(&ordered, &fifo, &ordered, 3);
+        ck_assert_double_ge(fifo.long_ms[GAIN_HARBINGER], ordered.long_ms[GAIN_HARBINGER]);
+        end();
+    }
+}
+END_TEST
+
+/* The load is 0.7, with a peak of 1.4 in the middle. */
+static void plan_peak(uint64_t seed, double failing_share)
+{
+    struct rng rng = {seed};
+    double mean_ms = 0.9 * 10 + 0.1 * (300 + failing_share * 1500) + 1;
+    for (double at_ms = 0; world.n_jobs < MOST_JOBS;) {
+        double load = world.n_jobs * 5 / MOST_JOBS == 2 ? 1.4 : 0.7;
+        bool is_long = rng_unit(&rng) < 0.1;
+        at_ms -= mean_ms / N_WORKERS / load * log(1 - rng_unit(&rng));
+        struct planned *j = plan(&rng, at_ms, is_long ? "long" : "short", is_long ? 300 : 10);
+        j->fails_after_ms = is_long && rng_unit(&rng) < failing_share ? 1500 : 0;
+    }
+}
+
+static void check_peaks(unsigned prefetch, double failing_share)
+{
+    for (uint64_t seed = 1; seed <= 3; seed++) {
+        begin();
+        plan_peak(seed, failing_share);
+        struct said plain = play(GAIN_FIFO);
+        world.prefetch = prefetch;
+        struct said ordered = play(GAIN_HARBINGER);
+        ck_assert_double_eq_tol(ordered.all_ms[GAIN_FIFO] / plain.all_ms[GAIN_FIFO], 1, 0.05);
+        ck_assert_uint_eq(ordered.workers, N_WORKERS);
+        end();
+    }
+}
+
+START_TEST(fifo_does_not_inherit_the_waits_in_a_prefetch)
+{
+    check_peaks(2, 0);
+}
+END_TEST
+
+START_TEST(a_late_retry_takes_no_worker_from_fifo)
+{
+    check_peaks(1, 0.05);
+}
+END_TEST
+
+Suite *suite(void)
+{
+    const TTest *const tests[] = {long_jobs_pay_for_the_turns_of_another_queue,
+                                  workers_that_also_run_unseen_jobs_give_the_replay_no_extra_time,
+                                  fifo_does_not_inherit_the_waits_in_a_prefetch,
+                                  a_late_retry_takes_no_worker_from_fifo, NULL};
+    return suite_of("gain_sidecar", tests);
+}
