@@ -12,6 +12,9 @@
 /* The event loop writes the snapshot, so it has only the most recently active keys. */
 enum { SNAPSHOT_BYTES = 256 << 10 };
 
+/* The replays with random turns serve at most so many jobs together. Setting a queue up counts as some more. */
+enum { MOST_DRAWS = 16, DRAWN_JOBS = 1 << 17, JOBS_PER_SETUP = 2000 };
+
 /* The compared jobs of one kind are adjacent in a summary's `jobs`. */
 struct gain_group {
     size_t first, n;
@@ -215,6 +218,35 @@ static int replay_all(struct timeline *t, const struct waits_record *record,
     return 0;
 }
 
+static double largest_rise(const struct gain *g)
+{
+    double most = 0;
+    for (const struct gain_kind *k = g->kinds; k < g->kinds + g->n_kinds; k++)
+        if (k->n_jobs >= GAIN_LEAST_JOBS && k->by[GAIN_FIFO].mean_ms > 0)
+            most = fmax(most, k->by[GAIN_HARBINGER].mean_ms / k->by[GAIN_FIFO].mean_ms - 1);
+    return most;
+}
+
+/* RabbitMQ gives room in a channel's prefetch to a random queue, so the turns are even only on average. After 200 short jobs, one
+ * of two queues is often 20 turns ahead, and that many of its long jobs then go before the other's first. Overwrites the starts. */
+static int try_luck(struct timeline *t, const struct waits_record *record, const struct pool *pool,
+                    struct gain_options o, double *rise)
+{
+    size_t n_draws = minimum(MOST_DRAWS, DRAWN_JOBS / (t->n + record->n_queues * JOBS_PER_SETUP));
+    int r = 0;
+    for (o.draw = 1; r == 0 && o.draw <= n_draws; o.draw++) {
+        struct gain drawn = {0};
+        for (struct timeline_job *j = t->jobs; j < t->jobs + t->n; j++)
+            j->started_at[GAIN_HARBINGER] = MONO_NEVER;
+        r = replay_all(t, record, pool, &o, &drawn.reserve);
+        if (r == 0)
+            r = sum_up(t, record, &drawn);
+        *rise = fmax(*rise, largest_rise(&drawn));
+        gain_fini(&drawn);
+    }
+    return r;
+}
+
 static int compare_orders(struct timeline *t, const struct waits_record *record,
                           const struct gain_options *o, struct gain *out)
 {
@@ -224,6 +256,8 @@ static int compare_orders(struct timeline *t, const struct waits_record *record,
         r = replay_all(t, record, &pool, o, &out->reserve);
     if (r == 0)
         r = sum_up(t, record, out);
+    if (r == 0 && o->republishes && o->measured == GAIN_FIFO && record->n_queues > 1)
+        r = try_luck(t, record, &pool, *o, &out->unlucky_rise);
     if (r < 0)
         return r;
     for (size_t i = 0; i < record->n_jobs; i++)

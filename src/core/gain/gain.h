@@ -17,7 +17,7 @@
 
 #include <harbinger/broker.h>
 
-enum { GAIN_LEAST_JOBS = 20, GAIN_MOST_KINDS = 100, GAIN_VERDICT_BYTES = 512 };
+enum { GAIN_LEAST_JOBS = 20, GAIN_MOST_KINDS = 100, GAIN_VERDICT_BYTES = 640 };
 
 /* One of the first two was measured. The last two are Harbinger's order without and with a reserve. Both of them are
  * replayed, so that the replay's error does not pass for an effect of the reserve. */
@@ -36,7 +36,8 @@ struct gain_options {
     bool is_fifo;     /* the work queue is a quorum queue without priorities */
     /* Unless it is 0, the work queue has two priorities, and serves so many high jobs for each normal one. */
     unsigned high_per_normal;
-    bool rations; /* the high one of these is rationed (core/pipeline/credit.h) */
+    bool rations;  /* the high one of these is rationed (core/pipeline/credit.h) */
+    uint64_t draw; /* gain.c sets this seed to make the queues' turns random */
 };
 
 /* The first three are latencies. Quantiles are by nearest rank. */
@@ -95,6 +96,9 @@ struct gain {
     double
         kind_spread; /* the standard deviation of the kinds' mean durations, over the mean of all */
     struct gain_figures by[GAIN_ORDERS];
+    /* In the sidecar's forecast for several queues: the largest share by which a frequent kind's mean latency has grown in a few
+     * replays with random turns. Otherwise 0. */
+    double unlucky_rise;
     struct gain_reserve reserve;
     struct gain_kind *kinds; /* the GAIN_MOST_KINDS with the most work, in that order */
     size_t n_kinds;

@@ -2,6 +2,7 @@
 
 #include "base/heap.h"
 #include "base/num.h"
+#include "base/rng.h"
 #include "core/broker/owner.h"
 #include "core/pipeline/credit.h"
 #include "core/pipeline/scheduler.h"
@@ -44,6 +45,7 @@ struct replay {
     struct pipeline_rules rules;
     struct gain_line lines[WAITS_MOST_QUEUES];
     size_t n_lines;
+    struct rng luck;
     mono_t used; /* of the line that was served last, before that job */
     struct gain_attempt *attempts;
     struct heap busy;
@@ -78,6 +80,16 @@ static struct job job_of(struct replay *r, const struct timeline_job *j)
     r->rules.key.size.kind = has_bin ? KEY_BODY : KEY_NONE;
     pipeline_set_rules(line_of(r, j)->pipeline, &r->rules);
     return job;
+}
+
+/* A job must be waiting. */
+static struct gain_line *random_line(struct replay *r)
+{
+    for (;;) {
+        struct gain_line *l = &r->lines[rng_next(&r->luck) % ARRAY_SIZE(r->lines)];
+        if (l->n_waiting > 0)
+            return l;
+    }
 }
 
 /* A job must be waiting. */
@@ -168,7 +180,7 @@ static void end(struct replay *r, mono_t now)
 static bool start(struct replay *r, mono_t now)
 {
     struct hb_delivery d;
-    struct gain_line *l = next_line(r);
+    struct gain_line *l = r->options->draw != 0 ? random_line(r) : next_line(r);
     if (hb_broker_pull_unleased(scheduler_broker(l->scheduler), 0, now, &d) != HB_BROKER_OK)
         return false;
     struct timeline_job *j = d.owner;
@@ -337,6 +349,7 @@ int replay_in_order(struct timeline *t, const struct waits_record *record, const
                        .pool = pool,
                        .options = o,
                        .order = order,
+                       .luck = {o->draw},
                        .reserve = replay_reserve_of(o, order)};
     int result = make_parts(&r, o);
     if (result == 0 && order != GAIN_FIFO)

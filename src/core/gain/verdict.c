@@ -79,6 +79,17 @@ static void tell_better(const struct gain *g, char out[GAIN_VERDICT_BYTES])
              100 * change_of(payer->by));
 }
 
+static void add_bad_luck(const struct gain *g, char out[GAIN_VERDICT_BYTES])
+{
+    const struct gain_kind *payer = who_pays(g);
+    size_t n = strlen(out);
+    if (g->unlucky_rise >= (payer != NULL ? change_of(payer->by) : 0) + LEAST_CHANGE)
+        snprintf(out + n, GAIN_VERDICT_BYTES - n,
+                 " RabbitMQ can pick among these queues at random, so with bad luck a kind would "
+                 "pay %.0f %%.",
+                 100 * g->unlucky_rise);
+}
+
 static void tell_worse(const struct gain *g, char out[GAIN_VERDICT_BYTES])
 {
     double rise = 100 * change_of(g->by);
@@ -153,7 +164,10 @@ void gain_verdict(const struct gain *g, char out[GAIN_VERDICT_BYTES])
                  is_forecast ? "would change" : "has changed", 100 * LEAST_CHANGE);
         break;
     case GAIN_WORSE: tell_worse(g, out); break;
-    case GAIN_BETTER: tell_better(g, out); break;
+    case GAIN_BETTER:
+        tell_better(g, out);
+        add_bad_luck(g, out);
+        break;
     }
     if (gain_has_figures(g))
         add_tail(g, out);

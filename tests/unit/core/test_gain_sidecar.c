@@ -41,6 +41,7 @@ static struct world {
     struct work_queue queues[N_QUEUES];
     struct worker workers[N_WORKERS];
     unsigned turn;
+    struct rng *luck; /* makes the turns random; may be NULL */
     mono_t now;
 } world;
 
@@ -110,6 +111,7 @@ static void deliver(void)
     for (unsigned held = 0; held < world.prefetch; held++)
         for (struct worker *w = world.workers; w < world.workers + N_WORKERS; w++)
             for (unsigned i = 0; i < N_QUEUES && w->n_held == held; i++) {
+                world.turn += i == 0 && world.luck != NULL ? rng_next(world.luck) % N_QUEUES : 0;
                 struct hb_broker *b =
                     scheduler_broker(world.queues[world.turn++ % N_QUEUES].scheduler);
                 w->n_held +=
@@ -163,11 +165,16 @@ struct said {
     double all_ms[GAIN_ORDERS], long_ms[GAIN_ORDERS];
     unsigned workers;
     bool seems_rate_limited;
+    double unlucky_rise;
+    char verdict[GAIN_VERDICT_BYTES];
 };
 
 static struct said said_by(const struct gain *g)
 {
-    struct said s = {.workers = g->workers, .seems_rate_limited = g->seems_rate_limited};
+    struct said s = {.workers = g->workers,
+                     .seems_rate_limited = g->seems_rate_limited,
+                     .unlucky_rise = g->unlucky_rise};
+    gain_verdict(g, s.verdict);
     for (unsigned order = 0; order < GAIN_ORDERS; order++) {
         s.all_ms[order] = g->by[order].mean_ms;
         for (const struct gain_kind *k = g->kinds; k < g->kinds + g->n_kinds; k++)
@@ -250,7 +257,32 @@ START_TEST(long_jobs_pay_for_the_turns_of_another_queue)
 }
 END_TEST
 
-/* The README's example. The workers seem to come and go, as they also do when another replica forwards half of the jobs. */
+/* The README's example. What the long kind pays differs by tens of points from one burst to the next. */
+START_TEST(the_forecast_tells_what_random_turns_can_cost)
+{
+    struct rng rng = {1};
+    begin();
+    for (unsigned i = 0; i < 125; i++) {
+        plan(&rng, i, i % 5 == 2 ? "long" : "short", i % 5 == 2 ? 1000 : 10);
+        plan(&rng, i, i % 5 == 2 ? "other" : "short", i % 5 == 2 ? 1500 : 20)->queue = 1;
+    }
+    world.n_compared = 2;
+    struct said fifo = play(GAIN_FIFO);
+    double most = 0;
+    world.luck = &rng;
+    for (unsigned i = 0; i < 16; i++) {
+        struct said ordered = play(GAIN_HARBINGER);
+        check_said(&ordered, &fifo, &ordered, 3);
+        most = fmax(most, change(fifo.long_ms, ordered.long_ms));
+    }
+    ck_assert_double_gt(most, change(fifo.long_ms, fifo.long_ms) + 30);
+    ck_assert_double_eq_tol(100 * fifo.unlucky_rise, most, 10);
+    ck_assert_ptr_nonnull(strstr(fifo.verdict, "with bad luck a kind would pay"));
+    end();
+}
+END_TEST
+
+/* The workers seem to come and go, as they also do when another replica forwards half of the jobs. */
 START_TEST(workers_that_also_run_unseen_jobs_give_the_replay_no_extra_time)
 {
     for (uint64_t seed = 1; seed <= 3; seed++) {
@@ -313,8 +345,10 @@ END_TEST
 Suite *suite(void)
 {
     const TTest *const tests[] = {long_jobs_pay_for_the_turns_of_another_queue,
+                                  the_forecast_tells_what_random_turns_can_cost,
                                   workers_that_also_run_unseen_jobs_give_the_replay_no_extra_time,
                                   fifo_does_not_inherit_the_waits_in_a_prefetch,
-                                  a_late_retry_takes_no_worker_from_fifo, NULL};
+                                  a_late_retry_takes_no_worker_from_fifo,
+                                  NULL};
     return suite_of("gain_sidecar", tests);
 }
