@@ -323,6 +323,7 @@ void queue_tick_meter(struct queue *q, size_t n_queues, struct list *meters, mon
         struct backend_stats backend;
         queue_backend_stats(q, &backend);
         facts.is_bypassed = meter_is_bypassed_by(backend.work.obstacle);
+        facts.fleet = crew_fleet(q->crew, q->meter.fleet);
         facts.is_fifo = backend.work.is_fifo;
         facts.has_two_priorities = backend.work.has_two_priorities;
     }

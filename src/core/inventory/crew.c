@@ -1,6 +1,7 @@
 #include "core/inventory/crew.h"
 
 #include "base/array.h"
+#include "base/hash.h"
 #include "base/num.h"
 
 #include <stdio.h>
@@ -67,6 +68,20 @@ void crew_forget(struct crew *c, struct crew_worker *w)
     size_t at;
     if (find(c, w->name, w->pid, &at) != NULL)
         remove_at(c, at);
+}
+
+uint64_t crew_fleet(const struct crew *c, uint64_t previous)
+{
+    uint64_t fleet = 0;
+    for (size_t i = 0; i < c->n; i++) {
+        const struct crew_worker *w = c->v[i];
+        if (!w->serves && !w->has_tasks)
+            continue;
+        if (w->pid == 0)
+            return 0;
+        fleet += hash_bytes(&(struct hash_seed){w->pid, 0}, w->name, text_of(w->name).n);
+    }
+    return fleet != 0 ? fleet : previous;
 }
 
 void crew_tick(struct crew *c, mono_t now)

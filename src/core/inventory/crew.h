@@ -66,6 +66,10 @@ void crew_forget(struct crew *c, struct crew_worker *w);
 /* Call it once a second. It forgets the silent workers. */
 void crew_tick(struct crew *c, mono_t now);
 
+/* A number that is the same for queues that share all their workers' slots. It is 0 unless all workers are Celery's, because
+ * others may have slots for each queue. A crew without workers keeps `previous`, as its jobs are still on record. */
+uint64_t crew_fleet(const struct crew *c, uint64_t previous);
+
 /* ---- counting ---- */
 
 struct crew_totals {

@@ -110,7 +110,7 @@ static int copy_records(const struct meter *m, const struct gain_options *o,
 static uint64_t version_of(const struct meter *m)
 {
     const struct meter *fleet[WAITS_MOST_QUEUES];
-    uint64_t version = 0;
+    uint64_t version = m->fleet;
     for (size_t i = list_fleet(m, fleet); i-- > 0;)
         version += waits_version(fleet[i]->waits);
     return version;

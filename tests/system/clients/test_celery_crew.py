@@ -32,6 +32,8 @@ def four_processes_are_four_slots_and_each_task_runs_on_one_queue_also_after_a_r
             tasks = shop.run("{queue: [sleep.apply_async([600], queue=queue).id for _ in range(count)]"
                              " for queue, count in (('orders', 2), ('media', 1))}")
             _expect(daemon, tasks)
+            wait_until(lambda: json.loads(daemon.http("/gain?max_age_ms=0")[1])["queues"][0]["compared_queues"] == 2,
+                       what="one comparison for both queues")
         with Daemon(config=config) as daemon:
             _expect(daemon, tasks)
 

@@ -196,10 +196,29 @@ START_TEST(only_workers_that_do_not_tell_are_taken_to_be_busy)
 }
 END_TEST
 
+START_TEST(queues_are_a_fleet_if_they_have_the_same_celery_workers)
+{
+    begin();
+    struct crew *other = crew_new((struct worker_queue){"other", "other.work"});
+    ck_assert_uint_eq(crew_fleet(crew, 5), 5);
+    crew_enter(crew, "celery@a", 1)->serves = true;
+    crew_enter(other, "celery@a", 1)->has_tasks = true;
+    struct crew_worker *second = crew_enter(other, "celery@a", 2);
+    ck_assert_uint_eq(crew_fleet(crew, 5), crew_fleet(other, 6));
+    second->serves = true;
+    ck_assert_uint_ne(crew_fleet(crew, 0), crew_fleet(other, 0));
+    ck_assert(hear(ENTRY("'slots':1"), AT(0)));
+    ck_assert_uint_eq(crew_fleet(crew, 5), 0);
+    crew_free(other);
+    end();
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {
         only_the_entries_of_this_queue_count,
+        queues_are_a_fleet_if_they_have_the_same_celery_workers,
         malformed_parts_are_left_out_and_names_stay_text,
         the_crew_has_a_limit_and_silent_workers_make_room,
         a_late_copy_from_a_replica_does_not_bring_a_worker_back,
