@@ -324,6 +324,7 @@ void queue_tick_meter(struct queue *q, size_t n_queues, struct list *meters, mon
         queue_backend_stats(q, &backend);
         facts.is_bypassed = meter_is_bypassed_by(backend.work.obstacle);
         facts.fleet = crew_fleet(q->crew, q->meter.fleet);
+        facts.has_tiers = backend.work.has_tiers;
         facts.is_fifo = backend.work.is_fifo;
         facts.has_two_priorities = backend.work.has_two_priorities;
     }

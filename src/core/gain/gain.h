@@ -34,6 +34,7 @@ struct gain_options {
     bool is_bypassed; /* some workers do not come through Harbinger */
     bool republishes; /* the backend is rabbitmq */
     bool is_fifo;     /* the work queue is a quorum queue without priorities */
+    bool has_tiers;   /* the work queue is fair between tenants (core/pipeline/tiers.h) */
     /* Unless it is 0, the work queue has two priorities, and serves so many high jobs for each normal one. */
     unsigned high_per_normal;
     bool rations;  /* the high one of these is rationed (core/pipeline/credit.h) */

@@ -11,6 +11,7 @@
 #include "core/predict/snapshot.h"
 
 #include <math.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 /* A kind that the snapshot lacks is taught its first durations if it has at least FREQUENT_JOBS jobs. */
@@ -157,6 +158,10 @@ static int arrive(struct replay *r, mono_t now)
 {
     struct timeline_job *j = &r->timeline->jobs[r->n_arrived++];
     struct job job = job_of(r, j);
+    char tenant[8];
+    (void)snprintf(tenant, sizeof tenant, "%x", (unsigned)r->record->jobs[j->number].tenant);
+    job.user_id = text_of(tenant);
+    job.rank = j->rank;
     struct scheduler_message m = {.job = &job, .owner = j, .rank = rank_of(r, j, &job, now)};
     struct gain_line *l = line_of(r, j);
     l->n_waiting++;
@@ -265,6 +270,8 @@ static int make_line(struct replay *r, struct gain_line *l, const struct buf *sn
     if (snapshot->n > 0 && snapshot_decode(pipeline_predictor(l->pipeline), "", next_arrival(r),
                                            snapshot->p, snapshot->n, &loaded, &err) == ERR_NOMEM)
         return ERR_NOMEM;
+    if (pipeline_allow_tiers(l->pipeline, o->has_tiers) < 0)
+        return ERR_NOMEM;
     if (o->republishes)
         hindsight_forget_singles(pipeline_predictor(l->pipeline));
     struct scheduler_options scheduler = {.pipeline = l->pipeline,
@@ -286,6 +293,8 @@ static int make_parts(struct replay *r, const struct gain_options *o)
                 .n_label = 1,
                 .families = o->predictor.rule == HB_RULE_SEPT,
                 .chain = o->chain},
+        .tenant = {{KEY_USER_ID, NULL}},
+        .n_tenant = o->has_tiers && r->order != GAIN_FIFO,
         .max_duration_ms = (double)INFINITY,
     };
     r->n_lines = maximum(r->record->n_queues, 1);

@@ -359,15 +359,22 @@ static bool may_demote(const struct pipeline *pl, const struct decision *d)
            d->level != pl->shadow_level;
 }
 
+uint32_t pipeline_tenant_hash(const struct pipeline *pl, const struct job *job)
+{
+    char scratch[JOB_SCRATCH_BYTES];
+    if (pl->rules.n_tenant == 0)
+        return 0;
+    struct text name = key_source_first(pl->rules.tenant, pl->rules.n_tenant, job, scratch).text;
+    name = name.n > 0 ? name : text_of("-");
+    return (uint32_t)hash_bytes(&pl->seed, name.p, name.n);
+}
+
 /* The tier follows the final level. Otherwise demoted jobs would not count for their successors, and a flood would stay on top. */
 static void choose_tier(const struct pipeline *pl, const struct job *job, mono_t now,
                         struct decision *d)
 {
-    char scratch[JOB_SCRATCH_BYTES];
-    struct text tenant = pipeline_tenant(pl, job, scratch);
-    d->fair = (struct tiers_job){.tenant = (uint32_t)hash_bytes(&pl->seed, tenant.p, tenant.n),
-                                 .rank = job->rank,
-                                 .level = (uint8_t)d->level};
+    d->fair = (struct tiers_job){
+        .tenant = pipeline_tenant_hash(pl, job), .rank = job->rank, .level = (uint8_t)d->level};
     if (may_demote(pl, d) && tiers_is_overdue(pl->tiers, d->fair, now))
         demote(pl, d);
     d->fair.level = (uint8_t)d->level;

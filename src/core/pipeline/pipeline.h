@@ -208,6 +208,9 @@ bool pipeline_has_tenants(const struct pipeline *pl);
 struct text pipeline_tenant(const struct pipeline *pl, const struct job *job,
                             char scratch[JOB_SCRATCH_BYTES]);
 
+/* A hash of the tenant that the job would have in predictive mode, or 0 if fair share is off. */
+uint32_t pipeline_tenant_hash(const struct pipeline *pl, const struct job *job);
+
 /* Writes the id under which a worker reports the job, and returns its length. Call it before the commit. */
 size_t pipeline_print_id(const struct pipeline *pl, const struct decision *decision,
                          char out[ID_PRINT_BYTES]);

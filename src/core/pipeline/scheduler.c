@@ -1,5 +1,6 @@
 #include "core/pipeline/scheduler.h"
 
+#include "base/num.h"
 #include "core/broker/owner.h"
 #include "core/predict/instant_acks.h"
 
@@ -56,7 +57,9 @@ int scheduler_submit(struct scheduler *s, struct scheduler_message *m, mono_t no
     bool has_tiers = pipeline_tiers(s->options.pipeline) != NULL;
     struct broker_extras extras = {
         .waited_for = m->waited_for,
-        .rank = has_tiers ? decision.fair.tier : m->rank,
+        .rank = has_tiers
+                    ? (uint8_t)minimum(m->rank * (unsigned)N_TIERS + decision.fair.tier, UINT8_MAX)
+                    : m->rank,
         .tenant =
             has_tiers ? (struct text){0} : pipeline_tenant(s->options.pipeline, m->job, scratch),
         .is_guess = is_guess(&decision),

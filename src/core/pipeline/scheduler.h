@@ -2,7 +2,7 @@
  * The scheduler joins a pipeline and a broker. The pipeline estimates each submitted job, the broker orders
  * the waiting jobs, and the pipeline learns the duration of each job that a worker acknowledges.
  *
- * If the pipeline has tiers, as in a simulation of the sidecar, they take the place of both ranks and tenants.
+ * If the pipeline has tiers, as in a simulation of the sidecar, they divide each rank and take the place of tenants.
  *
  * It does not know where a job comes from, so several intakes can feed one scheduler. The module is pure.
  */

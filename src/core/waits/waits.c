@@ -195,6 +195,7 @@ void waits_arrived(struct waits *w, const struct waits_arrival *a, mono_t now)
         .value_hash = value_key_hash(a->key),
         .kind = kind,
         .level = (uint8_t)a->level,
+        .tenant = a->tenant,
         .tier = a->tier,
         .rank = a->rank,
         .is_scheduled = a->is_scheduled,

@@ -38,6 +38,7 @@ struct waits_arrival {
     struct hb_key key;
     mono_t at; /* in the past if the job has waited in a spill queue */
     unsigned level;
+    uint16_t tenant;   /* a hash of its name; only a forecast needs it */
     uint8_t tier;      /* within a rank, higher tiers go first (core/pipeline/tiers.h) */
     uint8_t rank;      /* its producer's priority; higher ranks go first in any order */
     bool is_scheduled; /* it is meant to run later, so its time until then is no wait */
@@ -119,9 +120,11 @@ struct recorded_job {
     float paused_ms;     /* the time between its attempts */
     uint32_t value_hash; /* of a value key, whose kind is `kind`; else 0 */
     uint16_t kind;       /* or KINDS_NONE */
-    uint8_t level, tier, rank;
-    uint8_t state; /* enum recorded_state */
-    uint8_t queue; /* in a record of several queues: below its n_queues */
+    uint16_t tenant;
+    uint8_t level, rank;
+    unsigned tier : 2;
+    unsigned state : 2; /* enum recorded_state */
+    unsigned queue : 8; /* in a record of several queues: below its n_queues */
     bool is_scheduled : 1, is_passed : 1;
     bool is_counted : 1; /* it is in the histograms */
 };

@@ -32,6 +32,7 @@ struct work_stats {
     size_t n_suspects; /* wait to be published one by one, or to be parked */
     uint32_t unconfirmed;
     bool is_fifo, has_two_priorities; /* a quorum queue of RabbitMQ 3, or of 4.0 to 4.2 */
+    bool has_tiers;                   /* for fair.tenant; shadow mode does not use them */
     bool depth_known;
     struct queue_depth_value depth;
 

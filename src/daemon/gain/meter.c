@@ -20,6 +20,8 @@ static void on_arrived(void *ctx, struct witness_id id, const struct job *job,
         .key = {decision->key.raw, decision->key.n},
         .at = at,
         .level = decision->level,
+        .tenant =
+            m->mode == CONF_MODE_SHADOW ? (uint16_t)pipeline_tenant_hash(m->pipeline, job) : 0,
         .tier = decision->fair.tier,
         .rank = queue_priority_rank(m->priorities, job->has_priority ? job->priority : -1),
         .is_scheduled = is_scheduled(job),
@@ -126,6 +128,7 @@ static int describe(void *ctx, struct waits_record *record, struct gain_options 
                                                               : m->conf->sept.reserve,
         .is_bypassed = m->is_bypassed,
         .republishes = m->conf->backend == CONF_BACKEND_RABBITMQ,
+        .has_tiers = m->has_tiers,
         .is_fifo = m->is_fifo,
         .high_per_normal = m->has_two_priorities ? QUEUE_HIGH_PER_NORMAL : 0,
         .rations = m->conf->work.priorities.n == 0,
@@ -177,6 +180,7 @@ void meter_tick(struct meter *m, const struct meter_facts *facts, mono_t now)
     m->all = facts->all;
     m->fleet = facts->fleet;
     m->priorities = facts->priorities;
+    m->has_tiers = facts->has_tiers;
     m->is_fifo = facts->is_fifo;
     m->has_two_priorities = facts->has_two_priorities;
     size_t n_queues = facts->n_queues > 0 ? facts->n_queues : 1;

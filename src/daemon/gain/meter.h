@@ -20,7 +20,7 @@ struct meter {
     enum conf_mode mode; /* in which the recorded jobs were served */
     struct queue_priorities priorities;
     struct replay_order order;
-    bool is_bypassed, is_fifo, has_two_priorities;
+    bool is_bypassed, is_fifo, has_two_priorities, has_tiers;
     struct list node, *all; /* the daemon's meters, from its first tick on */
     uint64_t fleet;
 };
@@ -32,9 +32,9 @@ struct meter_facts {
     size_t n_queues;                    /* they share the memory for records */
     struct list *all;                   /* the same list for all of them, which their meters join */
     uint64_t fleet; /* unless it is 0, queues with the same number share their workers */
-    uint32_t slots, idle_slots;       /* see staffing.h */
-    bool is_bypassed;                 /* some workers do not come through Harbinger */
-    bool is_fifo, has_two_priorities; /* see struct work_stats */
+    uint32_t slots, idle_slots;                  /* see staffing.h */
+    bool is_bypassed;                            /* some workers do not come through Harbinger */
+    bool is_fifo, has_two_priorities, has_tiers; /* see struct work_stats */
 };
 
 /* The meter must not move, and the pipeline must not have had a job. Returns 0 or ERR_NOMEM. */

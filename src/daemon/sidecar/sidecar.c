@@ -129,6 +129,7 @@ static void stats(const struct backend *backend, struct backend_stats *out)
     work->is_fifo = work_slots(&s->rules.view) == 1 && s->rules.view.work->type == TOPOLOGY_QUORUM;
     work->has_two_priorities =
         queue_priorities_of(s->rules.view.work, s->rules.view.version).kind == PRIORITIES_TWO;
+    work->has_tiers = work_has_tiers(&s->rules.view);
     work->differences = s->rules.gap_names;
 }
 

@@ -15,7 +15,7 @@ enum { MOST_JOBS = 8000, N_QUEUES = 2, N_WORKERS = 4 };
 
 struct planned {
     unsigned at_ms, ms, queue;
-    const char *kind;
+    const char *kind, *tenant;
     unsigned fails_after_ms; /* its first attempt does, and it goes to the back of its priority */
     uint64_t number;         /* in the record; 0 until it has arrived */
     bool has_failed;
@@ -50,6 +50,8 @@ static struct pipeline_rules rules_for(enum gain_order order)
     return (struct pipeline_rules){
         .mode = order == GAIN_FIFO ? PIPELINE_SHADOW : PIPELINE_PREDICTIVE,
         .key = {.label = {{KEY_TYPE, NULL}}, .n_label = 1, .families = true},
+        .tenant = {{KEY_USER_ID, NULL}},
+        .n_tenant = world.options.has_tiers,
         .max_duration_ms = 1e9};
 }
 
@@ -58,7 +60,11 @@ static void on_arrived(void *ctx, struct witness_id id, const struct job *job,
 {
     struct planned *j = &world.jobs[(const struct planned *)job->message - world.jobs];
     struct work_queue *q = &world.queues[j->queue];
-    struct waits_arrival a = {.key = {d->key.raw, d->key.n}, .at = at, .level = d->level};
+    struct waits_arrival a = {.key = {d->key.raw, d->key.n},
+                              .at = at,
+                              .level = d->level,
+                              .tier = d->fair.tier,
+                              .tenant = (uint16_t)pipeline_tenant_hash(q->pipeline, job)};
     if (j->has_failed)
         return;
     waits_arrived(q->waits, &a, at);
@@ -99,7 +105,7 @@ static void end(void)
 
 static void publish(struct planned *j)
 {
-    struct job job = {.type = text_of(j->kind), .message = j};
+    struct job job = {.type = text_of(j->kind), .user_id = text_of(j->tenant), .message = j};
     struct scheduler_message m = {.job = &job, .owner = j};
     ck_assert_int_eq(scheduler_submit(world.queues[j->queue].scheduler, &m, world.now),
                      HB_BROKER_OK);
@@ -191,6 +197,7 @@ static struct said play(enum gain_order order)
     world.n_done = 0;
     for (struct work_queue *q = world.queues; q < world.queues + N_QUEUES; q++) {
         pipeline_set_rules(q->pipeline, &rules);
+        ck_assert_int_eq(pipeline_allow_tiers(q->pipeline, true), 0);
         waits_start_over(q->waits);
     }
     for (unsigned ms = 0, next = 0; world.n_done < world.n_jobs; ms++, world.now += TICK) {
@@ -233,8 +240,10 @@ static double check_both_modes(double points)
 static struct planned *plan(struct rng *rng, double at_ms, const char *kind, double ms)
 {
     struct planned *j = &world.jobs[world.n_jobs++];
-    *j = (struct planned){
-        .at_ms = (unsigned)at_ms, .ms = (unsigned)(ms * (0.8 + 0.4 * rng_unit(rng))), .kind = kind};
+    *j = (struct planned){.at_ms = (unsigned)at_ms,
+                          .ms = (unsigned)(ms * (0.8 + 0.4 * rng_unit(rng))),
+                          .kind = kind,
+                          .tenant = "noisy"};
     return j;
 }
 
@@ -302,6 +311,21 @@ START_TEST(workers_that_also_run_unseen_jobs_give_the_replay_no_extra_time)
 }
 END_TEST
 
+/* The quiet tenant's jobs are as long as the noisy one's, so only fair share lets them overtake. */
+START_TEST(the_forecast_knows_what_a_noisy_tenant_pays)
+{
+    struct rng rng = {1};
+    begin();
+    world.options.has_tiers = true;
+    for (unsigned i = 0; i < 1000; i++)
+        plan(&rng, i, i % 5 ? "short" : "long", i % 5 ? 10 : 300);
+    for (unsigned i = 0; i < 150; i++)
+        plan(&rng, 1000 + 200 * i, "other", 300)->tenant = "quiet";
+    ck_assert_double_gt(check_both_modes(3), 50);
+    end();
+}
+END_TEST
+
 /* The load is 0.7, with a peak of 1.4 in the middle. */
 static void plan_peak(uint64_t seed, double failing_share)
 {
@@ -347,6 +371,7 @@ Suite *suite(void)
     const TTest *const tests[] = {long_jobs_pay_for_the_turns_of_another_queue,
                                   the_forecast_tells_what_random_turns_can_cost,
                                   workers_that_also_run_unseen_jobs_give_the_replay_no_extra_time,
+                                  the_forecast_knows_what_a_noisy_tenant_pays,
                                   fifo_does_not_inherit_the_waits_in_a_prefetch,
                                   a_late_retry_takes_no_worker_from_fifo,
                                   NULL};
