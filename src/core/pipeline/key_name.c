@@ -61,7 +61,8 @@ const char *key_name_shown(const char *name)
     if (strncmp(name, KEY_NAME_NO_PRODUCER, n) != 0)
         return name;
     const char *kind = name + n;
-    return kind[0] == '\0' || strcmp(kind, "-") == 0 || strpbrk(kind, "/%") != NULL ? name : kind;
+    return kind[0] == '\0' || strcmp(kind, "-") == 0 || kind[strcspn(kind, "/%")] != '\0' ? name
+                                                                                          : kind;
 }
 
 int key_name_parse(struct text name, bool families, struct key *out)
