@@ -112,12 +112,13 @@ def _node_script(source):
     return ["/usr/bin/node", "--input-type=module", "-e", f"import {{ consume }} from '{module.as_uri()}';{source}"]
 
 
-def _holding_workers():
+def _holding_workers(python_setup=""):
     """One for each module. The job "hold" prints "begun", and lasts until the worker's input is closed."""
     yield ["/usr/bin/python3", "-c", f"""
 import sys
 sys.path.insert(0, {str(EXAMPLES / "python")!r})
 import harbinger_pika
+{python_setup}
 def handle(body):
     if body == b"hold":
         print("begun", flush=True)
@@ -431,7 +432,7 @@ def _bytes_received(heartbeat):
 
 def modules_send_the_urls_heartbeats_on_both_connections_during_a_job():
     timeout_s, frame_bytes = 3, 8
-    for command in _holding_workers():
+    for command in _holding_workers("harbinger_pika._Status.take = lambda *_: None"):  # as in the pause after a refused status
         with _Case(command) as case:
             case.start(uri=f"{harness.AMQP}?heartbeat={timeout_s}", stdin=subprocess.PIPE, stdout=subprocess.PIPE)
             case.run_job(QUEUE, 1)  # the modules connect for their first report
@@ -443,6 +444,7 @@ def modules_send_the_urls_heartbeats_on_both_connections_during_a_job():
             case.process.stdin.close()
             wait_until(lambda: harness.message_count(WORK) == 0, what="the ack")
             equal([report["id"] for report in case.reports(1)], ["t-2/-/t"], "reports")
+            equal(case.statuses, [], "statuses, whose bytes would pass for heartbeats")
 
 
 def python_module_sends_its_status_while_idle_during_a_job_and_at_its_end():
