@@ -55,7 +55,8 @@ static void take_status(const struct reports *r, const struct message *m)
 static void on_delivery(void *ctx, struct delivery_id id, bool redelivered, struct message *m)
 {
     struct reports *r = ctx;
-    r->received++;
+    bool is_only_status = text_is(message_body(m), "[]") && field(m, X_HARBINGER_WORKER).n > 0;
+    r->received += !is_only_status;
     if (m->body_cut || !text_is(message_exchange(m), r->options.exchange))
         pipeline_report(r->options.pipeline, NULL, clock_now());
     else if (message_body(m).n > 0)

@@ -33,7 +33,7 @@ void reports_free(struct reports *r);
 bool reports_is_up(const struct reports *r);
 /* Whether the first attempt to consume has ended, in success or not. */
 bool reports_has_tried(const struct reports *r);
-/* Messages taken from the side queue; one may hold a list of reports. */
+/* Messages taken from the side queue; one may hold a list of reports. A worker's status alone does not count. */
 uint64_t reports_received(const struct reports *r);
 
 #endif

@@ -71,6 +71,7 @@ def replicas_pass_statuses_on_and_ignore_those_that_may_be_stale():
             wait_until(lambda: _workers(one) == [("a", 2, 1), ("b", 2, 1)], what=lambda: _workers(one))
             equal((jobs(one)["slots"], jobs(one)["running_jobs"]), (4, 2))
         equal(sum(one.status()["reports"]["learned"] for one in daemons), 1, "reports beside a malformed status")
+        equal(sum(one.status()["reports"]["messages"] for one in daemons), 1, "messages with reports")
         for name in "ab":
             _tell(group, name, [])
         wait_until(lambda: all(_workers(one) == jobs(one)["running"] == [] for one in daemons))
