@@ -40,6 +40,14 @@ static double lacking_workers(const struct stock *s, const struct queue *q)
     return s->is_known ? n : 0;
 }
 
+/* A worker can go on sending its status or heartbeats after it has lost its consumer, so RabbitMQ's count decides. */
+static double serving_slots(const struct stock *s)
+{
+    bool has_no_consumer =
+        s->work.depth_known && s->work.depth.consumers == 0 && s->work.intake_workers == 0;
+    return has_no_consumer ? 0 : s->slots;
+}
+
 /* Other obstacles rank before shadow mode and idleness, so the obstacle alone does not rule those out. */
 static bool misses_order(const struct stock *s, const struct queue *q)
 {
@@ -58,7 +66,7 @@ void checkup_judge(struct queue *q, const struct stock *s, mono_t now)
     struct health_facts facts = {
         .waiting = lacking_workers(s, q),
         /* The slots lack workers that pull over gRPC, and idle ones elsewhere. */
-        .workers = s->slots + (now - q->steering.hold.any_worker_at < EVERY),
+        .workers = serving_slots(s) + (now - q->steering.hold.any_worker_at < EVERY),
         .n_ended = waits_totals(q->meter.waits)->n_ended,
         .overdue_for_ms = s->inventory.overdue_for_ms,
         .kinds = waits_kinds(q->meter.waits),

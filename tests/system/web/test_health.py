@@ -131,6 +131,20 @@ def _see_the_outage_on_the_page(daemon: Any) -> None:
             assert page.run("const e = document.querySelector('#queues'); return e.scrollWidth <= e.clientWidth"), pill
 
 
+def a_worker_that_only_sends_its_status_does_not_hide_an_outage() -> None:
+    status = json.dumps({"name": "stuck", "queues": [{"queue": JOBS, "slots": 1, "busy": 1}]})
+    properties = pika.BasicProperties(headers={"x-harbinger-worker": status}, expiration="60000")
+    with Scene() as scene:
+        daemon = scene.start({}, "rabbitmq")
+        scene.publish(20)
+
+        def is_listed_in_an_outage() -> bool:
+            scene.channel.basic_publish("harbinger.reports", "", "[]", properties)
+            scene.skip_a_little()
+            return bool(value(daemon, "health.no_workers") and "stuck" in scene.cli("jobs"))
+        wait_until(is_listed_in_an_outage, what=lambda: scene.cli("jobs"))
+
+
 def paused_jobs_need_no_worker() -> None:
     with Scene() as scene:
         daemon = scene.start({})
