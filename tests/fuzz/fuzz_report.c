@@ -1,6 +1,6 @@
 /*
  * Exercises src/core/pipeline on what workers send: report bodies, printed keys and ids (report.c, key.c,
- * report_scan.c, id.c, pipeline.c).
+ * report_scan.c, id.c, pipeline_learn.c).
  *
  * Every element of a body ends in exactly one count, only the learned ones reach the predictor, and
  * a key or id that is accepted prints as it was read.

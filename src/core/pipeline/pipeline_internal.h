@@ -1,0 +1,77 @@
+/* The state and the views of a key that pipeline.c (decisions) and pipeline_learn.c (outcomes) share. */
+#ifndef HARBINGER_CORE_PIPELINE_PIPELINE_INTERNAL_H
+#define HARBINGER_CORE_PIPELINE_PIPELINE_INTERNAL_H
+
+#include "core/pipeline/overdue.h"
+#include "core/pipeline/pipeline.h"
+#include "core/pipeline/seen.h"
+#include "core/predict/trials.h"
+#include "core/predict/value_key.h"
+
+struct pipeline {
+    struct pipeline_rules rules;
+    struct hb_predictor *predictor;
+    unsigned n_levels, default_level, shadow_level;
+    bool is_sept; /* the predictor's rule is SEPT, so it also tracks the workload as a whole */
+    struct hash_seed seed;
+    const char *queue;
+    uint64_t instance, sequence;
+    uint64_t n_learned;  /* durations since the start, including a history */
+    mono_t committed_at; /* of the latest job */
+    struct seen *seen;
+    struct fields *fields;
+    struct census *census;   /* may be NULL */
+    struct overdue *overdue; /* may be NULL */
+    struct tiers *tiers;     /* may be NULL */
+    struct trials trials;
+    struct pipeline_stats stats;
+    struct pipeline_observer observer;
+    void (*share)(void *ctx, const struct shared_sample *s); /* may be NULL */
+    void *share_ctx;
+    struct witness witness, meter; /* all zero if there is none */
+
+    /* The period that pipeline_advise is observing. */
+    struct {
+        mono_t ends_at; /* 0 until the first period begins */
+        uint64_t jobs, reports;
+        uint64_t first_key; /* the hash of the period's first key */
+        bool mixed_keys;
+    } period;
+};
+
+static inline struct hb_key whole(const struct key *k)
+{
+    return (struct hb_key){k->raw, k->n};
+}
+
+static inline struct hb_key parent(const struct key *k)
+{
+    return (struct hb_key){k->n_parent > 0 ? k->raw : NULL, k->n_parent};
+}
+
+static inline struct text kind_of(const struct key *k)
+{
+    return (struct text){k->raw, value_key_kind(whole(k)).n};
+}
+
+/* The key without its size bin or value. A parent that ends with the separator is a producer, not a kind. */
+static inline struct hb_key bare_kind(struct hb_key key, struct hb_key parent)
+{
+    return parent.n > 0 && parent.p[parent.n - 1] != KEY_SEPARATOR ? parent : key;
+}
+
+static inline void add_hash(struct key *k, uint32_t hash)
+{
+    size_t n = value_key_append(k->raw, k->n, hash);
+    k->n_parent = n > k->n ? k->n : k->n_parent;
+    k->n = n;
+}
+
+/* Adds the job's value to the key of its kind, if that kind has a field. */
+static inline void add_value(const struct pipeline *pl, const struct job *job, struct key *k)
+{
+    add_hash(k, pl->rules.key.fields ? fields_hash_value(pl->fields, kind_of(k), job)
+                                     : job->value_hash);
+}
+
+#endif

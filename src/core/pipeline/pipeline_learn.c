@@ -1,0 +1,375 @@
+/* What follows a decision: the witnesses hear of the job and its outcome, and the predictor learns its duration. */
+#include "core/pipeline/pipeline_internal.h"
+
+#include "core/predict/hindsight.h"
+
+#include <math.h>
+
+const double pipeline_duration_bounds_ms[PIPELINE_N_DURATION_BOUNDS] = {
+    1, 3, 10, 30, 100, 300, 1000, 3000, 10000, 30000, 100000, 300000, 1000000};
+
+/* ---- the witness ---- */
+
+void pipeline_set_witness(struct pipeline *pl, const struct witness *w)
+{
+    pl->witness = *w;
+}
+
+void pipeline_set_meter(struct pipeline *pl, const struct witness *w)
+{
+    pl->meter = *w;
+}
+
+void pipeline_witness_arrival(const struct pipeline *pl, uint64_t number, const struct job *job,
+                              const struct decision *decision, mono_t at)
+{
+    struct witness_id id = {pl->instance, number != 0 ? number : pl->sequence};
+    if (pl->rules.key.fields)
+        fields_arrived(pl->fields, id.number, kind_of(&decision->key), job, pl->committed_at);
+    if (pl->witness.arrived != NULL)
+        pl->witness.arrived(pl->witness.ctx, id, job, decision, at);
+    if (pl->meter.arrived != NULL)
+        pl->meter.arrived(pl->meter.ctx, id, job, decision, at);
+}
+
+/* The meter and the fields know only the jobs that have arrived in this process. The result is that of fields_ended. */
+static uint32_t tell_own_outcome(const struct pipeline *pl, struct witness_id id,
+                                 enum witness_outcome outcome, double duration_ms, mono_t now)
+{
+    if (id.instance != pl->instance)
+        return 0;
+    if (pl->tiers != NULL)
+        tiers_reported(pl->tiers, id.number, duration_ms);
+    if (pl->meter.ended != NULL)
+        pl->meter.ended(pl->meter.ctx, id, outcome, duration_ms, now);
+    if (!pl->rules.key.fields)
+        return 0;
+    uint32_t hash = fields_ended(pl->fields, id.number, outcome == WITNESS_OK ? duration_ms : -1);
+    if (hash != 0 && pl->meter.valued != NULL)
+        pl->meter.valued(pl->meter.ctx, id, hash);
+    return hash;
+}
+
+static uint32_t tell_outcome(const struct pipeline *pl, struct witness_id id,
+                             enum witness_outcome outcome, double duration_ms, mono_t now)
+{
+    if (pl->witness.ended != NULL)
+        pl->witness.ended(pl->witness.ctx, id, outcome, duration_ms, now);
+    if (pl->overdue != NULL && id.instance == pl->instance)
+        overdue_reported(pl->overdue, id.number, duration_ms);
+    return tell_own_outcome(pl, id, outcome, duration_ms, now);
+}
+
+void pipeline_witness_outcome(const struct pipeline *pl, uint64_t number,
+                              enum witness_outcome outcome, double duration_ms, mono_t now)
+{
+    tell_outcome(pl, (struct witness_id){pl->instance, number}, outcome,
+                 duration_ms <= pl->rules.max_duration_ms ? duration_ms : -1, now);
+}
+
+void pipeline_meter_failure(const struct pipeline *pl, uint64_t number, bool is_final, mono_t now)
+{
+    struct witness_id id = {pl->instance, number};
+    tell_own_outcome(pl, id, WITNESS_ERROR, -1, now);
+    if (is_final)
+        tell_own_outcome(pl, id, WITNESS_DEAD, -1, now);
+}
+
+void pipeline_meter_poll(const struct pipeline *pl, uint64_t number)
+{
+    if (pl->meter.polled != NULL)
+        pl->meter.polled(pl->meter.ctx, (struct witness_id){pl->instance, number});
+}
+
+/* The witnesses infer the waits and the number of workers from the times at which jobs end. Without `ended_ago_ms`, all jobs
+ * of a batch would seem to have run at once. An absurd value is taken for a clock error. */
+static mono_t ended_at(const struct pipeline *pl, const struct report *r, mono_t now)
+{
+    bool known =
+        r->ended_ago_ms > 0 && r->ended_ago_ms <= fmin(pl->rules.max_duration_ms, mono_to_ms(now));
+    return known ? now - (mono_t)(r->ended_ago_ms * (double)MONO_MS) : now;
+}
+
+static uint32_t witness_report(const struct pipeline *pl, const struct report *r, mono_t now)
+{
+    static const enum witness_outcome outcomes[] = {[REPORT_OK] = WITNESS_OK,
+                                                    [REPORT_ERROR] = WITNESS_ERROR,
+                                                    [REPORT_TIMEOUT] = WITNESS_TIMEOUT};
+    struct id id;
+    if (r == NULL || id_parse(r->id, &id) < 0)
+        return 0;
+    bool known = r->has_duration && r->duration_ms <= pl->rules.max_duration_ms;
+    return tell_outcome(pl, (struct witness_id){id.instance, id.sequence}, outcomes[r->outcome],
+                        known ? r->duration_ms : -1, ended_at(pl, r, now));
+}
+
+/* ---- report -> learning ---- */
+
+static void count_duration(struct pipeline_stats *s, double ms)
+{
+    size_t i = 0;
+    while (i < PIPELINE_N_DURATION_BOUNDS && ms > pipeline_duration_bounds_ms[i])
+        i++;
+    s->durations[i]++;
+    s->duration_ms += ms;
+}
+
+/* Scores the prediction that was made when the job arrived, and only then learns the duration.
+ * Returns false if the predictor refuses the sample. */
+static bool observe(struct pipeline *pl, const struct hb_lesson *l, mono_t now)
+{
+    bool learned = hindsight_learn(pl->predictor, l, now);
+    pl->n_learned += learned;
+    if (learned)
+        trials_learned(&pl->trials, pl->predictor, bare_kind(l->key, l->parent), l->duration_ms);
+    if (learned && pl->observer.learned != NULL)
+        pl->observer.learned(pl->observer.ctx, l, now);
+    return learned;
+}
+
+static bool censor(struct pipeline *pl, const struct hb_lesson *l, mono_t now)
+{
+    bool marked = hb_predictor_censor(pl->predictor, l->key, l->parent, l->duration_ms, now);
+    if (marked && pl->observer.timed_out != NULL)
+        pl->observer.timed_out(pl->observer.ctx, l->key, l->parent, l->duration_ms, now);
+    return marked;
+}
+
+static bool take_sample(struct pipeline *pl, const struct shared_sample *s, mono_t now)
+{
+    return s->timed_out ? censor(pl, &s->lesson, now) : observe(pl, &s->lesson, now);
+}
+
+static bool take_own_sample(struct pipeline *pl, const struct shared_sample *s, mono_t now)
+{
+    if (!take_sample(pl, s, now))
+        return false;
+    if (!s->timed_out)
+        count_duration(&pl->stats, s->lesson.duration_ms);
+    if (pl->share != NULL)
+        pl->share(pl->share_ctx, s);
+    return true;
+}
+
+/* Remembers the id. Returns true if it was known already. */
+static bool is_duplicate(struct pipeline *pl, struct text id)
+{
+    return id.n > 0 && seen_add(pl->seen, hash_bytes(&pl->seed, id.p, id.n));
+}
+
+void pipeline_share_with(struct pipeline *pl,
+                         void (*share)(void *ctx, const struct shared_sample *s), void *ctx)
+{
+    pl->share = share;
+    pl->share_ctx = ctx;
+}
+
+/* Any replica can get the report of a job that this one has forwarded. */
+bool pipeline_learn_shared(struct pipeline *pl, const struct shared_sample *s, mono_t now)
+{
+    struct id id;
+    if (s->id.n > 0 && id_parse(s->id, &id) == 0)
+        tell_own_outcome(pl, (struct witness_id){id.instance, id.sequence}, WITNESS_OK,
+                         s->lesson.duration_ms, now);
+    pl->period.reports++;
+    return s->lesson.duration_ms <= pl->rules.max_duration_ms && !is_duplicate(pl, s->id) &&
+           take_sample(pl, s, now);
+}
+
+/* A report need not have an id, but an id that is present must be in Harbinger's format. The id
+ * carries the prediction that was made when the job arrived, which drift detection needs. */
+static enum pipeline_report_result learn(struct pipeline *pl, const struct report *r,
+                                         const struct key *key, mono_t now)
+{
+    struct id id = {.estimate_us = ID_NO_ESTIMATE};
+    if (r->id.n > 0 && id_parse(r->id, &id) < 0)
+        return PIPELINE_MALFORMED;
+    if (r->id.n == 0)
+        pl->stats.no_id++;
+    if (is_duplicate(pl, r->id))
+        return PIPELINE_DUPLICATE;
+
+    struct hb_lesson lesson = {
+        .key = whole(key),
+        .parent = parent(key),
+        .predicted = id.estimate_us != ID_NO_ESTIMATE,
+        .level = id.level,
+        .estimate_ms = (double)id.estimate_us / 1000,
+        .duration_ms = r->duration_ms,
+    };
+    struct shared_sample sample = {.lesson = lesson, .reported = !r->is_local, .id = r->id};
+    return take_own_sample(pl, &sample, now) ? PIPELINE_LEARNED : PIPELINE_MALFORMED;
+}
+
+/* The prediction was for the whole job, not for this attempt, so it is scored only when the job
+ * succeeds. */
+static void learn_failure(struct pipeline *pl, const struct hb_lesson *l, bool reported, mono_t now)
+{
+    struct shared_sample sample = {
+        .lesson = {.key = l->key, .parent = l->parent, .duration_ms = l->duration_ms},
+        .reported = reported};
+    if (pl->is_sept && l->duration_ms <= pl->rules.max_duration_ms &&
+        l->duration_ms > hb_predictor_estimate(pl->predictor, l->key, l->parent))
+        (void)take_own_sample(pl, &sample, now);
+}
+
+void pipeline_learn_failure(struct pipeline *pl, const struct hb_lesson *l, mono_t now)
+{
+    learn_failure(pl, l, false, now);
+}
+
+/* Handles the report of a failed attempt. Its id is not remembered, so that the report of a later,
+ * successful attempt does not count as a duplicate. */
+static enum pipeline_report_result take_error(struct pipeline *pl, const struct report *r,
+                                              mono_t now)
+{
+    struct key key;
+    if (r->has_duration && key_parse(r->key, pl->rules.key.families, &key) == 0) {
+        struct hb_lesson sample = {
+            .key = whole(&key), .parent = parent(&key), .duration_ms = r->duration_ms};
+        learn_failure(pl, &sample, !r->is_local, now);
+    }
+    return PIPELINE_ERROR;
+}
+
+/* How long a job ran before it timed out, or 0 if that is unknown. A duration above max_duration_ms
+ * is taken for a clock error. */
+static double given_up_after_ms(const struct pipeline *pl, const struct report *r)
+{
+    bool known =
+        r->has_duration && r->duration_ms > 0 && r->duration_ms <= pl->rules.max_duration_ms;
+    return known ? r->duration_ms : 0;
+}
+
+/* A job that was forwarded before its kind had a field still teaches the key of its value, which `value_hash` gives. So a
+ * first burst prepares the order of the second. */
+static enum pipeline_report_result take_report(struct pipeline *pl, const struct report *r,
+                                               uint32_t value_hash, mono_t now)
+{
+    struct key key;
+    if (r == NULL)
+        return PIPELINE_MALFORMED;
+    if (r->outcome == REPORT_ERROR)
+        return take_error(pl, r, now);
+    if (key_parse(r->key, pl->rules.key.families, &key) < 0)
+        return PIPELINE_NO_KEY;
+    if (r->outcome == REPORT_TIMEOUT) {
+        struct shared_sample sample = {.lesson = {.key = whole(&key),
+                                                  .parent = parent(&key),
+                                                  .duration_ms = given_up_after_ms(pl, r)},
+                                       .timed_out = true,
+                                       .reported = !r->is_local};
+        return take_own_sample(pl, &sample, now) ? PIPELINE_TIMEOUT : PIPELINE_NO_KEY;
+    }
+    if (!r->has_duration)
+        return PIPELINE_MALFORMED;
+    if (r->duration_ms < 0)
+        return PIPELINE_NEGATIVE;
+    if (r->duration_ms > pl->rules.max_duration_ms)
+        return PIPELINE_TOO_LONG;
+    if (value_key_hash(whole(&key)) == 0)
+        add_hash(&key, value_hash);
+    return learn(pl, r, &key, now);
+}
+
+enum addressee { FOR_US, FOR_ANOTHER, FOR_ANY };
+
+static enum addressee addressee_of(const struct pipeline *pl, const struct report *r)
+{
+    struct id id;
+    if (pl->queue == NULL)
+        return FOR_US;
+    if (r != NULL && r->queue.n > 0)
+        return text_is(r->queue, pl->queue) ? FOR_US : FOR_ANOTHER;
+    if (r == NULL || id_parse(r->id, &id) < 0)
+        return FOR_ANY;
+    return id_same_queue(id.instance, pl->instance) ? FOR_US : FOR_ANOTHER;
+}
+
+void pipeline_report(struct pipeline *pl, const struct report *report, mono_t now)
+{
+    enum addressee addressee = addressee_of(pl, report);
+    pl->stats.unaddressed_reports += addressee == FOR_ANY;
+    if (addressee == FOR_ANOTHER) {
+        pl->stats.foreign_reports++;
+        return;
+    }
+    pl->period.reports++;
+    uint32_t value_hash = witness_report(pl, report, now);
+    pl->stats.reports[take_report(pl, report, value_hash, now)]++;
+}
+
+void pipeline_learn(struct pipeline *pl, const struct hb_lesson *l, mono_t now)
+{
+    pl->period.reports++;
+    if (l->duration_ms > pl->rules.max_duration_ms) {
+        pl->stats.reports[PIPELINE_TOO_LONG]++;
+        return;
+    }
+    if (take_own_sample(pl, &(struct shared_sample){.lesson = *l}, now))
+        pl->stats.settled++;
+}
+
+/* The workload statistics cover only jobs that had an estimate when they arrived. So a job from a
+ * log is first predicted and scored as if it had just arrived. */
+static void learn_workload(struct pipeline *pl, const struct key *key, double duration_ms,
+                           mono_t at)
+{
+    struct hb_prediction p;
+    hb_predictor_predict(pl->predictor, whole(key), parent(key), at, &p);
+    hb_predictor_arrived(pl->predictor, &p);
+    if (p.has_estimate)
+        hb_predictor_score(pl->predictor, p.level, p.estimate_ms, duration_ms);
+}
+
+void pipeline_learn_history(struct pipeline *pl, const struct job *job, double duration_ms,
+                            mono_t at)
+{
+    struct key key;
+    struct key_part label;
+    char scratch[JOB_SCRATCH_BYTES];
+    key_of(&pl->rules.key, job, &key, &label, scratch);
+    add_value(pl, job, &key);
+    if (pl->rules.key.fields)
+        fields_teach(pl->fields, kind_of(&key), job, duration_ms);
+    if (pl->is_sept)
+        learn_workload(pl, &key, duration_ms, at);
+    pl->n_learned +=
+        hb_predictor_observe(pl->predictor, whole(&key), parent(&key), duration_ms, at);
+}
+
+void pipeline_censor(struct pipeline *pl, struct hb_key key, struct hb_key parent, double lease_ms,
+                     mono_t now)
+{
+    struct shared_sample sample = {
+        .lesson = {.key = key, .parent = parent, .duration_ms = lease_ms}, .timed_out = true};
+    if (take_own_sample(pl, &sample, now))
+        pl->stats.overrun++;
+}
+
+struct report_call {
+    struct pipeline *pipeline;
+    mono_t now;
+};
+
+static void report_element(void *ctx, const struct report *r)
+{
+    const struct report_call *call = ctx;
+    pipeline_report(call->pipeline, r, call->now);
+}
+
+void pipeline_report_body(struct pipeline *pl, const char *body, size_t n, mono_t now)
+{
+    struct report_call call = {pl, now};
+    report_parse(body, n, report_element, &call);
+}
+
+const char *pipeline_report_result_name(enum pipeline_report_result r)
+{
+    static const char *const names[] = {
+#define PIPELINE_REPORT_WORD(name, word) word,
+        PIPELINE_REPORT_MAP(PIPELINE_REPORT_WORD)
+#undef PIPELINE_REPORT_WORD
+    };
+    return names[r];
+}
