@@ -34,6 +34,12 @@ struct tiers_load {
     uint32_t n[N_TIERS];
 };
 
+/* The middle tier of one rank. */
+struct tiers_middle {
+    uint64_t n_passed;   /* the later jobs of the top tier that have ended since it last moved */
+    uint64_t stalled_at; /* the newest job's number when it last stalled, or 0 */
+};
+
 struct tiers {
     unsigned n_levels;
     unsigned n_lines; /* up to the highest that has had a job */
@@ -44,6 +50,7 @@ struct tiers {
     struct tiers_line *lines; /* the lowest priority first */
     struct tiers_load *loads; /* n_levels for each account */
     struct overdue overdue[N_TIERS];
+    struct tiers_middle middles[N_RANKS];
     struct tiers_entry ring[TIERS_JOBS];
 };
 
@@ -71,6 +78,22 @@ void tiers_free(struct tiers *t)
     free(t);
 }
 
+static uint8_t rank_of(struct tiers_job job)
+{
+    return job.rank < N_RANKS ? job.rank : N_RANKS - 1;
+}
+
+static unsigned line_of(const struct tiers *t, const struct tiers_entry *e)
+{
+    return ((unsigned)e->rank * N_TIERS + e->tier + 1) * t->n_levels - 1 - e->level;
+}
+
+/* Whether the line has a job after which at least `n_later` were published. */
+static bool has_older(const struct tiers *t, const struct tiers_line *line, uint64_t n_later)
+{
+    return line->n > 0 && (t->newest - line->first) % TIERS_JOBS >= n_later;
+}
+
 /* ---- the rule ---- */
 
 static uint16_t account_of(struct tiers_job job)
@@ -96,13 +119,28 @@ static bool is_flood(const struct tiers *t, uint64_t work)
     return (double)work >= TIERS_FLOOD_WORK * t->mean_work && work >= t->work / TIERS_FLOOD_PART;
 }
 
+/* As has_older, for any line of a rank's middle tier. */
+static bool middle_has_older(const struct tiers *t, uint8_t rank, uint64_t n_later)
+{
+    struct tiers_entry e = {.rank = rank, .tier = TIER_MIDDLE};
+    for (; e.level < t->n_levels; e.level++)
+        if (has_older(t, &t->lines[line_of(t, &e)], n_later))
+            return true;
+    return false;
+}
+
+static bool is_top_closed(const struct tiers *t, uint8_t rank)
+{
+    return middle_has_older(t, rank, t->newest - t->middles[rank].stalled_at);
+}
+
 enum tier tiers_choose(const struct tiers *t, struct tiers_job job)
 {
     struct tiers_load own = load_up_to(t, account_of(job), job.level);
     if (own.n[TIER_BOTTOM] > 0)
         return TIER_BOTTOM;
     if (own.n[TIER_MIDDLE] == 0 && own.n[TIER_TOP] < TIERS_QUIET_JOBS)
-        return TIER_TOP;
+        return is_top_closed(t, rank_of(job)) ? TIER_MIDDLE : TIER_TOP;
     return is_flood(t, own.work) ? TIER_BOTTOM : TIER_MIDDLE;
 }
 
@@ -118,20 +156,9 @@ bool tiers_is_overdue(const struct tiers *t, struct tiers_job job, mono_t now)
 
 /* ---- outstanding jobs ---- */
 
-static unsigned line_of(const struct tiers *t, const struct tiers_entry *e)
-{
-    return ((unsigned)e->rank * N_TIERS + e->tier + 1) * t->n_levels - 1 - e->level;
-}
-
 static struct tiers_load *load_of(struct tiers *t, const struct tiers_entry *e)
 {
     return &t->loads[e->account * t->n_levels + e->level];
-}
-
-/* Whether the line has a job after which at least `n_later` were published. */
-static bool has_older(const struct tiers *t, const struct tiers_line *line, uint64_t n_later)
-{
-    return line->n > 0 && (t->newest - line->first) % TIERS_JOBS >= n_later;
 }
 
 static void append(struct tiers *t, uint16_t place)
@@ -154,6 +181,11 @@ static void append(struct tiers *t, uint16_t place)
 static void end_first(struct tiers *t, struct tiers_line *line)
 {
     struct tiers_entry *e = &t->ring[line->first];
+    if (e->tier == TIER_MIDDLE)
+        t->middles[e->rank].n_passed = 0;
+    else if (e->tier == TIER_TOP)
+        t->middles[e->rank].n_passed +=
+            middle_has_older(t, e->rank, (t->newest - line->first) % TIERS_JOBS);
     line->first = e->next;
     line->n--;
     e->is_outstanding = false;
@@ -182,12 +214,15 @@ void tiers_published(struct tiers *t, uint64_t number, struct tiers_job job, dou
         end_first(t, &t->lines[line_of(t, e)]);
     *e = (struct tiers_entry){.work = weigh(t, estimate_ms),
                               .account = account_of(job),
-                              .rank = job.rank < N_RANKS ? job.rank : N_RANKS - 1,
+                              .rank = rank_of(job),
                               .level = job.level,
                               .tier = job.tier};
     append(t, (uint16_t)number);
     t->newest = number;
     t->n_published++;
+    /* Not in end_first, because one count of the queue ends the top tier's jobs before those of the middle one. */
+    if (t->middles[e->rank].n_passed >= TIERS_STALL_JOBS && !is_top_closed(t, e->rank))
+        t->middles[e->rank].stalled_at = number;
     overdue_published(&t->overdue[job.tier], number, job.level == t->n_levels - 1, estimate_ms,
                       now);
 }

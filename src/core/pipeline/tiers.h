@@ -6,6 +6,9 @@
  * Longer jobs do not count, so a tenant's short jobs still overtake them. A job never gets a higher tier than one that counts.
  * Otherwise a backlog that hovers around a threshold would starve the jobs that have once crossed it.
  *
+ * Quiet tenants that keep all workers busy would starve a mere batch. So if the middle tier *stalls*, the top one takes no new
+ * jobs until the stalled ones have left. A flood has no such protection.
+ *
  * Only publishes, reports and the queue's length are known. A report ends its job and all earlier ones of the same or a higher
  * priority, which must have left the queue. So lost reports hardly matter.
  *
@@ -30,6 +33,7 @@ enum {
     TIERS_QUIET_JOBS = 16,  /* a tenant with fewer jobs is in the top tier */
     TIERS_FLOOD_WORK = 512, /* a flood has the work of so many mean jobs, */
     TIERS_FLOOD_PART = 16,  /* and one part in so many of all outstanding work */
+    TIERS_STALL_JOBS = 512, /* the middle tier stalls if so many in a row overtake it */
     TIERS_JOBS = 1 << 16,
     TIERS_ACCOUNTS = 4096,
 };

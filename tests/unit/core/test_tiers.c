@@ -155,6 +155,32 @@ START_TEST(only_a_floods_own_jobs_make_it_overdue_and_pay_for_that)
 }
 END_TEST
 
+START_TEST(quiet_tenants_cannot_starve_a_batch)
+{
+    begin();
+    send_jobs(30, of(NOISY, LONG), 10);
+    keep_a_worker_busy(QUIET);
+    ck_assert_str_eq(send_jobs(1, of(QUIET, LONG), 10), "0 1 0");
+    ck_assert_str_eq(send_jobs(1, (struct tiers_job){QUIET, 1, SHORT}, 10), "1 0 0");
+    tiers_reported(tiers, 29, 10);
+    ck_assert_int_eq(tiers_choose(tiers, of(QUIET, SHORT)), TIER_MIDDLE);
+    tiers_reported(tiers, 30, 10);
+    ck_assert_str_eq(send_jobs(2, of(QUIET, SHORT), 10), "2 0 0");
+}
+END_TEST
+
+START_TEST(a_batch_that_moves_holds_up_no_quiet_tenant)
+{
+    begin();
+    send_jobs(30, of(NOISY, SHORT), 10);
+    for (unsigned left = 13; left > 10; left--) {
+        for (uint32_t i = 0; i < TIERS_STALL_JOBS; i++)
+            ck_assert_str_eq(send_jobs(2, of(QUIET + i, SHORT), 10), "2 0 0");
+        tiers_counted(tiers, left, 0);
+    }
+}
+END_TEST
+
 /* ---- in a pipeline ---- */
 
 struct sent {
@@ -291,6 +317,8 @@ Suite *suite(void)
                                   the_length_of_the_queue_stands_in_for_reports,
                                   random_jobs_of_countless_tenants_leave_nothing_behind,
                                   only_a_floods_own_jobs_make_it_overdue_and_pay_for_that,
+                                  quiet_tenants_cannot_starve_a_batch,
+                                  a_batch_that_moves_holds_up_no_quiet_tenant,
                                   a_report_counts_for_the_replica_that_has_published_the_job,
                                   a_flooding_tenants_new_kind_gets_its_trials_and_no_more,
                                   a_flood_of_demoted_jobs_sinks_too,
