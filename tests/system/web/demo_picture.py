@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""demo_picture.py FILE: runs `scripts/demo --stay` for about four minutes, and saves a PNG of its web page."""
+"""demo_picture.py FILE: runs `scripts/demo --stay` for about five minutes, and saves a PNG of its web page."""
 import re
 import subprocess
 import sys
@@ -27,7 +27,7 @@ def save(url, path):
         time.sleep(TRAFFIC_S)
         page.wait_text("#gain", "Mean latency")
         harness.wait_until(lambda: "–" not in page.text("#tiles") and page.column("#running")
-                           and len(page.column("#waiting")) > 2, 120, "a backlog and a long job")
+                           and len(page.column("#waiting")) > 2, 300, "a backlog and a long job")
         page.run("window.fetch = () => new Promise(() => {})")  # keeps this moment
         bottom = page.run("return document.querySelector('#kinds').parentElement.getBoundingClientRect().bottom")
         page.resize(WIDTH, round(bottom) + 12)
