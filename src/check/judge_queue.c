@@ -174,11 +174,23 @@ static void judge_consumers(const struct judge *j, const struct judged_queue *q)
         n_wide, json_array_size(q->settings.consumers), largest);
 }
 
+/* While no daemon runs, the workers' reports and statuses expire in their queue. */
+static void judge_expired_reports(const struct judge *j, const struct judged_queue *q)
+{
+    if (j->conf->backend == CONF_BACKEND_RABBITMQ && q->facts.has_dead_letters)
+        verdict_found(j->verdict, q->where,
+                      "leave it out of the policy that sets the dead-letter exchange",
+                      "has a dead-letter exchange, which gets the workers' reports while "
+                      "harbingerd is down");
+}
+
 void judge_queue(const struct judge *j, const struct judged_queue *q)
 {
     judge_type(j, q);
     judge_life(j, q);
-    if (q->role != JUDGED_REPORTS)
+    if (q->role == JUDGED_REPORTS)
+        judge_expired_reports(j, q);
+    else
         judge_length(j, q);
     if (q->role == JUDGED_WORK)
         judge_consumers(j, q);

@@ -400,6 +400,17 @@ START_TEST(parking_is_a_finding_only_beside_a_visible_dead_letter_exchange)
 }
 END_TEST
 
+START_TEST(dead_lettered_reports_are_a_finding)
+{
+    given(MANAGED, v4_2);
+    ck_assert_str_eq(judged("findings"), "[]");
+    queue(conf.reports.queue, "classic",
+          "{'x-max-length': 100000, 'x-message-ttl': 600000, 'x-overflow': 'drop-head'}",
+          "{'dead-letter-exchange': 'x'}");
+    says("findings", "gets the workers' reports");
+}
+END_TEST
+
 START_TEST(a_silent_api_is_asked_once)
 {
     struct management_path question;
@@ -536,6 +547,7 @@ Suite *suite(void)
                                   a_gap_that_a_policy_may_close_is_not_checked,
                                   only_a_quorum_work_queue_keeps_the_timeout_from_4_3_on,
                                   parking_is_a_finding_only_beside_a_visible_dead_letter_exchange,
+                                  dead_lettered_reports_are_a_finding,
                                   a_silent_api_is_asked_once,
                                   statistics_are_asked_for_only_if_the_policies_need_them,
                                   the_policy_in_the_statistics_yields_to_the_current_one,
