@@ -82,8 +82,7 @@ bool forecast_has_slots(const struct inventory *inv, struct demand total, double
     double busy_ms = slots * inv->mean_job.work_ms;
     const struct recorded_job *j;
     for (uint64_t number = waits_last(inv->waits), n = 0;
-         since != MONO_NEVER && n < PACE_JOBS && (j = waits_job(inv->waits, number)) != NULL;
-         number--) {
+         since != MONO_NEVER && (j = waits_job(inv->waits, number)) != NULL; number--) {
         if ((j->duration_ms < 0 && j->state != RECORDED_FINISHED) || j->ended_at <= since)
             continue;
         double ms = j->duration_ms >= 0 ? (double)j->duration_ms : inv->mean_job.work_ms;
@@ -91,7 +90,8 @@ bool forecast_has_slots(const struct inventory *inv, struct demand total, double
         first = mono_min(first, start);
         last = mono_max(last, j->ended_at);
         busy_ms += mono_to_ms(j->ended_at - start);
-        n++;
+        if (++n == PACE_JOBS) /* the span is long enough, but overtaken jobs have run in it too */
+            since = first;
     }
     if (last == 0)
         return true;

@@ -240,6 +240,24 @@ START_TEST(there_is_no_forecast_while_the_workers_spend_their_time_elsewhere)
 }
 END_TEST
 
+START_TEST(overtaken_jobs_count_as_the_workers_time)
+{
+    begin();
+    teach("long", 900, 5);
+    forward("long", 100, AT(0));
+    forward("short", 1000, AT(0));
+    for (int job = 1; job <= 100; job++)
+        waits_finished(w, (uint64_t)job, 900, AT(job));
+    for (int job = 0; job < 1000; job++)
+        waits_finished(w, 101 + (uint64_t)job, 10, AT(job / 10) + 10 * MONO_MS * (1 + job % 10));
+    take(AT(100));
+    add_waiting("long", 20);
+    ck_assert(forecast_has_slots(&inv, forecast_own_demand(&inv), 1));
+    ck_assert(!forecast_has_slots(&inv, forecast_own_demand(&inv), 2));
+    end();
+}
+END_TEST
+
 /* The proxy does not time a job that may have waited behind one of another queue. */
 START_TEST(jobs_without_a_duration_show_the_pace_too)
 {
@@ -318,6 +336,7 @@ Suite *suite(void)
         a_short_kind_is_done_first_only_if_it_goes_first,
         jobs_beyond_the_tables_are_still_counted_and_overdue_ones_stay_listed,
         a_work_queue_is_counted_by_rabbitmq_and_lost_reports_do_not_keep_workers,
+        overtaken_jobs_count_as_the_workers_time,
         jobs_without_a_duration_show_the_pace_too,
         the_backlog_begins_with_its_oldest_job_wherever_that_waits,
         kinds_are_ranked_by_their_work_without_a_forecast,
