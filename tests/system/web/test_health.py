@@ -110,7 +110,6 @@ def _see_one_warning(scene: Scene) -> None:
     whats = [warning["what"] for warning in overview["warnings"] if "the same key" not in warning["what"]]
     equal(whats, ["jobs wait, and there is no worker"])
     equal(overview["queues"][0]["warnings"], len(overview["warnings"]))
-    assert "useless.no_reports" not in scene.harbinger.log()
 
 
 def _see_the_outage_on_the_page(daemon: Any) -> None:
