@@ -32,7 +32,7 @@ static void print_in(struct time_pair_unit unit, double ms, char out[TIME_PAIR_B
 
 struct time_pair time_pair_of(double from_ms, double to_ms)
 {
-    struct time_pair pair;
+    struct time_pair pair = {0};
     struct time_pair_unit unit = unit_for(from_ms, to_ms);
     print_in(unit, from_ms, pair.from);
     print_in(unit, to_ms, pair.to);

@@ -54,16 +54,15 @@ int scheduler_submit(struct scheduler *s, struct scheduler_message *m, mono_t no
     submission.headers = m->headers;
     submission.owner = m->owner;
     submission.ttl_ns = m->ttl_ns;
-    bool has_tiers = pipeline_tiers(s->options.pipeline) != NULL;
     struct broker_extras extras = {
         .waited_for = m->waited_for,
-        .rank = has_tiers
-                    ? (uint8_t)minimum(m->rank * (unsigned)N_TIERS + decision.fair.tier, UINT8_MAX)
-                    : m->rank,
-        .tenant =
-            has_tiers ? (struct text){0} : pipeline_tenant(s->options.pipeline, m->job, scratch),
+        .rank = m->rank,
         .is_guess = is_guess(&decision),
     };
+    if (pipeline_tiers(s->options.pipeline) != NULL)
+        extras.rank = (uint8_t)minimum(m->rank * (unsigned)N_TIERS + decision.fair.tier, UINT8_MAX);
+    else
+        extras.tenant = pipeline_tenant(s->options.pipeline, m->job, scratch);
     int r = broker_submit_with(s->broker, &submission, extras, now, &m->id, &m->message);
     if (r != HB_BROKER_OK)
         return r;
