@@ -232,7 +232,9 @@ void stock_take(struct stock *out, const struct queue *q, mono_t now)
 
 double stock_forecast(struct stock *s)
 {
-    struct forecast_workers workers = {s->own_slots, s->slots, s->is_ordered};
+    /* With two priorities, RabbitMQ gives long jobs their turns, so the last short job can end as late as any. */
+    bool is_strict = s->is_ordered && !s->work.is_fifo && !s->work.has_two_priorities;
+    struct forecast_workers workers = {s->own_slots, s->slots, is_strict};
     double seen_slots = s->own_slots / (s->sees_workers ? 1 : s->n_peers + 1);
     if (!forecast_has_slots(&s->inventory, s->total, seen_slots))
         workers.own_slots = workers.all_slots = 0;

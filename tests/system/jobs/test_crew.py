@@ -16,6 +16,10 @@ def _waiting(daemon):
     return [row["waiting"] for row in now["kinds"] + now["elsewhere"]]
 
 
+def _done_in(daemon):
+    return {kind["name"]: kind["done_in_ms"] for kind in jobs(daemon)["kinds"]}
+
+
 def _consume(group, prefetch):
     """Returns a function that gives the ids of the jobs that the new consumer has got."""
     connection, ids = group.enter_context(harness.connect(group.vhost.uri())), []
@@ -54,6 +58,19 @@ def a_status_gives_the_slots_the_running_jobs_and_the_verdict():
         wait_until(lambda: _tell(group, "<b>", entries)
                    or [jobs(daemon)[name] for name in ("slots", "running_jobs", "unlisted_consumers")] == [5, 5, 1],
                    what=lambda: jobs(daemon))
+
+
+def short_jobs_are_done_first_only_with_strict_priorities():
+    for work_type, is_strict in ("classic", True), ("quorum", harness.rabbitmq_version() >= (4, 3)):
+        with Group() as group:
+            daemon = group.daemon({"work.type": work_type}, backend="rabbitmq")
+            teach(group, daemon)
+            _consume(group, 1)
+            group.publish(4, "short")
+            group.publish(4, "long")
+            wait_until(lambda: len(done_in := _done_in(daemon)) == 2 and all(done_in.values()), what=lambda: jobs(daemon))
+            done_in = _done_in(daemon)
+            equal(done_in["p/short"] < done_in["p/long"], is_strict, f"{work_type}: {done_in}")
 
 
 def replicas_pass_statuses_on_and_ignore_those_that_may_be_stale():
