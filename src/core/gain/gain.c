@@ -264,8 +264,10 @@ static int compare_orders(struct timeline *t, const struct waits_record *record,
         out->n_split += record->jobs[i].value_hash != 0;
     out->workers = pool.usual;
     out->idle_share = pool.idle_share;
-    /* A pause in which a job of another queue has started is no sign of a limit. */
-    if (record->n_queues > 1)
+    /* Other jobs can come between two neighbours of one kind: those of another queue, of another value of the kind's field, or of
+     * a quorum queue's other priority. A pause in which such a job has started is no sign of a limit. */
+    if (record->n_queues > 1 ||
+        (o->measured == GAIN_HARBINGER && (out->n_split > 0 || o->high_per_normal > 0)))
         timeline_sort_by_start(t);
     out->seems_rate_limited = timeline_seems_rate_limited(t);
     out->n_open = t->n_open;

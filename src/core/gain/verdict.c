@@ -155,7 +155,9 @@ void gain_verdict(const struct gain *g, char out[GAIN_VERDICT_BYTES])
     case GAIN_ALIKE:
         snprintf(out, GAIN_VERDICT_BYTES,
                  "These kinds do not differ in duration, and no field is known to tell short jobs "
-                 "from long ones (see key.fields), so ordering gains nothing.");
+                 "from long ones (see key.fields), so ordering gains nothing. If some jobs do take "
+                 "longer, let the producers name each job's kind in the property 'type' or the "
+                 "header 'job_type'.");
         break;
     case GAIN_SMALL:
         snprintf(out, GAIN_VERDICT_BYTES,

@@ -675,6 +675,38 @@ START_TEST(the_verdict_doubts_itself_under_a_rate_limit)
 }
 END_TEST
 
+/* One worker has served a burst of one kind: every second job first, and then the others. */
+static bool seems_limited_out_of_order(unsigned high_per_normal, bool is_split, mono_t gap)
+{
+    enum { JOBS = 100 };
+    struct recorded_job jobs[JOBS];
+    struct recorded_key key = {1, "-"};
+    for (int i = 0; i < JOBS; i++)
+        jobs[i] = (struct recorded_job){.arrived_at = BEGIN,
+                                        .ended_at = BEGIN + (1 + i / 2 + i % 2 * JOBS / 2) *
+                                                                (10 * MONO_MS + gap),
+                                        .duration_ms = 10,
+                                        .value_hash = is_split ? 1 + (uint32_t)i % 2 : 0,
+                                        .state = RECORDED_FINISHED};
+    struct waits_record record = {jobs, JOBS, &key, 1, .taken_at = jobs[JOBS - 1].ended_at};
+    struct gain_options o = options_for(GAIN_HARBINGER);
+    o.high_per_normal = high_per_normal;
+    struct gain g;
+    ck_assert_int_eq(gain_compute(&record, &o, &g), 0);
+    bool seems_limited = g.seems_rate_limited;
+    gain_fini(&g);
+    return seems_limited;
+}
+
+START_TEST(reordering_within_a_kind_is_no_rate_limit)
+{
+    ck_assert(!seems_limited_out_of_order(2, false, 0));
+    ck_assert(!seems_limited_out_of_order(0, true, 0));
+    ck_assert(seems_limited_out_of_order(2, false, 490 * MONO_MS));
+    ck_assert(seems_limited_out_of_order(0, true, 490 * MONO_MS));
+}
+END_TEST
+
 START_TEST(the_verdict_says_why_there_is_no_gain)
 {
     plan_mix(10, 0.1, 10, 300);
@@ -682,6 +714,7 @@ START_TEST(the_verdict_says_why_there_is_no_gain)
     check_verdict(GAIN_HARBINGER, GAIN_NO_WAITS, "Nothing waits here");
     plan_mix(11, 1.2, 50, 50);
     check_verdict(GAIN_FIFO, GAIN_ALIKE, "These kinds do not differ");
+    check_verdict(GAIN_FIFO, GAIN_ALIKE, "name each job's kind in the property 'type'");
     world.has_no_durations = true;
     check_verdict(GAIN_FIFO, GAIN_NO_DURATIONS, "without a known duration");
     plan_mix(12, 1.2, 10, 300);
@@ -852,6 +885,7 @@ Suite *suite(void)
                                   the_verdict_compares_in_one_unit_and_names_no_missing_producer,
                                   the_verdict_names_the_cost_of_republishing,
                                   the_verdict_doubts_itself_under_a_rate_limit,
+                                  reordering_within_a_kind_is_no_rate_limit,
                                   the_verdict_tells_of_a_longer_tail_whatever_the_mean_does,
                                   the_verdict_says_why_there_is_no_gain,
                                   any_record_gives_sound_figures,
