@@ -41,7 +41,8 @@ void advice_update(struct advice *a, const struct advice_facts *facts, const str
 {
     a->no_reports = no_reports(a, facts, conf);
     a->one_key = a->pipeline.one_key ? "all messages have the same key: set key.label to a header "
-                                       "or field that distinguishes the job types"
+                                       "or field that distinguishes the job types, or let the "
+                                       "producers set the property 'type'"
                                      : NULL;
     a->large_prefetch = large_prefetch(a, facts);
     if (a->no_reports != NULL)

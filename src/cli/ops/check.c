@@ -34,7 +34,7 @@ static void propose_events(struct rabbit *r, const struct evidence *e, json_t *w
     json_t *warning = json_pack(
         "{s:o, s:s, s:s}", "where", json_sprintf("vhost '%s'", c->vhost), "what",
         "Celery uses it, and by default only its task events tell how long tasks take", "fix",
-        "set celery.enable_events: true, unless the workers have -E or call use_work_queue");
+        "set celery.enable_events: true, unless the workers have -E or the sidecar's package");
     bool is_new = true;
     for (size_t i = 0; i < json_array_size(warnings); i++)
         is_new = is_new && !json_equal(warning, json_array_get(warnings, i));
