@@ -236,7 +236,8 @@ def without_rabbitmq_nothing_is_accepted() -> None:
 
 
 def an_alarm_is_named() -> None:
-    with _daemon({"amqp.confirm_timeout": "8s"}) as daemon, _client(daemon) as client:
+    """RabbitMQ blocks a connection at its first publish in an alarm. That must be the job, not a message to the replicas."""
+    with _daemon({"amqp.confirm_timeout": "8s", "reports.share": "false"}) as daemon, _client(daemon) as client:
         client.submit(b"before")
         ctl("set_vm_memory_high_watermark", "0.00001")
         try:
