@@ -20,7 +20,8 @@ def a_consumer_at_rabbitmq_gets_the_jobs_that_were_held(stage):
     worker, job = held.backlog(stage)
     foreign = stage.worker(uri=harness.AMQP)
     if stage.daemon:
-        equal(wait_state(stage, "passing", "foreign")["foreign_consumers"], 1, "foreign consumers")
+        # The count is uncertain, and so 0, for a second after the intake's subscriptions and the passed worker change.
+        wait_until(lambda: wait_state(stage, "passing", "foreign")["foreign_consumers"] == 1, what="one foreign consumer")
         equal(stage.daemon.metrics()['harbinger_hold_obstacle{obstacle="foreign"}'], 1, "the metric")
         assert f'event=queue.passes queue="{stage.intake}" obstacle=foreign' in stage.daemon.log()
     jobs = []
