@@ -23,6 +23,7 @@ struct rules {
     bool republishes;
     bool work_is_unseen; /* the rules depend on a queue whose settings are unknown */
     unsigned gaps, possible_gaps;
+    unsigned trade_offs; /* those of `gaps` that are listed with the rules, and are no findings */
     unsigned gaps_of_ranks; /* the gaps if producers use all of the intake's priorities */
 };
 
@@ -108,6 +109,17 @@ static struct queue_facts facts_of_new(const struct work_view *v)
     return facts;
 }
 
+/* Behind a quorum intake each type of work queue has its price, so one finding's fix would only cause the other. */
+static unsigned trade_offs_of(const struct work_view *v)
+{
+    if (v->conf->work.type == CONF_WORK_CLASSIC)
+        return GAP(DELIVERY_COUNT) | GAP(NO_TIMEOUT);
+    bool has_two = queue_priorities_of(v->work, v->version).kind == PRIORITIES_TWO;
+    return has_two && v->conf->work.priorities.n == 0 && work_queue_type(v) == TOPOLOGY_QUORUM
+               ? GAP(LEVELS)
+               : 0;
+}
+
 static void report_gap(const struct rules *r, const struct judged_queue *work, enum work_gap gap)
 {
     const struct work_gap_words *words = work_gap_words(gap);
@@ -116,7 +128,7 @@ static void report_gap(const struct rules *r, const struct judged_queue *work, e
     snprintf(what, sizeof what, "the %s of %s", words->rule, work->where);
     if ((r->possible_gaps & 1U << gap) != 0) {
         verdict_unseen(v, what, words->effect);
-    } else if ((r->gaps & 1U << gap) != 0) {
+    } else if ((r->gaps & ~r->trade_offs & 1U << gap) != 0) {
         verdict_found(v, work->where, words->fix, "%s", words->effect);
         verdict_blame(v, words->rule);
     }
@@ -138,6 +150,7 @@ static void judge_gaps(struct rules *r, const struct judged_queue *work)
     if (!view.intake->has_dead_letters) /* only a hidden policy would give it one */
         r->possible_gaps |= gaps & GAP(PARKS);
     r->gaps = gaps & ~r->possible_gaps;
+    r->trade_offs = r->gaps & trade_offs_of(&view);
     for (enum work_gap gap = 0; gap < WORK_N_GAPS; gap++)
         report_gap(r, work, gap);
 }
@@ -200,6 +213,8 @@ static void list_delivery_limit(const struct rules *r)
         list_setting(r, "delivery-limit", gaps, limit);
     else if (server_version_at_least(r->judge->evidence->version, 4, 0))
         list(r, "RabbitMQ's default delivery limit of 20", gaps, limit);
+    else if ((r->trade_offs & GAP(DELIVERY_COUNT)) != 0)
+        list(r, "a quorum queue's replication and delivery count", GAP(DELIVERY_COUNT), NULL);
 }
 
 static void list_priorities(const struct rules *r)
@@ -225,6 +240,10 @@ static void list_rules(const struct rules *r)
 {
     const struct queue_facts *facts = &r->intake->facts;
     const char *bound = "each stage can hold up to the limit";
+    if ((r->trade_offs & GAP(LEVELS)) != 0)
+        list(r, "short jobs first", 0,
+             "a quorum work queue has only two priorities before RabbitMQ 4.3, so the full gain "
+             "needs the proxy, or work.type: classic, which is not replicated");
     list_setting(r, "message-ttl", GAP(TTL), TWICE_AS_LONG);
     list_setting(r, "max-length", GAP(BOUND), bound);
     list_setting(r, "max-length-bytes", GAP(BOUND), bound);
@@ -232,6 +251,8 @@ static void list_rules(const struct rules *r)
     list_priorities(r);
     list_delivery_limit(r);
     list_setting(r, "consumer-timeout", GAP(NO_TIMEOUT) | GAP(TIMEOUT), NULL);
+    if ((r->trade_offs & GAP(NO_TIMEOUT)) != 0 && !facts->consumer_timeout_ms.is_set)
+        list(r, "the node's consumer timeout", GAP(NO_TIMEOUT), NULL);
     if (queue_delays_retries(facts, r->judge->evidence->version))
         list_setting(r, "delayed-retry-type", GAP(RETRY_DELAY),
                      r->republishes ? NULL : "it can also delay jobs that no worker has had");

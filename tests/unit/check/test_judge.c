@@ -400,6 +400,38 @@ START_TEST(parking_is_a_finding_only_beside_a_visible_dead_letter_exchange)
 }
 END_TEST
 
+static void given_a_new_work_queue_for_a_quorum_intake(const char *yaml,
+                                                       struct server_version version)
+{
+    given(yaml, version);
+    intake("quorum", "{}", "{}");
+    evidence.found[evidence_index(&evidence, TOPOLOGY_QUEUE, conf.work.queue)].exists = false;
+}
+
+START_TEST(either_type_of_work_queue_can_pass_and_its_price_is_listed)
+{
+    given_a_new_work_queue_for_a_quorum_intake(MANAGED, v4_2);
+    ck_assert_str_eq(judged("findings"), "[]");
+    says("rules", "only two priorities");
+    given_a_new_work_queue_for_a_quorum_intake(MANAGED, v3_13);
+    says("findings", "too few priorities");
+    given_a_new_work_queue_for_a_quorum_intake(MANAGED "work: {priorities: [2, 1, 0]}", v4_2);
+    says("findings", "too few priorities");
+
+    const struct server_version versions[] = {v3_13, v4_2, v4_3};
+    for (size_t i = 0; i < ARRAY_SIZE(versions); i++) {
+        given_a_new_work_queue_for_a_quorum_intake(MANAGED "work: {type: classic}", versions[i]);
+        ck_assert_str_eq(judged("findings"), "[]");
+        says("rules", "jobs are not replicated");
+    }
+    says("rules", "a worker that hangs keeps its jobs");
+
+    given(MANAGED, v4_2);
+    intake("quorum", "{}", "{}");
+    says("findings", "jobs are not replicated");
+}
+END_TEST
+
 START_TEST(dead_lettered_reports_are_a_finding)
 {
     given(MANAGED, v4_2);
@@ -547,6 +579,7 @@ Suite *suite(void)
                                   a_gap_that_a_policy_may_close_is_not_checked,
                                   only_a_quorum_work_queue_keeps_the_timeout_from_4_3_on,
                                   parking_is_a_finding_only_beside_a_visible_dead_letter_exchange,
+                                  either_type_of_work_queue_can_pass_and_its_price_is_listed,
                                   dead_lettered_reports_are_a_finding,
                                   a_silent_api_is_asked_once,
                                   statistics_are_asked_for_only_if_the_policies_need_them,
