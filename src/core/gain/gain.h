@@ -17,7 +17,7 @@
 
 #include <harbinger/broker.h>
 
-enum { GAIN_LEAST_JOBS = 20, GAIN_MOST_KINDS = 100, GAIN_VERDICT_BYTES = 640 };
+enum { GAIN_LEAST_JOBS = 20, GAIN_MOST_KINDS = 100, GAIN_VERDICT_BYTES = 768 };
 
 /* One of the first two was measured. The last two are Harbinger's order without and with a reserve. Both of them are
  * replayed, so that the replay's error does not pass for an effect of the reserve. */
@@ -35,7 +35,7 @@ struct gain_options {
     bool republishes; /* the backend is rabbitmq */
     bool is_fifo;     /* the work queue is a quorum queue without priorities */
     bool has_tiers;   /* the work queue is fair between tenants (core/pipeline/tiers.h) */
-    /* Unless it is 0, the work queue has two priorities, and serves so many high jobs for each normal one. */
+    /* Unless it is 0, the work queue has two priorities, and serves so many high jobs before it turns to the oldest job. */
     unsigned high_per_normal;
     bool rations;  /* the high one of these is rationed (core/pipeline/credit.h) */
     uint64_t draw; /* gain.c sets this seed to make the queues' turns random */

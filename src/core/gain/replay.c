@@ -22,13 +22,15 @@ struct gain_attempt {
     struct heap_node node; /* must be first */
     mono_t free_at;
     uint64_t id, token;
+    bool waits, is_high; /* in a work queue with two priorities */
 };
 
 /* One for each queue of the record. */
 struct gain_line {
     struct pipeline *pipeline;
     struct scheduler *scheduler;
-    struct credit credit;
+    size_t oldest, oldest_high; /* no such job of this line waits before these indexes */
+    size_t n_delivered;
     size_t n_waiting;
     mono_t used;    /* worker time, or the number of jobs if the lines take turns */
     mono_t backlog; /* the durations of the jobs that wait */
@@ -139,7 +141,7 @@ static mono_t next_end(const struct replay *r)
     return r->busy.top != NULL ? ((const struct gain_attempt *)r->busy.top)->free_at : MONO_NEVER;
 }
 
-/* A work queue with two priorities is replayed as FIFO with two ranks. */
+/* In a work queue with two priorities, the high one is rank 1. */
 static uint8_t rank_of(struct replay *r, const struct timeline_job *j, const struct job *job,
                        mono_t now)
 {
@@ -151,7 +153,17 @@ static uint8_t rank_of(struct replay *r, const struct timeline_job *j, const str
     struct decision decision;
     pipeline_decide(line_of(r, j)->pipeline, job, now, &decision);
     bool is_short = decision.level + 1 < o->predictor.levels;
-    return o->rations ? credit_admit(&line_of(r, j)->credit, is_short) : is_short;
+    return o->rations ? credit_admit(pipeline_credit(line_of(r, j)->pipeline), is_short) : is_short;
+}
+
+static struct gain_attempt *pull(struct replay *r, struct gain_line *l, mono_t now)
+{
+    struct hb_delivery d;
+    if (hb_broker_pull_unleased(scheduler_broker(l->scheduler), 0, now, &d) != HB_BROKER_OK)
+        return NULL;
+    struct gain_attempt *a = &r->attempts[(struct timeline_job *)d.owner - r->timeline->jobs];
+    *a = (struct gain_attempt){.id = d.id, .token = d.token};
+    return a;
 }
 
 static int arrive(struct replay *r, mono_t now)
@@ -167,7 +179,35 @@ static int arrive(struct replay *r, mono_t now)
     l->n_waiting++;
     l->backlog += j->duration;
     l->used = mono_max(l->used, r->used);
-    return scheduler_submit(l->scheduler, &m, now) == HB_BROKER_OK ? 0 : ERR_NOMEM;
+    if (scheduler_submit(l->scheduler, &m, now) != HB_BROKER_OK)
+        return ERR_NOMEM;
+    if (r->options->high_per_normal == 0)
+        return 0;
+    /* The broker cannot serve two priorities as RabbitMQ does, so the job waits outside it. */
+    struct gain_attempt *a = pull(r, l, now);
+    if (a == NULL)
+        return ERR_NOMEM;
+    a->waits = true;
+    a->is_high = m.rank > 0;
+    return 0;
+}
+
+static struct gain_attempt *find_oldest(struct replay *r, struct gain_line *l, bool only_high)
+{
+    for (size_t *i = only_high ? &l->oldest_high : &l->oldest; *i < r->n_arrived; ++*i) {
+        struct gain_attempt *a = &r->attempts[*i];
+        if (a->waits && (a->is_high || !only_high) && line_of(r, &r->timeline->jobs[*i]) == l)
+            return a;
+    }
+    return NULL;
+}
+
+/* RabbitMQ gives every third delivery to the oldest job, whatever its priority. So a normal job never overtakes a high one. */
+static struct gain_attempt *next_of_two_priorities(struct replay *r, struct gain_line *l)
+{
+    bool prefers_high = ++l->n_delivered % (r->options->high_per_normal + 1) != 0;
+    struct gain_attempt *high = prefers_high ? find_oldest(r, l, true) : NULL;
+    return high != NULL ? high : find_oldest(r, l, false);
 }
 
 static void end(struct replay *r, mono_t now)
@@ -184,19 +224,19 @@ static void end(struct replay *r, mono_t now)
 /* Returns false if the reserve keeps the worker idle. */
 static bool start(struct replay *r, mono_t now)
 {
-    struct hb_delivery d;
     struct gain_line *l = r->options->draw != 0 ? random_line(r) : next_line(r);
-    if (hb_broker_pull_unleased(scheduler_broker(l->scheduler), 0, now, &d) != HB_BROKER_OK)
+    struct gain_attempt *a =
+        r->options->high_per_normal > 0 ? next_of_two_priorities(r, l) : pull(r, l, now);
+    if (a == NULL)
         return false;
-    struct timeline_job *j = d.owner;
-    struct gain_attempt *a = &r->attempts[j - r->timeline->jobs];
+    struct timeline_job *j = &r->timeline->jobs[a - r->attempts];
     j->started_at[r->order] = now;
     r->used = l->used;
     bool takes_turns = r->order == GAIN_FIFO || r->options->republishes;
     l->used += takes_turns ? 1 : j->duration + surcharge(r, l);
     take_from(r, l, j->duration);
-    *a = (struct gain_attempt){
-        .free_at = now + j->duration + r->pool->gap, .id = d.id, .token = d.token};
+    a->waits = false;
+    a->free_at = now + j->duration + r->pool->gap;
     heap_add(&r->busy, &a->node, is_free_before);
     r->n_busy++;
     r->n_started++;
@@ -277,10 +317,7 @@ static int make_line(struct replay *r, struct gain_line *l, const struct buf *sn
     struct scheduler_options scheduler = {.pipeline = l->pipeline,
                                           .broker = broker_options_of(r, o)};
     l->scheduler = scheduler_new(&scheduler, &err);
-    if (l->scheduler == NULL)
-        return err.code;
-    broker_limit_rank_runs(scheduler_broker(l->scheduler), o->high_per_normal);
-    return 0;
+    return l->scheduler != NULL ? 0 : err.code;
 }
 
 static int make_parts(struct replay *r, const struct gain_options *o)

@@ -174,19 +174,18 @@ void gain_verdict(const struct gain *g, char out[GAIN_VERDICT_BYTES])
     if (gain_has_figures(g))
         add_tail(g, out);
     size_t n = strlen(out);
-    if (g->seems_rate_limited) {
+    if (g->seems_rate_limited)
         snprintf(out + n, GAIN_VERDICT_BYTES - n,
                  " Do not rely on this comparison: many jobs have started with pauses between "
                  "them, as under a rate limit, and the replay knows no such limit.");
-        return;
-    }
-    if (g->has_two_priorities && g->finding == GAIN_SMALL)
-        snprintf(out + n, GAIN_VERDICT_BYTES - n,
-                 " A quorum work queue has only two priorities before RabbitMQ 4.3, so the proxy "
-                 "may gain more.");
-    if (g->republishes && g->finding == GAIN_BETTER)
+    else if (g->republishes && g->finding == GAIN_BETTER)
         snprintf(out + n, GAIN_VERDICT_BYTES - n,
                  " Both orders include the cost of republishing and of reports, so the gain "
                  "against a plain queue is "
                  "smaller, most of all if RabbitMQ shares its CPU with the workers.");
+    n = strlen(out);
+    if (g->has_two_priorities)
+        snprintf(out + n, GAIN_VERDICT_BYTES - n,
+                 " A quorum work queue has only two priorities before RabbitMQ 4.3, so the proxy "
+                 "or a classic work queue, which is not replicated, can gain more.");
 }

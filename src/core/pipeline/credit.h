@@ -3,19 +3,27 @@
  * so nothing overtakes if most jobs have it. Each job earns one credit and the high priority costs two, so that in the long
  * run at most half of the jobs get it.
  *
+ * That reorders the short jobs, so it is done only while a long job may wait. The normal priority is served in order, so the
+ * report of the newest long job, or of the newest job with that priority, shows that none does.
+ *
  * Pure.
  */
 #ifndef HARBINGER_CORE_PIPELINE_CREDIT_H
 #define HARBINGER_CORE_PIPELINE_CREDIT_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 /* A zeroed struct has the most credit. */
 struct credit {
     unsigned spent;
+    uint64_t n_published; /* the owner counts them; the next job's number is one more */
+    uint64_t newest_long; /* 0 if no long job waits */
+    uint64_t newest_normal;
 };
 
-/* Call it once for each job. Returns whether the job gets the high priority. */
+/* Call it once for each job, before it is published. Returns whether the job gets the high priority. */
 bool credit_admit(struct credit *c, bool is_short);
+void credit_reported(struct credit *c, uint64_t number);
 
 #endif

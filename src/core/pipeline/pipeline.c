@@ -95,6 +95,11 @@ int pipeline_allow_tiers(struct pipeline *pl, bool is_allowed)
     return is_wanted && pl->tiers == NULL ? ERR_NOMEM : 0;
 }
 
+struct credit *pipeline_credit(struct pipeline *pl)
+{
+    return &pl->credit;
+}
+
 struct tiers *pipeline_tiers(struct pipeline *pl)
 {
     return pl->tiers;
@@ -360,6 +365,7 @@ void pipeline_note_arrival(struct pipeline *pl, const struct decision *decision)
 void pipeline_commit(struct pipeline *pl, const struct decision *decision, mono_t now)
 {
     pl->sequence++;
+    pl->credit.n_published = pl->sequence;
     pl->committed_at = now;
     if (!decision->has_arrived_before)
         pipeline_note_arrival(pl, decision);

@@ -20,6 +20,7 @@
 #include "base/hash.h"
 #include "base/mono.h"
 #include "core/pipeline/census.h"
+#include "core/pipeline/credit.h"
 #include "core/pipeline/fields.h"
 #include "core/pipeline/id.h"
 #include "core/pipeline/job.h"
@@ -178,6 +179,8 @@ int pipeline_bound_waits(struct pipeline *pl) MUST_CHECK;
 int pipeline_allow_tiers(struct pipeline *pl, bool is_allowed) MUST_CHECK;
 /* Returns NULL unless tiers are in use. */
 struct tiers *pipeline_tiers(struct pipeline *pl);
+/* The pipeline tells it of each commit and outcome. The caller admits the jobs. */
+struct credit *pipeline_credit(struct pipeline *pl);
 
 /* Gives access to the predictor's statistics, keys and snapshot. The pipeline owns the
  * predictor. */
@@ -275,8 +278,8 @@ void pipeline_set_meter(struct pipeline *pl, const struct witness *w);
 void pipeline_witness_arrival(const struct pipeline *pl, uint64_t number, const struct job *job,
                               const struct decision *decision, mono_t at);
 /* For an outcome that does not come as a report. */
-void pipeline_witness_outcome(const struct pipeline *pl, uint64_t number,
-                              enum witness_outcome outcome, double duration_ms, mono_t now);
+void pipeline_witness_outcome(struct pipeline *pl, uint64_t number, enum witness_outcome outcome,
+                              double duration_ms, mono_t now);
 
 /* For a failure that a worker's event tells of, apart from the job's ack. The first witness is not told. */
 void pipeline_meter_failure(const struct pipeline *pl, uint64_t number, bool is_final, mono_t now);

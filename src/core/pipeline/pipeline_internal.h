@@ -24,6 +24,7 @@ struct pipeline {
     struct overdue *overdue; /* may be NULL */
     struct tiers *tiers;     /* may be NULL */
     struct trials trials;
+    struct credit credit;
     struct pipeline_stats stats;
     struct pipeline_observer observer;
     void (*share)(void *ctx, const struct shared_sample *s); /* may be NULL */

@@ -50,18 +50,20 @@ static uint32_t tell_own_outcome(const struct pipeline *pl, struct witness_id id
     return hash;
 }
 
-static uint32_t tell_outcome(const struct pipeline *pl, struct witness_id id,
+static uint32_t tell_outcome(struct pipeline *pl, struct witness_id id,
                              enum witness_outcome outcome, double duration_ms, mono_t now)
 {
     if (pl->witness.ended != NULL)
         pl->witness.ended(pl->witness.ctx, id, outcome, duration_ms, now);
     if (pl->overdue != NULL && id.instance == pl->instance)
         overdue_reported(pl->overdue, id.number, duration_ms);
+    if (id.instance == pl->instance)
+        credit_reported(&pl->credit, id.number);
     return tell_own_outcome(pl, id, outcome, duration_ms, now);
 }
 
-void pipeline_witness_outcome(const struct pipeline *pl, uint64_t number,
-                              enum witness_outcome outcome, double duration_ms, mono_t now)
+void pipeline_witness_outcome(struct pipeline *pl, uint64_t number, enum witness_outcome outcome,
+                              double duration_ms, mono_t now)
 {
     tell_outcome(pl, (struct witness_id){pl->instance, number}, outcome,
                  duration_ms <= pl->rules.max_duration_ms ? duration_ms : -1, now);
@@ -90,7 +92,7 @@ static mono_t ended_at(const struct pipeline *pl, const struct report *r, mono_t
     return known ? now - (mono_t)(r->ended_ago_ms * (double)MONO_MS) : now;
 }
 
-static uint32_t witness_report(const struct pipeline *pl, const struct report *r, mono_t now)
+static uint32_t witness_report(struct pipeline *pl, const struct report *r, mono_t now)
 {
     static const enum witness_outcome outcomes[] = {[REPORT_OK] = WITNESS_OK,
                                                     [REPORT_ERROR] = WITNESS_ERROR,

@@ -26,12 +26,13 @@ uint8_t job_rules_rank(const struct job_rules *rules, const struct message *m)
     return queue_priority_rank(intake, work_producer_priority(&props));
 }
 
-unsigned job_rules_level(struct job_rules *rules, const struct message *m, unsigned level)
+unsigned job_rules_level(const struct job_rules *rules, struct credit *credit,
+                         const struct message *m, unsigned level)
 {
     struct props props = message_props(m);
     int64_t producer =
         props_number(&props, PROP_PRIORITY) < 0 ? -1 : work_producer_priority(&props);
-    return work_rationed_level(&rules->view, &rules->credit, level, producer);
+    return work_rationed_level(&rules->view, credit, level, producer);
 }
 
 static void set_priority(struct job_rules *rules, const struct props *props, struct rewrite *o)

@@ -14,7 +14,6 @@
 /* Set `view`, and zero the rest. */
 struct job_rules {
     struct work_view view;
-    struct credit credit;
     bool saw_unusual;    /* a priority that is not work_is_usual; it affects only the report */
     unsigned gaps;       /* as of the latest job_rules_report */
     char gap_names[160]; /* their names, separated by commas */
@@ -30,7 +29,8 @@ void job_rules_fini(struct job_rules *rules);
 uint8_t job_rules_rank(const struct job_rules *rules, const struct message *m);
 
 /* As work_rationed_level. Call it once for each job, however often that is published. */
-unsigned job_rules_level(struct job_rules *rules, const struct message *m, unsigned level);
+unsigned job_rules_level(const struct job_rules *rules, struct credit *credit,
+                         const struct message *m, unsigned level);
 
 /* Completes `o`, whose message, level and tier are set. `lives_for` is delivery_lives_for, and positive.
  * `o` is valid until the next call. Returns 0 or ERR_NOMEM. */

@@ -50,7 +50,8 @@ static int decide(struct sidecar *s, const struct message *m, const struct job *
     }
     pipeline_decide(s->context.pipeline, has_tiers ? &ranked : job, now, out);
     if (!out->keep_priority)
-        out->level = job_rules_level(&s->rules, m, out->level);
+        out->level =
+            job_rules_level(&s->rules, pipeline_credit(s->context.pipeline), m, out->level);
     return 0;
 }
 

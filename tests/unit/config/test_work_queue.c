@@ -116,6 +116,8 @@ START_TEST(half_of_the_jobs_get_the_higher_of_two_priorities)
 {
     struct credit credit = {0};
     given("", v4_2, quorum(), quorum());
+    ck_assert_uint_eq(n_kept(&credit, 0, -1), 100); /* there is nothing to overtake yet */
+    ck_assert_uint_eq(n_kept(&credit, 2, -1), 100);
     ck_assert_uint_eq(n_kept(&credit, 0, -1), 65);
     ck_assert_uint_eq(n_kept(&credit, 1, 0), 50);
     ck_assert_uint_eq(n_kept(&credit, 0, 9), 100);

@@ -572,6 +572,59 @@ START_TEST(the_forecast_knows_what_a_quorum_work_queue_can_do)
 }
 END_TEST
 
+/* The place at which RabbitMQ 4.2.5 serves the one normal job among high ones. */
+static const struct {
+    const char *arrive;
+    double place;
+} turns[] = {{"nhhhhhhhh", 3}, {"hhnhhhhhh", 3}, {"hhhnhhhhh", 6}, {"hhhhhnhhh", 6}};
+
+START_TEST(the_replay_serves_two_priorities_as_rabbitmq_does)
+{
+    for (size_t t = 0; t < ARRAY_SIZE(turns); t++) {
+        world = (struct world){.workers = 1, .high_per_normal = 2};
+        for (int i = 0; i < 99; i++) {
+            bool is_high = turns[t].arrive[i % 9] == 'h';
+            plan(i / 9 * MONO_S, is_high ? "high" : "normal", 10);
+            world.jobs[i].rank = is_high;
+        }
+        struct gain g = play(GAIN_HARBINGER);
+        ck_assert_double_eq_tol(g.kinds[1].by[GAIN_FIFO].mean_ms, 10 * turns[t].place, 1);
+        gain_fini(&g);
+    }
+}
+END_TEST
+
+START_TEST(two_priorities_do_no_harm_to_a_burst_of_mostly_short_jobs)
+{
+    world = (struct world){.workers = 1, .high_per_normal = 2, .rations = true};
+    for (int i = 0; i < 196; i++)
+        plan(i / 98 * (30 * MONO_S), i % 98 % 12 == 0 ? "long" : "short",
+             i % 98 % 12 == 0 ? 1000 : 20);
+    ck_assert_double_lt(foretold_ratio(), 1);
+}
+END_TEST
+
+START_TEST(a_verdict_on_two_priorities_says_what_gains_more)
+{
+    char verdict[GAIN_VERDICT_BYTES];
+    struct gain_kind payer = {.key = {.n = 100}, .by = {{.mean_ms = 1}, {.mean_ms = 100}}};
+    memset(payer.key.raw, 'k', payer.key.n);
+    struct gain g = {.has_two_priorities = true,
+                     .republishes = true,
+                     .unlucky_rise = 200,
+                     .by = {{.mean_ms = 900, .p99_ms = 1000}, {.mean_ms = 500, .p99_ms = 9000}},
+                     .kinds = &payer,
+                     .n_kinds = 1};
+    for (g.finding = GAIN_TOO_FEW; g.finding <= GAIN_WORSE; g.finding++) {
+        for (int is_limited = 0; is_limited <= 1; is_limited++) {
+            g.seems_rate_limited = is_limited;
+            gain_verdict(&g, verdict);
+            ck_assert_msg(strstr(verdict, "can gain more.") != NULL, "%s", verdict);
+        }
+    }
+}
+END_TEST
+
 START_TEST(kinds_with_one_job_each_get_no_hindsight)
 {
     static char names[400][8];
@@ -878,6 +931,9 @@ Suite *suite(void)
                                   a_time_without_workers_is_kept,
                                   jobs_that_still_wait_count_in_both_orders,
                                   a_burst_at_a_cold_start_is_foretold_for_known_kinds,
+                                  the_replay_serves_two_priorities_as_rabbitmq_does,
+                                  two_priorities_do_no_harm_to_a_burst_of_mostly_short_jobs,
+                                  a_verdict_on_two_priorities_says_what_gains_more,
                                   kinds_with_one_job_each_get_no_hindsight,
                                   the_forecast_knows_what_a_quorum_work_queue_can_do,
                                   priorities_hold_in_both_orders,

@@ -498,6 +498,40 @@ START_TEST(a_batched_report_says_when_its_job_ended)
 }
 END_TEST
 
+static unsigned n_admitted(struct pipeline *p, struct fake *last, bool is_short, unsigned n_jobs)
+{
+    unsigned n = 0;
+    for (unsigned i = 0; i < n_jobs; i++) {
+        n += credit_admit(pipeline_credit(p), is_short);
+        submit(p, last, is_short ? "fast" : "slow", 0);
+    }
+    return n;
+}
+
+START_TEST(the_high_priority_is_rationed_only_while_a_long_job_may_wait)
+{
+    struct pipeline_options o = options(PIPELINE_PREDICTIVE);
+    struct pipeline *p = pipeline_new(&o, &(struct err){0});
+    struct fake first_long = {0}, last_long = {0}, last = {0};
+    ck_assert_uint_eq(n_admitted(p, &last, true, 100), 100);
+    ck_assert_uint_eq(n_admitted(p, &first_long, false, 1), 0);
+    ck_assert_uint_eq(n_admitted(p, &last_long, false, 1), 0);
+    ck_assert_uint_eq(n_admitted(p, &last, true, 1), 1);
+    report(p, first_long.id, first_long.key, 900, 0);
+    report(p, last.id, last.key, 1, 0);
+    ck_assert_uint_eq(n_admitted(p, &last, true, 99), 64);
+    report(p, last_long.id, last_long.key, 900, 0);
+    ck_assert_uint_eq(n_admitted(p, &last, true, 100), 100);
+
+    /* This long job's report is lost. */
+    ck_assert_uint_eq(n_admitted(p, &last_long, false, 1), 0);
+    ck_assert_uint_eq(n_admitted(p, &last, true, 32), 31);
+    report(p, last.id, last.key, 1, 0);
+    ck_assert_uint_eq(n_admitted(p, &last, true, 100), 100);
+    pipeline_free(p);
+}
+END_TEST
+
 START_TEST(bad_options_are_refused_with_words)
 {
     struct pipeline_options o = options(PIPELINE_PREDICTIVE);
@@ -540,6 +574,7 @@ Suite *suite(void)
                                   advice_names_missing_reports_and_a_single_key,
                                   borrowed_estimates_are_not_scored_during_a_cold_start,
                                   a_batched_report_says_when_its_job_ended,
+                                  the_high_priority_is_rationed_only_while_a_long_job_may_wait,
                                   bad_options_are_refused_with_words,
                                   asking_for_a_key_counts_no_prediction,
                                   NULL};
