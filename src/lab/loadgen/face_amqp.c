@@ -226,7 +226,7 @@ static int consume(const struct face_amqp_consumer *c, amqp_channel_t channel, c
     return answered(c->work, c->o->queue, e);
 }
 
-/* As in the worker packages, an extra consumer of a lower priority provides any prefetch above 1, so
+/* As in the worker modules, an extra consumer of a lower priority provides any prefetch above 1, so
  * that RabbitMQ prefers an idle worker to a busy one. */
 static int replace_extra(struct face_amqp_consumer *c, struct err *e)
 {
