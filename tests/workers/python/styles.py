@@ -8,6 +8,7 @@ import gc
 import itertools
 import multiprocessing
 import sys
+import threading
 import time
 
 import pika
@@ -93,6 +94,29 @@ def dropped_connection():
         gc.collect()
     channel.connection.close()
     generator()
+
+
+def cancelling_during_a_probe():
+    """The prober stands still with its answer until the consumer has been cancelled and collected."""
+    from harbinger_worker._prober import Prober
+    on_answer, meeting = Prober._on_answer, threading.Barrier(2)
+
+    def answer_late(*arguments):
+        Prober._on_answer = on_answer
+        meeting.wait()
+        meeting.wait()
+        on_answer(*arguments)
+        meeting.wait()
+
+    Prober._on_answer = answer_late
+    channel = blocking_channel(1)
+    tag = channel.basic_consume(QUEUE, print)
+    meeting.wait()  # RabbitMQ has answered
+    channel.basic_cancel(tag)
+    gc.collect()
+    meeting.wait()  # the prober may go on
+    meeting.wait()  # it has passed the answer on
+    channel.connection.close()
 
 
 def recovering():

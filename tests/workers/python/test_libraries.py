@@ -101,6 +101,10 @@ def a_dropped_connection_is_collected_and_returns_its_job():
     _play("dropped_connection", direct="a", forwarded="")
 
 
+def a_probe_that_outlasts_its_consumer_is_ignored():
+    _play("cancelling_during_a_probe", direct="", forwarded="z", left="z")
+
+
 def threads_start_from_inside_gevents_hub():
     harness.need("gevent")
     _play("gevent_adapter", first_line="from gevent import monkey; monkey.patch_all()")

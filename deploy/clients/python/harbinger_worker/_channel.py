@@ -131,7 +131,8 @@ class ChannelWrapper(abc.ABC):
 
     def _probe(self, consumer: Consumer, doubts: int = 0) -> None:
         """The prober must not keep a dropped connection alive, because RabbitMQ requeues its jobs when it is collected."""
-        weak_self, weak_consumer = weakref.proxy(self), weakref.ref(consumer)
+        weak_self: ChannelWrapper = weakref.proxy(self)
+        weak_consumer = weakref.ref(consumer)
 
         def is_wanted() -> bool:
             asker = weak_consumer()
@@ -140,7 +141,12 @@ class ChannelWrapper(abc.ABC):
             except ReferenceError:
                 return False
 
-        watch: Watch = Watch(consumer.queue, consumer.work, is_wanted, lambda: weak_self._subscribe_soon(weak_consumer()))
+        def on_usable() -> None:
+            asker = weak_consumer()
+            if asker is not None:  # else it ended while the probe was under way
+                weak_self._subscribe_soon(asker)
+
+        watch: Watch = Watch(consumer.queue, consumer.work, is_wanted, on_usable)
         watch.doubts = doubts
         consumer.watch = watch
         Prober.shared(self._origin).add(self._origin, watch)
