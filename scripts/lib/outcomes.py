@@ -25,7 +25,7 @@ SANITIZER_FINDING = re.compile(r"^SUMMARY: \w+Sanitizer.*|^.*: runtime error: .*
 MISSING = "missing requirement:"  # from tests/lib/needs and harness.Missing
 # The variables with which the scripts change how a test runs.
 SETTINGS = "HARBINGER_RABBITMQ_ROOT", "HARBINGER_TEST_LONG", "RABBIT_NODE_ERL_ARGS", "ASAN_OPTIONS", "UBSAN_OPTIONS"
-SHOWN_TESTS, SHOWN_LINES, WIDTH = 5, 20, 900  # for each program, for each test, of each line
+SHOWN_TESTS, SHOWN_LINES, WIDTH = 5, 20, 1200  # for each program, for each test, of each line
 
 
 class Outcome(NamedTuple):
@@ -83,13 +83,18 @@ def title(program: Program, outcome: Outcome) -> str:
     return f"{name_of(program)}: {outcome.test}" if outcome.test else name_of(program)
 
 
+def shortened(line: str) -> str:
+    """Cuts out the middle, because a message that quotes a traceback or a log has the cause at its end."""
+    return line if len(line) <= WIDTH else f"{line[:WIDTH // 2]} [...] {line[-WIDTH // 2:]}"
+
+
 def failures(build: pathlib.Path, program: Program) -> Iterator[str]:
     failed = [outcome for outcome in outcomes(program) if outcome.result == "failed"]
     findings = SANITIZER_FINDING.findall(program.get("stderr", ""))[:1]
     for outcome in failed[:SHOWN_TESTS]:
         yield f"FAILED {title(program, outcome)}"
         for line in outcome.reason + [finding for finding in findings if finding not in outcome.reason]:
-            yield f"    {line.removeprefix('# ')[:WIDTH]}"
+            yield f"    {shortened(line.removeprefix('# '))}"
         yield f"    repeat it: {repeat_command(build, program, outcome)}"
     if len(failed) > SHOWN_TESTS:
         yield f"FAILED {name_of(program)}: {len(failed) - SHOWN_TESTS} more tests"

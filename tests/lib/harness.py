@@ -66,7 +66,7 @@ def _reason(error):
     """One line with the places that a failure went through, the innermost first, and its message or else its statement."""
     frames = [frame for frame in traceback.extract_tb(error.__traceback__)[1:] if not frame.filename.startswith("/usr/lib")]
     places = " < ".join(f"{pathlib.Path(frame.filename).name}:{frame.lineno}" for frame in reversed(frames))
-    message = " ".join(str(error).split())[:600] or (frames[-1].line if frames else "")
+    message = " ".join(str(error).split()) or (frames[-1].line if frames else "")
     return f"{places}: {type(error).__name__}: {message}"
 
 

@@ -63,6 +63,12 @@ def a_failure_shows_its_assertion_and_a_command_that_repeats_only_that_test():
     equal((status, set(re.findall(r"# (passes|second): ", "\n".join(lines)))), (1, {"second"}), "the repeated tests")
 
 
+def a_long_message_keeps_its_start_and_its_end():
+    with _project(r"assert False, 'Traceback\n' + 'a frame\n' * 1000 + 'KeyError: 7'") as run:
+        line = next(line for line in run()[1] if "because: " in line)
+    assert re.fullmatch(r"    because: program.py:7: AssertionError: Traceback .{,600} \[\.\.\.] .{,600} KeyError: 7", line), line
+
+
 def a_program_that_dies_fails_with_its_last_words():
     with _project("print('out of memory', file=sys.stderr); atexit._run_exitfuncs(); os._exit(3)") as run:
         _expect(run(), 1, "1 passed, 1 failed, 0 skipped", "FAILED a program", "    out of memory")
