@@ -129,6 +129,7 @@ static struct hold_workers gather_workers(struct queue *q, const struct broker_s
         .local = now.proxy.local,
         .passed = now.proxy.passed,
         .counted = now.proxy.counted,
+        .cancelled = now.proxy.cancelled,
         .pollers = now.proxy.pollers,
         .newcomers = clamped(now.proxy.n_newcomers - before.n_newcomers),
         .has_exclusive = now.proxy.has_exclusive,

@@ -351,6 +351,8 @@ struct hold_workers workers_facts(struct world *w, const struct replica *r)
             continue;
         f.counted +=
             may_be_quorum(&w->rabbit) ? k->n_takers + k->is_getting : k->form != FORM_LOCAL;
+        if (may_be_quorum(&w->rabbit) && k->form == FORM_LOCAL)
+            f.cancelled += k->n_takers;
         f.slots += has_local_room(k) ? k->prefetch - k->n_jobs : 0;
         f.has_bound = f.has_bound || k->kind == WORKER_BOUND;
         f.pollers += k->kind == WORKER_POLLER;

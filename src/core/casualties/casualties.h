@@ -10,6 +10,9 @@
  * - The excess is exactly what was lost. A lower one means that the node is back. A higher one is a foreign consumer, which
  *   could pass for a casualty after the node's return. Either ends the deduction for good.
  *
+ * Cancelled consumers are the exception, because they count only while they have jobs. RabbitMQ 4.3 takes those back after
+ * `consumer-disconnected-timeout`, and then forgets the consumers. So the excess may fall by their number, but not rise again.
+ *
  * The module is pure.
  */
 #ifndef HARBINGER_CORE_CASUALTIES_CASUALTIES_H
@@ -24,6 +27,7 @@ struct casualties_facts {
     bool link_is_up;
     uint64_t n_failovers; /* it counts up */
     uint32_t own;         /* the live consumers that RabbitMQ counts for this daemon */
+    uint32_t cancelled;   /* those of them that it counts only for their unacked jobs */
     uint32_t workers;     /* consumers at the proxy, whoever serves them; 0 for the sidecar */
 };
 
@@ -31,9 +35,10 @@ struct casualties_facts {
 struct casualties {
     struct casualties_facts facts; /* the latest */
     uint32_t n;
-    bool are_plausible;  /* enough workers have come back */
-    bool are_confirmed;  /* by a count */
-    bool is_interrupted; /* the link has been down since the latest count */
+    uint32_t n_cancelled; /* the part of `n` that RabbitMQ may forget */
+    bool are_plausible;   /* enough workers have come back */
+    bool are_confirmed;   /* by a count */
+    bool is_interrupted;  /* the link has been down since the latest count */
     mono_t expires_at, differs_since;
 
     /* From the latest count that was as expected. */
@@ -42,6 +47,7 @@ struct casualties {
     uint32_t survivors; /* the fewest that it has had since */
     uint32_t workers;   /* the most of the seconds before */
     mono_t workers_at;
+    uint32_t cancelled_at_stake, cancelled_survivors;
 };
 
 /* Call it whenever a fact may have changed, and before casualties_deduct. */
@@ -55,10 +61,10 @@ static inline uint32_t casualties_claimed(const struct casualties *c)
     return c->are_plausible ? c->n : 0;
 }
 
-/* Whether the next count should come soon. */
+/* Whether the next count should come soon. Other replicas rely on this one to notice in time what RabbitMQ has forgotten. */
 static inline bool casualties_are_in_doubt(const struct casualties *c)
 {
-    return c->n > 0 && c->differs_since != 0;
+    return c->n_cancelled > 0 || (c->n > 0 && c->differs_since != 0);
 }
 
 #endif

@@ -211,7 +211,8 @@ static void note_casualties(struct forward_consumers *c, const struct forward_in
 {
     struct casualties_facts facts = {.link_is_up = i->link_is_up,
                                      .n_failovers = i->n_failovers,
-                                     .own = i->is_classic ? 0 : i->own_consumers};
+                                     .own = i->is_classic ? 0 : i->own_consumers,
+                                     .cancelled = i->own_cancelled};
     casualties_note(&c->casualties, &facts, now);
 }
 

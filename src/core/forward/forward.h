@@ -60,6 +60,7 @@ struct forward_intake {
     uint32_t delivery_limit;
 
     uint32_t own_consumers; /* the most that RabbitMQ counts for this replica */
+    uint32_t own_cancelled; /* those of them that it counts only for their unacked jobs */
     bool is_subscribed;
     bool has_unacked;
     bool has_returned; /* an unacked job has a delivery count */

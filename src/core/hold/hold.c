@@ -83,9 +83,11 @@ static uint32_t own_consumers(const struct step *s)
 static void note_casualties(const struct step *s)
 {
     const struct hold_facts *f = s->f;
+    uint32_t cancelled = clamped(without(f->intake.counted, f->intake.most_subscribed));
     struct casualties_facts facts = {.link_is_up = f->intake.link_is_up,
                                      .n_failovers = f->intake.n_failovers,
                                      .own = f->queue.is_classic ? 0 : own_consumers(s),
+                                     .cancelled = sum(cancelled, f->workers.cancelled),
                                      .workers = sum(f->workers.local, f->workers.passed)};
     casualties_note(&s->h->casualties, &facts, s->now);
 }

@@ -128,6 +128,7 @@ struct hold_intake {
 struct hold_workers {
     uint32_t local, passed; /* consumers of the intake at the proxy, by who serves them */
     uint32_t counted;       /* the most consumers that RabbitMQ counts for the proxy's clients */
+    uint32_t cancelled;     /* those of them that it counts only for their unacked jobs */
     uint32_t pollers;       /* open channels that have used basic.get */
     uint32_t
         newcomers; /* workers that have got their first job from RabbitMQ since the last step */

@@ -29,8 +29,10 @@ static struct forward_intake gather_intake(const struct sidecar *s)
     };
     if (s->intake != NULL) {
         const struct intake_stats *stats = intake_stats(s->intake);
+        uint32_t subscribed = intake_view(s->intake).subscriptions.most;
         out.own_consumers = intake_counted_consumers(s->intake);
-        out.is_subscribed = intake_view(s->intake).subscriptions.most > 0;
+        out.own_cancelled = clamped(without(out.own_consumers, subscribed));
+        out.is_subscribed = subscribed > 0;
         out.has_unacked = stats->unacked > 0;
         out.has_returned = stats->returned > 0;
         out.has_waiting = stats->waiting > 0 || !list_empty(&s->resend);

@@ -167,8 +167,9 @@ struct proxy_workers {
     uint32_t passed; /* active consumers of the intake that are real ones at RabbitMQ */
     /* The most that RabbitMQ's count of the intake's consumers includes for this proxy's clients. */
     uint32_t counted;
-    uint32_t pollers; /* open channels that have sent basic.get for the intake */
-    uint32_t bound;   /* active consumers that name the work queue: they cannot be passed */
+    uint32_t cancelled; /* those of them that count only for their unsettled jobs */
+    uint32_t pollers;   /* open channels that have sent basic.get for the intake */
+    uint32_t bound;     /* active consumers that name the work queue: they cannot be passed */
     /* RabbitMQ's own deliveries from the intake that are not settled. Once the server is shut, each passed consumer and each
      * channel that has settled such a job count as one more, because deliveries or acks may be on their way. */
     uint32_t passed_jobs;

@@ -198,6 +198,7 @@ struct proxy_workers proxy_queue_workers(const struct proxy_queue *q)
         w.has_room = w.has_room || (c->local && chan_consumer_has_room(c));
     }
     if (if_quorum > 0 && proxy_intake_needs_care(proxy_queue_describe(q)))
-        w.counted += if_quorum;
+        w.cancelled = if_quorum;
+    w.counted += w.cancelled;
     return w;
 }

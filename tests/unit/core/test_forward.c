@@ -116,6 +116,24 @@ START_TEST(its_subscriptions_on_a_dead_node_are_no_workers)
 }
 END_TEST
 
+START_TEST(it_forwards_on_when_rabbitmq_forgets_a_cancelled_subscription)
+{
+    struct replica r = replica_with(0, 1);
+    r.facts.intake.own_cancelled = 1;
+    pass(&r, 2);
+    r.facts.intake.link_is_up = false;
+    r.facts.intake.own_cancelled = 0;
+    pass(&r, 1);
+    r.facts.intake.link_is_up = true;
+    r.facts.intake.n_failovers++;
+    set_consumers(&r, SUBSCRIPTIONS, 1);
+    pass(&r, 60);
+    set_consumers(&r, SUBSCRIPTIONS - 1, 1);
+    pass(&r, 10);
+    ck_assert(forwards_all(&r));
+}
+END_TEST
+
 START_TEST(idle_workers_get_a_ration_if_the_intakes_consumers_take_nothing)
 {
     struct replica r = replica_with(SUBSCRIPTIONS, 2);
@@ -679,6 +697,7 @@ Suite *suite(void)
         a_work_queue_that_nacks_and_is_silent_is_away_but_a_full_or_slow_one_is_not,
         a_rollback_stops_forwarding_within_a_second,
         its_subscriptions_on_a_dead_node_are_no_workers,
+        it_forwards_on_when_rabbitmq_forgets_a_cancelled_subscription,
         idle_workers_get_a_ration_if_the_intakes_consumers_take_nothing,
         slow_workers_of_the_intake_keep_its_jobs,
         nothing_is_forwarded_until_the_last_worker_has_the_line,

@@ -36,6 +36,7 @@ static const struct hold_decision *settle(void)
         in->least_subscribed = in->most_subscribed = in->counted =
             d->limit > 0 && in->link_is_up && !in->is_refused;
         w->counted = w->passed = d->passes ? n_consumers : 0;
+        w->counted += w->cancelled;
         w->local = n_consumers - w->passed;
         uint32_t others = n_foreign + (facts.replicas.n > 0 ? peer_stance.consumers : 0);
         facts.answer = (struct hold_answer){
@@ -1108,6 +1109,76 @@ START_TEST(an_excess_after_a_reconnect_is_foreign_when_in_doubt)
 }
 END_TEST
 
+/* The node dies with the intake's subscription, and with the cancelled ones of workers that have moved to the proxy. */
+static void fail_over_with_cancelled(uint32_t n_cancelled, uint32_t n_unknown)
+{
+    facts.workers.cancelled = n_cancelled;
+    after_ms(2000);
+    facts.workers.cancelled = 0;
+    fail_over(n_unknown);
+}
+
+static void assert_holds_for_s(int seconds)
+{
+    for (int i = 0; i < 10 * seconds; i++)
+        ck_assert_int_eq(after_ms(100)->state, HOLD_HOLDING);
+}
+
+START_TEST(it_holds_on_when_rabbitmq_forgets_its_cancelled_consumers)
+{
+    for (int timeout_s = 0; timeout_s <= 60; timeout_s += 60) {
+        for (uint32_t n_cancelled = 1; n_cancelled <= 3; n_cancelled++) {
+            hold_a_quorum_queue();
+            fail_over_with_cancelled(n_cancelled, 1 + n_cancelled);
+            assert_holds_for_s(timeout_s);
+            n_foreign = 1;
+            assert_holds_for_s(60);
+            ck_assert_uint_eq(settle()->stance.consumers, 2);
+        }
+    }
+}
+END_TEST
+
+START_TEST(two_replicas_each_give_up_their_own_cancelled_consumers)
+{
+    hold_a_quorum_queue();
+    add_peer((struct replica_load){0});
+    fail_over_with_cancelled(1, 2);
+    peer_stance.consumers += 2;
+    assert_holds_for_s(60);
+    n_foreign = 0; /* the count falls by two, of which the peer still claims one */
+    ck_assert_uint_eq(after_ms(800)->stance.consumers, 2);
+    n_foreign++;
+    peer_stance.consumers--;
+    assert_holds_for_s(60);
+}
+END_TEST
+
+/* The count falls because the node returns, or only by the cancelled consumer. */
+START_TEST(a_foreign_consumer_cannot_take_the_place_of_a_forgotten_one)
+{
+    for (uint32_t left = 0; left <= 1; left++) {
+        hold_a_quorum_queue();
+        fail_over_with_cancelled(1, 2);
+        assert_holds_for_s(4);
+        n_foreign = left;
+        assert_holds_for_s(2);
+        n_foreign++;
+        ck_assert_int_eq(after_ms(3000)->obstacle, HOLD_FOREIGN);
+    }
+}
+END_TEST
+
+START_TEST(a_worker_that_fails_over_is_not_taken_for_its_cancelled_subscription)
+{
+    hold_a_quorum_queue();
+    facts.workers.local = 2;
+    fail_over_with_cancelled(1, 2);
+    facts.workers.local = 1;
+    ck_assert_int_eq(after_ms(3000)->obstacle, HOLD_FOREIGN);
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {
@@ -1179,6 +1250,10 @@ Suite *suite(void)
         a_foreign_consumer_cannot_take_the_place_of_a_dead_one,
         a_worker_that_fails_over_to_rabbitmq_is_not_taken_for_dead,
         an_excess_after_a_reconnect_is_foreign_when_in_doubt,
+        it_holds_on_when_rabbitmq_forgets_its_cancelled_consumers,
+        two_replicas_each_give_up_their_own_cancelled_consumers,
+        a_foreign_consumer_cannot_take_the_place_of_a_forgotten_one,
+        a_worker_that_fails_over_is_not_taken_for_its_cancelled_subscription,
         NULL};
     return suite_of("hold", tests);
 }
