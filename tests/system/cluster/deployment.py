@@ -4,6 +4,7 @@ import concurrent.futures
 import contextlib
 import dataclasses
 import math
+import re
 import time
 
 import cluster
@@ -102,11 +103,25 @@ class Deployment:
         return [max(state.get("held", 0) - state.get("unbacked", 0), 0) for state in states]
 
     def describe(self):
-        states = [replica.status()["intake"] for replica in self.replicas if replica.process.poll() is None]
+        running = [replica for replica in self.replicas if replica.process.poll() is None]
+        states = [replica.status()["intake"] for replica in running]
+        obstacles = [re.findall(r"event=queue\.passes .*?obstacle=(\w+)", replica.log()) for replica in running]
         return (f"{self.setup.name}: {cluster.message_count(self.intake)} jobs in the intake; workers have started "
-                f"{[len(worker.started) for worker in self.workers]}; replicas: {states}")
+                f"{[len(worker.started) for worker in self.workers]}; obstacles so far: {obstacles}; replicas: {states}")
+
+    def _proxies_serve_all_workers(self):
+        """A proxy passes its workers while it starts, and another replica may step aside for them."""
+        if not all(worker.subscribed.is_set() for worker in self.workers):
+            return False
+        states = [replica.status() for replica in self.replicas]
+        with harness.connect(HOME.uri) as connection:
+            consumers = connection.channel().queue_declare(self.intake, passive=True).method.consumer_count
+        return (all(state["hold"]["state"] == "holding" and state["replicas"]["peers"] == len(states) - 1 for state in states)
+                and consumers == sum(state["intake"]["consumers"] for state in states))
 
     def publish_backlog(self):
+        if self.setup.backend == "harbinger":
+            wait_until(self._proxies_serve_all_workers, lambda: f"replicas that hold: {self.describe()}")
         self.producer.publish(BACKLOG)
         if self.setup.full_work_queue:
             wait_until(lambda: cluster.message_count(self.intake) == 0, lambda: f"the backlog is forwarded: {self.describe()}")
