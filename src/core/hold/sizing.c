@@ -140,7 +140,9 @@ void sizing_backlog(const struct step *s, struct hold_decision *d)
     /* Jobs that one replica has let go could reach the wide prefetch of a third with a single delivery left. */
     bool would_bounce =
         s->peers.n_staying > 1 && s->f->queue.delivery_limit == 0 && i->returned > d->lean;
-    d->lets_go = excess > 0 && s->peers.one_is_idle && !s->f->queue.is_classic && !would_bounce;
+    /* While jobs are ready, the idle replica is about to get them. */
+    bool one_starves = s->peers.one_is_idle && h->count.ready == 0;
+    d->lets_go = excess > 0 && one_starves && !s->f->queue.is_classic && !would_bounce;
 
     /* Each wide prefetch can cost a job a delivery. If a replica widened again after its fault, the returned jobs could go from
      * one to the other until they are dropped. Jobs that it awaits in vain are at a replica that has not said so yet.

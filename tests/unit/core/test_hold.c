@@ -202,6 +202,24 @@ START_TEST(a_deep_window_lasts_until_another_replica_consumes)
 }
 END_TEST
 
+START_TEST(it_lets_go_for_an_idle_replica_only_if_no_job_is_ready)
+{
+    for (uint32_t ready = 0; ready <= 1; ready++) {
+        begin();
+        facts.queue.is_classic = false;
+        n_ready = ready;
+        limit_for(1);
+        facts.intake.unacked = facts.intake.waiting = 9;
+        add_peer((struct replica_load){.slots = 1, .room = 1000});
+        after_ms(100);
+        now += 200 * MONO_MS;
+        const struct hold_decision *d = hold_step(&hold, &options, &facts, now);
+        ck_assert_uint_eq(d->give_back, 4);
+        ck_assert_int_eq(d->lets_go, ready == 0);
+    }
+}
+END_TEST
+
 START_TEST(bound_workers_get_one_job_for_each_slot_during_an_obstacle)
 {
     begin();
@@ -1192,6 +1210,7 @@ Suite *suite(void)
         it_sleeps_although_waiting_jobs_await_their_renewal,
         without_idle_after_it_holds_the_whole_window,
         a_deep_window_lasts_until_another_replica_consumes,
+        it_lets_go_for_an_idle_replica_only_if_no_job_is_ready,
         bound_workers_get_one_job_for_each_slot_during_an_obstacle,
         workers_pass_while_a_rule_a_bypass_or_a_refusal_lasts,
         workers_pass_after_five_seconds_without_a_link_or_at_a_refused_login,
