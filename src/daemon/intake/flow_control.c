@@ -340,8 +340,10 @@ void intake_flow_tick(struct intake *i, bool silent)
     /* The prefetch may be full of deliveries that cannot finish until later ones are forwarded. RabbitMQ
      * would send no more, so use whatever room there is. */
     grow(i, true);
+    /* An empty queue explains the silence, and a spill queue never has a single active consumer. */
+    bool may_be_shut_out = !i->order.has_all && i->options.origin == NULL;
     for (unsigned k = 0; k < i->n_channels; k++)
-        consumer_unstall(i->channels[k].consumer);
+        consumer_unstall(i->channels[k].consumer, may_be_shut_out);
 }
 
 void intake_flow_init(struct intake *i)

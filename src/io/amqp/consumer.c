@@ -712,10 +712,11 @@ void consumer_set_prefetch(struct consumer *c, uint16_t n)
     consumer_adjust(c, false);
 }
 
-void consumer_unstall(struct consumer *c)
+void consumer_unstall(struct consumer *c, bool may_be_shut_out)
 {
     if (c->subs.n > 0)
-        subscriptions_note_silence(&c->subs, settle_unacked_of(&c->settle, c->subs.v[0].serial));
+        subscriptions_note_silence(&c->subs, settle_unacked_of(&c->settle, c->subs.v[0].serial),
+                                   may_be_shut_out);
     consumer_adjust(c, true);
 }
 

@@ -104,9 +104,9 @@ void consumer_drop_channel(struct consumer *c, const char *why);
 /* Changes the prefetch: 1 to that of the options. A higher one takes effect as far as the unsettled
  * deliveries leave room. */
 void consumer_set_prefetch(struct consumer *c, uint16_t n);
-/* Call when no delivery has arrived for a while. It uses any room, however small, and cancels a full
- * subscription that may be shutting out the newer ones as a single active consumer. */
-void consumer_unstall(struct consumer *c);
+/* Call when no delivery has arrived for a while. It uses any room, however small. With `may_be_shut_out` it also cancels a
+ * full subscription that may be shutting out the newer ones as a single active consumer. */
+void consumer_unstall(struct consumer *c, bool may_be_shut_out);
 /* The queue is known to have a single active consumer (subscriptions.h). That counts until the last subscription ends. */
 void consumer_expect_single_active(struct consumer *c);
 

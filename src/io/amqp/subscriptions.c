@@ -103,9 +103,10 @@ static bool second_is_unserved(const struct subscriptions *s)
     return s->n > 1 && s->v[1].confirmed && !s->v[1].delivered && !s->v[1].surplus;
 }
 
-void subscriptions_note_silence(struct subscriptions *s, uint32_t unacked_of_oldest)
+void subscriptions_note_silence(struct subscriptions *s, uint32_t unacked_of_oldest,
+                                bool may_be_shut_out)
 {
-    if (second_is_unserved(s) && unacked_of_oldest >= s->v[0].prefetch)
+    if (may_be_shut_out && second_is_unserved(s) && unacked_of_oldest >= s->v[0].prefetch)
         s->v[0].surplus = true;
 }
 

@@ -73,10 +73,11 @@ struct subscriptions_count subscriptions_count(const struct subscriptions *s);
 /* NULL when there is none with that serial. */
 struct subscription *subscriptions_find(struct subscriptions *s, uint32_t serial);
 void subscriptions_note_delivery(struct subscriptions *s, struct subscription *sub);
-/* Nothing has arrived for a while. If the oldest subscription is full and the next has never been served,
- * the queue is empty or has a single active consumer. Cancelling the oldest is right in both cases, so it
- * becomes surplus. */
-void subscriptions_note_silence(struct subscriptions *s, uint32_t unacked_of_oldest);
+/* Nothing has arrived for a while. If the oldest subscription is full and the next has never been served, the queue is
+ * empty or has a single active consumer. The oldest becomes surplus only if the latter is possible (`may_be_shut_out`),
+ * because a quorum queue strands the jobs of a cancelled subscription when its node fails. */
+void subscriptions_note_silence(struct subscriptions *s, uint32_t unacked_of_oldest,
+                                bool may_be_shut_out);
 /* Without a subscription the queue may be replaced unnoticed, so single_active ends with the last one. */
 void subscriptions_remove(struct subscriptions *s, struct subscription *sub);
 /* The channel is gone. */

@@ -385,6 +385,21 @@ def _wait_for_counts(daemon):
     wait_until(lambda: daemon.status()["uptime_s"] > since + 3, "three counts of the consumers")
 
 
+def a_node_that_dies_during_the_only_job_does_not_strand_it():
+    """The intake's second subscription gets nothing, just as it would behind a single active consumer."""
+    cluster.take_back_at_once("lone", "^lone$")
+    daemon, uri = _daemon_at_follower("lone", {})
+    with daemon, contextlib.ExitStack() as stack:
+        worker = Worker([uri], "lone")
+        stack.callback(setattr, worker, "stopping", True)
+        wait_until(lambda: worker.subscribed.is_set() and daemon.status()["hold"]["state"] == "holding", "a held queue")
+        Producer(HOME.uri, "lone").publish(1)
+        wait_until(worker.holds_a_job, "the job at the worker")
+        _wait_for_counts(daemon)
+        with cluster.killed(FOLLOWER):
+            equal(_bodies_at_home("lone", 1), [0], "the job")
+
+
 def a_node_that_dies_after_workers_have_moved_strands_no_job_and_ordering_goes_on():
     """Each worker still has a job from RabbitMQ when the node dies. One replica is connected to that node, and one is not."""
     cluster.take_back_at_once("moved", "^moved$")

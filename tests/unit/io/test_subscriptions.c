@@ -82,6 +82,19 @@ START_TEST(a_single_active_consumer_is_noticed_and_replaced)
 }
 END_TEST
 
+START_TEST(a_lone_job_keeps_its_subscription_unless_that_may_shut_out_others)
+{
+    for (int may_be_shut_out = 0; may_be_shut_out <= 1; may_be_shut_out++) {
+        struct subscriptions s = {.most = 500};
+        plan(&s, 1, 0);
+        subscriptions_note_delivery(&s, &s.v[0]);
+        plan(&s, 9, 0);
+        subscriptions_note_silence(&s, 1, may_be_shut_out);
+        ck_assert_int_eq(subscriptions_may_cancel(&s, &s.v[0], 9), may_be_shut_out);
+    }
+}
+END_TEST
+
 START_TEST(a_quota_is_never_exceeded)
 {
     struct subscriptions s = {.most = 500, .quota = 1};
@@ -147,6 +160,7 @@ Suite *suite(void)
         orphans_count_against_the_prefetch,
         an_anchored_queue_gets_a_new_subscription_before_the_last_one_goes,
         a_single_active_consumer_is_noticed_and_replaced,
+        a_lone_job_keeps_its_subscription_unless_that_may_shut_out_others,
         a_quota_is_never_exceeded,
         any_sequence_of_goals_stays_bounded_and_converges,
         the_count_is_uncertain_until_rabbitmq_has_answered,
