@@ -183,8 +183,10 @@ def a_pause_and_a_worker_that_it_does_not_reach():
 
 
 def jobs_of_one_kind_without_reports():
+    """Without a worker, the daemon would report that instead of the missing reports."""
     with Scene() as scene:
         scene.start_with_clock({"backend": "rabbitmq", "proxy.listen": ""})
+        scene.vhost.connection.channel().basic_consume(WORK, lambda *_: None, auto_ack=True)
         with scene.fires("HarbingerNoReports", "HarbingerOneKey"):
             scene.publish(100)
             scene.prometheus.wait_for("sum(harbinger_jobs_total) == 100")
