@@ -206,7 +206,9 @@ public class LiveTest {
         waitUntil(() -> inbox.size() == 2);
         send(intake, 3);
         waitUntil(() -> producer.messageCount(intake) == 3);
-        channel.basicAck(old, true);
+        for (long tag = old; tag < tagOf(inbox.element()); tag++) {
+            channel.basicAck(tag, true);
+        }
         for (int i = 0; i < 7; i++) {
             channel.basicAck(tagOf(inbox.take()), true);
         }

@@ -108,6 +108,9 @@ final class Session {
     }
 
     void settle(long tag, boolean multiple, boolean ok, Sender sender) throws IOException {
+        if (tag > 0 && isEarlier(tag)) {
+            return; // old clients would send the last such tag as 0, which also settles the jobs that are held back
+        }
         Ledger.Settlement settlement;
         settling.lock();
         try {
