@@ -9,7 +9,7 @@ from browser import Page
 from secured import harness
 
 TRAFFIC_S = 150  # enough for several bursts in the charts
-WIDTH = 1100
+WIDTH = 1200
 
 
 def wait_for_address(demo):
