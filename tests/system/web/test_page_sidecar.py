@@ -44,6 +44,8 @@ def it_lists_a_celery_worker_and_its_tasks() -> None:
         shop.work(harness.AMQP, "-c", "2", "-n", "shop@host", "--without-mingle")
         wait_until(lambda: shop.run("sleep.delay(0.05).get(timeout=50)") and daemon.status()["predictor"]["learned"] > 0,
                    what="a duration from an event")
+        # A task beyond the intake's prefetch goes straight to the worker, and is counted but not listed.
+        wait_until(lambda: daemon.status()["intake"]["prefetch"] >= 12, what="room for all tasks")
         shop.run("[sleep.delay(600).id for _ in range(12)]")
         page.wait_column("#running", ["shop@host"] * 2, 1)
         for column, wanted in enumerate(("shop@host", "2", "2")):
