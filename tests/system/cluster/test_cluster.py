@@ -60,6 +60,9 @@ def _finish(group):
         result = results[deployment.setup]
         print(f"# {deployment.intake}: {result.confirmed} jobs, {len(result.lost)} lost, {result.dead_lettered} dead-lettered, "
               f"{result.parked} parked, {result.repeated} repeated", flush=True)
+        if result.lost or 0 < deployment.at_workers < result.repeated:  # the daemons are gone by the time a test fails
+            print(deployment.describe(), *(worker.started for worker in deployment.workers),
+                  *(replica.log() for replica in deployment.replicas), sep="\n", file=sys.stderr)
     return results
 
 
