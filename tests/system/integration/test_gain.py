@@ -115,6 +115,8 @@ def shadow_mode_foretells_and_predictive_mode_looks_back() -> None:
                 config.write("mode: predictive\n")
                 daemon.signal(signal.SIGHUP)
                 harness.wait_until(lambda: daemon.status()["mode"] == "predictive", 20, "the reload")
+                if "proxy.listen" in backend:  # a job that passes before the switch is not in Harbinger's order
+                    daemon.wait_log("event=queue.holds")
                 equal([(queue["jobs"], queue["fifo"]) for queue in _gain(daemon)], [(0, None)], "after the change of mode")
                 _clear_backlog(v, daemon, channel, backlog)
                 _check_gain(daemon, "harbinger", len(backlog))
