@@ -57,7 +57,8 @@ static bool misses_order(const struct stock *s, const struct queue *q)
         return false;
     if (s->work.obstacle == FORWARD_SINGLE_ACTIVE) /* the queue's owner has asked for its order */
         return false;
-    return q->limited[0] != '\0' || s->work.is_unordered || steering_is_unordered(&q->steering);
+    return q->limited[0] != '\0' || s->work.is_unordered ||
+           (!s->work.present && steering_is_unordered(&q->steering));
 }
 
 void checkup_judge(struct queue *q, const struct stock *s, mono_t now)

@@ -12,6 +12,10 @@
 
 enum { MOST_IN_FLEET = MAX_WORKERS / 2 };
 
+/* The verdict on health looks back over many minutes. The number is a prime, so that every story gets long runs. */
+enum { LONG_RUN_EVERY = 23 };
+#define LONG_RUN (20 * 60 * MONO_S)
+
 /* The workers of one deployment. The next deployment gets the other half of the numbers. */
 struct deployment {
     unsigned first, n;
@@ -429,7 +433,8 @@ void scenario_make(struct world *w, uint64_t seed)
     make_site(w);
     story->make(w);
     complete_jobs(w);
-    const struct site *site = w->site;
+    struct site *site = w->site;
+    site->lasts_until = seed % LONG_RUN_EVERY == 0 ? LONG_RUN : 0;
     TRACE(w,
           "STORY %s: replicas=%u unheard=%d wait_for_workers=%d quorum=%d,%d max_length=%u,%u "
           "window=%u bytes=%u prefetch=%u jobs=%u usual=%dms",
