@@ -1,4 +1,4 @@
-/* Undoes what Harbinger has changed in a job that it forwarded or parked (daemon/backend/rewrite.h). Pure. */
+/* Undoes what Harbinger has changed in a job that it forwarded or parked (queue/rewrite.h). Pure. */
 #ifndef HARBINGER_RESTORE_UNFORWARD_H
 #define HARBINGER_RESTORE_UNFORWARD_H
 

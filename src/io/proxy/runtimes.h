@@ -4,7 +4,7 @@
  * the delivery. It is the better number: it is right also for workers that acknowledge before the
  * work, and for those that prefetch.
  *
- * With `backend: rabbitmq`, daemon/learn/celery_events.c reads the same events from RabbitMQ.
+ * With `backend: rabbitmq`, sidecar/celery_events.c reads the same events from RabbitMQ.
  *
  * The events also tell which tasks run. Nothing else does, because Celery acks a task when it starts it. For tenants
  * and limits, an acked task can be *followed* to its end. The ack and the events come over different connections and

@@ -40,8 +40,8 @@ def all_that_the_page_names_exists() -> None:
 
 def wrong_names_are_found() -> None:
     page = ("`hold_step()` in `core/hold/hold.h`, `tests/lib/`, `/status`, `struct hold`, `HOLD_PASSING`, "
-            "`core/gone.c`, `gone()`, `hold_step()` in\n`daemon/steering.c`, `struct gone`, `HOLD_GONE`")
-    equal(_missing(page), ["core/gone.c", "gone", "hold_step in daemon/steering.c", "struct gone", "HOLD_GONE"], "wrong names")
+            "`core/gone.c`, `gone()`, `hold_step()` in\n`proxy/steering.c`, `struct gone`, `HOLD_GONE`")
+    equal(_missing(page), ["core/gone.c", "gone", "hold_step in proxy/steering.c", "struct gone", "HOLD_GONE"], "wrong names")
 
 
 harness.main(globals())
