@@ -109,7 +109,7 @@ struct queue_facts evidence_intake_facts(const struct evidence *e)
 
 bool evidence_spills(const struct evidence *e)
 {
-    return e->conf->spill.enabled && e->conf->backend == CONF_BACKEND_HARBINGER;
+    return e->conf->spill.enabled && e->conf->backend == CONF_BACKEND_PROXY;
 }
 
 /* The first lane stands for all of them, and exists if any does. */
@@ -136,7 +136,7 @@ bool evidence_probe_for(const struct evidence *e, enum need need, struct probe *
         return probe_spill(e, need, out);
     const struct conf *c = e->conf;
     struct queue_facts intake = evidence_intake_facts(e);
-    bool republishes = c->backend == CONF_BACKEND_RABBITMQ;
+    bool republishes = c->backend == CONF_BACKEND_SIDECAR;
     bool inherits_dead_letters =
         republishes && intake.has_dead_letters && evidence_awaits(e, TOPOLOGY_QUEUE, c->work.queue);
     bool restores = republishes && c->work.exchange[0] == '\0' && !e->is_of_daemon;
@@ -368,7 +368,7 @@ bool evidence_next_question(const struct evidence *e, bool own_queues, struct ma
     if (own_queues && e->is_quiet && !e->conf->spill.enabled &&
         next_about_queue(e, e->spill_queue, out))
         return true;
-    if (e->conf->backend != CONF_BACKEND_HARBINGER)
+    if (e->conf->backend != CONF_BACKEND_PROXY)
         return !own_queues &&
                evidence_answer(e, QUESTION_QUEUE(e->conf->work.queue), NULL) != NULL &&
                evidence_is_open(e, QUESTION_QUEUE_SOURCES(e->conf->work.queue), out);

@@ -111,7 +111,7 @@ enum forward_obstacle judge_forwarding(const struct evidence *e, uint32_t intake
     const struct conf *c = e->conf;
     const struct probe *count = &e->probes[NEED_COUNT_WORK];
     struct probe needed;
-    if (c->backend != CONF_BACKEND_RABBITMQ || c->work.exchange[0] != '\0' ||
+    if (c->backend != CONF_BACKEND_SIDECAR || c->work.exchange[0] != '\0' ||
         (evidence_probe_for(e, NEED_COUNT_WORK, &needed) && count->result == PROBE_UNANSWERED))
         return FORWARD_NO_OBSTACLE;
     enum forward_obstacle obstacle = forward_judge_consumers(
@@ -128,7 +128,7 @@ static void judge_workers(const struct judge *j, const struct judged_queue *inta
                           const struct judged_queue *work)
 {
     const struct probe *count = &j->evidence->probes[NEED_COUNT_WORK];
-    bool republishes = j->conf->backend == CONF_BACKEND_RABBITMQ;
+    bool republishes = j->conf->backend == CONF_BACKEND_SIDECAR;
     struct probe needed;
     if (evidence_probe_for(j->evidence, NEED_COUNT_WORK, &needed) &&
         count->result == PROBE_UNANSWERED) {

@@ -53,7 +53,7 @@ static void judge_life(const struct judge *j, const struct judged_queue *q)
     if (q->settings.auto_delete)
         verdict_found(
             j->verdict, q->where, "declare it without auto-delete",
-            q->role == JUDGED_INTAKE && j->conf->backend == CONF_BACKEND_RABBITMQ
+            q->role == JUDGED_INTAKE && j->conf->backend == CONF_BACKEND_SIDECAR
                 ? "is deleted when its last consumer leaves: with backend rabbitmq that is "
                   "harbingerd, so the queue and its jobs do not survive a restart of the daemon"
                 : "is deleted when its last consumer leaves");
@@ -143,8 +143,7 @@ static void judge_consumers(const struct judge *j, const struct judged_queue *q)
     json_int_t widest = 0;
     const json_t *one;
     /* The proxy narrows the window of every consumer that acks. */
-    bool narrowed = j->conf->backend == CONF_BACKEND_HARBINGER &&
-                    j->conf->proxy.listen[0] != '\0' &&
+    bool narrowed = j->conf->backend == CONF_BACKEND_PROXY && j->conf->proxy.listen[0] != '\0' &&
                     (j->conf->proxy.narrow_windows || j->conf->proxy.max_window > 0);
     json_array_foreach(q->settings.consumers, i, one)
     {
@@ -163,7 +162,7 @@ static void judge_consumers(const struct judge *j, const struct judged_queue *q)
         snprintf(largest, sizeof largest, "%" JSON_INTEGER_FORMAT, widest);
     verdict_found(
         j->verdict, q->where,
-        j->conf->backend == CONF_BACKEND_HARBINGER
+        j->conf->backend == CONF_BACKEND_PROXY
             ? "let the workers ack each job after the work, and keep proxy.narrow_windows on"
             : "use manual acks and a prefetch near the number of jobs that run at once, or "
               "HARBINGER_WORKER_PREFETCH=auto for one job at a time (Celery: leave "
@@ -177,7 +176,7 @@ static void judge_consumers(const struct judge *j, const struct judged_queue *q)
 /* While no daemon runs, the workers' reports and statuses expire in their queue. */
 static void judge_expired_reports(const struct judge *j, const struct judged_queue *q)
 {
-    if (j->conf->backend == CONF_BACKEND_RABBITMQ && q->facts.has_dead_letters)
+    if (j->conf->backend == CONF_BACKEND_SIDECAR && q->facts.has_dead_letters)
         verdict_found(j->verdict, q->where,
                       "leave it out of the policy that sets the dead-letter exchange",
                       "has a dead-letter exchange, which gets the workers' reports while "
@@ -207,7 +206,7 @@ static bool is_own_source(const struct conf *c, const char *exchange)
 void judge_work_bindings(const struct judge *j, const struct judged_queue *work)
 {
     const char *name = j->conf->work.queue, *why;
-    if (j->conf->backend != CONF_BACKEND_RABBITMQ || j->conf->work.exchange[0] != '\0' ||
+    if (j->conf->backend != CONF_BACKEND_SIDECAR || j->conf->work.exchange[0] != '\0' ||
         evidence_answer(j->evidence, QUESTION_QUEUE(name), NULL) == NULL)
         return;
     const json_t *all = evidence_answer(j->evidence, QUESTION_QUEUE_SOURCES(name), &why);

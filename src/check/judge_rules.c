@@ -54,7 +54,7 @@ bool judge_steps_aside(const struct evidence *e, struct step_aside *out)
     struct queue_facts facts = e->intake_in_force != NULL ? *e->intake_in_force : intake_facts(e);
     if (facts.partition == PARTITION_UNDECIDED)
         facts.partition = PARTITION_NONE;
-    return e->conf->backend == CONF_BACKEND_HARBINGER &&
+    return e->conf->backend == CONF_BACKEND_PROXY &&
            queue_steps_aside(e->conf, &facts, e->version, out);
 }
 
@@ -279,7 +279,7 @@ void judge_rules(const struct judge *j, const struct judged_queue *intake,
                  const struct judged_queue *work)
 {
     struct rules r = {
-        .judge = j, .intake = intake, .republishes = j->conf->backend == CONF_BACKEND_RABBITMQ};
+        .judge = j, .intake = intake, .republishes = j->conf->backend == CONF_BACKEND_SIDECAR};
     judge_stepping_aside(&r);
     if (r.republishes) {
         judge_gaps(&r, work);

@@ -245,14 +245,14 @@ unsigned conf_intake_channels(const struct conf *c)
 {
     if (c->intake.channels > 0)
         return c->intake.channels;
-    return c->backend == CONF_BACKEND_HARBINGER ? 8 : 1;
+    return c->backend == CONF_BACKEND_PROXY ? 8 : 1;
 }
 
 unsigned conf_channel_window(const struct conf *c)
 {
     if (c->intake.window > 0)
         return c->intake.window;
-    return c->backend == CONF_BACKEND_HARBINGER ? 500 : 250;
+    return c->backend == CONF_BACKEND_PROXY ? 500 : 250;
 }
 
 unsigned conf_intake_window(const struct conf *c)
@@ -262,7 +262,7 @@ unsigned conf_intake_window(const struct conf *c)
 
 unsigned conf_deep_window(const struct conf *c)
 {
-    bool grows = c->backend == CONF_BACKEND_HARBINGER && c->intake.window == 0 &&
+    bool grows = c->backend == CONF_BACKEND_PROXY && c->intake.window == 0 &&
                  c->intake.channels == 0 && !c->spill.enabled &&
                  conf_place_of(c, "intake.per_worker")->by == CONF_BY_DEFAULT;
     return conf_intake_window(c) * (grows ? 8 : 1);

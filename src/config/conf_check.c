@@ -144,7 +144,7 @@ static const char *cause_of_order(const struct conf *c)
 static void check_levels_by_hand(struct conf_checker *k)
 {
     const struct conf *c = k->c;
-    if (c->policy != CONF_POLICY_SEPT || c->backend != CONF_BACKEND_HARBINGER ||
+    if (c->policy != CONF_POLICY_SEPT || c->backend != CONF_BACKEND_PROXY ||
         c->broker.order == CONF_ORDER_FIFO)
         return;
     if (c->mode == CONF_MODE_STATIC)
@@ -209,7 +209,7 @@ static void check_chain(struct conf_checker *k)
 
 static void check_needs_broker(struct conf_checker *k, const char *key, bool is_set)
 {
-    if (is_set && !is_inherited(k->c, key) && !conf_uses_backend(k->c, CONF_BACKEND_HARBINGER))
+    if (is_set && !is_inherited(k->c, key) && !conf_uses_backend(k->c, CONF_BACKEND_PROXY))
         disagree(k, key, "backend",
                  "%s: needs backend: proxy; with backend: sidecar, RabbitMQ chooses each worker's "
                  "next job",
@@ -221,7 +221,7 @@ static void check_tenants(struct conf_checker *k)
 {
     const char *other = k->c->fair.tenant.n > 0 ? conf_obstacle_to_tiers(k->c) : NULL;
     if (other != NULL && !is_inherited(k->c, "fair.tenant") &&
-        !conf_uses_backend(k->c, CONF_BACKEND_HARBINGER))
+        !conf_uses_backend(k->c, CONF_BACKEND_PROXY))
         disagree(k, "fair.tenant", other,
                  "fair.tenant: the sidecar must choose its work queue's priorities itself; remove "
                  "%s, or set backend: proxy",
@@ -234,7 +234,7 @@ static void check_reserve(struct conf_checker *k)
     const struct conf *c = k->c;
     if (c->sept.reserve == 0 || is_inherited(c, "sept.reserve"))
         return;
-    if (!conf_uses_backend(c, CONF_BACKEND_HARBINGER))
+    if (!conf_uses_backend(c, CONF_BACKEND_PROXY))
         disagree(k, "sept.reserve", "backend",
                  "sept.reserve: needs backend: proxy; with backend: sidecar, RabbitMQ gives "
                  "the next job to any free worker");
@@ -250,8 +250,7 @@ static void check_proxy(struct conf_checker *k)
 {
     const struct conf *c = k->c;
     struct hostport at;
-    if (c->proxy.listen[0] != '\0' && !c->is_listed &&
-        !conf_uses_backend(c, CONF_BACKEND_HARBINGER))
+    if (c->proxy.listen[0] != '\0' && !c->is_listed && !conf_uses_backend(c, CONF_BACKEND_PROXY))
         disagree(k, "proxy.listen", "backend",
                  "proxy.listen: needs backend: proxy; with backend: sidecar, workers connect "
                  "directly to RabbitMQ");

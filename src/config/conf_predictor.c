@@ -21,7 +21,7 @@ static enum hb_summary summary_of(enum conf_summary summary)
 
 static void sept_options(const struct conf *c, struct hb_predictor_options *out)
 {
-    bool in_rabbitmq = c->backend == CONF_BACKEND_RABBITMQ;
+    bool in_rabbitmq = c->backend == CONF_BACKEND_SIDECAR;
     hb_predictor_options_sept(out);
     out->work_ratio = in_rabbitmq ? RATIO_IN_RABBITMQ : RATIO_HERE;
     if (c->sept.work_ratio > 0)

@@ -15,7 +15,7 @@ size_t exposure_find(const struct conf *c, struct exposure out[EXPOSURE_MAX])
 {
     /* Only the harbinger backend opens the gRPC port. The proxy needs no token, because RabbitMQ checks each
      * worker's login. */
-    bool has_grpc = c->proxy.listen[0] != '\0' || conf_uses_backend(c, CONF_BACKEND_HARBINGER);
+    bool has_grpc = c->proxy.listen[0] != '\0' || conf_uses_backend(c, CONF_BACKEND_PROXY);
     const char *grpc = has_grpc ? c->rpc.listen : "";
     const struct {
         const char *protection;

@@ -76,7 +76,7 @@ static void check_entry(struct conf_checker *k, const struct conf_entry *e)
     if (e->match == NULL || conf_place_of(c, "backend")->wrong ||
         conf_place_of(e->overrides, "backend")->wrong || conf_place_of(c, "proxy.listen")->wrong)
         return;
-    if (conf_entry_backend(c, e) != CONF_BACKEND_HARBINGER || c->proxy.listen[0] == '\0')
+    if (conf_entry_backend(c, e) != CONF_BACKEND_PROXY || c->proxy.listen[0] == '\0')
         fail(
             k, e, NULL,
             "match: needs backend: proxy and proxy.listen, because Harbinger finds a matching "

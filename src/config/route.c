@@ -4,7 +4,7 @@
 
 bool route_is_wanted(const struct conf *c)
 {
-    return c->backend == CONF_BACKEND_RABBITMQ && c->work.exchange[0] == '\0' &&
+    return c->backend == CONF_BACKEND_SIDECAR && c->work.exchange[0] == '\0' &&
            c->work.routing_key != CONF_KEY_QUEUE;
 }
 

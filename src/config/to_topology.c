@@ -84,7 +84,7 @@ static void add_destination(const struct conf *c, struct topology_of *t)
 static void add_reports(const struct conf *c, struct topology_of *t)
 {
     bool on_demand = c->amqp.topology == CONF_TOPOLOGY_DECLARE && c->is_listed &&
-                     c->backend == CONF_BACKEND_HARBINGER;
+                     c->backend == CONF_BACKEND_PROXY;
     t->report_args[0] = (struct topology_arg){.name = "x-max-length", .number = REPORTS_MAX_LENGTH};
     t->report_args[1] = (struct topology_arg){.name = "x-message-ttl", .number = REPORTS_TTL_MS};
     t->report_args[2] = (struct topology_arg){.name = "x-overflow", .text = "drop-head"};
@@ -138,9 +138,9 @@ void topology_of(const struct conf *c, struct topology_of *out)
                                       .may_be_missing = !c->intake.create});
     add(out, topology_parked_queue(c));
     /* The runbook has a policy dead-letter the work queue's jobs to it, and policies may be hidden. */
-    if (c->backend == CONF_BACKEND_RABBITMQ && !c->is_listed)
+    if (c->backend == CONF_BACKEND_SIDECAR && !c->is_listed)
         out->objects[TOPOLOGY_PARKED].on_demand = false;
-    if (c->backend == CONF_BACKEND_RABBITMQ)
+    if (c->backend == CONF_BACKEND_SIDECAR)
         add_destination(c, out);
     else if (c->proxy.listen[0] != '\0' && c->proxy.serve_work_queue)
         add_stand_in(c, out);

@@ -159,5 +159,5 @@ int checks_all(const struct conf *c, struct conf_errors *errors)
 {
     int r = checks_connection(c, errors);
     r = both(r, check_http_files(c, errors));
-    return conf_uses_backend(c, CONF_BACKEND_HARBINGER) ? both(r, check_entrances(c, errors)) : r;
+    return conf_uses_backend(c, CONF_BACKEND_PROXY) ? both(r, check_entrances(c, errors)) : r;
 }

@@ -17,7 +17,7 @@ static uint64_t n_needed(const struct roster *r)
     const struct conf *c = r->options.conf;
     uint64_t n =
         PER_PROCESS + (uint64_t)PER_QUEUE * r->n_members + PER_VHOST * list_length(&r->vhosts);
-    if (!conf_uses_backend(c, CONF_BACKEND_HARBINGER))
+    if (!conf_uses_backend(c, CONF_BACKEND_PROXY))
         return n;
     if (c->proxy.listen[0] != '\0')
         n += (uint64_t)PER_WORKER * c->proxy.max_connections;

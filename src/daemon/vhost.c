@@ -31,7 +31,7 @@ static struct own_link *own_link_at(struct list *node)
 static unsigned channels_of(const struct conf *queue)
 {
     return conf_intake_channels(queue) + OTHER_CHANNELS +
-           (queue->backend == CONF_BACKEND_RABBITMQ ? WORK_QUEUE_CHANNELS : 0);
+           (queue->backend == CONF_BACKEND_SIDECAR ? WORK_QUEUE_CHANNELS : 0);
 }
 
 /* A closing channel keeps its number for a moment, so some numbers stay free. */

@@ -80,7 +80,7 @@ void daemon_grpc_port(const struct args *w, const struct conf *c, struct daemon_
                         : access(c->rpc.token_file, R_OK) == 0 ? c->rpc.token_file
                                                                : "";
     *out = (struct daemon_port){0};
-    if (!conf_uses_backend(c, CONF_BACKEND_HARBINGER) || c->rpc.listen[0] == '\0')
+    if (!conf_uses_backend(c, CONF_BACKEND_PROXY) || c->rpc.listen[0] == '\0')
         return;
     if (access(socket, W_OK) == 0)
         snprintf(out->address, sizeof out->address, "unix:%s", socket);

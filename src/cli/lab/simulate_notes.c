@@ -9,7 +9,7 @@
 
 static const char *backend_of(const struct simulate_run *r)
 {
-    return r->conf->backend == CONF_BACKEND_RABBITMQ ? "rabbitmq" : "harbinger";
+    return r->conf->backend == CONF_BACKEND_SIDECAR ? "rabbitmq" : "harbinger";
 }
 
 json_t *simulate_daemon_json(const struct simulate_run *r)
@@ -58,7 +58,7 @@ static void print_daemon(const struct simulate *s, unsigned arm)
         printf("  The sidecar has no fair share with %s.\n", conf_obstacle_to_tiers(r->conf));
     if (r->conf->mode == CONF_MODE_SHADOW)
         puts("  Shadow mode keeps the order. Try --set mode=predictive.");
-    if (r->conf->backend == CONF_BACKEND_RABBITMQ && r->conf->work.type == CONF_WORK_QUORUM)
+    if (r->conf->backend == CONF_BACKEND_SIDECAR && r->conf->work.type == CONF_WORK_QUORUM)
         puts("  The simulated work queue is a classic one. A quorum queue can gain less.");
 }
 

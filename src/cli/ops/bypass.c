@@ -228,7 +228,7 @@ static int switch_queue(struct switching *s, const struct conf *all, const struc
 {
     struct rabbit *r = &s->rabbit;
     const char *queue = own->intake.queue;
-    if (own->backend == CONF_BACKEND_RABBITMQ) {
+    if (own->backend == CONF_BACKEND_SIDECAR) {
         fprintf(stderr,
                 "harbinger: '%s' has backend: sidecar, which cannot be bypassed. Its waiting jobs "
                 "are in RabbitMQ already, in the work queue; stop harbingerd to keep new ones in "

@@ -52,7 +52,7 @@ static void warn_of_backlog(struct rabbit *r, const struct evidence *e, struct h
     char what[80];
     const struct probe *work = &e->probes[NEED_COUNT_WORK];
     bool is_finding =
-        r->conf->backend == CONF_BACKEND_RABBITMQ && work->n_ready > 0 && work->n_consumers == 0;
+        r->conf->backend == CONF_BACKEND_SIDECAR && work->n_ready > 0 && work->n_consumers == 0;
     if (is_finding || e->found[0].away || link_is_blocked(r->link) ||
         !ask_count(r, r->conf->intake.queue, &count) || count.ready == 0 || count.consumers > 0)
         return;

@@ -173,7 +173,7 @@ static int begin(struct server *s)
     int code = args_given(w, "http") ? CLI_OK : server_find(s);
     if (code != CLI_OK || s->peer != NULL)
         return code;
-    if (!args_given(w, "http") && !conf_uses_backend(&w->daemon->conf, CONF_BACKEND_HARBINGER)) {
+    if (!args_given(w, "http") && !conf_uses_backend(&w->daemon->conf, CONF_BACKEND_PROXY)) {
         fprintf(stderr,
                 "harbinger: %s has backend: sidecar, whose waiting jobs are in RabbitMQ; stop "
                 "harbingerd with SIGTERM instead. For another daemon, use -c or --connect\n",

@@ -180,7 +180,7 @@ void hold_report_add(struct hold_report *h, struct rabbit *r, const struct evide
     struct caller *c = caller_new(r, h->daemon_conf);
     if (c == NULL)
         return;
-    if (r->conf->backend == CONF_BACKEND_HARBINGER)
+    if (r->conf->backend == CONF_BACKEND_PROXY)
         ask_proxies(h, c);
     else
         ask_sidecars(h, c, e, verdict_blames(v, JUDGE_RULE_WORKERS));

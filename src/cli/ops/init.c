@@ -270,7 +270,7 @@ static int check_found(const struct init_request *request, const struct found_qu
 {
     size_t n = found_queues_listed(found);
     if ((n > 0 && n <= CONF_MAX_QUEUES) ||
-        (request->n_names == 0 && request->conf->backend == CONF_BACKEND_HARBINGER))
+        (request->n_names == 0 && request->conf->backend == CONF_BACKEND_PROXY))
         return CLI_OK;
     if (request->n_names == 0)
         fprintf(stderr,
@@ -333,7 +333,7 @@ int cli_init(struct args *w)
     int code = check_words(w);
     if (code == CLI_OK)
         code = load_options(w, &in.conf);
-    if (code == CLI_OK && in.conf.backend == CONF_BACKEND_RABBITMQ && w->n_repeated == 0 &&
+    if (code == CLI_OK && in.conf.backend == CONF_BACKEND_SIDECAR && w->n_repeated == 0 &&
         in.conf.management.uri[0] == '\0')
         code = args_usage(
             w, "--backend sidecar: name your queues with --queue, or let --management find them");

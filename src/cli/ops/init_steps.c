@@ -277,10 +277,10 @@ int init_next_steps(const struct init_plan *plan, const char *prefix, struct buf
     init_put(&w, "%sNext steps:\n", prefix);
     put_command(&w, plan, prefix,
                 "1. Review the list of queues, and check the setup: harbinger check");
-    if (plan->request->conf->backend == CONF_BACKEND_RABBITMQ)
+    if (plan->request->conf->backend == CONF_BACKEND_SIDECAR)
         put_quorum_choices(&w, plan, prefix);
     put_command(&w, plan, prefix, "2. Start the daemon: harbingerd");
-    if (plan->request->conf->backend == CONF_BACKEND_RABBITMQ)
+    if (plan->request->conf->backend == CONF_BACKEND_SIDECAR)
         put_sidecar_steps(&w, plan, prefix);
     else
         put_proxy_steps(&w, plan, prefix);

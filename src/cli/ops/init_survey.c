@@ -39,7 +39,7 @@ size_t found_queues_listed(const struct found_queues *found)
 const struct found_queue *init_sole_intake(const struct init_request *request,
                                            const struct found_queues *found)
 {
-    if (request->conf->backend != CONF_BACKEND_RABBITMQ || found_queues_listed(found) != 1)
+    if (request->conf->backend != CONF_BACKEND_SIDECAR || found_queues_listed(found) != 1)
         return NULL;
     const struct found_queue *q = found->v;
     while (q->left_out != NULL)
@@ -149,7 +149,7 @@ static int take_all(const struct init_request *request, const json_t *answers,
             return ERR_NOMEM;
         describe(q, answer, version);
         /* The sidecar creates a work queue for each entry, and may move messages into it. */
-        if (request->conf->backend == CONF_BACKEND_RABBITMQ && q->left_out == NULL &&
+        if (request->conf->backend == CONF_BACKEND_SIDECAR && q->left_out == NULL &&
             json_integer_value(json_object_get(answer, "consumers")) == 0)
             q->left_out =
                 "the management API shows no consumer, so it may be a dead-letter or delay queue; "
@@ -174,7 +174,7 @@ static void look_up(struct rabbit *r, const json_t *answers, struct found_queue 
             q->left_out = "it is exclusive to one connection";
         snprintf(q->note, sizeof q->note, "%s",
                  r->refused_with == AMQP_NOT_FOUND ? "does not exist yet; check the name" : "");
-    } else if (answers == NULL && r->conf->backend == CONF_BACKEND_RABBITMQ) {
+    } else if (answers == NULL && r->conf->backend == CONF_BACKEND_SIDECAR) {
         struct queue_facts facts = {0};
         q->is_quorum = ask_facts(r, q->name, &facts) && facts.type == TOPOLOGY_QUORUM;
     }

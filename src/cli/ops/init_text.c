@@ -187,14 +187,14 @@ static void put_options(struct init_writer *w, const struct kept *k, const char 
 
 static bool had_sidecar(const struct conf *old)
 {
-    return old != NULL && conf_uses_backend(old, CONF_BACKEND_RABBITMQ);
+    return old != NULL && conf_uses_backend(old, CONF_BACKEND_SIDECAR);
 }
 
 /* Adds those recommended options to *k that the old file does not set at its top level. */
 static void recommend(struct init_writer *w, const struct init_request *request, struct kept *k)
 {
     struct kept top = {0};
-    if (request->conf->backend != CONF_BACKEND_RABBITMQ)
+    if (request->conf->backend != CONF_BACKEND_SIDECAR)
         return;
     init_writer_check(w, kept_at_top(request->old, true, &top));
     for (size_t i = 0; i < ARRAY_SIZE(recommended); i++) {
@@ -349,10 +349,10 @@ int init_configuration(const struct init_plan *plan, struct buf *out)
     init_put(&w, "# Written by harbinger init. harbinger.yaml(5) describes all options.\n#\n");
     if (w.result == 0)
         w.result = init_next_steps(plan, "# ", out);
-    init_put(&w, "%s", c->backend == CONF_BACKEND_RABBITMQ ? sidecar : proxy);
+    init_put(&w, "%s", c->backend == CONF_BACKEND_SIDECAR ? sidecar : proxy);
     put_amqp(&w, plan);
     put_management(&w, c);
-    if (c->backend == CONF_BACKEND_RABBITMQ)
+    if (c->backend == CONF_BACKEND_SIDECAR)
         put_http(&w, c);
     else
         put_proxy_listeners(&w, c);

@@ -132,7 +132,7 @@ static void choose_intake(const struct redrive *r, const struct props *props,
  * once the command has ended. */
 static bool makes_copies(const struct conf *conf)
 {
-    return conf->backend == CONF_BACKEND_HARBINGER && conf->work.exchange[0] == '\0' &&
+    return conf->backend == CONF_BACKEND_PROXY && conf->work.exchange[0] == '\0' &&
            !route_is_wanted(conf);
 }
 

@@ -336,7 +336,7 @@ static int tell_replicas(const struct conf *all, const struct conf *own, enum ro
 {
     struct rabbit r;
     struct caller *c = NULL;
-    if (own->backend == CONF_BACKEND_RABBITMQ) {
+    if (own->backend == CONF_BACKEND_SIDECAR) {
         fprintf(stderr,
                 "harbinger: '%s' has backend: sidecar, where RabbitMQ chooses each worker's next "
                 "job. Pausing a kind needs backend: proxy\n",

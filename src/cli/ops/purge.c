@@ -289,7 +289,7 @@ static int purge_stages(struct purge *p)
         return rabbit_failed(p, "any job, because the intake could not be purged");
     purged(p, "intake", p->n_intake, "from the queue", p->conf.intake.queue);
     int spilled = purge_spilled(p) ? CLI_OK : rabbit_failed(p, "the spill queues");
-    int code = p->conf.backend == CONF_BACKEND_HARBINGER ? purge_held(p) : purge_work(p);
+    int code = p->conf.backend == CONF_BACKEND_PROXY ? purge_held(p) : purge_work(p);
     if (spilled == CLI_OK && p->has_spill_queues && !purge_spilled(p))
         spilled = rabbit_failed(p, "the spill queues");
     if (p->has_spill_queues)
@@ -320,7 +320,7 @@ static int run(struct purge *p)
         return args_usage(p->words,
                           "this drops all waiting jobs of '%s' and cannot be undone: add --yes",
                           p->conf.intake.queue);
-    int code = p->conf.backend == CONF_BACKEND_HARBINGER ? prepare_grpc(p) : CLI_OK;
+    int code = p->conf.backend == CONF_BACKEND_PROXY ? prepare_grpc(p) : CLI_OK;
     if (code == CLI_OK)
         code = purge_and_report(p);
     server_close(&p->server);

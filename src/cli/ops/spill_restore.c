@@ -218,7 +218,7 @@ static int report(struct restore_command *r)
 static bool find_users(struct restore_command *r)
 {
     struct queue_count reports = {0};
-    bool may_forward = r->from_work_queue && r->conf.backend == CONF_BACKEND_RABBITMQ;
+    bool may_forward = r->from_work_queue && r->conf.backend == CONF_BACKEND_SIDECAR;
     if (may_forward && !ask_count(&r->rabbit, r->conf.reports.queue, &reports))
         return false;
     if (reports.consumers > 0)

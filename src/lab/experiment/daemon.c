@@ -34,7 +34,7 @@ static void take_order(struct hb_broker_options *to, const struct conf *c)
 {
     struct hb_broker_options from;
     conf_broker_options(c, &from);
-    bool by_priorities = c->backend == CONF_BACKEND_RABBITMQ;
+    bool by_priorities = c->backend == CONF_BACKEND_SIDECAR;
     to->order = by_priorities ? HB_ORDER_PAPER : from.order;
     to->aging_threshold_ns = by_priorities ? 0 : from.aging_threshold_ns;
     to->aging_interval_ns = from.aging_interval_ns;
@@ -54,7 +54,7 @@ static void take_conf(struct sim_options *o, const struct conf *c)
     o->fields = c->key.fields == CONF_FIELDS_AUTO ? SIM_FIELDS_AUTO : SIM_FIELDS_OFF;
     o->chain = c->key.chain && c->policy == CONF_POLICY_SEPT;
     o->fair = c->fair.tenant.n > 0;
-    o->by_priorities = c->backend == CONF_BACKEND_RABBITMQ;
+    o->by_priorities = c->backend == CONF_BACKEND_SIDECAR;
     o->reserve = c->sept.reserve == CONF_RESERVE_AUTO ? SIM_RESERVE_AUTO : c->sept.reserve;
     conf_predictor_options(c, &o->predictor);
     take_order(&o->broker, c);
@@ -63,7 +63,7 @@ static void take_conf(struct sim_options *o, const struct conf *c)
 /* `backend: sidecar` republishes every job at once and never sees the workers, so it has none of these limits. */
 static void take_limits(struct sim_options *o, const struct conf *c)
 {
-    if (c->backend == CONF_BACKEND_RABBITMQ)
+    if (c->backend == CONF_BACKEND_SIDECAR)
         return;
     bool is_quorum = o->intake.queue_type == SIM_QUORUM;
     o->intake.window = is_quorum ? conf_intake_window(c) : conf_deep_window(c);

@@ -120,7 +120,7 @@ static int map(void *ctx, struct text key)
 
 static bool has_limits(const struct simulate_run *r)
 {
-    return r->all->applies_limits && r->conf != NULL && r->conf->backend == CONF_BACKEND_HARBINGER;
+    return r->all->applies_limits && r->conf != NULL && r->conf->backend == CONF_BACKEND_PROXY;
 }
 
 static uint32_t limit(void *ctx, size_t i, struct text *kind)

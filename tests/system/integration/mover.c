@@ -40,7 +40,7 @@ int main(int argc, char **argv)
     (void)signal(SIGPIPE, SIG_IGN);
     struct event_base *base = event_base_new();
     struct conf conf = {
-        .backend = CONF_BACKEND_RABBITMQ,
+        .backend = CONF_BACKEND_SIDECAR,
         .amqp = {.topology = CONF_TOPOLOGY_DECLARE, .confirm_timeout = 30 * MONO_S},
         .intake = {.queue = (char[]){"harbinger.intake"}, .window_bytes = 1 << 20},
         .work = {.queue = (char[]){"harbinger.work"},

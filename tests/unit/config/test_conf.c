@@ -388,16 +388,16 @@ END_TEST
 START_TEST(each_backend_has_two_names)
 {
     struct conf c = load("backend: proxy\nqueues: [{name: a, backend: sidecar}]\n");
-    ck_assert_int_eq(c.backend, CONF_BACKEND_HARBINGER);
-    ck_assert_int_eq(c.queues.v[0].overrides->backend, CONF_BACKEND_RABBITMQ);
+    ck_assert_int_eq(c.backend, CONF_BACKEND_PROXY);
+    ck_assert_int_eq(c.queues.v[0].overrides->backend, CONF_BACKEND_SIDECAR);
     ck_assert_int_eq(conf_set(&c, "backend=sidecar", NULL), 0);
-    ck_assert_int_eq(c.backend, CONF_BACKEND_RABBITMQ);
+    ck_assert_int_eq(c.backend, CONF_BACKEND_SIDECAR);
     conf_fini(&c);
 
     char variable[] = "HARBINGER_BACKEND=proxy";
     ck_assert_int_eq(
         conf_load(&(struct conf_from){.environment = (char *[]){variable, NULL}}, &c, NULL), 0);
-    ck_assert_int_eq(c.backend, CONF_BACKEND_HARBINGER);
+    ck_assert_int_eq(c.backend, CONF_BACKEND_PROXY);
     conf_fini(&c);
 }
 END_TEST

@@ -257,8 +257,8 @@ START_TEST(backends_and_policies_can_be_mixed)
          &c);
     resolve(&c, "/", "a", &a);
     resolve(&c, "/", "b", &b);
-    ck_assert(conf_uses_backend(&c, CONF_BACKEND_HARBINGER));
-    ck_assert(a.backend == CONF_BACKEND_RABBITMQ && b.backend == CONF_BACKEND_HARBINGER);
+    ck_assert(conf_uses_backend(&c, CONF_BACKEND_PROXY));
+    ck_assert(a.backend == CONF_BACKEND_SIDECAR && b.backend == CONF_BACKEND_PROXY);
     conf_fini(&a);
     conf_fini(&b);
     conf_fini(&c);
