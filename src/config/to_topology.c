@@ -38,6 +38,7 @@ static void inherit(const void *ctx, struct server_version version, unsigned n_r
 
 static void add_work_queue(const struct conf *c, struct topology_of *t)
 {
+    t->has_heir = true;
     t->work_facts = &t->facts[t->n];
     add(t, (struct topology_object){.kind = TOPOLOGY_QUEUE,
                                     .name = c->work.queue,

@@ -20,6 +20,7 @@ struct topology_of {
     /* What a new work queue inherits. It is facts[0], unless the owner points it to facts of its own. */
     const struct queue_facts *intake_facts;
     const struct queue_facts *work_facts; /* all zero if no work queue is used */
+    bool has_heir;                        /* a work queue is created with the intake's rules */
     struct topology_arg work_args[1], report_args[3];
     char route_exchange[ROUTE_NAME_BYTES]; /* "" when the configuration has none */
 };

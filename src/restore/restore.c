@@ -389,24 +389,23 @@ static void unsubscribe(struct restore *r)
     enter(r, CANCELLING);
 }
 
-/* Merging the spill queues needs a whole batch of each. The daemon starts with one job, so that a
+/* A command merges the spill queues with a whole batch of each. The daemon starts with one job, so that a
  * lasting failure touches no others, and it learns their size before it holds many. */
 static uint16_t prefetch_for(const struct restore *r, uint64_t n_wanted)
 {
     uint64_t n = minimum(n_wanted, r->o.batch);
-    if (!reads_work_queue(r))
-        return r->o.batch;
     if (r->o.is_command)
-        return (uint16_t)n;
-    uint64_t n_in_memory = r->o.conf->intake.window_bytes / maximum(r->largest_bytes, 1);
+        return reads_work_queue(r) ? (uint16_t)n : r->o.batch;
+    uint64_t n_in_memory = r->o.conf->intake.window_bytes / maximum(r->largest_bytes, 1) /
+                           maximum(r->o.n_spill_queues, 1);
     return (uint16_t)minimum(n, maximum(minimum(8 * r->outcome.n_moved, n_in_memory), 1));
 }
 
 /* Whether an ack would bring a batch of about the wanted size, and no more. */
 static bool suits(const struct restore *r, const struct restore_reader_view *v)
 {
-    return !reads_work_queue(r) ||
-           (v->n_uncopied == 0 && v->prefetch <= r->prefetch && r->prefetch < 2 * v->prefetch);
+    return (!reads_work_queue(r) || v->n_uncopied == 0) && v->prefetch <= r->prefetch &&
+           r->prefetch < 2 * v->prefetch;
 }
 
 static void yield_to_consumer(struct restore *r)

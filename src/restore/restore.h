@@ -44,14 +44,15 @@ struct restore_options {
     void (*on_end)(void *ctx);
     void *ctx;
 
+    /* If there are any, they are read instead of the work queue. All must exist. */
+    const struct restore_source *spill_queues;
+    size_t n_spill_queues;
+
     /* The daemon leaves the rest at zero. */
     bool is_command;
     bool ignores_limit;
     bool intake_rejects; /* a full intake refuses new jobs instead of dropping old ones */
     uint16_t batch;      /* 0 means RESTORE_USUAL_BATCH */
-    /* If there are any, they are read instead of the work queue. All must exist. */
-    const struct restore_source *spill_queues;
-    size_t n_spill_queues;
 };
 
 struct restore_outcome {

@@ -14,10 +14,10 @@ flood = executable('flood', 'flood.c', dependencies: dep_rabbitmq)
 crowd = executable('crowd', 'crowd.c', dependencies: [dep_rabbitmq, dep_threads])
 
 rpc_server = executable('rpc_server', 'rpc_server.c', dependencies: [rpc_dep, pipeline_dep])
-proxy_server = executable('proxy_server', 'proxy_server.c', dependencies: [proxy_dep, broker_dep])
+proxy_server = executable('proxy_server', 'proxy_server.c', dependencies: [io_proxy_dep, broker_dep])
 # A session of the AMQP proxy without sockets.
-proxy_world_lib = static_library('proxy_world', 'proxy_world.c', include_directories: tests_inc, dependencies: proxy_dep)
-proxy_world_dep = declare_dependency(link_with: proxy_world_lib, include_directories: tests_inc, dependencies: proxy_dep)
+proxy_world_lib = static_library('proxy_world', 'proxy_world.c', include_directories: tests_inc, dependencies: io_proxy_dep)
+proxy_world_dep = declare_dependency(link_with: proxy_world_lib, include_directories: tests_inc, dependencies: io_proxy_dep)
 proxy_talk_lib = static_library('proxy_talk', 'proxy_talk.c', dependencies: [proxy_world_dep, dep_check])
 proxy_talk_dep = declare_dependency(link_with: proxy_talk_lib, dependencies: [proxy_world_dep, dep_check])
 

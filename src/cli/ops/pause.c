@@ -242,7 +242,9 @@ static int report(const struct pause *p)
     if (roll->n_answers > 0)
         printf(" on %zu %s\n", roll->n_answers, roll->n_answers == 1 ? "replica" : "replicas");
     else
-        puts(" for the next daemon; none serves this queue now");
+        puts(conf->backend == CONF_BACKEND_PROXY
+                 ? " for the next daemon; none serves this queue now"
+                 : "");
     if (pauses)
         print_limits_of_pause(p);
     return CLI_OK;
@@ -336,7 +338,8 @@ static int tell_replicas(const struct conf *all, const struct conf *own, enum ro
 {
     struct rabbit r;
     struct caller *c = NULL;
-    if (own->backend == CONF_BACKEND_SIDECAR) {
+    /* A resume brings back the jobs of a kind that was paused before a change to the sidecar. */
+    if (own->backend == CONF_BACKEND_SIDECAR && order == ROLL_PAUSES) {
         fprintf(stderr,
                 "harbinger: '%s' has backend: sidecar, where RabbitMQ chooses each worker's next "
                 "job. Pausing a kind needs backend: proxy\n",

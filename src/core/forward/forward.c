@@ -191,6 +191,12 @@ bool forward_is_unordered(enum forward_obstacle obstacle)
            obstacle != FORWARD_UNCOUNTED && obstacle != FORWARD_NO_WORKERS;
 }
 
+bool forward_is_bypassed(enum forward_obstacle obstacle)
+{
+    return obstacle == FORWARD_INTAKE_WORKERS || obstacle == FORWARD_SINGLE_ACTIVE ||
+           obstacle == FORWARD_DELIVERY_LIMIT;
+}
+
 const char *forward_obstacle_name(enum forward_obstacle obstacle)
 {
     switch (obstacle) {

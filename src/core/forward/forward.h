@@ -210,6 +210,8 @@ enum forward_obstacle forward_judge_consumers(uint32_t intake_workers, uint32_t 
 bool forward_is_fault(enum forward_obstacle obstacle);
 /* Whether workers may be running jobs in their order of arrival, which the operator should hear of. */
 bool forward_is_unordered(enum forward_obstacle obstacle);
+/* Whether workers take their jobs straight from the intake while it lasts. */
+bool forward_is_bypassed(enum forward_obstacle obstacle);
 const char *forward_obstacle_name(enum forward_obstacle obstacle);
 
 #endif

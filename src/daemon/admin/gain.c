@@ -66,7 +66,7 @@ static json_t *with_obstacle(const char *verdict, const struct work_stats *work)
 static json_t *sentence_json(const struct meter *meter, const struct work_stats *work)
 {
     const struct replay_order *o = &meter->order;
-    if (meter_is_bypassed_by(work->obstacle))
+    if (forward_is_bypassed(work->obstacle))
         return with_obstacle("There is nothing to compare.", work);
     char text[GAIN_VERDICT_BYTES] = "The first replay is under way, so ask again in a moment.";
     if (o->has_ended && o->result < 0)
@@ -84,9 +84,8 @@ static json_t *queue_json(struct member *m, struct replays *replays, mono_t max_
     bool is_pending = meter_refresh(meter, replays, max_age, clock_now());
     const struct replay_order *o = &meter->order;
     const struct gain *g = &o->gain;
-    struct backend_stats backend;
-    queue_backend_stats(m->queue, &backend);
-    bool has_figures = meter_gain(meter) != NULL && !meter_is_bypassed_by(backend.work.obstacle);
+    struct work_stats work = stats_work_of(m);
+    bool has_figures = meter_gain(meter) != NULL && !forward_is_bypassed(work.obstacle);
     return json_pack(
         "{s:o, s:o, s:s, s:b, s:o, s:I, s:I, s:o, s:I, s:s, s:o, s:o, s:o, s:o, s:f, s:o, s:I}",
         "vhost", text_json(m->conf.vhost), "queue", text_json(m->conf.intake.queue), "mode",
@@ -97,8 +96,8 @@ static json_t *queue_json(struct member *m, struct replays *replays, mono_t max_
         meter_measured(meter) == GAIN_FIFO ? "fifo" : "harbinger", "fifo",
         has_figures ? figures_json(&g->by[GAIN_FIFO]) : json_null(), "harbinger",
         has_figures ? figures_json(&g->by[GAIN_HARBINGER]) : json_null(), "kinds",
-        kinds_json(meter->pipeline, g), "verdict", sentence_json(meter, &backend.work),
-        "idle_share", round(g->idle_share * 1000) / 1000, "reserve",
+        kinds_json(meter->pipeline, g), "verdict", sentence_json(meter, &work), "idle_share",
+        round(g->idle_share * 1000) / 1000, "reserve",
         has_figures ? reserve_json(&g->reserve) : json_null(), "compared_queues",
         (json_int_t)maximum(g->n_queues, 1));
 }

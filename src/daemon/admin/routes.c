@@ -81,7 +81,7 @@ static int fill_readyz(void *ctx, struct text query, struct buf *body)
     int refused = choose(ctx, query, &c, body);
     if (refused != 0)
         return refused;
-    const char *problem = c.named != NULL ? member_not_ready(c.named) : daemon_not_ready(ctx);
+    const char *problem = c.named != NULL ? queue_not_ready(c.named->queue) : daemon_not_ready(ctx);
     int r = buf_printf(body, "%s\n", problem[0] == '\0' ? "ok" : problem);
     return r < 0 ? r : problem[0] == '\0' ? 200 : 503;
 }

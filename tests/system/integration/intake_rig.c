@@ -86,7 +86,8 @@ static void on_idle(void *ctx)
 
 struct backend *backend_of(struct end *e)
 {
-    static const struct backend_ops ops = {.submit = submit,
+    static const struct backend_ops ops = {.keeps_deliveries = true,
+                                           .submit = submit,
                                            .is_waiting = waits,
                                            .withdraw = withdraw,
                                            .suspend = hold,

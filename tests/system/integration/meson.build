@@ -50,7 +50,7 @@ test('tls', needs, args: ['rabbitmq faketime', python.full_path(), files('test_t
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 120, depends: faultproxy)
 test('serve', with_rabbit, args: [python.full_path(), files('test_serve.py')],
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 120)
-foreach name, parts : {'intake': ['intake_rig.c', 'test_intake_renewal.c'], 'backend_embedded': []}
+foreach name, parts : {'intake': ['intake_rig.c', 'test_intake_renewal.c'], 'held': []}
   test(name, with_rabbit,
     args: executable('test_' + name, 'test_@0@.c'.format(name), parts, dependencies: [daemon_dep, testmain_dep],
       c_args: '-DLIVE_LIB="@0@"'.format(meson.project_source_root() / 'tests' / 'lib')),

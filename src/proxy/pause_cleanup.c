@@ -1,4 +1,4 @@
-#include "queue/pause_cleanup.h"
+#include "proxy/pause_cleanup.h"
 
 #include "config/pause.h"
 #include "config/spill.h"

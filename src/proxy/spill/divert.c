@@ -10,7 +10,7 @@
  * writer that is not stuck, or the first count of the lanes. So a fault of the spill queues costs order, but does
  * not stop the workers.
  */
-#include "queue/spill/spill_internal.h"
+#include "proxy/spill/spill_internal.h"
 
 #include "core/broker/owner.h"
 #include "core/predict/value_key.h"
@@ -74,8 +74,6 @@ static bool is_at_length_limit(const struct spill *s)
 
 const char *spill_forbidden(const struct spill *s)
 {
-    if (s->o.conf->backend != CONF_BACKEND_PROXY)
-        return "the rabbitmq backend orders any backlog without it";
     if (s->o.conf->mode != CONF_MODE_PREDICTIVE)
         return "jobs are spilled only in predictive mode";
     if (s->o.facts->auto_delete)

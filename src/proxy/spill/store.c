@@ -7,7 +7,7 @@
  * (`not_before`), and if the first lane of a group is missing and not needed, the others of that group are not asked
  * for.
  */
-#include "queue/spill/store.h"
+#include "proxy/spill/store.h"
 
 #include "io/amqp/declare.h"
 #include "io/amqp/lib.h"

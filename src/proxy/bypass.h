@@ -9,8 +9,8 @@
  * The markers are read once more whenever the replicas' mailbox opens. A command sets the marker before it calls, so
  * either that reading sees the marker or the call arrives.
  */
-#ifndef HARBINGER_QUEUE_BYPASS_H
-#define HARBINGER_QUEUE_BYPASS_H
+#ifndef HARBINGER_PROXY_BYPASS_H
+#define HARBINGER_PROXY_BYPASS_H
 
 #include "base/list.h"
 #include "config/conf.h"
@@ -31,8 +31,6 @@ struct bypass {
     void (*on_pauses)(void *ctx, const struct pause_record *record);
     /* Carries out the call's order, and fills in how the queue is served. */
     void (*describe)(void *ctx, const struct roll_call *call, struct roll_answer *answer);
-    /* Answers ROLL_ASKS_SIDECARS. Returns false if the call does not concern the queue. */
-    bool (*describe_sidecar)(void *ctx, const struct roll_call *call, struct roll_answer *answer);
     void *ctx;
 
     bool is_known; /* the marker was read on this connection; until then, hold and create nothing */
@@ -56,8 +54,6 @@ void bypasses_read_again(struct bypasses *all);
 
 /* b->is_known may be true at once, without a call of on_change. */
 void bypass_join(struct bypass *b, struct bypasses *all);
-/* A sidecar's queue has no markers. Only its describe_sidecar is called. */
-void bypass_join_as_sidecar(struct bypass *b, struct bypasses *all);
 /* Does nothing if it has not joined. */
 void bypass_leave(struct bypass *b);
 

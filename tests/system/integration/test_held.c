@@ -1,14 +1,9 @@
-/* The harbinger backend against a live RabbitMQ, pulled from and settled without a network between:
- * what its deliveries become at the intake. */
+/* The jobs that the proxy holds, against a live RabbitMQ. They are pulled and settled without a network between, and the tests
+ * show what their deliveries become at the intake. */
 #include "config/to_pipeline.h"
-#include "core/hold/hold.h"
-#include "proxy/embedded.h"
-#include "queue/stats.h"
-#include "queue/intake/intake.h"
-#include "io/amqp/queue_facts.h"
 #include "io/os/clock.h"
 #include "live.h"
-#include "proxy/serve/listeners.h"
+#include "proxy/proxy.h"
 
 #define INTAKE "b.intake"
 #define PARKED "b.parked"
@@ -19,9 +14,7 @@ struct rig {
     struct link *consume, *publish;
     struct pipeline *pipeline;
     struct queue_facts facts; /* no rules */
-    struct hold_decision hold;
-    mono_t consumer_timeout;
-    struct backend *backend;
+    struct proxy proxy;       /* only its held jobs are opened */
     struct intake *intake;
     bool idle;
 };
@@ -34,7 +27,7 @@ static void on_idle(void *ctx)
 
 static struct hb_broker *broker(struct rig *r)
 {
-    return scheduler_broker(r->backend->source->scheduler);
+    return scheduler_broker(r->proxy.scheduler);
 }
 
 static struct hb_broker_stats stats(struct rig *r)
@@ -51,12 +44,10 @@ static const struct intake_stats *intake(const struct rig *r)
 
 static struct parking_stats parking(const struct rig *r)
 {
-    struct backend_stats s = {0};
-    embedded_stats(r->backend, &s);
-    return s.parking;
+    return parking_stats(r->proxy.queue.parking);
 }
 
-/* The sidecar's parts, as the daemon puts them together. */
+/* The proxy's parts, as the daemon puts them together. */
 static void start(struct rig *r)
 {
     struct err err = {0};
@@ -74,17 +65,14 @@ static void start(struct rig *r)
     ck_assert_msg(r->pipeline != NULL, "%s", err.msg);
     r->consume = live_link(&r->live, "consume");
     r->publish = live_link(&r->live, "publish");
-    struct embedded_context context = {.conf = &r->conf,
-                                       .log = &live_sink,
-                                       .consume = r->consume,
-                                       .publish = r->publish,
-                                       .pipeline = r->pipeline,
-                                       .facts = &r->facts,
-                                       .intake = &r->intake,
-                                       .hold = &r->hold,
-                                       .consumer_timeout = &r->consumer_timeout};
-    ck_assert_int_eq(embedded_new(&context, &r->backend, &err), 0);
-    o.backend = r->backend;
+    r->proxy = (struct proxy){.queue = {.options = {.consume = r->consume, .publish = r->publish},
+                                        .topology.intake_facts = &r->facts,
+                                        .pipeline = r->pipeline},
+                              .conf = &r->conf,
+                              .log = &live_sink};
+    o.backend = &r->proxy.queue.backend;
+    backend_init(o.backend, &held_ops);
+    ck_assert_int_eq(held_open(&r->proxy, &err), 0);
     ck_assert_int_eq(intake_new(r->consume, &o, &r->intake), 0);
     LIVE_UNTIL(&r->live, intake_view(r->intake).is_up);
 }
@@ -92,13 +80,12 @@ static void start(struct rig *r)
 static void stop(struct rig *r)
 {
     live_run_for(&r->live, 100); /* the last acks go out */
-    if (r->backend != NULL)
-        embedded_free(r->backend);
+    notifier_fini(&r->proxy.queue.backend.room);
+    held_close(&r->proxy);
     intake_free(r->intake);
     link_free(r->consume);
     link_free(r->publish);
     pipeline_free(r->pipeline);
-    r->backend = NULL;
     r->intake = NULL;
     r->consume = r->publish = NULL;
     r->pipeline = NULL;
@@ -119,8 +106,7 @@ static struct rig *rig_new(const char *const *sets, size_t n_sets)
 
 static struct rig *rig_with(const char *option)
 {
-    const char *sets[] = {"backend=harbinger", "parked.queue=" PARKED, "intake.queue=" INTAKE,
-                          option};
+    const char *sets[] = {"backend=proxy", "parked.queue=" PARKED, "intake.queue=" INTAKE, option};
     return rig_new(sets, option != NULL ? 4 : 3);
 }
 
@@ -227,7 +213,7 @@ START_TEST(two_intakes_can_feed_one_backend)
                                .channels = 1,
                                .window = 10,
                                .window_bytes = 1 << 20,
-                               .backend = r->backend};
+                               .backend = &r->proxy.queue.backend};
     ck_assert_int_eq(intake_new(r->consume, &o, &second), 0);
     live_publish(&r->live, INTAKE, 3, false, (struct text){NULL, 0});
     live_publish(&r->live, "b.second", 2, false, (struct text){NULL, 0});
@@ -365,14 +351,14 @@ START_TEST(stopping_gives_back_what_waits)
     live_publish(&r->live, INTAKE, 10, false, (struct text){NULL, 0});
     LIVE_UNTIL(&r->live, stats(r).waiting == 10);
     struct hb_settlement done = pull(r), failed = pull(r);
-    embedded_drain(r->backend);
+    held_drain(&r->proxy);
     intake_drain(r->intake);
-    ck_assert_uint_eq(r->backend->ops->give_back(r->backend, SIZE_MAX, false), 8);
+    ck_assert_uint_eq(held_give_back(&r->proxy, SIZE_MAX, false), 8);
     ck_assert_uint_eq(intake(r)->unacked, 2);
     ck_assert(!r->idle);
     ck_assert_int_eq(hb_broker_ack(broker(r), &done, clock_now()), HB_BROKER_OK);
     ck_assert_int_eq(hb_broker_nack(broker(r), &failed, clock_now()), HB_BROKER_OK);
-    ck_assert_uint_eq(r->backend->ops->give_back(r->backend, SIZE_MAX, false), 1);
+    ck_assert_uint_eq(held_give_back(&r->proxy, SIZE_MAX, false), 1);
     LIVE_UNTIL(&r->live, r->idle);
     stop(r);
     look_into(r, INTAKE, 9);
@@ -438,5 +424,5 @@ Suite *suite(void)
                                   an_ack_during_a_loss_counts,
                                   what_cannot_be_parked_stays,
                                   NULL};
-    return suite_of("backend_embedded", tests);
+    return suite_of("held", tests);
 }

@@ -1,11 +1,11 @@
 /* What spill.c, which has the lanes and their life cycle, shares with divert.c, which sends jobs to them. */
-#ifndef HARBINGER_QUEUE_SPILL_SPILL_INTERNAL_H
-#define HARBINGER_QUEUE_SPILL_SPILL_INTERNAL_H
+#ifndef HARBINGER_PROXY_SPILL_SPILL_INTERNAL_H
+#define HARBINGER_PROXY_SPILL_SPILL_INTERNAL_H
 
 #include "core/spill/crowds.h"
 #include "queue/intake/spilling.h"
-#include "queue/spill/spill.h"
-#include "queue/spill/store.h"
+#include "proxy/spill/spill.h"
+#include "proxy/spill/store.h"
 
 struct lane {
     struct spill *spill;

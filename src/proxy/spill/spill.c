@@ -1,4 +1,4 @@
-#include "queue/spill/spill_internal.h"
+#include "proxy/spill/spill_internal.h"
 
 #include "core/inventory/inventory.h"
 #include "io/os/clock.h"
@@ -300,8 +300,7 @@ void spill_steer(struct spill *s, enum spill_mode mode, const struct intake_orde
     s->order = mode == SPILL_FEEDS
                    ? (struct intake_order){.limit = order->limit,
                                            .is_exact = order->is_exact,
-                                           .lean = order->lean,
-                                           .is_frozen = order->is_frozen}
+                                           .lean = order->lean}
                    : (struct intake_order){.limit = spill_restores(s) ? UINT32_MAX : 0,
                                            .lean = COPIER_WINDOW};
     steer_readers(s);
@@ -398,7 +397,7 @@ void spill_tick(struct spill *s, uint64_t window_bytes, mono_t now)
 
 static bool has_limits(const struct spill *s)
 {
-    return s->o.scheduler != NULL && scheduler_has_limits(s->o.scheduler);
+    return scheduler_has_limits(s->o.scheduler);
 }
 
 size_t spill_unacked(const struct spill *s)
@@ -419,7 +418,7 @@ static double each_ms_of(const struct spill *s, unsigned k)
     return s->lanes[k].mean_ms > 0 ? s->lanes[k].mean_ms : spill_lane_typical_ms(k);
 }
 
-void spill_add_work(const struct spill *s, struct backlog *backlog)
+void spill_add_work(const struct spill *s, struct spill_backlog *backlog)
 {
     for (unsigned k = 0; s != NULL && k < SPILL_FIRST_LIMITED; k++) {
         double each_ms = each_ms_of(s, k);

@@ -1,6 +1,6 @@
 /* Gathers the facts for core/spill/crowds.h, and remembers whose each lane is. */
 #include "core/broker/owner.h"
-#include "queue/spill/spill_internal.h"
+#include "proxy/spill/spill_internal.h"
 
 static const struct hb_broker *broker_of(const struct spill *s)
 {
@@ -23,7 +23,7 @@ static void view_lanes(const struct spill *s, struct crowds_view *view)
 
 bool spill_has_crowds(const struct spill *s)
 {
-    return s->o.scheduler != NULL && scheduler_has_tenants_or_limits(s->o.scheduler);
+    return scheduler_has_tenants_or_limits(s->o.scheduler);
 }
 
 struct crowd_job crowding_judge(const struct spill *s, const struct job *job,

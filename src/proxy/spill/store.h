@@ -2,8 +2,8 @@
  * The spill queues as RabbitMQ has them: it creates them, finds those of an earlier run, counts their ready messages
  * and purges them. It uses one channel of a link that does not publish, and sends one request at a time.
  */
-#ifndef HARBINGER_QUEUE_SPILL_STORE_H
-#define HARBINGER_QUEUE_SPILL_STORE_H
+#ifndef HARBINGER_PROXY_SPILL_STORE_H
+#define HARBINGER_PROXY_SPILL_STORE_H
 
 #include "base/log.h"
 #include "config/spill.h"

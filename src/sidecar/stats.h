@@ -1,14 +1,11 @@
-/* What a backend reports about itself. Texts are valid until the next event. */
-#ifndef HARBINGER_QUEUE_STATS_H
-#define HARBINGER_QUEUE_STATS_H
+/* What the sidecar reports about itself. Texts are valid until the next event. */
+#ifndef HARBINGER_SIDECAR_STATS_H
+#define HARBINGER_SIDECAR_STATS_H
 
-#include "config/conf.h"
-#include "core/broker/owner.h"
 #include "core/forward/forward.h"
-#include "queue/parking.h"
 #include "queue/queue_depth.h"
 
-#include <harbinger/broker.h>
+#include <stddef.h>
 
 /* Publishing into work.queue or work.exchange. */
 struct work_stats {
@@ -45,22 +42,11 @@ struct work_stats {
     uint64_t restored; /* jobs that the daemon has moved back to the intake */
 };
 
-/* The broker that is linked into the daemon. */
-struct broker_stats {
-    bool present;
-    struct hb_broker_stats totals;
-    struct broker_reserve reserve;
-    const struct hb_broker *broker; /* for its levels, budget, tenants and limits */
-    uint64_t expired;               /* discarded because their own expiration passed */
-    size_t deliveries;              /* its jobs that came from RabbitMQ */
-};
-
-struct backend_stats {
-    const char
-        *order; /* what waiting jobs are sorted by: "priorities", "keys", "levels" or "fifo" */
-    struct parking_stats parking;
-    struct work_stats work;
-    struct broker_stats broker;
+/* Jobs that a proxy has left in the spill queues. */
+struct leftover_stats {
+    bool present; /* there are such queues */
+    uint64_t ready, paused;
+    uint64_t moved; /* to the intake; it counts up */
 };
 
 #endif

@@ -12,8 +12,8 @@
  * The jobs of a paused kind go to a lane of their own, whether or not spilling is on. That lane is neither read nor restored
  * until the pause ends.
  */
-#ifndef HARBINGER_QUEUE_SPILL_SPILL_H
-#define HARBINGER_QUEUE_SPILL_SPILL_H
+#ifndef HARBINGER_PROXY_SPILL_SPILL_H
+#define HARBINGER_PROXY_SPILL_SPILL_H
 
 #include "base/log.h"
 #include "config/conf.h"
@@ -23,6 +23,13 @@
 
 struct inventory;
 struct spill;
+
+/* The jobs that wait in RabbitMQ, beyond the scheduler's sight. */
+struct spill_backlog {
+    uint64_t spilled;     /* jobs in spill queues that the backend does not have */
+    uint64_t n_unsized;   /* those, and the ready jobs in the intake, that have no estimate */
+    double sized_work_ms; /* the sum of the others' estimates */
+};
 
 struct spill_pauses {
     unsigned n_lanes;                      /* so many lanes from SPILL_FIRST_PAUSED on may exist */
@@ -35,10 +42,10 @@ struct spill_options {
     const struct log_sink *log;
     struct link *consume;
     struct pipeline *pipeline;
-    struct scheduler *scheduler;       /* NULL with the rabbitmq backend */
+    struct scheduler *scheduler;
     const struct queue_facts *facts;   /* of the intake; always current */
     const struct spill_pauses *pauses; /* always current; spill_steer follows a change */
-    struct backlog *backlog;           /* its field `spilled` is kept current */
+    struct spill_backlog *backlog;     /* its field `spilled` is kept current */
     bool has_no_queues; /* none are left from an earlier run, so RabbitMQ need not be asked */
     /* The options of the queue's intake. The lanes' intakes take its backend, its copier's options and on_idle. */
     struct intake_options intake;
@@ -94,7 +101,7 @@ bool spill_is_idle(const struct spill *s);
 size_t spill_unacked(const struct spill *s);
 
 /* Adds the spilled jobs to the backlog's n_unsized and sized_work_ms, except those of limited kinds. */
-void spill_add_work(const struct spill *s, struct backlog *backlog);
+void spill_add_work(const struct spill *s, struct spill_backlog *backlog);
 /* Adds the jobs that wait in the spill queues. */
 void spill_take_stock(const struct spill *s, struct inventory *inv);
 struct spill_stats spill_stats(const struct spill *s);

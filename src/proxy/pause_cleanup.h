@@ -5,8 +5,8 @@
  * It goes from the last place to the first, and stops at any sign of a new pause and at any refusal. A command that records a
  * pause at the same moment checks its record afterwards.
  */
-#ifndef HARBINGER_QUEUE_PAUSE_CLEANUP_H
-#define HARBINGER_QUEUE_PAUSE_CLEANUP_H
+#ifndef HARBINGER_PROXY_PAUSE_CLEANUP_H
+#define HARBINGER_PROXY_PAUSE_CLEANUP_H
 
 #include "config/conf.h"
 #include "io/amqp/link.h"

@@ -1,0 +1,53 @@
+/* What the files of the proxy share. */
+#ifndef HARBINGER_PROXY_PROXY_INTERNAL_H
+#define HARBINGER_PROXY_PROXY_INTERNAL_H
+
+#include "proxy/proxy.h"
+#include "queue/queue_impl.h"
+
+static inline struct proxy *proxy_of(const struct queue *q)
+{
+    return (struct proxy *)(uintptr_t)q;
+}
+
+static inline struct proxy *proxy_taking(struct backend *backend)
+{
+    return CONTAINER_OF(backend, struct proxy, queue.backend);
+}
+
+static inline struct hb_broker *broker_of(const struct proxy *p)
+{
+    return scheduler_broker(p->scheduler);
+}
+
+static inline bool proxy_holds(const struct proxy *p)
+{
+    return p->steering.hold.decision.state == HOLD_HOLDING;
+}
+
+/* Whether workers that name work.queue have been turned away, and that queue is still not there. */
+static inline bool proxy_lacks_stand_in(const struct proxy *p)
+{
+    const struct queue_facts *work = p->queue.topology.work_facts;
+    return p->stand_in_losses > 0 && (work->missing || work->away);
+}
+
+/* source.c */
+
+/* Hands the jobs to the listeners. Returns 0, or a negative code with `err` set. */
+int proxy_serve(struct proxy *p, struct err *err) MUST_CHECK;
+
+/* orders.c */
+
+void proxy_join_bypasses(struct proxy *p, struct bypasses *all);
+/* Whether the queue must not begin to hold, because it may be bypassed. */
+bool proxy_awaits_marker(const struct proxy *p);
+
+/* stock.c; the first two are as in struct queue_ops. */
+
+void proxy_add_jobs(const struct queue *q, struct inventory *inv);
+void proxy_take_stock(const struct queue *q, struct stock *s);
+/* The part of that which only the verdict on health needs. */
+void proxy_describe_health(const struct proxy *p, struct stock *s);
+
+#endif

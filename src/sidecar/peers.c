@@ -1,0 +1,77 @@
+/* What the sidecar tells the other replicas, and what it answers to the roll call of `harbinger check`. Each `queue` is its
+ * struct queue. */
+#include "base/num.h"
+#include "io/os/clock.h"
+#include "sidecar/sidecar_internal.h"
+
+#include <stdio.h>
+#include <string.h>
+
+static struct forward_announcement announce(void *queue)
+{
+    struct sidecar *s = sidecar_of(queue);
+    uint32_t live = s->queue.intake != NULL ? intake_counted_consumers(s->queue.intake) : 0;
+    return (struct forward_announcement){
+        .consumers = live + casualties_claimed(&s->state.consumers.casualties),
+        .is_restoring = s->restoring.run != NULL,
+        .was_nacked = work_room_has_nacked(s->room)};
+}
+
+void sidecar_hear_worker(void *queue, struct text status)
+{
+    const struct sidecar *s = sidecar_of(queue);
+    if (crew_hear(s->crew, status, CREW_FROM_WORKER, clock_now()))
+        replica_queue_tell_worker(s->queue.replicas, status);
+}
+
+static void on_relayed_worker(void *queue, struct text status)
+{
+    (void)crew_hear(sidecar_of(queue)->crew, status, CREW_FROM_REPLICA, clock_now());
+}
+
+static void tell_decision(const struct sidecar *s, struct roll_answer *a)
+{
+    struct work_stats work = sidecar_stats(s);
+    a->is_unordered = work.is_unordered;
+    a->n_peers = clamped(replica_queue_stats(s->queue.replicas).peers);
+    (void)snprintf(a->state, sizeof a->state, "%s",
+                   work.obstacle == FORWARD_NO_OBSTACLE ? "forwarding" : "waiting");
+    (void)snprintf(a->obstacle, sizeof a->obstacle, "%s", forward_obstacle_name(work.obstacle));
+    (void)snprintf(a->reason, sizeof a->reason, "%s%s%s", work.why, work.fix[0] != '\0' ? "; " : "",
+                   work.fix);
+}
+
+static bool answer(void *queue, const struct roll_call *call, struct roll_answer *a)
+{
+    const struct queue *q = queue;
+    const struct conf *c = q->options.conf;
+    bool is_named = strcmp(call->queue, c->intake.queue) == 0;
+    bool feeds = c->work.exchange[0] == '\0' && strcmp(call->work_queue, c->work.queue) == 0;
+    if (!is_named && !feeds)
+        return false;
+    if (is_named)
+        tell_decision(sidecar_of(q), a);
+    /* The conflict that bulletins have shown also covers a daemon that is too old to answer. */
+    if (is_named && feeds)
+        (void)snprintf(a->conflict, sizeof a->conflict, "%s",
+                       replica_queue_stats(q->replicas).conflict);
+    else if (feeds)
+        (void)snprintf(
+            a->conflict, sizeof a->conflict,
+            "the daemon '%s' forwards the jobs of '%.100s' into the same work queue '%.100s', "
+            "so workers get the jobs of both intakes: give each intake its own work.queue",
+            a->instance, c->intake.queue, c->work.queue);
+    if (q->reports != NULL && reports_is_up(q->reports) && (is_named || a->state[0] == '\0'))
+        (void)snprintf(a->reports_queue, sizeof a->reports_queue, "%s", c->reports.queue);
+    return true;
+}
+
+int sidecar_join_replicas(struct sidecar *s, struct err *err)
+{
+    struct replica_queue_options o = {
+        .work_queue = s->conf->work.exchange[0] == '\0' ? s->conf->work.queue : NULL,
+        .announce = announce,
+        .answer = answer,
+        .on_worker = on_relayed_worker};
+    return queue_join_replicas(&s->queue, o, err);
+}

@@ -1,0 +1,94 @@
+/* Answers questions about the sidecar's state. It changes nothing. */
+#include "sidecar/sidecar_internal.h"
+
+static void describe_decision(const struct sidecar *s, struct work_stats *work)
+{
+    enum forward_obstacle obstacle = s->decision.obstacle;
+    work->obstacle = obstacle;
+    work->why = s->words.why;
+    work->fix = s->words.fix;
+    work->is_unordered = forward_is_unordered(obstacle);
+    work->intake_workers = s->decision.intake_workers;
+    work->is_restoring = s->restoring.run != NULL;
+    work->restored = sidecar_n_restored(s);
+    work->holds_back = obstacle > FORWARD_UNCOUNTED;
+    work->held_back = work->holds_back ? work->why : "";
+}
+
+struct work_stats sidecar_stats(const struct sidecar *s)
+{
+    struct parking_stats parking = parking_stats(s->queue.parking);
+    struct work_stats work = s->stats;
+    work.present = true;
+    work.queue = s->conf->work.queue;
+    work.state = sm_name(&s->breaker.sm);
+    work.reason = sidecar_failure(s);
+    work.failing = work.reason[0] != '\0';
+    work.pauses = s->breaker.n_pauses;
+    work.without_headers += parking.without_headers;
+    work.n_resend = sidecar_n_resend(s);
+    work.n_suspects = list_length(&s->suspects) + parking.n_waiting;
+    work.unconfirmed = sidecar_n_unconfirmed(s);
+    work.depth_known = work_room_depth(s->room, &work.depth);
+    work.full = work_room_is_full(s->room);
+    work.is_away = work_room_is_away(s->room);
+    work.limit = work_room_limit(s->room);
+    describe_decision(s, &work);
+    work.is_fifo = work_slots(&s->rules.view) == 1 && s->rules.view.work->type == TOPOLOGY_QUORUM;
+    work.has_two_priorities =
+        queue_priorities_of(s->rules.view.work, s->rules.view.version).kind == PRIORITIES_TWO;
+    work.has_tiers = work_has_tiers(&s->rules.view);
+    work.differences = s->rules.gap_names;
+    return work;
+}
+
+struct leftover_stats sidecar_leftovers(const struct sidecar *s)
+{
+    return leftovers_stats(s->leftovers);
+}
+
+struct celery_events_stats sidecar_celery_stats(const struct sidecar *s)
+{
+    return celery_events_stats(s->celery_events);
+}
+
+const struct crew *sidecar_crew(const struct sidecar *s)
+{
+    return s->crew;
+}
+
+/* ---- for the queue ---- */
+
+struct queue_view sidecar_view(const struct queue *q)
+{
+    const struct sidecar *s = sidecar_of(q);
+    struct queue_depth_value depth;
+    uint64_t in_work_queue = work_room_depth(s->room, &depth) ? depth.waiting : 0;
+    return (struct queue_view){
+        .may_lack_topology = sidecar_failure(s)[0] != '\0',
+        .is_busy = s->restoring.run != NULL || leftovers_are_moving(s->leftovers),
+        .n_waiting = in_work_queue + sidecar_leftovers(s).ready,
+    };
+}
+
+/* The sidecar subscribes whenever workers or room appear, and waiting for RabbitMQ's answer is no failure. */
+const char *sidecar_not_ready(const struct queue *q)
+{
+    const struct sidecar *s = sidecar_of(q);
+    struct intake_view intake = intake_view(q->intake);
+    if (forward_is_fault(s->decision.obstacle))
+        return s->words.why;
+    bool has_failed = !intake.is_up && (intake.is_lost || intake.is_off_limits);
+    return has_failed && q->aside[0] == '\0' ? QUEUE_NOT_CONSUMED : "";
+}
+
+void sidecar_measure(const struct queue *q, struct meter_facts *out, mono_t now)
+{
+    const struct sidecar *s = sidecar_of(q);
+    struct work_stats work = sidecar_stats(s);
+    out->is_bypassed = forward_is_bypassed(work.obstacle);
+    out->fleet = crew_fleet(s->crew, q->meter.fleet);
+    out->has_tiers = work.has_tiers;
+    out->is_fifo = work.is_fifo;
+    out->has_two_priorities = work.has_two_priorities;
+}

@@ -1,0 +1,74 @@
+/* Takes a delivery from the intake: it chooses the job's level, and hands the job to send.c. */
+#include "core/intake/batch.h"
+#include "io/os/timer.h"
+#include "sidecar/sidecar_internal.h"
+
+static struct sidecar *sidecar_taking(struct backend *backend)
+{
+    return CONTAINER_OF(backend, struct sidecar, queue.backend);
+}
+
+/* A job waits for others only if they can come, and if it has lost no delivery yet. */
+static bool waits_for_batch(struct sidecar *s, const struct delivery *d, mono_t now)
+{
+    struct queue_depth_value depth;
+    if (s->queue.intake == NULL || d->redelivered || !work_room_depth(s->room, &depth) ||
+        depth.consumers == 0)
+        return false;
+    struct batch_facts f = {.published_at = s->published_at,
+                            .backlog = depth.waiting,
+                            .n_waiting = 1 + intake_stats(s->queue.intake)->waiting};
+    mono_t due_at = batch_due_at(&f, now);
+    if (due_at == now || intake_view(s->queue.intake).is_full)
+        return false;
+    timer_in(s->wake, due_at - now);
+    return true;
+}
+
+/* A reload or a new work queue can bring or end the tiers at any time. Returns 0 or ERR_NOMEM. */
+static int decide(struct sidecar *s, const struct message *m, const struct job *job, mono_t now,
+                  struct decision *out)
+{
+    struct job ranked;
+    bool has_tiers = work_has_tiers(&s->rules.view);
+    if (pipeline_allow_tiers(s->queue.pipeline, has_tiers) < 0)
+        return ERR_NOMEM;
+    if (has_tiers) {
+        ranked = *job;
+        ranked.rank = job_rules_rank(&s->rules, m);
+    }
+    pipeline_decide(s->queue.pipeline, has_tiers ? &ranked : job, now, out);
+    if (!out->keep_priority)
+        out->level = job_rules_level(&s->rules, pipeline_credit(s->queue.pipeline), m, out->level);
+    return 0;
+}
+
+/* In a backlog a quarter of the deliveries wait for room, so room is checked before the prediction. */
+static int submit(struct backend *backend, struct delivery *d, const struct job *job, mono_t now)
+{
+    struct sidecar *s = sidecar_taking(backend);
+    struct decision decision;
+    char id[ID_PRINT_BYTES];
+    if (!sidecar_has_room(s, d) || waits_for_batch(s, d, now))
+        return BACKEND_FULL;
+    mono_t arrived_at = d->queued_at != 0 ? d->queued_at : now;
+    s->published_at = now;
+    if (decide(s, &d->message, job, now, &decision) < 0)
+        return ERR_NOMEM;
+    size_t n_id = pipeline_print_id(s->queue.pipeline, &decision, id);
+    struct pending *pending = pending_new(&s->all, d, &decision, (struct text){id, n_id});
+    int r = pending != NULL ? sidecar_forward(s, pending, now) : ERR_NOMEM;
+    if (r != 0 && r != SIDECAR_ENDED)
+        return r;
+    pipeline_commit(s->queue.pipeline, &decision, now);
+    if (r == 0)
+        pipeline_witness_arrival(s->queue.pipeline, 0, job, &decision, arrived_at);
+    return 0;
+}
+
+static void drop_stale(struct backend *backend)
+{
+    sidecar_drop_useless(sidecar_taking(backend));
+}
+
+const struct backend_ops sidecar_deliveries = {.submit = submit, .drop_stale = drop_stale};
