@@ -3,6 +3,7 @@
 Like the release, it skips unknown flags, unknown records, and bytes after the known fields of a record. The rules are
 frozen: if a build's message does not pass, fix the build.
 """
+import json
 import struct
 
 import harness
@@ -132,6 +133,20 @@ def read(data):
         elif kind == 3:
             queues[-1]["summary"] = _summary(record)
     return {**head, "queues": queues}
+
+
+def read_sidecar(data):
+    """The two records that release 0.5.0 added, as that release reads them. The message is about one queue."""
+    reader, found = Reader(data), {"sidecar": None, "workers": []}
+    reader.numbers("4s2B2Q")
+    reader.name()
+    while reader.left:
+        kind, record = reader.number("B"), Reader(reader.counted("I"))
+        if kind == 6:
+            found["sidecar"] = {"consumers": record.number("I"), **record.flags("restoring", "nacked")}
+        elif kind == 7:
+            found["workers"].append(json.loads(record.left))
+    return found
 
 
 def readdressed(data, sender, sequence, receiver):

@@ -4,6 +4,8 @@ import json
 import pathlib
 import re
 import tempfile
+import tomllib
+from xml.etree import ElementTree
 
 import harness
 import parse
@@ -90,6 +92,17 @@ def worker_calls():
                "node/harbinger.mjs": parse.javascript_calls}
     return {f"{path} {line}" for path, calls in parsers.items()
             for line in calls(product.example(path).read_text(encoding="utf-8"))}
+
+
+def package_names():
+    """The names under which pip, npm and Maven know the worker packages."""
+    def text(language, name):
+        return product.worker_package(language)[name].read_text(encoding="utf-8")
+
+    pom = ElementTree.fromstring(text("java", "pom.xml"))
+    return {"pip": tomllib.loads(text("python", "pyproject.toml"))["project"]["name"],
+            "npm": json.loads(text("node", "package.json"))["name"],
+            "maven": [pom.findtext("{*}groupId"), pom.findtext("{*}artifactId")]}
 
 
 def _file_commands(release, experiment, to_convert, more=None):

@@ -43,6 +43,12 @@ def example(path):
     return installed()[f"datadir/doc/harbinger/examples/{path}"]
 
 
+def worker_package(language):
+    """{path within the installed package: file}"""
+    folder = f"datadir/harbinger/clients/{language}/"
+    return {path.removeprefix(folder): file for path, file in installed().items() if path.startswith(folder)}
+
+
 def library(name):
     return next(file for path, file in installed().items() if re.fullmatch(rf"libdir/{name}\.so(\.\d+){{3}}", path))
 

@@ -1,11 +1,17 @@
-"""Sends jobs through a sidecar. They are those from which release 0.4.0 learned a field: the customer of an export."""
+"""Plays the producers and the workers of a sidecar.
+
+The jobs are those from which release 0.4.0 learned a field: the customer of an export. The statuses are those of 0.5.0.
+"""
+import contextlib
 import json
 
 import pika
 
 import harness
+import product
 import topology
 from oracle import INTAKE, WORK
+from release import V0_5
 
 SETTINGS = {"backend": "rabbitmq", "work.limit_without_workers": 0}  # the tests poll the work queue, so it has no consumer
 DURATIONS_MS = {"acme": 10, "bolt": 12, "cogs": 8, "dune": 2000}
@@ -33,3 +39,34 @@ def run_exports(channel, customers, outcome):
     channel.basic_publish(topology.REPORTS, "", json.dumps([
         {"id": properties.headers["x-harbinger-id"], "duration_ms": DURATIONS_MS[customer], "outcome": outcome}
         for customer, properties in forward_exports(channel, customers)]))
+
+
+@contextlib.contextmanager
+def idle_worker(queue):
+    """A consumer for RabbitMQ to count. It settles no job."""
+    with harness.connect() as connection:
+        connection.channel().basic_consume(queue, lambda *_: None)
+        yield
+
+
+def send_status(channel, worker, intake=INTAKE):
+    """Publishes the status that a worker of workers.json sent."""
+    sent = V0_5.document("workers.json")[worker]
+    channel.basic_publish(topology.REPORTS, "", "[]", pika.BasicProperties(
+        expiration=sent["expiration"], headers={"x-harbinger-worker": json.dumps(sent["status"]).replace(INTAKE, intake)}))
+
+
+def listed_workers(daemon):
+    """The workers and the running jobs that the daemon lists for its only queue, or None without a worker."""
+    queue, = product.http_json(daemon, "/jobs")["queues"]
+    if not queue["workers"]:
+        return None
+    return {"workers": queue["workers"], "running": [[job["name"], job["worker"], job["id"]] for job in queue["running"]]}
+
+
+def repeat_until_listed(daemon, send):
+    """A status expires, so a worker repeats it. Returns listed_workers()."""
+    def step():
+        send()
+        return listed_workers(daemon)
+    return harness.wait_until(step, what="a listed worker")

@@ -10,7 +10,7 @@ import sys
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import harness  # noqa: E402
 import product  # noqa: E402
-from release import V0_3, V0_4, assert_same  # noqa: E402
+from release import V0_3, V0_4, V0_5, assert_same  # noqa: E402
 
 
 def _render(values):
@@ -41,6 +41,10 @@ def the_values_of_each_layout_give_the_same_names():
 
 def the_values_of_backend_rabbitmq_give_the_same_names():
     _assert_same_names(V0_4, "helm-rabbitmq.yaml")
+
+
+def the_values_with_both_backends_give_the_same_names():
+    _assert_same_names(V0_5, "helm-sidecar.yaml")
 
 
 harness.main(globals())

@@ -17,10 +17,12 @@ import product  # noqa: E402
 import released_client  # noqa: E402
 import tour  # noqa: E402
 from harness import equal  # noqa: E402
-from release import LATER_RELEASES, RELEASES, V0_1, V0_2, V0_3, V0_4, assert_kept, of_all_releases  # noqa: E402
+from release import LATER_RELEASES, RELEASES, V0_1, V0_2, V0_3, V0_4, V0_5, assert_kept, of_all_releases  # noqa: E402
 
 # Another default for one of these would send an unchanged configuration to another backend, queue, port or file.
 FIXED_DEFAULTS = ("backend", "*.queue", "*.exchange", "*_exchange", "amqp.uri", "http.listen", "proxy.listen", "snapshot.path")
+# --print-config shows a backend's older name, whichever of its two names was set.
+PRINTED_AS = {"backend=sidecar": "backend=rabbitmq", "backend=proxy": "backend=harbinger"}
 
 
 def libharbinger_exports_its_symbols():
@@ -61,6 +63,10 @@ def the_worker_modules_keep_their_functions_and_parameters():
 
 def the_header_for_workers_in_c_keeps_its_names_and_types():
     abi.assert_worker_compiles(V0_4)
+
+
+def the_worker_packages_keep_their_names():
+    equal(offline.package_names(), V0_5.expected("package names"), "the packages' names")
 
 
 def files_are_installed_at_the_same_paths():
@@ -111,13 +117,19 @@ def the_configurations_of_0_4_are_read_as_before():
         assert_kept({f"{option} = {value}" for option, value in V0_4.expected(name).items()}, _options(config=V0_4.folder / name))
 
 
+def the_file_of_harbinger_init_of_0_5_is_read_as_before():
+    assert_kept({f"{option} = {value}" for option, value in V0_5.expected("init.yaml").items()},
+                _options(config=V0_5.folder / "init.yaml"))
+
+
 def options_accept_the_same_words():
     """The last setting of each choice is the word. Those before it are what the word needs."""
     offered = list(parse.option_choices(V0_1.text("defaults.yaml")))
     assert ("work.respect_priority", "nonzero") in offered, offered
     choices = {f"policy={'sept' if option == 'broker.order' else 'paper'} {option}={word}" for option, word in offered}
     for settings in map(str.split, sorted(choices | of_all_releases("choices.txt"))):
-        assert_kept({settings[-1].replace("=", " = ")}, _options(*(word for one in settings for word in ("--set", one))))
+        printed = PRINTED_AS.get(settings[-1], settings[-1])
+        assert_kept({printed.replace("=", " = ")}, _options(*(word for one in settings for word in ("--set", one))))
 
 
 def environment_variables_set_options():

@@ -1,4 +1,4 @@
-"""A sidecar goes on with the fields, the work queues and the workers of release 0.4.0."""
+"""A sidecar goes on with the fields, the work queues, the workers and the replicas of releases 0.4.0 and 0.5.0."""
 import contextlib
 import json
 import pathlib
@@ -9,6 +9,7 @@ import tempfile
 import pika
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+import bulletin  # noqa: E402
 import harness  # noqa: E402
 import online  # noqa: E402
 import product  # noqa: E402
@@ -16,7 +17,7 @@ import scenes  # noqa: E402
 import sidecar  # noqa: E402
 import topology  # noqa: E402
 from oracle import INTAKE, PARKED, WORK  # noqa: E402
-from release import V0_4, assert_same  # noqa: E402
+from release import V0_4, V0_5, assert_same  # noqa: E402
 from released_replica import EXCHANGE  # noqa: E402
 
 LEVELS_PER_BAND = 3  # in the release's work queue, each priority of the producers has a band
@@ -106,6 +107,72 @@ def a_dead_letter_of_a_quorum_work_queue_is_redriven():
             online.harbinger("parked", "redrive", "all")
             _, properties, body = sidecar.take(channel)
     assert_same(V0_4.expected("dead letter of a work queue"), [properties.type, properties.headers["attempt"], body.decode()])
+
+
+def _assert_work_queue_of_0_5(setup, name, settings):
+    """The daemon accepts the queues that the release declared, and the command restores the job that waits in the work queue."""
+    with topology.left_by_release(setup, "forwarded", release=V0_5) as channel:
+        with product.running_daemon({**sidecar.SETTINGS, **settings}) as daemon:
+            differences = daemon.status()["work"]["differences"]
+        product.harbinger("work", "restore", *daemon.arguments()[1:])
+        method, properties, body = sidecar.take(channel, INTAKE)
+    assert_same(V0_5.expected(name), {
+        "lacks tenants": "tenants" in differences,
+        "restored": [method.routing_key, properties.priority, properties.headers["attempt"], body.decode()]})
+
+
+def a_work_queue_for_tenants_is_accepted_and_its_job_is_restored():
+    _assert_work_queue_of_0_5("tenants", "work queue with tenants", {"fair.tenant": "[header:tenant]"})
+
+
+def a_quorum_work_queue_is_accepted_and_its_job_is_restored():
+    _assert_work_queue_of_0_5("quorum", "quorum work queue", {})
+
+
+def _assert_status_and_report(worker):
+    with topology.empty() as channel, product.running_daemon(sidecar.SETTINGS) as daemon, sidecar.idle_worker(WORK):
+        listed = sidecar.repeat_until_listed(daemon, lambda: sidecar.send_status(channel, worker))
+        channel.basic_publish(topology.REPORTS, "", json.dumps(V0_5.document("workers.json")[worker]["report"]))
+        harness.wait_until(lambda: daemon.status()["predictor"]["learned"], what="the report is learned")
+        assert_same(V0_5.expected(f"messages of the release, {worker}"),
+                    {**listed, "keys": sorted(product.samples_by_key(daemon))})
+
+
+def the_status_and_the_report_of_each_package_are_read():
+    for worker in "python launcher", "node register", "java factory":
+        _assert_status_and_report(worker)
+
+
+def the_status_in_a_celery_heartbeat_is_read():
+    heartbeat = json.dumps(V0_5.document("workers.json")["celery"])
+    with topology.empty() as channel:
+        channel.exchange_declare(topology.JOBS, "topic", durable=True)
+        settings = {**sidecar.SETTINGS, "celery.event_exchange": topology.JOBS}
+        with product.running_daemon(settings) as daemon, sidecar.idle_worker(WORK):
+            listed = sidecar.repeat_until_listed(daemon, lambda: channel.basic_publish(
+                topology.JOBS, "worker.heartbeat", heartbeat, pika.BasicProperties(content_type="application/json")))
+    assert_same(V0_5.expected("heartbeat of the release"), listed)
+
+
+def sidecars_tell_each_other_their_consumers_and_their_workers():
+    """The replica passes a worker's status on, and says that one of the intake's consumers is its own. So must the daemon."""
+    recorded = V0_5.document("replicas.json")["bulletin"]
+    script = {"heartbeat": {"exchange": EXCHANGE, "routing_key": "all", "properties": {}, "body": recorded}}
+    intake, work = topology.SIDECAR_QUEUES["intake.queue"], topology.SIDECAR_QUEUES["work.queue"]
+    with scenes.pair(script, {}, "rabbitmq", {**sidecar.SETTINGS, **topology.SIDECAR_QUEUES}, config=None) as (daemon, replica):
+        with sidecar.idle_worker(work), sidecar.idle_worker(intake):
+            scenes.wait_for(daemon, replica, "work.intake_workers", 1)
+            replica.play("heartbeat")
+            listed = replica.wait(lambda: sidecar.listed_workers(daemon), "a listed worker")
+            assert_same(V0_5.expected("bulletin of a sidecar"), listed)
+            scenes.wait_for(daemon, replica, "work.intake_workers", 0)
+
+            def passed_on():
+                sidecar.send_status(replica.channel, "python launcher", intake)
+                said = (bulletin.read_sidecar(bytes.fromhex(message["body"])) for message, _ in replica.inbox)
+                return next((records for records in said if records["workers"]), None)
+            sent = replica.wait(passed_on, "a bulletin with the worker's status")
+    assert_same(bulletin.read_sidecar(bytes.fromhex(recorded)), {**sent, "workers": sent["workers"][:1]})
 
 
 harness.main(globals())

@@ -1,4 +1,4 @@
-"""A daemon obeys the markers, roll calls and replicas of releases 0.3.0 and 0.4.0. The commands write what they read."""
+"""A daemon obeys the markers, roll calls and replicas of releases 0.3.0 to 0.5.0. The commands write what they read."""
 import contextlib
 import json
 import pathlib
@@ -11,9 +11,10 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import harness  # noqa: E402
 import online  # noqa: E402
 import product  # noqa: E402
+import sidecar  # noqa: E402
 import topology  # noqa: E402
 from oracle import INTAKE  # noqa: E402
-from release import V0_3, V0_4, assert_same  # noqa: E402
+from release import V0_3, V0_4, V0_5, assert_same  # noqa: E402
 from released_replica import EXCHANGE, routing_key  # noqa: E402
 
 RECORDED = {name: [bytes.fromhex(body) for body in bodies] for name, bodies in V0_3.document("replicas.json").items()}
@@ -129,6 +130,19 @@ def a_roll_call_that_looks_up_a_kind_is_answered():
         harness.equal(daemon.metrics()["harbinger_paused_kinds"], 0, "paused kinds after a look-up")
     assert_same(V0_4.expected("roll call, look-up"),
                 {**_read_answer(answer), "the kind is unknown": bool(answer[FLAGS_AT] & KIND_IS_UNKNOWN)})
+
+
+def a_roll_call_of_sidecars_is_answered_and_made_alike():
+    """`harbinger check` makes this call from release 0.5.0 on."""
+    call = bytes.fromhex(V0_5.document("replicas.json")["roll call"])
+    settings = {**sidecar.SETTINGS, **topology.SIDECAR_QUEUES, "instance": "compat"}
+    with topology.empty() as channel, product.running_daemon(settings) as daemon, sidecar.idle_worker(settings["work.queue"]):
+        harness.wait_until(lambda: daemon.status()["work"]["obstacle"] == "", what="forwarding")
+        next_call = _listen(channel, "roll-call")
+        checked = product.harbinger_json("check", *daemon.arguments()[1:], statuses=(0, 1, 3))
+        assert_same(V0_5.expected("roll call of sidecars"), {
+            "the same call": _without_caller(next_call()).startswith(_without_caller(call)),
+            "state": checked["hold"][0]["state"], "answer": _read_answer(_ask(channel, call))})
 
 
 def the_daemon_passes_its_worker_beside_a_replica_that_does():

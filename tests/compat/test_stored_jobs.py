@@ -33,6 +33,21 @@ def a_spilled_job_is_delivered_although_spilling_is_off():
     assert_same(V0_2.expected("spilled job"), _as_worker_sees_it(delivery))
 
 
+def a_spilled_job_that_was_made_persistent_gets_its_delivery_mode_back():
+    """Release 0.5.0 added this header. It has the producer's byte, or is empty if the producer set no delivery mode."""
+    spilled = V0_2.document("rabbitmq.json")["messages"]["spilled"]
+    spilled["properties"]["delivery_mode"] = 2
+    with topology.left_by_release("classic") as channel:
+        for mode in "\x01", "":
+            spilled["properties"]["headers"]["x-harbinger-copy-delivery-mode"] = mode
+            topology.publish(channel, spilled)
+        with product.running_daemon(product.listeners("harbinger")) as daemon, online.connect_worker(daemon) as connection:
+            worker = connection.channel()
+            modes = {online.receive(worker, INTAKE)[1].delivery_mode for _ in range(2)}
+            worker.basic_ack(multiple=True)
+    harness.equal(modes, {1, None}, "the delivery modes")
+
+
 def a_spilled_job_is_counted_and_restored():
     with topology.left_by_release("classic", "spilled"):
         counted = json.loads(online.harbinger("spill", "status", "--json", "--set", "backend=harbinger"))["ready"]

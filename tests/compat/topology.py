@@ -12,6 +12,8 @@ REPORTS = "harbinger.reports"
 JOBS = "harbinger.jobs"  # the producers' exchange
 OTHER = "harbinger.other"  # a second intake
 RECORDED_INTAKE = "compat.0000000.peers"  # the queue that the messages in replicas.json of 0.3.0 and 0.4.0 are about
+# The queues that the messages in replicas.json of 0.5.0 are about. A bulletin has a hash of the reports queue's name.
+SIDECAR_QUEUES = {"intake.queue": "compat.peers", "work.queue": "compat.peers.work", "reports.queue": "compat.peers.reports"}
 LONG_INTAKE = "compat." + "long." * 48  # the name of its bypass marker ends in a hash
 BYPASS = V0_3.document("rabbitmq.json")["bypass"]
 PAUSED_INTAKE, PAUSED_KIND = "compat.paused", "Billing::InvoiceJob.monthly"  # what release 0.4.0 has paused
@@ -22,6 +24,7 @@ PAUSE_MARKERS = {name: flags for name, flags in V0_4.document("rabbitmq.json")["
 def _delete():
     of_a_list = [f"{name}.{intake}" for name in (WORK, PARKED, REPORTS) for intake in (INTAKE, OTHER)]
     harness.delete_queues(INTAKE, WORK, PARKED, REPORTS, OTHER, *of_a_list, RECORDED_INTAKE, LONG_INTAKE,
+                          *SIDECAR_QUEUES.values(),
                           *harness.spill_queues(INTAKE), *harness.crowd_queues(INTAKE), *harness.pause_queues(INTAKE),
                           *harness.pause_queues(RECORDED_INTAKE), PAUSED_INTAKE, *harness.pause_queues(PAUSED_INTAKE),
                           exchanges=[REPORTS, JOBS, f"harbinger.to.{WORK}", f"harbinger.copies.{INTAKE}", *BYPASS["exchanges"],

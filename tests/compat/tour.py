@@ -3,7 +3,8 @@
 Each line of the releases' lists begins with the set-ups that show it. "rabbitmq" and "harbinger" are connected daemons with
 these backends, and "list" has a list of queues. With "-alone", the daemon has no RabbitMQ. With "busy-", one job
 runs and others wait, and a daemon with a proxy has tenants, a limit and a reserve. "fields" is a sidecar that has
-split a kind by a field and has seen failures.
+split a kind by a field and has seen failures. Release 0.5.0 has only the set-ups "sidecar" and "proxy", which are daemons
+with these backends and a list of queues. That sidecar has a worker that has sent its status.
 """
 import contextlib
 import http.client
@@ -22,7 +23,7 @@ import product
 import sidecar
 import topology
 from oracle import INTAKE, WORK
-from release import LATER_RELEASES, V0_2, V0_3, V0_4, assert_kept, shown_by
+from release import V0_2, V0_3, V0_4, V0_5, assert_kept, shown_by
 
 N_JOBS = 40  # enough for an estimate of both kinds
 N_EXPORTS = 200  # enough for the choice of a field
@@ -205,7 +206,7 @@ def assert_busy_daemon_keeps_its_names(setup):
             harness.wait_until(lambda: "harbinger_gain_mean_latency_seconds{" in daemon.http("/metrics")[1], what="the gain")
             outputs = {command: product.harbinger_json(command, *by_http) for command in ("jobs", "gain", "keys")}
             answers = {route: json.loads(_get(daemon, route, query)[2]) for route in ("/jobs", "/scale", "/status")}
-            assert_kept(shown_by("json.txt", setup, LATER_RELEASES), parse.members_by_source({**outputs, **answers}, " "))
+            assert_kept(shown_by("json.txt", setup, (V0_3, V0_4)), parse.members_by_source({**outputs, **answers}, " "))
             _assert_routes(daemon, setup)
             metrics = _metrics(daemon)
             if has_proxy:
@@ -231,3 +232,21 @@ def assert_daemon_with_a_field_keeps_its_names():
         assert_kept(V0_4.shown_by("json.txt", "fields"), parse.members_by_source({**outputs, **answers}, " "))
         assert_kept(V0_4.shown_by("metrics.txt", "fields"), _metrics(daemon))
         _assert_log_fields(daemon, "fields")
+
+
+def assert_daemon_keeps_the_names_of_0_5(backend):
+    """`backend` is "sidecar" or "proxy". JSON still has the backend's older name, which is a line of json.txt."""
+    settings = {**product.listeners("harbinger" if backend == "proxy" else "rabbitmq"), "backend": backend}
+    with tempfile.TemporaryDirectory() as folder, topology.empty() as channel, contextlib.ExitStack() as stack:
+        channel.queue_declare(INTAKE, durable=True)
+        config = pathlib.Path(folder, "harbinger.yaml")
+        config.write_text(f"queues:\n  - name: {INTAKE}\n", encoding="utf-8")
+        daemon = stack.enter_context(product.running_daemon(settings, config=config))
+        if backend == "sidecar":
+            stack.enter_context(sidecar.idle_worker(f"{WORK}.{INTAKE}"))
+            sidecar.repeat_until_listed(daemon, lambda: sidecar.send_status(channel, "python launcher"))
+        answers = {"jobs": product.harbinger_json("jobs", "--http", product.address(daemon, "http")),
+                   "/jobs": product.http_json(daemon, "/jobs"), "/status": product.http_json(daemon, f"/status?queue={INTAKE}")}
+        assert_kept(V0_5.shown_by("json.txt", backend),
+                    parse.members_by_source(answers, " ") | {f"backend {answers['/status']['backend']}"})
+        assert_kept(V0_5.shown_by("metrics.txt", backend), _metrics(daemon))
