@@ -9,7 +9,7 @@ endforeach
 test('compat-with-rabbitmq', with_rabbit, args: [python.full_path(), files('test_with_rabbitmq.py')],
   suite: ['compat', 'integration'], protocol: 'tap', env: live_env, timeout: 180, depends: [compat_depends, prodflow])
 
-foreach name : ['stored_jobs', 'replicas', 'steering', 'sidecar']
+foreach name : ['stored_jobs', 'replicas', 'steering', 'sidecar', 'worker_packages']
   test('compat-' + name.replace('_', '-'), with_rabbit, args: [python.full_path(), files('test_@0@.py'.format(name))],
     suite: ['compat', 'integration'], protocol: 'tap', env: live_env, timeout: 300, depends: compat_depends)
 endforeach
