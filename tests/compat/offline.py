@@ -59,8 +59,15 @@ def log_events():
     return found
 
 
+def _stripped(program):
+    """Without its symbols, because the name of a function can end in a public word."""
+    with tempfile.TemporaryDirectory() as folder:
+        product.run("strip", "-o", f"{folder}/program", program)
+        return pathlib.Path(folder, "program").read_bytes()
+
+
 def _programs():
-    return harness.DAEMON.read_bytes() + product.installed()["bindir/harbinger"].read_bytes()
+    return _stripped(harness.DAEMON) + _stripped(product.installed()["bindir/harbinger"])
 
 
 def header_names():
