@@ -1,6 +1,7 @@
 subdir('os')
 subdir('net')
 subdir('amqp')
+subdir('celery')
 subdir('proxy')
 subdir('grpc')
 subdir('http')

@@ -62,8 +62,8 @@ static void rest(struct leftovers *l)
 static void log_what_is_left(const struct leftovers *l)
 {
     if (l->n_left > 0)
-        log_event(l->options.log, LOG_WARN, "spill.left", "queue=" LOG_Q " jobs=%" PRIu64 " fix=" LOG_Q,
-                  intake_name(l), l->n_left,
+        log_event(l->options.log, LOG_WARN, "spill.left",
+                  "queue=" LOG_Q " jobs=%" PRIu64 " fix=" LOG_Q, intake_name(l), l->n_left,
                   "unless another daemon serves this queue, run `harbinger spill restore`");
 }
 
@@ -78,7 +78,8 @@ static void on_end(void *ctx)
     if (outcome.why.code != 0)
         log_event(l->options.log, LOG_WARN, "spill.restore_failed",
                   "queue=" LOG_Q " jobs=%" PRIu64 " reason=" LOG_Q " fix=" LOG_Q, intake_name(l),
-                  outcome.n_moved, outcome.why.msg, "remove the cause, and wait for the next attempt");
+                  outcome.n_moved, outcome.why.msg,
+                  "remove the cause, and wait for the next attempt");
     else
         log_event(l->options.log, LOG_INFO, "spill.restored", "queue=" LOG_Q " jobs=%" PRIu64,
                   intake_name(l), outcome.n_moved);
@@ -100,7 +101,8 @@ static void move_jobs(struct leftovers *l)
                                       .on_end = on_end,
                                       .ctx = l};
     l->n_left = 0;
-    for (const struct leftover_lane *lane = l->lanes; lane < l->lanes + SPILL_FIRST_PAUSED; lane++) {
+    for (const struct leftover_lane *lane = l->lanes; lane < l->lanes + SPILL_FIRST_PAUSED;
+         lane++) {
         l->n_left += lane->ready;
         if (lane->ready > 0 && lane->consumers == 0)
             l->sources[options.n_spill_queues++] = (struct restore_source){lane->name, lane->ready};

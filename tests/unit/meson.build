@@ -91,7 +91,7 @@ unit_tests = {
     'ids': rpc_dep,
     'submission': rpc_dep,
     'preamble': io_proxy_dep,
-    'runtimes': io_proxy_dep,
+    'runtimes': runtimes_dep,
     'split': io_proxy_dep,
     'tags': io_proxy_dep,
     'proxy_session': proxy_talk_dep,

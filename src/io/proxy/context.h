@@ -5,7 +5,7 @@
 #include "base/list.h"
 #include "base/mono.h"
 #include "io/proxy/pacing.h"
-#include "io/proxy/runtimes.h"
+#include "io/celery/runtimes.h"
 #include "io/proxy/server.h"
 #include "io/proxy/service.h"
 #include "io/proxy/queue.h"
@@ -85,5 +85,15 @@ mono_t proxy_context_end_purges(struct proxy_context *w);
 
 /* Decides what was returned long enough ago. The time of the next decision; MONO_NEVER. */
 mono_t proxy_context_end_returns(struct proxy_context *w);
+
+_Static_assert((int)PROXY_LESSON_MAX <= (int)RUNTIMES_LESSON_MAX, "each lesson can be remembered");
+
+/* As runtimes_remember. */
+static inline uint64_t proxy_context_remember(struct proxy_context *w,
+                                              const struct proxy_delivery *d, struct proxy_queue *q)
+{
+    struct runtimes_delivery task = {d->id, d->expected, d->props, d->lesson};
+    return runtimes_remember(&w->runtimes, &task, q);
+}
 
 #endif

@@ -336,7 +336,7 @@ static int deliver(struct receiver *to, const struct proxy_delivery *d)
 {
     struct session *s = to->chan->session;
     if (to->queue->service.learn != NULL)
-        to->task = runtimes_remember(&s->context->runtimes, d, to->queue);
+        to->task = proxy_context_remember(s->context, d, to->queue);
     struct outbox *out = &s->out[SIDE_CLIENT];
     size_t before = out->bytes.n;
     int r = put_frames(to, d, to->chan->last_tag + 1);

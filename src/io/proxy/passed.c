@@ -252,7 +252,7 @@ static void show(struct chan *ch)
         q->next_flow_touch = w->now + TOUCH_EVERY;
         proxy_queue_touch(q);
     }
-    uint64_t task = q->service.learn != NULL ? runtimes_remember(&w->runtimes, &d, q) : 0;
+    uint64_t task = q->service.learn != NULL ? proxy_context_remember(w, &d, q) : 0;
     struct tag *tag = current_tag(ch);
     if (tag == NULL || !follow(ch, tag, &d)) {
         q->service.watched(q->service.ctx, d.lesson, p->no_ack ? PROXY_ACK : PROXY_PUT_BACK, -1);

@@ -382,6 +382,21 @@ static struct proxy_client_row row_of(const struct proxy_conn *c)
     return row;
 }
 
+struct job_visitor {
+    proxy_job_fn *each;
+    void *ctx;
+};
+
+static void list_task(void *ctx, const struct runtimes_task *task)
+{
+    const struct job_visitor *v = ctx;
+    v->each(v->ctx, &(struct proxy_job){.state = PROXY_JOB_RUNS,
+                                        .worker = task->worker,
+                                        .lesson = task->lesson,
+                                        .since = task->since,
+                                        .is_exact = true});
+}
+
 void proxy_server_jobs(const struct proxy_server *s, const struct proxy_queue *q,
                        proxy_job_fn *each, void *ctx)
 {
@@ -390,7 +405,7 @@ void proxy_server_jobs(const struct proxy_server *s, const struct proxy_queue *q
         const struct proxy_conn *c = LIST_ENTRY(node, struct proxy_conn, node);
         session_jobs(&c->session, c->peer, q, each, ctx);
     }
-    runtimes_each_running(&s->context.runtimes, q, each, ctx);
+    runtimes_each_running(&s->context.runtimes, q, list_task, &(struct job_visitor){each, ctx});
 }
 
 size_t proxy_server_clients(const struct proxy_server *s, size_t offset, size_t limit,

@@ -68,7 +68,6 @@ struct proxy_job {
     struct text lesson;
     mono_t since;  /* its start if it runs, or else its delivery */
     bool is_exact; /* the job is known to run since then */
-    void *sender;  /* of the event that a Celery task has started; see runtimes.h */
 };
 
 typedef void proxy_job_fn(void *ctx, const struct proxy_job *job);

@@ -1,4 +1,4 @@
-#include "io/proxy/runtimes.h"
+#include "io/celery/runtimes.h"
 
 #include "lib/testmain.h"
 
@@ -66,7 +66,7 @@ static void tell(struct runtimes *r, char *sender, const char *type)
         runtimes_match(r, text_of(event), &(struct runtimes_sender){sender, NULL, may_tell}), 0);
 }
 
-static void note_worker(void *ctx, const struct proxy_job *job)
+static void note_worker(void *ctx, const struct runtimes_task *job)
 {
     *(const char **)ctx = job->worker;
 }
@@ -140,7 +140,7 @@ static void on_ended(void *owner, uint64_t job, void *doubted)
 static uint64_t deliver(struct runtimes *r, struct ends *ends, uint64_t job, mono_t expected)
 {
     static const char props[] = {0x04, 0, 2, 't', '1'};
-    struct proxy_delivery d = {
+    struct runtimes_delivery d = {
         .id = job, .expected = expected, .props = {props, sizeof props}, .lesson = text_of("l")};
     return runtimes_remember(r, &d, ends);
 }

@@ -1,4 +1,4 @@
-#include "io/proxy/runtimes.h"
+#include "io/celery/runtimes.h"
 
 #include "base/compiler.h"
 #include "io/amqp/props.h"
@@ -15,6 +15,8 @@ enum { WAYS = 4 }; /* the neighbouring slots in which a task can be */
 /* Celery sends a task's ack and the event of its start in the same turn of its loop, but over two connections. */
 #define START_TOLD_WITHIN (5 * MONO_S)
 
+enum { WORKER_NAME_BYTES = 96 };
+
 struct runtimes_entry {
     uint64_t id;       /* the task's, hashed; 0 = empty */
     uint64_t turn;     /* a later task has a higher one */
@@ -24,10 +26,10 @@ struct runtimes_entry {
     void *owner, *receiver;
     struct list node; /* runtimes.running, while it runs or is followed */
     mono_t started_at, expected, lost_at;
-    char worker[PROXY_NAME_BYTES];
+    char worker[WORKER_NAME_BYTES];
     uint16_t n_attempts; /* that were put and have not failed; a retry may go to another table */
     uint16_t n;
-    char lesson[PROXY_LESSON_MAX];
+    char lesson[RUNTIMES_LESSON_MAX];
 };
 
 void runtimes_fini(struct runtimes *r)
@@ -110,11 +112,11 @@ static uint64_t number_of(const struct runtimes *r, struct text task_id)
 }
 
 /* A task that is delivered again is being retried, so its earlier attempt is over. */
-static uint64_t put(struct runtimes *r, struct text task_id, const struct proxy_delivery *d,
+static uint64_t put(struct runtimes *r, struct text task_id, const struct runtimes_delivery *d,
                     void *owner)
 {
     struct text lesson = d->lesson;
-    if (task_id.n == 0 || lesson.n == 0 || lesson.n > PROXY_LESSON_MAX)
+    if (task_id.n == 0 || lesson.n == 0 || lesson.n > RUNTIMES_LESSON_MAX)
         return 0;
     if (r->v == NULL) {
         list_init(&r->running);
@@ -139,7 +141,7 @@ static uint64_t put(struct runtimes *r, struct text task_id, const struct proxy_
 
 bool runtimes_put(struct runtimes *r, struct text task_id, struct text lesson)
 {
-    return put(r, task_id, &(struct proxy_delivery){.lesson = lesson}, NULL) != 0;
+    return put(r, task_id, &(struct runtimes_delivery){.lesson = lesson}, NULL) != 0;
 }
 
 void runtimes_forget(struct runtimes *r, const void *owner)
@@ -154,7 +156,7 @@ void runtimes_forget(struct runtimes *r, const void *owner)
 }
 
 /* Celery puts a task's id into the property correlation_id. */
-uint64_t runtimes_remember(struct runtimes *r, const struct proxy_delivery *d, void *owner)
+uint64_t runtimes_remember(struct runtimes *r, const struct runtimes_delivery *d, void *owner)
 {
     struct props props;
     props_parse(&props, d->props);
@@ -377,18 +379,14 @@ bool runtimes_is_running(const struct runtimes *r, uint64_t task)
     return e != NULL && e->sender != NULL;
 }
 
-void runtimes_each_running(const struct runtimes *r, const void *owner, proxy_job_fn *each,
+void runtimes_each_running(const struct runtimes *r, const void *owner, runtimes_task_fn *each,
                            void *ctx)
 {
     for (struct list *node = r->running.next; r->v != NULL && node != &r->running;
          node = node->next) {
         const struct runtimes_entry *e = LIST_ENTRY(node, struct runtimes_entry, node);
         if (e->owner == owner && e->sender != NULL)
-            each(ctx, &(struct proxy_job){.state = PROXY_JOB_RUNS,
-                                          .worker = e->worker,
-                                          .lesson = {e->lesson, e->n},
-                                          .since = e->started_at,
-                                          .is_exact = true,
-                                          .sender = e->sender});
+            each(ctx,
+                 &(struct runtimes_task){e->worker, {e->lesson, e->n}, e->started_at, e->sender});
     }
 }

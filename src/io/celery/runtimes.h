@@ -1,10 +1,10 @@
 /*
  * Durations from Celery's own events. A worker that sends events (`celery worker -E`) publishes
- * task-succeeded, with the task's id and its `runtime`, through the proxy; here that is joined to
+ * task-succeeded, with the task's id and its `runtime`; here that is joined to
  * the delivery. It is the better number: it is right also for workers that acknowledge before the
  * work, and for those that prefetch.
  *
- * With `backend: rabbitmq`, sidecar/celery_events.c reads the same events from RabbitMQ.
+ * The proxy sees the events pass, and the sidecar reads them from RabbitMQ (sidecar/celery_events.h).
  *
  * The events also tell which tasks run. Nothing else does, because Celery acks a task when it starts it. For tenants
  * and limits, an acked task can be *followed* to its end. The ack and the events come over different connections and
@@ -14,20 +14,20 @@
  * Tasks are remembered in a table of fixed size. A newer task replaces the oldest one of a few slots that does not
  * run, and the duration of the loser is not learned.
  */
-#ifndef HARBINGER_IO_PROXY_RUNTIMES_H
-#define HARBINGER_IO_PROXY_RUNTIMES_H
+#ifndef HARBINGER_IO_CELERY_RUNTIMES_H
+#define HARBINGER_IO_CELERY_RUNTIMES_H
 
 #include "base/hash.h"
 #include "base/list.h"
 #include "base/mono.h"
 #include "base/text.h"
-#include "io/proxy/service.h"
 
 #include <stdbool.h>
 #include <stdint.h>
 
 enum {
     RUNTIMES_EVENT_BYTES = 256 << 10, /* larger ones are not read */
+    RUNTIMES_LESSON_MAX = 512,
 };
 
 /* The routing key of a list of task events. */
@@ -36,6 +36,24 @@ enum {
 #define RUNTIMES_BELIEVED_FOR (60 * MONO_S) /* after an event that told of a delivery */
 
 struct runtimes_entry;
+
+/* A job that a worker has got. */
+struct runtimes_delivery {
+    uint64_t id;
+    mono_t expected;    /* its duration; 0 if there is no estimate */
+    struct text props;  /* raw, as in a content header */
+    struct text lesson; /* what its owner needs to learn the duration when the message is gone */
+};
+
+/* A task that runs. Its texts are valid until the next event. */
+struct runtimes_task {
+    const char *worker;
+    struct text lesson;
+    mono_t since;
+    void *sender; /* of the event that it has started */
+};
+
+typedef void runtimes_task_fn(void *ctx, const struct runtimes_task *task);
 
 /* Zeroed but for the seed: empty. */
 struct runtimes {
@@ -51,10 +69,10 @@ struct runtimes {
 void runtimes_fini(struct runtimes *r);
 
 /* Returns the task's number, or 0 if the delivery lacks a task's id or a lesson. `owner` is given back with the lesson. */
-uint64_t runtimes_remember(struct runtimes *r, const struct proxy_delivery *d, void *owner);
+uint64_t runtimes_remember(struct runtimes *r, const struct runtimes_delivery *d, void *owner);
 void runtimes_forget(struct runtimes *r, const void *owner);
 
-/* The same for a task id and a lesson of at most PROXY_LESSON_MAX bytes, which is copied. */
+/* The same for a task id and a lesson of at most RUNTIMES_LESSON_MAX bytes, which is copied. */
 bool runtimes_put(struct runtimes *r, struct text task_id, struct text lesson);
 
 /* Whether a message that is published there may hold events of tasks. The exchange may have any name,
@@ -102,7 +120,7 @@ void runtimes_forget_sender(struct runtimes *r, const void *ctx);
 
 /* `task` is a result of runtimes_remember. */
 bool runtimes_is_running(const struct runtimes *r, uint64_t task);
-void runtimes_each_running(const struct runtimes *r, const void *owner, proxy_job_fn *each,
+void runtimes_each_running(const struct runtimes *r, const void *owner, runtimes_task_fn *each,
                            void *ctx);
 
 #endif
