@@ -6,8 +6,6 @@
 #include "config/step_aside.h"
 
 /* RabbitMQ's own for quorum queues, from 4.0 on. */
-enum { DEFAULT_DELIVERY_LIMIT = 20 };
-
 struct judge {
     const struct conf *conf;
     const struct evidence *evidence;

@@ -68,19 +68,19 @@ static void judge_life(const struct judge *j, const struct judged_queue *q)
 }
 
 /* Any limit from LEAST_DELIVERY_LIMIT up counts only the workers' failures, as without Harbinger. */
-static void judge_intake_limit(const struct judge *j, const struct judged_queue *q, int64_t limit)
+static void judge_intake_limit(const struct judge *j, const struct judged_queue *q, uint64_t limit)
 {
     if (limit < LEAST_DELIVERY_LIMIT)
         verdict_found(
             j->verdict, q->where,
             "raise the delivery limit to 3 or more, in the argument and in any policy",
-            "is a quorum queue with a delivery limit of %" PRId64
+            "is a quorum queue with a delivery limit of %" PRIu64
             ": harbingerd takes only the jobs that workers can start at once, and a restart or "
             "crash costs such a job one of its few deliveries",
             limit);
 }
 
-static void judge_parked_limit(const struct judge *j, const struct judged_queue *q, int64_t limit)
+static void judge_parked_limit(const struct judge *j, const struct judged_queue *q, uint64_t limit)
 {
     if (q->facts.has_dead_letters)
         return;
@@ -90,23 +90,15 @@ static void judge_parked_limit(const struct judge *j, const struct judged_queue 
             ? "set delivery-limit -1 by a policy; an x-delivery-limit of 0 or more overrides it "
               "and must be removed"
             : "remove the delivery limit from its arguments and policies",
-        "is a quorum queue that drops a message after %" PRId64
+        "is a quorum queue that drops a message after %" PRIu64
         " deliveries%s; 'harbinger parked' avoids that, but other tools that look at messages "
         "do not",
         limit, q->settings.policy == NULL ? ", unless a policy changes that" : "");
 }
 
-/* Returns false if the quorum queue has no limit, as far as is known. */
-static bool delivery_limit(const struct judged_queue *q, int64_t *out)
-{
-    *out = q->facts.has_delivery_limit ? q->facts.delivery_limit : DEFAULT_DELIVERY_LIMIT;
-    return server_version_at_least(q->settings.version, 4, 0) ? *out >= 0
-                                                              : q->facts.has_delivery_limit;
-}
-
 static void judge_quorum(const struct judge *j, const struct judged_queue *q)
 {
-    int64_t limit;
+    struct delivery_limit limit = queue_delivery_limit(&q->facts, q->settings.version);
     if (q->role == JUDGED_INTAKE && !q->facts.policies_known) {
         char what[400];
         snprintf(what, sizeof what, "the delivery limit of %s", q->where);
@@ -114,17 +106,17 @@ static void judge_quorum(const struct judge *j, const struct judged_queue *q)
                        "it is a quorum queue, and a policy can set a limit below 3, with which a "
                        "restart of harbingerd can drop jobs");
     }
-    if (!delivery_limit(q, &limit))
+    if (limit.kind == DELIVERY_LIMIT_NONE)
         return;
-    if (limit < 0)
+    if (limit.is_negative)
         verdict_found(
             j->verdict, q->where, "remove the delivery limit from its arguments and policies",
             "has a negative delivery limit, which before RabbitMQ 4.0 drops a message at its "
             "first return");
     else if (q->role == JUDGED_INTAKE && j->aside == NULL)
-        judge_intake_limit(j, q, limit);
+        judge_intake_limit(j, q, limit.returns);
     else if (q->role == JUDGED_PARKED)
-        judge_parked_limit(j, q, limit);
+        judge_parked_limit(j, q, limit.returns);
 }
 
 static void judge_type(const struct judge *j, const struct judged_queue *q)

@@ -200,6 +200,7 @@ static void list_setting(const struct rules *r, const char *name, unsigned gaps,
 static void list_delivery_limit(const struct rules *r)
 {
     const struct queue_facts *facts = &r->intake->facts;
+    struct delivery_limit in_force = queue_delivery_limit(facts, r->judge->evidence->version);
     unsigned gaps = GAP(DELIVERY_COUNT) | GAP(DELIVERY_LIMIT);
     const char *limit = !r->republishes && r->judge->conf->broker.max_attempts > 0
                             ? "broker.max_attempts is set, and applies in its place"
@@ -207,11 +208,11 @@ static void list_delivery_limit(const struct rules *r)
     if (facts->type != TOPOLOGY_QUORUM)
         return;
     if (r->republishes && facts->policies_known && !facts->has_dead_letters &&
-        facts->delivery_limit >= 0)
+        !in_force.is_negative)
         limit = "the intake has no dead-letter exchange, so a job that reaches it can be dropped";
     if (facts->has_delivery_limit)
         list_setting(r, "delivery-limit", gaps, limit);
-    else if (server_version_at_least(r->judge->evidence->version, 4, 0))
+    else if (in_force.kind == DELIVERY_LIMIT_DEFAULT)
         list(r, "RabbitMQ's default delivery limit of 20", gaps, limit);
     else if ((r->trade_offs & GAP(DELIVERY_COUNT)) != 0)
         list(r, "a quorum queue's replication and delivery count", GAP(DELIVERY_COUNT), NULL);

@@ -11,7 +11,7 @@ static bool is_zero(struct queue_number n)
 
 const char *queue_unkept_rule(const struct queue_facts *facts, struct server_version v)
 {
-    bool unlimited = facts->delivery_limit < 0 && server_version_at_least(v, 4, 0);
+    struct delivery_limit limit = queue_delivery_limit(facts, v);
     if (facts->type == TOPOLOGY_STREAM)
         return "it is a stream";
     if (facts->exclusive)
@@ -20,7 +20,7 @@ const char *queue_unkept_rule(const struct queue_facts *facts, struct server_ver
         return "it has a single active consumer, which gets the jobs in the order of arrival";
     if (facts->auto_delete)
         return "it is auto-delete, so it must end with its last worker";
-    if (facts->has_delivery_limit && !unlimited && facts->delivery_limit < LEAST_DELIVERY_LIMIT)
+    if (limit.kind == DELIVERY_LIMIT_EXPLICIT && limit.returns < LEAST_DELIVERY_LIMIT)
         return "its delivery limit is below 3, so a restart could drop the jobs that Harbinger "
                "holds";
     if (is_zero(facts->message_ttl_ms) || is_zero(facts->max_length) ||

@@ -2,15 +2,15 @@
 
 #include <string.h>
 
-enum { NO_LIMIT = -1, DEFAULT_DELIVERY_LIMIT = 20 /* from RabbitMQ 4.0 on */ };
+enum { NO_LIMIT = -1 };
 
+/* The limit as an argument. A negative one stands for none on every version, so that no work queue inherits its harm. */
 static int64_t delivery_limit_of(const struct queue_facts *q, struct server_version v)
 {
-    if (q->type != TOPOLOGY_QUORUM)
-        return NO_LIMIT;
-    if (q->has_delivery_limit)
-        return q->delivery_limit < 0 ? NO_LIMIT : q->delivery_limit;
-    return server_version_at_least(v, 4, 0) ? DEFAULT_DELIVERY_LIMIT : NO_LIMIT;
+    struct delivery_limit limit = queue_delivery_limit(q, v);
+    bool has_one =
+        q->type == TOPOLOGY_QUORUM && limit.kind != DELIVERY_LIMIT_NONE && !limit.is_negative;
+    return has_one ? (int64_t)limit.returns : NO_LIMIT;
 }
 
 /* RabbitMQ cuts a long name short in the refusal from which it is learned. The comparison then never

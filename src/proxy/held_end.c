@@ -205,11 +205,10 @@ enum { MANY_RETURNS = 5 };
 
 static void warn_if_it_keeps_coming_back(struct proxy *p, const struct delivery *d)
 {
-    const struct queue_facts *facts = facts_of(&p->queue);
     char key[KEY_PRINT_BYTES];
     mono_t now = clock_now();
     if (d->returns + 1 < MANY_RETURNS || now < p->held.may_warn_at ||
-        (facts->has_delivery_limit && facts->delivery_limit >= 0))
+        delivery_limit_of(&p->queue).kind == DELIVERY_LIMIT_EXPLICIT)
         return;
     p->held.may_warn_at = now + WARN_EVERY;
     log_event(p->log, LOG_WARN, "job.keeps_returning",

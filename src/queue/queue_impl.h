@@ -81,6 +81,11 @@ static inline struct server_version version_of(const struct queue *q)
     return link_server_version(q->options.consume);
 }
 
+static inline struct delivery_limit delivery_limit_of(const struct queue *q)
+{
+    return queue_delivery_limit(facts_of(q), version_of(q));
+}
+
 /* queue.c */
 
 /* `q` is the zeroed beginning of the backend's allocation. It loads the snapshot. Returns 0, or a negative code with `err` set.

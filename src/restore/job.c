@@ -20,8 +20,9 @@ static struct message *readdress(struct message *m, struct text exchange, struct
 /* The work queue has the intake's delivery limit, or one that only its deliveries hint at. */
 static bool requeue_could_drop(const struct restore_context *c, const struct message *m)
 {
+    struct delivery_limit limit = queue_delivery_limit(c->intake, c->version);
     return copy_delivery_count(m) > 0 ||
-           (c->intake->has_delivery_limit && c->intake->delivery_limit == 0);
+           (limit.kind == DELIVERY_LIMIT_EXPLICIT && limit.returns == 0 && !limit.is_negative);
 }
 
 /* RabbitMQ hides the second routing key from consumers, so it is derived again. Any exchange but

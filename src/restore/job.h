@@ -20,6 +20,7 @@ struct restore_context {
     const struct conf *conf;
     const struct queue_facts *intake;
     const char *login; /* Harbinger's user */
+    struct server_version version;
 };
 
 /* Both take `m`, and return 0 or ERR_NOMEM. After an error, `out` owns nothing. */

@@ -306,12 +306,13 @@ struct restore_reader *restore_reader_new(const struct restore_options *o, const
     struct restore_reader *s = malloc(sizeof *s + n_lanes * sizeof *s->lanes);
     if (s == NULL)
         return NULL;
-    *s = (struct restore_reader){.context = {o->conf, o->intake, login},
-                                 .wake = wake,
-                                 .why = why,
-                                 .is_work_queue = o->n_spill_queues == 0,
-                                 .batch = o->batch,
-                                 .n_lanes = n_lanes};
+    *s = (struct restore_reader){
+        .context = {o->conf, o->intake, login, link_server_version(o->consume)},
+        .wake = wake,
+        .why = why,
+        .is_work_queue = o->n_spill_queues == 0,
+        .batch = o->batch,
+        .n_lanes = n_lanes};
     for (size_t i = 0; i < n_lanes; i++) {
         struct restore_source from = s->is_work_queue ? work : o->spill_queues[i];
         struct reader_lane *l = &s->lanes[i];

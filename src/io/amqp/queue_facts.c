@@ -114,6 +114,25 @@ bool queue_facts_equal(const struct queue_facts *a, const struct queue_facts *b)
            strcmp(a->unknown_rule, b->unknown_rule) == 0;
 }
 
+struct delivery_limit queue_delivery_limit(const struct queue_facts *facts, struct server_version v)
+{
+    bool from_4 = server_version_at_least(v, 4, 0);
+    if (facts->type == TOPOLOGY_CLASSIC || facts->type == TOPOLOGY_STREAM)
+        return (struct delivery_limit){.kind = DELIVERY_LIMIT_NONE};
+    if (facts->has_delivery_limit && facts->delivery_limit < 0)
+        return (struct delivery_limit){
+            .kind = from_4 ? DELIVERY_LIMIT_NONE : DELIVERY_LIMIT_EXPLICIT, .is_negative = true};
+    if (facts->has_delivery_limit)
+        return (struct delivery_limit){.kind = DELIVERY_LIMIT_EXPLICIT,
+                                       .returns = (uint64_t)facts->delivery_limit};
+    if (facts->type == TOPOLOGY_UNKNOWN)
+        return (struct delivery_limit){.kind = DELIVERY_LIMIT_UNKNOWN};
+    if (!from_4)
+        return (struct delivery_limit){.kind = DELIVERY_LIMIT_NONE};
+    return (struct delivery_limit){.kind = DELIVERY_LIMIT_DEFAULT,
+                                   .returns = QUEUE_DEFAULT_DELIVERY_LIMIT};
+}
+
 bool queue_dead_letters_to(const struct queue_facts *facts, const char *queue)
 {
     return facts->has_dead_letters && facts->dead_letter_exchange[0] == '\0' &&

@@ -68,8 +68,8 @@ struct queue_facts {
     bool auto_delete;
     bool expires; /* RabbitMQ deletes it when it has been unused for a while */
     bool single_active;
-    bool has_delivery_limit; /* it is set explicitly; RabbitMQ 4's default does not count */
-    int64_t delivery_limit;  /* a negative value means unlimited only from RabbitMQ 4.0 on */
+    bool has_delivery_limit; /* these two are the setting; queue_delivery_limit has its effect */
+    int64_t delivery_limit;
     struct queue_number message_ttl_ms, max_length, max_length_bytes, consumer_timeout_ms;
     struct queue_retry_delay retry_delay; /* as it is set; see queue_delays_retries */
     uint8_t max_priority;                 /* x-max-priority of a classic queue; 0 if it has none */
@@ -107,6 +107,26 @@ struct queue_facts queue_facts_of(enum topology_queue_type type, const struct sh
  * show them. RabbitMQ's relaxed checks compare them too. */
 bool queue_arguments_agree(const struct queue_facts *a, const struct queue_facts *b);
 bool queue_facts_equal(const struct queue_facts *a, const struct queue_facts *b);
+
+/* Of a quorum queue, from RabbitMQ 4.0 on. */
+enum { QUEUE_DEFAULT_DELIVERY_LIMIT = 20 };
+
+/* How often a message can return to a queue. The next return dead-letters or drops it. A policy that nobody can see may set
+ * another limit, unless the queue's `policies_known` is set. */
+struct delivery_limit {
+    enum {
+        DELIVERY_LIMIT_NONE,
+        DELIVERY_LIMIT_EXPLICIT, /* by an argument or a policy */
+        DELIVERY_LIMIT_DEFAULT,
+        DELIVERY_LIMIT_UNKNOWN, /* the queue's type is */
+    } kind;
+    uint64_t returns; /* 0 unless it is explicit or the default */
+    bool
+        is_negative; /* as it is set. From RabbitMQ 4.0 on that means no limit, but earlier versions take it for 0. */
+};
+
+struct delivery_limit queue_delivery_limit(const struct queue_facts *facts,
+                                           struct server_version v);
 
 /* Whether its dead letters go straight to `queue`, through the default exchange. */
 bool queue_dead_letters_to(const struct queue_facts *facts, const char *queue);

@@ -404,8 +404,8 @@ static void warn_of_negative_limit(struct topology *t)
 {
     struct queue_facts facts = queue_facts_of(t->type, &t->shape);
     struct server_version v = link_server_version(t->link);
-    if (facts.has_delivery_limit && facts.delivery_limit < 0 && server_version_is_known(v) &&
-        !server_version_at_least(v, 4, 0))
+    struct delivery_limit limit = queue_delivery_limit(&facts, v);
+    if (limit.is_negative && limit.kind == DELIVERY_LIMIT_EXPLICIT && server_version_is_known(v))
         line(t, &t->warnings,
              "has a negative x-delivery-limit, which before RabbitMQ 4.0 drops a message at its "
              "first return; declare the queue without that argument");

@@ -1,8 +1,7 @@
 /*
  * Durations from Celery's own events. A worker that sends events (`celery worker -E`) publishes
- * task-succeeded, with the task's id and its `runtime`; here that is joined to
- * the delivery. It is the better number: it is right also for workers that acknowledge before the
- * work, and for those that prefetch.
+ * task-succeeded, with the task's id and its `runtime`; here that is joined to the delivery. It is the
+ * better number: it is right also for workers that acknowledge before the work, and for those that prefetch.
  *
  * The proxy sees the events pass, and the sidecar reads them from RabbitMQ (sidecar/celery_events.h).
  *

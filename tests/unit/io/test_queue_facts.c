@@ -69,11 +69,45 @@ START_TEST(priorities_are_lacking_only_beyond_what_the_version_has)
 }
 END_TEST
 
+START_TEST(the_delivery_limit_follows_from_the_type_the_setting_and_the_version)
+{
+    static const struct {
+        enum topology_queue_type type;
+        struct queue_number setting;
+        unsigned major;
+        struct delivery_limit limit;
+    } rows[] = {
+        {TOPOLOGY_QUORUM, {false, 0}, 4, {DELIVERY_LIMIT_DEFAULT, 20, false}},
+        {TOPOLOGY_QUORUM, {false, 0}, 3, {DELIVERY_LIMIT_NONE, 0, false}},
+        {TOPOLOGY_QUORUM, {true, 5}, 4, {DELIVERY_LIMIT_EXPLICIT, 5, false}},
+        {TOPOLOGY_QUORUM, {true, 0}, 3, {DELIVERY_LIMIT_EXPLICIT, 0, false}},
+        {TOPOLOGY_QUORUM, {true, -1}, 4, {DELIVERY_LIMIT_NONE, 0, true}},
+        {TOPOLOGY_QUORUM, {true, -1}, 3, {DELIVERY_LIMIT_EXPLICIT, 0, true}},
+        {TOPOLOGY_CLASSIC, {true, 5}, 4, {DELIVERY_LIMIT_NONE, 0, false}},
+        {TOPOLOGY_UNKNOWN, {false, 0}, 4, {DELIVERY_LIMIT_UNKNOWN, 0, false}},
+        {TOPOLOGY_UNKNOWN, {true, 5}, 4, {DELIVERY_LIMIT_EXPLICIT, 5, false}},
+    };
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+        struct queue_facts facts = {.type = rows[i].type,
+                                    .has_delivery_limit = rows[i].setting.is_set,
+                                    .delivery_limit = rows[i].setting.value};
+        struct delivery_limit limit =
+            queue_delivery_limit(&facts, (struct server_version){.major = rows[i].major});
+        ck_assert_int_eq(limit.kind, rows[i].limit.kind);
+        ck_assert_uint_eq(limit.returns, rows[i].limit.returns);
+        ck_assert_int_eq(limit.is_negative, rows[i].limit.is_negative);
+    }
+}
+END_TEST
+
 Suite *suite(void)
 {
-    const TTest *const tests[] = {the_first_probe_reads_the_type_argument,
-                                  a_queue_without_the_argument_is_probed_again,
-                                  minus_one_is_declared_only_where_it_means_unlimited,
-                                  priorities_are_lacking_only_beyond_what_the_version_has, NULL};
+    const TTest *const tests[] = {
+        the_first_probe_reads_the_type_argument,
+        a_queue_without_the_argument_is_probed_again,
+        minus_one_is_declared_only_where_it_means_unlimited,
+        priorities_are_lacking_only_beyond_what_the_version_has,
+        the_delivery_limit_follows_from_the_type_the_setting_and_the_version,
+        NULL};
     return suite_of("queue_facts", tests);
 }
