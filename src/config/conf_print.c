@@ -166,7 +166,9 @@ static void print_line(struct writer *w, const struct conf_option *o, const stru
 {
     const char *dot = strchr(o->key, '.');
     put_format(w, "%*s%s:", indent + (dot != NULL ? 2 : 0), "", dot != NULL ? dot + 1 : o->key);
-    if (o->type != CONF_T_LABELS) {
+    if (style == WITH_ORIGINS && o->old_names != NULL) { /* programs read --print-config */
+        put_format(w, " %s", o->old_names[*(const int *)conf_field(o, c)]);
+    } else if (o->type != CONF_T_LABELS) {
         put_format(w, " ");
         conf_value_print(w, o, c, true);
     }

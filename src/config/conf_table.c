@@ -6,8 +6,8 @@
 #include <string.h>
 
 static const char *const mode_names[] = {"static", "shadow", "predictive", NULL};
-static const char *const backend_names[] = {"rabbitmq", "harbinger", NULL};
-static const char *const backend_synonyms[] = {"sidecar", "proxy", NULL};
+static const char *const backend_names[] = {"sidecar", "proxy", NULL};
+static const char *const backend_old_names[] = {"rabbitmq", "harbinger", NULL};
 static const char *const policy_names[] = {"paper", "sept", NULL};
 static const char *const order_names[] = {"auto", "levels", "fifo", NULL};
 static const char *const pause_names[] = {"auto", "always", "never", NULL};
@@ -42,10 +42,10 @@ static const char *const format_names[] = {"text", "json", NULL};
 const struct conf_option conf_options[] = {
     {ROW("instance", TEXT, instance, ""), .syntax = CONF_S_INSTANCE, .example = "replica-1",
      HELP("Name of this replica in message ids, connection names and the log. Empty means the host name.")},
-    {ROW("backend", ENUM, backend, "rabbitmq"), .names = backend_names, .synonyms = backend_synonyms, SCOPE(QUEUE),
+    {ROW("backend", ENUM, backend, "sidecar"), .names = backend_names, .old_names = backend_old_names, SCOPE(QUEUE),
      HELP("How jobs reach the workers. With sidecar, Harbinger republishes each job to a priority queue, and its level "
           "becomes its priority. With proxy, it holds the intake's jobs unacknowledged and delivers them to the workers "
-          "itself. rabbitmq is another name for sidecar, and harbinger for proxy; JSON and metrics use those.")},
+          "itself (docs/reference/backends.md).")},
     {ROW("mode", ENUM, mode, "predictive"), .names = mode_names, R, SCOPE(QUEUE),
      HELP("How a job gets its level. predictive uses the estimated duration. shadow is a dry run: Harbinger records its "
           "estimates, but gives every job the same level. static uses the levels in the section static.")},
@@ -658,10 +658,6 @@ static const char *type_words(const struct conf_option *o)
 
 static void append_allowed(const struct conf_option *o, char *out, size_t size)
 {
-    for (size_t i = 0; o->synonyms != NULL && o->synonyms[i] != NULL; i++) {
-        append(out, size, o->synonyms[i]);
-        append(out, size, ", ");
-    }
     if (o->names != NULL)
         append_names(o->names, out, size);
     else if (o->sources != 0)

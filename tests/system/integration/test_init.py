@@ -235,7 +235,7 @@ def init_and_check_propose_events_when_they_see_celery():
 
 def words_that_do_not_fit_the_backend_are_refused():
     with Vhost() as v, _folder() as folder:
-        for words, expected in ((["--backend=redis", "--queue=jobs"], "--backend: .*sidecar, proxy"),
+        for words, expected in ((["--backend=redis", "--queue=jobs"], "--backend: .*sidecar or proxy"),
                                 (["--backend=", "--queue=jobs"], "--backend"),
                                 (["--backend=sidecar", "--queue=jobs", "--listen=127.0.0.1:0"], "--listen: needs backend"),
                                 (["--backend=sidecar"], "--queue.*--management")):

@@ -146,8 +146,7 @@ static const struct bad bad[] = {
     {"levels: 3\ndefault_level: 3\n",
      "t:2:1: default_level: '3' is not below levels (3); expected auto or 0 to 2"},
     {"backend: redis\n",
-     "t:1:10: backend: 'redis' is unknown; expected sidecar, proxy, rabbitmq or "
-     "harbinger; example: backend: rabbitmq"},
+     "t:1:10: backend: 'redis' is unknown; expected sidecar or proxy; example: backend: sidecar"},
     {"broker:\n  agin_threshold: 5s\n",
      "t:2:3: unknown key 'broker.agin_threshold' (nearest: 'broker.aging_threshold')"},
     {"broker:\n  weights: [8, 3]\n",
