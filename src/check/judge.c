@@ -167,8 +167,7 @@ static void judge_behind(const struct judge *j, const char *name)
     unsigned highest = conf_highest_priority(j->conf);
     const char *lack = queue_quorum_priorities(j->evidence->version, highest);
     if (q.facts.type == TOPOLOGY_QUORUM && lack != NULL)
-        verdict_found(j->verdict, q.where, "use a classic queue, or backend: harbinger", "%s",
-                      lack);
+        verdict_found(j->verdict, q.where, "use a classic queue, or backend: proxy", "%s", lack);
     else if (q.facts.type != TOPOLOGY_QUORUM && q.facts.max_priority < highest)
         verdict_found(j->verdict, q.where, "declare it again with that x-max-priority",
                       "has x-max-priority %u, and the levels need %u", q.facts.max_priority,

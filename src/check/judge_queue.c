@@ -54,7 +54,7 @@ static void judge_life(const struct judge *j, const struct judged_queue *q)
         verdict_found(
             j->verdict, q->where, "declare it without auto-delete",
             q->role == JUDGED_INTAKE && j->conf->backend == CONF_BACKEND_SIDECAR
-                ? "is deleted when its last consumer leaves: with backend rabbitmq that is "
+                ? "is deleted when its last consumer leaves: with the sidecar that is "
                   "harbingerd, so the queue and its jobs do not survive a restart of the daemon"
                 : "is deleted when its last consumer leaves");
     if (expires.value != NULL)

@@ -27,7 +27,7 @@ struct rules {
     unsigned gaps_of_ranks; /* the gaps if producers use all of the intake's priorities */
 };
 
-/* ---- backend: harbinger ---- */
+/* ---- backend: proxy ---- */
 
 /* The intake's facts as a daemon would have them before any client has declared the queue. */
 static struct queue_facts intake_facts(const struct evidence *e)
@@ -96,7 +96,7 @@ static void judge_stand_in(const struct rules *r, const struct judged_queue *wor
                   some ? intake->dead_letter_exchange : "none", some ? "'" : "");
 }
 
-/* ---- backend: rabbitmq ---- */
+/* ---- backend: sidecar ---- */
 
 /* The facts of the work queue that the daemon would create. */
 static struct queue_facts facts_of_new(const struct work_view *v)

@@ -234,7 +234,7 @@ const struct command commands[] = {
      "trace\n"
      "generate'. FILE is a trace, or a job log that 'harbinger trace convert' can read.\n\n"
      "The arm daemon predicts harbingerd: it has the backend, window, byte limit and spilling of\n"
-     "--config, or the daemon's defaults. --set overrides them: --set backend=harbinger.\n\n"
+     "--config, or the daemon's defaults. --set overrides them: --set backend=proxy.\n\n"
      "If the jobs have tenants (--tenant), the waits are also shown by tenant. The arm sept-fair,\n"
      "and the arm daemon with fair.tenant, share the workers fairly between them.\n",
      cli_simulate_options, cli_simulate},

@@ -39,7 +39,7 @@ echo 'backend: harbinger' > held.yaml
 printf 'backend: harbinger\nspill: {enabled: true}\n' > spill.yaml
 printf 'queues:\n  - name: a\n  - name: b\n    backend: harbinger\n    intake: {channels: 1, window: 100}\n' > list.yaml
 
-echo "1..33"
+echo "1..34"
 overtakes "by default RabbitMQ's priorities reach the short job" 8 8
 overtakes "a classic queue's window grows" 8 8 -c held.yaml
 overtakes "a quorum queue's window does not" 2001 2008 -c held.yaml --queue-type quorum
@@ -81,6 +81,9 @@ has "the arm queues takes more keys than there are levels" "run['all']['n'] == 3
 
 "$harbinger" simulate "${deep[@]}" -c held.yaml --queue-type quorum > out
 result "the table says what is out of reach" "$(grep -q 'Up to 1993 jobs waited beyond the window' out || cat out)"
+"$harbinger" simulate "${deep[@]}" --arms daemon,daemon:backend=harbinger > out
+result "the table calls the backends sidecar and proxy" \
+    "$(grep -q '^daemon: backend sidecar,' out && grep -q ': backend proxy,' out || cat out)"
 
 refuses "a list needs --queue" 2 "which queue? Add --queue NAME" "$harbinger" simulate "${deep[@]}" -c list.yaml
 refuses "--queue needs a file" 2 "--queue and --vhost choose a queue of --config FILE or of a recording" \

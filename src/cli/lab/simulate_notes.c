@@ -7,15 +7,16 @@
 
 #include <inttypes.h>
 
-static const char *backend_of(const struct simulate_run *r)
+static bool is_sidecar(const struct simulate_run *r)
 {
-    return r->conf->backend == CONF_BACKEND_SIDECAR ? "rabbitmq" : "harbinger";
+    return r->conf->backend == CONF_BACKEND_SIDECAR;
 }
 
 json_t *simulate_daemon_json(const struct simulate_run *r)
 {
     const struct sim_intake *in = &r->o.intake;
-    return json_pack("{s:s, s:I, s:I, s:b, s:I, s:I}", "backend", backend_of(r), "window",
+    return json_pack("{s:s, s:I, s:I, s:b, s:I, s:I}", "backend",
+                     is_sidecar(r) ? "rabbitmq" : "harbinger", "window",
                      (json_int_t)r->result.intake_window, "window_bytes", (json_int_t)in->bytes,
                      "spill", in->spills, "spilled", (json_int_t)r->result.spilled,
                      "max_beyond_window", (json_int_t)r->result.max_beyond_window);
@@ -47,7 +48,8 @@ static void print_window(const struct simulate *s, unsigned arm)
 static void print_daemon(const struct simulate *s, unsigned arm)
 {
     const struct simulate_run *r = &s->runs[arm];
-    printf("%s: backend %s, prefetch %lu", r->arm, backend_of(r), (unsigned long)r->o.prefetch);
+    printf("%s: backend %s, prefetch %lu", r->arm, is_sidecar(r) ? "sidecar" : "proxy",
+           (unsigned long)r->o.prefetch);
     if (r->o.intake.window > 0)
         print_window(s, arm);
     else
@@ -58,7 +60,7 @@ static void print_daemon(const struct simulate *s, unsigned arm)
         printf("  The sidecar has no fair share with %s.\n", conf_obstacle_to_tiers(r->conf));
     if (r->conf->mode == CONF_MODE_SHADOW)
         puts("  Shadow mode keeps the order. Try --set mode=predictive.");
-    if (r->conf->backend == CONF_BACKEND_SIDECAR && r->conf->work.type == CONF_WORK_QUORUM)
+    if (is_sidecar(r) && r->conf->work.type == CONF_WORK_QUORUM)
         puts("  The simulated work queue is a classic one. A quorum queue can gain less.");
 }
 

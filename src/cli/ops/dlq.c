@@ -1,5 +1,5 @@
 /*
- * harbinger dlq: the dead letters of the harbinger backend. list has a line for each, show one of them, redrive has them live
+ * harbinger dlq: the dead letters of the proxy backend. list has a line for each, show one of them, redrive has them live
  * again, purge drops them for good, when --yes says so.
  */
 #include "base/num.h"

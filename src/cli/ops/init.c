@@ -18,7 +18,7 @@
 #define USUAL_LISTEN "127.0.0.1:5673"
 
 const struct command_option cli_init_options[] = {
-    {"backend", "NAME", "sidecar or proxy, also called rabbitmq and harbinger [proxy]"},
+    {"backend", "NAME", "sidecar or proxy [proxy]"},
     {"uri", "URI", "RabbitMQ's address [HARBINGER_AMQP_URI, or guest at 127.0.0.1:5672]"},
     {"password-file", "FILE", "read the password from the first line of FILE"},
     {"ca-file", "FILE", "the certificate authorities to trust for RabbitMQ's certificate"},

@@ -97,7 +97,7 @@ static double rate_of(const struct top *t, const char *path)
 
 /* ---- the picture ---- */
 
-/* With the harbinger backend the levels say it. */
+/* With the proxy backend the levels say it. */
 static void draw_backlog(struct top *t)
 {
     if (!json_is_integer(at(t->now.status, "work.waiting")))
@@ -218,7 +218,7 @@ static bool draw_queues(struct top *t)
 
 /* ---- one queue ---- */
 
-/* The backend rabbitmq holds nothing, and has no such state. */
+/* The sidecar holds nothing, and has no such state. */
 static void draw_hold(struct top *t)
 {
     const json_t *hold = at(t->now.status, "hold");
@@ -264,6 +264,15 @@ static void draw_forwarding(struct top *t)
         draw_text(t, "restoring", "jobs are moving from the work queue back to the intake");
 }
 
+/* /status has the backends' old values. */
+static const char *backend_name(const json_t *status)
+{
+    const char *old_value = word(status, "backend");
+    if (strcmp(old_value, "rabbitmq") == 0)
+        return "sidecar";
+    return strcmp(old_value, "harbinger") == 0 ? "proxy" : old_value;
+}
+
 static bool draw_head(struct top *t)
 {
     const json_t *s = t->now.status;
@@ -276,7 +285,7 @@ static bool draw_head(struct top *t)
     screen_line(&t->screen);
     if (!json_is_true(at(s, "ready")))
         draw_text(t, "because", word(s, "obstacle"));
-    printf("backend     %s, mode %s, policy %s", word(s, "backend"), word(s, "mode"),
+    printf("backend     %s, mode %s, policy %s", backend_name(s), word(s, "mode"),
            word(s, "policy.name"));
     screen_line(&t->screen);
     if (has_list(t)) {
@@ -358,7 +367,7 @@ static bool draw_tenants(struct top *t)
     return room;
 }
 
-/* With the harbinger backend what waits, else what went where: RabbitMQ knows the rest. */
+/* With the proxy backend what waits, else what went where: RabbitMQ knows the rest. */
 static void draw_level(struct top *t, size_t level)
 {
     const json_t *ours = json_array_get(at(t->now.status, "broker.levels"), level);

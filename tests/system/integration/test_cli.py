@@ -619,6 +619,7 @@ def top_draws_and_leaves_the_terminal_as_it_was():
                 return float(re.search(r"^a second    in (\S+), out", status.stdout.read(), re.M)[1])
         wait_until(rate, 30, "jobs that come in")
         equal(json.loads(_ask(None, "status", "--json", "--http", address))["backend"], "rabbitmq")
+        assert "\nbackend     sidecar, " in _ask(None, "status", "--http", address)
         with subprocess.Popen([str(PROGRAM), "top", "--http", address], text=True, stdout=subprocess.PIPE) as plain:
             next(line for line in plain.stdout if line.startswith(address) and "ready" in line)
             equal(plain.poll(), None)

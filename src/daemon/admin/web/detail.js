@@ -15,6 +15,9 @@ import { numbers, Table } from "./table.js";
 const FIGURES = [["Mean latency", "mean_ms"], ["Median latency", "median_ms"], ["p99 latency", "p99_ms"],
   ["Longest wait", "longest_wait_ms"]];
 
+// The JSON has the backends' old values.
+const BACKEND_NAMES = new Map([["rabbitmq", "sidecar"], ["harbinger", "proxy"]]);
+
 /**
  * @param {Figures | null} own
  * @param {Figures | null} other
@@ -213,7 +216,8 @@ function showParked({ parked }) {
  */
 export function showDetail(queue, detail, { keys, waits }) {
   fill(byId("queue-name"), visible(queue.queue));
-  fill(byId("queue-facts"), `vhost ${visible(queue.vhost)} · backend ${queue.backend} · mode ${queue.mode} · policy ${detail.policy}`);
+  const backend = BACKEND_NAMES.get(queue.backend) ?? queue.backend;
+  fill(byId("queue-facts"), `vhost ${visible(queue.vhost)} · backend ${backend} · mode ${queue.mode} · policy ${detail.policy}`);
   if (queue.hold.state === "") showForwarding(queue);
   else showHold(queue.hold);
   showTiles(queue, detail);

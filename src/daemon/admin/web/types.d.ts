@@ -34,7 +34,7 @@ interface Queue extends QueueName {
   warnings: number;
 }
 
-/** `state` is "" with `backend: rabbitmq`. `unordered` means that the operator should hear of the obstacle. */
+/** `state` is "" with `backend: sidecar`. `unordered` means that the operator should hear of the obstacle. */
 interface Hold { state: string; obstacle: string; reason: string; unordered: boolean }
 
 /** The sidecar's decision. The texts are "" while it forwards. */
