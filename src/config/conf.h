@@ -203,7 +203,7 @@ struct conf {
         uint64_t max_messages, max_bytes; /* 0 = no bound */
         uint64_t max_dead, max_dead_bytes;
         enum conf_dead dead_overflow;
-    } broker; /* with the harbinger backend */
+    } broker; /* with the proxy backend */
 
     struct {
         char *listen;            /* "" = off; ADDRESS:PORT, port 0 = any */
@@ -213,7 +213,7 @@ struct conf {
         uint64_t max_message, max_connection_bytes;
         mono_t max_pull_wait;
         bool durable;
-    } rpc; /* with the harbinger backend */
+    } rpc; /* with the proxy backend */
 
     struct {
         char *listen;            /* "" = off; ADDRESS:PORT, port 0 = any */
@@ -227,7 +227,7 @@ struct conf {
         bool narrow_windows;
         bool serve_work_queue;
         bool celery_acks_late, barrier, allow_guest;
-    } proxy; /* with the harbinger backend */
+    } proxy; /* with the proxy backend */
 
     struct {
         char *queue;
@@ -325,7 +325,7 @@ struct conf {
         char *token_file; /* "" = none */
         char
             *socket; /* "" = off; CONF_PATH_AUTO = in $RUNTIME_DIRECTORY, off where that is unset */
-    } admin;         /* with the harbinger backend */
+    } admin;         /* with the proxy backend */
 
     struct {
         enum log_level level;

@@ -13,7 +13,7 @@ static bool is_public(const char *listen)
 
 size_t exposure_find(const struct conf *c, struct exposure out[EXPOSURE_MAX])
 {
-    /* Only the harbinger backend opens the gRPC port. The proxy needs no token, because RabbitMQ checks each
+    /* Only the proxy backend opens the gRPC port. The AMQP port needs no token, because RabbitMQ checks each
      * worker's login. */
     bool has_grpc = c->proxy.listen[0] != '\0' || conf_uses_backend(c, CONF_BACKEND_PROXY);
     const char *grpc = has_grpc ? c->rpc.listen : "";

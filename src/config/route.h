@@ -1,5 +1,5 @@
 /*
- * How backend rabbitmq addresses a job to work.queue, so that a rejected job is dead-lettered as it would
+ * How the sidecar addresses a job to work.queue, so that a rejected job is dead-lettered as it would
  * be without Harbinger. Pure.
  *
  * RabbitMQ dead-letters a message with the routing keys that it was published with, and the default exchange

@@ -1,5 +1,5 @@
 /*
- * Some rules of a queue cannot be kept by anyone who holds its jobs. For such a queue `backend: harbinger` steps
+ * Some rules of a queue cannot be kept by anyone who holds its jobs. For such a queue `backend: proxy` steps
  * aside: the proxy passes the workers that name it straight to RabbitMQ. Pure.
  */
 #ifndef HARBINGER_CONFIG_STEP_ASIDE_H

@@ -134,7 +134,7 @@ static int check_shown(const struct conf *c, const char *option, const char *cer
     return refuse_if(r, c, option, &e, errors);
 }
 
-/* What the harbinger backend reads before anybody may connect to it. */
+/* What the proxy backend reads before anybody may connect to it. */
 static int check_entrances(const struct conf *c, struct conf_errors *errors)
 {
     int r = 0;

@@ -1,5 +1,5 @@
 /*
- * The priority that a job gets in the work queue of `backend: rabbitmq`. Pure.
+ * The priority that a job gets in the work queue of `backend: sidecar`. Pure.
  *
  * A job has a level, and a rank if the intake is a priority queue (queue_priority_rank). The work queue
  * has a number of slots, which are the priorities that it keeps apart. Each rank gets a band of adjacent

@@ -1,5 +1,5 @@
 /*
- * The rules that the work queue of `backend: rabbitmq` takes over from the intake (docs/reference/work-queue.md),
+ * The rules that the work queue of `backend: sidecar` takes over from the intake (docs/reference/work-queue.md),
  * and the ways in which an existing work queue can fall short of them. Pure.
  */
 #ifndef HARBINGER_CONFIG_WORK_QUEUE_H

@@ -32,7 +32,7 @@ struct gain_options {
     bool chain;                      /* the option key.chain */
     int reserve;      /* slots or SCHEDULER_RESERVE_AUTO; only the order by keys has one */
     bool is_bypassed; /* some workers do not come through Harbinger */
-    bool republishes; /* the backend is rabbitmq */
+    bool republishes; /* the backend is the sidecar */
     bool is_fifo;     /* the work queue is a quorum queue without priorities */
     bool has_tiers;   /* the work queue is fair between tenants (core/pipeline/tiers.h) */
     /* Unless it is 0, the work queue has two priorities, and serves so many high jobs before it turns to the oldest job. */

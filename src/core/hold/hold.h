@@ -1,5 +1,5 @@
 /*
- * Decides whether `backend: harbinger` holds a queue's jobs, how many, and which go back to RabbitMQ.
+ * Decides whether `backend: proxy` holds a queue's jobs, how many, and which go back to RabbitMQ.
  *
  * Holding can do harm that plain RabbitMQ would not, so it lasts only while no *obstacle* stands against it. Otherwise the
  * proxy *passes* the workers: they consume at RabbitMQ, and the proxy is a wire.

@@ -3,7 +3,7 @@
  * for their kind's chosen field alone, and not at all if it has none.
  *
  * A sample is taken when the job arrives, and holds only hashes. So the message may be gone when the job ends, as it
- * is with `backend: rabbitmq`. Whether a job is sampled is decided before its duration is known, and a sample keeps
+ * is with `backend: sidecar`. Whether a job is sampled is decided before its duration is known, and a sample keeps
  * its slot while its job can still be expected to end. So the long jobs, which end last, are not crowded out of the
  * sample by the short ones.
  *

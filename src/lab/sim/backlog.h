@@ -1,5 +1,5 @@
 /*
- * The jobs that wait in RabbitMQ in front of the scheduler, as with `backend: harbinger`: the intake, and the spill
+ * The jobs that wait in RabbitMQ in front of the scheduler, as with `backend: proxy`: the intake, and the spill
  * queues (core/spill/lanes.h and crowds.h). Moving a job between them takes no simulated time.
  *
  *   arrival ─► intake ─► window ─────────────────────► scheduler

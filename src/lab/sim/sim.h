@@ -152,7 +152,7 @@ enum sim_fields { SIM_FIELDS_AUTO, SIM_FIELDS_OFF };
 
 enum sim_queue_type { SIM_CLASSIC, SIM_QUORUM };
 
-/* What `backend: harbinger` holds of a backlog (backlog.h). Jobs at workers do not count. */
+/* What `backend: proxy` holds of a backlog (backlog.h). Jobs at workers do not count. */
 struct sim_intake {
     uint64_t window; /* waiting jobs from the intake; 0 = all, and the rest is ignored */
     uint64_t bytes;  /* intake.window_bytes */
