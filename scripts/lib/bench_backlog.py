@@ -1,4 +1,4 @@
-"""A short job behind a deep backlog of long ones: on plain RabbitMQ, with `backend: rabbitmq`, and with spilling.
+"""A short job behind a deep backlog of long ones: on plain RabbitMQ, with the sidecar, and with spilling.
 
 scripts/bench calls this beside a private RabbitMQ. The backlog is in the intake before the daemon starts, and the only
 worker is busy while the daemon takes it in. The short job is published afterwards, and the worker then runs jobs until it
@@ -120,7 +120,7 @@ def main() -> None:
         arms = {"plain": behind_plain(depth), "rabbitmq": behind_daemon("rabbitmq", depth),
                 "spill": behind_daemon("harbinger", depth)}
         results[str(depth)] = arms
-        for name, arm in zip(("plain RabbitMQ", "backend: rabbitmq", "spilling"), arms.values()):
+        for name, arm in zip(("plain RabbitMQ", "the sidecar", "spilling"), arms.values()):
             first = f"over {GIVE_UP_AFTER:,}" if arm["long_jobs_before"] is None else cell(arm["long_jobs_before"])
             print(f"{depth:>10,}  {name:<18}{cell(arm['take_in_s']):>10}{cell(arm['peak_mib']):>10}{first:>17}"
                   f"{cell(arm['start_ms']):>10}", file=OUT, flush=True)

@@ -17,14 +17,15 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 HARBINGER = pathlib.Path(os.environ.get("HARBINGER_BUILD", ROOT / "build")) / "src/cli/harbinger"
 TRACES = pathlib.Path(os.environ.get("HARBINGER_TRACES") or ROOT.parent / "shared/traces")
 
+SIDECAR = "backend rabbitmq"  # its member in the JSON
 ARMS = {
     "window of 4,000": "daemon:backend=harbinger:queue_type=quorum",
     "default window": "daemon:backend=harbinger",
     "spilling": "daemon:backend=harbinger:spill.enabled=true",
     "no window": "sept",
-    "backend rabbitmq": "daemon",
+    SIDECAR: "daemon",
 }
-LOG_ARMS = ("default window", "spilling", "backend rabbitmq")
+LOG_ARMS = ("default window", "spilling", SIDECAR)
 LOADS, WORKERS = "0.5,0.8,0.95", (16, 64)
 BURST_JOBS, BURST_WORKERS, BURST_PLACES = 4000, 16, (0.25, 0.5, 0.75)
 KEYS = {"LPC": "user,queue", "DAS2": "user,executable"}  # by the start of a log's name; the others have "user"
@@ -84,6 +85,10 @@ def verdict(is_met: bool) -> str:
     return "met" if is_met else "MISSED"
 
 
+def title(arm: str) -> str:
+    return "the sidecar" if arm == SIDECAR else arm
+
+
 def in_words(figures: dict[str, float]) -> str:
     return f"{100 * figures['mean_change']:+7.1f} % {figures['longest_wait_ratio']:5.2f}x"
 
@@ -92,7 +97,7 @@ def serverless() -> dict[str, Any]:
     cell = simulate(tuple(ARMS), "--generate", "serverless", "--load", 0.8, "--workers", 64)[0.8]
     print("Simulated: the serverless trace at load 0.8, 64 workers. Mean latency and longest wait against FIFO, deepest backlog.")
     for name, figures in cell.items():
-        print(f"  {name:<18}{in_words(figures)} {figures['deepest_backlog']:>9,}")
+        print(f"  {title(name):<18}{in_words(figures)} {figures['deepest_backlog']:>9,}")
     is_met = cell["spilling"]["mean_change"] <= -LEAST_GAIN
     print(f"  Target, a gain of at least {100 * LEAST_GAIN:.0f} % with spilling: {verdict(is_met)}\n", flush=True)
     return {"arms": cell, "target_met": is_met}
@@ -114,14 +119,14 @@ def real_logs(logs: list[pathlib.Path]) -> dict[str, Any]:
     summary = {part: {arm: summary_of(list(cells.values()), arm) for arm in LOG_ARMS}
                for part, cells in (("loads", loads), ("bursts", bursts))}
     print("Simulated: logs of the Parallel Workloads Archive (D. Feitelson). Mean latency and longest wait against FIFO.")
-    print(f"  {'':<32}" + "".join(f"{arm:>19}" for arm in LOG_ARMS))
+    print(f"  {'':<32}" + "".join(f"{title(arm):>19}" for arm in LOG_ARMS))
     for name, cell in (loads | {"average; worst wait": summary["loads"]} | bursts
                        | {"bursts: average; worst wait": summary["bursts"]}).items():
         print(f"  {name:<32}" + "".join(f"{in_words(cell[arm]):>19}" for arm in LOG_ARMS))
     met = {arm: all(part[arm]["worst_mean_change"] <= MOST_LOSS and part[arm]["longest_wait_ratio"] < MOST_WAIT
                     for part in summary.values()) for arm in LOG_ARMS}
     print(f"  Target, no cell more than {100 * MOST_LOSS:.0f} % worse and the longest wait under {MOST_WAIT} times FIFO's: "
-          + ", ".join(f"{arm} {verdict(is_met)}" for arm, is_met in met.items()), flush=True)
+          + ", ".join(f"{title(arm)} {verdict(is_met)}" for arm, is_met in met.items()), flush=True)
     return {"cells": loads, "bursts": bursts, "summary": summary, "target_met": met}
 
 

@@ -1,4 +1,4 @@
-"""What a classic and a quorum work queue gain over plain RabbitMQ, with backend rabbitmq.
+"""What a classic and a quorum work queue gain over plain RabbitMQ, with the sidecar.
 
 Called by scripts/bench, beside a private RabbitMQ 4. Each variant has a quorum intake and four workers with prefetch 1, which
 sleep for each job's duration. The daemons have their default settings, apart from work.type, and learn from the workers' reports
