@@ -28,7 +28,7 @@ services:
     environment:
       HARBINGER_AMQP_URI: "amqp://harbinger:${HARBINGER_PASSWORD}@rabbitmq/"
     command:
-      - --set=backend=harbinger
+      - --set=backend=proxy
       - --set=mode=shadow
       - --set=intake.queue=jobs
       - --set=intake.create=false

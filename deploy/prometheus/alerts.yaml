@@ -106,9 +106,9 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: >-
-            Workers hold jobs that can no longer be overtaken. With backend harbinger, the log event useless.large_prefetch
-            names the fix. With backend rabbitmq, set each worker's prefetch to the number of jobs that it runs at once.
-      # With backend harbinger: a worker that fell back to RabbitMQ while Harbinger restarted does not return by itself.
+            Workers hold jobs that can no longer be overtaken. With the proxy, the log event useless.large_prefetch
+            names the fix. With the sidecar, set each worker's prefetch to the number of jobs that it runs at once.
+      # With the proxy: a worker that fell back to RabbitMQ while Harbinger restarted does not return by itself.
       - alert: HarbingerPassedBy
         expr: |
           sum(rabbitmq_queue_consumers{queue=~"jobs|harbinger.intake"})

@@ -63,8 +63,8 @@ tests:
           - exp_labels: {severity: warning, instance: proxy}
             exp_annotations: &large
               summary: >-
-                Workers hold jobs that can no longer be overtaken. With backend harbinger, the log event useless.large_prefetch
-                names the fix. With backend rabbitmq, set each worker's prefetch to the number of jobs that it runs at once.
+                Workers hold jobs that can no longer be overtaken. With the proxy, the log event useless.large_prefetch
+                names the fix. With the sidecar, set each worker's prefetch to the number of jobs that it runs at once.
           - exp_labels: {severity: warning, queue: harbinger.work}
             exp_annotations: *large
   - name: workers that stayed with RabbitMQ after a restart
@@ -81,7 +81,7 @@ tests:
           - exp_labels: {severity: warning}
             exp_annotations:
               summary: Workers bypass Harbinger, so their jobs are not reordered. Connect them to the proxy.
-  - name: workers that take from the queue while Harbinger is down, as those of backend rabbitmq may
+  - name: workers that take from the queue while Harbinger is down, as those of the sidecar may
     interval: 1m
     input_series:
       - {series: 'harbinger_intake_consumers{instance="h"}', values: '1x30'}
