@@ -10,6 +10,8 @@ test('README', find_program('commands.sh'), args: meson.project_source_root(), s
 
 test('links', python, args: files('test_links.py'), suite: 'docs', protocol: 'tap')
 test('design', python, args: files('test_design.py'), suite: 'docs', protocol: 'tap')
+test('backend names', python, args: files('test_backend_names.py'), suite: 'docs', protocol: 'tap', env: live_env,
+  depends: [harbingerd, harbinger_cli])
 
 # These pages are scripts, which run on a private node. Each page of the manual continues where the previous one ends.
 test('README as a script', with_rabbit, args: ['--needs', 'celery curl java jq node pip', files('run-page', '../../../README.md')],
