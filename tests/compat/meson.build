@@ -7,9 +7,10 @@ foreach name : ['names', 'formats', 'helm']
 endforeach
 
 test('compat-with-rabbitmq', with_rabbit, args: [python.full_path(), files('test_with_rabbitmq.py')],
-  suite: ['compat', 'integration'], protocol: 'tap', env: live_env, timeout: 180, depends: [compat_depends, prodflow])
+  suite: ['compat', 'integration', 'sidecar'], protocol: 'tap', env: live_env, timeout: 180, depends: [compat_depends, prodflow])
 
-foreach name : ['stored_jobs', 'replicas', 'steering', 'sidecar', 'worker_packages']
+foreach name, tags : {'stored_jobs': ['sidecar'], 'replicas': ['sidecar'], 'steering': [], 'sidecar': ['sidecar'],
+                      'worker_packages': []}
   test('compat-' + name.replace('_', '-'), with_rabbit, args: [python.full_path(), files('test_@0@.py'.format(name))],
-    suite: ['compat', 'integration'], protocol: 'tap', env: live_env, timeout: 300, depends: compat_depends)
+    suite: ['compat', 'integration'] + tags, protocol: 'tap', env: live_env, timeout: 300, depends: compat_depends)
 endforeach

@@ -15,14 +15,14 @@ test('backend names', python, args: files('test_backend_names.py'), suite: 'docs
 
 # These pages are scripts, which run on a private node. Each page of the manual continues where the previous one ends.
 test('README as a script', with_rabbit, args: ['--needs', 'celery curl java jq node pip', files('run-page', '../../../README.md')],
-  suite: ['docs', 'broker', 'rabbitmq3'], protocol: 'tap', env: live_env, timeout: 900, depends: [harbingerd, harbinger_cli])
+  suite: ['docs', 'broker', 'rabbitmq3', 'sidecar'], protocol: 'tap', env: live_env, timeout: 900, depends: [harbingerd, harbinger_cli])
 test('manual', with_rabbit, args: ['--needs', 'curl jq pip', '--plugins', 'rabbitmq_shovel',
     files('run-page', '../../../docs/getting-started.md',
     '../../../docs/monitoring.md', '../../../docs/troubleshooting.md', '../../../docs/sidecar.md', '../../../docs/production.md')],
-  suite: ['docs', 'broker'], protocol: 'tap', env: live_env, timeout: 600, depends: [harbingerd, harbinger_cli])
+  suite: ['docs', 'broker', 'sidecar'], protocol: 'tap', env: live_env, timeout: 600, depends: [harbingerd, harbinger_cli])
 test('manual for the proxy', with_rabbit, args: ['--needs', 'celery curl jq pip',
     files('run-page', '../../../docs/proxy.md', '../../../docs/monitoring.md', '../../../docs/troubleshooting.md')],
   suite: ['docs', 'broker', 'rabbitmq3'], protocol: 'tap', env: live_env, timeout: 600, depends: [harbingerd, harbinger_cli])
 test('deploy', with_rabbit, args: ['--needs', 'curl promtool systemd-analyze yaml', '--plugins', 'rabbitmq_prometheus',
     python.full_path(), files('test_deploy.py')],
-  suite: ['docs', 'broker', 'release'], protocol: 'tap', env: live_env, timeout: 180, depends: [harbingerd, harbinger_cli])
+  suite: ['docs', 'broker', 'release', 'sidecar'], protocol: 'tap', env: live_env, timeout: 180, depends: [harbingerd, harbinger_cli])

@@ -14,13 +14,13 @@ test('interrupt', python, args: files('test_interrupt.py'),
 test('oracle', with_rabbit, args: [python.full_path(), files('test_oracle.py')],
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 120)
 test('sept_live', with_rabbit, args: [python.full_path(), files('test_sept.py')],
-  suite: 'integration', protocol: 'tap', env: live_env, timeout: 120)
+  suite: ['integration', 'sidecar'], protocol: 'tap', env: live_env, timeout: 120)
 test('lab_hol', with_rabbit, args: [python.full_path(), files('test_lab_hol.py')],
-  suite: 'integration', protocol: 'tap', env: live_env, timeout: 300)
+  suite: ['integration', 'sidecar'], protocol: 'tap', env: live_env, timeout: 300)
 test('lab_prodflow', with_rabbit, args: [python.full_path(), files('test_lab_prodflow.py')],
-  suite: 'integration', protocol: 'tap', env: live_env, timeout: 240, depends: [harbinger_cli, prodflow])
+  suite: ['integration', 'sidecar'], protocol: 'tap', env: live_env, timeout: 240, depends: [harbinger_cli, prodflow])
 test('sidecar_experiment', with_rabbit, args: ['--needs', 'gnuplot', python.full_path(), files('test_sidecar_experiment.py')],
-  suite: 'integration', protocol: 'tap', env: live_env, timeout: 240, depends: [harbinger_cli, harbingerd, prodflow])
+  suite: ['integration', 'sidecar'], protocol: 'tap', env: live_env, timeout: 240, depends: [harbinger_cli, harbingerd, prodflow])
 test('lab_normal', python, args: files('test_lab_normal.py'),
   suite: 'integration', protocol: 'tap', env: live_env, depends: harbinger_cli)
 test('lab_studies', python, args: files('test_lab_studies.py'),
@@ -28,7 +28,7 @@ test('lab_studies', python, args: files('test_lab_studies.py'),
 test('lab_simcheck', with_rabbit, args: [python.full_path(), files('test_lab_simcheck.py')],
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 240, depends: [harbinger_cli, harbingerd, prodflow])
 test('through', with_rabbit, args: [python.full_path(), files('test_through.py')],
-  suite: 'integration', protocol: 'tap', env: live_env, timeout: 120,
+  suite: ['integration', 'sidecar'], protocol: 'tap', env: live_env, timeout: 120,
   depends: example_worker)
 
 # The gRPC face: no RabbitMQ is needed.
@@ -47,9 +47,9 @@ test('amqp', with_rabbit,
     c_args: '-DLIVE_LIB="@0@"'.format(meson.project_source_root() / 'tests' / 'lib')),
   suite: ['integration', 'rabbitmq3'], protocol: 'tap', env: tap_env, timeout: 240)
 test('tls', needs, args: ['rabbitmq faketime', python.full_path(), files('test_tls.py')],
-  suite: 'integration', protocol: 'tap', env: live_env, timeout: 120, depends: faultproxy)
+  suite: ['integration', 'sidecar'], protocol: 'tap', env: live_env, timeout: 120, depends: faultproxy)
 test('serve', with_rabbit, args: [python.full_path(), files('test_serve.py')],
-  suite: 'integration', protocol: 'tap', env: live_env, timeout: 120)
+  suite: ['integration', 'sidecar'], protocol: 'tap', env: live_env, timeout: 120)
 foreach name, parts : {'intake': ['intake_rig.c', 'test_intake_renewal.c'], 'held': []}
   test(name, with_rabbit,
     args: executable('test_' + name, 'test_@0@.c'.format(name), parts, dependencies: [daemon_dep, testmain_dep],
@@ -62,7 +62,7 @@ test('client', needs, args: ['grpc', python.full_path(), files('test_client.py')
   suite: ['integration', 'plain'], protocol: 'tap', env: live_env, timeout: 180, depends: rpc_client)
 test('cli', with_rabbit, args: ['--needs', 'grpc', '--plugins', 'rabbitmq_management', '--conf', 'collect_statistics_interval = 300',
     python.full_path(), files('test_cli.py')],
-  suite: 'integration', protocol: 'tap', env: live_env, timeout: 240, depends: [rpc_client, rpc_server, harbinger_cli])
+  suite: ['integration', 'sidecar'], protocol: 'tap', env: live_env, timeout: 240, depends: [rpc_client, rpc_server, harbinger_cli])
 test('grpc examples', python, args: files('test_grpc_examples.py'),
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 120,
   depends: [example_grpc, rpc_server, harbinger_cli])
@@ -86,24 +86,25 @@ test('proxy edges', with_rabbit, args: [python.full_path(), files('test_proxy_ed
   depends: [proxy_server, faultproxy])
 
 test('keys', with_rabbit, args: [python.full_path(), files('test_keys.py')],
-  suite: 'integration', protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])
+  suite: ['integration', 'sidecar'], protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])
 
 test('fields', with_rabbit, args: [python.full_path(), files('test_fields.py')],
-  suite: 'integration', protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])
+  suite: ['integration', 'sidecar'], protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])
 
 test('recorder', with_rabbit, args: [python.full_path(), files('test_recorder.py')],
-  suite: 'integration', protocol: 'tap', env: live_env, timeout: 300, depends: [fulldisk, harbinger_cli, harbingerd])
+  suite: ['integration', 'sidecar'], protocol: 'tap', env: live_env, timeout: 300, depends: [fulldisk, harbinger_cli, harbingerd])
 
 # What depends on RabbitMQ's version, its delivery limits and its dead-lettering.
-foreach name, tags : {'amqp10': [], 'parked': ['rabbitmq3'], 'routing_key': [], 'safe_state': [],
-                     'tokens': ['rabbitmq3'], 'work_queue': ['rabbitmq3'], 'work_stranding': [], 'work_tenants': []}
+foreach name, tags : {'amqp10': ['sidecar'], 'parked': ['rabbitmq3'], 'routing_key': ['sidecar'], 'safe_state': ['sidecar'],
+                      'tokens': ['rabbitmq3', 'sidecar'], 'work_queue': ['rabbitmq3', 'sidecar'], 'work_stranding': ['sidecar'],
+                      'work_tenants': ['sidecar']}
   test(name, with_rabbit, args: [python.full_path(), files('test_@0@.py'.format(name))],
     suite: ['integration'] + tags, protocol: 'tap', env: live_env, timeout: 300, priority: 1,
     depends: [harbinger_cli, harbingerd])
 endforeach
 test('check', with_rabbit, args: ['--plugins', 'rabbitmq_management', '--conf', 'collect_statistics_interval = 300',
     python.full_path(), files('test_check.py')],
-  suite: 'integration', protocol: 'tap', env: live_env, timeout: 400, priority: 1,
+  suite: ['integration', 'sidecar'], protocol: 'tap', env: live_env, timeout: 400, priority: 1,
   depends: [harbinger_cli, harbingerd])
 test('obstacles', with_rabbit, args: ['--plugins', 'rabbitmq_management rabbitmq_consistent_hash_exchange',
     python.full_path(), files('test_obstacles.py')],
@@ -111,30 +112,30 @@ test('obstacles', with_rabbit, args: ['--plugins', 'rabbitmq_management rabbitmq
   depends: [harbinger_cli, harbingerd])
 test('versions', with_rabbit, args: ['--plugins', 'rabbitmq_management', '--conf', 'collect_statistics_interval = 300',
     python.full_path(), files('test_versions.py')],
-  suite: ['integration', 'rabbitmq3'], protocol: 'tap', env: live_env, timeout: 300, priority: 1,
+  suite: ['integration', 'rabbitmq3', 'sidecar'], protocol: 'tap', env: live_env, timeout: 300, priority: 1,
     depends: [harbinger_cli, harbingerd])
 
 test('init', with_rabbit, args: ['--plugins', 'rabbitmq_management', python.full_path(), files('test_init.py')],
-  suite: 'integration', protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])
+  suite: ['integration', 'sidecar'], protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])
 test('cli queues', with_rabbit, args: ['--needs', 'grpc', python.full_path(), files('test_cli_queues.py')],
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])
 test('default ports', python, args: files('test_default_ports.py'),
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 120, depends: [harbinger_cli, harbingerd])
 test('purge', with_rabbit, args: [python.full_path(), files('test_purge.py')],
-  suite: 'integration', protocol: 'tap', env: live_env, timeout: 120, depends: [harbinger_cli, harbingerd])
+  suite: ['integration', 'sidecar'], protocol: 'tap', env: live_env, timeout: 120, depends: [harbinger_cli, harbingerd])
 test('rpc large', python, args: files('test_rpc_large.py'),
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 120, depends: rpc_server)
 test('rpc durable', with_rabbit, args: [python.full_path(), files('test_rpc_durable.py')],
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 300, depends: harbingerd)
 test('mover', with_rabbit, args: [python.full_path(), files('test_mover.py')],
-  suite: 'integration', protocol: 'tap', env: live_env, timeout: 300,
+  suite: ['integration', 'sidecar'], protocol: 'tap', env: live_env, timeout: 300,
   depends: executable('mover', 'mover.c', dependencies: restore_dep))
 test('work_restore', with_rabbit, args: [python.full_path(), files('test_work_restore.py')],
-  suite: 'integration', protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])
+  suite: ['integration', 'sidecar'], protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])
 test('spill cli', with_rabbit, args: ['--plugins', 'rabbitmq_management', '--conf', 'collect_statistics_interval = 300',
     python.full_path(), files('test_spill_cli.py')],
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 300, depends: harbinger_cli)
 test('shadow', with_rabbit, args: [python.full_path(), files('test_shadow.py')],
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 180, depends: harbingerd)
 test('gain live', with_rabbit, args: [python.full_path(), files('test_gain.py')],
-  suite: 'integration', protocol: 'tap', env: live_env, timeout: 180, depends: [harbinger_cli, harbingerd])
+  suite: ['integration', 'sidecar'], protocol: 'tap', env: live_env, timeout: 180, depends: [harbinger_cli, harbingerd])

@@ -1,7 +1,7 @@
 # One daemon with a list of queues.
-foreach name : ['list', 'quotas', 'reload', 'scale', 'sharing']
+foreach name, tags : {'list': ['sidecar'], 'quotas': [], 'reload': [], 'scale': ['sidecar'], 'sharing': []}
   test('queues-' + name, with_rabbit, args: [python.full_path(), files('test_@0@.py'.format(name))],
-    suite: ['queues', 'integration'], protocol: 'tap', env: live_env, timeout: 300,
+    suite: ['queues', 'integration'] + tags, protocol: 'tap', env: live_env, timeout: 300,
     depends: [harbingerd, rpc_server, rpc_client, crowd])
 endforeach
 
@@ -10,7 +10,7 @@ test('queues-moves', with_rabbit, args: [python.full_path(), files('test_moves.p
 
 test('queues-quiet', with_rabbit, args: ['--plugins', 'rabbitmq_management', '--conf', 'collect_statistics_interval = 300',
     python.full_path(), files('test_quiet.py')],
-  suite: ['queues', 'integration', 'rabbitmq3'], protocol: 'tap', env: live_env, timeout: 300, depends: harbingerd)
+  suite: ['queues', 'integration', 'rabbitmq3', 'sidecar'], protocol: 'tap', env: live_env, timeout: 300, depends: harbingerd)
 
 if plain
   test('queues-memory', with_rabbit, args: [python.full_path(), files('test_memory.py')],

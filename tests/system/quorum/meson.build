@@ -1,6 +1,7 @@
 # Quorum queues and their delivery limit. `scripts/test --all` runs this suite on RabbitMQ 4, under the sanitizers.
-foreach name : ['random', 'returns', 'counted', 'obstacles', 'way_back', 'copies', 'stop']
+foreach name, tags : {'random': ['sidecar'], 'returns': ['sidecar'], 'counted': [], 'obstacles': ['sidecar'], 'way_back': [],
+                      'copies': [], 'stop': []}
   test('quorum-' + name.replace('_', '-'), with_rabbit,
     args: ['--needs', 'rabbitmq4', python.full_path(), files('test_@0@.py'.format(name))],
-    suite: 'quorum', protocol: 'tap', env: live_env, timeout: 300, priority: 1, depends: [faultproxy, harbingerd])
+    suite: ['quorum'] + tags, protocol: 'tap', env: live_env, timeout: 300, priority: 1, depends: [faultproxy, harbingerd])
 endforeach

@@ -1,2 +1,2 @@
 test('workers-install', with_rabbit, args: ['--needs', 'celery git java node pip', python.full_path(), files('test_install.py')],
-  suite: 'clients', protocol: 'tap', env: live_env, timeout: 400, depends: [harbingerd, harbinger_cli])
+  suite: ['clients', 'sidecar'], protocol: 'tap', env: live_env, timeout: 400, depends: [harbingerd, harbinger_cli])
