@@ -103,13 +103,18 @@ bool queue_steps_aside(const struct conf *conf, const struct queue_facts *facts,
     return true;
 }
 
+void step_aside_print(const struct step_aside *aside, char out[STEP_ASIDE_BYTES])
+{
+    snprintf(out, STEP_ASIDE_BYTES, "%s%s%s", aside->reason, aside->fix != NULL ? "; " : "",
+             aside->fix != NULL ? aside->fix : "");
+}
+
 const char *queue_step_aside_reason(const struct conf *conf, const struct queue_facts *facts,
                                     struct server_version v, char out[STEP_ASIDE_BYTES])
 {
     struct step_aside aside;
     if (!queue_steps_aside(conf, facts, v, &aside))
         return NULL;
-    snprintf(out, STEP_ASIDE_BYTES, "%s%s%s", aside.reason, aside.fix != NULL ? "; " : "",
-             aside.fix != NULL ? aside.fix : "");
+    step_aside_print(&aside, out);
     return out;
 }

@@ -24,6 +24,9 @@ struct step_aside {
 bool queue_steps_aside(const struct conf *conf, const struct queue_facts *facts,
                        struct server_version v, struct step_aside *out);
 
+/* Joins the two as queue_step_aside_reason does. */
+void step_aside_print(const struct step_aside *aside, char out[STEP_ASIDE_BYTES]);
+
 /* The same for the rules that Harbinger knows and cannot keep, whatever its options. The text is static. */
 const char *queue_unkept_rule(const struct queue_facts *facts, struct server_version v);
 

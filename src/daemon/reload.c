@@ -78,6 +78,30 @@ static int read_again(struct daemon *d, struct conf_errors *errors)
     return r;
 }
 
+void daemon_list_problems(const struct daemon *d, struct problems *out)
+{
+    out->n = 0;
+    if (d->reload_error[0] != '\0')
+        problems_add(out, &(struct problem){.id = PROBLEM_RELOAD_REFUSED,
+                                            .topic = "the last reload was refused",
+                                            .what = d->reload_error,
+                                            .fix = "correct the configuration, and reload it again",
+                                            .remedy = REMEDY_RELOAD});
+    if (d->restart_keys.n > 0)
+        problems_add(out, &(struct problem){.id = PROBLEM_RESTART_NEEDED,
+                                            .topic = "changed options are not in effect yet",
+                                            .what = d->restart_keys.p,
+                                            .fix = "restart harbingerd",
+                                            .remedy = REMEDY_RESTART});
+}
+
+static void log_problems(struct daemon *d)
+{
+    struct problems list;
+    daemon_list_problems(d, &list);
+    problems_log(&list, &d->logged, &d->log.sink, "");
+}
+
 void daemon_reload(struct daemon *d)
 {
     struct conf_errors errors = {0};
@@ -90,6 +114,7 @@ void daemon_reload(struct daemon *d)
         log_event(&d->log.sink, LOG_INFO, "reloaded", "file=" LOG_Q,
                   d->from.path != NULL ? d->from.path : "");
     }
+    log_problems(d);
     roster_retry_now(&d->roster);
     if (d->sm.state == DAEMON_RUNNING)
         sd_notify_state("READY=1");

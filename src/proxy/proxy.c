@@ -34,16 +34,18 @@ static bool is_busy(const struct proxy *p, const struct hb_broker_stats *jobs)
     return jobs->in_flight > 0 || (served != NULL && served->in_flight > 0);
 }
 
-static struct advice_workers describe_workers(const struct proxy *p,
-                                              const struct hb_broker_stats *jobs)
+static struct advice_workers describe_workers(const struct queue *q)
 {
+    const struct proxy *p = proxy_of(q);
+    struct hb_broker_stats jobs = held_stats(p).totals;
     const struct proxy_stats *served = job_source_proxy_stats(&p->source);
     return (struct advice_workers){
         .acks_are_seen = served != NULL,
+        .ack_early = job_source_slots(&p->source).acks_early,
         .n_timed_acks = served != NULL ? served->timed : 0,
         .n_wide_acks = served != NULL ? served->wide_acks : 0,
-        .have_everything = jobs->waiting == 0 && jobs->in_flight > 0 && p->queue.intake != NULL &&
-                           intake_view(p->queue.intake).is_full,
+        .have_everything = jobs.waiting == 0 && jobs.in_flight > 0 && q->intake != NULL &&
+                           intake_view(q->intake).is_full,
     };
 }
 
@@ -64,7 +66,6 @@ static struct queue_view view(const struct queue *q)
         .n_waiting = jobs.waiting + spill.unconfirmed + spill.moving + spill.ready,
         .n_unacked = spill_unacked(p->spill),
         .counted_bytes = spill.held_bytes,
-        .workers = describe_workers(p, &jobs),
     };
 }
 
@@ -77,6 +78,28 @@ static const char *not_ready(const struct queue *q)
         return QUEUE_NOT_CONSUMED;
     return proxy_lacks_stand_in(p) ? "workers name work.queue, which RabbitMQ cannot serve now"
                                    : "";
+}
+
+static bool strands_spilled_jobs(const struct proxy *p)
+{
+    const struct hold_decision *d = &p->steering.hold.decision;
+    struct spill_stats spill = spill_stats(p->spill);
+    return d->passes && (spill.cannot_restore || (spill.ready > 0 && d->state == HOLD_PASSING));
+}
+
+static void add_problems(const struct queue *q, struct problems *out)
+{
+    static const struct problem stranded = {PROBLEM_STRANDED,
+                                            "workers consume from RabbitMQ and do not see the "
+                                            "spilled jobs, which the daemon cannot restore",
+                                            "run `harbinger spill restore`",
+                                            .remedy = REMEDY_SPILL_RESTORE};
+    const struct proxy *p = proxy_of(q);
+    steering_add_problems(&p->steering, out);
+    if (p->fairness.advice != NULL)
+        problems_add(out, p->fairness.advice);
+    if (strands_spilled_jobs(p))
+        problems_add(out, &stranded);
 }
 
 /* The jobs in the intake reach the pipeline in their order, unless they are spilled or others consume them. */
@@ -216,10 +239,12 @@ static const struct queue_ops ops = {
     .close = close_proxy,
     .view = view,
     .not_ready = not_ready,
+    .add_problems = add_problems,
     .measure = measure,
     .describe_order = describe_order,
     .add_jobs = proxy_add_jobs,
     .take_stock = proxy_take_stock,
+    .describe_workers = describe_workers,
     .reload = reload,
     .gone = gone,
     .tidy = tidy,

@@ -24,8 +24,6 @@ struct queue_view {
     uint64_t n_waiting;
     size_t n_unacked;
     uint64_t counted_bytes;
-
-    struct advice_workers workers;
 };
 
 struct queue_ops {
@@ -48,12 +46,15 @@ struct queue_ops {
     struct queue_view (*view)(const struct queue *q);
     /* Why the backend cannot get jobs to the workers, or "". */
     const char *(*not_ready)(const struct queue *q);
+    /* Adds what it has found. The list has the queue's own problems already. */
+    void (*add_problems)(const struct queue *q, struct problems *out);
     void (*measure)(const struct queue *q, struct meter_facts *out, mono_t now);
     meter_order_fn *describe_order;
     void (*add_jobs)(const struct queue *q, struct inventory *inv); /* of this daemon */
     void (*take_stock)(const struct queue *q, struct stock *s);
 
     /* The rest may be NULL. */
+    struct advice_workers (*describe_workers)(const struct queue *q);
     void (*reload)(struct queue *q);
     void (*retry_now)(struct queue *q);
     void (*checked)(struct queue *q, const struct topology_report *report);
@@ -116,8 +117,9 @@ void queue_survey_when_known(struct queue *q);
 struct losses_view queue_losses_view(const struct queue *q);
 /* What RabbitMQ has shown of the intake queue. The backend adds its own part. */
 struct intake_queue queue_describe(const struct queue *q);
-/* Logs when the intake begins and ceases to take less for the safety of the jobs. */
-void queue_set_limited(struct queue *q, const char *why);
+/* Logs when the intake begins and ceases to take less for the safety of the jobs. `why` is copied, and is "" for no reason.
+ * `fix` is static. */
+void queue_set_limited(struct queue *q, const char *why, const char *fix);
 bool queue_is_nearly_full(const struct queue *q);
 /* Whether the intake holds jobs, or has had any since the last call. */
 bool queue_has_had_jobs(struct queue *q);
@@ -136,6 +138,11 @@ int queue_take_reports(struct queue *q) MUST_CHECK;
 /* Creates the reports queue, unless it is there or that is not possible now. */
 void queue_want_reports(struct queue *q);
 void queue_own_fini(struct queue *q);
+
+/* queue_problems.c */
+
+/* Call it once a second. */
+void queue_log_problems(struct queue *q);
 
 /* queue_state.c */
 

@@ -39,8 +39,10 @@ struct leftovers {
 
     struct restore *run; /* NULL unless jobs are being moved */
     struct restore_source sources[SPILL_FIRST_PAUSED];
-    uint64_t n_left;  /* at the latest round, without those that runs have moved since */
-    uint64_t n_moved; /* by the runs that have ended */
+    uint64_t n_left;     /* at the latest round, without those that runs have moved since */
+    uint64_t n_moved;    /* by the runs that have ended */
+    struct err failure;  /* of the latest run */
+    unsigned n_failures; /* in a row */
     bool is_held_back, is_stopped;
 };
 
@@ -75,12 +77,9 @@ static void on_end(void *ctx)
     l->run = NULL;
     l->n_moved += outcome.n_moved;
     l->n_left = without(l->n_left, outcome.n_moved);
-    if (outcome.why.code != 0)
-        log_event(l->options.log, LOG_WARN, "spill.restore_failed",
-                  "queue=" LOG_Q " jobs=%" PRIu64 " reason=" LOG_Q " fix=" LOG_Q, intake_name(l),
-                  outcome.n_moved, outcome.why.msg,
-                  "remove the cause, and wait for the next attempt");
-    else
+    l->failure = outcome.why;
+    l->n_failures = outcome.why.code != 0 ? l->n_failures + 1 : 0;
+    if (outcome.n_moved > 0)
         log_event(l->options.log, LOG_INFO, "spill.restored", "queue=" LOG_Q " jobs=%" PRIu64,
                   intake_name(l), outcome.n_moved);
     if (l->is_stopped)
@@ -107,8 +106,10 @@ static void move_jobs(struct leftovers *l)
         if (lane->ready > 0 && lane->consumers == 0)
             l->sources[options.n_spill_queues++] = (struct restore_source){lane->name, lane->ready};
     }
-    if (options.n_spill_queues > 0 && !l->is_held_back && !l->is_stopped && !o->intake->missing &&
-        !o->intake->away && restore_start(&options, &l->run) < 0)
+    if (options.n_spill_queues == 0)
+        l->n_failures = 0;
+    else if (!l->is_held_back && !l->is_stopped && !o->intake->missing && !o->intake->away &&
+             restore_start(&options, &l->run) < 0)
         l->run = NULL;
 }
 
@@ -212,6 +213,25 @@ struct leftover_stats leftovers_stats(const struct leftovers *l)
     for (unsigned lane = SPILL_FIRST_PAUSED; lane < SPILL_QUEUES; lane++)
         s.paused += l->lanes[lane].ready;
     return s;
+}
+
+/* A single failure may only mean that another replica has subscribed at the same moment. */
+void leftovers_add_problems(const struct leftovers *l, struct problems *out)
+{
+    static const struct problem paused = {
+        PROBLEM_STRANDED, "jobs that the proxy has paused wait in its spill queues",
+        "run `harbinger resume KIND`, or `harbinger spill restore` for all kinds",
+        .remedy = REMEDY_SPILL_RESTORE};
+    if (l != NULL && l->n_failures > 1)
+        problems_add(out,
+                     &(struct problem){
+                         .id = PROBLEM_STRANDED,
+                         .topic = "the daemon cannot restore the jobs that the proxy has spilled",
+                         .what = l->failure.msg,
+                         .fix = "remove the cause, or run `harbinger spill restore`",
+                         .remedy = REMEDY_SPILL_RESTORE});
+    if (leftovers_stats(l).paused > 0)
+        problems_add(out, &paused);
 }
 
 /* ---- life cycle ---- */

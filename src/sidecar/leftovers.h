@@ -13,6 +13,7 @@
 #include "config/conf.h"
 #include "io/amqp/link.h"
 #include "io/amqp/queue_facts.h"
+#include "queue/problems.h"
 #include "sidecar/stats.h"
 
 struct leftovers;
@@ -44,5 +45,6 @@ void leftovers_stop(struct leftovers *l);
 
 bool leftovers_are_moving(const struct leftovers *l);
 struct leftover_stats leftovers_stats(const struct leftovers *l);
+void leftovers_add_problems(const struct leftovers *l, struct problems *out);
 
 #endif

@@ -52,15 +52,13 @@ static bool answer(void *queue, const struct roll_call *call, struct roll_answer
     if (is_named)
         tell_decision(sidecar_of(q), a);
     /* The conflict that bulletins have shown also covers a daemon that is too old to answer. */
-    if (is_named && feeds)
-        (void)snprintf(a->conflict, sizeof a->conflict, "%s",
-                       replica_queue_stats(q->replicas).conflict);
-    else if (feeds)
-        (void)snprintf(
-            a->conflict, sizeof a->conflict,
-            "the daemon '%s' forwards the jobs of '%.100s' into the same work queue '%.100s', "
-            "so workers get the jobs of both intakes: give each intake its own work.queue",
-            a->instance, c->intake.queue, c->work.queue);
+    struct replica_queue_stats peers = replica_queue_stats(q->replicas);
+    if (is_named && feeds && peers.has_conflict)
+        (void)snprintf(a->conflict, sizeof a->conflict, "%s: " REPLICA_CONFLICT_FIX,
+                       peers.conflict);
+    else if (!is_named)
+        (void)snprintf(a->conflict, sizeof a->conflict, REPLICA_CONFLICT ": " REPLICA_CONFLICT_FIX,
+                       a->instance, 100, c->intake.queue, c->work.queue);
     if (q->reports != NULL && reports_is_up(q->reports) && (is_named || a->state[0] == '\0'))
         (void)snprintf(a->reports_queue, sizeof a->reports_queue, "%s", c->reports.queue);
     return true;

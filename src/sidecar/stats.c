@@ -1,4 +1,5 @@
 /* Answers questions about the sidecar's state. It changes nothing. */
+#include "check/judge.h"
 #include "sidecar/sidecar_internal.h"
 
 static void describe_decision(const struct sidecar *s, struct work_stats *work)
@@ -80,6 +81,34 @@ const char *sidecar_not_ready(const struct queue *q)
         return s->words.why;
     bool has_failed = !intake.is_up && (intake.is_lost || intake.is_off_limits);
     return has_failed && q->aside[0] == '\0' ? QUEUE_NOT_CONSUMED : "";
+}
+
+static void add_obstacle(const struct sidecar *s, struct problems *out)
+{
+    bool is_shadow = s->conf->mode == CONF_MODE_SHADOW;
+    bool blames_workers = s->decision.obstacle == FORWARD_INTAKE_WORKERS;
+    problems_add(out, &(struct problem){
+                          .id = PROBLEM_NOT_FORWARDING,
+                          .topic = is_shadow ? "Harbinger sees no jobs" : "jobs are not reordered",
+                          .what = s->words.why,
+                          .fix = s->words.fix,
+                          .remedy = blames_workers ? REMEDY_LIST_CONSUMERS : REMEDY_CHECK});
+}
+
+void sidecar_add_problems(const struct queue *q, struct problems *out)
+{
+    const struct sidecar *s = sidecar_of(q);
+    struct replica_queue_stats peers = replica_queue_stats(q->replicas);
+    if (forward_is_unordered(s->decision.obstacle))
+        add_obstacle(s, out);
+    if (peers.has_conflict)
+        problems_add(out, &(struct problem){PROBLEM_SHARED_WORK_QUEUE, peers.conflict,
+                                            REPLICA_CONFLICT_FIX, .remedy = REMEDY_RESTART});
+    leftovers_add_problems(s->leftovers, out);
+    /* The verdict on health tells of missing workers. Unlike the finding, it gives an autoscaler time, and ends as soon as a
+     * worker comes. It says nothing if the intake has workers. */
+    if (s->decision.intake_workers == 0)
+        problems_hide(out, PROBLEM_FINDING, JUDGE_NO_CONSUMER);
 }
 
 void sidecar_measure(const struct queue *q, struct meter_facts *out, mono_t now)

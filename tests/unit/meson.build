@@ -130,6 +130,7 @@ unit_tests = {
   'daemon': {
     'advice': daemon_dep,
     'checkup': daemon_dep,
+    'problems': daemon_dep,
     'rewrite': daemon_dep,
     'memory_shares': daemon_dep,
     'named_log': daemon_dep,

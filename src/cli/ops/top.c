@@ -142,19 +142,20 @@ static void print_column(const json_t *o, const char *path, size_t width)
     putchar(' ');
 }
 
-static const char *state_of(const json_t *queue)
+/* A daemon before release 0.6.0 has no `condition`. */
+static const char *condition_of(const json_t *queue)
 {
+    if (at(queue, "condition") != NULL)
+        return word(queue, "condition");
     if (!json_is_true(at(queue, "ready")))
         return "not ready";
-    if (json_is_string(at(queue, "problem")))
-        return word(queue, "problem");
-    if (strcmp(word(queue, "hold.obstacle"), "bypass") == 0)
-        return "bypassed";
-    if (json_is_true(at(queue, "work.unordered")))
-        return "unordered";
-    /* An older daemon has no `hold`, and passes workers on only for a reason that is worth showing. */
-    const char *is_passed = at(queue, "hold") != NULL ? "hold.unordered" : "passed_through";
-    return json_is_true(at(queue, is_passed)) ? "passed on" : word(queue, "mode");
+    return value(queue, "warnings") > 0 || json_is_true(at(queue, "hold.unordered")) ? "warnings"
+                                                                                     : "";
+}
+
+static const char *state_of(const json_t *queue)
+{
+    return condition_of(queue)[0] != '\0' ? condition_of(queue) : word(queue, "mode");
 }
 
 /* The jobs of a queue that passes its workers, or does not forward, wait in RabbitMQ. */
@@ -165,12 +166,10 @@ static double waiting(const json_t *queue)
     return value(queue, is_left ? "backlog" : "waiting");
 }
 
-/* Queues that are not ready or have a problem come first, and then those with the most waiting jobs. */
+/* Queues in an unusual condition come first, and then those with the most waiting jobs. */
 static double urgency(const json_t *queue)
 {
-    return json_is_true(at(queue, "ready")) && !json_is_string(at(queue, "problem"))
-               ? waiting(queue)
-               : (double)INFINITY;
+    return condition_of(queue)[0] == '\0' ? waiting(queue) : (double)INFINITY;
 }
 
 /* The most urgent queue that is not among the first `n` of `shown`. */
@@ -218,6 +217,12 @@ static bool draw_queues(struct top *t)
 
 /* ---- one queue ---- */
 
+/* An obstacle that keeps jobs unordered is among the problems, with its reason and its fix. */
+static bool is_among_problems(const struct top *t, const json_t *decision)
+{
+    return at(t->now.status, "problems") != NULL && json_is_true(at(decision, "unordered"));
+}
+
 /* The sidecar holds nothing, and has no such state. */
 static void draw_hold(struct top *t)
 {
@@ -233,7 +238,7 @@ static void draw_hold(struct top *t)
     if (json_is_true(at(hold, "unordered")))
         fputs(": jobs are not reordered", stdout);
     screen_line(&t->screen);
-    if (word(hold, "reason")[0] != '\0')
+    if (word(hold, "reason")[0] != '\0' && !is_among_problems(t, hold))
         draw_text(t, "because", word(hold, "reason"));
     if (strcmp(word(hold, "state"), "passing") != 0)
         return;
@@ -252,9 +257,10 @@ static void draw_forwarding(struct top *t)
         if (json_is_true(at(work, "unordered")))
             fputs(": jobs are not reordered", stdout);
         screen_line(&t->screen);
-        if (strcmp(word(work, "why"), word(t->now.status, "obstacle")) != 0)
+        bool explains = !is_among_problems(t, work);
+        if (explains && strcmp(word(work, "why"), word(t->now.status, "obstacle")) != 0)
             draw_text(t, "because", word(work, "why"));
-        if (word(work, "fix")[0] != '\0')
+        if (explains && word(work, "fix")[0] != '\0')
             draw_text(t, "fix", word(work, "fix"));
         printf("backlog     %.0f in all; workers of the intake %.0f",
                value(t->now.status, "backlog"), value(work, "intake_workers"));
@@ -309,18 +315,25 @@ static bool draw_head(struct top *t)
     return screen_line(&t->screen);
 }
 
-static bool draw_advice(struct top *t)
+static bool draw_problem_list(struct top *t, const json_t *problems)
 {
-    size_t i;
-    const json_t *one;
     bool room = true;
-    json_array_foreach(at(t->now.status, "advice"), i, one)
-    {
+    for (size_t i = 0; i < json_array_size(problems) && room; i++) {
+        const json_t *one = json_array_get(problems, i);
         room =
-            room &&
-            draw_text(t, (double)i < value(t->now.status, "health.problems") ? "problem" : "advice",
-                      word(one, ""));
+            draw_text(t, "problem", word(one, "what")) && draw_text(t, "  fix", word(one, "fix"));
     }
+    return room;
+}
+
+/* A daemon before release 0.6.0 has only `advice`. */
+static bool draw_problems(struct top *t)
+{
+    const json_t *s = t->now.status, *advice = at(s, "problems") == NULL ? at(s, "advice") : NULL;
+    bool room =
+        draw_problem_list(t, at(s, "daemon_problems")) && draw_problem_list(t, at(s, "problems"));
+    for (size_t i = 0; i < json_array_size(advice) && room; i++)
+        room = draw_text(t, "problem", word(json_array_get(advice, i), ""));
     return room;
 }
 
@@ -603,7 +616,7 @@ static bool draw(struct top *t)
     if (t->now.status == NULL) {
         for (const char *rest = t->trouble.msg; *rest != '\0'; screen_line(&t->screen))
             rest = cli_print_words(rest, WIDTH);
-    } else if (draw_queues(t) && draw_head(t) && draw_advice(t) && draw_limits(t) &&
+    } else if (draw_queues(t) && draw_head(t) && draw_problems(t) && draw_limits(t) &&
                draw_tenants(t) && draw_levels(t) && draw_workers(t)) {
         draw_keys(t);
     }

@@ -2,8 +2,8 @@
 
 #include "daemon/admin/jobs.h"
 #include "daemon/admin/json_parts.h"
+#include "daemon/admin/problems.h"
 #include "daemon/admin/stats_parts.h"
-#include "daemon/admin/warnings.h"
 #include "io/http/json.h"
 #include "io/os/clock.h"
 
@@ -76,18 +76,20 @@ static json_t *row_json(const struct member *m, const struct stats *s)
     const struct backend_stats *b = &s->backend;
     uint64_t workers =
         b->broker.present ? s->served.consumers + s->hold.passed_workers : s->sidecar_workers;
+    struct problem_kind state = stats_condition(s);
     mono_t age = s->backlog > 0 ? clock_now() - m->queue->checkup.oldest_at
                                 : -1; /* negative if it is not known */
     return json_pack(
-        "{s:o, s:o, s:s, s:s, s:b, s:b, s:I, s:I, s:I, s:I, s:I, s:o, s:s?, s:o, s:o?, s:o}",
+        "{s:o, s:o, s:s, s:s, s:b, s:b, s:I, s:I, s:I, s:I, s:I, s:o, s:s?, s:o, s:o?, s:o, s:s?, "
+        "s:b}",
         "vhost", text_json(s->vhost), "queue", text_json(s->conf.intake.queue), "backend",
         s->backend_name, "mode", s->mode, "ready", (int)s->queue_ready, "passed_through",
         (int)s->intake.passes, "received", (json_int_t)s->arrived, "backlog",
         (json_int_t)s->backlog, "workers", (json_int_t)workers, "parked",
-        (json_int_t)b->parking.parked, "warnings", (json_int_t)warnings_count(s), "hold",
-        stats_hold(s), "problem", s->problem, "oldest_ms", ms_json(mono_to_ms(age)), "ended",
+        (json_int_t)b->parking.parked, "warnings", (json_int_t)s->n_problems, "hold", stats_hold(s),
+        "problem", s->health.most_urgent, "oldest_ms", ms_json(mono_to_ms(age)), "ended",
         s->waits->n_ended > 0 ? json_integer((json_int_t)s->waits->n_ended) : NULL, "work",
-        stats_work(&b->work));
+        stats_work(&b->work), "condition", state.condition, "outage", (int)state.is_outage);
 }
 
 static json_t *rows_json(const struct daemon *d, const struct member *chosen,
@@ -99,7 +101,7 @@ static json_t *rows_json(const struct daemon *d, const struct member *chosen,
         stats_collect_queue(m, &s);
         (void)json_array_append_new(rows, row_json(m, &s));
         if (m != chosen)
-            warn_of_queue(w, m, &s);
+            warn_of_queue(w, &s);
     }
     return rows;
 }
@@ -111,7 +113,7 @@ json_t *overview_json(const struct daemon *d, const struct member *chosen)
     stats_collect(d, chosen, &s);
     warn_of_daemon(&w, &s);
     if (chosen != NULL) /* first, so that the limit does not drop its warnings */
-        warn_of_queue(&w, chosen, &s);
+        warn_of_queue(&w, &s);
     json_t *detail = chosen != NULL ? detail_json(chosen, &s) : json_null();
     json_t *rows = rows_json(d, chosen, &w);
     return json_pack("{s:s, s:o, s:f, s:b, s:o, s:o, s:I, s:o}", "version", s.version, "instance",

@@ -1,6 +1,7 @@
 #include "daemon/admin/stats_parts.h"
 
 #include "check/warnings.h"
+#include "daemon/admin/problems.h"
 #include "io/http/json.h"
 
 #include <inttypes.h>
@@ -92,24 +93,12 @@ static const char *name_prediction_reasons(const struct stats *s, size_t index)
 
 const struct stat_axis stats_prediction_reasons = {"reason", name_prediction_reasons, HB_N_REASONS};
 
-static size_t count_advice(const struct stats *s)
+static const char *name_health_problems(const struct stats *s, size_t index)
 {
-    return s->n_advice;
+    return problem_kind(checkup_problem_id((enum health_problem)index))->name;
 }
 
-const struct stat_axis stats_pieces_of_advice = {.count = count_advice};
-
-static size_t count_problems(const struct stats *s)
-{
-    return HEALTH_PROBLEMS;
-}
-
-static const char *name_problems(const struct stats *s, size_t index)
-{
-    return checkup_words[index].name;
-}
-
-const struct stat_axis stats_problems = {"problem", name_problems, .count = count_problems};
+const struct stat_axis stats_health_problems = {"problem", name_health_problems, HEALTH_PROBLEMS};
 
 /* ---- metrics ---- */
 
@@ -227,22 +216,21 @@ static json_t *queue_summary(const struct stats *s)
     const struct backend_stats *b = &s->backend;
     uint64_t waiting = b->broker.present ? b->broker.totals.waiting : b->work.depth.waiting;
     uint64_t workers = b->broker.present ? s->served.consumers : s->sidecar_workers;
-    size_t n_warnings =
-        s->n_advice + s->check.n_findings + (b->work.is_unordered && s->queue_ready);
     char id[17];
     (void)snprintf(id, sizeof id, "%016" PRIx64, s->replicas.id);
-    return json_pack(
-        "{s:o, s:o, s:s, s:s, s:s, s:b, s:o, s:b, s:b, s:I, s:I, s:I, s:I, s:I, s:I, "
-        "s:I, s:I, s:o, s:s, s:I, s:s?, s:o}",
-        "vhost", text_json(s->vhost), "name", text_json(s->conf.intake.queue), "backend",
-        s->backend_name, "mode", s->mode, "state", s->queue_state, "ready", (int)s->queue_ready,
-        "obstacle", text_json(s->queue_not_ready), "matched", (int)s->is_matched, "passed_through",
-        (int)s->intake.passes, "received", (json_int_t)s->intake.totals.received, "waiting",
-        (json_int_t)waiting, "in_flight", (json_int_t)b->broker.totals.in_flight, "consumers",
-        (json_int_t)workers, "held_bytes", (json_int_t)s->intake.totals.unacked_bytes, "keys",
-        (json_int_t)s->predictor.keys, "warnings", (json_int_t)n_warnings, "backlog",
-        (json_int_t)s->backlog, "hold", stats_hold(s), "replica_id", id, "arrived",
-        (json_int_t)s->arrived, "problem", s->problem, "work", stats_work(&b->work));
+    return json_pack("{s:o, s:o, s:s, s:s, s:s, s:b, s:o, s:b, s:b, s:I, s:I, s:I, s:I, s:I, s:I, "
+                     "s:I, s:I, s:o, s:s, s:I, s:s?, s:o, s:s?}",
+                     "vhost", text_json(s->vhost), "name", text_json(s->conf.intake.queue),
+                     "backend", s->backend_name, "mode", s->mode, "state", s->queue_state, "ready",
+                     (int)s->queue_ready, "obstacle", text_json(s->queue_not_ready), "matched",
+                     (int)s->is_matched, "passed_through", (int)s->intake.passes, "received",
+                     (json_int_t)s->intake.totals.received, "waiting", (json_int_t)waiting,
+                     "in_flight", (json_int_t)b->broker.totals.in_flight, "consumers",
+                     (json_int_t)workers, "held_bytes", (json_int_t)s->intake.totals.unacked_bytes,
+                     "keys", (json_int_t)s->predictor.keys, "warnings", (json_int_t)s->n_problems,
+                     "backlog", (json_int_t)s->backlog, "hold", stats_hold(s), "replica_id", id,
+                     "arrived", (json_int_t)s->arrived, "problem", s->health.most_urgent, "work",
+                     stats_work(&b->work), "condition", stats_condition(s).condition);
 }
 
 json_t *stats_queues(const struct stats *s)

@@ -6,8 +6,7 @@
 
 extern const struct stat_axis stats_levels, stats_boundaries, stats_links, stats_modes,
     stats_hold_states, stats_hold_obstacles, stats_work_obstacles, stats_dead_reasons,
-    stats_grpc_statuses, stats_report_results, stats_prediction_reasons, stats_pieces_of_advice,
-    stats_problems;
+    stats_grpc_statuses, stats_report_results, stats_prediction_reasons, stats_health_problems;
 
 void stats_build_info(const struct stats *s, struct metrics *m);
 void stats_job_durations(const struct stats *s, struct metrics *m);

@@ -2,6 +2,7 @@
  * Every metric and every member of /status. A row reads: the path in /status, the field of struct stats, the
  * metric, its help. Names are public, so rows are added and never renamed.
  */
+#include "daemon/admin/problems.h"
 #include "daemon/admin/stats_parts.h"
 #include "daemon/admin/stats_table.h"
 
@@ -34,6 +35,8 @@ const struct stat_row stats_table[] = {
     GAUGE("ready", ready, "harbinger_ready", "1 while jobs can be forwarded, as reported by /readyz."),
     STATUS("obstacle", not_ready),
     {.path = "warnings", .json = stats_warnings, .of_daemon = true},
+    {.path = "daemon_problems", .json = stats_daemon_problems, .of_daemon = true},
+    GAUGE(NULL, n_daemon_problems, "harbinger_daemon_problems", "The problems that belong to no queue, such as a refused reload."),
     GAUGE("uptime_s", uptime_s, "harbinger_uptime_seconds", "Time since the daemon started."),
     {.metric = "harbinger_build_info", .type = METRICS_GAUGE,
         .help = "Always 1. The labels give the version and the backend.", .samples = stats_build_info, .of_daemon = true},
@@ -467,19 +470,22 @@ const struct stat_row stats_table[] = {
         "1 if the order fifo was measured and harbinger was replayed, as in shadow mode; 0 for the reverse."),
 
     ALWAYS,
-    STATUS("health.problems", n_problems),
+    {.path = "problems", .json = stats_problems},
+    GAUGE(NULL, n_problems, "harbinger_problems", "The queue's problems, which /status lists with their fixes."),
+    STATUS("health.problems", health.n),
     GAUGE("health.*", health.has[0], "harbinger_health_problem", "1 for each problem in the verdict on the queue's health.",
-        EACH(problems, health.has)),
-    STATUS("advice.#", advice[0], EACH(pieces_of_advice, advice)),
-    GAUGE(NULL, topology_problem, "harbinger_topology_problem",
+        EACH(health_problems, health.has)),
+    {.path = "advice", .json = stats_advice},
+    GAUGE(NULL, has_problem[PROBLEM_TOPOLOGY], "harbinger_topology_problem",
         "1 while a queue or exchange in RabbitMQ differs from the configuration."),
     GAUGE(NULL, topology_warning, "harbinger_topology_warning",
         "1 when a queue or exchange at RabbitMQ may lose messages or their order."),
-    GAUGE(NULL, no_reports, "harbinger_useless_no_reports", "1 when jobs flow but no worker reports durations."),
-    GAUGE(NULL, one_key, "harbinger_useless_one_key", "1 when all messages have the same key."),
-    GAUGE(NULL, deep_backlog, "harbinger_useless_deep_backlog",
+    GAUGE(NULL, has_problem[PROBLEM_NO_REPORTS], "harbinger_useless_no_reports",
+        "1 when jobs flow but no worker reports durations."),
+    GAUGE(NULL, has_problem[PROBLEM_ONE_KEY], "harbinger_useless_one_key", "1 when all messages have the same key."),
+    GAUGE(NULL, has_problem[PROBLEM_DEEP_BACKLOG], "harbinger_useless_deep_backlog",
         "1 when the backlog is deeper than the window and spilling is off."),
-    GAUGE(NULL, large_prefetch, "harbinger_useless_large_prefetch",
+    GAUGE(NULL, has_problem[PROBLEM_LARGE_PREFETCH], "harbinger_useless_large_prefetch",
         "1 when AMQP workers hold more jobs than they are running."),
 
     COUNTER("reload.taken", reload.taken, "harbinger_reloads_total", "Successful reloads of the configuration."),

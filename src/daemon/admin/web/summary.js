@@ -6,23 +6,9 @@ import { numbers, Table } from "./table.js";
 
 /** @typedef {Queue & {rate: number | null, endRate: number | null, gain: Gain | undefined, isChosen: boolean}} QueueRow */
 
-/** @type {Record<string, {text: string, tone: string}>} */
-const PROBLEMS = {
-  node_down: { text: "node down", tone: "bad" },
-  no_workers: { text: "no workers", tone: "bad" },
-  failing: { text: "jobs fail", tone: "bad" },
-  growing: { text: "growing", tone: "warn" },
-  unordered: { text: "unordered", tone: "warn" },
-  hung: { text: "job hangs", tone: "warn" },
-};
-
 /** @param {Queue} queue */
 function stateOf(queue) {
-  if (!queue.ready && queue.problem !== "node_down") return { text: "not ready", tone: "bad" };
-  if (queue.problem !== null) return PROBLEMS[queue.problem];
-  if (queue.hold.obstacle === "bypass") return { text: "bypassed", tone: "warn" };
-  if (queue.hold.unordered) return { text: "passed on", tone: "warn" };
-  if (queue.work?.unordered) return PROBLEMS.unordered;
+  if (queue.condition !== null) return { text: queue.condition, tone: queue.outage ? "bad" : "warn" };
   return { text: queue.mode, tone: queue.mode === "predictive" ? "good" : "muted" };
 }
 

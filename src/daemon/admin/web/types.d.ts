@@ -25,6 +25,9 @@ interface Queue extends QueueName {
   work: Work | null;
   /** The most urgent problem in the verdict on its health. */
   problem: string | null;
+  /** Its state in a word or two, unless its mode is all there is to say. `outage` means that jobs do not get done. */
+  condition: string | null;
+  outage: boolean;
   received: number;
   ended: number | null;
   oldest_ms: number | null;

@@ -1,0 +1,25 @@
+/* Writes the list of problems (queue/problems.h) as JSON. Each problem gets a command, which the daemon never runs itself. */
+#ifndef HARBINGER_DAEMON_ADMIN_PROBLEMS_H
+#define HARBINGER_DAEMON_ADMIN_PROBLEMS_H
+
+#include "daemon/admin/stats.h"
+
+/* These are members of /status. They return NULL if memory is short. */
+json_t *stats_problems(const struct stats *s);
+json_t *stats_daemon_problems(const struct stats *s);
+json_t *stats_advice(const struct stats *s);
+
+/* The queue's state for a list of queues. All zero means that its mode is all there is to say. */
+struct problem_kind stats_condition(const struct stats *s);
+
+/* The warnings of the web page. Set the first two fields. */
+struct page_warnings {
+    json_t *list;
+    const char *conf_name; /* the daemon's configuration file, or "" */
+    size_t n_omitted;
+};
+
+void warn_of_daemon(struct page_warnings *w, const struct stats *s);
+void warn_of_queue(struct page_warnings *w, const struct stats *s);
+
+#endif

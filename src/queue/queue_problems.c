@@ -1,0 +1,49 @@
+/* Gathers a queue's problems from its parts and its backend. */
+#include "queue/queue_impl.h"
+
+#include <string.h>
+
+/* Starting and stopping are no problems, but they still hide their effects. */
+static void add_not_ready(const struct queue *q, struct problems *out)
+{
+    const char *why = queue_not_ready(q);
+    if (why[0] == '\0')
+        return;
+    const char *fix =
+        q->was_missing
+            ? "start the application that declares it, or correct its name in the configuration"
+            : "see the daemon's log";
+    problems_add(out, &(struct problem){PROBLEM_NOT_READY, why, fix, REMEDY_CHECK, .is_hidden = strcmp(why, sm_name(&q->sm)) == 0});
+}
+
+static void add_findings(const struct verdict *v, struct problems *out)
+{
+    for (size_t i = 0; v != NULL && i < json_array_size(v->findings); i++) {
+        struct problem p = {.id = PROBLEM_FINDING, .remedy = REMEDY_CHECK};
+        if (json_unpack(json_array_get(v->findings, i), "{s:s, s:s, s:s}", "where", &p.topic,
+                        "what", &p.what, "fix", &p.fix) == 0)
+            problems_add(out, &p);
+    }
+}
+
+void queue_list_problems(const struct queue *q, struct problems *out)
+{
+    out->n = 0;
+    add_not_ready(q, out);
+    add_findings(queue_check_verdict(q->check), out);
+    checkup_add_problems(&q->checkup, out);
+    advice_add_problems(&q->advice, out);
+    survey_add_problems(&q->survey, out);
+    parking_add_problems(q->parking, out);
+    if (q->limited[0] != '\0')
+        problems_add(out, &(struct problem){PROBLEM_LIMITED, q->limited, q->limited_fix,
+                                            .remedy = REMEDY_CHECK});
+    q->ops->add_problems(q, out);
+}
+
+void queue_log_problems(struct queue *q)
+{
+    struct problems list;
+    queue_list_problems(q, &list);
+    problems_log(&list, &q->logged, q->options.log, name_of(q));
+}
