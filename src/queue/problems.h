@@ -67,10 +67,11 @@ struct problem {
 
 /* What is the same for all problems with one id. */
 struct problem_kind {
-    const char *name;      /* public */
-    const char *condition; /* the queue's state in a word or two, for lists of queues; may be NULL */
-    bool is_outage;        /* jobs do not get done */
-    bool is_advice;        /* /status also has it in `advice` */
+    const char *name; /* public */
+    const char
+        *condition; /* the queue's state in a word or two, for lists of queues; may be NULL */
+    bool is_outage; /* jobs do not get done */
+    bool is_advice; /* /status also has it in `advice` */
     bool is_only_logged_here; /* no other log event has warned of it, so the list does */
     uint32_t hides;           /* a bit for each id that is only an effect of this one */
 };

@@ -13,7 +13,8 @@ static void add_not_ready(const struct queue *q, struct problems *out)
         q->was_missing
             ? "start the application that declares it, or correct its name in the configuration"
             : "see the daemon's log";
-    problems_add(out, &(struct problem){PROBLEM_NOT_READY, why, fix, REMEDY_CHECK, .is_hidden = strcmp(why, sm_name(&q->sm)) == 0});
+    problems_add(out, &(struct problem){PROBLEM_NOT_READY, why, fix, REMEDY_CHECK,
+                                        .is_hidden = strcmp(why, sm_name(&q->sm)) == 0});
 }
 
 static void add_findings(const struct verdict *v, struct problems *out)

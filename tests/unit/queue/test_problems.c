@@ -112,10 +112,10 @@ START_TEST(the_log_gets_each_beginning_and_end_once_with_the_number)
     ck_assert_str_eq(news(), "");
     add(PROBLEM_ONE_KEY, "one key");
     add(PROBLEM_HUNG, "it hangs");
-    ck_assert_str_eq(
-        news(),
-        "warning problem.found queue=\"q\" problem=hung problems=2 what=\"it hangs\" fix=\"fix it\"\n"
-        "info problem.found queue=\"q\" problem=one_key problems=2 what=\"one key\" fix=\"fix it\"\n");
+    ck_assert_str_eq(news(), "warning problem.found queue=\"q\" problem=hung problems=2 what=\"it "
+                             "hangs\" fix=\"fix it\"\n"
+                             "info problem.found queue=\"q\" problem=one_key problems=2 what=\"one "
+                             "key\" fix=\"fix it\"\n");
     ck_assert_str_eq(news(), "");
     problems_hide(&list, PROBLEM_HUNG, "it hangs");
     ck_assert_str_eq(news(), "info problem.ended queue=\"q\" problem=hung problems=1\n");

@@ -142,5 +142,5 @@ Suite *suite(void)
                                   a_queue_that_works_again_starts_over,
                                   the_trial_of_an_exchange_waits_for_no_confirm,
                                   NULL};
-    return suite_of("destination", tests);
+    return suite_of("breaker", tests);
 }

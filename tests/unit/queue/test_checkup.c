@@ -1,17 +1,14 @@
 /* Which facts of a queue count for the verdict on its health. core/test_health.c has the verdict's times. */
 #include "queue/checkup.h"
 
-#include "proxy/proxy_internal.h"
-#include "queue/stock.h"
 #include "lib/testmain.h"
-
-#include <string.h>
+#include "queue/queue.h"
+#include "queue/stock.h"
 
 static struct hb_predictor *predictor;
 static struct conf conf;
-static struct queue_facts intake, work;
-static struct proxy proxy;
-#define q proxy.queue
+static struct queue_facts intake;
+static struct queue q;
 static struct stock stock;
 
 /* The queue holds ten waiting jobs of one kind, and has one worker. */
@@ -21,10 +18,9 @@ static void begin(void)
     hb_predictor_options_init(&o);
     predictor = hb_predictor_new(&o);
     conf = (struct conf){.mode = CONF_MODE_PREDICTIVE};
-    intake = work = (struct queue_facts){0};
-    proxy = (struct proxy){0};
+    intake = (struct queue_facts){0};
     q = (struct queue){.options = {.conf = &conf},
-                       .topology = {.intake_facts = &intake, .work_facts = &work},
+                       .topology.intake_facts = &intake,
                        .meter.waits = waits_new(predictor, (struct hash_seed){1, 2})};
     stock = (struct stock){.is_known = true, .slots = 1, .total.waiting = 10};
     stock.inventory.kinds[stock.inventory.n_kinds++] =
@@ -40,7 +36,6 @@ static void end(void)
 /* Returns the most urgent problem after half an hour of the present facts, or "". */
 static const char *verdict(void)
 {
-    proxy_describe_health(&proxy, &stock);
     q.checkup = (struct checkup){0};
     for (mono_t now = 1000 * MONO_S; now < 2800 * MONO_S; now += 5 * MONO_S)
         checkup_judge(&q, &stock, now);
@@ -50,7 +45,7 @@ static const char *verdict(void)
 START_TEST(an_idle_queue_is_not_unordered_whatever_its_obstacle)
 {
     begin();
-    proxy.steering.hold.decision.obstacle = HOLD_FOREIGN;
+    stock.misses_order = true;
     ck_assert_str_eq(verdict(), "unordered");
     stock.slots = stock.total.waiting = 0;
     ck_assert_str_eq(verdict(), "");
@@ -58,16 +53,10 @@ START_TEST(an_idle_queue_is_not_unordered_whatever_its_obstacle)
 }
 END_TEST
 
-START_TEST(a_queue_is_not_unordered_if_the_operator_has_asked_for_that)
+START_TEST(a_queue_in_shadow_mode_is_not_unordered)
 {
     begin();
-    memcpy(q.limited, "full", sizeof "full");
-    ck_assert_str_eq(verdict(), "unordered");
-    proxy.steering.hold.decision.obstacle = HOLD_BYPASS;
-    ck_assert_str_eq(verdict(), "");
-    proxy.steering.hold.decision.obstacle = HOLD_DRAIN;
-    ck_assert_str_eq(verdict(), "");
-    proxy.steering.hold.decision.obstacle = HOLD_RULE;
+    stock.misses_order = true;
     ck_assert_str_eq(verdict(), "unordered");
     conf.mode = CONF_MODE_SHADOW;
     ck_assert_str_eq(verdict(), "");
@@ -100,15 +89,14 @@ START_TEST(with_limits_the_jobs_at_other_replicas_may_wait_for_their_turn)
 }
 END_TEST
 
-START_TEST(a_dead_node_ranks_before_its_effects_if_its_queue_is_in_use)
+START_TEST(a_dead_node_ranks_before_its_effects)
 {
     begin();
     stock.slots = 0;
-    work.away = true;
     ck_assert_str_eq(verdict(), "no_workers");
-    proxy.stand_in_losses = 1;
+    stock.is_work_away = true;
     ck_assert_str_eq(verdict(), "node_down");
-    work.away = false;
+    stock.is_work_away = false;
     intake.away = true;
     ck_assert_str_eq(verdict(), "node_down");
     end();
@@ -119,10 +107,10 @@ Suite *suite(void)
 {
     const TTest *const tests[] = {
         an_idle_queue_is_not_unordered_whatever_its_obstacle,
-        a_queue_is_not_unordered_if_the_operator_has_asked_for_that,
+        a_queue_in_shadow_mode_is_not_unordered,
         limited_jobs_lack_a_worker_if_there_is_none_but_paused_ones_do_not,
         with_limits_the_jobs_at_other_replicas_may_wait_for_their_turn,
-        a_dead_node_ranks_before_its_effects_if_its_queue_is_in_use,
+        a_dead_node_ranks_before_its_effects,
         NULL};
     return suite_of("checkup", tests);
 }

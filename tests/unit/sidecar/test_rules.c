@@ -179,5 +179,5 @@ Suite *suite(void)
                                   the_intakes_delivery_count_stays_behind,
                                   a_job_is_as_durable_as_in_the_intake,
                                   NULL};
-    return suite_of("republish_rules", tests);
+    return suite_of("rules", tests);
 }
