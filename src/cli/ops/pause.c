@@ -233,7 +233,7 @@ static int report(const struct pause *p)
         fputs("harbinger: warning: no job has had this kind so far; compare it with 'harbinger "
               "keys'\n",
               stderr);
-    if (!has_reached_all(p))
+    if (conf->backend == CONF_BACKEND_PROXY && !has_reached_all(p)) /* a sidecar does not answer */
         return CLI_FAILED;
     queue_print(&(struct chosen_queue){.vhost = conf->vhost, .name = conf->intake.queue});
     fputs(": '", stdout);
