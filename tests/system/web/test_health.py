@@ -19,12 +19,12 @@ ODD_ID = b"<b>7\x1b[2J\xff" + b"x" * 100
 
 # The daemon's answer gets a verdict that would take a quarter of an hour to come about.
 WITH_PROBLEM = """
-const problem = arguments[0], real = window.realFetch ||= window.fetch.bind(window);
+const [problem, condition] = arguments, real = window.realFetch ||= window.fetch.bind(window);
 window.fetch = async (url, options) => {
   const answer = await real(url, options);
   if (!String(url).includes("overview")) return answer;
   const overview = await answer.json();
-  Object.assign(overview.queues[0], {problem, backlog: 12345, oldest_ms: 130000});
+  Object.assign(overview.queues[0], {problem, condition, backlog: 12345, oldest_ms: 130000});
   return Response.json(overview);
 };
 dispatchEvent(new Event("hashchange"));
@@ -124,7 +124,7 @@ def _see_the_outage_on_the_page(daemon: Any) -> None:
                  "node_down": "node down", "no_workers": "no workers"}
         equal({"problems", *pills}, set(value(daemon, "health")))
         for problem, pill in pills.items():
-            page.run(WITH_PROBLEM, problem)
+            page.run(WITH_PROBLEM, problem, pill)
             page.wait_column("#queues", [pill], 2)
             equal(page.text("#health .bad, #health .warn"), "1 queue with problems")
             assert page.run("const e = document.querySelector('#queues'); return e.scrollWidth <= e.clientWidth"), pill

@@ -50,6 +50,7 @@ END_TEST
 Suite *suite(void)
 {
     const TTest *const tests[] = {the_order_is_not_missed_if_the_operator_has_asked_for_that,
-                                  a_work_queue_whose_node_is_down_counts_only_if_workers_name_it, NULL};
+                                  a_work_queue_whose_node_is_down_counts_only_if_workers_name_it,
+                                  NULL};
     return suite_of("stock", tests);
 }

@@ -50,6 +50,18 @@ START_TEST(every_id_has_its_own_name)
 }
 END_TEST
 
+START_TEST(the_verdict_on_health_has_the_words_that_the_lists_of_queues_show)
+{
+    static const char *const words[PROBLEM_IDS] = {
+        [PROBLEM_NODE_DOWN] = "node down", [PROBLEM_NO_WORKERS] = "no workers",
+        [PROBLEM_FAILING] = "jobs fail",   [PROBLEM_GROWING] = "growing",
+        [PROBLEM_UNORDERED] = "unordered", [PROBLEM_HUNG] = "job hangs"};
+    for (int id = 0; id < PROBLEM_IDS; id++)
+        if (words[id] != NULL)
+            ck_assert_str_eq(problem_kind(id)->condition, words[id]);
+}
+END_TEST
+
 START_TEST(the_most_urgent_comes_first_and_gives_the_condition)
 {
     list.n = 0;
@@ -125,6 +137,7 @@ END_TEST
 Suite *suite(void)
 {
     const TTest *const tests[] = {every_id_has_its_own_name,
+                                  the_verdict_on_health_has_the_words_that_the_lists_of_queues_show,
                                   the_most_urgent_comes_first_and_gives_the_condition,
                                   a_cause_hides_its_effects_in_whatever_order_they_are_found,
                                   the_same_words_count_once,
