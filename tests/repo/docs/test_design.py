@@ -1,4 +1,4 @@
-"""Every function, struct, constant and path that DESIGN.md names exists, and a function is in the file that the page gives."""
+"""Every function, struct, constant and path that the pages on the design name exists, and a function is in the file that the page gives."""
 import pathlib
 import re
 import sys
@@ -34,14 +34,15 @@ def _missing(page: str) -> list[str]:
     ]
 
 
-def all_that_the_page_names_exists() -> None:
-    equal(_missing((harness.ROOT / "DESIGN.md").read_text(encoding="utf-8")), [], "names in DESIGN.md that do not exist")
+def all_that_the_pages_name_exists() -> None:
+    for page in "DESIGN.md", "docs/contributing/proxy.md":
+        equal(_missing((harness.ROOT / page).read_text(encoding="utf-8")), [], f"names in {page} that do not exist")
 
 
 def wrong_names_are_found() -> None:
     page = ("`hold_step()` in `core/hold/hold.h`, `tests/lib/`, `/status`, `struct hold`, `HOLD_PASSING`, "
-            "`core/gone.c`, `gone()`, `hold_step()` in\n`proxy/steering.c`, `struct gone`, `HOLD_GONE`")
-    equal(_missing(page), ["core/gone.c", "gone", "hold_step in proxy/steering.c", "struct gone", "HOLD_GONE"], "wrong names")
+            "`core/gone.c`, `is_no_function()`, `hold_step()` in\n`proxy/steering.c`, `struct gone`, `HOLD_GONE`")
+    equal(_missing(page), ["core/gone.c", "is_no_function", "hold_step in proxy/steering.c", "struct gone", "HOLD_GONE"], "wrong names")
 
 
 harness.main(globals())
