@@ -11,6 +11,10 @@
 #define ADVICE_MIN_JOBS  20
 #define ADVICE_MIN_KEYED 100
 
+/* A queue with several kinds can still get a long batch of one. So once keys have differed, it takes this many periods with
+ * jobs of a single key to show that the producers have changed. */
+#define ADVICE_ALIKE_PERIODS 60
+
 /* After this many durations, a dial below LEAST_SKILL means that the kinds do not differ. */
 #define SKILL_KNOWN_AFTER 100
 #define LEAST_SKILL       0.05
@@ -198,17 +202,16 @@ static void count_job(struct pipeline *pl, const struct decision *decision)
     else
         pl->stats.by_level[decision->level]++;
 
-    bool is_first = pl->period.jobs++ == 0;
+    pl->period.jobs++;
     pl->period.mixed_keys |= decision->has_arrived_before; /* spilling sorts jobs by their kind */
     pl->period.mixed_keys |= value_key_hash(whole(key)) != 0;
     if (pl->period.mixed_keys)
         return;
     bool hashed = pl->census != NULL && !decision->visit.refused;
     uint64_t hash = hashed ? decision->visit.hash : hash_bytes(&pl->seed, key->raw, key->n);
-    if (is_first)
-        pl->period.first_key = hash;
-    else if (hash != pl->period.first_key)
-        pl->period.mixed_keys = true;
+    pl->period.mixed_keys = pl->history.has_key && hash != pl->history.key;
+    pl->history.has_key = true;
+    pl->history.key = hash;
 }
 
 size_t pipeline_print_id(const struct pipeline *pl, const struct decision *decision,
@@ -406,9 +409,13 @@ bool pipeline_advise(struct pipeline *pl, mono_t now, struct pipeline_advice *ou
         pl->period.ends_at = mono_add(now, ADVICE_PERIOD);
     if (now < pl->period.ends_at)
         return false;
+    if (pl->period.mixed_keys)
+        pl->history.alike_periods_due = ADVICE_ALIKE_PERIODS;
+    else if (pl->period.jobs > 0 && pl->history.alike_periods_due > 0)
+        pl->history.alike_periods_due--;
     *out = (struct pipeline_advice){
         .no_reports = pl->period.jobs >= ADVICE_MIN_JOBS && pl->period.reports == 0,
-        .one_key = pl->period.jobs >= ADVICE_MIN_KEYED && !pl->period.mixed_keys,
+        .one_key = pl->period.jobs >= ADVICE_MIN_KEYED && pl->history.alike_periods_due == 0,
     };
     pl->period.ends_at = mono_add(now, ADVICE_PERIOD);
     pl->period.jobs = pl->period.reports = 0;

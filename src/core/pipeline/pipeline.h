@@ -286,8 +286,8 @@ void pipeline_meter_failure(const struct pipeline *pl, uint64_t number, bool is_
 /* The same for an acked attempt that has only asked to be run again. */
 void pipeline_meter_poll(const struct pipeline *pl, uint64_t number);
 
-/* Signs that Harbinger cannot help as it is set up. They describe the latest complete period of 60
- * s. */
+/* Signs that Harbinger cannot help as it is set up. They describe the latest complete period of 60 s. A queue that has
+ * already shown the opposite must keep a sign up for longer, because a healthy queue has such minutes too. */
 struct pipeline_advice {
     bool no_reports; /* at least 20 jobs arrived, but no duration was reported */
     bool one_key;    /* at least 100 jobs arrived, all with the same key */

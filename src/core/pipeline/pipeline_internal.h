@@ -35,9 +35,15 @@ struct pipeline {
     struct {
         mono_t ends_at; /* 0 until the first period begins */
         uint64_t jobs, reports;
-        uint64_t first_key; /* the hash of the period's first key */
-        bool mixed_keys;
+        bool mixed_keys; /* a job's key has differed from the one before it */
     } period;
+
+    /* What pipeline_advise remembers from one period to the next. */
+    struct {
+        bool has_key;
+        uint64_t key;               /* the hash of the latest key that was compared */
+        unsigned alike_periods_due; /* until a single key is worth advice again */
+    } history;
 };
 
 static inline struct hb_key whole(const struct key *k)

@@ -432,6 +432,36 @@ START_TEST(advice_names_missing_reports_and_a_single_key)
 }
 END_TEST
 
+/* Submits `n` jobs of one type, and returns the advice at the end of that minute. */
+static struct pipeline_advice pass_minute(struct pipeline *f, mono_t *now, const char *type, int n)
+{
+    struct pipeline_advice advice;
+    for (int i = 0; i < n; i++)
+        submit(f, &(struct fake){0}, type, *now);
+    (void)pipeline_advise(f, *now, &advice); /* begins the first period */
+    *now += 60 * MONO_S;
+    ck_assert(pipeline_advise(f, *now, &advice));
+    return advice;
+}
+
+/* Idle minutes show nothing, so they do not count towards the hour. */
+START_TEST(a_batch_of_one_kind_is_a_single_key_only_after_an_hour_of_jobs)
+{
+    struct pipeline_options o = options(PIPELINE_PREDICTIVE);
+    struct pipeline *f = pipeline_new(&o, NULL);
+    mono_t now = 1;
+    ck_assert(!pass_minute(f, &now, "slow", 1).one_key);
+    ck_assert(!pass_minute(f, &now, "fast", 100).one_key);
+    for (int minute = 0; minute < 100; minute++)
+        ck_assert(!pass_minute(f, &now, "fast", 0).one_key);
+    for (int minute = 1; minute < 60; minute++)
+        ck_assert(!pass_minute(f, &now, "fast", 100).one_key);
+    ck_assert(pass_minute(f, &now, "fast", 100).one_key);
+    ck_assert(!pass_minute(f, &now, "slow", 100).one_key);
+    pipeline_free(f);
+}
+END_TEST
+
 static struct decision decide(struct pipeline *f, const char *type)
 {
     struct job job = {.app_id = text_of("p"), .type = text_of(type), .header = no_header};
@@ -571,6 +601,7 @@ Suite *suite(void)
                                   an_outage_moves_a_key_and_rare_timeouts_do_not,
                                   refused_messages_do_not_count,
                                   producer_priority_is_respected_by_rule,
+                                  a_batch_of_one_kind_is_a_single_key_only_after_an_hour_of_jobs,
                                   advice_names_missing_reports_and_a_single_key,
                                   borrowed_estimates_are_not_scored_during_a_cold_start,
                                   a_batched_report_says_when_its_job_ended,
