@@ -15,6 +15,10 @@
  * jobs of a single key to show that the producers have changed. */
 #define ADVICE_ALIKE_PERIODS 60
 
+/* No report comes while every worker runs a long job, or if a burst arrives just before a period ends. So once workers have
+ * reported, it takes this many periods with ADVICE_MIN_JOBS jobs to show that they have stopped. */
+#define ADVICE_SILENT_PERIODS 10
+
 /* After this many durations, a dial below LEAST_SKILL means that the kinds do not differ. */
 #define SKILL_KNOWN_AFTER 100
 #define LEAST_SKILL       0.05
@@ -403,18 +407,28 @@ double pipeline_estimate(struct pipeline *pl, struct hb_key key, struct hb_key p
 
 /* ---- advice about the set-up ---- */
 
+static void remember_period(struct pipeline *pl)
+{
+    if (pl->period.mixed_keys)
+        pl->history.alike_periods_due = ADVICE_ALIKE_PERIODS;
+    else if (pl->period.jobs > 0 && pl->history.alike_periods_due > 0)
+        pl->history.alike_periods_due--;
+
+    if (pl->period.reports > 0)
+        pl->history.silent_periods_due = ADVICE_SILENT_PERIODS;
+    else if (pl->period.jobs >= ADVICE_MIN_JOBS && pl->history.silent_periods_due > 0)
+        pl->history.silent_periods_due--;
+}
+
 bool pipeline_advise(struct pipeline *pl, mono_t now, struct pipeline_advice *out)
 {
     if (pl->period.ends_at == 0)
         pl->period.ends_at = mono_add(now, ADVICE_PERIOD);
     if (now < pl->period.ends_at)
         return false;
-    if (pl->period.mixed_keys)
-        pl->history.alike_periods_due = ADVICE_ALIKE_PERIODS;
-    else if (pl->period.jobs > 0 && pl->history.alike_periods_due > 0)
-        pl->history.alike_periods_due--;
+    remember_period(pl);
     *out = (struct pipeline_advice){
-        .no_reports = pl->period.jobs >= ADVICE_MIN_JOBS && pl->period.reports == 0,
+        .no_reports = pl->period.jobs >= ADVICE_MIN_JOBS && pl->history.silent_periods_due == 0,
         .one_key = pl->period.jobs >= ADVICE_MIN_KEYED && pl->history.alike_periods_due == 0,
     };
     pl->period.ends_at = mono_add(now, ADVICE_PERIOD);

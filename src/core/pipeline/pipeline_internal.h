@@ -41,8 +41,9 @@ struct pipeline {
     /* What pipeline_advise remembers from one period to the next. */
     struct {
         bool has_key;
-        uint64_t key;               /* the hash of the latest key that was compared */
-        unsigned alike_periods_due; /* until a single key is worth advice again */
+        uint64_t key;                /* the hash of the latest key that was compared */
+        unsigned alike_periods_due;  /* until a single key is worth advice again */
+        unsigned silent_periods_due; /* the same for a lack of reports */
     } history;
 };
 

@@ -462,6 +462,25 @@ START_TEST(a_batch_of_one_kind_is_a_single_key_only_after_an_hour_of_jobs)
 }
 END_TEST
 
+/* Jobs may arrive while every worker runs a long one. Idle minutes do not count. */
+START_TEST(workers_that_have_reported_are_missed_only_after_ten_busy_minutes)
+{
+    struct pipeline_options o = options(PIPELINE_PREDICTIVE);
+    struct pipeline *f = pipeline_new(&o, NULL);
+    mono_t now = 1;
+    for (int round = 0; round < 2; round++) {
+        report(f, "", "p/fast", 1, now);
+        for (int minute = 0; minute < 100; minute++)
+            ck_assert(!pass_minute(f, &now, "fast", 0).no_reports);
+        for (int minute = 1; minute < 10; minute++)
+            ck_assert(!pass_minute(f, &now, "fast", 20).no_reports);
+        ck_assert(pass_minute(f, &now, "fast", 20).no_reports);
+        ck_assert(pass_minute(f, &now, "fast", 20).no_reports);
+    }
+    pipeline_free(f);
+}
+END_TEST
+
 static struct decision decide(struct pipeline *f, const char *type)
 {
     struct job job = {.app_id = text_of("p"), .type = text_of(type), .header = no_header};
@@ -602,6 +621,7 @@ Suite *suite(void)
                                   refused_messages_do_not_count,
                                   producer_priority_is_respected_by_rule,
                                   a_batch_of_one_kind_is_a_single_key_only_after_an_hour_of_jobs,
+                                  workers_that_have_reported_are_missed_only_after_ten_busy_minutes,
                                   advice_names_missing_reports_and_a_single_key,
                                   borrowed_estimates_are_not_scored_during_a_cold_start,
                                   a_batched_report_says_when_its_job_ended,
