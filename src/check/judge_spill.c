@@ -21,7 +21,7 @@ static void judge_spilled_jobs(const struct judge *j, const struct judged_queue 
                       "let harbingerd deliver them, after 'harbinger resume' if they are paused, "
                       "or stop it and run 'harbinger spill restore'",
                       "has %" PRIu64 " jobs in its spill queues, which workers get only through "
-                      "harbingerd with backend: proxy",
+                      "harbingerd",
                       ready);
 }
 

@@ -2,6 +2,9 @@
  * A *round* counts the spill queues one after the other, because RabbitMQ answers a question about a missing queue by closing
  * the channel. It also logs an error, so a missing queue is not asked for again, and neither are those that cannot exist without
  * it (config/spill.h).
+ *
+ * A *run* then moves the jobs of one lane. With several lanes, the mover would prefetch more jobs than fit and requeue the
+ * others, which a policy's delivery limit counts. The lanes take turns, so a job that cannot be moved blocks only its own.
  */
 #include "sidecar/leftovers.h"
 
@@ -20,6 +23,10 @@
 
 /* The pause after a round is between once and twice this long, so that two replicas do not keep starting together. */
 #define SHORTEST_PAUSE (3 * MONO_S)
+/* Each failure in a row doubles the pause, up to this many times. */
+enum { MOST_DOUBLINGS = 6 };
+/* A run that has moved nothing for so long ends, so that the lanes are counted again. */
+#define STALLED_AFTER (60 * MONO_S)
 
 struct leftover_lane {
     char name[CONF_QUEUE_NAME_BYTES];
@@ -38,7 +45,11 @@ struct leftovers {
     mono_t round_at;
 
     struct restore *run; /* NULL unless jobs are being moved */
-    struct restore_source sources[SPILL_FIRST_PAUSED];
+    struct restore_source source;
+    unsigned next_lane;
+    uint64_t n_seen_moved; /* by the current run, at progress_at */
+    mono_t progress_at;
+    bool is_stalled;     /* the intake has had no room for the latest run */
     uint64_t n_left;     /* at the latest round, without those that runs have moved since */
     uint64_t n_moved;    /* by the runs that have ended */
     struct err failure;  /* of the latest run */
@@ -56,7 +67,8 @@ static void rest(struct leftovers *l)
     channel_free(l->channel);
     l->channel = NULL;
     l->asking = SPILL_QUEUES;
-    l->round_at = clock_now() + SHORTEST_PAUSE + (mono_t)(random_seed() % SHORTEST_PAUSE);
+    mono_t pause = SHORTEST_PAUSE + (mono_t)(random_seed() % SHORTEST_PAUSE);
+    l->round_at = clock_now() + (pause << minimum(l->n_failures, MOST_DOUBLINGS));
 }
 
 /* ---- moving ---- */
@@ -79,13 +91,26 @@ static void on_end(void *ctx)
     l->n_left = without(l->n_left, outcome.n_moved);
     l->failure = outcome.why;
     l->n_failures = outcome.why.code != 0 ? l->n_failures + 1 : 0;
+    rest(l);
     if (outcome.n_moved > 0)
         log_event(l->options.log, LOG_INFO, "spill.restored", "queue=" LOG_Q " jobs=%" PRIu64,
                   intake_name(l), outcome.n_moved);
+    if (outcome.n_moved == l->source.n_jobs)
+        l->round_at = 0;
     if (l->is_stopped)
         log_what_is_left(l);
-    rest(l);
     l->options.on_idle(l->options.ctx);
+}
+
+static const struct leftover_lane *take_turn(struct leftovers *l)
+{
+    for (unsigned i = 0; i < SPILL_FIRST_PAUSED; i++) {
+        const struct leftover_lane *lane = &l->lanes[l->next_lane];
+        l->next_lane = (l->next_lane + 1) % SPILL_FIRST_PAUSED;
+        if (lane->ready > 0 && lane->consumers == 0)
+            return lane;
+    }
+    return NULL;
 }
 
 /* If memory is short, the next round tries again. */
@@ -96,21 +121,39 @@ static void move_jobs(struct leftovers *l)
                                       .consume = o->consume,
                                       .publish = o->publish,
                                       .intake = o->intake,
-                                      .spill_queues = l->sources,
+                                      .spill_queues = &l->source,
+                                      .n_spill_queues = 1,
                                       .on_end = on_end,
                                       .ctx = l};
     l->n_left = 0;
-    for (const struct leftover_lane *lane = l->lanes; lane < l->lanes + SPILL_FIRST_PAUSED;
-         lane++) {
-        l->n_left += lane->ready;
-        if (lane->ready > 0 && lane->consumers == 0)
-            l->sources[options.n_spill_queues++] = (struct restore_source){lane->name, lane->ready};
-    }
-    if (options.n_spill_queues == 0)
+    for (unsigned lane = 0; lane < SPILL_FIRST_PAUSED; lane++)
+        l->n_left += l->lanes[lane].ready;
+    const struct leftover_lane *lane = take_turn(l);
+    if (lane == NULL) {
         l->n_failures = 0;
-    else if (!l->is_held_back && !l->is_stopped && !o->intake->missing && !o->intake->away &&
-             restore_start(&options, &l->run) < 0)
+        l->is_stalled = false;
+        return;
+    }
+    if (l->is_held_back || l->is_stopped || o->intake->missing || o->intake->away)
+        return;
+    l->source = (struct restore_source){lane->name, lane->ready};
+    l->n_seen_moved = 0;
+    l->progress_at = clock_now();
+    if (restore_start(&options, &l->run) < 0)
         l->run = NULL;
+}
+
+static void watch_run(struct leftovers *l, mono_t now)
+{
+    uint64_t n_moved = restore_outcome(l->run).n_moved;
+    if (n_moved > l->n_seen_moved) {
+        l->n_seen_moved = n_moved;
+        l->progress_at = now;
+        l->is_stalled = false;
+    } else if (now - l->progress_at >= STALLED_AFTER) {
+        l->is_stalled = true;
+        restore_finish(l->run);
+    }
 }
 
 /* ---- counting ---- */
@@ -179,6 +222,8 @@ static void on_next(evutil_socket_t fd, short what, void *ctx)
 
 void leftovers_tick(struct leftovers *l, mono_t now)
 {
+    if (leftovers_are_moving(l))
+        watch_run(l, now);
     if (l == NULL || l->asking < SPILL_QUEUES || l->run != NULL || l->is_stopped ||
         now < l->round_at || !may_exist(l, 0))
         return;
@@ -222,6 +267,12 @@ void leftovers_add_problems(const struct leftovers *l, struct problems *out)
         PROBLEM_STRANDED, "jobs that the proxy has paused wait in its spill queues",
         "run `harbinger resume KIND`, or `harbinger spill restore` for all kinds",
         .remedy = REMEDY_SPILL_RESTORE};
+    static const struct problem stalled = {
+        PROBLEM_STRANDED, "jobs that the proxy has spilled wait for room in the intake",
+        "add workers, or set management.uri so that the intake's limits are known",
+        .remedy = REMEDY_SPILL_RESTORE};
+    if (l != NULL && l->is_stalled)
+        problems_add(out, &stalled);
     if (l != NULL && l->n_failures > 1)
         problems_add(out,
                      &(struct problem){
