@@ -41,6 +41,9 @@ static int put_command(struct buf *out, const char *conf_name, const struct stat
                        enum remedy remedy)
 {
     long pid = (long)getpid();
+    bool is_of_process = remedy == REMEDY_RELOAD || remedy == REMEDY_RESTART;
+    if (s == NULL && !is_of_process)
+        return buf_printf(out, "harbinger check");
     switch (remedy) {
     case REMEDY_CHECK: return put_harbinger(out, conf_name, s, "check", " --queue ");
     case REMEDY_TOP: return put_harbinger(out, conf_name, s, "top", " --queue ");
