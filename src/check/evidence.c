@@ -137,8 +137,6 @@ bool evidence_probe_for(const struct evidence *e, enum need need, struct probe *
     const struct conf *c = e->conf;
     struct queue_facts intake = evidence_intake_facts(e);
     bool republishes = c->backend == CONF_BACKEND_SIDECAR;
-    bool inherits_dead_letters =
-        republishes && intake.has_dead_letters && evidence_awaits(e, TOPOLOGY_QUEUE, c->work.queue);
     bool restores = republishes && c->work.exchange[0] == '\0' && !e->is_of_daemon;
     bool creates_copies = restores && c->amqp.topology == CONF_TOPOLOGY_DECLARE;
     char copies[300];
@@ -167,10 +165,8 @@ bool evidence_probe_for(const struct evidence *e, enum need need, struct probe *
         return probe_if(evidence_awaits(e, TOPOLOGY_EXCHANGE, c->reports.exchange),
                         PROBE_CONFIGURE_EXCHANGE, c->reports.exchange, out);
     case NEED_READ_NEW_WORK:
-        return probe_if(inherits_dead_letters, PROBE_READ_QUEUE, c->work.queue, out);
-    case NEED_WRITE_DEAD_LETTERS:
-        return probe_if(inherits_dead_letters, PROBE_WRITE_EXCHANGE, intake.dead_letter_exchange,
-                        out);
+        return probe_if(republishes && evidence_awaits(e, TOPOLOGY_QUEUE, c->work.queue),
+                        PROBE_READ_QUEUE, c->work.queue, out);
     case NEED_RESTORE_READ: return probe_if(restores, PROBE_READ_QUEUE, c->work.queue, out);
     case NEED_RESTORE_CREATE:
         return probe_if(creates_copies, PROBE_CONFIGURE_EXCHANGE, copies, out);

@@ -27,7 +27,6 @@ enum need {
     NEED_CREATE_REPORTS,
     NEED_CREATE_REPORTS_EXCHANGE,
     NEED_READ_NEW_WORK,
-    NEED_WRITE_DEAD_LETTERS,
     NEED_COUNT_WORK,
     /* The sidecar forwards without these four, but needs them to restore jobs to the intake. */
     NEED_RESTORE_READ,

@@ -341,7 +341,7 @@ void judge(const struct evidence *e, struct verdict *out)
     judge_work_bindings(&j, &queues[JUDGED_WORK]);
     judge_spill(&j, &queues[JUDGED_INTAKE]);
     if (route_is_wanted(c) && route_problem(&j)[0] != '\0')
-        judge_lost_keys(&j, &queues[JUDGED_WORK], route_problem(&j));
+        judge_lost_keys(&j, &queues[JUDGED_INTAKE], &queues[JUDGED_WORK], route_problem(&j));
     for (size_t i = 0; i < ARRAY_SIZE(queues); i++)
         settings_fini(&queues[i].settings);
 }

@@ -27,7 +27,8 @@ void judge_queue(const struct judge *j, const struct judged_queue *q);
 /* Bindings that let jobs into the work queue without Harbinger. */
 void judge_work_bindings(const struct judge *j, const struct judged_queue *work);
 /* Jobs cannot keep their routing keys in the work queue, for this reason. */
-void judge_lost_keys(const struct judge *j, const struct judged_queue *work, const char *reason);
+void judge_lost_keys(const struct judge *j, const struct judged_queue *intake,
+                     const struct judged_queue *work, const char *reason);
 
 /* judge_rules.c: what becomes of the intake's rules. */
 void judge_rules(const struct judge *j, const struct judged_queue *intake,

@@ -5,8 +5,6 @@
 #define GRANT "grant it to the user in amqp.uri; harbingerd(8) lists the permissions"
 
 #define CANNOT_CREATE "harbingerd cannot create it, and does not start"
-#define NO_DEAD_LETTERS \
-    "the work queue is created without the intake's dead-letter exchange, and drops rejected jobs"
 
 /* A need that has no effect here is no finding. */
 static const char *const effects[N_NEEDS] = {
@@ -23,8 +21,7 @@ static const char *const effects[N_NEEDS] = {
     [NEED_CREATE_WORK] = CANNOT_CREATE,
     [NEED_CREATE_REPORTS] = CANNOT_CREATE,
     [NEED_CREATE_REPORTS_EXCHANGE] = CANNOT_CREATE,
-    [NEED_READ_NEW_WORK] = NO_DEAD_LETTERS,
-    [NEED_WRITE_DEAD_LETTERS] = NO_DEAD_LETTERS,
+    [NEED_READ_NEW_WORK] = "it is created without a dead-letter exchange, and drops rejected jobs",
     [NEED_CREATE_SPILL] = "harbingerd cannot create the spill queues, and does not spill",
     [NEED_READ_SPILL] = "harbingerd cannot get spilled jobs back",
 };

@@ -2,6 +2,7 @@
 #include "check/judge_internal.h"
 #include "config/route.h"
 #include "config/step_aside.h"
+#include "io/amqp/header_names.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -219,9 +220,11 @@ void judge_work_bindings(const struct judge *j, const struct judged_queue *work)
     }
 }
 
-void judge_lost_keys(const struct judge *j, const struct judged_queue *work, const char *reason)
+void judge_lost_keys(const struct judge *j, const struct judged_queue *intake,
+                     const struct judged_queue *work, const char *reason)
 {
-    const struct queue_facts *facts = &work->facts;
+    bool sends_back = is_back_exchange(text_of(work->facts.dead_letter_exchange));
+    const struct queue_facts *facts = sends_back ? &intake->facts : &work->facts;
     char text[700];
     if (!facts->arguments_known) {
         snprintf(text, sizeof text, "if it has a dead-letter exchange, " ROUTE_EFFECT " (%s)",

@@ -134,13 +134,35 @@ static void report_gap(const struct rules *r, const struct judged_queue *work, e
     }
 }
 
+/* `harbinger check` creates nothing, so only the permissions tell whether the daemon would get its way back. */
+static const char *way_back_of(const struct evidence *e)
+{
+    int access = evidence_index(e, TOPOLOGY_QUEUE_ACCESS, e->conf->intake.queue);
+    if (e->is_of_daemon || access < 0)
+        return topology_way_back(&e->wanted);
+    return e->wanted.facts[access].missing ? NULL : e->wanted.back_exchange;
+}
+
+static void judge_hidden_dead_letters(const struct rules *r, const struct work_view *v)
+{
+    if (!v->intake->policies_known && !v->intake->has_dead_letters && !v->work->has_dead_letters)
+        verdict_unseen(r->judge->verdict, "the intake's dead-letter exchange",
+                       "if a policy sets one, the queue that workers consume drops rejected and "
+                       "expired jobs unless that policy covers it too");
+}
+
 static void judge_gaps(struct rules *r, const struct judged_queue *work)
 {
     const struct judge *j = r->judge;
     struct queue_facts facts = work->facts;
-    struct work_view view = {j->conf, &r->intake->facts, &facts, j->evidence->version};
+    struct work_view view = {.conf = j->conf,
+                             .intake = &r->intake->facts,
+                             .work = &facts,
+                             .version = j->evidence->version,
+                             .way_back = way_back_of(j->evidence)};
     if (evidence_awaits(j->evidence, TOPOLOGY_QUEUE, j->conf->work.queue))
         facts = facts_of_new(&view);
+    judge_hidden_dead_letters(r, &view);
     r->work_is_unseen = !facts.arguments_known;
     if (r->work_is_unseen)
         return;
@@ -148,7 +170,9 @@ static void judge_gaps(struct rules *r, const struct judged_queue *work)
     r->gaps_of_ranks = work_queue_gaps(&view, true);
     r->possible_gaps = facts.policies_known ? 0 : gaps & POLICY_GAPS;
     if (!view.intake->has_dead_letters) /* only a hidden policy would give it one */
-        r->possible_gaps |= gaps & GAP(PARKS);
+        r->possible_gaps |= gaps & GAP(TARGET);
+    enum work_gap loss = work_queue_loss(&view); /* the daemon acts on it, even in doubt */
+    r->possible_gaps &= ~(1U << loss);
     r->gaps = gaps & ~r->possible_gaps;
     r->trade_offs = r->gaps & trade_offs_of(&view);
     for (enum work_gap gap = 0; gap < WORK_N_GAPS; gap++)
@@ -248,7 +272,7 @@ static void list_rules(const struct rules *r)
     list_setting(r, "message-ttl", GAP(TTL), TWICE_AS_LONG);
     list_setting(r, "max-length", GAP(BOUND), bound);
     list_setting(r, "max-length-bytes", GAP(BOUND), bound);
-    list_setting(r, "dead-letter-exchange", GAP(DEAD_LETTERS) | GAP(PARKS), NULL);
+    list_setting(r, "dead-letter-exchange", GAP(DEAD_LETTERS) | GAP(TARGET) | GAP(WAY_BACK), NULL);
     list_priorities(r);
     list_delivery_limit(r);
     list_setting(r, "consumer-timeout", GAP(NO_TIMEOUT) | GAP(TIMEOUT), NULL);

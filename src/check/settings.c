@@ -131,6 +131,12 @@ static void add_text(const struct settings *s, const char *full_name, struct sha
         shape_add(shape, full_name, json_string_value(value), 0);
 }
 
+static bool is_by_policy(const struct settings *s, const char *full_name)
+{
+    bool is_argument;
+    return applied(s, full_name + 2, &is_argument) != NULL && !is_argument;
+}
+
 /* The settings become the arguments of an equivalent queue, so that one function derives all facts. */
 struct queue_facts settings_facts(const struct settings *s)
 {
@@ -152,6 +158,10 @@ struct queue_facts settings_facts(const struct settings *s)
     if (json_is_true(json_object_get(s->arguments, "x-single-active-consumer")))
         shape_add_flag(&shape, "x-single-active-consumer");
     struct queue_facts facts = queue_facts_of(s->type, &shape);
+    const json_t *ttl = json_object_get(s->arguments, "x-message-ttl");
+    facts.ttl_argument_ms = (struct queue_number){json_is_integer(ttl), json_integer_value(ttl)};
+    facts.dead_letters_by_policy =
+        is_by_policy(s, SHAPE_DEAD_LETTER_EXCHANGE) || is_by_policy(s, SHAPE_DEAD_LETTER_KEY);
     facts.exclusive = s->exclusive;
     facts.arguments_known = s->arguments != NULL;
     facts.policies_known = s->policy != NULL;

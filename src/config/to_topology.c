@@ -1,7 +1,9 @@
 #include "config/to_topology.h"
 
 #include "config/work_queue.h"
+#include "io/amqp/header_names.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #define REPORTS_MAX_LENGTH 100000
@@ -28,11 +30,41 @@ static void add_stand_in(const struct conf *c, struct topology_of *t)
                                     .option = "work.queue"});
 }
 
+/* The permissions are probed first, so that no exchange is created which cannot be bound. It disappears with the intake. */
+static void add_way_back(const struct conf *c, struct topology_of *t)
+{
+    const char *exchange = t->back_exchange, *queue = c->intake.queue;
+    const struct topology_object objects[] = {
+        {.kind = TOPOLOGY_QUEUE_ACCESS, .name = queue, .type = exchange},
+        {.kind = TOPOLOGY_EXCHANGE,
+         .name = exchange,
+         .type = "fanout",
+         .auto_delete = true,
+         .is_declared_first = true},
+        {.kind = TOPOLOGY_BINDING, .name = queue, .type = exchange}};
+    for (size_t i = 0; i < ARRAY_SIZE(objects); i++) {
+        struct topology_object object = objects[i];
+        object.optional = object.serves_heir = true;
+        add(t, object);
+    }
+}
+
+const char *topology_way_back(const struct topology_of *t)
+{
+    for (size_t i = 0; i < t->n; i++)
+        if (t->objects[i].serves_heir && t->facts[i].missing)
+            return NULL;
+    return t->back_exchange[0] != '\0' ? t->back_exchange : NULL;
+}
+
 static void inherit(const void *ctx, struct server_version version, unsigned n_refused,
                     struct shape *shape)
 {
     const struct topology_of *t = ctx;
-    struct work_view view = {.conf = t->conf, .intake = t->intake_facts, .version = version};
+    struct work_view view = {.conf = t->conf,
+                             .intake = t->intake_facts,
+                             .version = version,
+                             .way_back = topology_way_back(t)};
     work_queue_shape(&view, n_refused, shape);
 }
 
@@ -76,6 +108,11 @@ static void add_destination(const struct conf *c, struct topology_of *t)
                    .kind = TOPOLOGY_EXCHANGE, .name = c->work.exchange, .must_exist = true});
         return;
     }
+    if (snprintf(t->back_exchange, ROUTE_NAME_BYTES, BACK_EXCHANGE_PREFIX "%s", c->intake.queue) >=
+        ROUTE_NAME_BYTES)
+        t->back_exchange[0] = '\0';
+    else if (c->amqp.topology == CONF_TOPOLOGY_DECLARE)
+        add_way_back(c, t);
     add_work_queue(c, t);
     if (route_exchange(c, t->route_exchange))
         add_route(c, t);

@@ -8,7 +8,7 @@
 
 #include <stddef.h>
 
-#define TOPOLOGY_OF_MAX 10
+#define TOPOLOGY_OF_MAX 13
 #define TOPOLOGY_PARKED 1 /* the index of the parked queue */
 
 struct topology_of {
@@ -22,11 +22,14 @@ struct topology_of {
     const struct queue_facts *work_facts; /* all zero if no work queue is used */
     bool has_heir;                        /* a work queue is created with the intake's rules */
     struct topology_arg work_args[1], report_args[3];
-    char route_exchange[ROUTE_NAME_BYTES]; /* "" when the configuration has none */
+    /* Either is "" when the configuration has none. */
+    char route_exchange[ROUTE_NAME_BYTES], back_exchange[ROUTE_NAME_BYTES];
 };
 
 /* Borrows `c`. The result points into itself: it must not be moved. */
 void topology_of(const struct conf *c, struct topology_of *out);
+/* The exchange through which the work queue's dead jobs can return to the intake, or NULL if RabbitMQ has refused it. */
+const char *topology_way_back(const struct topology_of *t);
 struct topology_object topology_parked_queue(const struct conf *c);
 /* RabbitMQ drops dead letters for a missing queue, so the parked queue cannot wait for its first job if the facts send them
  * there. Returns whether that is news, which the next check acts on. */

@@ -1,5 +1,7 @@
 #include "config/work_queue.h"
 
+#include "io/amqp/header_names.h"
+
 #include <string.h>
 
 enum { NO_LIMIT = -1 };
@@ -38,20 +40,27 @@ enum topology_queue_type work_queue_type(const struct work_view *v)
 /* Where the jobs of a new work queue end. */
 enum ending {
     END_AS_IN_INTAKE, /* at its dead-letter exchange, or nowhere if it is known to have none */
-    END_PARKED,
-    END_NEVER, /* the queue has no dead-letter exchange and no delivery limit */
+    END_BACK,         /* in the intake, which applies the rules that it has by then */
+    END_NEVER,        /* the queue has no dead-letter exchange and no delivery limit */
 };
 
-/* A queue drops a job at its delivery limit unless it has a dead-letter exchange. So if the intake's may be
- * hidden in a policy, or has been refused, the parked queue stands in for it. If that is refused too, the
- * limit must go. Without a limit nothing stands in, because an argument would override the operator's policy. */
+/* The way back suits any policy, seen or not. The intake's own exchange is better in two cases: arguments cannot change, and a
+ * full intake would drop the job that returns, or another one. Each refusal for lack of a permission rules out one choice. */
 static enum ending ending_of(const struct work_view *v, unsigned n_refused)
 {
-    bool has_limit = work_queue_type(v) == TOPOLOGY_QUORUM &&
-                     delivery_limit_of(v->intake, v->version) != NO_LIMIT;
-    if (n_refused == 0 && (has_dead_letters(v->intake) || v->intake->policies_known))
-        return END_AS_IN_INTAKE;
-    return has_limit && n_refused < 2 ? END_PARKED : END_NEVER;
+    const struct queue_facts *intake = v->intake;
+    bool is_known = has_dead_letters(intake) || intake->policies_known;
+    bool is_lasting = has_dead_letters(intake) && !intake->dead_letters_by_policy;
+    bool copies_first = is_known && (is_lasting || is_bounded(intake));
+    enum ending choices[3];
+    unsigned n = 0;
+    if (copies_first)
+        choices[n++] = END_AS_IN_INTAKE;
+    if (v->way_back != NULL)
+        choices[n++] = END_BACK;
+    if (is_known && !copies_first)
+        choices[n++] = END_AS_IN_INTAKE;
+    return n_refused < n ? choices[n_refused] : END_NEVER;
 }
 
 /* The default limit is left to RabbitMQ, so that a policy can raise it. Before 4.0, -1 would drop a
@@ -64,14 +73,14 @@ static void add_delivery_limit(const struct work_view *v, enum ending ending, st
         shape_add(shape, "x-delivery-limit", NULL, limit);
 }
 
-/* With at-least-once, the work queue keeps a dead letter while the parked queue is missing or away. */
+/* With at-least-once, the work queue keeps a dead letter while the intake is full or away. */
 static void add_dead_letters(const struct work_view *v, enum ending ending, struct shape *shape)
 {
     const struct queue_facts *intake = v->intake;
-    if (ending == END_PARKED) {
-        shape_add(shape, SHAPE_DEAD_LETTER_EXCHANGE, "", 0);
-        shape_add(shape, SHAPE_DEAD_LETTER_KEY, v->conf->parked.queue, 0);
-        shape_add(shape, "x-dead-letter-strategy", "at-least-once", 0);
+    if (ending == END_BACK) {
+        shape_add(shape, SHAPE_DEAD_LETTER_EXCHANGE, v->way_back, 0);
+        if (work_queue_type(v) == TOPOLOGY_QUORUM)
+            shape_add(shape, "x-dead-letter-strategy", "at-least-once", 0);
     } else if (ending == END_AS_IN_INTAKE && intake->has_dead_letters) {
         shape_add(shape, SHAPE_DEAD_LETTER_EXCHANGE, intake->dead_letter_exchange, 0);
         if (intake->has_dead_letter_key)
@@ -106,12 +115,12 @@ void work_queue_shape(const struct work_view *v, unsigned n_refused, struct shap
     add_dead_letters(v, ending, shape);
     add_bound(shape, "x-max-length", intake->max_length);
     add_bound(shape, "x-max-length-bytes", intake->max_length_bytes);
-    /* drop-head would throw the highest priorities away, which are the short jobs. It also turns
-     * at-least-once off. */
-    if (is_bounded(intake) || ending == END_PARKED)
-        shape_add(shape, "x-overflow", "reject-publish", 0);
-    if (intake->message_ttl_ms.is_set)
-        shape_add(shape, "x-message-ttl", NULL, intake->message_ttl_ms.value);
+    /* A policy can bring a limit at any time. drop-head would then throw the highest priorities away, which are the short
+     * jobs. It also turns at-least-once off. */
+    shape_add(shape, "x-overflow", "reject-publish", 0);
+    /* A policy's TTL can change, so each job gets that one as its expiration. */
+    if (intake->ttl_argument_ms.is_set)
+        shape_add(shape, "x-message-ttl", NULL, intake->ttl_argument_ms.value);
     if (intake->single_active)
         shape_add_flag(shape, "x-single-active-consumer");
     if (quorum && queue_delays_retries(intake, v->version))
@@ -123,6 +132,19 @@ void work_queue_shape(const struct work_view *v, unsigned n_refused, struct shap
 }
 
 /* ---- an existing queue ---- */
+
+bool work_queue_sends_back(const struct work_view *v)
+{
+    return v->way_back != NULL && v->work->has_dead_letters &&
+           strcmp(v->work->dead_letter_exchange, v->way_back) == 0;
+}
+
+/* The way back of another intake, or one that could not be bound, may lead nowhere. */
+static bool keeps_dead_letters(const struct work_view *v)
+{
+    return work_queue_sends_back(v) ||
+           (v->work->has_dead_letters && !is_back_exchange(text_of(v->work->dead_letter_exchange)));
+}
 
 static bool expires_earlier(const struct work_view *v)
 {
@@ -137,13 +159,38 @@ static bool has_another_limit(const struct work_view *v)
            delivery_limit_of(v->work, v->version) != intake;
 }
 
-/* The parked queue stands in for a dead-letter exchange that the intake has, or may have. */
+static bool has_lower_limit(const struct work_view *v)
+{
+    int64_t intake = delivery_limit_of(v->intake, v->version);
+    int64_t work = delivery_limit_of(v->work, v->version);
+    return has_another_limit(v) && work != NO_LIMIT && (intake == NO_LIMIT || work < intake);
+}
+
+/* Releases up to 0.5.0 let the parked queue stand in for a dead-letter exchange that they could not see or use. */
 static bool parks_instead(const struct work_view *v)
 {
     const char *parked = v->conf->parked.queue;
     return v->work->type == TOPOLOGY_QUORUM && queue_dead_letters_to(v->work, parked) &&
            !queue_dead_letters_to(v->intake, parked) &&
            (v->intake->has_dead_letters || !v->intake->policies_known);
+}
+
+static bool has_another_target(const struct work_view *v)
+{
+    const struct queue_facts *intake = v->intake, *work = v->work;
+    return parks_instead(v) ||
+           (has_dead_letters(intake) && has_dead_letters(work) &&
+            !is_back_exchange(text_of(work->dead_letter_exchange)) &&
+            (strcmp(intake->dead_letter_exchange, work->dead_letter_exchange) != 0 ||
+             strcmp(intake->dead_letter_key, work->dead_letter_key) != 0));
+}
+
+/* A limit that only the intake has does not fill it while Harbinger runs. */
+static bool may_fill_way_back(const struct work_view *v)
+{
+    return work_queue_sends_back(v) &&
+           (v->intake->policies_known ? is_bounded(v->intake) && is_bounded(v->work)
+                                      : is_bounded(v->work) || v->was_full);
 }
 
 /* From 4.3 on, only quorum queues have a consumer timeout. */
@@ -180,13 +227,15 @@ unsigned work_queue_gaps(const struct work_view *v, bool all_ranks)
     bool listed = v->conf->work.priorities.n > 0 && work_orders_levels(v);
     const bool has[WORK_N_GAPS] = {
         [WORK_GAP_TYPE] = classic && v->conf->work.type == CONF_WORK_QUORUM,
-        [WORK_GAP_DEAD_LETTERS] = seen && intake->has_dead_letters && !work->has_dead_letters,
-        [WORK_GAP_PARKS] = parks_instead(v),
+        [WORK_GAP_DEAD_LETTERS] = seen && intake->has_dead_letters && !keeps_dead_letters(v),
+        [WORK_GAP_TARGET] = has_another_target(v),
+        [WORK_GAP_WAY_BACK] = may_fill_way_back(v),
         [WORK_GAP_BOUND] = seen && is_bounded(intake) && !is_bounded(work),
         [WORK_GAP_TTL] = expires_earlier(v),
         [WORK_GAP_SINGLE_ACTIVE] = seen && intake->single_active && !work->single_active,
         [WORK_GAP_DELIVERY_COUNT] = classic && intake->type == TOPOLOGY_QUORUM,
-        [WORK_GAP_DELIVERY_LIMIT] = seen && has_another_limit(v),
+        [WORK_GAP_DELIVERY_LIMIT] =
+            seen && has_another_limit(v) && !(has_lower_limit(v) && work_queue_sends_back(v)),
         [WORK_GAP_NO_TIMEOUT] = intake->type == TOPOLOGY_QUORUM && !can_time_out(work, v->version),
         [WORK_GAP_TIMEOUT] = seen && lacks_timeout(v),
         [WORK_GAP_RETRY_DELAY] = seen && queue_delays_retries(intake, v->version) &&
@@ -205,6 +254,21 @@ unsigned work_queue_gaps(const struct work_view *v, bool all_ranks)
     return gaps;
 }
 
+/* Where a hidden policy could close a gap, the doubt counts only if every rejected job is at stake. */
+enum work_gap work_queue_loss(const struct work_view *v)
+{
+    unsigned gaps = work_queue_gaps(v, false);
+    bool limit_is_sure = v->work->policies_known || v->work->has_delivery_limit;
+    if ((gaps & 1U << WORK_GAP_DEAD_LETTERS) != 0)
+        return WORK_GAP_DEAD_LETTERS;
+    if ((gaps & 1U << WORK_GAP_TTL) != 0)
+        return WORK_GAP_TTL;
+    if ((gaps & 1U << WORK_GAP_DELIVERY_LIMIT) != 0 && has_lower_limit(v) && limit_is_sure &&
+        !keeps_dead_letters(v))
+        return WORK_GAP_DELIVERY_LIMIT;
+    return WORK_N_GAPS;
+}
+
 #define REPLACE \
     "replace the work queue: delete it while it is empty, and Harbinger creates it again"
 
@@ -216,15 +280,19 @@ const struct work_gap_words *work_gap_words(enum work_gap gap)
                            REPLACE},
         [WORK_GAP_DEAD_LETTERS] =
             {"dead-letter-exchange",
-             "the intake has a dead-letter exchange, but rejected and expired "
-             "jobs are dropped unless a policy gives the work queue one",
-             "set such a policy, or " REPLACE},
-        [WORK_GAP_PARKS] =
-            {"dead-letter-target",
-             "rejected and expired jobs and those at the delivery limit go to the parked queue, "
-             "and not to a dead-letter exchange that the intake may have",
-             "set management.uri, grant write permission on the intake's dead-letter exchange if "
-             "it has one, and " REPLACE},
+             "the intake has a dead-letter exchange, but the work queue drops rejected and expired "
+             "jobs unless a policy gives it one",
+             "if there is such a policy, set management.uri; otherwise check the permissions in "
+             "harbingerd(8), and " REPLACE},
+        [WORK_GAP_TARGET] = {"dead-letter-target",
+                             "rejected and expired jobs and those at the delivery limit go to the "
+                             "work queue's own dead-letter target, and not to the intake's",
+                             REPLACE},
+        [WORK_GAP_WAY_BACK] =
+            {"dead-letter-room",
+             "a rejected or expired job returns through the intake, and a length limit can then "
+             "drop that job or another one",
+             "set management.uri if it is not set, and " REPLACE},
         [WORK_GAP_BOUND] = {"max-length",
                             "the intake has a length limit, but the backlog grows without one "
                             "unless a policy limits the work queue",

@@ -16,11 +16,15 @@ enum topology_queue_type work_queue_type(const struct work_view *v);
  * used. */
 void work_queue_shape(const struct work_view *v, unsigned n_refused, struct shape *shape);
 
+/* Whether a job that dies in the work queue returns to the intake (queue/intake/dead_jobs.h). */
+bool work_queue_sends_back(const struct work_view *v);
+
 /* A gap is a way in which workers of the work queue fare differently from workers of the intake. */
 enum work_gap {
     WORK_GAP_TYPE,
     WORK_GAP_DEAD_LETTERS,
-    WORK_GAP_PARKS,
+    WORK_GAP_TARGET,
+    WORK_GAP_WAY_BACK,
     WORK_GAP_BOUND,
     WORK_GAP_TTL,
     WORK_GAP_SINGLE_ACTIVE,
@@ -44,6 +48,9 @@ struct work_gap_words {
 
 /* Returns the bit 1 << gap for each gap. `all_ranks` says that producers use more than the usual ranks. */
 unsigned work_queue_gaps(const struct work_view *v, bool all_ranks);
+
+/* The gap through which the work queue drops jobs that the intake would keep, or WORK_N_GAPS if there is none. */
+enum work_gap work_queue_loss(const struct work_view *v);
 
 const struct work_gap_words *work_gap_words(enum work_gap gap);
 

@@ -14,7 +14,7 @@ static void must(bool yes)
         abort();
 }
 
-static void is_stable(struct text history)
+static void is_stable(struct text history, const struct deaths_view *v)
 {
     const struct header headers[] = {{text_of(X_DEATH), 'A', history},
                                      {text_of(X_HARBINGER_DEATHS), 'A', history}};
@@ -23,8 +23,8 @@ static void is_stable(struct text history)
     struct buf raw = {0}, again = {0};
     must(props_edit(&props, &edit, &raw) == 0);
     props_parse(&props, (struct text){raw.p, raw.n});
-    must(deaths_of(&props, &again) == 0);
-    must(text_equal((struct text){again.p, again.n}, history));
+    must(deaths_of(&props, v, &again) == 0);
+    must(v->is_continued || text_equal((struct text){again.p, again.n}, history));
     buf_fini(&raw);
     buf_fini(&again);
 }
@@ -33,10 +33,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct props props;
     struct buf history = {0};
+    struct latest_death latest;
+    const struct deaths_view *v =
+        &(struct deaths_view){text_of("jobs"), text_of("work"), size % 2 == 1, size % 4 >= 2};
     props_parse(&props, (struct text){(const char *)data, size});
-    must(deaths_of(&props, &history) == 0);
+    must(deaths_of(&props, v, &history) == 0);
+    must(deaths_latest(&props, &latest) || history.n == 0);
     if (history.n > 0)
-        is_stable((struct text){history.p, history.n});
+        is_stable((struct text){history.p, history.n}, v);
     buf_fini(&history);
     return 0;
 }

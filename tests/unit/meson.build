@@ -131,6 +131,7 @@ unit_tests = {
   'queue': {
     'advice': queue_dep,
     'checkup': queue_dep,
+    'dead_jobs': queue_dep,
     'losses': queue_dep,
     'message_job': queue_dep,
     'prefetch': queue_dep,

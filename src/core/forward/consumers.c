@@ -88,6 +88,12 @@ static enum forward_obstacle judge(const struct forward *state, const struct for
     /* These workers will come back to the intake, and newer jobs would then overtake a ration. */
     if (latest == FORWARD_NO_WORKERS && c->verdict == FORWARD_SINGLE_ACTIVE)
         return FORWARD_SINGLE_ACTIVE;
+    /* A worker of only the work queue would starve. While the workers are away, a ration would be at risk too. */
+    if (f->work.drops_jobs &&
+        (latest == FORWARD_NO_OBSTACLE
+             ? intake_workers >= f->work.consumers
+             : latest == FORWARD_NO_WORKERS && c->verdict == FORWARD_WORK_DROPS))
+        return FORWARD_WORK_DROPS;
     if (latest == FORWARD_NO_OBSTACLE && state->deliveries.are_scarce &&
         may_step_aside(f, intake_workers))
         return FORWARD_DELIVERY_LIMIT;

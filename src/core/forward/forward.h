@@ -36,9 +36,10 @@ enum forward_obstacle {
     FORWARD_INTAKE_WORKERS, /* some workers consume only the intake */
     FORWARD_SINGLE_ACTIVE,  /* workers consume an intake that has a single active consumer */
     FORWARD_DELIVERY_LIMIT, /* the intake's is too low, and all workers can get the jobs there */
+    FORWARD_WORK_DROPS, /* the work queue drops jobs that the intake keeps; the same of the workers */
 };
 
-enum { FORWARD_N_OBSTACLES = FORWARD_DELIVERY_LIMIT + 1 };
+enum { FORWARD_N_OBSTACLES = FORWARD_WORK_DROPS + 1 };
 
 /* ---- facts ---- */
 
@@ -70,6 +71,7 @@ struct forward_intake {
 
 struct forward_work {
     bool is_classic;
+    bool drops_jobs;     /* that the intake would keep */
     bool is_absent;      /* it is missing, or its node is down */
     bool is_uncountable; /* RabbitMQ refuses to count it */
     bool is_known;       /* otherwise the next two are 0 */

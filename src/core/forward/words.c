@@ -35,6 +35,7 @@ static const char *why(enum forward_obstacle obstacle, const struct forward_subj
                "jobs out of order";
     case FORWARD_DELIVERY_LIMIT:
         return "the queue's delivery limit is so low that restarts of Harbinger could drop a job";
+    case FORWARD_WORK_DROPS: return s->loss != NULL ? s->loss : "the work queue could drop jobs";
     }
     return "";
 }
@@ -78,6 +79,8 @@ void forward_words(enum forward_obstacle obstacle, const struct forward_subject 
               "order";
     else if (obstacle == FORWARD_DELIVERY_LIMIT)
         fix = "raise the delivery limit to 3 or more, and above the number of replicas";
+    else if (obstacle == FORWARD_WORK_DROPS && subject->loss_fix != NULL)
+        fix = subject->loss_fix;
     (void)snprintf(out->why, sizeof out->why, "%s", why(obstacle, subject));
     (void)snprintf(out->fix, sizeof out->fix, "%s", fix);
     if (obstacle == FORWARD_INTAKE_WORKERS)

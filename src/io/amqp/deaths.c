@@ -91,12 +91,17 @@ static int write_fields(const struct death *d, bool mark, struct buf *out)
 {
     static const char mark_field[] = "\x13" DEATHS_MARK "t\1";
     static_assert(sizeof DEATHS_MARK - 1 == 0x13, "the length in front of the name");
-    char count_field[7 + 8] = "\5countl";
+    char count_field[7 + 8] = "\5countl", queue_field[7 + 4] = "\5queueS";
     struct header h;
     wire_put64(count_field + 7, minimum(d->count, MAX_COUNT));
+    wire_put32(queue_field + 7, (uint32_t)d->queue.n);
     int r = buf_append(out, count_field, sizeof count_field);
+    if (r == 0)
+        r = buf_append(out, queue_field, sizeof queue_field);
+    if (r == 0)
+        r = buf_append(out, d->queue.p, d->queue.n);
     for (size_t at = 0, from = 0; r == 0 && header_next(d->table, true, &at, &h) == 0; from = at)
-        if (!text_is(h.name, "count") && !text_is(h.name, DEATHS_MARK))
+        if (!text_is(h.name, "count") && !text_is(h.name, "queue") && !text_is(h.name, DEATHS_MARK))
             r = buf_append(out, d->table.p + from, at - from);
     return r == 0 && mark ? buf_append(out, mark_field, sizeof mark_field - 1) : r;
 }
@@ -126,15 +131,90 @@ static int write_history(const struct death_history *h, bool marks_first, struct
     return r;
 }
 
-int deaths_of(const struct props *props, struct buf *out)
+static bool read_whole_history(const struct props *props, struct death_history *out)
 {
-    struct death_history now, carried;
+    struct death_history carried;
+    if (!read_history(props, X_DEATH, out))
+        return false;
+    if (!out->v[0].marked && read_history(props, X_HARBINGER_DEATHS, &carried))
+        add_history(out, &carried);
+    return true;
+}
+
+static bool is_rejection(const struct death *d)
+{
+    return text_is(d->reason, "rejected");
+}
+
+/* A job that has returned to the intake has died twice. For these reasons, the intake's entry is the right one. */
+static bool is_repeated_by_intake(const struct death *d)
+{
+    return is_rejection(d) || text_is(d->reason, "delivery_limit");
+}
+
+/* The intake has counted the other deaths in the work queue as rejections. */
+static uint64_t count_false_rejections(const struct death_history *h, const struct deaths_view *v)
+{
+    uint64_t n = 0;
+    for (const struct death *d = h->v; d < h->v + h->n; d++)
+        if (text_equal(d->queue, v->work_queue) && !is_repeated_by_intake(d))
+            n += d->count;
+    return n;
+}
+
+/* Returns whether `out` differs from `h`.
+ *
+ * RabbitMQ 3 drops a dead letter on its way to a queue in which it has died before, unless it was rejected there or since. On that
+ * version the way back therefore needs all other deaths under the work queue's name. */
+static bool credit_intake(const struct death_history *h, const struct deaths_view *v,
+                          struct death_history *out)
+{
+    bool avoids_cycle = v->sends_back && v->is_continued, differs = false;
+    uint64_t n_false = v->sends_back && !avoids_cycle ? count_false_rejections(h, v) : 0;
+    out->n = 0;
+    for (size_t i = 0; i < h->n; i++) {
+        struct death d = h->v[i];
+        bool of_work = text_equal(d.queue, v->work_queue),
+             of_intake = text_equal(d.queue, v->intake);
+        if (of_work || of_intake)
+            d.queue = avoids_cycle && !is_rejection(&d) ? v->work_queue : v->intake;
+        if (of_intake && is_rejection(&d))
+            d.count = without(d.count, n_false);
+        bool is_gone = (of_work && v->sends_back && is_repeated_by_intake(&d)) ||
+                       (d.count == 0 && h->v[i].count > 0);
+        differs = differs || is_gone || !text_equal(d.queue, h->v[i].queue);
+        if (!is_gone)
+            add_earlier(out, &d);
+    }
+    return differs;
+}
+
+int deaths_of(const struct props *props, const struct deaths_view *v, struct buf *out)
+{
+    struct death_history whole, credited;
     buf_reset(out);
-    if (!read_history(props, X_DEATH, &now))
+    if (!(v->is_continued ? read_history(props, X_DEATH, &whole)
+                          : read_whole_history(props, &whole)))
         return 0;
-    if (!now.v[0].marked && read_history(props, X_HARBINGER_DEATHS, &carried))
-        add_history(&now, &carried);
-    return write_history(&now, true, out);
+    bool differs = v->work_queue.n > 0 && credit_intake(&whole, v, &credited) && credited.n > 0;
+    if (!differs && v->is_continued)
+        return 0;
+    return write_history(differs ? &credited : &whole, !v->is_continued, out);
+}
+
+/* The first entry counts even if the rest is unusable, or a dead job with a long history would run for ever. */
+bool deaths_latest(const struct props *props, struct latest_death *out)
+{
+    struct header array, entry;
+    struct death_history whole;
+    size_t at = 0;
+    if (!read_whole_history(props, &whole) &&
+        !(props_header(props, text_of(X_DEATH), &array) && array.type == 'A' &&
+          header_next(array.value, false, &at, &entry) == 0 && entry.type == 'F' &&
+          read_death(entry.value, &whole.v[0])))
+        return false;
+    *out = (struct latest_death){whole.v[0].queue, whole.v[0].reason, whole.v[0].count};
+    return true;
 }
 
 int deaths_joined(const struct props *props, const char *earlier, struct buf *out)

@@ -1,5 +1,5 @@
 /*
- * Keeps the counts of a job's x-death header going on RabbitMQ 4. Pure.
+ * Gives a job's x-death header the counts that it would have without Harbinger. Pure.
  *
  * RabbitMQ 4 forgets a message's dead-letter history when a client publishes the message, and overwrites
  * x-death at the next dead-lettering. A job in a retry loop is published by Harbinger in every round, so
@@ -9,6 +9,8 @@
  * A job can also return with the x-death that Harbinger wrote, for example when a worker publishes it
  * again. That must not be counted twice, and two rounds within a second look alike. So the first entry of
  * a history from Harbinger has an additional field, DEATHS_MARK.
+ *
+ * On every version, workers look for the deaths of their own queue. So those in the work queue are credited to the intake.
  */
 #ifndef HARBINGER_IO_AMQP_DEATHS_H
 #define HARBINGER_IO_AMQP_DEATHS_H
@@ -25,9 +27,24 @@ enum { DEATHS_MAX = 32 }; /* entries of a history */
 /* The headers that dead-lettering adds, even to headers that fill a frame. */
 extern const struct text deaths_headers[7];
 
+struct deaths_view {
+    struct text intake, work_queue; /* with an empty work_queue, no entry changes its queue */
+    bool sends_back;                /* the intake has counted each death in the work queue too */
+    bool is_continued;              /* RabbitMQ 3 goes on counting in a published x-death */
+};
+
 /* Replaces the content of `out` by the job's whole history, as the content of an AMQP array. `out` is left
- * empty if the job has no x-death, or one that is malformed or too long. Returns 0 or ERR_NOMEM. */
-int deaths_of(const struct props *props, struct buf *out) MUST_CHECK;
+ * empty if the job has no x-death, one that is malformed or too long, or one that RabbitMQ continues and that needs no
+ * change. Returns 0 or ERR_NOMEM. */
+int deaths_of(const struct props *props, const struct deaths_view *v, struct buf *out) MUST_CHECK;
+
+struct latest_death {
+    struct text queue, reason;
+    uint64_t count; /* with the carried history */
+};
+
+/* Returns false if the job has no usable x-death. */
+bool deaths_latest(const struct props *props, struct latest_death *out);
 
 /* How often the job has been dead-lettered according to its x-death. */
 uint64_t deaths_count(const struct props *props);

@@ -3,6 +3,8 @@
 #ifndef HARBINGER_IO_AMQP_HEADER_NAMES_H
 #define HARBINGER_IO_AMQP_HEADER_NAMES_H
 
+#include "base/text.h"
+
 #include <stdbool.h>
 #include <stdio.h>
 
@@ -36,6 +38,15 @@ static inline bool copies_exchange_name(const char *intake, char *out, size_t si
     if (!fits)
         out[0] = '\0';
     return fits;
+}
+
+/* With the intake's name, this is the exchange through which a job that has died in the work queue returns to the intake. */
+#define BACK_EXCHANGE_PREFIX "harbinger.back."
+
+static inline bool is_back_exchange(struct text exchange)
+{
+    size_t n = sizeof BACK_EXCHANGE_PREFIX - 1;
+    return exchange.n > n && text_is((struct text){exchange.p, n}, BACK_EXCHANGE_PREFIX);
 }
 
 /* RabbitMQ replaces this reply_to by a real address when an AMQP 0-9-1 client publishes it. An AMQP 1.0

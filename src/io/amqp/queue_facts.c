@@ -69,6 +69,7 @@ struct queue_facts queue_facts_of(enum topology_queue_type type, const struct sh
         .has_delivery_limit = limit.is_set,
         .delivery_limit = limit.value,
         .message_ttl_ms = number_of(shape, "x-message-ttl"),
+        .ttl_argument_ms = number_of(shape, "x-message-ttl"),
         .max_length = number_of(shape, "x-max-length"),
         .max_length_bytes = number_of(shape, "x-max-length-bytes"),
         .consumer_timeout_ms = number_of(shape, "x-consumer-timeout"),
@@ -109,6 +110,8 @@ bool queue_facts_equal(const struct queue_facts *a, const struct queue_facts *b)
            a->retry_delay.min_ms == b->retry_delay.min_ms &&
            a->retry_delay.max_ms == b->retry_delay.max_ms && a->max_priority == b->max_priority &&
            a->unreadable == b->unreadable && a->partition == b->partition &&
+           a->dead_letters_by_policy == b->dead_letters_by_policy &&
+           numbers_equal(a->ttl_argument_ms, b->ttl_argument_ms) &&
            a->consumer_quota == b->consumer_quota && a->has_unknown_rule == b->has_unknown_rule &&
            a->unknown_is_policy == b->unknown_is_policy &&
            strcmp(a->unknown_rule, b->unknown_rule) == 0;

@@ -77,6 +77,9 @@ struct queue_facts {
     char dead_letter_exchange[256];
     bool has_dead_letter_key;
     char dead_letter_key[256];
+    /* What a policy sets can change, unlike an argument. */
+    bool dead_letters_by_policy; /* the exchange or the key */
+    struct queue_number ttl_argument_ms;
 
     bool unreadable; /* an answer about its arguments was cut or could not be read */
     /* Only the daemon's check and check/sightings.h set the rest, and only for the intake. */

@@ -49,6 +49,7 @@ struct topology {
     struct buf problems, warnings, notes, unmet;
     bool first_is_absent; /* the first object is missing or away */
     bool previous_is_missing;
+    bool has_failed_heir; /* an object that serves the heir is missing */
     bool postponed;
     unsigned n_refused; /* attempts to create the current queue with a dead-letter exchange */
     bool no_memory, done;
@@ -140,6 +141,11 @@ static void line(struct topology *t, struct buf *to, const char *what)
 
 static void problem(struct topology *t, const char *what)
 {
+    if (current(t)->serves_heir) {
+        line(t, &t->notes, what);
+        t->missing = t->has_failed_heir = true;
+        return;
+    }
     if (current(t)->optional) {
         line(t, &t->unmet, what);
         return;
@@ -421,11 +427,6 @@ static void answered(void *ctx, const amqp_method_t *reply)
     t->is_unasked = false;
     if (t->step == CREATE)
         line(t, &t->notes, "was created");
-    if (t->step == CREATE && t->n_refused > 0)
-        line(
-            t, &t->warnings,
-            "was created without the intake's dead-letter exchange, which needs read permission on "
-            "this queue and write permission on that exchange; see the event work.differs");
     if (t->step == EXISTS || (t->step == CREATE && queue && !t->job.expects_missing)) {
         on_exists(t);
     } else {
@@ -482,7 +483,9 @@ static bool give_up_dead_letters(struct topology *t)
 static void tell_away(struct topology *t, const char *said)
 {
     t->away = true;
-    if (current(t)->optional) /* its queue has been reported already */
+    if (current(t)->serves_heir) /* it involves the first object, which has just gone away */
+        t->first_is_absent = true;
+    else if (current(t)->optional) /* its queue has been reported already */
         return;
     if (t->result == TOPOLOGY_OK)
         t->result = TOPOLOGY_AWAY;
@@ -508,6 +511,8 @@ static void on_refused(struct topology *t, const struct loss *why)
     } else if (t->step == EXISTS && why->code == 404) {
         on_missing(t);
         return;
+    } else if (t->step == BIND && why->code == 404 && o->serves_heir) {
+        tell_away(t, said);
     } else if (t->step == CREATE && why->code == 403 && give_up_dead_letters(t)) {
         ask(t);
         return;
@@ -598,6 +603,7 @@ static bool is_skipped(const struct topology *t)
     return (o->kind == TOPOLOGY_EXCHANGE && o->name[0] == '\0') ||
            (o->kind == TOPOLOGY_BINDING && t->job.mode == TOPOLOGY_CHECK) ||
            (o->kind == TOPOLOGY_BINDING && o->on_demand && t->previous_is_missing) ||
+           (o->serves_heir && (t->first_is_absent || t->has_failed_heir)) ||
            (o->optional && (t->unmet.n > 0 || t->postponed));
 }
 

@@ -81,6 +81,9 @@ struct topology_object {
     bool auto_delete;       /* of an exchange */
     bool is_declared_first; /* an exchange of ours: one declaration creates or compares it */
     bool optional;          /* a failure is no problem: see topology_report.unmet */
+    /* An optional object that the heir after it can use. If it fails, only its facts say so, as `missing`, and the other such
+     * objects are skipped. They all wait for the job's first object, as the heir does. */
+    bool serves_heir;
     enum topology_creation creation;
     /* Only for an heir: a queue that takes over rules of the job's first object. The function adds the
      * arguments that it is created with. An heir is not created while the first object is missing or away,

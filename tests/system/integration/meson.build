@@ -102,6 +102,9 @@ foreach name, tags : {'amqp10': ['sidecar'], 'parked': ['rabbitmq3'], 'routing_k
     suite: ['integration'] + tags, protocol: 'tap', env: live_env, timeout: 300, priority: 1,
     depends: [harbinger_cli, harbingerd])
 endforeach
+test('dead_jobs', with_rabbit, args: ['--plugins', 'rabbitmq_management', '--conf', 'collect_statistics_interval = 300',
+    python.full_path(), files('test_dead_jobs.py')],
+  suite: ['integration', 'rabbitmq3', 'sidecar'], protocol: 'tap', env: live_env, timeout: 600, priority: 1, depends: harbingerd)
 test('check', with_rabbit, args: ['--plugins', 'rabbitmq_management', '--conf', 'collect_statistics_interval = 300',
     python.full_path(), files('test_check.py')],
   suite: ['integration', 'sidecar'], protocol: 'tap', env: live_env, timeout: 400, priority: 1,

@@ -69,9 +69,10 @@ class Vhost:
     def permit(self, user, *permissions):
         self._eval(self._permit(user, *permissions))
 
-    def policy(self, queue, definition):
+    def policy(self, queue, definition, of_operator=False):
+        """Sets or replaces a policy. `queue` may be a pattern."""
         words = (self.name, queue, f"^{queue}$", json.dumps(definition), "0", "queues", "test")
-        self._eval(f"ok = rabbit_policy:parse_set({', '.join(map(erlang, words))})")
+        self._eval(f"ok = rabbit_policy:parse_set{'_op' if of_operator else ''}({', '.join(map(erlang, words))})")
 
     def declare(self, queue, arguments=None, **flags):
         self.channel.queue_declare(queue, durable=True, arguments=arguments, **flags)

@@ -356,9 +356,12 @@ END_TEST
 START_TEST(a_gap_that_a_policy_may_close_is_not_checked)
 {
     given("", v4_2);
-    shape_add(&evidence.found[0].shape, SHAPE_DEAD_LETTER_EXCHANGE, "x", 0);
+    says("not_checked", "drops rejected and expired jobs unless that policy covers it too");
+    shape_add(&evidence.found[0].shape, "x-consumer-timeout", NULL, 9000);
     ck_assert_str_eq(judged("findings"), "[]");
-    says("not_checked", "the dead-letter-exchange of queue 'harbinger.work'");
+    says("not_checked", "the consumer-timeout of queue 'harbinger.work'");
+    shape_add(&evidence.found[0].shape, SHAPE_DEAD_LETTER_EXCHANGE, "x", 0);
+    says("findings", "if there is such a policy, set management.uri");
 
     given(MANAGED, v4_2);
     intake("classic", "{}", "{'dead-letter-exchange': 'x'}");
@@ -389,13 +392,13 @@ START_TEST(parking_is_a_finding_only_beside_a_visible_dead_letter_exchange)
     evidence.found[0].type = TOPOLOGY_QUORUM;
     evidence.found[evidence_index(&evidence, TOPOLOGY_QUEUE, conf.work.queue)].exists = false;
     ck_assert_str_eq(judged("findings"), "[]");
-    says("not_checked", "go to the parked queue");
+    ck_assert_ptr_null(strstr(judged("not_checked"), "dead-letter"));
 
     given(MANAGED, v4_3);
     intake("quorum", "{}", "{'dead-letter-exchange': 'x'}");
     queue(conf.work.queue, "quorum",
           "{'x-dead-letter-exchange': '', 'x-dead-letter-routing-key': 'harbinger.parked'}", "{}");
-    says("findings", "go to the parked queue");
+    says("findings", "the work queue's own dead-letter target");
     says("rules", "dead-letter-exchange x by a policy\", \"state\": \"not kept\"");
 }
 END_TEST

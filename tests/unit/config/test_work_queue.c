@@ -34,7 +34,7 @@ static void given(const char *yaml, struct server_version version, struct queue_
     ck_assert_msg(r == 0, "%s", errors.n > 0 ? errors.line[0] : "");
     intake = of_intake;
     work = of_work;
-    view = (struct work_view){&conf, &intake, &work, version};
+    view = (struct work_view){.conf = &conf, .intake = &intake, .work = &work, .version = version};
 }
 
 /* The priorities of the three levels, the shortest work first. */
@@ -48,7 +48,7 @@ static const char *levels_at(int64_t producer)
     return out;
 }
 
-/* Returns the arguments of a new work queue, and makes that queue the one of the view. */
+/* Returns the arguments of a new work queue besides x-overflow, and makes that queue the one of the view. */
 static const char *created_after(unsigned n_refused)
 {
     static char out[1024];
@@ -58,10 +58,13 @@ static const char *created_after(unsigned n_refused)
     work_queue_shape(&view, n_refused, &shape);
     for (const struct shape_extra *x = shape.extra; x < shape.extra + shape.n_extra; x++) {
         char number[24];
+        if (strcmp(x->name, "x-overflow") == 0)
+            continue;
         snprintf(number, sizeof number, "%" PRId64, x->number);
         n += (size_t)snprintf(out + n, sizeof out - n, "%s=%s;", x->name + 2,
                               x->kind == SHAPE_TEXT ? x->text : number);
     }
+    ck_assert_str_eq(shape_find(&shape, "x-overflow")->text, "reject-publish");
     work = queue_facts_of(queue_type_named(text_of(shape.extra[0].text)), &shape);
     work.arguments_known = true;
     return out;
@@ -80,9 +83,14 @@ static unsigned gaps(void)
 #define GAP(name) (1U << WORK_GAP_##name)
 #define CLASSIC   "work: {type: classic}"
 #define QUORUM    "work: {type: quorum}"
-#define TO_PARKED                                                     \
-    "dead-letter-exchange=;dead-letter-routing-key=harbinger.parked;" \
-    "dead-letter-strategy=at-least-once;overflow=reject-publish;"
+#define BACK      "harbinger.back.jobs"
+#define TO_BACK   "dead-letter-exchange=" BACK ";"
+
+static void send_dead_letters(struct queue_facts *q, const char *exchange)
+{
+    q->has_dead_letters = true;
+    snprintf(q->dead_letter_exchange, sizeof q->dead_letter_exchange, "%s", exchange);
+}
 
 START_TEST(a_new_queue_has_the_intakes_type)
 {
@@ -132,29 +140,112 @@ START_TEST(half_of_the_jobs_get_the_higher_of_two_priorities)
 }
 END_TEST
 
+START_TEST(dead_jobs_go_back_unless_the_intakes_exchange_is_an_argument)
+{
+    given("", v4_2, classic(0), classic(0));
+    view.way_back = BACK;
+    ck_assert_str_eq(created(), "queue-type=classic;max-priority=2;" TO_BACK);
+    ck_assert(work_queue_sends_back(&view));
+    intake.policies_known = true;
+    ck_assert_str_eq(created(), "queue-type=classic;max-priority=2;" TO_BACK);
+
+    send_dead_letters(&intake, "dlx");
+    ck_assert_uint_eq(gaps(), 0);
+    ck_assert_str_eq(created(), "queue-type=classic;max-priority=2;dead-letter-exchange=dlx;");
+    ck_assert_str_eq(created_after(1), "queue-type=classic;max-priority=2;" TO_BACK);
+    intake.dead_letters_by_policy = true;
+    ck_assert_str_eq(created(), "queue-type=classic;max-priority=2;" TO_BACK);
+    view.way_back = NULL;
+    ck_assert_str_eq(created(), "queue-type=classic;max-priority=2;dead-letter-exchange=dlx;");
+    send_dead_letters(&intake, "another");
+    ck_assert_uint_eq(gaps(), GAP(TARGET));
+    ck_assert_int_eq(work_queue_loss(&view), WORK_N_GAPS);
+}
+END_TEST
+
+START_TEST(dead_jobs_do_not_go_back_into_an_intake_that_can_be_full)
+{
+    given("", v4_2, classic(0), classic(0));
+    view.way_back = BACK;
+    (void)created();
+    view.was_full = true;
+    ck_assert_uint_eq(gaps(), GAP(WAY_BACK));
+
+    intake.policies_known = intake.dead_letters_by_policy = true;
+    intake.max_length = (struct queue_number){true, 9};
+    ck_assert_str_eq(created(), "queue-type=classic;max-priority=2;max-length=9;");
+    send_dead_letters(&intake, "dlx");
+    ck_assert_str_eq(created(),
+                     "queue-type=classic;max-priority=2;dead-letter-exchange=dlx;max-length=9;");
+    ck_assert_uint_eq(gaps(), 0);
+    ck_assert_str_eq(created_after(1),
+                     "queue-type=classic;max-priority=2;" TO_BACK "max-length=9;");
+    ck_assert_uint_eq(gaps(), GAP(WAY_BACK));
+}
+END_TEST
+
+START_TEST(a_policys_ttl_does_not_become_an_argument)
+{
+    given("", v4_2, classic(0), classic(0));
+    intake.message_ttl_ms = (struct queue_number){true, 500};
+    ck_assert_ptr_null(strstr(created(), "message-ttl"));
+    intake.ttl_argument_ms = (struct queue_number){true, 900};
+    ck_assert_ptr_nonnull(strstr(created(), "message-ttl=900;"));
+}
+END_TEST
+
+START_TEST(only_a_difference_that_drops_jobs_is_a_loss)
+{
+    given("", v4_3, quorum(), quorum());
+    view.way_back = BACK;
+    intake.max_length = (struct queue_number){true, 9};
+    intake.has_delivery_limit = true;
+    intake.delivery_limit = 5;
+    ck_assert_int_eq(work_queue_loss(&view), WORK_N_GAPS);
+    intake.delivery_limit = 50;
+    ck_assert_int_eq(work_queue_loss(&view), WORK_GAP_DELIVERY_LIMIT);
+    work.policies_known = false;
+    ck_assert_int_eq(work_queue_loss(&view), WORK_N_GAPS);
+
+    send_dead_letters(&intake, "dlx");
+    ck_assert_int_eq(work_queue_loss(&view), WORK_GAP_DEAD_LETTERS);
+    send_dead_letters(&work, "harbinger.back.another");
+    ck_assert_int_eq(work_queue_loss(&view), WORK_GAP_DEAD_LETTERS);
+    send_dead_letters(&work, BACK);
+    ck_assert_uint_eq(gaps(), GAP(BOUND));
+    view.way_back = NULL;
+    ck_assert_int_eq(work_queue_loss(&view), WORK_GAP_DEAD_LETTERS);
+
+    send_dead_letters(&work, "dlx");
+    work.message_ttl_ms = intake.message_ttl_ms = (struct queue_number){true, 500};
+    ck_assert_int_eq(work_queue_loss(&view), WORK_N_GAPS);
+    intake.message_ttl_ms.value++;
+    ck_assert_int_eq(work_queue_loss(&view), WORK_GAP_TTL);
+}
+END_TEST
+
 START_TEST(a_delivery_limit_never_comes_without_a_known_end)
 {
-    const struct server_version versions[] = {v4_2, v4_3};
+    const struct server_version versions[] = {v3_13, v4_2, v4_3};
     for (size_t i = 0; i < ARRAY_SIZE(versions); i++) {
+        const char *unlimited =
+            i == 0 ? "queue-type=quorum;" : "queue-type=quorum;delivery-limit=-1;";
         given(QUORUM, versions[i], quorum(), classic(0));
         intake.policies_known = false;
-        ck_assert_str_eq(created(), "queue-type=quorum;" TO_PARKED);
-        ck_assert_uint_eq(gaps() & ~GAP(LEVELS), GAP(PARKS));
+        ck_assert_str_eq(created(), unlimited);
 
-        intake.has_dead_letters = intake.has_delivery_limit = true;
+        view.way_back = BACK;
+        intake.has_delivery_limit = true;
         intake.delivery_limit = 5;
-        snprintf(intake.dead_letter_exchange, sizeof intake.dead_letter_exchange, "dlx");
+        send_dead_letters(&intake, "dlx");
         ck_assert_str_eq(created(), "queue-type=quorum;delivery-limit=5;dead-letter-exchange=dlx;");
         ck_assert_uint_eq(gaps() & ~GAP(LEVELS), 0);
-        intake.policies_known = true;
-        ck_assert_str_eq(created_after(1), "queue-type=quorum;delivery-limit=5;" TO_PARKED);
-        ck_assert_uint_eq(gaps() & ~GAP(LEVELS), GAP(PARKS));
-        ck_assert_str_eq(created_after(2), "queue-type=quorum;delivery-limit=-1;");
+        ck_assert_str_eq(created_after(1), "queue-type=quorum;delivery-limit=5;" TO_BACK
+                                           "dead-letter-strategy=at-least-once;");
+        ck_assert_uint_eq(gaps() & ~GAP(LEVELS), 0);
+        ck_assert_str_eq(created_after(2), unlimited);
         ck_assert_uint_eq(gaps() & ~GAP(LEVELS), GAP(DEAD_LETTERS) | GAP(DELIVERY_LIMIT));
     }
-    view.version = v3_13;
-    ck_assert_str_eq(created_after(1), "queue-type=quorum;delivery-limit=5;" TO_PARKED);
-    ck_assert_str_eq(created_after(2), "queue-type=quorum;");
 }
 END_TEST
 
@@ -217,13 +308,13 @@ START_TEST(a_new_queue_inherits_and_has_no_gap)
     rich.has_dead_letters = rich.has_dead_letter_key = rich.single_active = true;
     snprintf(rich.dead_letter_key, sizeof rich.dead_letter_key, "dead");
     rich.max_length = (struct queue_number){true, 0};
-    rich.max_length_bytes = rich.message_ttl_ms = (struct queue_number){true, 500};
+    rich.max_length_bytes = rich.message_ttl_ms = rich.ttl_argument_ms =
+        (struct queue_number){true, 500};
     given("", v4_2, rich, classic(2));
     ck_assert_uint_eq(gaps(), GAP(DEAD_LETTERS) | GAP(BOUND) | GAP(SINGLE_ACTIVE) | GAP(RANKS));
-    ck_assert_str_eq(created(),
-                     "queue-type=classic;max-priority=32;dead-letter-exchange=;"
-                     "dead-letter-routing-key=dead;max-length=1;max-length-bytes=500;"
-                     "overflow=reject-publish;message-ttl=500;single-active-consumer=1;");
+    ck_assert_str_eq(created(), "queue-type=classic;max-priority=32;dead-letter-exchange=;"
+                                "dead-letter-routing-key=dead;max-length=1;max-length-bytes=500;"
+                                "message-ttl=500;single-active-consumer=1;");
     ck_assert_uint_eq(gaps(), 0);
     intake.message_ttl_ms.value++;
     ck_assert_uint_eq(gaps(), GAP(TTL));
@@ -484,6 +575,10 @@ Suite *suite(void)
                                   leaving_shadow_mode_moves_no_band,
                                   a_new_queue_has_the_intakes_type,
                                   half_of_the_jobs_get_the_higher_of_two_priorities,
+                                  dead_jobs_go_back_unless_the_intakes_exchange_is_an_argument,
+                                  dead_jobs_do_not_go_back_into_an_intake_that_can_be_full,
+                                  a_policys_ttl_does_not_become_an_argument,
+                                  only_a_difference_that_drops_jobs_is_a_loss,
                                   a_delivery_limit_never_comes_without_a_known_end,
                                   a_queue_without_a_limit_leaves_dead_letters_to_policies,
                                   a_lost_consumer_timeout_is_a_gap,

@@ -634,6 +634,33 @@ START_TEST(a_low_limit_starves_no_worker_of_only_the_work_queue)
 }
 END_TEST
 
+/* ---- a work queue that drops jobs ---- */
+
+START_TEST(jobs_stay_in_the_intake_while_the_work_queue_would_drop_them)
+{
+    struct replica r = replica_with(2, 2);
+    r.facts.work.drops_jobs = true;
+    pass(&r, 3);
+    ck_assert(is_stopped_by(&r, FORWARD_WORK_DROPS) && r.n_stops == 0);
+    set_consumers(&r, 0, 0);
+    pass(&r, 10);
+    ck_assert(is_stopped_by(&r, FORWARD_WORK_DROPS));
+    set_consumers(&r, 2, 2);
+    r.facts.work.drops_jobs = false;
+    pass(&r, 4);
+    ck_assert(forwards_all(&r));
+}
+END_TEST
+
+START_TEST(a_work_queue_that_drops_jobs_starves_no_worker_of_its_own)
+{
+    struct replica r = replica_with(0, 2);
+    r.facts.work.drops_jobs = true;
+    pass(&r, 10);
+    ck_assert(forwards_all(&r));
+}
+END_TEST
+
 /* ---- words ---- */
 
 START_TEST(the_line_names_the_work_queue_only_if_the_module_would_not_find_it)
@@ -729,6 +756,8 @@ Suite *suite(void)
         a_work_queue_that_others_fill_further_has_room_once_it_shrinks,
         too_many_replicas_step_aside_unless_one_has_only_crashed,
         a_low_limit_starves_no_worker_of_only_the_work_queue,
+        jobs_stay_in_the_intake_while_the_work_queue_would_drop_them,
+        a_work_queue_that_drops_jobs_starves_no_worker_of_its_own,
         the_line_names_the_work_queue_only_if_the_module_would_not_find_it,
         the_fix_names_the_variable_if_that_can_hold_the_names,
         NULL};

@@ -1,0 +1,28 @@
+/*
+ * Decides what becomes of a job that has died in the work queue and has returned to the intake.
+ *
+ *   work queue ─ rejected, expired ─► harbinger.back.QUEUE ─► intake ─ rejected ─► its dead-letter exchange, or nowhere
+ *
+ * Harbinger rejects such a job, and RabbitMQ applies the rules that the intake has at that moment. So no policy needs to be
+ * visible, and the daemon's user needs no permission on the application's exchange.
+ *
+ * A job at the work queue's delivery limit may have deliveries left by the intake's, which a policy can hide. It is therefore
+ * *worn down*: it is requeued once for each delivery that it has spent. If the intake has not ended it by then, it is a job again.
+ *
+ * The module is pure.
+ */
+#ifndef HARBINGER_QUEUE_INTAKE_DEAD_JOBS_H
+#define HARBINGER_QUEUE_INTAKE_DEAD_JOBS_H
+
+#include "io/amqp/message.h"
+
+#include <stdbool.h>
+#include <stdint.h>
+
+enum job_fate { FATE_ALIVE, FATE_DEAD, FATE_WORN_DOWN };
+
+/* `work_deliveries` is how many the work queue allows a job. It is 0 if the intake has no delivery limit to apply. */
+enum job_fate job_fate_of(const struct message *m, bool redelivered, const char *intake,
+                          uint64_t work_deliveries);
+
+#endif
