@@ -58,12 +58,24 @@ static bool has_key_of_its_own(const struct conf *conf, const struct message *m)
            !text_is(key, conf->intake.queue);
 }
 
+/* Celery publishes a retry to the exchange of its delivery, and loses it if its user may not write to the exchange for copies. If
+ * a task came through the default exchange, Celery takes the routing key for the name of a queue. So a task returns with the
+ * intake's name as its key, which also becomes the key of its dead letter. */
+static bool is_celery_task(const struct message *m)
+{
+    struct props props = message_props(m);
+    return props_header_text(&props, text_of("task")).n > 0 &&
+           props_header_text(&props, text_of("id")).n > 0;
+}
+
 int restore_job_from_work(const struct restore_context *c, struct message *m,
                           struct restore_job *out)
 {
     struct message *job =
         unforward_message(m, c->conf->intake.queue, c->conf->work.impersonate ? NULL : c->login);
-    if (job != NULL && message_exchange(job).n == 0 && has_key_of_its_own(c->conf, m))
+    if (job != NULL && is_celery_task(job))
+        job = readdress(job, text_of(""), text_of(c->conf->intake.queue));
+    else if (job != NULL && message_exchange(job).n == 0 && has_key_of_its_own(c->conf, m))
         job = readdress(job, message_exchange(m), message_routing_key(m));
     *out = (struct restore_job){.message = job, .is_plain = true};
     if (job != NULL && requeue_could_drop(c, m))

@@ -23,7 +23,7 @@ test('clients-celery-events', with_rabbit, args: ['--needs', 'celery', python.fu
 test('clients-celery-crew', with_rabbit, args: ['--needs', 'celery', python.full_path(), files('test_celery_crew.py')],
   suite: ['clients', 'sidecar'], protocol: 'tap', env: live_env, timeout: 180, depends: harbingerd)
 test('clients-celery-work-queue', with_rabbit, args: ['--needs', 'celery', python.full_path(), files('test_celery_work_queue.py')],
-  suite: ['clients', 'sidecar'], protocol: 'tap', env: live_env, timeout: 300, depends: harbingerd)
+  suite: ['clients', 'sidecar'], protocol: 'tap', env: live_env, timeout: 300, depends: [harbingerd, harbinger_cli])
 test('clients-celery-prefetch', with_rabbit, args: ['--needs', 'celery', python.full_path(), files('test_celery_prefetch.py')],
   suite: 'clients', protocol: 'tap', env: live_env, timeout: 300)
 test('clients-first-week', with_rabbit, args: ['--needs', 'celery', python.full_path(), files('test_first_week.py')],

@@ -9,7 +9,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
 from celery_shop import LIMIT, SETTINGS, Shop  # noqa: E402
 from harness import Daemon, equal, wait_until  # noqa: E402
-from restricted import user_without  # noqa: E402
+from restricted import application_user, user_without  # noqa: E402
 
 WORK = "harbinger.work"
 INTAKE = {"intake.queue": "celery", "intake.create": "false"}
@@ -78,6 +78,25 @@ def delayed_and_retried_tasks_run_once_on_a_quorum_queue():
             equal(sorted(note.split()[0] for note in shop.notes()), ["later", "now", "retried", "retried"], "runs")
             equal(harness.evaluate(f"""length([S || {{binding, {{resource, _, _, <<"shop">> = S}}, _, _, _}}
                 <- rabbit_binding:list_for_destination(rabbit_misc:r(<<"/">>, queue, <<"{WORK}">>))])."""), "0", "bindings")
+
+
+def after_a_rollback_a_worker_without_permissions_on_harbinger_retries_restored_tasks():
+    """The tasks come through a topic exchange, with a routing key that is not their queue's name."""
+    settings = "app.conf.task_queues = [kombu.Queue('celery', kombu.Exchange('shop', 'topic'), routing_key='task.#')]\n"
+    names = [str(number) for number in range(20)]
+    for python in _pythons():
+        with application_user() as uri, contextlib.ExitStack() as stack, Shop(settings, python) as shop:
+            stack.callback(harness.delete_queues, exchanges=["shop"])
+            shop.run(f"[note.apply_async([name, 0], exchange='shop', routing_key='task.mail', ignore_result=True).id"
+                     f" for name in {names}]")
+            with harness.without_workers(), Daemon(INTAKE) as daemon:
+                wait_until(lambda: harness.message_count(WORK) == len(names), what="the tasks in the work queue")
+                equal(daemon.stop(), 0, "the daemon's exit code")
+            subprocess.run([harness.BUILD / "src/cli/harbinger", "work", "restore", "--config=/dev/null",
+                            f"--set=amqp.uri={harness.AMQP}", "--set=intake.queue=celery"], stdout=sys.stderr, check=True)
+            shop.work(uri, *ALONE)
+            wait_until(lambda: len(shop.notes()) >= 2 * len(names), what=lambda: f"each task twice, not {shop.notes()}")
+            equal(sorted(shop.notes()), sorted(f"{name} plain" for name in 2 * names), "runs")
 
 
 def a_task_with_an_eta_does_not_block_a_quorum_work_queue():
