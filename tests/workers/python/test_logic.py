@@ -191,6 +191,24 @@ def deaths_in_both_queues_are_merged_by_reason():
     equal(job.headers, deaths(("q", "rejected", 5), *others))
 
 
+def random_histories_never_raise_an_error():
+    rng = random.Random(1)
+    fields = {"queue": ["q", "w", [], None], "reason": ["rejected", "expired", "delivery_limit", {}],
+              "count": [1, 2, "many", None], "exchange": ["harbinger.back.q", "", 3]}
+
+    def history():
+        return [rng.choice([None, *[{name: rng.choice(values) for name, values in fields.items()}] * 5])
+                for _ in range(rng.randrange(5))]
+
+    for _ in range(3000):
+        headers = {"x-death": history(), "x-harbinger-deaths": rng.choice([history(), 7])}
+        job = SimpleNamespace(exchange=rng.choice(["", "harbinger.back.q"]), routing_key="q", headers=headers, priority=None,
+                              user_id=None)
+        _restore.is_dead(job, job)
+        _restore.restore_from_intake(job, job, "q", "w")
+        assert job.exchange == "" and not any(death and death["queue"] == "w" for death in headers.get("x-death", [])), job
+
+
 def random_headers_leave_a_job_that_can_be_published():
     rng = random.Random(1)
     names = ["x-death", *(f"x-harbinger-{name}" for name in ("id", "exchange", "routing-key", "priority", "user-id", "cc"))]

@@ -21,8 +21,8 @@ from ._aiormq_link import AiormqOrigin, remember_options
 from ._channel import ChannelWrapper, Consumer, is_twin, warn_of_unwrapped_channels
 from ._settings import Settings
 
-METHODS = ("basic_ack", "basic_cancel", "basic_consume", "basic_get", "basic_nack", "basic_qos", "basic_recover", "basic_reject",
-           "rpc", "tx_commit", "tx_rollback", "tx_select")
+METHODS = ("basic_ack", "basic_cancel", "basic_consume", "basic_get", "basic_nack", "basic_publish", "basic_qos", "basic_recover",
+           "basic_reject", "rpc", "tx_commit", "tx_rollback", "tx_select")
 
 
 def install(settings: Callable[[], Settings]) -> None:
@@ -81,13 +81,15 @@ class AiormqChannel(ChannelWrapper):
         async with self._lock:
             consumer = self._new_consumer(queue, handler, arguments, auto_ack=no_ack, exclusive=exclusive)
             if not consumer:
-                return await consume(consumer_callback if no_ack else self._noting(handler), arguments=arguments)
+                return await consume(self._screening(queue, handler if no_ack else self._noting(handler), no_ack),
+                                     arguments=arguments)
             self._observe_cancels()
             # Restoring the prefetch delays the return, and FastStream never settles a job that comes before it.
             consumer.is_paused = consumer.limit != self._prefetch
             try:
                 async with self._next_prefetch(consumer.limit):
-                    reply = await consume(self._receiver(consumer), arguments=_rules.intake_arguments(arguments))
+                    reply = await consume(self._screening(queue, self._receiver(consumer)),
+                                          arguments=_rules.intake_arguments(arguments))
                     if reply.consumer_tag in self._channel.consumers:
                         self._register(consumer, reply.consumer_tag)
             finally:
@@ -116,6 +118,13 @@ class AiormqChannel(ChannelWrapper):
             await asyncio.shield(self._requeue_held(consumer))
             return reply
 
+    async def basic_publish(self, *args: Any, **options: Any) -> Any:
+        if not self._ledger.is_transactional:
+            return await self._plain.basic_publish(self._channel, *args, **options)
+        async with self._lock:
+            self._ledger.note_work()
+            return await self._plain.basic_publish(self._channel, *args, **options)
+
     async def basic_ack(self, delivery_tag: int, multiple: bool = False, *args: Any, **options: Any) -> None:
         await self._send(self._settle(delivery_tag, multiple, is_ok=True),
                          lambda *frame: self._plain.basic_ack(self._channel, *frame, *args, **options))
@@ -133,19 +142,24 @@ class AiormqChannel(ChannelWrapper):
         return await self._plain.basic_recover(self._channel, **options)
 
     async def tx_select(self, *args: Any, **options: Any) -> Any:
-        reply = await self._plain.tx_select(self._channel, *args, **options)
-        self._ledger.is_transactional = True
-        return reply
+        async with self._lock:
+            self._ledger.is_transactional = True
+            return await self._plain.tx_select(self._channel, *args, **options)
 
     async def tx_commit(self, *args: Any, **options: Any) -> Any:
-        reply = await self._plain.tx_commit(self._channel, *args, **options)
-        self._ledger.commit()
+        async with self._lock:
+            await self._send_rejections()
+            reply = await self._plain.tx_commit(self._channel, *args, **options)
+            self._ledger.commit()
         self._release_soon()
         return reply
 
     async def tx_rollback(self, *args: Any, **options: Any) -> Any:
-        self._ledger.roll_back(time.monotonic())
-        return await self._plain.tx_rollback(self._channel, *args, **options)
+        async with self._lock:
+            self._ledger.roll_back(time.monotonic())
+            reply = await self._plain.tx_rollback(self._channel, *args, **options)
+        await self._reject_dead()
+        return reply
 
     def _is_open(self) -> bool:
         return not (self._is_closing or self._channel.is_closed or self._channel.loop.is_closed())
@@ -155,6 +169,29 @@ class AiormqChannel(ChannelWrapper):
         if has_address and type(getattr(self._channel, "consumers", None)) in (dict, _ObservedConsumers):
             return None
         return "this version of aiormq is not recognised"
+
+    def _screening(self, queue: str, handler: Any, auto_ack: bool = False) -> Any:
+        async def on_message(message: Any) -> None:
+            if self._admits(queue, message.delivery, message.header.properties, auto_ack=auto_ack):
+                await handler(message)
+            else:
+                await self._reject_dead()
+
+        return on_message
+
+    async def _reject_dead(self) -> None:
+        """In a transaction, the application's publishes and acks take the lock too, so none can slip into this commit."""
+        with contextlib.suppress(Exception):  # the channel has closed, and aiormq tells the application
+            async with self._lock:
+                if self._ledger.dead_tags and not self._ledger.has_open_work:
+                    await self._send_rejections()
+                    if self._ledger.is_transactional and self._is_open():
+                        await self._plain.tx_commit(self._channel)
+
+    async def _send_rejections(self) -> None:
+        """The caller holds the lock."""
+        while self._ledger.dead_tags and self._is_open():
+            await self._plain.basic_reject(self._channel, self._ledger.dead_tags.popleft(), requeue=False)
 
     def _noting(self, handler: Any) -> Any:
         async def on_message(message: Any) -> None:
@@ -222,10 +259,12 @@ class AiormqChannel(ChannelWrapper):
 
         async def send_together() -> None:
             async with self._lock:
+                self._ledger.note_work()
                 await send_all()
 
         # The parts of a multiple ack are all sent, even if the application cancels its task or closes the channel.
-        await (asyncio.shield(send_together()) if len(frames) > 1 or self._is_replacing else send_all())
+        needs_lock = len(frames) > 1 or self._is_replacing or self._ledger.is_transactional
+        await (asyncio.shield(send_together()) if needs_lock else send_all())
 
     def _release_soon(self) -> None:
         """A held job must not inherit the context variables, such as a tenant or a trace, of the job that made room."""

@@ -168,13 +168,24 @@ class ChannelWrapper(abc.ABC):
             if consumer.twin_tag == tag:
                 self._seek_twin(consumer, _rules.DOUBTED_PROBES)
 
+    def _admits(self, queue: object, method: Any, properties: Any, *, auto_ack: bool = False) -> bool:
+        """Restores a delivery from an intake, or notes that it is dead and returns False. The caller must then reject it.
+
+        A dead job that was acked automatically cannot be rejected. Hiding it would lose it, so the application gets it.
+        """
+        if not isinstance(queue, str) or queue not in self._settings.work_queues or is_twin(method.consumer_tag):
+            return True
+        if not auto_ack and _restore.is_dead(method, properties):
+            self._ledger.note_dead(method.delivery_tag)
+            return False
+        _restore.restore_from_intake(method, properties, queue, self._settings.work_queues[queue])
+        return True
+
     def _arrive(self, consumer: Consumer, method: Any, properties: Any, message: object) -> None:
         job_id = None
         if is_twin(method.consumer_tag):
             method.consumer_tag = consumer.tag
             job_id = _restore.restore_forwarded(method, properties, consumer.queue, consumer.work)
-        else:
-            _restore.restore_returned(properties, consumer.queue, consumer.work)
         message_id = properties.message_id or properties.correlation_id
         self._ledger.arrive(Job(consumer, method.delivery_tag, job_id, message, message_id))
 

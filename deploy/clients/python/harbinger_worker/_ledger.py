@@ -7,6 +7,9 @@ among the `slots` oldest unsettled ones. An ack for a younger job proves that th
 
 Multiple acks. The application means the jobs that it has seen, but RabbitMQ would include those that are held back. Once
 the two can differ, every multiple ack is split into single ones.
+
+Dead jobs. They belong to no window and take no slot. In a transaction, their rejection needs a commit, which must not include
+half of the application's work. So they wait while the transaction has any.
 """
 from __future__ import annotations
 
@@ -77,6 +80,8 @@ class Ledger:
         self.slots = 1
         self.has_twins = False
         self.is_transactional = False
+        self.has_open_work = False  # the application has published or settled in the current transaction
+        self.dead_tags: deque[int] = deque()  # still to be rejected
         self.handled_tag = 0  # of the job whose synchronous handler is running
         self._must_split = False
         self._n_taken = 0
@@ -91,6 +96,13 @@ class Ledger:
         window.held.append(job)
         self._holding[window] = None
         self._must_split |= not window.is_ready
+
+    def note_dead(self, tag: int) -> None:
+        self.dead_tags.append(tag)
+        self._must_split = True
+
+    def note_work(self) -> None:
+        self.has_open_work = self.is_transactional
 
     def take(self, window: Window, now: float) -> Any:
         """Returns the next message that the application may see, or None."""
@@ -147,6 +159,7 @@ class Ledger:
         jobs = [(self._running if each in self._running else self._waiting).pop(each) for each in tags]
         self._fill_slots(now)
         self._uncommitted += jobs
+        self.note_work()
         if not self.is_transactional:
             self.commit()
         self._must_split |= means_all and self.has_twins  # it would include excess jobs that are still on their way
@@ -157,12 +170,14 @@ class Ledger:
         for job in self._uncommitted:
             job.window.n_shown -= 1
         self._uncommitted.clear()
+        self.has_open_work = False
 
     def roll_back(self, now: float) -> None:
         for job in self._uncommitted:
             job.job_id = None  # it has had its report
         jobs = sorted([*self._uncommitted, *self._running.values(), *self._waiting.values()], key=lambda job: job.rank)
         self._uncommitted.clear()
+        self.has_open_work = False
         self._running.clear()
         self._waiting = OrderedDict((job.tag, job) for job in jobs)
         self._fill_slots(now)
@@ -176,6 +191,7 @@ class Ledger:
         for window in self._holding:
             window.held.clear()
         self._holding.clear()
+        self.dead_tags.clear()
 
     def _shown_up_to(self, last: int) -> list[int]:
         tags = []

@@ -1,7 +1,7 @@
 """Wraps pika.channel.Channel, which lies under every adapter, including BlockingConnection.
 
-Only public methods are replaced. Four private members are used, and checked first: Channel._rpc, Channel._consumers,
-Connection._adapter_add_callback_threadsafe and BlockingChannel._impl.
+Only public methods are replaced. Five private members are used, and checked first: Channel._rpc, Channel._consumers,
+Channel._blocking, Connection._adapter_add_callback_threadsafe and BlockingChannel._impl.
 """
 from __future__ import annotations
 
@@ -22,8 +22,8 @@ from ._channel import ChannelWrapper, Consumer, is_twin, warn_of_unwrapped_chann
 from ._pika_link import PikaOrigin
 from ._settings import Settings
 
-METHODS = ("add_on_cancel_callback", "basic_ack", "basic_cancel", "basic_consume", "basic_get", "basic_nack", "basic_qos",
-           "basic_recover", "basic_reject", "tx_commit", "tx_rollback", "tx_select")
+METHODS = ("add_on_cancel_callback", "basic_ack", "basic_cancel", "basic_consume", "basic_get", "basic_nack", "basic_publish",
+           "basic_qos", "basic_recover", "basic_reject", "tx_commit", "tx_rollback", "tx_select")
 _REPLACED_TWINS_KEPT = 8
 
 
@@ -79,6 +79,8 @@ class PikaChannel(ChannelWrapper):
     def __init__(self, channel: Any, plain: SimpleNamespace, settings: Settings) -> None:
         super().__init__(PikaOrigin(channel.connection), settings)
         self._channel, self._plain = channel, plain
+        self._n_recovers = 0  # that RabbitMQ has not answered
+        self._awaits_turn = False  # to reject the dead jobs
         plain.add_on_cancel_callback(channel, self._on_cancelled_by_broker)
 
     def watched(self, handler: Any) -> Any:
@@ -112,11 +114,12 @@ class PikaChannel(ChannelWrapper):
 
         consumer = self._new_consumer(queue, self.watched(on_message_callback), arguments, auto_ack=auto_ack, exclusive=exclusive)
         if not consumer or not callable(on_message_callback):
-            return consume(self._noting(on_message_callback, auto_ack), arguments)
+            return consume(self._screening(queue, self._noting(on_message_callback, auto_ack), auto_ack), arguments)
         if consumer.pace:
             self._time_calls()
         with self._next_prefetch(consumer.limit):
-            tag = consume(functools.partial(self._on_message, consumer), _rules.intake_arguments(arguments))
+            receiver = self._screening(queue, functools.partial(self._on_message, consumer))
+            tag = consume(receiver, _rules.intake_arguments(arguments))
         self._register(consumer, tag)
         return tag
 
@@ -127,6 +130,10 @@ class PikaChannel(ChannelWrapper):
         self._cancel_twin(consumer_tag)  # first, so that the application's cancel-ok covers both
         self._plain.basic_cancel(self._channel, consumer_tag, callback)
         self._retire(consumer_tag)
+
+    def basic_publish(self, *args: Any, **kwargs: Any) -> None:
+        self._plain.basic_publish(self._channel, *args, **kwargs)
+        self._ledger.note_work()
 
     def basic_ack(self, delivery_tag: int = 0, multiple: bool = False) -> None:
         for frame in self._settle(delivery_tag, multiple, is_ok=True):
@@ -145,32 +152,72 @@ class PikaChannel(ChannelWrapper):
 
     def basic_recover(self, requeue: bool = False, callback: Any = None) -> None:
         def on_recovered(frame: Any) -> None:
+            self._n_recovers -= 1
             self._ledger.recover()
             if callback:
                 callback(frame)
 
         self._plain.basic_recover(self._channel, requeue, on_recovered)
+        self._n_recovers += 1
 
     def tx_select(self, callback: Any = None) -> None:
         self._plain.tx_select(self._channel, callback)
         self._ledger.is_transactional = True
 
     def tx_commit(self, callback: Any = None) -> None:
+        if not self._is_waiting():
+            self._send_rejections()
         self._plain.tx_commit(self._channel, callback)
         self._ledger.commit()
+        self._reject_dead()
         self._release_soon()
 
     def tx_rollback(self, callback: Any = None) -> None:
         self._plain.tx_rollback(self._channel, callback)
         self._ledger.roll_back(time.monotonic())
+        self._reject_dead()
 
     def _is_open(self) -> bool:
         return self._channel.is_open
 
     def _obstacle(self) -> str | None:
-        if not isinstance(getattr(self._channel, "_consumers", None), dict):
+        if not isinstance(getattr(self._channel, "_consumers", None), dict) or not hasattr(self._channel, "_blocking"):
             return "this version of pika is not recognised"
         return self._origin.obstacle()
+
+    def _screening(self, queue: str, handler: Any, auto_ack: bool = False) -> Any:
+        def on_message(channel: Any, method: Any, properties: Any, body: bytes) -> None:
+            if self._admits(queue, method, properties, auto_ack=auto_ack):
+                handler(channel, method, properties, body)
+            else:
+                self._reject_dead()
+
+        return on_message if callable(handler) else handler
+
+    def _is_waiting(self) -> bool:
+        """While a reply is outstanding, pika queues further requests, and lets publishes and acks overtake them."""
+        return bool(getattr(self._channel, "_blocking", None))
+
+    def _reject_dead(self) -> None:
+        def on_turn(_frame: Any) -> None:
+            self._awaits_turn = False
+            self._reject_dead()
+
+        if not self._ledger.dead_tags or self._ledger.has_open_work or self._awaits_turn or not self._is_open():
+            return
+        if not self._ledger.is_transactional:
+            self._send_rejections()
+        elif self._is_waiting():
+            self._awaits_turn = True
+            self._plain.tx_select(self._channel, on_turn)  # changes nothing, and is answered after the earlier requests
+        else:
+            self._send_rejections()
+            self._plain.tx_commit(self._channel)
+
+    def _send_rejections(self) -> None:
+        """A pending basic.recover requeues the jobs, after which RabbitMQ does not know their tags."""
+        while self._ledger.dead_tags and not self._n_recovers and self._is_open():
+            self._plain.basic_reject(self._channel, self._ledger.dead_tags.popleft(), False)
 
     def _noting(self, handler: Any, auto_ack: bool) -> Any:
         def on_message(channel: Any, method: Any, properties: Any, body: bytes) -> None:

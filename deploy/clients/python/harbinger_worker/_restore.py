@@ -5,12 +5,30 @@ import re
 from typing import Any
 
 MAX_ID_LENGTH = 2048
+_BACK_PREFIX = "harbinger.back."  # of the exchange through which a work queue dead-letters to its intake
+_CARRIED = "x-harbinger-deaths"  # on RabbitMQ 4, the x-death of a job's earlier rounds
+_DEATH_HEADERS = ("x-death", *(f"x-{end}-death-{part}" for end in ("first", "last") for part in ("exchange", "queue", "reason")))
 _PRIORITIES = re.compile(r"([0-9]{1,3})/([0-9]{1,3})")
+
+
+def is_dead(method: Any, properties: Any) -> bool:
+    """Whether a delivery from the intake has died in the work queue. The work queue's delivery limit does not end a job, because
+    the intake's may be higher."""
+    return _is_back(method) and not _is_at_delivery_limit(properties.headers or {})
+
+
+def restore_from_intake(method: Any, properties: Any, queue: str, work: str) -> None:
+    """Edits a delivery from the intake that the application is to get."""
+    if _is_back(method):
+        restore_forwarded(method, properties, queue, work)
+    else:
+        restore_returned(properties, queue, work)
 
 
 def restore_forwarded(method: Any, properties: Any, queue: str, work: str) -> str | None:
     """Edits a delivery from the work queue, and returns the id for its report, if it has one."""
     headers = properties.headers or {}
+    _restore_deaths(headers, queue, work, _is_back(method))
     # A job whose header frame is full gets Harbinger's priority, but none of its headers.
     if "x-harbinger-id" in headers or "x-harbinger-priority" in headers or method.exchange == f"harbinger.to.{work}":
         properties.priority, _ = _priorities(headers)
@@ -19,7 +37,6 @@ def restore_forwarded(method: Any, properties: Any, queue: str, work: str) -> st
     properties.user_id = _text(headers, "x-harbinger-user-id", properties.user_id)
     if isinstance(headers.get("x-harbinger-cc"), list):
         headers["CC"] = headers["x-harbinger-cc"]
-    _rename_deaths(headers, queue, work)
     job_id = headers.get("x-harbinger-id")
     return job_id if isinstance(job_id, str) and 0 < len(job_id) <= MAX_ID_LENGTH else None
 
@@ -30,7 +47,11 @@ def restore_returned(properties: Any, queue: str, work: str) -> None:
     original, assigned = _priorities(headers)
     if assigned is not None and properties.priority == assigned:
         properties.priority = original
-    _rename_deaths(headers, queue, work)
+    _restore_deaths(headers, queue, work)
+
+
+def _is_back(method: Any) -> bool:
+    return isinstance(method.exchange, str) and method.exchange.startswith(_BACK_PREFIX)
 
 
 def _text(headers: dict[str, Any], name: str, default: str) -> str:
@@ -45,28 +66,60 @@ def _priorities(headers: dict[str, Any]) -> tuple[int | None, int | None]:
     return (int(match[1]), int(match[2])) if match and int(match[1]) <= 255 else (None, None)
 
 
-def _rename_deaths(headers: dict[str, Any], queue: str, work: str) -> None:
+def _restore_deaths(headers: dict[str, Any], queue: str, work: str, is_back: bool = False) -> None:
+    """Gives a job the x-death that it would have without the work queue."""
     deaths = headers.get("x-death")
-    if isinstance(deaths, list) and any(_died_in(death, work) for death in deaths):
-        headers["x-death"] = _merged([{**death, "queue": queue} if _died_in(death, work) else death for death in deaths], queue)
+    if isinstance(deaths, list) and deaths:
+        is_complete = _field(deaths[0], "x-harbinger-carried") is not None or not isinstance(headers.get(_CARRIED), list)
+        earlier = [] if is_complete else headers.pop(_CARRIED)  # removed, so that it is never added twice
+        if is_back and _is_at_delivery_limit(headers):
+            deaths = deaths[1:]
+        deaths = _without_repeats(deaths, queue, work, headers.get("x-first-death-queue") == queue)
+        headers["x-death"] = _merged([{**death, "queue": queue} if _field(death, "queue") == work else death
+                                      for death in deaths + earlier])
+        if not headers["x-death"]:
+            for name in _DEATH_HEADERS:
+                headers.pop(name, None)
     for name in "x-first-death-queue", "x-last-death-queue":
         if headers.get(name) == work:
             headers[name] = queue
 
 
-def _died_in(death: object, queue: str) -> bool:
-    return isinstance(death, dict) and death.get("queue") == queue
+def _field(death: object, name: str) -> Any:
+    return death.get(name) if isinstance(death, dict) else None
 
 
-def _merged(deaths: list[Any], queue: str) -> list[Any]:
-    """RabbitMQ keeps one entry for each queue and reason, so the counts of a job that died in both queues are added up."""
-    merged = []
-    by_reason: dict[str, Any] = {}
-    for death in deaths:
-        is_countable = _died_in(death, queue) and isinstance(death.get("reason"), str) and isinstance(death.get("count"), int)
-        latest = by_reason.setdefault(death["reason"], death) if is_countable else death
-        if latest is death:
-            merged.append(death)
-        else:
-            latest["count"] = type(latest["count"])(latest["count"] + death["count"])  # pika's type keeps the field's width
-    return merged
+def _is_at_delivery_limit(headers: dict[str, Any]) -> bool:
+    deaths = headers.get("x-death")
+    return isinstance(deaths, list) and bool(deaths) and _field(deaths[0], "reason") == "delivery_limit"
+
+
+def _without_repeats(deaths: list[Any], queue: str, work: str, began_in_intake: bool) -> list[Any]:
+    """A job that came back from the work queue was rejected in the intake too, so each such death is listed twice.
+
+    The intake's entry then names the exchange of the way back, unless the job had died there before. The order of the entries
+    shows nothing, because RabbitMQ 3 shuffles all but the first.
+    """
+    counted = [death for death in deaths if isinstance(_field(death, "count"), int)]
+    repeat = next((death for death in counted if (death.get("queue"), death.get("reason")) == (queue, "rejected")), None)
+    if repeat is None or not (began_in_intake or str(repeat.get("exchange")).startswith(_BACK_PREFIX)):
+        return deaths
+    in_work = [death for death in counted if death.get("queue") == work]
+    gone = [death for death in in_work if death.get("reason") in ("rejected", "delivery_limit")]
+    n_other = sum(death["count"] for death in in_work if death not in gone)  # such as expiries, which are no rejections
+    if n_other >= repeat["count"]:
+        gone.append(repeat)
+    else:
+        repeat["count"] = type(repeat["count"])(repeat["count"] - n_other)
+    return [death for death in deaths if death not in gone]
+
+
+def _merged(deaths: list[Any]) -> list[Any]:
+    """RabbitMQ keeps one entry for each queue and reason, with the total count, and the time and address of the first death."""
+    merged: dict[object, Any] = {}
+    for place, death in enumerate(deaths):
+        queue, reason, count = (_field(death, name) for name in ("queue", "reason", "count"))
+        key = (queue, reason) if isinstance(queue, str) and isinstance(reason, str) and isinstance(count, int) else place
+        # pika's type keeps the field's width.
+        merged[key] = {**death, "count": type(count)(count + merged[key]["count"])} if key in merged else death
+    return list(merged.values())
