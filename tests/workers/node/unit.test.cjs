@@ -77,7 +77,7 @@ test('a random list of queues is refused, or has only distinct names', () => {
 test("a returned job gets the producer's priority, unless it was given a new one", () => {
   for (const [priority, expected] of [[5, 1], [9, 9]]) {
     const properties = { priority, headers: { 'x-harbinger-priority': '1/5' } };
-    restoreReturned({ properties }, ROUTE);
+    restoreReturned({ fields: {}, properties }, ROUTE);
     assert.equal(properties.priority, expected);
   }
 });
@@ -85,7 +85,7 @@ test("a returned job gets the producer's priority, unless it was given a new one
 test('deaths in both queues are added up', () => {
   const death = (queue, count, reason = 'rejected') => ({ queue, count, reason });
   const headers = { 'x-death': [death('retry', 5), death('work', 2), death('jobs', 3), death('work', 1, 'expired')] };
-  restoreReturned({ properties: { headers } }, ROUTE);
+  restoreReturned({ fields: {}, properties: { headers } }, ROUTE);
   assert.deepEqual(headers['x-death'], [death('retry', 5), death('jobs', 5), death('jobs', 1, 'expired')]);
 });
 

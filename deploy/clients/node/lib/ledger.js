@@ -51,6 +51,10 @@ class Ledger {
     return this.#slots;
   }
 
+  get isRecovering() {
+    return this.#pendingRecovers > 0;
+  }
+
   get canRelease() {
     return this.#readyWindow() !== undefined;
   }

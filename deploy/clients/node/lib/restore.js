@@ -6,6 +6,9 @@
 
 // Ids are percent-encoded. The bound keeps a batch of reports within the size that the daemon accepts.
 const VALID_ID = /^[ -~]{1,1024}$/;
+const BACK_PREFIX = 'harbinger.back.'; // of the exchange through which a work queue dead-letters to its intake
+const CARRIED = 'x-harbinger-deaths'; // on RabbitMQ 4, the x-death of a job's earlier rounds
+const DEATH_HEADERS = ['x-death', ...['exchange', 'queue', 'reason'].flatMap((part) => [`x-first-death-${part}`, `x-last-death-${part}`])];
 
 /** @param {unknown} value */
 function text(value) {
@@ -18,31 +21,80 @@ function priorities(headers) {
   return match && Number(match[1]) <= 255 ? { producer: Number(match[1]), work: Number(match[2]) } : undefined;
 }
 
+/** @param {Message} message */
+function isBack({ fields }) {
+  return text(fields.exchange)?.startsWith(BACK_PREFIX) ?? false;
+}
+
+/** @param {Table} headers */
+function isAtDeliveryLimit(headers) {
+  return Array.isArray(headers['x-death']) && headers['x-death'][0]?.reason === 'delivery_limit';
+}
+
 /**
- * RabbitMQ keeps one entry for each queue and reason, so the counts of a job that died in both queues are added up.
- * @param {Table} headers
+ * Whether a delivery from the intake has died in the work queue. The work queue's delivery limit does not end a job, because the
+ * intake's may be higher.
+ * @param {Message} message
+ */
+function isDead(message) {
+  return isBack(message) && !isAtDeliveryLimit(message.properties.headers ?? {});
+}
+
+/**
+ * A job that came back from the work queue was rejected in the intake too, so each such death is listed twice.
+ *
+ * The intake's entry then names the exchange of the way back, unless the job had died there before. The order of the entries shows
+ * nothing, because RabbitMQ 3 shuffles all but the first.
+ * @param {any[]} deaths
+ * @param {Route} route
+ * @param {boolean} beganInIntake
+ */
+function withoutRepeats(deaths, { queue, work }, beganInIntake) {
+  const counted = deaths.filter((death) => typeof death?.count === 'number');
+  const repeat = counted.find((death) => death.queue === queue && death.reason === 'rejected');
+  if (!repeat || !(beganInIntake || text(repeat.exchange)?.startsWith(BACK_PREFIX))) return deaths;
+  const gone = new Set();
+  for (const death of counted.filter((each) => each.queue === work)) {
+    if (death.reason === 'rejected' || death.reason === 'delivery_limit') gone.add(death);
+    else repeat.count -= death.count; // such as expiries, which are no rejections
+  }
+  if (repeat.count <= 0) gone.add(repeat);
+  return deaths.filter((death) => !gone.has(death));
+}
+
+/**
+ * RabbitMQ keeps one entry for each queue and reason, with the total count, and the time and address of the first death.
+ * @param {any[]} deaths
+ */
+function merged(deaths) {
+  const byKey = new Map();
+  deaths.forEach((death, place) => {
+    const isCountable = typeof death?.queue === 'string' && typeof death.reason === 'string' && typeof death.count === 'number';
+    const key = isCountable ? JSON.stringify([death.queue, death.reason]) : place;
+    byKey.set(key, byKey.has(key) ? { ...death, count: death.count + byKey.get(key).count } : death);
+  });
+  return [...byKey.values()];
+}
+
+/**
+ * Gives a job the x-death that it would have without the work queue.
+ * @param {Message} message
  * @param {Route} route
  */
-function restoreDeaths(headers, { queue, work }) {
+function restoreDeaths(message, { queue, work }) {
+  const headers = message.properties.headers ?? {};
+  const { 'x-death': given, [CARRIED]: carried } = headers;
+  if (Array.isArray(given) && given.length > 0) {
+    const earlier = given[0]?.['x-harbinger-carried'] === undefined && Array.isArray(carried) ? carried : [];
+    if (earlier === carried) delete headers[CARRIED]; // so that it is never added twice
+    const latest = isBack(message) && isAtDeliveryLimit(headers) ? given.slice(1) : given;
+    const deaths = withoutRepeats(latest, { queue, work }, headers['x-first-death-queue'] === queue).concat(earlier);
+    headers['x-death'] = merged(deaths.map((death) => (death?.queue === work ? { ...death, queue } : death)));
+    if (deaths.length === 0) DEATH_HEADERS.forEach((name) => delete headers[name]);
+  }
   for (const name of ['x-first-death-queue', 'x-last-death-queue']) {
     if (headers[name] === work) headers[name] = queue;
   }
-  const deaths = headers['x-death'];
-  if (!Array.isArray(deaths) || !deaths.some((death) => death?.queue === work)) return;
-  const merged = [];
-  const byReason = new Map();
-  for (const death of deaths) {
-    if (death?.queue === work) death.queue = queue;
-    if (death?.queue !== queue || typeof death.count !== 'number') {
-      merged.push(death);
-    } else if (byReason.has(death.reason)) {
-      byReason.get(death.reason).count += death.count;
-    } else {
-      byReason.set(death.reason, death);
-      merged.push(death);
-    }
-  }
-  headers['x-death'] = merged;
 }
 
 /**
@@ -51,14 +103,15 @@ function restoreDeaths(headers, { queue, work }) {
  * @param {Route} route
  * @returns {string | undefined} the id for the job's report
  */
-function restoreForwarded({ fields, properties }, route) {
+function restoreForwarded(message, route) {
+  restoreDeaths(message, route);
+  const { fields, properties } = message;
   const headers = properties.headers ?? {};
   fields.exchange = text(headers['x-harbinger-exchange']) ?? '';
   fields.routingKey = text(headers['x-harbinger-routing-key']) ?? route.queue;
   properties.priority = priorities(headers)?.producer;
   properties.userId ??= text(headers['x-harbinger-user-id']);
   if (Array.isArray(headers['x-harbinger-cc'])) headers.CC = headers['x-harbinger-cc'];
-  restoreDeaths(headers, route);
   return text(headers['x-harbinger-id'])?.match(VALID_ID)?.[0];
 }
 
@@ -67,11 +120,16 @@ function restoreForwarded({ fields, properties }, route) {
  * @param {Message} message
  * @param {Route} route
  */
-function restoreReturned({ properties }, route) {
+function restoreReturned(message, route) {
+  if (isBack(message)) {
+    restoreForwarded(message, route);
+    return;
+  }
+  const { properties } = message;
   const headers = properties.headers ?? {};
   const known = priorities(headers);
   if (known && known.work === properties.priority) properties.priority = known.producer;
-  restoreDeaths(headers, route);
+  restoreDeaths(message, route);
 }
 
-module.exports = { restoreForwarded, restoreReturned };
+module.exports = { isDead, restoreForwarded, restoreReturned };

@@ -8,7 +8,7 @@ const { setTimeout: sleep } = require('node:timers/promises');
 const { Ledger } = require('./ledger.js');
 const { isOpen, writeBuffered } = require('./library.js');
 const { Pace } = require('./pace.js');
-const { restoreForwarded, restoreReturned } = require('./restore.js');
+const { isDead, restoreForwarded, restoreReturned } = require('./restore.js');
 const { ignore, warnOnce, warnUnordered } = require('./warnings.js');
 
 /** @import { Window } from './ledger.js' */
@@ -90,6 +90,8 @@ class ChannelTap {
   #pairs = new Map();
   /** @type {Set<string>} */
   #noAckTags = new Set();
+  /** @type {Map<string, { queue: string, work: string }>} the consumers of listed queues that must not get a twin, by tag */
+  #unpaired = new Map();
 
   /**
    * @param {BaseChannel} channel
@@ -166,9 +168,39 @@ class ChannelTap {
   dispatchMessage(fields, message) {
     const pair = this.#pairs.get(fields.consumerTag);
     if (pair) return message ? this.#onDelivery(pair, message) : this.#onServerCancel(pair, fields);
-    if (!message) this.#noAckTags.delete(fields.consumerTag);
-    else if (!this.#noAckTags.has(fields.consumerTag)) this.#ledger.pass(fields.deliveryTag, performance.now());
+    if (message) return this.#onUnpairedDelivery(fields, message);
+    this.#forgetUnpaired(fields.consumerTag);
     return this.#wire.dispatchMessage(fields, message);
+  }
+
+  /**
+   * A dead job that was acked automatically cannot be rejected. Hiding it would lose it, so the application gets it.
+   * @param {Fields} fields
+   * @param {Message} message
+   */
+  #onUnpairedDelivery(fields, message) {
+    const route = this.#unpaired.get(fields.consumerTag);
+    const isAcked = this.#noAckTags.has(fields.consumerTag);
+    if (route && !isAcked && isDead(message)) return this.#rejectDead(message);
+    if (route) restoreReturned(message, route);
+    if (!isAcked) this.#ledger.pass(fields.deliveryTag, performance.now());
+    return this.#wire.dispatchMessage(fields, message);
+  }
+
+  /** @param {string} tag */
+  #forgetUnpaired(tag) {
+    this.#noAckTags.delete(tag);
+    this.#unpaired.delete(tag);
+  }
+
+  /**
+   * The ledger never sees a dead job. Its rejection precedes the ack of any later delivery, so no multiple ack can cover it.
+   * A pending basic.recover requeues the job instead, after which RabbitMQ does not know its tag.
+   * @param {Message} message
+   */
+  #rejectDead({ fields: { deliveryTag } }) {
+    if (this.#ledger.isRecovering || !isOpen(this.#channel)) return;
+    this.#wire.sendImmediately(this.#defs.BasicReject, { deliveryTag, requeue: false });
   }
 
   /**
@@ -217,6 +249,7 @@ class ChannelTap {
     this.#usePrefetch(this.#askedPrefetch);
     return this.#wire.sendOrEnqueue(this.#defs.BasicConsume, fields, before(reply, (frame) => {
       if (fields.noAck) this.#noAckTags.add(frame.fields.consumerTag);
+      if (work) this.#unpaired.set(frame.fields.consumerTag, { queue: fields.queue, work });
     }));
   }
 
@@ -352,7 +385,7 @@ class ChannelTap {
       this.#stopTwin(known);
     }
     this.#wire.sendOrEnqueue(this.#defs.BasicCancel, fields, before(reply, () => {
-      this.#noAckTags.delete(fields.consumerTag);
+      this.#forgetUnpaired(fields.consumerTag);
       const pair = this.#pairs.get(fields.consumerTag);
       if (pair && pair === known) this.#forget(pair);
       else if (pair) this.#retire(pair); // the application cancelled before RabbitMQ had confirmed the consumer
@@ -397,6 +430,10 @@ class ChannelTap {
    */
   #onDelivery(pair, message) {
     const { fields } = message;
+    if (fields.consumerTag === pair.tag && isDead(message)) {
+      this.#rejectDead(message);
+      return;
+    }
     let id;
     if (fields.consumerTag !== pair.tag) id = restoreForwarded(message, pair);
     else restoreReturned(message, pair);
