@@ -4,6 +4,7 @@ import com.rabbitmq.client.Channel;
 import com.rabbitmq.client.Recoverable;
 import com.rabbitmq.client.RecoveryListener;
 import java.io.IOException;
+import java.util.Collection;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
 
@@ -38,8 +39,9 @@ final class ChannelState implements RecoveryListener {
         String work = connection.settings.workQueues.get(call.queue);
         boolean paired = work != null && allowsTwin(call);
         int prefetch = paired ? connection.settings.limit(askedPrefetch) : askedPrefetch;
+        Route route = work == null ? null : new Route(call.queue, work);
         SerialConsumer consumer = paired
-            ? new PairedConsumer(this, call, new Route(call.queue, work), prefetch) : new SerialConsumer(this, call);
+            ? new PairedConsumer(this, call, route, prefetch) : new SerialConsumer(this, call, route);
         current.usePrefetch(prefetch);
         String tag = channel.basicConsume(call.queue, call.autoAck, call.tag, call.noLocal, call.exclusive,
             paired ? call.loweredArguments() : call.arguments, consumer);
@@ -57,6 +59,10 @@ final class ChannelState implements RecoveryListener {
         consumer.beforeCancel();
         channel.basicCancel(tag);
         consumer.afterCancel();
+    }
+
+    Collection<SerialConsumer> consumers() {
+        return consumers.values();
     }
 
     void forget(String tag, SerialConsumer consumer) {

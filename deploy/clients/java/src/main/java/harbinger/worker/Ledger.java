@@ -21,6 +21,9 @@ import java.util.concurrent.TimeUnit;
  *
  * <p>Jobs that the application has seen may still wait in a queue of its own. So a job counts as running once it is among the
  * {@code slots} oldest. An ack for a younger job shows that there are more slots.
+ *
+ * <p>Dead jobs belong to no account and take no slot. In a transaction, their rejection needs a commit, which must not include
+ * half of the application's work. So they wait while the transaction has any.
  */
 final class Ledger {
     /** The slots have had time to grow after this many reports. */
@@ -100,7 +103,11 @@ final class Ledger {
     private final TreeMap<Long, Job> waiting = new TreeMap<>();
     /** Settled in the open transaction. RabbitMQ counts them against the prefetch until the commit. */
     private final List<Job> uncommitted = new ArrayList<>();
+    /** The tags that are still to be rejected. */
+    private final List<Long> dead = new ArrayList<>();
     private boolean transactional;
+    /** The application has published or settled in the open transaction. */
+    private boolean openWork;
     private boolean everPaired;
     private int slots = 1;
     private long lastPlace;
@@ -204,6 +211,29 @@ final class Ledger {
         show(job, now);
     }
 
+    synchronized void noteDead(long tag) {
+        dead.add(tag);
+    }
+
+    /** Returns the dead jobs' tags, which the caller must reject. */
+    synchronized List<Long> takeDead() {
+        List<Long> tags = new ArrayList<>(dead);
+        dead.clear();
+        return tags;
+    }
+
+    synchronized boolean isTransactional() {
+        return transactional;
+    }
+
+    synchronized void noteWork() {
+        openWork = transactional;
+    }
+
+    synchronized boolean mayRejectDead() {
+        return !dead.isEmpty() && !openWork;
+    }
+
     synchronized boolean hasNext() {
         return readyAccount() != null;
     }
@@ -235,7 +265,8 @@ final class Ledger {
             return new Settlement(Collections.singletonList(tag), multiple, null);
         }
         List<Job> jobs = multiple ? coveredBy(named) : Collections.singletonList(named);
-        boolean split = multiple && everPaired && !brokerAgrees(named, jobs);
+        boolean split = multiple && (!dead.isEmpty() || everPaired && !brokerAgrees(named, jobs));
+        noteWork();
         while (ok && !multiple && waiting.containsKey(named.place)) {
             startOldest();
             slots = Math.max(slots, running.size());
@@ -260,6 +291,7 @@ final class Ledger {
     synchronized void commit() {
         uncommitted.forEach(Ledger::refund);
         uncommitted.clear();
+        openWork = false;
     }
 
     /** The jobs are unsettled again, but are not reported twice. */
@@ -270,6 +302,7 @@ final class Ledger {
             running.put(job.place, job);
         }
         uncommitted.clear();
+        openWork = false;
     }
 
     /** A basic.recover requeues every job, including those that arrive until resume() is called at the recover-ok. */
@@ -277,6 +310,7 @@ final class Ledger {
         accounts.forEach(account -> account.pendingRecovers++);
         holding.forEach(account -> account.held.clear());
         holding.clear();
+        dead.clear();
         seen.values().forEach(Ledger::refund);
         seen.clear();
         running.clear();

@@ -6,7 +6,6 @@ import com.rabbitmq.client.Envelope;
 
 /** The application's consumer of a listed queue. In each session it has a twin, and gets the jobs of both through the ledger. */
 final class PairedConsumer extends SerialConsumer {
-    private final Route route;
     private final int firstPrefetch;
     private final Thread subscriber = Thread.currentThread();
     private volatile Thread handlerThread;
@@ -16,8 +15,7 @@ final class PairedConsumer extends SerialConsumer {
     private boolean cancelRequested;
 
     PairedConsumer(ChannelState state, ConsumeCall call, Route route, int prefetch) {
-        super(state, call);
-        this.route = route;
+        super(state, call, route);
         firstPrefetch = prefetch;
     }
 
@@ -63,7 +61,11 @@ final class PairedConsumer extends SerialConsumer {
 
     @Override
     public void handleDelivery(String tag, Envelope envelope, AMQP.BasicProperties properties, byte[] body) {
-        receive(twin, null, new Delivery(envelope, route.fromIntake(properties), body));
+        if (Route.isDead(envelope, properties)) {
+            twin.session.rejectDead(this, envelope.getDeliveryTag());
+        } else {
+            receive(twin, null, route.fromIntake(envelope, properties, body));
+        }
     }
 
     /** Takes a delivery from either queue. One from a closed channel is dropped, because RabbitMQ has requeued it. */

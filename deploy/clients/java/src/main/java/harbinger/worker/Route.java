@@ -5,7 +5,10 @@ import com.rabbitmq.client.Delivery;
 import com.rabbitmq.client.Envelope;
 import com.rabbitmq.client.LongString;
 import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.Collections;
 import java.util.HashMap;
+import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.regex.Matcher;
@@ -14,6 +17,11 @@ import java.util.regex.Pattern;
 /** A listed queue and its work queue. It undoes what the detour has changed in a job, and ignores malformed headers. */
 final class Route {
     private static final String ID = "x-harbinger-id";
+    /** Begins the name of the exchange through which a work queue dead-letters to its intake. */
+    private static final String BACK_PREFIX = "harbinger.back.";
+    /** On RabbitMQ 4, the x-death of a job's earlier rounds. */
+    private static final String CARRIED = "x-harbinger-deaths";
+    private static final Pattern DEATH_HEADERS = Pattern.compile("x-death|x-(first|last)-death-(exchange|queue|reason)");
     private static final int MAX_ID_LENGTH = 2048;
     private static final int MAX_PRIORITY = 255;
     private static final Pattern PRIORITIES = Pattern.compile("([0-9]{1,3})/([0-9]{1,3})");
@@ -32,9 +40,18 @@ final class Route {
         return id.isEmpty() || id.length() > MAX_ID_LENGTH ? null : id;
     }
 
+    /**
+     * Whether a delivery from the intake has died in the work queue. The work queue's delivery limit does not end a job, because
+     * the intake's may be higher.
+     */
+    static boolean isDead(Envelope envelope, AMQP.BasicProperties properties) {
+        return isBack(envelope) && !isAtDeliveryLimit(properties);
+    }
+
     Delivery fromWorkQueue(Envelope envelope, AMQP.BasicProperties properties, byte[] body) {
-        Map<String, Object> headers = properties.getHeaders() == null ? new HashMap<>() : withDeathsRenamed(properties);
-        boolean forwarded = headers.containsKey(ID) || envelope.getExchange().equals("harbinger.to." + work);
+        boolean back = isBack(envelope);
+        Map<String, Object> headers = properties.getHeaders() == null ? new HashMap<>() : withDeathsRestored(properties, back);
+        boolean forwarded = back || headers.containsKey(ID) || envelope.getExchange().equals("harbinger.to." + work);
         String routingKey = work.equals(envelope.getRoutingKey()) ? queue : envelope.getRoutingKey();
         Envelope original = new Envelope(envelope.getDeliveryTag(), envelope.isRedeliver(),
             text(headers.get("x-harbinger-exchange"), forwarded ? "" : envelope.getExchange()),
@@ -49,12 +66,17 @@ final class Route {
             .build(), body);
     }
 
+    Delivery fromIntake(Envelope envelope, AMQP.BasicProperties properties, byte[] body) {
+        return isBack(envelope) ? fromWorkQueue(envelope, properties, body)
+            : new Delivery(envelope, fromIntake(properties), body);
+    }
+
     /** A job that was dead-lettered from the work queue can return through the intake while the daemon is down. */
     AMQP.BasicProperties fromIntake(AMQP.BasicProperties properties) {
         if (properties.getHeaders() == null) {
             return properties;
         }
-        Map<String, Object> headers = withDeathsRenamed(properties);
+        Map<String, Object> headers = withDeathsRestored(properties, false);
         Integer priority = properties.getPriority();
         boolean assigned = priority != null && priority.equals(priority(headers, 2));
         return properties.builder().headers(headers).priority(assigned ? priority(headers, 1) : priority).build();
@@ -67,36 +89,98 @@ final class Route {
         return priority == null || priority > MAX_PRIORITY ? null : priority;
     }
 
-    private Map<String, Object> withDeathsRenamed(AMQP.BasicProperties properties) {
+    /** Returns the headers with the x-death that the job would have without the work queue. */
+    private Map<String, Object> withDeathsRestored(AMQP.BasicProperties properties, boolean back) {
         Map<String, Object> headers = new HashMap<>(properties.getHeaders());
+        List<?> given = deaths(properties);
+        if (!given.isEmpty()) {
+            List<Object> deaths = new ArrayList<>(given.subList(back && isAtDeliveryLimit(properties) ? 1 : 0, given.size()));
+            removeRepeats(deaths, queue.equals(text(headers.get("x-first-death-queue"), null)));
+            if (field(given.get(0), "x-harbinger-carried") == null && headers.get(CARRIED) instanceof List) {
+                deaths.addAll((List<?>) headers.remove(CARRIED)); // removed, so that it is never added twice
+            }
+            headers.put("x-death", renamedAndMerged(deaths));
+            if (deaths.isEmpty()) {
+                headers.keySet().removeIf(name -> DEATH_HEADERS.matcher(name).matches());
+            }
+        }
         headers.computeIfPresent("x-first-death-queue", (key, name) -> rename(name));
         headers.computeIfPresent("x-last-death-queue", (key, name) -> rename(name));
-        if (headers.get("x-death") instanceof List) {
-            headers.put("x-death", renameDeaths((List<?>) headers.get("x-death")));
-        }
         return headers;
     }
 
-    /** RabbitMQ keeps one entry for each queue and reason, so deaths in both queues are added up in the newer entry. */
-    private List<Object> renameDeaths(List<?> deaths) {
-        List<Object> result = new ArrayList<>();
-        Map<String, Map<Object, Object>> byReason = new HashMap<>();
+    /**
+     * A job that came back from the work queue was rejected in the intake too, so each such death is listed twice.
+     *
+     * <p>The intake's entry then names the exchange of the way back, unless the job had died there before. The order of the
+     * entries shows nothing, because RabbitMQ 3 shuffles all but the first.
+     */
+    private void removeRepeats(List<Object> deaths, boolean beganInIntake) {
+        Object repeat = deaths.stream().filter(death -> diedIn(death, queue) && hasReason(death, "rejected"))
+            .findFirst().orElse(null);
+        if (repeat == null || !(beganInIntake || text(field(repeat, "exchange"), "").startsWith(BACK_PREFIX))) {
+            return;
+        }
+        deaths.removeIf(death -> diedIn(death, work) && (hasReason(death, "rejected") || hasReason(death, "delivery_limit")));
+        // The others, such as expiries, are no rejections.
+        long others = deaths.stream().filter(death -> diedIn(death, work)).mapToLong(Route::count).sum();
+        if (others >= count(repeat)) {
+            deaths.remove(repeat);
+        } else if (others > 0) {
+            Map<Object, Object> entry = new HashMap<>((Map<?, ?>) repeat);
+            entry.put("count", count(repeat) - others);
+            deaths.set(deaths.indexOf(repeat), entry);
+        }
+    }
+
+    private static boolean diedIn(Object death, String name) {
+        return name.equals(text(field(death, "queue"), null)) && field(death, "count") instanceof Number;
+    }
+
+    private static boolean hasReason(Object death, String reason) {
+        return reason.equals(text(field(death, "reason"), null));
+    }
+
+    private static long count(Object death) {
+        return ((Number) field(death, "count")).longValue();
+    }
+
+    /** RabbitMQ keeps one entry for each queue and reason, with the total count, and the time and address of the first death. */
+    private List<Object> renamedAndMerged(List<Object> deaths) {
+        Map<Object, Object> merged = new LinkedHashMap<>();
         for (Object death : deaths) {
-            Object name = death instanceof Map ? rename(((Map<?, ?>) death).get("queue")) : null;
-            if (!queue.equals(text(name, null))) {
-                result.add(death);
+            if (!(death instanceof Map)) {
+                merged.put(new Object(), death);
                 continue;
             }
             Map<Object, Object> entry = new HashMap<>((Map<?, ?>) death);
-            entry.put("queue", name);
-            Map<Object, Object> newer = byReason.putIfAbsent(text(entry.get("reason"), ""), entry);
-            if (newer != null && newer.get("count") instanceof Number && entry.get("count") instanceof Number) {
-                newer.put("count", ((Number) newer.get("count")).longValue() + ((Number) entry.get("count")).longValue());
-            } else {
-                result.add(entry);
+            entry.computeIfPresent("queue", (key, name) -> rename(name));
+            List<String> names = Arrays.asList(text(entry.get("queue"), null), text(entry.get("reason"), null));
+            boolean countable = entry.get("count") instanceof Number && !names.contains(null);
+            Object newer = merged.put(countable ? names : new Object(), entry);
+            if (newer != null) {
+                entry.put("count", count(newer) + count(entry));
             }
         }
-        return result;
+        return new ArrayList<>(merged.values());
+    }
+
+    private static boolean isBack(Envelope envelope) {
+        return envelope.getExchange().startsWith(BACK_PREFIX);
+    }
+
+    private static boolean isAtDeliveryLimit(AMQP.BasicProperties properties) {
+        List<?> deaths = deaths(properties);
+        return !deaths.isEmpty() && hasReason(deaths.get(0), "delivery_limit");
+    }
+
+    private static List<?> deaths(AMQP.BasicProperties properties) {
+        Object deaths = field(properties.getHeaders(), "x-death");
+        return deaths instanceof List ? (List<?>) deaths : Collections.emptyList();
+    }
+
+    private static Object field(Object table, String name) {
+        return table instanceof Map ? ((Map<?, ?>) table).get(name) : null;
     }
 
     private Object rename(Object name) {

@@ -3,21 +3,25 @@ package harbinger.worker;
 import com.rabbitmq.client.AMQP;
 import com.rabbitmq.client.Channel;
 import com.rabbitmq.client.Consumer;
+import com.rabbitmq.client.Delivery;
 import com.rabbitmq.client.Envelope;
 import com.rabbitmq.client.ShutdownSignalException;
 import java.io.IOException;
 
 /**
- * Passes a consumer's callbacks on unchanged. Even a consumer without a twin needs this, because a listed queue may share its
+ * Passes a consumer's callbacks on. Even a consumer without a twin needs this, because a listed queue may share its
  * channel: the callbacks of both must stay serial, and a multiple ack covers the jobs of both.
  */
 class SerialConsumer implements Consumer {
     final ChannelState state;
     final ConsumeCall call;
+    /** Null unless the queue is listed. */
+    final Route route;
 
-    SerialConsumer(ChannelState state, ConsumeCall call) {
+    SerialConsumer(ChannelState state, ConsumeCall call, Route route) {
         this.state = state;
         this.call = call;
+        this.route = route;
     }
 
     /** RabbitMQ has accepted the consumer. This may be called twice for one session. */
@@ -36,15 +40,22 @@ class SerialConsumer implements Consumer {
     @Override
     public void handleDelivery(String tag, Envelope envelope, AMQP.BasicProperties properties, byte[] body) throws IOException {
         Session session = state.session();
+        // A dead job that was acked automatically cannot be rejected. Hiding it would lose it, so the application gets it.
+        if (route != null && !call.autoAck && Route.isDead(envelope, properties)) {
+            session.rejectDead(this, envelope.getDeliveryTag());
+            return;
+        }
+        Delivery job = route == null ? new Delivery(envelope, properties, body) : route.fromIntake(envelope, properties, body);
+        Session.Action handler = () -> call.consumer.handleDelivery(tag, job.getEnvelope(), job.getProperties(), body);
         if (session.isEarlier(envelope.getDeliveryTag())) {
-            call.consumer.handleDelivery(tag, envelope, properties, body);
+            handler.run();
             return;
         }
         session.dispatch(() -> {
             if (!call.autoAck) {
                 session.ledger.passed(envelope.getDeliveryTag(), System.nanoTime());
             }
-            guard(session, tag, "handleDelivery", () -> call.consumer.handleDelivery(tag, envelope, properties, body));
+            guard(session, tag, "handleDelivery", handler);
         });
     }
 
@@ -61,7 +72,7 @@ class SerialConsumer implements Consumer {
 
     @Override
     public void handleRecoverOk(String tag) {
-        state.session().ledger.recovered();
+        state.session().recovered(this);
         dispatch(tag, "handleRecoverOk", () -> call.consumer.handleRecoverOk(tag));
     }
 

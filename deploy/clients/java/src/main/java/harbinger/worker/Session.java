@@ -4,6 +4,8 @@ import com.rabbitmq.client.AMQP;
 import com.rabbitmq.client.Channel;
 import com.rabbitmq.client.ShutdownSignalException;
 import java.io.IOException;
+import java.util.ArrayList;
+import java.util.List;
 import java.util.concurrent.RejectedExecutionException;
 import java.util.concurrent.locks.ReentrantLock;
 
@@ -11,12 +13,17 @@ import java.util.concurrent.locks.ReentrantLock;
  * A channel from its opening to its end; automatic recovery starts a new session. It carries out what the ledger decides.
  *
  * <p>The locks are taken in the order callbacks, control, settling. An ack needs only the last, so it never waits for a handler.
- * It waits for a reply from RabbitMQ only while a twin is replaced.
+ * It waits for a reply from RabbitMQ only while a twin is replaced or a transaction ends.
  */
 final class Session {
     /** A call of the application or of the client. */
     interface Action {
         void run() throws IOException;
+    }
+
+    /** A call that is passed on to the client. */
+    interface Call {
+        Object run() throws Throwable;
     }
 
     /** Sends an ack, a nack or a reject. */
@@ -34,6 +41,8 @@ final class Session {
     private final ReentrantLock callbacks = new ReentrantLock();
     /** Sends acks in the ledger's order. Otherwise a multiple ack could overtake a requeue, and lose that job. */
     private final ReentrantLock settling = new ReentrantLock();
+    /** Has a consumer once for each recover-ok that it has yet to get. Guarded by the settling lock. */
+    private final List<SerialConsumer> recovering = new ArrayList<>();
     private final ChannelState state;
     private final long tagOffset;
     private int sentPrefetch;
@@ -138,10 +147,43 @@ final class Session {
         }
     }
 
+    /** In a transaction, a publish takes the settling lock, so that it cannot slip into the commit for a dead job. */
+    Object publish(Call publish) throws Throwable {
+        if (!ledger.isTransactional()) {
+            return publish.run();
+        }
+        settling.lock();
+        try {
+            ledger.noteWork();
+            return publish.run();
+        } finally {
+            settling.unlock();
+        }
+    }
+
     AMQP.Tx.CommitOk commit() throws IOException {
-        AMQP.Tx.CommitOk reply = bare.txCommit();
-        ledger.commit();
-        releaseLater();
+        settling.lock();
+        try {
+            sendRejections();
+            AMQP.Tx.CommitOk reply = bare.txCommit();
+            ledger.commit();
+            return reply;
+        } finally {
+            settling.unlock();
+            releaseLater();
+        }
+    }
+
+    AMQP.Tx.RollbackOk rollback() throws IOException {
+        AMQP.Tx.RollbackOk reply;
+        settling.lock();
+        try {
+            ledger.rollback();
+            reply = bare.txRollback();
+        } finally {
+            settling.unlock();
+        }
+        rejectDeadUnlessBusy();
         return reply;
     }
 
@@ -149,8 +191,53 @@ final class Session {
         settling.lock();
         try {
             ledger.recoverRequested();
+            recovering.addAll(state.consumers());
         } finally {
             settling.unlock();
+        }
+    }
+
+    void recovered(SerialConsumer consumer) {
+        settling.lock();
+        try {
+            ledger.recovered();
+            recovering.remove(consumer);
+        } finally {
+            settling.unlock();
+        }
+    }
+
+    /** A pending basic.recover or a closed channel requeues the job instead, after which RabbitMQ does not know its tag. */
+    void rejectDead(SerialConsumer consumer, long tag) {
+        settling.lock();
+        try {
+            if (!isEarlier(tag) && !recovering.contains(consumer)) {
+                ledger.noteDead(tag);
+            }
+        } finally {
+            settling.unlock();
+        }
+        rejectDeadUnlessBusy();
+    }
+
+    private void rejectDeadUnlessBusy() {
+        if (!ledger.mayRejectDead()) {
+            return;
+        }
+        quietly(() -> withoutAcks(() -> {
+            if (ledger.mayRejectDead()) {
+                sendRejections();
+                if (ledger.isTransactional()) {
+                    bare.txCommit();
+                }
+            }
+        }));
+    }
+
+    /** The caller holds the settling lock. */
+    private void sendRejections() throws IOException {
+        for (long tag : ledger.takeDead()) {
+            bare.basicReject(tag, false);
         }
     }
 

@@ -33,8 +33,9 @@ final class WrappedChannel extends Wrapper<Channel> {
             case "txCommit":
                 return state.session().commit();
             case "txRollback":
-                state.session().ledger.rollback();
-                return forward(method, args);
+                return state.session().rollback();
+            case "basicPublish":
+                return state.session().publish(() -> forward(method, args));
             case "getConnection":
                 return state.connection.proxy();
             case "close":
