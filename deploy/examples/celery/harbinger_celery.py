@@ -59,6 +59,9 @@ MAX_NAME_BYTES = 255
 MAX_PRIORITY = 255
 MAX_PURGE_ROUNDS = 10  # a busy producer never lets the work queue stay empty
 MAX_LISTED_TASKS = 32  # the running tasks that a heartbeat names
+_BACK_PREFIX = "harbinger.back."  # of the exchange through which a work queue dead-letters to its intake
+_CARRIED = "x-harbinger-deaths"  # on RabbitMQ 4, the x-death of a job's earlier rounds
+_DEATH_HEADERS = ("x-death", *(f"x-{end}-death-{part}" for end in ("first", "last") for part in ("exchange", "queue", "reason")))
 
 logger = get_logger(__name__)
 _everywhere: dict[str, str] = {}  # from use_work_queues_everywhere()
@@ -552,9 +555,20 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
 
     def consume_intake(self, queue: Any, tag: str, callback: Callable[[Any], None], **options: Any) -> Any:
         def deliver(message: Any) -> None:
-            self.unordered_at = time.monotonic()
-            message.delivery_info["harbinger_intake"] = queue.name
+            headers = message.headers or {}
+            work = SHARED_WORK if queue.name == self.sharer else self.pairs[queue.name]
+            if not str(message.delivery_info.get("exchange")).startswith(_BACK_PREFIX):
+                self.unordered_at = time.monotonic()
+                message.delivery_info["harbinger_intake"] = queue.name
+                _restore_deaths(headers, queue.name, work)
+            elif no_ack or _is_at_delivery_limit(headers):  # it cannot be rejected, or the intake's limit may be higher
+                _restore_task(message, queue.name, work)
+            else:  # it has died in the work queue, and the intake's rules decide where it goes
+                queue.channel.basic_reject(message.delivery_tag, requeue=False)
+                return
             callback(message)
+
+        no_ack = queue.no_ack if options.get("no_ack") is None else options["no_ack"]
         return type(queue).consume(queue, tag, deliver, **options)
 
     def add_queue(self, c: Any, add: Callable[[Any], Any], queue: Any) -> Any:
@@ -728,12 +742,7 @@ def _consume(c: Any, intake: str, work: str, tag: str, callback: Callable[[Any],
     consumer = c.task_consumer
 
     def deliver(message: Any) -> None:
-        # Celery sends a retry to the address that the task came from. With the original address, it passes Harbinger again.
-        headers = message.headers or {}
-        message.delivery_info.update(exchange=headers.get("x-harbinger-exchange", ""),
-                                     routing_key=headers.get("x-harbinger-routing-key", intake), harbinger_intake=intake)
-        if "x-harbinger-id" in headers:
-            _restore_priority(message.properties, headers)
+        _restore_task(message, intake, work)
         callback(message)
 
     def forget() -> None:
@@ -742,6 +751,16 @@ def _consume(c: Any, intake: str, work: str, tag: str, callback: Callable[[Any],
 
     # Without on_cancel, Celery reconnects when the work queue is deleted or its node fails, and repeats unacknowledged tasks.
     consumer.channel.basic_consume(work, tag, callback=deliver, on_cancel=lambda _: c.call_soon(forget), **options)
+
+
+def _restore_task(message: Any, intake: str, work: str) -> None:
+    """Celery sends a retry to the address that the task came from. With the original address, it passes Harbinger again."""
+    headers = message.headers or {}
+    _restore_deaths(headers, intake, work, str(message.delivery_info.get("exchange")).startswith(_BACK_PREFIX))
+    message.delivery_info.update(exchange=headers.get("x-harbinger-exchange", ""),
+                                 routing_key=headers.get("x-harbinger-routing-key", intake), harbinger_intake=intake)
+    if "x-harbinger-id" in headers:
+        _restore_priority(message.properties, headers)
 
 
 def _restore_priority(properties: dict[str, Any], headers: dict[str, Any]) -> None:
@@ -753,6 +772,64 @@ def _restore_priority(properties: dict[str, Any], headers: dict[str, Any]) -> No
         headers["x-harbinger-priority"] = f"{match[1]}/{match[1]}"
     elif headers.get("x-harbinger-reason") != "producer_priority":  # for which daemons up to 0.4.0 write no header
         properties.pop("priority", None)
+
+
+def _restore_deaths(headers: dict[str, Any], queue: str, work: str, is_back: bool = False) -> None:
+    """Gives a job the x-death that it would have without the work queue."""
+    deaths = headers.get("x-death")
+    if isinstance(deaths, list) and deaths:
+        is_complete = _field(deaths[0], "x-harbinger-carried") is not None or not isinstance(headers.get(_CARRIED), list)
+        earlier = [] if is_complete else headers.pop(_CARRIED)  # removed, so that it is never added twice
+        if is_back and _is_at_delivery_limit(headers):
+            deaths = deaths[1:]
+        deaths = _without_repeats(deaths, queue, work, headers.get("x-first-death-queue") == queue)
+        headers["x-death"] = _merged([{**death, "queue": queue} if _field(death, "queue") == work else death
+                                      for death in deaths + earlier])
+        if not headers["x-death"]:
+            for name in _DEATH_HEADERS:
+                headers.pop(name, None)
+    for name in "x-first-death-queue", "x-last-death-queue":
+        if headers.get(name) == work:
+            headers[name] = queue
+
+
+def _field(death: object, name: str) -> Any:
+    return death.get(name) if isinstance(death, dict) else None
+
+
+def _is_at_delivery_limit(headers: dict[str, Any]) -> bool:
+    deaths = headers.get("x-death")
+    return isinstance(deaths, list) and bool(deaths) and _field(deaths[0], "reason") == "delivery_limit"
+
+
+def _without_repeats(deaths: list[Any], queue: str, work: str, began_in_intake: bool) -> list[Any]:
+    """A job that came back from the work queue was rejected in the intake too, so each such death is listed twice.
+
+    The intake's entry then names the exchange of the way back, unless the job had died there before. The order of the entries
+    shows nothing, because RabbitMQ 3 shuffles all but the first.
+    """
+    counted = [death for death in deaths if isinstance(_field(death, "count"), int)]
+    repeat = next((death for death in counted if (death.get("queue"), death.get("reason")) == (queue, "rejected")), None)
+    if repeat is None or not (began_in_intake or str(repeat.get("exchange")).startswith(_BACK_PREFIX)):
+        return deaths
+    in_work = [death for death in counted if death.get("queue") == work]
+    gone = [death for death in in_work if death.get("reason") in ("rejected", "delivery_limit")]
+    n_other = sum(death["count"] for death in in_work if death not in gone)  # such as expiries, which are no rejections
+    if n_other >= repeat["count"]:
+        gone.append(repeat)
+    else:
+        repeat["count"] -= n_other
+    return [death for death in deaths if death not in gone]
+
+
+def _merged(deaths: list[Any]) -> list[Any]:
+    """RabbitMQ keeps one entry for each queue and reason, with the total count, and the time and address of the first death."""
+    merged: dict[object, Any] = {}
+    for place, death in enumerate(deaths):
+        queue, reason, count = (_field(death, name) for name in ("queue", "reason", "count"))
+        key = (queue, reason) if isinstance(queue, str) and isinstance(reason, str) and isinstance(count, int) else place
+        merged[key] = {**death, "count": count + merged[key]["count"]} if key in merged else death
+    return list(merged.values())
 
 
 def _uses_amqp(app: Any) -> bool:
