@@ -9,6 +9,7 @@ import uuid
 
 import harness
 import pika
+import way_back
 from harness import equal
 from puppet import LIMIT, Puppet
 from wiretap import Wiretap
@@ -33,6 +34,7 @@ class Scene(contextlib.ExitStack):
         self.channel.confirm_delivery()
         self.wire = self.enter_context(contextlib.closing(Wiretap(harness.amqp_port())))
         self.address = [f"amqp://guest:guest@127.0.0.1:{self.wire.port}/%2f"]
+        self.back = None  # the work queue's dead-letter exchange
         self.workers, self.batches, self.statuses = [], [], []
         self.warns_of = []  # a name for each warning that the package must give; None allows any
 
@@ -52,6 +54,16 @@ class Scene(contextlib.ExitStack):
         self.declare(self.intake, arguments)
         self.declare(self.work, arguments)
         self.declare_reports()
+
+    def declare_way_back(self, is_quorum=False, retries=False, delivery_limit=None):
+        """The intake's dead jobs go to `other`, and with `retries` from there to the intake again."""
+        loop = {"x-message-ttl": 0, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": self.intake}
+        limit = {"x-delivery-limit": delivery_limit} if delivery_limit else {}
+        self.declare(self.intake, QUORUM if is_quorum else None)
+        self.declare(self.other, loop if retries else None)
+        self.declare_reports()
+        self.back = self.enter_context(way_back.declared(self.channel, self.intake, self.work, self.other,
+                                                         {**way_back.QUORUM, **limit} if is_quorum else None))
 
     def use_own_user(self, **permissions):
         harness.ctl("add_user", self.name, PASSWORD)
@@ -130,6 +142,24 @@ class Scene(contextlib.ExitStack):
         for body in bodies:
             self.send(body, queue=self.work if self.is_packaged else self.intake,
                       headers={"x-harbinger-id": body, **(headers or {})}, **properties)
+
+    def send_dead(self, *bodies):
+        """These jobs have died without the worker, for example by expiring. Returns when RabbitMQ has sent them on."""
+        if not self.is_packaged:
+            self.send(*bodies, queue=self.other)
+            return
+        wanted = self.count_sent_back() + len(bodies)
+        for body in bodies:
+            self.channel.basic_publish(self.back, self.intake, body, pika.BasicProperties(headers={"x-harbinger-id": body}))
+        wait_until(lambda: self.count_sent_back() >= wanted, "the delivery of the dead jobs")
+
+    def count_sent_back(self):
+        return sum(frame.method.NAME == "Basic.Deliver" and frame.method.exchange == self.back for frame in self.wire.received)
+
+    def expect_dead(self, *bodies):
+        """Takes exactly these jobs from the application's dead-letter queue."""
+        wait_until(lambda: harness.ready_count(self.channel, self.other) >= len(bodies), f"the dead letters {bodies}")
+        equal(sorted(body.decode() for _, _, body in harness.get_all(self.channel, self.other)), sorted(bodies), "dead letters")
 
     def read_reports(self):
         for _, properties, body in harness.get_all(self.channel, self.reports):

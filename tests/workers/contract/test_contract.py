@@ -17,6 +17,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import drivers  # noqa: E402
 import harness  # noqa: E402
 import pika  # noqa: E402
+import way_back  # noqa: E402
 from harness import equal  # noqa: E402
 from puppet import LIMIT, Refused  # noqa: E402
 from scene import QUORUM, Scene, wait_until  # noqa: E402
@@ -462,11 +463,11 @@ def _retry_loop(s):
     return {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": s.other}
 
 
-def _expect_retries(s, worker, body, n_retries):
+def _expect_retries(s, worker, body, n_retries, n_earlier=0):
     worker.job(body)
-    for count in range(1, n_retries + 1):
+    for count in range(n_earlier + 1, n_earlier + n_retries + 1):
         worker.do("reject", body)
-        headers = worker.job(body, count + 1)["headers"]
+        headers = worker.job(body, count - n_earlier + 1)["headers"]
         deaths = sorted((death["queue"], death["count"]) for death in headers["x-death"])
         equal(deaths, [(s.intake, count), (s.other, count)], "x-death")
         equal(headers["x-first-death-queue"], s.intake, "x-first-death-queue")
@@ -486,6 +487,33 @@ def deaths_in_both_queues_are_added_up(s):
     s.declare_all(_retry_loop(s))
     s.forward("a")
     _expect_retries(s, s.start(), "a", 2)
+
+
+@_controlled
+def a_death_that_the_intake_repeats_counts_once(s):
+    s.declare_way_back(retries=True)
+    s.forward("a")
+    _expect_retries(s, s.start(), "a", 2)
+
+
+@_controlled
+def a_death_by_expiry_is_not_counted_as_a_rejection(s):
+    s.declare_way_back()
+    s.forward("a", expiration="0")
+    worker = s.start()
+    method, properties, body = way_back.take(s.channel, s.other)
+    s.channel.basic_publish("", s.intake, body, properties)
+    s.channel.basic_ack(method.delivery_tag)
+    deaths = worker.job("a")["headers"]["x-death"]
+    equal([(death["queue"], death["reason"], death["count"]) for death in deaths], [(s.intake, "expired", 1)], "x-death")
+
+
+@_controlled
+def the_deaths_of_earlier_rounds_are_counted_on(s):
+    s.declare_way_back(retries=True)
+    s.send("a")
+    way_back.fail_rounds(s.channel, s.intake, 2, s.work if s.is_packaged else None)
+    _expect_retries(s, s.start(), "a", 2, n_earlier=2)
 
 
 def _start_with_daemon(s, arguments):
@@ -931,6 +959,100 @@ def a_refused_status_gets_no_warning_and_a_report_resumes_it(s):
     s.declare_reports()
     s.run_one(worker, "a")
     s.wait_status((s.intake, 1, 0, []))
+
+
+# --- rule 11: dead jobs ---
+
+@_controlled
+def a_dead_job_follows_the_intakes_policy_and_disturbs_no_other(s):
+    s.declare_way_back()
+    worker = s.start(qos=2)
+    s.forward(*"ab")
+    worker.job("b")
+    s.send("held")
+    for body in "xyz":  # more than the prefetch, while that is full
+        s.send_dead(body)
+        s.expect_dead(body)
+    worker.do("reject", "a")
+    s.expect_dead("a")
+    s.forward("c")
+    s.expect_jobs(worker, ["a", "b", "held"])
+    worker.do("ack", "held", "multiple")
+    worker.finish("c")
+    if s.is_packaged:
+        equal([report["id"] for report in s.wait_reports("c")], ["a", "c"], "the reports")
+    s.expect_left(worker, "")
+    equal(len(worker.bodies()), 4, "the number of jobs")
+
+
+@_controlled
+def a_dead_job_commits_none_of_the_applications_transaction(s):
+    if not s.driver.has_transactions:
+        raise harness.Skip("the library has no transactions")
+    replies = f"{s.name}.replies"
+    s.declare_way_back()
+    s.declare(replies)
+    worker = s.start()
+    worker.do("tx", "select")
+    s.send_dead(*"vw")
+    s.expect_dead(*"vw")  # although the application commits nothing
+    worker.do("publish", replies, "withdrawn")
+    s.send_dead("x")
+    worker.do("sync")
+    worker.do("tx", "rollback")
+    s.expect_dead("x")
+    s.send("a")
+    worker.finish("a")
+    s.send_dead("y")
+    s.send("b")
+    worker.job("b")
+    worker.do("ack", "b", "multiple")
+    worker.do("tx", "rollback")
+    s.expect_dead("y")
+    worker.do("ack", "a")
+    s.send_dead("z")
+    worker.do("sync")
+    worker.do("tx", "commit")
+    s.expect_dead("z")
+    s.expect_left(worker, "b")
+    equal((worker.bodies(), harness.get_all(s.channel, replies)), (["a", "b"], []), "the jobs and the replies")
+
+
+@_controlled
+def a_job_outlives_the_work_queues_delivery_limit_and_is_dead_when_rejected(s):
+    s.declare_way_back(is_quorum=True, delivery_limit=1)
+    worker = s.start()
+    s.channel.queue_bind(s.intake, "amq.direct", s.name)
+    if s.is_packaged:
+        s.forward("a", priority=5, headers={"x-harbinger-exchange": "amq.direct", "x-harbinger-routing-key": s.name})
+    else:
+        s.channel.basic_publish("amq.direct", s.name, "a")
+    for delivery in range(1, 5):
+        job = worker.job("a", delivery)
+        _expect(job, exchange="amq.direct", routing_key=s.name, priority=s.driver.no_priority)
+        equal([name for name in job["headers"] if "death" in name], [], "the headers about deaths")
+        worker.do("reject", "a", *(["requeue"] if delivery < 4 else []))
+    s.expect_dead("a")
+    equal(s.count_sent_back() > 0, s.is_packaged, "whether the job has left the work queue")
+    s.forward("b")
+    worker.job("b")
+    worker.do("reject", "b")
+    s.expect_dead("b")
+    equal(worker.bodies(), [*"aaaab"], "the jobs")
+
+
+@_packaged
+def without_a_twin_a_dead_job_is_rejected_unless_it_was_acked_automatically(s):
+    s.declare_way_back()
+    worker = s.start("exclusive", twins=0)
+    s.warns_of = None
+    s.send_dead("x")
+    s.expect_dead("x")
+    worker.do("cancel", worker.tag)
+    worker.do("consume", s.intake, "auto_ack")
+    s.send_dead("y")
+    _expect(worker.job("y"), exchange="", routing_key=s.intake)
+    s.expect_jobs(worker, "y")
 
 
 if len(sys.argv) < 2 or sys.argv[1] not in drivers.INSTALLERS:
