@@ -1,12 +1,14 @@
 /*
- * hold_sim seeds N [FIRST]       runs N seeds
- * hold_sim only SEED...          runs these seeds
+ * hold_sim seeds N [FIRST]       runs N seeds, of which a few may exceed a tolerance
+ * hold_sim only SEED...          runs these seeds, of which none may
  * hold_sim plants                shows that each planted bug breaks the invariant that it should
  * hold_sim replay SEED [PLANT]   runs one seed, and prints what happens
  *
  * sidecar_sim takes the same arguments. The output is TAP.
  */
 #include "sim/world.h"
+
+#include "base/num.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -27,8 +29,12 @@ static const char *invariant_name(enum invariant i)
 
 static void report(const struct world *w, const char *program, uint64_t seed)
 {
-    printf("# seed %" PRIu64 " breaks `%s` at %.3f s: %s\n#   %s replay %" PRIu64 "%s%s\n", seed,
-           invariant_name(w->broken), (double)w->now / (double)MONO_S, w->complaint, program, seed,
+    for (enum invariant i = 0; i < N_INVARIANTS; i++)
+        if (w->breaches[i].at != 0)
+            printf("# seed %" PRIu64 " %s `%s` at %.3f s: %s\n", seed,
+                   is_tolerance(i) ? "exceeds" : "breaks", invariant_name(i),
+                   (double)w->breaches[i].at / (double)MONO_S, w->breaches[i].complaint);
+    printf("#   %s replay %" PRIu64 "%s%s\n", program, seed,
            w->plant->breaks != INVARIANT_NONE ? " " : "",
            w->plant->breaks != INVARIANT_NONE ? w->plant->name : "");
 }
@@ -39,26 +45,47 @@ static bool tell(bool ok, const char *what, const char *name)
     return ok;
 }
 
+/* How many of `n` seeds may exceed a tolerance: 1 in 1,000. In a range of fewer than 10,000, chance alone would often exceed that
+ * share. Chance grows with the square root of the length, so such a range gets a tenth of that root, rounded up. */
+static uint64_t budget_of(uint64_t n)
+{
+    uint64_t for_chance = 0;
+    while (100 * for_chance * for_chance < n)
+        for_chance++;
+    return maximum(n / 1000, for_chance);
+}
+
 static bool run_seeds(struct world *w, const char *program, uint64_t first, uint64_t n)
 {
-    uint64_t n_failed = 0, n_events = 0, n_deleted = 0;
+    uint64_t n_broken = 0, n_exceeding = 0, n_events = 0, n_deleted = 0;
     uint32_t reached[HOLD_N_STATES] = {0};
-    printf("1..%d\n", n >= SEEDS_THAT_REACH_ALL ? 2 : 1);
+    printf("1..%d\n", n >= SEEDS_THAT_REACH_ALL ? 3 : 2);
     for (uint64_t seed = first; seed - first < n; seed++) {
-        if (world_run(w, &plain, seed, NULL, false) != INVARIANT_NONE && n_failed++ < MOST_REPORTS)
+        if (!world_run(w, &plain, seed, NULL, false) &&
+            (w->broken != INVARIANT_NONE ? n_broken++ : n_exceeding++) < MOST_REPORTS)
             report(w, program, seed);
         n_events += w->n_events;
         n_deleted += w->rabbit.is_deleted;
         for (int state = 0; state < HOLD_N_STATES; state++)
             reached[state] |= w->reached[state];
     }
-    printf("# %" PRIu64 " seeds, %" PRIu64 " events; %" PRIu64 " failed, and %" PRIu64
-           " ended with the queue's deletion\n",
-           n, n_events, n_failed, n_deleted);
-    bool ok = tell(n_failed == 0, "every invariant holds", "");
+    printf("# %" PRIu64 " seeds, %" PRIu64 " events; %" PRIu64 " ended with the queue's deletion\n",
+           n, n_events, n_deleted);
+    printf("# %" PRIu64 " break a strict invariant; %" PRIu64 " exceed a tolerance, and %" PRIu64
+           " may\n",
+           n_broken, n_exceeding, budget_of(n));
+    bool ok = tell(n_broken == 0, "every strict invariant holds", "");
+    ok = tell(n_exceeding <= budget_of(n), "few seeds exceed a tolerance", "") && ok;
     return (n < SEEDS_THAT_REACH_ALL ||
             tell(scenario_reaches_all(reached), "the seeds reach every state and obstacle", "")) &&
            ok;
+}
+
+/* Returns when the plant breaks the invariant that it should, or 0. */
+static mono_t breach_by(struct world *w, const struct plant *p, uint64_t seed)
+{
+    world_run(w, &plain, seed, p, false);
+    return w->breaches[p->breaks].at;
 }
 
 /* The seed must pass without the plant, and fail in the same way when it is run again. */
@@ -66,14 +93,11 @@ static bool run_plant(struct world *w, const char *program, const struct plant *
 {
     static const char claim[] = "the simulation catches ";
     for (uint64_t seed = p->first_seed; seed < p->first_seed + SEEDS_FOR_A_PLANT; seed++) {
-        if (world_run(w, &plain, seed, p, false) != p->breaks)
-            continue;
+        mono_t at = breach_by(w, p, seed);
         uint32_t n_events = w->n_events;
-        mono_t at = w->now;
-        if (world_run(w, &plain, seed, NULL, false) != INVARIANT_NONE)
+        if (at == 0 || !world_run(w, &plain, seed, NULL, false))
             continue;
-        bool repeats = world_run(w, &plain, seed, p, false) == p->breaks &&
-                       w->n_events == n_events && w->now == at;
+        bool repeats = breach_by(w, p, seed) == at && w->n_events == n_events;
         tell(repeats, claim, p->name);
         report(w, program, seed);
         return repeats;
@@ -95,9 +119,10 @@ static bool run_plants(struct world *w, const char *program)
 static bool replay(struct world *w, const char *program, uint64_t seed, const struct plant *p)
 {
     printf("1..1\n");
-    if (world_run(w, &plain, seed, p, true) != INVARIANT_NONE)
+    bool holds = world_run(w, &plain, seed, p, true);
+    if (!holds)
         report(w, program, seed);
-    return tell(w->broken == INVARIANT_NONE, "every invariant holds", "");
+    return tell(holds, "every invariant holds", "");
 }
 
 static bool read_number(const char *text, uint64_t *out)
@@ -114,7 +139,7 @@ static bool run_only(struct world *w, const char *program, char **seeds, int n)
     for (int i = 0; i < n; i++) {
         uint64_t seed;
         bool is_number = read_number(seeds[i], &seed);
-        bool breaks = is_number && world_run(w, &plain, seed, NULL, false) != INVARIANT_NONE;
+        bool breaks = is_number && !world_run(w, &plain, seed, NULL, false);
         if (breaks)
             report(w, program, seed);
         ok = tell(is_number && !breaks, "every invariant holds in seed ", seeds[i]) && ok;

@@ -21,12 +21,16 @@ void world_trace(const struct world *w, const char *format, ...)
 
 void world_fail(struct world *w, enum invariant broken, const char *format, ...)
 {
-    if (w->broken != INVARIANT_NONE || w->rabbit.is_deleted)
+    struct breach *b = &w->breaches[broken];
+    if (w->broken != INVARIANT_NONE || w->rabbit.is_deleted || b->at != 0)
         return;
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(w->complaint, sizeof w->complaint, format, arguments);
+    vsnprintf(b->complaint, sizeof b->complaint, format, arguments);
     va_end(arguments);
+    b->at = w->now;
+    if (is_tolerance(broken))
+        return;
     w->broken = broken;
     w->is_over = true;
 }
@@ -187,19 +191,28 @@ static void play(struct world *w, uint64_t seed, const struct plant *plant,
     w->traces = traces;
 }
 
+static void compare(struct world *w, const struct world *plain)
+{
+    for (enum invariant i = 0; i < N_INVARIANTS; i++)
+        if (plain->breaches[i].at != 0)
+            world_fail(w, i, "on the plain queue, %s", plain->breaches[i].complaint);
+    if (plain->broken == INVARIANT_NONE && !plain->rabbit.is_deleted)
+        check_against_plain(w, plain);
+}
+
 /* The jobs of a deleted queue are gone in either run, so nothing is left to compare. */
-enum invariant world_run(struct world *w, struct world *plain, uint64_t seed,
-                         const struct plant *plant, bool traces)
+bool world_run(struct world *w, struct world *plain, uint64_t seed, const struct plant *plant,
+               bool traces)
 {
     play(w, seed, plant, NULL, traces);
-    if (w->broken != INVARIANT_NONE || w->rabbit.is_deleted)
-        return w->broken;
-    play(plain, seed, NULL, w, traces);
-    if (plain->broken != INVARIANT_NONE)
-        world_fail(w, plain->broken, "on the plain queue, %s", plain->complaint);
-    else if (!plain->rabbit.is_deleted)
-        check_against_plain(w, plain);
-    return w->broken;
+    if (w->broken == INVARIANT_NONE && !w->rabbit.is_deleted) {
+        play(plain, seed, NULL, w, traces);
+        compare(w, plain);
+    }
+    for (enum invariant i = 0; i < N_INVARIANTS; i++)
+        if (w->breaches[i].at != 0)
+            return false;
+    return true;
 }
 
 /* ---- connections ---- */
