@@ -14,6 +14,8 @@ struct stock;
 /* What a backend tells about itself. It leaves at zero what does not concern it. */
 struct queue_view {
     bool postpones_survey, forbids_creation; /* of the intake; an operator may be replacing it */
+    bool
+        ends_with_workers; /* the intake is auto-delete, so its absence is no fault, and only they may declare it */
     bool may_lack_topology; /* it fails in a way that a missing queue or exchange would explain */
     bool wants_survey;      /* something has happened that the latest check may have missed */
     bool has_workers;       /* that the daemon serves itself */

@@ -66,6 +66,7 @@ struct queue_view sidecar_view(const struct queue *q)
     struct queue_depth_value depth;
     uint64_t in_work_queue = work_room_depth(s->room, &depth) ? depth.waiting : 0;
     return (struct queue_view){
+        .ends_with_workers = s->is_auto_delete,
         .may_lack_topology = sidecar_failure(s)[0] != '\0',
         .is_busy = s->restoring.run != NULL || leftovers_are_moving(s->leftovers),
         .n_waiting = in_work_queue + sidecar_leftovers(s).ready,
@@ -79,6 +80,8 @@ const char *sidecar_not_ready(const struct queue *q)
     struct intake_view intake = intake_view(q->intake);
     if (forward_is_fault(s->decision.obstacle))
         return s->words.why;
+    if (s->is_auto_delete && q->survey.in_doubt && !facts_of(q)->away)
+        return ""; /* its service is down, or has just come back */
     bool has_failed = !intake.is_up && (intake.is_lost || intake.is_off_limits);
     return has_failed && q->aside[0] == '\0' ? QUEUE_NOT_CONSUMED : "";
 }

@@ -34,11 +34,17 @@ enum forward_obstacle forward_judge_consumers(uint32_t intake_workers, uint32_t 
     return work_consumers > 0 ? FORWARD_NO_OBSTACLE : FORWARD_NO_WORKERS;
 }
 
-/* Waiting for workers is pointless if they cannot be counted, and cancelling would delete an auto-delete intake. */
+/* A subscription without workers would keep an auto-delete intake alive, and its end would delete one that has had no worker
+ * yet. See `an_auto_delete_queue_ends_with_its_last_consumer` in the suite `peer` (RabbitMQ 3.10 to 4.3). */
+bool forward_waits_for_workers(const struct forward_facts *f)
+{
+    return f->options.waits_for_workers || f->intake.auto_delete;
+}
+
+/* Waiting for workers is pointless if they cannot be counted. */
 bool forward_verdict_allows(enum forward_obstacle verdict, const struct forward_facts *f)
 {
-    bool waits = f->options.waits_for_workers && !f->work.is_uncountable &&
-                 !(f->intake.auto_delete && f->intake.is_subscribed);
+    bool waits = forward_waits_for_workers(f) && !f->work.is_uncountable;
     return verdict == FORWARD_NO_OBSTACLE || (verdict == FORWARD_NO_WORKERS && !waits);
 }
 

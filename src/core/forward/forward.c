@@ -171,8 +171,12 @@ struct forward_decision forward_step(struct forward *state, const struct forward
     /* Jobs that were unconfirmed at an alarm or a lost connection may be in the work queue, so they stay. */
     d.requeues = f->is_stopping || (d.is_frozen && is_refused(f)) ||
                  (!d.publishes && c->verdict != FORWARD_UNCOUNTED);
-    /* Failing to consume a lost intake is what makes the daemon check it again. */
-    bool consumes = d.publishes || (f->intake.is_gone && !f->is_stopping);
+    /* The intake's own workers keep it alive. Without any worker it has to end, as it would on plain RabbitMQ. */
+    d.may_leave =
+        d.requeues && (c->intake_workers > 0 || (f->work.is_known && f->work.consumers == 0));
+    /* Failing to consume a lost intake is what makes the daemon check it again. If an auto-delete one were back by then, the
+     * cancel that follows would delete it before its first worker. */
+    bool consumes = d.publishes || (f->intake.is_gone && !f->intake.auto_delete && !f->is_stopping);
     if (consumes && !d.is_frozen && !state->lacks_room && !would_hide_workers(c, f, &d))
         take_jobs(state, f, &d);
     return d;

@@ -54,7 +54,8 @@ struct forward_intake {
     bool link_is_up;
     uint64_t n_failovers; /* times that the link has broken, and come up at another node */
     bool is_gone;         /* it is missing, or its node is down */
-    bool is_classic, single_active, auto_delete, has_ttl;
+    bool is_classic, single_active, has_ttl;
+    bool auto_delete;          /* while it is gone, whether it was so */
     bool outlives_consumers;   /* it is known to be neither auto-delete nor expiring */
     uint32_t ready, consumers; /* at the latest count; 0 if RabbitMQ refuses to tell */
     bool has_delivery_limit;   /* one that is set explicitly, and visible */
@@ -139,6 +140,7 @@ struct forward_decision {
     bool is_sparing; /* the delivery limit is too low for any job to wait in the sidecar */
     bool publishes;  /* jobs that the sidecar has may go to the work queue */
     bool requeues;   /* those that are not in flight go back to the intake */
+    bool may_leave;  /* no worker needs its subscription to keep an auto-delete intake alive */
     bool probes;     /* a probe must pass before the intake subscribes */
     bool restores;   /* the work queue's jobs are to be moved to the intake */
     bool recounts;   /* the next count is due after FORWARD_RECOUNT_AFTER, not a second */
@@ -203,6 +205,9 @@ void forward_init(struct forward *state, uint64_t seed);
 /* Call it whenever a fact has changed, and at least once a second. `now` is positive. */
 struct forward_decision forward_step(struct forward *state, const struct forward_facts *facts,
                                      mono_t now);
+
+/* Whether the sidecar takes no job while neither queue has a worker. */
+bool forward_waits_for_workers(const struct forward_facts *facts);
 
 /* What one count of both queues says. forward_step acts on it once it has lasted. */
 enum forward_obstacle forward_judge_consumers(uint32_t intake_workers, uint32_t work_consumers,

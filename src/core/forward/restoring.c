@@ -24,7 +24,7 @@ static mono_t turn(struct forward *state, const struct forward_facts *f)
 /* Whether a replica that this one cannot hear might forward to a work queue without consumers. */
 static bool may_have_unheard_forwarder(const struct forward_facts *f)
 {
-    return f->replicas.are_unheard && !f->options.waits_for_workers;
+    return f->replicas.are_unheard && !forward_waits_for_workers(f);
 }
 
 static void follow_runs(struct forward *state, const struct forward_facts *f, mono_t now)

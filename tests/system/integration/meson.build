@@ -97,7 +97,7 @@ test('recorder', with_rabbit, args: [python.full_path(), files('test_recorder.py
 # What depends on RabbitMQ's version, its delivery limits and its dead-lettering.
 foreach name, tags : {'amqp10': ['sidecar'], 'parked': ['rabbitmq3'], 'routing_key': ['sidecar'], 'safe_state': ['sidecar'],
                       'tokens': ['rabbitmq3', 'sidecar'], 'work_queue': ['rabbitmq3', 'sidecar'], 'work_stranding': ['sidecar'],
-                      'work_tenants': ['sidecar']}
+                      'work_auto_delete': ['sidecar'], 'work_tenants': ['sidecar']}
   test(name, with_rabbit, args: [python.full_path(), files('test_@0@.py'.format(name))],
     suite: ['integration'] + tags, protocol: 'tap', env: live_env, timeout: 300, priority: 1,
     depends: [harbinger_cli, harbingerd])

@@ -104,12 +104,14 @@ def an_auto_delete_intake_keeps_its_consumer():
         v.declare(INTAKE, auto_delete=True)
         user = v.user(ALL, ALL, ALL)
         with Daemon(uri=v.uri(user)) as daemon:
+            v.channel.basic_qos(prefetch_count=1)
+            v.channel.basic_consume(WORK, lambda *_: None)
             _wait_subscribed(daemon)
             v.permit(user, ALL, "^$", ALL)
             _publish(v, 5)
             daemon.wait_log("event=work.paused")
             v.permit(user, ALL, ALL, ALL)
-            v.wait_depth(WORK, 5)
+            v.wait_depth(WORK, 4)  # the worker has one
             equal(daemon.status()["intake"]["received"], 5, "deliveries")
 
 

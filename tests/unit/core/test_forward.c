@@ -283,15 +283,72 @@ START_TEST(waiting_for_workers_takes_no_job_and_ends_at_the_first_count)
 }
 END_TEST
 
-START_TEST(the_last_consumer_of_an_auto_delete_intake_stays)
+static struct replica auto_delete_with(uint32_t of_intake, uint32_t of_work_queue, bool waits)
 {
-    struct replica r = forwarding_to(1);
-    r.facts.options.waits_for_workers = r.facts.intake.auto_delete = true;
+    struct replica r = replica_with(of_intake, of_work_queue);
+    r.facts.options.waits_for_workers = waits;
+    r.facts.intake.auto_delete = true;
     r.facts.intake.outlives_consumers = false;
+    pass(&r, 5);
+    return r;
+}
+
+START_TEST(an_auto_delete_intake_is_left_with_its_last_worker)
+{
+    for (unsigned i = 0; i < 8; i++) {
+        uint32_t of_replicas = i & 4 ? SUBSCRIPTIONS : 0;
+        struct replica r = auto_delete_with(i & 1, 1, (i & 2) != 0);
+        ck_assert(forwards_all(&r));
+        r.facts.replicas.consumers = of_replicas;
+        set_consumers(&r, of_replicas, 0);
+        count(&r); /* one count proves little */
+        ck_assert(forwards_all(&r) && !r.d.may_leave);
+        pass(&r, 1);
+        ck_assert(is_stopped_by(&r, FORWARD_NO_WORKERS) && r.d.may_leave);
+    }
+}
+END_TEST
+
+START_TEST(an_auto_delete_intake_is_not_consumed_before_its_first_worker)
+{
+    struct replica r = auto_delete_with(0, 0, false);
+    for (int round = 0; round < 2; round++) {
+        r.facts.intake.ready = 5;
+        pass(&r, 60);
+        ck_assert(is_stopped_by(&r, FORWARD_NO_WORKERS));
+        set_consumers(&r, 1, 1);
+        count(&r);
+        ck_assert(forwards_all(&r));
+        set_consumers(&r, 0, 0);
+        pass(&r, 1);
+        r.facts.intake.is_gone = true; /* it can be declared again at any moment */
+        pass(&r, 5);
+        ck_assert_uint_eq(r.d.limit, 0);
+        r.facts.intake.is_gone = false;
+    }
+    ck_assert_uint_eq(r.n_stops, 2);
+}
+END_TEST
+
+START_TEST(an_auto_delete_intake_is_kept_while_the_work_queue_may_have_workers)
+{
+    struct replica r = auto_delete_with(0, 1, true);
     r.facts.publishing.is_refused = true;
-    set_consumers(&r, 0, 0);
     pass(&r, 10);
-    ck_assert(r.n_stops == 0 && !r.d.requeues);
+    ck_assert(r.n_stops == 0 && !r.d.requeues && !r.d.may_leave);
+
+    set_consumers(&r, 0, 0);
+    r.facts.work.is_known = false;
+    r.facts.work.is_absent = true;
+    for (int i = 0; i < 40; i++) {
+        count(&r);
+        ck_assert(!r.d.may_leave);
+    }
+
+    r = auto_delete_with(0, 1, true);
+    r.facts.work = (struct forward_work){.is_uncountable = true, .limit = UINT64_MAX};
+    pass(&r, 10);
+    ck_assert(forwards_all(&r) && !r.d.may_leave);
 }
 END_TEST
 
@@ -734,7 +791,9 @@ Suite *suite(void)
         the_ration_lasts_until_a_worker_is_seen_and_returns_after_a_rollback,
         a_canary_does_not_end_the_ration,
         waiting_for_workers_takes_no_job_and_ends_at_the_first_count,
-        the_last_consumer_of_an_auto_delete_intake_stays,
+        an_auto_delete_intake_is_left_with_its_last_worker,
+        an_auto_delete_intake_is_not_consumed_before_its_first_worker,
+        an_auto_delete_intake_is_kept_while_the_work_queue_may_have_workers,
         the_consumers_are_counted_again_after_a_lost_connection,
         a_frozen_replica_is_no_worker_and_a_dead_one_hides_none,
         a_late_announcement_does_not_restart_the_wait,
