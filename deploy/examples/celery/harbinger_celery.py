@@ -561,9 +561,9 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
                 self.unordered_at = time.monotonic()
                 message.delivery_info["harbinger_intake"] = queue.name
                 _restore_deaths(headers, queue.name, work)
-            elif no_ack or _is_at_delivery_limit(headers):  # it cannot be rejected, or the intake's limit may be higher
+            elif no_ack or not _has_died_in_work_queue(headers, queue.name):  # without acks it cannot be rejected
                 _restore_task(message, queue.name, work)
-            else:  # it has died in the work queue, and the intake's rules decide where it goes
+            else:  # the intake's rules decide where it goes
                 queue.channel.basic_reject(message.delivery_tag, requeue=False)
                 return
             callback(message)
@@ -800,6 +800,14 @@ def _field(death: object, name: str) -> Any:
 def _is_at_delivery_limit(headers: dict[str, Any]) -> bool:
     deaths = headers.get("x-death")
     return isinstance(deaths, list) and bool(deaths) and _field(deaths[0], "reason") == "delivery_limit"
+
+
+def _has_died_in_work_queue(headers: dict[str, Any], intake: str) -> bool:
+    """The work queue's delivery limit does not end a task, because the intake's may be higher. A task that last died in the intake
+    is a dead letter that somebody has replayed."""
+    deaths = headers.get("x-death")
+    died_in = _field(deaths[0], "queue") if isinstance(deaths, list) and deaths else None
+    return died_in not in (None, intake) and not _is_at_delivery_limit(headers)
 
 
 def _without_repeats(deaths: list[Any], queue: str, work: str, began_in_intake: bool) -> list[Any]:

@@ -150,7 +150,8 @@ class Scene(contextlib.ExitStack):
             return
         wanted = self.count_sent_back() + len(bodies)
         for body in bodies:
-            self.channel.basic_publish(self.back, self.intake, body, pika.BasicProperties(headers={"x-harbinger-id": body}))
+            headers = {"x-harbinger-id": body, "x-death": [{"queue": self.work, "reason": "expired", "count": 1}]}
+            self.channel.basic_publish(self.back, self.intake, body, pika.BasicProperties(headers=headers))
         wait_until(lambda: self.count_sent_back() >= wanted, "the delivery of the dead jobs")
 
     def count_sent_back(self):

@@ -1041,6 +1041,18 @@ def a_job_outlives_the_work_queues_delivery_limit_and_is_dead_when_rejected(s):
     equal(worker.bodies(), [*"aaaab"], "the jobs")
 
 
+@_controlled
+def a_dead_letter_that_is_replayed_to_the_exchange_in_its_history_runs(s):
+    s.declare_way_back()
+    s.forward("a")
+    worker = s.start()
+    worker.job("a")
+    worker.do("reject", "a")
+    _, properties, body = way_back.take(s.channel, s.other)
+    s.channel.basic_publish(properties.headers["x-death"][0]["exchange"], s.intake, body, properties)
+    worker.job("a", 2)
+
+
 @_packaged
 def without_a_twin_a_dead_job_is_rejected_unless_it_was_acked_automatically(s):
     s.declare_way_back()

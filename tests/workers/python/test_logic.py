@@ -204,7 +204,7 @@ def random_histories_never_raise_an_error():
         headers = {"x-death": history(), "x-harbinger-deaths": rng.choice([history(), 7])}
         job = SimpleNamespace(exchange=rng.choice(["", "harbinger.back.q"]), routing_key="q", headers=headers, priority=None,
                               user_id=None)
-        _restore.is_dead(job, job)
+        _restore.is_dead(job, job, "q")
         _restore.restore_from_intake(job, job, "q", "w")
         assert job.exchange == "" and not any(death and death["queue"] == "w" for death in headers.get("x-death", [])), job
 

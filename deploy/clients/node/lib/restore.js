@@ -33,11 +33,14 @@ function isAtDeliveryLimit(headers) {
 
 /**
  * Whether a delivery from the intake has died in the work queue. The work queue's delivery limit does not end a job, because the
- * intake's may be higher.
+ * intake's may be higher. A job that last died in the intake is a dead letter that somebody has replayed.
  * @param {Message} message
+ * @param {Route} route
  */
-function isDead(message) {
-  return isBack(message) && !isAtDeliveryLimit(message.properties.headers ?? {});
+function isDead(message, { queue }) {
+  const headers = message.properties.headers ?? {};
+  const diedIn = Array.isArray(headers['x-death']) ? text(headers['x-death'][0]?.queue) : undefined;
+  return isBack(message) && diedIn !== undefined && diedIn !== queue && !isAtDeliveryLimit(headers);
 }
 
 /**

@@ -181,7 +181,7 @@ class ChannelTap {
   #onUnpairedDelivery(fields, message) {
     const route = this.#unpaired.get(fields.consumerTag);
     const isAcked = this.#noAckTags.has(fields.consumerTag);
-    if (route && !isAcked && isDead(message)) return this.#rejectDead(message);
+    if (route && !isAcked && isDead(message, route)) return this.#rejectDead(message);
     if (route) restoreReturned(message, route);
     if (!isAcked) this.#ledger.pass(fields.deliveryTag, performance.now());
     return this.#wire.dispatchMessage(fields, message);
@@ -430,7 +430,7 @@ class ChannelTap {
    */
   #onDelivery(pair, message) {
     const { fields } = message;
-    if (fields.consumerTag === pair.tag && isDead(message)) {
+    if (fields.consumerTag === pair.tag && isDead(message, pair)) {
       this.#rejectDead(message);
       return;
     }

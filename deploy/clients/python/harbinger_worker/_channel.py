@@ -175,7 +175,7 @@ class ChannelWrapper(abc.ABC):
         """
         if not isinstance(queue, str) or queue not in self._settings.work_queues or is_twin(method.consumer_tag):
             return True
-        if not auto_ack and _restore.is_dead(method, properties):
+        if not auto_ack and _restore.is_dead(method, properties, queue):
             self._ledger.note_dead(method.delivery_tag)
             return False
         _restore.restore_from_intake(method, properties, queue, self._settings.work_queues[queue])

@@ -11,10 +11,13 @@ _DEATH_HEADERS = ("x-death", *(f"x-{end}-death-{part}" for end in ("first", "las
 _PRIORITIES = re.compile(r"([0-9]{1,3})/([0-9]{1,3})")
 
 
-def is_dead(method: Any, properties: Any) -> bool:
+def is_dead(method: Any, properties: Any, queue: str) -> bool:
     """Whether a delivery from the intake has died in the work queue. The work queue's delivery limit does not end a job, because
-    the intake's may be higher."""
-    return _is_back(method) and not _is_at_delivery_limit(properties.headers or {})
+    the intake's may be higher. A job that last died in the intake is a dead letter that somebody has replayed."""
+    headers = properties.headers or {}
+    deaths = headers.get("x-death")
+    died_in = _field(deaths[0], "queue") if isinstance(deaths, list) and deaths else None
+    return _is_back(method) and died_in not in (None, queue) and not _is_at_delivery_limit(headers)
 
 
 def restore_from_intake(method: Any, properties: Any, queue: str, work: str) -> None:

@@ -61,7 +61,7 @@ final class PairedConsumer extends SerialConsumer {
 
     @Override
     public void handleDelivery(String tag, Envelope envelope, AMQP.BasicProperties properties, byte[] body) {
-        if (Route.isDead(envelope, properties)) {
+        if (route.isDead(envelope, properties)) {
             twin.session.rejectDead(this, envelope.getDeliveryTag());
         } else {
             receive(twin, null, route.fromIntake(envelope, properties, body));

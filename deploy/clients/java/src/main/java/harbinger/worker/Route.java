@@ -42,10 +42,12 @@ final class Route {
 
     /**
      * Whether a delivery from the intake has died in the work queue. The work queue's delivery limit does not end a job, because
-     * the intake's may be higher.
+     * the intake's may be higher. A job that last died in the intake is a dead letter that somebody has replayed.
      */
-    static boolean isDead(Envelope envelope, AMQP.BasicProperties properties) {
-        return isBack(envelope) && !isAtDeliveryLimit(properties);
+    boolean isDead(Envelope envelope, AMQP.BasicProperties properties) {
+        List<?> deaths = deaths(properties);
+        String diedIn = deaths.isEmpty() ? queue : text(field(deaths.get(0), "queue"), queue);
+        return isBack(envelope) && !diedIn.equals(queue) && !isAtDeliveryLimit(properties);
     }
 
     Delivery fromWorkQueue(Envelope envelope, AMQP.BasicProperties properties, byte[] body) {

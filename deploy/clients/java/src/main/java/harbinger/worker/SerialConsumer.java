@@ -41,7 +41,7 @@ class SerialConsumer implements Consumer {
     public void handleDelivery(String tag, Envelope envelope, AMQP.BasicProperties properties, byte[] body) throws IOException {
         Session session = state.session();
         // A dead job that was acked automatically cannot be rejected. Hiding it would lose it, so the application gets it.
-        if (route != null && !call.autoAck && Route.isDead(envelope, properties)) {
+        if (route != null && !call.autoAck && route.isDead(envelope, properties)) {
             session.rejectDead(this, envelope.getDeliveryTag());
             return;
         }
