@@ -1,4 +1,4 @@
-"""Every function, struct, constant and path that the pages on the design name exists, and a function is in the file that the page gives."""
+"""Every function, struct, constant and path on the design's pages exists, and a function is in the file that they give."""
 import pathlib
 import re
 import sys
@@ -42,7 +42,7 @@ def all_that_the_pages_name_exists() -> None:
 def wrong_names_are_found() -> None:
     page = ("`hold_step()` in `core/hold/hold.h`, `tests/lib/`, `/status`, `struct hold`, `HOLD_PASSING`, "
             "`core/gone.c`, `is_no_function()`, `hold_step()` in\n`proxy/steering.c`, `struct gone`, `HOLD_GONE`")
-    equal(_missing(page), ["core/gone.c", "is_no_function", "hold_step in proxy/steering.c", "struct gone", "HOLD_GONE"], "wrong names")
+    equal(_missing(page), ["core/gone.c", "is_no_function", "hold_step in proxy/steering.c", "struct gone", "HOLD_GONE"])
 
 
 harness.main(globals())

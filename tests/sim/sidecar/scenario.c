@@ -14,7 +14,7 @@ enum { MOST_IN_FLEET = MAX_WORKERS / 2 };
 
 /* The verdict on health looks back over many minutes. The number is a prime, so that every story gets long runs. */
 enum { LONG_RUN_EVERY = 23 };
-#define LONG_RUN (20 * 60 * MONO_S)
+#define LONG_RUN (1200 * MONO_S)
 
 /* The workers of one deployment. The next deployment gets the other half of the numbers. */
 struct deployment {

@@ -14,7 +14,8 @@ equal, wait_until = harness.equal, harness.wait_until
 def _logged(daemon, queue):
     """The names of the problems that the log has begun and not ended, and the number on its latest line."""
     names, number = [], 0
-    for event, name, number in re.findall(rf'event=problem\.(found|ended) queue="{queue}" problem=(\w+) problems=(\d+)', daemon.log()):
+    pattern = rf'event=problem\.(found|ended) queue="{queue}" problem=(\w+) problems=(\d+)'
+    for event, name, number in re.findall(pattern, daemon.log()):
         (names.append if event == "found" else names.remove)(name)
     return sorted(names), int(number)
 
@@ -30,7 +31,8 @@ def _expect(daemon, of_queue, of_daemon=()):
     listed = [(one["what"], one["fix"], one["command"]) for one in status["daemon_problems"] + status["problems"]]
     assert all(map(all, listed)), listed
     equal([(one["what"], one["fix"], one["command"]) for one in overview["warnings"]], listed, "the page")
-    equal([status["queues"][0]["warnings"], overview["queues"][0]["warnings"], metrics["harbinger_problems"]], [len(of_queue)] * 3)
+    equal([status["queues"][0]["warnings"], overview["queues"][0]["warnings"], metrics["harbinger_problems"]],
+          [len(of_queue)] * 3)
     equal(metrics["harbinger_daemon_problems"], len(of_daemon))
     equal(status["queues"][0]["condition"], overview["queues"][0]["condition"])
     top = subprocess.check_output([harness.BUILD / "src/cli/harbinger", "status", "--http", url_of(daemon)], text=True)
