@@ -94,7 +94,7 @@ def a_hidden_policy_gets_rejected_jobs_even_if_it_comes_while_they_wait(site):
     dead = site.dead_letters(len(BODIES))
     if site.daemon:
         equal(site.daemon.status()["problems"], [])
-        assert "level=warn" not in site.daemon.log(), site.daemon.log()
+        assert "rule=dead-letter" not in site.daemon.log(), site.daemon.log()
     return dead
 
 

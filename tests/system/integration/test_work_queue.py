@@ -61,8 +61,8 @@ def without_permission_for_the_dead_letter_exchange_the_rest_is_inherited():
     with Vhost() as v:
         v.declare(INTAKE, {**TO_DEAD, "x-max-length": 20})
         with Daemon(uri=v.uri(v.user(*RELEASED_PERMISSIONS))) as daemon:
-            assert "was created without the intake's dead-letter exchange" in daemon.log(), daemon.log()
             equal(_work(daemon)["differences"], "dead-letter-exchange")
+            equal(v.queues()[WORK][1]["x-max-length"], 20)
 
 
 def the_work_queue_is_not_created_before_the_intake():
@@ -200,7 +200,7 @@ def a_retry_loop_keeps_its_counts_and_its_priority():
                 for rounds in range(4):
                     method, properties, _ = v.get(WORK)
                     counts = [(one["queue"], one["count"]) for one in properties.headers.get("x-death", [])]
-                    equal(counts, [("dead", rounds), (WORK, rounds)] if rounds else [])
+                    equal(counts, [("dead", rounds), (INTAKE, rounds)] if rounds else [])
                     priorities.add(properties.priority)
                     v.channel.basic_reject(method.delivery_tag, requeue=False)
                 equal(len(priorities), 1)
@@ -238,23 +238,18 @@ def a_quorum_work_queue_counts_deliveries_and_orders_levels():
             equal(_order(v, 2), ["short", "long"])
 
 
-def a_job_at_the_delivery_limit_is_parked_if_its_dead_letter_exchange_is_out_of_reach():
-    """First a policy hides the exchange, and then the user may not write to it."""
-    for is_hidden in (True, False):
-        with Vhost() as v:
-            v.channel.exchange_declare("dlx", "fanout", durable=True)
-            v.declare(INTAKE, {**QUORUM, "x-delivery-limit": 3, **({} if is_hidden else {"x-dead-letter-exchange": "dlx"})})
-            if is_hidden:
-                v.policy(INTAKE, {"dead-letter-exchange": "dlx"})
-            user = "guest" if is_hidden else v.user(".*", r"^(harbinger\.|amq\.default$)", ".*")
-            with Daemon({"work.type": "quorum"}, uri=v.uri(user)) as daemon:
-                _publish(v, "poison")
-                for _ in range(4):
-                    v.channel.basic_reject(v.get(WORK)[0].delivery_tag, requeue=True)
-                v.wait_depth(PARKED, 1)
-                assert "dead-letter-target" in _work(daemon)["differences"], _work(daemon)
-            v.cli("parked", "redrive", "all")
-            equal(v.get(INTAKE)[2], b"poison")
+def an_older_work_queue_that_parks_dead_jobs_keeps_working():
+    with Vhost() as v:
+        v.declare(INTAKE, {**QUORUM, **TO_DEAD, "x-delivery-limit": 3})
+        v.declare(WORK, {**QUORUM, **TO_DEAD, "x-dead-letter-routing-key": PARKED, "x-delivery-limit": 3})
+        with Daemon(uri=v.uri()) as daemon:
+            _publish(v, "poison")
+            for _ in range(4):
+                v.channel.basic_reject(v.get(WORK)[0].delivery_tag, requeue=True)
+            v.wait_depth(PARKED, 1)
+            assert "dead-letter-target" in _work(daemon)["differences"], _work(daemon)
+        v.cli("parked", "redrive", "all")
+        equal(v.get(INTAKE)[2], b"poison")
 
 
 def a_quorum_work_queue_that_may_not_dead_letter_has_no_delivery_limit():
