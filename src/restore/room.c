@@ -9,17 +9,27 @@
  *
  * Producers publish between a count and the copies, so the daemon leaves them half of the capacity.
  * They may keep the intake above that mark for ever. The daemon then takes half of the free places
- * every few seconds, provided that workers are taking jobs. It does so without a pause while the
- * intake keeps outgrowing a capacity that was only assumed.
+ * every few seconds, provided that workers are taking jobs.
+ *
+ * Only a producer can show that an assumed capacity is too low, because a copy beyond it could drop
+ * a job. So beside a backlog, each restored job needs a place that a worker has freed, and the
+ * workers' pace is the best possible. The mover keeps that pace on *credit*: at the first count,
+ * and whenever the intake outgrows its greatest length, a few jobs may fill the freed places at
+ * once. That makes the next new job outgrow it again. One job is too few, because the length varies
+ * by chance. At a hidden limit the credit runs out for good. The mover then leaves the last free
+ * place to the producers, except for a rare test of whether the intake can grow.
  */
 #include "restore/room.h"
 
 #include "base/num.h"
 
+enum { CREDIT = 4 };
+
 void restore_gauge_count(struct restore_gauge *g, uint64_t ready)
 {
     g->has_shrunk = g->has_shrunk || ready < g->ready;
-    g->has_deepened = g->has_deepened || (ready > g->deepest && g->published_jobs > 0);
+    if (ready > g->deepest)
+        g->credit = CREDIT;
     g->ready = ready;
     g->deepest = maximum(g->deepest, ready);
     if (ready == 0) {
@@ -30,8 +40,8 @@ void restore_gauge_count(struct restore_gauge *g, uint64_t ready)
 
 void restore_gauge_publish(struct restore_gauge *g, uint64_t body_bytes)
 {
-    g->has_shrunk = g->has_deepened = false;
-    g->published_jobs++;
+    g->has_shrunk = false;
+    g->credit = without(g->credit, 1);
     g->published_bytes += body_bytes;
 }
 
@@ -79,9 +89,9 @@ struct restore_room restore_room(const struct restore_gauge *g, mono_t idle_for)
                                 .n_fitting = without(capacity, g->ready),
                                 .bytes = limit_of(g->facts->max_length_bytes)};
     bool is_assumed = !g->facts->policies_known && capacity < limit_of(g->facts->max_length) / 2;
-    bool is_due = idle_for >= RESTORE_STARVED_AFTER || (is_assumed && g->has_deepened);
-    if (room.n_to_take == 0 && g->has_shrunk && is_due)
-        room.n_to_take = (room.n_fitting + is_assumed) / 2;
+    bool may_fill = is_assumed && (g->credit > 0 || idle_for >= RESTORE_RETESTS_AFTER);
+    if (room.n_to_take == 0 && g->has_shrunk && (may_fill || idle_for >= RESTORE_STARVED_AFTER))
+        room.n_to_take = (room.n_fitting + may_fill) / 2;
     return room;
 }
 

@@ -13,6 +13,8 @@
 
 /* After so long without a moved job, the daemon uses some of the producers' headroom. */
 #define RESTORE_STARVED_AFTER (3 * MONO_S)
+/* After so long it also uses the last place of a capacity that is only assumed. */
+#define RESTORE_RETESTS_AFTER (30 * MONO_S)
 
 /* What a mover knows about the intake. */
 struct restore_gauge {
@@ -20,9 +22,9 @@ struct restore_gauge {
     bool is_command, ignores_limit, intake_rejects; /* as in struct restore_options */
     uint64_t ready;                                 /* at the latest count */
     uint64_t deepest;                               /* of all counts */
-    bool has_shrunk, has_deepened;                  /* since the latest publish */
+    bool has_shrunk;                                /* since the latest publish */
     uint64_t published_bytes;                       /* since it was last empty */
-    uint64_t published_jobs;                        /* in this run */
+    uint64_t credit;                                /* jobs that need not wait; see room.c */
     uint64_t ceiling;                               /* of the capacity, after a refusal; else 0 */
     bool was_empty;
 };

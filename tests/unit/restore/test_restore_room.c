@@ -1,5 +1,6 @@
 #include "restore/room.h"
 
+#include "base/num.h"
 #include "lib/testmain.h"
 
 static struct restore_room room_at(struct restore_gauge *g, uint64_t ready)
@@ -60,19 +61,46 @@ START_TEST(a_starved_mover_uses_headroom_only_while_workers_take_jobs)
 }
 END_TEST
 
-START_TEST(a_level_backlog_with_unseen_policies_does_not_starve_the_restore)
+/* A worker takes a job, the mover may fill its place, and a producer adds one. Returns how many jobs the mover adds. */
+static uint64_t level_rounds(struct restore_gauge *g, unsigned n_rounds, uint64_t hidden_limit)
 {
-    struct queue_facts facts = {0};
-    struct restore_gauge g = {.facts = &facts};
+    uint64_t n_moved = 0;
+    for (unsigned i = 0; i < n_rounds; i++) {
+        uint64_t n = room_at(g, g->ready - 1).n_to_take;
+        ck_assert_uint_le(g->ready + n, g->deepest);
+        for (uint64_t k = 0; k < n; k++)
+            restore_gauge_publish(g, 0);
+        n_moved += n;
+        restore_gauge_count(g, minimum(g->ready + n + 1, hidden_limit));
+    }
+    return n_moved;
+}
+
+START_TEST(a_level_backlog_with_unseen_policies_gets_a_job_for_each_that_leaves)
+{
+    struct restore_gauge g = {.facts = &(struct queue_facts){0}};
     restore_gauge_count(&g, 20);
+    ck_assert_uint_eq(level_rounds(&g, 100, UINT64_MAX), 100);
+    ck_assert_uint_eq(room_at(&g, 119).n_to_take, 1);
+    restore_gauge_publish(&g, 0);
+    restore_gauge_count(&g, 120); /* the producer is late, which is no sign of a limit */
+    ck_assert_uint_eq(level_rounds(&g, 100, UINT64_MAX), 100);
+}
+END_TEST
+
+START_TEST(at_a_hidden_limit_the_mover_soon_leaves_the_last_place_to_the_producers)
+{
+    struct restore_gauge g = {.facts = &(struct queue_facts){0}};
+    restore_gauge_count(&g, 20);
+    ck_assert_uint_eq(level_rounds(&g, 100, 20), 4);
     ck_assert_uint_eq(room_at(&g, 19).n_to_take, 0);
+    ck_assert_uint_eq(restore_room(&g, RESTORE_STARVED_AFTER).n_to_take, 0);
+    ck_assert_uint_eq(restore_room(&g, RESTORE_RETESTS_AFTER).n_to_take, 1);
+    restore_gauge_count(&g, 17);
     ck_assert_uint_eq(restore_room(&g, RESTORE_STARVED_AFTER).n_to_take, 1);
-    restore_gauge_publish(&g, 0);
-    ck_assert_uint_eq(room_at(&g, 21).n_to_take, 0);
-    ck_assert_uint_eq(room_at(&g, 20).n_to_take, 1);
-    restore_gauge_publish(&g, 0);
-    restore_gauge_count(&g, 21); /* the intake has stopped growing, so this may be its limit */
-    ck_assert_uint_eq(room_at(&g, 20).n_to_take, 0);
+
+    restore_gauge_count(&g, 30); /* the limit has been raised */
+    ck_assert_uint_eq(level_rounds(&g, 100, 40), 10 + 4);
 }
 END_TEST
 
@@ -130,16 +158,18 @@ END_TEST
 
 Suite *suite(void)
 {
-    const TTest *const tests[] = {a_queue_without_limits_takes_everything,
-                                  producers_keep_half_of_a_known_limit,
-                                  an_unseen_policy_allows_only_a_depth_that_was_seen,
-                                  a_refusal_halves_the_capacity_unless_the_queue_is_empty,
-                                  a_starved_mover_uses_headroom_only_while_workers_take_jobs,
-                                  no_limit_is_exceeded_and_an_empty_queue_gets_a_job,
-                                  a_level_backlog_with_unseen_policies_does_not_starve_the_restore,
-                                  with_a_limit_in_bytes_the_daemon_waits_for_an_empty_queue,
-                                  a_command_counts_bytes_from_an_empty_queue,
-                                  pauses_grow_from_a_millisecond_to_a_second,
-                                  NULL};
+    const TTest *const tests[] = {
+        a_queue_without_limits_takes_everything,
+        producers_keep_half_of_a_known_limit,
+        an_unseen_policy_allows_only_a_depth_that_was_seen,
+        a_refusal_halves_the_capacity_unless_the_queue_is_empty,
+        a_starved_mover_uses_headroom_only_while_workers_take_jobs,
+        no_limit_is_exceeded_and_an_empty_queue_gets_a_job,
+        a_level_backlog_with_unseen_policies_gets_a_job_for_each_that_leaves,
+        at_a_hidden_limit_the_mover_soon_leaves_the_last_place_to_the_producers,
+        with_a_limit_in_bytes_the_daemon_waits_for_an_empty_queue,
+        a_command_counts_bytes_from_an_empty_queue,
+        pauses_grow_from_a_millisecond_to_a_second,
+        NULL};
     return suite_of("restore_room", tests);
 }
