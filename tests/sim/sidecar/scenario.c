@@ -7,7 +7,11 @@
 #include <stdlib.h>
 
 #define SETTLED        (START + 8 * MONO_S) /* the daemons have seen the first workers */
+#define STOPPED_AFTER  (4 * MONO_S)         /* they leave new jobs in the intake after a rollback */
 #define RESTORE_COSTS  (20 * MONO_S)
+#define FIRST_BACKLOG  800000000u
+#define FIRST_CROWDED  810000000u
+#define SEEDS_IN_RANGE 10000000u
 #define FIRST_UNSOLVED 1000000000u
 
 enum { MOST_IN_FLEET = MAX_WORKERS / 2 };
@@ -342,6 +346,67 @@ static void work_node_down(struct world *w)
     incident_plan(w, (struct incident){MISHAP_WORK_NODE, w->replicas, at, lasts});
 }
 
+/* ---- restores beside a backlog ---- */
+
+/* Leaves jobs in the work queue, and a backlog in an intake whose policies are hidden. Returns when that backlog is there.
+ * The workers finish a job in each `period`. */
+static mono_t roll_back_beside(struct world *w, unsigned n_left, unsigned n_backlog, mono_t period)
+{
+    struct deployment d = deploy(w, START, moved_role(w), 1);
+    w->usual_job = period * d.n;
+    w->site->sees_policies = false;
+    w->site->waits_for_workers = true;
+    add_jobs(w, n_left, SETTLED, SETTLED);
+    retire(w, d, SETTLED + MONO_S);
+    mono_t at = SETTLED + MONO_S + STOPPED_AFTER;
+    for (unsigned i = 0; i < d.n; i++)
+        add_worker(w, at, MOST_IN_FLEET + i, ROLE_INTAKE);
+    add_jobs(w, n_backlog, at, at);
+    return at;
+}
+
+/* The producer publishes all remaining jobs, one in each `period` on average: evenly, in batches, or at random. */
+static void keep_producing(struct world *w, mono_t from, mono_t period)
+{
+    unsigned manner = world_below(w, 3), batch = manner == 1 ? 2 + world_below(w, 7) : 1;
+    for (mono_t at = from; w->n_tasks < MAX_JOBS;) {
+        at += (manner == 2 ? world_below(w, 201) : 100) * batch * (period / 100);
+        add_jobs(w, batch, at, at);
+    }
+}
+
+static void draining_backlog(struct world *w)
+{
+    roll_back_beside(w, 200, 200, world_ms(w, 150, 500));
+}
+
+static void steady_backlog(struct world *w)
+{
+    mono_t period = world_ms(w, 150, 500);
+    keep_producing(w, roll_back_beside(w, 60, 40, period), period);
+}
+
+static void hide_limit(struct world *w, uint32_t max_length)
+{
+    w->rabbit.max_length = max_length;
+    w->rabbit.has_policy = true;
+    w->rabbit.overflow = DROP_HEAD;
+}
+
+static void draining_backlog_at_limit(struct world *w)
+{
+    draining_backlog(w);
+    hide_limit(w, 100 + world_below(w, 100));
+}
+
+/* The restored jobs lengthen the backlog until it meets the limit. The product does not always survive that, because a new job
+ * can take the last place between a count and a copy. */
+static void steady_backlog_below_limit(struct world *w)
+{
+    steady_backlog(w);
+    hide_limit(w, 40 + world_below(w, 50));
+}
+
 /* ---- stories that the product does not survive ---- */
 
 static void echoes_of_full_queue(struct world *w)
@@ -389,6 +454,17 @@ static const struct story stories[] = {
     {"the work queue's node is down", work_node_down},
 };
 
+/* For the seeds from FIRST_BACKLOG on. */
+static const struct story backlogs[] = {
+    {"a rollback beside a draining backlog", draining_backlog},
+    {"a rollback beside a steady backlog", steady_backlog},
+    {"a rollback beside a draining backlog at a hidden limit", draining_backlog_at_limit},
+};
+
+/* For those from FIRST_CROWDED on. */
+static const struct story crowded = {"a rollback beside a steady backlog below a hidden limit",
+                                     steady_backlog_below_limit};
+
 /* For the seeds from FIRST_UNSOLVED on. */
 static const struct story unsolved[] = {
     {"echoes of a full work queue, with faults", echoes_of_full_queue},
@@ -430,6 +506,10 @@ void scenario_make(struct world *w, uint64_t seed)
 {
     const struct story *story = seed < FIRST_UNSOLVED ? &stories[seed % ARRAY_SIZE(stories)]
                                                       : &unsolved[seed % ARRAY_SIZE(unsolved)];
+    if (seed - FIRST_BACKLOG < SEEDS_IN_RANGE)
+        story = &backlogs[seed % ARRAY_SIZE(backlogs)];
+    if (seed - FIRST_CROWDED < SEEDS_IN_RANGE)
+        story = &crowded;
     make_site(w);
     story->make(w);
     complete_jobs(w);
