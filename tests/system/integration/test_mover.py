@@ -159,7 +159,8 @@ def a_lost_connection_ends_the_run():
         with _mover(v, user=user) as mover:
             v.wait_depth(INTAKE, 1)
             wait_until(lambda: harness.evaluate(f'length(rabbit_connection_tracking:list_of_user(<<"{user}">>)).') == "2")
-            harness.evaluate(f'rabbit_networking:close_all_user_connections(<<"{user}">>, "test").')
+            # The mover can exit, and close its second connection, before RabbitMQ gets to that one.
+            harness.evaluate(f'catch rabbit_networking:close_all_user_connections(<<"{user}">>, "test"), ok.')
             assert _outcome(mover)[2]
         received, left = _consume(v, INTAKE), _consume(v, WORK)
         wait_until(lambda: sorted({*received(), *left()}) == bodies)
