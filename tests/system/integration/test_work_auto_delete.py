@@ -105,4 +105,11 @@ def an_auto_delete_queue_waits_for_its_first_worker_and_ends_with_its_last():
                 raise AssertionError(f"{story}: {error}") from error
 
 
+def a_queue_that_is_declared_after_the_daemons_start_waits_for_its_first_worker():
+    with Vhost() as v, Daemon({"intake.create": "false"}, uri=v.uri(), wait=False) as daemon:
+        daemon.wait_log("event=intake.missing")
+        v.declare(INTAKE, auto_delete=True)
+        _serve(v, [daemon], BOTH)
+
+
 harness.main(globals())
