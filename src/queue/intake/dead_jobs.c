@@ -4,12 +4,12 @@
 #include "io/amqp/header_names.h"
 
 /* On a first delivery, the header is that of another queue. */
-static double count_returns(const struct props *props, bool redelivered)
+static double read_count(const struct props *props, const char *name, bool redelivered)
 {
     struct header h;
     double count;
-    bool is_told = redelivered && props_header(props, text_of("x-delivery-count"), &h) &&
-                   header_number(&h, &count);
+    bool is_told =
+        redelivered && props_header(props, text_of(name), &h) && header_number(&h, &count);
     return is_told ? count : 0;
 }
 
@@ -25,8 +25,12 @@ enum job_fate job_fate_of(const struct message *m, bool redelivered, const char 
         return FATE_ALIVE;
     if (!text_is(latest.reason, "delivery_limit"))
         return FATE_DEAD;
-    double returns = count_returns(&props, redelivered);
-    bool is_counted = !redelivered || returns > 0;
-    return is_counted && returns < (double)latest.count * (double)work_deliveries ? FATE_WORN_DOWN
-                                                                                  : FATE_ALIVE;
+    double returns = read_count(&props, "x-delivery-count", redelivered);
+    if (work_deliveries == 0 || (redelivered && returns == 0))
+        return FATE_ALIVE;
+    if (returns < (double)latest.count * (double)work_deliveries)
+        return FATE_WORN_DOWN;
+    /* From RabbitMQ 4.3 on, a job brings its count along. The intake looks at it only at a return, and x-acquired-count shows one. */
+    return read_count(&props, "x-acquired-count", redelivered) == returns ? FATE_UNJUDGED
+                                                                          : FATE_ALIVE;
 }

@@ -19,7 +19,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-enum job_fate { FATE_ALIVE, FATE_DEAD, FATE_WORN_DOWN };
+enum job_fate {
+    FATE_ALIVE,
+    FATE_DEAD,
+    FATE_WORN_DOWN, /* it needs a requeue that counts as a delivery */
+    FATE_UNJUDGED,  /* it needs one that does not */
+};
 
 /* `work_deliveries` is how many the work queue allows a job. It is 0 if the intake has no delivery limit to apply. */
 enum job_fate job_fate_of(const struct message *m, bool redelivered, const char *intake,

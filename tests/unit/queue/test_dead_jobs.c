@@ -63,6 +63,8 @@ static void put_history(struct buf *out, const char *name, const struct entry *h
     buf_fini(&table);
 }
 
+static uint32_t acquired_count; /* of the next job; 0 leaves the header out */
+
 /* Either history may be NULL. */
 static struct message *job(const char *exchange, const struct entry *history,
                            const struct entry *carried, uint32_t delivery_count)
@@ -74,6 +76,11 @@ static struct message *job(const char *exchange, const struct entry *history,
         put_history(&table, X_HARBINGER_DEATHS, carried);
     put_name(&table, "x-delivery-count", "I");
     put_number(&table, delivery_count);
+    if (acquired_count > 0) {
+        put_name(&table, "x-acquired-count", "I");
+        put_number(&table, acquired_count);
+    }
+    acquired_count = 0;
     put(&props, "\x20\0", 2);
     put_sized(&props, buf_text(&table));
     struct message_address address = {text_of(exchange), text_of("orders")};
@@ -122,6 +129,10 @@ START_TEST(a_job_at_the_delivery_limit_spends_as_many_deliveries_in_the_intake)
     ck_assert_int_eq(fate(job(BACK, spent, NULL, 300), true, 300), FATE_ALIVE);
     ck_assert_int_eq(fate(job(BACK, spent, NULL, 0), false, 0), FATE_ALIVE);
     ck_assert_int_eq(fate(job(BACK, spent, NULL, 0), true, 21), FATE_ALIVE);
+    acquired_count = 21;
+    ck_assert_int_eq(fate(job(BACK, spent, NULL, 21), true, 21), FATE_UNJUDGED);
+    acquired_count = 22;
+    ck_assert_int_eq(fate(job(BACK, spent, NULL, 21), true, 21), FATE_ALIVE);
 }
 END_TEST
 

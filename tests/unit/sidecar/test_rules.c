@@ -4,10 +4,11 @@
 
 #include <stdio.h>
 
-static struct conf conf = {
-    .levels = 3,
-    .intake.queue = "jobs",
-    .work = {.queue = "work", .exchange = "", .respect_priority = CONF_RESPECT_AUTO}};
+static struct conf conf = {.levels = 3,
+                           .intake.queue = (char[]){"jobs"},
+                           .work = {.queue = (char[]){"work"},
+                                    .exchange = (char[]){""},
+                                    .respect_priority = CONF_RESPECT_AUTO}};
 static struct queue_facts intake, work;
 static bool keeps_priority;
 static struct job_rules rules = {.view = {&conf, &intake, &work, {4, 2, 0}}};
