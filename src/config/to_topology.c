@@ -57,6 +57,15 @@ const char *topology_way_back(const struct topology_of *t)
     return t->back_exchange[0] != '\0' ? t->back_exchange : NULL;
 }
 
+const struct topology_object *topology_binding_back(const struct topology_of *t, size_t *n)
+{
+    const struct topology_object *o = t->objects;
+    while (o < t->objects + t->n && !(o->serves_heir && o->kind == TOPOLOGY_EXCHANGE))
+        o++;
+    *n = o < t->objects + t->n ? 2 : 0;
+    return o;
+}
+
 static void inherit(const void *ctx, struct server_version version, unsigned n_refused,
                     struct shape *shape)
 {
