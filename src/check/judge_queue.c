@@ -52,12 +52,12 @@ static void judge_life(const struct judge *j, const struct judged_queue *q)
         verdict_found(j->verdict, q->where, "declare it durable",
                       "is not durable: a restart of RabbitMQ deletes it");
     if (q->settings.auto_delete)
-        verdict_found(
-            j->verdict, q->where, "declare it without auto-delete",
-            q->role == JUDGED_INTAKE && j->conf->backend == CONF_BACKEND_SIDECAR
-                ? "is deleted when its last consumer leaves: with the sidecar that is "
-                  "harbingerd, so the queue and its jobs do not survive a restart of the daemon"
-                : "is deleted when its last consumer leaves");
+        verdict_found(j->verdict, q->where, "declare it without auto-delete",
+                      q->role == JUDGED_INTAKE && j->conf->backend == CONF_BACKEND_SIDECAR
+                          ? "is deleted when its last consumer leaves: if workers consume only the "
+                            "work queue, "
+                            "the queue and its jobs do not survive a restart of the daemon"
+                          : "is deleted when its last consumer leaves");
     if (expires.value != NULL)
         verdict_found(j->verdict, q->where, "remove it",
                       "%s: the queue is deleted when it has been unused for that many ms",

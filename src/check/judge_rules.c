@@ -284,7 +284,10 @@ static void list_rules(const struct rules *r)
     if (facts->single_active)
         list(r, "x-single-active-consumer", GAP(SINGLE_ACTIVE), NULL);
     if (facts->auto_delete)
-        list(r, "auto-delete", 0, "the queue does not survive a restart of harbingerd");
+        list(r, "auto-delete", 0,
+             r->republishes ? "the queue does not survive a restart of harbingerd unless workers "
+                              "consume it too"
+                            : "the queue does not survive a restart of harbingerd");
 }
 
 /* Every queue has these. */

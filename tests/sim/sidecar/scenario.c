@@ -9,8 +9,8 @@
 #define SETTLED        (START + 8 * MONO_S) /* the daemons have seen the first workers */
 #define STOPPED_AFTER  (4 * MONO_S)         /* they leave new jobs in the intake after a rollback */
 #define RESTORE_COSTS  (20 * MONO_S)
-#define FIRST_BACKLOG  800000000u
-#define FIRST_CROWDED  810000000u
+#define FIRST_BACKLOG  2000000000u
+#define FIRST_CROWDED  2010000000u
 #define SEEDS_IN_RANGE 10000000u
 #define FIRST_UNSOLVED 1000000000u
 
