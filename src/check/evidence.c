@@ -165,7 +165,8 @@ bool evidence_probe_for(const struct evidence *e, enum need need, struct probe *
         return probe_if(evidence_awaits(e, TOPOLOGY_EXCHANGE, c->reports.exchange),
                         PROBE_CONFIGURE_EXCHANGE, c->reports.exchange, out);
     case NEED_READ_NEW_WORK:
-        return probe_if(republishes && evidence_awaits(e, TOPOLOGY_QUEUE, c->work.queue),
+        return probe_if(republishes && intake.has_dead_letters &&
+                            evidence_awaits(e, TOPOLOGY_QUEUE, c->work.queue),
                         PROBE_READ_QUEUE, c->work.queue, out);
     case NEED_RESTORE_READ: return probe_if(restores, PROBE_READ_QUEUE, c->work.queue, out);
     case NEED_RESTORE_CREATE:

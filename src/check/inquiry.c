@@ -74,7 +74,7 @@ static void on_probed(void *ctx)
 /* Whether the management API can change which probe this need calls for. */
 static bool depends_on_policies(enum need need)
 {
-    return need == NEED_WRITE_COPIES;
+    return need == NEED_WRITE_COPIES || need == NEED_READ_NEW_WORK;
 }
 
 /* A probe that is repeated keeps its old result until the new one arrives. */

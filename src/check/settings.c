@@ -162,6 +162,7 @@ struct queue_facts settings_facts(const struct settings *s)
     facts.ttl_argument_ms = (struct queue_number){json_is_integer(ttl), json_integer_value(ttl)};
     facts.dead_letters_by_policy =
         is_by_policy(s, SHAPE_DEAD_LETTER_EXCHANGE) || is_by_policy(s, SHAPE_DEAD_LETTER_KEY);
+    facts.delivery_limit_by_policy = is_by_policy(s, "x-delivery-limit");
     facts.exclusive = s->exclusive;
     facts.arguments_known = s->arguments != NULL;
     facts.policies_known = s->policy != NULL;

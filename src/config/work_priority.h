@@ -38,7 +38,7 @@ struct work_view {
     const struct queue_facts *work; /* all zero if it cannot be seen, as behind work.exchange */
     struct server_version version;
     const char *way_back; /* as topology_way_back */
-    bool was_full; /* the work queue has refused a job, so it may have a hidden length limit */
+    bool was_full;        /* the work queue has been at its length limit, which may be hidden */
 };
 
 /* How the intake ranks jobs, as far as `work.respect_priority: auto` applies. */

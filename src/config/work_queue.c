@@ -44,13 +44,22 @@ enum ending {
     END_NEVER,        /* the queue has no dead-letter exchange and no delivery limit */
 };
 
+/* A policy can lower the limit of an argument, but not raise it. */
+static bool may_raise_limit(const struct work_view *v)
+{
+    return work_queue_type(v) == TOPOLOGY_QUORUM &&
+           delivery_limit_of(v->intake, v->version) != NO_LIMIT &&
+           (!v->intake->has_delivery_limit || v->intake->delivery_limit_by_policy);
+}
+
 /* The way back suits any policy, seen or not. The intake's own exchange is better in two cases: arguments cannot change, and a
  * full intake would drop the job that returns, or another one. Each refusal for lack of a permission rules out one choice. */
 static enum ending ending_of(const struct work_view *v, unsigned n_refused)
 {
     const struct queue_facts *intake = v->intake;
     bool is_known = has_dead_letters(intake) || intake->policies_known;
-    bool is_lasting = has_dead_letters(intake) && !intake->dead_letters_by_policy;
+    bool is_lasting =
+        has_dead_letters(intake) && !intake->dead_letters_by_policy && !may_raise_limit(v);
     bool copies_first = is_known && (is_lasting || is_bounded(intake));
     enum ending choices[3];
     unsigned n = 0;
@@ -140,10 +149,9 @@ bool work_queue_sends_back(const struct work_view *v)
 }
 
 /* The way back of another intake, or one that could not be bound, may lead nowhere. */
-static bool keeps_dead_letters(const struct work_view *v)
+static bool has_broken_way_back(const struct work_view *v)
 {
-    return work_queue_sends_back(v) ||
-           (v->work->has_dead_letters && !is_back_exchange(text_of(v->work->dead_letter_exchange)));
+    return is_back_exchange(text_of(v->work->dead_letter_exchange)) && !work_queue_sends_back(v);
 }
 
 static bool expires_earlier(const struct work_view *v)
@@ -178,19 +186,19 @@ static bool parks_instead(const struct work_view *v)
 static bool has_another_target(const struct work_view *v)
 {
     const struct queue_facts *intake = v->intake, *work = v->work;
-    return parks_instead(v) ||
+    return parks_instead(v) || has_broken_way_back(v) ||
            (has_dead_letters(intake) && has_dead_letters(work) &&
             !is_back_exchange(text_of(work->dead_letter_exchange)) &&
             (strcmp(intake->dead_letter_exchange, work->dead_letter_exchange) != 0 ||
              strcmp(intake->dead_letter_key, work->dead_letter_key) != 0));
 }
 
-/* A limit that only the intake has does not fill it while Harbinger runs. */
+/* A limit that only the intake has does not fill it while Harbinger runs. Without the policies, replacing the queue changes
+ * nothing, so it is worth a warning only once the risk has come. */
 static bool may_fill_way_back(const struct work_view *v)
 {
     return work_queue_sends_back(v) &&
-           (v->intake->policies_known ? is_bounded(v->intake) && is_bounded(v->work)
-                                      : is_bounded(v->work) || v->was_full);
+           (v->intake->policies_known ? is_bounded(v->intake) && is_bounded(v->work) : v->was_full);
 }
 
 /* From 4.3 on, only quorum queues have a consumer timeout. */
@@ -227,7 +235,7 @@ unsigned work_queue_gaps(const struct work_view *v, bool all_ranks)
     bool listed = v->conf->work.priorities.n > 0 && work_orders_levels(v);
     const bool has[WORK_N_GAPS] = {
         [WORK_GAP_TYPE] = classic && v->conf->work.type == CONF_WORK_QUORUM,
-        [WORK_GAP_DEAD_LETTERS] = seen && intake->has_dead_letters && !keeps_dead_letters(v),
+        [WORK_GAP_DEAD_LETTERS] = seen && intake->has_dead_letters && !work->has_dead_letters,
         [WORK_GAP_TARGET] = has_another_target(v),
         [WORK_GAP_WAY_BACK] = may_fill_way_back(v),
         [WORK_GAP_BOUND] = seen && is_bounded(intake) && !is_bounded(work),
@@ -261,10 +269,12 @@ enum work_gap work_queue_loss(const struct work_view *v)
     bool limit_is_sure = v->work->policies_known || v->work->has_delivery_limit;
     if ((gaps & 1U << WORK_GAP_DEAD_LETTERS) != 0)
         return WORK_GAP_DEAD_LETTERS;
+    if (has_broken_way_back(v))
+        return WORK_GAP_TARGET;
     if ((gaps & 1U << WORK_GAP_TTL) != 0)
         return WORK_GAP_TTL;
     if ((gaps & 1U << WORK_GAP_DELIVERY_LIMIT) != 0 && has_lower_limit(v) && limit_is_sure &&
-        !keeps_dead_letters(v))
+        !v->work->has_dead_letters)
         return WORK_GAP_DELIVERY_LIMIT;
     return WORK_N_GAPS;
 }
@@ -287,7 +297,7 @@ const struct work_gap_words *work_gap_words(enum work_gap gap)
         [WORK_GAP_TARGET] = {"dead-letter-target",
                              "rejected and expired jobs and those at the delivery limit go to the "
                              "work queue's own dead-letter target, and not to the intake's",
-                             REPLACE},
+                             "check the permissions in harbingerd(8), and " REPLACE},
         [WORK_GAP_WAY_BACK] =
             {"dead-letter-room",
              "a rejected or expired job returns through the intake, and a length limit can then "

@@ -110,6 +110,7 @@ bool queue_facts_equal(const struct queue_facts *a, const struct queue_facts *b)
            a->retry_delay.min_ms == b->retry_delay.min_ms &&
            a->retry_delay.max_ms == b->retry_delay.max_ms && a->max_priority == b->max_priority &&
            a->unreadable == b->unreadable && a->partition == b->partition &&
+           a->delivery_limit_by_policy == b->delivery_limit_by_policy &&
            a->dead_letters_by_policy == b->dead_letters_by_policy &&
            numbers_equal(a->ttl_argument_ms, b->ttl_argument_ms) &&
            a->consumer_quota == b->consumer_quota && a->has_unknown_rule == b->has_unknown_rule &&

@@ -79,6 +79,7 @@ struct queue_facts {
     char dead_letter_key[256];
     /* What a policy sets can change, unlike an argument. */
     bool dead_letters_by_policy; /* the exchange or the key */
+    bool delivery_limit_by_policy;
     struct queue_number ttl_argument_ms;
 
     bool unreadable; /* an answer about its arguments was cut or could not be read */

@@ -46,7 +46,8 @@ def each_missing_permission_is_named():
         (".*", ".*", but(INTAKE), {(f"queue '{INTAKE}'", "read")}),
         (".*", but("amq.default"), ".*", {("exchange 'amq.default'", "write")}),
         (".*", but(REPORTS), ".*", {(f"queue '{REPORTS}'", "write")}),
-        (".*", but("dead"), ".*", {("exchange 'dead'", "write")}),
+        (".*", but("dead"), ".*", set()),
+        (".*", ".*", but(WORK), {(f"queue '{WORK}'", "read")}),
     )
     with Vhost() as v:
         v.declare(INTAKE, {"x-dead-letter-exchange": "dead"})

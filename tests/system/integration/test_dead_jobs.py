@@ -210,8 +210,8 @@ def a_hidden_delivery_limit_above_the_default_ends_no_job_early():
     if harness.rabbitmq_major() < 4:
         raise harness.Skip("quorum queues have a default delivery limit from RabbitMQ 4.0 on")
     with Site(QUORUM) as site:
-        site.declare()
-        site.v.policy(INTAKE, {**TO_DLX, "delivery-limit": 50})
+        site.declare({"x-dead-letter-exchange": "dlx"})
+        site.v.policy(INTAKE, {"delivery-limit": 50})
         site.start()
         site.publish(["poison"])
         equal(_fail_until_dead(site), (3 * 21, [("poison", "order", INTAKE, "delivery_limit", 1)]))
@@ -252,6 +252,17 @@ def the_way_back_returns_with_a_deleted_intake(site):
     site.publish(BODIES)
     site.reject(len(BODIES))
     return site.dead_letters(len(BODIES))
+
+
+def a_restarted_daemon_knows_the_way_back_although_rabbitmq_cuts_its_name():
+    with Vhost() as v:
+        settings = {"intake.queue": "i" * 90, "work.queue": "w" * 90}
+        v.declare(settings["intake.queue"], {"x-max-priority": 3})
+        for _ in range(2):
+            with Daemon(settings, uri=v.uri()) as daemon:
+                daemon.wait_log("event=check.not_checked")
+                equal(daemon.status()["work"]["differences"], "")
+                assert "w" * 90 not in "".join(line for line in daemon.log().splitlines() if "not_checked" in line), daemon.log()
 
 
 def jobs_stay_in_the_intake_if_an_older_work_queue_would_drop_them():

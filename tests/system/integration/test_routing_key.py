@@ -59,8 +59,9 @@ def a_binding_on_the_work_queues_name_still_matches():
             assert WARNING not in daemon.log()
 
 
-def the_readmes_policy_parks_and_a_redrive_keeps_the_key():
+def a_policy_parks_the_dead_jobs_of_an_older_work_queue_and_a_redrive_keeps_the_key():
     with Vhost() as v:
+        v.declare(WORK, {"x-max-priority": 2})
         v.policy(WORK, {"dead-letter-exchange": "", "dead-letter-routing-key": PARKED})
         v.channel.queue_bind(v.declare(INTAKE), "amq.topic", "order.*")
         with Daemon(uri=v.uri()):

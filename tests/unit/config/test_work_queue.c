@@ -163,6 +163,20 @@ START_TEST(dead_jobs_go_back_unless_the_intakes_exchange_is_an_argument)
 }
 END_TEST
 
+START_TEST(dead_jobs_go_back_if_a_policy_can_raise_the_delivery_limit)
+{
+    given("", v4_2, quorum(), quorum());
+    view.way_back = BACK;
+    send_dead_letters(&intake, "dlx");
+    ck_assert_ptr_nonnull(strstr(created(), TO_BACK));
+    intake.has_delivery_limit = intake.delivery_limit_by_policy = true;
+    intake.delivery_limit = 5;
+    ck_assert_ptr_nonnull(strstr(created(), TO_BACK));
+    intake.delivery_limit_by_policy = false;
+    ck_assert_ptr_null(strstr(created(), TO_BACK));
+}
+END_TEST
+
 START_TEST(dead_jobs_do_not_go_back_into_an_intake_that_can_be_full)
 {
     given("", v4_2, classic(0), classic(0));
@@ -210,11 +224,11 @@ START_TEST(only_a_difference_that_drops_jobs_is_a_loss)
     send_dead_letters(&intake, "dlx");
     ck_assert_int_eq(work_queue_loss(&view), WORK_GAP_DEAD_LETTERS);
     send_dead_letters(&work, "harbinger.back.another");
-    ck_assert_int_eq(work_queue_loss(&view), WORK_GAP_DEAD_LETTERS);
+    ck_assert_int_eq(work_queue_loss(&view), WORK_GAP_TARGET);
     send_dead_letters(&work, BACK);
     ck_assert_uint_eq(gaps(), GAP(BOUND));
     view.way_back = NULL;
-    ck_assert_int_eq(work_queue_loss(&view), WORK_GAP_DEAD_LETTERS);
+    ck_assert_int_eq(work_queue_loss(&view), WORK_GAP_TARGET);
 
     send_dead_letters(&work, "dlx");
     work.message_ttl_ms = intake.message_ttl_ms = (struct queue_number){true, 500};
@@ -577,6 +591,7 @@ Suite *suite(void)
                                   half_of_the_jobs_get_the_higher_of_two_priorities,
                                   dead_jobs_go_back_unless_the_intakes_exchange_is_an_argument,
                                   dead_jobs_do_not_go_back_into_an_intake_that_can_be_full,
+                                  dead_jobs_go_back_if_a_policy_can_raise_the_delivery_limit,
                                   a_policys_ttl_does_not_become_an_argument,
                                   only_a_difference_that_drops_jobs_is_a_loss,
                                   a_delivery_limit_never_comes_without_a_known_end,
