@@ -61,14 +61,13 @@ static bool shows_zeros(const struct step *s)
     return a->is_new && a->ready == 0 && a->consumers == 0 && expects_consumers(s);
 }
 
-/* An intake that is alone gets the jobs again after a short partition, and recognises them. Beside other consumers it may
- * never see them, so prompt zeros that repeat are enough. So is one such answer if its channel may have ceased to send settlements. */
-static bool may_be_parted(const struct step *s, bool had_zeros)
+/* An intake that is alone gets the jobs again after a short partition, and recognises them. So prompt zeros are enough only if its
+ * channel may have ceased to send settlements, or beside other consumers (note_sharing). */
+static bool may_be_parted(const struct step *s)
 {
     const struct contact *c = &s->h->contact;
     return has_lasted(s, c->silent_since, UNREACHABLE_AFTER) ||
-           (c->round_trips[0] < PROMPT &&
-            ((had_zeros && s->h->decision.is_shared) || c->n_swallowed > MOST_UNPROVEN_ACKS));
+           (c->round_trips[0] < PROMPT && c->n_swallowed > MOST_UNPROVEN_ACKS);
 }
 
 /* After a partition the queue answers before it delivers again, and then serves one subscription after another. A job that
@@ -102,12 +101,14 @@ static void note_answer(const struct step *s)
     c->is_asking = c->is_late = false;
     c->n_swallowed += c->has_zeros && !had_zeros; /* a requeue, or an ack before the question */
     c->n_swallowed += c->n_swallowed == 0 && has_left_unheard(s);
-    if (c->has_zeros && (c->round_trips[0] < PROMPT || awaits_delivery(s)))
+    if (c->has_zeros && (c->round_trips[0] < PROMPT || awaits_delivery(s))) {
+        c->zeros_at = s->now;
         c->resumes_at = s->now + UNREACHABLE_AFTER;
+    }
     if (!c->has_zeros) {
         c->silent_since = 0;
         c->n_proven = c->n_asked_about;
-    } else if (may_be_parted(s, had_zeros)) {
+    } else if (may_be_parted(s)) {
         c->parted_at = s->now;
         c->heard_again_at = 0;
     }
@@ -195,6 +196,11 @@ void contact_note(const struct step *s, bool starts_over)
     c->n_received = f->intake.n_received;
     c->is_late = c->is_asking && (c->is_late || s->now >= late_at(s));
     c->is_lost = has_lasted(s, c->silent_since, c->has_zeros ? UNREACHABLE_AFTER : PATIENCE);
+    /* Questions are rare from now on, so the partition may end before another answer shows it. */
+    if (c->is_lost && c->has_zeros && c->parted_at == 0) {
+        c->parted_at = s->now;
+        c->heard_again_at = 0;
+    }
 }
 
 void contact_ask(const struct step *s)
@@ -226,6 +232,17 @@ bool contact_is_watched(const struct step *s)
     return c->has_zeros ? !c->is_lost : s->f->intake.waiting > 0 && s->peers.consumers > 0;
 }
 
+/* Beside other consumers, the intake may never see the jobs again that a short partition has taken back. A consumer that has come
+ * during the partition shows only afterwards, so the question stays open for as long as the jobs wait for their redeliveries. */
+static void note_sharing(const struct step *s, const struct hold_decision *d)
+{
+    struct contact *c = &s->h->contact;
+    if (!d->is_shared || !awaits_delivery(s) || c->parted_at >= c->zeros_at)
+        return;
+    c->parted_at = c->zeros_at;
+    c->heard_again_at = c->has_zeros ? 0 : s->now;
+}
+
 /* The queue is heard again after a possible partition. */
 static void recover(const struct step *s, struct hold_decision *d)
 {
@@ -244,6 +261,7 @@ static void recover(const struct step *s, struct hold_decision *d)
 void contact_decide(const struct step *s, struct hold_decision *d)
 {
     const struct contact *c = &s->h->contact;
+    note_sharing(s, d);
     if (c->parted_at != 0 && c->heard_again_at != 0)
         recover(s, d);
     bool is_in_doubt = c->is_late || c->has_zeros || c->is_lost || c->parted_at != 0;

@@ -219,6 +219,7 @@ struct contact {
     mono_t parted_at;      /* the latest sign that the queue may have taken the deliveries back */
     mono_t heard_again_at; /* after that sign; else 0 */
     mono_t resumes_at;     /* after a partition, redeliveries may come until then */
+    mono_t zeros_at;       /* the latest answer that has set `resumes_at` */
     mono_t had_jobs_at;    /* the latest step with an unacked delivery, since the channel opened */
     mono_t round_trips[2]; /* the latest first */
     uint64_t n_received;   /* at the previous step */

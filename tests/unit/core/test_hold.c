@@ -538,6 +538,27 @@ START_TEST(beside_another_replica_a_short_partition_renews_the_waiting_jobs_too)
 }
 END_TEST
 
+START_TEST(a_replica_that_shows_only_after_a_short_partition_renews_the_waiting_jobs)
+{
+    serve_a_backlog(false);
+    zeros_until_ms(500, 100);
+    mono_t latest = now;
+    ck_assert(step_after_ms(100, proof)->pauses && hold.decision.renews_before == 0);
+    add_peer((struct replica_load){0});
+    ck_assert_int_eq(step_after_ms(400, proof)->renews_before, latest);
+    ck_assert_int_eq(step_after_ms(1, proof)->renews_before, 0);
+}
+END_TEST
+
+START_TEST(zeros_that_end_between_two_questions_after_two_seconds_renew_the_waiting_jobs)
+{
+    serve_a_backlog(false);
+    zeros_until_ms(1750, 250);
+    ck_assert(step_after_ms(300, due)->is_out_of_reach);
+    ck_assert_int_ne(step_after_ms(1, proof)->renews_before, 0);
+}
+END_TEST
+
 START_TEST(if_too_many_acks_may_be_lost_the_channel_closes_a_second_after_the_queue_is_back)
 {
     serve_a_backlog(false);
@@ -1229,6 +1250,8 @@ Suite *suite(void)
         bound_workers_pause_too,
         zeros_pause_at_once_and_renew_the_waiting_jobs_if_they_have_lasted_two_seconds,
         beside_another_replica_a_short_partition_renews_the_waiting_jobs_too,
+        a_replica_that_shows_only_after_a_short_partition_renews_the_waiting_jobs,
+        zeros_that_end_between_two_questions_after_two_seconds_renew_the_waiting_jobs,
         if_too_many_acks_may_be_lost_the_channel_closes_a_second_after_the_queue_is_back,
         after_a_short_partition_no_job_starts_until_the_queue_has_delivered_again,
         without_a_delivery_jobs_start_two_seconds_after_an_election_and_at_once_after_a_delay,
