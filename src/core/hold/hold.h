@@ -186,7 +186,7 @@ struct hold_decision {
 
     /* So many waiting jobs go back now: the oldest, or an even spread in the state HOLDING. */
     uint32_t give_back;
-    /* If none of them can go to the replica that idles, the intake lets go of all. */
+    /* If none of them can go without a cost, the intake lets go of all. */
     bool lets_go;
     bool may_copy; /* a job may go back as a copy, where core/intake/exit.h wants that */
     bool has_all;  /* no job is ready behind the held ones */

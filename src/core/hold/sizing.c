@@ -124,6 +124,15 @@ static bool has_no_time_to_wait(const struct step *s)
            s->f->workers.mean_job > s->o->timeout / 5 * 2;
 }
 
+/* The intake cancels subscriptions when large jobs overfill its bytes. If their node then fails, a quorum queue keeps their
+ * jobs from everyone until it elects a leader. Workers soon finish such jobs. Without workers they have to go back. */
+static bool could_strand_jobs(const struct step *s)
+{
+    const struct hold_intake *i = &s->f->intake;
+    return !s->f->queue.is_classic && i->counted > i->most_subscribed &&
+           !was_within(s, s->h->worked_at, PATIENCE);
+}
+
 void sizing_backlog(const struct step *s, struct hold_decision *d)
 {
     struct hold *h = s->h;
@@ -143,6 +152,10 @@ void sizing_backlog(const struct step *s, struct hold_decision *d)
     /* While jobs are ready, the idle replica is about to get them. */
     bool one_starves = s->peers.one_is_idle && h->count.ready == 0;
     d->lets_go = excess > 0 && one_starves && !s->f->queue.is_classic && !would_bounce;
+    if (could_strand_jobs(s)) {
+        d->give_back = i->waiting;
+        d->lets_go = true;
+    }
 
     /* Each wide prefetch can cost a job a delivery. If a replica widened again after its fault, the returned jobs could go from
      * one to the other until they are dropped. Jobs that it awaits in vain are at a replica that has not said so yet.

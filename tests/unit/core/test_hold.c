@@ -559,6 +559,21 @@ START_TEST(zeros_that_end_between_two_questions_after_two_seconds_renew_the_wait
 }
 END_TEST
 
+START_TEST(without_workers_no_job_stays_on_a_cancelled_subscription)
+{
+    serve_a_backlog(false);
+    options.idle_after = 0;
+    facts.workers.local = facts.workers.slots = 0;
+    facts.intake.counted = facts.intake.most_subscribed + 1;
+    ck_assert_uint_eq(step_after_ms(1, proof)->give_back, 0);
+    for (int ms = 0; ms < 5000; ms += 1000)
+        step_after_ms(1000, proof);
+    ck_assert(hold.decision.give_back == 100 && hold.decision.lets_go);
+    facts.intake.counted--;
+    ck_assert_uint_eq(step_after_ms(1, proof)->give_back, 0);
+}
+END_TEST
+
 START_TEST(if_too_many_acks_may_be_lost_the_channel_closes_a_second_after_the_queue_is_back)
 {
     serve_a_backlog(false);
@@ -1252,6 +1267,7 @@ Suite *suite(void)
         beside_another_replica_a_short_partition_renews_the_waiting_jobs_too,
         a_replica_that_shows_only_after_a_short_partition_renews_the_waiting_jobs,
         zeros_that_end_between_two_questions_after_two_seconds_renew_the_waiting_jobs,
+        without_workers_no_job_stays_on_a_cancelled_subscription,
         if_too_many_acks_may_be_lost_the_channel_closes_a_second_after_the_queue_is_back,
         after_a_short_partition_no_job_starts_until_the_queue_has_delivered_again,
         without_a_delivery_jobs_start_two_seconds_after_an_election_and_at_once_after_a_delay,
