@@ -183,6 +183,8 @@ struct hold_decision {
     uint32_t lean;   /* the jobs that it takes while the queue delivers returned ones */
     bool stays_lean; /* the prefetch does not grow beyond `lean`, whatever the queue delivers */
     bool is_shared;  /* another consumer may get a job whose delivery is lost */
+    /* A waiting job is renewed this much earlier before the consumer timeout, so that one that starts has time to end. */
+    mono_t headroom;
 
     /* So many waiting jobs go back now: the oldest, or an even spread in the state HOLDING. */
     uint32_t give_back;

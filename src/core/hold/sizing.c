@@ -116,6 +116,14 @@ static uint32_t finished_in_time(const struct step *s)
     return clamped(maximum(w->slots, 1) * (uint64_t)(2 + s->o->timeout / 2 / w->mean_job));
 }
 
+/* Spilling needs the whole window, so jobs do wait until the consumer timeout. One that still runs then is requeued, and another
+ * replica would run it again. */
+static mono_t headroom_of(const struct step *s)
+{
+    bool is_needed = s->o->spills && s->peers.holding > 0;
+    return is_needed ? s->f->workers.mean_job : 0;
+}
+
 /* Whether a job that has waited for just one other would still run at the consumer timeout. It is then requeued, and another
  * replica would run it again. */
 static bool has_no_time_to_wait(const struct step *s)
@@ -146,6 +154,7 @@ void sizing_backlog(const struct step *s, struct hold_decision *d)
     d->limit = h->share.cap > 0 ? smaller((uint64_t)h->share.cap + i->limited, h->own_limit)
                                 : h->own_limit;
     d->limit = smaller((uint64_t)finished_in_time(s) + i->limited, d->limit);
+    d->headroom = headroom_of(s);
     /* Jobs that one replica has let go could reach the wide prefetch of a third with a single delivery left. */
     bool would_bounce =
         s->peers.n_staying > 1 && s->f->queue.delivery_limit == 0 && i->returned > d->lean;
