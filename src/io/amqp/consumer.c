@@ -297,14 +297,21 @@ static uint32_t count_orphans(const struct consumer *c)
     return n;
 }
 
-/* A quorum queue counts a cancelled subscription as a consumer while it has unacked deliveries. There cannot be more
- * such subscriptions than such deliveries. See `a_quorum_queue_counts_whoever_has_unacked_jobs` in the suite `peer`
- * (RabbitMQ 3.10 to 4.3). */
+static uint32_t count_cancelled_with_orphans(const struct consumer *c)
+{
+    uint32_t n = settle_unacked_sources(&c->settle);
+    for (unsigned i = 0; i < c->subs.n && n > 0; i++)
+        n -= settle_unacked_of(&c->settle, c->subs.v[i].serial) > 0;
+    return n;
+}
+
+/* A quorum queue counts a cancelled subscription as a consumer while it has unacked deliveries. See
+ * `a_quorum_queue_counts_whoever_has_unacked_jobs` in the suite `peer` (RabbitMQ 3.10 to 4.3). */
 uint32_t consumer_counted(struct consumer *c)
 {
-    uint32_t orphans = c->n_cancelled > 0 && c->quorum_care ? count_orphans(c) : 0;
-    if (orphans < c->n_cancelled && !c->vacating)
-        c->n_cancelled = orphans;
+    uint32_t n = c->n_cancelled > 0 && c->quorum_care ? count_cancelled_with_orphans(c) : 0;
+    if (n < c->n_cancelled && !c->vacating)
+        c->n_cancelled = n;
     return subscriptions_count(&c->subs).most + c->n_cancelled;
 }
 

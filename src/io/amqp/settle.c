@@ -187,6 +187,21 @@ uint32_t settle_unacked_of(const struct settle *s, uint32_t source)
     return n;
 }
 
+/* Each pass finds the next higher source. There are few, so no table is needed. */
+uint32_t settle_unacked_sources(const struct settle *s)
+{
+    for (uint32_t n = 0, from = 0;; n++) {
+        uint32_t least = UINT32_MAX;
+        for (uint32_t list = SLOTS_HELD; list < SLOTS_FIRST; list++)
+            for (uint32_t at = s->heads[list].next; at != list; at = slot_at(s, at)->next)
+                if (slot_at(s, at)->source >= from && slot_at(s, at)->source < least)
+                    least = slot_at(s, at)->source;
+        if (least == UINT32_MAX)
+            return n;
+        from = least + 1;
+    }
+}
+
 mono_t settle_longest_unacked(const struct settle *s, mono_t now)
 {
     mono_t since = now;

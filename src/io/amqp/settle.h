@@ -84,7 +84,9 @@ void settle_set_source(struct settle *s, struct delivery_id id, uint32_t source)
 /* The deliveries that RabbitMQ still counts as unacknowledged: all, and those of one source. */
 uint32_t settle_unacked(const struct settle *s);
 uint32_t settle_unacked_of(const struct settle *s, uint32_t source);
-/* The age of the oldest of them, also if its settlement waits to be sent. One that never had an owner has the age 0. */
+/* How many sources have such deliveries. */
+uint32_t settle_unacked_sources(const struct settle *s);
+/* The age of the oldest unacked delivery, also if its settlement waits to be sent. One that never had an owner has the age 0. */
 mono_t settle_longest_unacked(const struct settle *s, mono_t now);
 
 /* Tells of each held delivery that has an owner, the oldest first, until `each` returns false. It may

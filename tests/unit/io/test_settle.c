@@ -200,6 +200,26 @@ START_TEST(an_id_outlives_nothing)
 }
 END_TEST
 
+START_TEST(each_source_with_unacked_deliveries_counts_once)
+{
+    static const uint32_t sources[] = {7, 0, 7, 3};
+    struct settle s;
+    struct delivery_id id;
+    struct settle_frame frame;
+    settle_init(&s, 4);
+    ck_assert_uint_eq(settle_unacked_sources(&s), 0);
+    for (uint64_t k = 0; k < 4; k++) {
+        ck_assert_int_eq(settle_add(&s, k + 1, &id), 0);
+        settle_set_source(&s, id, sources[k]);
+    }
+    ck_assert_int_eq(settle_decide(&s, id, SETTLE_ACK), 0);
+    ck_assert_uint_eq(settle_unacked_sources(&s), 3);
+    ck_assert_int_eq(settle_next(&s, true, &frame), 1);
+    ck_assert_uint_eq(settle_unacked_sources(&s), 2);
+    settle_fini(&s);
+}
+END_TEST
+
 struct told {
     struct settle *s;
     struct delivery_id *id; /* settled when its owner is told of */
@@ -275,6 +295,7 @@ Suite *suite(void)
                                   twice_is_stale,
                                   settling_in_any_order_is_never_refused,
                                   an_id_outlives_nothing,
+                                  each_source_with_unacked_deliveries_counts_once,
                                   owners_are_told_of_what_is_held,
                                   NULL};
     return suite_of("settle", tests);
