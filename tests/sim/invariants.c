@@ -9,6 +9,7 @@
 #define FAULT_COSTS   (3 * MONO_S) /* at its beginning, and again at its end */
 #define NOTICED_AFTER (5 * MONO_S)
 #define FIRST_PAUSE   (5 * MONO_S)
+#define LONGEST_PAUSE (300 * MONO_S)
 
 static double seconds(mono_t t)
 {
@@ -71,11 +72,6 @@ static bool has_too_many_replicas(const struct world *w)
     const struct rabbit *q = &w->rabbit;
     return shows_limits(q) && q->delivery_limit > 0 && w->n_replicas > 1 &&
            q->delivery_limit <= w->n_replicas + 1;
-}
-
-static bool drops_jobs(const struct rabbit *q)
-{
-    return q->ttl > 0 || q->max_length > 0;
 }
 
 /*
@@ -200,6 +196,8 @@ void check_copy(struct world *w, struct task *t)
 {
     bool is_at_limit = t->is_worn && t->most_returns == w->rabbit.delivery_limit;
     t->was_copied = true;
+    t->n_open_copies++;
+    w->ledger.n_copies++;
     t->n_worn_copies += t->is_worn;
     t->n_forgotten += t->is_worn ? 1 + (is_at_limit ? t->most_returns : 3) : 0;
     t->is_displaced = t->is_displaced || t->is_worn || w->is_symfony ||
@@ -249,31 +247,31 @@ static void compare_ends(struct world *w, const struct world *plain)
  *
  * - A TTL or a length limit also takes the jobs that the workers could have run in the time that `prompt` allows. With several
  *   kinds the order decides which jobs those are, so they are not compared.
- * - A job of a paused kind waits in a daemon. If it has no delivery left, it is lost when its channel ends before a copy can
- *   replace it.
+ * - A daemon's crashes and lost connections count as deliveries, and can use up a delivery limit below 10. The jobs that such
+ *   a limit has dropped do not count. `kept` still applies to them.
  */
-void check_lost_delivery(struct world *w, const struct checkout *d)
+static bool has_run(const struct task *t)
 {
-    bool is_too_soon = is_recent(w, d->sent_at, 300 * MONO_MS) || w->on[FAULT_COPIES];
-    w->ledger.n_unsaved +=
-        w->on[FAULT_PAUSE] && d->entry.n_returns == w->rabbit.delivery_limit && is_too_soon;
+    return t->was_started && !(t->began_spent && t->n_starts == 1 && t->n_done == 0);
 }
 
-static unsigned n_never_run(const struct world *w)
+static bool is_beyond_low_limit(const struct world *w, const struct task *t)
 {
-    unsigned n = 0;
-    for (const struct task *t = w->tasks; t < w->tasks + w->n_tasks; t++)
-        n += !t->was_started || (t->began_spent && t->n_starts == 1 && t->n_done == 0);
-    return n;
+    unsigned limit = w->rabbit.delivery_limit;
+    return limit > 0 && limit < SAFE_LIMIT && t->first->most_returns > limit;
 }
 
 static void compare_losses(struct world *w, const struct world *plain)
 {
-    unsigned n = n_never_run(w), n_plain = n_never_run(plain), more = w->ledger.n_unsaved;
+    unsigned n = 0, n_plain = 0, more = 0;
     if (drops_jobs(&w->rabbit) && !w->is_one_kind)
         return;
+    for (unsigned i = 0; i < w->n_tasks; i++) {
+        n += !has_run(&w->tasks[i]) && !is_beyond_low_limit(w, &w->tasks[i]);
+        n_plain += !has_run(&plain->tasks[i]);
+    }
     if (drops_jobs(&w->rabbit))
-        more += all_slots(w) + (unsigned)(w->ledger.excused / seconds(w->usual_job));
+        more = all_slots(w) + (unsigned)(w->ledger.excused / seconds(w->usual_job));
     if (n > n_plain + more)
         world_fail(w, INVARIANT_RUN, "%u jobs never run, %u on the plain queue, and %u more may", n,
                    n_plain, more);
@@ -284,13 +282,66 @@ static void compare_losses(struct world *w, const struct world *plain)
  *
  * - Jobs do not wait for the proof of an ack. So when a daemon is not heard, each slot may start one more. Of short jobs, all run
  *   again that it starts in the next 15 ms and three round trips. With workers that poll, that time is 200 ms longer.
- * - A daemon that takes itself to be alone goes on from memory after a short partition, and for workers that it cannot pass
- *   when it has lost its connection to a classic queue. Up to a window runs again if another consumer has got those jobs, or
- *   the queue has dropped them.
- * - So does up to a window of identical jobs that a partition has taken back.
+ * - A daemon that is alone goes on from memory after a short partition, and for workers that it cannot pass when it has lost
+ *   its connection to a classic queue. Up to a window runs again if another consumer has got those jobs, or the queue has
+ *   dropped them.
+ * - A replica asks RabbitMQ every 100 ms, and nothing tells it of a partition that falls between two questions. The jobs that the
+ *   other replicas get then run twice.
+ * - Up to a window of identical jobs runs again if a partition has taken them back.
  * - The copy of a job that may have no delivery left has a new count, so a poison job gets its earlier runs again.
- * - A length limit that a daemon cannot see may dead-letter the first copies that it refuses.
+ * - A length limit that a daemon cannot see may dead-letter the copies that are in flight when it refuses the first. The copier
+ *   sends one more at a time for every eight that RabbitMQ has taken.
+ * - A job runs twice if RabbitMQ takes it back between its copy or its spilling and the ack of the original.
+ *
+ * These bounds rest on the daemon's noticing a fault in time, and on its acks' arriving until then. A second fault can prevent
+ * either: a frozen daemon misses a partition, and a silent queue holds up the acks that a crash then loses. What remains is that
+ * a job repeats only if RabbitMQ has taken it back. So when faults *coincide*, each delivery that RabbitMQ takes back from a
+ * daemon may add one repeat. Two faults coincide if one begins before the other has been over for 3 s.
  */
+static bool leaves_holding_alone(enum fault_kind kind)
+{
+    return kind == FAULT_WORKER_AWAY || kind == FAULT_COPIES || kind == FAULT_PAUSE;
+}
+
+static bool is_in_effect(const struct fault *f, mono_t from, mono_t until)
+{
+    return !leaves_holding_alone(f->kind) && f->from <= until && from <= f->until + FAULT_COSTS;
+}
+
+/* Whether a present fault coincides with another, which may still be to come. */
+static bool faults_coincide(const struct world *w)
+{
+    for (const struct fault *f = w->faults; f < w->faults + w->n_faults; f++)
+        for (const struct fault *g = w->faults; g < w->faults + w->n_faults; g++)
+            if (g != f && is_in_effect(f, w->now, w->now) &&
+                is_in_effect(g, f->from, f->until + FAULT_COSTS))
+                return true;
+    return false;
+}
+
+static bool is_parted_unseen(const struct world *w, const struct replica *r)
+{
+    return w->n_replicas > 1 && r->on[FAULT_PARTITION] &&
+           r->parted_until - w->now < HEADCOUNT_AGAIN;
+}
+
+/* Returns whether the delivery was the original of a copy. */
+static bool close_copy(const struct checkout *d)
+{
+    struct task *t = d->entry.task;
+    bool is_original = d->taker->session->channel != NULL && t->n_open_copies > 0;
+    t->n_open_copies -= is_original;
+    return is_original;
+}
+
+void check_lost_delivery(struct world *w, const struct checkout *d)
+{
+    const struct session *s = d->taker->session;
+    if (s->channel != NULL)
+        w->ledger.n_exposed +=
+            close_copy(d) || faults_coincide(w) || is_parted_unseen(w, s->connection->replica);
+}
+
 static unsigned n_repeats(const struct world *w)
 {
     unsigned n = 0;
@@ -304,31 +355,20 @@ static unsigned n_repeats(const struct world *w)
     return n;
 }
 
-/* The answers during a silence of the queue take 250 ms. */
-static mono_t round_trip_before(const struct world *w, const struct fault *f,
-                                const struct replica *r)
+/* With several kinds the shortest jobs go first, and those can be short although the usual one is long. */
+static unsigned n_run_within(const struct world *w, mono_t from, mono_t span)
 {
-    for (const struct fault *g = w->faults; g < w->faults + w->n_faults; g++)
-        if (g->kind == FAULT_UNRESPONSIVE && g->from < f->from &&
-            f->from < g->until + 100 * MONO_MS)
-            return 250 * MONO_MS;
-    return 2 * r->latency;
-}
-
-static bool meets_newcomer(const struct world *w, const struct fault *f)
-{
-    for (const struct fault *g = w->faults; g < w->faults + w->n_faults; g++)
-        if (g->kind == FAULT_FOREIGN && f->from - MONO_S < g->from && g->from < f->until)
-            return f->until - f->from < 2 * MONO_S;
-    return false;
+    unsigned n = 0;
+    for (const struct task *t = w->tasks; t < w->tasks + w->n_tasks; t++)
+        n += t->started_at >= from && t->started_at + t->takes <= from + span;
+    return n;
 }
 
 static unsigned n_unproved(struct world *w, const struct fault *f)
 {
     unsigned n = 0;
-    mono_t short_job = w->usual_job / (w->is_one_kind ? 1 : 4);
-    bool is_in_doubt = f->kind == FAULT_PARTITION &&
-                       (w->has_twins || drops_jobs(&w->rabbit) || meets_newcomer(w, f));
+    mono_t short_job = w->usual_job / (w->is_one_kind ? 1 : 4), unnoticed_for = 0;
+    bool is_in_doubt = f->kind == FAULT_PARTITION && (w->has_twins || drops_jobs(&w->rabbit));
     if (f->kind != FAULT_CUT && f->kind != FAULT_PARTITION && f->kind != FAULT_LINK &&
         f->kind != FAULT_LOGIN && f->kind != FAULT_PERMISSION && f->kind != FAULT_DOUBT &&
         f->kind != FAULT_CRASH && f->kind != FAULT_MAINTENANCE)
@@ -336,7 +376,7 @@ static unsigned n_unproved(struct world *w, const struct fault *f)
     FOR_EACH_WORKER (k, w) {
         if (k->replica == NULL || (f->replica != NULL && f->replica != k->replica))
             continue;
-        mono_t span = 15 * MONO_MS + 3 * round_trip_before(w, f, k->replica);
+        mono_t span = 15 * MONO_MS + 3 * 2 * k->replica->latency;
         bool is_long =
             w->usual_job > 20 * MONO_MS + 50 * k->replica->latency * (1 + all_slots(w) / 10);
         FOR_EACH_WORKER (other, w)
@@ -346,20 +386,21 @@ static unsigned n_unproved(struct world *w, const struct fault *f)
                 break;
             }
         n += k->prefetch * (is_long ? 1 : (unsigned)(2 + span / short_job));
+        unnoticed_for = mono_max(unnoticed_for, is_long ? span : 0);
         is_in_doubt = is_in_doubt || (k->kind == WORKER_BOUND && !may_be_quorum(&w->rabbit) &&
                                       (f->kind != FAULT_CUT || f->breaks_at != MONO_NEVER));
     }
-    n += is_in_doubt ? largest_window(w) : 0;
-    return n;
+    return n + n_run_within(w, f->from, unnoticed_for) + (is_in_doubt ? largest_window(w) : 0);
 }
 
 static void compare_repeats(struct world *w, const struct world *plain)
 {
-    unsigned n = n_repeats(w), n_plain = n_repeats(plain), more = all_slots(w) * w->ledger.n_faults;
+    unsigned n = n_repeats(w), n_plain = n_repeats(plain);
+    unsigned more = all_slots(w) * w->ledger.n_faults + w->ledger.n_exposed;
     for (const struct fault *f = w->faults; f < w->faults + w->n_faults; f++)
         more += n_unproved(w, f);
     if (w->rabbit.overflow == REJECT_PUBLISH_DLX && !shows_limits(&w->rabbit))
-        more += 2 * w->ledger.n_faults;
+        more += w->ledger.n_faults + w->ledger.n_copies / 8;
     if (n > n_plain + more)
         world_fail(w, INVARIANT_ONCE, "%u repeats, %u on the plain queue, and %u more may be", n,
                    n_plain, more);
@@ -369,7 +410,7 @@ static void compare_repeats(struct world *w, const struct world *plain)
  * once, for each job: if a worker finishes a job whose channel is lost, that replica does not start its redelivery in the next 5 s.
  *
  * - The replica has stopped holding in between, or has doubted that the queue exists.
- * - Another fault has struck, which can lose the ack.
+ * - Another fault has struck, or a consumer timeout has closed a further channel. Either can lose the ack.
  * - RabbitMQ has an identical message.
  * - A copy has replaced the job.
  */
@@ -390,7 +431,8 @@ void check_late_finish(struct world *w, const struct replica *r, struct task *t)
 void check_pull(struct world *w, const struct replica *r, const struct task *t)
 {
     if (t->finished_at_replica == r && !t->was_copied && t->n_faults_then == w->ledger.n_faults &&
-        r->slept_at < t->finished_at && is_recent(w, t->finished_at, 5 * MONO_S))
+        mono_max(r->slept_at, r->lost_channel_at) < t->finished_at &&
+        is_recent(w, t->finished_at, 5 * MONO_S))
         world_fail(w, INVARIANT_ONCE, "replica %d starts job %d, which its worker has finished",
                    NUMBER(w, replicas, r), NUMBER(w, tasks, t));
 }
@@ -409,8 +451,10 @@ void check_start(struct world *w, struct task *t, const struct content *seen, bo
                    NUMBER(w, tasks, t), (int)seen->exchange.n, seen->exchange.p);
     if (t->n_starts == 0 && is_local && t->is_worn && t->most_returns == w->rabbit.delivery_limit)
         t->began_spent = true;
-    if (t->n_starts == 0)
+    if (t->n_starts == 0) {
         t->n_returns_unseen = t->most_returns;
+        t->started_at = w->now;
+    }
     if (t->n_first_starts < t->n_published) {
         struct task *twin = &t[t->n_first_starts++];
         twin->was_started = true;
@@ -459,8 +503,8 @@ static void compare_marks(struct world *w, const struct world *plain)
  * ordered: a replica with workers holds for 0.9 of the time without a fault. It has 3 s to return after each.
  * A replica that stops need not hold.
  *
- * - After a foreign consumer, a stall or turnover it waits for 5 s, or twice as long as before if jobs had to go back.
- *   Repeated turnover takes a minute. After a refusal it waits for its consumer's backoff.
+ * - After a foreign consumer, a stall or turnover it waits for 5 s, or twice as long as before if jobs had to go back,
+ *   up to 5 minutes. Repeated turnover takes a minute. After a refusal it waits for its consumer's backoff.
  * - Replicas that are too many for the delivery limit step aside.
  */
 static void note_setback(struct world *w, struct replica *r, const struct hold *before)
@@ -469,10 +513,9 @@ static void note_setback(struct world *w, struct replica *r, const struct hold *
     bool lasts = r->hold.count.foreign > 0 ||
                  (r->hold.setback == HOLD_TURNOVER && is_recent(w, r->lost_worker_at, MONO_S));
     bool has_cost = r->n_waiting > 0 || r->hold.setback == HOLD_STALL;
+    mono_t pause = has_cost ? 2 * r->pause : r->pause * (before->decision.state != HOLD_HOLDING);
     if (has_setback && before->setback == HOLD_NO_OBSTACLE)
-        r->pause =
-            mono_max(has_cost ? 2 * r->pause : r->pause * (before->decision.state != HOLD_HOLDING),
-                     FIRST_PAUSE);
+        r->pause = mono_min(mono_max(pause, FIRST_PAUSE), LONGEST_PAUSE);
     if (r->hold.setback == HOLD_TURNOVER && before->setback != HOLD_TURNOVER &&
         is_recent(w, before->turnover.handed_over_at, 300 * MONO_S))
         r->pause = mono_max(r->pause, 60 * MONO_S);
@@ -518,10 +561,20 @@ void check_against_plain(struct world *w, const struct world *plain)
     check_order(w);
 }
 
-/* kept: every confirmed job is in RabbitMQ until a worker has finished it, or a rule of the queue has dropped it. */
+/*
+ * kept: every confirmed job is in RabbitMQ until a worker has finished it, or the queue has dropped it by its TTL, its length limit
+ * or its delivery limit. There is no exception. A message can otherwise leave only by an ack or a discard, so those two are checked.
+ * The workers discard no job, so a daemon must not either.
+ */
+void check_discard(struct world *w, const struct checkout *d)
+{
+    world_fail(w, INVARIANT_KEPT, "a daemon discards job %d", NUMBER(w, tasks, d->entry.task));
+}
+
 void check_ack(struct world *w, const struct checkout *d)
 {
     const struct task *t = d->entry.task;
+    close_copy(d);
     if (t->n_messages + t->n_done + t->n_dropped < t->n_published)
         world_fail(w, INVARIANT_KEPT, "job %d is lost", NUMBER(w, tasks, t));
 }
@@ -555,6 +608,7 @@ void check_give_back(struct world *w, const struct replica *r)
 void check_requeue(struct world *w, const struct checkout *d)
 {
     struct task *t = d->entry.task;
+    close_copy(d);
     if (d->taker->session->channel == NULL || t->n_starts > 0 || t->n_published > 1)
         return;
     const struct fault *last = &w->faults[w->n_faults - 1];
@@ -572,14 +626,20 @@ void check_requeue(struct world *w, const struct checkout *d)
  *
  * - It keeps a job for each slot of workers that it cannot pass, and one if it must stay subscribed. Nothing goes back while
  *   it is frozen or unheard. A foreign consumer does not count where `prompt` lets a daemon keep its jobs, or where a
- *   worker that polls blurs the count.
+ *   worker that polls blurs the count. So does a cancelled subscription with jobs if the queue hides its type, because only
+ *   a quorum queue counts that.
  */
+static bool hides_what_it_counts(const struct rabbit *q)
+{
+    return q->hides_arguments && !q->is_quorum && rabbit_n_active(q) < q->n_live;
+}
+
 static void check_empty(struct world *w, struct replica *r)
 {
     bool is_idle = w->options.idle_after > 0 && !has_any_worker(w, r) &&
                    !is_recent(w, w->disturbed_at, w->options.idle_after);
     bool has_foreign = has_worker(w, NULL, WORKER_CONSUMER) && !w->options.always && !r->is_old &&
-                       !keeps_from_others(w) && !has_poller(w);
+                       !keeps_from_others(w) && !has_poller(w) && !hides_what_it_counts(&w->rabbit);
     bool has_too_many = (r->on[FAULT_BYPASS] || r->is_leaving || is_idle || has_foreign) &&
                         !is_cut_off(w, r) &&
                         r->n_waiting > (r->decision.is_exact ? r->decision.limit : 0);

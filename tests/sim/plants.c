@@ -2,7 +2,7 @@
  * Bugs that the simulation must find. They corrupt what goes into hold_step and the intake, or what comes out, so the product
  * needs no switch.
  */
-#include "sim/world.h"
+#include "sim/rabbit.h"
 
 /* ---- the way back ---- */
 
@@ -17,14 +17,37 @@ static void take_all_for_worn(struct intake_queue *q)
     q->limit = 1;
 }
 
+static void discard(enum delivery_reason *why)
+{
+    *why = END_REJECTED;
+}
+
+static void ack_unfinished(enum delivery_reason *why)
+{
+    *why = END_DONE;
+}
+
 static void hold_returned_jobs(struct intake_order *o)
 {
     o->lean = UINT16_MAX;
 }
 
-static void widen_beside_returned_jobs(struct intake_order *o)
+/* The jobs go back and come again until the delivery limit drops them. Each variant proves that some seeds have such a limit. */
+static void renew_without_end(struct hold_decision *d, bool is_visible)
 {
-    o->stays_lean = false;
+    const struct rabbit *q = &the_world->rabbit;
+    if (q->delivery_limit == SAFE_LIMIT && shows_limits(q) == is_visible && !drops_jobs(q))
+        d->renews_before = the_world->now;
+}
+
+static void use_up_a_visible_limit(const struct hold_facts *f, struct hold_decision *d)
+{
+    renew_without_end(d, true);
+}
+
+static void use_up_a_hidden_limit(const struct hold_facts *f, struct hold_decision *d)
+{
+    renew_without_end(d, false);
 }
 
 static void give_back_before_the_cancel(const struct hold_facts *f, struct hold_decision *d)
@@ -133,8 +156,13 @@ const struct plant plants[] = {
     {"copies-join-the-tail", INVARIANT_PROMPT, 8, .in_order = copy_all},
     {"worn-copies-join-the-tail", INVARIANT_PROMPT, 370, .in_queue = take_all_for_worn},
     {"ack-without-confirm", INVARIANT_KEPT, 89, .in_order = copy_all, .ignores_refusals = true},
-    {"hold-returned-jobs", INVARIANT_RUN, 891, .in_order = hold_returned_jobs},
-    {"widen-beside-returned-jobs", INVARIANT_RUN, 1223, .in_order = widen_beside_returned_jobs},
+    {"discard-waiting-jobs", INVARIANT_KEPT, 1000000000004, .in_ending = discard},
+    {"ack-waiting-jobs", INVARIANT_KEPT, 1000000000004, .in_ending = ack_unfinished},
+    {"hold-returned-jobs", INVARIANT_RUN, 2000000001437, .in_order = hold_returned_jobs},
+    {"use-up-a-visible-limit", INVARIANT_RUN, 101, .in_decision = use_up_a_visible_limit,
+     .in_count = overlook_counts},
+    {"use-up-a-hidden-limit", INVARIANT_RUN, 83, .in_decision = use_up_a_hidden_limit,
+     .in_count = overlook_counts},
     {"give-back-before-the-cancel", INVARIANT_CALM, 1, .in_decision = give_back_before_the_cancel},
     {"keep-jobs-asleep", INVARIANT_EMPTY, 29, .in_decision = keep_jobs_asleep},
     {"forget-to-restore", INVARIANT_PROMPT, 1141, .in_decision = forget_to_restore},

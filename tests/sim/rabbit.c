@@ -306,7 +306,7 @@ static void end_session(struct world *w, struct session *s, bool node_died)
         struct checkout *d = LIST_ENTRY(node, struct checkout, node);
         const struct rabbit *q = d->taker->queue;
         n += d->is_live;
-        if (d->is_live && q->is_quorum)
+        if (d->is_live)
             check_lost_delivery(w, d);
         if (d->is_live && (node_died || s->is_unwatched) && q->is_quorum && !d->taker->is_active)
             strand(w, release(w, d));
@@ -361,8 +361,10 @@ void rabbit_suspect(struct world *w, const struct replica *r)
         s->session->is_unwatched = false;
         for (struct list *node = all->next; node != all; node = node->next) {
             struct checkout *d = LIST_ENTRY(node, struct checkout, node);
-            if (d->taker == s && d->is_live)
-                put_back(w, release(w, d));
+            if (d->taker != s || !d->is_live)
+                continue;
+            check_lost_delivery(w, d);
+            put_back(w, release(w, d));
         }
     }
 }

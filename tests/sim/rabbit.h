@@ -69,6 +69,11 @@ static inline bool shows_limits(const struct rabbit *q)
     return !q->hides_arguments && !q->has_policy;
 }
 
+static inline bool drops_jobs(const struct rabbit *q)
+{
+    return q->ttl > 0 || q->max_length > 0;
+}
+
 /* Every name and every exchange leads to the intake, except those of the work queue. */
 struct rabbit *rabbit_named(struct world *w, struct text name);
 struct rabbit *rabbit_route(struct world *w, const struct content *c);

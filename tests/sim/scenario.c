@@ -51,14 +51,25 @@ const char *fault_name(enum fault_kind kind)
     return kinds[kind].name;
 }
 
+static bool is_harsh(const struct world *w)
+{
+    return w->harsh_limit > 0;
+}
+
 /* ---- the queue ---- */
+
+static unsigned draw_delivery_limit(struct world *w)
+{
+    static const unsigned limits[] = {LOW_LIMIT, LOW_LIMIT, SAFE_LIMIT, 20};
+    return is_harsh(w) ? w->harsh_limit : limits[world_below(w, ARRAY_SIZE(limits))];
+}
 
 static void make_limits(struct world *w)
 {
     struct rabbit *q = &w->rabbit;
     uint32_t dice = world_below(w, 100);
-    q->has_policy = w->is_harsh ? !q->hides_arguments : world_chance(w, 25);
-    q->delivery_limit = !q->is_quorum ? 0 : w->is_harsh || world_chance(w, 50) ? 3 : 20;
+    q->has_policy = is_harsh(w) ? !q->hides_arguments : world_chance(w, 25);
+    q->delivery_limit = q->is_quorum ? draw_delivery_limit(w) : 0;
     if (dice < 10) {
         q->ttl = world_ms(w, 5000, 40000) / MONO_MS * MONO_MS;
     } else if (dice < 25) {
@@ -76,9 +87,10 @@ static void make_limits(struct world *w)
 static void make_queue(struct world *w)
 {
     struct rabbit *q = &w->rabbit;
-    q->is_quorum = w->is_harsh || world_chance(w, 55);
-    q->hides_arguments = world_chance(w, w->is_harsh ? 50 : 15);
+    q->is_quorum = is_harsh(w) || world_chance(w, 55);
+    q->hides_arguments = world_chance(w, is_harsh(w) ? 50 : 15);
     q->used_at = w->now;
+    q->on_rejected = check_discard;
     make_limits(w);
     TRACE(w,
           "QUEUE quorum=%d hidden=%d policy=%d delivery_limit=%u ttl=%ds max_length=%u overflow=%d "
@@ -420,8 +432,8 @@ static void make_jobs(struct world *w)
 void scenario_make(struct world *w, uint64_t seed)
 {
     bool has_turnover = seed % TURNOVER_EVERY == 0;
-    bool is_alone = !w->is_harsh && world_chance(w, 45) && !has_turnover;
-    w->n_replicas = is_alone ? 1 : 2 + world_chance(w, w->is_harsh ? 50 : 30);
+    bool is_alone = !is_harsh(w) && world_chance(w, 45) && !has_turnover;
+    w->n_replicas = is_alone ? 1 : 2 + world_chance(w, is_harsh(w) ? 50 : 30);
     w->calm_at = START + 10 * MONO_S;
     FOR_EACH_REPLICA (r, w)
         r->latency = 50 * MONO_US + (world_chance(w, 85) ? world_ms(w, 0, 2) : world_ms(w, 2, 20));

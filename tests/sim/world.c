@@ -167,8 +167,9 @@ static void play(struct world *w, uint64_t seed, const struct plant *plant,
 {
     static const struct plant none = {.name = "none"};
     memset(w, 0, offsetof(struct world, agenda));
-    w->is_harsh = seed / FIRST_HARSH_SEED == 1;
-    w->rng.state = w->is_harsh ? seed - FIRST_HARSH_SEED : seed;
+    uint64_t range = seed / FIRST_HARSH_SEED;
+    w->harsh_limit = range == 1 ? LOW_LIMIT : range == 2 ? SAFE_LIMIT : 0;
+    w->rng.state = w->harsh_limit > 0 ? seed % FIRST_HARSH_SEED : seed;
     w->rng.state = rng_next(&w->rng);
     w->plant = plant != NULL ? plant : &none;
     w->rival = rival;
