@@ -68,13 +68,13 @@ static void judge_life(const struct judge *j, const struct judged_queue *q)
                       "%s: messages that wait longer than that many ms are dropped", ttl.words);
 }
 
-/* Any limit from LEAST_DELIVERY_LIMIT up counts only the workers' failures, as without Harbinger. */
+/* A limit from LEAST_DELIVERY_LIMIT up is no finding. warnings.c recommends a higher one. */
 static void judge_intake_limit(const struct judge *j, const struct judged_queue *q, uint64_t limit)
 {
     if (limit < LEAST_DELIVERY_LIMIT)
         verdict_found(
             j->verdict, q->where,
-            "raise the delivery limit to 3 or more, in the argument and in any policy",
+            "raise the delivery limit to 10 or more, in the argument and in any policy",
             "is a quorum queue with a delivery limit of %" PRIu64
             ": harbingerd takes only the jobs that workers can start at once, and a restart or "
             "crash costs such a job one of its few deliveries",
@@ -104,8 +104,8 @@ static void judge_quorum(const struct judge *j, const struct judged_queue *q)
         char what[400];
         snprintf(what, sizeof what, "the delivery limit of %s", q->where);
         verdict_unseen(j->verdict, what,
-                       "it is a quorum queue, and a policy can set a limit below 3, with which a "
-                       "restart of harbingerd can drop jobs");
+                       "it is a quorum queue, and a policy can set a limit below 10, which "
+                       "crashes and lost connections of harbingerd can use up");
     }
     if (limit.kind == DELIVERY_LIMIT_NONE)
         return;

@@ -1,8 +1,10 @@
 #include "check/warnings.h"
 
 #include "config/exposure.h"
+#include "config/step_aside.h"
 #include "io/http/json.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 
 json_t *warnings_json(const struct conf *c)
@@ -52,5 +54,24 @@ json_t *warnings_of_restore(const struct evidence *e)
             "the user may not publish through it to the intake: a job that harbingerd restores "
             "cannot keep its routing key",
             "grant the user in amqp.uri configure, write and read on it, and write on the intake");
+    return all;
+}
+
+/* A limit below LEAST_DELIVERY_LIMIT is a finding. */
+json_t *warnings_of_delivery_limit(const struct evidence *e)
+{
+    struct queue_facts facts = evidence_intake_facts(e);
+    struct delivery_limit limit = queue_delivery_limit(&facts, e->version);
+    json_t *all = json_array();
+    char what[200];
+    if (limit.returns < LEAST_DELIVERY_LIMIT || limit.returns >= RECOMMENDED_DELIVERY_LIMIT)
+        return all;
+    (void)snprintf(what, sizeof what,
+                   "has a delivery limit of %" PRIu64
+                   ": each crash or lost connection of harbingerd counts as a delivery, so a few "
+                   "of them can make RabbitMQ drop a job that no worker has seen",
+                   limit.returns);
+    add(&all, "queue", e->conf->intake.queue, what,
+        "raise the delivery limit to 10 or more, in the argument and in any policy");
     return all;
 }

@@ -14,4 +14,7 @@ json_t *warnings_json(const struct conf *c);
 /* The same, for the permissions that the sidecar lacks to restore jobs from the work queue to the intake. */
 json_t *warnings_of_restore(const struct evidence *e);
 
+/* The same, for a delivery limit of the intake that Harbinger works with, but that is below the recommended one. */
+json_t *warnings_of_delivery_limit(const struct evidence *e);
+
 #endif

@@ -60,9 +60,9 @@ static void warn_of_backlog(struct rabbit *r, const struct evidence *e, struct h
     hold_report_warn(h, r->conf, what, "start the workers, or look at their autoscaler");
 }
 
-static void warn_of_restore(const struct evidence *e, struct hold_report *h)
+/* Takes the array `all`. */
+static void add_warnings(json_t *all, const struct evidence *e, struct hold_report *h)
 {
-    json_t *all = warnings_of_restore(e);
     for (size_t i = 0; i < json_array_size(all); i++)
         hold_report_append(h->warnings, json_incref(json_array_get(all, i)), e->conf);
     json_decref(all);
@@ -91,7 +91,8 @@ static bool check(const struct conf *c, struct verdict *v, struct hold_report *h
     if (is_collected) {
         propose_events(&r, &e, hold->warnings);
         warn_of_backlog(&r, &e, hold);
-        warn_of_restore(&e, hold);
+        add_warnings(warnings_of_restore(&e), &e, hold);
+        add_warnings(warnings_of_delivery_limit(&e), &e, hold);
         hold_report_add(hold, &r, &e, v);
     }
     rabbit_close(&r);

@@ -2,6 +2,7 @@
 
 #include "../../../deploy/examples/c/harbinger_prefetch.h"
 #include "check/guess.h"
+#include "check/warnings.h"
 #include "lib/testmain.h"
 
 #include <stdlib.h>
@@ -235,6 +236,28 @@ START_TEST(the_smaller_number_and_the_arguments_text_apply)
     ck_assert(f.has_dead_letters && f.dead_letter_exchange[0] == '\0');
     ck_assert(!f.has_delivery_limit && !f.max_length_bytes.is_set);
     ck_assert(!facts_of("classic", "{}", NULL, v4_2).policies_known);
+}
+END_TEST
+
+static size_t n_limit_warnings(const char *type, const char *arguments, const char *policy)
+{
+    given(MANAGED, v4_2);
+    intake(type, arguments, policy);
+    json_t *all = warnings_of_delivery_limit(&evidence);
+    size_t n = json_array_size(all);
+    json_decref(all);
+    return n;
+}
+
+START_TEST(a_delivery_limit_from_3_to_9_gets_a_warning)
+{
+    ck_assert_uint_eq(n_limit_warnings("quorum", "{'x-delivery-limit': 3}", "{}"), 1);
+    ck_assert_uint_eq(n_limit_warnings("quorum", "{}", "{'delivery-limit': 9}"), 1);
+    ck_assert_uint_eq(n_limit_warnings("quorum", "{'x-delivery-limit': 2}", "{}"), 0);
+    ck_assert_uint_eq(n_limit_warnings("quorum", "{'x-delivery-limit': 10}", "{}"), 0);
+    ck_assert_uint_eq(n_limit_warnings("quorum", "{'x-delivery-limit': -1}", "{}"), 0);
+    ck_assert_uint_eq(n_limit_warnings("quorum", "{}", "{}"), 0);
+    ck_assert_uint_eq(n_limit_warnings("classic", "{}", "{'delivery-limit': 5}"), 0);
 }
 END_TEST
 
@@ -571,6 +594,7 @@ Suite *suite(void)
                                   a_foreign_binding_to_the_work_queue_is_a_finding,
                                   a_federated_intake_is_a_finding_with_either_backend,
                                   the_smaller_number_and_the_arguments_text_apply,
+                                  a_delivery_limit_from_3_to_9_gets_a_warning,
                                   a_limit_wins_over_unlimited_from_4_0_on,
                                   the_policys_overflow_wins_only_on_a_quorum_queue,
                                   a_verdict_is_complete_only_if_everything_was_seen,
