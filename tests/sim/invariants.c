@@ -196,8 +196,6 @@ void check_copy(struct world *w, struct task *t)
 {
     bool is_at_limit = t->is_worn && t->most_returns == w->rabbit.delivery_limit;
     t->was_copied = true;
-    t->n_open_copies++;
-    w->ledger.n_copies++;
     t->n_worn_copies += t->is_worn;
     t->n_forgotten += t->is_worn ? 1 + (is_at_limit ? t->most_returns : 3) : 0;
     t->is_displaced = t->is_displaced || t->is_worn || w->is_symfony ||
@@ -285,13 +283,9 @@ static void compare_losses(struct world *w, const struct world *plain)
  * - A daemon that is alone goes on from memory after a short partition, and for workers that it cannot pass when it has lost
  *   its connection to a classic queue. Up to a window runs again if another consumer has got those jobs, or the queue has
  *   dropped them.
- * - A replica asks RabbitMQ every 100 ms, and nothing tells it of a partition that falls between two questions. The jobs that the
- *   other replicas get then run twice.
  * - Up to a window of identical jobs runs again if a partition has taken them back.
  * - The copy of a job that may have no delivery left has a new count, so a poison job gets its earlier runs again.
- * - A length limit that a daemon cannot see may dead-letter the copies that are in flight when it refuses the first. The copier
- *   sends one more at a time for every eight that RabbitMQ has taken.
- * - A job runs twice if RabbitMQ takes it back between its copy or its spilling and the ack of the original.
+ * - A length limit that a daemon cannot see may dead-letter the first copies that it refuses.
  *
  * These bounds rest on the daemon's noticing a fault in time, and on its acks' arriving until then. A second fault can prevent
  * either: a frozen daemon misses a partition, and a silent queue holds up the acks that a crash then loses. What remains is that
@@ -319,27 +313,10 @@ static bool faults_coincide(const struct world *w)
     return false;
 }
 
-static bool is_parted_unseen(const struct world *w, const struct replica *r)
-{
-    return w->n_replicas > 1 && r->on[FAULT_PARTITION] &&
-           r->parted_until - w->now < HEADCOUNT_AGAIN;
-}
-
-/* Returns whether the delivery was the original of a copy. */
-static bool close_copy(const struct checkout *d)
-{
-    struct task *t = d->entry.task;
-    bool is_original = d->taker->session->channel != NULL && t->n_open_copies > 0;
-    t->n_open_copies -= is_original;
-    return is_original;
-}
-
 void check_lost_delivery(struct world *w, const struct checkout *d)
 {
     const struct session *s = d->taker->session;
-    if (s->channel != NULL)
-        w->ledger.n_exposed +=
-            close_copy(d) || faults_coincide(w) || is_parted_unseen(w, s->connection->replica);
+    w->ledger.n_exposed += s->channel != NULL && faults_coincide(w);
 }
 
 static unsigned n_repeats(const struct world *w)
@@ -355,19 +332,10 @@ static unsigned n_repeats(const struct world *w)
     return n;
 }
 
-/* With several kinds the shortest jobs go first, and those can be short although the usual one is long. */
-static unsigned n_run_within(const struct world *w, mono_t from, mono_t span)
-{
-    unsigned n = 0;
-    for (const struct task *t = w->tasks; t < w->tasks + w->n_tasks; t++)
-        n += t->started_at >= from && t->started_at + t->takes <= from + span;
-    return n;
-}
-
 static unsigned n_unproved(struct world *w, const struct fault *f)
 {
     unsigned n = 0;
-    mono_t short_job = w->usual_job / (w->is_one_kind ? 1 : 4), unnoticed_for = 0;
+    mono_t short_job = w->usual_job / (w->is_one_kind ? 1 : 4);
     bool is_in_doubt = f->kind == FAULT_PARTITION && (w->has_twins || drops_jobs(&w->rabbit));
     if (f->kind != FAULT_CUT && f->kind != FAULT_PARTITION && f->kind != FAULT_LINK &&
         f->kind != FAULT_LOGIN && f->kind != FAULT_PERMISSION && f->kind != FAULT_DOUBT &&
@@ -386,11 +354,10 @@ static unsigned n_unproved(struct world *w, const struct fault *f)
                 break;
             }
         n += k->prefetch * (is_long ? 1 : (unsigned)(2 + span / short_job));
-        unnoticed_for = mono_max(unnoticed_for, is_long ? span : 0);
         is_in_doubt = is_in_doubt || (k->kind == WORKER_BOUND && !may_be_quorum(&w->rabbit) &&
                                       (f->kind != FAULT_CUT || f->breaks_at != MONO_NEVER));
     }
-    return n + n_run_within(w, f->from, unnoticed_for) + (is_in_doubt ? largest_window(w) : 0);
+    return n + (is_in_doubt ? largest_window(w) : 0);
 }
 
 static void compare_repeats(struct world *w, const struct world *plain)
@@ -400,7 +367,7 @@ static void compare_repeats(struct world *w, const struct world *plain)
     for (const struct fault *f = w->faults; f < w->faults + w->n_faults; f++)
         more += n_unproved(w, f);
     if (w->rabbit.overflow == REJECT_PUBLISH_DLX && !shows_limits(&w->rabbit))
-        more += w->ledger.n_faults + w->ledger.n_copies / 8;
+        more += 2 * w->ledger.n_faults;
     if (n > n_plain + more)
         world_fail(w, INVARIANT_ONCE, "%u repeats, %u on the plain queue, and %u more may be", n,
                    n_plain, more);
@@ -410,7 +377,7 @@ static void compare_repeats(struct world *w, const struct world *plain)
  * once, for each job: if a worker finishes a job whose channel is lost, that replica does not start its redelivery in the next 5 s.
  *
  * - The replica has stopped holding in between, or has doubted that the queue exists.
- * - Another fault has struck, or a consumer timeout has closed a further channel. Either can lose the ack.
+ * - Another fault has struck, which can lose the ack.
  * - RabbitMQ has an identical message.
  * - A copy has replaced the job.
  */
@@ -431,8 +398,7 @@ void check_late_finish(struct world *w, const struct replica *r, struct task *t)
 void check_pull(struct world *w, const struct replica *r, const struct task *t)
 {
     if (t->finished_at_replica == r && !t->was_copied && t->n_faults_then == w->ledger.n_faults &&
-        mono_max(r->slept_at, r->lost_channel_at) < t->finished_at &&
-        is_recent(w, t->finished_at, 5 * MONO_S))
+        r->slept_at < t->finished_at && is_recent(w, t->finished_at, 5 * MONO_S))
         world_fail(w, INVARIANT_ONCE, "replica %d starts job %d, which its worker has finished",
                    NUMBER(w, replicas, r), NUMBER(w, tasks, t));
 }
@@ -451,10 +417,8 @@ void check_start(struct world *w, struct task *t, const struct content *seen, bo
                    NUMBER(w, tasks, t), (int)seen->exchange.n, seen->exchange.p);
     if (t->n_starts == 0 && is_local && t->is_worn && t->most_returns == w->rabbit.delivery_limit)
         t->began_spent = true;
-    if (t->n_starts == 0) {
+    if (t->n_starts == 0)
         t->n_returns_unseen = t->most_returns;
-        t->started_at = w->now;
-    }
     if (t->n_first_starts < t->n_published) {
         struct task *twin = &t[t->n_first_starts++];
         twin->was_started = true;
@@ -574,7 +538,6 @@ void check_discard(struct world *w, const struct checkout *d)
 void check_ack(struct world *w, const struct checkout *d)
 {
     const struct task *t = d->entry.task;
-    close_copy(d);
     if (t->n_messages + t->n_done + t->n_dropped < t->n_published)
         world_fail(w, INVARIANT_KEPT, "job %d is lost", NUMBER(w, tasks, t));
 }
@@ -608,7 +571,6 @@ void check_give_back(struct world *w, const struct replica *r)
 void check_requeue(struct world *w, const struct checkout *d)
 {
     struct task *t = d->entry.task;
-    close_copy(d);
     if (d->taker->session->channel == NULL || t->n_starts > 0 || t->n_published > 1)
         return;
     const struct fault *last = &w->faults[w->n_faults - 1];
@@ -626,20 +588,14 @@ void check_requeue(struct world *w, const struct checkout *d)
  *
  * - It keeps a job for each slot of workers that it cannot pass, and one if it must stay subscribed. Nothing goes back while
  *   it is frozen or unheard. A foreign consumer does not count where `prompt` lets a daemon keep its jobs, or where a
- *   worker that polls blurs the count. So does a cancelled subscription with jobs if the queue hides its type, because only
- *   a quorum queue counts that.
+ *   worker that polls blurs the count.
  */
-static bool hides_what_it_counts(const struct rabbit *q)
-{
-    return q->hides_arguments && !q->is_quorum && rabbit_n_active(q) < q->n_live;
-}
-
 static void check_empty(struct world *w, struct replica *r)
 {
     bool is_idle = w->options.idle_after > 0 && !has_any_worker(w, r) &&
                    !is_recent(w, w->disturbed_at, w->options.idle_after);
     bool has_foreign = has_worker(w, NULL, WORKER_CONSUMER) && !w->options.always && !r->is_old &&
-                       !keeps_from_others(w) && !has_poller(w) && !hides_what_it_counts(&w->rabbit);
+                       !keeps_from_others(w) && !has_poller(w);
     bool has_too_many = (r->on[FAULT_BYPASS] || r->is_leaving || is_idle || has_foreign) &&
                         !is_cut_off(w, r) &&
                         r->n_waiting > (r->decision.is_exact ? r->decision.limit : 0);
