@@ -114,9 +114,14 @@ static bool has_only_too_few(const struct forward_consumers *c, const struct for
 }
 
 /* The first count and the first workers are believed at once, unless the consumer may be a restore that has not been
- * announced yet, or a worker that is about to subscribe to an intake with a single active consumer. */
+ * announced yet, or a worker that is about to subscribe to an intake with a single active consumer.
+ *
+ * A worker that leaves between the two counts seems to consume only the work queue. If that queue drops jobs, believing one
+ * count would send it the intake's whole backlog. */
 static bool may_start_at_once(const struct forward_consumers *c, const struct forward_facts *f)
 {
+    if (f->work.drops_jobs && c->verdict != FORWARD_NO_OBSTACLE)
+        return false;
     if (c->verdict == FORWARD_UNCOUNTED)
         return c->intake_workers == 0 || f->work.consumers > 1 ||
                (f->work.ready == 0 && !c->is_deserted);

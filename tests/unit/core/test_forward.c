@@ -718,6 +718,17 @@ START_TEST(a_work_queue_that_drops_jobs_starves_no_worker_of_its_own)
 }
 END_TEST
 
+START_TEST(one_count_does_not_open_a_work_queue_that_drops_jobs)
+{
+    struct replica r = replica_with(1, 2); /* a worker has left between the two questions */
+    r.facts.work.drops_jobs = true;
+    count(&r);
+    set_consumers(&r, 1, 1);
+    pass(&r, 5);
+    ck_assert(is_stopped_by(&r, FORWARD_WORK_DROPS) && r.n_stops == 0);
+}
+END_TEST
+
 /* ---- words ---- */
 
 START_TEST(the_line_names_the_work_queue_only_if_the_module_would_not_find_it)
@@ -817,6 +828,7 @@ Suite *suite(void)
         a_low_limit_starves_no_worker_of_only_the_work_queue,
         jobs_stay_in_the_intake_while_the_work_queue_would_drop_them,
         a_work_queue_that_drops_jobs_starves_no_worker_of_its_own,
+        one_count_does_not_open_a_work_queue_that_drops_jobs,
         the_line_names_the_work_queue_only_if_the_module_would_not_find_it,
         the_fix_names_the_variable_if_that_can_hold_the_names,
         NULL};
