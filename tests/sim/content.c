@@ -64,8 +64,8 @@ const struct content *content_keep(struct world *w, const struct content *c)
     return kept;
 }
 
-static struct content *edited(struct world *w, const struct content *c,
-                              const struct props_edit *edit)
+struct content *content_edit(struct world *w, const struct content *c,
+                             const struct props_edit *edit)
 {
     struct content *out = world_alloc(w, sizeof *out);
     struct props props;
@@ -89,7 +89,7 @@ const struct content *content_hide_bcc(struct world *w, const struct content *c)
         header_next(bcc.value, false, &at, &key) != 0)
         return c;
     struct content *out =
-        edited(w, c, &(struct props_edit){.priority = -1, .strip = &bcc.name, .n_strip = 1});
+        content_edit(w, c, &(struct props_edit){.priority = -1, .strip = &bcc.name, .n_strip = 1});
     out->second_key = key.value;
     return out;
 }
@@ -101,7 +101,7 @@ struct content *content_dead_letter(struct world *w, const struct content *c)
                                 "\6reasonS\0\0\0\7expired"
                                 "\5queueS\0\0\0\5retry";
     const struct header deaths = {text_of("x-death"), 'A', {entry, sizeof entry - 1}};
-    struct content *out = edited(
+    struct content *out = content_edit(
         w, c,
         &(struct props_edit){
             .priority = -1, .strip = &deaths.name, .n_strip = 1, .add = &deaths, .n_add = 1});

@@ -50,9 +50,15 @@ static struct entry take_first(struct rabbit *q)
     return first;
 }
 
-static void dead_letter(struct world *w, struct entry e, const char *reason)
+static void dead_letter(struct world *w, struct entry e, enum cause cause)
 {
-    TRACE(w, "RabbitMQ: job %d is dead: %s", NUMBER(w, tasks, e.task), reason);
+    static const char *const words[] = {"rejected", "expired", "delivery limit",
+                                        "the queue is full"};
+    TRACE(w, "RabbitMQ: job %d is dead: %s", NUMBER(w, tasks, e.task), words[cause]);
+    if (e.queue->on_dead != NULL) {
+        e.queue->on_dead(w, e, cause);
+        return;
+    }
     check_drop(w, e.task);
     e.task->n_messages--;
     e.task->n_dropped++;
@@ -62,7 +68,7 @@ static void dead_letter(struct world *w, struct entry e, const char *reason)
 static void expire_head(struct world *w, struct rabbit *q)
 {
     while (q->n_ready > 0 && q->ready[0].expires_at <= w->now)
-        dead_letter(w, take_first(q), "expired");
+        dead_letter(w, take_first(q), CAUSE_EXPIRED);
 }
 
 /* A classic queue puts a message back in its old place. A quorum queue puts it behind the other returned ones. */
@@ -76,7 +82,7 @@ static void put_back(struct world *w, struct entry e)
     e.task->is_worn =
         q->is_quorum && (e.n_returns >= 3 || (e.task->is_worn && e.task->n_published > 1));
     if (q->delivery_limit > 0 && e.n_returns > q->delivery_limit) {
-        dead_letter(w, e, "delivery limit");
+        dead_letter(w, e, CAUSE_DELIVERY_LIMIT);
         return;
     }
     while (at < q->n_ready &&
@@ -171,7 +177,7 @@ static void dispatch(struct world *w, struct rabbit *q)
     }
     while (q->max_length > 0 && q->overflow == DROP_HEAD && q->n_ready > q->max_length) {
         check_overflow(w);
-        dead_letter(w, take_first(q), "the queue is full");
+        dead_letter(w, take_first(q), CAUSE_FULL);
     }
 }
 
@@ -202,7 +208,7 @@ static void settle(struct world *w, struct checkout *d, enum settlement how)
     } else if (how == SETTLES_DISCARD && e.queue->on_rejected != NULL) {
         e.queue->on_rejected(w, d);
     } else if (how == SETTLES_DISCARD) {
-        dead_letter(w, e, "rejected");
+        dead_letter(w, e, CAUSE_REJECTED);
     } else {
         t->n_messages--;
         check_ack(w, d);
@@ -494,6 +500,8 @@ static void return_crossing(struct world *w, struct taker *s)
             continue;
         trace_session(w, s->session, "the cancel crosses job", NUMBER(w, tasks, d->entry.task));
         d->is_crossed = true;
+        if (w->site != NULL)
+            check_lost_delivery(w, d);
         list_remove(node);
         put_back(w, release(w, d));
     }

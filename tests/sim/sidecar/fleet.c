@@ -3,6 +3,8 @@
 
 #include <stdlib.h>
 
+#define REQUEUES_AFTER (5 * MONO_MS)
+
 static struct member *member_of(const struct world *w, const struct worker *k)
 {
     return &w->site->members[k - w->workers];
@@ -47,12 +49,10 @@ static void retry(struct world *w, const struct action *e)
     check_retry(w, t, n_queues);
 }
 
-void fleet_on_rejected(struct world *w, const struct checkout *d)
+void fleet_retry(struct world *w, struct entry e)
 {
-    if (d->taker->session->channel != NULL)
-        world_fail(w, INVARIANT_KEPT, "a daemon discards job %d", NUMBER(w, tasks, d->entry.task));
     world_at(w, w->now + w->site->retries_after,
-             (struct action){.run = retry, .object = d->entry.task, .content = d->entry.content});
+             (struct action){.run = retry, .object = e.task, .content = e.content});
 }
 
 /* ---- jobs ---- */
@@ -68,9 +68,32 @@ static void close_channel(struct world *w, struct worker *k)
     *member_of(w, k) = (struct member){0};
 }
 
+static struct conduct *conduct_of(const struct world *w, const struct task *t)
+{
+    return &w->site->conducts[t - w->tasks];
+}
+
+static bool is_requeued(const struct conduct *c)
+{
+    return c->n_requeued < c->n_requeues;
+}
+
+static enum settlement settlement_for(const struct world *w, struct task *t)
+{
+    struct conduct *c = conduct_of(w, t);
+    if (is_requeued(c)) {
+        c->n_requeued++;
+        return SETTLES_REQUEUE;
+    }
+    bool fails = t->n_failed < t->n_fails;
+    t->n_failed += fails;
+    return fails || c->is_rejected ? SETTLES_DISCARD : SETTLES_ACK;
+}
+
 static void start(struct world *w, struct worker *k)
 {
-    world_at(w, w->now + member_of(w, k)->jobs[0]->entry.task->takes,
+    const struct task *t = member_of(w, k)->jobs[0]->entry.task;
+    world_at(w, w->now + (is_requeued(conduct_of(w, t)) ? REQUEUES_AFTER : t->takes),
              (struct action){.run = finish, .object = k, .epoch = &k->epoch});
 }
 
@@ -78,10 +101,8 @@ static void finish(struct world *w, const struct action *e)
 {
     struct worker *k = e->object;
     struct member *m = member_of(w, k);
-    struct task *t = m->jobs[0]->entry.task;
-    bool fails = t->n_failed < t->n_fails;
-    t->n_failed += fails;
-    rabbit_send_settlement(w, k->session, m->jobs[0]->tag, fails ? SETTLES_DISCARD : SETTLES_ACK);
+    const struct checkout *d = m->jobs[0];
+    rabbit_send_settlement(w, k->session, d->tag, settlement_for(w, d->entry.task));
     m->n_jobs--;
     for (unsigned i = 0; i < m->n_jobs; i++)
         m->jobs[i] = m->jobs[i + 1];
@@ -100,6 +121,12 @@ void worker_on_delivery(struct world *w, const struct action *e)
         return;
     TRACE(w, "worker %d gets job %d from the %s", NUMBER(w, workers, k),
           NUMBER(w, tasks, d->entry.task), d->entry.queue == w->work ? "work queue" : "intake");
+    check_deadline(w, d);
+    /* Only a worker with the line has a package. */
+    if (d->taker->has_low_priority && deaths_is_dead(d->entry.content)) {
+        rabbit_send_settlement(w, k->session, d->tag, SETTLES_DISCARD);
+        return;
+    }
     m->jobs[m->n_jobs++] = d;
     if (m->n_jobs == 1)
         start(w, k);

@@ -1,6 +1,6 @@
 /*
  * Bugs that the simulation must find. The linker puts a wrapper around forward_step, where they corrupt the facts or the decision, so
- * the product needs no switch.
+ * the product needs no switch. Others corrupt the arguments of a new work queue.
  */
 #include "sim/sidecar/site.h"
 
@@ -76,7 +76,41 @@ static void forward_restored_jobs(const struct forward_facts *f, struct forward_
             .limit = UINT32_MAX, .lean = 1, .publishes = true, .restores = d->restores};
 }
 
+static void overlook_drops(struct forward_facts *f)
+{
+    f->work.drops_jobs = false;
+}
+
+/* Release 0.5.0 has no way back. */
+static void omit_the_way_back(const struct queue_facts *intake, struct shape *shape)
+{
+    if (!intake->has_dead_letters)
+        (void)shape_remove(shape, SHAPE_DEAD_LETTER_EXCHANGE);
+}
+
+/* It also turns the exchange and the TTL of a policy into arguments. */
+static void freeze_the_exchange(const struct queue_facts *intake, struct shape *shape)
+{
+    if (intake->has_dead_letters && shape_remove(shape, SHAPE_DEAD_LETTER_EXCHANGE))
+        shape_add(shape, SHAPE_DEAD_LETTER_EXCHANGE, intake->dead_letter_exchange, 0);
+}
+
+static void freeze_the_ttl(const struct queue_facts *intake, struct shape *shape)
+{
+    (void)shape_remove(shape, "x-message-ttl");
+    if (intake->message_ttl_ms.is_set)
+        shape_add(shape, "x-message-ttl", NULL, intake->message_ttl_ms.value);
+}
+
 const struct plant plants[] = {
+    {"0.5.0-without-a-way-back", INVARIANT_KEPT, 18, .in_work_shape = omit_the_way_back,
+     .in_forward_facts = overlook_drops},
+    {"0.5.0-with-a-frozen-exchange", INVARIANT_INTACT, 167, .in_work_shape = freeze_the_exchange,
+     .in_forward_facts = overlook_drops},
+    {"0.5.0-with-a-frozen-ttl", INVARIANT_LIFETIME, 189, .in_work_shape = freeze_the_ttl,
+     .in_forward_facts = overlook_drops},
+    {"0.5.0-with-an-older-work-queue", INVARIANT_KEPT, 17, .in_forward_facts = overlook_drops,
+     .judges_only_jobs = true},
     {"0.4.0-in-a-rollback", INVARIANT_RECOVERS, 12, .in_forward_facts = trust_the_first_worker,
      .judges_only_jobs = true},
     {"0.4.0-in-a-canary", INVARIANT_PROMPT, 1, .in_forward_facts = trust_the_first_worker,

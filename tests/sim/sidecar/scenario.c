@@ -12,7 +12,6 @@
 #define FIRST_BACKLOG  2000000000u
 #define FIRST_CROWDED  2010000000u
 #define SEEDS_IN_RANGE 10000000u
-#define FIRST_UNSOLVED 1000000000u
 
 enum { MOST_IN_FLEET = MAX_WORKERS / 2 };
 
@@ -407,26 +406,46 @@ static void steady_backlog_below_limit(struct world *w)
     hide_limit(w, 40 + world_below(w, 50));
 }
 
-/* ---- stories that the product does not survive ---- */
+/* ---- jobs that die ---- */
 
-static void echoes_of_full_queue(struct world *w)
+/* The policy changes while jobs wait, and perhaps while no daemon runs. */
+static void changing_rules(struct world *w)
 {
-    deploy(w, START, ROLE_WORK, 1);
-    limit_work_queue(w);
-    add_faults_in_bursts(w, MISHAP_STOP);
-    add_echoes(w);
+    deploy(w, START, moved_role(w), 1);
+    if (world_chance(w, 40)) {
+        add_faults_in_bursts(w, MISHAP_NACKS);
+    } else {
+        mono_t at = SETTLED + world_ms(w, 0, 3000), lasts = world_ms(w, 1000, 15000);
+        enum mishap kind = world_chance(w, 50) ? MISHAP_CRASH : MISHAP_STOP;
+        add_burst(w, SETTLED);
+        add_jobs(w, 30, SETTLED, at + lasts);
+        if (world_chance(w, 60))
+            FOR_EACH_REPLICA (r, w)
+                incident_plan(w, (struct incident){kind, r, at, lasts});
+    }
+    rules_draw_changes(w, SETTLED, w->tasks[w->n_tasks - 1].due_at + MONO_S);
+    add_burst(w, w->calm_at + world_ms(w, 0, 10000));
 }
 
-static void echoes_in_rollback(struct world *w)
+/* The intake has no room for a job that returns. */
+static void deaths_behind_full_intake(struct world *w)
 {
-    roll_back(w);
-    add_echoes(w);
+    deploy(w, START, moved_role(w), 1);
+    rules_draw_bounded_intake(w);
+    add_jobs(w, 150, SETTLED, SETTLED + world_ms(w, 1000, 5000));
 }
 
-static void removal_without_policies(struct world *w)
+/* No daemon can save the jobs that are in such a work queue, so none comes before the daemons know. */
+static void older_work_queue(struct world *w)
 {
-    removal(w);
-    w->site->sees_policies = false;
+    struct deployment d = deploy(w, START, ROLE_BOTH, 1);
+    mono_t at = SETTLED + 2 * LEARNS_WITHIN;
+    rules_draw_older_work_queue(w, world_chance(w, 50) ? START : SETTLED);
+    add_burst(w, at);
+    if (world_chance(w, 40))
+        add_jobs(w, 30, at, roll(w, &d, at, ROLE_BOTH));
+    if (world_chance(w, 50))
+        add_fault(w, at + world_ms(w, 0, 3000), MISHAP_NACKS);
 }
 
 /* ---- the draw ---- */
@@ -452,6 +471,10 @@ static const struct story stories[] = {
     {"rollouts behind a full work queue", rollouts_behind_full_queue},
     {"a rollback into a hidden limit that refuses jobs", rollback_into_hidden_refusals},
     {"the work queue's node is down", work_node_down},
+    {"changing rules", changing_rules},
+    {"deaths behind a full intake", deaths_behind_full_intake},
+    {"an older work queue", older_work_queue},
+    {"changing rules", changing_rules}, /* twice, because it has the most variants */
 };
 
 /* For the seeds from FIRST_BACKLOG on. */
@@ -465,19 +488,13 @@ static const struct story backlogs[] = {
 static const struct story crowded = {"a rollback beside a steady backlog below a hidden limit",
                                      steady_backlog_below_limit};
 
-/* For the seeds from FIRST_UNSOLVED on. */
-static const struct story unsolved[] = {
-    {"echoes of a full work queue, with faults", echoes_of_full_queue},
-    {"echoes in a rollback", echoes_in_rollback},
-    {"a removal without the management API", removal_without_policies},
-};
-
 static void make_queue(struct rabbit *q, bool is_quorum)
 {
     q->is_quorum = is_quorum;
     q->delivery_limit = is_quorum ? DEFAULT_DELIVERY_LIMIT : 0;
     q->overflow = REJECT_PUBLISH;
-    q->on_rejected = fleet_on_rejected;
+    q->on_rejected = deaths_on_rejected;
+    q->on_dead = deaths_on_dead;
 }
 
 static void make_site(struct world *w)
@@ -504,8 +521,7 @@ static void make_site(struct world *w)
 
 void scenario_make(struct world *w, uint64_t seed)
 {
-    const struct story *story = seed < FIRST_UNSOLVED ? &stories[seed % ARRAY_SIZE(stories)]
-                                                      : &unsolved[seed % ARRAY_SIZE(unsolved)];
+    const struct story *story = &stories[seed % ARRAY_SIZE(stories)];
     if (seed - FIRST_BACKLOG < SEEDS_IN_RANGE)
         story = &backlogs[seed % ARRAY_SIZE(backlogs)];
     if (seed - FIRST_CROWDED < SEEDS_IN_RANGE)
@@ -513,6 +529,7 @@ void scenario_make(struct world *w, uint64_t seed)
     make_site(w);
     story->make(w);
     complete_jobs(w);
+    rules_plan(w);
     struct site *site = w->site;
     site->lasts_until = seed % LONG_RUN_EVERY == 0 ? LONG_RUN : 0;
     TRACE(w,
