@@ -63,7 +63,12 @@ void check_rejection(struct world *w, const struct checkout *d)
     bool is_dead = (is_daemon || d->taker->has_low_priority) && deaths_is_dead(d->entry.content);
     if (is_daemon && !is_dead)
         world_fail(w, INVARIANT_KEPT, "a daemon discards job %d", NUMBER(w, tasks, t));
-    ending_of(w, t)->n_rejections += !is_dead && w->site->conducts[t - w->tasks].is_rejected;
+    if (is_dead || !w->site->conducts[t - w->tasks].is_rejected)
+        return;
+    /* The job has taken a worker's time, so `prompt` counts it as finished. */
+    struct audit *a = &w->site->audit;
+    if (ending_of(w, t)->n_rejections++ == 0)
+        a->done_at[a->n_done++] = a->staffed_for;
 }
 
 static void check_destination(struct world *w, const struct entry *e, const char *exchange)
