@@ -151,7 +151,8 @@ bool work_queue_sends_back(const struct work_view *v)
 /* The way back of another intake, or one that could not be bound, may lead nowhere. */
 static bool has_broken_way_back(const struct work_view *v)
 {
-    return is_back_exchange(text_of(v->work->dead_letter_exchange)) && !work_queue_sends_back(v);
+    return has_dead_letters(v->work) && is_back_exchange(text_of(v->work->dead_letter_exchange)) &&
+           !work_queue_sends_back(v);
 }
 
 static bool expires_earlier(const struct work_view *v)

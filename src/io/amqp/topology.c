@@ -250,22 +250,20 @@ static bool refutes_guess(const struct topology *t, const char *words)
                              !text_is(d.arg, "x-queue-type") || !text_is(d.exists, "none"));
 }
 
-/* A refusal has no room for the names of a long heir and of its dead-letter exchange. That is probably the one which serves it.
- * Returns false if this has been tried. */
-static bool guess_dead_letters(struct topology *t, const char *words)
+/* The exchange that serves the current heir, if this refusal may mean it but cannot spell it. RabbitMQ cuts a long name short,
+ * and does not escape a quote. `d` is NULL if the refusal is cut. */
+static const char *misspelled_exchange(const struct topology *t, const char *words,
+                                       const struct difference *d)
 {
     if (current(t)->inherit == NULL ||
         strstr(words, "arg '" SHAPE_DEAD_LETTER_EXCHANGE "'") == NULL)
-        return false;
-    bool has_tried = shape_find(&t->shape, SHAPE_DEAD_LETTER_EXCHANGE) != NULL;
-    shape_remove(&t->shape, SHAPE_DEAD_LETTER_EXCHANGE);
-    for (const struct topology_object *o = t->job.objects; !has_tried && o < current(t); o++) {
-        if (o->serves_heir && o->kind == TOPOLOGY_EXCHANGE) {
-            shape_add(&t->shape, SHAPE_DEAD_LETTER_EXCHANGE, o->name, 0);
-            return true;
-        }
-    }
-    return false;
+        return NULL;
+    for (const struct topology_object *o = t->job.objects; o < current(t); o++)
+        if (o->serves_heir && o->kind == TOPOLOGY_EXCHANGE &&
+            (d == NULL || (strchr(o->name, '\'') != NULL &&
+                           text_equal(d->exists, (struct text){o->name, strcspn(o->name, "'")}))))
+            return o->name;
+    return NULL;
 }
 
 /* 406 to a declaration as configured, or as it has turned out to be so far. True: ask again. */
@@ -274,13 +272,17 @@ static bool take_difference(struct topology *t, const char *words)
     const struct topology_object *o = current(t);
     struct difference d;
     bool known = difference_read(words, &d);
+    const char *guess = misspelled_exchange(t, words, known ? &d : NULL);
+    if (guess != NULL && !shape_remove(&t->shape, SHAPE_DEAD_LETTER_EXCHANGE)) {
+        shape_add(&t->shape, SHAPE_DEAD_LETTER_EXCHANGE, guess, 0);
+        return true;
+    }
+    known = known && guess == NULL; /* the guess was wrong */
     if (known && report_alternate(t, &d))
         return false;
     if (known && queue_probe_take(&t->probe, &d, &t->shape, &t->type))
         return judge_type(t);
     if (known && !is_configured(o, d.arg) && shape_take(&t->shape, &d))
-        return true;
-    if (!known && guess_dead_letters(t, words))
         return true;
     /* A probe is refused as invalid if the queue has just been deleted. */
     t->unreadable = strstr(words, " - invalid arg '") == NULL;

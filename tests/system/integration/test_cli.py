@@ -354,7 +354,7 @@ def check_tells_when_rejected_jobs_are_kept_no_longer():
         work = "queue 'harbinger.work'"
         found = wait_until(lambda: _found(_check(management__uri=_management())[1]).get(work), 60, "what is missing")
         assert len(found) == 1 and "the intake has a dead-letter exchange" in found[0], found
-        equal(_found(_check()[1]), {}, "a policy may have one")
+        equal(_found(_check()[1]), {work: found}, "a policy may have one, but the daemon steps aside")
         harness.ctl("set_policy", "t", "^harbinger.work$", '{"dead-letter-exchange": "x"}', "--apply-to", "queues")
         wait_until(lambda: not _found(_check(management__uri=_management())[1]), 60, "the policy")
     harness.ctl("clear_policy", "t")
