@@ -54,8 +54,7 @@ static bool answer(void *queue, const struct roll_call *call, struct roll_answer
     /* The conflict that bulletins have shown also covers a daemon that is too old to answer. */
     struct replica_queue_stats peers = replica_queue_stats(q->replicas);
     if (is_named && feeds && peers.has_conflict)
-        (void)snprintf(a->conflict, sizeof a->conflict, "%s: " REPLICA_CONFLICT_FIX,
-                       peers.conflict);
+        (void)snprintf(a->conflict, sizeof a->conflict, "%s", peers.conflict_with_fix);
     else if (!is_named)
         (void)snprintf(a->conflict, sizeof a->conflict, REPLICA_CONFLICT ": " REPLICA_CONFLICT_FIX,
                        a->instance, 100, c->intake.queue, c->work.queue);

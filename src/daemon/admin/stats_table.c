@@ -392,7 +392,7 @@ const struct stat_row stats_table[] = {
         "Limit on the jobs that this replica holds, so that other replicas get their share. 0 means no limit."),
     COUNTER("replicas.given_back", hold.given_back, "harbinger_replica_given_back_total",
         "Waiting jobs that were requeued for other replicas."),
-    STATUS("replicas.conflict", sharing.conflict),
+    STATUS("replicas.conflict", sharing.conflict_with_fix),
     GAUGE(NULL, sharing.has_conflict, "harbinger_work_queue_conflict",
         "1 while another daemon forwards the jobs of another intake into the same work queue."),
 
