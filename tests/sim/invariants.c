@@ -344,7 +344,7 @@ static unsigned n_unproved(struct world *w, const struct fault *f)
     FOR_EACH_WORKER (k, w) {
         if (k->replica == NULL || (f->replica != NULL && f->replica != k->replica))
             continue;
-        mono_t span = 15 * MONO_MS + 3 * 2 * k->replica->latency;
+        mono_t span = 15 * MONO_MS + 6 * k->replica->latency;
         bool is_long =
             w->usual_job > 20 * MONO_MS + 50 * k->replica->latency * (1 + all_slots(w) / 10);
         FOR_EACH_WORKER (other, w)

@@ -803,8 +803,8 @@ def _is_at_delivery_limit(headers: dict[str, Any]) -> bool:
 
 
 def _has_died_in_work_queue(headers: dict[str, Any], intake: str) -> bool:
-    """The work queue's delivery limit does not end a task, because the intake's may be higher. A task that last died in the intake
-    is a dead letter that somebody has replayed."""
+    """The work queue's delivery limit does not end a task, because the intake's may be higher. A task that last died in
+    the intake is a dead letter that somebody has replayed."""
     deaths = headers.get("x-death")
     died_in = _field(deaths[0], "queue") if isinstance(deaths, list) and deaths else None
     return died_in not in (None, intake) and not _is_at_delivery_limit(headers)

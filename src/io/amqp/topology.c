@@ -528,13 +528,11 @@ static void on_refused(struct topology *t, const struct loss *why)
         shape_init(&t->shape);
         t->type = TOPOLOGY_UNKNOWN;
     }
-    if (loss_says_away(why)) {
+    if (loss_says_away(why) || (t->step == BIND && why->code == 404 && o->serves_heir)) {
         tell_away(t, said);
     } else if (t->step == EXISTS && why->code == 404) {
         on_missing(t);
         return;
-    } else if (t->step == BIND && why->code == 404 && o->serves_heir) {
-        tell_away(t, said);
     } else if (t->step == CREATE && why->code == 403 && give_up_dead_letters(t)) {
         ask(t);
         return;

@@ -369,7 +369,7 @@ static void keep_producing(struct world *w, mono_t from, mono_t period)
 {
     unsigned manner = world_below(w, 3), batch = manner == 1 ? 2 + world_below(w, 7) : 1;
     for (mono_t at = from; w->n_tasks < MAX_JOBS;) {
-        at += (manner == 2 ? world_below(w, 201) : 100) * batch * (period / 100);
+        at += period / 100 * batch * (manner == 2 ? world_below(w, 201) : 100);
         add_jobs(w, batch, at, at);
     }
 }

@@ -1,10 +1,11 @@
-"""A job that is rejected, expires or reaches a delivery limit ends as on plain RabbitMQ (docs/reference/work-queue.md, "Dead jobs").
+"""A job that is rejected, expires or reaches a delivery limit ends as on plain RabbitMQ (docs/reference/work-queue.md).
 
 A test that is marked with `_compared` runs on plain RabbitMQ first, and must return the same result through the sidecar.
 """
 import collections
 import contextlib
 import functools
+import operator
 
 import pika
 from vhost import INTAKE, QUORUM, WORK, Daemon, Vhost, harness
@@ -18,7 +19,7 @@ BODIES = [str(number) for number in range(10)]
 
 
 class Site(contextlib.ExitStack):
-    """Jobs come through the exchange `shop` with the key `order`. Only that key leads from the exchange `dlx` to the queue `dead`."""
+    """Jobs come through the exchange `shop` with the key `order`. Only that key leads from `dlx` to the queue `dead`."""
 
     def __init__(self, kind, is_plain=False):
         super().__init__()
@@ -67,7 +68,8 @@ class Site(contextlib.ExitStack):
         """Each one's body, routing key, and latest death."""
         self.worker.until(lambda: self.v.depth("dead") >= count, lambda: f"{count} dead letters, not {self.v.depth('dead')}")
         equal((self.v.depth(INTAKE), self.worker.poll()), (0, []), "what is left")
-        return sorted((body.decode(), method.routing_key, *(properties.headers["x-death"][0][name] for name in ("queue", "reason", "count")))
+        fields = operator.itemgetter("queue", "reason", "count")
+        return sorted((body.decode(), method.routing_key, *fields(properties.headers["x-death"][0]))
                       for method, properties, body in harness.get_all(self.v.channel, "dead"))
 
 
