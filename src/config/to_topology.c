@@ -30,17 +30,14 @@ static void add_stand_in(const struct conf *c, struct topology_of *t)
                                     .option = "work.queue"});
 }
 
-/* The permissions are probed first, so that no exchange is created which cannot be bound. It disappears with the intake. */
+/* The permissions are probed first, so that no exchange is created which cannot be bound. It is not auto-delete: a binding that
+ * crosses the deletion of its exchange can leave RabbitMQ 4 with an exchange that neither routes nor can be declared. */
 static void add_way_back(const struct conf *c, struct topology_of *t)
 {
     const char *exchange = t->back_exchange, *queue = c->intake.queue;
     const struct topology_object objects[] = {
         {.kind = TOPOLOGY_QUEUE_ACCESS, .name = queue, .type = exchange},
-        {.kind = TOPOLOGY_EXCHANGE,
-         .name = exchange,
-         .type = "fanout",
-         .auto_delete = true,
-         .is_declared_first = true},
+        {.kind = TOPOLOGY_EXCHANGE, .name = exchange, .type = "fanout", .is_declared_first = true},
         {.kind = TOPOLOGY_BINDING, .name = queue, .type = exchange}};
     for (size_t i = 0; i < ARRAY_SIZE(objects); i++) {
         struct topology_object object = objects[i];

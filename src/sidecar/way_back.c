@@ -1,4 +1,4 @@
-/* The exchange through which dead jobs return disappears with the intake. An application can delete and declare its queue so
+/* The binding through which dead jobs return disappears with the intake. An application can delete and declare its queue so
  * quickly that no check notices, so the sidecar binds the intake again whenever it begins to consume it. */
 #include "queue/intake/intake.h"
 #include "sidecar/sidecar_internal.h"
