@@ -19,9 +19,11 @@ void sidecar_keep_way_back(struct sidecar *s)
     bool consumed = way->consumes && way->n_downs == n_downs;
     way->consumes = intake.is_up && intake.subscriptions.most > 0;
     way->n_downs = n_downs;
+    if (!way->consumes || consumed || !work_queue_sends_back(&s->rules.view))
+        return;
     struct topology_job job = {.mode = TOPOLOGY_DECLARE, .done = on_bound, .ctx = s};
     job.objects = topology_binding_back(&s->queue.topology, &job.n_objects);
-    if (!way->consumes || consumed || job.n_objects == 0 || !work_queue_sends_back(&s->rules.view))
+    if (job.n_objects == 0)
         return;
     sidecar_way_back_close(s);
     if (topology_run(s->queue.options.consume, &job, &way->binding) < 0)
