@@ -31,7 +31,7 @@ static void add_stand_in(const struct conf *c, struct topology_of *t)
 }
 
 /* The permissions are probed first, so that no exchange is created which cannot be bound. It is not auto-delete: a binding that
- * crosses the deletion of its exchange can leave RabbitMQ 4 with an exchange that neither routes nor can be declared. */
+ * crosses the deletion of its exchange can leave RabbitMQ 4.2 with an exchange that routes nothing. */
 static void add_way_back(const struct conf *c, struct topology_of *t)
 {
     const char *exchange = t->back_exchange, *queue = c->intake.queue;
@@ -181,7 +181,7 @@ void topology_of(const struct conf *c, struct topology_of *out)
                                       .must_exist = !c->intake.create,
                                       .may_be_missing = !c->intake.create});
     add(out, topology_parked_queue(c));
-    /* The runbook has a policy dead-letter the work queue's jobs to it, and policies may be hidden. */
+    /* A hidden policy may dead-letter the work queue's jobs to it, as in deploy/rabbitmq/definitions.json. */
     if (c->backend == CONF_BACKEND_SIDECAR && !c->is_listed)
         out->objects[TOPOLOGY_PARKED].on_demand = false;
     if (c->backend == CONF_BACKEND_SIDECAR)
