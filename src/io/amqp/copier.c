@@ -30,7 +30,7 @@
 
 /* With keeps_route, so many confirms widen the window by one. A full queue then refuses one copy, and one more for
  * so many that it has taken. See `a_full_queue_refuses_a_copy` in the suite `peer` (RabbitMQ 3.10 to 4.3). */
-enum { CONFIRMS_TO_WIDEN = 8 };
+enum { CONFIRMS_TO_WIDEN = 64 };
 
 /* The fanout exchange. A refused publish closes the channel and leaves the fate of all unconfirmed copies
  * open, so the first copy travels alone. */
