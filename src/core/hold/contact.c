@@ -267,10 +267,10 @@ void contact_decide(const struct step *s, struct hold_decision *d)
     bool is_in_doubt = c->is_late || c->has_zeros || c->is_lost || c->parted_at != 0;
     d->is_out_of_reach = c->is_lost;
     d->pauses = (is_in_doubt || d->drops_channels || awaits_delivery(s)) && has_jobs_at_stake(s);
-    /* A copy might be confirmed while the ack of its original is lost. */
-    if (is_in_doubt || d->drops_channels)
+    /* A copy might be confirmed while the ack of its original is lost, or the queue has taken the original back. */
+    d->is_in_doubt = is_in_doubt || d->drops_channels;
+    if (d->is_in_doubt)
         d->give_back = 0;
-    /* The copy of a job that the queue has taken back would run too. */
     if (c->parted_at != 0 || d->drops_channels)
         d->may_copy = false;
     if (d->pauses)

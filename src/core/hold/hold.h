@@ -196,6 +196,8 @@ struct hold_decision {
 
     /* RabbitMQ may not get the acks, so no held job starts. */
     bool pauses;
+    /* The queue may not hear the intake, so no held job goes back. */
+    bool is_in_doubt;
     /* The queue has not been heard for seconds, although the link is up. */
     bool is_out_of_reach;
     /* The queue may have taken the deliveries back without saying so. The intake now renews the waiting jobs that arrived
@@ -253,6 +255,7 @@ struct hold {
     struct share share;
     struct turnover turnover;
     mono_t started_at, stepped_at;
+    bool omits_cancelled; /* RabbitMQ does not count the intake's cancelled subscriptions */
 
     /* when each was last seen */
     mono_t emptied_at, worked_at, polled_at, pulled_at, bound_at, pinned_at, job_started_at;
