@@ -57,6 +57,7 @@ struct delivery {
     /* Its delivery tag is gone, and RabbitMQ will redeliver it (redelivery_index.h). */
     bool awaits_redelivery : 1;
     bool was_started : 1; /* a worker has had it at some time */
+    bool is_done : 1;     /* it is the redelivery of a finished job, and only waits for its ack */
     bool uncopyable : 1;  /* its copy would not fit a frame */
     bool rejected : 1;    /* by a worker; only the intake queue can dead-letter it */
     bool aside : 1;       /* see delivery_set_aside */

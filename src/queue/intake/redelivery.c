@@ -251,8 +251,10 @@ static void adopt(struct intake *i, struct delivery *d, const struct delivery *a
         b->ops->resume(b, d);
 }
 
-/* The entry's job takes over the arrival's delivery, or its recorded settlement is applied to it. */
-static void resolve(struct intake *i, struct awaited *found, const struct delivery *arrival)
+/* The entry's job takes over the arrival's delivery, or its recorded settlement is applied to it. Returns false if the arrival
+ * is still needed. RabbitMQ may have closed the arrival's channel too, and says so behind the delivery, so with several channels
+ * an ack waits until the intake has read on. */
+static bool resolve(struct intake *i, struct awaited *found, struct delivery *arrival)
 {
     struct awaited was = *found;
     redelivery_remove(&i->redeliveries, found);
@@ -261,12 +263,16 @@ static void resolve(struct intake *i, struct awaited *found, const struct delive
     i->resolved_at = clock_now();
     if (was.delivery != NULL)
         adopt(i, was.delivery, arrival, was.suspended);
+    else if (was.settled == EXIT_ACK && !intake_uses_one_channel(i))
+        arrival->is_done = true;
     else
         intake_settle_id(arrival->channel, arrival->id, was.settled);
+    return !arrival->is_done;
 }
 
 struct redelivery_search {
     struct delivery *arrival, *found;
+    mono_t found_since;
     unsigned n_searched, n_found;
 };
 
@@ -276,6 +282,7 @@ static bool compare(void *ctx, void *owner, mono_t since)
     const struct redelivery_index *ix = &intake_of(owner)->redeliveries;
     if (redelivery_print(ix, owner) == redelivery_print(ix, s->arrival)) {
         s->found = owner;
+        s->found_since = since;
         s->n_found++;
     }
     return s->n_found < 2 && ++s->n_searched < MOST_SEARCHED;
@@ -283,11 +290,12 @@ static bool compare(void *ctx, void *owner, mono_t since)
 
 /* Returns the job with a tag of which `arrival` is the redelivery, or NULL. Among identical jobs, one requeue would lead to
  * the next and cost each a delivery, so none of them matches. For the same reason the count must have risen. */
-static struct delivery *find_taken_back(struct intake *i, struct delivery *arrival)
+static struct delivery *find_taken_back(struct intake *i, struct delivery *arrival, mono_t *since)
 {
     struct redelivery_search s = {.arrival = arrival};
     if (arrival->acquired > 0)
         intake_each(i, compare, &s);
+    *since = s.found_since;
     return s.n_found == 1 && arrival->acquired > s.found->acquired &&
                    redelivery_is_same(&i->redeliveries, s.found, arrival)
                ? s.found
@@ -299,20 +307,22 @@ bool intake_recognise(struct delivery *arrival)
     struct intake *i = intake_of(arrival);
     size_t n_acks = arrival->is_redelivery ? take_acks(i, arrival) : 0;
     struct awaited *found = redelivery_find(&i->redeliveries, arrival, delivery_is_unstarted);
-    if (found != NULL) {
-        resolve(i, found, arrival);
-        return true;
-    }
+    if (found != NULL)
+        return resolve(i, found, arrival);
     /* The finished job has probably gone to another consumer. Its ack would hit this identical one, once that is requeued. */
     if (!arrival->redelivered && i->queue.shared) {
         redelivery_forget_settled(&i->redeliveries, arrival);
         count(i);
     }
-    struct delivery *d = find_taken_back(i, arrival);
+    mono_t since;
+    struct delivery *d = find_taken_back(i, arrival, &since);
     if (d != NULL) {
+        bool is_news = since > i->taken_back_at;
         tell_taken_back(i, "the queue delivers them again, as it does after a partition");
         (void)consumer_nack(d->channel->consumer, d->id, true); /* it cannot be stale */
         adopt(i, d, arrival, false);
+        if (is_news && i->queue.shared) /* other consumers may have got the rest */
+            intake_renew_waiting(i, clock_now());
     } else if (n_acks == 1) {
         intake_settle_id(arrival->channel, arrival->id, EXIT_ACK);
     } else {
@@ -334,10 +344,12 @@ static bool recognise_late(void *ctx, void *owner, mono_t since)
     if (!early->is_redelivery || *now - since > REDELIVERED_WITHIN || !delivery_is_unstarted(early))
         return true;
     struct awaited *found = redelivery_find(&i->redeliveries, early, delivery_is_unstarted);
-    if (found != NULL && delivery_take_back(early)) {
-        resolve(i, found, early);
+    if (found == NULL || !delivery_take_back(early))
+        return true;
+    if (resolve(i, found, early))
         delivery_forget(early);
-    }
+    else
+        delivery_wait_to_leave(early);
     return i->redeliveries.n > 0;
 }
 

@@ -80,14 +80,17 @@ void intake_divert_again(struct intake *i,
 void intake_retry_homebound(struct intake *i)
 {
     const struct list *last = i->homebound.prev;
+    const struct delivery *first = delivery_first(&i->homebound);
     /* A worker's reject waits for another worker. All of them are on one channel, so they lose their tags together. */
     if (i->options.origin == NULL && i->order.lean == 0 && !intake_takes_nothing(i) &&
-        !list_empty(&i->homebound) && delivery_has_tag(delivery_first(&i->homebound)))
+        first != NULL && !first->is_done && delivery_has_tag(first))
         return;
     for (bool more = !list_empty(&i->homebound); more;) {
         struct delivery *d = delivery_first(&i->homebound);
         more = &d->link != last;
-        if (i->options.origin == NULL || d->rejected || i->draining || d->awaits_redelivery)
+        if (d->is_done)
+            delivery_end(d, END_DONE);
+        else if (i->options.origin == NULL || d->rejected || i->draining || d->awaits_redelivery)
             delivery_end(d, END_RESTORED);
         else
             delivery_move(d, PLACE_QUEUED);
