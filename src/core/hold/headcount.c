@@ -5,13 +5,14 @@
 void headcount_know(struct headcount *c, uint32_t known)
 {
     c->most_known = (uint32_t)maximum(c->most_known, known);
+    c->least_known = (uint32_t)minimum(c->least_known, known);
     c->most_known_in_excess = (uint32_t)maximum(c->most_known_in_excess, known);
 }
 
 void headcount_ask(struct headcount *c, uint32_t known, mono_t now)
 {
     c->asked_at = now;
-    c->most_known = known;
+    c->most_known = c->least_known = known;
     if (c->unanswered_since == 0)
         c->unanswered_since = now;
 }
@@ -27,6 +28,10 @@ void headcount_answer(struct headcount *c, uint32_t ready, uint32_t consumers, m
     c->unanswered_since = 0;
     c->ready = ready;
     c->consumers = consumers;
+    if (consumers >= c->least_known)
+        c->shortfall_since = 0;
+    else if (c->shortfall_since == 0)
+        c->shortfall_since = c->as_of;
     if (consumers <= c->most_known) {
         c->excess_since = 0;
         c->foreign = 0;
@@ -44,7 +49,7 @@ void headcount_answer(struct headcount *c, uint32_t ready, uint32_t consumers, m
 
 void headcount_start_over(struct headcount *c)
 {
-    c->unanswered_since = 0;
+    c->unanswered_since = c->shortfall_since = 0;
     if (c->foreign > 0)
         return;
     c->as_of = 0;

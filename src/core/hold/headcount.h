@@ -32,6 +32,10 @@ struct headcount {
     uint32_t least_count; /* of those answers */
     uint32_t most_known_in_excess;
 
+    mono_t
+        shortfall_since;  /* the first of the answers in a row that have lacked a known consumer */
+    uint32_t least_known; /* since the latest question */
+
     mono_t watched_at;
     mono_t excess_for; /* the time with an excess, less twice the time without */
 };
@@ -50,6 +54,12 @@ void headcount_watch(struct headcount *c, bool is_wanted, mono_t now);
 static inline bool headcount_has_frequent_excess(const struct headcount *c)
 {
     return c->excess_for >= 3 * HEADCOUNT_LASTS;
+}
+
+/* Whether RabbitMQ has counted fewer consumers than are known, for longer than any figure lags. */
+static inline bool headcount_falls_short(const struct headcount *c)
+{
+    return c->shortfall_since != 0 && c->as_of - c->shortfall_since >= HEADCOUNT_LASTS;
 }
 
 /* Whether a question that was asked at `since` or later has shown that every consumer is known. */

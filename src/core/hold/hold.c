@@ -76,7 +76,18 @@ static struct peers add_up(const struct hold_replicas *r)
 
 static uint32_t own_consumers(const struct step *s)
 {
-    return sum(s->f->intake.counted, s->f->workers.counted);
+    const struct hold_intake *i = &s->f->intake;
+    return sum(s->h->omits_cancelled ? i->most_subscribed : i->counted, s->f->workers.counted);
+}
+
+/* Only a quorum queue counts a cancelled subscription that has jobs. If the queue's type is hidden, a count that lacks such
+ * subscriptions shows a classic one, on which they would hide foreign consumers. */
+static void note_cancelled(const struct step *s)
+{
+    struct hold *h = s->h;
+    h->omits_cancelled = s->f->intake.counted > s->f->intake.most_subscribed &&
+                         s->f->queue.hides_arguments &&
+                         (h->omits_cancelled || headcount_falls_short(&h->count));
 }
 
 /* A classic queue forgets the consumers of a dead node. */
@@ -105,6 +116,7 @@ static void note_answer(const struct step *s)
         headcount_start_over(&h->count);
         h->stalled_since = h->unsubscribed_since = 0;
     }
+    note_cancelled(s);
     headcount_know(&h->count, sum(own_consumers(s), s->peers.consumers));
     note_casualties(s);
     /* A quorum queue that cannot be reached answers with zeros, also while a cancel or a passed worker waits for it.
@@ -326,7 +338,7 @@ static bool awaits_replicas(const struct step *s, const struct hold_decision *d)
 }
 
 /* A job that went back before the subscriptions are cancelled would come again at once. The slots of bound workers come and
- * go, so their surplus has to last. The backlog that a setback finds here need not. A recent count must also show whether
+ * go, so their surplus has to last. The backlog that is here when the holding ends need not. A recent count must also show whether
  * jobs are ready behind them, because that decides how they go back. */
 static bool may_give_back(const struct step *s, const struct hold_decision *d)
 {
@@ -335,7 +347,7 @@ static bool may_give_back(const struct step *s, const struct hold_decision *d)
         return true;
     if ((h->count.as_of < h->leaving_since && s->f->answer.is_due) || awaits_replicas(s, d))
         return false;
-    if (d->limit > 0 && h->surplus_since == h->interrupted_at)
+    if (d->limit > 0 && h->surplus_since == h->held_until)
         return has_lasted(s, h->surplus_since, ASK_OFTEN) && s->f->intake.prefetch <= d->limit;
     return d->limit == 0 && h->decision.limit == 0 && s->f->intake.most_subscribed == 0;
 }
