@@ -101,7 +101,8 @@ static void switch_fault(struct world *w, const struct action *e)
     TRACE(w, "FAULT %s: %s (replica %d)", begins ? "begins" : "ends", fault_name(f->kind),
           NUMBER(w, replicas, f->replica));
     w->on[f->kind] += n;
-    check_disturbance(w, begins);
+    /* The old version comes with one restart and goes with another. */
+    check_disturbance(w, begins || f->kind == FAULT_OLD_VERSION);
     if (begins && f->kind == FAULT_UNRESPONSIVE)
         q->silent_until = mono_max(q->silent_until, f->until);
     if (begins && f->is_handover)

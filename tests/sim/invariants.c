@@ -244,7 +244,8 @@ static void compare_ends(struct world *w, const struct world *plain)
  * left, and that only attempt was cut short.
  *
  * - A TTL or a length limit also takes the jobs that the workers could have run in the time that `prompt` allows. With several
- *   kinds the order decides which jobs those are, so they are not compared.
+ *   kinds the order decides which jobs those are, so they are not compared. Chance decides how many of those that stay will fail,
+ *   and each failed attempt takes the time of a job.
  * - A daemon's crashes and lost connections count as deliveries, and can use up a delivery limit below 10. The jobs that such
  *   a limit has dropped do not count. `kept` still applies to them.
  */
@@ -261,15 +262,18 @@ static bool is_beyond_low_limit(const struct world *w, const struct task *t)
 
 static void compare_losses(struct world *w, const struct world *plain)
 {
-    unsigned n = 0, n_plain = 0, more = 0;
+    unsigned n = 0, n_plain = 0, more = 0, n_failed = 0, n_failed_plain = 0;
     if (drops_jobs(&w->rabbit) && !w->is_one_kind)
         return;
     for (unsigned i = 0; i < w->n_tasks; i++) {
         n += !has_run(&w->tasks[i]) && !is_beyond_low_limit(w, &w->tasks[i]);
         n_plain += !has_run(&plain->tasks[i]);
+        n_failed += w->tasks[i].n_failed;
+        n_failed_plain += plain->tasks[i].n_failed;
     }
     if (drops_jobs(&w->rabbit))
-        more = all_slots(w) + (unsigned)(w->ledger.excused / seconds(w->usual_job));
+        more = all_slots(w) + (unsigned)(w->ledger.excused / seconds(w->usual_job)) +
+               (unsigned)without(n_failed, n_failed_plain);
     if (n > n_plain + more)
         world_fail(w, INVARIANT_RUN, "%u jobs never run, %u on the plain queue, and %u more may", n,
                    n_plain, more);
@@ -332,31 +336,69 @@ static unsigned n_repeats(const struct world *w)
     return n;
 }
 
+void check_finish(struct world *w, const struct replica *r)
+{
+    struct ledger *l = &w->ledger;
+    if (l->n_finishes < MAX_READY)
+        l->finishes[l->n_finishes++] = (struct finish){r, w->now};
+}
+
+/* The first job whose ack had not reached RabbitMQ at that time, or NULL. */
+static const struct finish *first_unheard(const struct world *w, const struct replica *r, mono_t at)
+{
+    const struct ledger *l = &w->ledger;
+    for (const struct finish *e = l->finishes; e < l->finishes + l->n_finishes; e++)
+        if (e->replica == r && e->at >= at - r->consume.connection.latency)
+            return e;
+    return NULL;
+}
+
+/* The jobs that end at that replica from `first` on, for as long as `span`. */
+static unsigned n_finishes(const struct world *w, const struct finish *first, mono_t span)
+{
+    const struct ledger *l = &w->ledger;
+    unsigned n = 0;
+    for (const struct finish *e = first; e < l->finishes + l->n_finishes; e++)
+        n += e->replica == first->replica && e->at - first->at <= span;
+    return n;
+}
+
+void check_crash(struct world *w, const struct replica *r)
+{
+    const struct finish *first = first_unheard(w, r, w->now);
+    w->ledger.n_exposed += first != NULL ? n_finishes(w, first, MONO_NEVER) : 0;
+}
+
+static unsigned n_unproved_at(struct world *w, const struct fault *f, const struct replica *r)
+{
+    unsigned n_slots = 0;
+    FOR_EACH_WORKER (k, w)
+        n_slots += k->replica == r ? k->prefetch : 0;
+    mono_t span = 15 * MONO_MS + 6 * r->latency;
+    FOR_EACH_WORKER (k, w)
+        if (k->replica == r && k->kind == WORKER_POLLER) {
+            span += 200 * MONO_MS;
+            break;
+        }
+    const struct finish *first = first_unheard(w, r, f->from);
+    return n_slots + (first != NULL ? n_finishes(w, first, span) - 1 : 0);
+}
+
 static unsigned n_unproved(struct world *w, const struct fault *f)
 {
     unsigned n = 0;
-    mono_t short_job = w->usual_job / (w->is_one_kind ? 1 : 4);
     bool is_in_doubt = f->kind == FAULT_PARTITION && (w->has_twins || drops_jobs(&w->rabbit));
     if (f->kind != FAULT_CUT && f->kind != FAULT_PARTITION && f->kind != FAULT_LINK &&
         f->kind != FAULT_LOGIN && f->kind != FAULT_PERMISSION && f->kind != FAULT_DOUBT &&
         f->kind != FAULT_CRASH && f->kind != FAULT_MAINTENANCE)
         return 0;
-    FOR_EACH_WORKER (k, w) {
-        if (k->replica == NULL || (f->replica != NULL && f->replica != k->replica))
-            continue;
-        mono_t span = 15 * MONO_MS + 6 * k->replica->latency;
-        bool is_long =
-            w->usual_job > 20 * MONO_MS + 50 * k->replica->latency * (1 + all_slots(w) / 10);
-        FOR_EACH_WORKER (other, w)
-            if (other->replica == k->replica && other->kind == WORKER_POLLER) {
-                span += 200 * MONO_MS;
-                is_long = false;
-                break;
-            }
-        n += k->prefetch * (is_long ? 1 : (unsigned)(2 + span / short_job));
-        is_in_doubt = is_in_doubt || (k->kind == WORKER_BOUND && !may_be_quorum(&w->rabbit) &&
-                                      (f->kind != FAULT_CUT || f->breaks_at != MONO_NEVER));
-    }
+    FOR_EACH_REPLICA (r, w)
+        if (f->replica == NULL || f->replica == r)
+            n += n_unproved_at(w, f, r);
+    FOR_EACH_WORKER (k, w)
+        if (k->kind == WORKER_BOUND && (f->replica == NULL || f->replica == k->replica))
+            is_in_doubt = is_in_doubt || (!may_be_quorum(&w->rabbit) &&
+                                          (f->kind != FAULT_CUT || f->breaks_at != MONO_NEVER));
     return n + (is_in_doubt ? largest_window(w) : 0);
 }
 
@@ -593,6 +635,7 @@ void check_requeue(struct world *w, const struct checkout *d)
 static void check_empty(struct world *w, struct replica *r)
 {
     bool is_idle = w->options.idle_after > 0 && !has_any_worker(w, r) &&
+                   !is_recent(w, r->lost_worker_at, CHECK_EVERY) &&
                    !is_recent(w, w->disturbed_at, w->options.idle_after);
     bool has_foreign = has_worker(w, NULL, WORKER_CONSUMER) && !w->options.always && !r->is_old &&
                        !keeps_from_others(w) && !has_poller(w);

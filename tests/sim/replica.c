@@ -139,6 +139,7 @@ void replica_crash(struct world *w, struct replica *r)
     r->epoch++;
     r->timer_epoch++;
     r->troubled_at = w->now;
+    check_crash(w, r);
     check_disturbance(w, false);
     FOR_EACH_WORKER (k, w)
         if (k->replica == r)
