@@ -152,8 +152,10 @@ void check_disturbance(struct world *w, bool is_new_fault)
 /* Nothing shows a timeout of a policy until it has struck, so its first strike at each daemon is a fault. */
 void check_timeout(struct world *w, struct replica *r)
 {
-    if (!r->has_timed_out && !shows_limits(&w->rabbit))
+    if (!r->has_timed_out && !shows_limits(&w->rabbit)) {
         check_disturbance(w, true);
+        w->ledger.timed_out_at = w->now;
+    }
     r->has_timed_out = true;
 }
 
@@ -309,6 +311,9 @@ static bool is_in_effect(const struct fault *f, mono_t from, mono_t until)
 /* Whether a present fault coincides with another, which may still be to come. */
 static bool faults_coincide(const struct world *w)
 {
+    for (const struct fault *f = w->faults; f < w->faults + w->n_faults; f++)
+        if (is_recent(w, w->ledger.timed_out_at, FAULT_COSTS) && is_in_effect(f, w->now, w->now))
+            return true;
     for (const struct fault *f = w->faults; f < w->faults + w->n_faults; f++)
         for (const struct fault *g = w->faults; g < w->faults + w->n_faults; g++)
             if (g != f && is_in_effect(f, w->now, w->now) &&
