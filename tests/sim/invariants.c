@@ -385,7 +385,10 @@ static unsigned n_unproved_at(struct world *w, const struct fault *f, const stru
             span += 200 * MONO_MS;
             break;
         }
-    const struct finish *first = first_unheard(w, r, f->from);
+    /* A delivery that was on its way can pass for the proof of an ack, so the time counts from the first ack after that. */
+    const struct finish *first = first_unheard(w, r, f->from),
+                        *unproved = first_unheard(w, r, f->from + 3 * r->latency + 2 * MONO_MS);
+    span += unproved != NULL && unproved->at <= f->until ? unproved->at - first->at : 0;
     return n_slots + (first != NULL ? n_finishes(w, first, span) - 1 : 0);
 }
 
