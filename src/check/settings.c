@@ -35,9 +35,9 @@ bool settings_of_answer(const json_t *answer, struct server_version v, struct se
     return true;
 }
 
-static json_t *value_of(const struct shape_extra *x)
+static json_t *value_of(const struct shape *shape, const struct shape_extra *x)
 {
-    return x->kind == SHAPE_TEXT   ? json_string_nocheck(x->text)
+    return x->kind == SHAPE_TEXT   ? json_string_nocheck(shape_text(shape, x))
            : x->kind == SHAPE_BOOL ? json_boolean(x->number != 0)
                                    : json_integer((json_int_t)x->number);
 }
@@ -53,7 +53,7 @@ bool settings_of_shape(enum topology_queue_type type, const struct shape *shape,
     bool ok = out->arguments != NULL;
     for (size_t i = 0; ok && i < shape->n_extra; i++)
         ok = json_object_set_new_nocheck(out->arguments, shape->extra[i].name,
-                                         value_of(&shape->extra[i])) == 0;
+                                         value_of(shape, &shape->extra[i])) == 0;
     if (!ok)
         settings_fini(out);
     return ok;

@@ -121,7 +121,7 @@ static struct queue_facts facts_of_declared(struct shape *shape)
 {
     const struct shape_extra *named = shape_find(shape, "x-queue-type");
     enum topology_queue_type type =
-        named != NULL ? queue_type_named(text_of(named->text)) : TOPOLOGY_CLASSIC;
+        named != NULL ? queue_type_named(text_of(shape_text(shape, named))) : TOPOLOGY_CLASSIC;
     if (type != TOPOLOGY_QUORUM)
         shape_remove(shape, "x-delivery-limit");
     struct queue_facts facts = queue_facts_of(type, shape);

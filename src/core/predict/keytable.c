@@ -6,14 +6,15 @@
 
 enum { CHUNK_BITS = 8, CHUNK_SLOTS = 1 << CHUNK_BITS, LINE = 64 };
 
-/* Open addressing with linear probing, at most half full. A cell is a slot and, above it, the high
- * bits of the hash, so that few misses have to read an entry; CELL_FREE = none. */
+/* Open addressing with linear probing, at most half full. A cell is a slot plus 1 and, above it, the high
+ * bits of the hash, so that few misses have to read an entry. A free cell is 0, so the pages of an index with few keys stay
+ * untouched. */
 typedef uint32_t cell_t;
 
 enum { SLOT_BITS = 24, TAG_SHIFT = 32 + SLOT_BITS };
 
 #define SLOT_MASK ((UINT32_C(1) << SLOT_BITS) - 1)
-#define CELL_FREE UINT32_MAX
+#define CELL_FREE 0
 
 struct keytable_link {
     uint32_t newer, older;
@@ -59,14 +60,13 @@ struct keytable *keytable_new(uint32_t max, const struct hash_seed *seed,
     t->index_mask = cells - 1;
     t->max = max;
     t->free = t->newest = t->oldest = KEYTABLE_NONE;
-    t->index = malloc(cells * sizeof *t->index);
+    t->index = calloc(cells, sizeof *t->index);
     t->links = calloc(max, sizeof *t->links);
     t->chunks = calloc(chunks_for(max), sizeof *t->chunks);
     if (t->index == NULL || t->links == NULL || t->chunks == NULL) {
         keytable_free(t);
         return NULL;
     }
-    memset(t->index, 0xff, cells * sizeof *t->index);
     return t;
 }
 
@@ -123,6 +123,11 @@ static uint32_t tag_of(uint64_t hash)
     return (uint32_t)(hash >> TAG_SHIFT) << SLOT_BITS;
 }
 
+static uint32_t slot_in(cell_t c)
+{
+    return (c & SLOT_MASK) - 1;
+}
+
 static uint32_t find_in_index(const struct keytable *t, struct hb_key key)
 {
     uint64_t hash = hash_bytes(&t->seed, key.p, key.n);
@@ -130,7 +135,7 @@ static uint32_t find_in_index(const struct keytable *t, struct hb_key key)
         cell_t c = t->index[i];
         if (c == CELL_FREE)
             return KEYTABLE_NONE;
-        uint32_t slot = c & SLOT_MASK;
+        uint32_t slot = slot_in(c);
         if ((c & ~SLOT_MASK) == tag_of(hash) && entry_is(keytable_entry(t, slot), hash, key))
             return slot;
     }
@@ -157,17 +162,17 @@ static void index_add(struct keytable *t, uint64_t hash, uint32_t slot)
     uint32_t i = (uint32_t)hash & t->index_mask;
     while (t->index[i] != CELL_FREE)
         i = (i + 1) & t->index_mask;
-    t->index[i] = tag_of(hash) | slot;
+    t->index[i] = tag_of(hash) | (slot + 1);
 }
 
 /* Closes the gap: each cell of the run that follows moves back if its home allows it. */
 static void index_remove(struct keytable *t, uint32_t slot)
 {
     uint32_t mask = t->index_mask, gap = keytable_entry(t, slot)->hash & mask;
-    while (t->index[gap] == CELL_FREE || (t->index[gap] & SLOT_MASK) != slot)
+    while (t->index[gap] == CELL_FREE || slot_in(t->index[gap]) != slot)
         gap = (gap + 1) & mask;
     for (uint32_t i = (gap + 1) & mask; t->index[i] != CELL_FREE; i = (i + 1) & mask) {
-        uint32_t home = keytable_entry(t, t->index[i] & SLOT_MASK)->hash & mask;
+        uint32_t home = keytable_entry(t, slot_in(t->index[i]))->hash & mask;
         if (((i - home) & mask) < ((i - gap) & mask))
             continue;
         t->index[gap] = t->index[i];

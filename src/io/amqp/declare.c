@@ -41,14 +41,15 @@ static amqp_table_t arguments(const struct declaration *d, amqp_table_entry_t en
         fill_arg(&entries[n++], &d->object->args[i]);
     for (size_t i = 0; i < d->shape->n_extra; i++) {
         const struct shape_extra *x = &d->shape->extra[i];
-        struct topology_arg a = {x->name, x->kind == SHAPE_TEXT ? x->text : NULL, x->number};
+        struct topology_arg a = {x->name, x->kind == SHAPE_TEXT ? shape_text(d->shape, x) : NULL,
+                                 x->number};
         fill_arg(&entries[n], &a);
         if (x->kind == SHAPE_BOOL) {
             entries[n].value.kind = AMQP_FIELD_KIND_BOOLEAN;
             entries[n].value.value.boolean = x->number != 0;
         }
         if (d->must_not_create && strcmp(x->name, "x-queue-type") == 0 &&
-            strcmp(x->text, "quorum") == 0)
+            strcmp(shape_text(d->shape, x), "quorum") == 0)
             entries[n].value.kind = AMQP_FIELD_KIND_BYTES; /* other types still send their probe */
         n++;
     }

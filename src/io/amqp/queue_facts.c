@@ -1,5 +1,7 @@
 #include "io/amqp/queue_facts.h"
 
+#include <stdio.h>
+
 enum topology_queue_type queue_type_named(struct text name)
 {
     return text_is(name, "classic")  ? TOPOLOGY_CLASSIC
@@ -39,7 +41,7 @@ static bool copy_text(const struct shape *shape, const char *name, char out[256]
     const struct shape_extra *x = shape_find(shape, name);
     if (x == NULL || x->kind != SHAPE_TEXT)
         return false;
-    memcpy(out, x->text, sizeof x->text);
+    (void)snprintf(out, SHAPE_TEXT_BYTES, "%s", shape_text(shape, x));
     return true;
 }
 
@@ -51,7 +53,7 @@ static struct queue_retry_delay retry_delay_of(const struct shape *shape)
     int64_t min = number_of(shape, RETRY_DELAY_MIN).value;
     int64_t max = number_of(shape, RETRY_DELAY_MAX).value;
     for (size_t i = 0; type != NULL && min > 0 && i < ARRAY_SIZE(types); i++)
-        if (strcmp(type->text, types[i]) == 0)
+        if (strcmp(shape_text(shape, type), types[i]) == 0)
             return (struct queue_retry_delay){types[i], min, max > 0 ? max : min};
     return (struct queue_retry_delay){0};
 }

@@ -87,14 +87,24 @@ static bool is_untyped(const struct difference *d)
     return text_is(d->arg, "x-queue-type") && text_is(d->exists, "none");
 }
 
+/* Returns false if there is no room. */
+static bool store_text(struct shape *s, struct text text, struct shape_extra *e)
+{
+    size_t at = (size_t)s->n_text_bytes + 1;
+    if (!fits(text, minimum(sizeof s->texts - at, SHAPE_TEXT_BYTES)))
+        return false;
+    copy(s->texts + at, text);
+    e->text_at = (uint16_t)at;
+    s->n_text_bytes = (uint16_t)(at + text.n);
+    return true;
+}
+
 static bool take_extra(struct shape *s, const struct difference *d)
 {
     struct shape_extra e = {.kind = SHAPE_TEXT};
-    if (s->n_extra == SHAPE_EXTRAS || !fits(d->arg, sizeof e.name) ||
-        !fits(d->exists, sizeof e.text))
+    if (s->n_extra == SHAPE_EXTRAS || !fits(d->arg, sizeof e.name))
         return false;
     copy(e.name, d->arg);
-    copy(e.text, is_untyped(d) ? text_of("classic") : d->exists);
     for (size_t i = 0; i < s->n_extra; i++)
         if (strcmp(s->extra[i].name, e.name) == 0)
             return false;
@@ -108,6 +118,8 @@ static bool take_extra(struct shape *s, const struct difference *d)
     } else if (d->exists_type.n > 0 && !text_is(d->exists_type, "longstr")) {
         return false; /* without a type: a queue's own, by the words of RabbitMQ 4 */
     }
+    if (!store_text(s, is_untyped(d) ? text_of("classic") : d->exists, &e))
+        return false;
     s->extra[s->n_extra++] = e;
     return true;
 }
@@ -141,10 +153,11 @@ void shape_add(struct shape *s, const char *name, const char *text, int64_t numb
 {
     if (s->n_extra == SHAPE_EXTRAS)
         return;
-    struct shape_extra *e = &s->extra[s->n_extra++];
+    struct shape_extra *e = &s->extra[s->n_extra];
     *e = (struct shape_extra){.kind = text != NULL ? SHAPE_TEXT : SHAPE_NUMBER, .number = number};
     snprintf(e->name, sizeof e->name, "%s", name);
-    snprintf(e->text, sizeof e->text, "%s", text != NULL ? text : "");
+    if (text == NULL || store_text(s, (struct text){text, strnlen(text, SHAPE_TEXT_BYTES - 1)}, e))
+        s->n_extra++;
 }
 
 void shape_add_flag(struct shape *s, const char *name)

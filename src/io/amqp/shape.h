@@ -18,7 +18,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum { SHAPE_EXTRAS = 16 };
+/* A text has up to 255 bytes, but only the names of exchanges and routing keys are long. A daemon keeps 14 shapes for each queue. */
+enum { SHAPE_EXTRAS = 16, SHAPE_TEXT_BYTES = 256, SHAPE_ALL_TEXT_BYTES = 1024 };
 
 #define SHAPE_DEAD_LETTER_EXCHANGE "x-dead-letter-exchange"
 #define SHAPE_DEAD_LETTER_KEY      "x-dead-letter-routing-key"
@@ -36,7 +37,8 @@ enum shape_kind { SHAPE_TEXT, SHAPE_NUMBER, SHAPE_BOOL };
 
 /* An argument that nobody configured. */
 struct shape_extra {
-    char name[128], text[256];
+    char name[64];
+    uint16_t text_at; /* see shape_text */
     enum shape_kind kind;
     int64_t number; /* SHAPE_NUMBER and SHAPE_BOOL */
 };
@@ -46,7 +48,14 @@ struct shape {
     bool transient, auto_delete, internal;
     struct shape_extra extra[SHAPE_EXTRAS];
     size_t n_extra;
+    char texts[SHAPE_ALL_TEXT_BYTES]; /* the first one is empty */
+    uint16_t n_text_bytes;            /* behind that one */
 };
+
+static inline const char *shape_text(const struct shape *s, const struct shape_extra *x)
+{
+    return s->texts + x->text_at;
+}
 
 /* Durable, direct, without arguments. */
 void shape_init(struct shape *s);

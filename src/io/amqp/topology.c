@@ -361,7 +361,8 @@ static void start_comparing(struct topology *t)
 static void compare_with(struct topology *t, const struct topology_guess *guess)
 {
     const struct shape_extra *named = shape_find(&guess->shape, "x-queue-type");
-    bool is_quorum = named != NULL && queue_type_named(text_of(named->text)) == TOPOLOGY_QUORUM;
+    bool is_quorum = named != NULL &&
+                     queue_type_named(text_of(shape_text(&guess->shape, named))) == TOPOLOGY_QUORUM;
     t->step = COMPARE;
     t->is_guessed = true;
     t->shape = guess->shape;
@@ -416,7 +417,7 @@ static void warn_of_drops(struct topology *t)
     static const char reject[] = "reject-publish";
     const struct shape_extra *overflow = shape_find(&t->shape, "x-overflow");
     if (is_users_own(current(t)) ||
-        queue_rejects_when_full(t->type, overflow != NULL ? overflow->text : NULL))
+        queue_rejects_when_full(t->type, overflow != NULL ? shape_text(&t->shape, overflow) : NULL))
         return;
     for (size_t i = 0; i < ARRAY_SIZE(bounds); i++) {
         char said[120];

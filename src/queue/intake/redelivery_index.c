@@ -94,14 +94,10 @@ bool redelivery_is_same(const struct redelivery_index *ix, const struct delivery
 
 /* ---- the table ---- */
 
-int redelivery_init(struct redelivery_index *ix, const struct hash_seed *seed, size_t n_buckets)
+void redelivery_init(struct redelivery_index *ix, const struct hash_seed *seed, size_t n_buckets)
 {
-    struct redelivery_bucket *buckets = malloc(n_buckets * sizeof *buckets);
-    if (buckets == NULL)
-        return ERR_NOMEM;
-    *ix = (struct redelivery_index){.seed = *seed, .buckets = buckets, .n_buckets = n_buckets};
+    *ix = (struct redelivery_index){.seed = *seed, .n_buckets = n_buckets};
     list_init(&ix->order);
-    return 0;
 }
 
 void redelivery_fini(struct redelivery_index *ix)
@@ -110,21 +106,27 @@ void redelivery_fini(struct redelivery_index *ix)
     *ix = (struct redelivery_index){.n = 0};
 }
 
-/* Most intakes never await a redelivery. Their buckets are never written, and so cost no memory. */
-static struct redelivery_bucket *bucket_of(struct redelivery_index *ix, const uint64_t digest[2])
+/* Most intakes never await a redelivery, so the buckets come with the first entry. */
+static bool has_buckets(struct redelivery_index *ix)
 {
-    size_t at = digest[0] % ix->n_buckets;
-    for (size_t i = 0; !ix->has_buckets && i < ix->n_buckets; i++) {
+    if (ix->buckets != NULL)
+        return true;
+    ix->buckets = malloc(ix->n_buckets * sizeof *ix->buckets);
+    for (size_t i = 0; ix->buckets != NULL && i < ix->n_buckets; i++) {
         list_init(&ix->buckets[i].all);
         list_init(&ix->buckets[i].unsettled);
     }
-    ix->has_buckets = true;
-    return &ix->buckets[at];
+    return ix->buckets != NULL;
+}
+
+static struct redelivery_bucket *bucket_of(struct redelivery_index *ix, const uint64_t digest[2])
+{
+    return &ix->buckets[digest[0] % ix->n_buckets];
 }
 
 struct awaited *redelivery_note(struct redelivery_index *ix, const struct delivery *d, mono_t now)
 {
-    struct awaited *a = malloc(sizeof *a);
+    struct awaited *a = has_buckets(ix) ? malloc(sizeof *a) : NULL;
     if (a == NULL)
         return NULL;
     *a = (struct awaited){.since = now, .generation = d->generation};

@@ -41,15 +41,13 @@ struct awaited {
 
 struct redelivery_index {
     struct hash_seed seed;
-    struct redelivery_bucket *buckets;
-    bool has_buckets;  /* they are initialised at their first use */
-    struct list order; /* by `since`, the oldest first */
+    struct redelivery_bucket *buckets; /* NULL before the first entry */
+    struct list order;                 /* by `since`, the oldest first */
     size_t n, n_suspended, n_buckets;
 };
 
-/* The seed must be random. Returns 0 or ERR_NOMEM. */
-int redelivery_init(struct redelivery_index *ix, const struct hash_seed *seed,
-                    size_t n_buckets) MUST_CHECK;
+/* The seed must be random. */
+void redelivery_init(struct redelivery_index *ix, const struct hash_seed *seed, size_t n_buckets);
 /* The index must be empty. A zeroed index is allowed. */
 void redelivery_fini(struct redelivery_index *ix);
 

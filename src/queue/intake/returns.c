@@ -104,9 +104,9 @@ void intake_returns_tick(struct intake *i, mono_t now)
         forget_oldest(i);
 }
 
-int intake_returns_init(struct intake *i, const struct hash_seed *seed)
+void intake_returns_init(struct intake *i, const struct hash_seed *seed)
 {
-    return redelivery_init(&i->returned, seed, BUCKETS);
+    redelivery_init(&i->returned, seed, BUCKETS);
 }
 
 void intake_returns_fini(struct intake *i)

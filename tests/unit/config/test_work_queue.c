@@ -62,10 +62,10 @@ static const char *created_after(unsigned n_refused)
             continue;
         snprintf(number, sizeof number, "%" PRId64, x->number);
         n += (size_t)snprintf(out + n, sizeof out - n, "%s=%s;", x->name + 2,
-                              x->kind == SHAPE_TEXT ? x->text : number);
+                              x->kind == SHAPE_TEXT ? shape_text(&shape, x) : number);
     }
-    ck_assert_str_eq(shape_find(&shape, "x-overflow")->text, "reject-publish");
-    work = queue_facts_of(queue_type_named(text_of(shape.extra[0].text)), &shape);
+    ck_assert_str_eq(shape_text(&shape, shape_find(&shape, "x-overflow")), "reject-publish");
+    work = queue_facts_of(queue_type_named(text_of(shape_text(&shape, &shape.extra[0]))), &shape);
     work.arguments_known = true;
     return out;
 }

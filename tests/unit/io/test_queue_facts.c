@@ -49,13 +49,13 @@ static struct shape like(enum topology_queue_type type, unsigned major, unsigned
 START_TEST(minus_one_is_declared_only_where_it_means_unlimited)
 {
     struct shape s = like(TOPOLOGY_UNKNOWN, 4, 0);
-    ck_assert_str_eq(s.extra[0].text, "quorum");
+    ck_assert_str_eq(shape_text(&s, &s.extra[0]), "quorum");
     ck_assert_int_eq(queue_facts_of(TOPOLOGY_QUORUM, &s).delivery_limit, -1);
     s = like(TOPOLOGY_QUORUM, 3, 13);
-    ck_assert_str_eq(s.extra[0].text, "quorum");
+    ck_assert_str_eq(shape_text(&s, &s.extra[0]), "quorum");
     ck_assert_uint_eq(s.n_extra, 1);
     s = like(TOPOLOGY_QUORUM, 0, 0);
-    ck_assert_str_eq(s.extra[0].text, "classic");
+    ck_assert_str_eq(shape_text(&s, &s.extra[0]), "classic");
     ck_assert_uint_eq(s.n_extra, 1);
 }
 END_TEST

@@ -81,11 +81,11 @@ START_TEST(differences_are_taken_over_once)
     ck_assert(s.transient && s.auto_delete && s.internal);
     ck_assert_str_eq(s.type, "topic");
     ck_assert_uint_eq(s.n_extra, 5);
-    ck_assert_str_eq(s.extra[0].text, "");
+    ck_assert_str_eq(shape_text(&s, &s.extra[0]), "");
     ck_assert_int_eq(s.extra[1].number, 5);
     ck_assert(s.extra[2].kind == SHAPE_BOOL && s.extra[2].number == 1);
     ck_assert(s.extra[3].kind == SHAPE_TEXT);
-    ck_assert_str_eq(s.extra[3].text, "quorum");
+    ck_assert_str_eq(shape_text(&s, &s.extra[3]), "quorum");
     ck_assert(s.extra[4].kind == SHAPE_NUMBER && s.extra[4].number == 7);
 }
 END_TEST
@@ -97,7 +97,7 @@ START_TEST(no_type_is_classic)
     struct shape s;
     shape_init(&s);
     ck_assert(take(&s, words));
-    ck_assert_str_eq(s.extra[0].text, "classic");
+    ck_assert_str_eq(shape_text(&s, &s.extra[0]), "classic");
     ck_assert(!take(&s, words));
 }
 END_TEST

@@ -67,7 +67,7 @@ static struct delivery *take(struct redelivery_index *u, struct message *m, bool
 START_TEST(what_differs_in_anything_is_not_taken)
 {
     struct redelivery_index u;
-    ck_assert_int_eq(redelivery_init(&u, &seed, 4096), 0);
+    redelivery_init(&u, &seed, 4096);
     struct delivery *h = delivery(message("body", "n", 1));
     struct awaited *a = redelivery_add(&u, h, 5);
     ck_assert_ptr_nonnull(a);
@@ -90,7 +90,7 @@ END_TEST
 START_TEST(the_count_of_deliveries_makes_no_difference)
 {
     struct redelivery_index u;
-    ck_assert_int_eq(redelivery_init(&u, &seed, 4096), 0);
+    redelivery_init(&u, &seed, 4096);
     struct delivery *h = delivery(message("b", "x-delivery-count", 1));
     ck_assert_ptr_nonnull(redelivery_add(&u, h, 0));
     ck_assert_ptr_eq(take(&u, message("b", "x-delivery-count", 2), true), h);
@@ -104,7 +104,7 @@ START_TEST(equal_messages_are_interchangeable)
 {
     struct redelivery_index u;
     struct delivery *h[3];
-    ck_assert_int_eq(redelivery_init(&u, &seed, 4096), 0);
+    redelivery_init(&u, &seed, 4096);
     for (int i = 0; i < 3; i++)
         ck_assert_ptr_nonnull(redelivery_add(&u, h[i] = delivery(message("same", "n", 1)), i));
     redelivery_remove(&u, h[1]->awaited);
@@ -121,7 +121,7 @@ END_TEST
 START_TEST(a_new_message_is_taken_only_for_an_untouched_one)
 {
     struct redelivery_index u;
-    ck_assert_int_eq(redelivery_init(&u, &seed, 4096), 0);
+    redelivery_init(&u, &seed, 4096);
     struct delivery *begun = delivery(message("same", "n", 1)),
                     *idle = delivery(message("same", "n", 1));
     begun->cookie = begun;
@@ -140,7 +140,7 @@ END_TEST
 START_TEST(an_untouched_one_is_taken_first)
 {
     struct redelivery_index u;
-    ck_assert_int_eq(redelivery_init(&u, &seed, 4096), 0);
+    redelivery_init(&u, &seed, 4096);
     struct delivery *begun = delivery(message("same", "n", 1)),
                     *idle = delivery(message("same", "n", 1));
     begun->cookie = begun;
@@ -159,7 +159,7 @@ START_TEST(a_settled_one_keeps_its_turn)
 {
     struct redelivery_index u;
     struct delivery *h[3];
-    ck_assert_int_eq(redelivery_init(&u, &seed, 4096), 0);
+    redelivery_init(&u, &seed, 4096);
     for (int i = 0; i < 3; i++) {
         h[i] = delivery(message("same", "n", 1));
         h[i]->cookie = h[i];
@@ -187,7 +187,7 @@ START_TEST(equal_ones_that_were_settled_cost_no_search)
     enum { AWAITED_MOST = 400000 };
     struct redelivery_index u;
     struct delivery *h = delivery(message("tick", "n", 1));
-    ck_assert_int_eq(redelivery_init(&u, &seed, 4096), 0);
+    redelivery_init(&u, &seed, 4096);
     for (int i = 0; i < AWAITED_MOST; i++) {
         struct awaited *a = redelivery_add(&u, h, i);
         ck_assert_ptr_nonnull(a);
@@ -210,7 +210,7 @@ END_TEST
 START_TEST(the_oldest_is_first)
 {
     struct redelivery_index u;
-    ck_assert_int_eq(redelivery_init(&u, &seed, 4096), 0);
+    redelivery_init(&u, &seed, 4096);
     struct delivery *first = delivery(message("a", "n", 1)),
                     *second = delivery(message("b", "n", 1));
     struct awaited *a = redelivery_add(&u, first, 1), *b = redelivery_add(&u, second, 2);
@@ -233,7 +233,7 @@ START_TEST(a_copy_is_not_taken_for_its_original)
     struct delivery *original = delivery(message("a", "n", 1)),
                     *copy = delivery(message("a", "n", 1));
     copy->generation = 1;
-    ck_assert_int_eq(redelivery_init(&u, &seed, 4096), 0);
+    redelivery_init(&u, &seed, 4096);
     struct awaited *a = redelivery_add(&u, original, 0);
     ck_assert_ptr_null(find(&u, copy, true));
     ck_assert_ptr_eq(find(&u, original, true), a);
@@ -257,7 +257,7 @@ START_TEST(the_order_of_headers_makes_no_difference)
 {
     struct redelivery_index u;
     struct delivery *job = delivery(with_headers("\1zt\1\1at\0"));
-    ck_assert_int_eq(redelivery_init(&u, &seed, 4096), 0);
+    redelivery_init(&u, &seed, 4096);
     ck_assert_ptr_nonnull(redelivery_add(&u, job, 0));
     ck_assert_ptr_null(take(&u, with_headers("\1at\1\1zt\0"), true));
     ck_assert_ptr_eq(take(&u, with_headers("\1at\0\1zt\1"), true), job);
