@@ -200,6 +200,7 @@ static int run(const struct command *command, int argc, char **argv)
         code = call(&w);
     }
     daemon_ports_fini(&daemon);
+    args_fini(&w);
     if (fflush(stdout) != 0 || ferror(stdout)) {
         perror("harbinger: standard output");
         return CLI_FAILED;

@@ -131,17 +131,35 @@ static int row_of_letter(const struct args *w, int letter)
     return row;
 }
 
-static bool take(struct args *w, int row, char *value)
+static void take(struct args *w, int row, char *value)
 {
     w->values[row] = value != NULL ? value : "";
-    if (!w->command->options[row].repeated)
-        return true;
-    if (w->n_repeated == ARGS_REPEATED_MAX) {
-        args_usage(w, "more than %d --%s", ARGS_REPEATED_MAX, w->command->options[row].name);
-        return false;
-    }
-    w->repeated[w->n_repeated++] = value;
-    return true;
+    w->given[w->n_given++] = (struct args_option){row, value};
+    if (w->command->options[row].repeated)
+        w->repeated[w->n_repeated++] = value;
+}
+
+char *args_next(const struct args *w, const char *option, size_t *at)
+{
+    for (; *at < w->n_given; ++*at)
+        if (strcmp(w->command->options[w->given[*at].row].name, option) == 0)
+            return w->given[(*at)++].value;
+    return NULL;
+}
+
+void args_fini(struct args *w)
+{
+    free((void *)w->repeated);
+    free(w->given);
+}
+
+/* One word can hold an option for each of its letters. */
+static size_t most_options(int argc, char **argv)
+{
+    size_t n = 1;
+    for (int i = 0; i < argc; i++)
+        n += argv[i][0] == '-' && argv[i][1] != '-' ? strlen(argv[i]) : 1;
+    return n;
 }
 
 int args_parse(struct args *w, int argc, char **argv)
@@ -149,6 +167,10 @@ int args_parse(struct args *w, int argc, char **argv)
     struct option table[ARGS_OPTIONS_MAX + 2] = {0};
     char letters[LETTERS_MAX], *key = NULL;
     int help = tabulate(w->command->options, table, letters), c, which = 0;
+    w->repeated = (char **)calloc(most_options(argc, argv), sizeof *w->repeated);
+    w->given = calloc(most_options(argc, argv), sizeof *w->given);
+    if (w->repeated == NULL || w->given == NULL)
+        return cli_no_memory();
     while ((c = getopt_long(argc, argv, letters, table, &which)) != -1) {
         assert(table[which].name != NULL);
         if (c == 'h' || (c == 0 && which == help))
@@ -163,8 +185,7 @@ int args_parse(struct args *w, int argc, char **argv)
             key = optarg - strlen("-/");
             continue;
         }
-        if (!take(w, c == 0 ? which : row_of_letter(w, c), optarg))
-            return CLI_USAGE;
+        take(w, c == 0 ? which : row_of_letter(w, c), optarg);
     }
     if (key != NULL)
         argv[--optind] = key;

@@ -10,7 +10,7 @@
 #include <stdint.h>
 #include <stdio.h>
 
-enum { ARGS_OPTIONS_MAX = 48, ARGS_REPEATED_MAX = 64 };
+enum { ARGS_OPTIONS_MAX = 48 };
 
 struct command_option {
     const char *name, *arg; /* arg NULL: none; with '[' in front: it may be left out */
@@ -42,12 +42,19 @@ struct command {
     enum command_operands operands;
 };
 
+struct args_option {
+    int row;
+    char *value;
+};
+
 /* A parsed command line. */
 struct args {
     const struct command *command;
     const char *values[ARGS_OPTIONS_MAX]; /* by row; NULL: not given; "" where it has no argument */
-    char *repeated[ARGS_REPEATED_MAX];    /* of the row that may be */
+    char **repeated;                      /* of the row that may be */
     size_t n_repeated;
+    struct args_option *given; /* in the order of the command line */
+    size_t n_given;
     char **operands;
     int n_operands;
     struct daemon_ports *daemon; /* borrowed; daemon_find fills it in when it is first needed */
@@ -57,14 +64,17 @@ struct args {
 enum { ARGS_HELP = -1, ARGS_VERSION = -2 };
 
 /* Parses the arguments that follow w->command. Returns CLI_OK, one of the results above, or an exit code after
- * printing the reason. */
+ * printing the reason. Call args_fini in any case. */
 int args_parse(struct args *w, int argc, char **argv) MUST_CHECK;
+void args_fini(struct args *w);
 
 /* The option's text, or `otherwise` when it was not given. The command must have such a row. */
 const char *args_text(const struct args *w, const char *option, const char *otherwise);
 /* The same, else that of the variable of the environment that stands for it; NULL: neither says anything. */
 const char *args_said(const struct args *w, const char *option, const char *variable);
 bool args_given(const struct args *w, const char *option);
+/* Each value that the option was given, and then NULL. *at begins at 0. */
+char *args_next(const struct args *w, const char *option, size_t *at);
 /* Gives an option the value of an operand that stands for it. The text is borrowed. */
 void args_set(struct args *w, const char *option, const char *value);
 /* A whole number from `min` to `max`. False when the text is none, which has been said then. */

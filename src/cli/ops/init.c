@@ -1,6 +1,7 @@
 /* harbinger init: looks at a RabbitMQ and writes a first configuration (docs/reference/queues.md). */
 #include "cli/ops/init.h"
 
+#include "base/bytes.h"
 #include "cli/common/cli.h"
 #include "cli/common/rabbit.h"
 #include "cli/ops/commands.h"
@@ -19,7 +20,9 @@
 
 const struct command_option cli_init_options[] = {
     {"backend", "NAME", "sidecar or proxy [proxy]"},
-    {"uri", "URI", "RabbitMQ's address [HARBINGER_AMQP_URI, or guest at 127.0.0.1:5672]"},
+    {"uri", "URI",
+     "RabbitMQ's address; may be repeated for a cluster [HARBINGER_AMQP_URI, or guest at "
+     "127.0.0.1:5672]"},
     {"password-file", "FILE", "read the password from the first line of FILE"},
     {"ca-file", "FILE", "the certificate authorities to trust for RabbitMQ's certificate"},
     {"management", "URI", "the management API, which can list the queues"},
@@ -80,6 +83,44 @@ static void print_error(const char *line)
     fprintf(stderr, "harbinger: %s\n", text);
 }
 
+/* Celery separates its addresses with semicolons, which a password may have too. */
+static bool begins_address(const char *p)
+{
+    p += strspn(p, " ");
+    return strncmp(p + strspn(p, "abcdefghijklmnopqrstuvwxyz"), "://", 3) == 0;
+}
+
+static void put_addresses(struct writer *out, const char *given)
+{
+    for (const char *p = given; *p != '\0'; p++) {
+        if (*p == ';' && begins_address(p + 1))
+            put_format(out, ",");
+        else if (*p == ',')
+            put_format(out, "%%2C");
+        else if (*p != ';' || p[1] != '\0')
+            put_bytes(out, p, 1);
+    }
+}
+
+/* Writes all of --uri as one list. A value in brackets is a list already. Returns 0 or ERR_NOMEM. */
+static int join_uris(const struct args *w, struct buf *text)
+{
+    struct writer out = {.out = text};
+    const char *before = "amqp.uri=[";
+    size_t at = 0;
+    for (char *uri; (uri = args_next(w, "uri", &at)) != NULL; before = ",") {
+        size_t n = strlen(uri);
+        put_format(&out, "%s", before);
+        if (n >= 2 && uri[0] == '[' && uri[n - 1] == ']')
+            put_bytes(&out, uri + 1, n - 2);
+        else
+            put_addresses(&out, uri);
+        conf_hide_passwords(uri); /* everybody can read a process's arguments */
+    }
+    put_format(&out, "]");
+    return out.failed;
+}
+
 static int load_options(const struct args *w, struct conf *out)
 {
     struct buf texts[ARRAY_SIZE(flags)] = {0};
@@ -98,10 +139,10 @@ static int load_options(const struct args *w, struct conf *out)
         const char *value = args_text(w, flags[i].flag, NULL);
         if (value == NULL)
             continue;
-        r = buf_printf(&texts[i], "%s=%s", flags[i].key, value);
+        r = strcmp(flags[i].flag, "uri") == 0 ? join_uris(w, &texts[i])
+                                              : buf_printf(&texts[i], "%s=%s", flags[i].key, value);
         sets[from.n_sets++] = texts[i].p;
-        conf_hide_passwords(
-            (char *)(uintptr_t)value); /* everybody can read a process's arguments */
+        conf_hide_passwords((char *)(uintptr_t)value);
     }
     r = r < 0 ? r : conf_load(&from, out, &errors);
     for (size_t i = 0; i < ARRAY_SIZE(flags); i++)
@@ -118,6 +159,23 @@ static bool has_secret(const struct init *in)
 {
     return in->conf.amqp.password_file[0] == '\0' && in->login.mechanism == URI_PLAIN &&
            strcmp(in->login.password, "guest") != 0;
+}
+
+/* The password file serves all addresses. */
+static int check_passwords(const struct init *in)
+{
+    bool are_equal = true;
+    for (size_t i = 1; in->conf.amqp.password_file[0] == '\0' && i < in->conf.amqp.uri.n; i++) {
+        struct uri other;
+        struct err ignored = {0};
+        are_equal = are_equal && uri_parse(in->conf.amqp.uri.v[i], &other, &ignored) == 0 &&
+                    strcmp(other.password, in->login.password) == 0;
+        explicit_bzero(&other, sizeof other);
+    }
+    return are_equal
+               ? CLI_OK
+               : args_usage(in->words,
+                            "--uri: give every address the same password, or use --password-file");
 }
 
 /* "a/b.yaml" gets "a/b.password". */
@@ -272,6 +330,11 @@ static int check_found(const struct init_request *request, const struct found_qu
     if ((n > 0 && n <= CONF_MAX_QUEUES) ||
         (request->n_names == 0 && request->conf->backend == CONF_BACKEND_PROXY))
         return CLI_OK;
+    if (request->n_names > 0 && n > CONF_MAX_QUEUES) {
+        fprintf(stderr, "harbinger: one daemon serves up to %d queues, and --queue names %zu\n",
+                CONF_MAX_QUEUES, n);
+        return CLI_FAILED;
+    }
     if (request->n_names == 0)
         fprintf(stderr,
                 "harbinger: the management API shows %zu suitable queues with a consumer, "
@@ -338,8 +401,10 @@ int cli_init(struct args *w)
         code = args_usage(
             w, "--backend sidecar: name your queues with --queue, or let --management find them");
     if (code == CLI_OK)
-        code = uri_parse(in.conf.amqp.uri.v[0], &in.login, &e) == 0 ? name_password_file(&in)
+        code = uri_parse(in.conf.amqp.uri.v[0], &in.login, &e) == 0 ? check_passwords(&in)
                                                                     : cli_failed(&e);
+    if (code == CLI_OK)
+        code = name_password_file(&in);
     if (code == CLI_OK)
         code = check_free(&in, in.path);
     if (code == CLI_OK)

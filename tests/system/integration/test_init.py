@@ -88,6 +88,18 @@ def without_the_api_the_file_has_the_given_names_or_a_glob():
         equal(sorted(os.listdir(folder)), ["a.yaml", "b.yaml", "c.yaml"])
 
 
+def every_address_and_any_number_of_queues_are_kept():
+    with Vhost() as v, _folder() as folder:
+        user = v.user(".*", ".*", ".*", password="a;b,c")
+        first, second, third = (v.uri(user, "a;b,c", port) for port in (None, 1, 2))
+        names = [f"jobs{number}" for number in range(200)]
+        _init(folder, f"--uri={first};{second}", f"--uri={third}", "--backend=sidecar", *(f"--queue={name}" for name in names))
+        equal(re.findall(r'- "amqp://.*:(\d+)/', (folder / "harbinger.yaml").read_text()), [str(harness.amqp_port()), "1", "2"])
+        equal((folder / "harbinger.password").read_text().strip(), "a;b,c")
+        equal(_entries(folder / "harbinger.yaml"), {(v.name, name) for name in names})
+        assert "same password" in _init(folder, f"--uri={first}", f"--uri={v.uri(user, 'other', 1)}", "--out=-x", code=2)
+
+
 def the_password_gets_a_file_of_its_own_and_the_daemon_runs():
     password = "se/s@me: 1"
     with Vhost() as v, _folder() as folder:
