@@ -2,6 +2,7 @@
 
 #include "base/num.h"
 #include "check/judge_internal.h"
+#include "config/queues.h"
 #include "io/amqp/consumer.h"
 
 #include <inttypes.h>
@@ -250,7 +251,7 @@ static void judge_reports_exchange(const struct judge *j, const char *name, cons
     }
     bool can_wait = j->evidence->wanted.objects[j->evidence->wanted.reports_index].on_demand &&
                     evidence_awaits(j->evidence, TOPOLOGY_QUEUE, j->conf->reports.queue);
-    if (all != NULL && !bound && !can_wait)
+    if (all != NULL && !bound && !can_wait && !conf_has_report_inbox(j->conf))
         verdict_found(j->verdict, where, "bind it, or start harbingerd with amqp.topology: declare",
                       "is not bound to queue '%s': no report arrives", j->conf->reports.queue);
 }

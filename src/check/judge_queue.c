@@ -1,5 +1,6 @@
 /* What loses jobs or their order in one queue (docs/reference/amqp.md, "What RabbitMQ does"). */
 #include "check/judge_internal.h"
+#include "config/queues.h"
 #include "config/route.h"
 #include "config/step_aside.h"
 #include "io/amqp/header_names.h"
@@ -166,10 +167,11 @@ static void judge_consumers(const struct judge *j, const struct judged_queue *q)
         n_wide, json_array_size(q->settings.consumers), largest);
 }
 
-/* While no daemon runs, the workers' reports and statuses expire in their queue. */
+/* While no daemon runs, the workers' reports and statuses expire in a reports queue that is bound. */
 static void judge_expired_reports(const struct judge *j, const struct judged_queue *q)
 {
-    if (j->conf->backend == CONF_BACKEND_SIDECAR && q->facts.has_dead_letters)
+    if (j->conf->backend == CONF_BACKEND_SIDECAR && q->facts.has_dead_letters &&
+        !conf_has_report_inbox(j->conf))
         verdict_found(j->verdict, q->where,
                       "leave it out of the policy that sets the dead-letter exchange",
                       "has a dead-letter exchange, which gets the workers' reports while "

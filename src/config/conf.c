@@ -260,6 +260,13 @@ unsigned conf_intake_window(const struct conf *c)
     return conf_intake_channels(c) * conf_channel_window(c);
 }
 
+/* A queue confirms all of its pending messages at once when they are on disk, so a larger window needs fewer syncs. The remaining
+ * quarter of the intake's window arrives in the meantime, so that neither queue waits for the other. */
+unsigned conf_publish_window(const struct conf *c)
+{
+    return conf_intake_window(c) - conf_intake_window(c) / 4;
+}
+
 unsigned conf_deep_window(const struct conf *c)
 {
     bool grows = c->backend == CONF_BACKEND_PROXY && c->intake.window == 0 &&

@@ -38,9 +38,10 @@
 
 #define CONF_USUAL_ATTEMPTS 3
 
-#define CONF_LEVEL_AUTO   (-1)
-#define CONF_RESERVE_AUTO CONF_LEVEL_AUTO
-#define CONF_PATH_AUTO    "auto"
+#define CONF_LEVEL_AUTO    (-1)
+#define CONF_RESERVE_AUTO  CONF_LEVEL_AUTO
+#define CONF_PATH_AUTO     "auto"
+#define CONF_REPORTS_QUEUE "harbinger.reports"
 
 enum conf_mode { CONF_MODE_STATIC, CONF_MODE_SHADOW, CONF_MODE_PREDICTIVE };
 enum conf_backend { CONF_BACKEND_SIDECAR, CONF_BACKEND_PROXY };
@@ -471,6 +472,8 @@ unsigned conf_channel_window(const struct conf *c);
 
 /* The same, all channels together. */
 unsigned conf_intake_window(const struct conf *c);
+/* The most jobs that the sidecar has published without a confirm. */
+unsigned conf_publish_window(const struct conf *c);
 
 /* How far that window grows with the backlog of a classic queue, where giving jobs back is harmless. A window that the
  * user has sized does not grow, and neither does one that spills. */

@@ -301,8 +301,10 @@ const struct conf_option conf_options[] = {
 
     {ROW("reports.exchange", TEXT, reports.exchange, "harbinger.reports"), .syntax = CONF_S_NAME,
      HELP("Fanout exchange that workers publish their reports to.")},
-    {ROW("reports.queue", TEXT, reports.queue, "harbinger.reports"), .syntax = CONF_S_NAME,
-     HELP("Queue that Harbinger reads the reports from.")},
+    {ROW("reports.queue", TEXT, reports.queue, CONF_REPORTS_QUEUE), .syntax = CONF_S_NAME,
+     HELP("Queue by whose consumers the commands count the daemons. Reports come through a temporary queue of the daemon instead. "
+          "If you name another queue here or amqp.topology is not declare, they come through this one, which keeps them while no "
+          "daemon runs.")},
     {ROW("reports.max_duration", DURATION, reports.max_duration, "11d"), RANGE("1ms", "365d"), R,
      HELP("Reports with a longer duration than this are rejected.")},
     {ROW("reports.remembered_ids", U64, reports.remembered_ids, "1000000"), RANGE("0", "100000000"),

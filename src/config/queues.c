@@ -103,6 +103,14 @@ bool conf_entry_sets(const struct conf *c, const char *key)
     return conf_place_of(c, key)->in_entry;
 }
 
+/* Whoever has named the reports queue may rely on its keeping reports while no daemon runs. */
+bool conf_has_report_inbox(const struct conf *c)
+{
+    bool is_named = !c->is_listed || conf_entry_sets(c, "reports.queue");
+    return c->amqp.topology == CONF_TOPOLOGY_DECLARE &&
+           (!is_named || strcmp(c->reports.queue, CONF_REPORTS_QUEUE) == 0);
+}
+
 bool conf_uses_backend(const struct conf *c, enum conf_backend backend)
 {
     bool used = c->backend == backend;

@@ -52,5 +52,7 @@ int conf_queue_path(const char *path, const char *vhost, const char *name,
 
 /* Whether the entry itself sets this option of a configuration that conf_for_queue has made. */
 bool conf_entry_sets(const struct conf *c, const char *key);
+/* Whether this queue's reports come through the daemon's inbox, so that reports.queue is unbound. */
+bool conf_has_report_inbox(const struct conf *c);
 
 #endif

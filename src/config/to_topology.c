@@ -1,5 +1,6 @@
 #include "config/to_topology.h"
 
+#include "config/queues.h"
 #include "config/work_queue.h"
 #include "io/amqp/header_names.h"
 
@@ -144,10 +145,11 @@ static void add_reports(const struct conf *c, struct topology_of *t)
                                     .args = t->report_args,
                                     .n_args = ARRAY_SIZE(t->report_args),
                                     .option = "reports.queue"});
-    add(t, (struct topology_object){.kind = TOPOLOGY_BINDING,
-                                    .name = c->reports.queue,
-                                    .type = c->reports.exchange,
-                                    .on_demand = on_demand});
+    if (!conf_has_report_inbox(c))
+        add(t, (struct topology_object){.kind = TOPOLOGY_BINDING,
+                                        .name = c->reports.queue,
+                                        .type = c->reports.exchange,
+                                        .on_demand = on_demand});
 }
 
 struct topology_object topology_parked_queue(const struct conf *c)

@@ -15,7 +15,7 @@ struct topology_of {
     struct topology_object objects[TOPOLOGY_OF_MAX]; /* the intake first */
     struct queue_facts facts[TOPOLOGY_OF_MAX];       /* filled in by topology_run */
     size_t n;
-    size_t reports_index; /* of the reports queue; its binding follows */
+    size_t reports_index; /* of the reports queue; only its binding may follow */
     const struct conf *conf;
     /* What a new work queue inherits. It is facts[0], unless the owner points it to facts of its own. */
     const struct queue_facts *intake_facts;

@@ -11,8 +11,12 @@
 #include <string.h>
 #include <sys/stat.h>
 
-/* Besides those of its intake, a queue has channels for reports, its depth, Celery's events and checks. */
+/* Besides those of its intake, a queue has channels for reports, its depth and checks. */
 enum { OTHER_CHANNELS = 4, WORK_QUEUE_CHANNELS = 3 };
+
+/* A channel has credit for 400 messages, which RabbitMQ renews 200 at a time (credit_flow_default_credit). See
+ * `the_default_window_does_not_block_the_connection_that_the_queues_share` in tests/system/queues. */
+enum { UNCONFIRMED_WITHOUT_BLOCKING = 200 };
 
 struct own_link {
     struct list node;
@@ -39,7 +43,9 @@ static unsigned usable_channels(const struct vhost *v)
 {
     struct uri uri;
     struct err ignored = {0};
-    unsigned most = CONN_CHANNELS;
+    const struct vhost *told =
+        v->channel_max > 0 || v->options.first == NULL ? v : v->options.first;
+    unsigned most = told->channel_max > 0 ? told->channel_max : CONN_CHANNELS;
     if (uri_parse(v->conf.amqp.uri.v[0], &uri, &ignored) == 0 && uri.channel_max > 0 &&
         (unsigned)uri.channel_max < most)
         most = (unsigned)uri.channel_max;
@@ -51,6 +57,19 @@ bool vhost_has_room_for(const struct vhost *v, const struct conf *queue)
 {
     return !v->is_closing && strcmp(v->conf.vhost, queue->vhost) == 0 &&
            v->n_channels + channels_of(queue) <= usable_channels(v);
+}
+
+bool vhost_is_overfull(const struct vhost *v)
+{
+    return v->n_channels > usable_channels(v);
+}
+
+bool vhost_needs_own_link(const struct conf *queue)
+{
+    bool is_sidecar = queue->backend == CONF_BACKEND_SIDECAR;
+    return queue->is_listed &&
+           (is_sidecar ? conf_publish_window(queue) > UNCONFIRMED_WITHOUT_BLOCKING
+                       : queue->rpc.durable || queue->spill.enabled);
 }
 
 void vhost_enter(struct vhost *v, const struct conf *queue)
@@ -65,7 +84,7 @@ void vhost_exit(struct vhost *v, const struct conf *queue)
 
 void vhost_tick(struct vhost *v, mono_t now)
 {
-    celery_control_tick((v->options.first != NULL ? v->options.first : v)->celery_control, now);
+    celery_control_tick(vhost_first(v)->celery_control, now);
 }
 
 /* ---- the connections ---- */
@@ -84,6 +103,7 @@ static int read_password(void *ctx, struct buf *out)
 static void on_connected(void *ctx)
 {
     struct vhost *v = ctx;
+    v->channel_max = conn_channel_max(link_conn(v->consume));
     v->options.on_connected(v->options.ctx, v);
 }
 
@@ -267,6 +287,9 @@ void vhost_reload(struct vhost *v)
 static int make_shared_parts(struct vhost *v, struct err *err)
 {
     const struct conf *c = &v->conf;
+    v->report_inboxes.link = v->event_inboxes.link = v->consume;
+    list_init(&v->report_inboxes.all);
+    list_init(&v->event_inboxes.all);
     if (replicas_new(v->consume, v->publish, v->options.daemon_conf, v->options.instance,
                      &v->replicas) < 0 ||
         bypasses_new(v->consume, v->replicas, v->options.daemon_conf, &v->bypasses) < 0)

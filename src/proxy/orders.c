@@ -60,7 +60,7 @@ static void describe(void *ctx, const struct roll_call *call, struct roll_answer
     (void)snprintf(a->state, sizeof a->state, "%s", hold_state_name(d->state));
     (void)snprintf(a->obstacle, sizeof a->obstacle, "%s", hold_obstacle_name(d->obstacle));
     (void)snprintf(a->reason, sizeof a->reason, "%s", p->steering.reason);
-    if (p->queue.reports != NULL && reports_is_up(p->queue.reports))
+    if (reports_is_up(p->queue.reports))
         (void)snprintf(a->reports_queue, sizeof a->reports_queue, "%s", p->conf->reports.queue);
 }
 

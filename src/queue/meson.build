@@ -7,7 +7,7 @@ queue_lib = static_library('queue',
   'intake/arrival.c', 'intake/dead_jobs.c', 'intake/delivery.c', 'intake/flow_control.c', 'intake/intake.c', 'intake/message_job.c',
   'intake/prefetch.c', 'intake/redelivery.c', 'intake/redelivery_index.c', 'intake/renewal.c', 'intake/returns.c',
   'intake/spilled.c',
-  'learn/journal.c', 'learn/recorder.c', 'learn/reports.c', 'learn/snapshots.c',
+  'learn/journal.c', 'learn/recorder.c', 'learn/report_inbox.c', 'learn/report_message.c', 'learn/reports.c', 'learn/snapshots.c',
   'replicas/mailbox.c', 'replicas/replica_queue.c', 'replicas/replicas.c',
   dependencies: queue_uses)
 queue_dep = declare_dependency(link_with: queue_lib, dependencies: queue_uses)

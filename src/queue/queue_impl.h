@@ -31,6 +31,7 @@ struct queue_view {
 struct queue_ops {
     const char *name; /* see queue_backend_name */
     const struct backend_ops *deliveries;
+    int32_t consumer_priority; /* at the intake */
     /* The backend must learn of a new rule of the intake within seconds, because that can make it unsafe to keep jobs. */
     bool watches_rules;
 
@@ -139,6 +140,8 @@ void queue_own_init(struct queue *q);
 int queue_take_reports(struct queue *q) MUST_CHECK;
 /* Creates the reports queue, unless it is there or that is not possible now. */
 void queue_want_reports(struct queue *q);
+/* Call it once a second. */
+void queue_tick_reports(struct queue *q);
 void queue_own_fini(struct queue *q);
 
 /* queue_problems.c */

@@ -58,7 +58,7 @@ static bool answer(void *queue, const struct roll_call *call, struct roll_answer
     else if (!is_named)
         (void)snprintf(a->conflict, sizeof a->conflict, REPLICA_CONFLICT ": " REPLICA_CONFLICT_FIX,
                        a->instance, 100, c->intake.queue, c->work.queue);
-    if (q->reports != NULL && reports_is_up(q->reports) && (is_named || a->state[0] == '\0'))
+    if (reports_is_up(q->reports) && (is_named || a->state[0] == '\0'))
         (void)snprintf(a->reports_queue, sizeof a->reports_queue, "%s", c->reports.queue);
     return true;
 }

@@ -49,6 +49,8 @@ static int submit(struct backend *backend, struct delivery *d, const struct job 
     struct sidecar *s = sidecar_taking(backend);
     struct decision decision;
     char id[ID_PRINT_BYTES];
+    if (s->decision.awaits_count)
+        timer_soon(s->count.timer);
     if (!sidecar_has_room(s, d) || waits_for_batch(s, d, now))
         return BACKEND_FULL;
     mono_t arrived_at = d->queued_at != 0 ? d->queued_at : now;

@@ -1,5 +1,6 @@
-/* Exercises src/core/inventory/worker_status.c and crew.c. Each line is a status, and a second passes between two. */
+/* Exercises src/core/inventory/worker_status.c, audience.c and crew.c. Each line is a status, and a second passes between two. */
 #include "base/utf8.h"
+#include "core/inventory/audience.h"
 #include "core/inventory/crew.h"
 #include "fuzz/target.h"
 
@@ -28,19 +29,36 @@ static void check_worker(const struct crew_worker *w)
     }
 }
 
+static void note_call(void *ctx, struct listener *l)
+{
+    ++*(unsigned *)ctx;
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct crew *c = crew_new((struct worker_queue){"jobs", "work"});
     struct text rest = {(const char *)data, size};
-    must(c != NULL);
+    struct audience audience;
+    struct listener listener;
+    audience_init(&audience);
+    must(c != NULL && audience_add(&audience, &listener, c->queue) == 0);
     for (mono_t now = 0; rest.n > 0; now += MONO_S) {
-        (void)crew_hear(c, text_cut(&rest, '\n'), CREW_FROM_WORKER, now);
+        struct text line = text_cut(&rest, '\n');
+        struct worker_status status;
+        unsigned n_calls = 0;
+        audience_begin(&audience);
+        audience_of_status(&audience, line, note_call, &n_calls);
+        must(n_calls == 1 ||
+             (n_calls == 0 && !(worker_status_read(line, c->queue, &status) && status.serves)));
+        (void)crew_hear(c, line, CREW_FROM_WORKER, now);
+        crew_take_count(c, 2, now);
         crew_tick(c, now);
         for (size_t i = 0; i < c->n; i++) {
             check_worker(c->v[i]);
             must(i == 0 || strcmp(c->v[i - 1]->name, c->v[i]->name) < 0);
         }
     }
+    audience_fini(&audience);
     crew_free(c);
     return 0;
 }

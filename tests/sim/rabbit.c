@@ -157,8 +157,8 @@ static bool has_room(const struct world *w, const struct taker *s)
 static bool is_outranked(const struct world *w, const struct taker *s)
 {
     const struct rabbit *q = s->queue;
-    for (unsigned i = 0; i < q->n_live && s->has_low_priority; i++)
-        if (!q->live[i]->has_low_priority && has_room(w, q->live[i]))
+    for (unsigned i = 0; i < q->n_live && !s->has_priority; i++)
+        if (q->live[i]->has_priority && has_room(w, q->live[i]))
             return true;
     return false;
 }

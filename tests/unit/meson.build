@@ -10,6 +10,7 @@ unit_tests = {
     'log': base_dep,
     'utf8': base_dep,
     'heap': base_dep,
+    'multimap': base_dep,
   },
   'core': {
     'model': [predict_dep, model_dep],
@@ -62,6 +63,7 @@ unit_tests = {
     'waits': waits_dep,
     'inventory': inventory_dep,
     'health': inventory_dep,
+    'audience': inventory_dep,
     'crew': inventory_dep,
     'gain': gain_dep,
     'gain_sidecar': gain_dep,

@@ -179,6 +179,7 @@ struct forward_decision forward_step(struct forward *state, const struct forward
     bool consumes = d.publishes || (f->intake.is_gone && !f->intake.auto_delete && !f->is_stopping);
     if (consumes && !d.is_frozen && !state->lacks_room && !would_hide_workers(c, f, &d))
         take_jobs(state, f, &d);
+    forward_decide_rest(state, f, now, &d);
     return d;
 }
 

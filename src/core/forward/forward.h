@@ -5,7 +5,7 @@
  *
  * Two things must hold for a job to be forwarded: publishing works (forward.c), and every worker of the intake can get
  * the job from the work queue (consumers.c). Otherwise the job stays in the intake, as on plain RabbitMQ. Jobs in a work
- * queue that has lost its workers are restored to the intake (restoring.c).
+ * queue that has lost its workers are restored to the intake (restoring.c). An idle queue is counted rarely (rest.c).
  *
  * The module is pure.
  */
@@ -120,7 +120,9 @@ struct forward_facts {
     struct forward_work work;
     struct forward_publishing publishing;
     struct forward_replicas replicas;
-    bool has_new_count; /* RabbitMQ has just answered about both queues */
+    uint32_t n_queues;         /* of the daemon */
+    uint32_t n_listed_workers; /* that have told of themselves */
+    bool has_new_count;        /* RabbitMQ has just answered about both queues */
     bool is_restoring;
     bool restore_was_complete; /* the latest restore met no failure and no other consumer */
     bool is_stopping;
@@ -136,14 +138,16 @@ struct forward_decision {
     uint32_t limit, lean;
     bool stays_lean, is_exact, is_frozen;
 
-    uint32_t ration; /* the most jobs that the work queue may have; 0 for any number */
-    bool is_sparing; /* the delivery limit is too low for any job to wait in the sidecar */
-    bool publishes;  /* jobs that the sidecar has may go to the work queue */
-    bool requeues;   /* those that are not in flight go back to the intake */
-    bool may_leave;  /* no worker needs its subscription to keep an auto-delete intake alive */
-    bool probes;     /* a probe must pass before the intake subscribes */
-    bool restores;   /* the work queue's jobs are to be moved to the intake */
-    bool recounts;   /* the next count is due after FORWARD_RECOUNT_AFTER, not a second */
+    uint32_t ration;   /* the most jobs that the work queue may have; 0 for any number */
+    bool is_sparing;   /* the delivery limit is too low for any job to wait in the sidecar */
+    bool publishes;    /* jobs that the sidecar has may go to the work queue */
+    bool requeues;     /* those that are not in flight go back to the intake */
+    bool may_leave;    /* no worker needs its subscription to keep an auto-delete intake alive */
+    bool probes;       /* a probe must pass before the intake subscribes */
+    bool restores;     /* the work queue's jobs are to be moved to the intake */
+    bool recounts;     /* the next count is due after FORWARD_RECOUNT_AFTER, not a second */
+    mono_t rests_for;  /* it is due only this long after the latest one; else 0 */
+    bool awaits_count; /* no job is published before the next one */
 };
 
 /* ---- state; a time of 0 means never ---- */
@@ -189,12 +193,23 @@ struct forward_deliveries {
     mono_t too_many_until; /* the replicas count as too many */
 };
 
+struct forward_census {
+    uint32_t of_intake, of_work_queue, of_replicas, listed;
+};
+
+struct forward_rest {
+    struct forward_census census; /* at the previous step */
+    mono_t active_at;             /* the latest job, or change of the consumers */
+    bool is_stale;                /* no count has followed the rest */
+};
+
 /* Only core/forward changes the fields. */
 struct forward {
     struct rng rng;
     struct forward_consumers consumers;
     struct forward_restoring restoring;
     struct forward_deliveries deliveries;
+    struct forward_rest rest;
     mono_t down_since;   /* the publishing connection */
     uint32_t full_depth; /* at which the work queue has refused jobs; else 0 */
     bool lacks_room;     /* the sidecar stays unsubscribed until the work queue has shrunk */

@@ -22,6 +22,12 @@ bool forward_verdict_allows(enum forward_obstacle verdict, const struct forward_
 void forward_follow_deliveries(struct forward_deliveries *d, const struct forward_facts *f,
                                mono_t now);
 
+/* rest.c */
+
+/* Call it when the rest of the decision is made. */
+void forward_decide_rest(struct forward *state, const struct forward_facts *f, mono_t now,
+                         struct forward_decision *d);
+
 /* restoring.c */
 
 /* Call it after forward_follow_consumers. Returns whether a restore is to start or go on. */

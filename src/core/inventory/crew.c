@@ -14,6 +14,11 @@
 /* A task that has run this long is in the status, even if its event was late. */
 #define IN_STATUS_AFTER (1500 * MONO_MS)
 
+/* RabbitMQ's count has a new worker's consumers by then. */
+#define COUNTED_AFTER (2 * MONO_S)
+
+#define RESTS MONO_NEVER /* as `silent_at` */
+
 /* ---- the list ---- */
 
 /* Sets *at to the worker's place, or to where it belongs. */
@@ -91,6 +96,35 @@ void crew_tick(struct crew *c, mono_t now)
             remove_at(c, i);
 }
 
+static uint32_t consumers_of(const struct crew_worker *w)
+{
+    return w->serves ? clamped(maximum(w->counts.consumers, 1)) : 0;
+}
+
+/* Returns c->n if none rests. */
+static size_t longest_resting(const struct crew *c)
+{
+    size_t found = c->n;
+    for (size_t i = 0; i < c->n; i++)
+        if (c->v[i]->silent_at == RESTS &&
+            (found == c->n || c->v[i]->status_at < c->v[found]->status_at))
+            found = i;
+    return found;
+}
+
+/* Nothing tells which of them has gone, but in a deploy it is the oldest. A wrong choice ends with that worker's next job. */
+void crew_take_count(struct crew *c, uint32_t consumers, mono_t now)
+{
+    uint64_t told = 0;
+    for (size_t i = 0; i < c->n; i++)
+        told += now - c->v[i]->status_at >= COUNTED_AFTER ? consumers_of(c->v[i]) : 0;
+    for (size_t at; told > consumers && (at = longest_resting(c)) < c->n &&
+                    now - c->v[at]->status_at >= COUNTED_AFTER;) {
+        told -= consumers_of(c->v[at]);
+        remove_at(c, at);
+    }
+}
+
 struct crew *crew_new(struct worker_queue queue)
 {
     struct crew *c = calloc(1, sizeof *c);
@@ -123,7 +157,7 @@ void crew_take_status(struct crew_worker *w, const struct worker_status *status,
     w->counts = status->counts;
     w->has_status = true;
     w->status_at = now;
-    w->silent_at = now + (w->serves ? CREW_SILENT_AFTER : RELAYED_WITHIN);
+    w->silent_at = status->rests ? RESTS : now + (w->serves ? CREW_SILENT_AFTER : RELAYED_WITHIN);
 }
 
 bool crew_hear(struct crew *c, struct text json, enum crew_source source, mono_t now)
@@ -236,7 +270,7 @@ struct crew_totals crew_totals(const struct crew *c)
         uint32_t slots = clamped(maximum(maximum(w->counts.slots, w->n_running), 1));
         sum.workers++;
         sum.may_have_more = sum.may_have_more || !w->has_status || w->counts.slots == 0;
-        sum.consumers += clamped(maximum(w->counts.consumers, 1));
+        sum.consumers += consumers_of(w);
         sum.slots += slots;
         sum.running += w->n_running;
         sum.hidden_slots += w->counts.has_busy ? 0 : slots - w->n_running;

@@ -65,6 +65,8 @@ void crew_forget(struct crew *c, struct crew_worker *w);
 
 /* Call it once a second. It forgets the silent workers. */
 void crew_tick(struct crew *c, mono_t now);
+/* RabbitMQ has just counted the work queue's consumers. A worker that rests is silent, so only this shows that it has gone. */
+void crew_take_count(struct crew *c, uint32_t consumers, mono_t now);
 
 /* A number that is the same for queues that share all their workers' slots. It is 0 unless all workers are Celery's, because
  * others may have slots for each queue. A crew without workers keeps `previous`, as its jobs are still on record. */

@@ -86,13 +86,35 @@ static void read_entry(struct text entry, struct worker_status *out)
         out->n_jobs += read_job(json_scan_whole(s), &out->jobs[out->n_jobs]);
 }
 
-bool worker_status_read(struct text json, struct worker_queue queue, struct worker_status *out)
+/* Returns false if it is no status. Otherwise *queues is the position of their list. */
+static bool open_status(struct text json, char name[WORKER_NAME_BYTES], struct json_scan *queues)
 {
     if (json.n > WORKER_STATUS_BYTES)
         return false;
-    struct json_scan s = json_scan_start(value_of(json, "queues"));
-    worker_status_name(json, "name", out->name, sizeof out->name);
-    if (out->name[0] == '\0' || json_scan_peek(&s) != '[')
+    *queues = json_scan_start(value_of(json, "queues"));
+    worker_status_name(json, "name", name, WORKER_NAME_BYTES);
+    return name[0] != '\0' && json_scan_peek(queues) == '[';
+}
+
+bool worker_status_queues(struct text json, char name[WORKER_NAME_BYTES],
+                          void (*each)(void *ctx, struct text queue), void *ctx)
+{
+    struct json_scan s;
+    if (!open_status(json, name, &s))
+        return false;
+    for (bool more = json_scan_first_element(&s); more; more = json_scan_next_element(&s)) {
+        char scratch[WORKER_NAME_BYTES];
+        struct text queue = string_of(json_scan_whole(s), "queue", scratch, sizeof scratch);
+        if (queue.n > 0)
+            each(ctx, queue);
+    }
+    return true;
+}
+
+bool worker_status_read(struct text json, struct worker_queue queue, struct worker_status *out)
+{
+    struct json_scan s;
+    if (!open_status(json, out->name, &s))
         return false;
     out->serves = false;
     out->counts = (struct worker_counts){0};
@@ -104,5 +126,7 @@ bool worker_status_read(struct text json, struct worker_queue queue, struct work
         if (name.n > 0 && (text_is(name, queue.intake) || text_is(name, queue.work)))
             read_entry(entry, out);
     }
+    out->rests = out->serves && out->counts.busy == 0 && out->n_jobs == 0 &&
+                 text_is(value_of(json, "rests"), "true");
     return true;
 }

@@ -1,7 +1,7 @@
 /*
  * Reads what a worker says about itself (docs/reference/amqp.md, "Worker status").
  *
- * Every queue of a list gets every status, so the parser allocates nothing and skips the other queues' entries. The module is pure.
+ * Each queue reads a status for itself, so the parser allocates nothing and skips the other queues' entries. The module is pure.
  */
 #ifndef HARBINGER_CORE_INVENTORY_WORKER_STATUS_H
 #define HARBINGER_CORE_INVENTORY_WORKER_STATUS_H
@@ -41,6 +41,7 @@ struct worker_counts {
 struct worker_status {
     char name[WORKER_NAME_BYTES];
     bool serves; /* the queue; otherwise the rest is empty */
+    bool rests;  /* no further status comes until something changes */
     struct worker_counts counts;
     size_t n_jobs;
     struct worker_job jobs[WORKER_STATUS_JOBS];
@@ -50,6 +51,10 @@ struct worker_status {
  * skipped. */
 bool worker_status_read(struct text json, struct worker_queue queue,
                         struct worker_status *out) MUST_CHECK;
+
+/* Stores the worker's name, and calls `each` for every queue that the status names. Returns as worker_status_read. */
+bool worker_status_queues(struct text json, char name[WORKER_NAME_BYTES],
+                          void (*each)(void *ctx, struct text queue), void *ctx);
 
 /* Sets the id and the key from a header x-harbinger-id. Returns false if that is malformed. */
 bool worker_job_identify(struct worker_job *job, struct text header) MUST_CHECK;

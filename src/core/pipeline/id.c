@@ -98,7 +98,12 @@ uint64_t id_instance_for(uint64_t random, struct text queue)
     return hash_bytes(&fixed, queue.p, queue.n) << 32 | (random & UINT32_MAX);
 }
 
+uint32_t id_queue_hash(uint64_t instance)
+{
+    return (uint32_t)(instance >> 32);
+}
+
 bool id_same_queue(uint64_t instance, uint64_t other)
 {
-    return instance >> 32 == other >> 32;
+    return id_queue_hash(instance) == id_queue_hash(other);
 }

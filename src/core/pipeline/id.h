@@ -25,6 +25,7 @@ struct id {
 
 /* Replaces the upper half of a random instance by a hash of the queue's name, which is the same in all replicas. */
 uint64_t id_instance_for(uint64_t random, struct text queue);
+uint32_t id_queue_hash(uint64_t instance);
 bool id_same_queue(uint64_t instance, uint64_t other);
 
 /* Returns the length. */

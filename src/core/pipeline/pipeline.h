@@ -260,6 +260,8 @@ void pipeline_learn_history(struct pipeline *pl, const struct job *job, double d
 void pipeline_censor(struct pipeline *pl, struct hb_key key, struct hb_key parent, double lease_ms,
                      mono_t now);
 
+/* While it is on, the statistics leave out the reports about other processes' jobs, which each replica gets and learns. */
+void pipeline_count_only_own(struct pipeline *pl, bool on);
 /* From now on `share` is called with each sample that the pipeline learns first hand. NULL ends that. */
 void pipeline_share_with(struct pipeline *pl,
                          void (*share)(void *ctx, const struct shared_sample *s), void *ctx);

@@ -15,6 +15,7 @@ struct pipeline {
     bool is_sept; /* the predictor's rule is SEPT, so it also tracks the workload as a whole */
     struct hash_seed seed;
     const char *queue;
+    bool counts_only_own; /* see pipeline_count_only_own */
     uint64_t instance, sequence;
     uint64_t n_learned;  /* durations since the start, including a history */
     mono_t committed_at; /* of the latest job */

@@ -142,11 +142,22 @@ static bool take_sample(struct pipeline *pl, const struct shared_sample *s, mono
     return s->timed_out ? censor(pl, &s->lesson, now) : observe(pl, &s->lesson, now);
 }
 
+void pipeline_count_only_own(struct pipeline *pl, bool on)
+{
+    pl->counts_only_own = on;
+}
+
+static bool is_counted(const struct pipeline *pl, struct text printed)
+{
+    struct id id;
+    return !pl->counts_only_own || id_parse(printed, &id) < 0 || id.instance == pl->instance;
+}
+
 static bool take_own_sample(struct pipeline *pl, const struct shared_sample *s, mono_t now)
 {
     if (!take_sample(pl, s, now))
         return false;
-    if (!s->timed_out)
+    if (!s->timed_out && is_counted(pl, s->id))
         count_duration(&pl->stats, s->lesson.duration_ms);
     if (pl->share != NULL)
         pl->share(pl->share_ctx, s);
@@ -298,7 +309,8 @@ void pipeline_report(struct pipeline *pl, const struct report *report, mono_t no
     }
     pl->period.reports++;
     uint32_t value_hash = witness_report(pl, report, now);
-    pl->stats.reports[take_report(pl, report, value_hash, now)]++;
+    enum pipeline_report_result result = take_report(pl, report, value_hash, now);
+    pl->stats.reports[result] += report == NULL || is_counted(pl, report->id);
 }
 
 void pipeline_learn(struct pipeline *pl, const struct hb_lesson *l, mono_t now)

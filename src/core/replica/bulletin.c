@@ -16,7 +16,7 @@ enum record {
 enum { RESTORING = 1, NACKED = 2 };
 enum { RECORD_HEAD_BYTES = 5 };
 enum { LEAVING = 1 };
-enum { ASKS = 1, GONE = 2, HAS_REPORTS = 4, CAPPED = 8 };
+enum { ASKS = 1, GONE = 2, HAS_REPORTS = 4, CAPPED = 8, HEARS_ALL = 16 };
 enum { INSISTS = 1, GOING = 2, HAS_RETURNS = 4 };
 enum { STANCE_BYTES = 6 };
 enum { TIMED_OUT = 1, REPORTED = 2, PREDICTED = 4 };
@@ -93,7 +93,7 @@ int bulletin_put_queue(struct buf *out, const struct bulletin_queue *q)
     put_text(&w, q->work_queue, 1);
     put_uint(&w,
              flag(q->asks, ASKS) | flag(q->gone, GONE) | flag(q->has_reports, HAS_REPORTS) |
-                 flag(q->load.capped, CAPPED),
+                 flag(q->load.capped, CAPPED) | flag(q->hears_all, HEARS_ALL),
              1);
     for (size_t i = 0; i < ARRAY_SIZE(numbers); i++)
         put_uint(&w, numbers[i], 8);
@@ -251,6 +251,7 @@ static bool read_queue(struct reader *r, const struct bulletin_visitor *v)
     q.gone = flags & GONE;
     q.has_reports = flags & HAS_REPORTS;
     q.load.capped = flags & CAPPED;
+    q.hears_all = flags & HEARS_ALL;
     for (size_t i = 0; i < ARRAY_SIZE(numbers); i++)
         *numbers[i] = get_uint(r, 8);
     for (size_t i = 0; i < ARRAY_SIZE(counts); i++)

@@ -6,7 +6,8 @@
  *
  * Records follow, each as u8 type, u32 length and that many bytes:
  *
- *   1 queue     text8 name  text8 work queue  u8 flags (1 asks, 2 gone, 4 has reports, 8 capped)
+ *   1 queue     text8 name  text8 work queue  u8 flags (1 asks, 2 gone, 4 has reports, 8 capped,
+ *               from 0.6.0 on 16 hears all)
  *               u64 keys hash  u64 reports hash  u64 samples known  u64 summary wanted from
  *               u32 slots, held, waiting, room  f64 done, busy_s
  *               from 0.3.0 on, if it holds jobs at all: u8 state  u8 flags (1 insists, 2 going)  u32 consumers
@@ -53,6 +54,7 @@ struct bulletin_queue {
     bool asks;              /* the other replicas should describe this queue too */
     bool gone;              /* the sender no longer serves it */
     bool has_reports;       /* the sender has received reports through its reports queue */
+    bool hears_all;         /* it gets every report and status through an inbox of its own */
     uint64_t keys_hash;     /* of the options that give a key its meaning */
     uint64_t reports_hash;  /* of the reports queue's name */
     uint64_t n_known;       /* samples in the sender's predictor */

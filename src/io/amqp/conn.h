@@ -39,7 +39,7 @@ struct tls_caller;
 struct uri;
 
 enum {
-    CONN_CHANNELS = 256, /* the most channel numbers; RabbitMQ may tune them down */
+    CONN_CHANNELS = 1024, /* the most channel numbers; RabbitMQ may tune them down */
     CONN_USUAL_CHANNELS = 64,
     CONN_PASSWORD_MAX =
         65536, /* bytes; the server's initial_frame_max is usually the tighter limit */

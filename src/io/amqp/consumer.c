@@ -235,9 +235,13 @@ static int subscribe(struct consumer *c, const struct subscription *sub)
 {
     char tag[32];
     amqp_basic_qos_t qos = {.prefetch_count = sub->prefetch};
+    amqp_table_entry_t priority = {
+        .key = lib_string("x-priority"),
+        .value = {.kind = AMQP_FIELD_KIND_I32, .value.i32 = c->o.priority}};
     amqp_basic_consume_t consume = {
         .queue = lib_string(c->queue),
         .consumer_tag = tag_of(sub, tag),
+        .arguments = {.num_entries = c->o.priority != 0, .entries = &priority},
     };
     int r = channel_call(c->ch, AMQP_BASIC_QOS_METHOD, &qos, NULL);
     return r < 0 ? r : call(c, AMQP_BASIC_CONSUME_METHOD, &consume, on_subscribed);

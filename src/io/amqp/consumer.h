@@ -52,6 +52,7 @@ struct consumer_options {
                                   consumer_set_prefetch may ask for */
     bool anchored;     /* a change of prefetch never leaves the queue without a subscription */
     bool in_order;     /* they are settled nearly in the order they came */
+    int32_t priority;  /* x-priority; 0 sends none */
     int64_t max_message_bytes; /* 0 means 512 MiB, the most RabbitMQ allows; a larger one breaks the
                                   channel (on_down says so), */
     bool cut_larger;           /* or, with this, comes without its body (message->body_cut) */

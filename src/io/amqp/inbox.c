@@ -21,9 +21,20 @@ enum {
 static void on_delivery(void *ctx, uint64_t tag, bool redelivered, struct message *m)
 {
     struct inbox *in = ctx;
-    amqp_basic_ack_t ack = {.delivery_tag = tag};
+    in->latest_tag = tag;
+    channel_want_flush(in->channel);
     in->o.on_message(in->o.ctx, m);
     message_free(m);
+}
+
+/* One ack covers the deliveries of a turn. */
+static void on_flush(void *ctx)
+{
+    struct inbox *in = ctx;
+    amqp_basic_ack_t ack = {.delivery_tag = in->latest_tag, .multiple = true};
+    if (in->latest_tag == 0)
+        return;
+    in->latest_tag = 0;
     if (channel_send(in->channel, AMQP_BASIC_ACK_METHOD, &ack) == ERR_NOMEM)
         channel_abort(in->channel, &(struct loss){.kind = LOSS_NOMEM});
 }
@@ -138,6 +149,7 @@ static int open_queue(struct inbox *in, struct conn *conn)
         .on_delivery = on_delivery,
         .on_returned = in->o.on_returned != NULL ? on_returned : NULL,
         .on_cancel = on_cancel,
+        .on_flush = on_flush,
         .ctx = in,
     };
     amqp_basic_qos_t qos = {.prefetch_count = in->o.prefetch};
@@ -201,4 +213,5 @@ void inbox_fini(struct inbox *in)
     channel_free(in->channel);
     in->channel = NULL;
     in->is_binding = in->is_open = false;
+    in->latest_tag = 0;
 }

@@ -144,6 +144,11 @@ bool runtimes_put(struct runtimes *r, struct text task_id, struct text lesson)
     return put(r, task_id, &(struct runtimes_delivery){.lesson = lesson}, NULL) != 0;
 }
 
+bool runtimes_has(const struct runtimes *r, struct text task_id)
+{
+    return r->v != NULL && find(r, number_of(r, task_id)) != NULL;
+}
+
 void runtimes_forget(struct runtimes *r, const void *owner)
 {
     for (size_t i = 0; r->v != NULL && i < ALL_SLOTS; i++) {

@@ -73,6 +73,7 @@ void runtimes_forget(struct runtimes *r, const void *owner);
 
 /* The same for a task id and a lesson of at most RUNTIMES_LESSON_MAX bytes, which is copied. */
 bool runtimes_put(struct runtimes *r, struct text task_id, struct text lesson);
+bool runtimes_has(const struct runtimes *r, struct text task_id);
 
 /* Whether a message that is published there may hold events of tasks. The exchange may have any name,
  * because Celery's setting event_exchange renames it. An event counts only if it names a remembered task. */

@@ -41,6 +41,7 @@ static int open_channel(struct intake *i, unsigned k, struct consumer **out)
         .prefetch = k == 0 ? intake_widest_channel(i) : prefetch_window(&layout, k),
         .anchored = k == 0,
         .in_order = !intake_keeps(i),
+        .priority = i->options.priority,
         .room = offsetof(struct delivery, message),
         .on_delivery = intake_on_delivery,
         .on_up = intake_on_up,

@@ -60,7 +60,7 @@ void check_rejection(struct world *w, const struct checkout *d)
 {
     const struct task *t = d->entry.task;
     bool is_daemon = d->taker->session->channel != NULL;
-    bool is_dead = (is_daemon || d->taker->has_low_priority) && deaths_is_dead(d->entry.content);
+    bool is_dead = (is_daemon || d->taker->rejects_dead_jobs) && deaths_is_dead(d->entry.content);
     if (is_daemon && !is_dead)
         world_fail(w, INVARIANT_KEPT, "a daemon discards job %d", NUMBER(w, tasks, t));
     if (is_dead || !w->site->conducts[t - w->tasks].is_rejected)

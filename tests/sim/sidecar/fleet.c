@@ -123,7 +123,7 @@ void worker_on_delivery(struct world *w, const struct action *e)
           NUMBER(w, tasks, d->entry.task), d->entry.queue == w->work ? "work queue" : "intake");
     check_deadline(w, d);
     /* Only a worker with the line has a package. */
-    if (d->taker->has_low_priority && deaths_is_dead(d->entry.content)) {
+    if (d->taker->rejects_dead_jobs && deaths_is_dead(d->entry.content)) {
         rabbit_send_settlement(w, k->session, d->tag, SETTLES_DISCARD);
         return;
     }
@@ -160,7 +160,7 @@ static void subscribe(struct world *w, const struct action *e)
     *s = (struct taker){.queue = e->queue,
                         .session = k->session,
                         .prefetch = w->site->prefetch,
-                        .has_low_priority = m->role == ROLE_BOTH && e->queue != w->work};
+                        .rejects_dead_jobs = m->role == ROLE_BOTH && e->queue != w->work};
     session_up(w, k->session, (struct action){rabbit_on_consume, s, .need = NEEDS_QUEUE});
 }
 

@@ -199,4 +199,20 @@ def a_work_queue_that_does_not_confirm_holds_up_no_other():
         wait_until(lambda: len(site.queues()) == 1, what="the end of the removed queue")
 
 
+@harness.without_workers()
+def the_default_window_does_not_block_the_connection_that_the_queues_share():
+    with Site() as site:
+        for name in "stuck", "good":
+            site.home.declare(name)
+        site.start(_names("stuck", "good"), {"backend": "rabbitmq", "proxy.listen": "", "amqp.confirm_timeout": "1h"})
+        publish(site.home, "stuck", range(199))  # these leave the channel with the least credit
+        site.home.wait_depth("harbinger.work.stuck", 199)
+        with harness.suspended_queue("harbinger.work.stuck", site.home.name):
+            publish(site.home, "stuck", range(1500))
+            wait_until(lambda: site.status("stuck")["work"]["unconfirmed"] == 188, what="a full window")
+            publish(site.home, "good", range(1000))
+            site.home.wait_depth("harbinger.work.good", 1000)
+        site.home.wait_depth("harbinger.work.stuck", 1699)
+
+
 harness.main(globals())

@@ -465,6 +465,8 @@ START_TEST(dead_lettered_reports_are_a_finding)
     queue(conf.reports.queue, "classic",
           "{'x-max-length': 100000, 'x-message-ttl': 600000, 'x-overflow': 'drop-head'}",
           "{'dead-letter-exchange': 'x'}");
+    ck_assert_str_eq(judged("findings"), "[]"); /* it is not bound */
+    conf.amqp.topology = CONF_TOPOLOGY_CHECK;
     says("findings", "gets the workers' reports");
 }
 END_TEST
@@ -559,7 +561,7 @@ START_TEST(a_guess_has_the_known_arguments_only)
     ck_assert(evidence_settings(&evidence, conf.intake.queue, &s));
     ck_assert(guess_of_settings(&s, &guess) && guess.is_untyped);
     ck_assert_uint_eq(guess.shape.n_extra, 3);
-    ck_assert_str_eq(shape_find(&guess.shape, "x-queue-type")->text, "classic");
+    ck_assert_str_eq(shape_text(&guess.shape, shape_find(&guess.shape, "x-queue-type")), "classic");
     ck_assert_int_eq(shape_find(&guess.shape, "x-max-length")->number, 5);
     ck_assert_int_eq(shape_find(&guess.shape, "x-single-active-consumer")->number, 0);
     s.type = TOPOLOGY_STREAM;

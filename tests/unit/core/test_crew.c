@@ -214,10 +214,30 @@ START_TEST(queues_are_a_fleet_if_they_have_the_same_celery_workers)
 }
 END_TEST
 
+START_TEST(a_worker_that_rests_is_listed_for_as_long_as_rabbitmq_counts_it)
+{
+    begin();
+    ck_assert(
+        hear("{'name':'old','rests':true,'queues':[{'queue':'jobs','slots':4,'busy':0}]}", AT(0)));
+    ck_assert(
+        hear("{'name':'new','rests':true,'queues':[{'queue':'jobs','slots':2,'busy':0}]}", AT(1)));
+    ck_assert(hear("{'name':'busy','rests':true,'queues':[{'queue':'jobs','busy':1}]}", AT(1)));
+    crew_take_count(crew, 0, AT(1)); /* this count may be older than their consumers */
+    ck_assert_uint_eq(count(AT(1), 0, 0).workers, 3);
+    ck_assert_uint_eq(count(AT(3600), 0, 0).slots, 6);
+    crew_take_count(crew, 2, AT(3600));
+    ck_assert_uint_eq(count(AT(3600), 0, 0).slots, 6);
+    crew_take_count(crew, 1, AT(3601));
+    ck_assert_uint_eq(count(AT(3601), 0, 0).slots, 2);
+    end();
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {
         only_the_entries_of_this_queue_count,
+        a_worker_that_rests_is_listed_for_as_long_as_rabbitmq_counts_it,
         queues_are_a_fleet_if_they_have_the_same_celery_workers,
         malformed_parts_are_left_out_and_names_stay_text,
         the_crew_has_a_limit_and_silent_workers_make_room,

@@ -1,0 +1,57 @@
+/*
+ * Decides how often a queue without jobs is counted. Each count costs RabbitMQ two questions, so a daemon's idle queues share
+ * about ten counts a second. A few queues are thus still counted every second.
+ *
+ * The workers may have been rolled back since the latest count of a queue that *rests*. So its next job waits for a fresh
+ * count, and goes to the work queue only if that has consumers.
+ */
+#include "core/forward/forward_internal.h"
+
+#include <string.h>
+
+#define RESTS_AFTER    (5 * MONO_S)
+#define PAUSE_PER_QUEUE (100 * MONO_MS)
+
+/* Without a subscription only a count shows a new job, for which an autoscaler may be waiting. */
+enum { MORE_OFTEN_UNSUBSCRIBED = 4 };
+
+static struct forward_census census_of(const struct forward_facts *f)
+{
+    return (struct forward_census){f->intake.consumers, f->work.consumers, f->replicas.consumers,
+                                   f->n_listed_workers};
+}
+
+static bool is_empty(const struct forward_facts *f)
+{
+    return f->intake.ready == 0 && !f->intake.has_unacked && f->work.is_known &&
+           f->work.ready == 0 && f->work.n_unseen == 0;
+}
+
+/* A queue that ends with its workers must notice their end, and one whose jobs cannot wait must not make them. */
+static bool may_rest(const struct forward_facts *f, const struct forward_decision *d)
+{
+    return is_empty(f) && !f->intake.auto_delete && !d->is_sparing && !d->recounts && !d->restores &&
+           !forward_is_fault(d->obstacle) && d->obstacle != FORWARD_UNCOUNTED;
+}
+
+static bool is_about_to_stop(const struct forward_consumers *c, const struct forward_facts *f)
+{
+    return c->differs_since != 0 && f->work.consumers == 0 && !forward_verdict_allows(c->latest, f);
+}
+
+void forward_decide_rest(struct forward *state, const struct forward_facts *f, mono_t now,
+                         struct forward_decision *d)
+{
+    struct forward_rest *r = &state->rest;
+    struct forward_census census = census_of(f);
+    if (!may_rest(f, d) || memcmp(&census, &r->census, sizeof census) != 0)
+        r->active_at = now;
+    r->census = census;
+    mono_t pause = f->n_queues * PAUSE_PER_QUEUE / (f->intake.is_subscribed ? 1 : MORE_OFTEN_UNSUBSCRIBED);
+    d->rests_for = pause > MONO_S && now - r->active_at >= RESTS_AFTER ? pause : 0;
+    if (d->rests_for > 0)
+        r->is_stale = true;
+    else if (f->has_new_count && !is_about_to_stop(&state->consumers, f))
+        r->is_stale = false;
+    d->awaits_count = r->is_stale;
+}
