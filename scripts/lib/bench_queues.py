@@ -1,6 +1,8 @@
 """What one daemon costs with many queues and workers, and how that grows from 20 to 200 queues.
 
-Called by scripts/bench, beside a private RabbitMQ. The queues are durable classic queues in 5 vhosts. Each has 10 worker
+Called by scripts/bench, beside a private RabbitMQ. bench_fleet.py measures the sidecar, and this file the proxy.
+
+The proxy's queues are durable classic queues in 5 vhosts. Each has 10 worker
 connections with prefetch 1. The daemon lists the queues by name, writes snapshots, and has its default settings otherwise.
 A second set of queues has the same workers on plain RabbitMQ, so that both variants can run in turn.
 
@@ -24,12 +26,12 @@ import time
 from collections.abc import Iterator
 from typing import Any, TextIO
 
-from measure import broker_pid, cpu_us, median_ratio, say, spread  # first: it finds what the tests share
+from measure import broker_pid, cpu_us, median_ratio, rabbitmq_use, say, spread  # first: it finds what the tests share
+import bench_fleet
 import harness
 import workers
 
 PLAIN, PROXY, SIDECAR = "plain", "proxy", "sidecar"  # the variants, and the prefixes of their queues' names
-MIB = 1024 * 1024
 WINDOW = 1000  # messages in flight
 LIMIT_S = 120
 REPORTS_S = 0.25  # a worker sends its last reports within this time
@@ -132,15 +134,6 @@ def declare_queues(plan: Plan, size: int, variants: tuple[str, ...] = (PLAIN, PR
 def delete_vhosts(plan: Plan) -> None:
     for first in range(plan.vhosts):
         harness.evaluate(f'rabbit_vhost:delete(<<"{vhost_of(plan, first)}">>, <<"bench">>).')
-
-
-def rabbitmq_use() -> Figures:
-    """The memory is the resident size. The VM's own figure includes megabytes of untouched buffer for each socket."""
-    harness.evaluate("[erlang:garbage_collect(P) || P <- processes()], ok.")
-    pages = int(pathlib.Path(f"/proc/{broker_pid()}/statm").read_text(encoding="ascii").split()[1])
-    return {"mib": pages * os.sysconf("SC_PAGE_SIZE") / MIB,
-            "channels": int(harness.evaluate("length(rabbit_channel:list_local()).")),
-            "connections": int(harness.evaluate("length(rabbit_networking:local_connections())."))}
 
 
 def idle_cpu_percent(plan: Plan, *pids: int) -> list[float]:
@@ -369,10 +362,27 @@ def report(plan: Plan, measured: dict[int, tuple[Figures, Rounds]], out: TextIO)
     for size, (figures, rounds) in measured.items():
         results["queues"][size] = {**{name: round(figures[name], 2) for name in FOOTPRINT}, **report_rounds(size, rounds, out)}
     results["targets"] = targets(max(measured), *measured[max(measured)])
-    print(f"\ntargets, at a load average of {results['load_average']}", file=out)
-    for target in results["targets"]:
+    print_targets(PROXY, results["targets"], out)
+    return results
+
+
+def print_targets(variant: str, all_targets: list[dict[str, Any]], out: TextIO) -> None:
+    print(f"\nthe {variant}'s targets, at a load average of {os.getloadavg()[0]:.1f}", file=out)
+    for target in all_targets:
         verdict = "met" if target["met"] else "NOT MET"
         print(f"  {target['what']:<56}{target['value']:>10}  {target['wanted']:<8}{verdict}", file=out)
+
+
+def measure_both(plan: Plan, only: str | None, out: TextIO) -> dict[str, Any]:
+    """The sidecar comes first, because RabbitMQ keeps some of the memory of the proxy's 4,000 connections."""
+    results: dict[str, Any] = {}
+    if only != PROXY:
+        results[SIDECAR] = bench_fleet.run(bench_fleet.QUICK if plan is QUICK else bench_fleet.Plan(), out)
+        print_targets(SIDECAR, results[SIDECAR]["targets"], out)
+    if only != SIDECAR:
+        results |= report(plan, {size: measure(plan, size) for size in plan.sizes}, out)
+        if plan is QUICK:  # a test runs it, on a node that other tests use too
+            delete_vhosts(plan)
     return results
 
 
@@ -381,6 +391,7 @@ def main() -> None:
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--json", action="store_true", help="print one object with the numbers as the last line")
     parser.add_argument("--quick", action="store_true", help="use few queues and messages, to see that the benchmark works")
+    parser.add_argument("--only", choices=(SIDECAR, PROXY), help="measure only that backend")
     parser.add_argument("--start", action="store_true", help="measure only the time until all queues are ready")
     parser.add_argument("--against", type=pathlib.Path, metavar="HARBINGERD",
                         help="compare only the CPU time per message with that of another release build, for both backends")
@@ -395,9 +406,7 @@ def main() -> None:
     if arguments.against:
         results = compare(plan, arguments.against.resolve(), out)
     else:
-        results = report(plan, {size: measure(plan, size) for size in plan.sizes}, out)
-        if arguments.quick:  # a test runs it, on a node that other tests use too
-            delete_vhosts(plan)
+        results = measure_both(plan, arguments.only, out)
     if arguments.json:
         print(json.dumps(results))
 

@@ -1,5 +1,6 @@
 """What the benchmarks share: CPU time of processes, medians with their spread."""
 import ctypes
+import os
 import pathlib
 import statistics
 import sys
@@ -23,6 +24,15 @@ def cpu_us(pid):
 
 def broker_pid():
     return int((pathlib.Path(harness.NODE_DIR) / "broker.pid").read_text(encoding="ascii"))
+
+
+def rabbitmq_use() -> dict[str, float]:
+    """The memory is the resident size. The VM's own figure includes megabytes of untouched buffer for each socket."""
+    harness.evaluate("[erlang:garbage_collect(P) || P <- processes()], ok.")
+    pages = int(pathlib.Path(f"/proc/{broker_pid()}/statm").read_text(encoding="ascii").split()[1])
+    return {"mib": pages * os.sysconf("SC_PAGE_SIZE") / 2**20,
+            "channels": int(harness.evaluate("length(rabbit_channel:list_local()).")),
+            "connections": int(harness.evaluate("length(rabbit_networking:local_connections())."))}
 
 
 def spread(values, digits=3):

@@ -1,0 +1,170 @@
+"""What a sidecar with many queues and workers costs RabbitMQ, beside plain RabbitMQ with the same workers.
+
+bench_queues.py calls it. The queues are durable classic queues in one vhost. Each worker is an amqplib connection that consumes one
+queue with a prefetch of 1, and has Harbinger's package behind the sidecar. The daemon has the settings that `harbinger init`
+writes, in predictive mode. The variants run one after the other, so that each has RabbitMQ to itself.
+
+The idle figures are taken once the workers have had nothing to do for a while. A busy round then publishes persistent jobs of 256
+bytes to all queues in turn, with at most 1,000 unfinished. A result is the median of the rounds.
+"""
+import contextlib
+import dataclasses
+import json
+import os
+import pathlib
+import statistics
+import subprocess
+import tempfile
+import time
+from collections.abc import Iterator
+from typing import Any, TextIO
+
+from measure import broker_pid, cpu_us, rabbitmq_use, say  # first: it finds what the tests share
+import harness
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+PLAIN, SIDECAR = "plain", "sidecar"
+PREFIX = "fleet-"
+WINDOW = 1000
+LIMIT_S = 120
+REPORTS_S = 0.5  # a worker sends its last reports within this time
+
+Figures = dict[str, float]
+
+
+@dataclasses.dataclass(frozen=True)
+class Plan:
+    sizes: tuple[tuple[int, int], ...] = ((20, 50), (200, 500))  # queues and workers
+    settle_s: float = 25
+    idle_s: float = 40
+    jobs: int = 20000  # in a round
+    rounds: int = 3
+
+
+QUICK = Plan(sizes=((2, 3), (4, 6)), settle_s=0.1, idle_s=0.2, jobs=200, rounds=1)
+
+TITLES = {
+    "idle_cpu_percent": "RabbitMQ's CPU while idle, % of a core",
+    "connections": "connections while idle",
+    "channels": "channels while idle",
+    "mib": "RabbitMQ's memory while idle, MiB",
+    "us_per_job": "RabbitMQ's CPU for each job, us",
+    "jobs_per_s": "jobs/s",
+    "daemon_mib": "daemon's memory while idle, MiB",
+    "daemon_idle_cpu_percent": "daemon's CPU while idle, % of a core",
+    "daemon_us_per_job": "daemon's CPU for each job, us",
+}
+
+
+@contextlib.contextmanager
+def declared(names: list[str]) -> Iterator[None]:
+    with harness.connect() as connection:
+        channel = connection.channel()
+        for name in names:
+            channel.queue_declare(name, durable=True)
+    yield
+    with harness.connect() as connection:
+        channel = connection.channel()
+        for name in names:
+            for own in "", "harbinger.work.", "harbinger.reports.":
+                channel.queue_delete(own + name)
+            channel.exchange_delete(f"harbinger.back.{name}")
+
+
+def wait_for_all(daemon: harness.Daemon, metric: str, wanted: float) -> None:
+    deadline = time.monotonic() + LIMIT_S
+    while (found := sum(value for name, value in daemon.metrics().items() if name.startswith(metric + "{"))) != wanted:
+        assert time.monotonic() < deadline, f"{metric} is {found} instead of {wanted} after {LIMIT_S} s"
+        time.sleep(0.5)
+
+
+@contextlib.contextmanager
+def started_daemon(names: list[str]) -> Iterator[harness.Daemon]:
+    with tempfile.TemporaryDirectory() as folder:
+        config = pathlib.Path(folder, "harbinger.yaml")
+        config.write_text(f"queues: {json.dumps([{'name': name} for name in names])}\n", encoding="utf-8")
+        settings = {"backend": "rabbitmq", "snapshot.path": "auto", "work.wait_for_workers": "true", "work.routing_key": "original"}
+        with harness.Daemon(settings, config=config, env={"STATE_DIRECTORY": folder}) as daemon:
+            harness.wait_until(lambda: all(queue["ready"] for queue in daemon.status()["queues"]), LIMIT_S, "all queues")
+            yield daemon
+
+
+@contextlib.contextmanager
+def started_workers(names: list[str], workers: int, has_package: bool) -> Iterator["subprocess.Popen[str]"]:
+    modules = harness.node_modules("deploy/examples/node", "node") / "node_modules"
+    package = ["--require", str(ROOT / "deploy/clients/node/register.js")] if has_package else []
+    command = ["/usr/bin/node", *package, str(ROOT / "scripts/lib/bench_fleet_workers.js"), harness.AMQP, PREFIX, str(len(names)),
+               str(workers)]
+    env = {**os.environ, "NODE_PATH": str(modules), "HARBINGER_WORKER_QUEUES": ",".join(names)}
+    with subprocess.Popen(command, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
+        try:
+            answer(process)
+            yield process
+        finally:
+            process.kill()
+
+
+def answer(process: "subprocess.Popen[str]") -> str:
+    assert process.stdout is not None
+    line = process.stdout.readline()
+    assert line, f"the workers have ended with {process.wait()}"
+    return line
+
+
+def measure_idle(plan: Plan, daemon: harness.Daemon | None) -> Figures:
+    time.sleep(plan.settle_s)
+    pids = {"idle_cpu_percent": broker_pid(), **({"daemon_idle_cpu_percent": daemon.process.pid} if daemon else {})}
+    before, started = {name: cpu_us(pid) for name, pid in pids.items()}, time.monotonic()
+    time.sleep(plan.idle_s)
+    figures = {name: (cpu_us(pid) - before[name]) / (time.monotonic() - started) / 1e4 for name, pid in pids.items()}
+    return {**figures, **rabbitmq_use(), **({"daemon_mib": daemon.memory_kib() / 1024} if daemon else {})}
+
+
+def run_round(plan: Plan, workers: "subprocess.Popen[str]", daemon: harness.Daemon | None) -> Figures:
+    pids = {"us_per_job": broker_pid(), **({"daemon_us_per_job": daemon.process.pid} if daemon else {})}
+    before = {name: cpu_us(pid) for name, pid in pids.items()}
+    print(plan.jobs, WINDOW, file=workers.stdin, flush=True)
+    seconds = float(answer(workers))
+    time.sleep(REPORTS_S)
+    return {"jobs_per_s": plan.jobs / seconds, **{name: (cpu_us(pid) - before[name]) / plan.jobs for name, pid in pids.items()}}
+
+
+def measure(plan: Plan, variant: str, queues: int, n_workers: int) -> Figures:
+    """The first round only warms up."""
+    say(f"{variant}: {queues} queues and {n_workers} workers")
+    names = [f"{PREFIX}{number}" for number in range(queues)]
+    with declared(names), contextlib.ExitStack() as stack:
+        daemon = stack.enter_context(started_daemon(names)) if variant == SIDECAR else None
+        workers = stack.enter_context(started_workers(names, n_workers, daemon is not None))
+        if daemon:
+            wait_for_all(daemon, "harbinger_work_consumers", n_workers)
+        figures = measure_idle(plan, daemon)
+        rounds = [run_round(plan, workers, daemon) for _ in range(1 + plan.rounds)][1:]
+        if daemon:  # jobs that went straight to the workers would cost less
+            published = sum(value for name, value in daemon.metrics().items() if name.startswith("harbinger_work_published_total"))
+            figures["forwarded_share"] = published / (plan.jobs * (1 + plan.rounds))
+    return figures | {name: statistics.median(one[name] for one in rounds) for name in rounds[0]}
+
+
+def targets(small: dict[str, Figures], large: dict[str, Figures]) -> list[dict[str, Any]]:
+    own, plain = large[SIDECAR], large[PLAIN]
+    limits = [("RabbitMQ's idle CPU above plain, points", own["idle_cpu_percent"] - plain["idle_cpu_percent"], 5),
+              ("idle connections above plain", own["connections"] - plain["connections"], 10),
+              ("RabbitMQ's idle memory to plain's", own["mib"] / plain["mib"], 2),
+              ("RabbitMQ's CPU for each job, large to small fleet", own["us_per_job"] / small[SIDECAR]["us_per_job"], 1.25),
+              ("daemon's idle memory, MiB", own["daemon_mib"], 64),
+              ("jobs that bypassed the sidecar, %", 100 * (1 - own["forwarded_share"]), 1)]
+    return [{"what": what, "value": round(value, 2), "wanted": f"<= {most}", "met": value <= most} for what, value, most in limits]
+
+
+def run(plan: Plan, out: TextIO) -> dict[str, Any]:
+    measured = {size: {variant: measure(plan, variant, *size) for variant in (PLAIN, SIDECAR)} for size in plan.sizes}
+    columns = [figures for by_variant in measured.values() for figures in by_variant.values()]
+    print(f"\n{'queues/workers':<44}" + "".join(f"{f'{queues}/{workers}':>20}" for queues, workers in plan.sizes), file=out)
+    print(" " * 44 + f"{PLAIN:>10}{SIDECAR:>10}" * len(plan.sizes), file=out)
+    for name, title in TITLES.items():
+        print(f"  {title:<42}" + "".join(f"{one[name]:>10,.1f}" if name in one else " " * 10 for one in columns), file=out)
+    return {"plan": dataclasses.asdict(plan),
+            "queues": {queues: {variant: {name: round(value, 2) for name, value in figures.items()}
+                                for variant, figures in by_variant.items()} for (queues, _), by_variant in measured.items()},
+            "targets": targets(measured[plan.sizes[0]], measured[plan.sizes[-1]])}

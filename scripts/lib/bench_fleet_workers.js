@@ -1,0 +1,49 @@
+// The workers and the producer of bench_fleet.py:  node bench_fleet_workers.js URI PREFIX QUEUES WORKERS
+//
+// Each worker has a connection of its own, consumes one of the queues PREFIX0, PREFIX1, ... with a prefetch of 1, and acks at once.
+// The program prints a line when all of them consume. For each line "COUNT WINDOW" on its input, it then publishes COUNT jobs to
+// the queues in turn, with at most WINDOW of them unfinished, and prints the seconds that they took.
+'use strict';
+const readline = require('node:readline');
+const amqp = require('amqplib');
+
+const [uri, prefix] = process.argv.slice(2);
+const [queues, workers] = process.argv.slice(4).map(Number);
+const body = Buffer.alloc(256, 'x');
+let onDone = () => {};
+
+async function startWorker(queue) {
+  const channel = await (await amqp.connect(uri, { noDelay: true })).createChannel();
+  await channel.prefetch(1);
+  await channel.consume(queue, (message) => {
+    channel.ack(message);
+    onDone();
+  });
+}
+
+function run(channel, count, window) {
+  let sent = 0, done = 0;
+  const send = () => channel.sendToQueue(prefix + (sent++ % queues), body, { persistent: true, type: 'job' });
+  return new Promise((resolve) => {
+    onDone = () => {
+      if (sent < count) send();
+      if (++done === count) resolve();
+    };
+    while (sent < Math.min(window, count)) send();
+  });
+}
+
+async function main() {
+  for (let number = 0; number < workers; number++) await startWorker(prefix + (number % queues));
+  const channel = await (await amqp.connect(uri, { noDelay: true })).createChannel();
+  console.log('ready');
+  for await (const line of readline.createInterface({ input: process.stdin })) {
+    const [count, window] = line.split(' ').map(Number);
+    const started = performance.now();
+    await run(channel, count, window);
+    console.log((performance.now() - started) / 1000);
+  }
+  process.exit(0);
+}
+
+main();
