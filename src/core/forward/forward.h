@@ -180,8 +180,9 @@ struct forward_consumers {
 struct forward_restoring {
     mono_t due_at; /* 0 while the work queue has a worker */
     mono_t ended_at, stopping_since;
-    unsigned n_runs; /* since the work queue last stayed empty */
-    uint32_t ready;  /* in the work queue at the previous count */
+    unsigned n_runs;              /* since the work queue last stayed empty */
+    uint32_t ready, intake_ready; /* in the two queues at the previous count */
+    bool is_intake_stalled;       /* it had jobs then, and no fewer than before */
     bool is_running;
 };
 

@@ -42,6 +42,8 @@ static void follow_runs(struct forward *state, const struct forward_facts *f, mo
     bool is_polled = may_have_unheard_forwarder(f) && r->n_runs == 0 && f->work.ready < r->ready &&
                      !f->intake.has_ttl;
     r->ready = f->work.ready;
+    r->is_intake_stalled = f->intake.ready > 0 && f->intake.ready >= r->intake_ready;
+    r->intake_ready = f->intake.ready;
     if (f->work.consumers > 0 || is_polled || f->replicas.is_restoring || !f->work.is_known)
         r->due_at = 0;
     else if (r->due_at == 0)
@@ -52,12 +54,13 @@ static void follow_runs(struct forward *state, const struct forward_facts *f, mo
 }
 
 /* The intake's consumers may belong to a replica that would forward the jobs again. One that cannot be heard shows
- * when it has done so, or as a single consumer beside a ration that this replica has not published. */
+ * when it has done so. With its ration in the work queue, it shows in a backlog of the intake that does not shrink. A daemon that
+ * stops cannot wait for that to change, and may be the last one. */
 static bool would_circle(const struct forward_restoring *r, const struct forward_facts *f)
 {
     bool have_come_back = r->n_runs > 0 && f->restore_was_complete;
-    bool is_its_ration = !f->publishing.has_confirms && f->intake.consumers == 1 &&
-                         f->work.ready == f->options.ration;
+    bool is_its_ration =
+        r->is_intake_stalled && f->work.ready >= f->options.ration && !f->is_stopping;
     return f->replicas.has_untold || f->replicas.consumers > 0 ||
            (may_have_unheard_forwarder(f) && !r->is_running && (have_come_back || is_its_ration));
 }

@@ -503,8 +503,18 @@ START_TEST(the_ration_of_an_unheard_replica_is_not_restored)
     struct replica r = replica_with(1, 0);
     r.facts.replicas.are_unheard = true;
     r.facts.work.ready = RATION;
+    r.facts.intake.ready = 30;
     pass(&r, 60);
     ck_assert_uint_eq(r.n_restores, 0);
+
+    struct replica others[] = {r, r, r};
+    others[0].facts.intake.ready--; /* so its consumer is a worker */
+    others[1].facts.intake.ready = 0;
+    others[2].facts.is_stopping = true;
+    for (size_t i = 0; i < 3; i++) {
+        count(&others[i]);
+        ck_assert(others[i].d.restores);
+    }
 }
 END_TEST
 
