@@ -110,7 +110,7 @@ static enum forward_obstacle judge(const struct forward *state, const struct for
 
 static bool has_only_too_few(const struct forward_consumers *c, const struct forward_facts *f)
 {
-    return c->latest == FORWARD_INTAKE_WORKERS && f->work.consumers > 0;
+    return c->latest == FORWARD_INTAKE_WORKERS && count_work_consumers(c, f) > 0;
 }
 
 /* The first count and the first workers are believed at once, unless the consumer may be a restore that has not been
@@ -126,7 +126,8 @@ static bool may_start_at_once(const struct forward_consumers *c, const struct fo
         return c->intake_workers == 0 || f->work.consumers > 1 ||
                (f->work.ready == 0 && !c->is_deserted);
     if (c->verdict == FORWARD_NO_WORKERS)
-        return !c->is_deserted && !f->intake.single_active;
+        return (!c->is_deserted || forward_verdict_allows(c->verdict, f)) &&
+               !f->intake.single_active;
     return c->verdict == FORWARD_NO_OBSTACLE;
 }
 
@@ -155,6 +156,20 @@ static void note_new_consumers(struct forward_consumers *c, const struct forward
         f->intake.consumers > c->of_intake)
         c->unannounced_until = now + ANNOUNCED_WITHIN;
     c->of_intake = f->intake.consumers;
+}
+
+/* A replica that cannot hear this one takes it for a worker, and may restore what it forwards without workers. So the work queue
+ * then counts as deserted even if a count finds it empty, and until a consumer has outstayed the last batch of a restore. */
+static void note_desertion(struct forward_consumers *c, const struct forward_facts *f, mono_t now)
+{
+    if (count_work_consumers(c, f) == 0)
+        c->deserted_at = now;
+    if (!forward_verdict_allows(c->verdict, f))
+        c->is_deserted = f->work.consumers == 0 ? f->work.ready > 0 : c->is_deserted;
+    else if (c->verdict == FORWARD_NO_WORKERS && f->work.consumers == 0)
+        c->is_deserted = f->replicas.are_unheard;
+    else if (!f->replicas.are_unheard || now - c->deserted_at >= RESUME_AFTER)
+        c->is_deserted = false;
 }
 
 static void take_count(struct forward *state, const struct forward_facts *f, mono_t now)
@@ -186,10 +201,7 @@ static void take_count(struct forward *state, const struct forward_facts *f, mon
 
     if (c->verdict != FORWARD_NO_WORKERS && c->verdict != FORWARD_UNCOUNTED)
         c->has_seen_worker = c->verdict == FORWARD_NO_OBSTACLE;
-    if (forward_verdict_allows(c->verdict, f))
-        c->is_deserted = false;
-    else if (f->work.consumers == 0)
-        c->is_deserted = f->work.ready > 0;
+    note_desertion(c, f, now);
 }
 
 /* ---- between counts ---- */
@@ -200,7 +212,7 @@ static void note_signs_of_workers(struct forward_consumers *c, const struct forw
 {
     bool has_fallen = f->work.is_known && f->work.ready < c->work.ready && !f->intake.has_ttl;
     bool has_reported = f->work.n_reports > c->work.n_reports;
-    bool may_poll = f->work.consumers == 0 &&
+    bool may_poll = count_work_consumers(c, f) == 0 &&
                     (c->latest == FORWARD_NO_WORKERS || c->latest == FORWARD_UNCOUNTED);
     if (f->is_restoring || f->replicas.is_restoring)
         return;

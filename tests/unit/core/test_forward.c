@@ -532,6 +532,21 @@ START_TEST(the_restore_of_an_unheard_replica_is_no_worker)
 }
 END_TEST
 
+START_TEST(a_replica_that_forwards_without_workers_takes_no_restore_for_one)
+{
+    struct replica r = replica_with(0, 0);
+    r.facts.replicas.are_unheard = true;
+    count(&r);
+    r.facts.work.ready = RATION;
+    set_consumers(&r, 1, 1);
+    pass(&r, 1);
+    ck_assert(is_stopped_by(&r, FORWARD_INTAKE_WORKERS));
+    r.facts.work.n_reports++;
+    pass(&r, 4);
+    ck_assert(forwards_all(&r));
+}
+END_TEST
+
 static unsigned restores_in_ten_minutes(bool are_complete)
 {
     struct replica r = rolled_back();
@@ -883,6 +898,7 @@ Suite *suite(void)
         an_announced_restore_is_no_worker_and_postpones_the_next_rank,
         the_ration_of_an_unheard_replica_is_not_restored,
         the_restore_of_an_unheard_replica_is_no_worker,
+        a_replica_that_forwards_without_workers_takes_no_restore_for_one,
         a_failed_restore_is_repeated_ever_more_rarely_and_an_undone_one_never,
         a_stop_restores_at_once_and_for_half_of_its_time,
         only_a_refusal_requeues_the_jobs_that_were_taken,
