@@ -125,6 +125,7 @@ struct forward_facts {
     bool has_new_count;        /* RabbitMQ has just answered about both queues */
     bool is_restoring;
     bool restore_was_complete; /* the latest restore met no failure and no other consumer */
+    uint64_t n_restored;       /* jobs; counts up */
     bool is_stopping;
 };
 
@@ -184,6 +185,8 @@ struct forward_restoring {
     unsigned n_runs;              /* since the work queue last stayed empty */
     uint32_t ready, intake_ready; /* in the two queues at the previous count */
     bool is_intake_stalled;       /* it had jobs then, and no fewer than before */
+    uint64_t n_jobs;    /* those restored and those in the work queue; the most during this run */
+    mono_t refilled_at; /* that number has last risen during this run */
     bool is_running;
 };
 

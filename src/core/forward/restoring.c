@@ -13,6 +13,9 @@
 /* A work queue that is empty this long after a restore has not been refilled. */
 #define STAYS_EMPTY_FOR (5 * MONO_S)
 
+/* A replica that forwards restored jobs shows in the work queue's length within this time. */
+#define COME_BACK_WITHIN (3 * MONO_S)
+
 /* The pause after a restore that leaves jobs doubles up to 4 min, because each attempt may cost a job a delivery. */
 enum { MOST_DOUBLINGS = 4 };
 
@@ -27,16 +30,38 @@ static bool may_have_unheard_forwarder(const struct forward_facts *f)
     return f->replicas.are_unheard && !forward_waits_for_workers(f);
 }
 
+/* A run moves only as many jobs as it has found at its start, so that it ends even if they go round in a circle. If more have come
+ * and that has stopped, it goes on with those. */
+static bool goes_on(const struct forward_restoring *r, const struct forward_facts *f, mono_t now)
+{
+    return f->restore_was_complete && f->work.ready > 0 && r->refilled_at != 0 &&
+           now - r->refilled_at >= COME_BACK_WITHIN;
+}
+
+static void note_refills(struct forward_restoring *r, const struct forward_facts *f, mono_t now)
+{
+    uint64_t n_jobs = f->work.ready + f->n_restored;
+    if (!f->is_restoring) {
+        r->n_jobs = n_jobs;
+        r->refilled_at = 0;
+    } else if (f->has_new_count && n_jobs > r->n_jobs) {
+        r->n_jobs = n_jobs;
+        r->refilled_at = now;
+    }
+}
+
 static void follow_runs(struct forward *state, const struct forward_facts *f, mono_t now)
 {
     struct forward_restoring *r = &state->restoring;
-    if (r->is_running && !f->is_restoring) {
+    bool is_running = f->is_restoring || (r->is_running && goes_on(r, f, now));
+    note_refills(r, f, now);
+    if (r->is_running && !is_running) {
         r->ended_at = now;
         r->due_at = now + FORWARD_RESTORE_AFTER * (1 << minimum(r->n_runs, MOST_DOUBLINGS)) +
                     turn(state, f);
         r->n_runs++;
     }
-    r->is_running = f->is_restoring;
+    r->is_running = is_running;
     if (r->is_running || !f->has_new_count)
         return;
     bool is_polled = may_have_unheard_forwarder(f) && r->n_runs == 0 && f->work.ready < r->ready &&

@@ -566,6 +566,30 @@ START_TEST(a_failed_restore_is_repeated_ever_more_rarely_and_an_undone_one_never
 }
 END_TEST
 
+START_TEST(a_restore_goes_on_with_later_jobs_unless_they_keep_coming)
+{
+    struct replica r = rolled_back();
+    r.facts.replicas.are_unheard = true;
+    pass(&r, 18);
+    r.facts.n_restored = 10; /* and they are back */
+    count(&r);
+    struct replica circling = r;
+    for (unsigned i = 0; i < 40; i++) {
+        r.facts.n_restored++;
+        r.facts.work.ready--;
+        circling.facts.n_restored++;
+        count(&r);
+        count(&circling);
+    }
+    r.facts.is_restoring = circling.facts.is_restoring = false;
+    r.facts.restore_was_complete = circling.facts.restore_was_complete = true;
+    count(&r);
+    pass(&circling, 600);
+    ck_assert_uint_eq(r.n_restores, 2);
+    ck_assert_uint_eq(circling.n_restores, 1);
+}
+END_TEST
+
 START_TEST(a_stop_restores_at_once_and_for_half_of_its_time)
 {
     struct replica r = rolled_back();
@@ -900,6 +924,7 @@ Suite *suite(void)
         the_restore_of_an_unheard_replica_is_no_worker,
         a_replica_that_forwards_without_workers_takes_no_restore_for_one,
         a_failed_restore_is_repeated_ever_more_rarely_and_an_undone_one_never,
+        a_restore_goes_on_with_later_jobs_unless_they_keep_coming,
         a_stop_restores_at_once_and_for_half_of_its_time,
         only_a_refusal_requeues_the_jobs_that_were_taken,
         a_replica_that_starts_behind_a_full_work_queue_takes_nothing_and_is_ready,
