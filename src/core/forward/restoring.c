@@ -7,7 +7,8 @@
 #include "base/num.h"
 #include "core/forward/forward_internal.h"
 
-/* The first worker after a long absence gets this long to subscribe to the work queue too. */
+/* The first worker after a long absence gets this long to subscribe to the work queue too. A replica that has just put the first
+ * jobs there gets as long to be noticed. */
 #define SUBSCRIBES_WITHIN (5 * MONO_S)
 
 /* A work queue that is empty this long after a restore has not been refilled. */
@@ -94,8 +95,8 @@ static bool would_circle(const struct forward_restoring *r, const struct forward
  * order, or resetting the delivery count of a job that may have crashed the workers. */
 static bool is_useful(const struct forward_consumers *c, const struct forward_facts *f)
 {
-    return c->intake_workers > 0 ||
-           (f->intake.ready == 0 && !f->intake.single_active && f->work.is_classic);
+    bool wakes = f->intake.ready == 0 && !f->intake.single_active && f->work.is_classic;
+    return f->work.ready > 0 && (c->intake_workers > 0 || wakes);
 }
 
 /* A daemon that stops does not wait, tries once, and leaves half of its time for the last batch. */
@@ -124,7 +125,7 @@ bool forward_should_restore(struct forward *state, const struct forward_facts *f
     if (!is_wanted || f->replicas.shares_work_queue || would_circle(r, f) ||
         !is_time(state, f, now))
         return false;
-    bool is_deserted = f->work.ready > 0 && f->work.consumers == 0 && !f->replicas.is_restoring;
+    bool is_deserted = f->work.consumers == 0 && !f->replicas.is_restoring;
     if (is_deserted && is_useful(c, f) && can_publish && !forward_verdict_allows(c->latest, f))
         r->is_running = true;
     return r->is_running;

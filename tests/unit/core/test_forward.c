@@ -463,6 +463,18 @@ START_TEST(jobs_are_restored_for_an_autoscaler_of_the_intake)
 }
 END_TEST
 
+START_TEST(jobs_that_have_just_reached_an_empty_work_queue_are_not_restored_at_once)
+{
+    struct replica r = replica_with(1, 0);
+    pass(&r, 60);
+    r.facts.work.ready = RATION;
+    pass(&r, 4);
+    ck_assert_uint_eq(r.n_restores, 0);
+    pass(&r, 2);
+    ck_assert(r.d.restores);
+}
+END_TEST
+
 START_TEST(a_work_queue_that_another_intake_feeds_is_not_restored)
 {
     struct replica r = rolled_back();
@@ -917,6 +929,7 @@ Suite *suite(void)
         of_two_replicas_that_cannot_hear_each_other_one_forwards_in_the_end,
         jobs_are_restored_after_15_seconds_without_a_worker,
         jobs_are_restored_for_an_autoscaler_of_the_intake,
+        jobs_that_have_just_reached_an_empty_work_queue_are_not_restored_at_once,
         a_work_queue_that_another_intake_feeds_is_not_restored,
         jobs_that_an_unheard_replica_forwards_to_polling_workers_are_not_restored,
         an_announced_restore_is_no_worker_and_postpones_the_next_rank,
