@@ -74,9 +74,10 @@ static uint32_t count_intake_workers(struct forward_consumers *c, const struct f
 static uint32_t count_work_consumers(const struct forward_consumers *c,
                                      const struct forward_facts *f)
 {
-    bool may_restore = f->is_restoring || f->replicas.is_restoring ||
-                       (f->replicas.are_unheard && c->is_deserted && f->work.ready > 0);
-    return may_restore && f->work.consumers == 1 ? 0 : f->work.consumers;
+    bool another_may_restore = f->replicas.is_restoring ||
+                               (f->replicas.are_unheard && c->is_deserted && f->work.ready > 0);
+    uint32_t n_restores = (uint32_t)f->is_restoring + another_may_restore;
+    return f->work.consumers > n_restores ? f->work.consumers : 0;
 }
 
 /* Stepping aside would starve a worker of only the work queue, and would cost a job that waits here a delivery. */
@@ -180,12 +181,14 @@ static void take_count(struct forward *state, const struct forward_facts *f, mon
     enum forward_obstacle latest = judge(state, f, intake_workers);
     /* In a large deploy some worker is always between its two subscriptions, but the work queue keeps catching up. */
     bool catches_up = has_only_too_few(c, f) && f->work.consumers >= c->fewest_workers;
+    bool have_left = c->latest == FORWARD_NO_OBSTACLE && count_work_consumers(c, f) == 0;
 
     /* When another replica stops or resumes, the counts are wrong until it has announced that. They must not restart the
-     * wait, or the replicas would act one after the other. */
+     * wait, or the replicas would act one after the other. That explains no work queue whose consumers have left. */
     if (forward_verdict_allows(latest, f) != forward_verdict_allows(c->verdict, f))
         c->opposed_at = now;
-    else if (c->opposed_at != 0 && now - c->opposed_at < ANNOUNCED_WITHIN && !catches_up)
+    else if (c->opposed_at != 0 && now - c->opposed_at < ANNOUNCED_WITHIN && !catches_up &&
+             !have_left)
         return;
 
     c->intake_workers = intake_workers;

@@ -559,6 +559,23 @@ START_TEST(a_replica_that_forwards_without_workers_takes_no_restore_for_one)
 }
 END_TEST
 
+START_TEST(two_restores_that_overlap_are_no_workers)
+{
+    struct replica waiting = rolled_back();
+    waiting.facts.replicas.are_unheard = true;
+    pass(&waiting, 14);
+    struct replica restoring = waiting;
+    pass(&restoring, 4);
+    restoring.facts.work.consumers = 2;
+    for (unsigned i = 0; i < 100; i++) {
+        waiting.facts.work.consumers = i % 3;
+        count(&waiting);
+        count(&restoring);
+        ck_assert(!waiting.d.publishes && restoring.d.restores);
+    }
+}
+END_TEST
+
 static unsigned restores_in_ten_minutes(bool are_complete)
 {
     struct replica r = rolled_back();
@@ -936,6 +953,7 @@ Suite *suite(void)
         the_ration_of_an_unheard_replica_is_not_restored,
         the_restore_of_an_unheard_replica_is_no_worker,
         a_replica_that_forwards_without_workers_takes_no_restore_for_one,
+        two_restores_that_overlap_are_no_workers,
         a_failed_restore_is_repeated_ever_more_rarely_and_an_undone_one_never,
         a_restore_goes_on_with_later_jobs_unless_they_keep_coming,
         a_stop_restores_at_once_and_for_half_of_its_time,
