@@ -64,8 +64,9 @@ static uint32_t count_intake_workers(struct forward_consumers *c, const struct f
     bool may_be_frozen =
         c->verdict == FORWARD_NO_OBSTACLE && now - c->silenced_at < SILENT_COUNTED_FOR;
     c->of_silent = may_be_frozen ? (uint32_t)minimum(c->of_silent, excess) : 0;
+    /* Forwarded jobs would be stranded, so a replica that may be dead must not hide a worker. */
     if (f->work.consumers == 0)
-        return others;
+        return (uint32_t)without(live, known - f->replicas.overdue);
     return others - (f->replicas.has_untold ? excess : c->of_silent);
 }
 

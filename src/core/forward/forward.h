@@ -21,6 +21,7 @@
 
 #define FORWARD_RECOUNT_AFTER (250 * MONO_MS)
 #define FORWARD_RESTORE_AFTER (15 * MONO_S)
+#define FORWARD_OVERDUE_AFTER (2500 * MONO_MS) /* a replica has missed two heartbeats */
 
 enum forward_obstacle {
     FORWARD_NO_OBSTACLE,
@@ -105,6 +106,7 @@ struct forward_announcement {
 struct forward_replicas {
     uint32_t n;
     uint32_t consumers;  /* that they have announced */
+    uint32_t overdue;    /* those of them whose replica has been quiet for FORWARD_OVERDUE_AFTER */
     uint64_t n_silenced; /* consumers of replicas that then fell silent; counts up */
     uint32_t rank;       /* how many of them have a lower id than this replica */
     bool is_restoring;   /* one of them */

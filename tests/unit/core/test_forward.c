@@ -382,6 +382,21 @@ START_TEST(a_frozen_replica_is_no_worker_and_a_dead_one_hides_none)
 }
 END_TEST
 
+START_TEST(an_overdue_replica_hides_no_worker_while_the_work_queue_has_none)
+{
+    struct replica r = replica_with(1, 1);
+    r.facts.replicas = (struct forward_replicas){.n = 1, .consumers = 1, .overdue = 1};
+    pass(&r, 10);
+    ck_assert(forwards_all(&r));
+    set_consumers(&r, 0, 0);
+    pass(&r, 2);
+    ck_assert(r.d.publishes);
+    set_consumers(&r, 1, 0);
+    pass(&r, 1);
+    ck_assert(is_stopped_by(&r, FORWARD_INTAKE_WORKERS));
+}
+END_TEST
+
 START_TEST(a_late_announcement_does_not_restart_the_wait)
 {
     struct replica r = forwarding_to(6);
@@ -941,6 +956,7 @@ Suite *suite(void)
         an_auto_delete_intake_is_kept_while_the_work_queue_may_have_workers,
         the_consumers_are_counted_again_after_a_lost_connection,
         a_frozen_replica_is_no_worker_and_a_dead_one_hides_none,
+        an_overdue_replica_hides_no_worker_while_the_work_queue_has_none,
         a_late_announcement_does_not_restart_the_wait,
         beside_an_older_release_jobs_are_forwarded_and_never_restored,
         of_two_replicas_that_cannot_hear_each_other_one_forwards_in_the_end,
