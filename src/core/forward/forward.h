@@ -184,7 +184,9 @@ struct forward_consumers {
 struct forward_restoring {
     mono_t due_at; /* 0 while the work queue has a worker */
     mono_t ended_at, stopping_since;
-    unsigned n_runs;              /* since the work queue last stayed empty */
+    bool has_run;                 /* since the work queue last stayed empty */
+    unsigned n_fruitless;         /* runs in a row since then that have moved no job */
+    uint64_t n_restored;          /* at the end of the latest run */
     uint32_t ready, intake_ready; /* in the two queues at the previous count */
     bool is_intake_stalled;       /* it had jobs then, and no fewer than before */
     uint64_t n_jobs;    /* those restored and those in the work queue; the most during this run */

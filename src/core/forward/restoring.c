@@ -17,7 +17,7 @@
 /* A replica that forwards restored jobs shows in the work queue's length within this time. */
 #define COME_BACK_WITHIN (3 * MONO_S)
 
-/* The pause after a restore that leaves jobs doubles up to 4 min, because each attempt may cost a job a delivery. */
+/* The pause after a restore doubles up to 4 min while none moves a job, because each attempt may cost a job a delivery. */
 enum { MOST_DOUBLINGS = 4 };
 
 static mono_t turn(struct forward *state, const struct forward_facts *f)
@@ -51,21 +51,28 @@ static void note_refills(struct forward_restoring *r, const struct forward_facts
     }
 }
 
+static void end_run(struct forward *state, const struct forward_facts *f, mono_t now)
+{
+    struct forward_restoring *r = &state->restoring;
+    r->n_fruitless = f->n_restored > r->n_restored ? 0 : r->n_fruitless + 1;
+    r->n_restored = f->n_restored;
+    r->has_run = true;
+    r->ended_at = now;
+    uint64_t n_doublings = minimum(without(r->n_fruitless, 1), MOST_DOUBLINGS);
+    r->due_at = now + FORWARD_RESTORE_AFTER * (1 << n_doublings) + turn(state, f);
+}
+
 static void follow_runs(struct forward *state, const struct forward_facts *f, mono_t now)
 {
     struct forward_restoring *r = &state->restoring;
     bool is_running = f->is_restoring || (r->is_running && goes_on(r, f, now));
     note_refills(r, f, now);
-    if (r->is_running && !is_running) {
-        r->ended_at = now;
-        r->due_at = now + FORWARD_RESTORE_AFTER * (1 << minimum(r->n_runs, MOST_DOUBLINGS)) +
-                    turn(state, f);
-        r->n_runs++;
-    }
+    if (r->is_running && !is_running)
+        end_run(state, f, now);
     r->is_running = is_running;
     if (r->is_running || !f->has_new_count)
         return;
-    bool is_polled = may_have_unheard_forwarder(f) && r->n_runs == 0 && f->work.ready < r->ready &&
+    bool is_polled = may_have_unheard_forwarder(f) && !r->has_run && f->work.ready < r->ready &&
                      !f->intake.has_ttl;
     r->ready = f->work.ready;
     r->is_intake_stalled = f->intake.ready > 0 && f->intake.ready >= r->intake_ready;
@@ -75,8 +82,10 @@ static void follow_runs(struct forward *state, const struct forward_facts *f, mo
     else if (r->due_at == 0)
         r->due_at = now + FORWARD_RESTORE_AFTER + turn(state, f);
     if (forward_verdict_allows(state->consumers.verdict, f) ||
-        (f->work.ready == 0 && now - r->ended_at >= STAYS_EMPTY_FOR))
-        r->n_runs = 0;
+        (f->work.ready == 0 && now - r->ended_at >= STAYS_EMPTY_FOR)) {
+        r->has_run = false;
+        r->n_fruitless = 0;
+    }
 }
 
 /* The intake's consumers may belong to a replica that would forward the jobs again. One that cannot be heard shows
@@ -84,7 +93,7 @@ static void follow_runs(struct forward *state, const struct forward_facts *f, mo
  * stops cannot wait for that to change, and may be the last one. */
 static bool would_circle(const struct forward_restoring *r, const struct forward_facts *f)
 {
-    bool have_come_back = r->n_runs > 0 && f->restore_was_complete;
+    bool have_come_back = r->has_run && f->restore_was_complete;
     bool is_its_ration =
         r->is_intake_stalled && f->work.ready >= f->options.ration && !f->is_stopping;
     return f->replicas.has_untold || f->replicas.consumers > 0 ||

@@ -610,6 +610,19 @@ START_TEST(a_failed_restore_is_repeated_ever_more_rarely_and_an_undone_one_never
 }
 END_TEST
 
+START_TEST(a_restore_that_moves_jobs_does_not_lengthen_the_pause)
+{
+    struct replica r = rolled_back();
+    for (unsigned i = 1; i <= 5; i++) {
+        pass(&r, 17);
+        ck_assert_uint_eq(r.n_restores, i);
+        r.facts.n_restored++;
+        r.facts.work.ready--;
+        r.facts.is_restoring = false;
+    }
+}
+END_TEST
+
 START_TEST(a_restore_goes_on_with_later_jobs_unless_they_keep_coming)
 {
     struct replica r = rolled_back();
@@ -971,6 +984,7 @@ Suite *suite(void)
         a_replica_that_forwards_without_workers_takes_no_restore_for_one,
         two_restores_that_overlap_are_no_workers,
         a_failed_restore_is_repeated_ever_more_rarely_and_an_undone_one_never,
+        a_restore_that_moves_jobs_does_not_lengthen_the_pause,
         a_restore_goes_on_with_later_jobs_unless_they_keep_coming,
         a_stop_restores_at_once_and_for_half_of_its_time,
         only_a_refusal_requeues_the_jobs_that_were_taken,
