@@ -14,9 +14,9 @@
 #include "base/num.h"
 #include "core/forward/forward_internal.h"
 
-#define STOP_AFTER          (700 * MONO_MS) /* if forwarded jobs would be stranded or overtaken */
-#define STOP_IF_FEWER_AFTER (5 * MONO_S)    /* if only some of the workers would get them */
-#define RESUME_AFTER        (1 * MONO_S)    /* plus the jitter */
+#define STOP_AFTER          (700 * MONO_MS) /* if forwarded jobs would be stranded, dropped or overtaken */
+#define STOP_IF_FEWER_AFTER (5 * MONO_S) /* if only some of the workers would get them */
+#define RESUME_AFTER        (1 * MONO_S) /* plus the jitter */
 #define NEW_REASON_AFTER    (2 * MONO_S)
 #define MAY_BE_DEAD_AFTER   (30 * MONO_S)
 #define ANNOUNCED_WITHIN    (900 * MONO_MS)
@@ -112,7 +112,8 @@ static enum forward_obstacle judge(const struct forward *state, const struct for
 
 static bool has_only_too_few(const struct forward_consumers *c, const struct forward_facts *f)
 {
-    return c->latest == FORWARD_INTAKE_WORKERS && count_work_consumers(c, f) > 0;
+    return c->latest == FORWARD_INTAKE_WORKERS && count_work_consumers(c, f) > 0 &&
+           !f->work.drops_jobs;
 }
 
 /* The first count and the first workers are believed at once, unless the consumer may be a restore that has not been

@@ -815,6 +815,16 @@ START_TEST(jobs_stay_in_the_intake_while_the_work_queue_would_drop_them)
 }
 END_TEST
 
+START_TEST(too_few_workers_do_not_keep_a_work_queue_that_drops_jobs_open)
+{
+    struct replica r = forwarding_to(2);
+    r.facts.work.drops_jobs = true;
+    set_consumers(&r, 3, 2);
+    pass(&r, 1);
+    ck_assert(is_stopped_by(&r, FORWARD_INTAKE_WORKERS));
+}
+END_TEST
+
 START_TEST(a_work_queue_that_drops_jobs_starves_no_worker_of_its_own)
 {
     struct replica r = replica_with(0, 2);
@@ -995,6 +1005,7 @@ Suite *suite(void)
         too_many_replicas_step_aside_unless_one_has_only_crashed,
         a_low_limit_starves_no_worker_of_only_the_work_queue,
         jobs_stay_in_the_intake_while_the_work_queue_would_drop_them,
+        too_few_workers_do_not_keep_a_work_queue_that_drops_jobs_open,
         a_work_queue_that_drops_jobs_starves_no_worker_of_its_own,
         one_count_does_not_open_a_work_queue_that_drops_jobs,
         the_line_names_the_work_queue_only_if_the_module_would_not_find_it,
