@@ -73,7 +73,6 @@ static struct harbinger_prefetch prefetch = {.count = 1};
 struct consumer {
     const char *queue;
     amqp_channel_t channel;
-    int priority;
     unsigned n_extras; /* so far; each extra consumer has its number as its tag */
 };
 
@@ -101,12 +100,12 @@ static void replace_extra(amqp_connection_state_t c, struct consumer *k)
     MUST(!amqp_send_method(c, k->channel, AMQP_BASIC_CANCEL_METHOD, &cancel));
     snprintf(tag, sizeof tag, "%u", ++k->n_extras);
     if (prefetch.count > 1)
-        consume(c, k, tag, prefetch.count - 1, k->priority - 1);
+        consume(c, k, tag, prefetch.count - 1, -1);
 }
 
 static void subscribe(amqp_connection_state_t c, struct consumer *k)
 {
-    consume(c, k, "worker", 1, k->priority);
+    consume(c, k, "worker", 1, 0);
     replace_extra(c, k);
 }
 
@@ -150,7 +149,7 @@ int main(int argc, char **argv)
 {
     const char *uri = argc > 1 ? argv[1] : "amqp://guest:guest@127.0.0.1:5672/%2f";
     const char *queue = argc > 2 ? argv[2] : "harbinger.work";
-    struct consumer of_queue = {queue, 1, argc > 3 ? -1 : 0}; /* below Harbinger's consumer */
+    struct consumer of_queue = {queue, 1};
     struct consumer of_work_queue = {argc > 3 ? argv[3] : "", WORK_CHANNEL};
     amqp_connection_state_t work = open_link(uri), reports = open_link(uri);
     static struct harbinger_reporter reporter;

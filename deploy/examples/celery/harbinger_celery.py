@@ -502,7 +502,7 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
         if self.pacer:
             self.pacer.start()
         for queue in consumer.queues:
-            self.yield_to_harbinger(queue)
+            self.screen_intake(queue)
         consumer.add_queue = functools.partial(self.add_queue, c, consumer.add_queue)
         consumer.cancel_by_queue = functools.partial(self.cancel_by_queue, consumer.cancel_by_queue)
         # With gevent or eventlet, timers run in other greenlets. call_soon() leads back to the one that owns the connection.
@@ -546,11 +546,9 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
 
     shutdown = stop
 
-    def yield_to_harbinger(self, queue: Any) -> None:
-        """With a lower priority than Harbinger's consumer, the worker gets only those tasks that Harbinger does not take."""
+    def screen_intake(self, queue: Any) -> None:
+        """The worker gets the tasks that Harbinger does not take, among them those that come back from the work queue."""
         if queue.name in self.pairs:
-            arguments = queue.consumer_arguments or {}
-            queue.consumer_arguments = {**arguments, "x-priority": min(arguments.get("x-priority", -1), -1)}
             queue.consume = functools.partial(self.consume_intake, queue)
 
     def consume_intake(self, queue: Any, tag: str, callback: Callable[[Any], None], **options: Any) -> Any:
@@ -575,7 +573,7 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
         """The command add_consumer leads here."""
         added = add(queue)
         if added.name in self.pairs:
-            self.yield_to_harbinger(added)
+            self.screen_intake(added)
             c.call_soon(self.follow_intakes, c)
         return added
 

@@ -221,9 +221,9 @@ class Subscription {
   triedAt = 0;
   deliveredAt = 0;
 
-  /** @param {string} queue @param {number | undefined} priority @param {Jobs} jobs */
-  constructor(queue, priority, jobs) {
-    Object.assign(this, { queue, priority, jobs });
+  /** @param {string} queue @param {Jobs} jobs */
+  constructor(queue, jobs) {
+    Object.assign(this, { queue, jobs });
   }
 
   get isActive() {
@@ -253,9 +253,9 @@ class Subscription {
     Object.assign(this, { consumer, triedAt: performance.now() });
     try {
       if (!this.channel || this.channel.closed.aborted) this.channel = await this.timed(link.channel());
-      const { channel, jobs, priority } = this;
+      const { channel, jobs } = this;
       for (const tag of leftovers) await channel.part.cancel(tag);
-      consumer.tag = await this.addConsumer(1, priority, () => { consumer.isCancelled = true; });
+      consumer.tag = await this.addConsumer(1, undefined, () => { consumer.isCancelled = true; });
       this.hasConsumed = true;
       this.retry.failures = 0;
       if (jobs.stop.aborted) await this.leave();
@@ -294,7 +294,7 @@ class Subscription {
     consumer.resized = consumer.resized.then(async () => {
       while (extraTags.length > this.jobs.pace.nExtras) await channel.part.cancel(extraTags.pop());
       while (extraTags.length < this.jobs.pace.nExtras && !consumer.isCancelled) {
-        extraTags.push(await this.addConsumer(EXTRA_PREFETCH[extraTags.length], (this.priority ?? 0) - 1));
+        extraTags.push(await this.addConsumer(EXTRA_PREFETCH[extraTags.length], -1));
       }
     }).catch(() => {}); // the channel is closed, and renew() finds out why
     await consumer.resized;
@@ -337,10 +337,9 @@ class Queues {
   constructor(queue, work, isDefault, jobs) {
     const own = `${work}.${queue}`;
     const mayShare = isDefault && queue !== work && Buffer.byteLength(own) <= MAX_NAME_BYTES;
-    this.work = new Subscription(mayShare ? own : work, undefined, jobs);
-    this.shared = mayShare ? new Subscription(work, undefined, jobs) : undefined;
-    // With a lower priority than Harbinger's consumer, the worker gets only those jobs of `queue` that Harbinger does not take.
-    this.intake = queue !== work ? new Subscription(queue, -1, jobs) : this.work;
+    this.work = new Subscription(mayShare ? own : work, jobs);
+    this.shared = mayShare ? new Subscription(work, jobs) : undefined;
+    this.intake = queue !== work ? new Subscription(queue, jobs) : this.work;
     this.all = new Set([this.intake, this.work, this.shared ?? this.work]);
     jobs.onPaceChanged = () => Promise.all([...this.all].map((subscription) => subscription.resize()));
   }

@@ -264,9 +264,8 @@ class _Subscription:
     any prefetch above 1. Their priority is lower, so that RabbitMQ prefers an idle worker.
     """
 
-    def __init__(self, parameters: Any, queue: str, arguments: dict[str, int], deliveries: collections.deque[Any],
-                 pace: _Pace) -> None:
-        self.queue, self.arguments, self.deliveries, self.pace = queue, arguments, deliveries, pace
+    def __init__(self, parameters: Any, queue: str, deliveries: collections.deque[Any], pace: _Pace) -> None:
+        self.queue, self.deliveries, self.pace = queue, deliveries, pace
         self.tag = ""
         self.extra_tags: list[str] = []
         self.channel: Any = None
@@ -301,7 +300,7 @@ class _Subscription:
             if not self.is_open():
                 self.channel = self.timed(connection.channel)
             self.narrow(0)
-            self.tag = self.subscribe(1, self.arguments)
+            self.tag = self.subscribe(1, {})
             self.retry, self.has_consumed, self.needs_scout = _Retry(), True, True
         except pika.exceptions.ChannelClosedByBroker as error:
             self.retry.fail(f"Cannot consume queue '{self.queue}'{note}", error)
@@ -321,9 +320,8 @@ class _Subscription:
 
     def widen(self, n_extras: int) -> None:
         while len(self.extra_tags) < n_extras and self.is_active():
-            arguments = {"x-priority": self.arguments.get("x-priority", 0) - 1}
             with contextlib.suppress(pika.exceptions.ChannelClosedByBroker):  # renew() finds out why
-                self.extra_tags.append(self.subscribe(EXTRA_PREFETCH[len(self.extra_tags)], arguments))
+                self.extra_tags.append(self.subscribe(EXTRA_PREFETCH[len(self.extra_tags)], {"x-priority": -1}))
 
     def narrow(self, n_extras: int) -> None:
         """basic_cancel() requeues the deliveries that are on their way, so it is called only after the consumer has ended."""
@@ -377,10 +375,9 @@ class _Queues:
         subscription = functools.partial(_Subscription, parameters, deliveries=self.deliveries, pace=self.pace)
         own = f"{work}.{queue}"
         may_share = isinstance(work, _Default) and queue != work and len(own.encode()) <= MAX_NAME_BYTES
-        self.work = subscription(own if may_share else work, {})
-        self.shared = subscription(work, {}) if may_share else None
-        # With a lower priority than Harbinger's consumer, the worker gets only the jobs that Harbinger does not take.
-        self.intake = subscription(queue, {"x-priority": -1}) if queue != work else self.work
+        self.work = subscription(own if may_share else work)
+        self.shared = subscription(work) if may_share else None
+        self.intake = subscription(queue) if queue != work else self.work
 
     def renew(self, connection: Any) -> None:
         """The work queue comes first, because Harbinger stops forwarding if the intake has more consumers."""

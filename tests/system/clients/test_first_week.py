@@ -61,9 +61,7 @@ class Week:
         self.fleet.start("canary", self.line)
         self.fleet.stop("old1")
         wait_until(lambda: harness.prefetches(WORK, "."), what="the canary at the work queue")
-        self.fleet.hold("old2")  # the canary has the lower consumer priority
         self.fleet.hold("canary")
-        self.fleet.release("old2")
         tasks = self.fleet.send(["mail"] * 30)
         wait_until(lambda: sum(run[0] in tasks for run in self.fleet.runs()) >= 28, what="the tasks at the old worker")
         self.fleet.release("canary")

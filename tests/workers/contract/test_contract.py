@@ -4,7 +4,6 @@ Besides its own claim, each scenario checks that the worker's channel survives, 
 declared, and that there are only the expected warnings (Scene.check_end).
 """
 import contextlib
-import ctypes
 import functools
 import pathlib
 import signal
@@ -38,8 +37,7 @@ def _controlled(scenario):
 
 
 def _priorities(s, queue):
-    priorities = [(frame.method.arguments or {}).get("x-priority") for frame in s.wire.subscriptions(queue)]
-    return [priority and ctypes.c_int64(priority).value for priority in priorities]  # pika 1.2 reads 64 bits as unsigned
+    return [(frame.method.arguments or {}).get("x-priority") for frame in s.wire.subscriptions(queue)]
 
 
 def _run_from_intake(s, worker, body):
@@ -105,12 +103,43 @@ def the_consumer_stays_on_the_intake_and_its_twin_shares_the_channel(s):
     worker = s.start()
     equal(worker.do("consume", s.intake, "preferred", "named"), "mine")
     s.wait_twins(2)
-    equal(_priorities(s, s.intake), [-1000, -995])
+    equal(_priorities(s, s.intake), [None, 5])
     channels = {frame[:2] for queue in (s.intake, s.work) for frame in s.wire.subscriptions(queue)}
     equal(len(channels), 1, "the number of channels with consumers")
     assert s.wire.probes() and channels.isdisjoint(frame[:2] for frame in s.wire.probes()), s.wire.probes()
-    ordinary, preferred = sorted(priority or 0 for priority in _priorities(s, s.work))
-    equal(preferred - ordinary, 5, "the difference between the twins' priorities")
+    equal(set(_priorities(s, s.work)), {None, 5}, "the twins' priorities")
+
+
+@_controlled
+def a_worker_shares_the_intake_with_one_that_has_no_package(s):
+    s.declare_all()
+    worker = s.start("serve", qos=10)
+    s.channel.basic_consume(s.intake, print)
+    s.send(*"abcdef")
+    worker.wait_event("job", 3)
+    s.expect_jobs(worker, "ace" if worker.bodies()[0] == "a" else "bdf")
+
+
+@_packaged
+def every_job_runs_once_beside_a_daemon_without_a_consumer_priority(s):
+    """The scene plays a daemon up to 0.5.0, which gets only its share of the intake's jobs."""
+    def forward(channel, method, _properties, body):
+        s.forward(body.decode())
+        channel.basic_ack(method.delivery_tag)
+
+    def have_all_run():
+        s.channel.connection.process_data_events(0)
+        return len(worker.bodies()) >= len(bodies)
+
+    s.declare_all()
+    worker, bodies = s.start("serve"), [str(number) for number in range(40)]
+    tag = s.channel.basic_consume(s.intake, forward)
+    s.send(*bodies)
+    wait_until(have_all_run, "all jobs")
+    s.channel.basic_cancel(tag)
+    s.expect_left(worker, "")
+    equal(sorted(worker.bodies()), sorted(bodies), "the jobs")
+    equal({"x-harbinger-id" in (job["headers"] or {}) for job in worker.events("job")}, {False, True}, "whether they were forwarded")
 
 
 @_packaged
@@ -400,7 +429,7 @@ def the_twin_and_the_reports_come_back_after_a_reconnect(s):
         worker.do("sync")
     if s.is_packaged:
         _run_until_reported(s, worker)
-        equal(_priorities(s, s.intake), 3 * [-1000])
+        equal(_priorities(s, s.intake), 3 * [None])
         equal(len(s.wire.subscriptions(s.work)), 3, "the number of twins on three connections")
     s.expect_left(worker, "")
 

@@ -1,6 +1,5 @@
 package harbinger.worker;
 
-import static org.junit.Assert.assertEquals;
 import static org.junit.Assert.assertFalse;
 import static org.junit.Assert.assertNotNull;
 import static org.junit.Assert.assertTrue;
@@ -8,7 +7,6 @@ import static org.junit.Assert.assertTrue;
 import com.rabbitmq.client.Channel;
 import com.rabbitmq.client.Consumer;
 import com.rabbitmq.client.DefaultConsumer;
-import java.util.Collections;
 import java.util.Map;
 import org.junit.Test;
 
@@ -29,16 +27,7 @@ public class ConsumeCallTest {
     }
 
     @Test
-    public void thePriorityIsLoweredWithoutOverflow() throws Exception {
-        assertEquals(Map.of("x-priority", -1000), withArguments(null).loweredArguments());
-        assertEquals(Map.of("x-priority", Integer.MIN_VALUE - 1000L),
-            withArguments(Map.of("x-priority", Integer.MIN_VALUE)).loweredArguments());
-    }
-
-    @Test
-    public void streamsAndInvalidPrioritiesGetNoTwin() throws Exception {
+    public void aStreamGetsNoTwin() throws Exception {
         assertNotNull(withArguments(Map.of("x-stream-offset", "first")).obstacle());
-        assertNotNull(withArguments(Map.of("x-priority", "high")).obstacle());
-        assertNotNull(withArguments(Collections.singletonMap("x-priority", null)).obstacle());
     }
 }

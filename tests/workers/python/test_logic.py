@@ -220,12 +220,6 @@ def random_headers_leave_a_job_that_can_be_published():
         assert job.id is None or len(job.id) <= _restore.MAX_ID_LENGTH, job
 
 
-def the_lowered_priority_avoids_what_pamqp_cannot_encode():
-    equal(_rules.intake_arguments(None), {"x-priority": -1000})
-    equal([_rules.intake_arguments({"x-priority": each})["x-priority"] for each in (5, 872, 999, 1000, "high")],
-          [-995, -129, -129, 0, "high"])
-
-
 def probes_slow_down_after_a_minute():
     equal([_rules.probe_pause(seconds) for seconds in (0, 59, 60)], [1, 1, 10])
 

@@ -27,7 +27,6 @@ const { ignore, warnOnce, warnUnordered } = require('./warnings.js');
  * @property {Window} window
  */
 
-const PRIORITY_DROP = 1000;
 const QUICK_PROBES_FOR_MS = 60000;
 const QUICK_PROBE_DELAY_MS = 1000;
 const SLOW_PROBE_DELAY_MS = 10000;
@@ -39,17 +38,6 @@ const INTERNAL_ERROR = 541;
 
 // A quorum queue refuses a consumer on such a channel by closing the connection, and a probe does not reveal a queue's type.
 const GLOBAL_PREFETCH = 'the channel has a global prefetch';
-
-/**
- * Lowers a consumer's priority, so that the daemon gets the intake's jobs first. An invalid priority is left for RabbitMQ to refuse.
- * @param {Fields} fields
- */
-function withLowerPriority(fields) {
-  const given = fields.arguments['x-priority'] ?? 0;
-  const priority = given.value ?? given; // amqplib also takes { '!': TYPE, value }
-  if (!Number.isInteger(priority)) return fields;
-  return { ...fields, arguments: Object.create(fields.arguments, { 'x-priority': { value: priority - PRIORITY_DROP, enumerable: true } }) };
-}
 
 /**
  * @param {number} asked 0 means unlimited
@@ -262,7 +250,7 @@ class ChannelTap {
     const limit = this.#session.settings.prefetch;
     const prefetch = limit === 'auto' ? this.#askedPrefetch : limited(this.#askedPrefetch, limit);
     this.#usePrefetch(prefetch);
-    this.#wire.sendOrEnqueue(this.#defs.BasicConsume, withLowerPriority(fields), before(reply, (frame) => {
+    this.#wire.sendOrEnqueue(this.#defs.BasicConsume, fields, before(reply, (frame) => {
       /** @type {Pair} */
       const pair = {
         queue: fields.queue, work, tag: frame.fields.consumerTag, twinTag: `harbinger.${randomUUID()}`, twin: 'probing',

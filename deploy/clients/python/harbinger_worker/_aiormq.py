@@ -16,7 +16,7 @@ from typing import Any
 import aiormq
 from aiormq.tools import awaitable
 
-from . import _log, _patch, _rules
+from . import _log, _patch
 from ._aiormq_link import AiormqOrigin, remember_options
 from ._channel import ChannelWrapper, Consumer, is_twin, warn_of_unwrapped_channels
 from ._settings import Settings
@@ -76,20 +76,18 @@ class AiormqChannel(ChannelWrapper):
     async def basic_consume(self, queue: str, consumer_callback: Any, *, no_ack: bool = False, exclusive: bool = False,
                             arguments: Any = None, **options: Any) -> Any:
         consume = functools.partial(self._plain.basic_consume, self._channel, queue,
-                                    no_ack=no_ack, exclusive=exclusive, **options)
+                                    no_ack=no_ack, exclusive=exclusive, arguments=arguments, **options)
         handler = awaitable(consumer_callback)
         async with self._lock:
             consumer = self._new_consumer(queue, handler, arguments, auto_ack=no_ack, exclusive=exclusive)
             if not consumer:
-                return await consume(self._screening(queue, handler if no_ack else self._noting(handler), no_ack),
-                                     arguments=arguments)
+                return await consume(self._screening(queue, handler if no_ack else self._noting(handler), no_ack))
             self._observe_cancels()
             # Restoring the prefetch delays the return, and FastStream never settles a job that comes before it.
             consumer.is_paused = consumer.limit != self._prefetch
             try:
                 async with self._next_prefetch(consumer.limit):
-                    reply = await consume(self._screening(queue, self._receiver(consumer)),
-                                          arguments=_rules.intake_arguments(arguments))
+                    reply = await consume(self._screening(queue, self._receiver(consumer)))
                     if reply.consumer_tag in self._channel.consumers:
                         self._register(consumer, reply.consumer_tag)
             finally:

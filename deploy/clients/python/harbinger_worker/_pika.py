@@ -17,7 +17,7 @@ from pika.adapters.blocking_connection import BlockingChannel
 from pika.channel import Channel
 from pika.connection import Connection
 
-from . import _log, _patch, _rules
+from . import _log, _patch
 from ._channel import ChannelWrapper, Consumer, is_twin, warn_of_unwrapped_channels
 from ._pika_link import PikaOrigin
 from ._settings import Settings
@@ -109,17 +109,16 @@ class PikaChannel(ChannelWrapper):
 
     def basic_consume(self, queue: str, on_message_callback: Any, auto_ack: bool = False, exclusive: bool = False,
                       consumer_tag: str | None = None, arguments: Any = None, callback: Any = None) -> str:
-        def consume(handler: Any, table: Any) -> str:
-            return self._plain.basic_consume(self._channel, queue, handler, auto_ack, exclusive, consumer_tag, table, callback)
+        def consume(handler: Any) -> str:
+            return self._plain.basic_consume(self._channel, queue, handler, auto_ack, exclusive, consumer_tag, arguments, callback)
 
         consumer = self._new_consumer(queue, self.watched(on_message_callback), arguments, auto_ack=auto_ack, exclusive=exclusive)
         if not consumer or not callable(on_message_callback):
-            return consume(self._screening(queue, self._noting(on_message_callback, auto_ack), auto_ack), arguments)
+            return consume(self._screening(queue, self._noting(on_message_callback, auto_ack), auto_ack))
         if consumer.pace:
             self._time_calls()
         with self._next_prefetch(consumer.limit):
-            receiver = self._screening(queue, functools.partial(self._on_message, consumer))
-            tag = consume(receiver, _rules.intake_arguments(arguments))
+            tag = consume(self._screening(queue, functools.partial(self._on_message, consumer)))
         self._register(consumer, tag)
         return tag
 

@@ -3,8 +3,6 @@ from __future__ import annotations
 
 import json
 from collections import deque
-from collections.abc import Mapping
-from typing import Any
 
 from ._ledger import Report
 
@@ -18,16 +16,6 @@ DOUBTED_PROBES = 5
 
 BATCH_BYTES = 128 * 1024  # half of the daemon's limit, which leaves room for the report that crosses it
 JOBS_TO_LEARN_SLOTS = 50
-
-
-def intake_arguments(arguments: Mapping[str, Any] | None) -> dict[str, Any]:
-    """Lowers a consumer's priority, so that it gets jobs only while Harbinger does not take them."""
-    lowered = dict(arguments or {})
-    priority = lowered.get("x-priority", 0)
-    if isinstance(priority, int) and not isinstance(priority, bool):  # RabbitMQ refuses anything else
-        priority -= 1000
-        lowered["x-priority"] = -129 if -128 <= priority < 0 else priority  # pamqp 3 cannot encode that range
-    return lowered
 
 
 def limited_prefetch(asked: int, limit: int) -> int:

@@ -44,7 +44,7 @@ final class ChannelState implements RecoveryListener {
             ? new PairedConsumer(this, call, route, prefetch) : new SerialConsumer(this, call, route);
         current.usePrefetch(prefetch);
         String tag = channel.basicConsume(call.queue, call.autoAck, call.tag, call.noLocal, call.exclusive,
-            paired ? call.loweredArguments() : call.arguments, consumer);
+            call.arguments, consumer);
         consumers.put(tag, consumer);
         consumer.subscribed(current, tag);
         return tag;

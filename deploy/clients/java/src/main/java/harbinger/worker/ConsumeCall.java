@@ -19,8 +19,6 @@ import java.util.regex.Pattern;
 
 /** The arguments of any overload of basicConsume(). After the queue, their types tell them apart. */
 final class ConsumeCall {
-    private static final String PRIORITY = "x-priority";
-    private static final int PRIORITY_STEP = 1000;
     private static final Pattern OVERLOADS = Pattern.compile("String( boolean( String( boolean boolean)?)?( Map)?)?"
         + "( Consumer| DeliverCallback( CancelCallback)?( ConsumerShutdownSignalCallback)?)");
 
@@ -77,26 +75,7 @@ final class ConsumeCall {
         if (arguments != null && arguments.containsKey("x-stream-offset")) {
             return "it is a stream";
         }
-        Object priority = priority();
-        boolean whole = priority instanceof Integer || priority instanceof Long || priority instanceof Short
-            || priority instanceof Byte;
-        return whole ? null : "its consumer's x-priority is not an integer";
-    }
-
-    /** Returns the arguments for the intake, where the daemon's consumer must rank higher. */
-    Map<String, Object> loweredArguments() {
-        Map<String, Object> lowered = arguments == null ? new LinkedHashMap<>() : new LinkedHashMap<>(arguments);
-        long priority = Math.max(((Number) priority()).longValue(), Long.MIN_VALUE + PRIORITY_STEP) - PRIORITY_STEP;
-        if (priority == (int) priority) {
-            lowered.put(PRIORITY, (int) priority); // AMQP implementations disagree about the sign of a 64-bit field
-        } else {
-            lowered.put(PRIORITY, priority);
-        }
-        return lowered;
-    }
-
-    private Object priority() {
-        return arguments == null ? 0 : arguments.getOrDefault(PRIORITY, 0);
+        return null;
     }
 
     private static Consumer combine(DeliverCallback deliver, CancelCallback cancel, ConsumerShutdownSignalCallback shutdown) {
