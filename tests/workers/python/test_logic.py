@@ -220,8 +220,8 @@ def random_headers_leave_a_job_that_can_be_published():
         assert job.id is None or len(job.id) <= _restore.MAX_ID_LENGTH, job
 
 
-def probes_slow_down_after_a_minute():
-    equal([_rules.probe_pause(seconds) for seconds in (0, 59, 60)], [1, 1, 10])
+def probes_become_rarer():
+    equal([_rules.probe_pause(seconds) for seconds in (0, 6, 60, 180, 9999)], [1, 1, 10, 30, 30])
 
 
 def batches_keep_every_report_and_fit_the_daemons_limit():
@@ -283,8 +283,22 @@ def a_status_adds_up_channels_and_lists_the_longest_jobs_that_fit():
 def a_status_is_sent_on_a_change_then_repeated_and_withdrawn_once():
     status = Status("w")
     slots = [0, 1, 2, 2, 2, 2, 2, 0, 0, 0, 0, 0, 0]
-    equal([now for now, count in enumerate(slots) if status.take([Usage("q", 1, [])] * count, now)], [1, 2, 6, 7])
+    equal([now for now, count in enumerate(slots) if status.take([Usage("q", 1, [Running(None, 0)])] * count, now)], [1, 2, 6, 7])
     equal([status.is_due(now) for now in (12.9, 13)], [False, True])
+
+
+def a_worker_rests_from_its_start_and_ten_seconds_after_a_job():
+    status, sent = Status("w"), []
+    for now in range(100):
+        if now == 50:
+            status.note_job(now)
+        if now == 90:
+            status.renew()
+        if text := status.take([Usage("q", 1, [Running(None, 0)] * (now == 20))], now):
+            sent.append((now, json.loads(text).get("rests", False)))
+            equal(status.is_active(now), not sent[-1][1], "whether it stays connected")
+    equal([now for now, rests in sent if rests], [0, 30, 60, 90])
+    equal([now for now, rests in sent if not rests], [20, 21, 25, 29, 50, 54, 58])
 
 
 def a_refused_status_is_tried_ever_more_rarely():

@@ -17,7 +17,7 @@ import aiormq
 from aiormq.tools import awaitable
 
 from . import _log, _patch
-from ._aiormq_link import AiormqOrigin, remember_options
+from ._aiormq_link import AiormqOrigin, probe, remember_options
 from ._channel import ChannelWrapper, Consumer, is_twin, warn_of_unwrapped_channels
 from ._settings import Settings
 
@@ -228,6 +228,13 @@ class AiormqChannel(ChannelWrapper):
 
         if self._is_open():
             self._channel.create_task(run())
+
+    def _probe_soon(self, work: str, on_answer: Callable[[int], None]) -> None:
+        def start() -> None:
+            if self._is_open():  # the task is the connection's, so that closing this channel does not interrupt it
+                self._channel.connection.create_task(probe(self._channel.connection, work, on_answer))
+
+        self._channel.loop.call_soon_threadsafe(start)
 
     def _subscribe_soon(self, consumer: Consumer) -> None:
         self._channel.loop.call_soon_threadsafe(self._in_background, self._subscribe, consumer)

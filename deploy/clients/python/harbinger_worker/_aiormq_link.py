@@ -22,6 +22,22 @@ def remember_options(connection: Any, *_args: Any, **options: Any) -> None:
     setattr(connection, _OPTIONS, {name: value for name, value in options.items() if name not in ("url", "loop", "sock")})
 
 
+async def probe(connection: Any, queue: str, on_answer: Callable[[int], None]) -> None:
+    try:
+        channel = await connection.channel(publisher_confirms=False)
+        await channel.queue_declare(queue, passive=True)
+        await channel.basic_consume(queue, lambda _: None, arguments=_rules.PROBE_ARGUMENTS)
+        await channel.close()  # the server does not check the arguments
+        on_answer(_rules.USABLE)
+    except aiormq.exceptions.ChannelPreconditionFailed:
+        on_answer(_rules.USABLE)
+    except aiormq.exceptions.ChannelAccessRefused:
+        on_answer(_rules.FORBIDDEN)
+    except (Exception, asyncio.CancelledError):
+        if connection.is_opened:
+            on_answer(_rules.MISSING)
+
+
 class AiormqOrigin:
     def __init__(self, connection: Any) -> None:
         self._connection = connection
@@ -29,9 +45,6 @@ class AiormqOrigin:
     def key(self) -> Hashable:
         url = self._connection.url
         return "aiormq", url.host, url.port, url.path, url.user
-
-    def is_open(self) -> bool:
-        return not self._connection.is_closed and not self._connection.loop.is_closed()
 
     def new_link(self) -> Link:
         url = self._connection.url.update_query(name="harbinger-worker")
@@ -58,7 +71,7 @@ class AiormqLink:
             raise LinkError("the connection was closed")
 
     def probe(self, queue: str, on_answer: Callable[[int], None]) -> None:
-        task = self._loop.create_task(self._probe(queue, on_answer))
+        task = self._loop.create_task(probe(self._connection, queue, on_answer))
         self._probes.add(task)
         task.add_done_callback(self._probes.discard)
 
@@ -79,21 +92,6 @@ class AiormqLink:
             if tasks:
                 self._wait(asyncio.wait(tasks, timeout=0.5))
             self._loop.close()
-
-    async def _probe(self, queue: str, on_answer: Callable[[int], None]) -> None:
-        try:
-            channel = await self._connection.channel(publisher_confirms=False)
-            await channel.queue_declare(queue, passive=True)
-            await channel.basic_consume(queue, lambda _: None, arguments=_rules.PROBE_ARGUMENTS)
-            await channel.close()  # the server does not check the arguments
-            on_answer(_rules.USABLE)
-        except aiormq.exceptions.ChannelPreconditionFailed:
-            on_answer(_rules.USABLE)
-        except aiormq.exceptions.ChannelAccessRefused:
-            on_answer(_rules.FORBIDDEN)
-        except (Exception, asyncio.CancelledError):
-            if self._connection.is_opened:
-                on_answer(_rules.MISSING)
 
     def _wait(self, awaitable: Awaitable[Any], seconds: float | None = None) -> Any:
         try:

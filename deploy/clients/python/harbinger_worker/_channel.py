@@ -78,6 +78,10 @@ class ChannelWrapper(abc.ABC):
         """Asks the channel's thread to subscribe the twin. May be called from any thread."""
 
     @abc.abstractmethod
+    def _probe_soon(self, work: str, on_answer: Callable[[int], None]) -> None:
+        """Asks the channel's thread to probe on a spare channel of its connection. May be called from any thread."""
+
+    @abc.abstractmethod
     def _obstacle(self) -> str | None:
         """Returns the library's reason why this channel cannot have twins, if there is one."""
 
@@ -146,7 +150,10 @@ class ChannelWrapper(abc.ABC):
             if asker is not None:  # else it ended while the probe was under way
                 weak_self._subscribe_soon(asker)
 
-        watch: Watch = Watch(consumer.queue, consumer.work, is_wanted, on_usable)
+        def probe_in_place() -> None:
+            weak_self._probe_soon(watch.work, watch.answer)
+
+        watch: Watch = Watch(consumer.queue, consumer.work, is_wanted, on_usable, probe_in_place)
         watch.doubts = doubts
         consumer.watch = watch
         Prober.shared(self._origin).add(self._origin, watch)

@@ -4,6 +4,7 @@ import os
 import threading
 
 THREAD_PREFIX = "harbinger-worker-"
+PROBE_MARK = "_harbinger_probe"  # an attribute of a channel that probes on the application's thread
 
 _warned: dict[tuple[int, str, str], object] = {}
 
@@ -23,5 +24,7 @@ def silence_own_threads(library: str) -> None:
             logging.getLogger(name).addFilter(_is_from_application)
 
 
-def _is_from_application(_record: logging.LogRecord) -> bool:
+def _is_from_application(record: logging.LogRecord) -> bool:
+    if any(hasattr(argument, PROBE_MARK) for argument in record.args or ()):
+        return False
     return not threading.current_thread().name.startswith(THREAD_PREFIX)

@@ -1,7 +1,8 @@
 """Wraps pika.channel.Channel, which lies under every adapter, including BlockingConnection.
 
-Only public methods are replaced. Five private members are used, and checked first: Channel._rpc, Channel._consumers,
-Channel._blocking, Connection._adapter_add_callback_threadsafe and BlockingChannel._impl.
+Only public methods are replaced. These private members are used, and checked first: Channel._rpc, Channel._consumers,
+Channel._blocking, Channel._set_cookie, Connection._channels, Connection._adapter_add_callback_threadsafe and
+BlockingChannel._impl.
 """
 from __future__ import annotations
 
@@ -17,9 +18,9 @@ from pika.adapters.blocking_connection import BlockingChannel
 from pika.channel import Channel
 from pika.connection import Connection
 
-from . import _log, _patch
+from . import _log, _patch, _rules
 from ._channel import ChannelWrapper, Consumer, is_twin, warn_of_unwrapped_channels
-from ._pika_link import PikaOrigin
+from ._pika_link import PikaOrigin, probe
 from ._settings import Settings
 
 METHODS = ("add_on_cancel_callback", "basic_ack", "basic_cancel", "basic_consume", "basic_get", "basic_nack", "basic_publish",
@@ -31,7 +32,7 @@ def install(settings: Callable[[], Settings]) -> None:
     """Changes nothing if it raises."""
     if not pika.__version__.startswith("1."):
         raise _patch.Unrecognised(f"version {pika.__version__}")
-    _patch.require(Channel, "_rpc")
+    _patch.require(Channel, "_rpc", "_set_cookie")
     _patch.require(BlockingChannel, "basic_cancel", "basic_consume", "cancel")
     _patch.require(Connection, "_adapter_add_callback_threadsafe")
     plain = _patch.originals(Channel, PikaChannel, METHODS)
@@ -110,7 +111,8 @@ class PikaChannel(ChannelWrapper):
     def basic_consume(self, queue: str, on_message_callback: Any, auto_ack: bool = False, exclusive: bool = False,
                       consumer_tag: str | None = None, arguments: Any = None, callback: Any = None) -> str:
         def consume(handler: Any) -> str:
-            return self._plain.basic_consume(self._channel, queue, handler, auto_ack, exclusive, consumer_tag, arguments, callback)
+            return self._plain.basic_consume(self._channel, queue, handler, auto_ack, exclusive, consumer_tag, arguments,
+                                             callback)
 
         consumer = self._new_consumer(queue, self.watched(on_message_callback), arguments, auto_ack=auto_ack, exclusive=exclusive)
         if not consumer or not callable(on_message_callback):
@@ -180,7 +182,8 @@ class PikaChannel(ChannelWrapper):
         return self._channel.is_open
 
     def _obstacle(self) -> str | None:
-        if not isinstance(getattr(self._channel, "_consumers", None), dict) or not hasattr(self._channel, "_blocking"):
+        tables = getattr(self._channel, "_consumers", None), getattr(self._channel.connection, "_channels", None)
+        if not all(isinstance(table, dict) for table in tables) or not hasattr(self._channel, "_blocking"):
             return "this version of pika is not recognised"
         return self._origin.obstacle()
 
@@ -251,6 +254,21 @@ class PikaChannel(ChannelWrapper):
 
     def _call_soon(self, function: Callable[..., None], *arguments: object) -> None:
         self._channel.connection._adapter_add_callback_threadsafe(functools.partial(function, *arguments))
+
+    def _probe_soon(self, work: str, on_answer: Callable[[int], None]) -> None:
+        self._call_soon(self._probe_in_place, work, on_answer)
+
+    def _probe_in_place(self, work: str, on_answer: Callable[[int], None]) -> None:
+        """Takes the highest free number, to stay clear of an application that numbers its channels itself."""
+        connection = self._channel.connection
+        numbers = range(connection.params.channel_max or pika.channel.MAX_CHANNELS, 0, -1)
+        number = next((each for each in numbers if each not in connection._channels), None)
+        if number is None or not connection.is_open:
+            on_answer(_rules.MISSING)
+            return
+        channel = probe(connection, work, on_answer, number)
+        channel._set_cookie(SimpleNamespace(is_open=False))  # BlockingConnection.close() takes it for a BlockingChannel
+        setattr(channel, _log.PROBE_MARK, True)
 
     def _subscribe_soon(self, consumer: Consumer) -> None:
         self._call_soon(self._subscribe, consumer)

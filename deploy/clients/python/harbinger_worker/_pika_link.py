@@ -13,6 +13,30 @@ from . import _patch, _rules
 from ._service import Link, LinkError
 
 
+def probe(connection: Any, queue: str, on_answer: Callable[[int], None], number: int | None = None) -> Any:
+    """Starts a probe, and returns its channel. The connection may be the application's, which can close at any time."""
+    def on_open(_channel: Any) -> None:
+        if channel.is_open:
+            channel.queue_declare(queue, passive=True, callback=on_declared)
+
+    def on_declared(_frame: Any) -> None:
+        if channel.is_open:
+            channel.basic_consume(queue, lambda *_: None, arguments=_rules.PROBE_ARGUMENTS, callback=on_accepted)
+
+    def on_close(_channel: Any, reason: Exception) -> None:
+        if isinstance(reason, pika.exceptions.ChannelClosedByBroker):
+            on_answer(reason.reply_code)
+
+    def on_accepted(_frame: Any) -> None:  # by a server that does not check the arguments
+        if channel.is_open:
+            channel.close()
+        on_answer(_rules.USABLE)
+
+    channel = connection.channel(number, on_open_callback=on_open)
+    channel.add_on_close_callback(on_close)
+    return channel
+
+
 class PikaOrigin:
     """The services outlive the connection, and must not keep its socket open once the application has dropped it."""
 
@@ -42,10 +66,6 @@ class PikaOrigin:
     def key(self) -> Hashable:
         parameters = self._parameters
         return "pika", self._address(), parameters.virtual_host, getattr(parameters.credentials, "username", None)
-
-    def is_open(self) -> bool:
-        connection = self._connection()
-        return connection is not None and connection.is_open
 
     def new_link(self) -> Link:
         parameters = copy.copy(self._parameters)
@@ -77,22 +97,7 @@ class PikaLink:
         self._wait()
 
     def probe(self, queue: str, on_answer: Callable[[int], None]) -> None:
-        def on_open(channel: Any) -> None:
-            channel.add_on_close_callback(on_close)
-            channel.queue_declare(queue, passive=True, callback=on_declared)
-
-        def on_declared(_frame: Any) -> None:
-            channel.basic_consume(queue, lambda *_: None, arguments=_rules.PROBE_ARGUMENTS, callback=on_accepted)
-
-        def on_close(_channel: Any, reason: Exception) -> None:
-            if isinstance(reason, pika.exceptions.ChannelClosedByBroker):
-                on_answer(reason.reply_code)
-
-        def on_accepted(_frame: Any) -> None:  # by a server that does not check the arguments
-            channel.close()
-            on_answer(_rules.USABLE)
-
-        channel = self._connection.channel(on_open_callback=on_open)
+        probe(self._connection, queue, on_answer)
 
     def publish(self, exchange: str, body: bytes, **properties: Any) -> None:
         if not self._publisher:

@@ -1,28 +1,34 @@
-"""Finds out when a work queue can be consumed. Probes of different queues overlap, because one can take a minute."""
+"""Finds out when a work queue can be consumed. Probes of different queues overlap, because one can take a minute.
+
+It is connected only while a probe is unanswered.
+"""
 from __future__ import annotations
 
 import contextlib
 import functools
+import math
 import time
 from collections.abc import Callable
 
 from . import _rules
 from ._log import warn_once
-from ._service import Origin, Service, describe
+from ._service import Link, Origin, Service
 
 ROUND_SECONDS = 0.05
-LINGER_SECONDS = 2  # consumers that start one after another share the connection
+RECONNECT_SECONDS = 10  # after a refused connection
 
 
 class Watch:
-    """A consumer's wait for its work queue. Both functions are called on the prober's thread.
+    """A consumer's wait for its work queue. Its functions may be called from any thread.
 
     A blocking worker reacts to `on_usable` only after its current job. So the probes go on for as long as `is_wanted()`, and
-    `is_usable` is the latest answer.
+    `is_usable` is the latest answer. `probe_in_place` probes on the application's connection, and calls answer().
     """
 
-    def __init__(self, queue: str, work: str, is_wanted: Callable[[], bool], on_usable: Callable[[], object]) -> None:
+    def __init__(self, queue: str, work: str, is_wanted: Callable[[], bool], on_usable: Callable[[], object],
+                 probe_in_place: Callable[[], object]) -> None:
         self.queue, self.work, self.is_wanted, self.on_usable = queue, work, is_wanted, on_usable
+        self.probe_in_place = probe_in_place
         self.is_usable = False
         self.doubts = 0  # how many successful probes to ignore
         self.began_at = self.due_at = time.monotonic()
@@ -33,7 +39,18 @@ class Watch:
         self.doubts = max(self.doubts - 1, 0) if is_usable else 0
         self.due_at = now + _rules.probe_pause(now - self.began_at)
 
-    def fail(self, cause: str, state: str) -> None:
+    def answer(self, code: int) -> None:
+        if code == _rules.USABLE:
+            self.record(True)
+            with contextlib.suppress(Exception):  # the application may just have closed its event loop
+                if self.is_usable:
+                    self.on_usable()
+        elif code == _rules.FORBIDDEN:
+            self._fail("forbidden", "is forbidden: the worker's user needs the permission to read it")
+        else:
+            self._fail("missing", "is missing or unavailable: check that the sidecar runs and uses this name")
+
+    def _fail(self, cause: str, state: str) -> None:
         self.record(False)
         if self.is_wanted():
             warn_once(cause, self.queue, f"the work queue '{self.work}' {state}. Until that changes, the jobs of "
@@ -45,7 +62,7 @@ class Prober(Service):
         super().__init__(origin)
         self._watches: list[Watch] = []
         self._unanswered: set[str] = set()
-        self._needed_at = 0.0
+        self._reconnect_at = -math.inf
 
     def add(self, origin: Origin, watch: Watch) -> None:
         with self._lock:
@@ -53,32 +70,46 @@ class Prober(Service):
         self._start(origin)
 
     def _has_work(self) -> bool:
-        return bool(self._watches) or time.monotonic() < self._needed_at + LINGER_SECONDS
+        return bool(self._watches)
 
     def _work(self) -> None:
         with self._lock:
             watches = [watch for watch in self._watches if watch.is_wanted()]
             self._watches = watches.copy()
         now = time.monotonic()
-        if watches:
-            self._needed_at = now
-        was_connected = self._link is not None
         try:
             for work in {watch.work for watch in watches if watch.due_at <= now} - self._unanswered:
-                self._unanswered.add(work)
-                askers = [watch for watch in watches if watch.work == work]
-                self._connect().probe(work, functools.partial(self._on_answer, work, askers))
-            if self._link:
+                self._probe(work, [watch for watch in watches if watch.work == work and watch.due_at < math.inf])
+            if self._link and self._unanswered:
                 self._link.run(ROUND_SECONDS)
             else:
+                self._disconnect()
                 time.sleep(ROUND_SECONDS)
-        except Exception as error:
+        except Exception:
             self._disconnect()
             for watch in watches:
-                if was_connected:
-                    watch.record(False)
-                else:
-                    watch.fail("probe", f"cannot be checked, because a second connection fails ({describe(error)})")
+                watch.record(False)
+
+    def _probe(self, work: str, watches: list[Watch]) -> None:
+        link = self._try_to_connect()
+        if link:
+            self._unanswered.add(work)
+            link.probe(work, functools.partial(self._on_answer, work, watches))
+            return
+        for watch in watches:
+            watch.due_at = math.inf  # until the answer
+            with contextlib.suppress(Exception):  # the application may just have closed its connection
+                watch.probe_in_place()
+
+    def _try_to_connect(self) -> Link | None:
+        if time.monotonic() < self._reconnect_at:
+            return None
+        try:
+            return self._connect()
+        except Exception:
+            self._disconnect()
+            self._reconnect_at = time.monotonic() + RECONNECT_SECONDS
+            return None
 
     def _disconnect(self) -> None:
         super()._disconnect()
@@ -87,12 +118,4 @@ class Prober(Service):
     def _on_answer(self, work: str, watches: list[Watch], code: int) -> None:
         self._unanswered.discard(work)
         for watch in watches:
-            if code == _rules.USABLE:
-                watch.record(True)
-                with contextlib.suppress(Exception):  # the application may just have closed its event loop
-                    if watch.is_usable:
-                        watch.on_usable()
-            elif code == _rules.FORBIDDEN:
-                watch.fail("forbidden", "is forbidden: the worker's user needs the permission to read it")
-            else:
-                watch.fail("missing", "is missing or unavailable: check that the sidecar runs and uses this name")
+            watch.answer(code)

@@ -1,4 +1,7 @@
-"""Sends the jobs' durations in batches, and the worker's status. When the buffer is full, the oldest reports are dropped."""
+"""Sends the jobs' durations in batches, and the worker's status. It is connected only while there are jobs or news.
+
+When the buffer is full, the oldest reports are dropped. After a failure all are, so that an idle worker does not retry for ever.
+"""
 from __future__ import annotations
 
 import atexit
@@ -18,9 +21,8 @@ from ._service import Origin, Service, describe
 
 MAX_REPORTS = 10_000
 BATCH_SECONDS = 0.2
-RETRY_SECONDS = 5
+FIRST_RETRY_SECONDS, LAST_RETRY_SECONDS = 5, 60
 FLUSH_SECONDS = 1
-LINGER_SECONDS = 2  # a worker that connects for each job keeps one connection for reports
 
 
 class Reporter(Service):
@@ -28,7 +30,7 @@ class Reporter(Service):
         super().__init__(origin)
         self._exchange = exchange
         self._reports: deque[Report] = deque(maxlen=MAX_REPORTS)
-        self._needed_at = 0.0
+        self._retry_pause = 0
         self._pid = os.getpid()
         self._channels: set[weakref.WeakMethod[Callable[[], list[Usage] | None]]] = set()
         # Containers can share both a host name and a process id.
@@ -40,13 +42,13 @@ class Reporter(Service):
 
     def add(self, origin: Origin, report: Report) -> None:
         self._reports.append(report)
-        self._needed_at = report.ended_at
+        self._status.note_job(report.ended_at)
         self._start(origin)
 
     def watch(self, origin: Origin, usages: Callable[[], list[Usage] | None]) -> None:
         """Includes a channel in the status, until its method `usages` returns None or the application drops it."""
         self._channels.add(weakref.WeakMethod(usages))
-        self._status.resume()
+        self._status.renew()
         self._start(origin)
 
     def flush(self) -> None:
@@ -57,11 +59,7 @@ class Reporter(Service):
         self._stopped.wait(FLUSH_SECONDS)
 
     def _has_work(self) -> bool:
-        if self._reports or self._status.is_listed or (self._channels and not self._exiting.is_set()):
-            return True
-        if self._exiting.is_set() or not self._link:
-            return False
-        return self._origin.is_open() or time.monotonic() < self._needed_at + LINGER_SECONDS
+        return bool(self._reports or self._status.is_listed or ((self._channels or self._link) and not self._exiting.is_set()))
 
     def _work(self) -> None:
         self._exiting.wait(BATCH_SECONDS)
@@ -71,30 +69,33 @@ class Reporter(Service):
             while self._reports and self._reports[0].ended_at <= now:  # later ones wait for the next batch
                 self._connect().publish(self._exchange, _rules.take_batch(self._reports, time.monotonic()))
                 self._status.resume()
+                self._retry_pause = 0
         except Exception as error:
             warn_once("reports", self._exchange, f"cannot send reports to the exchange '{self._exchange}' ({describe(error)}). "
                                                  "Jobs still run, but their durations are not learned until that changes.")
             self._disconnect()
             self._status.back_off(time.monotonic())
-            if self._exiting.is_set() or not self._origin.is_open():
-                self._reports.clear()
-            self._exiting.wait(RETRY_SECONDS)
+            self._reports.clear()
+            self._retry_pause = min(2 * self._retry_pause or FIRST_RETRY_SECONDS, LAST_RETRY_SECONDS)
+            self._exiting.wait(self._retry_pause)
         else:
             self._send_status()
 
     def _send_status(self) -> None:
         """A failure gets no warning, because the first report that meets it gives one."""
-        is_exiting = self._exiting.is_set()
-        if not (is_exiting or self._status.is_due(time.monotonic())):
+        now, is_exiting = time.monotonic(), self._exiting.is_set()
+        if not (is_exiting or self._status.is_due(now)):
             return
         try:
-            text = self._status.take([] if is_exiting else self._usages(), time.monotonic())
-            if text and (self._link or self._status.is_listed):  # leaving is not worth a new connection
+            text = self._status.take([] if is_exiting else self._usages(), now)
+            if text:
                 self._connect().publish(self._exchange, b"[]", headers={_status.HEADER: text}, expiration=_status.EXPIRATION_MS)
                 self._status.resume()
         except Exception:
             self._disconnect()
             self._status.back_off(time.monotonic())
+        if not self._status.is_active(now):
+            self._disconnect()
 
     def _usages(self) -> list[Usage]:
         found = []

@@ -28,8 +28,8 @@ def is_prefetch_excessive(prefetch: int, slots: int) -> bool:
 
 
 def probe_pause(probed_for: float) -> float:
-    """Probes slow down after a minute, because each leaves a line in RabbitMQ's log."""
-    return 1 if probed_for < 60 else 10
+    """Probes become rarer, because each takes a connection and leaves lines in RabbitMQ's log."""
+    return min(max(probed_for / 6, 1), 30)
 
 
 def take_batch(reports: deque[Report], now: float) -> bytes:

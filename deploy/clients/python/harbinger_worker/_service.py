@@ -1,7 +1,7 @@
 """The base of the prober and the reporter: a daemon thread with its own connection, which runs while it has work.
 
-They do not use the application's connection. An alarm blocks a connection that publishes, a probe that hangs would delay its
-close, and a channel beyond the user's limit would end it.
+They avoid the application's connection. An alarm blocks a connection that publishes, a probe that hangs would delay its close,
+and a channel beyond the user's limit would end it. Only a probe goes there, and only if a second connection is refused.
 """
 from __future__ import annotations
 
@@ -44,9 +44,6 @@ class Origin(Protocol):
 
     def key(self) -> Hashable:
         """Equal for connections with the same server, virtual host and user."""
-
-    def is_open(self) -> bool:
-        """May be called from any thread."""
 
     def new_link(self) -> Link:
         """Returns an unopened link with the same settings."""

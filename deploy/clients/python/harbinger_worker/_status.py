@@ -17,14 +17,16 @@ MAX_JOBS = 32
 MAX_MESSAGE_ID_BYTES = 128
 LONG_JOB_SECONDS = 1
 INTERVAL_SECONDS, REPEAT_SECONDS = 1, 3.5
+REST_SECONDS = 10  # without a job; a trickle of jobs therefore keeps its connection
 FIRST_RETRY_SECONDS, LAST_RETRY_SECONDS = 5, 600
 
 _compact = functools.partial(json.dumps, separators=(",", ":"))
 
 
-def encode(name: str, usages: Sequence[Usage], now: float) -> str:
+def encode(name: str, usages: Sequence[Usage], now: float, rests: bool = False) -> str:
     """Adds up the channels of each queue, and leaves out what does not fit. The result is ASCII."""
-    room = MAX_BYTES - len(_compact({"name": name, "queues": []}))
+    head = {"name": name, "rests": True} if rests else {"name": name}
+    room = MAX_BYTES - len(_compact({**head, "queues": []}))
 
     def take_room(value: object) -> bool:
         nonlocal room
@@ -49,15 +51,22 @@ def encode(name: str, usages: Sequence[Usage], now: float) -> str:
             job["message_id"] = message_id
         if take_room(job):
             queues[queue]["running"].append(job)
-    return _compact({"name": name, "queues": list(queues.values())})
+    return _compact({**head, "queues": list(queues.values())})
 
 
 class Status:
     def __init__(self, name: str) -> None:
         self.is_listed = False  # the latest status has named a queue
         self._name, self._text = name, ""
-        self._taken_at = self._sent_at = -math.inf
+        self._taken_at = self._sent_at = self._busy_at = -math.inf
         self._retry_pause = 0
+
+    def note_job(self, now: float) -> None:
+        self._busy_at = now
+
+    def is_active(self, now: float) -> bool:
+        """Whether the worker has had a job so recently that it should stay connected."""
+        return now < self._busy_at + REST_SECONDS
 
     def is_due(self, now: float) -> bool:
         return now >= self._taken_at + (self._retry_pause or INTERVAL_SECONDS)
@@ -65,8 +74,11 @@ class Status:
     def take(self, usages: Sequence[Usage], now: float) -> str | None:
         """Returns the header to send, or None if the daemon needs none."""
         self._taken_at = now
-        text = encode(self._name, usages, now)
-        if not (usages or self.is_listed) or (text == self._text and now < self._sent_at + REPEAT_SECONDS):
+        if any(usage.jobs for usage in usages):
+            self.note_job(now)
+        rests = bool(usages) and not self.is_active(now)
+        text = encode(self._name, usages, now, rests)
+        if not (usages or self.is_listed) or (text == self._text and (rests or now < self._sent_at + REPEAT_SECONDS)):
             return None
         self.is_listed, self._text, self._sent_at = bool(usages), text, now
         return text
@@ -78,3 +90,8 @@ class Status:
 
     def resume(self) -> None:
         self._retry_pause = 0
+
+    def renew(self) -> None:
+        """There is a new twin. The daemon may have forgotten a resting worker while it had none, so even the same text is due."""
+        self._text = ""
+        self.resume()
