@@ -213,7 +213,18 @@ test('a status adds up channels, and lists the longest jobs that fit', () => {
 test('a status is sent on a change, then repeated, and withdrawn once', () => {
   const status = new Status('w');
   const channels = [0, 1, 2, 2, 2, 2, 2, 0, 0, 0, 0, 0, 0];
-  assert.deepEqual([...channels.keys()].filter((i) => status.take(Array(channels[i]).fill(usage('q')), 1000 * i)), [1, 2, 6, 7]);
+  assert.deepEqual([...channels.keys()].filter((i) => status.take(Array(channels[i]).fill(usage('q', [])), 1000 * i)), [1, 2, 6, 7]);
+});
+
+test('a worker rests from its start, and ten seconds after a job', () => {
+  const [status, resting, active] = [new Status('w'), [], []];
+  for (let second = 0; second < 100; second++) {
+    if (second === 50) status.noteJob(1000 * second);
+    if (second === 90) status.renew();
+    const text = status.take([second === 20 ? usage('q', []) : usage('q')], 1000 * second);
+    if (text) (JSON.parse(text).rests ? resting : active).push(second);
+  }
+  assert.deepEqual([resting, active], [[0, 30, 60, 90], [20, 21, 25, 29, 50, 54, 58]]);
 });
 
 test('a refused status is tried ever more rarely', () => {

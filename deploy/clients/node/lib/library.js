@@ -42,7 +42,7 @@ function loadLibrary(manifest) {
   const { Connection } = load('./lib/connection.js');
   expectMembers(defs, 'number', AMQP_METHODS);
   expectMembers(BaseChannel?.prototype, 'function', ['sendOrEnqueue', 'sendImmediately', 'dispatchMessage', 'closeWithError']);
-  expectMembers(Channel?.prototype, 'function', ['open', 'close', 'checkQueue', 'consume', 'publish']);
+  expectMembers(Channel?.prototype, 'function', ['open', 'close', 'checkQueue', 'consume', 'prefetch', 'publish']);
   expectMembers(Connection?.prototype, 'function', ['open', 'close', 'sendMethod']);
   return { defs, BaseChannel, Channel, Connection };
 }

@@ -1,5 +1,5 @@
-// The package's own connection, for probes and reports. It is opened on demand, with the address, TLS options and login of the
-// application's connection, and does not keep the process alive.
+// The package's own connection, for probes and reports. It is open only while it has a channel. It has the address, TLS options and
+// login of the application's connection, and does not keep the process alive.
 'use strict';
 const { EventEmitter } = require('node:events');
 const { openChannel } = require('./library.js');
@@ -9,11 +9,15 @@ const { ignore } = require('./warnings.js');
 
 const CONNECT_TIMEOUT_MS = 3000;
 const RECONNECT_DELAY_MS = 10000;
+const LINGER_MS = 50; // a probe hands the connection on to the first status
 
 /** Emits 'blocked' when RabbitMQ stops reading the connection because of an alarm. */
 class Link extends EventEmitter {
   isBlocked = false;
   #isDestroyed = false;
+  #nChannels = 0; // with those that are opening
+  /** @type {NodeJS.Timeout | undefined} */
+  #lingering;
   #library;
   #origin;
   #login;
@@ -23,6 +27,8 @@ class Link extends EventEmitter {
   #socket;
   /** @type {Promise<Connection> | undefined} stays rejected for a while after a failure, which spaces the attempts */
   #connection;
+  /** @type {Connection | undefined} the value of `#connection` */
+  #opened;
 
   /**
    * @param {Library} library
@@ -44,7 +50,34 @@ class Link extends EventEmitter {
       setTimeout(() => { this.#connection = undefined; }, RECONNECT_DELAY_MS).unref();
       throw error;
     });
-    return openChannel(this.#library, await this.#connection, onError);
+    this.#nChannels++;
+    clearTimeout(this.#lingering);
+    try {
+      const channel = await openChannel(this.#library, await this.#connection, onError);
+      return channel.once('close', () => this.#release());
+    } catch (error) {
+      this.#release();
+      throw error;
+    }
+  }
+
+  #release() {
+    if (--this.#nChannels > 0) return;
+    this.#lingering = setTimeout(() => {
+      const connection = this.#opened;
+      if (!connection) return;
+      this.#forget();
+      try {
+        connection.close(ignore);
+      } catch {
+        // It is closing already.
+      }
+    }, LINGER_MS).unref();
+  }
+
+  #forget() {
+    this.isBlocked = false;
+    this.#connection = this.#opened = undefined;
   }
 
   /**
@@ -60,6 +93,8 @@ class Link extends EventEmitter {
   /** Closes the connection in order. This may never finish; destroy() always does. */
   async close() {
     const connection = await this.#connection;
+    clearTimeout(this.#lingering);
+    this.#forget();
     if (connection) await new Promise((resolve) => { connection.once('close', resolve).close(); });
   }
 
@@ -101,14 +136,15 @@ class Link extends EventEmitter {
 
   /** @param {Connection} connection */
   #watch(connection) {
+    this.#opened = connection;
     connection.on('blocked', () => {
+      if (connection !== this.#opened) return;
       this.isBlocked = true;
       this.emit('blocked');
     });
     connection.on('unblocked', () => { this.isBlocked = false; });
     connection.once('close', () => {
-      this.isBlocked = false;
-      this.#connection = undefined;
+      if (connection === this.#opened) this.#forget();
       connection.stream.destroy(); // unsent data would keep the socket, and so the process, alive
     });
   }

@@ -1,7 +1,9 @@
 // Publishes reports in batches, and the worker's status. Both are expendable: what overflows the buffer or is refused is dropped.
+// It has a channel, and so a connection, only while there are jobs or news.
 'use strict';
 const { randomBytes } = require('node:crypto');
 const { hostname } = require('node:os');
+const { isOpen } = require('./library.js');
 const { Status } = require('./status.js');
 const { ignore, warnOnce } = require('./warnings.js');
 
@@ -13,7 +15,8 @@ const { ignore, warnOnce } = require('./warnings.js');
 const BATCH_DELAY_MS = 200;
 const BATCH_SIZE = 100;
 const MAX_BUFFERED = 10000;
-const REOPEN_DELAY_MS = 5000;
+const FIRST_RETRY_MS = 5000;
+const LAST_RETRY_MS = 60000;
 const STATUS_INTERVAL_MS = 1000;
 const STATUS_EXPIRATION_MS = 5000;
 
@@ -22,7 +25,9 @@ class Reporter {
   #exchange;
   #hasRoom = true;
   #isClosed = false;
+  #isLeaving = false;
   #reopenAt = 0;
+  #retryPauseMs = 0;
   /** @type {Report[]} */
   #buffer = [];
   /** @type {Channel | undefined} */
@@ -49,19 +54,22 @@ class Reporter {
   }
 
   /**
-   * Includes a channel in the status. It connects now, so that flush() is ready even if the worker exits after its first job.
+   * Includes a channel in the status. It keeps the probe's connection for the first status.
    * @param {Source} source
    */
   watch(source) {
     this.#sources.add(source);
-    this.#statusTimer ??= setInterval(() => this.#sendStatus(), STATUS_INTERVAL_MS).unref();
+    this.#status.renew();
+    this.#statusTimer ??= setTimeout(() => this.#tick(), BATCH_DELAY_MS).unref();
     this.#prepare();
   }
 
   /** @param {Report} report */
   add(report) {
     this.#hasReported = true;
+    this.#status.noteJob(report.endedAt);
     if (this.#buffer.length < MAX_BUFFERED) this.#buffer.push(report);
+    this.#prepare();
     this.#schedule();
   }
 
@@ -80,10 +88,12 @@ class Reporter {
 
   /** Like flush(), but also tells the daemon that the worker has gone. */
   leave() {
+    this.#isLeaving = true;
     this.flush();
-    clearInterval(this.#statusTimer);
+    clearTimeout(this.#statusTimer);
     this.#sources.clear();
-    this.#sendStatus();
+    if (this.#isReady) this.#publishStatus(this.#status.take([], performance.now()));
+    else if (this.#status.isListed) this.#prepare();
   }
 
   /** Publishes the last reports, and waits until RabbitMQ has read them. */
@@ -92,8 +102,12 @@ class Reporter {
     this.#isClosed = true;
     clearTimeout(this.#timer);
     await this.#opening;
-    this.flush();
+    if (this.#channel) this.leave();
     await this.#channel?.close().catch(ignore);
+  }
+
+  get #isReady() {
+    return Boolean(this.#channel) && this.#hasRoom && !this.#link.isBlocked;
   }
 
   #prepare() {
@@ -109,12 +123,38 @@ class Reporter {
     });
   }
 
-  #sendStatus() {
-    const usages = this.#usages();
-    if (usages.length > 0 && this.#status.mayRetry(performance.now())) this.#prepare();
-    if (!this.#channel || !this.#hasRoom || this.#link.isBlocked) return;
-    const text = this.#status.take(usages, performance.now());
-    if (!text) return;
+  async #tick() {
+    await this.#updateStatus().catch(ignore); // the channel has closed, and its listeners deal with that
+    if (!this.#isLeaving) this.#statusTimer = setTimeout(() => this.#tick(), STATUS_INTERVAL_MS).unref();
+  }
+
+  async #updateStatus() {
+    await this.#opening;
+    const now = performance.now();
+    const mayConnect = this.#status.mayRetry(now) && now >= this.#reopenAt && !this.#link.isBlocked;
+    if (this.#isLeaving || !(this.#channel ? this.#isReady : mayConnect)) return;
+    const text = this.#status.take(this.#usages(), now);
+    if (text) {
+      this.#prepare();
+      await this.#opening;
+      this.#publishStatus(text);
+    }
+    const channel = this.#channel;
+    const isIdle = () => !this.#status.isActive(now) && this.#buffer.length === 0 && !this.#isLeaving;
+    if (!channel || !(text || isIdle())) return;
+    await channel.prefetch(0); // a round trip reveals a refusal, which closing the channel would hide
+    if (text) {
+      this.#status.resume();
+      this.#retryPauseMs = 0;
+    }
+    if (!isIdle()) return;
+    this.#channel = undefined;
+    await channel.close();
+  }
+
+  /** @param {string | undefined} text */
+  #publishStatus(text) {
+    if (!text || !this.#channel) return;
     try {
       const options = { headers: { 'x-harbinger-worker': text }, expiration: STATUS_EXPIRATION_MS };
       this.#hasRoom = this.#channel.publish(this.#exchange, '', Buffer.from('[]'), options);
@@ -131,10 +171,13 @@ class Reporter {
   }
 
   async #open() {
-    this.#channel = await this.#link.openChannel((error) => this.#fail(error));
+    const channel = await this.#link.openChannel((error) => this.#fail(error));
+    this.#channel = channel;
     this.#hasRoom = true;
-    this.#channel.on('drain', () => { this.#hasRoom = true; });
-    this.#channel.once('close', () => { this.#channel = undefined; });
+    channel.on('drain', () => { this.#hasRoom = true; });
+    channel.once('close', () => {
+      if (this.#channel === channel) this.#channel = undefined;
+    });
   }
 
   /** @param {Channel} channel */
@@ -145,11 +188,22 @@ class Reporter {
     this.#hasRoom = channel.publish(this.#exchange, '', Buffer.from(JSON.stringify(batch)), { contentType: 'application/json' });
   }
 
-  /** @param {unknown} error */
+  /**
+   * Drops the reports, so that an idle worker does not retry for ever.
+   * @param {unknown} error
+   */
   #fail(error) {
+    const channel = this.#channel;
+    queueMicrotask(() => { // amqplib emits RabbitMQ's refusal before it marks the channel as closed
+      if (channel && isOpen(channel)) channel.close().catch(ignore);
+    });
     this.#channel = undefined;
+    this.#buffer = [];
     this.#status.backOff(performance.now());
-    if (this.#hasReported) this.#reopenAt = performance.now() + REOPEN_DELAY_MS;
+    if (this.#hasReported) {
+      this.#retryPauseMs = Math.min(2 * this.#retryPauseMs || FIRST_RETRY_MS, LAST_RETRY_MS);
+      this.#reopenAt = performance.now() + this.#retryPauseMs;
+    }
     this.#warn(error);
   }
 

@@ -8,6 +8,7 @@ const MAX_JOBS = 32;
 const MAX_MESSAGE_ID_BYTES = 128;
 const LONG_JOB_MS = 1000;
 const REPEAT_MS = 3500; // at the fourth of the reporter's ticks
+const REST_MS = 10000; // without a job; a trickle of jobs therefore keeps its connection
 const FIRST_RETRY_MS = 5000;
 const LAST_RETRY_MS = 600000;
 
@@ -16,9 +17,10 @@ const LAST_RETRY_MS = 600000;
  * @param {string} name
  * @param {Usage[]} usages
  * @param {number} now
+ * @param {true | undefined} rests
  */
-function encode(name, usages, now) {
-  let room = MAX_BYTES - Buffer.byteLength(JSON.stringify({ name, queues: [] }));
+function encode(name, usages, now, rests) {
+  let room = MAX_BYTES - Buffer.byteLength(JSON.stringify({ name, rests, queues: [] }));
   const takeRoom = (/** @type {object} */ value) => {
     const size = Buffer.byteLength(JSON.stringify(value)) + 1;
     if (size > room) return false;
@@ -39,14 +41,15 @@ function encode(name, usages, now) {
     const job = { id, running_ms: Math.floor(now - since), message_id: hasMessageId ? messageId : undefined };
     if (takeRoom(job)) queues.get(queue)?.running.push(job);
   }
-  return JSON.stringify({ name, queues: [...queues.values()] });
+  return JSON.stringify({ name, rests, queues: [...queues.values()] });
 }
 
 class Status {
+  isListed = false; // the latest status has named a queue
   #name;
-  #isListed = false; // the latest status has named a queue
   #text = '';
   #sentAt = 0;
+  #busyAt = -Infinity;
   #failedAt = 0;
   #retryPauseMs = 0;
 
@@ -55,17 +58,31 @@ class Status {
     this.#name = name;
   }
 
+  /** @param {number} now */
+  noteJob(now) {
+    this.#busyAt = now;
+  }
+
+  /**
+   * Whether the worker has had a job so recently that it should stay connected.
+   * @param {number} now
+   */
+  isActive(now) {
+    return now < this.#busyAt + REST_MS;
+  }
+
   /**
    * @param {Usage[]} usages
    * @param {number} now
    * @returns {string | undefined} the header to send, if the daemon needs one
    */
   take(usages, now) {
-    if (usages.length === 0 && !this.#isListed) return undefined;
-    const text = encode(this.#name, usages, now);
-    if (text === this.#text && now < this.#sentAt + REPEAT_MS) return undefined;
-    if (this.#isListed) this.#retryPauseMs = 0; // RabbitMQ has not refused the previous one
-    this.#isListed = usages.length > 0;
+    if (usages.length === 0 && !this.isListed) return undefined;
+    if (usages.some(({ jobs }) => jobs.length > 0)) this.noteJob(now);
+    const rests = usages.length > 0 && !this.isActive(now);
+    const text = encode(this.#name, usages, now, rests || undefined);
+    if (text === this.#text && (rests || now < this.#sentAt + REPEAT_MS)) return undefined;
+    this.isListed = usages.length > 0;
     this.#text = text;
     this.#sentAt = now;
     return text;
@@ -76,10 +93,20 @@ class Status {
    * @param {number} now
    */
   backOff(now) {
-    this.#isListed = false;
+    this.isListed = false;
     this.#text = '';
     this.#failedAt = now;
     this.#retryPauseMs = Math.min(4 * this.#retryPauseMs || FIRST_RETRY_MS, LAST_RETRY_MS);
+  }
+
+  resume() {
+    this.#retryPauseMs = 0;
+  }
+
+  /** There is a new twin. The daemon may have forgotten a resting worker while it had none, so even the same text is due. */
+  renew() {
+    this.#text = '';
+    this.resume();
   }
 
   /** @param {number} now */

@@ -27,9 +27,10 @@ const { ignore, warnOnce, warnUnordered } = require('./warnings.js');
  * @property {Window} window
  */
 
-const QUICK_PROBES_FOR_MS = 60000;
-const QUICK_PROBE_DELAY_MS = 1000;
-const SLOW_PROBE_DELAY_MS = 10000;
+// Probes become rarer, because each takes a connection and leaves lines in RabbitMQ's log. A pause is a share of the wait so far.
+const PROBE_DELAY_SHARE = 1 / 6;
+const MIN_PROBE_DELAY_MS = 1000;
+const MAX_PROBE_DELAY_MS = 30000;
 // A quorum queue cancels its consumers before its deletion is complete. Until then it passes a probe, but a real consumer would
 // close the connection. So after such a cancel, this many successful probes are ignored, unless one fails first.
 const DOUBTED_PROBES = 5;
@@ -284,7 +285,7 @@ class ChannelTap {
    * @param {number} doubts
    */
   async #probeAndSubscribe(pair, doubts) {
-    const slowFrom = performance.now() + QUICK_PROBES_FOR_MS;
+    const beganAt = performance.now();
     const search = Symbol(pair.work);
     pair.search = search;
     const isWanted = () => pair.search === search && pair.twin !== 'stopped' && isOpen(this.#channel);
@@ -301,7 +302,8 @@ class ChannelTap {
         const state = refusal.code === ACCESS_REFUSED ? 'forbidden to this user' : 'missing or unavailable';
         warnOnce(`the jobs of '${pair.queue}' are not ordered while the work queue '${pair.work}' is ${state}`, refusal);
       }
-      await sleep(performance.now() < slowFrom ? QUICK_PROBE_DELAY_MS : SLOW_PROBE_DELAY_MS, undefined, { ref: false });
+      const delay = Math.max(PROBE_DELAY_SHARE * (performance.now() - beganAt), MIN_PROBE_DELAY_MS);
+      await sleep(Math.min(delay, MAX_PROBE_DELAY_MS), undefined, { ref: false });
     }
   }
 

@@ -37,6 +37,7 @@ export interface Channel extends BaseChannel {
   close(): Promise<void>;
   checkQueue(queue: string): Promise<unknown>;
   consume(queue: string, callback: () => void, options: Table): Promise<unknown>;
+  prefetch(count: number): Promise<unknown>;
   publish(exchange: string, routingKey: string, content: Buffer, options: Table): boolean;
 }
 
