@@ -72,6 +72,27 @@ public class StatusTest {
     }
 
     @Test
+    public void aWorkerRestsFromItsStartAndTenSecondsAfterAJob() {
+        List<Integer> resting = new ArrayList<>();
+        List<Integer> active = new ArrayList<>();
+        for (int i = 0; i < 100; i++) {
+            if (i == 50) {
+                status.noteJob(i * SECOND);
+            } else if (i == 90) {
+                status.renew();
+            }
+            Usage usage = new Usage("q");
+            usage.busy = i == 20 ? 1 : 0;
+            String text = status.take(List.of(usage), i * SECOND);
+            if (text != null) {
+                (text.contains("\"rests\":true") ? resting : active).add(i);
+            }
+        }
+        assertEquals(List.of(0, 30, 60, 90), resting);
+        assertEquals(List.of(20, 21, 25, 29, 50, 54, 58), active);
+    }
+
+    @Test
     public void aRefusedOneIsTriedEverMoreRarely() {
         List<Integer> attempts = new ArrayList<>();
         for (int i = 0; i < 2000; i++) {

@@ -5,12 +5,12 @@ import java.util.concurrent.Callable;
 import java.util.concurrent.TimeUnit;
 
 /**
- * The connection that the probes for one of the application's connections share, while there are any. RabbitMQ closes a
- * connection only after it has answered its probes, so on the application's own they could delay close() by a minute.
+ * The connection that the probes for one of the application's connections share, while one is unanswered. RabbitMQ
+ * closes a connection only after it has answered its probes, so on the application's own they could delay close() by
+ * a minute.
  */
 final class ProbeLink {
     private static final long RECONNECT_DELAY_NANOS = TimeUnit.SECONDS.toNanos(10);
-    private static final int LINGER_SECONDS = 2;
     private static final int CLOSE_LIMIT_MS = 500;
 
     /** The application's connection, beneath automatic recovery. */
@@ -30,17 +30,9 @@ final class ProbeLink {
         users++;
     }
 
-    /** Waits a little first, so that consumers that start one after another share a connection. */
-    void release() {
-        try {
-            TimeUnit.SECONDS.sleep(LINGER_SECONDS);
-        } catch (InterruptedException interrupt) {
-            Thread.currentThread().interrupt();
-        }
-        synchronized (this) {
-            if (--users == 0) {
-                disconnect();
-            }
+    synchronized void release() {
+        if (--users == 0) {
+            disconnect();
         }
     }
 

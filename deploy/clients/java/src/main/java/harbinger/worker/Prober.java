@@ -21,8 +21,10 @@ import java.util.concurrent.TimeUnit;
 final class Prober {
     /** RabbitMQ checks the permission (403) and the queue (404) before the arguments (406), so a probe never takes a job. */
     private static final Map<String, Object> INVALID_ARGUMENTS = Collections.singletonMap("x-priority", "harbinger-probe");
-    private static final int QUICK_ATTEMPTS = 60;
-    private static final int SLOW_PAUSE_SECONDS = 10;
+    /** Probes become rarer, because each takes a connection and leaves lines in RabbitMQ's log. */
+    private static final int WAIT_PER_PAUSE = 6;
+    private static final long MIN_PAUSE = TimeUnit.SECONDS.toNanos(1);
+    private static final long MAX_PAUSE = TimeUnit.SECONDS.toNanos(30);
     private static final int MAX_CHANNEL = 65_535;
 
     final ProbeLink link;
@@ -56,23 +58,11 @@ final class Prober {
     }
 
     private void run() {
-        link.acquire();
-        try {
-            probeWhileWanted();
-        } finally {
-            link.release();
-        }
-    }
-
-    private void probeWhileWanted() {
-        long failures = 0;
+        long failingSince = System.nanoTime();
         for (List<Twin> twins = takeWaiting(); !twins.isEmpty(); twins = takeWaiting()) {
-            String problem = probe();
+            String problem = probeFor(twins);
             if (problem == null) {
-                failures = 0;
-                twins.removeIf(Twin::probeSucceeded);
-            } else {
-                twins.forEach(Twin::probeFailed);
+                failingSince = System.nanoTime();
             }
             if (twins.isEmpty()) {
                 continue;
@@ -83,11 +73,28 @@ final class Prober {
                     + route.queue + "' are not ordered until that changes.");
             }
             try {
-                TimeUnit.SECONDS.sleep(++failures <= QUICK_ATTEMPTS ? 1 : SLOW_PAUSE_SECONDS);
+                long pause = (System.nanoTime() - failingSince) / WAIT_PER_PAUSE;
+                TimeUnit.NANOSECONDS.sleep(Math.min(Math.max(pause, MIN_PAUSE), MAX_PAUSE));
             } catch (InterruptedException stop) {
                 Thread.currentThread().interrupt();
                 return;
             }
+        }
+    }
+
+    /** Removes the twins that need no further probe, and returns the result of probe(). */
+    private String probeFor(List<Twin> twins) {
+        link.acquire();
+        try {
+            String problem = probe();
+            if (problem == null) {
+                twins.removeIf(Twin::probeSucceeded);
+            } else {
+                twins.forEach(Twin::probeFailed);
+            }
+            return problem;
+        } finally {
+            link.release();
         }
     }
 

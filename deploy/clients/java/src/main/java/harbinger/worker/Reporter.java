@@ -20,11 +20,13 @@ import java.util.function.BooleanSupplier;
 /**
  * Sends the reports of one connection over a second one, because RabbitMQ stops reading a publisher's acks during an alarm.
  * It also sends the worker's status. It starts with the first twin, and ends with the application's connection.
+ * It is connected only while there are jobs or news.
  */
 final class Reporter {
     private static final int CAPACITY = 10_000;
     private static final int BATCH_DELAY_MS = 200;
-    private static final int RETRY_DELAY_MS = 2000;
+    private static final int FIRST_RETRY_MS = 5000;
+    private static final int LAST_RETRY_MS = 60_000;
     private static final int FLUSH_LIMIT_MS = 1000;
     private static final int STATUS_POLL_MS = 250;
     private static final String STATUS_EXPIRATION_MS = "5000";
@@ -130,6 +132,12 @@ final class Reporter {
         return sending ? Report.takeBatch(buffer, System.nanoTime()) : null;
     }
 
+    /** After a failure, so that an idle worker does not retry for ever. */
+    private synchronized void dropReports() {
+        buffer.clear();
+        notifyAll();
+    }
+
     private synchronized void batchDone() {
         sending = false;
         notifyAll();
@@ -167,6 +175,7 @@ final class Reporter {
         private volatile boolean hasNewTwin;
         private volatile Connection connection;
         private Channel channel;
+        private int retryPauseMs;
 
         void start() {
             try {
@@ -192,10 +201,11 @@ final class Reporter {
 
         private void loop() {
             Status status = new Status(workerName(), System.nanoTime());
+            await(() -> backlog() > 0 || isLeaving(), BATCH_DELAY_MS); // a worker that starts into a backlog does not rest
             while (!stopped && !Thread.currentThread().isInterrupted()) {
                 if (hasNewTwin) {
                     hasNewTwin = false;
-                    status.resume();
+                    status.renew();
                 }
                 if (backlog() > 0) {
                     sendReports(status);
@@ -214,37 +224,50 @@ final class Reporter {
         }
 
         private void sendReports(Status status) {
+            status.noteJob(System.nanoTime());
             try {
                 connect();
                 await(() -> isLeaving() || backlog() >= Report.MAX_BATCH_SIZE, BATCH_DELAY_MS);
                 sendBatch();
                 status.resume();
+                retryPauseMs = 0;
             } catch (Exception error) {
                 status.backOff(System.nanoTime());
                 setListed(this, false);
                 warn(error.getCause() == null ? error : error.getCause());
-                await(() -> stopped, RETRY_DELAY_MS);
+                dropReports();
+                disconnect();
+                retryPauseMs = Math.min(Math.max(2 * retryPauseMs, FIRST_RETRY_MS), LAST_RETRY_MS);
+                await(() -> stopped, retryPauseMs);
+            }
+        }
+
+        private void sendStatus(Status status) {
+            long now = System.nanoTime();
+            boolean leaving = isLeaving();
+            if (!leaving && !status.isDue(now)) {
+                return;
+            }
+            String text = status.take(leaving ? Collections.emptyList() : usages(now), now);
+            if (text != null) {
+                publishStatus(status, text);
+            }
+            if (!status.isActive(now) && backlog() == 0) {
+                disconnect();
             }
         }
 
         /** A failure gets no warning, because the first report that meets it gives one. */
-        private void sendStatus(Status status) {
-            long now = System.nanoTime();
-            boolean leaving = isLeaving();
-            String text = leaving || status.isDue(now) ? status.take(leaving ? Collections.emptyList() : usages(now), now) : null;
-            if (text == null) {
-                return;
-            }
+        private void publishStatus(Status status, String text) {
             setListed(this, true);
             try {
-                if (!leaving) {
-                    connect();
-                }
+                connect();
                 publish(new AMQP.BasicProperties.Builder().headers(Collections.singletonMap("x-harbinger-worker", text))
                     .expiration(STATUS_EXPIRATION_MS).build(), new byte[] {'[', ']'});
                 status.resume();
             } catch (Exception error) {
                 status.backOff(System.nanoTime());
+                disconnect();
             }
             setListed(this, status.isListed());
         }

@@ -18,6 +18,8 @@ final class Status {
     private static final int LONG_JOB_MS = 1000;
     private static final long INTERVAL = TimeUnit.SECONDS.toNanos(1);
     private static final long REPEAT = TimeUnit.MILLISECONDS.toNanos(3500);
+    /** Without a job. A trickle of jobs therefore keeps its connection. */
+    private static final long REST = TimeUnit.SECONDS.toNanos(10);
     private static final long FIRST_RETRY = TimeUnit.SECONDS.toNanos(5);
     private static final long LAST_RETRY = TimeUnit.MINUTES.toNanos(10);
 
@@ -27,15 +29,26 @@ final class Status {
     private String sent = "";
     private long sentAt;
     private long takenAt;
+    private long busyAt;
     private long retryPause;
 
     Status(String name, long now) {
         this.name = name;
         takenAt = now - INTERVAL;
+        busyAt = now - REST;
     }
 
     boolean isListed() {
         return listed;
+    }
+
+    void noteJob(long now) {
+        busyAt = now;
+    }
+
+    /** Whether the worker has had a job so recently that it should stay connected. */
+    boolean isActive(long now) {
+        return now - busyAt < REST;
     }
 
     boolean isDue(long now) {
@@ -45,8 +58,12 @@ final class Status {
     /** Returns the header to send, or null if the daemon needs none. */
     String take(List<Usage> usages, long now) {
         takenAt = now;
-        String text = encode(usages);
-        if (usages.isEmpty() && !listed || text.equals(sent) && now - sentAt < REPEAT) {
+        if (usages.stream().anyMatch(usage -> usage.busy > 0)) {
+            noteJob(now);
+        }
+        boolean rests = !usages.isEmpty() && !isActive(now);
+        String text = encode(usages, rests);
+        if (usages.isEmpty() && !listed || text.equals(sent) && (rests || now - sentAt < REPEAT)) {
             return null;
         }
         listed = !usages.isEmpty();
@@ -67,6 +84,12 @@ final class Status {
         retryPause = 0;
     }
 
+    /** There is a new twin. The daemon may have forgotten a resting worker while it had none, so even the same text is due. */
+    void renew() {
+        sent = "";
+        resume();
+    }
+
     private static String encode(Usage.Job job) {
         int idBytes = job.messageId == null ? 0 : job.messageId.getBytes(StandardCharsets.UTF_8).length;
         return "{\"id\":" + Report.quote(job.id) + ",\"running_ms\":" + job.runningMs
@@ -74,10 +97,10 @@ final class Status {
     }
 
     /** Adds up the channels of each queue, and leaves out what does not fit. The result is ASCII. */
-    private String encode(List<Usage> usages) {
+    private String encode(List<Usage> usages, boolean rests) {
         Map<String, Usage> totals = new TreeMap<>();
         usages.forEach(usage -> totals.computeIfAbsent(usage.queue, Usage::new).add(usage));
-        String head = "{\"name\":" + Report.quote(name) + ",\"queues\":[";
+        String head = "{\"name\":" + Report.quote(name) + (rests ? ",\"rests\":true" : "") + ",\"queues\":[";
         int room = MAX_BYTES - head.length() - "]}".length();
         Map<String, StringJoiner> entries = new TreeMap<>();
         List<Usage.Job> jobs = new ArrayList<>();
