@@ -1,7 +1,7 @@
 foreach library, requirements : {'pika': '', 'aio-pika': 'aio_pika', 'amqplib': 'node', 'java': 'java'}
   test('contract-' + library, with_rabbit,
     args: ['--needs', 'openssl ' + requirements, python.full_path(), files('test_contract.py'), library],
-    suite: ['clients', 'sidecar'], protocol: 'tap', env: live_env, timeout: 400, depends: harbingerd)
+    suite: ['clients', 'sidecar'], protocol: 'tap', env: live_env, timeout: 500, depends: harbingerd)
 endforeach
 
 test('contract-celery', with_rabbit, args: ['--needs', 'celery', python.full_path(), files('test_celery.py')],

@@ -71,6 +71,11 @@ class Scene(contextlib.ExitStack):
         self.permit(**permissions)
         self.address = [self.address[0].replace("guest:guest", f"{self.name}:{PASSWORD}")]
 
+    def limit_connections(self, count):
+        """Of the user from use_own_user(). -1 lifts the limit."""
+        harness.evaluate(f"""ok = rabbit_auth_backend_internal:set_user_limits(<<"{self.name}">>,
+            #{{<<"max-connections">> => {count}}}, <<"test">>).""")
+
     def permit(self, read=".*", write=".*"):
         harness.ctl("set_permissions", "-p", "/", self.name, f"^({self.intake}|amq.direct)$", write, read)
 
@@ -181,6 +186,19 @@ class Scene(contextlib.ExitStack):
         wait_until(is_latest, lambda: f"a status with {queues}, not {self.statuses[-1:]}")
         return self.statuses[-1]
 
+    def wait_rest(self):
+        """Waits until the only worker has said that it rests, and has no connection but the application's."""
+        def rests():
+            self.read_reports()
+            return self.statuses and self.statuses[-1].get("rests") is True
+        if self.is_packaged:
+            wait_until(rests, lambda: f"a status that rests, not {self.statuses[-1:]}")
+            equal([each["busy"] for each in self.statuses[-1]["queues"]], [0], "the jobs of a resting worker")
+        self.wait_one_connection()
+
+    def wait_one_connection(self):
+        wait_until(lambda: self.wire.count_open() == 1, lambda: f"one connection, not {self.wire.count_open()}")
+
     def wait_reports(self, last):
         """Waits for the report with this id, and returns all so far."""
         def all_reports():
@@ -257,6 +275,12 @@ class Scene(contextlib.ExitStack):
         changes = [frame for frame in self.wire.sent
                    if frame.method.NAME.startswith(("Queue.", "Exchange.")) and not getattr(frame.method, "passive", False)]
         equal(changes, [], "declarations")
+        equal([frame for frame in self.wire.received
+               if frame.method.NAME == "Connection.Close" and frame.method.reply_code == pika.spec.CHANNEL_ERROR], [],
+              "misuses of a channel")
+        consuming = {frame.connection for frame in self.wire.subscriptions(self.intake)}
+        equal([frame for frame in self.wire.frames("Basic.Publish")
+               if frame.method.exchange == self.reports and frame.connection in consuming], [], "reports beside the consumer")
 
     def play(self, scenario):
         with self:

@@ -1,7 +1,7 @@
 """test_contract.py LIBRARY [PART-OF-NAME...]: plays docs/reference/worker-contract.md against one library's package.
 
 Besides its own claim, each scenario checks that the worker's channel survives, that the process ends by itself, that nothing is
-declared, and that there are only the expected warnings (Scene.check_end).
+declared, that no report uses the consumer's connection, and that there are only the expected warnings (Scene.check_end).
 """
 import contextlib
 import functools
@@ -139,7 +139,7 @@ def every_job_runs_once_beside_a_daemon_without_a_consumer_priority(s):
     s.channel.basic_cancel(tag)
     s.expect_left(worker, "")
     equal(sorted(worker.bodies()), sorted(bodies), "the jobs")
-    equal({"x-harbinger-id" in (job["headers"] or {}) for job in worker.events("job")}, {False, True}, "whether they were forwarded")
+    equal({"x-harbinger-id" in (job["headers"] or {}) for job in worker.events("job")}, {False, True}, "which were forwarded")
 
 
 @_packaged
@@ -210,7 +210,7 @@ def the_worker_runs_without_a_daemon_and_joins_a_late_work_queue(s):
     s.wait_warning(worker, s.work)
     s.wait_probes(3)
     _run_from_intake(s, worker, "a")
-    assert s.wire.n_connections <= 2, f"three probes took {s.wire.n_connections} connections"
+    s.wait_one_connection()
     equal(s.wire.frames("Basic.Publish"), [], "statuses without a work queue")
     s.declare_reports()
     s.declare(s.work)
@@ -845,8 +845,6 @@ def reports_go_in_batches_on_their_own_connection_and_are_flushed_at_the_end(s):
     reports = s.wait_reports(bodies[-1])
     equal([report["id"] for report in reports], ["first", *bodies])
     assert len(s.batches) < len(reports) and all(report["ended_ago_ms"] >= 0 for report in reports), s.batches
-    publishing, = {frame.connection for frame in s.wire.frames("Basic.Publish")}
-    assert publishing != s.wire.subscriptions(s.intake)[0].connection, "the reports use the worker's connection"
 
 
 def _survive_failing_reports(s, worker, repair):
@@ -879,14 +877,49 @@ def a_refused_second_connection_stops_neither_jobs_nor_the_exit(s):
     s.declare_all()
     s.use_own_user()
     worker = s.start()
-    s.wait_status((s.intake, 1, 0, []))  # a connection that is still opening would escape the cut
+    s.wait_rest()
     s.wire.refuses_connections = True
-    s.wire.cut(first=1)
     s.forward(*"abcde")
     worker.finish("a")
     s.wait_warning(worker, s.reports)
     worker.finish(*"bcde")
     s.expect_left(worker, "")
+
+
+@_controlled
+def at_a_connection_limit_the_worker_gets_its_twin_and_drops_its_reports(s):
+    s.declare(s.intake)
+    s.declare_reports()
+    s.use_own_user()
+    s.limit_connections(1)
+    worker = s.start(twins=0)
+    s.wait_warning(worker, s.work)
+    s.declare(s.work)
+    s.forward("a")
+    worker.finish("a")
+    s.wait_warning(worker, s.reports)
+    s.forward(*"bcde")
+    worker.finish(*"bcde")
+    equal((s.wire.count_received("Connection.OpenOk"), s.wire.frames("Basic.Publish")), (1, []), "connections and reports")
+    if s.is_packaged:
+        s.limit_connections(-1)
+        _run_until_reported(s, worker)
+    s.expect_left(worker, "")
+
+
+@_packaged
+def at_a_connection_limit_an_unanswered_probe_stops_no_job(s):
+    """It does delay a clean close, because it uses the application's connection."""
+    s.declare_all()
+    s.use_own_user()
+    s.limit_connections(1)
+    s.wire.swallows_probes = True
+    worker = s.start(twins=0)
+    s.wait_probes(1)
+    _run_from_intake(s, worker, "a")
+    worker.do("sync")
+    worker.process.terminate()
+    worker.wait_exit()
 
 
 @contextlib.contextmanager
@@ -898,21 +931,52 @@ def _alarm():
         harness.evaluate("rabbit_alarm:clear_alarm({resource_limit, disk, node()}), rabbit_alarm:get_alarms(), ok.")
 
 
-@_controlled
-def an_alarm_stops_neither_jobs_nor_the_exit(s):
-    s.declare_all()
+def _drain_in_alarm(s, worker, bodies):
+    """The handler has the first job. Each of the others comes only after RabbitMQ has read an ack."""
     s.warns_of = None
-    worker = s.start(qos=1)
-    s.forward(*"abcde")
-    with _alarm():
-        worker.finish("a")
-        if s.is_packaged:
-            wait_until(lambda: s.wire.count_received("Connection.Blocked"), "the block of the reports' connection")
-        worker.finish(*"bcde")
-        worker.do("sync")
-        equal(worker.end(), 0, "the exit code")
+    worker.finish(bodies[0])
+    if s.is_packaged:
+        wait_until(lambda: s.wire.count_received("Connection.Blocked"), "the block of the reports' connection")
+    worker.finish(*bodies[1:])
+    worker.do("sync")
+    equal(worker.end(), 0, "the exit code")
     assert len(s.warnings(worker)) <= 1, worker.stderr
-    equal([harness.message_count(queue) for queue in (s.intake, s.work)], [0, 0], "the unsettled jobs")
+    wait_until(lambda: harness.message_count(s.intake) + harness.message_count(s.work) == 0, "empty queues")
+
+
+@_controlled
+def a_busy_worker_drains_a_backlog_and_exits_during_an_alarm(s):
+    s.declare_all()
+    worker, bodies = s.start(qos=1), [str(number) for number in range(20)]
+    s.run_one(worker, "first")
+    s.forward(*bodies)
+    with _alarm():
+        _drain_in_alarm(s, worker, bodies)
+
+
+@_controlled
+def a_resting_worker_drains_a_backlog_and_exits_during_an_alarm(s):
+    """No producer can publish in an alarm, so the jobs come from a consumer that gives them up."""
+    s.declare_all()
+    bodies = [str(number) for number in range(20)]
+    s.forward(*bodies)
+    holder = s.enter_context(harness.connect()).channel()
+    for _ in bodies:
+        assert holder.basic_get(s.work if s.is_packaged else s.intake)[0]
+    worker = s.start(qos=1)
+    s.wait_rest()
+    with _alarm():
+        holder.close()
+        _drain_in_alarm(s, worker, bodies)
+
+
+@_controlled
+def a_worker_that_starts_during_an_alarm_drains_the_backlog(s):
+    s.declare_all()
+    bodies = [str(number) for number in range(20)]
+    s.forward(*bodies)
+    with _alarm():
+        _drain_in_alarm(s, s.start(qos=1, twins=0), bodies)
 
 
 @_controlled
@@ -977,6 +1041,48 @@ def the_status_follows_the_worker_from_its_twin_to_its_end(s):
     equal(worker.end(), 0, "the exit code")
     s.wait_status()
     equal({status["name"] for status in s.statuses}, {name})
+
+
+@_controlled
+def an_idle_worker_has_one_connection_and_sends_nothing(s):
+    s.declare_all()
+    worker = s.start()
+    s.wait_rest()
+    equal(len(s.statuses), int(s.is_packaged), "the number of statuses at the start")
+    worker.do("sync")
+    before = s.wire.n_connections, len(s.wire.sent)
+    time.sleep(6 if s.is_packaged else 0)  # longer than the pause between two statuses
+    equal((s.wire.n_connections, len(s.wire.sent)), before, "the connections and methods so far")
+    if s.is_packaged:
+        equal(worker.end(), 0, "the exit code")
+        assert "rests" not in s.wait_status(), s.statuses
+
+
+@_packaged
+def a_trickle_of_jobs_keeps_one_connection_until_the_worker_rests_again(s):
+    s.declare_all()
+    worker = s.start()
+    s.wait_rest()
+    n_connections, began = s.wire.n_connections, time.monotonic()
+    for body in "abc":
+        s.run_one(worker, body)
+        wait_until(lambda: s.read_reports() or "rests" not in s.statuses[-1], "a status that does not rest")
+        time.sleep(1.5)
+    n_possible_rests = (time.monotonic() - began) // 10  # on a very slow machine
+    assert s.wire.n_connections <= n_connections + 1 + n_possible_rests, f"{s.wire.n_connections - n_connections} connections"
+    s.wait_rest()
+    s.run_one(worker, "d")
+
+
+@_packaged
+def a_resting_worker_sends_its_status_again_after_a_reconnect(s):
+    s.declare_all()
+    worker = s.start()
+    s.wait_rest()
+    s.statuses.clear()
+    s.wire.cut()
+    s.reconnect(worker)
+    s.wait_rest()
 
 
 @_packaged

@@ -46,6 +46,9 @@ class Wiretap:
     def ports_at_broker(self):
         return [to_broker.get_extra_info("sockname")[1] for _, to_broker in self._links]
 
+    def count_open(self):
+        return sum(not to_broker.is_closing() for _, to_broker in self._links)
+
     def frames(self, name):
         return [frame for frame in self.sent if frame.method.NAME == name]
 
