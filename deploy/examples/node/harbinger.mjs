@@ -17,6 +17,7 @@ const BATCH_SIZE = 100; // with MAX_ID_LENGTH, this keeps a batch below the daem
 const MAX_ID_LENGTH = 2048;
 const MAX_WAITING_REPORTS = 10000;
 const FLUSH_TIMEOUT_MS = 5000;
+const REST_MS = 10000; // without a job, after which the reports' connection closes
 const POLL_MS = 250;
 const ANSWER_MS = 2000; // how long the worker waits for an answer about a queue before it goes on without one
 const MAX_NAME_BYTES = 255;
@@ -56,7 +57,7 @@ export async function consume(url, queue, handle, options = {}) {
   const terminate = () => terminated.abort();
   const stop = options.signal ?? terminated.signal;
   if (!options.signal) process.on('SIGTERM', terminate);
-  const reporter = new Reporter(url, reports);
+  const reporter = new Reporter(url, reports, () => jobs.running.size > 0);
   const jobs = new Jobs(handle, concurrency, reporter, stop);
   const queues = new Queues(queue, work, options.work === undefined, jobs);
   try {
@@ -476,7 +477,7 @@ function encode(reports) {
 }
 
 /**
- * Publishes reports in batches, on its own connection.
+ * Publishes reports in batches, on its own connection, which is closed while the worker is idle.
  *
  * During a memory or disk alarm, RabbitMQ stops reading a connection that publishes. Only the reports then wait, and the acks get
  * through. Reports that cannot be sent are dropped: Harbinger learns from them, but no job depends on one.
@@ -486,15 +487,17 @@ class Reporter {
   waiting = [];
   closing = new AbortController();
   retry = new Retry();
+  busyAt = 0;
 
-  /** @param {string} url @param {string} exchange */
-  constructor(url, exchange) {
-    Object.assign(this, { url, exchange });
+  /** @param {string} url @param {string} exchange @param {() => boolean} isBusy */
+  constructor(url, exchange, isBusy) {
+    Object.assign(this, { url, exchange, isBusy });
     this.ended = this.run();
   }
 
   /** @param {Report} report */
   add(report) {
+    this.busyAt = report.ended;
     if (this.waiting.length < MAX_WAITING_REPORTS) this.waiting.push(report);
   }
 
@@ -513,10 +516,17 @@ class Reporter {
     while (!this.closing.signal.aborted) {
       await pause(delayMs, this.closing.signal);
       delayMs = await this.flush();
+      if (this.waiting.length > 0 || this.isBusy()) this.busyAt = performance.now();
+      if (this.link && performance.now() >= this.busyAt + REST_MS) await this.disconnect();
     }
     await this.flush();
+    await this.disconnect();
+  }
+
+  async disconnect() {
     await this.channel?.close(); // without a clean close, RabbitMQ may drop the last batch
     await this.link?.close();
+    this.link = undefined;
   }
 
   /** @returns {Promise<number>} The milliseconds until the next batch. */

@@ -31,6 +31,7 @@ BATCH_SIZE, MAX_ID_LENGTH = 100, 2048  # together they keep a batch below the da
 MAX_WAITING_REPORTS = 10_000
 FLUSH_TIMEOUT_S = 5.0
 MAX_STATUS_BYTES = 3400  # a message's properties must fit into the smallest frame
+REST_S = 10.0  # without a job, after which the worker sends no more statuses and closes their connection
 POLL_S = 0.25
 QUIET_S = 1.0  # how long a queue must be empty before the worker leaves it
 ANSWER_S = 2.0  # how long the worker waits for an answer about a queue before it goes on without one
@@ -513,7 +514,7 @@ def _job_runner(handle: Callable[..., object], reporter: "_Reporter", pace: _Pac
             outcome = "error"
         ended = time.monotonic()
         pace.note_job(ended - started, ended)
-        reporter.status.job = None
+        reporter.status.busy_at, reporter.status.job = ended, None
         if job_id is not None:
             reporter.add(_Report(job_id, started, ended, outcome))
         return outcome == "ok"
@@ -540,7 +541,9 @@ class _Status:
         self.job: Optional[tuple[Optional[str], object, float]] = None  # Harbinger's id, the producer's, and the start
         self.has_seen_id = False
         self.sent = ""
-        self.sent_at = -math.inf
+        self.connection: Any = None  # the worker's at the latest status; the daemon may forget a worker that loses it
+        self.sent_at = self.busy_at = -math.inf
+        self.rests = True
         self.pause_s = 1
 
     def begin(self, job_id: Optional[str], message_id: object, now: float) -> None:
@@ -561,22 +564,27 @@ class _Status:
         work = self.queues.shared or self.queues.work
         entry = {"queue": self.queues.intake.queue, "consumers": 1 + len(work.extra_tags) if work.is_open() else 0,
                  "slots": 1, "busy": int(job is not None), "running": running}
-        text = json.dumps({"name": self.name, "queues": [entry]})
+        text = json.dumps({"name": self.name, "queues": [entry], **({"rests": True} if self.rests else {})})
         return self.encode((None, None, started), now) if running and len(text) > MAX_STATUS_BYTES else text
 
     def take(self, now: float) -> Optional[str]:
-        """Returns the header to send: a change after a second, and a repetition after four."""
-        if now < self.sent_at + self.pause_s or not self.is_serving():
+        """Returns the header to send: a change after a second, and a repetition after four unless the worker rests."""
+        if now < self.sent_at + self.pause_s:
             return None
-        text = self.encode(self.job, now)
-        if text == self.sent and now < self.sent_at + 4:
+        job = self.job
+        self.rests = job is None and now >= self.busy_at + REST_S
+        if not self.is_serving():
             return None
+        text, connection = self.encode(job, now), self.queues.intake.connection
+        if (text, connection) == (self.sent, self.connection) and (self.rests or now < self.sent_at + 4):
+            return None
+        self.connection = connection
         self.sent, self.sent_at = text, now
         return text
 
 
 class _Reporter:
-    """Publishes reports in batches, from its own thread and on its own connection.
+    """Publishes reports in batches, from its own thread and on its own connection, which is closed while the worker rests.
 
     During a memory or disk alarm, RabbitMQ stops reading a connection that publishes. Only this thread then waits, and the acks
     get through. Reports that cannot be sent are dropped, the oldest first: Harbinger learns from them, but no job depends on one.
@@ -606,10 +614,24 @@ class _Reporter:
             if self.retry.is_due():
                 self.send_status(self.status.take(time.monotonic()))  # first, so that it hides no refusal of the reports
                 self.flush()
+            self.rest()
         self.flush()
-        if self.status.sent and self.channel is not None and self.channel.is_open:
+        if self.status.sent:
             self.send_status(json.dumps({"name": self.status.name, "queues": []}))
         _close(self.connection)  # without a clean close, RabbitMQ may drop the last batch
+
+    def rest(self) -> None:
+        """Disconnects once the status has said that the worker rests, or cannot be sent."""
+        status = self.status
+        is_idle = status.job is None and time.monotonic() >= status.busy_at + REST_S
+        if self.connection is not None and is_idle and (status.rests or status.pause_s > 1):
+            self.note_refusal()
+            _close(self.connection)
+            self.connection = self.channel = None
+
+    def note_refusal(self) -> None:
+        if self.channel is not None and not self.channel.is_open and self.connection.is_open:
+            self.retry.fail(f"Cannot send reports to exchange '{self.exchange}'", LookupError("it is missing or forbidden"))
 
     def flush(self) -> None:
         try:
@@ -632,7 +654,7 @@ class _Reporter:
             self.channel.basic_qos()  # a round trip, which reveals a refusal
             self.status.pause_s = 1
         except Exception:  # no failure may end this thread
-            self.channel = None
+            self.channel, self.status.sent = None, ""
             self.status.pause_s = min(max(4 * self.status.pause_s, 5), 600)
 
     def poll(self) -> None:
@@ -648,6 +670,5 @@ class _Reporter:
         if self.channel is not None and self.channel.is_open:
             self.retry, self.status.pause_s = _Retry(), 1
             return
-        if self.channel is not None:
-            self.retry.fail(f"Cannot send reports to exchange '{self.exchange}'", LookupError("it is missing or forbidden"))
+        self.note_refusal()
         self.channel = self.connection.channel()

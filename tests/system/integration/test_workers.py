@@ -345,9 +345,10 @@ def _outlives_missing_objects_and_lost_connections(command):
         wait_until(lambda: case.publish(b'{"ms": 0}', 3, WORK) or case.n_batches(), what="a report on a new connection")
         case.wait_for_consumer(QUEUE)
 
-        # Harbinger's consumer has the default priority, and gets every job for which it has room.
+        # Harbinger's consumer has a high priority, and gets every job for which it has room.
         taken = []
-        case.channel.basic_consume(QUEUE, lambda *delivery: taken.append(delivery), auto_ack=True)
+        case.channel.basic_consume(QUEUE, lambda *delivery: taken.append(delivery), auto_ack=True,
+                                   arguments={"x-priority": 1_000_000})
         for _ in range(4):
             case.publish(b'{"ms": 0}')
         wait_until(lambda: case.connection.process_data_events(0) or len(taken) == 4, what="all jobs at the higher priority")
@@ -457,6 +458,17 @@ def python_module_sends_its_status_while_idle_during_a_job_and_at_its_end():
         case.process.terminate()
         case.process.stdin.close()
         case.wait_status(lambda queues: not queues)
+
+
+def modules_close_their_second_connection_while_they_are_idle():
+    for command in _python(), _node():
+        with _Case(command) as case:
+            case.start()
+            case.run_job(WORK, 1)
+            wait_until(lambda: _n_connections() == 2, what="the worker's one connection and ours")
+            if command == _python():
+                wait_until(lambda: case.wait_status(bool) and case.statuses[-1].get("rests"), what="a status that rests")
+            case.run_job(WORK, 2)
 
 
 def python_module_has_no_heartbeats_by_default():
