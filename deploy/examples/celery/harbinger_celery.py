@@ -43,6 +43,7 @@ from celery.app.control import Control
 from celery.exceptions import WorkerShutdown
 from celery.utils.log import get_logger
 from celery.worker import state
+from celery.worker.consumer.events import Events
 
 TIMEOUT_S = float(os.environ.get("HARBINGER_RETURN_TIMEOUT", "30"))
 GRACE_S = 5.0
@@ -51,6 +52,7 @@ CALM_S = 60.0  # on the first address, after which the pause is short again
 LOGIN_TIMEOUT_S = 1.0
 POLL_S = 0.1
 ANSWER_S = 2.0  # how long the worker waits for an answer about a queue before it goes on without one
+REST_S = 10.0  # without a question, after which the connection for questions closes
 DEFAULT_PREFETCH_MULTIPLIER = 4  # Celery's
 MAX_PREFETCH_MULTIPLIER = 16
 MAX_LIMITED_S, MAX_LIMITED_TASKS = 180.0, 1000  # bounds on the extra tasks that wait in a worker for their rate limit
@@ -214,12 +216,14 @@ class _Scout:
         self.connection: Any = None
         self.answer: Optional[int] = None
         self.has_answer = self.is_missing = self.is_down = False
+        self.asked_at = 0.0
 
     def is_asking(self) -> bool:
         return self.thread is not None
 
     def length(self, c: Any, will_repeat: bool = False) -> Optional[int]:
         """Returns the number of waiting tasks, or None after a refusal and while the answer is outstanding."""
+        self.asked_at = time.monotonic()
         if self.thread is None:
             if self.is_missing:
                 return self.ask(c.connection)
@@ -247,8 +251,13 @@ class _Scout:
 
     def disconnect(self) -> None:
         connection, self.connection = self.connection, None
-        with contextlib.suppress(Exception):
-            connection.release()
+        _release(connection)
+
+    def rest(self) -> None:
+        """Closes a connection that was kept for further questions, if none has come. Its node may be dead, so a thread waits."""
+        if self.connection and time.monotonic() > self.asked_at + REST_S and not (self.thread and self.thread.is_alive()):
+            connection, self.connection = self.connection, None
+            threading.Thread(target=_release, args=(connection,), name="harbinger-scout", daemon=True).start()
 
     def ask(self, connection: Any) -> Optional[int]:
         """A refusal closes the channel, so each question has its own."""
@@ -260,6 +269,11 @@ class _Scout:
                 self.is_down = isinstance(error, amqp.exceptions.NotFound) and not _says_missing(error)
                 self.is_missing = not self.is_down
                 return None
+
+
+def _release(connection: Any) -> None:
+    with contextlib.suppress(Exception):
+        connection.release()
 
 
 class _Search:
@@ -491,6 +505,12 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
                        ", ".join(map(repr, self.pairs)))
         return False
 
+    def create(self, c: Any) -> None:
+        """This step starts too late to change the events' connection, because the first heartbeat can precede it."""
+        for step in c.steps:
+            if isinstance(step, Events):
+                step.start = functools.partial(_start_events, step.start)
+
     def start(self, c: Any) -> None:
         _defer_shutdown()
         consumer = c.task_consumer
@@ -590,6 +610,8 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
         consumer = c.task_consumer
         if self.timer is None:
             return
+        for search in self.searches.values():
+            search.scout.rest()
         intakes = [intake for intake in self.pairs if consumer.consuming_from(intake)]
         served = {intake for intake in intakes if self.follow(c, intake, self.pairs[intake])}
         if self.timer is not None and any(intake in self.sharers for intake in intakes):
@@ -700,6 +722,26 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
             self.note_refusal(work, error)
             self.stop(c)
             _end_socket(c)  # RabbitMQ has closed the channel, and with it the other consumers
+
+
+def _start_events(start: Callable[[Any], None], c: Any) -> None:
+    """Turns `confirm_publish` off on the connection for the worker's events, which carries nothing else.
+
+    RabbitMQ nacks every event while the node of the daemon's queue for them is down. Celery would retry a heartbeat for ever, in
+    its event loop.
+    """
+    def connect(*arguments: Any, **options: Any) -> Any:
+        connection = connect_as_usual(*arguments, **options)
+        connection.connection.confirm_publish = False  # it has no channel yet
+        # For kombu's reconnects. The dictionary is the application's, so it is copied.
+        connection.transport_options = {**connection.transport_options, "confirm_publish": False}
+        return connection
+
+    connect_as_usual, c.connection_for_write = c.connection_for_write, connect
+    try:
+        start(c)
+    finally:
+        c.connection_for_write = connect_as_usual
 
 
 @functools.lru_cache(maxsize=None)  # once, and not for each connection

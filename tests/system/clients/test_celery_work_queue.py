@@ -194,6 +194,57 @@ def family(self, name):
 """
 
 
+CONFIRMED = """
+app.conf.broker_transport_options = {"confirm_publish": True}
+
+@app.task(name="overfill", ignore_result=True)
+def overfill():
+    try:
+        note.apply_async(["lost"], exchange="amq.direct", routing_key="full", retry=False, ignore_result=True)
+    except Exception as error:  # newer versions of kombu wrap it
+        note(type(error.__cause__ or error).__name__)
+"""
+
+
+def nacked_events_stop_no_worker_and_its_tasks_keep_their_confirms():
+    """A full queue makes RabbitMQ nack each event, as the daemon's queue does while its node is down."""
+    for python in _pythons():
+        with Shop(SETTINGS + CONFIRMED, python) as shop, harness.connect() as connection:
+            channel = connection.channel()
+            channel.exchange_declare("celeryev", "topic", durable=True)
+            channel.queue_declare("full", exclusive=True, arguments={"x-max-length": 0, "x-overflow": "reject-publish"})
+            channel.queue_bind("full", "celeryev", "#")
+            channel.queue_bind("full", "amq.direct", "full")
+            channel.queue_declare("events", exclusive=True)
+            channel.queue_bind("events", "celeryev", "worker.heartbeat")
+            _declare(WORK)
+            shop.work(harness.AMQP, *ALONE, "--heartbeat-interval", "1")
+            wait_until(lambda: harness.ready_count(channel, "events") >= 2, what="two heartbeats")
+            shop.run("[overfill.delay().id, note.delay('after').id]")
+            _wait_for_notes(shop, ["MessageNacked plain", "after plain"])
+            for queue in "full", "events":  # RabbitMQ would delete them only some time after the connection
+                channel.queue_delete(queue)
+
+
+def _count_connections():
+    return int(harness.evaluate("length(rabbit_networking:local_connections())."))
+
+
+def an_idle_worker_has_as_many_connections_as_plain_celery():
+    """While a task waits for its ETA beside a quorum queue, the module asks for the work queue's length on another connection."""
+    with Shop() as shop:
+        shop.work(harness.AMQP)
+        n_plain = _count_connections()
+    with Shop(SETTINGS + "app.conf.task_queues = [kombu.Queue('celery', queue_arguments={'x-queue-type': 'quorum'})]\n") as shop:
+        _declare(WORK, QUORUM)
+        shop.work(harness.AMQP)
+        _wait_for_consumers({WORK: 1})
+        wait_until(lambda: _count_connections() == n_plain, what=f"{n_plain} connections")
+        shop.run("note.apply_async(['later'], countdown=4, ignore_result=True).id")
+        _wait_for_notes(shop, ["later plain"])
+        wait_until(lambda: _count_connections() == n_plain, what=f"{n_plain} connections again")
+
+
 def children_and_retries_inherit_the_producers_priority():
     """In the work queue, priority 2 becomes 7. The last retry asks for that very number."""
     for python in _pythons():
