@@ -9,7 +9,7 @@ const { ignore } = require('./warnings.js');
 
 const CONNECT_TIMEOUT_MS = 3000;
 const RECONNECT_DELAY_MS = 10000;
-const LINGER_MS = 50; // a probe hands the connection on to the first status
+const LINGER_MS = 1; // a probe hands the connection on to the first status
 
 /** Emits 'blocked' when RabbitMQ stops reading the connection because of an alarm. */
 class Link extends EventEmitter {

@@ -17,6 +17,7 @@ const BATCH_SIZE = 100;
 const MAX_BUFFERED = 10000;
 const FIRST_RETRY_MS = 5000;
 const LAST_RETRY_MS = 60000;
+const FIRST_STATUS_MS = 20; // a waiting job arrives meanwhile, and a starting fleet has few second connections at once
 const STATUS_INTERVAL_MS = 1000;
 const STATUS_EXPIRATION_MS = 5000;
 
@@ -60,7 +61,7 @@ class Reporter {
   watch(source) {
     this.#sources.add(source);
     this.#status.renew();
-    this.#statusTimer ??= setTimeout(() => this.#tick(), BATCH_DELAY_MS).unref();
+    this.#statusTimer ??= setTimeout(() => this.#tick(), FIRST_STATUS_MS).unref();
     this.#prepare();
   }
 
