@@ -30,11 +30,11 @@ struct event_inbox {
     char exchange[256];
     struct inbox inbox;
     struct audience audience;
-    struct multimap by_worker; /* struct listener */
+    struct multimap by_worker;     /* struct listener */
     struct event_reader **readers; /* of the message that is being read */
     size_t n_readers, readers_cap;
-    bool is_wanted;            /* since the latest attempt began */
-    bool has_tasks;            /* it asks for their events */
+    bool is_wanted; /* since the latest attempt began */
+    bool has_tasks; /* it asks for their events */
     char problem[320];
 };
 

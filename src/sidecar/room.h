@@ -69,6 +69,8 @@ void work_room_refused_another(struct work_room *r);
 uint64_t work_room_limit(const struct work_room *r);
 /* The published jobs that the latest depth may not include. */
 uint64_t work_room_unseen(const struct work_room *r);
+/* When RabbitMQ last answered. */
+mono_t work_room_counted_at(const struct work_room *r);
 /* As queue_depth_value. */
 bool work_room_depth(const struct work_room *r, struct queue_depth_value *out);
 

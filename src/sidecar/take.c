@@ -17,7 +17,10 @@ static bool waits_for_batch(struct sidecar *s, const struct delivery *d, mono_t 
         return false;
     struct batch_facts f = {.published_at = s->published_at,
                             .backlog = depth.waiting,
+                            .counted_at = work_room_counted_at(s->room),
                             .n_waiting = 1 + intake_stats(s->queue.intake)->waiting};
+    if (batch_wants_count(&f, now))
+        (void)work_room_ask(s->room, false);
     mono_t due_at = batch_due_at(&f, now);
     if (due_at == now || intake_view(s->queue.intake).is_full)
         return false;

@@ -7,8 +7,14 @@
  * at once, and later arrivals cannot prolong the wait of the first. */
 mono_t batch_due_at(const struct batch_facts *f, mono_t now)
 {
-    if (f->backlog < BATCH_BACKLOG || f->n_waiting >= BATCH_JOBS ||
-        now - f->published_at < SAME_BATCH)
+    if (f->backlog < BATCH_BACKLOG || now - f->counted_at >= BATCH_TRUST ||
+        f->n_waiting >= BATCH_JOBS || now - f->published_at < SAME_BATCH)
         return now;
     return mono_max(now, f->published_at + BATCH_EVERY);
+}
+
+bool batch_wants_count(const struct batch_facts *f, mono_t now)
+{
+    return f->backlog >= BATCH_BACKLOG && now - f->published_at < BATCH_EVERY &&
+           now - f->counted_at >= BATCH_TRUST - 2 * BATCH_EVERY;
 }

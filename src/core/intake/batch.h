@@ -16,6 +16,8 @@
 #include <stdint.h>
 
 #define BATCH_EVERY (25 * MONO_MS)
+/* Fast workers end a backlog within moments, so an older count delays no job. */
+#define BATCH_TRUST (200 * MONO_MS)
 
 enum {
     BATCH_BACKLOG = 64, /* so many jobs in the work queue keep its workers busy meanwhile */
@@ -25,10 +27,14 @@ enum {
 struct batch_facts {
     mono_t published_at; /* of the latest job */
     uint32_t backlog;    /* the ready jobs of the work queue; 0 if that is not known */
+    mono_t counted_at;   /* of the backlog */
     size_t n_waiting;    /* this job and those behind it */
 };
 
 /* Returns the time at which the job is published. That is `now`, or at most BATCH_EVERY later. */
 mono_t batch_due_at(const struct batch_facts *f, mono_t now);
+
+/* Whether the backlog should be counted again, so that jobs go on waiting for each other while it lasts. */
+bool batch_wants_count(const struct batch_facts *f, mono_t now);
 
 #endif
