@@ -37,7 +37,7 @@ int confirms_init(struct confirms *c, uint32_t max_open, uint64_t max_bytes)
     while (n_buckets < max_open)
         n_buckets *= 2;
     *c = (struct confirms){
-        .slots = calloc(max_open, sizeof *c->slots),
+        .slots = malloc(max_open * sizeof *c->slots),
         .buckets = calloc(n_buckets, sizeof *c->buckets),
         .mask = n_buckets - 1,
         .max_open = max_open,
@@ -63,13 +63,12 @@ void confirms_reset(struct confirms *c)
     c->next = 1;
     c->answered = 0;
     c->n_open = 0;
+    c->n_used = 0;
     c->open_bytes = 0;
     list_init(&c->open);
     list_init(&c->free);
     for (uint32_t i = 0; i <= c->mask; i++)
         list_init(&c->buckets[i]);
-    for (uint32_t i = 0; i < c->max_open; i++)
-        list_push_back(&c->free, &c->slots[i].order);
 }
 
 bool confirms_has_room(const struct confirms *c, uint64_t bytes)
@@ -80,12 +79,20 @@ bool confirms_has_room(const struct confirms *c, uint64_t bytes)
            bytes <= c->max_bytes - c->open_bytes;
 }
 
+static struct confirm *free_slot(struct confirms *c)
+{
+    if (c->n_used == c->n_open)
+        return &c->slots[c->n_used++];
+    struct confirm *s = LIST_ENTRY(c->free.next, struct confirm, order);
+    list_remove(&s->order);
+    return s;
+}
+
 int confirms_add(struct confirms *c, const struct confirm *what)
 {
     if (!confirms_has_room(c, what->bytes))
         return CONFIRMS_FULL;
-    struct confirm *s = LIST_ENTRY(c->free.next, struct confirm, order);
-    list_remove(&s->order);
+    struct confirm *s = free_slot(c);
     *s = *what;
     s->tag = c->next++;
     list_push_back(&c->open, &s->order);

@@ -28,8 +28,9 @@ struct confirm {
 };
 
 struct confirms {
-    struct confirm *slots;  /* max_open of them, each in one of these lists: */
+    struct confirm *slots;  /* max_open of them; the first n_used are in one of these lists: */
     struct list open, free; /* the oldest first */
+    uint32_t n_used;        /* the rest is untouched, so that a quiet queue costs little memory */
     struct list *buckets;   /* the open ones by tag */
     uint32_t mask;          /* of the buckets */
     uint32_t max_open;
