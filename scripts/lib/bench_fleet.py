@@ -5,7 +5,9 @@ queue with a prefetch of 1, and has Harbinger's package behind the sidecar. The 
 writes, in predictive mode. The variants run one after the other, so that each has RabbitMQ to itself.
 
 The idle figures are taken once the workers have had nothing to do for a while. A busy round then publishes persistent jobs of 256
-bytes to all queues in turn, with at most 1,000 unfinished. A result is the median of the rounds.
+bytes to all queues in turn. Each takes half a second, and two are unfinished for each worker, so a queue has the same load in both
+fleets. A flood has empty jobs, 1,000 of them unfinished: there the small fleet's queues are deeper, and RabbitMQ handles their jobs
+in larger batches. A result is the median of the rounds.
 """
 import contextlib
 import dataclasses
@@ -17,7 +19,7 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Iterator
-from typing import Any, TextIO
+from typing import Any, NamedTuple, TextIO
 
 from measure import broker_pid, cpu_us, rabbitmq_use, say  # first: it finds what the tests share
 import harness
@@ -37,11 +39,19 @@ class Plan:
     sizes: tuple[tuple[int, int], ...] = ((20, 50), (200, 500))  # queues and workers
     settle_s: float = 25
     idle_s: float = 40
-    jobs: int = 20000  # in a round
+    job_ms: int = 500
+    jobs_per_worker: int = 24  # in a busy round
+    flood: int = 20000  # jobs
     rounds: int = 3
 
 
-QUICK = Plan(sizes=((2, 3), (4, 6)), settle_s=0.1, idle_s=0.2, jobs=200, rounds=1)
+class Load(NamedTuple):
+    jobs: int
+    window: int
+    job_ms: int
+
+
+QUICK = Plan(sizes=((2, 3), (4, 6)), settle_s=0.1, idle_s=0.2, job_ms=10, jobs_per_worker=10, flood=200, rounds=1)
 
 TITLES = {
     "idle_cpu_percent": "RabbitMQ's CPU while idle, % of a core",
@@ -50,6 +60,8 @@ TITLES = {
     "mib": "RabbitMQ's memory while idle, MiB",
     "us_per_job": "RabbitMQ's CPU for each job, us",
     "jobs_per_s": "jobs/s",
+    "flood_us_per_job": "in a flood: RabbitMQ's CPU for each job, us",
+    "flood_jobs_per_s": "in a flood: jobs/s",
     "daemon_mib": "daemon's memory while idle, MiB",
     "daemon_idle_cpu_percent": "daemon's CPU while idle, % of a core",
     "daemon_us_per_job": "daemon's CPU for each job, us",
@@ -120,17 +132,16 @@ def measure_idle(plan: Plan, daemon: harness.Daemon | None) -> Figures:
     return {**figures, **rabbitmq_use(), **({"daemon_mib": daemon.memory_kib() / 1024} if daemon else {})}
 
 
-def run_round(plan: Plan, workers: "subprocess.Popen[str]", daemon: harness.Daemon | None) -> Figures:
+def run_round(load: Load, workers: "subprocess.Popen[str]", daemon: harness.Daemon | None) -> Figures:
     pids = {"us_per_job": broker_pid(), **({"daemon_us_per_job": daemon.process.pid} if daemon else {})}
     before = {name: cpu_us(pid) for name, pid in pids.items()}
-    print(plan.jobs, WINDOW, file=workers.stdin, flush=True)
+    print(*load, file=workers.stdin, flush=True)
     seconds = float(answer(workers))
     time.sleep(REPORTS_S)
-    return {"jobs_per_s": plan.jobs / seconds, **{name: (cpu_us(pid) - before[name]) / plan.jobs for name, pid in pids.items()}}
+    return {"jobs_per_s": load.jobs / seconds, **{name: (cpu_us(pid) - before[name]) / load.jobs for name, pid in pids.items()}}
 
 
 def measure(plan: Plan, variant: str, queues: int, n_workers: int) -> Figures:
-    """The first round only warms up."""
     say(f"{variant}: {queues} queues and {n_workers} workers")
     names = [f"{PREFIX}{number}" for number in range(queues)]
     with declared(names), contextlib.ExitStack() as stack:
@@ -139,10 +150,13 @@ def measure(plan: Plan, variant: str, queues: int, n_workers: int) -> Figures:
         if daemon:
             wait_for_all(daemon, "harbinger_work_consumers", n_workers)
         figures = measure_idle(plan, daemon)
-        rounds = [run_round(plan, workers, daemon) for _ in range(1 + plan.rounds)][1:]
+        flood, busy = Load(plan.flood, WINDOW, 0), Load(plan.jobs_per_worker * n_workers, 2 * n_workers, plan.job_ms)
+        run_round(flood, workers, daemon)  # only warms up
+        rounds = [{f"flood_{name}": value for name, value in run_round(flood, workers, daemon).items()}
+                  | run_round(busy, workers, daemon) for _ in range(plan.rounds)]
         if daemon:  # jobs that went straight to the workers would cost less
             published = sum(value for name, value in daemon.metrics().items() if name.startswith("harbinger_work_published_total"))
-            figures["forwarded_share"] = published / (plan.jobs * (1 + plan.rounds))
+            figures["forwarded_share"] = published / (flood.jobs + (flood.jobs + busy.jobs) * plan.rounds)
     return figures | {name: statistics.median(one[name] for one in rounds) for name in rounds[0]}
 
 
@@ -160,10 +174,10 @@ def targets(small: dict[str, Figures], large: dict[str, Figures]) -> list[dict[s
 def run(plan: Plan, out: TextIO) -> dict[str, Any]:
     measured = {size: {variant: measure(plan, variant, *size) for variant in (PLAIN, SIDECAR)} for size in plan.sizes}
     columns = [figures for by_variant in measured.values() for figures in by_variant.values()]
-    print(f"\n{'queues/workers':<44}" + "".join(f"{f'{queues}/{workers}':>20}" for queues, workers in plan.sizes), file=out)
-    print(" " * 44 + f"{PLAIN:>10}{SIDECAR:>10}" * len(plan.sizes), file=out)
+    print(f"\n{'queues/workers':<46}" + "".join(f"{f'{queues}/{workers}':>20}" for queues, workers in plan.sizes), file=out)
+    print(" " * 46 + f"{PLAIN:>10}{SIDECAR:>10}" * len(plan.sizes), file=out)
     for name, title in TITLES.items():
-        print(f"  {title:<42}" + "".join(f"{one[name]:>10,.1f}" if name in one else " " * 10 for one in columns), file=out)
+        print(f"  {title:<44}" + "".join(f"{one[name]:>10,.1f}" if name in one else " " * 10 for one in columns), file=out)
     return {"plan": dataclasses.asdict(plan),
             "queues": {queues: {variant: {name: round(value, 2) for name, value in figures.items()}
                                 for variant, figures in by_variant.items()} for (queues, _), by_variant in measured.items()},

@@ -1,8 +1,8 @@
 // The workers and the producer of bench_fleet.py:  node bench_fleet_workers.js URI PREFIX QUEUES WORKERS
 //
-// Each worker has a connection of its own, consumes one of the queues PREFIX0, PREFIX1, ... with a prefetch of 1, and acks at once.
-// The program prints a line when all of them consume. For each line "COUNT WINDOW" on its input, it then publishes COUNT jobs to
-// the queues in turn, with at most WINDOW of them unfinished, and prints the seconds that they took.
+// Each worker has a connection of its own, and consumes one of the queues PREFIX0, PREFIX1, ... with a prefetch of 1.
+// The program prints a line when all of them consume. For each line "COUNT WINDOW MS" on its input, it then publishes COUNT jobs of
+// MS milliseconds to the queues in turn, with at most WINDOW of them unfinished, and prints the seconds that they took.
 'use strict';
 const readline = require('node:readline');
 const amqp = require('amqplib');
@@ -10,14 +10,18 @@ const amqp = require('amqplib');
 const [uri, prefix] = process.argv.slice(2);
 const [queues, workers] = process.argv.slice(4).map(Number);
 const body = Buffer.alloc(256, 'x');
-let onDone = () => {};
+let onDone = () => {}, jobMs = 0;
 
 async function startWorker(queue) {
   const channel = await (await amqp.connect(uri, { noDelay: true })).createChannel();
   await channel.prefetch(1);
   await channel.consume(queue, (message) => {
-    channel.ack(message);
-    onDone();
+    const finish = () => {
+      channel.ack(message);
+      onDone();
+    };
+    if (jobMs > 0) setTimeout(finish, jobMs);
+    else finish();
   });
 }
 
@@ -38,7 +42,8 @@ async function main() {
   const channel = await (await amqp.connect(uri, { noDelay: true })).createChannel();
   console.log('ready');
   for await (const line of readline.createInterface({ input: process.stdin })) {
-    const [count, window] = line.split(' ').map(Number);
+    const [count, window, ms] = line.split(' ').map(Number);
+    jobMs = ms;
     const started = performance.now();
     await run(channel, count, window);
     console.log((performance.now() - started) / 1000);
