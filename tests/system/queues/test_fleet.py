@@ -53,7 +53,7 @@ def _wait_learned(site, queue, count):
 
 
 def _workers(site, queue):
-    return sorted(worker["name"] for worker in json.loads(site.ask("/jobs", queue)[1])["workers"])
+    return sorted(worker["name"] for worker in json.loads(site.ask("/jobs", queue)[1])["queues"][0]["workers"])
 
 
 def _consume(site, *queues):
