@@ -8,6 +8,7 @@
 #include "core/pipeline/id.h"
 #include "core/pipeline/pipeline.h"
 #include "fuzz/target.h"
+#include "lib/report_body.h"
 #include "lib/report_oracle.h"
 
 #include <stdlib.h>

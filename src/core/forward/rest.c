@@ -9,7 +9,7 @@
 
 #include <string.h>
 
-#define RESTS_AFTER    (5 * MONO_S)
+#define RESTS_AFTER     (5 * MONO_S)
 #define PAUSE_PER_QUEUE (100 * MONO_MS)
 
 /* Without a subscription only a count shows a new job, for which an autoscaler may be waiting. */
@@ -30,8 +30,8 @@ static bool is_empty(const struct forward_facts *f)
 /* A queue that ends with its workers must notice their end, and one whose jobs cannot wait must not make them. */
 static bool may_rest(const struct forward_facts *f, const struct forward_decision *d)
 {
-    return is_empty(f) && !f->intake.auto_delete && !d->is_sparing && !d->recounts && !d->restores &&
-           !forward_is_fault(d->obstacle) && d->obstacle != FORWARD_UNCOUNTED;
+    return is_empty(f) && !f->intake.auto_delete && !d->is_sparing && !d->recounts &&
+           !d->restores && !forward_is_fault(d->obstacle) && d->obstacle != FORWARD_UNCOUNTED;
 }
 
 static bool is_about_to_stop(const struct forward_consumers *c, const struct forward_facts *f)
@@ -47,7 +47,8 @@ void forward_decide_rest(struct forward *state, const struct forward_facts *f, m
     if (!may_rest(f, d) || memcmp(&census, &r->census, sizeof census) != 0)
         r->active_at = now;
     r->census = census;
-    mono_t pause = f->n_queues * PAUSE_PER_QUEUE / (f->intake.is_subscribed ? 1 : MORE_OFTEN_UNSUBSCRIBED);
+    mono_t pause =
+        f->n_queues * PAUSE_PER_QUEUE / (f->intake.is_subscribed ? 1 : MORE_OFTEN_UNSUBSCRIBED);
     d->rests_for = pause > MONO_S && now - r->active_at >= RESTS_AFTER ? pause : 0;
     if (d->rests_for > 0)
         r->is_stale = true;

@@ -20,9 +20,10 @@ struct listener {
 };
 
 struct audience {
-    struct list all;          /* struct listener */
-    struct multimap by_name;  /* of the intake and of the work queue */
-    struct seen *rosters; /* a worker's name together with those of its queues; NULL until it is needed */
+    struct list all;         /* struct listener */
+    struct multimap by_name; /* of the intake and of the work queue */
+    struct seen
+        *rosters; /* a worker's name together with those of its queues; NULL until it is needed */
     uint64_t round;
 };
 

@@ -232,9 +232,7 @@ void pipeline_choose_level(const struct pipeline *pl, const struct hb_prediction
  * negative if there is no estimate or the mode is not predictive. The call has no side effects. */
 double pipeline_estimate(struct pipeline *pl, struct hb_key key, struct hb_key parent);
 
-/* pipeline_report_body learns from a JSON body, which is one report or a list of reports.
- * pipeline_report learns from one parsed report, and counts NULL as a malformed one. */
-void pipeline_report_body(struct pipeline *pl, const char *body, size_t n, mono_t now);
+/* Learns from one parsed report, and counts NULL as a malformed one. */
 void pipeline_report(struct pipeline *pl, const struct report *report, mono_t now);
 
 /* Learns the duration of an acknowledged attempt, and scores its prediction. A duration above

@@ -361,23 +361,6 @@ void pipeline_censor(struct pipeline *pl, struct hb_key key, struct hb_key paren
         pl->stats.overrun++;
 }
 
-struct report_call {
-    struct pipeline *pipeline;
-    mono_t now;
-};
-
-static void report_element(void *ctx, const struct report *r)
-{
-    const struct report_call *call = ctx;
-    pipeline_report(call->pipeline, r, call->now);
-}
-
-void pipeline_report_body(struct pipeline *pl, const char *body, size_t n, mono_t now)
-{
-    struct report_call call = {pl, now};
-    report_parse(body, n, report_element, &call);
-}
-
 const char *pipeline_report_result_name(enum pipeline_report_result r)
 {
     static const char *const names[] = {

@@ -96,7 +96,8 @@ static void on_closed(void *ctx, const struct loss *why)
     char reason[320];
     bool was_refused = in->state == REPORT_INBOX_REFUSED;
     if (why->kind == LOSS_CHANNEL)
-        set_state(in, why->code == AMQP_NOT_FOUND ? REPORT_INBOX_NO_EXCHANGE : REPORT_INBOX_REFUSED);
+        set_state(in,
+                  why->code == AMQP_NOT_FOUND ? REPORT_INBOX_NO_EXCHANGE : REPORT_INBOX_REFUSED);
     else if (!was_refused)
         set_state(in, REPORT_INBOX_CLOSED);
     if (was_refused || in->state != REPORT_INBOX_REFUSED)

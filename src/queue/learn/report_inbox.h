@@ -41,7 +41,8 @@ struct report_reader {
     struct report_inbox *inbox; /* NULL unless it has joined */
     struct listener listener;
     uint64_t latest_message;
-    uint64_t n_accounted; /* of the inbox's reports: those before it joined, and those that it got */
+    uint64_t
+        n_accounted; /* of the inbox's reports: those before it joined, and those that it got */
 };
 
 /* The exchange must exist. Returns 0 or ERR_NOMEM. */

@@ -48,7 +48,8 @@ START_TEST(a_report_goes_to_the_queue_that_it_or_its_id_names)
     begin();
     id_print(&(struct id){id_instance_for(7, text_of("media")), 1, 0, ID_NO_ESTIMATE}, id);
     ck_assert_uint_eq(of_report(&(struct report){.id = text_of(id)}), MEDIA);
-    ck_assert_uint_eq(of_report(&(struct report){.id = text_of(id), .queue = text_of("orders")}), ORDERS);
+    ck_assert_uint_eq(of_report(&(struct report){.id = text_of(id), .queue = text_of("orders")}),
+                      ORDERS);
     ck_assert_uint_eq(of_report(&(struct report){.queue = text_of("elsewhere")}), 0);
     ck_assert_uint_eq(of_report(&(struct report){.key = text_of("k")}), ALL);
     ck_assert_uint_eq(of_report(NULL), ALL);
@@ -61,7 +62,8 @@ END_TEST
 
 START_TEST(a_status_goes_to_all_only_when_its_worker_may_have_left_a_queue)
 {
-    static const char both[] = "{\"queue\":\"mail\"},{\"queue\":\"work.mail\"},{\"queue\":\"work.media\"}";
+    static const char both[] =
+        "{\"queue\":\"mail\"},{\"queue\":\"work.mail\"},{\"queue\":\"work.media\"}";
     static const char one[] = "{\"queue\":\"mail\"}";
     begin();
     ck_assert_uint_eq(of_status("w", both), ALL);
@@ -79,6 +81,7 @@ END_TEST
 Suite *suite(void)
 {
     const TTest *const tests[] = {a_report_goes_to_the_queue_that_it_or_its_id_names,
-                                  a_status_goes_to_all_only_when_its_worker_may_have_left_a_queue, NULL};
+                                  a_status_goes_to_all_only_when_its_worker_may_have_left_a_queue,
+                                  NULL};
     return suite_of("audience", tests);
 }

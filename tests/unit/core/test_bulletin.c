@@ -1,6 +1,7 @@
 #include "core/replica/bulletin.h"
 
 #include "core/predict/snapshot.h"
+#include "lib/report_body.h"
 #include "lib/testmain.h"
 
 #include <math.h>

@@ -1,6 +1,7 @@
 #include "core/pipeline/pipeline.h"
 
 #include "core/pipeline/id.h"
+#include "lib/report_body.h"
 #include "lib/testmain.h"
 
 #include <stdio.h>

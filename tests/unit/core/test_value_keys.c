@@ -6,6 +6,7 @@
 #include "core/broker/owner.h"
 #include "core/pipeline/saved.h"
 #include "core/pipeline/scheduler.h"
+#include "lib/report_body.h"
 #include "lib/testmain.h"
 
 #include <stdio.h>
