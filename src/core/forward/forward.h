@@ -204,12 +204,13 @@ struct forward_deliveries {
 
 struct forward_census {
     uint32_t of_intake, of_work_queue, of_replicas, listed;
+    uint32_t drops_jobs;
 };
 
 struct forward_rest {
     struct forward_census census; /* at the previous step */
     mono_t active_at;             /* the latest job, or change of the consumers */
-    bool is_stale;                /* no count has followed the rest */
+    mono_t awaits_until;          /* 0 once a count has followed the rest */
 };
 
 /* Only core/forward changes the fields. */

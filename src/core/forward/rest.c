@@ -11,6 +11,8 @@
 
 #define RESTS_AFTER     (5 * MONO_S)
 #define PAUSE_PER_QUEUE (100 * MONO_MS)
+/* A work queue whose node is down answers no count. Only a refused job shows that, so one must be published. */
+#define AWAITS_AT_MOST (3 * MONO_S)
 
 /* Without a subscription only a count shows a new job, for which an autoscaler may be waiting. */
 enum { MORE_OFTEN_UNSUBSCRIBED = 4 };
@@ -18,7 +20,7 @@ enum { MORE_OFTEN_UNSUBSCRIBED = 4 };
 static struct forward_census census_of(const struct forward_facts *f)
 {
     return (struct forward_census){f->intake.consumers, f->work.consumers, f->replicas.consumers,
-                                   f->n_listed_workers};
+                                   f->n_listed_workers, f->work.drops_jobs};
 }
 
 static bool is_empty(const struct forward_facts *f)
@@ -44,15 +46,16 @@ void forward_decide_rest(struct forward *state, const struct forward_facts *f, m
 {
     struct forward_rest *r = &state->rest;
     struct forward_census census = census_of(f);
-    if (!may_rest(f, d) || memcmp(&census, &r->census, sizeof census) != 0)
+    if (!may_rest(f, d) || state->consumers.differs_since != 0 ||
+        memcmp(&census, &r->census, sizeof census) != 0)
         r->active_at = now;
     r->census = census;
     mono_t pause =
         f->n_queues * PAUSE_PER_QUEUE / (f->intake.is_subscribed ? 1 : MORE_OFTEN_UNSUBSCRIBED);
     d->rests_for = pause > MONO_S && now - r->active_at >= RESTS_AFTER ? pause : 0;
     if (d->rests_for > 0)
-        r->is_stale = true;
+        r->awaits_until = now + AWAITS_AT_MOST;
     else if (f->has_new_count && !is_about_to_stop(&state->consumers, f))
-        r->is_stale = false;
-    d->awaits_count = r->is_stale;
+        r->awaits_until = 0;
+    d->awaits_count = now < r->awaits_until;
 }

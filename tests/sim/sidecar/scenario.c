@@ -17,6 +17,8 @@ enum { MOST_IN_FLEET = MAX_WORKERS / 2 };
 
 /* The verdict on health looks back over many minutes. The number is a prime, so that every story gets long runs. */
 enum { LONG_RUN_EVERY = 23 };
+/* In one seed of so many, the daemons serve so many queues that this one rests without jobs. */
+enum { FLEET_EVERY = 7, QUEUES_IN_FLEET = 200 };
 #define LONG_RUN (1200 * MONO_S)
 
 /* The workers of one deployment. The next deployment gets the other half of the numbers. */
@@ -532,6 +534,7 @@ void scenario_make(struct world *w, uint64_t seed)
     rules_plan(w);
     struct site *site = w->site;
     site->lasts_until = seed % LONG_RUN_EVERY == 0 ? LONG_RUN : 0;
+    site->n_queues = seed % FLEET_EVERY == 0 ? QUEUES_IN_FLEET : 1;
     TRACE(w,
           "STORY %s: replicas=%u unheard=%d wait_for_workers=%d quorum=%d,%d max_length=%u,%u "
           "window=%u bytes=%u prefetch=%u jobs=%u usual=%dms",
