@@ -197,6 +197,10 @@ static double tolerance(struct world *w, mono_t job)
 void check_copy(struct world *w, struct task *t)
 {
     bool is_at_limit = t->is_worn && t->most_returns == w->rabbit.delivery_limit;
+    const struct rabbit *q = &w->rabbit;
+    if (q->overflow == REJECT_PUBLISH_DLX && shows_limits(q) && q->n_ready >= q->max_length)
+        world_fail(w, INVARIANT_ONCE, "a copy of job %d is dead-lettered at a visible limit",
+                   NUMBER(w, tasks, t));
     t->was_copied = true;
     t->n_worn_copies += t->is_worn;
     t->n_forgotten += t->is_worn ? 1 + (is_at_limit ? t->most_returns : 3) : 0;
@@ -291,7 +295,7 @@ static void compare_losses(struct world *w, const struct world *plain)
  *   dropped them.
  * - Up to a window of identical jobs runs again if a partition has taken them back.
  * - The copy of a job that may have no delivery left has a new count, so a poison job gets its earlier runs again.
- * - A length limit that a daemon cannot see may dead-letter the first copies that it refuses.
+ * - A length limit that a daemon cannot see may dead-letter the first copies that it refuses. A visible one may not.
  *
  * These bounds rest on the daemon's noticing a fault in time, and on its acks' arriving until then. A second fault can prevent
  * either: a frozen daemon misses a partition, and a silent queue holds up the acks that a crash then loses. What remains is that

@@ -152,7 +152,7 @@ static void give_up_without_workers(struct hold_facts *f)
 const struct plant plants[] = {
     {"copies-change-the-route", INVARIANT_INTACT, 1, .in_order = copy_all},
     {"copies-push-new-jobs-out", INVARIANT_NEWEST, 147, .in_order = copy_all},
-    {"copies-are-dead-lettered", INVARIANT_ONCE, 11416, .in_order = copy_all},
+    {"copies-are-dead-lettered", INVARIANT_ONCE, 1605, .in_order = copy_all},
     {"copies-join-the-tail", INVARIANT_PROMPT, 8, .in_order = copy_all},
     {"worn-copies-join-the-tail", INVARIANT_PROMPT, 370, .in_queue = take_all_for_worn},
     {"ack-without-confirm", INVARIANT_KEPT, 89, .in_order = copy_all, .ignores_refusals = true},
