@@ -121,7 +121,8 @@ static int declare_queue(struct inbox *in)
     bool has_locator = server_version_at_least(link_server_version(in->o.link), 4, 0);
     (void)snprintf(in->queue, sizeof in->queue, "%s.%016" PRIx64, in->o.prefix, random_seed());
     amqp_table_entry_t arguments[] = {
-        number_argument("x-max-length", QUEUE_MAX_MESSAGES),
+        number_argument("x-max-length", in->o.max_queue_messages > 0 ? in->o.max_queue_messages
+                                                                     : QUEUE_MAX_MESSAGES),
         number_argument("x-max-length-bytes", in->o.max_queue_bytes),
         number_argument("x-expires", QUEUE_EXPIRES_MS),
         text_argument("x-queue-type", "classic"),

@@ -27,6 +27,7 @@ struct inbox_options {
     uint16_t prefetch;
     uint64_t max_message_bytes; /* a larger message comes without its body */
     int32_t max_queue_bytes;
+    int32_t max_queue_messages; /* 0 for 10,000 */
     mono_t retry_min_for;
 
     void (*on_message)(void *ctx, const struct message *m);

@@ -11,7 +11,7 @@
 #include <string.h>
 
 /* The prefetch bounds the work of one turn, so a flood of reports cannot starve the intakes. */
-enum { PREFETCH = 100, QUEUE_MAX_BYTES = 32 << 20 };
+enum { PREFETCH = 100, QUEUE_MAX_BYTES = 32 << 20, QUEUE_MAX_MESSAGES = 100000 };
 
 #define RETRY_MIN (1 * MONO_S)
 
@@ -157,6 +157,7 @@ static struct report_inbox *create(struct report_inboxes *all, const char *excha
                                                    .prefetch = PREFETCH,
                                                    .max_message_bytes = REPORT_MAX_BYTES,
                                                    .max_queue_bytes = QUEUE_MAX_BYTES,
+                                                   .max_queue_messages = QUEUE_MAX_MESSAGES,
                                                    .retry_min_for = RETRY_MIN,
                                                    .on_message = on_message,
                                                    .on_open = on_open,
