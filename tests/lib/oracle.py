@@ -209,6 +209,17 @@ def queue_ready(queue):
         return harness.ready_count(connection.channel(), queue)
 
 
+def reports_inbox():
+    """The name of the queue through which the only daemon gets the reports."""
+    names = []
+
+    def has_one():  # that of an earlier daemon may be on its way out
+        names[:] = [name for name in harness.ctl("list_queues", "name").split() if name.startswith(f"{REPORTS}.inbox.")]
+        return len(names) == 1
+    harness.wait_until(has_one, what=lambda: f"one inbox instead of {names}")
+    return names[0]
+
+
 def unsettled(queue=INTAKE):
     """Messages of the intake, with those that were delivered and not acked: they may still be on the wire."""
     count = harness.message_count(queue)

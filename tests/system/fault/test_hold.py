@@ -363,12 +363,11 @@ def garbage_among_the_reports_stops_no_worker():
             wait_handled(daemon)
             workers.stop()
             judge([producer], workers)
-        wait_until(lambda: queue_ready(REPORTS) == 0, 60, "all reports read")
 
         def counted():
             reports = daemon.status()["reports"]
             return sum(reports[name] for name in ("malformed", "negative", "too_long", "learned")) == 30000
-        wait_until(counted, 30, lambda: f"all counted: {daemon.status()['reports']}")
+        wait_until(counted, 90, lambda: f"all counted: {daemon.status()['reports']}")
         equal(daemon.status()["predictor"]["learned"], 11000, "learned: by reports and by workers")
 
 

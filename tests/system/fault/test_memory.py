@@ -7,6 +7,7 @@ import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
+import oracle  # noqa: E402
 import pika  # noqa: E402
 import workers  # noqa: E402
 from harness import Daemon, equal, wait_until  # noqa: E402
@@ -31,9 +32,11 @@ def _fill_tables(daemon):
                       for n in range(start, start + 1000))
             channel.basic_publish(REPORTS, "", f"[{','.join(events)}]".encode(), pika.BasicProperties())
 
+    inbox = oracle.reports_inbox()
+
     def full():
         reports = daemon.status()["reports"]
-        return reports["remembered_ids"] == IDS and queue_ready(REPORTS) == 0
+        return reports["remembered_ids"] == IDS and queue_ready(inbox) == 0
     wait_until(full, 120, lambda: f"{IDS} remembered: {daemon.status()['reports']}")
     equal(daemon.status()["predictor"]["keys"], MAX_KEYS, "keys")
 
@@ -74,7 +77,8 @@ def memory_is_flat_when_the_tables_are_full():
         _pass_through(daemon, WARM_UP)
         samples, started = [daemon.memory_kib()], time.monotonic()
         _pass_through(daemon, COUNT, lambda: samples.append(daemon.memory_kib()))
-        wait_until(lambda: queue_ready(REPORTS) == 0, 120, "all reports read")
+        inbox = oracle.reports_inbox()
+        wait_until(lambda: queue_ready(inbox) == 0, 120, "all reports read")
         samples.append(daemon.memory_kib())
         rate = COUNT / (time.monotonic() - started)
         growth = max(sample - lowest for sample, lowest in zip(samples, itertools.accumulate(samples, min)))

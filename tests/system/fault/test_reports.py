@@ -47,7 +47,8 @@ def _event(key, duration=5, number=1):
 
 
 def _wait_read(daemon, limit=30):
-    wait_until(lambda: queue_ready(REPORTS) == 0, limit, lambda: f"reports read: {daemon.status()['reports']}")
+    inbox = oracle.reports_inbox()
+    wait_until(lambda: queue_ready(inbox) == 0, limit, lambda: f"reports read: {daemon.status()['reports']}")
 
 
 def each_bad_report_is_counted_by_reason_and_teaches_nothing():
@@ -112,14 +113,14 @@ def _publish_flood(channel, singles):
 def messages_flow_while_a_flood_of_reports_is_queued():
     singles = 98000  # the queue is bounded: over 100,000 messages would push out the oldest
     with _fresh({"amqp.heartbeat": "60s"}) as daemon, harness.connect() as connection:
-        memory = daemon.memory_kib()
+        memory, inbox = daemon.memory_kib(), oracle.reports_inbox()
         daemon.signal(signal.SIGSTOP)  # let the flood pile up
         counts = _publish_flood(connection.channel(), singles)
-        wait_until(lambda: queue_ready(REPORTS) > singles - 1000, 60, "a flood")
+        wait_until(lambda: queue_ready(inbox) > singles - 1000, 60, "a flood")
         producer = oracle.publish(1000)
         daemon.signal(signal.SIGCONT)
         wait_until(lambda: queue_ready(oracle.WORK) == 1000, what=lambda: f"forwarded: {daemon.status()}")
-        queued = queue_ready(REPORTS)
+        queued = queue_ready(inbox)
         print(f"# {queued} reports were still queued", flush=True)
         peak = [daemon.memory_kib()]
 
@@ -146,23 +147,32 @@ def loss_of_the_reports_queue_stops_learning_only_and_not_for_good():
         wait_until(lambda: daemon.status()["reports"]["consuming"], 40, "a new queue for reports")
         _report(connection.channel(), json.dumps(_event("-/k")).encode())
         wait_until(lambda: daemon.status()["predictor"]["learned"] == 1, what="a report that is learned")
+        lost = oracle.reports_inbox()
+        ctl("delete_queue", lost)
+        assert oracle.reports_inbox() != lost
+
+        def is_learned():  # the new inbox may not be bound yet
+            _report(connection.channel(), json.dumps(_event("-/k", number=2)).encode())
+            return daemon.status()["predictor"]["learned"] == 2
+        wait_until(is_learned, what="a report through the new inbox")
 
 
 def a_full_reports_queue_costs_reports_only():
     with _fresh() as daemon, harness.connect() as connection:
-        ctl("set_policy", "full", f"^{REPORTS}$", '{"max-length":50}', "--apply-to", "queues")
+        inbox = oracle.reports_inbox()
+        ctl("set_policy", "full", f"^{inbox}$", '{"max-length":50}', "--apply-to", "queues")
         try:
             daemon.signal(signal.SIGSTOP)
             channel = connection.channel()
             for number in range(1000):
                 _report(channel, json.dumps(_event("-/k", number=number)).encode())
-            channel.queue_declare(REPORTS, passive=True)  # RabbitMQ answers after it has routed the reports
+            channel.queue_declare(inbox, passive=True)  # RabbitMQ answers after it has routed the reports
             producer = oracle.publish(300)
-            equal(queue_ready(REPORTS), 50, "reports in the queue")
+            equal(queue_ready(inbox), 50, "reports in the queue")
             daemon.signal(signal.SIGCONT)
             oracle.settle(daemon, [producer])
             _wait_read(daemon)
-            wait_until(lambda: oracle.unsettled(REPORTS) == 0, what="the daemon's acks of the reports")
+            wait_until(lambda: oracle.unsettled(inbox) == 0, what="the daemon's acks of the reports")
             learned = daemon.status()["predictor"]["learned"]
             assert 50 <= learned < 1000, f"{learned} learned"
         finally:
