@@ -1,6 +1,7 @@
 #include "intake_rig.h"
 
 #include "base/num.h"
+#include "same_order.h"
 
 /* ---- the backend ---- */
 
@@ -84,6 +85,12 @@ static void on_idle(void *ctx)
     ((struct end *)ctx)->n_idle++;
 }
 
+static void on_change(void *ctx)
+{
+    struct end *e = ctx;
+    repeat_order_soon(e->link, &e->intake);
+}
+
 struct backend *backend_of(struct end *e)
 {
     static const struct backend_ops ops = {.keeps_deliveries = true,
@@ -110,6 +117,7 @@ void start(struct rig *r, struct end *e, const char *queue, unsigned channels, u
         .window = window,
         .window_bytes = 1 << 20,
         .backend = backend_of(e),
+        .on_change = on_change,
         .on_idle = on_idle,
         .ctx = e,
     };

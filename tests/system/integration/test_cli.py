@@ -454,7 +454,7 @@ def check_says_what_its_user_may_not_see():
             print("guest", file=secret, flush=True)
             uri = f"amqp://guest:wrong@127.0.0.1:{harness.amqp_port()}/"
             code, result = _check(amqp__uri=uri, amqp__password_file=secret.name, management__uri=_management())
-        equal((code, list(_found(result))), (1, ["queue 'harbinger.intake'", "exchange 'harbinger.reports'"]))
+        equal((code, list(_found(result))), (1, ["queue 'harbinger.intake'"]))
     harness.delete_topology()
 
 

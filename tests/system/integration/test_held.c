@@ -4,6 +4,7 @@
 #include "io/os/clock.h"
 #include "live.h"
 #include "proxy/proxy.h"
+#include "same_order.h"
 
 #define INTAKE "b.intake"
 #define PARKED "b.parked"
@@ -23,6 +24,12 @@ static void on_idle(void *ctx)
 {
     struct rig *r = ctx;
     r->idle = true;
+}
+
+static void on_change(void *ctx)
+{
+    struct rig *r = ctx;
+    repeat_order_soon(r->consume, &r->intake);
 }
 
 static struct hb_broker *broker(struct rig *r)
@@ -57,6 +64,7 @@ static void start(struct rig *r)
         .channels = conf_intake_channels(&r->conf),
         .window = (uint16_t)conf_channel_window(&r->conf),
         .window_bytes = r->conf.intake.window_bytes,
+        .on_change = on_change,
         .on_idle = on_idle,
         .ctx = r,
     };
