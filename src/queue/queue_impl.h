@@ -141,7 +141,7 @@ int queue_take_reports(struct queue *q) MUST_CHECK;
 /* Creates the reports queue, unless it is there or that is not possible now. */
 void queue_want_reports(struct queue *q);
 /* Call it once a second. */
-void queue_tick_reports(struct queue *q);
+void queue_review_reports(struct queue *q);
 void queue_own_fini(struct queue *q);
 
 /* queue_problems.c */

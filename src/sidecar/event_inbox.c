@@ -100,6 +100,10 @@ static void collect_readers(struct event_inbox *in, const struct event_message *
     struct json_scan s = json_scan_start(m->body);
     in->n_readers = 0;
     audience_begin(&in->audience);
+    if (in->audience.all.next->next == &in->audience.all) { /* the only queue gets everything */
+        collect(in, LIST_ENTRY(in->audience.all.next, struct listener, node));
+        return;
+    }
     for (size_t i = 0; i < known.n; i++)
         audience_call(&in->audience, known.v[i].value, collect, in);
     if (m->status.n > 0)
