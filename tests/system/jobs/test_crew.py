@@ -75,7 +75,7 @@ def short_jobs_are_done_first_only_with_strict_priorities():
 
 def replicas_pass_statuses_on_and_ignore_those_that_may_be_stale():
     with Group() as group:
-        daemons = [group.daemon(backend="rabbitmq") for _ in range(2)]
+        daemons = [group.daemon({"reports.queue": "harbinger.reports.shared"}, "rabbitmq") for _ in range(2)]
         meet(*daemons)
         for one in daemons:
             wait_for(one, "reports.consuming", True)

@@ -170,9 +170,9 @@ def each_queue_of_the_rabbitmq_backend_has_its_own_work_queue_and_reports():
         equal({name: body.decode() for name, (_, _, body) in jobs.items()}, {"orders": "orders", "media": "media"})
         for report in ({"id": jobs["orders"][1].headers["x-harbinger-id"]}, {"key": "/job", "queue": "media"}):
             site.home.channel.basic_publish("harbinger.reports", "", json.dumps({**report, "duration_ms": 5}))
+        wait_until(lambda: site.status("media")["reports"]["messages"] == 1, what="the second report")
         for name in jobs:
-            wait_until(lambda n=name: site.status(n)["reports"]["messages"] == 2, what="both reports")
-            equal([site.status(name)["reports"][field] for field in ("learned", "other_queue")], [1, 1], name)
+            equal([site.status(name)["reports"][field] for field in ("messages", "learned", "other_queue")], [1, 1, 1], name)
 
 
 def _has_connection_in_flow_control(vhost):

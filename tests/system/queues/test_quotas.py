@@ -7,7 +7,8 @@ EXPIRING = {"broker.ttl": "1ms"}  # parks each job that has to wait
 
 
 def _own(site):
-    return sorted(name for name in site.home.queues() if name.startswith("harbinger.") and ".replicas." not in name)
+    return sorted(name.rsplit(".", 1)[0] if ".inbox." in name else name
+                  for name in site.home.queues() if name.startswith("harbinger.") and ".replicas." not in name)
 
 
 def _park_one(site, name):
@@ -29,7 +30,9 @@ def the_reports_queue_comes_with_a_worker_and_goes_with_the_intake():
             worker = site.worker("jobs")
             site.wait_holding("jobs")
             reports = site.home.channel.queue_declare("harbinger.reports.jobs", passive=True).method
-            equal((_own(site), reports.consumer_count), (["harbinger.reports.jobs"], 1))
+            equal(reports.consumer_count, 1, "consumers of the reports queue")
+            wait_until(lambda: _own(site) == ["harbinger.reports.inbox", "harbinger.reports.jobs"], what=lambda: _own(site))
+            wait_until(lambda: site.status("jobs")["ready"], what="the inbox's binding")
             site.home.channel.basic_publish("harbinger.reports", "", "{}", mandatory=True)
             worker.close()
             site.home.channel.queue_delete("jobs")

@@ -68,7 +68,7 @@ def no_glob_takes_on_a_private_queue():
         site.wait_served("jobs")
         wait_until(lambda: daemon.log().count("event=queue.removed") == 2, what="that two queues were looked at and left")
         equal([name for _, name in site.queues()], ["jobs"])
-        made = [name for name in site.home.queues() if name not in private and ".replicas." not in name]
+        made = [name for name in site.home.queues() if name not in private and ".replicas." not in name and ".inbox." not in name]
         equal(sorted(made), ["harbinger.reports.jobs", "jobs"])
         equal([path.name for path in site.folder.glob("journal*")], [f"journal.{site.home.name}.jobs.tsv"])
         for name in private:

@@ -31,10 +31,18 @@ def _all_know(daemons, key, count):
         equal(daemon.stop(), 0, "exit code")
 
 
+def replicas_with_inboxes_learn_each_report_once():
+    with Group() as group:
+        daemons = [group.daemon(backend="rabbitmq") for _ in range(3)]
+        meet(*daemons)
+        _report(group, 90)
+        _all_know(daemons, "p/job", 90)
+
+
 def replicas_with_one_reports_queue_learn_each_report_once():
     for backend in ("rabbitmq", "harbinger"):
         with Group() as group:
-            daemons = [group.daemon(backend=backend) for _ in range(3)]
+            daemons = [group.daemon({"reports.queue": "harbinger.reports.shared"}, backend) for _ in range(3)]
             meet(*daemons)
             _report(group, 90)
             wait_for(daemons[0], "replicas.samples.learned", lambda count: count > 0)

@@ -153,6 +153,9 @@ START_TEST(named_exchange_must_exist_and_makes_no_queue)
     ck_assert_ptr_null(object(&t, "harbinger.work", TOPOLOGY_QUEUE));
     ck_assert(object(&t, "jobs", TOPOLOGY_EXCHANGE)->must_exist);
     ck_assert(object(&t, "harbinger.intake", TOPOLOGY_QUEUE)->any_arguments);
+    ck_assert_ptr_null(object(&t, "harbinger.reports", TOPOLOGY_BINDING));
+    c.amqp.topology = CONF_TOPOLOGY_CHECK;
+    topology_of(&c, &t);
     ck_assert_str_eq(object(&t, "harbinger.reports", TOPOLOGY_BINDING)->type, "harbinger.reports");
     conf_fini(&c);
 }
