@@ -4,9 +4,7 @@
 
 /* A third of the work overtakes by design (sept.work_ratio). */
 #define WAIT_SHARE 0.35
-/* The job may be running, and long jobs often take many times their estimate. */
-#define OWN_MULTIPLE 20
-#define GRACE_MS     1000
+#define GRACE_MS   1000
 /* A deep backlog may be overtaken for longer, as in core/policy. */
 #define BACKLOG_SHARE 0.45
 
@@ -75,6 +73,7 @@ bool overdue_is_due(const struct overdue *o, mono_t now)
     double age_ms = mono_to_ms(now - oldest->at);
     double delay_ms = fmin(ahead_ms, all_ms > 0 ? age_ms * ahead_ms / all_ms : 0);
     double backlog_ms = (double)(o->n_last - oldest->n_before) * o->mean_last_ms;
+    /* The job may be running, so it is allowed its own estimate too. */
     return ahead_ms > BACKLOG_SHARE * backlog_ms &&
-           delay_ms > WAIT_SHARE * age_ms + OWN_MULTIPLE * oldest->estimate_ms + GRACE_MS;
+           delay_ms > WAIT_SHARE * age_ms + oldest->estimate_ms + GRACE_MS;
 }

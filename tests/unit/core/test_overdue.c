@@ -34,7 +34,7 @@ START_TEST(a_starved_job_becomes_overdue_and_its_report_ends_that)
 {
     static struct flow f;
     uint64_t starved = publish(&f, true, 500);
-    ck_assert_int_eq(seconds_until_due(&f), 17); /* (20 x 0.5 s + 1 s) / (1 - 0.35) */
+    ck_assert_int_eq(seconds_until_due(&f), 3); /* (0.5 s + 1 s) / (1 - 0.35) */
     overdue_reported(&f.o, starved, 500);
     ck_assert(!overdue_is_due(&f.o, f.now));
 }
@@ -90,7 +90,7 @@ START_TEST(reports_of_unknown_jobs_change_nothing)
     publish(&f, true, 500);
     overdue_reported(&f.o, 0, 1e6);
     overdue_reported(&f.o, UINT64_MAX, 1e6);
-    ck_assert_int_eq(seconds_until_due(&f), 17);
+    ck_assert_int_eq(seconds_until_due(&f), 3);
 }
 END_TEST
 

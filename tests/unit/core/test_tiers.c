@@ -275,7 +275,7 @@ START_TEST(a_flood_of_demoted_jobs_sinks_too)
     struct pipeline *pl = start_warm(1);
     struct sent s = publish(pl, 1, QUIET, "report");
     now += 60 * MONO_S;
-    for (unsigned i = 0; i < 30; i++) {
+    for (unsigned i = 0; i < 30 && !s.d.is_demoted; i++) {
         s = publish(pl, 1, NOISY, "mail");
         if (!s.d.is_demoted)
             pipeline_witness_outcome(pl, pipeline_stats(pl)->jobs, WITNESS_ERROR, 2000, now);
