@@ -281,9 +281,13 @@ void pipeline_witness_arrival(const struct pipeline *pl, uint64_t number, const 
 void pipeline_witness_outcome(struct pipeline *pl, uint64_t number, enum witness_outcome outcome,
                               double duration_ms, mono_t now);
 
-/* For a failure that a worker's event tells of, apart from the job's ack. The first witness is not told. */
-void pipeline_meter_failure(const struct pipeline *pl, uint64_t number, bool is_final, mono_t now);
-/* The same for an acked attempt that has only asked to be run again. */
+/* For a failure that a worker's event tells of, apart from the job's ack. The first witness is not told. The lesson's duration is
+ * negative if it is unknown. */
+void pipeline_take_failure(struct pipeline *pl, uint64_t number, const struct hb_lesson *l,
+                           bool is_final, mono_t now);
+/* Tells the meter that a job has failed for good. */
+void pipeline_meter_death(const struct pipeline *pl, uint64_t number, mono_t now);
+/* Tells it of an acked attempt that has only asked to be run again. */
 void pipeline_meter_poll(const struct pipeline *pl, uint64_t number);
 
 /* Signs that Harbinger cannot help as it is set up. They describe the latest complete period of 60 s. A queue that has

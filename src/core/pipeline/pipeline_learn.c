@@ -69,12 +69,9 @@ void pipeline_witness_outcome(struct pipeline *pl, uint64_t number, enum witness
                  duration_ms <= pl->rules.max_duration_ms ? duration_ms : -1, now);
 }
 
-void pipeline_meter_failure(const struct pipeline *pl, uint64_t number, bool is_final, mono_t now)
+void pipeline_meter_death(const struct pipeline *pl, uint64_t number, mono_t now)
 {
-    struct witness_id id = {pl->instance, number};
-    tell_own_outcome(pl, id, WITNESS_ERROR, -1, now);
-    if (is_final)
-        tell_own_outcome(pl, id, WITNESS_DEAD, -1, now);
+    tell_own_outcome(pl, (struct witness_id){pl->instance, number}, WITNESS_DEAD, -1, now);
 }
 
 void pipeline_meter_poll(const struct pipeline *pl, uint64_t number)
@@ -229,6 +226,16 @@ static void learn_failure(struct pipeline *pl, const struct hb_lesson *l, bool r
 void pipeline_learn_failure(struct pipeline *pl, const struct hb_lesson *l, mono_t now)
 {
     learn_failure(pl, l, false, now);
+}
+
+void pipeline_take_failure(struct pipeline *pl, uint64_t number, const struct hb_lesson *l,
+                           bool is_final, mono_t now)
+{
+    tell_own_outcome(pl, (struct witness_id){pl->instance, number}, WITNESS_ERROR, -1, now);
+    if (is_final)
+        pipeline_meter_death(pl, number, now);
+    if (l->duration_ms >= 0)
+        learn_failure(pl, l, false, now);
 }
 
 /* Handles the report of a failed attempt. Its id is not remembered, so that the report of a later,

@@ -26,6 +26,7 @@ struct runtimes_entry {
     void *owner, *receiver;
     struct list node; /* runtimes.running, while it runs or is followed */
     mono_t started_at, expected, lost_at;
+    double started_s; /* by the clock of the worker below; 0 once that attempt has failed */
     char worker[WORKER_NAME_BYTES];
     uint16_t n_attempts; /* that were put and have not failed; a retry may go to another table */
     uint16_t n;
@@ -129,6 +130,7 @@ static uint64_t put(struct runtimes *r, struct text task_id, const struct runtim
         return task;
     stop(r, e);
     e->n_attempts = (uint16_t)(e->id == task ? e->n_attempts + 1 : 1);
+    e->started_s = e->id == task ? e->started_s : 0;
     e->id = task;
     e->turn = ++r->n_remembered;
     e->job = d->id;
@@ -212,19 +214,27 @@ static struct text member(const json_t *event, const char *name)
     return (struct text){json_string_value(value), json_string_length(value)};
 }
 
+/* 0 if it has none. */
+static double timestamp_of(const json_t *event)
+{
+    return json_number_value(json_object_get(event, "timestamp"));
+}
+
 static void *sender_of(const struct runtimes_sender *from)
 {
     return from->worker != NULL ? from->worker : from->ctx;
 }
 
 /* Without heartbeats, a task is lost once it has run far longer than expected. */
-static void start(struct runtimes *r, struct runtimes_entry *e, struct text worker,
+static void start(struct runtimes *r, struct runtimes_entry *e, const json_t *event,
                   const struct runtimes_sender *from)
 {
+    struct text worker = member(event, "hostname");
     if (is_listed(e))
         list_remove(&e->node);
     e->sender = sender_of(from);
     e->started_at = from->now;
+    e->started_s = timestamp_of(event);
     e->lost_at =
         mono_add(from->now, e->expected > 0 ? mono_add(3 * mono_min(e->expected, MONO_NEVER / 3),
                                                        2 * START_TOLD_WITHIN)
@@ -276,15 +286,27 @@ static bool is_poll(const json_t *retried)
            (exception.n >= wrapped.n && memcmp(exception.p, wrapped.p, wrapped.n) == 0);
 }
 
-static void tell_setback(const struct runtimes_entry *e, enum event event, const json_t *json,
+/* A failure's event has no runtime, so the timestamps must do. The latest start may be that of the retry, on another worker's
+ * clock. The result is then negative. */
+static double attempt_ms(const struct runtimes_entry *e, const json_t *end)
+{
+    struct text worker = member(end, "hostname");
+    bool is_same_worker = worker.n == 0 || strncmp(worker.p, e->worker, sizeof e->worker - 1) == 0;
+    return e->started_s > 0 && is_same_worker ? 1000 * (timestamp_of(end) - e->started_s) : -1;
+}
+
+static void tell_setback(struct runtimes_entry *e, enum event event, const json_t *json,
                          const struct runtimes_sender *from)
 {
     struct text lesson = {e->lesson, e->n};
     bool polls = event == EVENT_RETRIED && is_poll(json);
+    double ms = attempt_ms(e, json);
+    if (ms >= 0)
+        e->started_s = 0;
     if (polls && from->polled != NULL)
         from->polled(from->ctx, e->owner, lesson);
     else if (!polls && from->failed != NULL)
-        from->failed(from->ctx, e->owner, lesson, event == EVENT_FAILED);
+        from->failed(from->ctx, e->owner, lesson, event == EVENT_FAILED, ms >= 0 ? ms : -1);
 }
 
 /* Returns whether the event has taught a duration. A retry can start elsewhere before the end of the first attempt is told. */
@@ -300,14 +322,14 @@ static bool read_event(struct runtimes *r, const json_t *json, const struct runt
     if (event == EVENT_STARTED && from->worker != NULL) {
         bool is_known = e != NULL && e->n_attempts > 0;
         if (is_known)
-            start(r, e, member(json, "hostname"), from);
+            start(r, e, json, from);
         from->started(from->ctx, is_known);
         return false;
     }
     if (e == NULL || (from->may_tell != NULL && !from->may_tell(from->ctx, e->owner)))
         return false;
     if (event == EVENT_STARTED && from->may_tell != NULL)
-        start(r, e, member(json, "hostname"), from);
+        start(r, e, json, from);
     else if (event == EVENT_SUCCEEDED || event == EVENT_REVOKED || e->sender == sender_of(from))
         stop(r, e);
     if (event == EVENT_FAILED || event == EVENT_RETRIED)

@@ -94,8 +94,9 @@ struct runtimes_sender {
     bool (*may_tell)(void *ctx, void *owner);
     mono_t now;
     struct runtimes_pulse *pulse; /* may be NULL */
-    /* An attempt of a remembered task has failed. Unless that is final, Celery retries it. May be NULL. */
-    void (*failed)(void *ctx, void *owner, struct text lesson, bool is_final);
+    /* An attempt of a remembered task has failed. Unless that is final, Celery retries it. The duration is negative if the
+     * attempt's start was not told. May be NULL. */
+    void (*failed)(void *ctx, void *owner, struct text lesson, bool is_final, double duration_ms);
     /* It has asked for a retry without an exception, which is no failure. May be NULL. */
     void (*polled)(void *ctx, void *owner, struct text lesson);
 

@@ -207,8 +207,9 @@ struct proxy_service {
     /* A worker's own event tells how long the job of a delivery with that lesson took, which is also
      * what its ack then does not tell. May be NULL: events are not read. */
     void (*learn)(void *ctx, struct text lesson, double duration_ms);
-    /* Such an event tells that the job has failed, although its worker acks it. May be NULL. */
-    void (*failed)(void *ctx, struct text lesson, bool is_final);
+    /* Such an event tells that the job has failed, although its worker acks it. The duration is negative if it is unknown.
+     * May be NULL. */
+    void (*failed)(void *ctx, struct text lesson, bool is_final, double duration_ms);
     /* Or that the job waits for something, and has asked to be run again. May be NULL. */
     void (*polled)(void *ctx, struct text lesson);
 

@@ -236,11 +236,12 @@ static void learn_runtime(void *ctx, void *owner, struct text lesson, double dur
     q->service.learn(q->service.ctx, lesson, duration_ms);
 }
 
-static void tell_failure(void *ctx, void *owner, struct text lesson, bool is_final)
+static void tell_failure(void *ctx, void *owner, struct text lesson, bool is_final,
+                         double duration_ms)
 {
     const struct proxy_queue *q = owner;
     if (q->service.failed != NULL)
-        q->service.failed(q->service.ctx, lesson, is_final);
+        q->service.failed(q->service.ctx, lesson, is_final, duration_ms);
 }
 
 static void tell_poll(void *ctx, void *owner, struct text lesson)

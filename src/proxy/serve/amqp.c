@@ -364,11 +364,15 @@ static void learn(void *ctx, struct text packed, double duration_ms)
     pipeline_learn(pipeline, &lesson, now);
 }
 
-static void failed(void *ctx, struct text packed, bool is_final)
+static void failed(void *ctx, struct text packed, bool is_final, double duration_ms)
 {
     const struct serve_amqp *w = ctx;
-    pipeline_meter_failure(scheduler_pipeline(w->source->scheduler), sample_job_id(packed),
-                           is_final, clock_now());
+    struct hb_lesson lesson;
+    if (!sample_unpack(packed, &lesson))
+        return;
+    lesson.duration_ms = duration_ms;
+    pipeline_take_failure(scheduler_pipeline(w->source->scheduler), sample_job_id(packed), &lesson,
+                          is_final, clock_now());
 }
 
 static void polled(void *ctx, struct text packed)

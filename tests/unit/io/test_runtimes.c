@@ -240,7 +240,7 @@ START_TEST(tasks_that_workers_have_at_once_do_not_displace_each_other)
 }
 END_TEST
 
-static void note_failure(void *ctx, void *owner, struct text lesson, bool is_final)
+static void note_failure(void *ctx, void *owner, struct text lesson, bool is_final, double ms)
 {
     unsigned *counts = ctx;
     ck_assert(text_equal(lesson, text_of("t1")));
@@ -282,6 +282,47 @@ START_TEST(a_retry_without_an_exception_is_a_poll)
 }
 END_TEST
 
+static void note_duration(void *ctx, void *owner, struct text lesson, bool is_final, double ms)
+{
+    *(double *)ctx = ms;
+}
+
+static bool anyone_may_tell(void *ctx, void *owner)
+{
+    return true;
+}
+
+START_TEST(a_failure_lasts_from_its_own_start)
+{
+#define AT(type, worker, s) \
+    "{\"type\":\"task-" type "\",\"uuid\":\"t1\",\"hostname\":\"" worker "\",\"timestamp\":" s "}"
+    static const struct {
+        const char *events;
+        double ms; /* of the last failure */
+    } rows[] = {
+        {"[" AT("started", "a", "10") "," AT("failed", "a", "12.5") "]", 2500},
+        {"[" AT("started", "a", "10") "," AT("retried", "a", "11") "]", 1000},
+        {"[" AT("failed", "a", "12.5") "]", -1},
+        {"[" AT("started", "b", "10") "," AT("retried", "a", "12") "]", -1},
+        {"[" AT("started", "a", "13") "," AT("retried", "a", "12") "]", -1},
+        {"[" AT("started", "a", "10") "," AT("retried", "a", "11") "," AT("failed", "a", "99") "]",
+         -1},
+        {"[" AT("started", "a", "10") "," AT("failed", "a", "\"soon\"") "]", -1},
+    };
+#undef AT
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+        struct runtimes r = {.seed = {1, 2}};
+        double ms = 0;
+        remember(&r, 1);
+        runtimes_match(
+            &r, text_of(rows[i].events),
+            &(struct runtimes_sender){&ms, NULL, anyone_may_tell, .failed = note_duration});
+        ck_assert_msg(ms == rows[i].ms, "row %zu: %g ms", i, ms);
+        runtimes_fini(&r);
+    }
+}
+END_TEST
+
 START_TEST(failures_and_retries_of_known_tasks_are_told)
 {
     struct runtimes r = {.seed = {1, 2}};
@@ -304,6 +345,7 @@ Suite *suite(void)
 {
     const TTest *const tests[] = {a_task_is_learned_once,
                                   failures_and_retries_of_known_tasks_are_told,
+                                  a_failure_lasts_from_its_own_start,
                                   a_retry_without_an_exception_is_a_poll,
                                   a_task_ends_once_wherever_its_ack_falls_between_its_events,
                                   a_retry_a_revocation_and_a_closed_connection_end_a_followed_task,
