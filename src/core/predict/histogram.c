@@ -334,6 +334,14 @@ double histogram_recent(const struct histogram *h)
     return n > 0 ? (double)sorted[n / 2] : 0;
 }
 
+double histogram_least_recent(const struct histogram *h)
+{
+    uint16_t least = h->recent[0];
+    for (unsigned i = 1; i < histogram_n_recent(h); i++)
+        least = h->recent[i] < least ? h->recent[i] : least;
+    return (double)of_short(least);
+}
+
 double histogram_mean(const struct histogram *h)
 {
     return h->total > 0 ? h->sum / h->total : 0;

@@ -100,6 +100,9 @@ bool histogram_recent_ok(uint16_t recent);
 /* The median of the latest HISTOGRAM_RECENT durations, to 1/256 of it; 0 when there is none. */
 double histogram_recent(const struct histogram *h);
 
+/* The shortest of them; there must be one. */
+double histogram_least_recent(const struct histogram *h);
+
 /* The weighted mean; 0 when empty. */
 double histogram_mean(const struct histogram *h);
 

@@ -421,7 +421,7 @@ static void learn(struct hb_predictor *p, struct hb_key key, struct histogram_sa
     struct histogram *h = history_for(p, key, now);
     if (h == NULL)
         return;
-    histogram_add(p->layout, h, sample, p->growth);
+    histogram_add(p->layout, h, sample, predictor_growth(p, h));
     if (h->n == 1 && value_key_hash(key) != 0)
         predictor_sept_new_value(p, value_key_kind(key));
 }
@@ -454,7 +454,8 @@ static void mark(struct hb_predictor *p, struct hb_key key, double at_least_ms, 
     if (h == NULL)
         return;
     if (overrun > 0 && at_least_ms > 0)
-        histogram_add(p->layout, h, histogram_sample(p->layout, overrun * at_least_ms), p->growth);
+        histogram_add(p->layout, h, histogram_sample(p->layout, overrun * at_least_ms),
+                      predictor_growth(p, h));
     else
         histogram_censor(p->layout, h, p->growth);
 }

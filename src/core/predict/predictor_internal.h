@@ -68,6 +68,9 @@ static inline unsigned predictor_level_by_size(const struct hb_predictor *p, dou
                                             : p->options.default_level;
 }
 
+/* The growth for the next duration of this history; see histogram_add. */
+double predictor_growth(const struct hb_predictor *p, const struct histogram *h);
+
 /* The estimate of the summary in use, refusal rules aside. */
 double predictor_estimate(const struct hb_predictor *p, const struct histogram *h);
 

@@ -33,6 +33,25 @@ enum hb_reason predictor_guess(const struct hb_predictor *p, const struct histog
     return guess_pooled(p, estimate_ms);
 }
 
+/*
+ * A kind has turned slow when its latest durations are all several times as long as nearly all earlier ones. Its whole past then
+ * weighs only as much as those few. A kind that often has slow runs is left alone.
+ *
+ * A stronger decay for all kinds, or the same rule for one that turns fast, costs several points of the gain on real logs.
+ */
+#define TURNED_SLOW 4
+#define NEARLY_ALL  0.95
+
+double predictor_growth(const struct hb_predictor *p, const struct histogram *h)
+{
+    double share_of_recent = h->total > 0 ? HISTOGRAM_RECENT * h->scale / h->total : 1;
+    if (p->options.rule != HB_RULE_SEPT || share_of_recent > 0.5)
+        return p->growth;
+    double usual_ms = histogram_quantile(p->layout, h, NEARLY_ALL * (1 - share_of_recent));
+    bool has_turned = histogram_least_recent(h) > TURNED_SLOW * fmax(usual_ms, p->options.min_ms);
+    return has_turned ? 1 / share_of_recent : p->growth;
+}
+
 unsigned predictor_sept_level(const struct hb_predictor *p, double estimate_ms)
 {
     const struct hb_predictor_options *o = &p->options;

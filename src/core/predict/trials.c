@@ -16,19 +16,28 @@ static bool has_duration(const struct hb_predictor *p, struct hb_key kind)
     return slot != KEYTABLE_NONE && keytable_history(p->table, slot)->n > 0;
 }
 
+static unsigned n_trials_of(const struct trials *t, struct hb_key kind)
+{
+    uint64_t hash = hash_of(kind);
+    unsigned n = 0;
+    for (unsigned i = 0; i < t->n; i++)
+        n += t->places[i].kind == hash;
+    return n;
+}
+
 enum trial_verdict trials_judge(const struct trials *t, const struct hb_predictor *p,
                                 struct hb_key kind, unsigned predicted_level)
 {
-    if (!hindsight_is_used(p) || predicted_level == p->options.levels - 1 ||
-        !predictor_key_valid(kind) || has_duration(p, kind))
+    unsigned last = p->options.levels - 1;
+    if (!hindsight_is_used(p) || !predictor_key_valid(kind) || has_duration(p, kind))
         return TRIAL_NOT_NEEDED;
-    if (t->n == TRIALS_PLACES)
-        return TRIAL_REFUSED;
-    uint64_t hash = hash_of(kind);
-    unsigned n_own = 0;
-    for (unsigned i = 0; i < t->n; i++)
-        n_own += t->places[i].kind == hash;
-    return n_own < TRIALS_PER_KIND ? TRIAL_GRANTED : TRIAL_REFUSED;
+    if (predicted_level != last)
+        return t->n < TRIALS_PLACES && n_trials_of(t, kind) < TRIALS_PER_KIND ? TRIAL_GRANTED
+                                                                              : TRIAL_REFUSED;
+    bool could_go_first = predictor_sept_level(p, p->options.min_ms) != last;
+    return could_go_first && t->n < TRIALS_PLACES / 2 && n_trials_of(t, kind) == 0
+               ? TRIAL_GRANTED
+               : TRIAL_NOT_NEEDED;
 }
 
 void trials_begin(struct trials *t, struct hb_key kind)

@@ -34,8 +34,8 @@ struct trials {
 };
 
 /* Changes nothing. `kind` is a key without its size bin or value, and `predicted_level` the level of the job's estimate. No trial is
- * needed if the kind has a duration, if the predictor is not that of a priority queue, or if that level is the last, as it is
- * below min_dial. On real logs, trials for jobs that seem long cost up to half of the gain. */
+ * needed if the kind has a duration, if the predictor is not that of a priority queue, or below min_dial. A kind that seems long
+ * gets a single trial, while half of the places are free: eight for each cost up to half of the gain on real logs. */
 enum trial_verdict trials_judge(const struct trials *t, const struct hb_predictor *p,
                                 struct hb_key kind, unsigned predicted_level);
 

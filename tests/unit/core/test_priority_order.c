@@ -327,7 +327,7 @@ START_TEST(new_kinds_get_only_a_few_trials_unless_they_prove_short)
         {5000, MONO_US, 1, TRIALS_PER_KIND, .has_size = true, .has_chain = true},
         {5000, MONO_US, 2, 2 * TRIALS_PER_KIND},
         {5000, MONO_US, 200, TRIALS_PLACES},
-        {5000, MONO_S, 200, 8}, /* until three have ended, which makes the guess long */
+        {5000, MONO_S, 200, TRIALS_PLACES / 2}, /* when three have ended, the guess is long */
         {10, 5 * MONO_MS, 1, 200},
         {10, 5 * MONO_MS, 200, 200},
         {10, 5 * MONO_MS, 200, 200, .has_size = true},
@@ -365,6 +365,70 @@ static const char *reason_of(struct sidecar *s, struct job job)
     pipeline_commit(s->pipeline, &d, s->now);
     return d.reason;
 }
+
+/* The guess for a new kind comes from the latest jobs, which are long here. */
+START_TEST(a_new_kind_that_seems_long_gets_one_trial)
+{
+    struct sidecar s;
+    struct job job = {.type = text_of("new")};
+    struct flow f = burst(1, 0, 5, MONO_S);
+    start_warm(&s);
+    serve(&s, &f, PIPELINE_PREDICTIVE);
+    free(f.jobs);
+    ck_assert_str_eq(reason_of(&s, job), "trial");
+    ck_assert_str_eq(reason_of(&s, job), "family");
+    stop(&s);
+}
+END_TEST
+
+/* Publishes a mail and reports its outcome. Returns whether it was ahead of the last level. */
+static bool mail_is_ahead(struct sidecar *s, enum report_outcome outcome, double ms)
+{
+    struct planned j = {.kind = "mail"};
+    publish(s, &j);
+    ck_assert_ptr_eq(deliver(s), &j);
+    s->now += (mono_t)(ms * (double)MONO_MS);
+    struct report r = {.id = text_of(j.id),
+                       .key = text_of("p/mail"),
+                       .outcome = outcome,
+                       .duration_ms = ms,
+                       .has_duration = true};
+    pipeline_report(s->pipeline, &r, s->now);
+    return j.level < LEVELS - 1;
+}
+
+START_TEST(a_kind_that_turns_slow_loses_its_priority_within_twenty_jobs)
+{
+    for (enum report_outcome outcome = REPORT_OK; outcome <= REPORT_ERROR; outcome++) {
+        struct sidecar s;
+        start_warm(&s);
+        watch(&s, burst(2, 2000, 400, 100 * MONO_MS));
+        s.options.rules.mode = PIPELINE_PREDICTIVE;
+        pipeline_set_rules(s.pipeline, &s.options.rules);
+        ck_assert(mail_is_ahead(&s, outcome, 2000));
+        for (int i = 1; i < 200; i++)
+            ck_assert_msg(!mail_is_ahead(&s, outcome, 2000) || i < 20, "mail %d is ahead", i);
+        stop(&s);
+    }
+}
+END_TEST
+
+START_TEST(quick_failures_earn_a_long_kind_no_priority)
+{
+    struct sidecar s;
+    struct report r = {.key = text_of("p/report"),
+                       .outcome = REPORT_ERROR,
+                       .duration_ms = 1,
+                       .has_duration = true};
+    struct planned j = {.kind = "report"};
+    start_warm(&s);
+    for (int i = 0; i < 1000; i++)
+        pipeline_report(s.pipeline, &r, s.now);
+    publish(&s, &j);
+    ck_assert_uint_eq(j.level, LEVELS - 1);
+    stop(&s);
+}
+END_TEST
 
 START_TEST(a_kind_whose_reports_are_lost_is_tried_again)
 {
@@ -499,6 +563,9 @@ Suite *suite(void)
                                   the_second_burst_is_foretold_after_the_first,
                                   new_kinds_get_only_a_few_trials_unless_they_prove_short,
                                   a_cold_start_has_no_trials,
+                                  a_new_kind_that_seems_long_gets_one_trial,
+                                  a_kind_that_turns_slow_loses_its_priority_within_twenty_jobs,
+                                  quick_failures_earn_a_long_kind_no_priority,
                                   a_kind_whose_reports_are_lost_is_tried_again,
                                   new_values_new_sizes_and_producers_priorities_need_no_trial,
                                   the_estimates_are_trusted_again_after_a_split,
