@@ -51,6 +51,7 @@ MIN_PAUSE_S, MAX_PAUSE_S = 2.0, 300.0  # before a move; doubles with each, so th
 CALM_S = 60.0  # on the first address, after which the pause is short again
 LOGIN_TIMEOUT_S = 1.0
 POLL_S = 0.1
+GATHER_S = 0.005  # after a task with an ETA, so that one new consumer makes room for several
 ANSWER_S = 2.0  # how long the worker waits for an answer about a queue before it goes on without one
 REST_S = 10.0  # without a question, after which the connection for questions closes
 DEFAULT_PREFETCH_MULTIPLIER = 4  # Celery's
@@ -379,6 +380,7 @@ class _Pacer:
         def ended(name: str, *outcome: Any, **details: Any) -> Any:
             self.rule.durations.append(time.monotonic() - began)
             self.c.call_soon(self.adapt)
+            self.step.renewer.renew_after(GATHER_S)
             return options[name](*outcome, **details)
 
         return apply(*arguments, **{**options, "accept_callback": accepted, "callback": functools.partial(ended, "callback"),
@@ -438,8 +440,7 @@ class _Pacer:
         else:
             return
         if self.step.per_consumer:
-            # A new consumer gets its whole prefetch beside the tasks of the old one, so it gets 1 until those have started.
-            self.step.replace_consumers(c, 1 if self.surplus else c.initial_prefetch_count)
+            self.step.replace_consumers(c, self.step.prefetch_of_new_consumer(c))
 
 
 def _limit_task(limit: Callable[..., None], request: Any, bucket: Any, tokens: int) -> None:
@@ -453,6 +454,70 @@ def _limit_task(limit: Callable[..., None], request: Any, bucket: Any, tokens: i
 
 def _waiting_requests() -> set[Any]:
     return set(state.reserved_requests) - set(state.active_requests)
+
+
+def _tags_with_waiting_tasks(c: Any) -> set[str]:
+    """The consumers that have delivered a task which waits for a process or for its rate limit."""
+    limited = [request for bucket in c.task_buckets.values() if bucket for request, _ in bucket.contents]
+    return {request.message.delivery_info.get("consumer_tag") for request in (*_waiting_requests(), *limited)}
+
+
+class _Renewer:
+    """Replaces the consumers whose own prefetch is taken up by tasks that wait for their ETA.
+
+    Celery raises its prefetch for each such task, but RabbitMQ fixes a consumer's own prefetch when the consumer starts. Only a
+    new one makes room. It gets its whole prefetch, so it starts when no other task of the old one waits in the worker.
+    """
+
+    def __init__(self, c: Any, step: "ConsumeWorkQueues") -> None:
+        self.c, self.step = c, step
+        self.last_eta: dict[str, float] = {}  # for each consumer's tag
+        self.timer: Any = None
+        self.due_at = math.inf
+
+    def stop(self) -> None:
+        if self.timer is not None:
+            self.timer.cancel()
+        self.timer, self.due_at = None, math.inf
+
+    def note_task(self, request: Any, **_: Any) -> None:
+        if request.eta and self.step.per_consumer:
+            tag = request.message.delivery_info.get("consumer_tag")
+            self.last_eta[tag] = max(self.last_eta.get(tag, 0.0), request.eta.timestamp())
+            self.renew_after(GATHER_S)
+
+    def renew_after(self, seconds: float) -> None:
+        """Celery's loop can sleep for a second before it runs a call_soon(), so this uses a timer. With gevent or eventlet there
+        is no such loop, and timers must not use the connection. Those pools rely on follow_intakes()."""
+        due_at = time.monotonic() + seconds
+        if self.c.hub and self.last_eta and due_at < self.due_at:
+            self.stop()
+            self.timer, self.due_at = self.c.timer.call_after(seconds, self.renew), due_at
+
+    def renew(self) -> None:
+        self.stop()
+        c = self.c
+        if self.step.timer is None or c.blueprint.state != bootsteps.RUN or not self.last_eta:
+            return
+        tags = dict(c.task_consumer._active_tags)
+        # A task that is due counts like any other. Otherwise the worker would take a whole backlog of them.
+        self.last_eta = {tag: eta for tag, eta in self.last_eta.items() if eta > time.time() and tag in tags.values()}
+        try:
+            busy = _tags_with_waiting_tasks(c)
+        except RuntimeError:  # a pool's threads have changed the set of tasks meanwhile
+            busy = set(tags.values())
+        may_hold_more = c.qos.value < (getattr(c.qos, "max_prefetch", None) or math.inf)  # worker_eta_task_limit
+        names: set[str] = set()
+        for name, tag in tags.items():
+            group = self.step.with_work_queue(name) & tags.keys()
+            if tag in self.last_eta and may_hold_more and busy.isdisjoint(tags[member] for member in group):
+                names |= group
+        if names:
+            self.step.replace_consumers(c, self.step.prefetch_of_new_consumer(c), names)
+        for name in names:
+            self.last_eta.pop(tags[name], None)
+        self.stop()  # a timer that has become due meanwhile would keep the loop from reading
+        self.renew_after(GATHER_S if names else POLL_S)
 
 
 def _status(c: Any, intakes: Iterable[str]) -> dict[str, Any]:
@@ -497,6 +562,7 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
         self.prefetch: dict[str, int] = {}  # for each work queue, the worker's prefetch when its consumer was started
         most = getattr(c.controller, "harbinger_max_multiplier", None)
         self.pacer = _Pacer(c, self, most) if most else None
+        self.renewer = _Renewer(c, self)
 
     def include_if(self, c: Any) -> bool:
         if _uses_amqp(c.app):
@@ -510,6 +576,7 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
         for step in c.steps:
             if isinstance(step, Events):
                 step.start = functools.partial(_start_events, step.start)
+        signals.task_received.connect(self.renewer.note_task, sender=c, weak=False)
 
     def start(self, c: Any) -> None:
         _defer_shutdown()
@@ -561,6 +628,7 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
         if self.timer is not None:
             self.timer.cancel()
         self.timer = None
+        self.renewer.stop()
         if self.pacer:
             self.pacer.stop()
 
@@ -610,6 +678,7 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
         consumer = c.task_consumer
         if self.timer is None:
             return
+        self.renewer.renew()
         for search in self.searches.values():
             search.scout.rest()
         intakes = [intake for intake in self.pairs if consumer.consuming_from(intake)]
@@ -688,14 +757,23 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
         has_room = len(state.reserved_requests) < c.pool.num_processes
         return self.per_consumer and is_outdated and has_room and bool(self.searches[work].scout.length(c, will_repeat=True))
 
-    def replace_consumers(self, c: Any, prefetch: int) -> None:
+    def prefetch_of_new_consumer(self, c: Any) -> int:
+        """A new consumer gets its whole prefetch beside the tasks of a wider one, so it gets 1 until those have started."""
+        return 1 if self.pacer and self.pacer.surplus else c.initial_prefetch_count
+
+    def with_work_queue(self, name: str) -> set[str]:
+        """The queues whose consumers are replaced together with that of `name`. See replace_consumers()."""
+        return {name, self.pairs.get(name, name), SHARED_WORK if name == self.sharer else name}
+
+    def replace_consumers(self, c: Any, prefetch: int, only: Optional[set[str]] = None) -> None:
         """Each new consumer starts before the old one ends, so no queue is ever without one. The work queues are the first to get
         a second consumer and the last to lose it, because the daemon steps aside if an intake has more workers than they do."""
         consumer, tags = c.task_consumer, c.task_consumer._active_tags
         fixed = {queue.name for queue in consumer.queues if queue.name not in self.prefetch and _may_have_single_consumer(queue)}
         fixed |= {work for intake, work in (*self.pairs.items(), (self.sharer, SHARED_WORK)) if intake in fixed}
-        queues = [queue for queue in consumer.queues if queue.name in tags and queue.name not in fixed]
-        self.prefetch.update(dict.fromkeys(self.prefetch, c.initial_prefetch_count))
+        names = set(tags) if only is None else only & set(tags)
+        queues = [queue for queue in consumer.queues if queue.name in names - fixed]
+        self.prefetch.update(dict.fromkeys(names & set(self.prefetch), c.initial_prefetch_count))
         consumer.qos(prefetch_count=prefetch, apply_global=False)
         old_tags = []
         for queue in sorted(queues, key=lambda queue: queue.name not in self.prefetch):

@@ -43,11 +43,11 @@ def _work(shop, arguments):
     shop.work(harness.AMQP, "-c", "2", *ALONE)
 
 
-def _send(queue, task, count):
+def _send(queue, task, count, **options):
     with celery.Celery(broker=harness.AMQP, broker_transport_options={"confirm_publish": True}) as app:
         for number in range(count):
             app.send_task(task, [number], queue=kombu.Queue(queue, no_declare=True), headers={"x-harbinger-id": "a-1"},
-                          ignore_result=True)
+                          ignore_result=True, **options)
 
 
 def _wait_for_length(queue, count):
@@ -142,6 +142,29 @@ def limited(_): pass
             _send(WORK, "limited", 12)
             _send(WORK, "note", 1)
             wait_until(lambda: len(shop.notes()) == 2, what="the task behind the limited ones")
+
+
+# The check that runs once a second is off, so only the prompt replacement can make room.
+NEVER_STARVED = "harbinger_celery.ConsumeWorkQueues.is_starved = lambda *_: False\n"
+
+
+def tasks_that_wait_for_their_eta_fill_no_consumer():
+    for queue, python in (WORK, "/usr/bin/python3"), ("celery", harness.from_conda("Celery 5.6", "conda-celery")):
+        with Shop(SETTINGS + NEVER_STARVED, python) as shop:
+            _work(shop, QUORUM)
+            _send(queue, "note", 200, countdown=3600)
+            _send(queue, "note", 1)
+            wait_until(shop.notes, what="the task behind those with an ETA")
+            equal(shop.notes(), ["0 ordered"], "the tasks that ran")
+
+
+def tasks_whose_eta_has_passed_count_against_the_prefetch():
+    with Shop(SETTINGS + STEERED) as shop:
+        _work(shop, QUORUM)
+        _send(WORK, "gated", 20, countdown=-60)
+        wait_until(lambda: (shop.dir / "log").read_text(errors="replace").count("] received") >= 4, what="four tasks")
+        _wait_for_length(WORK, 16)
+        assert "Traceback" not in (shop.dir / "log").read_text(errors="replace")
 
 
 harness.main(globals())
