@@ -56,6 +56,7 @@ ANSWER_S = 2.0  # how long the worker waits for an answer about a queue before i
 REST_S = 10.0  # without a question, after which the connection for questions closes
 DEFAULT_PREFETCH_MULTIPLIER = 4  # Celery's
 MAX_PREFETCH_MULTIPLIER = 16
+MIN_RESERVE_S = 0.2  # of work for the whole pool, because a busy machine delays an ack far beyond the round trip
 MAX_LIMITED_S, MAX_LIMITED_TASKS = 180.0, 1000  # bounds on the extra tasks that wait in a worker for their rate limit
 SHARED_WORK = "harbinger.work"  # the work queue of a configuration that has intake.queue instead of a list
 MAX_NAME_BYTES = 255
@@ -327,6 +328,19 @@ class _PrefetchRule:
         self.changed_at = now
         return wanted
 
+    def reserve(self, current: int, processes: int, round_trip: float) -> int:
+        """With early acks, running tasks do not count against the prefetch, so all of it waits where nothing can overtake it.
+        Returns how many tasks should wait: as many as the pool finishes in MIN_RESERVE_S or in 50 trips, and at most one for each
+        process. Powers of two, and a margin for narrowing, make changes rare."""
+        def rounded(tasks: float) -> int:
+            return min(1 << (max(math.ceil(tasks), 1) - 1).bit_length(), processes)
+
+        if len(self.durations) < 16:
+            return processes
+        mean = max(sum(self.durations) / len(self.durations), 1e-6)
+        needed = processes * max(MIN_RESERVE_S, 50 * (round_trip + 0.0005)) / mean
+        return max(rounded(needed), min(current, rounded(1.25 * needed)))
+
 
 def _room_for_limited(buckets: Iterable[tuple[int, float]]) -> int:
     """Of the tasks that wait for a rate limit, how many need not count against the prefetch. Each bucket is its number of tasks
@@ -348,12 +362,18 @@ class _Pacer:
         self.buckets: dict[str, Any] = {}  # of the tasks that have a rate limit
         self.extra = 0  # the part of a global prefetch that is for the tasks in those buckets
         self.surplus: set[Any] = set()  # the requests that wider consumers have left, and that have not started
+        self.may_reserve_less = False
+        self.reserve: Optional[int] = None  # the prefetch, while it is less than one task for each process
         c.pool.apply_async = functools.partial(self.apply_timed, c.pool.apply_async)
         c._limit_task = functools.partial(_limit_task, c._limit_task)
 
     def start(self) -> None:
         c = self.c
         self.round_trip, self.extra, self.surplus = math.inf, 0, set()
+        # A task with a late ack counts while it runs, and the autoscaler grows the pool by the number of reserved tasks.
+        self.may_reserve_less = not c.controller.max_concurrency and not any(task.acks_late for task in c.app.tasks.values())
+        if not self.step.per_consumer:
+            c.qos.callback = functools.partial(self.set_global_prefetch, c.qos.callback)
         for _ in range(3):
             began = time.monotonic()
             c.qos.callback(prefetch_count=min(c.qos.value, 0xFFFF))
@@ -365,6 +385,15 @@ class _Pacer:
         if self.timer is not None:
             self.timer.cancel()
         self.timer = None
+
+    def window(self) -> int:
+        """The prefetch without the tasks that wait for their ETA or a rate limit."""
+        return min(self.c.initial_prefetch_count, self.reserve or self.c.initial_prefetch_count)
+
+    def set_global_prefetch(self, qos: Callable[..., Any], prefetch_count: int) -> Any:
+        """Celery's own count stays as it is, because Celery recomputes it when the pool grows and after a reconnect."""
+        unused = self.c.initial_prefetch_count - self.window()
+        return qos(prefetch_count=max(prefetch_count - unused, 1) if prefetch_count else 0)  # 0 means no limit
 
     def apply_timed(self, apply: Callable[..., Any], *arguments: Any, **options: Any) -> Any:
         """Celery's signals for the end of a task fire in the child process, so the pool's callbacks time it instead."""
@@ -428,19 +457,28 @@ class _Pacer:
     def adapt(self) -> None:
         if not self.is_running():
             return
-        c, old = self.c, self.c.prefetch_multiplier
+        c, old, old_window = self.c, self.c.prefetch_multiplier, self.window()
         new = self.most if self.buckets else self.rule.choose(old, self.round_trip, time.monotonic())
+        self.reserve = self.choose_reserve() if new == 1 and self.may_reserve_less and not self.buckets else None
         if new != old:
             before = c.initial_prefetch_count
             c.prefetch_multiplier, c.initial_prefetch_count = new, max(before // old, 1) * new
             self.surplus = _waiting_requests() if new < old and self.step.per_consumer else set()
             self.change_count(c.initial_prefetch_count - before)
+        elif self.window() != old_window:
+            self.surplus = _waiting_requests() if self.window() < old_window and self.step.per_consumer else set()
+            c.qos.callback(prefetch_count=c.qos.value if c.qos.value <= 0xFFFF else 0)
         elif self.surplus and self.surplus.isdisjoint(_waiting_requests()):
             self.surplus = set()
         else:
             return
         if self.step.per_consumer:
             self.step.replace_consumers(c, self.step.prefetch_of_new_consumer(c))
+
+    def choose_reserve(self) -> Optional[int]:
+        processes = self.c.pool.num_processes
+        reserve = self.rule.reserve(self.reserve or processes, processes, self.round_trip)
+        return reserve if reserve < processes else None
 
 
 def _limit_task(limit: Callable[..., None], request: Any, bucket: Any, tokens: int) -> None:
@@ -584,7 +622,7 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
         self.per_consumer = self.per_consumer or not _has_global_prefetch(c)
         if self.per_consumer:
             # Celery adds the tasks that wait for their ETA to the count. A new consumer must not get that many.
-            c.qos.callback = lambda prefetch_count: consumer.qos(prefetch_count=c.initial_prefetch_count, apply_global=False)
+            c.qos.callback = lambda prefetch_count: consumer.qos(prefetch_count=self.window(c), apply_global=False)
             c.qos.update()
         if self.pacer:
             self.pacer.start()
@@ -757,9 +795,12 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
         has_room = len(state.reserved_requests) < c.pool.num_processes
         return self.per_consumer and is_outdated and has_room and bool(self.searches[work].scout.length(c, will_repeat=True))
 
+    def window(self, c: Any) -> int:
+        return self.pacer.window() if self.pacer else c.initial_prefetch_count
+
     def prefetch_of_new_consumer(self, c: Any) -> int:
         """A new consumer gets its whole prefetch beside the tasks of a wider one, so it gets 1 until those have started."""
-        return 1 if self.pacer and self.pacer.surplus else c.initial_prefetch_count
+        return 1 if self.pacer and self.pacer.surplus else self.window(c)
 
     def with_work_queue(self, name: str) -> set[str]:
         """The queues whose consumers are replaced together with that of `name`. See replace_consumers()."""
@@ -978,6 +1019,7 @@ def _prepare_for_work_queues(worker: Any) -> None:
     """Changes the worker and not app.conf, so it does not matter how and when the application loads its settings."""
     queues, own = worker.app.amqp.queues, worker.prefetch_multiplier
     may_adapt = own == DEFAULT_PREFETCH_MULTIPLIER or os.environ.get("HARBINGER_WORKER_PREFETCH", "").strip() == "auto"
+    may_adapt |= own == 1 and not _has_rate_limits(worker)  # the multiplier stays 1, but the worker may reserve less
     for intake, work in _work_queues(worker.app).items():
         if intake in queues.consume_from:
             for name in (work, SHARED_WORK) if intake in _sharers(worker.app) else (work,):

@@ -121,6 +121,58 @@ def a_quorum_work_queue_follows_with_late_acks():
         _widen_and_narrow(shop, WORK, 2, 8, 9)
 
 
+def the_reserve_follows_the_durations():
+    for durations_s, current, processes, round_trip, wanted in [
+            ([9] * 15, 4, 4, 0, 4), ([9] * 16, 4, 4, 0, 1), ([0.39] * 16, 2, 4, 0, 4), ([0.45] * 16, 2, 4, 0, 2),
+            ([0.45] * 16, 4, 4, 0, 4), ([0.51] * 16, 4, 4, 0, 2), ([1.1] * 16, 2, 4, 0, 1), ([0] * 16, 1, 6, 0, 6),
+            ([3] * 16, 64, 64, 0, 8), ([3] * 16, 4, 4, 0.05, 4), ([60] * 16, 1, 1, 0, 1)]:
+        rule = harbinger_celery._PrefetchRule(4)
+        rule.durations.extend(durations_s)
+        equal(rule.reserve(current, processes, round_trip), wanted, f"the reserve after {current} and {durations_s}")
+
+
+# The worker's history consists of long tasks while the file `long` exists, and of short ones otherwise.
+LONG_OR_SHORT = """
+def adapt(pacer, original=harbinger_celery._Pacer.adapt):
+    is_long = os.path.exists("long")
+    pacer.rule.durations.extend([3600 if is_long else 0.1] * 256)
+    original(pacer)
+    open("was_long" if is_long else "was_short", "w").close()
+harbinger_celery._Pacer.adapt = adapt
+harbinger_celery._PrefetchRule.choose = lambda *_: 1
+"""
+
+
+def _pretend(shop, length):
+    (shop.dir / f"was_{length}").unlink(missing_ok=True)
+    if length == "long":
+        (shop.dir / "long").touch()
+    else:
+        (shop.dir / "long").unlink()
+    wait_until((shop.dir / f"was_{length}").exists, what=f"a history of {length} tasks")
+
+
+def with_early_acks_a_worker_reserves_less_while_tasks_are_long():
+    for arguments, settings in (None, ""), (QUORUM, "app.conf.worker_prefetch_multiplier = 1\n"):
+        with Shop(SETTINGS + STEERED + LONG_OR_SHORT + settings) as shop, kombu.Connection(harness.AMQP) as connection:
+            version = [int(part) for part in connection.connection.server_properties["version"].split(".")[:2]]
+            _work(shop, arguments)
+            _pretend(shop, "long")
+            _send(WORK, "note", 3, countdown=3600)
+            _send(WORK, "gated", 20)
+            _wait_for_length(WORK, 20 - 2 - 1)
+            _pretend(shop, "short")
+            _wait_for_length(WORK, 20 - 2 - (3 if arguments or version >= [4, 3] else 2))
+
+
+def with_a_late_ack_every_process_gets_a_long_task():
+    with Shop(SETTINGS + STEERED.replace("bind=True", "bind=True, acks_late=True") + LONG_OR_SHORT) as shop:
+        _work(shop, None)
+        _pretend(shop, "long")
+        _send(WORK, "gated", 20)
+        _wait_for_length(WORK, 20 - 2)
+
+
 def the_room_for_tasks_with_a_rate_limit_is_bounded():
     got = [harbinger_celery._room_for_limited(buckets)
            for buckets in ([], [(40, 2)], [(500, 2), (3, 1)], [(9, 1 / 3600)], [(5000, 100)])]
