@@ -5,12 +5,12 @@ doc_dir = prefix / get_option('datadir') / 'doc' / 'harbinger'
 install_man('man/harbinger.1', 'man/harbingerd.8', 'man/harbinger.yaml.5')
 install_data('../src/io/grpc/harbinger.proto', install_dir: get_option('datadir') / 'harbinger')
 
-# The sources of the worker packages, without what their tools leave in a checkout. harbinger_celery.py is a symbolic link there.
+# The sources of the worker packages, without what their tools leave in a checkout. Celery's modules are symbolic links there.
 clients_dir = get_option('datadir') / 'harbinger' / 'clients'
 install_subdir('clients/python/harbinger_worker', exclude_directories: ['__pycache__', '_boot/__pycache__', '.mypy_cache'],
   install_dir: clients_dir / 'python')
 install_data('clients/python/LICENSE', 'clients/python/README.md', 'clients/python/pyproject.toml', 'examples/celery/harbinger_celery.py',
-  install_dir: clients_dir / 'python')
+  'examples/celery/harbinger_celery_turns.py', install_dir: clients_dir / 'python')
 install_subdir('clients/node', exclude_directories: 'node_modules', install_dir: clients_dir)
 install_subdir('clients/java', exclude_directories: 'target', install_dir: clients_dir)
 

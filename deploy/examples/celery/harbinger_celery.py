@@ -24,6 +24,9 @@ import collections
 import contextlib
 import contextvars
 import functools
+import importlib.machinery
+import importlib.util
+import itertools
 import math
 import os
 import re
@@ -62,6 +65,7 @@ SHARED_WORK = "harbinger.work"  # the work queue of a configuration that has int
 MAX_NAME_BYTES = 255
 MAX_PRIORITY = 255
 MAX_PURGE_ROUNDS = 10  # a busy producer never lets the work queue stay empty
+MAX_COMPARED_TASKS = 256  # of those that wait for a process; thousands can, when their ETA has come
 MAX_LISTED_TASKS = 32  # the running tasks that a heartbeat names
 _BACK_PREFIX = "harbinger.back."  # of the exchange through which a work queue dead-letters to its intake
 _CARRIED = "x-harbinger-deaths"  # on RabbitMQ 4, the x-death of a job's earlier rounds
@@ -70,6 +74,19 @@ _DEATH_HEADERS = ("x-death", *(f"x-{end}-death-{part}" for end in ("first", "las
 logger = get_logger(__name__)
 _everywhere: dict[str, str] = {}  # from use_work_queues_everywhere()
 _purging_app: contextvars.ContextVar[Any] = contextvars.ContextVar("purging_app", default=None)  # during app.control.purge()
+
+
+def _load_turns() -> Any:
+    """Returns the optional module that lies beside this file, or None. Its folder need not be on the path."""
+    spec = importlib.machinery.PathFinder.find_spec("harbinger_celery_turns", [os.path.dirname(os.path.abspath(__file__))])
+    if not spec or not spec.loader:
+        return None
+    module = importlib.util.module_from_spec(spec)
+    spec.loader.exec_module(module)
+    return module
+
+
+_turns = _load_turns()
 
 
 def use_work_queue(app: Any, queue: Union[str, Iterable[str]] = "celery", work: str = "harbinger.work") -> None:
@@ -278,6 +295,36 @@ def _release(connection: Any) -> None:
         connection.release()
 
 
+class _Census(_Scout):
+    """Keeps the backlogs of several queues up to date. The event loop never waits for it, because that would hold up the acks."""
+
+    def __init__(self) -> None:
+        super().__init__("each work queue")
+        self.queues: dict[str, str] = {}  # the work queue of each intake
+        self.counted: tuple[float, dict[str, float]] = (-math.inf, {})
+
+    def backlogs(self) -> dict[str, float]:
+        """For each intake, the waiting tasks for each consumer of its work queue. Outdated numbers are left out."""
+        counted_at, backlogs = self.counted
+        return backlogs if time.monotonic() < counted_at + ANSWER_S + 1 else {}
+
+    def refresh(self, c: Any, queues: dict[str, str]) -> None:
+        has_failed = not self.has_answer and time.monotonic() < self.asked_at + REST_S
+        if self.thread and (self.thread.is_alive() or has_failed):
+            return
+        self.queues, self.asked_at, self.has_answer = queues, time.monotonic(), False
+        self.thread = threading.Thread(target=self.run, args=(c.connection, True), name="harbinger-scout", daemon=True)
+        self.thread.start()
+
+    def ask(self, connection: Any) -> None:
+        backlogs = {}
+        for intake, work in self.queues.items():
+            with connection.channel() as channel, contextlib.suppress(amqp.exceptions.ChannelError):
+                _, tasks, consumers = channel.queue_declare(work, passive=True)
+                backlogs[intake] = tasks / max(consumers, 1)
+        self.counted = (time.monotonic(), backlogs)
+
+
 class _Search:
     """Looks for one work queue. The attempts become rarer, because each miss leaves a line in RabbitMQ's log."""
 
@@ -371,7 +418,8 @@ class _Pacer:
         c = self.c
         self.round_trip, self.extra, self.surplus = math.inf, 0, set()
         # A task with a late ack counts while it runs, and the autoscaler grows the pool by the number of reserved tasks.
-        self.may_reserve_less = not c.controller.max_concurrency and not any(task.acks_late for task in c.app.tasks.values())
+        # Between queues, the choice needs a waiting task for each process that can become free at once.
+        self.may_reserve_less = not (_has_late_acks(c.app) or c.controller.max_concurrency or self.step.chooser)
         if not self.step.per_consumer:
             c.qos.callback = functools.partial(self.set_global_prefetch, c.qos.callback)
         for _ in range(3):
@@ -463,16 +511,18 @@ class _Pacer:
         if new != old:
             before = c.initial_prefetch_count
             c.prefetch_multiplier, c.initial_prefetch_count = new, max(before // old, 1) * new
-            self.surplus = _waiting_requests() if new < old and self.step.per_consumer else set()
+            self.surplus = _waiting_requests() if new < old and self.step.per_consumer and not self.step.chooser else set()
             self.change_count(c.initial_prefetch_count - before)
         elif self.window() != old_window:
             self.surplus = _waiting_requests() if self.window() < old_window and self.step.per_consumer else set()
             c.qos.callback(prefetch_count=c.qos.value if c.qos.value <= 0xFFFF else 0)
         elif self.surplus and self.surplus.isdisjoint(_waiting_requests()):
             self.surplus = set()
-        else:
+        elif not self.step.chooser:
             return
-        if self.step.per_consumer:
+        if self.step.chooser:
+            self.step.renewer.resize(self.window())
+        elif self.step.per_consumer:
             self.step.replace_consumers(c, self.step.prefetch_of_new_consumer(c))
 
     def choose_reserve(self) -> Optional[int]:
@@ -505,13 +555,27 @@ class _Renewer:
 
     Celery raises its prefetch for each such task, but RabbitMQ fixes a consumer's own prefetch when the consumer starts. Only a
     new one makes room. It gets its whole prefetch, so it starts when no other task of the old one waits in the worker.
+
+    If the worker chooses between its queues, it also replaces them after a change of the prefetch. Long tasks can then wait in
+    the worker for a while, and each change would add to them. So a consumer stays until its predecessor's tasks have started.
     """
 
     def __init__(self, c: Any, step: "ConsumeWorkQueues") -> None:
         self.c, self.step = c, step
         self.last_eta: dict[str, float] = {}  # for each consumer's tag
+        self.window = 0
+        self.outdated: set[str] = set()  # the queues whose consumer has another prefetch than `window`
+        self.old_tags: dict[str, str] = {}  # of each queue's previous consumer
         self.timer: Any = None
         self.due_at = math.inf
+
+    def start(self, window: int) -> None:
+        self.window, self.last_eta, self.outdated, self.old_tags = window, {}, set(), {}
+
+    def resize(self, window: int) -> None:
+        if window != self.window:
+            self.window, self.outdated = window, set(self.c.task_consumer._active_tags)
+            self.renew_after(0)
 
     def stop(self) -> None:
         if self.timer is not None:
@@ -528,14 +592,14 @@ class _Renewer:
         """Celery's loop can sleep for a second before it runs a call_soon(), so this uses a timer. With gevent or eventlet there
         is no such loop, and timers must not use the connection. Those pools rely on follow_intakes()."""
         due_at = time.monotonic() + seconds
-        if self.c.hub and self.last_eta and due_at < self.due_at:
+        if self.c.hub and (self.last_eta or self.outdated) and due_at < self.due_at:
             self.stop()
             self.timer, self.due_at = self.c.timer.call_after(seconds, self.renew), due_at
 
     def renew(self) -> None:
         self.stop()
         c = self.c
-        if self.step.timer is None or c.blueprint.state != bootsteps.RUN or not self.last_eta:
+        if self.step.timer is None or c.blueprint.state != bootsteps.RUN or not (self.last_eta or self.outdated):
             return
         tags = dict(c.task_consumer._active_tags)
         # A task that is due counts like any other. Otherwise the worker would take a whole backlog of them.
@@ -550,12 +614,72 @@ class _Renewer:
             group = self.step.with_work_queue(name) & tags.keys()
             if tag in self.last_eta and may_hold_more and busy.isdisjoint(tags[member] for member in group):
                 names |= group
+            elif name in self.outdated and busy.isdisjoint(self.old_tags.get(member, "") for member in group):
+                names |= group
         if names:
             self.step.replace_consumers(c, self.step.prefetch_of_new_consumer(c), names)
         for name in names:
             self.last_eta.pop(tags[name], None)
+            self.old_tags[name] = tags[name]
+        self.outdated &= tags.keys() - names
         self.stop()  # a timer that has become due meanwhile would keep the loop from reading
         self.renew_after(GATHER_S if names else POLL_S)
+
+
+class _Chooser:
+    """Gives a free process of the prefork pool the task that harbinger_celery_turns.py chooses.
+
+    Reserved tasks wait in a semaphore, which has no public way to change their order. If its internals are not as expected, the
+    tasks start in the order of delivery, as they do without this class.
+    """
+
+    def __init__(self, c: Any, rotates: bool) -> None:
+        self.c, self.semaphore = c, c.controller.semaphore
+        self.rotates = rotates  # whether tasks without an estimate take turns, instead of starting in the order of delivery
+        self.rule, self.census = _turns.Turns(), _Census()
+        self.waiting = self.semaphore._waiting
+        if not isinstance(self.waiting, collections.deque) or self.semaphore._pop_waiter != self.waiting.popleft:
+            raise TypeError("the pool's semaphore is not a plain queue")
+        self.semaphore._pop_waiter = self.pop
+
+    def count_backlogs(self, queues: dict[str, str]) -> None:
+        """An idle worker asks nothing, and closes the connection for it."""
+        if self.waiting and queues and self.semaphore._pop_waiter == self.pop:
+            self.census.refresh(self.c, queues)
+        self.census.rest()
+
+    def pop(self) -> Any:
+        try:
+            place = self.choose()
+        except Exception as error:  # no surprise in Celery's internals may lose a task
+            _warn_of_turns(error)
+            self.semaphore._pop_waiter, place = self.waiting.popleft, 0
+        entry = self.waiting[place]  # the semaphore expects an IndexError if no task waits
+        del self.waiting[place]
+        return entry
+
+    def choose(self) -> int:
+        """Returns the place of the next task. Within a queue, the order stays."""
+        places: dict[str, int] = {}
+        estimates: dict[str, Optional[float]] = {}
+        for place, (_, (request,), _) in enumerate(itertools.islice(self.waiting, MAX_COMPARED_TASKS)):
+            delivery = request.message.delivery_info
+            queue = delivery.get("harbinger_intake") or delivery["consumer_tag"]
+            if queue not in places:
+                places[queue] = place
+                estimates[queue] = _turns.estimate(request.request_dict) if "harbinger_intake" in delivery else None
+        if places and None not in estimates.values():
+            return places[self.rule.choose(estimates, self.census.backlogs(), self.c.pool.num_processes)]
+        self.rule.forget_empty(places, self.census.backlogs())
+        return places[self.rule.rotate(places)] if places and self.rotates else 0
+
+
+def _warn_of_turns(error: Exception) -> None:
+    logger.warning("This version of Celery is not recognised (%r), so short tasks do not overtake those of other queues.", error)
+
+
+def _has_late_acks(app: Any) -> bool:
+    return any(task.acks_late for task in app.tasks.values())
 
 
 def _status(c: Any, intakes: Iterable[str]) -> dict[str, Any]:
@@ -601,6 +725,8 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
         most = getattr(c.controller, "harbinger_max_multiplier", None)
         self.pacer = _Pacer(c, self, most) if most else None
         self.renewer = _Renewer(c, self)
+        self.chooser: Optional[_Chooser] = None
+        self.has_started = False
 
     def include_if(self, c: Any) -> bool:
         if _uses_amqp(c.app):
@@ -620,6 +746,10 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
         _defer_shutdown()
         consumer = c.task_consumer
         self.per_consumer = self.per_consumer or not _has_global_prefetch(c)
+        if not self.has_started and self.may_choose_queues(c):
+            self.install_chooser(c)
+        self.has_started = True
+        self.renewer.start(self.window(c))
         if self.per_consumer:
             # Celery adds the tasks that wait for their ETA to the count. A new consumer must not get that many.
             c.qos.callback = lambda prefetch_count: consumer.qos(prefetch_count=self.window(c), apply_global=False)
@@ -635,6 +765,27 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
         consumer.consume = functools.partial(self.first_consume, c, consumer.consume)
         if c.event_dispatcher:  # each connection has a new one
             c.event_dispatcher.publish = functools.partial(self.publish_event, c, c.event_dispatcher.publish)
+
+    def may_choose_queues(self, c: Any) -> bool:
+        """Each queue needs a prefetch of its own for that, or the long tasks that are held back would fill the worker's. Unlike
+        a global one, it can only be changed by replacing the consumer. So whatever needs frequent changes, or a consumer that
+        stays, rules it out."""
+        worker = c.controller
+        if not (_turns and self.pacer and sum(queue.name in self.pairs for queue in c.task_consumer.queues) > 1):
+            return False
+        if not (c.hub and c.pool.uses_semaphore and worker.pool_putlocks) or worker.max_concurrency or _has_rate_limits(worker):
+            return False
+        # With late acks, a multiplier of 1 forbids tasks to wait in a worker, because another worker may become free first.
+        forbids_waiting = self.pacer.most == 1 and _has_late_acks(c.app) and not self.per_consumer
+        return not forbids_waiting and not any(map(_may_have_single_consumer, c.app.amqp.queues.values()))
+
+    def install_chooser(self, c: Any) -> None:
+        try:
+            # With late acks, a prefetch for each queue delivers more short tasks than the turns of a global prefetch would.
+            self.chooser = _Chooser(c, rotates=not self.per_consumer and _has_late_acks(c.app))
+            self.per_consumer = True
+        except (AttributeError, TypeError) as error:
+            _warn_of_turns(error)
 
     def publish_event(self, c: Any, publish: Callable[..., Any], type: str, fields: dict[str, Any], *arguments: Any,
                       **options: Any) -> Any:
@@ -729,6 +880,9 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
             logger.warning("The work queue '%s' is missing, forbidden or down. Tasks are not ordered until it is there.",
                            self.pairs[intake])
         self.warned = set(intakes) - served
+        if self.chooser:
+            self.chooser.count_backlogs({intake: SHARED_WORK if intake == self.sharer else self.pairs[intake]
+                                         for intake in served})
 
     def follow(self, c: Any, intake: str, work: str) -> bool:
         """Returns whether the worker now consumes `work`."""

@@ -48,7 +48,8 @@ class Shop:
         self.dir = pathlib.Path(tempfile.mkdtemp(prefix="harbinger-shop."))
         (self.dir / "shop.py").write_text(APPLICATION + changes, encoding="ascii")
         (self.dir / "reports.py").write_text(HANDLER, encoding="ascii")
-        shutil.copy(harness.ROOT / "deploy/examples/celery/harbinger_celery.py", self.dir)
+        for name in "harbinger_celery.py", "harbinger_celery_turns.py":
+            shutil.copy(harness.ROOT / "deploy/examples/celery" / name, self.dir)
         self.python = python
         self.process = None
         self._stack = contextlib.ExitStack()

@@ -1,4 +1,4 @@
-foreach name : ['logic', 'command']
+foreach name : ['logic', 'command', 'celery_turns']
   test('worker-python-' + name, python, args: files('test_@0@.py'.format(name)), suite: 'script', protocol: 'tap',
     env: {'PYTHONDONTWRITEBYTECODE': '1'})
 endforeach

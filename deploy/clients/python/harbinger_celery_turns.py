@@ -1,0 +1,1 @@
+../../examples/celery/harbinger_celery_turns.py
