@@ -775,7 +775,7 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
             return False
         if not (c.hub and c.pool.uses_semaphore and worker.pool_putlocks) or worker.max_concurrency or _has_rate_limits(worker):
             return False
-        # With late acks, a multiplier of 1 forbids tasks to wait in a worker, because another worker may become free first.
+        # With late acks and a multiplier of 1, no task may wait in a worker, because another worker may become free first.
         forbids_waiting = self.pacer.most == 1 and _has_late_acks(c.app) and not self.per_consumer
         return not forbids_waiting and not any(map(_may_have_single_consumer, c.app.amqp.queues.values()))
 

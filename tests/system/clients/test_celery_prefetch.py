@@ -109,7 +109,8 @@ def _widen_and_narrow(shop, queue, narrow, wide, narrowed):
 
 
 def a_classic_intake_follows_with_early_acks():
-    with Shop(SETTINGS + STEERED) as shop, kombu.Connection(harness.AMQP) as connection:
+    full_reserve = "harbinger_celery._Pacer.choose_reserve = lambda _: None\n"  # however long the gated tasks take
+    with Shop(SETTINGS + STEERED + full_reserve) as shop, kombu.Connection(harness.AMQP) as connection:
         is_global = [int(part) for part in connection.connection.server_properties["version"].split(".")[:2]] < [4, 3]
         _work(shop, None)
         _widen_and_narrow(shop, "celery", *((4, 8, 8) if is_global else (4, 10, 11)))
