@@ -415,13 +415,14 @@ static size_t learners_of(const struct hb_predictor *p, struct hb_key key, struc
     return predictor_key_valid(parent) ? 2 : 1;
 }
 
-static void learn(struct hb_predictor *p, struct hb_key key, struct histogram_sample sample,
-                  mono_t now)
+/* A parent mixes its keys' durations, so a run of slow ones is no news there. */
+static void learn(struct hb_predictor *p, struct hb_key key, bool is_parent,
+                  struct histogram_sample sample, mono_t now)
 {
     struct histogram *h = history_for(p, key, now);
     if (h == NULL)
         return;
-    histogram_add(p->layout, h, sample, predictor_growth(p, h));
+    histogram_add(p->layout, h, sample, is_parent ? p->growth : predictor_growth(p, h));
     if (h->n == 1 && value_key_hash(key) != 0)
         predictor_sept_new_value(p, value_key_kind(key));
 }
@@ -439,7 +440,7 @@ bool hb_predictor_observe(struct hb_predictor *p, struct hb_key key, struct hb_k
         predictor_sept_learn(p, key, parent, sample.ms);
     struct hb_key learners[CHAIN_LINKS];
     for (size_t i = 0, n = learners_of(p, key, parent, learners); i < n; i++)
-        learn(p, learners[i], sample, now);
+        learn(p, learners[i], learners[i].n < key.n, sample, now);
     histogram_add(p->layout, p->pooled, sample, p->pooled_growth);
     p->counters.observations++;
     p->counters.saturated += duration_ms > p->options.max_ms;
