@@ -8,6 +8,7 @@ import tempfile
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import bulletin  # noqa: E402
 import harness  # noqa: E402
+import online  # noqa: E402
 import product  # noqa: E402
 import scenes  # noqa: E402
 import takeover  # noqa: E402
@@ -46,9 +47,13 @@ def the_daemon_sees_the_replica_come_and_go():
 
 
 def the_daemon_learns_each_sample_once():
+    """The daemon's inbox gets the two reports that the replica passes on."""
     with tempfile.TemporaryDirectory() as folder:
         journal = pathlib.Path(folder, "journal")
         with _pair("harbinger", {"journal.path": journal}) as (daemon, replica):
+            online.report(replica.channel, key="shop/mail", duration_ms=scenes.REPORTED_MS)
+            online.report(replica.channel, key="shop/report", duration_ms=scenes.TIMED_OUT_MS, outcome="timeout")
+            wait_for(daemon, replica, "reports.timeout", 1)
             for name in "reported sample", "reported sample", "timed-out sample", "acked sample", "goodbye":
                 replica.play(name)
             daemon.wait_log("event=replicas.left")

@@ -437,7 +437,7 @@ static void compare_repeats(struct world *w, const struct world *plain)
  */
 static bool expects_redeliveries(const struct replica *r)
 {
-    return r->decision.state == HOLD_HOLDING && !r->on[FAULT_DOUBT];
+    return r->decision.state == HOLD_HOLDING && !r->on[FAULT_DOUBT] && !r->doubts;
 }
 
 void check_late_finish(struct world *w, const struct replica *r, struct task *t)
