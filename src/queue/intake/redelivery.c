@@ -190,9 +190,10 @@ void intake_give_up_overdue(struct intake *i, mono_t now)
 
 /* ---- acks that cross a consumer timeout ---- */
 
-/* RabbitMQ 4.3 ignores the ack of a job that has just timed out, and its cancel follows within CROSSES_WITHIN. So
- * the latest acks of old jobs are remembered. They count only just after a cancel, and only for a redelivery that
- * matches no other job. See `a_job_whose_ack_crosses_the_timeout_runs_once` in tests/system/rules. */
+/* RabbitMQ 4.3 ignores the ack of a job that has just timed out, and its cancel follows within CROSSES_WITHIN. A daemon that was
+ * frozen beyond the timeout likewise acks on a channel whose end it has not read yet. So the latest acks of old jobs are remembered.
+ * They count only just after a timeout, and only for a redelivery that matches no other job.
+ * See `a_job_whose_ack_crosses_the_timeout_runs_once` in tests/system/rules. */
 #define CROSSES_WITHIN (250 * MONO_MS)
 #define OLD_AFTER      (2 * MONO_S)
 
@@ -205,10 +206,12 @@ void intake_forget_acks(struct intake *i, mono_t before)
 void intake_note_ack(struct delivery *d)
 {
     struct intake *i = intake_of(d);
-    if (!i->queue.quorum || !i->queue.ignores_nacks || !intake_keeps(i))
+    mono_t old_after =
+        i->queue.quorum && i->queue.ignores_nacks ? OLD_AFTER : i->queue.consumer_timeout;
+    if (old_after == 0 || !intake_keeps(i))
         return;
     mono_t now = clock_now();
-    if (now - d->received_at < OLD_AFTER || now < i->doubts_acks_until)
+    if (now - d->received_at < old_after || now < i->doubts_acks_until)
         return;
     intake_forget_acks(i, now - CROSSES_WITHIN);
     (void)redelivery_note(&i->acked, d, now); /* without memory, the job may run twice */
@@ -368,7 +371,7 @@ void intake_keep_all(struct intake_channel *c, const struct loss *why)
     consumer_each(c->consumer, keep, &now);
     if (i->redeliveries.n > n_before)
         tell_taken_back(i, loss_name(why->kind));
-    if (why->kind == LOSS_CANCEL) {
+    if (why->kind == LOSS_CANCEL || loss_is_timeout(why)) {
         intake_forget_acks(i, now - CROSSES_WITHIN);
         i->doubts_acks_until = now + OLD_AFTER;
     }
