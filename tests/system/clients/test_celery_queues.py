@@ -120,6 +120,14 @@ def _wait_for_length(queue, count):
         wait_until(lambda: ready() == count, what=lambda: f"{count} ready tasks in {queue}, not {ready()}")
 
 
+def _wait_for_old_consumers_to_end(*queues):
+    """The first queue must have its new consumer already. Its old one ends only after all queues have a new one."""
+    with harness.connect() as connection:
+        channel = connection.channel()
+        for queue in queues:
+            wait_until(lambda q=queue: channel.queue_declare(q, passive=True).method.consumer_count == 1, what="one consumer")
+
+
 def _keeps_the_turns_of_rabbitmq(shop):
     _send("celery", "first")
     _wait_for_starts(shop, 1)
@@ -187,6 +195,7 @@ def a_changing_prefetch_does_not_collect_long_tasks():
         _wait_for_length(EXPORTS, 20 - 2)
         (shop.dir / "wide").touch()
         _wait_for_length(EXPORTS, 20 - 2 - 3)
+        _wait_for_old_consumers_to_end(EXPORTS, MAILS)
         _send(MAILS, *["mail"] * 20)
         _wait_for_length(MAILS, 20 - 3)
         (shop.dir / "wide").unlink()
