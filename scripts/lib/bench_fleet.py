@@ -1,13 +1,13 @@
 """What a sidecar with many queues and workers costs RabbitMQ, beside plain RabbitMQ with the same workers.
 
-bench_queues.py calls it. The queues are durable classic queues in one vhost. Each worker is an amqplib connection that consumes one
-queue with a prefetch of 1, and has Harbinger's package behind the sidecar. The daemon has the settings that `harbinger init`
-writes, in predictive mode. The variants run one after the other, so that each has RabbitMQ to itself.
+bench_queues.py calls it. The queues are durable classic queues in one vhost. Each worker is an amqplib connection that consumes
+one queue with a prefetch of 1, and has Harbinger's package behind the sidecar. The daemon has the settings that `harbinger
+init` writes, in predictive mode. The variants run one after the other, so that each has RabbitMQ to itself.
 
-The idle figures are taken once the workers have had nothing to do for a while. A busy round then publishes persistent jobs of 256
-bytes to all queues in turn. Each takes half a second, and two are unfinished for each worker, so a queue has the same load in both
-fleets. A flood has empty jobs, 1,000 of them unfinished: there the small fleet's queues are deeper, and RabbitMQ handles their jobs
-in larger batches. A result is the median of the rounds.
+The idle figures are taken once the workers have had nothing to do for a while. A busy round then publishes persistent jobs of
+256 bytes to all queues in turn. Each takes half a second, and two are unfinished for each worker, so a queue has the same load
+in both fleets. A flood has empty jobs, 1,000 of them unfinished: there the small fleet's queues are deeper, and RabbitMQ
+handles their jobs in larger batches. A result is the median of the rounds.
 """
 import contextlib
 import dataclasses
@@ -95,7 +95,8 @@ def started_daemon(names: list[str]) -> Iterator[harness.Daemon]:
     with tempfile.TemporaryDirectory() as folder:
         config = pathlib.Path(folder, "harbinger.yaml")
         config.write_text(f"queues: {json.dumps([{'name': name} for name in names])}\n", encoding="utf-8")
-        settings = {"backend": "rabbitmq", "snapshot.path": "auto", "work.wait_for_workers": "true", "work.routing_key": "original"}
+        settings = {"backend": "rabbitmq", "snapshot.path": "auto", "work.wait_for_workers": "true",
+                    "work.routing_key": "original"}
         with harness.Daemon(settings, config=config, env={"STATE_DIRECTORY": folder}) as daemon:
             harness.wait_until(lambda: all(queue["ready"] for queue in daemon.status()["queues"]), LIMIT_S, "all queues")
             yield daemon
@@ -155,7 +156,8 @@ def measure(plan: Plan, variant: str, queues: int, n_workers: int) -> Figures:
         rounds = [{f"flood_{name}": value for name, value in run_round(flood, workers, daemon).items()}
                   | run_round(busy, workers, daemon) for _ in range(plan.rounds)]
         if daemon:  # jobs that went straight to the workers would cost less
-            published = sum(value for name, value in daemon.metrics().items() if name.startswith("harbinger_work_published_total"))
+            published = sum(value for name, value in daemon.metrics().items()
+                            if name.startswith("harbinger_work_published_total"))
             figures["forwarded_share"] = published / (flood.jobs + (flood.jobs + busy.jobs) * plan.rounds)
     return figures | {name: statistics.median(one[name] for one in rounds) for name in rounds[0]}
 
@@ -168,7 +170,8 @@ def targets(small: dict[str, Figures], large: dict[str, Figures]) -> list[dict[s
               ("RabbitMQ's CPU for each job, large to small fleet", own["us_per_job"] / small[SIDECAR]["us_per_job"], 1.25),
               ("daemon's idle memory, MiB", own["daemon_mib"], 64),
               ("jobs that bypassed the sidecar, %", 100 * (1 - own["forwarded_share"]), 1)]
-    return [{"what": what, "value": round(value, 2), "wanted": f"<= {most}", "met": value <= most} for what, value, most in limits]
+    return [{"what": what, "value": round(value, 2), "wanted": f"<= {most}", "met": value <= most}
+            for what, value, most in limits]
 
 
 def run(plan: Plan, out: TextIO) -> dict[str, Any]:

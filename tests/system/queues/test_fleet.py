@@ -130,8 +130,8 @@ def nothing_is_kept_or_dead_lettered_while_the_daemon_is_down():
 
 def a_reports_queue_that_is_named_keeps_reports_while_the_daemon_is_down():
     with Site() as site:
-        daemon = site.start([{"name": site.home.declare("jobs"), "reports": {"queue": "mine"}}, {"name": site.home.declare("other")}],
-                            SIDECAR)
+        daemon = site.start([{"name": site.home.declare("jobs"), "reports": {"queue": "mine"}},
+                             {"name": site.home.declare("other")}], SIDECAR)
         _wait_bound(site, f"{REPORTS}.inbox", "mine")
         equal(daemon.stop(), 0, "the exit code")
         _report(site, "jobs")
@@ -181,7 +181,8 @@ def replicas_each_learn_a_report_once_and_only_its_forwarder_counts_it():
         time.sleep(2)  # the replicas tell each other once a second how they hear the reports
         for _ in range(10):
             _, properties, _ = site.home.channel.basic_get("harbinger.work.jobs", auto_ack=True)
-            site.home.channel.basic_publish(REPORTS, "", json.dumps({"id": properties.headers["x-harbinger-id"], "duration_ms": 5}))
+            report = {"id": properties.headers["x-harbinger-id"], "duration_ms": 5}
+            site.home.channel.basic_publish(REPORTS, "", json.dumps(report))
         wait_until(lambda: [n_samples(one) for one in both] == [10, 10], what="the samples")
         equal(sum(one.status("jobs")["reports"]["learned"] for one in both), 10, "the reports that are counted")
         equal([one.status("jobs")["replicas"]["samples"]["sent"] for one in both], [0, 0], "the samples that were passed on")
