@@ -111,7 +111,7 @@ static bool has_buckets(struct redelivery_index *ix)
 {
     if (ix->buckets != NULL)
         return true;
-    ix->buckets = malloc(ix->n_buckets * sizeof *ix->buckets);
+    ix->buckets = calloc(ix->n_buckets, sizeof *ix->buckets);
     for (size_t i = 0; ix->buckets != NULL && i < ix->n_buckets; i++) {
         list_init(&ix->buckets[i].all);
         list_init(&ix->buckets[i].unsettled);
