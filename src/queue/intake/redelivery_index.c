@@ -2,6 +2,7 @@
 
 #include "base/err.h"
 
+#include <assert.h>
 #include <stdlib.h>
 
 /* Lists of struct awaited, in the order in which the entries were added. */
@@ -121,7 +122,9 @@ static bool has_buckets(struct redelivery_index *ix)
 
 static struct redelivery_bucket *bucket_of(struct redelivery_index *ix, const uint64_t digest[2])
 {
-    return &ix->buckets[digest[0] % ix->n_buckets];
+    struct redelivery_bucket *b = &ix->buckets[digest[0] % ix->n_buckets];
+    assert(b->all.prev != NULL && b->unsettled.prev != NULL);
+    return b;
 }
 
 struct awaited *redelivery_note(struct redelivery_index *ix, const struct delivery *d, mono_t now)
