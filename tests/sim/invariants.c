@@ -74,6 +74,13 @@ static bool has_too_many_replicas(const struct world *w)
            q->delivery_limit <= w->n_replicas + 1;
 }
 
+static bool has_long_jobs(const struct world *w)
+{
+    const struct rabbit *q = &w->rabbit;
+    return may_be_quorum(q) && w->n_replicas > 1 && q->consumer_timeout > 0 &&
+           w->usual_job > q->consumer_timeout / 5 * 2;
+}
+
 /*
  * prompt: a job starts, and the last job ends, at most 3 s later than on the plain queue. The beginning and the end of each
  * fault add 3 s. Waits are compared only when all jobs are of one kind, and only until the plain queue drops one.
@@ -543,7 +550,8 @@ static void note_setback(struct world *w, struct replica *r, const struct hold *
 
 static void note_order(struct world *w, mono_t span)
 {
-    if (w->now < w->ledger.paused_until + FAULT_COSTS || has_too_many_replicas(w))
+    if (w->now < w->ledger.paused_until + FAULT_COSTS || has_too_many_replicas(w) ||
+        has_long_jobs(w))
         return;
     for (int kind = 0; kind < N_FAULT_KINDS; kind++)
         if (w->on[kind] > 0 && kind != FAULT_WORKER_AWAY && kind != FAULT_COPIES &&
@@ -767,7 +775,8 @@ void check_step(struct world *w, struct replica *r, const struct hold *before)
  * recovers: after the last fault the queue becomes empty, and each replica that has a worker holds again.
  *
  * - An exclusive consumer that has been passed stays at RabbitMQ, which `ordered` allows too.
- * - Replicas that are too many for the delivery limit must not hold.
+ * - Replicas that are too many for the delivery limit must not hold. Nor must they if a job takes two fifths of the consumer
+ *   timeout. If that timeout is hidden, some of them may not have met it.
  * - A partition can strand the jobs of cancelled subscriptions until an election. So can the death of a node, if another fault
  *   has kept them from going back. The model then holds an election.
  */
@@ -782,8 +791,11 @@ static bool has_recovered(struct world *w, const struct replica *r)
 {
     if (!r->is_running || r->is_stopping || !r->has_queue)
         return false;
-    if (has_too_many_replicas(w))
+    if (has_too_many_replicas(w) || (has_long_jobs(w) && shows_limits(&w->rabbit)))
         return r->decision.obstacle == HOLD_RULE;
+    if (has_long_jobs(w) && r->decision.obstacle != HOLD_NO_OBSTACLE)
+        return r->decision.obstacle == HOLD_RULE || r->decision.obstacle == HOLD_REPLICA ||
+               r->decision.obstacle == HOLD_IDLE;
     FOR_EACH_WORKER (k, w)
         if (k->replica == r && (r->decision.state != HOLD_HOLDING || k->form != FORM_LOCAL) &&
             !k->is_exclusive)

@@ -378,6 +378,13 @@ static void make_bursts_between_restarts(struct world *w)
     }
 }
 
+/* Plain RabbitMQ would take a job back for ever if it outlasted the consumer timeout, so such a job has no control. */
+static mono_t within_timeout(const struct world *w, mono_t takes)
+{
+    mono_t timeout = w->rabbit.consumer_timeout;
+    return timeout > 0 ? mono_min(takes, timeout - 100 * MONO_MS) : takes;
+}
+
 static mono_t draw_duration(struct world *w)
 {
     if (w->is_one_kind)
@@ -414,7 +421,7 @@ static void make_jobs(struct world *w)
         t->first = w->has_twins && t > w->tasks && t[-1].first->n_fails == 0 && world_chance(w, 80)
                        ? t[-1].first
                        : t;
-        t->takes = draw_duration(w);
+        t->takes = within_timeout(w, draw_duration(w));
         w->longest_job = mono_max(w->longest_job, t->takes);
         if (has_retries && t->first == t && world_chance(w, 10))
             t->n_fails =

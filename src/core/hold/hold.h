@@ -266,6 +266,10 @@ struct hold {
     mono_t too_many_since, too_many_until;
     uint32_t too_low_limit; /* that limit during the obstacle; else 0 */
 
+    /* Beside other replicas, jobs are too long to wait here within the consumer timeout. */
+    bool has_long_jobs;
+    mono_t accompanied_at; /* the latest step with another replica */
+
     /* since when each has lasted */
     mono_t workers_since, joining_since, passing_since, changed_at;
     mono_t link_down_since, unsubscribed_since, stalled_since, surplus_since, leaving_since;

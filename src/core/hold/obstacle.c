@@ -175,10 +175,24 @@ static bool has_too_many_replicas(const struct step *s)
     return h->too_low_limit > 0;
 }
 
+/* A job that has waited for just one other would still run at the consumer timeout. It is then requeued, and another replica
+ * would run it again. A classic queue's jobs are renewed early instead. The obstacle ends at a shorter job than it begins. */
+static bool has_no_time_to_wait(const struct step *s)
+{
+    struct hold *h = s->h;
+    if (s->peers.n_staying > 0)
+        h->accompanied_at = s->now;
+    mono_t longest = h->has_long_jobs ? s->o->timeout / 3 : s->o->timeout / 5 * 2;
+    h->has_long_jobs = !s->f->queue.is_classic && was_within(s, h->accompanied_at, SHARED_FOR) &&
+                       s->o->timeout > 0 && s->f->workers.mean_job > longest;
+    return h->has_long_jobs;
+}
+
 enum hold_obstacle obstacle_find(const struct step *s)
 {
     const struct hold_facts *f = s->f;
     enum hold_obstacle setback = find_setback(s);
+    bool has_long_jobs = has_no_time_to_wait(s);
     const bool applies[HOLD_N_OBSTACLES] = {
         [HOLD_STOPPING] = f->is_stopping,
         [HOLD_REMOVED] = f->is_removed,
@@ -186,7 +200,7 @@ enum hold_obstacle obstacle_find(const struct step *s)
         [HOLD_CONNECTION] = lacks_connection(s),
         [HOLD_UNCHECKED] = is_unchecked(s),
         /* RabbitMQ would refuse the intake beside an exclusive consumer. */
-        [HOLD_RULE] = has_too_many_replicas(s) || f->queue.has_rule ||
+        [HOLD_RULE] = has_too_many_replicas(s) || has_long_jobs || f->queue.has_rule ||
                       (f->workers.has_exclusive && f->workers.passed > 0),
         [HOLD_DRAIN] = f->is_drained,
         [HOLD_SHADOW] = s->o->is_shadow && !s->o->always,

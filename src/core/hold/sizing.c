@@ -124,14 +124,6 @@ static mono_t headroom_of(const struct step *s)
     return is_needed ? s->f->workers.mean_job : 0;
 }
 
-/* Whether a job that has waited for just one other would still run at the consumer timeout. It is then requeued, and another
- * replica would run it again. */
-static bool has_no_time_to_wait(const struct step *s)
-{
-    return s->peers.holding > 0 && s->o->timeout > 0 &&
-           s->f->workers.mean_job > s->o->timeout / 5 * 2;
-}
-
 /* The intake cancels subscriptions when large jobs overfill its bytes. If their node then fails, a quorum queue keeps their
  * jobs from everyone until it elects a leader. Workers soon finish such jobs. Without workers they have to go back. */
 static bool could_strand_jobs(const struct step *s)
@@ -170,7 +162,7 @@ void sizing_backlog(const struct step *s, struct hold_decision *d)
      * one to the other until they are dropped. Jobs that it awaits in vain are at a replica that has not said so yet.
      * Replicas that seem to be too many for the delivery limit take no backlog that they would soon give back. */
     d->stays_lean = s->peers.one_has_returns || (s->peers.holding > 0 && i->awaited > d->lean) ||
-                    has_no_time_to_wait(s) || h->too_many_since != 0;
+                    h->too_many_since != 0;
 
     /* To lower the prefetch is to cancel a subscription. If the node of a cancelled subscription fails, a quorum
      * queue keeps its unacked jobs from everyone until it elects a leader. So there a lower limit only stops the

@@ -1055,6 +1055,21 @@ START_TEST(it_stays_aside_while_one_of_too_many_replicas_restarts)
 }
 END_TEST
 
+START_TEST(replicas_step_aside_while_a_job_takes_two_fifths_of_the_timeout)
+{
+    hold_beside_two_replicas(0, false);
+    options.timeout = 30 * MONO_S;
+    facts.workers.mean_job = 11 * MONO_S;
+    ck_assert_int_eq(after_ms(8000)->state, HOLD_HOLDING);
+    facts.workers.mean_job = 13 * MONO_S;
+    ck_assert_int_eq(after_ms(1000)->obstacle, HOLD_RULE);
+    facts.workers.mean_job = 11 * MONO_S;
+    facts.replicas.n = 0;
+    ck_assert_int_eq(after_ms(59000)->obstacle, HOLD_RULE);
+    ck_assert_int_eq(after_ms(3000)->state, HOLD_HOLDING);
+}
+END_TEST
+
 /* ---- a dead node ---- */
 
 static void hold_a_quorum_queue(void)
@@ -1302,6 +1317,7 @@ Suite *suite(void)
         a_direct_consumer_is_a_worker_unless_the_count_of_an_expiring_queue_is_stale,
         it_steps_aside_unless_the_delivery_limit_is_two_above_the_replicas,
         it_stays_aside_while_one_of_too_many_replicas_restarts,
+        replicas_step_aside_while_a_job_takes_two_fifths_of_the_timeout,
         it_holds_beside_its_own_dead_subscription_and_tells_the_replicas,
         passed_workers_die_with_the_node_too,
         it_waits_for_a_replica_to_claim_its_dead_subscription,
