@@ -305,6 +305,13 @@ static struct delivery *find_taken_back(struct intake *i, struct delivery *arriv
                : NULL;
 }
 
+static bool has_identical(struct intake *i, struct delivery *arrival)
+{
+    struct redelivery_search s = {.arrival = arrival};
+    intake_each(i, compare, &s);
+    return s.n_found > 0 || s.n_searched >= MOST_SEARCHED;
+}
+
 bool intake_recognise(struct delivery *arrival)
 {
     struct intake *i = intake_of(arrival);
@@ -326,7 +333,7 @@ bool intake_recognise(struct delivery *arrival)
         adopt(i, d, arrival, false);
         if (is_news && i->queue.shared) /* other consumers may have got the rest */
             intake_renew_waiting(i, clock_now());
-    } else if (n_acks == 1) {
+    } else if (n_acks == 1 && !has_identical(i, arrival)) {
         intake_settle_id(arrival->channel, arrival->id, EXIT_ACK);
     } else {
         return false;
