@@ -131,6 +131,27 @@ static void judge_type(const struct judge *j, const struct judged_queue *q)
         judge_quorum(j, q);
 }
 
+static const json_t *channel_of(const json_t *consumer)
+{
+    return json_object_get(json_object_get(consumer, "channel_details"), "name");
+}
+
+/* A package consumes both queues on one channel. It sees the worker's pool and the channel's own limit, which the management API
+ * does not list, and it warns of a large prefetch itself. */
+static bool has_package(const struct judge *j, const json_t *consumer)
+{
+    const json_t *intake =
+        evidence_answer(j->evidence, QUESTION_QUEUE(j->conf->intake.queue), NULL);
+    const json_t *other;
+    size_t i;
+    json_array_foreach(json_object_get(intake, "consumer_details"), i, other)
+    {
+        if (json_equal(channel_of(consumer), channel_of(other)))
+            return true;
+    }
+    return false;
+}
+
 static void judge_consumers(const struct judge *j, const struct judged_queue *q)
 {
     size_t n_wide = 0, i;
@@ -144,7 +165,7 @@ static void judge_consumers(const struct judge *j, const struct judged_queue *q)
         json_int_t n = json_integer_value(json_object_get(one, "prefetch_count"));
         bool acks = !json_is_false(json_object_get(one, "ack_required"));
         bool unlimited = n == 0 || !acks;
-        if ((narrowed && acks) || (!unlimited && n <= LARGE_PREFETCH))
+        if ((acks && (narrowed || has_package(j, one))) || (!unlimited && n <= LARGE_PREFETCH))
             continue;
         n_wide++;
         widest = unlimited || widest < 0 ? -1 : n > widest ? n : widest;
@@ -171,7 +192,8 @@ static void judge_consumers(const struct judge *j, const struct judged_queue *q)
 static void judge_expired_reports(const struct judge *j, const struct judged_queue *q)
 {
     if (j->conf->backend == CONF_BACKEND_SIDECAR && q->facts.has_dead_letters &&
-        !conf_has_report_inbox(j->conf))
+        !conf_has_report_inbox(j->conf) &&
+        strcmp(q->facts.dead_letter_exchange, j->conf->reports.queue) != 0)
         verdict_found(j->verdict, q->where,
                       "leave it out of the policy that sets the dead-letter exchange",
                       "has a dead-letter exchange, which gets the workers' reports while "

@@ -589,6 +589,27 @@ START_TEST(the_automatic_prefetch_is_advised_and_is_no_finding)
 }
 END_TEST
 
+static void unlimited_consumers_on(const char *intake_channel, const char *work_channel)
+{
+    given(MANAGED, v4_2);
+    for (int is_work = 0; is_work < 2; is_work++) {
+        json_t *info = queue_info("classic", is_work ? "{'x-max-priority': 2}" : "{}", "{}");
+        json_object_set_new(info, "consumer_details",
+                            json_pack("[{s:i, s:{s:s}}]", "prefetch_count", 0, "channel_details",
+                                      "name", is_work ? work_channel : intake_channel));
+        answer(QUESTION_QUEUE(is_work ? conf.work.queue : conf.intake.queue), info);
+    }
+}
+
+START_TEST(a_worker_with_a_package_judges_its_own_prefetch)
+{
+    unlimited_consumers_on("one", "one");
+    ck_assert_ptr_null(strstr(judged("findings"), "large prefetch"));
+    unlimited_consumers_on("one", "another");
+    says("findings", "large prefetch");
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {each_obstacle_is_a_finding_with_its_fix,
@@ -616,6 +637,7 @@ Suite *suite(void)
                                   a_404_means_missing_only_beside_a_visible_intake,
                                   a_guess_has_the_known_arguments_only,
                                   the_automatic_prefetch_is_advised_and_is_no_finding,
+                                  a_worker_with_a_package_judges_its_own_prefetch,
                                   NULL};
     return suite_of("judge", tests);
 }
