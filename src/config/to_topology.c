@@ -142,6 +142,9 @@ static void add_reports(const struct conf *c, struct topology_of *t)
                                     .name = c->reports.queue,
                                     .on_demand = on_demand,
                                     .creation = TOPOLOGY_AS_CLASSIC,
+                                    .drops_dead_letters =
+                                        !conf_has_report_inbox(c) &&
+                                        strcmp(c->reports.queue, c->reports.exchange) != 0,
                                     .args = t->report_args,
                                     .n_args = ARRAY_SIZE(t->report_args),
                                     .option = "reports.queue"});

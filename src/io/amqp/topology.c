@@ -471,6 +471,8 @@ static void prepare_creation(struct topology *t)
         queue_shape_like(&t->shape, t->first_type, link_server_version(t->link));
     else if (o->creation == TOPOLOGY_AS_CLASSIC || has_arg(o, text_of("x-max-priority")))
         shape_add(&t->shape, "x-queue-type", "classic", 0);
+    if (o->drops_dead_letters && t->n_refused == 0)
+        shape_add(&t->shape, SHAPE_DEAD_LETTER_EXCHANGE, o->name, 0);
 }
 
 static void on_missing(struct topology *t)

@@ -85,6 +85,8 @@ struct topology_object {
      * objects are skipped. They all wait for the job's first object, as the heir does. */
     bool serves_heir;
     enum topology_creation creation;
+    /* A missing queue gets a dead-letter exchange that does not exist, so that no policy can give it the user's. */
+    bool drops_dead_letters;
     /* Only for an heir: a queue that takes over rules of the job's first object. The function adds the
      * arguments that it is created with. An heir is not created while the first object is missing or away,
      * and one that exists may have any arguments. While RabbitMQ refuses arguments with a dead-letter exchange

@@ -179,5 +179,29 @@ def a_full_reports_queue_costs_reports_only():
             ctl("clear_policy", "full")
 
 
+def a_named_reports_queue_gives_a_policy_no_dead_letters():
+    harness.delete_topology()
+    with harness.connect() as connection:
+        channel = connection.channel()
+        channel.exchange_declare("users.dlx", "fanout")
+        channel.queue_declare("users.dead", durable=True)
+        channel.queue_bind("users.dead", "users.dlx")
+        ctl("set_policy", "dead", "^(named|control)[.]reports$", '{"dead-letter-exchange": "users.dlx"}', "--apply-to", "queues")
+        try:
+            for _ in range(2):  # the second start meets the queue that the first has created
+                with Daemon({"reports.queue": "named.reports"}) as daemon:
+                    equal(daemon.stop(), 0, "exit status")
+            channel.queue_declare("control.reports", durable=True)
+            for name in "named.reports", "control.reports":
+                channel.basic_publish("", name, name.encode(), pika.BasicProperties(expiration="0"))
+            wait_until(lambda: queue_ready("users.dead") > 0 and queue_ready("named.reports") == 0, what="a dead letter")
+            equal([channel.basic_get("users.dead", auto_ack=True)[2] for _ in range(2)], [b"control.reports", None], "dead letters")
+        finally:
+            ctl("clear_policy", "dead")
+            for name in "named.reports", "control.reports", "users.dead":
+                channel.queue_delete(name)
+            channel.exchange_delete("users.dlx")
+
+
 with harness.without_workers():
     harness.main(globals())
