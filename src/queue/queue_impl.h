@@ -140,7 +140,7 @@ void queue_own_init(struct queue *q);
 int queue_take_reports(struct queue *q) MUST_CHECK;
 /* Creates the reports queue, unless it is there or that is not possible now. */
 void queue_want_reports(struct queue *q);
-/* Call it once a second. */
+/* Call it once a second, and at each review of the queue. */
 void queue_review_reports(struct queue *q);
 void queue_own_fini(struct queue *q);
 

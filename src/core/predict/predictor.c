@@ -448,7 +448,8 @@ bool hb_predictor_observe(struct hb_predictor *p, struct hb_key key, struct hb_k
     return true;
 }
 
-static void mark(struct hb_predictor *p, struct hb_key key, double at_least_ms, mono_t now)
+static void mark(struct hb_predictor *p, struct hb_key key, bool is_parent, double at_least_ms,
+                 mono_t now)
 {
     double overrun = p->options.rule == HB_RULE_SEPT ? p->options.overrun : 0;
     struct histogram *h = history_for(p, key, now);
@@ -456,7 +457,7 @@ static void mark(struct hb_predictor *p, struct hb_key key, double at_least_ms, 
         return;
     if (overrun > 0 && at_least_ms > 0)
         histogram_add(p->layout, h, histogram_sample(p->layout, overrun * at_least_ms),
-                      predictor_growth(p, h));
+                      is_parent ? p->growth : predictor_growth(p, h));
     else
         histogram_censor(p->layout, h, p->growth);
 }
@@ -471,7 +472,7 @@ bool hb_predictor_censor(struct hb_predictor *p, struct hb_key key, struct hb_ke
     }
     struct hb_key learners[CHAIN_LINKS];
     for (size_t i = 0, n = learners_of(p, key, parent, learners); i < n; i++)
-        mark(p, learners[i], at_least_ms, now);
+        mark(p, learners[i], learners[i].n < key.n, at_least_ms, now);
     p->counters.censored++;
     return true;
 }
