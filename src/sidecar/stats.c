@@ -120,6 +120,7 @@ void sidecar_measure(const struct queue *q, struct meter_facts *out, mono_t now)
     struct work_stats work = sidecar_stats(s);
     out->is_bypassed = forward_is_bypassed(work.obstacle);
     out->fleet = crew_fleet(s->crew, q->meter.fleet);
+    out->shares_time = crew_shares_time(s->crew, q->meter.shares_time);
     out->has_tiers = work.has_tiers;
     out->is_fifo = work.is_fifo;
     out->has_two_priorities = work.has_two_priorities;

@@ -32,15 +32,11 @@ static bool waits_for_batch(struct sidecar *s, const struct delivery *d, mono_t 
 static int decide(struct sidecar *s, const struct message *m, const struct job *job, mono_t now,
                   struct decision *out)
 {
-    struct job ranked;
-    bool has_tiers = work_has_tiers(&s->rules.view);
-    if (pipeline_allow_tiers(s->queue.pipeline, has_tiers) < 0)
+    if (pipeline_allow_tiers(s->queue.pipeline, work_has_tiers(&s->rules.view)) < 0)
         return ERR_NOMEM;
-    if (has_tiers) {
-        ranked = *job;
-        ranked.rank = job_rules_rank(&s->rules, m);
-    }
-    pipeline_decide(s->queue.pipeline, has_tiers ? &ranked : job, now, out);
+    struct job ranked = *job;
+    ranked.rank = job_rules_rank(&s->rules, m);
+    pipeline_decide(s->queue.pipeline, &ranked, now, out);
     if (!out->keep_priority)
         out->level = job_rules_level(&s->rules, pipeline_credit(s->queue.pipeline), m, out->level);
     return 0;

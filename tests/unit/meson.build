@@ -67,6 +67,8 @@ unit_tests = {
     'crew': inventory_dep,
     'gain': gain_dep,
     'gain_sidecar': gain_dep,
+    'gain_workflows': gain_dep,
+    'starving': pipeline_dep,
     'priority_order': gain_dep,
   },
   'io': {

@@ -682,7 +682,7 @@ def _has_late_acks(app: Any) -> bool:
     return any(task.acks_late for task in app.tasks.values())
 
 
-def _status(c: Any, intakes: Iterable[str]) -> dict[str, Any]:
+def _status(c: Any, intakes: Iterable[str], shares_time: bool = False) -> dict[str, Any]:
     """What the daemon shows of this worker. All queues share the pool, so each of them is told all of its slots."""
     slots = c.pool.limit if c.pool.is_green else c.pool.num_processes
     tasks = [(request.message.delivery_info.get("harbinger_intake"), request)
@@ -694,6 +694,9 @@ def _status(c: Any, intakes: Iterable[str]) -> dict[str, Any]:
     if not isinstance(c.pool, concurrency.get_implementation("solo")):  # whose heartbeats all fall between its tasks
         for intake, entry in entries.items():
             entry["busy"] = busy[intake]
+    if shares_time:
+        for entry in entries.values():
+            entry["shares_time"] = True
     forwarded = [(intake, request) for intake, request in tasks if intake in entries and "x-harbinger-id" in request.request_dict]
     for intake, request in forwarded[:MAX_LISTED_TASKS]:
         entries[intake]["running"].append({"id": str(request.request_dict["x-harbinger-id"]), "message_id": str(request.id),
@@ -792,7 +795,7 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
         """Celery's heartbeat names neither the queues nor the pool's size. A status in it needs no connection or permission."""
         if type == "worker-heartbeat":
             try:
-                fields = {**fields, "harbinger": _status(c, self.pairs)}
+                fields = {**fields, "harbinger": _status(c, self.pairs, self.chooser is not None)}
             except Exception as error:  # a pool's threads can change the set of tasks meanwhile
                 logger.debug("This heartbeat has no status: %r", error)
         return publish(type, fields, *arguments, **options)

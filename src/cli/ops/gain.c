@@ -40,6 +40,14 @@ static void print_change(const json_t *o, const char *from, const char *to, cons
         printf(fabs(percent) < 1 ? " %5.0f %%" : " %+5.0f %%", percent + 0.0);
 }
 
+static void print_row(const char *title, const json_t *o, const char *figure)
+{
+    struct time_pair times = times_of(o, "fifo", "harbinger", figure);
+    printf("%-16s %16s %21s", title, times.from, times.to);
+    print_change(o, "fifo", "harbinger", figure);
+    puts("");
+}
+
 static void print_figures(const json_t *q)
 {
     static const char *const rows[][2] = {{"mean latency", "mean_ms"},
@@ -49,11 +57,12 @@ static void print_figures(const json_t *q)
     bool is_forecast = strcmp(answer_text(q, "measured"), "fifo") == 0;
     printf("\n%-16s %16s %21s %7s\n", "", is_forecast ? "FIFO (measured)" : "FIFO (replayed)",
            is_forecast ? "Harbinger (replayed)" : "Harbinger (measured)", "change");
-    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
-        struct time_pair times = times_of(q, "fifo", "harbinger", rows[i][1]);
-        printf("%-16s %16s %21s", rows[i][0], times.from, times.to);
-        print_change(q, "fifo", "harbinger", rows[i][1]);
-        puts("");
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
+        print_row(rows[i][0], q, rows[i][1]);
+    const json_t *workflows = json_object_get(q, "workflows");
+    if (json_is_object(workflows)) {
+        print_row("mean workflow", workflows, "mean_ms");
+        print_row("p99 workflow", workflows, "p99_ms");
     }
 }
 
@@ -125,6 +134,12 @@ static void print_sample(const json_t *q)
                100 * answer_number(q, "idle_share"));
 }
 
+static void print_paragraph(const char *text)
+{
+    for (; *text != '\0'; puts(""))
+        text = cli_print_words(text, WIDTH);
+}
+
 static void print_queue(const json_t *q, size_t limit)
 {
     answer_print_name(q);
@@ -139,8 +154,12 @@ static void print_queue(const json_t *q, size_t limit)
             print_reserve(json_object_get(q, "reserve"));
         puts("");
     }
-    for (const char *rest = answer_text(q, "verdict"); *rest != '\0'; puts(""))
-        rest = cli_print_words(rest, WIDTH);
+    const char *notes = json_string_value(json_object_get(q, "notes")); /* from 0.6.0 on */
+    if (notes != NULL && notes[0] != '\0') {
+        print_paragraph(notes);
+        puts("");
+    }
+    print_paragraph(answer_text(q, "verdict"));
 }
 
 static bool is_pending(const json_t *answer)

@@ -15,6 +15,9 @@ enum { SNAPSHOT_BYTES = 256 << 10 };
 /* The replays with random turns serve at most so many jobs together. Setting a queue up counts as some more. */
 enum { MOST_DRAWS = 16, DRAWN_JOBS = 1 << 17, JOBS_PER_SETUP = 2000 };
 
+/* The comparison is in doubt if the replay cannot place one job in so many. */
+enum { DOUBTFUL_ONE_IN = 5 };
+
 /* The compared jobs of one kind are adjacent in a summary's `jobs`. */
 struct gain_group {
     size_t first, n;
@@ -56,31 +59,28 @@ static void group_jobs(struct summary *s)
     }
 }
 
-static double quantile_ms(const mono_t *sorted, size_t n, size_t percent)
-{
-    return mono_to_ms(sorted[(n * percent + 99) / 100 - 1]);
-}
-
 /* Leaving out the jobs that still wait would flatter the measured order, which has chosen whom to serve. So all jobs
- * count, in both orders, with the time that they have spent until the horizon. */
+ * count, in both orders, with the time that they have spent until the horizon. A replay may not have sent some by then. */
 static struct gain_figures figures_of(const struct summary *s, size_t first, size_t n,
                                       enum gain_order order)
 {
-    struct gain_figures f = {0};
     mono_t horizon = s->timeline->horizon;
+    double sum_wait_ms = 0, longest_wait_ms = 0;
+    size_t n_sent = 0;
     for (size_t i = 0; i < n; i++) {
         const struct timeline_job *j = &s->timeline->jobs[s->jobs[first + i]];
+        mono_t sent_at = j->n_senders > 0 ? j->sent_at[order] : j->arrived_at;
         mono_t start = mono_min(j->started_at[order], horizon);
-        double wait_ms =
-            mono_to_ms(mono_min(mono_add(start, j->failed_for), horizon) - j->arrived_at);
-        s->latencies[i] = mono_min(mono_add(start, j->duration), horizon) - j->arrived_at;
-        f.mean_ms += mono_to_ms(s->latencies[i]) / (double)n;
-        f.mean_wait_ms += wait_ms / (double)n;
-        f.longest_wait_ms = fmax(f.longest_wait_ms, wait_ms);
+        if (sent_at == MONO_NEVER)
+            continue;
+        double wait_ms = mono_to_ms(mono_min(mono_add(start, j->failed_for), horizon) - sent_at);
+        s->latencies[n_sent++] = mono_min(mono_add(start, j->duration), horizon) - sent_at;
+        sum_wait_ms += wait_ms;
+        longest_wait_ms = fmax(longest_wait_ms, wait_ms);
     }
-    timeline_sort_times(s->latencies, n);
-    f.median_ms = quantile_ms(s->latencies, n, 50);
-    f.p99_ms = quantile_ms(s->latencies, n, 99);
+    struct gain_figures f = timeline_figures(s->latencies, n_sent);
+    f.mean_wait_ms = sum_wait_ms / (double)maximum(n_sent, 1);
+    f.longest_wait_ms = longest_wait_ms;
     return f;
 }
 
@@ -173,17 +173,18 @@ static int sum_up(const struct timeline *t, const struct waits_record *record, s
 
 static void copy_starts(struct timeline *t, enum gain_order from, enum gain_order to)
 {
-    for (struct timeline_job *j = t->jobs; j < t->jobs + t->n; j++)
+    for (struct timeline_job *j = t->jobs; j < t->jobs + t->n; j++) {
+        j->sent_at[to] = j->sent_at[from];
         j->started_at[to] = j->started_at[from];
+    }
 }
 
 /* A reserve that has withheld no job has changed nothing, which saves a replay. */
-static int replay_reserve(struct timeline *t, const struct waits_record *record,
-                          const struct pool *pool, const struct gain_options *o,
+static int replay_reserve(const struct replay_input *in, const struct gain_options *o,
                           struct gain_reserve *out)
 {
     struct replay_reserve seen;
-    int r = replay_in_order(t, record, pool, o, GAIN_RESERVED, &seen);
+    int r = replay_in_order(in, o, GAIN_RESERVED, &seen);
     if (r < 0)
         return r;
     *out = (struct gain_reserve){.is_possible = true,
@@ -192,28 +193,28 @@ static int replay_reserve(struct timeline *t, const struct waits_record *record,
                                  .has_withheld = seen.has_withheld,
                                  .short_below_ms = seen.short_below_ms};
     if (seen.has_withheld)
-        return replay_in_order(t, record, pool, o, GAIN_UNRESERVED, &seen);
-    copy_starts(t, GAIN_RESERVED, GAIN_UNRESERVED);
+        return replay_in_order(in, o, GAIN_UNRESERVED, &seen);
+    copy_starts(in->timeline, GAIN_RESERVED, GAIN_UNRESERVED);
     return 0;
 }
 
-static int replay_all(struct timeline *t, const struct waits_record *record,
-                      const struct pool *pool, const struct gain_options *o,
+static int replay_all(const struct replay_input *in, const struct gain_options *o,
                       struct gain_reserve *reserve)
 {
+    struct timeline *t = in->timeline;
     struct replay_reserve seen;
     if (o->is_fifo) {
         copy_starts(t, t->measured, t->measured == GAIN_FIFO ? GAIN_HARBINGER : GAIN_FIFO);
         return 0;
     }
-    bool can_reserve = o->broker.order == HB_ORDER_SEPT && record->n_queues <= 1;
-    int r = can_reserve ? replay_reserve(t, record, pool, o, reserve) : 0;
+    bool can_reserve = o->broker.order == HB_ORDER_SEPT && in->record->n_queues <= 1;
+    int r = can_reserve ? replay_reserve(in, o, reserve) : 0;
     if (r < 0)
         return r;
     if (t->measured == GAIN_HARBINGER)
-        return replay_in_order(t, record, pool, o, GAIN_FIFO, &seen);
+        return replay_in_order(in, o, GAIN_FIFO, &seen);
     if (!reserve->is_possible)
-        return replay_in_order(t, record, pool, o, GAIN_HARBINGER, &seen);
+        return replay_in_order(in, o, GAIN_HARBINGER, &seen);
     copy_starts(t, reserve->is_on ? GAIN_RESERVED : GAIN_UNRESERVED, GAIN_HARBINGER);
     return 0;
 }
@@ -229,16 +230,15 @@ static double largest_rise(const struct gain *g)
 
 /* RabbitMQ gives room in a channel's prefetch to a random queue, so the turns are even only on average. After 200 short jobs, one
  * of two queues is often 20 turns ahead, and that many of its long jobs then go before the other's first. Overwrites the starts. */
-static int try_luck(struct timeline *t, const struct waits_record *record, const struct pool *pool,
-                    struct gain_options o, double *rise)
+static int try_luck(const struct replay_input *in, struct gain_options o, double *rise)
 {
+    const struct timeline *t = in->timeline;
+    const struct waits_record *record = in->record;
     size_t n_draws = minimum(MOST_DRAWS, DRAWN_JOBS / (t->n + record->n_queues * JOBS_PER_SETUP));
     int r = 0;
     for (o.draw = 1; r == 0 && o.draw <= n_draws; o.draw++) {
         struct gain drawn = {0};
-        for (struct timeline_job *j = t->jobs; j < t->jobs + t->n; j++)
-            j->started_at[GAIN_HARBINGER] = MONO_NEVER;
-        r = replay_all(t, record, pool, &o, &drawn.reserve);
+        r = replay_all(in, &o, &drawn.reserve);
         if (r == 0)
             r = sum_up(t, record, &drawn);
         *rise = fmax(*rise, largest_rise(&drawn));
@@ -247,31 +247,74 @@ static int try_luck(struct timeline *t, const struct waits_record *record, const
     return r;
 }
 
-static int compare_orders(struct timeline *t, const struct waits_record *record,
-                          const struct gain_options *o, struct gain *out)
+/* If the measured order was in effect that of arrival, a cut could only be the replay's error. A rise can be real, because
+ * workers may have idled. Several queues take turns in FIFO, so their order of arrival is another one. */
+static int drop_false_cut(const struct replay_input *in, struct gain *out)
 {
-    struct pool pool;
-    int r = pool_infer(&pool, t, &record->staffing, o->republishes);
+    if (out->measured != GAIN_HARBINGER || in->pool.is_reordered || in->record->n_queues > 1 ||
+        out->by[GAIN_HARBINGER].mean_ms >= out->by[GAIN_FIFO].mean_ms)
+        return 0;
+    copy_starts(in->timeline, GAIN_HARBINGER, GAIN_FIFO);
+    free(out->kinds);
+    out->kinds = NULL;
+    out->n_kinds = 0;
+    return sum_up(in->timeline, in->record, out);
+}
+
+static int replay_and_sum_up(struct replay_input *in, const struct gain_options *o,
+                             struct gain *out)
+{
+    int r = pool_infer(&in->pool, in->timeline, &in->record->staffing, o->republishes);
     if (r == 0)
-        r = replay_all(t, record, &pool, o, &out->reserve);
+        r = workflows_find(&in->workflows, in->timeline, in->record);
     if (r == 0)
-        r = sum_up(t, record, out);
-    if (r == 0 && o->republishes && o->measured == GAIN_FIFO && record->n_queues > 1)
-        r = try_luck(t, record, &pool, *o, &out->unlucky_rise);
+        r = replay_all(in, o, &out->reserve);
+    if (r == 0)
+        r = sum_up(in->timeline, in->record, out);
+    if (r == 0)
+        r = drop_false_cut(in, out);
+    if (r == 0)
+        r = workflows_sum_up(in->timeline, &out->workflows);
+    if (r == 0 && gain_takes_turns(o) && o->measured == GAIN_FIFO && in->record->n_queues > 1)
+        r = try_luck(in, *o, &out->unlucky_rise);
+    return r;
+}
+
+static bool is_many(size_t n, const struct gain *g)
+{
+    return n * DOUBTFUL_ONE_IN >= g->n_jobs;
+}
+
+/* The record lacks the jobs that unfinished workflows have yet to send, and the other order may have run those already. */
+static enum gain_doubt doubt_of(const struct replay_input *in, const struct gain *g)
+{
+    if (timeline_seems_rate_limited(in->timeline))
+        return GAIN_RATE_LIMITED;
+    if (is_many(in->workflows.n_unplaced, g))
+        return GAIN_SENDERS_UNSEEN;
+    return is_many(in->workflows.n_sent, g) && is_many(in->timeline->n_open, g) ? GAIN_UNFINISHED
+                                                                                : GAIN_NO_DOUBT;
+}
+
+static int compare_orders(struct replay_input *in, const struct gain_options *o, struct gain *out)
+{
+    struct timeline *t = in->timeline;
+    const struct waits_record *record = in->record;
+    int r = replay_and_sum_up(in, o, out);
     if (r < 0)
         return r;
     for (size_t i = 0; i < record->n_jobs; i++)
         out->n_split += record->jobs[i].value_hash != 0;
-    out->workers = pool.usual;
-    out->idle_share = pool.idle_share;
+    out->workers = in->pool.usual;
+    out->idle_share = in->pool.idle_share;
     /* Other jobs can come between two neighbours of one kind: those of another queue, of another value of the kind's field, or of
      * a quorum queue's other priority. A pause in which such a job has started is no sign of a limit. */
     if (record->n_queues > 1 ||
         (o->measured == GAIN_HARBINGER && (out->n_split > 0 || o->high_per_normal > 0)))
         timeline_sort_by_start(t);
-    out->seems_rate_limited = timeline_seems_rate_limited(t);
+    out->doubt = doubt_of(in, out);
     out->n_open = t->n_open;
-    out->span = t->ends_at - pool.begins_at;
+    out->span = t->ends_at - in->pool.begins_at;
     out->finding = gain_judge(out);
     return 0;
 }
@@ -289,6 +332,7 @@ int gain_update_snapshot(struct waits_record *record, const struct gain_options 
 int gain_compute(const struct waits_record *record, const struct gain_options *o, struct gain *out)
 {
     struct timeline t;
+    struct replay_input in = {.timeline = &t, .record = record};
     int r = timeline_init(&t, record, o->measured);
     size_t n_ended = t.n_finished + t.n_lost;
     *out = (struct gain){.measured = o->measured,
@@ -303,7 +347,8 @@ int gain_compute(const struct waits_record *record, const struct gain_options *o
     else if (n_ended >= GAIN_LEAST_JOBS && t.n_timed < n_ended / 4)
         out->finding = GAIN_NO_DURATIONS;
     else if (r == 0 && t.n_finished >= GAIN_LEAST_JOBS)
-        r = compare_orders(&t, record, o, out);
+        r = compare_orders(&in, o, out);
+    workflows_fini(&in.workflows);
     timeline_fini(&t);
     return r;
 }

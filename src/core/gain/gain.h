@@ -4,6 +4,7 @@
  *
  *   timeline.c   decides which recorded jobs count, and fills in missing durations
  *   pool.c       infers the workers from the times at which the jobs ran
+ *   workflows.c  finds the jobs that other jobs have sent
  *   replay.c     serves the jobs again with the daemon's own scheduler, under a virtual clock
  *   gain.c       sums both orders up, overall and by kind
  *   verdict.c    puts the result into words
@@ -34,12 +35,19 @@ struct gain_options {
     bool is_bypassed; /* some workers do not come through Harbinger */
     bool republishes; /* the backend is the sidecar */
     bool is_fifo;     /* the work queue is a quorum queue without priorities */
+    bool shares_time; /* the sidecar's workers give their queues equal time, as the proxy does */
     bool has_tiers;   /* the work queue is fair between tenants (core/pipeline/tiers.h) */
     /* Unless it is 0, the work queue has two priorities, and serves so many high jobs before it turns to the oldest job. */
     unsigned high_per_normal;
     bool rations;  /* the high one of these is rationed (core/pipeline/credit.h) */
     uint64_t draw; /* gain.c sets this seed to make the queues' turns random */
 };
+
+/* Whether the queues of one worker get equal turns in Harbinger's order too. */
+static inline bool gain_takes_turns(const struct gain_options *o)
+{
+    return o->republishes && !o->shares_time;
+}
 
 /* The first three are latencies. Quantiles are by nearest rank. */
 struct gain_figures {
@@ -68,6 +76,15 @@ struct gain_reserve {
     struct gain_side short_jobs, long_jobs; /* by the mean duration of their kind */
 };
 
+/* The latencies of whole workflows (workflows.h). They have no waits. */
+struct gain_workflows {
+    size_t n;
+    struct gain_figures by[GAIN_ORDERS];
+};
+
+/* Why the replay may be far off. */
+enum gain_doubt { GAIN_NO_DOUBT, GAIN_RATE_LIMITED, GAIN_SENDERS_UNSEEN, GAIN_UNFINISHED };
+
 enum gain_finding {
     GAIN_TOO_FEW,      /* fewer than GAIN_LEAST_JOBS jobs have finished; there are no figures */
     GAIN_NO_DURATIONS, /* most jobs have ended without a duration; there are no figures */
@@ -83,9 +100,9 @@ enum gain_finding {
 struct gain {
     enum gain_order measured;
     enum gain_finding finding;
-    bool republishes; /* both orders then include a cost that a plain queue does not have */
+    bool republishes;                 /* the backend is the sidecar */
     bool is_fifo, has_two_priorities; /* of the work queue */
-    bool seems_rate_limited;          /* the replay knows no such limit */
+    enum gain_doubt doubt;
     size_t n_jobs;   /* those that are compared; without figures, those that have finished */
     size_t n_open;   /* those of them that have not finished */
     size_t n_split;  /* recorded jobs whose kinds were split by a field */
@@ -100,6 +117,7 @@ struct gain {
     /* In the sidecar's forecast for several queues: the largest share by which a frequent kind's mean latency has grown in a few
      * replays with random turns. Otherwise 0. */
     double unlucky_rise;
+    struct gain_workflows workflows;
     struct gain_reserve reserve;
     struct gain_kind *kinds; /* the GAIN_MOST_KINDS with the most work, in that order */
     size_t n_kinds;
@@ -124,6 +142,9 @@ static inline bool gain_has_figures(const struct gain *g)
 
 /* What the figures amount to. */
 enum gain_finding gain_judge(const struct gain *g);
+/* At most two sentences. */
 void gain_verdict(const struct gain *g, char out[GAIN_VERDICT_BYTES]);
+/* What else to weigh, or "". */
+void gain_notes(const struct gain *g, char out[GAIN_VERDICT_BYTES]);
 
 #endif

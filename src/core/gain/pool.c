@@ -12,6 +12,7 @@
 #define QUEUED_SHARE    0.9           /* of a period that gets its own number of workers */
 #define LEVEL_SHARE     0.1           /* so many jobs must run at once for this share of the time */
 #define TOLERANCE       1.1           /* of the total wait, before more workers are assumed */
+#define SAME_WAIT       0.03          /* two total waits that differ by a smaller share are equal */
 #define LEAST_IDLE      0.01          /* a smaller share of idle time corrects nothing */
 
 enum { GAP_STEPS = 14, LEAST_STARTS = 100 };
@@ -27,6 +28,7 @@ unsigned pool_workers_at(const struct pool *p, mono_t at, mono_t *until)
 struct run {
     struct heap_node node; /* must be first */
     mono_t arrived_at, started_at, duration, free_at;
+    uint32_t number;
 };
 
 /* Sorted times at which a count goes up or down by one. */
@@ -58,12 +60,15 @@ static int by_start(const void *a, const void *b)
 /* If failed attempts counted at the time of the last one, a worker would seem to be missing first, and one too many later. */
 static void add_runs(struct study *s, const struct timeline_job *j, mono_t started_at)
 {
-    struct run last = {
-        .arrived_at = j->arrived_at, .started_at = started_at, .duration = j->duration};
+    struct run last = {.arrived_at = j->arrived_at,
+                       .started_at = started_at,
+                       .duration = j->duration,
+                       .number = j->number};
     if (j->paused_for > 0) {
         s->runs[s->n_runs++] = (struct run){.arrived_at = j->arrived_at,
                                             .started_at = started_at - j->paused_for,
-                                            .duration = j->failed_for};
+                                            .duration = j->failed_for,
+                                            .number = j->number};
         last.started_at += j->failed_for;
         last.duration -= j->failed_for;
         last.arrived_at = last.started_at - j->paused_for;
@@ -296,6 +301,26 @@ static void add_idle_time(struct pool *p, const struct staffing *staffing, const
     p->gap = mono_min(p->gap, usual_handover(s));
 }
 
+static int by_arrival(const void *a, const void *b)
+{
+    const struct run *x = a, *y = b;
+    if (x->arrived_at != y->arrived_at)
+        return (x->arrived_at > y->arrived_at) - (x->arrived_at < y->arrived_at);
+    return (x->number > y->number) - (x->number < y->number);
+}
+
+/* Leaves the runs in the order of their arrival. Jobs that still wait may have been overtaken too. */
+static bool is_reordered(struct study *s, const struct pool *p, const struct timeline *t)
+{
+    double measured = total_wait(s, p);
+    qsort(s->runs, s->n_runs, sizeof *s->runs, by_arrival);
+    mono_t latest = s->runs[s->n_runs - 1].arrived_at;
+    size_t n_overtaken = 0;
+    for (const struct timeline_job *j = t->jobs; j < t->jobs + t->n; j++)
+        n_overtaken += j->started_at[t->measured] == MONO_NEVER && j->arrived_at <= latest;
+    return n_overtaken > p->usual || fabs(total_wait(s, p) - measured) > SAME_WAIT * measured;
+}
+
 int pool_infer(struct pool *p, const struct timeline *t, const struct staffing *staffing,
                bool republishes)
 {
@@ -314,6 +339,7 @@ int pool_infer(struct pool *p, const struct timeline *t, const struct staffing *
         infer(p, &s, t);
         if (t->measured == GAIN_HARBINGER)
             add_idle_time(p, staffing, &s);
+        p->is_reordered = is_reordered(&s, p, t);
     }
     free(times);
     free(s.runs);

@@ -32,6 +32,8 @@ struct pool {
     mono_t transit;                /* the time from a job's arrival to an idle worker */
     mono_t gap;
     double idle_share; /* see struct gain */
+    bool
+        is_reordered; /* on this pool, the measured order and that of arrival give different waits */
 };
 
 /* The timeline must have a job that has started. Returns 0 or ERR_NOMEM. */

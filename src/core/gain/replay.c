@@ -25,11 +25,19 @@ struct gain_attempt {
     bool waits, is_high; /* in a work queue with two priorities */
 };
 
+/* One for each job of the timeline, until it has arrived. */
+struct gain_arrival {
+    struct heap_node node; /* must be first */
+    mono_t sent_at;
+    uint32_t n_senders; /* that have not started */
+};
+
 /* One for each queue of the record. */
 struct gain_line {
     struct pipeline *pipeline;
     struct scheduler *scheduler;
-    size_t oldest, oldest_high; /* no such job of this line waits before these indexes */
+    size_t oldest,
+        oldest_high; /* no such job of this line waits before these places in `arrived` */
     size_t n_delivered;
     size_t n_waiting;
     mono_t used;    /* worker time, or the number of jobs if the lines take turns */
@@ -41,6 +49,7 @@ struct replay {
     struct timeline *timeline;
     const struct waits_record *record;
     const struct pool *pool;
+    const struct workflows *workflows;
     const struct gain_options *options;
     enum gain_order order;
     int reserve;
@@ -51,7 +60,9 @@ struct replay {
     struct rng luck;
     mono_t used; /* of the line that was served last, before that job */
     struct gain_attempt *attempts;
-    struct heap busy;
+    struct gain_arrival *arrivals;
+    uint32_t *arrived; /* indexes into the timeline */
+    struct heap coming, busy;
     unsigned n_busy;
     double owed; /* worker time that jobs have taken beyond the pool's */
     size_t n_arrived, n_started;
@@ -60,6 +71,13 @@ struct replay {
 static bool is_free_before(const struct heap_node *a, const struct heap_node *b)
 {
     return ((const struct gain_attempt *)a)->free_at < ((const struct gain_attempt *)b)->free_at;
+}
+
+static bool is_sent_before(const struct heap_node *a, const struct heap_node *b)
+{
+    const struct gain_arrival *x = (const struct gain_arrival *)a,
+                              *y = (const struct gain_arrival *)b;
+    return x->sent_at != y->sent_at ? x->sent_at < y->sent_at : x < y;
 }
 
 static struct gain_line *line_of(struct replay *r, const struct timeline_job *j)
@@ -74,7 +92,8 @@ static struct job job_of(struct replay *r, const struct timeline_job *j)
     if (j->kind != KINDS_NONE)
         key = (struct text){r->record->keys[j->kind].raw, r->record->keys[j->kind].n};
     struct job job = {.app_id = key_cut_part(&key),
-                      .value_hash = r->record->jobs[j->number].value_hash};
+                      .value_hash = r->record->jobs[j->number].value_hash,
+                      .continues_loop = r->record->jobs[j->number].continues_loop};
     job.type = key_cut_part(&key);
     struct text bin = key_cut_part(&key);
     uint64_t power = 0;
@@ -132,8 +151,33 @@ static void take_from(struct replay *r, struct gain_line *served, mono_t duratio
 
 static mono_t next_arrival(const struct replay *r)
 {
-    const struct timeline *t = r->timeline;
-    return r->n_arrived < t->n ? t->jobs[r->n_arrived].arrived_at + r->pool->transit : MONO_NEVER;
+    const struct gain_arrival *a = (const struct gain_arrival *)r->coming.top;
+    return a != NULL ? a->sent_at + r->pool->transit : MONO_NEVER;
+}
+
+static void plan_arrivals(struct replay *r)
+{
+    for (size_t i = r->timeline->n; i-- > 0;) {
+        struct timeline_job *j = &r->timeline->jobs[i];
+        j->sent_at[r->order] = j->started_at[r->order] = MONO_NEVER;
+        r->arrivals[i] = (struct gain_arrival){.sent_at = j->n_senders > 0 ? 0 : j->arrived_at,
+                                               .n_senders = j->n_senders};
+        if (j->n_senders == 0)
+            heap_add(&r->coming, &r->arrivals[i].node, is_sent_before);
+    }
+}
+
+/* The job has just started. */
+static void send_successors(struct replay *r, const struct timeline_job *j, mono_t now)
+{
+    const struct workflows *w = r->workflows;
+    for (const struct job_link *l = w->links + j->first_link;
+         l < w->links + w->n_links && &r->timeline->jobs[l->from] == j; l++) {
+        struct gain_arrival *a = &r->arrivals[l->to];
+        a->sent_at = mono_max(a->sent_at, now + l->delay);
+        if (--a->n_senders == 0)
+            heap_add(&r->coming, &a->node, is_sent_before);
+    }
 }
 
 static mono_t next_end(const struct replay *r)
@@ -168,7 +212,11 @@ static struct gain_attempt *pull(struct replay *r, struct gain_line *l, mono_t n
 
 static int arrive(struct replay *r, mono_t now)
 {
-    struct timeline_job *j = &r->timeline->jobs[r->n_arrived++];
+    struct gain_arrival *next = (struct gain_arrival *)r->coming.top;
+    struct timeline_job *j = &r->timeline->jobs[next - r->arrivals];
+    heap_remove(&r->coming, &next->node, is_sent_before);
+    r->arrived[r->n_arrived++] = (uint32_t)(next - r->arrivals);
+    j->sent_at[r->order] = next->sent_at;
     struct job job = job_of(r, j);
     char tenant[8];
     (void)snprintf(tenant, sizeof tenant, "%x", (unsigned)r->record->jobs[j->number].tenant);
@@ -195,8 +243,9 @@ static int arrive(struct replay *r, mono_t now)
 static struct gain_attempt *find_oldest(struct replay *r, struct gain_line *l, bool only_high)
 {
     for (size_t *i = only_high ? &l->oldest_high : &l->oldest; *i < r->n_arrived; ++*i) {
-        struct gain_attempt *a = &r->attempts[*i];
-        if (a->waits && (a->is_high || !only_high) && line_of(r, &r->timeline->jobs[*i]) == l)
+        uint32_t job = r->arrived[*i];
+        struct gain_attempt *a = &r->attempts[job];
+        if (a->waits && (a->is_high || !only_high) && line_of(r, &r->timeline->jobs[job]) == l)
             return a;
     }
     return NULL;
@@ -231,8 +280,9 @@ static bool start(struct replay *r, mono_t now)
         return false;
     struct timeline_job *j = &r->timeline->jobs[a - r->attempts];
     j->started_at[r->order] = now;
+    send_successors(r, j, now);
     r->used = l->used;
-    bool takes_turns = r->order == GAIN_FIFO || r->options->republishes;
+    bool takes_turns = r->order == GAIN_FIFO || gain_takes_turns(r->options);
     l->used += takes_turns ? 1 : j->duration + surcharge(r, l);
     take_from(r, l, j->duration);
     a->waits = false;
@@ -334,14 +384,19 @@ static int make_parts(struct replay *r, const struct gain_options *o)
         .n_tenant = o->has_tiers && r->order != GAIN_FIFO,
         .max_duration_ms = (double)INFINITY,
     };
+    r->attempts = calloc(r->timeline->n, sizeof *r->attempts);
+    r->arrivals = calloc(r->timeline->n, sizeof *r->arrivals);
+    r->arrived = calloc(r->timeline->n, sizeof *r->arrived);
+    if (r->attempts == NULL || r->arrivals == NULL || r->arrived == NULL)
+        return ERR_NOMEM;
+    plan_arrivals(r);
     r->n_lines = maximum(r->record->n_queues, 1);
     for (size_t i = 0; i < r->n_lines; i++) {
         int result = make_line(r, &r->lines[i], &r->record->snapshots[i]);
         if (result < 0)
             return result;
     }
-    r->attempts = calloc(r->timeline->n, sizeof *r->attempts);
-    return r->attempts != NULL ? 0 : ERR_NOMEM;
+    return 0;
 }
 
 static void teach(struct replay *r, const struct timeline_job *j)
@@ -387,12 +442,14 @@ int replay_reserve_of(const struct gain_options *o, enum gain_order order)
     return order == GAIN_RESERVED || order == GAIN_HARBINGER ? o->reserve : 0;
 }
 
-int replay_in_order(struct timeline *t, const struct waits_record *record, const struct pool *pool,
-                    const struct gain_options *o, enum gain_order order, struct replay_reserve *out)
+int replay_in_order(const struct replay_input *in, const struct gain_options *o,
+                    enum gain_order order, struct replay_reserve *out)
 {
+    struct timeline *t = in->timeline;
     struct replay r = {.timeline = t,
-                       .record = record,
-                       .pool = pool,
+                       .record = in->record,
+                       .pool = &in->pool,
+                       .workflows = &in->workflows,
                        .options = o,
                        .order = order,
                        .luck = {o->draw},
@@ -410,5 +467,7 @@ int replay_in_order(struct timeline *t, const struct waits_record *record, const
         pipeline_free(r.lines[i].pipeline);
     }
     free(r.attempts);
+    free(r.arrivals);
+    free(r.arrived);
     return result;
 }

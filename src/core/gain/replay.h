@@ -2,12 +2,20 @@
  * durations of each frequent kind. It learns the others only when their jobs end in the replay. gain_update_snapshot
  * may have made that snapshot a current one.
  *
- * The queues of a record share the workers, but each has its own predictor. RabbitMQ lets them take turns, so they do in FIFO and
- * with the sidecar. The proxy gives them equal shares of worker time, unless one claims turns (core/window/sharing.h). */
+ * The queues of a record share the workers, but each has its own predictor. RabbitMQ lets them take turns, so they do in FIFO.
+ * The proxy and Celery's module give them equal shares of worker time, unless one claims turns (core/window/sharing.h). */
 #ifndef HARBINGER_CORE_GAIN_REPLAY_H
 #define HARBINGER_CORE_GAIN_REPLAY_H
 
 #include "core/gain/pool.h"
+#include "core/gain/workflows.h"
+
+struct replay_input {
+    struct timeline *timeline;
+    const struct waits_record *record;
+    struct pool pool;
+    struct workflows workflows;
+};
 
 /* What a replay has seen of the reserve. */
 struct replay_reserve {
@@ -15,10 +23,9 @@ struct replay_reserve {
     double short_below_ms; /* at the end */
 };
 
-/* Sets the jobs' starts in this order. Returns 0, ERR_NOMEM or ERR_INVALID. */
-int replay_in_order(struct timeline *t, const struct waits_record *record, const struct pool *pool,
-                    const struct gain_options *o, enum gain_order order,
-                    struct replay_reserve *out) MUST_CHECK;
+/* Sets the jobs' arrivals and starts in this order. Returns 0, ERR_NOMEM or ERR_INVALID. */
+int replay_in_order(const struct replay_input *in, const struct gain_options *o,
+                    enum gain_order order, struct replay_reserve *out) MUST_CHECK;
 
 /* The setting of the reserve in this order. */
 int replay_reserve_of(const struct gain_options *o, enum gain_order order);

@@ -133,6 +133,8 @@ int timeline_init(struct timeline *t, const struct waits_record *record, enum ga
         sum_durations(&b);
         add_newest_first(t, &b);
         qsort(t->jobs, t->n, sizeof *t->jobs, by_arrival);
+        for (struct timeline_job *j = t->jobs; j < t->jobs + t->n; j++)
+            j->sent_at[measured] = j->arrived_at;
     }
     free(b.kinds);
     if (t->n_open > 0)
@@ -172,6 +174,21 @@ static int by_time(const void *a, const void *b)
 void timeline_sort_times(mono_t *times, size_t n)
 {
     qsort(times, n, sizeof *times, by_time);
+}
+
+static double quantile_ms(const mono_t *sorted, size_t n, size_t percent)
+{
+    return n > 0 ? mono_to_ms(sorted[(n * percent + 99) / 100 - 1]) : 0;
+}
+
+struct gain_figures timeline_figures(mono_t *latencies, size_t n)
+{
+    timeline_sort_times(latencies, n);
+    struct gain_figures f = {.median_ms = quantile_ms(latencies, n, 50),
+                             .p99_ms = quantile_ms(latencies, n, 99)};
+    for (size_t i = 0; i < n; i++)
+        f.mean_ms += mono_to_ms(latencies[i]) / (double)n;
+    return f;
 }
 
 #define LEAST_PAUSE  (50 * MONO_MS) /* longer than a round trip */

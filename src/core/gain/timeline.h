@@ -9,9 +9,11 @@ struct timeline_job {
     mono_t duration;   /* of all its attempts, as if each had followed the last at once */
     mono_t failed_for; /* the part of `duration` before the last attempt */
     mono_t paused_for; /* in the measured order, that part really ran this much earlier */
-    mono_t started_at[GAIN_ALL_ORDERS]; /* MONO_NEVER if it had not started by the horizon */
-    uint32_t number;                    /* its index in the record */
-    uint16_t kind;                      /* or KINDS_NONE */
+    /* In each order; MONO_NEVER if that had not happened by the horizon. Only a job with senders has different arrivals. */
+    mono_t sent_at[GAIN_ALL_ORDERS], started_at[GAIN_ALL_ORDERS];
+    uint32_t first_link, n_senders, workflow; /* see workflows.h */
+    uint32_t number;                          /* its index in the record */
+    uint16_t kind;                            /* or KINDS_NONE */
     uint8_t rank;
     bool is_compared; /* false for a job that only keeps a worker busy, such as a failed one */
 };
@@ -37,6 +39,9 @@ bool timeline_seems_rate_limited(const struct timeline *t);
 
 /* Puts the jobs into the measured order. The timeline cannot be replayed afterwards. */
 void timeline_sort_by_start(struct timeline *t);
+
+/* The mean and the quantiles of these latencies, which it sorts. They are 0 if there is none. */
+struct gain_figures timeline_figures(mono_t *latencies, size_t n);
 
 /* Sorts times, the earliest first. */
 void timeline_sort_times(mono_t *times, size_t n);

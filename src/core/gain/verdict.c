@@ -3,6 +3,7 @@
 #include "core/pipeline/key_name.h"
 
 #include <math.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -59,133 +60,154 @@ static void print_name(const struct recorded_key *recorded, char out[KEY_PRINT_B
     memcpy(out + n, "...", sizeof "...");
 }
 
-static void tell_better(const struct gain *g, char out[GAIN_VERDICT_BYTES])
+/* Appends a sentence. */
+static void add(char out[GAIN_VERDICT_BYTES], const char *format, ...) PRINTF_LIKE(2, 3);
+
+static void add(char out[GAIN_VERDICT_BYTES], const char *format, ...)
 {
-    char name[KEY_PRINT_BYTES];
-    struct time_pair mean = time_pair_of(g->by[GAIN_FIFO].mean_ms, g->by[GAIN_HARBINGER].mean_ms);
-    bool is_forecast = g->measured == GAIN_FIFO;
-    const struct gain_kind *payer = who_pays(g);
-    size_t n = (size_t)snprintf(
-        out, GAIN_VERDICT_BYTES, "Ordering %s the mean latency by %.0f %%, from %s to %s, ",
-        is_forecast ? "would cut" : "has cut", -100 * change_of(g->by), mean.from, mean.to);
-    if (payer == NULL) {
-        snprintf(out + n, GAIN_VERDICT_BYTES - n, "and no kind %s noticeably later.",
-                 is_forecast ? "would finish" : "has finished");
-        return;
-    }
-    print_name(&payer->key, name);
-    snprintf(out + n, GAIN_VERDICT_BYTES - n, "and %.*s %s the most, with %.0f %% more latency.",
-             NAME_BYTES, key_name_shown(name), is_forecast ? "would pay" : "has paid",
-             100 * change_of(payer->by));
+    size_t n = strlen(out);
+    va_list arguments;
+    if (n > 0 && n + 1 < GAIN_VERDICT_BYTES)
+        out[n++] = ' ';
+    va_start(arguments, format);
+    (void)vsnprintf(out + n, GAIN_VERDICT_BYTES - n, format, arguments);
+    va_end(arguments);
 }
 
-static void add_bad_luck(const struct gain *g, char out[GAIN_VERDICT_BYTES])
+static bool is_forecast(const struct gain *g)
 {
+    return g->measured == GAIN_FIFO;
+}
+
+static void tell_cut(const struct gain *g, char out[GAIN_VERDICT_BYTES])
+{
+    struct time_pair mean = time_pair_of(g->by[GAIN_FIFO].mean_ms, g->by[GAIN_HARBINGER].mean_ms);
+    add(out, "Ordering %s the mean latency by %.0f %%, from %s to %s.",
+        is_forecast(g) ? "would cut" : "has cut", -100 * change_of(g->by), mean.from, mean.to);
+}
+
+static void tell_payer(const struct gain *g, char out[GAIN_VERDICT_BYTES])
+{
+    char name[KEY_PRINT_BYTES];
     const struct gain_kind *payer = who_pays(g);
-    size_t n = strlen(out);
-    if (g->unlucky_rise >= (payer != NULL ? change_of(payer->by) : 0) + LEAST_CHANGE)
-        snprintf(out + n, GAIN_VERDICT_BYTES - n,
-                 " RabbitMQ can pick among these queues at random, so with bad luck a kind would "
-                 "pay %.0f %%.",
-                 100 * g->unlucky_rise);
+    double of_workflows = change_of(g->workflows.by);
+    if (g->workflows.n >= GAIN_LEAST_JOBS && of_workflows >= LEAST_CHANGE) {
+        add(out, "Whole workflows %s %.0f %% longer, because each ends with its longest step.",
+            is_forecast(g) ? "would take" : "have taken", 100 * of_workflows);
+    } else if (payer == NULL) {
+        add(out, "No kind %s noticeably later.", is_forecast(g) ? "would finish" : "has finished");
+    } else {
+        print_name(&payer->key, name);
+        add(out, "%.*s %s the most, with %.0f %% more latency.", NAME_BYTES, key_name_shown(name),
+            is_forecast(g) ? "would pay" : "has paid", 100 * change_of(payer->by));
+    }
 }
 
 static void tell_worse(const struct gain *g, char out[GAIN_VERDICT_BYTES])
 {
     double rise = 100 * change_of(g->by);
     if (g->idle_share >= LEAST_IDLE)
-        snprintf(out, GAIN_VERDICT_BYTES,
-                 "Harbinger has raised the mean latency by %.0f %%: workers sat idle for %.0f %% "
-                 "of their "
-                 "time while jobs waited. Unless you have asked for that, consider mode: shadow.",
-                 rise, 100 * g->idle_share);
-    else if (g->measured == GAIN_FIFO)
-        snprintf(out, GAIN_VERDICT_BYTES,
-                 "Ordering would raise the mean latency by %.0f %%, so leave it off.", rise);
+        add(out,
+            "Harbinger has raised the mean latency by %.0f %%: workers sat idle for %.0f %% of "
+            "their time while jobs waited. Unless you have asked for that, consider mode: shadow.",
+            rise, 100 * g->idle_share);
+    else if (is_forecast(g))
+        add(out, "Ordering would raise the mean latency by %.0f %%, so leave it off.", rise);
     else
-        snprintf(out, GAIN_VERDICT_BYTES,
-                 "Ordering has raised the mean latency by %.0f %%, so consider mode: shadow.",
-                 rise);
+        add(out, "Ordering has raised the mean latency by %.0f %%, so consider mode: shadow.",
+            rise);
 }
 
-/* A mean that falls or hardly moves can hide long jobs that wait far longer. */
-static void add_tail(const struct gain *g, char out[GAIN_VERDICT_BYTES])
+static void tell_finding(const struct gain *g, char out[GAIN_VERDICT_BYTES])
 {
-    double fifo_ms = g->by[GAIN_FIFO].p99_ms, ordered_ms = g->by[GAIN_HARBINGER].p99_ms;
-    struct time_pair p99 = time_pair_of(fifo_ms, ordered_ms);
-    size_t n = strlen(out);
-    if (ordered_ms - fifo_ms >= fmax(LEAST_TAIL * fifo_ms, LEAST_WAIT_MS))
-        snprintf(out + n, GAIN_VERDICT_BYTES - n, " The p99 latency %s from %s to %s.",
-                 g->measured == GAIN_FIFO ? "would rise" : "has risen", p99.from, p99.to);
+    double wait_ms = g->by[g->measured].mean_wait_ms;
+    switch (g->finding) {
+    case GAIN_TOO_FEW:
+        add(out, "It is too early to tell: the comparison needs %d finished jobs, and has %zu.",
+            GAIN_LEAST_JOBS, g->n_jobs);
+        break;
+    case GAIN_NO_DURATIONS:
+        add(out, "Most jobs end without a known duration, so there is nothing to replay: let the "
+                 "workers send reports, or start Celery with -E.");
+        break;
+    case GAIN_BYPASSED:
+        add(out,
+            "Some workers consume this queue at RabbitMQ, so Harbinger does not see all jobs "
+            "and cannot compare the orders: %s.",
+            g->republishes ? "let every worker consume the work queue"
+                           : "connect every worker to the proxy");
+        break;
+    case GAIN_NO_WAITS:
+        add(out,
+            "Nothing waits here: jobs start after %s on average, so their order does not matter.",
+            time_pair_of(wait_ms, wait_ms).from);
+        break;
+    case GAIN_NO_PRIORITIES:
+        add(out, "Ordering gains nothing, because a quorum work queue has no priorities before "
+                 "RabbitMQ 4.0: use the proxy, or a classic work queue, which is not replicated.");
+        break;
+    case GAIN_ALIKE:
+        add(out, "These kinds do not differ in duration, and no field is known to tell short jobs "
+                 "from long ones (see key.fields), so ordering gains nothing. If some jobs do take "
+                 "longer, let the producers name each job's kind in the property 'type' or the "
+                 "header 'job_type', and let the workers ack after the work.");
+        break;
+    case GAIN_SMALL:
+        add(out,
+            "Ordering %s the mean latency by less than %.0f %%, because short jobs gain "
+            "little, or no more than long ones lose.",
+            is_forecast(g) ? "would change" : "has changed", 100 * LEAST_CHANGE);
+        break;
+    case GAIN_WORSE: tell_worse(g, out); break;
+    case GAIN_BETTER:
+        tell_cut(g, out);
+        tell_payer(g, out);
+        break;
+    }
 }
 
 void gain_verdict(const struct gain *g, char out[GAIN_VERDICT_BYTES])
 {
-    double wait_ms = g->by[g->measured].mean_wait_ms;
-    bool is_forecast = g->measured == GAIN_FIFO;
-    switch (g->finding) {
-    case GAIN_TOO_FEW:
-        snprintf(out, GAIN_VERDICT_BYTES,
-                 "It is too early to tell: the comparison needs %d finished jobs, and has %zu.",
-                 GAIN_LEAST_JOBS, g->n_jobs);
-        break;
-    case GAIN_NO_DURATIONS:
-        snprintf(out, GAIN_VERDICT_BYTES,
-                 "Most jobs end without a known duration, so there is nothing to replay: let the "
-                 "workers send reports, or start Celery with -E.");
-        break;
-    case GAIN_BYPASSED:
-        snprintf(out, GAIN_VERDICT_BYTES,
-                 "Some workers consume this queue at RabbitMQ, so Harbinger does not see all jobs "
-                 "and cannot compare the orders: %s.",
-                 g->republishes ? "let every worker consume the work queue"
-                                : "connect every worker to the proxy");
-        break;
-    case GAIN_NO_WAITS:
-        snprintf(out, GAIN_VERDICT_BYTES,
-                 "Nothing waits here: jobs start after %s on average, so their order does not "
-                 "matter.",
-                 time_pair_of(wait_ms, wait_ms).from);
-        break;
-    case GAIN_NO_PRIORITIES:
-        snprintf(out, GAIN_VERDICT_BYTES,
-                 "Ordering gains nothing, because a quorum work queue has no priorities before "
-                 "RabbitMQ 4.0: use the proxy, or a classic work queue, which is not replicated.");
-        break;
-    case GAIN_ALIKE:
-        snprintf(out, GAIN_VERDICT_BYTES,
-                 "These kinds do not differ in duration, and no field is known to tell short jobs "
-                 "from long ones (see key.fields), so ordering gains nothing. If some jobs do take "
-                 "longer, let the producers name each job's kind in the property 'type' or the "
-                 "header 'job_type'.");
-        break;
-    case GAIN_SMALL:
-        snprintf(out, GAIN_VERDICT_BYTES,
-                 "Ordering %s the mean latency by less than %.0f %%, because short jobs gain "
-                 "little, or no more than long ones lose.",
-                 is_forecast ? "would change" : "has changed", 100 * LEAST_CHANGE);
-        break;
-    case GAIN_WORSE: tell_worse(g, out); break;
-    case GAIN_BETTER:
-        tell_better(g, out);
-        add_bad_luck(g, out);
-        break;
+    static const char *const doubts[] = {
+        [GAIN_RATE_LIMITED] = "many jobs have started with pauses between them, as under a rate "
+                              "limit, and the replay knows no such limit",
+        [GAIN_SENDERS_UNSEEN] = "many jobs are steps of workflows whose other steps it cannot see, "
+                                "and a workflow pays what its longest kind pays",
+        [GAIN_UNFINISHED] = "many workflows have not ended, so their later steps are unknown"};
+    out[0] = '\0';
+    if (g->doubt == GAIN_NO_DOUBT || g->finding == GAIN_NO_WAITS) {
+        tell_finding(g, out);
+        return;
     }
-    if (gain_has_figures(g))
-        add_tail(g, out);
-    size_t n = strlen(out);
-    if (g->seems_rate_limited)
-        snprintf(out + n, GAIN_VERDICT_BYTES - n,
-                 " Do not rely on this comparison: many jobs have started with pauses between "
-                 "them, as under a rate limit, and the replay knows no such limit.");
-    else if (g->republishes && g->finding == GAIN_BETTER)
-        snprintf(out + n, GAIN_VERDICT_BYTES - n,
-                 " Both orders include the cost of republishing and of reports, so the gain "
-                 "against a plain queue is "
-                 "smaller, most of all if RabbitMQ shares its CPU with the workers.");
-    n = strlen(out);
+    add(out, "Do not rely on this comparison: %s.", doubts[g->doubt]);
+    add(out, g->doubt == GAIN_UNFINISHED ? "Ask again when the backlog has drained."
+                                         : "Compare the measured latencies of both modes instead.");
+}
+
+/* A mean that falls or hardly moves can hide long jobs that wait far longer. */
+static void tell_tail(const struct gain *g, char out[GAIN_VERDICT_BYTES])
+{
+    double fifo_ms = g->by[GAIN_FIFO].p99_ms, ordered_ms = g->by[GAIN_HARBINGER].p99_ms;
+    struct time_pair p99 = time_pair_of(fifo_ms, ordered_ms);
+    if (ordered_ms - fifo_ms >= fmax(LEAST_TAIL * fifo_ms, LEAST_WAIT_MS))
+        add(out, "The p99 latency %s from %s to %s.", is_forecast(g) ? "would rise" : "has risen",
+            p99.from, p99.to);
+}
+
+void gain_notes(const struct gain *g, char out[GAIN_VERDICT_BYTES])
+{
+    const struct gain_kind *payer = who_pays(g);
+    out[0] = '\0';
+    if (!gain_has_figures(g))
+        return;
+    tell_tail(g, out);
+    if (g->finding == GAIN_BETTER &&
+        g->unlucky_rise >= (payer != NULL ? change_of(payer->by) : 0) + LEAST_CHANGE)
+        add(out,
+            "RabbitMQ can pick among these queues at random, so with bad luck a kind would pay "
+            "%.0f %%.",
+            100 * g->unlucky_rise);
     if (g->has_two_priorities)
-        snprintf(out + n, GAIN_VERDICT_BYTES - n,
-                 " A quorum work queue has only two priorities before RabbitMQ 4.3, so the proxy "
+        add(out, "A quorum work queue has only two priorities before RabbitMQ 4.3, so the proxy "
                  "or a classic work queue, which is not replicated, can gain more.");
 }

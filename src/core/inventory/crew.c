@@ -89,6 +89,17 @@ uint64_t crew_fleet(const struct crew *c, uint64_t previous)
     return fleet != 0 ? fleet : previous;
 }
 
+bool crew_shares_time(const struct crew *c, bool previous)
+{
+    bool has_worker = false;
+    for (size_t i = 0; i < c->n; i++) {
+        if (c->v[i]->serves && !c->v[i]->counts.shares_time)
+            return false;
+        has_worker = has_worker || c->v[i]->serves;
+    }
+    return has_worker || previous;
+}
+
 void crew_tick(struct crew *c, mono_t now)
 {
     for (size_t i = c->n; i-- > 0;)

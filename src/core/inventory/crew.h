@@ -71,6 +71,8 @@ void crew_take_count(struct crew *c, uint32_t consumers, mono_t now);
 /* A number that is the same for queues that share all their workers' slots. It is 0 unless all workers are Celery's, because
  * others may have slots for each queue. A crew without workers keeps `previous`, as its jobs are still on record. */
 uint64_t crew_fleet(const struct crew *c, uint64_t previous);
+/* Whether all of them give their queues equal time, and not equal turns. A crew without workers keeps `previous`. */
+bool crew_shares_time(const struct crew *c, bool previous);
 
 /* ---- counting ---- */
 

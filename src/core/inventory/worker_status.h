@@ -35,6 +35,7 @@ struct worker_counts {
     uint32_t consumers;
     uint32_t busy;
     bool has_busy;
+    bool shares_time; /* between its queues, by the jobs' estimates */
 };
 
 /* Its names are UTF-8 without control characters. */

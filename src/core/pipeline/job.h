@@ -20,10 +20,11 @@ struct job {
     struct text body; /* may be absent although body_bytes is known */
     bool has_priority;
     uint8_t priority;
-    uint8_t rank; /* of that priority in its queue; needed only with tiers (tiers.h) */
+    uint8_t rank; /* of that priority in its queue */
     uint64_t body_bytes;
     uint32_t
         value_hash; /* in a replay: the hash that its key had (core/predict/value_key.h); else 0 */
+    bool continues_loop; /* in a replay: it was the step of a loop (loops.h) */
     const void *message; /* cookie of `header` and `next_header` */
 
     /* The header's value as text: a text value as it is, a number in decimal (written into

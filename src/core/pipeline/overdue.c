@@ -22,8 +22,8 @@ static void thin_out(struct overdue *o)
         o->marks[place_of(o, i)] = o->marks[place_of(o, 2 * i)];
 }
 
-void overdue_published(struct overdue *o, uint64_t number, bool is_last_level, double estimate_ms,
-                       mono_t now)
+void overdue_published(struct overdue *o, uint64_t number, bool is_last_level, uint8_t rank,
+                       double estimate_ms, mono_t now)
 {
     uint8_t *byte = &o->is_ahead[number % OVERDUE_JOBS / 8], bit = (uint8_t)(1u << number % 8);
     *byte = (uint8_t)(is_last_level ? *byte & ~bit : *byte | bit);
@@ -33,13 +33,30 @@ void overdue_published(struct overdue *o, uint64_t number, bool is_last_level, d
     if (o->n_marks == OVERDUE_MARKS)
         thin_out(o);
     o->marks[place_of(o, o->n_marks++)] =
-        (struct overdue_mark){number, now, fmax(estimate_ms, 0), o->reported, o->n_last++};
+        (struct overdue_mark){number, now, fmax(estimate_ms, 0), o->reported, o->n_last++, rank};
 }
 
 static bool was_ahead(const struct overdue *o, uint64_t number)
 {
     return o->newest - number < OVERDUE_JOBS &&
            (o->is_ahead[number % OVERDUE_JOBS / 8] >> number % 8 & 1);
+}
+
+/* If the job's own mark has been dropped, the one before it stands in for its rank. */
+static void forget_started(struct overdue *o, uint64_t number)
+{
+    unsigned n = 0;
+    while (n < o->n_marks && o->marks[place_of(o, n)].number <= number)
+        n++;
+    if (n == 0)
+        return;
+    uint8_t rank = o->marks[place_of(o, n - 1)].rank;
+    unsigned n_gone = n;
+    while (n-- > 0)
+        if (o->marks[place_of(o, n)].rank < rank)
+            o->marks[place_of(o, --n_gone)] = o->marks[place_of(o, n)];
+    o->first = place_of(o, n_gone);
+    o->n_marks -= n_gone;
 }
 
 void overdue_reported(struct overdue *o, uint64_t number, double duration_ms)
@@ -53,8 +70,7 @@ void overdue_reported(struct overdue *o, uint64_t number, double duration_ms)
     }
     if (duration_ms >= 0)
         o->mean_last_ms += (duration_ms - o->mean_last_ms) / MEAN_OF;
-    for (; o->n_marks > 0 && o->marks[o->first].number <= number; o->n_marks--)
-        o->first = place_of(o, 1);
+    forget_started(o, number);
 }
 
 void overdue_reported_elsewhere(struct overdue *o, double duration_ms, bool is_ahead)

@@ -3,7 +3,7 @@
  * last level is *overdue*, new jobs get that level too, so that nothing more overtakes it.
  *
  * Only publishes and reports are known. The last level is served in order, so the report of one of its jobs shows that all
- * earlier ones have started. The next one counts as the oldest that waits, although it may be running. Its delay is its age
+ * earlier ones have started, unless their producers gave them a lower priority. The next one counts as the oldest that waits, although it may be running. Its delay is its age
  * times the share of the work reported since its arrival that came from higher levels. That needs neither the number of workers
  * nor right estimates. docs/reference/sept.md has the allowances.
  *
@@ -31,14 +31,15 @@ struct overdue_mark {
     mono_t at;
     double estimate_ms;
     struct overdue_work before;
-    uint64_t n_before; /* earlier jobs of that level */
+    uint32_t n_before; /* earlier jobs of that level; it may wrap */
+    uint8_t rank;      /* of its producer's priority */
 };
 
 /* It starts zeroed. */
 struct overdue {
     struct overdue_work reported;
     uint64_t newest;
-    uint64_t n_last;     /* jobs of the last level so far */
+    uint32_t n_last;     /* jobs of the last level so far */
     double mean_last_ms; /* of their recent durations */
     uint8_t
         is_ahead[OVERDUE_JOBS /
@@ -49,8 +50,8 @@ struct overdue {
 };
 
 /* Jobs have rising numbers above 0. `estimate_ms` is negative if there is none. */
-void overdue_published(struct overdue *o, uint64_t number, bool is_last_level, double estimate_ms,
-                       mono_t now);
+void overdue_published(struct overdue *o, uint64_t number, bool is_last_level, uint8_t rank,
+                       double estimate_ms, mono_t now);
 /* An attempt has ended. `duration_ms` is negative if it is not known. */
 void overdue_reported(struct overdue *o, uint64_t number, double duration_ms);
 /* The same for a job of another tier (tiers.h). `is_ahead` says whether it counts as overtaking. */

@@ -71,6 +71,7 @@ void pipeline_free(struct pipeline *pl)
     fields_free(pl->fields);
     census_free(pl->census);
     free(pl->overdue);
+    loops_fini(&pl->loops);
     tiers_free(pl->tiers);
     free(pl);
 }
@@ -298,6 +299,19 @@ static bool may_demote(const struct pipeline *pl, const struct decision *d)
            d->level != pl->shadow_level;
 }
 
+static void judge_loop(const struct pipeline *pl, const struct job *job, struct decision *d)
+{
+    struct hb_key kind = bare_kind(whole(&d->key), parent(&d->key));
+    d->step = pl->overdue != NULL
+                  ? loops_judge(&pl->loops, &pl->seed, job, (struct text){kind.p, kind.n})
+                  : (struct loop_step){.continues = job->continues_loop};
+    if (!d->step.continues || pl->rules.mode != PIPELINE_PREDICTIVE || d->keep_priority)
+        return;
+    d->is_trial = false;
+    d->level = pl->shadow_level;
+    d->reason = PIPELINE_REASON_LOOP;
+}
+
 uint32_t pipeline_tenant_hash(const struct pipeline *pl, const struct job *job)
 {
     char scratch[JOB_SCRATCH_BYTES];
@@ -337,11 +351,13 @@ void pipeline_decide(struct pipeline *pl, const struct job *job, mono_t now, str
     out->is_scored = is_scored(pl, p);
     out->keep_priority = keeps_priority(pl, job);
     out->priority = job->priority;
+    out->rank = job->rank;
     pipeline_choose_level(pl, p, label.text, out);
     if (out->keep_priority)
         out->reason = PIPELINE_REASON_PRODUCER;
     else if (orders && p->reason != HB_PREDICTED)
         try_new_kind(pl, out);
+    judge_loop(pl, job, out);
     if (pl->tiers != NULL)
         choose_tier(pl, job, now, out);
     else if (may_demote(pl, out) && overdue_is_due(pl->overdue, now))
@@ -379,10 +395,11 @@ void pipeline_commit(struct pipeline *pl, const struct decision *decision, mono_
     count_job(pl, decision);
     if (decision->is_trial)
         trials_begin(&pl->trials, bare_kind(whole(&decision->key), parent(&decision->key)));
+    loops_note(&pl->loops, decision->step);
     if (pl->overdue != NULL)
         overdue_published(pl->overdue, pl->sequence,
                           decision->level == pl->shadow_level && !decision->keep_priority,
-                          decision->estimate_ms, now);
+                          decision->rank, decision->estimate_ms, now);
     if (pl->tiers != NULL)
         tiers_published(pl->tiers, pl->sequence, decision->fair, decision->estimate_ms, now);
     if (pl->census != NULL)

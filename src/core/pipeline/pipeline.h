@@ -25,6 +25,7 @@
 #include "core/pipeline/id.h"
 #include "core/pipeline/job.h"
 #include "core/pipeline/key.h"
+#include "core/pipeline/loops.h"
 #include "core/pipeline/report.h"
 #include "core/pipeline/tiers.h"
 #include "core/pipeline/witness.h"
@@ -65,6 +66,7 @@ struct decision {
     double estimate_ms; /* the duration to order the job by; negative if there is none */
     bool keep_priority; /* the producer's priority applies instead of `level` */
     uint8_t priority;   /* the producer's priority; larger is served first */
+    uint8_t rank;       /* of that priority in its queue */
     struct hb_prediction prediction; /* the predictor's answer, even if the mode ignores it */
     bool has_arrived_before; /* so the mix of sizes already counts it; the caller may set this */
     bool is_passed;          /* RabbitMQ serves it, whatever its level; the caller may set this */
@@ -72,6 +74,7 @@ struct decision {
     bool is_trial;           /* it has the first level so that its new kind is learned soon */
     bool is_scored;          /* its duration will be compared with the prediction */
     struct tiers_job fair;   /* all zero unless the pipeline has tiers */
+    struct loop_step step;   /* all zero unless the pipeline bounds waits */
     struct key key;
     struct census_visit visit;
 };
@@ -135,6 +138,7 @@ const char *pipeline_report_result_name(enum pipeline_report_result r);
 #define PIPELINE_REASON_SHADOW   "shadow"
 #define PIPELINE_REASON_PRODUCER "producer_priority"
 #define PIPELINE_REASON_OVERDUE  "overdue"
+#define PIPELINE_REASON_LOOP     "loop"
 #define PIPELINE_REASON_TRIAL    "trial"
 #define PIPELINE_REASON_NEW_KIND "new_kind"
 

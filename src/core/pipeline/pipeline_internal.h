@@ -23,7 +23,8 @@ struct pipeline {
     struct fields *fields;
     struct census *census;   /* may be NULL */
     struct overdue *overdue; /* may be NULL */
-    struct tiers *tiers;     /* may be NULL */
+    struct loops loops;
+    struct tiers *tiers; /* may be NULL */
     struct trials trials;
     struct credit credit;
     struct pipeline_stats stats;

@@ -81,6 +81,11 @@ bool seen_add(struct seen *s, uint64_t value)
     return false;
 }
 
+bool seen_has(const struct seen *s, uint64_t value)
+{
+    return s->table[find_slot(s, value)] != 0;
+}
+
 size_t seen_count(const struct seen *s)
 {
     return s->n;

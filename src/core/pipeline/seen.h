@@ -22,6 +22,7 @@ void seen_free(struct seen *s);
 /* Remembers a value. True when it was remembered already. */
 bool seen_add(struct seen *s, uint64_t value);
 
+bool seen_has(const struct seen *s, uint64_t value);
 size_t seen_count(const struct seen *s);
 
 #endif

@@ -223,8 +223,8 @@ void tiers_published(struct tiers *t, uint64_t number, struct tiers_job job, dou
     /* Not in end_first, because one count of the queue ends the top tier's jobs before those of the middle one. */
     if (t->middles[e->rank].n_passed >= TIERS_STALL_JOBS && !is_top_closed(t, e->rank))
         t->middles[e->rank].stalled_at = number;
-    overdue_published(&t->overdue[job.tier], number, job.level == t->n_levels - 1, estimate_ms,
-                      now);
+    overdue_published(&t->overdue[job.tier], number, job.level == t->n_levels - 1, e->rank,
+                      estimate_ms, now);
 }
 
 /* A job of the last level overtakes none of its tenant: those in lower tiers have arrived after it. */

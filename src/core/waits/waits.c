@@ -200,6 +200,9 @@ void waits_arrived(struct waits *w, const struct waits_arrival *a, mono_t now)
         .rank = a->rank,
         .is_scheduled = a->is_scheduled,
         .is_passed = a->is_passed,
+        .is_sent_by_root = a->is_sent_by_root,
+        .continues_loop = a->continues_loop,
+        .lineage = a->lineage,
     };
     w->last_seen_at = now;
 }

@@ -34,15 +34,23 @@ void waits_start_over(struct waits *w);
 
 /* ---- events ---- */
 
+/* Hashes of Celery's names for a task, for the task that has sent it, and for its group. A missing name is 0. */
+struct lineage {
+    uint32_t task, parent, group;
+};
+
 struct waits_arrival {
     struct hb_key key;
     mono_t at; /* in the past if the job has waited in a spill queue */
     unsigned level;
-    uint16_t tenant;   /* a hash of its name; only a forecast needs it */
-    uint8_t tier;      /* within a rank, higher tiers go first (core/pipeline/tiers.h) */
-    uint8_t rank;      /* its producer's priority; higher ranks go first in any order */
-    bool is_scheduled; /* it is meant to run later, so its time until then is no wait */
-    bool is_passed;    /* RabbitMQ has served it, in its own order */
+    uint16_t tenant;      /* a hash of its name; only a forecast needs it */
+    uint8_t tier;         /* within a rank, higher tiers go first (core/pipeline/tiers.h) */
+    uint8_t rank;         /* its producer's priority; higher ranks go first in any order */
+    bool is_scheduled;    /* it is meant to run later, so its time until then is no wait */
+    bool is_passed;       /* RabbitMQ has served it, in its own order */
+    bool continues_loop;  /* see core/pipeline/loops.h */
+    bool is_sent_by_root; /* no task has sent its parent */
+    struct lineage lineage;
 };
 
 void waits_arrived(struct waits *w, const struct waits_arrival *a, mono_t now);
@@ -119,13 +127,14 @@ struct recorded_job {
     float failed_ms;     /* the durations of the attempts before the latest one */
     float paused_ms;     /* the time between its attempts */
     uint32_t value_hash; /* of a value key, whose kind is `kind`; else 0 */
-    uint16_t kind;       /* or KINDS_NONE */
+    struct lineage lineage;
+    uint16_t kind; /* or KINDS_NONE */
     uint16_t tenant;
     uint8_t level, rank;
     unsigned tier : 2;
     unsigned state : 2; /* enum recorded_state */
     unsigned queue : 8; /* in a record of several queues: below its n_queues */
-    bool is_scheduled : 1, is_passed : 1;
+    bool is_scheduled : 1, is_passed : 1, is_sent_by_root : 1, continues_loop : 1;
     bool is_counted : 1; /* it is in the histograms */
 };
 

@@ -54,6 +54,21 @@ static json_t *reserve_json(const struct gain_reserve *r)
                      "short", side_json(&r->short_jobs), "long", side_json(&r->long_jobs));
 }
 
+static json_t *latencies_json(const struct gain_figures *f)
+{
+    return json_pack("{s:o, s:o, s:o}", "mean_ms", ms_json(f->mean_ms), "median_ms",
+                     ms_json(f->median_ms), "p99_ms", ms_json(f->p99_ms));
+}
+
+static json_t *workflows_json(const struct gain_workflows *w)
+{
+    if (w->n == 0)
+        return json_null();
+    return json_pack("{s:I, s:o, s:o}", "count", (json_int_t)w->n, "fifo",
+                     latencies_json(&w->by[GAIN_FIFO]), "harbinger",
+                     latencies_json(&w->by[GAIN_HARBINGER]));
+}
+
 static json_t *with_obstacle(const char *verdict, const struct work_stats *work)
 {
     char text[GAIN_VERDICT_BYTES + 2048];
@@ -86,20 +101,25 @@ static json_t *queue_json(struct member *m, struct replays *replays, mono_t max_
     const struct gain *g = &o->gain;
     struct work_stats work = stats_work_of(m);
     bool has_figures = meter_gain(meter) != NULL && !forward_is_bypassed(work.obstacle);
-    return json_pack(
-        "{s:o, s:o, s:s, s:b, s:o, s:I, s:I, s:o, s:I, s:s, s:o, s:o, s:o, s:o, s:f, s:o, s:I}",
-        "vhost", text_json(m->conf.vhost), "queue", text_json(m->conf.intake.queue), "mode",
-        stats_mode_name(m->conf.mode), "pending", is_pending, "age_ms",
-        ms_json(o->has_ended ? mono_to_ms(clock_now() - o->taken_at) : -1), "jobs",
-        (json_int_t)g->n_jobs, "unfinished", (json_int_t)g->n_open, "span_ms",
-        ms_json(mono_to_ms(g->span)), "workers", (json_int_t)g->workers, "measured",
-        meter_measured(meter) == GAIN_FIFO ? "fifo" : "harbinger", "fifo",
-        has_figures ? figures_json(&g->by[GAIN_FIFO]) : json_null(), "harbinger",
-        has_figures ? figures_json(&g->by[GAIN_HARBINGER]) : json_null(), "kinds",
-        kinds_json(meter->pipeline, g), "verdict", sentence_json(meter, &work), "idle_share",
-        round(g->idle_share * 1000) / 1000, "reserve",
-        has_figures ? reserve_json(&g->reserve) : json_null(), "compared_queues",
-        (json_int_t)maximum(g->n_queues, 1));
+    char notes[GAIN_VERDICT_BYTES] = "";
+    if (has_figures)
+        gain_notes(g, notes);
+    return json_pack("{s:o, s:o, s:s, s:b, s:o, s:I, s:I, s:o, s:I, s:s, s:o, s:o, s:o, s:o, s:f, "
+                     "s:o, s:I, s:o, s:o}",
+                     "vhost", text_json(m->conf.vhost), "queue", text_json(m->conf.intake.queue),
+                     "mode", stats_mode_name(m->conf.mode), "pending", is_pending, "age_ms",
+                     ms_json(o->has_ended ? mono_to_ms(clock_now() - o->taken_at) : -1), "jobs",
+                     (json_int_t)g->n_jobs, "unfinished", (json_int_t)g->n_open, "span_ms",
+                     ms_json(mono_to_ms(g->span)), "workers", (json_int_t)g->workers, "measured",
+                     meter_measured(meter) == GAIN_FIFO ? "fifo" : "harbinger", "fifo",
+                     has_figures ? figures_json(&g->by[GAIN_FIFO]) : json_null(), "harbinger",
+                     has_figures ? figures_json(&g->by[GAIN_HARBINGER]) : json_null(), "kinds",
+                     kinds_json(meter->pipeline, g), "verdict", sentence_json(meter, &work),
+                     "idle_share", round(g->idle_share * 1000) / 1000, "reserve",
+                     has_figures ? reserve_json(&g->reserve) : json_null(), "compared_queues",
+                     (json_int_t)maximum(g->n_queues, 1), "workflows",
+                     has_figures ? workflows_json(&g->workflows) : json_null(), "notes",
+                     text_json(notes));
 }
 
 struct replays *gain_replays(struct daemon *d)

@@ -36,7 +36,8 @@ def long(number, milliseconds):
     run(number, milliseconds)
 
 
-@app.task(name="jobs.limited", rate_limit="4/s")
+# With a rate limit, a worker leaves the turns between its queues to RabbitMQ.
+@app.task(name="jobs.limited", rate_limit=None if SORTED else "4/s")
 def limited(number, milliseconds):
     run(number, milliseconds)
 

@@ -615,12 +615,9 @@ START_TEST(a_verdict_on_two_priorities_says_what_gains_more)
                      .by = {{.mean_ms = 900, .p99_ms = 1000}, {.mean_ms = 500, .p99_ms = 9000}},
                      .kinds = &payer,
                      .n_kinds = 1};
-    for (g.finding = GAIN_TOO_FEW; g.finding <= GAIN_WORSE; g.finding++) {
-        for (int is_limited = 0; is_limited <= 1; is_limited++) {
-            g.seems_rate_limited = is_limited;
-            gain_verdict(&g, verdict);
-            ck_assert_msg(strstr(verdict, "can gain more.") != NULL, "%s", verdict);
-        }
+    for (g.finding = GAIN_NO_WAITS; g.finding <= GAIN_WORSE; g.finding++) {
+        gain_notes(&g, verdict);
+        ck_assert_msg(strstr(verdict, "can gain more.") != NULL, "%s", verdict);
     }
 }
 END_TEST
@@ -657,16 +654,16 @@ START_TEST(the_verdict_names_the_gain_and_who_pays)
 }
 END_TEST
 
-START_TEST(the_verdict_tells_of_a_longer_tail_whatever_the_mean_does)
+START_TEST(the_notes_tell_of_a_longer_tail_whatever_the_mean_does)
 {
     char verdict[GAIN_VERDICT_BYTES];
     for (struct gain g = {.finding = GAIN_ALIKE}; g.finding <= GAIN_WORSE; g.finding++) {
         g.by[GAIN_FIFO] = (struct gain_figures){.mean_ms = 100, .p99_ms = 1000};
         g.by[GAIN_HARBINGER] = (struct gain_figures){.mean_ms = 98, .p99_ms = 1200};
-        gain_verdict(&g, verdict);
+        gain_notes(&g, verdict);
         ck_assert_ptr_null(strstr(verdict, "p99"));
         g.by[GAIN_HARBINGER].p99_ms = 3090;
-        gain_verdict(&g, verdict);
+        gain_notes(&g, verdict);
         ck_assert_ptr_nonnull(strstr(verdict, "The p99 latency would rise from 1.0 s to 3.1 s."));
     }
 }
@@ -678,10 +675,10 @@ START_TEST(the_verdict_compares_in_one_unit_and_names_no_missing_producer)
         double from_ms, to_ms;
         const char *words;
     } cases[] = {
-        {999, 0.52, "from 999 ms to 0.5 ms,"},      {1000, 940, "from 1.0 s to 0.94 s,"},
-        {130e3, 118e3, "from 130.0 s to 118.0 s,"}, {9e6, 4, "from 9000 s to 0.0040 s,"},
-        {144e3, 126e3, "from 2.4 min to 2.1 min,"}, {9e6, 6e5, "from 150 min to 10.0 min,"},
-        {18e6, 9e6, "from 5.0 h to 2.5 h,"}};
+        {999, 0.52, "from 999 ms to 0.5 ms."},      {1000, 940, "from 1.0 s to 0.94 s."},
+        {130e3, 118e3, "from 130.0 s to 118.0 s."}, {9e6, 4, "from 9000 s to 0.0040 s."},
+        {144e3, 126e3, "from 2.4 min to 2.1 min."}, {9e6, 6e5, "from 150 min to 10.0 min."},
+        {18e6, 9e6, "from 5.0 h to 2.5 h."}};
     char verdict[GAIN_VERDICT_BYTES];
     struct gain_kind kind = {.key = {6, "-\037long"}, .by = {{.mean_ms = 1}, {.mean_ms = 2}}};
     struct gain g = {.finding = GAIN_BETTER, .kinds = &kind, .n_kinds = 1};
@@ -691,20 +688,23 @@ START_TEST(the_verdict_compares_in_one_unit_and_names_no_missing_producer)
         gain_verdict(&g, verdict);
         ck_assert_msg(strstr(verdict, cases[i].words) != NULL, "%s", verdict);
     }
-    ck_assert_ptr_nonnull(strstr(verdict, ", and long would pay"));
+    ck_assert_ptr_nonnull(strstr(verdict, " long would pay"));
 }
 END_TEST
 
-START_TEST(the_verdict_names_the_cost_of_republishing)
+START_TEST(a_verdict_has_at_most_two_sentences)
 {
     char verdict[GAIN_VERDICT_BYTES];
     plan_mix(9, 1.2, 10, 300);
     struct gain g = play(GAIN_HARBINGER);
-    gain_verdict(&g, verdict);
-    ck_assert_ptr_null(strstr(verdict, "plain queue"));
-    g.republishes = true;
-    gain_verdict(&g, verdict);
-    ck_assert_ptr_nonnull(strstr(verdict, "the gain against a plain queue is smaller"));
+    g.republishes = g.has_two_priorities = true;
+    for (g.finding = GAIN_TOO_FEW; g.finding <= GAIN_WORSE; g.finding++) {
+        for (g.doubt = GAIN_NO_DOUBT; g.doubt <= GAIN_UNFINISHED; g.doubt++) {
+            gain_verdict(&g, verdict);
+            const char *second = strstr(verdict, ". ");
+            ck_assert_msg(second == NULL || strstr(second + 1, ". ") == NULL, "%s", verdict);
+        }
+    }
     gain_fini(&g);
 }
 END_TEST
@@ -723,7 +723,7 @@ START_TEST(the_verdict_doubts_itself_under_a_rate_limit)
     plan_mix(9, 1.2, 10, 300);
     world.gap = 20 * MONO_MS;
     struct gain g = play(GAIN_HARBINGER);
-    ck_assert(!g.seems_rate_limited);
+    ck_assert(g.doubt == GAIN_NO_DOUBT);
     gain_fini(&g);
 }
 END_TEST
@@ -746,7 +746,7 @@ static bool seems_limited_out_of_order(unsigned high_per_normal, bool is_split, 
     o.high_per_normal = high_per_normal;
     struct gain g;
     ck_assert_int_eq(gain_compute(&record, &o, &g), 0);
-    bool seems_limited = g.seems_rate_limited;
+    bool seems_limited = g.doubt == GAIN_RATE_LIMITED;
     gain_fini(&g);
     return seems_limited;
 }
@@ -800,6 +800,9 @@ START_TEST(any_record_gives_sound_figures)
                                            (bits >> 8) % 2 ? RECORDED_FINISHED : (bits >> 9) % 4,
                                        .is_scheduled = (bits >> 16) % 8 == 0};
             j->ended_at = j->arrived_at + (mono_t)(scale * rng_unit(&rng));
+            if (seed % 3 == 0)
+                j->lineage =
+                    (struct lineage){(bits >> 20) % 256, (bits >> 28) % 256, (bits >> 36) % 64};
         }
         struct waits_record record = {jobs,
                                       ARRAY_SIZE(jobs),
@@ -939,10 +942,10 @@ Suite *suite(void)
                                   priorities_hold_in_both_orders,
                                   the_verdict_names_the_gain_and_who_pays,
                                   the_verdict_compares_in_one_unit_and_names_no_missing_producer,
-                                  the_verdict_names_the_cost_of_republishing,
+                                  a_verdict_has_at_most_two_sentences,
                                   the_verdict_doubts_itself_under_a_rate_limit,
                                   reordering_within_a_kind_is_no_rate_limit,
-                                  the_verdict_tells_of_a_longer_tail_whatever_the_mean_does,
+                                  the_notes_tell_of_a_longer_tail_whatever_the_mean_does,
                                   the_verdict_says_why_there_is_no_gain,
                                   any_record_gives_sound_figures,
                                   queues_with_the_same_workers_are_compared_together,

@@ -172,15 +172,15 @@ struct said {
     unsigned workers;
     bool seems_rate_limited;
     double unlucky_rise;
-    char verdict[GAIN_VERDICT_BYTES];
+    char notes[GAIN_VERDICT_BYTES];
 };
 
 static struct said said_by(const struct gain *g)
 {
     struct said s = {.workers = g->workers,
-                     .seems_rate_limited = g->seems_rate_limited,
+                     .seems_rate_limited = g->doubt == GAIN_RATE_LIMITED,
                      .unlucky_rise = g->unlucky_rise};
-    gain_verdict(g, s.verdict);
+    gain_notes(g, s.notes);
     for (unsigned order = 0; order < GAIN_ORDERS; order++) {
         s.all_ms[order] = g->by[order].mean_ms;
         for (const struct gain_kind *k = g->kinds; k < g->kinds + g->n_kinds; k++)
@@ -286,8 +286,26 @@ START_TEST(the_forecast_tells_what_random_turns_can_cost)
     }
     ck_assert_double_gt(most, change(fifo.long_ms, fifo.long_ms) + 30);
     ck_assert_double_eq_tol(100 * fifo.unlucky_rise, most, 10);
-    ck_assert_ptr_nonnull(strstr(fifo.verdict, "with bad luck a kind would pay"));
+    ck_assert_ptr_nonnull(strstr(fifo.notes, "with bad luck a kind would pay"));
     end();
+}
+END_TEST
+
+START_TEST(the_forecast_lets_short_jobs_pass_another_queue_if_the_workers_share_their_time)
+{
+    for (int shares = 0; shares <= 1; shares++) {
+        struct rng rng = {1};
+        begin();
+        for (unsigned i = 0; i < 200; i++) {
+            plan(&rng, i, "short", 10);
+            plan(&rng, i, "long", 300)->queue = 1;
+        }
+        world.n_compared = 2;
+        world.options.shares_time = shares;
+        struct said fifo = play(GAIN_FIFO);
+        ck_assert_int_eq(change(fifo.all_ms, fifo.all_ms) < -30, shares);
+        end();
+    }
 }
 END_TEST
 
@@ -368,12 +386,14 @@ END_TEST
 
 Suite *suite(void)
 {
-    const TTest *const tests[] = {long_jobs_pay_for_the_turns_of_another_queue,
-                                  the_forecast_tells_what_random_turns_can_cost,
-                                  workers_that_also_run_unseen_jobs_give_the_replay_no_extra_time,
-                                  the_forecast_knows_what_a_noisy_tenant_pays,
-                                  fifo_does_not_inherit_the_waits_in_a_prefetch,
-                                  a_late_retry_takes_no_worker_from_fifo,
-                                  NULL};
+    const TTest *const tests[] = {
+        long_jobs_pay_for_the_turns_of_another_queue,
+        the_forecast_tells_what_random_turns_can_cost,
+        the_forecast_lets_short_jobs_pass_another_queue_if_the_workers_share_their_time,
+        workers_that_also_run_unseen_jobs_give_the_replay_no_extra_time,
+        the_forecast_knows_what_a_noisy_tenant_pays,
+        fifo_does_not_inherit_the_waits_in_a_prefetch,
+        a_late_retry_takes_no_worker_from_fifo,
+        NULL};
     return suite_of("gain_sidecar", tests);
 }

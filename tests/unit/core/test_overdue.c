@@ -10,7 +10,7 @@ struct flow {
 
 static uint64_t publish(struct flow *f, bool is_last_level, double estimate_ms)
 {
-    overdue_published(&f->o, ++f->n, is_last_level, estimate_ms, f->now);
+    overdue_published(&f->o, ++f->n, is_last_level, 0, estimate_ms, f->now);
     return f->n;
 }
 

@@ -153,10 +153,12 @@ function showGain(gain) {
     fill(byId("gain-note"));
     return;
   }
-  figures.show(FIGURES.map(([title, figure]) => ({ title, figure, of: gain })), "");
+  /** @type {FigureRow[]} */
+  const workflows = gain.workflows ? [{ title: "Mean of whole workflows", figure: "mean_ms", of: gain.workflows }] : [];
+  figures.show([...FIGURES.map(([title, figure]) => ({ title, figure, of: gain })), ...workflows], "");
   const [measured, replayed] = gain.measured === "fifo" ? ["FIFO", "Harbinger"] : ["Harbinger", "FIFO"];
   fill(byId("gain-note"), `The ${measured} column was measured on the latest ${counted(gain.jobs, "job")}. The ${replayed} ` +
-    `column replays them with ${counted(gain.workers, "worker")}. Latency is a job's wait plus its duration.`);
+    `column replays them with ${counted(gain.workers, "worker")}. Latency is a job's wait plus its duration. ${gain.notes}`.trim());
 }
 
 /**

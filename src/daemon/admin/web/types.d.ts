@@ -115,7 +115,9 @@ interface Gain extends QueueName, Comparison {
   workers: number;
   measured: "fifo" | "harbinger";
   kinds: (Comparison & { key: string })[];
+  workflows: Comparison | null;
   verdict: string;
+  notes: string;
 }
 
 interface Comparison { fifo: Figures | null; harbinger: Figures | null }
