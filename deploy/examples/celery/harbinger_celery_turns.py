@@ -5,7 +5,8 @@ queue the same time instead of the same number of tasks. That alone would starve
 which gets it from RabbitMQ because its tasks are longer. Two limits prevent that:
 
 - Queues whose tasks are within a factor of two take turns, as they do on RabbitMQ.
-- A queue of longer tasks cedes only a budget of time to shorter ones. After that all queues take turns, until it has emptied.
+- A queue of longer tasks cedes only a budget of time to shorter ones. After that it gets what turns would give it, until it has
+  emptied: the shorter queues together may use the time of one task each between two of its own.
 
 The rule is pure: it has no clock, socket or file. Times are estimates in seconds.
 """
@@ -14,7 +15,7 @@ from typing import Any, Collection, Mapping, Optional
 
 SIMILAR = 2  # tasks are similar if the longer one takes at most this many times as long
 BUDGET_OF_BACKLOG = 2 / 3
-MIN_BUDGET_TASKS = 4  # for each process
+MIN_BUDGET_TASKS = 6  # for each process
 _ID = re.compile(r"[0-9a-f]+-[0-9a-f]+-[0-9a-f]+-([0-9a-f]{1,16})(?:/|$)")  # the last number is the estimate in microseconds
 _NOT_BY_ESTIMATE = ("shadow", "static", "producer_priority")
 
@@ -32,7 +33,7 @@ class Turns:
 
     def __init__(self) -> None:
         self._had: dict[str, float] = {}  # the time of the queue's own tasks
-        self._ceded: dict[str, float] = {}  # the time of much shorter tasks that have started while the queue's tasks waited
+        self._ceded: dict[str, float] = {}  # the time that much shorter tasks have had beyond their turns, while the queue waited
         self._recent: list[str] = []  # the waiting queues that have had a turn, the latest one last
 
     def forget_empty(self, waiting: Collection[str], backlogs: Mapping[str, float]) -> None:
@@ -53,9 +54,12 @@ class Turns:
             self._ceded.setdefault(queue, 0.0)
 
         best = heads[min(heads, key=lambda queue: self._had[queue] + heads[queue])]
-        if any(cost > SIMILAR * best and self._ceded[queue] >= cost * _budget(backlogs.get(queue, 0), processes)
-               for queue, cost in heads.items()):
-            chosen = self.rotate(heads)
+        claims = [cost for queue, cost in heads.items()
+                  if cost > SIMILAR * best and self._ceded[queue] >= cost * _budget(backlogs.get(queue, 0), processes)]
+        if claims:
+            # A similar queue cedes nothing to a claimant, so it would never get a claim of its own.
+            chosen = self._take_turn([queue for queue, cost in heads.items()
+                                      if any(claim / SIMILAR <= cost <= SIMILAR * claim for claim in claims)], heads)
         else:
             chosen = self._take_turn([queue for queue, cost in heads.items() if best <= cost <= SIMILAR * best], heads)
 
@@ -63,6 +67,8 @@ class Turns:
         for queue, cost in heads.items():
             if cost > SIMILAR * heads[chosen]:
                 self._ceded[queue] += heads[chosen]
+        their_turns = sum(cost for cost in heads.values() if heads[chosen] > SIMILAR * cost)
+        self._ceded[chosen] = max(self._ceded[chosen] - their_turns, 0.0)
         return chosen
 
     def rotate(self, waiting: Collection[str]) -> str:

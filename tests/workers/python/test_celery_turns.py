@@ -1,5 +1,6 @@
 """The pure rule by which a Celery worker shares its time between its queues."""
 import pathlib
+import random
 import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
@@ -35,17 +36,24 @@ def queues_of_similar_tasks_take_turns():
 
 
 def after_its_budget_a_queue_has_every_other_turn():
-    for backlog, processes, budget in (0, 1, 4), (0, 3, 12), (30, 1, 20):
-        played = _play(Turns(), {"L": 4, "s": 1}, 5 * budget + 20, {"L": backlog}, processes)
-        equal(played, "sssLs" * budget + "Ls" * 10, f"the turns with a backlog of {backlog} and {processes} processes")
+    for backlog, processes, budget in (0, 1, 6), (0, 3, 18), (30, 1, 20):
+        played = _play(Turns(), {"L": 4, "s": 1}, 10 * budget + 40, {"L": backlog}, processes)
+        assert played.endswith(("Ls" * 10, "sL" * 10)), played
+        assert 4 * budget - 4 <= played.count("s") - played.count("L") <= 4 * budget, played
+
+
+def the_shorter_queues_share_the_time_of_their_turns():
+    played = _play(Turns(), {"L": 24, "m": 4, "s": 1}, 3000, {"m": 10 ** 6})[-900:]
+    assert abs(played.count("s") - 4 * played.count("m")) <= 40, played
+    assert abs(played.count("s") + 4 * played.count("m") - 5 * played.count("L")) <= 10, played
 
 
 def only_an_empty_queue_gets_a_new_budget():
-    for backlogs, wanted in ({}, "sssLs"), ({"L": 1}, "LsLsL"):
+    for backlogs, wanted in ({}, 2), ({"L": 1}, 5):
         turns = Turns()
-        _play(turns, {"L": 4, "s": 1}, 20)
+        _play(turns, {"L": 4, "s": 1}, 60)
         turns.forget_empty((), backlogs)
-        equal(_play(turns, {"L": 4, "s": 1}, 5), wanted, f"the turns after {backlogs}")
+        equal(_play(turns, {"L": 4, "s": 1}, 10).count("L"), wanted, f"the long tasks after {backlogs}")
 
 
 def longer_tasks_use_up_no_budget_of_a_middle_queue():
@@ -56,7 +64,7 @@ def longer_tasks_use_up_no_budget_of_a_middle_queue():
 def a_new_flood_does_not_stop_a_queue_that_has_long_been_busy():
     turns = Turns()
     _play(turns, {"s": 1}, 10000)
-    equal(_play(turns, {"s": 1, "L": 4}, 11), "L" + "ssssL" * 2, "the turns")
+    equal(_play(turns, {"s": 1, "L": 4}, 11), "LssLssssLss", "the turns")
 
 
 def a_queue_that_keeps_up_with_turns_keeps_up_beside_a_flood():
@@ -69,7 +77,30 @@ def a_queue_that_keeps_up_with_turns_keeps_up_beside_a_flood():
         if chosen == "L":
             longest_wait, started = max(longest_wait, now - 25 * started), started + 1
         now += heads[chosen]
-    assert longest_wait <= 5 * 20, longest_wait
+    assert longest_wait <= 7 * 20, longest_wait
+
+
+def _backlogs_after(rounds, costs, rates, choose):
+    """A queue whose rate is None is flooded. Returns the greatest backlog of each of the others."""
+    now, started, most = 0.0, dict.fromkeys(costs, 0), dict.fromkeys(costs, 0)
+    while now < rounds * sum(costs.values()):
+        waiting = {queue: 10 ** 6 if rate is None else int(now * rate) + 1 - started[queue] for queue, rate in rates.items()}
+        chosen = choose({queue: costs[queue] for queue in costs if waiting[queue] > 0}, waiting)
+        most = {queue: max(most[queue], waiting[queue]) for queue in costs}
+        started[chosen] += 1
+        now += costs[chosen]
+    return {queue: most[queue] for queue, rate in rates.items() if rate is not None}
+
+
+def whatever_keeps_up_with_turns_keeps_up_here():
+    """Turns give each queue at least one task in a round. Some queues are flooded, and the others need most of that."""
+    for seed in range(60):
+        rng, turns = random.Random(seed), Turns()
+        costs = {queue: rng.choice([1, 1.5, 2.5, 4, 6, 10, 15, 24]) for queue in "abcd"[:rng.randint(2, 4)]}
+        rates = {queue: None if queue == "a" or rng.random() < 0.2 else rng.uniform(0.7, 0.95) / sum(costs.values())
+                 for queue in costs}
+        most = _backlogs_after(400, costs, rates, lambda heads, waiting, turns=turns: turns.choose(heads, waiting, 1))
+        assert all(backlog <= 25 for backlog in most.values()), (seed, costs, rates, most)
 
 
 def a_rotation_serves_each_waiting_queue_in_turn():
