@@ -5,12 +5,12 @@ doc_dir = prefix / get_option('datadir') / 'doc' / 'harbinger'
 install_man('man/harbinger.1', 'man/harbingerd.8', 'man/harbinger.yaml.5')
 install_data('../src/io/grpc/harbinger.proto', install_dir: get_option('datadir') / 'harbinger')
 
-# The sources of the worker packages, without what their tools leave in a checkout. Celery's modules are symbolic links there.
+# The sources of the worker packages, without what their tools leave in a checkout.
 clients_dir = get_option('datadir') / 'harbinger' / 'clients'
 install_subdir('clients/python/harbinger_worker', exclude_directories: ['__pycache__', '_boot/__pycache__', '.mypy_cache'],
   install_dir: clients_dir / 'python')
-install_data('clients/python/LICENSE', 'clients/python/README.md', 'clients/python/pyproject.toml', 'examples/celery/harbinger_celery.py',
-  'examples/celery/harbinger_celery_turns.py', install_dir: clients_dir / 'python')
+install_data('clients/python/LICENSE', 'clients/python/README.md', 'clients/python/pyproject.toml', 'clients/python/harbinger_celery.py',
+  'clients/python/harbinger_celery_turns.py', install_dir: clients_dir / 'python')
 install_subdir('clients/node', exclude_directories: 'node_modules', install_dir: clients_dir)
 install_subdir('clients/java', exclude_directories: 'target', install_dir: clients_dir)
 
@@ -25,7 +25,10 @@ foreach old, page : {'amqp': 'reference/amqp', 'backends': 'reference/backends',
 endforeach
 install_data('../README.md', '../CHANGELOG.md', '../CONTRIBUTING.md', '../DESIGN.md', '../LICENSE', install_dir: doc_dir)
 install_data('../src/daemon/admin/web/vendor/uplot/LICENSE', rename: 'LICENSE.uplot', install_dir: doc_dir)
-install_subdir('examples', exclude_directories: 'node/node_modules', exclude_files: 'c/meson.build', install_dir: doc_dir)
+install_subdir('examples', exclude_directories: 'node/node_modules', install_dir: doc_dir,
+  exclude_files: ['c/meson.build', 'celery/harbinger_celery.py', 'celery/harbinger_celery_turns.py'])
+# In a checkout, these two are symbolic links.
+install_data('clients/python/harbinger_celery.py', 'clients/python/harbinger_celery_turns.py', install_dir: doc_dir / 'examples' / 'celery')
 meson.add_install_script('link-docs', doc_dir)
 
 install_data('../config/experiments/cost.yaml', '../config/experiments/prodflow.yaml', '../config/experiments/replay.yaml', '../config/experiments/serverless.yaml', '../config/experiments/sept.yaml',

@@ -95,6 +95,21 @@ def without_a_listed_queue_the_worker_sends_the_same_methods_as_the_control(s):
     equal(s.wire.n_connections, 3, "the connections of three workers")
 
 
+@_packaged
+def a_worker_that_consumes_no_listed_queue_says_so_once(s):
+    s.declare_all()
+    s.declare(s.other)
+    right = s.start()
+    right.do("consume", s.other)
+    wrong = s.start(queues=f'"{s.intake}", unused', twins=0)
+    wrong.do("consume", s.other)
+    wrong.wait(lambda: s.warnings(wrong), "a warning")
+    warning, = s.warnings(wrong)
+    assert all(word in warning for word in ("HARBINGER_WORKER_QUEUES", f'"{s.intake}"', "unused", s.other)), warning
+    equal(s.warnings(right), [], "the warnings of a worker that has a listed queue too")
+    s.warns_of = None
+
+
 # --- rule 1: the consumer and its twin ---
 
 @_packaged
@@ -401,6 +416,43 @@ def the_connection_survives_the_deletion_of_a_quorum_work_queue(s):
     s.wait_warning(worker, s.work)
     equal(len(s.wire.subscriptions(s.work)), 1, "the number of twins")
     _run_from_intake(s, worker, "b")
+
+
+def _start_with_a_timeout(s):
+    if harness.rabbitmq_version() < (4, 3):
+        raise harness.Skip("before RabbitMQ 4.3, a consumer timeout closes the channel")
+    s.declare_all({**QUORUM, "x-consumer-timeout": 2000})
+    return s.start(qos=1)
+
+
+@_controlled
+def an_overdue_job_cancels_the_consumer_and_the_next_one_gets_all_jobs(s):
+    worker = _start_with_a_timeout(s)
+    s.forward("overdue")
+    worker.job("overdue")
+    if s.driver.tells_of_cancels:
+        equal(worker.wait_event("cancelled")["consumer"], worker.tag, "the cancelled consumer")
+    else:
+        s.wait_ready(1)
+    worker.do("close_channel")
+    worker.do("open_channel")
+    worker.do("qos", 1)
+    worker.do("consume", s.intake)
+    worker.job("overdue", delivery=2)
+    worker.do("ack", "overdue")
+    s.run_one(worker, "next")
+    equal(worker.events("disconnected") + worker.events("recovered"), [], "lost connections")
+
+
+@_packaged
+def a_worker_whose_overdue_job_ends_goes_on_or_is_told(s):
+    worker = _start_with_a_timeout(s)
+    s.forward("overdue")
+    worker.job("overdue")
+    wait_until(lambda: s.wire.count_received("Basic.Cancel"), "the timeout")
+    worker.do("ack", "overdue")
+    worker.wait(lambda: worker.events("cancelled") or worker.bodies() == ["overdue"] * 2, "a cancel, or the job again")
+    equal(worker.events("disconnected") + worker.events("recovered"), [], "lost connections")
 
 
 @_controlled
