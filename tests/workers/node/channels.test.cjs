@@ -1,6 +1,7 @@
 // The calls that are particular to amqplib, with three versions of it in one process.
 'use strict';
 const assert = require('node:assert/strict');
+const { AsyncLocalStorage } = require('node:async_hooks');
 const { once } = require('node:events');
 const { test } = require('node:test');
 const { promisify } = require('node:util');
@@ -58,6 +59,17 @@ for (const [name, settle] of Object.entries({
     assert.deepEqual([await s.ready(s.queue), await s.ready(s.other)], [0, 0]);
   });
 }
+
+workerScenario('a held job does not inherit the context of the job that makes room for it', async (s) => {
+  const [storage, stores] = [new AsyncLocalStorage(), []];
+  await holdOneBack(s, (message) => {
+    stores.push(storage.getStore());
+    s.collect(message);
+  });
+  storage.run('first', () => s.channel.ack(s.got[0]));
+  await until(() => s.got.length === 2);
+  assert.deepEqual(stores, [undefined, undefined]);
+});
 
 workerScenario('recover delivers each job once more', async (s) => {
   await holdOneBack(s);

@@ -3,7 +3,7 @@ foreach name : ['unit', 'lint']
   test('node-worker-' + name, needs, args: ['node', files('run'), name],
     suite: 'clients', protocol: 'tap', env: live_env, timeout: 120)
 endforeach
-foreach name : ['channels', 'processes']
+foreach name : ['channels', 'processes', 'tracing']
   test('node-worker-' + name, with_rabbit, args: ['--needs', 'node openssl', files('run'), name],
     suite: 'clients', protocol: 'tap', env: live_env, timeout: 180)
 endforeach

@@ -15,6 +15,7 @@ const { buildSync } = require('esbuild');
 const { BROKER, LIMIT_MS, until, withScene } = require('./scene.cjs');
 
 const IMPORT = '--import=harbinger-worker/register';
+const REQUIRE = '--require=harbinger-worker/register';
 const COMMON_JS = "const { connect, credentials } = require('amqplib');";
 const ES_MODULE = "import { connect } from 'amqplib';";
 
@@ -82,10 +83,26 @@ async function listen(context, server) {
   return Object.assign(new URL(BROKER), { port: server.address().port });
 }
 
-for (const flag of [IMPORT, '--require=harbinger-worker/register']) {
+for (const flag of [IMPORT, REQUIRE]) {
   test(`${flag} serves CommonJS`, () => joins([flag, worker('worker.cjs', COMMON_JS)]));
   test(`${flag} in NODE_OPTIONS serves an ES module`, () => joins([worker('worker.mjs', ES_MODULE)], { NODE_OPTIONS: flag }));
 }
+
+test('--require serves a worker that a hook of require compiles, as ts-node does', () => {
+  fs.writeFileSync(`${app}/hook.cjs`, `require.extensions['.ts'] = (module, file) => (
+    module._compile(require('node:fs').readFileSync(file, 'utf8').replace(': string', ''), file));`);
+  return joins([REQUIRE, '--require=./hook.cjs', worker('worker.ts', `${COMMON_JS} let typed: string;`)]);
+});
+
+test("--require finds the variables that PM2's cluster mode has not yet unpacked", () => withScene(async (s) => {
+  const packed = JSON.stringify({ HARBINGER_WORKER_QUEUES: `${s.queue}=${s.work}`, HARBINGER_WORKER_PREFETCH: 1 });
+  assert.equal(await run(s, s.work, [REQUIRE, worker('worker.cjs', COMMON_JS)], { HARBINGER_WORKER_QUEUES: '', pm2_env: packed }), '');
+}));
+
+test('the wait for a listed queue does not keep the process alive', () => withScene(async (s) => {
+  // A timer that did would end with its warning.
+  assert.equal(await run(s, s.queue, [REQUIRE, worker('worker.cjs', COMMON_JS)], { HARBINGER_WORKER_QUEUES: 'mistyped' }), '');
+}));
 
 test('instrument() may follow the import of amqplib', () => (
   joins([worker('worker.mjs', `${ES_MODULE} import { instrument } from 'harbinger-worker'; instrument();`)])));

@@ -3,7 +3,7 @@
 const assert = require('node:assert/strict');
 const { EventEmitter } = require('node:events');
 const { test } = require('node:test');
-const { setImmediate: nextTurn } = require('node:timers/promises');
+const timers = require('node:timers/promises');
 const { Ledger } = require('../../../deploy/clients/node/lib/ledger.js');
 const { Pace } = require('../../../deploy/clients/node/lib/pace.js');
 const { ChannelTap } = require('../../../deploy/clients/node/lib/tap.js');
@@ -11,6 +11,8 @@ const { Reporter } = require('../../../deploy/clients/node/lib/reporter.js');
 const { restoreForwarded, restoreReturned } = require('../../../deploy/clients/node/lib/restore.js');
 const { parseSettings } = require('../../../deploy/clients/node/lib/settings.js');
 const { Status } = require('../../../deploy/clients/node/lib/status.js');
+
+const nextTurn = timers.setImmediate;
 
 const ROUTE = { queue: 'jobs', work: 'work' };
 
@@ -296,4 +298,89 @@ test("the application's request does not overtake an ack that waits for a new tw
   assert.equal(sent.at(-1), 'BasicCancel');
   tap.sendOrEnqueue('BasicRecover', {}, () => {});
   assert.deepEqual(sent.slice(-2), ['BasicAck', 'BasicRecover']);
+});
+
+/** A consumer with a prefetch of 1 has the job 1 from `first`, and the job 2 from the other queue is held. RabbitMQ cancels the twin. */
+async function cancelTwin(context, version, first) {
+  context.mock.method(timers, 'setTimeout', async () => {});
+  context.mock.method(console, 'warn', () => {});
+  const [sent, received, twins] = [[], [], []];
+  let answerProbe;
+  const session = {
+    settings: { prefetch: 0, workQueues: new Map([['jobs', 'work']]) },
+    library: { defs: new Proxy({}, { get: (_, name) => name }) },
+    reporter: { watch() {} },
+    probe: () => new Promise((resolve) => { answerProbe = resolve; }),
+  };
+  const channel = { connection: { serverProperties: { version } }, accept: ({ fields }) => tap.dispatchMessage(fields, null) };
+  const tap = new ChannelTap(channel, session, {
+    sendOrEnqueue(method, fields, reply) {
+      if (fields.queue === 'work') twins.push(fields.consumerTag);
+      sent.push(`${method} ${fields.consumerTag === 'app' ? 'app' : `twin ${twins.indexOf(fields.consumerTag)}`}`);
+      reply(null, { fields });
+    },
+    sendImmediately: (method, fields) => sent.push(`${method} ${fields.deliveryTag}${fields.multiple ? ' multiple' : ''}`),
+    dispatchMessage: (fields, message) => received.push(message && fields.deliveryTag),
+  });
+  const deliver = (consumerTag, deliveryTag) => {
+    const fields = { consumerTag, deliveryTag, exchange: '' };
+    tap.dispatchMessage(fields, { fields, properties: {} });
+  };
+  const probe = async (count, refusal) => {
+    for (let i = 0; i < count; i++) {
+      answerProbe(refusal);
+      await nextTurn();
+    }
+    await nextTurn();
+  };
+  tap.sendOrEnqueue('BasicQos', { prefetchCount: 1 }, () => {});
+  tap.sendOrEnqueue('BasicConsume', { queue: 'jobs', consumerTag: 'app', arguments: {} }, () => {});
+  await probe(1);
+  (first === 'work' ? [twins[0], 'app'] : ['app', twins[0]]).forEach((tag, index) => deliver(tag, index + 1));
+  sent.length = 0;
+  tap.dispatchMessage({ consumerTag: twins[0] }, null);
+  assert.deepEqual(sent.splice(0), ['BasicCancel twin 0']);
+  const ack = async (deliveryTag, multiple) => {
+    tap.sendImmediately('BasicAck', { deliveryTag, multiple });
+    await nextTurn();
+  };
+  return { sent, received, deliver, probe, ack };
+}
+
+for (const version of ['4.3.0', '4.10.1', '5.0.0-beta.1']) {
+  test(`on RabbitMQ ${version}, an overdue job of the twin cancels the application's consumer`, async (context) => {
+    const s = await cancelTwin(context, version, 'work');
+    await s.probe(5);
+    assert.deepEqual(s.received, [1]);
+    await s.probe(1);
+    assert.deepEqual([s.sent, s.received], [['BasicCancel app', 'BasicReject 2'], [1, null]]);
+  });
+}
+
+for (const [name, version, play] of [
+  ['before RabbitMQ 4.3', '4.2.6', (s) => s.probe(6)],
+  ['after a failed probe', '4.3.0', (s) => s.probe(2).then(() => s.probe(1, { code: 404 })).then(() => s.probe(1))],
+  ['once its job is settled', '4.3.0', (s) => s.ack(1).then(() => s.probe(6))],
+]) {
+  test(`a cancelled twin is silently replaced ${name}`, async (context) => {
+    const s = await cancelTwin(context, version, 'work');
+    await play(s);
+    assert.deepEqual([s.sent.at(-1), s.received.includes(null)], ['BasicConsume twin 1', false]);
+  });
+}
+
+test('a held job that may have timed out is requeued, and neither runs nor is acked', async (context) => {
+  const s = await cancelTwin(context, '4.3.0', 'jobs');
+  await s.ack(1);
+  s.deliver('app', 3);
+  await s.ack(3, true);
+  await s.probe(6);
+  assert.deepEqual([s.sent, s.received], [['BasicAck 1', 'BasicAck 3', 'BasicReject 2', 'BasicConsume twin 1'], [1, 3]]);
+});
+
+test('a held job of a deleted work queue still runs', async (context) => {
+  const s = await cancelTwin(context, '4.3.0', 'jobs');
+  await s.ack(1);
+  await s.probe(1, { code: 404 });
+  assert.deepEqual(s.received, [1, 2]);
 });

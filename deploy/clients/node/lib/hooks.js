@@ -7,6 +7,7 @@
 const net = require('node:net');
 const tls = require('node:tls');
 const { findManifests, loadLibrary } = require('./library.js');
+const { noteConsumer } = require('./mismatch.js');
 const { Session } = require('./session.js');
 const { ChannelTap } = require('./tap.js');
 const { warnUnordered } = require('./warnings.js');
@@ -60,6 +61,7 @@ function patchChannels(library, settings) {
   const { prototype } = library.BaseChannel;
   const { sendOrEnqueue, sendImmediately, dispatchMessage } = prototype;
   prototype.sendOrEnqueue = function (method, fields, reply) {
+    if (method === library.defs.BasicConsume) noteConsumer(fields.queue, settings);
     const session = sessions.get(this.connection);
     if (session && !taps.has(this)) {
       taps.set(this, new ChannelTap(this, session, {

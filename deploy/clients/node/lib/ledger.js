@@ -11,8 +11,8 @@ const CROWDED_ACKS = 20;
 const CROWDED_JOBS_PER_SLOT = 8;
 
 /** @typedef {{ id: string, durationMs: number, outcome: 'ok' | 'error', endedAt: number }} Report */
-/** @typedef {{ tag: number, id?: string, messageId?: string, deliver: () => void }} Delivery */
-/** @typedef {{ id?: string, messageId?: string, window?: Window, shownAt: number, since: number }} Job */
+/** @typedef {{ tag: number, consumer: string, id?: string, messageId?: string, deliver: () => void }} Delivery */
+/** @typedef {{ consumer?: string, id?: string, messageId?: string, window?: Window, shownAt: number, since: number }} Job */
 /** @typedef {{ queue: string, slots: number, jobs: Job[], twins?: number }} Usage what one channel runs for one queue */
 /**
  * @typedef {object} Window
@@ -21,6 +21,7 @@ const CROWDED_JOBS_PER_SLOT = 8;
  * @property {number} used the unsettled deliveries that the application has received
  * @property {boolean} isDraining the consumer is being cancelled, so an ack makes no room for another job
  * @property {Set<Delivery>} held oldest first
+ * @property {Delivery[]} parked held deliveries that RabbitMQ may have requeued, oldest first; they are not released
  * @property {import('./pace.js').Pace} [pace]
  */
 
@@ -82,7 +83,7 @@ class Ledger {
    */
   openWindow(prefetch, queue) {
     /** @type {Window} */
-    const window = { queue, size: prefetch || Infinity, used: 0, isDraining: false, held: new Set() };
+    const window = { queue, size: prefetch || Infinity, used: 0, isDraining: false, held: new Set(), parked: [] };
     this.#windows.add(window);
     this.#hadWindow = true;
     return window;
@@ -110,7 +111,39 @@ class Ledger {
    */
   closeWindow(window) {
     const isOpen = this.#windows.delete(window);
-    return isOpen && this.#pendingRecovers === 0 ? [...window.held].map(({ tag }) => tag) : [];
+    return isOpen && this.#pendingRecovers === 0 ? [...window.parked, ...window.held].map(({ tag }) => tag) : [];
+  }
+
+  /**
+   * Sets one consumer's held deliveries aside. The others pass them.
+   * @param {Window} window
+   * @param {string} consumer
+   */
+  park(window, consumer) {
+    for (const delivery of window.held) {
+      if (delivery.consumer !== consumer) continue;
+      window.held.delete(delivery);
+      window.parked.push(delivery);
+    }
+  }
+
+  /** @param {Window} window its parked deliveries get their places back */
+  unpark(window) {
+    window.held = new Set([...window.parked.splice(0), ...window.held].sort((a, b) => a.tag - b.tag));
+  }
+
+  /**
+   * @param {Window} window
+   * @returns {number[]} the tags to requeue
+   */
+  dropParked(window) {
+    const tags = window.parked.splice(0).map(({ tag }) => tag);
+    return this.#pendingRecovers === 0 ? tags : [];
+  }
+
+  /** @param {string} consumer whether the application has an unsettled job that RabbitMQ delivered with this tag */
+  hasJobOf(consumer) {
+    return [...this.#running.values(), ...this.#waiting.values()].some((job) => job.consumer === consumer);
   }
 
   /**
@@ -141,7 +174,8 @@ class Ledger {
     const [delivery] = window.held;
     window.held.delete(delivery);
     window.used++;
-    this.#add(delivery.tag, { id: delivery.id, messageId: delivery.messageId, window, shownAt: now, since: now });
+    const { tag, consumer, id, messageId } = delivery;
+    this.#add(tag, { consumer, id, messageId, window, shownAt: now, since: now });
     return delivery;
   }
 
@@ -175,7 +209,10 @@ class Ledger {
   endRecover() {
     this.#pendingRecovers--;
     for (const tag of this.#received()) this.#remove(tag);
-    for (const window of this.#windows) window.held.clear();
+    for (const window of this.#windows) {
+      window.held.clear();
+      window.parked = [];
+    }
   }
 
   #received() {
@@ -203,7 +240,7 @@ class Ledger {
       tags.push(tag);
       if (tag === last) break;
     }
-    const holdsLowerTag = [...this.#windows].some(({ held: [oldest] }) => oldest && oldest.tag < last);
+    const holdsLowerTag = [...this.#windows].some(({ held: [oldest], parked }) => oldest?.tag < last || parked[0]?.tag < last);
     return { tags, mustSplit: holdsLowerTag || this.#overtaken.size > 0 };
   }
 

@@ -2,10 +2,11 @@
 'use strict';
 const { createRequire } = require('node:module');
 
-/** @import { BaseChannel, Connection, Library } from './types' */
+/** @import { BaseChannel, Channel, Connection, Library } from './types' */
 
 const KNOWN_VERSIONS = /^(0\.(8|9|10)|1|2)\./;
-const AMQP_METHODS = ['Ack', 'Cancel', 'Consume', 'Get', 'GetOk', 'Nack', 'Qos', 'Recover', 'Reject'].map((name) => `Basic${name}`);
+const AMQP_METHODS = ['Ack', 'Cancel', 'Consume', 'Get', 'GetOk', 'Nack', 'Qos', 'Recover', 'Reject', 'ConsumeOk', 'Publish', 'Properties']
+  .map((name) => `Basic${name}`).concat('QueueDeclare', 'QueueDeclareOk');
 
 /**
  * amqplib requires its own package.json. So the module cache lists every loaded copy, wherever it is installed, and also if an
@@ -28,6 +29,46 @@ function expectMembers(object, type, names) {
 }
 
 /**
+ * Tracing agents wrap the methods of amqplib's channels. This subclass goes straight to the connection, so that they see no probe,
+ * report or status, whether they are loaded before the package or after it.
+ * @param {Library['Channel']} Base
+ * @param {Library['defs']} defs
+ * @param {Record<string, (...args: unknown[]) => import('./types').Fields>} args amqplib's builders of each method's fields
+ * @returns {Library['Channel']}
+ */
+function untraced(Base, defs, args) {
+  return class extends Base {
+    /** @type {Channel['checkQueue']} */
+    checkQueue(queue) {
+      return this.rpc(defs.QueueDeclare, args.checkQueue(queue), defs.QueueDeclareOk);
+    }
+
+    /** @type {Channel['consume']} only probes consume, and they want no deliveries */
+    consume(queue, _callback, options) {
+      return this.rpc(defs.BasicConsume, args.consume(queue, options), defs.BasicConsumeOk);
+    }
+
+    dispatchMessage() {}
+
+    /** @type {Channel['publish']} */
+    publish(exchange, routingKey, content, options) {
+      const fields = args.publish(exchange, routingKey, options);
+      return this.sendMessage(fields, fields, content);
+    }
+
+    /** @type {Channel['sendMessage']} */
+    sendMessage(fields, properties, content) {
+      return this.connection.sendMessage(this.ch, defs.BasicPublish, fields, defs.BasicProperties, properties, content);
+    }
+
+    /** @type {Channel['sendImmediately']} */
+    sendImmediately(method, fields) {
+      return this.connection.sendMethod(this.ch, method, fields);
+    }
+  };
+}
+
+/**
  * @param {string} manifest
  * @returns {Library}
  * @throws {Error} If the copy is not recognised.
@@ -37,14 +78,25 @@ function loadLibrary(manifest) {
   const { version } = load(manifest);
   if (!KNOWN_VERSIONS.test(version)) throw new Error(`its version is ${version}, not 0.8 to 2.x`);
   const defs = load('./lib/defs.js');
+  const args = load('./lib/api_args.js');
   const { BaseChannel } = load('./lib/channel.js');
   const { Channel } = load('./lib/channel_model.js');
   const { Connection } = load('./lib/connection.js');
   expectMembers(defs, 'number', AMQP_METHODS);
-  expectMembers(BaseChannel?.prototype, 'function', ['sendOrEnqueue', 'sendImmediately', 'dispatchMessage', 'closeWithError']);
-  expectMembers(Channel?.prototype, 'function', ['open', 'close', 'checkQueue', 'consume', 'prefetch', 'publish']);
-  expectMembers(Connection?.prototype, 'function', ['open', 'close', 'sendMethod']);
-  return { defs, BaseChannel, Channel, Connection };
+  expectMembers(BaseChannel?.prototype, 'function', ['sendOrEnqueue', 'sendImmediately', 'dispatchMessage', 'accept', 'closeWithError']);
+  expectMembers(args, 'function', ['checkQueue', 'consume', 'publish']);
+  expectMembers(Channel?.prototype, 'function', ['open', 'close', 'prefetch', 'rpc']);
+  expectMembers(Connection?.prototype, 'function', ['open', 'close', 'sendMethod', 'sendMessage']);
+  return { defs, BaseChannel, Channel: untraced(Channel, defs, args), Connection };
+}
+
+/**
+ * From RabbitMQ 4.3 on, a consumer timeout cancels the consumer. Earlier versions close its channel.
+ * @param {Connection} connection
+ */
+function cancelsOnTimeout({ serverProperties }) {
+  const [major, minor] = String(serverProperties?.version).split('.').map((part) => parseInt(part, 10));
+  return major > 4 || (major === 4 && minor >= 3);
 }
 
 /**
@@ -76,4 +128,4 @@ async function openChannel(library, connection, onError) {
   return channel;
 }
 
-module.exports = { findManifests, isOpen, loadLibrary, openChannel, writeBuffered };
+module.exports = { cancelsOnTimeout, findManifests, isOpen, loadLibrary, openChannel, writeBuffered };

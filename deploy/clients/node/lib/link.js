@@ -1,6 +1,7 @@
 // The package's own connection, for probes and reports. It is open only while it has a channel. It has the address, TLS options and
 // login of the application's connection, and does not keep the process alive.
 'use strict';
+const { AsyncResource } = require('node:async_hooks');
 const { EventEmitter } = require('node:events');
 const { openChannel } = require('./library.js');
 const { ignore } = require('./warnings.js');
@@ -10,6 +11,9 @@ const { ignore } = require('./warnings.js');
 const CONNECT_TIMEOUT_MS = 3000;
 const RECONNECT_DELAY_MS = 10000;
 const LINGER_MS = 1; // a probe hands the connection on to the first status
+
+// An ack can open the connection. An agent that traces sockets must not take that for a part of the job.
+const outsideJobs = new AsyncResource('harbinger-worker');
 
 /** Emits 'blocked' when RabbitMQ stops reading the connection because of an alarm. */
 class Link extends EventEmitter {
@@ -45,7 +49,7 @@ class Link extends EventEmitter {
 
   /** @param {(error: Error) => void} onError is called if RabbitMQ closes the channel */
   async openChannel(onError) {
-    this.#connection ??= this.#connect().catch((error) => {
+    this.#connection ??= outsideJobs.runInAsyncScope(() => this.#connect()).catch((error) => {
       this.#socket?.destroy();
       setTimeout(() => { this.#connection = undefined; }, RECONNECT_DELAY_MS).unref();
       throw error;

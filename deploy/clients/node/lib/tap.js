@@ -3,10 +3,11 @@
 // A channel without such a consumer is only observed. It may get one later, and then its prefetch and unsettled deliveries matter.
 // amqplib sends a channel's requests one at a time and in order, so a request that is added here needs no waiting.
 'use strict';
+const { AsyncResource } = require('node:async_hooks');
 const { randomUUID } = require('node:crypto');
-const { setTimeout: sleep } = require('node:timers/promises');
+const timers = require('node:timers/promises');
 const { Ledger } = require('./ledger.js');
-const { isOpen, writeBuffered } = require('./library.js');
+const { cancelsOnTimeout, isOpen, writeBuffered } = require('./library.js');
 const { Pace } = require('./pace.js');
 const { isDead, restoreForwarded, restoreReturned } = require('./restore.js');
 const { ignore, warnOnce, warnUnordered } = require('./warnings.js');
@@ -22,6 +23,7 @@ const { ignore, warnOnce, warnUnordered } = require('./warnings.js');
  * @property {string} twinTag
  * @property {'probing' | 'subscribed' | 'stopped'} twin 'stopped' is final
  * @property {symbol} [search] identifies the running series of probes
+ * @property {string} [suspect] the tag of a twin that a consumer timeout may have cancelled, until the probes have decided
  * @property {Fields} fields the application's basic.consume
  * @property {number} prefetch
  * @property {Window} window
@@ -294,17 +296,64 @@ class ChannelTap {
       if (!isWanted()) return;
       if (!refusal && doubts === 0) {
         pair.search = undefined;
-        this.#subscribeTwin(pair);
+        if (pair.suspect) this.#onTimeout(pair, pair.suspect);
+        else this.#subscribeTwin(pair);
         return;
       }
       doubts = refusal ? 0 : doubts - 1;
       if (refusal) {
+        if (pair.suspect) this.#ruleOutTimeout(pair);
         const state = refusal.code === ACCESS_REFUSED ? 'forbidden to this user' : 'missing or unavailable';
         warnOnce(`the jobs of '${pair.queue}' are not ordered while the work queue '${pair.work}' is ${state}`, refusal);
       }
       const delay = Math.max(PROBE_DELAY_SHARE * (performance.now() - beganAt), MIN_PROBE_DELAY_MS);
-      await sleep(Math.min(delay, MAX_PROBE_DELAY_MS), undefined, { ref: false });
+      await timers.setTimeout(Math.min(delay, MAX_PROBE_DELAY_MS), undefined, { ref: false });
     }
+  }
+
+  /** @param {Pair} pair its work queue has gone, so the parked jobs exist only here */
+  #ruleOutTimeout(pair) {
+    pair.suspect = undefined;
+    this.#ledger.unpark(pair.window);
+    setImmediate(() => this.#releaseHeld());
+  }
+
+  /**
+   * The work queue was there all along. If the application still has a job of that twin, its consumer ends as without the package.
+   * @param {Pair} pair
+   * @param {string} twinTag
+   */
+  #onTimeout(pair, twinTag) {
+    this.#requeueParked(pair);
+    if (!this.#ledger.hasJobOf(twinTag)) {
+      this.#subscribeTwin(pair);
+      return;
+    }
+    pair.twin = 'stopped';
+    this.#ledger.blockWindow(pair.window);
+    const fields = { consumerTag: pair.tag, nowait: false };
+    this.#wire.sendOrEnqueue(this.#defs.BasicCancel, fields, before(ignore, () => {
+      if (this.#pairs.get(pair.tag) !== pair) return; // RabbitMQ has cancelled it meanwhile, and the application knows
+      this.#forget(pair);
+      this.#channel.accept({ id: this.#defs.BasicCancel, fields: { ...fields, nowait: true } });
+    }));
+  }
+
+  /** @param {Pair} pair RabbitMQ ignores the rejection of a job that it has requeued already */
+  #requeueParked(pair) {
+    pair.suspect = undefined;
+    this.#requeue(this.#ledger.dropParked(pair.window));
+  }
+
+  /** @param {number[]} tags */
+  #requeue(tags) {
+    for (const deliveryTag of tags) this.#wire.sendImmediately(this.#defs.BasicReject, { deliveryTag, requeue: true });
+  }
+
+  /** @param {Pair} pair the old tag stays known, for the deliveries that are on their way */
+  #renewTwinTag(pair) {
+    pair.twinTag = `harbinger.${randomUUID()}`;
+    this.#pairs.set(pair.twinTag, pair);
   }
 
   /** @param {Pair} pair */
@@ -315,10 +364,7 @@ class ChannelTap {
       return;
     }
     const oldTag = pair.twin === 'subscribed' && pair.twinTag;
-    if (oldTag) {
-      pair.twinTag = `harbinger.${randomUUID()}`;
-      this.#pairs.set(pair.twinTag, pair);
-    }
+    if (oldTag) this.#renewTwinTag(pair);
     pair.twin = 'subscribed';
     this.#session.reporter.watch(this);
     this.#usePrefetch(limited(pair.prefetch, pair.window.pace?.limit));
@@ -353,6 +399,7 @@ class ChannelTap {
   #stopTwin(pair) {
     if (pair.twin === 'subscribed') this.#cancelTwin(pair, ignore);
     pair.twin = 'stopped';
+    this.#requeueParked(pair);
   }
 
   /**
@@ -391,8 +438,24 @@ class ChannelTap {
       this.#retire(pair);
       this.#wire.dispatchMessage(fields, null);
     } else if (pair.twin === 'subscribed' && fields.consumerTag === pair.twinTag) {
-      this.#startTwin(pair, DOUBTED_PROBES);
+      this.#onTwinCancel(pair);
     }
+  }
+
+  /**
+   * The cancel does not say whether the work queue has gone or a job is overdue. In the second case RabbitMQ has requeued that job,
+   * which may be a held one, and keeps the consumer until the client cancels it too.
+   * @param {Pair} pair
+   */
+  #onTwinCancel(pair) {
+    const consumerTag = pair.twinTag;
+    this.#renewTwinTag(pair);
+    this.#wire.sendOrEnqueue(this.#defs.BasicCancel, { consumerTag, nowait: false }, before(ignore, () => this.#pairs.delete(consumerTag)));
+    if (cancelsOnTimeout(this.#channel.connection)) {
+      pair.suspect = consumerTag;
+      this.#ledger.park(pair.window, consumerTag);
+    }
+    this.#startTwin(pair, DOUBTED_PROBES);
   }
 
   /**
@@ -409,9 +472,7 @@ class ChannelTap {
   #forget(pair) {
     if (this.#pairs.get(pair.tag) === pair) this.#pairs.delete(pair.tag);
     this.#pairs.delete(pair.twinTag);
-    for (const deliveryTag of this.#ledger.closeWindow(pair.window)) {
-      this.#wire.sendImmediately(this.#defs.BasicReject, { deliveryTag, requeue: true });
-    }
+    this.#requeue(this.#ledger.closeWindow(pair.window));
   }
 
   /**
@@ -424,12 +485,15 @@ class ChannelTap {
       this.#rejectDead(message);
       return;
     }
+    const consumer = fields.consumerTag;
     let id;
-    if (fields.consumerTag !== pair.tag) id = restoreForwarded(message, pair);
+    if (consumer !== pair.tag) id = restoreForwarded(message, pair);
     else restoreReturned(message, pair);
     fields.consumerTag = pair.tag;
     const messageId = message.properties.messageId || message.properties.correlationId;
-    this.#ledger.hold(pair.window, { tag: fields.deliveryTag, id, messageId, deliver: () => this.#wire.dispatchMessage(fields, message) });
+    const arrival = new AsyncResource('harbinger-worker'); // a held job must not inherit the context of the job that makes room for it
+    const deliver = () => arrival.runInAsyncScope(this.#wire.dispatchMessage, undefined, fields, message);
+    this.#ledger.hold(pair.window, { tag: fields.deliveryTag, consumer, id, messageId, deliver });
     this.#releaseOne();
   }
 

@@ -29,6 +29,8 @@ export interface BaseChannel extends Wire, EventEmitter {
   connection: Connection;
   /** The channel's number. */
   ch: number;
+  /** Handles a frame from RabbitMQ. */
+  accept(frame: { id: number; fields: Fields }): void;
   closeWithError(method: number | undefined, reason: string, code: number, error: Error): void;
 }
 
@@ -37,6 +39,8 @@ export interface Channel extends BaseChannel {
   close(): Promise<void>;
   checkQueue(queue: string): Promise<unknown>;
   consume(queue: string, callback: () => void, options: Table): Promise<unknown>;
+  rpc(method: number, fields: Fields, expected: number): Promise<unknown>;
+  sendMessage(fields: Fields, properties: Fields, content: Buffer): boolean;
   prefetch(count: number): Promise<unknown>;
   publish(exchange: string, routingKey: string, content: Buffer, options: Table): boolean;
 }
@@ -50,10 +54,13 @@ export interface Login {
 
 export interface Connection extends EventEmitter {
   stream: Socket;
+  serverProperties?: Table;
   channels?: ({ channel: BaseChannel; buffer?: Readable } | null)[];
   heartbeater?: { sendTimer?: NodeJS.Timeout; recvTimer?: NodeJS.Timeout } | null;
   open(login: Login, done: (error: Error | null) => void): void;
   close(done?: () => void): void;
+  sendMethod(ch: number, method: number, fields: Fields): void;
+  sendMessage(ch: number, method: number, fields: Fields, kind: number, properties: Fields, content: Buffer): boolean;
   /** Missing in older versions. */
   _updateSecret?(secret: Buffer, reason: string, done: () => void): void;
 }
@@ -63,6 +70,7 @@ export interface Library {
   /** The number of each AMQP method. */
   defs: Record<string, number>;
   BaseChannel: { prototype: BaseChannel };
+  /** The class of the package's own channels. */
   Channel: new (connection: Connection) => Channel;
   Connection: { new (socket: Socket): Connection; prototype: Connection };
 }
