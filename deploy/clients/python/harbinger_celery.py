@@ -24,8 +24,10 @@ import collections
 import contextlib
 import contextvars
 import functools
+import importlib
 import importlib.machinery
 import importlib.util
+import inspect
 import itertools
 import math
 import os
@@ -38,6 +40,7 @@ import warnings
 from typing import Any, Callable, Iterable, Optional, Union
 
 import amqp.exceptions
+import amqp.spec
 import click
 import kombu
 import kombu.transport.pyamqp
@@ -46,7 +49,6 @@ from celery.app.control import Control
 from celery.exceptions import WorkerShutdown
 from celery.utils.log import get_logger
 from celery.worker import state
-from celery.worker.consumer.events import Events
 
 TIMEOUT_S = float(os.environ.get("HARBINGER_RETURN_TIMEOUT", "30"))
 GRACE_S = 5.0
@@ -71,6 +73,22 @@ _BACK_PREFIX = "harbinger.back."  # of the exchange through which a work queue d
 _CARRIED = "x-harbinger-deaths"  # on RabbitMQ 4, the x-death of a job's earlier rounds
 _DEATH_HEADERS = ("x-death", *(f"x-{end}-death-{part}" for end in ("first", "last") for part in ("exchange", "queue", "reason")))
 
+# What the module replaces or reads in Celery and kombu, apart from their documented API. _Chooser checks its own part.
+_PURGE_INTERNALS = {"celery.app.control:Control": "purge", "kombu.transport.pyamqp:Channel": "queue_purge"}
+_WORKER_INTERNALS = {
+    "amqp.abstract_channel:AbstractChannel": "_callbacks",
+    "celery.concurrency.base:BasePool": "apply_async num_processes is_green",
+    "celery.events.dispatcher:EventDispatcher": "publish",
+    "celery.worker.consumer.consumer:Consumer": "_limit_task call_soon connection_for_write controller disable_rate_limits hub "
+                                                "initial_prefetch_count prefetch_multiplier task_buckets",
+    "celery.worker.consumer.events:Events": "start",
+    "celery.worker.consumer.tasks:Tasks": "start",
+    "celery.worker:state": "active_requests maybe_shutdown reserved_requests should_stop total_count",
+    "kombu.common:QoS": "callback decrement_eventually increment_eventually update value",
+    "kombu:Consumer": "_active_tags _basic_consume add_queue cancel_by_queue consume consuming_from",
+    "kombu:Queue": "consume",
+}
+
 logger = get_logger(__name__)
 _everywhere: dict[str, str] = {}  # from use_work_queues_everywhere()
 _purging_app: contextvars.ContextVar[Any] = contextvars.ContextVar("purging_app", default=None)  # during app.control.purge()
@@ -87,6 +105,24 @@ def _load_turns() -> Any:
 
 
 _turns = _load_turns()
+
+
+def _has_member(owner: Any, name: str) -> bool:
+    """An attribute that the constructor sets counts too."""
+    code = getattr(inspect.unwrap(owner.__init__), "__code__", None)
+    return hasattr(owner, name) or (code is not None and name in code.co_names)
+
+
+def _missing(internals: dict[str, str]) -> list[str]:
+    missing = []
+    for path, names in internals.items():
+        module, _, owner_name = path.partition(":")
+        try:
+            owner = getattr(importlib.import_module(module), owner_name)
+            missing += [f"{owner_name}.{name}" for name in names.split() if not _has_member(owner, name)]
+        except (ImportError, AttributeError):
+            missing.append(path)
+    return missing
 
 
 def use_work_queue(app: Any, queue: Union[str, Iterable[str]] = "celery", work: str = "harbinger.work") -> None:
@@ -160,6 +196,9 @@ def _work_queues(app: Any) -> dict[str, str]:
 def _extend_purges() -> None:
     """Celery has no hook for a purge, and its command and its API have only the channel's method in common. Wrapping that leaves
     the choice of queues, the prompt and the total to Celery. Other callers of the method purge only the queue that they name."""
+    if _missing(_PURGE_INTERNALS):
+        warnings.warn("This version of Celery is not recognised, so a purge misses Harbinger's work queues.", RuntimeWarning)
+        return
     purge_app, purge_queue = Control.purge, kombu.transport.pyamqp.Channel.queue_purge
 
     @functools.wraps(purge_app)
@@ -719,6 +758,7 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
         self.timer: Any = None
         self.per_consumer = False  # whether the prefetch applies to each consumer, and not to the channel
         self.forbidden: set[str] = set()
+        self.cancelled: set[str] = set()  # the work queues whose consumer RabbitMQ may have ended for a timeout
         self.searches = {work: _Search(work) for work in (*self.pairs.values(), SHARED_WORK)}
         self.sharers = _sharers(c.app)
         self.sharer: Optional[str] = None  # the intake whose tasks are expected in SHARED_WORK
@@ -741,7 +781,7 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
     def create(self, c: Any) -> None:
         """This step starts too late to change the events' connection, because the first heartbeat can precede it."""
         for step in c.steps:
-            if isinstance(step, Events):
+            if step.name == "celery.worker.consumer.events.Events":
                 step.start = functools.partial(_start_events, step.start)
         signals.task_received.connect(self.renewer.note_task, sender=c, weak=False)
 
@@ -751,7 +791,13 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
         self.per_consumer = self.per_consumer or not _has_global_prefetch(c)
         if not self.has_started and self.may_choose_queues(c):
             self.install_chooser(c)
+        if not self.has_started:
+            _warn_if_unlisted([queue.name for queue in consumer.queues], self.pairs)
         self.has_started = True
+        self.cancelled.clear()
+        if _is_4_3_or_later(c):
+            handlers, closed = consumer.channel._callbacks, amqp.spec.Channel.Close
+            handlers[closed] = functools.partial(_reconnect_after_timeout, handlers[closed])
         self.renewer.start(self.window(c))
         if self.per_consumer:
             # Celery adds the tasks that wait for their ETA to the count. A new consumer must not get that many.
@@ -896,7 +942,15 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
             if self.is_starved(c, work):
                 consumer.cancel_by_queue(work)
                 self.subscribe(c, intake, work)
-        elif self.finds(c, work):
+        elif not self.finds(c, work):
+            self.cancelled.discard(work)
+        elif work in self.cancelled:
+            # The queue is still there, so it has taken an overdue task back. Plain Celery reconnects then, and forgets the tasks
+            # that wait for their ETA. Otherwise those would be received again, and run twice.
+            logger.warning("RabbitMQ has cancelled the consumer of '%s', as it does at a consumer timeout. Reconnecting.", work)
+            self.stop(c)
+            _end_socket(c)
+        else:
             self.searches[work].exists = False
             if intake != self.sharer or not consumer.consuming_from(SHARED_WORK) or self.may_move_to(c, work):
                 self.subscribe(c, intake, work)
@@ -987,7 +1041,7 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
 
     def subscribe(self, c: Any, intake: str, work: str) -> None:
         queue = c.task_consumer.add_queue(kombu.Queue(work, no_declare=True))
-        queue.consume = functools.partial(_consume, c, intake, work)
+        queue.consume = functools.partial(_consume, c, intake, work, self.cancelled)
         self.prefetch[work] = c.initial_prefetch_count
         try:
             c.task_consumer.consume()
@@ -998,6 +1052,13 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
             self.note_refusal(work, error)
             self.stop(c)
             _end_socket(c)  # RabbitMQ has closed the channel, and with it the other consumers
+
+
+def _warn_if_unlisted(consumed: list[str], listed: Iterable[str]) -> None:
+    """An application's own line serves all of its workers, so only the variable can be wrong for one of them."""
+    if _everywhere and set(consumed).isdisjoint(listed):
+        logger.warning("This worker consumes %s, but HARBINGER_WORKER_QUEUES lists %s, so Harbinger does not order its tasks.",
+                       ", ".join(map(repr, consumed)), ", ".join(map(repr, _everywhere)))
 
 
 def _start_events(start: Callable[[Any], None], c: Any) -> None:
@@ -1045,15 +1106,28 @@ def _may_have_single_consumer(queue: Any) -> bool:
     return bool(queue.no_declare or (queue.queue_arguments or {}).get("x-single-active-consumer"))
 
 
+def _is_4_3_or_later(c: Any) -> bool:
+    version = str(c.connection.connection.server_properties.get("version", "")).split(".")[:2]
+    return [int(part) for part in version if part.isdigit()] >= [4, 3]
+
+
+def _reconnect_after_timeout(on_close: Callable[..., None], code: int, text: str, *method: int) -> None:
+    """At a consumer timeout, RabbitMQ 4.3 cancels the consumer, and Celery reconnects. If this module has replaced that consumer,
+    RabbitMQ closes the channel instead, which would end the worker."""
+    if code == amqp.exceptions.PreconditionFailed.code and "timed out" in text:
+        raise amqp.exceptions.RecoverableConnectionError(text)
+    on_close(code, text, *method)
+
+
 def _has_global_prefetch(c: Any) -> bool:
     """Quorum queues refuse a prefetch for the whole channel, and RabbitMQ 4.3 applies it to each consumer."""
-    version = str(c.connection.connection.server_properties.get("version", "")).split(".")[:2]
-    if [int(part) for part in version if part.isdigit()] >= [4, 3]:
+    if _is_4_3_or_later(c):
         return False
     return not any((queue.queue_arguments or {}).get("x-queue-type") == "quorum" for queue in c.app.amqp.queues.values())
 
 
-def _consume(c: Any, intake: str, work: str, tag: str, callback: Callable[[Any], None], **options: Any) -> None:
+def _consume(c: Any, intake: str, work: str, cancelled: set[str], tag: str, callback: Callable[[Any], None],
+             **options: Any) -> None:
     """Replaces kombu's Queue.consume() for a work queue."""
     consumer = c.task_consumer
 
@@ -1064,6 +1138,8 @@ def _consume(c: Any, intake: str, work: str, tag: str, callback: Callable[[Any],
     def forget() -> None:
         if c.task_consumer is consumer and consumer.channel.is_open:
             consumer.cancel_by_queue(work)
+            if _is_4_3_or_later(c):  # earlier versions close the channel at a timeout
+                cancelled.add(work)
 
     # Without on_cancel, Celery reconnects when the work queue is deleted or its node fails, and repeats unacknowledged tasks.
     consumer.channel.basic_consume(work, tag, callback=deliver, on_cancel=lambda _: c.call_soon(forget), **options)
@@ -1305,7 +1381,12 @@ def _end_socket(c: Any) -> None:
 
 @signals.worker_init.connect
 def _install(sender: Any, **_: Any) -> None:
-    if _work_queues(sender.app):
+    missing = _missing(_WORKER_INTERNALS)
+    if missing:
+        # Celery has not set logging up yet.
+        warnings.warn(f"This version of Celery is not recognised (it lacks {', '.join(missing)}), so Harbinger leaves the "
+                      "worker alone, and the sidecar does not order its tasks.", RuntimeWarning)
+    elif _work_queues(sender.app):
         sender.app.steps["consumer"].add(ConsumeWorkQueues)
         if _uses_amqp(sender.app):
             _prepare_for_work_queues(sender)

@@ -1,8 +1,11 @@
 """Plays the contract's rules on dead jobs and on x-death against Celery's module. Plain Celery is the control."""
+import contextlib
 import json
+import os
 import pathlib
 import sys
 from typing import Any
+from unittest import mock
 
 TESTS = pathlib.Path(__file__).resolve().parents[2]
 sys.path[:0] = [str(TESTS / "lib"), str(TESTS / "system/clients")]
@@ -72,6 +75,57 @@ def dead_tasks_and_retry_loops_behave_as_on_plain_rabbitmq() -> None:
     """A dead task that reached the application would run once too often, and with a count too low."""
     for is_packaged in False, True:
         _play(is_packaged)
+
+
+def _log(shop: Shop) -> str:
+    return (shop.dir / "log").read_text(errors="replace")
+
+
+def _outlast_the_timeout(is_packaged: bool, has_eta: bool) -> None:
+    arguments = {"x-queue-type": "quorum", "x-consumer-timeout": 2000}
+    settings = f"app.conf.task_queues = [kombu.Queue({INTAKE!r}, queue_arguments={arguments!r})]\n"
+    settings += "app.conf.update(task_acks_late=True, worker_cancel_long_running_tasks_on_connection_loss=True)\n"
+    queue = WORK if is_packaged else INTAKE
+    with Shop(TASK + settings + LINE * is_packaged) as shop, harness.connect() as connection, contextlib.ExitStack() as stack:
+        stack.callback(harness.delete_queues, INTAKE, WORK)
+        channel = connection.channel()
+        channel.queue_declare(queue, durable=True, arguments=arguments)
+        shop.work(harness.AMQP, "--without-mingle", "--without-gossip")
+        headers = {"task": "sleep", "id": "overdue", **({"eta": "2999-01-01T00:00:00+00:00"} if has_eta else {})}
+        channel.basic_publish("", queue, "[[3600], {}, {}]", pika.BasicProperties(
+            content_type="application/json", content_encoding="utf-8", headers=headers))
+        wait_until(lambda: "[overdue] received" in "".join(_log(shop).split("Connected to")[2:]), what=lambda: _log(shop))
+        equal(shop.process.poll(), None, "the worker's exit code")
+
+
+def after_a_consumer_timeout_the_worker_reconnects_and_gets_the_task_again() -> None:
+    """Only a reconnect makes it forget a task that waits for its ETA."""
+    if harness.rabbitmq_version() < (4, 3):
+        raise harness.Skip("before RabbitMQ 4.3, a consumer timeout closes the channel")
+    for is_packaged in False, True:
+        for has_eta in False, True:
+            _outlast_the_timeout(is_packaged, has_eta)
+
+
+def a_worker_that_consumes_no_listed_queue_says_so_once() -> None:
+    everywhere = "import harbinger_celery; harbinger_celery.use_work_queues_everywhere({os.environ['LISTED']: 'work'})\n"
+    for listed, n_warnings in ('"celery"', 1), ("celery", 0):
+        with Shop(everywhere) as shop, mock.patch.dict(os.environ, LISTED=listed):
+            shop.work(harness.AMQP, "--without-mingle", "--without-gossip")
+            equal(_log(shop).count("""consumes 'celery', but HARBINGER_WORKER_QUEUES lists '"celery"'"""), n_warnings, _log(shop))
+
+
+def an_unknown_celery_is_left_alone_with_one_warning() -> None:
+    other = "from celery.worker.consumer import Consumer; del Consumer._limit_task\n"
+    other += "Consumer.__getattr__ = lambda self, name: print if name == '_limit_task' else object.__getattribute__(self, name)\n"
+    with Shop(TASK + other + LINE) as shop, harness.connect() as connection:
+        channel = connection.channel()
+        channel.queue_declare(WORK, durable=True)
+        shop.work(harness.AMQP, "--without-mingle", "--without-gossip")
+        _send(channel, "", INTAKE, "plain")
+        _expect_runs(shop, "plain", ["default"])
+        equal(_log(shop).count("not recognised (it lacks Consumer._limit_task)"), 1, _log(shop))
+        equal(channel.queue_declare(WORK, passive=True).method.consumer_count, 0, "the work queue's consumers")
 
 
 harness.main(globals())
