@@ -10,7 +10,7 @@ clients_dir = get_option('datadir') / 'harbinger' / 'clients'
 install_subdir('clients/python/harbinger_worker', exclude_directories: ['__pycache__', '_boot/__pycache__', '.mypy_cache'],
   install_dir: clients_dir / 'python')
 install_data('clients/python/LICENSE', 'clients/python/README.md', 'clients/python/pyproject.toml', 'clients/python/harbinger_celery.py',
-  'clients/python/harbinger_celery_turns.py', install_dir: clients_dir / 'python')
+  'clients/python/harbinger_celery_turns.py', 'clients/python/harbinger_worker.pth', install_dir: clients_dir / 'python')
 install_subdir('clients/node', exclude_directories: 'node_modules', install_dir: clients_dir)
 install_subdir('clients/java', exclude_directories: 'target', install_dir: clients_dir)
 

@@ -63,7 +63,7 @@ def _pip_install(folder, what):
     _run(folder, "python3", "-m", "venv", "--system-site-packages", "--without-pip", "venv")
     _run(folder, "venv/bin/python3", "-m", "pip", "install", "--no-index", "--no-build-isolation", "--ignore-installed", what)
     site, = folder.glob("venv/lib/*/site-packages")
-    for name in "harbinger_celery.py", "harbinger_celery_turns.py", "harbinger_worker/py.typed":
+    for name in "harbinger_celery.py", "harbinger_celery_turns.py", "harbinger_worker/py.typed", "harbinger_worker.pth":
         assert (site / name).is_file(), f"{name} is not installed"
     assert (CLIENTS / "python/README.md").read_text() in (site / f"harbinger_worker-{VERSION}.dist-info/METADATA").read_text()
 
@@ -119,12 +119,15 @@ def the_wheel_serves_pika_and_celery_without_a_line():
     with _folder() as folder, harness.permitted("transient_nonexcl_queues"):  # for Celery 5.2
         _build(folder, "python")
         _pip_install(folder, f"harbinger_worker-{VERSION}-py3-none-any.whl")
-        _orders_a_backlog(folder, "venv/bin/harbinger-worker", "venv/bin/python3", "worker.py")
+        _orders_a_backlog(folder, "venv/bin/python3", "worker.py")
         celery = folder / "venv/bin/celery"  # as pip would write it; Debian's python3-celery has no command
         celery.write_text(f"#!{folder}/venv/bin/python3\nfrom celery.__main__ import main\nmain()\n")
         celery.chmod(0o755)
-        _orders_a_backlog(folder, "env", f"PATH={celery.parent}", "harbinger-worker", "celery", "--quiet", "-A", "tasks",
+        _orders_a_backlog(folder, "env", f"PATH={celery.parent}", "celery", "--quiet", "-A", "tasks",
                           "worker", "--pool=solo", "--concurrency=1", "--without-mingle")
+        _run(folder, "env", "HARBINGER_WORKER_QUEUES=wrong=", "venv/bin/python3", "-m", "pip", "uninstall", "--yes",
+             "harbinger-worker")
+        equal(list(folder.glob("venv/lib/*/site-packages/harbinger*")), [], "what pip has left")
 
 
 def the_python_package_installs_from_a_git_url():

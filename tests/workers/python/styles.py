@@ -195,6 +195,7 @@ async def handle_with_context():
         for name in QUEUE, f"harbinger.work.{QUEUE}":
             while (await channel.get_queue(name)).declaration_result.message_count:
                 await asyncio.sleep(0.01)
+        await channel.default_exchange.publish(aio_pika.Message(message.body), "replies")
         show(message.routing_key, current.get())
         await ended.put(await message.ack())
 
@@ -208,6 +209,52 @@ async def handle_with_context():
 
 def context_variables():
     asyncio.run(handle_with_context())
+
+
+def is_drained(channel):
+    return not any(channel.queue_declare(name, passive=True).method.message_count for name in (QUEUE, f"harbinger.work.{QUEUE}"))
+
+
+def replying():
+    """The first job replies and is acked only when the twin has taken the second, which is then held."""
+    channel, ended = blocking_channel(1), []
+
+    def on_message(_channel, method, _properties, body):
+        while not is_drained(channel):
+            channel.connection.sleep(0.01)
+        channel.basic_publish("", "replies", body)
+        show(method.routing_key, body)
+        channel.basic_ack(method.delivery_tag)
+        ended.append(body)
+
+    channel.basic_consume(QUEUE, on_message)
+    while len(ended) < N_JOBS:
+        channel.connection.process_data_events(0.01)
+    channel.connection.close()
+
+
+def context_variables_with_pika():
+    """Each job is a task. The first is acked only when the second is held."""
+    current, loop, tasks = contextvars.ContextVar("current", default=b""), asyncio.new_event_loop(), []
+
+    async def handle(channel, method, body):
+        current.set(current.get() + body)
+        while len(tasks) == 1 and not channel._harbinger_wrapper._consumers["mine"].held:
+            await asyncio.sleep(0.01)
+        show(method.routing_key, current.get())
+        channel.basic_ack(method.delivery_tag)
+        if len(tasks) == N_JOBS:
+            channel.close()
+
+    def on_channel(channel):
+        channel.add_on_close_callback(lambda *_: connection.close())
+        channel.basic_qos(prefetch_count=1)
+        channel.basic_consume(QUEUE, lambda _, method, __, body: tasks.append(loop.create_task(handle(channel, method, body))),
+                              consumer_tag="mine")
+
+    connection = AsyncioConnection(pika.URLParameters(URL), lambda _: connection.channel(on_open_callback=on_channel),
+                                   on_close_callback=lambda *_: loop.stop(), custom_ioloop=loop)
+    loop.run_forever()
 
 
 async def handle_once_started():

@@ -9,6 +9,7 @@ import tempfile
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
+import user_site  # noqa: E402
 from harness import equal  # noqa: E402
 
 PACKAGE = harness.ROOT / "deploy/clients/python"
@@ -23,9 +24,9 @@ print(depth)
 """
 
 
-def _run(*command, queues="jobs", path=""):
+def _run(*command, queues="jobs", path="", **more):
     done = subprocess.run(command, capture_output=True, text=True, timeout=60,
-                          env={**os.environ, "HARBINGER_WORKER_QUEUES": queues, "PYTHONPATH": str(path)})
+                          env={**os.environ, "HARBINGER_WORKER_QUEUES": queues, "PYTHONPATH": str(path), **more})
     return done.returncode, done.stdout.strip(), done.stderr.strip()
 
 
@@ -82,6 +83,82 @@ def an_unrecognised_library_is_left_alone_with_one_warning():
         code, depth, said = _run(sys.executable, "-c", source, path=PACKAGE)
         equal((code, depth), (0, "0"), change)
         assert re.fullmatch("harbinger-worker: .*pika is not recognised.*'jobs'.*", said), said
+
+
+def _run_installed(source, *launcher, **options):
+    with user_site.installed() as (base, _):
+        return _run(*launcher, sys.executable, "-c", source, PYTHONUSERBASE=base, **options)
+
+
+def the_variable_suffices_and_the_launcher_does_not_wrap_again():
+    equal(_run_installed(COUNT_WRAPPERS), (0, "1", ""))
+    equal(_run_installed(COUNT_WRAPPERS, *LAUNCHER), (0, "1", ""))
+
+
+def the_pth_file_imports_nothing_without_the_variable_and_no_library_with_it():
+    source = "import sys; print(sorted(sys.modules))"
+    equal(_run_installed(source, queues=""), _run(sys.executable, "-s", "-c", source))
+    source = "import sys; print(sorted({'pika', 'aiormq', 'celery', 'logging', 'socket', 'threading'} & set(sys.modules)))"
+    equal(_run_installed(source), _run(sys.executable, "-s", "-c", source))
+
+
+def a_wrong_variable_stops_only_a_process_that_consumes():
+    consume = "\ntry: pika.channel.Channel.basic_consume(None, 'jobs', print)\nexcept BaseException: print('went on')"
+    equal(_run_installed("import pika; print('ran')", queues="jobs="), (0, "ran", ""))
+    code, printed, said = _run_installed(f"import pika{consume}", queues="jobs=")
+    assert (code, printed) == (2, "") and re.fullmatch("harbinger-worker: HARBINGER_WORKER_QUEUES is 'jobs=': .*", said), said
+    code, printed, _ = _run_installed(f"import pika, harbinger_worker; harbinger_worker.instrument('a'){consume}", queues="jobs=")
+    equal((code, printed), (0, "went on"))
+
+
+def a_wrong_variable_stops_a_celery_worker():
+    harness.need("celery")
+    equal(_run_installed("import celery.bin.celery", queues="jobs="), (0, "", ""))
+    code, _, said = _run_installed("import celery.apps.worker", queues="jobs=")
+    assert code == 2 and "QUEUES is 'jobs='" in said, said
+
+
+def the_applications_call_wins_over_the_pth_file():
+    start = "import site, harbinger_worker as h; h.instrument({}); site.addsitedir(site.USER_SITE)"
+    equal(_run_installed(start.format("'own'") + "; print(*h._libraries._settings.work_queues)"), (0, "own", ""))
+    equal(_run_installed(start.format("[]") + COUNT_WRAPPERS), (0, "0", ""))
+
+
+def _consume_unlisted(steps, first_line=""):
+    source = f"""{first_line}
+import functools, os, time
+from harbinger_worker import _log, _settings, _unlisted
+consume = functools.partial(_unlisted.note_consumer, settings=lambda: _settings.parse(os.environ))
+def judge(): _unlisted._processes[os.getpid()]._judge()
+def await_warning():
+    while not _log._warned: time.sleep(0.01)
+    judge()
+    for thread in __import__("threading").enumerate():
+        if thread.name.endswith("timer"): thread.join()
+_unlisted.PATIENCE_SECONDS = 600
+{steps}"""
+    code, _, said = _run(sys.executable, "-c", source, path=PACKAGE)
+    equal(code, 0, said)
+    return [re.fullmatch("harbinger-worker: this process consumes (.*), but HARBINGER_WORKER_QUEUES .* 'jobs', .*", line)[1]
+            for line in said.splitlines()]
+
+
+def _check_unlisted(first_line=""):
+    for steps, warnings in [("consume('a')", []),  # the timer does not delay the exit
+                            ("consume('a'); consume('jobs'); judge()", []),
+                            ("consume('a'); consume('b'); consume('a'); judge(); judge()", ["'a', 'b'"]),
+                            ("consume('jobs'); _unlisted.PATIENCE_SECONDS = 0.01\n"
+                             "if os.fork(): os.wait()\nelse: consume('c'); await_warning()", ["'c'"])]:
+        equal(_consume_unlisted(steps, first_line), warnings, steps)
+
+
+def a_process_without_a_listed_queue_warns_once():
+    _check_unlisted()
+
+
+def a_process_without_a_listed_queue_warns_once_under_gevent():
+    harness.need("gevent")
+    _check_unlisted("from gevent import monkey; monkey.patch_all()")
 
 
 harness.main(globals())

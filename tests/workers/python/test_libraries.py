@@ -1,4 +1,5 @@
 """The ways to use pika and aio-pika that tests/workers/contract does not play. The test forwards the jobs itself."""
+import functools
 import json
 import os
 import pathlib
@@ -8,22 +9,24 @@ import sys
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
 import pika  # noqa: E402
+import user_site  # noqa: E402
 from harness import equal  # noqa: E402
 
 STYLES = pathlib.Path(__file__).with_name("styles.py")
 INTAKE, WORK, REPORTS = "styles", "harbinger.work.styles", "styles.reports"
+IMPATIENT = {"x-queue-type": "quorum", "x-consumer-timeout": 1000}
 
 
-def _launch(*arguments, limit=""):
+def _launch(*arguments, limit="", launcher=(sys.executable, "-m", "harbinger_worker"), **more):
     variables = {"PYTHONPATH": str(harness.ROOT / "deploy/clients/python"), "HARBINGER_WORKER_QUEUES": INTAKE,
-                 "HARBINGER_WORKER_REPORTS": REPORTS, "HARBINGER_WORKER_PREFETCH": limit}
-    done = subprocess.run([sys.executable, "-m", "harbinger_worker", sys.executable, *arguments],
+                 "HARBINGER_WORKER_REPORTS": REPORTS, "HARBINGER_WORKER_PREFETCH": limit, **more}
+    done = subprocess.run([*launcher, sys.executable, *arguments],
                           env={**os.environ, **variables}, capture_output=True, text=True, timeout=60)
     equal(done.returncode, 0, done.stderr)
     return done
 
 
-def _play(style, direct="abc", forwarded="uvwxyz", left="", warning=None, limit="", first_line=""):
+def _play(style, direct="abc", forwarded="uvwxyz", left="", warning=None, limit="", first_line="", launch=_launch):
     """Each letter is a job. All but those in `left` must run once, and be reported if they were forwarded."""
     with harness.connect() as connection:
         channel = connection.channel()
@@ -37,8 +40,8 @@ def _play(style, direct="abc", forwarded="uvwxyz", left="", warning=None, limit=
             channel.queue_bind(REPORTS, REPORTS)
             # The bound of the last flush is not what is tested here, so a slow machine must not reach it.
             patient = f"import harbinger_worker._reporter as r; r.FLUSH_SECONDS = 60; exec(open({str(STYLES)!r}).read())"
-            done = _launch("-c", f"{first_line}\n{patient}",
-                           style, harness.AMQP, INTAKE, str(len(direct + forwarded)), limit=limit)
+            done = launch("-c", f"{first_line}\n{patient}",
+                          style, harness.AMQP, INTAKE, str(len(direct + forwarded)), limit=limit)
             equal(sorted(done.stdout.splitlines()), [f"{INTAKE} {body}" for body in direct + forwarded if body not in left])
             equal([bool(warning) and warning in line for line in done.stderr.splitlines()], [True] * bool(warning), done.stderr)
             reports = [report for _, _, batch in harness.get_all(channel, REPORTS) for report in json.loads(batch)]
@@ -85,6 +88,64 @@ def a_limit_lets_no_job_arrive_before_consume_returns():
 
 def a_held_job_does_not_inherit_another_jobs_context_variables():
     _play("context_variables", direct="a", forwarded="z")
+    _play("context_variables_with_pika", direct="a", forwarded="z")
+
+
+def _trace(first_line="", launcher=(), has_pth=False):
+    """Each library runs a job from the intake and a held one, and replies to both."""
+    conda = pathlib.Path(harness.from_conda("OpenTelemetry", "conda-opentelemetry"))
+    agents, = conda.parents[1].glob("lib/python3.12/site-packages")  # they also run without their compiled parts
+    with user_site.installed() as (base, site):
+        if not has_pth:
+            (site / "harbinger_worker.pth").unlink()
+        metadata = site / "tracing_agent-1.dist-info"
+        metadata.mkdir()
+        (metadata / "METADATA").write_text("Name: tracing_agent\nVersion: 1\n")
+        (metadata / "entry_points.txt").write_text("[opentelemetry_instrumentor]\nagent = tracing_agent:Instrumentor\n")
+        launch = functools.partial(_launch, launcher=launcher, PYTHONUSERBASE=base, PYTHONPATH=f"{agents}:{STYLES.parent}",
+                                   SPANS=str(site / "spans"))
+        job, reply = [f"{INTAKE} receive", ""], ["replies send", f"{INTAKE} receive"]
+        inner = ["replies send", "replies send"]  # of the Channel under a BlockingChannel, as without the package
+        for style, spans in ("replying", [job, reply, inner]), ("context_variables", [job, reply]):
+            _play(style, direct="a", forwarded="z", first_line=first_line, launch=launch)
+            equal(sorted(json.loads((site / "spans").read_text())), sorted(2 * spans), style)
+
+
+def a_tracing_agent_sees_only_the_applications_messages_in_either_order():
+    agent = "import tracing_agent; tracing_agent.Instrumentor().instrument()"
+    package = "import harbinger_worker; harbinger_worker.instrument()"
+    _trace(f"{agent}; {package}")
+    _trace(f"{package}; {agent}")
+
+
+def opentelemetrys_launcher_needs_only_the_variable():
+    _trace(launcher=[sys.executable, "-c", "from opentelemetry.instrumentation.auto_instrumentation import run; run()"],
+           has_pth=True)
+
+
+def _cancel(event, expected, work_arguments=None):
+    if work_arguments and harness.rabbitmq_version() < (4, 3):
+        raise harness.Skip("before RabbitMQ 4.3, a consumer timeout closes the channel")
+    for library in "pika", "aiormq":
+        try:
+            with harness.connect() as connection:
+                connection.channel().queue_declare(INTAKE, durable=True)
+                connection.channel().queue_declare(WORK, durable=True, arguments=work_arguments)
+            equal(_launch(STYLES.with_name("cancels.py"), library, event, harness.AMQP, INTAKE).stdout.strip(), expected, library)
+        finally:
+            harness.delete_queues(INTAKE, WORK)
+
+
+def an_overdue_job_ends_the_consumer_in_the_library_and_at_rabbitmq():
+    _cancel("overdue", "mine cancelled [] 0", IMPATIENT)
+
+
+def a_held_job_that_timed_out_runs_only_when_it_is_delivered_again():
+    _cancel("held_overdue", "z again", IMPATIENT)
+
+
+def a_held_job_outlives_its_deleted_work_queue():
+    _cancel("held_deleted", "z first")
 
 
 def aiormq_sends_nothing_after_a_channels_close():

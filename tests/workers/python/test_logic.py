@@ -37,6 +37,35 @@ def a_wrong_setting_names_its_variable_and_value():
             assert f"HARBINGER_WORKER_{name.upper()}" in said and repr(value) in said, (value, said)
 
 
+def only_rabbitmq_4_3_and_later_cancel_at_a_timeout():
+    for version, expected in [("4.3.0", True), (b"4.10.1+2", True), ("5.0", True), ("4.2.9", False), ("3.13.7", False),
+                              ("", False), (None, False)]:
+        equal(_rules.cancels_at_timeout({"version": version}), expected, repr(version))
+    equal(_rules.cancels_at_timeout(None), False)
+
+
+def parked_jobs_stand_aside_until_they_return_or_are_requeued():
+    def parked():
+        ledger, window = Ledger(), Window(1)
+        for tag, twin in enumerate(["twin", "twin", None, "twin"], 1):
+            job = Job(window, tag, None, tag)
+            job.twin_tag = twin
+            ledger.arrive(job)
+            ledger.take(window, 0)
+        ledger.park(window, "twin")
+        equal((ledger.shown_by("twin"), [job.tag for job in window.held]), ({1}, [3]))
+        return ledger, window
+
+    ledger, window = parked()
+    ledger.unpark(window)
+    equal([job.tag for job in window.held], [2, 4, 3])
+    ledger, window = parked()
+    equal(ledger.close(window), [2, 4, 3])
+    ledger, window = parked()
+    ledger.recover()
+    equal(ledger.drop_parked(window), [])
+
+
 def random_queue_lists_are_refused_or_unambiguous():
     rng, n_accepted = random.Random(1), 0
     for _ in range(3000):

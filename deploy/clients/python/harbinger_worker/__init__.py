@@ -1,5 +1,6 @@
-"""Connects an unchanged pika, aio-pika or Celery worker to Harbinger's sidecar. Use either of these:
+"""Connects an unchanged pika, aio-pika or Celery worker to Harbinger's sidecar. Use one of these:
 
+    HARBINGER_WORKER_QUEUES=jobs python worker.py
     HARBINGER_WORKER_QUEUES=jobs harbinger-worker python worker.py
     import harbinger_worker; harbinger_worker.instrument(["jobs"])
 

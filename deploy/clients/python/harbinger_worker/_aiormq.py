@@ -11,18 +11,19 @@ import functools
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable
 from types import SimpleNamespace
-from typing import Any
+from typing import Any, TypeVar
 
 import aiormq
 from aiormq.tools import awaitable
 
 from . import _log, _patch
 from ._aiormq_link import AiormqOrigin, probe, remember_options
-from ._channel import ChannelWrapper, Consumer, is_twin, warn_of_unwrapped_channels
+from ._channel import ChannelWrapper, Consumer, check_consumers, is_twin
 from ._settings import Settings
 
 METHODS = ("basic_ack", "basic_cancel", "basic_consume", "basic_get", "basic_nack", "basic_publish", "basic_qos", "basic_recover",
            "basic_reject", "rpc", "tx_commit", "tx_rollback", "tx_select")
+T = TypeVar("T")
 
 
 def install(settings: Callable[[], Settings]) -> None:
@@ -33,7 +34,7 @@ def install(settings: Callable[[], Settings]) -> None:
     _patch.route(aiormq.Channel, plain, lambda channel: AiormqChannel(channel, plain, settings()))
     _patch.observe(aiormq.Connection, "__init__", remember_options)
     _patch.remember_secrets(aiormq.Connection)
-    warn_of_unwrapped_channels(aiormq.Channel, settings)
+    check_consumers(aiormq.Channel, settings)
     _log.silence_own_threads("aiormq")
 
 
@@ -54,6 +55,7 @@ class AiormqChannel(ChannelWrapper):
         self._channel, self._plain = channel, plain
         self._lock = asyncio.Lock()  # keeps the frames of one operation together, such as a basic.qos and its basic.consume
         self._is_closing = False
+        self._ending_twins: set[str] = set()  # that RabbitMQ has cancelled, until it has answered the package's cancel
         self._context = contextvars.copy_context()  # the one in which aiormq starts this channel's handlers
 
     async def rpc(self, frame: Any, *args: Any, **options: Any) -> Any:
@@ -221,10 +223,10 @@ class AiormqChannel(ChannelWrapper):
             with contextlib.suppress(Exception):  # a closed channel must not hide why the consumer was refused
                 await self._plain.basic_qos(self._channel, prefetch_count=self._prefetch)
 
-    def _in_background(self, action: Callable[[Consumer], Awaitable[None]], consumer: Consumer) -> None:
+    def _in_background(self, action: Callable[[T], Awaitable[None]], subject: T) -> None:
         async def run() -> None:
             with contextlib.suppress(Exception):  # the channel has closed, and aiormq tells the application
-                await action(consumer)
+                await action(subject)
 
         if self._is_open():
             self._channel.create_task(run())
@@ -240,6 +242,13 @@ class AiormqChannel(ChannelWrapper):
         self._channel.loop.call_soon_threadsafe(self._in_background, self._subscribe, consumer)
 
     async def _subscribe(self, consumer: Consumer) -> None:
+        verdict = self._judge_cancel(consumer)
+        self._release_soon()
+        for tag in verdict.tags_to_requeue:
+            await self._return_job(tag)
+        if verdict.is_overdue:  # aiormq tells the application of a cancel only by forgetting the consumer
+            await self.basic_cancel(consumer.tag)
+            return
         async with self._lock:
             old_tag = consumer.twin_tag
             if not self._claim_twin(consumer):
@@ -291,10 +300,27 @@ class AiormqChannel(ChannelWrapper):
             self._channel.consumers.on_removed = self._on_cancelled
 
     def _on_cancelled(self, tag: str) -> None:
-        if is_twin(tag):
-            self._on_twin_cancelled(tag)
-        elif tag in self._consumers:
+        if tag in self._consumers:
             self._in_background(self._retire, self._consumers.pop(tag))
+        elif is_twin(tag) and self._on_twin_cancelled(tag, self._channel.connection):
+            self._ending_twins.add(tag)
+            self._in_background(self._end_twin, tag)
+        if tag in self._ending_twins:  # a late ack revives a twin that timed out, and aiormq would drop its deliveries
+            self._channel.consumers[tag] = lambda message: self._return_job(message.delivery.delivery_tag)
+
+    async def _end_twin(self, tag: str) -> None:
+        try:
+            async with self._lock:
+                if self._is_open():
+                    await self._plain.basic_cancel(self._channel, tag)
+        finally:
+            self._ending_twins.discard(tag)
+            self._channel.consumers.pop(tag, None)
+
+    async def _return_job(self, tag: int) -> None:
+        """Unlike a reject, a nack does not count as a failed delivery."""
+        if self._is_open():
+            await self._plain.basic_nack(self._channel, tag, requeue=True)
 
     def _on_cancel_interrupted(self, consumer: Consumer) -> None:
         """A cancel that times out or is itself cancelled while it waits for its turn leaves the consumer subscribed."""

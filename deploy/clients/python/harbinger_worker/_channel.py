@@ -8,9 +8,9 @@ import time
 import uuid
 import weakref
 from collections.abc import Callable, Mapping
-from typing import Any
+from typing import Any, NamedTuple
 
-from . import _patch, _restore, _rules
+from . import _libraries, _patch, _restore, _rules, _unlisted
 from ._ledger import Job, Ledger, Report, Usage, Window
 from ._log import warn_once
 from ._pace import Pace
@@ -32,13 +32,28 @@ def warn_unordered(queue: str, reason: str) -> None:
     warn_once(reason, queue, f"the jobs of '{queue}' are not ordered, because {reason}.")
 
 
-def warn_of_unwrapped_channels(channel_class: type, settings: Callable[[], Settings]) -> None:
-    """The prefetch and the deliveries of a channel that is older than the wrapping are unknown."""
+def check_consumers(channel_class: type, settings: Callable[[], Settings]) -> None:
+    """Tells of a wrong set-up. The prefetch and the deliveries of a channel that is older than the wrapping are unknown."""
     def check(channel: Any, queue: object = None, *_args: Any, **_kwargs: Any) -> None:
-        if not hasattr(channel, _patch.WRAPPER) and isinstance(queue, str) and queue in settings().work_queues:
+        _libraries.stop_at_mistake()
+        if not isinstance(queue, str):
+            return
+        _unlisted.note_consumer(queue, settings)
+        if not hasattr(channel, _patch.WRAPPER) and queue in settings().work_queues:
             warn_unordered(queue, "its channel was opened before the call of instrument()")
 
     _patch.observe(channel_class, "basic_consume", check)
+
+
+class Suspicion(NamedTuple):
+    """RabbitMQ has cancelled a twin, and a consumer timeout may be the cause."""
+    twin_tag: str
+    shown_tags: set[int]  # of the twin's jobs that the application had then
+
+
+class Verdict(NamedTuple):
+    is_overdue: bool  # the application must hear that its consumer is cancelled
+    tags_to_requeue: list[int]
 
 
 class Consumer(Window):
@@ -50,6 +65,7 @@ class Consumer(Window):
         self.tag = ""
         self.replaced_tags: list[str] = []  # of earlier twins that the library still knows
         self.watch: Watch | None = None
+        self.suspicion: Suspicion | None = None
 
     @property
     def twin_prefetch(self) -> int:
@@ -75,7 +91,7 @@ class ChannelWrapper(abc.ABC):
 
     @abc.abstractmethod
     def _subscribe_soon(self, consumer: Consumer) -> None:
-        """Asks the channel's thread to subscribe the twin. May be called from any thread."""
+        """Asks the channel's thread to act on the probes' news. May be called from any thread."""
 
     @abc.abstractmethod
     def _probe_soon(self, work: str, on_answer: Callable[[int], None]) -> None:
@@ -145,7 +161,7 @@ class ChannelWrapper(abc.ABC):
             except ReferenceError:
                 return False
 
-        def on_usable() -> None:
+        def on_news() -> None:
             asker = weak_consumer()
             if asker is not None:  # else it ended while the probe was under way
                 weak_self._subscribe_soon(asker)
@@ -153,14 +169,14 @@ class ChannelWrapper(abc.ABC):
         def probe_in_place() -> None:
             weak_self._probe_soon(watch.work, watch.answer)
 
-        watch: Watch = Watch(consumer.queue, consumer.work, is_wanted, on_usable, probe_in_place)
+        watch: Watch = Watch(consumer.queue, consumer.work, is_wanted, on_news, probe_in_place)
         watch.doubts = doubts
         consumer.watch = watch
         Prober.shared(self._origin).add(self._origin, watch)
 
     def _claim_twin(self, consumer: Consumer) -> bool:
         """Returns whether to subscribe the twin now. If so, it has a new tag."""
-        if not (consumer.watch and consumer.watch.is_usable and consumer.watch.is_wanted()):
+        if consumer.suspicion or not (consumer.watch and consumer.watch.is_usable and consumer.watch.is_wanted()):
             return False
         consumer.watch = None
         if self._global_prefetch:
@@ -170,10 +186,30 @@ class ChannelWrapper(abc.ABC):
         self._reporter.watch(self._origin, self._usages)
         return True
 
-    def _on_twin_cancelled(self, tag: str) -> None:
-        for consumer in self._consumers.values():
-            if consumer.twin_tag == tag:
-                self._seek_twin(consumer, _rules.DOUBTED_PROBES)
+    def _on_twin_cancelled(self, tag: str, connection: object) -> bool:
+        """Returns whether the twin was in use. The caller must then cancel it too, because RabbitMQ keeps one that timed out."""
+        consumer = next((each for each in self._consumers.values() if each.twin_tag == tag), None)
+        if not consumer:
+            return False
+        if _rules.cancels_at_timeout(getattr(connection, "server_properties", None)):
+            consumer.suspicion = Suspicion(tag, self._ledger.shown_by(tag))
+            self._ledger.park(consumer, tag)
+        self._seek_twin(consumer, _rules.DOUBTED_PROBES)
+        return True
+
+    def _judge_cancel(self, consumer: Consumer) -> Verdict:
+        """Nothing in a cancel says why it came. It was a timeout if the work queue has been there all along."""
+        suspicion, watch = consumer.suspicion, consumer.watch
+        if not (suspicion and watch and watch.is_wanted() and (watch.has_failed or watch.is_usable)):
+            return Verdict(False, [])
+        consumer.suspicion = None
+        if watch.has_failed:
+            self._ledger.unpark(consumer)
+            return Verdict(False, [])
+        is_overdue = bool(suspicion.shown_tags & self._ledger.shown_by(suspicion.twin_tag))
+        if is_overdue:
+            consumer.watch, consumer.pace, consumer.is_paused = None, None, True  # it gets no further twin or job
+        return Verdict(is_overdue, self._ledger.drop_parked(consumer))
 
     def _admits(self, queue: object, method: Any, properties: Any, *, auto_ack: bool = False) -> bool:
         """Restores a delivery from an intake, or notes that it is dead and returns False. The caller must then reject it.
@@ -189,12 +225,14 @@ class ChannelWrapper(abc.ABC):
         return True
 
     def _arrive(self, consumer: Consumer, method: Any, properties: Any, message: object) -> None:
-        job_id = None
+        job_id = twin_tag = None
         if is_twin(method.consumer_tag):
-            method.consumer_tag = consumer.tag
+            twin_tag, method.consumer_tag = method.consumer_tag, consumer.tag
             job_id = _restore.restore_forwarded(method, properties, consumer.queue, consumer.work)
         message_id = properties.message_id or properties.correlation_id
-        self._ledger.arrive(Job(consumer, method.delivery_tag, job_id, message, message_id))
+        job = Job(consumer, method.delivery_tag, job_id, message, message_id)
+        job.twin_tag = twin_tag
+        self._ledger.arrive(job)
 
     def _note_other_delivery(self, tag: int) -> None:
         """Any unsettled delivery of the channel takes up a slot, and may be part of a multiple ack."""

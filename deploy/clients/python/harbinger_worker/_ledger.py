@@ -10,6 +10,9 @@ the two can differ, every multiple ack is split into single ones.
 
 Dead jobs. They belong to no window and take no slot. In a transaction, their rejection needs a commit, which must not include
 half of the application's work. So they wait while the transaction has any.
+
+Parked jobs. They were held when RabbitMQ cancelled their twin. After a timeout they may be back in the queue and must not run
+here, but after a deletion these are the only copies. So they stand aside until the cause is known.
 """
 from __future__ import annotations
 
@@ -60,11 +63,12 @@ class Window:
 
 
 class Job:
-    __slots__ = "window", "tag", "job_id", "message", "message_id", "shown_at", "began_at", "rank"
+    __slots__ = "window", "tag", "job_id", "message", "message_id", "twin_tag", "shown_at", "began_at", "rank"
 
     def __init__(self, window: Window, tag: int, job_id: str | None, message: Any, message_id: object = None) -> None:
         self.window, self.tag, self.job_id, self.message = window, tag, job_id, message
         self.message_id = message_id
+        self.twin_tag: str | None = None  # of the twin that received it
         self.shown_at = self.began_at = 0.0
         self.rank = 0  # the order in which the application saw the jobs
 
@@ -88,6 +92,7 @@ class Ledger:
         self._running: dict[int, Job] = {}
         self._waiting: OrderedDict[int, Job] = OrderedDict()
         self._uncommitted: list[Job] = []
+        self._parked: dict[Window, list[Job]] = {}
         self._holding: dict[Window, None] = {}  # an ordered set
 
     def arrive(self, job: Job) -> None:
@@ -118,6 +123,31 @@ class Ledger:
         message, job.message = job.message, None
         return message
 
+    def shown_by(self, twin_tag: str) -> set[int]:
+        """Returns the delivery tags of a twin's jobs that the application has, and has not settled."""
+        return {job.tag for job in (*self._running.values(), *self._waiting.values(), *self._uncommitted)
+                if job.twin_tag == twin_tag}
+
+    def park(self, window: Window, twin_tag: str) -> None:
+        jobs = [job for job in window.held if job.twin_tag == twin_tag]
+        if not jobs:
+            return
+        self._parked.setdefault(window, []).extend(jobs)
+        self._must_split = True
+        window.held = deque(job for job in window.held if job.twin_tag != twin_tag)
+        if not window.held:
+            del self._holding[window]
+
+    def unpark(self, window: Window) -> None:
+        """Holds the parked jobs again, in front of the others."""
+        for job in reversed(self._parked.pop(window, [])):
+            window.held.appendleft(job)
+            self._holding[window] = None
+
+    def drop_parked(self, window: Window) -> list[int]:
+        """Returns the delivery tags to requeue."""
+        return [job.tag for job in self._parked.pop(window, [])]
+
     def ready_windows(self) -> list[Window]:
         return [window for window in self._holding if window.is_ready]
 
@@ -137,7 +167,7 @@ class Ledger:
 
     def close(self, window: Window) -> list[int]:
         """Ends a window, and returns the delivery tags to requeue. Call it again if more jobs arrive."""
-        tags = [job.tag for job in window.held]
+        tags = self.drop_parked(window) + [job.tag for job in window.held]
         window.held.clear()
         window.is_open = False
         self._holding.pop(window, None)
@@ -191,6 +221,7 @@ class Ledger:
         for window in self._holding:
             window.held.clear()
         self._holding.clear()
+        self._parked.clear()
         self.dead_tags.clear()
 
     def _shown_up_to(self, last: int) -> list[int]:

@@ -7,7 +7,6 @@ from __future__ import annotations
 import functools
 import importlib
 import importlib.machinery
-import importlib.util
 import os
 import sys
 
@@ -15,23 +14,53 @@ from ._imports import when_imported
 from ._settings import Settings, parse
 
 _settings = parse({})
+_is_configured = False
+_mistake: str | None = None  # in the variables that start() has read
 _wrapped: set[str] = set()
 
 
-def configure(settings: Settings) -> None:
-    global _settings
-    _settings = settings
-    if not settings.work_queues:
+def start() -> None:
+    """harbinger_worker.pth calls this in every Python process that has the variable, including pip and the producers.
+
+    So a wrong setting stops only a process that goes on to consume, and has not replaced it by calling instrument().
+    """
+    global _mistake
+    if _is_configured:  # site.addsitedir() can run the file again at any time
         return
+    try:
+        configure(parse(os.environ))
+    except ValueError as error:
+        _mistake = str(error)
+        _await_imports()
+
+
+def configure(settings: Settings) -> None:
+    global _settings, _is_configured, _mistake
+    _settings, _is_configured, _mistake = settings, True, None
+    if settings.work_queues:
+        _await_imports()
+
+
+def stop_at_mistake() -> None:
+    """An exception would end only a thread or a task, or be swallowed by the worker's reconnect loop."""
+    if _mistake:
+        try:
+            print("harbinger-worker:", _mistake, file=sys.stderr, flush=True)
+            sys.stdout.flush()
+        finally:
+            os._exit(2)
+
+
+def _await_imports() -> None:
     for library in "pika", "aiormq":
         when_imported(library, functools.partial(_wrap, library))
     # Not celery.worker, which harbinger_celery imports itself. The command line also covers `celery purge`.
-    for module in "celery.apps.worker", "celery.bin.celery":
-        when_imported(module, _wrap_celery)
+    when_imported("celery.apps.worker", _wrap_celery_worker)
+    when_imported("celery.bin.celery", _wrap_celery)
 
 
 def _wrap(library: str) -> None:
-    if library in _wrapped:
+    if library in _wrapped or not (_settings.work_queues or _mistake):
         return
     _wrapped.add(library)
     try:
@@ -40,7 +69,15 @@ def _wrap(library: str) -> None:
         _give_up(library, error)
 
 
+def _wrap_celery_worker() -> None:
+    stop_at_mistake()
+    _wrap_celery()
+
+
 def _wrap_celery() -> None:
+    import importlib.util  # some versions of it import threading
+    if not _settings.work_queues:
+        return
     try:
         if not importlib.util.find_spec("harbinger_celery"):
             _load_sibling("harbinger_celery")
@@ -51,6 +88,7 @@ def _wrap_celery() -> None:
 
 def _load_sibling(name: str) -> None:
     """Imports another module of this wheel, for a worker that runs in another virtual environment than the command."""
+    import importlib.util
     spec = importlib.machinery.PathFinder.find_spec(name, [os.path.dirname(os.path.dirname(__file__))])
     if spec and spec.loader:
         module = sys.modules[name] = importlib.util.module_from_spec(spec)
@@ -59,6 +97,7 @@ def _load_sibling(name: str) -> None:
 
 def _give_up(library: str, error: Exception) -> None:
     from ._log import warn_once
+    stop_at_mistake()
     queues = ", ".join(map(repr, _settings.work_queues))
     warn_once("library", library, f"this version of {library} is not recognised ({error}), so it is left alone "
                                   f"and the jobs of {queues} are not ordered.")

@@ -1,12 +1,13 @@
 """Wraps pika.channel.Channel, which lies under every adapter, including BlockingConnection.
 
 Only public methods are replaced. These private members are used, and checked first: Channel._rpc, Channel._consumers,
-Channel._blocking, Channel._set_cookie, Connection._channels, Connection._adapter_add_callback_threadsafe and
-BlockingChannel._impl.
+Channel._blocking, Channel._send_method, Channel._set_cookie, Connection._channels, Connection._adapter_add_callback_threadsafe
+and BlockingChannel._impl.
 """
 from __future__ import annotations
 
 import contextlib
+import contextvars
 import functools
 import time
 from collections.abc import Callable, Iterator
@@ -19,7 +20,7 @@ from pika.channel import Channel
 from pika.connection import Connection
 
 from . import _log, _patch, _rules
-from ._channel import ChannelWrapper, Consumer, is_twin, warn_of_unwrapped_channels
+from ._channel import ChannelWrapper, Consumer, check_consumers, is_twin
 from ._pika_link import PikaOrigin, probe
 from ._settings import Settings
 
@@ -32,7 +33,7 @@ def install(settings: Callable[[], Settings]) -> None:
     """Changes nothing if it raises."""
     if not pika.__version__.startswith("1."):
         raise _patch.Unrecognised(f"version {pika.__version__}")
-    _patch.require(Channel, "_rpc", "_set_cookie")
+    _patch.require(Channel, "_rpc", "_send_method", "_set_cookie")
     _patch.require(BlockingChannel, "basic_cancel", "basic_consume", "cancel")
     _patch.require(Connection, "_adapter_add_callback_threadsafe")
     plain = _patch.originals(Channel, PikaChannel, METHODS)
@@ -44,7 +45,7 @@ def install(settings: Callable[[], Settings]) -> None:
     Channel.consumer_tags = property(lambda channel: [tag for tag in all_tags(channel) if not is_twin(tag)])
     _patch.route(Channel, plain, lambda channel: PikaChannel(channel, plain, settings()))
     _patch.remember_secrets(Connection)
-    warn_of_unwrapped_channels(Channel, settings)
+    check_consumers(Channel, settings)
     _log.silence_own_threads("pika")
 
 
@@ -82,6 +83,7 @@ class PikaChannel(ChannelWrapper):
         self._channel, self._plain = channel, plain
         self._n_recovers = 0  # that RabbitMQ has not answered
         self._awaits_turn = False  # to reject the dead jobs
+        self._context = contextvars.Context()  # the one in which pika has last delivered a job
         plain.add_on_cancel_callback(channel, self._on_cancelled_by_broker)
 
     def watched(self, handler: Any) -> Any:
@@ -274,6 +276,12 @@ class PikaChannel(ChannelWrapper):
         self._call_soon(self._subscribe, consumer)
 
     def _subscribe(self, consumer: Consumer) -> None:
+        verdict = self._judge_cancel(consumer)
+        for tag in verdict.tags_to_requeue:
+            self._plain.basic_nack(self._channel, tag, False, True)  # unlike a reject, it does not count as a failed delivery
+        if verdict.is_overdue:
+            self._cancel_overdue(consumer)
+        self._release_soon()
         old_tag = consumer.twin_tag
         if not self._claim_twin(consumer):
             return
@@ -284,6 +292,17 @@ class PikaChannel(ChannelWrapper):
                                                        arguments=consumer.arguments))
         if old_tag:
             self._cancel_replaced(consumer, old_tag)
+
+    def _cancel_overdue(self, consumer: Consumer) -> None:
+        """Ends the consumer at RabbitMQ, and then hands pika the frame that RabbitMQ sends at a timeout."""
+        channel, cancel = self._channel, pika.spec.Basic.Cancel
+
+        def on_cancelled(_frame: Any) -> None:
+            if self._consumers.get(consumer.tag) is consumer and self._is_open():
+                frame = pika.frame.Method(channel.channel_number, cancel(consumer.tag, nowait=True))
+                channel.callbacks.process(channel.channel_number, frame.method, channel.connection, frame)
+
+        channel._rpc(cancel(consumer.tag), on_cancelled, [(pika.spec.Basic.CancelOk, {"consumer_tag": consumer.tag})])
 
     def _cancel_replaced(self, consumer: Consumer, tag: str) -> None:
         """basic_cancel() would requeue the deliveries that are on their way. So pika learns of the cancel only much later."""
@@ -298,13 +317,14 @@ class PikaChannel(ChannelWrapper):
             self._channel._consumers.pop(consumer.replaced_tags.pop(0), None)
 
     def _on_message(self, consumer: Consumer, _channel: Any, method: Any, properties: Any, body: bytes) -> None:
+        self._context = contextvars.copy_context()
         self._arrive(consumer, method, properties, (method, properties, body))
         self._release(consumer)
 
     def _release_soon(self) -> None:
-        """A handler must not be called from inside an ack."""
+        """A handler must not be called from inside an ack. Nor may asyncio give it the context variables of the acking job."""
         for consumer in self._ledger.ready_windows():
-            self._call_soon(self._release, consumer)
+            self._context.copy().run(self._call_soon, self._release, consumer)
 
     def _release(self, consumer: Consumer) -> None:
         while consumer.is_ready and self._is_open():
@@ -312,11 +332,13 @@ class PikaChannel(ChannelWrapper):
 
     def _on_cancelled_by_broker(self, frame: Any) -> None:
         tag = frame.method.consumer_tag
-        if is_twin(tag):
-            self._on_twin_cancelled(tag)
-        else:
+        if not is_twin(tag):
             self._cancel_twin(tag)
             self._retire(tag)
+        elif self._on_twin_cancelled(tag, self._channel.connection) and self._is_open():
+            # A late ack revives a twin that timed out. pika requeues the deliveries that cross this cancel, if it knows the tag.
+            self._channel._consumers.setdefault(tag, None)
+            self._plain.basic_cancel(self._channel, tag)
 
     def _cancel_twin(self, tag: str) -> None:
         """pika requeues the deliveries that cross the cancel."""

@@ -104,7 +104,8 @@ class PikaLink:
             self._publisher = self._connection.channel(on_open_callback=self._resume)
             self._publisher.add_on_close_callback(self._fail)
             self._wait()
-        self._publisher.basic_publish(exchange, "", body, pika.BasicProperties(**properties))
+        # Tracing agents wrap basic_publish(), of the class or of each channel.
+        self._publisher._send_method(pika.spec.Basic.Publish(exchange=exchange), (pika.BasicProperties(**properties), body))
         self._publisher.basic_qos(callback=self._resume)  # a round trip that, unlike a confirm, waits for no queue
         self._wait()
 

@@ -21,15 +21,16 @@ RECONNECT_SECONDS = 10  # after a refused connection
 class Watch:
     """A consumer's wait for its work queue. Its functions may be called from any thread.
 
-    A blocking worker reacts to `on_usable` only after its current job. So the probes go on for as long as `is_wanted()`, and
-    `is_usable` is the latest answer. `probe_in_place` probes on the application's connection, and calls answer().
+    A blocking worker reacts to `on_news` only after its current job. So the probes go on for as long as `is_wanted()`, and
+    `is_usable` is the latest answer. News is a success that is not doubted, or the first failure. `probe_in_place` probes on
+    the application's connection, and calls answer().
     """
 
-    def __init__(self, queue: str, work: str, is_wanted: Callable[[], bool], on_usable: Callable[[], object],
+    def __init__(self, queue: str, work: str, is_wanted: Callable[[], bool], on_news: Callable[[], object],
                  probe_in_place: Callable[[], object]) -> None:
-        self.queue, self.work, self.is_wanted, self.on_usable = queue, work, is_wanted, on_usable
+        self.queue, self.work, self.is_wanted, self.on_news = queue, work, is_wanted, on_news
         self.probe_in_place = probe_in_place
-        self.is_usable = False
+        self.is_usable = self.has_failed = False
         self.doubts = 0  # how many successful probes to ignore
         self.began_at = self.due_at = time.monotonic()
 
@@ -38,13 +39,15 @@ class Watch:
         self.is_usable = is_usable and self.doubts == 0
         self.doubts = max(self.doubts - 1, 0) if is_usable else 0
         self.due_at = now + _rules.probe_pause(now - self.began_at)
+        is_first_failure = not (is_usable or self.has_failed)
+        self.has_failed |= is_first_failure
+        if self.is_usable or is_first_failure:
+            with contextlib.suppress(Exception):  # the application may just have closed its event loop
+                self.on_news()
 
     def answer(self, code: int) -> None:
         if code == _rules.USABLE:
             self.record(True)
-            with contextlib.suppress(Exception):  # the application may just have closed its event loop
-                if self.is_usable:
-                    self.on_usable()
         elif code == _rules.FORBIDDEN:
             self._fail("forbidden", "is forbidden: the worker's user needs the permission to read it")
         else:

@@ -2,6 +2,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections import deque
 
 from ._ledger import Report
@@ -30,6 +31,13 @@ def is_prefetch_excessive(prefetch: int, slots: int) -> bool:
 def probe_pause(probed_for: float) -> float:
     """Probes become rarer, because each takes a connection and leaves lines in RabbitMQ's log."""
     return min(max(probed_for / 6, 1), 30)
+
+
+def cancels_at_timeout(server_properties: object) -> bool:
+    """Whether a consumer timeout can cancel a consumer. Before RabbitMQ 4.3, it closes the channel."""
+    version = server_properties.get("version") if isinstance(server_properties, dict) else None
+    match = re.match(r"(\d{1,9})\.(\d{1,9})", version.decode("latin-1") if isinstance(version, bytes) else str(version))
+    return match is not None and (int(match[1]), int(match[2])) >= (4, 3)
 
 
 def take_batch(reports: deque[Report], now: float) -> bytes:
