@@ -17,11 +17,19 @@ import org.junit.Test;
 
 public class LedgerTest {
     private final Ledger ledger = new Ledger();
+    /** RabbitMQ's tags, in the order in which the application got the jobs. */
     private final List<Long> handled = new ArrayList<>();
+    private final TreeMap<Long, Long> shownTags = new TreeMap<>();
+    private long lastShownTag;
 
     private void deliver(Ledger.Account account, long... tags) {
         for (long tag : tags) {
-            ledger.arrive(account, tag, "id", null, () -> handled.add(tag));
+            ledger.arrive(account, tag, true, "id", null, shownTag -> {
+                assertTrue("the tags rise", shownTag > lastShownTag);
+                lastShownTag = shownTag;
+                shownTags.put(tag, shownTag);
+                handled.add(tag);
+            });
         }
         release();
     }
@@ -65,6 +73,79 @@ public class LedgerTest {
         ledger.fetched(3, 0);
         assertEquals(List.of(1L, 3L), ledger.settle(3, true, true, 0).tags);
         assertEquals(List.of(), ledger.settle(0, true, true, 0).tags);
+    }
+
+    /** Job 3 of another queue overtakes job 2, and then both are at the application. */
+    private void overtake() {
+        deliver(ledger.open("jobs", 1), 1, 2);
+        deliver(ledger.open("other", 1), 3);
+        ack(1, 0);
+        release();
+        assertEquals(List.of(1L, 3L, 2L), handled);
+    }
+
+    @Test
+    public void theHighestTagOfABatchIsItsLastAndSettlesAllOfIt() {
+        overtake();
+        assertEquals(shownTags.get(2L), Collections.max(shownTags.values()));
+        Ledger.Settlement settlement = ledger.settle(shownTags.get(2L), true, true, 0);
+        assertEquals(List.of(3L, 2L), settlement.tags);
+        assertFalse(settlement.multiple);
+    }
+
+    @Test
+    public void aBatchSparesTheOvertakenJobThatFollowsIt() {
+        overtake();
+        Ledger.Settlement settlement = ledger.settle(shownTags.get(3L), true, false, 0);
+        assertEquals(List.of(3L), settlement.tags);
+        assertFalse(settlement.multiple);
+    }
+
+    @Test
+    public void aSecondAckNeverSettlesAnotherJob() {
+        overtake();
+        ack(shownTags.get(3L), 0);
+        assertEquals(List.of(Long.MAX_VALUE), ledger.settle(shownTags.get(3L), false, true, 0).tags);
+    }
+
+    @Test
+    public void aTimeoutTakesBackTheHeldJobsOfTheTwin() {
+        Ledger.Account account = ledger.open("jobs", 1);
+        deliver(account, 1, 2);
+        ledger.suspectTimeout(account);
+        ack(1, 0);
+        deliver(account, 3);
+        assertEquals(List.of(1L, 3L), handled);
+        assertEquals(List.of(2L), ledger.takeParked(account));
+        assertFalse(ledger.takeOverdue(account));
+    }
+
+    @Test
+    public void aJobIsOverdueUntilItsAckIsCommitted() {
+        Ledger.Account account = ledger.open("jobs", 1);
+        ledger.beginTransactions();
+        deliver(account, 1);
+        ledger.suspectTimeout(account);
+        ack(1, 0);
+        assertTrue(ledger.takeOverdue(account));
+    }
+
+    @Test
+    public void theHeldJobsOfADeletedWorkQueueStillRun() {
+        Ledger.Account account = ledger.open("jobs", 1);
+        deliver(account, 1, 2);
+        ledger.suspectTimeout(account);
+        ledger.ruleOutTimeout(account);
+        assertFalse(ledger.takeOverdue(account));
+        ack(1, 0);
+        release();
+        assertEquals(List.of(1L, 2L), handled);
+    }
+
+    @Test
+    public void onlyRabbitMq43AndLaterCancelForATimeout() {
+        List.of("4.3.0", "4.10.1", "5.0.0-rc.1").forEach(version -> assertTrue(version, Session.cancelsOnTimeout(version)));
+        List.of("4.2.6", "3.13.7", "unknown").forEach(version -> assertFalse(version, Session.cancelsOnTimeout(version)));
     }
 
     @Test
@@ -148,7 +229,7 @@ public class LedgerTest {
         List<Long> meant = handled.subList(multiple ? 0 : last, last + 1);
         Set<Long> expected = new TreeSet<>(broker.keySet());
         expected.removeAll(meant);
-        Ledger.Settlement settlement = ledger.settle(handled.get(last), multiple, random.nextBoolean(), 0);
+        Ledger.Settlement settlement = ledger.settle(shownTags.get(handled.get(last)), multiple, random.nextBoolean(), 0);
         for (long tag : settlement.tags) {
             assertNotNull(broker.remove(tag));
             broker.headMap(settlement.multiple ? tag : 0).clear();

@@ -1,10 +1,15 @@
 package harbinger.worker;
 
 import static org.junit.Assert.assertEquals;
+import static org.junit.Assert.assertFalse;
+import static org.junit.Assert.assertNull;
 import static org.junit.Assert.assertSame;
 import static org.junit.Assert.assertTrue;
+import static org.junit.Assume.assumeTrue;
 
 import com.rabbitmq.client.AMQP;
+import com.rabbitmq.client.Address;
+import com.rabbitmq.client.AddressResolver;
 import com.rabbitmq.client.Channel;
 import com.rabbitmq.client.Connection;
 import com.rabbitmq.client.ConnectionFactory;
@@ -13,14 +18,17 @@ import com.rabbitmq.client.DefaultConsumer;
 import com.rabbitmq.client.DeliverCallback;
 import com.rabbitmq.client.Delivery;
 import com.rabbitmq.client.Envelope;
+import com.rabbitmq.client.MetricsCollector;
 import com.rabbitmq.client.Recoverable;
 import com.rabbitmq.client.RecoveryListener;
 import com.rabbitmq.client.impl.ForgivingExceptionHandler;
 import java.io.IOException;
 import java.lang.reflect.Method;
+import java.lang.reflect.Proxy;
 import java.net.Socket;
 import java.nio.charset.StandardCharsets;
 import java.util.Arrays;
+import java.util.Collections;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
@@ -32,6 +40,7 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.TimeoutException;
 import java.util.concurrent.atomic.AtomicInteger;
 import org.junit.After;
 import org.junit.Before;
@@ -50,8 +59,9 @@ public class LiveTest {
     private final BlockingQueue<Delivery> inbox = new LinkedBlockingQueue<>();
     private final List<Socket> sockets = new CopyOnWriteArrayList<>();
     private final ExecutorService pool = Executors.newFixedThreadPool(4);
-    private final ConnectionFactory factory = new HarbingerConnectionFactory(
-        new Settings(Map.of(Settings.QUEUES, intake, Settings.PREFETCH, "2", Settings.REPORTS, intake)));
+    private final Settings settings =
+        new Settings(Map.of(Settings.QUEUES, intake, Settings.PREFETCH, "2", Settings.REPORTS, intake));
+    private ConnectionFactory factory = new HarbingerConnectionFactory(settings);
     private Channel producer;
     private Connection connection;
     private Channel channel;
@@ -293,6 +303,10 @@ public class LiveTest {
     public void reportsWorkWithNio() throws Exception {
         factory.useNio();
         connect();
+        runUntilReported();
+    }
+
+    private void runUntilReported() throws Exception {
         producer.queueBind(other, intake, "");
         consume(intake, (tag, job) -> inbox.add(job));
         send(work, 1);
@@ -303,5 +317,127 @@ public class LiveTest {
             body = new String(inbox.take().getBody(), StandardCharsets.UTF_8);
         } while (body.equals("[]")); // a status
         assertTrue(body.startsWith("[{\"id\":\"id\""));
+    }
+
+    private List<String> collectMetrics() {
+        List<String> calls = new CopyOnWriteArrayList<>();
+        factory.setMetricsCollector((MetricsCollector) Proxy.newProxyInstance(getClass().getClassLoader(),
+            new Class<?>[] {MetricsCollector.class}, (self, method, args) -> calls.add(method.getName())));
+        return calls;
+    }
+
+    @Test
+    public void theCollectorSeesOnlyTheApplicationsMessages() throws Exception {
+        List<String> calls = collectMetrics();
+        connect();
+        runUntilReported();
+        channel.basicPublish("", intake + ".nowhere", null, new byte[0]);
+        for (String call : List.of("newConnection", "newChannel", "consumedMessage", "basicAck", "basicPublish")) {
+            assertEquals(call, 1, Collections.frequency(calls, call));
+        }
+    }
+
+    /** The methods of Channel that tracing agents instrument are the ones that tell the collector. */
+    @Test
+    public void aMessageOfThePackageGoesBeneathTheChannelsMethods() throws Exception {
+        List<String> calls = collectMetrics();
+        factory.setAutomaticRecoveryEnabled(false);
+        connection = ((HarbingerConnectionFactory) factory).connectPlainly(null,
+            () -> List.of(new Address(factory.getHost(), factory.getPort())), null);
+        producer.queueBind(other, intake, "");
+        Internals.publish(connection.createChannel(), intake, new AMQP.BasicProperties(), new byte[1]);
+        waitUntil(() -> producer.messageCount(other) == 1);
+        assertFalse(calls.contains("basicPublish"));
+    }
+
+    @Test
+    public void aWrappedFactoryKeepsItsClassAndTheLaterSettingsOfBoth() throws Exception {
+        List<String> names = new CopyOnWriteArrayList<>();
+        ConnectionFactory given = new ConnectionFactory() {
+            @Override
+            public Connection newConnection(ExecutorService executor, AddressResolver addresses, String name)
+                    throws IOException, TimeoutException {
+                names.add(name);
+                return super.newConnection(executor, addresses, name);
+            }
+        };
+        given.setSocketConfigurator(sockets::add);
+        factory = HarbingerConnectionFactory.wrap(given, settings);
+        given.setUri(System.getenv("HARBINGER_TEST_AMQP"));
+        given.setVirtualHost("/");
+        factory.setRequestedChannelMax(77);
+        connect();
+        runUntilReported();
+        assertEquals(77, connection.getChannelMax());
+        assertTrue(names.containsAll(Arrays.asList(null, "harbinger-probes", "harbinger-reports")));
+        assertTrue(sockets.size() >= 3);
+        assertTrue("the settings for reports stay in their copy", given.isAutomaticRecoveryEnabled());
+        assertSame(factory, HarbingerConnectionFactory.wrap(factory, settings));
+        assertSame(given, HarbingerConnectionFactory.wrap(given, new Settings(Map.of())));
+        given.useSslProtocol();
+        assertTrue(HarbingerConnectionFactory.wrap(given, settings).isSSL());
+    }
+
+    /** Spring's SimpleMessageListenerContainer consumes its queues on one channel, and acks the highest tag of a batch. */
+    @Test
+    public void theHighestTagOfABatchSettlesTheJobsThatWereOvertaken() throws Exception {
+        connect();
+        startWithHeldJobs();
+        consume(other, (tag, job) -> inbox.add(job));
+        send(other, 1);
+        waitUntil(() -> inbox.size() == 3);
+        inbox.take();
+        channel.basicAck(tagOf(inbox.take()), true);
+        channel.basicAck(Math.max(tagOf(inbox.take()), tagOf(inbox.take())), true);
+        inbox.take();
+        expectLeft(1);
+        assertEquals(0, producer.messageCount(other));
+    }
+
+    private void useConsumerTimeout() throws IOException {
+        assumeTrue(Session.cancelsOnTimeout(connection.getServerProperties().get("version")));
+        producer.queueDelete(work);
+        producer.queueDeclare(work, true, false, false, Map.of("x-queue-type", "quorum", "x-consumer-timeout", 1000));
+    }
+
+    @Test
+    public void aHeldJobThatTimedOutRunsOnlyAsItsRedelivery() throws Exception {
+        List<String> calls = collectMetrics();
+        connect();
+        useConsumerTimeout();
+        consume(intake, (tag, job) -> inbox.add(job));
+        send(intake, 2);
+        waitUntil(() -> inbox.size() == 2);
+        send(work, 1);
+        waitUntil(() -> Collections.frequency(calls, "basicConsume") >= 3); // the consumer, its twin, and the twin again
+        inbox.take();
+        channel.basicAck(tagOf(inbox.take()), true);
+        assertTrue(inbox.take().getEnvelope().isRedeliver());
+    }
+
+    /** The handler blocks the dispatcher, so its ack revives the twin at RabbitMQ before the package hears of the cancel. */
+    @Test
+    public void aHandlerThatOutlastsTheConsumerTimeoutKeepsItsConnection() throws Exception {
+        List<String> calls = collectMetrics();
+        factory.setAutomaticRecoveryEnabled(false);
+        connect();
+        useConsumerTimeout();
+        CompletableFuture<Void> mayReturn = new CompletableFuture<>();
+        consume(intake, (tag, job) -> {
+            inbox.add(job);
+            mayReturn.join();
+        });
+        try {
+            send(work, 1);
+            long overdue = tagOf(inbox.take());
+            waitUntil(() -> producer.messageCount(work) == 1);
+            channel.basicAck(overdue, false);
+            waitUntil(() -> Collections.frequency(calls, "consumedMessage") >= 2 || !channel.isOpen());
+        } finally {
+            mayReturn.complete(null);
+        }
+        assertTrue(channel.isOpen());
+        assertTrue(inbox.take().getEnvelope().isRedeliver());
+        assertNull(channel.getDefaultConsumer());
     }
 }

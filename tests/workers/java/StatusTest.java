@@ -17,7 +17,7 @@ public class StatusTest {
     /** A channel whose only job has run for so long. */
     private static Usage usage(String queue, String id, long seconds) {
         Ledger ledger = new Ledger();
-        ledger.arrive(ledger.open(queue, 0), 1, id, "m".repeat(129), () -> { });
+        ledger.arrive(ledger.open(queue, 0), 1, true, id, "m".repeat(129), shownTag -> { });
         ledger.next(0);
         return ledger.usages(seconds * SECOND).get(0);
     }
@@ -33,7 +33,7 @@ public class StatusTest {
         Ledger.Account wide = ledger.open("wide", 0);
         ledger.passed(1, 0);
         for (long tag = 2; tag <= 5; tag++) {
-            ledger.arrive(tag == 2 ? narrow : wide, tag, null, null, () -> { });
+            ledger.arrive(tag == 2 ? narrow : wide, tag, true, null, null, shownTag -> { });
             ledger.next(0);
         }
         ledger.settle(3, false, true, 0);

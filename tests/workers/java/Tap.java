@@ -9,6 +9,7 @@ import org.junit.runner.notification.RunListener;
 /** Runs the JUnit classes that its arguments name, and prints the results as TAP. */
 public final class Tap extends RunListener {
     private boolean failed;
+    private boolean skipped;
 
     public static void main(String[] names) throws ClassNotFoundException {
         Class<?>[] classes = new Class<?>[names.length];
@@ -29,8 +30,14 @@ public final class Tap extends RunListener {
     }
 
     @Override
+    public void testAssumptionFailure(Failure failure) {
+        skipped = true;
+    }
+
+    @Override
     public void testFinished(Description test) {
-        System.out.println((failed ? "not ok - " : "ok - ") + test.getMethodName());
+        System.out.println((failed ? "not ok - " : "ok - ") + test.getMethodName() + (skipped ? " # SKIP" : ""));
         failed = false;
+        skipped = false;
     }
 }

@@ -46,6 +46,7 @@ final class ChannelState implements RecoveryListener {
         String tag = channel.basicConsume(call.queue, call.autoAck, call.tag, call.noLocal, call.exclusive,
             call.arguments, consumer);
         consumers.put(tag, consumer);
+        ConsumedQueues.OF_PROCESS.add(call.queue, connection.settings);
         consumer.subscribed(current, tag);
         return tag;
     }

@@ -4,13 +4,15 @@ import com.rabbitmq.client.AddressResolver;
 import com.rabbitmq.client.Connection;
 import com.rabbitmq.client.ConnectionFactory;
 import java.io.IOException;
+import java.util.Objects;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.TimeoutException;
 
 /**
  * A {@link ConnectionFactory} whose consumers get their jobs in the order that Harbinger's sidecar gives them.
  *
- * <p>Use it in place of {@code new ConnectionFactory()}, and configure it in the same way. It reads three environment variables:
+ * <p>Use it in place of {@code new ConnectionFactory()}, and configure it in the same way, or {@link #wrap} a factory that
+ * a framework has configured. It reads three environment variables:
  *
  * <dl>
  * <dt>{@code HARBINGER_WORKER_QUEUES}</dt>
@@ -45,11 +47,37 @@ public class HarbingerConnectionFactory extends ConnectionFactory {
         this.settings = settings;
     }
 
+    /**
+     * Returns a factory that connects through the given one, with all its settings, such as TLS and a credentials provider.
+     * Later calls of a setter, on either of the two, apply to the next connection.
+     *
+     * @param factory the configured factory, whose own connections stay plain
+     * @return the wrapper, or the factory itself if no queues are listed or it is a {@code HarbingerConnectionFactory}
+     * @throws IllegalArgumentException if a variable has an invalid value
+     */
+    public static ConnectionFactory wrap(ConnectionFactory factory) {
+        return wrap(factory, new Settings(System.getenv()));
+    }
+
+    static ConnectionFactory wrap(ConnectionFactory factory, Settings settings) {
+        Objects.requireNonNull(factory, "factory");
+        if (settings.workQueues.isEmpty() || factory instanceof HarbingerConnectionFactory) {
+            return factory;
+        }
+        try {
+            return new WrappedFactory(factory, settings);
+        } catch (RuntimeException inaccessible) {
+            Warnings.unordered(String.join(", ", settings.workQueues.keySet()),
+                "the settings of the connection factory cannot be read: " + inaccessible);
+            return factory;
+        }
+    }
+
     // Every other overload of newConnection() calls this one.
     @Override
     public Connection newConnection(ExecutorService executor, AddressResolver addresses, String name)
             throws IOException, TimeoutException {
-        Connection connection = super.newConnection(executor, addresses, name);
+        Connection connection = connectPlainly(executor, addresses, name);
         if (settings.workQueues.isEmpty()) {
             return connection;
         }
@@ -74,6 +102,11 @@ public class HarbingerConnectionFactory extends ConnectionFactory {
         setMetricsCollector(null);
         setChannelRpcTimeout(0); // wait for the end of an alarm instead of reconnecting
         setExceptionHandler(Internals.silentExceptionHandler());
-        return super.newConnection(null, addresses, name);
+        return connectPlainly(null, addresses, name);
+    }
+
+    Connection connectPlainly(ExecutorService executor, AddressResolver addresses, String name)
+            throws IOException, TimeoutException {
+        return super.newConnection(executor, addresses, name);
     }
 }

@@ -4,6 +4,7 @@ import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collections;
+import java.util.Comparator;
 import java.util.Deque;
 import java.util.HashSet;
 import java.util.LinkedHashSet;
@@ -11,13 +12,17 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.TreeMap;
+import java.util.TreeSet;
 import java.util.concurrent.TimeUnit;
+import java.util.function.LongConsumer;
 
 /**
  * The unsettled deliveries of one channel. It is thread-safe, does no I/O, and takes the time as monotonic nanoseconds.
  *
- * <p>RabbitMQ gives a consumer and its twin the full prefetch each. The ledger holds back what exceeds one prefetch. The
- * application may therefore see tags out of order, and its multiple ack means the jobs that it has seen up to that one.
+ * <p>RabbitMQ gives a consumer and its twin the full prefetch each. The ledger holds back what exceeds one prefetch. Another
+ * consumer's job can then overtake a held one. Some applications end a batch with its highest tag and others with its last, so
+ * the two must be the same: each job is shown under the lowest tag that has arrived and has not been shown. That is its own tag,
+ * unless it overtakes or was overtaken.
  *
  * <p>Jobs that the application has seen may still wait in a queue of its own. So a job counts as running once it is among the
  * {@code slots} oldest. An ack for a younger job shows that there are more slots.
@@ -29,6 +34,7 @@ final class Ledger {
     /** The slots have had time to grow after this many reports. */
     private static final int REPORTS_BEFORE_HINT = 50;
     private static final int OVERSIZE_FACTOR = 8;
+    private static final long UNKNOWN_TAG = Long.MAX_VALUE;
 
     /** Learns how a consumer's jobs end. It is called on the settling thread, under the ledger's lock. */
     interface Observer {
@@ -44,6 +50,8 @@ final class Ledger {
         volatile boolean hasTwin;
         private final String queue;
         private final Deque<Job> held = new ArrayDeque<>();
+        /** The twin's jobs that the application had when RabbitMQ cancelled the twin. */
+        private final List<Job> suspects = new ArrayList<>();
         private Observer observer;
         private int used;
         private int pendingRecovers;
@@ -79,11 +87,15 @@ final class Ledger {
     }
 
     private static final class Job {
+        /** RabbitMQ's tag. */
         private final long tag;
+        /** The application's tag. */
+        private long shownTag;
         private Account account;
+        private boolean fromTwin;
         private String id;
         private String messageId;
-        private Runnable handler;
+        private LongConsumer handler;
         private boolean fetched;
         /** Its place in the order in which the application saw the jobs. */
         private long place;
@@ -97,7 +109,13 @@ final class Ledger {
 
     private final Set<Account> accounts = new HashSet<>();
     private final Set<Account> holding = new LinkedHashSet<>();
-    /** The jobs that the application has seen, by tag. Each is also in running or in waiting, by place. */
+    /** Held jobs of cancelled twins, which RabbitMQ may have requeued. */
+    private final List<Job> parked = new ArrayList<>();
+    /** One tag for each held or parked job. */
+    private final TreeSet<Long> unshownTags = new TreeSet<>();
+    /** The unsettled jobs that were shown under another's tag. */
+    private final Set<Job> renumbered = new HashSet<>();
+    /** The jobs that the application has seen, by its tags. Each is also in running or in waiting, by place. */
     private final TreeMap<Long, Job> seen = new TreeMap<>();
     private final TreeMap<Long, Job> running = new TreeMap<>();
     private final TreeMap<Long, Job> waiting = new TreeMap<>();
@@ -176,39 +194,110 @@ final class Ledger {
     synchronized List<Long> takeExcess(Account account) {
         List<Long> tags = new ArrayList<>();
         while (account.cancelled && account.held.size() > account.remaining) {
-            tags.add(account.held.removeLast().tag);
+            tags.add(drop(account.held.removeLast()));
         }
         if (account.held.isEmpty()) {
             holding.remove(account);
         }
-        Collections.reverse(tags);
+        if (account.cancelled) {
+            tags.addAll(takeParked(account));
+        }
+        Collections.sort(tags);
         return tags;
     }
 
-    /** Takes a delivery for a pair of consumers. next() returns its handler when it has room. The ids may be null. */
-    synchronized void arrive(Account account, long tag, String id, String messageId, Runnable handler) {
+    /**
+     * RabbitMQ has cancelled the twin, perhaps for a timeout, which requeues jobs without saying which. So its held jobs wait
+     * until the reason is known. In a transaction they do not, because their requeue would need a commit.
+     */
+    synchronized void suspectTimeout(Account account) {
+        account.suspects.clear();
+        for (Iterable<Job> jobs : Arrays.asList(seen.values(), uncommitted)) {
+            for (Job job : jobs) {
+                if (job.account == account && job.fromTwin) {
+                    account.suspects.add(job);
+                }
+            }
+        }
+        if (!transactional) {
+            account.held.stream().filter(job -> job.fromTwin).forEach(parked::add);
+            account.held.removeIf(job -> job.fromTwin);
+        }
+        if (account.held.isEmpty()) {
+            holding.remove(account);
+        }
+    }
+
+    /** The work queue has gone, so the parked jobs may be the only copies. They are held again. */
+    synchronized void ruleOutTimeout(Account account) {
+        account.suspects.clear();
+        List<Job> jobs = unpark(account);
+        if (!jobs.isEmpty()) {
+            jobs.addAll(account.held);
+            jobs.sort(Comparator.comparingLong(job -> job.tag));
+            account.held.clear();
+            account.held.addAll(jobs);
+            holding.add(account);
+        }
+    }
+
+    /** Ends the suspicion, and returns whether the application has yet to settle a job that it had from the cancelled twin. */
+    synchronized boolean takeOverdue(Account account) {
+        boolean overdue = account.suspects.stream().anyMatch(job -> seen.get(job.shownTag) == job || uncommitted.contains(job));
+        account.suspects.clear();
+        return overdue;
+    }
+
+    /** Forgets the parked jobs, and returns their tags, which the caller must requeue. */
+    synchronized List<Long> takeParked(Account account) {
+        List<Long> tags = new ArrayList<>();
+        unpark(account).forEach(job -> tags.add(drop(job)));
+        return tags;
+    }
+
+    private List<Job> unpark(Account account) {
+        List<Job> jobs = new ArrayList<>(parked);
+        jobs.removeIf(job -> job.account != account);
+        parked.removeIf(job -> job.account == account);
+        return jobs;
+    }
+
+    /** Returns RabbitMQ's tag of a job that will never be shown. */
+    private long drop(Job job) {
+        if (!unshownTags.remove(job.tag)) {
+            unshownTags.pollFirst();
+        }
+        return job.tag;
+    }
+
+    /** Takes a delivery for a pair of consumers. Its handler gets the tag to show, once it has room. The ids may be null. */
+    synchronized void arrive(Account account, long tag, boolean fromTwin, String id, String messageId, LongConsumer handler) {
         if (account.pendingRecovers > 0) {
             return;
         }
         Job job = new Job(tag);
         job.account = account;
+        job.fromTwin = fromTwin;
         job.id = id;
         job.messageId = messageId;
         job.handler = handler;
+        unshownTags.add(tag);
         account.held.add(job);
         holding.add(account);
     }
 
-    /** Notes a delivery for a consumer without a twin. */
-    synchronized void passed(long tag, long now) {
-        show(new Job(tag), now);
+    /** Notes a delivery for a consumer without a twin, and returns the tag to show. */
+    synchronized long passed(long tag, long now) {
+        unshownTags.add(tag);
+        return show(new Job(tag), now);
     }
 
-    /** Notes the result of a basic.get. */
-    synchronized void fetched(long tag, long now) {
+    /** Notes the result of a basic.get, and returns the tag to show. */
+    synchronized long fetched(long tag, long now) {
         Job job = new Job(tag);
         job.fetched = true;
-        show(job, now);
+        unshownTags.add(tag);
+        return show(job, now);
     }
 
     synchronized void noteDead(long tag) {
@@ -252,20 +341,20 @@ final class Ledger {
         if (account.cancelled) {
             account.remaining--;
         }
-        show(job, now);
-        Runnable handler = job.handler;
+        long shownTag = show(job, now);
+        LongConsumer handler = job.handler;
         job.handler = null; // it refers to the body
-        return handler;
+        return () -> handler.accept(shownTag);
     }
 
-    /** An unknown tag is passed on unchanged, so that the client or RabbitMQ treats it as usual. */
+    /** Takes the application's tag. An unknown one is passed on, so that RabbitMQ refuses it, but never as another job's. */
     synchronized Settlement settle(long tag, boolean multiple, boolean ok, long now) {
         Job named = seen.get(tag);
         if (named == null && !(multiple && tag == 0)) {
-            return new Settlement(Collections.singletonList(tag), multiple, null);
+            return new Settlement(Collections.singletonList(isInUse(tag) ? UNKNOWN_TAG : tag), multiple, null);
         }
         List<Job> jobs = multiple ? coveredBy(named) : Collections.singletonList(named);
-        boolean split = multiple && (!dead.isEmpty() || everPaired && !brokerAgrees(named, jobs));
+        boolean split = multiple && (!dead.isEmpty() || everPaired && !brokerAgrees(named));
         noteWork();
         while (ok && !multiple && waiting.containsKey(named.place)) {
             startOldest();
@@ -281,7 +370,8 @@ final class Ledger {
         while (running.size() < slots && !waiting.isEmpty()) {
             startOldest().startedAt = now;
         }
-        return split ? new Settlement(tags, false, report) : new Settlement(Collections.singletonList(tag), multiple, report);
+        return multiple && !split ? new Settlement(Collections.singletonList(tag), true, report)
+            : new Settlement(tags, false, report);
     }
 
     synchronized void beginTransactions() {
@@ -298,7 +388,7 @@ final class Ledger {
     synchronized void rollback() {
         for (Job job : uncommitted) {
             job.id = null;
-            seen.put(job.tag, job);
+            markSeen(job);
             running.put(job.place, job);
         }
         uncommitted.clear();
@@ -310,6 +400,9 @@ final class Ledger {
         accounts.forEach(account -> account.pendingRecovers++);
         holding.forEach(account -> account.held.clear());
         holding.clear();
+        parked.clear();
+        unshownTags.clear();
+        renumbered.clear();
         dead.clear();
         seen.values().forEach(Ledger::refund);
         seen.clear();
@@ -322,6 +415,7 @@ final class Ledger {
         for (Map<Long, Job> jobs : Arrays.asList(seen, running, waiting)) {
             jobs.values().removeIf(job -> job.account == null && !job.fetched);
         }
+        renumbered.removeIf(job -> seen.get(job.shownTag) != job);
     }
 
     synchronized void resume(Account account) {
@@ -348,31 +442,40 @@ final class Ledger {
         return null;
     }
 
-    private void show(Job job, long now) {
+    private long show(Job job, long now) {
+        job.shownTag = unshownTags.pollFirst();
         job.place = ++lastPlace;
         job.shownAt = now;
         job.startedAt = now;
-        seen.put(job.tag, job);
+        markSeen(job);
         (running.size() < slots ? running : waiting).put(job.place, job);
+        return job.shownTag;
+    }
+
+    private void markSeen(Job job) {
+        seen.put(job.shownTag, job);
+        if (job.shownTag != job.tag) {
+            renumbered.add(job);
+        }
+    }
+
+    /** Whether RabbitMQ knows a job under this tag that the application does not. */
+    private boolean isInUse(long tag) {
+        List<Job> jobs = new ArrayList<>(renumbered);
+        jobs.addAll(parked);
+        holding.forEach(account -> jobs.addAll(account.held));
+        return jobs.stream().anyMatch(job -> job.tag == tag);
     }
 
     /** Returns the jobs that the application means by a multiple ack. Null stands for tag 0, which means all. */
     private List<Job> coveredBy(Job last) {
-        if (last == null || !everPaired) {
-            return new ArrayList<>((last == null ? seen : seen.headMap(last.tag, true)).values());
-        }
-        List<Job> jobs = new ArrayList<>(running.headMap(last.place, true).values());
-        jobs.addAll(waiting.headMap(last.place, true).values());
-        jobs.removeIf(job -> job.fetched && job.tag > last.tag); // a basic.get overtakes deliveries without the package too
-        return jobs;
+        return new ArrayList<>((last == null ? seen : seen.headMap(last.shownTag, true)).values());
     }
 
-    /** Whether RabbitMQ would settle just these jobs. Tag 0 and a fetched job's tag may cover jobs that have yet to arrive. */
-    private boolean brokerAgrees(Job last, List<Job> jobs) {
-        return last != null && !last.fetched
-            && holding.stream().allMatch(account -> account.held.element().tag > last.tag)
-            && jobs.stream().allMatch(job -> job.tag <= last.tag)
-            && seen.headMap(last.tag, true).size() == jobs.size();
+    /** Whether RabbitMQ would settle the same jobs. Tag 0 and a fetched job's tag may cover jobs that have yet to arrive. */
+    private boolean brokerAgrees(Job last) {
+        return last != null && !last.fetched && renumbered.isEmpty() && parked.isEmpty()
+            && holding.stream().allMatch(account -> account.held.element().tag > last.tag);
     }
 
     private void inform(Job job, boolean alone, long now) {
@@ -401,7 +504,8 @@ final class Ledger {
     }
 
     private void remove(Job job) {
-        seen.remove(job.tag);
+        seen.remove(job.shownTag);
+        renumbered.remove(job);
         running.remove(job.place);
         waiting.remove(job.place);
         if (transactional) {

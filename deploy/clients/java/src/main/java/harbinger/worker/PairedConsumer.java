@@ -3,6 +3,8 @@ package harbinger.worker;
 import com.rabbitmq.client.AMQP;
 import com.rabbitmq.client.Delivery;
 import com.rabbitmq.client.Envelope;
+import java.io.IOException;
+import java.util.function.LongConsumer;
 
 /** The application's consumer of a listed queue. In each session it has a twin, and gets the jobs of both through the ledger. */
 final class PairedConsumer extends SerialConsumer {
@@ -59,33 +61,42 @@ final class PairedConsumer extends SerialConsumer {
         current.session.requeueExcess(current.account);
     }
 
+    Twin twin() {
+        return twin;
+    }
+
+    /** Automatic recovery keeps its record of the consumer, as after a cancel by RabbitMQ. The caller holds the control lock. */
+    void cancelForTimeout(Session session) throws IOException {
+        state.forget(consumerTag, this);
+        session.bare.basicCancel(consumerTag);
+    }
+
     @Override
     public void handleDelivery(String tag, Envelope envelope, AMQP.BasicProperties properties, byte[] body) {
         if (route.isDead(envelope, properties)) {
             twin.session.rejectDead(this, envelope.getDeliveryTag());
         } else {
-            receive(twin, null, route.fromIntake(envelope, properties, body));
+            receive(twin, false, null, route.fromIntake(envelope, properties, body));
         }
     }
 
     /** Takes a delivery from either queue. One from a closed channel is dropped, because RabbitMQ has requeued it. */
-    void receive(Twin current, String id, Delivery job) {
+    void receive(Twin current, boolean fromTwin, String id, Delivery job) {
         Session session = current.session;
         long tag = job.getEnvelope().getDeliveryTag();
         if (session.isEarlier(tag) || !session.bare.isOpen()) {
             return;
         }
-        Runnable handler = () -> {
+        LongConsumer handler = shownTag -> {
             handledTag = tag;
             handlerThread = Thread.currentThread();
-            guard(session, consumerTag, "handleDelivery",
-                () -> call.consumer.handleDelivery(consumerTag, job.getEnvelope(), job.getProperties(), job.getBody()));
+            guard(session, consumerTag, "handleDelivery", () -> deliver(consumerTag, shownTag, job));
             handlerThread = null;
         };
         AMQP.BasicProperties properties = job.getProperties();
         String messageId = properties.getMessageId() == null ? properties.getCorrelationId() : properties.getMessageId();
         session.dispatch(() -> {
-            session.ledger.arrive(current.account, tag, id, messageId, handler);
+            session.ledger.arrive(current.account, tag, fromTwin, id, messageId, handler);
             if (current.isCancelled()) {
                 session.requeueExcess(current.account);
             }
@@ -94,6 +105,10 @@ final class PairedConsumer extends SerialConsumer {
 
     @Override
     public void handleCancelOk(String tag) {
+        if (twin.hasTimedOut()) {
+            handleCancel(tag);
+            return;
+        }
         end();
         super.handleCancelOk(tag);
     }

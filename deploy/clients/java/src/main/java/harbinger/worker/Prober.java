@@ -106,8 +106,10 @@ final class Prober {
                 return "cannot be probed, because the connection has no free channel";
             }
             try {
-                channel.queueDeclarePassive(route.work); // only this asks the queue, and so notices that its node is down
-                channel.basicConsume(route.work, false, INVALID_ARGUMENTS, new DefaultConsumer(channel));
+                channel.setDefaultConsumer(new DefaultConsumer(channel)); // in case a broker accepts the consumer
+                // Only the declare asks the queue, and so notices that its node is down.
+                Internals.call(channel, new AMQP.Queue.Declare.Builder().queue(route.work).passive().build());
+                Internals.call(channel, new AMQP.Basic.Consume.Builder().queue(route.work).arguments(INVALID_ARGUMENTS).build());
                 return null;
             } finally {
                 if (channel.isOpen()) {

@@ -287,15 +287,15 @@ final class Reporter {
          * stall the I/O thread that NIO connections share.
          */
         private void publish(AMQP.BasicProperties properties, byte[] body) throws IOException {
-            channel.basicPublish(exchange, "", properties, body);
-            channel.basicQos(0);
+            Internals.publish(channel, exchange, properties, body);
+            Internals.setPrefetch(channel, 0);
         }
 
         private void sendBatch() throws IOException {
             byte[] batch = takeBatch();
             try {
                 if (batch != null) {
-                    publish(null, batch);
+                    publish(new AMQP.BasicProperties(), batch);
                 }
             } finally {
                 batchDone();

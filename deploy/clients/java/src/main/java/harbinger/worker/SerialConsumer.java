@@ -46,17 +46,24 @@ class SerialConsumer implements Consumer {
             return;
         }
         Delivery job = route == null ? new Delivery(envelope, properties, body) : route.fromIntake(envelope, properties, body);
-        Session.Action handler = () -> call.consumer.handleDelivery(tag, job.getEnvelope(), job.getProperties(), body);
-        if (session.isEarlier(envelope.getDeliveryTag())) {
-            handler.run();
+        long deliveryTag = envelope.getDeliveryTag();
+        if (session.isEarlier(deliveryTag)) {
+            deliver(tag, deliveryTag, job);
             return;
         }
         session.dispatch(() -> {
-            if (!call.autoAck) {
-                session.ledger.passed(envelope.getDeliveryTag(), System.nanoTime());
-            }
-            guard(session, tag, "handleDelivery", handler);
+            long shownTag = call.autoAck ? deliveryTag : session.ledger.passed(deliveryTag, System.nanoTime());
+            guard(session, tag, "handleDelivery", () -> deliver(tag, shownTag, job));
         });
+    }
+
+    final void deliver(String tag, long shownTag, Delivery job) throws IOException {
+        call.consumer.handleDelivery(tag, withTag(job.getEnvelope(), shownTag), job.getProperties(), job.getBody());
+    }
+
+    static Envelope withTag(Envelope envelope, long tag) {
+        return tag == envelope.getDeliveryTag() ? envelope
+            : new Envelope(tag, envelope.isRedeliver(), envelope.getExchange(), envelope.getRoutingKey());
     }
 
     @Override

@@ -8,6 +8,9 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.RejectedExecutionException;
 import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.Supplier;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
 
 /**
  * A channel from its opening to its end; automatic recovery starts a new session. It carries out what the ledger decides.
@@ -31,7 +34,11 @@ final class Session {
         void send(long tag, boolean multiple) throws IOException;
     }
 
+    private static final Pattern VERSION = Pattern.compile("(\\d{1,6})\\.(\\d{1,6})");
+
     final Channel bare;
+    /** Whether a consumer timeout can cancel a consumer, and not only close the channel. */
+    final boolean cancelsOnTimeout;
     final Ledger ledger;
     /** The prefetch with which automatic recovery subscribes the application's consumers. */
     final int initialPrefetch;
@@ -55,6 +62,22 @@ final class Session {
         initialPrefetch = prefetch;
         sentPrefetch = prefetch;
         tagOffset = Internals.tagOffset(bare);
+        cancelsOnTimeout = cancelsOnTimeout(bare.getConnection().getServerProperties().get("version"));
+    }
+
+    /** RabbitMQ does that from 4.3 on. */
+    static boolean cancelsOnTimeout(Object version) {
+        Matcher numbers = VERSION.matcher(String.valueOf(version));
+        if (!numbers.lookingAt()) {
+            return false;
+        }
+        int major = Integer.parseInt(numbers.group(1));
+        return major > 4 || major == 4 && Integer.parseInt(numbers.group(2)) >= 3;
+    }
+
+    /** RabbitMQ keeps a consumer that has timed out, but basicCancel() sends nothing for a tag that the client forgot. */
+    void cancelForgotten(String tag) throws IOException {
+        Internals.send(bare, new AMQP.Basic.Cancel.Builder().consumerTag(tag).nowait(true).build());
     }
 
     /** Whether a delivery came before the recovery that began this session. */
@@ -66,7 +89,7 @@ final class Session {
     void usePrefetch(int count) throws IOException {
         if (sentPrefetch != count) {
             long sentAt = System.nanoTime();
-            bare.basicQos(count);
+            Internals.setPrefetch(bare, count);
             noteCall(sentAt);
             sentPrefetch = count;
         }
@@ -85,7 +108,7 @@ final class Session {
     void timeCalls() throws IOException {
         for (int i = 0; i < 3; i++) {
             long sentAt = System.nanoTime();
-            bare.basicQos(sentPrefetch);
+            Internals.setPrefetch(bare, sentPrefetch);
             noteCall(sentAt);
         }
     }
@@ -243,9 +266,18 @@ final class Session {
 
     /** Requeues the jobs that a cancelled consumer will not get. */
     void requeueExcess(Ledger.Account account) {
+        requeue(() -> ledger.takeExcess(account));
+    }
+
+    /** RabbitMQ ignores this for a job that a timeout has already requeued. */
+    void requeueParked(Ledger.Account account) {
+        requeue(() -> ledger.takeParked(account));
+    }
+
+    private void requeue(Supplier<List<Long>> tags) {
         settling.lock();
         try {
-            for (long tag : ledger.takeExcess(account)) {
+            for (long tag : tags.get()) {
                 bare.basicReject(tag, true);
             }
         } catch (IOException | ShutdownSignalException ignored) {
@@ -290,7 +322,7 @@ final class Session {
     }
 
     /** A handler must not run inside the application's call of basicAck(). */
-    private void releaseLater() {
+    void releaseLater() {
         if (callbacks.isLocked() || !ledger.hasNext()) {
             return;
         }

@@ -11,6 +11,7 @@ import java.util.UUID;
  * recovering it while the work queue is missing would close the application's channel.
  */
 final class Twin extends DefaultConsumer implements Ledger.Observer {
+    static final String TAG_PREFIX = "harbinger.";
     /**
      * A quorum queue cancels its consumers before its deletion is complete. Until then it passes a probe, but a real consumer
      * would close the connection. So after such a cancel, this many successful probes are ignored, unless one fails first.
@@ -24,6 +25,9 @@ final class Twin extends DefaultConsumer implements Ledger.Observer {
     private final Pace pace = new Pace();
     private volatile boolean cancelled;
     private volatile int doubts;
+    private volatile boolean timedOut;
+    /** The tag that RabbitMQ cancelled last, or null. */
+    private volatile String lostTag;
     /** Null unless it is subscribed. Guarded by the session's control lock. */
     private String subscribedTag;
     private int subscribedPrefetch;
@@ -44,18 +48,44 @@ final class Twin extends DefaultConsumer implements Ledger.Observer {
         return !cancelled && session.bare.isOpen();
     }
 
+    boolean hasTimedOut() {
+        return timedOut;
+    }
+
+    boolean hasLost(String tag) {
+        return tag.equals(lostTag);
+    }
+
     /** Returns false if the twin needs another probe. */
     boolean probeSucceeded() {
         if (doubts > 0) {
             doubts--;
             return false;
         }
-        subscribe();
+        session.requeueParked(account);
+        if (session.ledger.takeOverdue(account)) {
+            timeOut();
+        } else {
+            subscribe();
+        }
         return true;
     }
 
     void probeFailed() {
         doubts = 0;
+        session.ledger.ruleOutTimeout(account);
+        session.releaseLater();
+    }
+
+    /** The work queue was there all along, so an overdue job made RabbitMQ cancel the twin. */
+    private void timeOut() {
+        session.quietly(() -> {
+            if (isWanted()) {
+                timedOut = true;
+                cancel();
+                owner.cancelForTimeout(session);
+            }
+        });
     }
 
     @Override
@@ -92,6 +122,9 @@ final class Twin extends DefaultConsumer implements Ledger.Observer {
             if (oldTag == null && owner.state.connection.settings.autoPrefetch) {
                 session.timeCalls();
             }
+            if (session.cancelsOnTimeout) {
+                Strays.catchOn(session, owner.state);
+            }
             session.usePrefetch(prefetch);
             subscribedPrefetch = prefetch;
             if (oldTag == null) {
@@ -108,7 +141,7 @@ final class Twin extends DefaultConsumer implements Ledger.Observer {
 
     private void consume() {
         try {
-            setTag(session.bare.basicConsume(route.work, false, "harbinger." + UUID.randomUUID(), false, false,
+            setTag(session.bare.basicConsume(route.work, false, TAG_PREFIX + UUID.randomUUID(), false, false,
                 owner.call.arguments, this));
         } catch (IOException error) {
             if (session.bare.getConnection().isOpen()) {
@@ -136,14 +169,21 @@ final class Twin extends DefaultConsumer implements Ledger.Observer {
 
     @Override
     public void handleDelivery(String tag, Envelope envelope, AMQP.BasicProperties properties, byte[] body) {
-        owner.receive(this, Route.id(properties), route.fromWorkQueue(envelope, properties, body));
+        owner.receive(this, true, Route.id(properties), route.fromWorkQueue(envelope, properties, body));
     }
 
-    /** The work queue was deleted, or its node is down. The application is not told. */
+    /** The work queue was deleted, its node is down, or a job is overdue. The next probes tell which. */
     @Override
     public void handleCancel(String tag) {
-        session.quietly(() -> setTag(tag.equals(subscribedTag) ? null : subscribedTag));
+        lostTag = tag;
         doubts = DOUBTED_PROBES;
+        if (session.cancelsOnTimeout) {
+            session.ledger.suspectTimeout(account);
+        }
+        session.quietly(() -> {
+            setTag(tag.equals(subscribedTag) ? null : subscribedTag);
+            session.cancelForgotten(tag);
+        });
         owner.state.connection.subscribeLater(this);
     }
 }

@@ -1,6 +1,7 @@
 package harbinger.worker;
 
 import com.rabbitmq.client.Channel;
+import com.rabbitmq.client.Consumer;
 import com.rabbitmq.client.GetResponse;
 import java.io.IOException;
 import java.lang.reflect.Method;
@@ -36,6 +37,8 @@ final class WrappedChannel extends Wrapper<Channel> {
                 return state.session().rollback();
             case "basicPublish":
                 return state.session().publish(() -> forward(method, args));
+            case "getDefaultConsumer":
+                return Strays.applicationsDefault(target);
             case "getConnection":
                 return state.connection.proxy();
             case "close":
@@ -45,6 +48,7 @@ final class WrappedChannel extends Wrapper<Channel> {
             case "basicCancel":
             case "basicQos":
             case "basicRecover":
+            case "setDefaultConsumer":
             case "txSelect":
                 return control(method, args);
             default:
@@ -74,6 +78,9 @@ final class WrappedChannel extends Wrapper<Channel> {
                 case "basicRecover":
                     session.recoverRequested();
                     return forward(method, args);
+                case "setDefaultConsumer":
+                    Strays.setApplicationsDefault(target, (Consumer) args[0]);
+                    return null;
                 case "txSelect":
                     session.ledger.beginTransactions();
                     return forward(method, args);
@@ -88,9 +95,11 @@ final class WrappedChannel extends Wrapper<Channel> {
     private GetResponse get(String queue, boolean autoAck) throws IOException {
         Session session = state.session();
         GetResponse response = target.basicGet(queue, autoAck);
-        if (response != null && !autoAck) {
-            session.ledger.fetched(response.getEnvelope().getDeliveryTag(), System.nanoTime());
+        if (response == null || autoAck) {
+            return response;
         }
-        return response;
+        long shownTag = session.ledger.fetched(response.getEnvelope().getDeliveryTag(), System.nanoTime());
+        return new GetResponse(SerialConsumer.withTag(response.getEnvelope(), shownTag), response.getProps(), response.getBody(),
+            response.getMessageCount());
     }
 }
