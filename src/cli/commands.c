@@ -78,7 +78,8 @@ const struct command commands[] = {
      "write a first configuration for your RabbitMQ, in shadow mode",
      "With --management the file lists the queues that exist, and with --queue those that you "
      "name.\n"
-     "The sidecar, --backend sidecar, needs one of the two. Without them, the proxy covers every\n"
+     "The sidecar, --backend sidecar, also tries the API at its usual port. Without either, the "
+     "proxy covers every\n"
      "queue that a worker consumes through it. Nothing changes at RabbitMQ, and no file is "
      "replaced\n"
      "without --force. A password in the URI goes into a second file, FILE.password without the\n"

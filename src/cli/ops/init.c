@@ -44,6 +44,7 @@ struct init {
     struct buf password_path; /* empty unless this command writes that file */
     struct buf text;
     struct found_queues found;
+    bool guesses_api;
 };
 
 /* ---- the connection's options ---- */
@@ -150,6 +151,24 @@ static int load_options(const struct args *w, struct conf *out)
     for (size_t i = 0; i < errors.n && i < CONF_MAX_ERRORS; i++)
         print_error(errors.line[i]);
     return r == 0 ? CLI_OK : errors.n > 0 ? CLI_USAGE : cli_no_memory();
+}
+
+/* Behind another port, the usual one of the API may belong to another RabbitMQ. The login keeps its TLS. */
+static int guess_api(struct init *in)
+{
+    const struct uri *u = &in->login;
+    bool is_ipv6 = strchr(u->host, ':') != NULL;
+    char *uri;
+    if (in->conf.backend != CONF_BACKEND_SIDECAR || in->conf.management.uri[0] != '\0' ||
+        u->mechanism != URI_PLAIN || u->port != (u->tls ? 5671 : 5672))
+        return CLI_OK;
+    if (asprintf(&uri, "%s://%s%s%s:%d", u->tls ? "https" : "http", is_ipv6 ? "[" : "", u->host,
+                 is_ipv6 ? "]" : "", u->tls ? 15671 : 15672) < 0)
+        return cli_no_memory();
+    free(in->conf.management.uri);
+    in->conf.management.uri = uri;
+    in->guesses_api = true;
+    return CLI_OK;
 }
 
 /* ---- files ---- */
@@ -288,6 +307,9 @@ static int print_summary(const struct init *in, const struct init_plan *plan)
 {
     struct buf steps = {0};
     size_t n = found_queues_listed(&in->found);
+    if (init_findings(plan, &steps) == 0)
+        printf("%s\n", steps.p);
+    buf_reset(&steps);
     if (n == 0 || n > CONF_MAX_QUEUES)
         printf("Wrote %s. It covers every queue that a worker consumes through the proxy.\n",
                in->path);
@@ -309,6 +331,7 @@ static int publish(struct init *in, const struct init_request *request)
     struct init_plan plan = {.request = request,
                              .found = &in->found,
                              .path = in->path != NULL ? in->path : USUAL_OUT,
+                             .is_printed = in->path == NULL,
                              .password_file = given[0] != '\0' ? given : in->password_path.p,
                              .needs_password = has_secret(in) && in->password_path.n == 0};
     int code = init_configuration(&plan, &in->text) == 0 ? verify(&in->text) : cli_no_memory();
@@ -353,6 +376,7 @@ static int survey_and_write(struct init *in)
                                    .vhost = args_text(w, "vhost", NULL),
                                    .names = w->repeated,
                                    .n_names = w->n_repeated,
+                                   .guesses_api = in->guesses_api,
                                    .old = in->old.name != NULL ? &in->old : NULL};
     struct err e = {0};
     if (request.vhost != NULL && conf_set_vhost(&in->conf, request.vhost) < 0)
@@ -396,13 +420,15 @@ int cli_init(struct args *w)
     int code = check_words(w);
     if (code == CLI_OK)
         code = load_options(w, &in.conf);
+    if (code == CLI_OK)
+        code = uri_parse(in.conf.amqp.uri.v[0], &in.login, &e) == 0 ? check_passwords(&in)
+                                                                    : cli_failed(&e);
+    if (code == CLI_OK)
+        code = guess_api(&in);
     if (code == CLI_OK && in.conf.backend == CONF_BACKEND_SIDECAR && w->n_repeated == 0 &&
         in.conf.management.uri[0] == '\0')
         code = args_usage(
             w, "--backend sidecar: name your queues with --queue, or let --management find them");
-    if (code == CLI_OK)
-        code = uri_parse(in.conf.amqp.uri.v[0], &in.login, &e) == 0 ? check_passwords(&in)
-                                                                    : cli_failed(&e);
     if (code == CLI_OK)
         code = name_password_file(&in);
     if (code == CLI_OK)

@@ -1,5 +1,5 @@
 /* What the files of `harbinger init` share: init_survey.c asks RabbitMQ, init_text.c writes the
- * file, and init_steps.c says what to do next. */
+ * file, init_findings.c shows what was seen, and init_steps.c says what to do next. */
 #ifndef HARBINGER_CLI_OPS_INIT_H
 #define HARBINGER_CLI_OPS_INIT_H
 
@@ -13,7 +13,11 @@ struct found_queue {
     const char *left_out; /* why it gets no entry, as a static text; NULL if it gets one */
     size_t position;      /* in `v` before it was sorted */
     bool is_quorum;       /* as far as is known */
-    char note[80];        /* what was seen of it; may be empty */
+    bool is_missing;
+    const char *type;  /* a static text; NULL if it is not known */
+    int64_t consumers; /* negative if it is not known */
+    char rules[96];    /* those that matter to Harbinger, in words */
+    char note[80];     /* what was seen of it; may be empty */
 };
 
 /* A zeroed struct is empty. */
@@ -23,6 +27,8 @@ struct found_queues {
     size_t n_reserved;     /* reply and control queues and Harbinger's own, which are not in `v` */
     size_t n_celery_signs; /* Celery's default queue, control queues and control exchange */
     struct server_version version;
+    bool has_api;           /* the management API has answered */
+    bool lacks_permissions; /* the sidecar's user, in the vhost of amqp.uri */
 };
 
 struct init_request {
@@ -31,6 +37,8 @@ struct init_request {
     const char *vhost;  /* NULL: every vhost, or that of amqp.uri if there are `names` */
     char *const *names; /* of the queues to list; none: all that the management API shows */
     size_t n_names;
+    bool
+        guesses_api; /* nobody has asked for management.uri, so the survey empties it if it fails */
     const struct conf *old; /* the file that --force replaces, or NULL */
 };
 
@@ -52,12 +60,14 @@ struct init_plan {
     const struct init_request *request;
     const struct found_queues *found;
     const char *path;          /* of the configuration, for the commands in the next steps */
+    bool is_printed;           /* the configuration goes to standard output */
     const char *password_file; /* NULL: there is none */
     bool needs_password;       /* the login has a password, which is stored nowhere */
 };
 
 /* Each appends its text, and returns 0 or ERR_NOMEM. Every line of the steps begins with `prefix`. */
 int init_configuration(const struct init_plan *plan, struct buf *out) MUST_CHECK;
+int init_findings(const struct init_plan *plan, struct buf *out) MUST_CHECK;
 int init_next_steps(const struct init_plan *plan, const char *prefix, struct buf *out) MUST_CHECK;
 
 #endif

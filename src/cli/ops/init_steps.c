@@ -1,4 +1,4 @@
-/* The next steps that `harbinger init` prints, and repeats at the top of its file. */
+/* The next steps that `harbinger init` prints. */
 #include "cli/ops/init.h"
 
 #include "cli/ops/init_writer.h"
@@ -9,26 +9,12 @@
 #include <stdio.h>
 #include <string.h>
 
-static void put_shell_word(struct init_writer *w, const char *word)
-{
-    static const char plain[] =
-        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-./,=";
-    const char *quote = word[strspn(word, plain)] != '\0' ? "'" : "";
-    init_put(w, "%s", quote);
-    for (; *word != '\0'; word++)
-        if (*word == '\'')
-            init_put(w, "'\\''");
-        else
-            init_put(w, "%c", *word);
-    init_put(w, "%s", quote);
-}
-
 /* Writes `text`, which ends with a command, and the option that makes the command read the new file. */
 static void put_command(struct init_writer *w, const struct init_plan *plan, const char *prefix,
                         const char *text)
 {
     init_put(w, "%s  %s -c ", prefix, text);
-    put_shell_word(w, plan->path);
+    init_put_shell_word(w, plan->path);
     init_put(w, "\n");
 }
 
@@ -172,10 +158,10 @@ static void put_export(struct init_writer *w, const struct init_plan *plan, cons
     if (w->result == 0 && list.p != NULL) {
         struct worker_names names = worker_names_of(w, plan, first);
         init_put(w, "%s       export " WORKER_QUEUES_VARIABLE "=", prefix);
-        put_shell_word(w, list.p);
+        init_put_shell_word(w, list.p);
         if (strcmp(names.reports, plan->request->conf->reports.exchange) != 0) {
             init_put(w, " HARBINGER_WORKER_REPORTS=");
-            put_shell_word(w, names.reports);
+            init_put_shell_word(w, names.reports);
         }
         if (has_other_vhost(plan, first->vhost)) {
             init_put(w, " # in vhost ");
@@ -209,46 +195,25 @@ static void put_packages(struct init_writer *w, const char *prefix)
 {
     static const char *const lines[] = {
         "3. Add a package to your workers. scripts/package builds them (see docs/workers.md).",
-        "     Celery, pika, aio-pika: pip install the wheel, and run: harbinger-worker COMMAND...",
-        "     amqplib: npm install the tarball, and run: node --import harbinger-worker/register",
+        "     Celery, pika, aio-pika: pip install the wheel",
+        "     amqplib: npm install the tarball, and run: node --require harbinger-worker/register",
         "     Java: add the jar, and use new harbinger.worker.HarbingerConnectionFactory()",
-        "   Producers stay as they are. Restart the workers with this in their environment:",
+        "   Restart the workers with this in their environment:",
     };
     for (size_t i = 0; i < ARRAY_SIZE(lines); i++)
         init_put(w, "%s  %s\n", prefix, lines[i]);
 }
 
-static void put_scaling(struct init_writer *w, const char *prefix, const char *work)
-{
-    init_put(w,
-             "%s     While workers run, jobs wait in the work queue, so an autoscaler or alert "
-             "must count\n"
-             "%s     both queues. For KEDA, copy your trigger for each work queue "
-             "(docs/reference/kubernetes.md):\n"
-             "%s       - type: rabbitmq\n"
-             "%s         metadata: {queueName: ",
-             prefix, prefix, prefix, prefix);
-    init_put_name(w, work);
-    init_put(w, ", mode: QueueLength, value: \"20\", hostFromEnv: AMQP_URL}\n");
-}
-
 static void put_sidecar_steps(struct init_writer *w, const struct init_plan *plan,
                               const char *prefix)
 {
-    const struct found_queue *first = next_queue(plan, &(size_t){0});
-    if (first == NULL)
-        return;
-    struct worker_names names = worker_names_of(w, plan, first);
     put_packages(w, prefix);
     put_variables(w, plan, prefix);
     put_celery_calls(w, plan, prefix);
-    init_put(w, "%s     The workers' user must be able to read the work queue and write to ",
-             prefix);
-    init_put_escaped(w, names.reports, strlen(names.reports), true);
-    init_put(w, ".\n");
-    put_scaling(w, prefix, names.work);
-    init_put(w, "%s     For Celery, the package also turns on the task events, as -E does.\n",
-             prefix);
+    init_put(w,
+             "%s     The backlog then waits in the work queue. An autoscaler, an alert or a "
+             "producer\n%s     that reads your queue's length must count both queues.\n",
+             prefix, prefix);
 }
 
 static void put_quorum_choices(struct init_writer *w, const struct init_plan *plan,
@@ -284,7 +249,7 @@ int init_next_steps(const struct init_plan *plan, const char *prefix, struct buf
         put_sidecar_steps(&w, plan, prefix);
     else
         put_proxy_steps(&w, plan, prefix);
-    if (plan->found->n_celery_signs > 0)
+    if (plan->found->n_celery_signs > 0 && plan->request->conf->backend == CONF_BACKEND_PROXY)
         init_put(&w,
                  "%s     Celery uses this RabbitMQ. Instead of -E, you can uncomment "
                  "celery.enable_events in the file.\n",

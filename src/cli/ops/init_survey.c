@@ -8,6 +8,7 @@
 #include "config/kept.h"
 #include "config/step_aside.h"
 #include "cli/ops/ask.h"
+#include "io/amqp/probe.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -58,7 +59,8 @@ static int compare_queues(const void *x, const void *y)
 static struct found_queue *add(struct found_queues *found, const char *vhost, const char *name)
 {
     struct found_queue *q = &found->v[found->n];
-    *q = (struct found_queue){.vhost = strdup(vhost), .name = strdup(name), .position = found->n++};
+    *q = (struct found_queue){
+        .vhost = strdup(vhost), .name = strdup(name), .position = found->n++, .consumers = -1};
     found->n_celery_signs += strcmp(name, RABBIT_CELERY_QUEUE) == 0;
     if (conf_name_problem(vhost) != NULL || conf_name_problem(name) != NULL)
         q->left_out = "the file cannot hold its name; a match entry can cover it";
@@ -109,8 +111,28 @@ static json_t *ask_for_queues(struct rabbit *r, struct err *e)
 static void note_counts(struct found_queue *q, const char *type, int64_t consumers,
                         int64_t messages)
 {
+    q->consumers = consumers;
     snprintf(q->note, sizeof q->note, "%s%" PRId64 " consumer%s, %" PRId64 " message%s", type,
              consumers, consumers == 1 ? "" : "s", messages, messages == 1 ? "" : "s");
+}
+
+static void note_facts(struct found_queue *q, const struct queue_facts *f)
+{
+    const struct {
+        bool applies;
+        const char *words;
+    } rules[] = {
+        {f->has_dead_letters, f->dead_letters_by_policy ? "dead letters (policy)" : "dead letters"},
+        {f->message_ttl_ms.is_set, "TTL"},
+        {f->max_length.is_set || f->max_length_bytes.is_set, "length limit"},
+        {f->has_delivery_limit, "delivery limit"},
+        {f->max_priority > 0, "priorities"}};
+    q->is_quorum = f->type == TOPOLOGY_QUORUM;
+    q->type = q->is_quorum ? "quorum" : f->type == TOPOLOGY_CLASSIC ? "classic" : NULL;
+    for (size_t i = 0, n = 0; i < ARRAY_SIZE(rules); i++)
+        if (rules[i].applies)
+            n += (size_t)snprintf(q->rules + n, sizeof q->rules - n, "%s%s", n > 0 ? ", " : "",
+                                  rules[i].words);
 }
 
 /* The counts are missing until the API has collected its statistics. */
@@ -122,7 +144,7 @@ static void describe(struct found_queue *q, const json_t *answer, struct server_
         return;
     struct queue_facts facts = settings_facts(&settings);
     settings_fini(&settings);
-    q->is_quorum = facts.type == TOPOLOGY_QUORUM;
+    note_facts(q, &facts);
     if (q->left_out == NULL)
         q->left_out = queue_unkept_rule(&facts, version);
     if (json_is_integer(consumers))
@@ -172,11 +194,13 @@ static void look_up(struct rabbit *r, const json_t *answers, struct found_queue 
     if (!rabbit_call(r, AMQP_QUEUE_DECLARE_METHOD, &declare, on_declared, q)) {
         if (r->refused_with == AMQP_RESOURCE_LOCKED)
             q->left_out = "it is exclusive to one connection";
+        q->is_missing = r->refused_with == AMQP_NOT_FOUND;
         snprintf(q->note, sizeof q->note, "%s",
-                 r->refused_with == AMQP_NOT_FOUND ? "does not exist yet; check the name" : "");
+                 q->is_missing ? "does not exist yet; check the name" : "");
     } else if (answers == NULL && r->conf->backend == CONF_BACKEND_SIDECAR) {
         struct queue_facts facts = {0};
-        q->is_quorum = ask_facts(r, q->name, &facts) && facts.type == TOPOLOGY_QUORUM;
+        if (ask_facts(r, q->name, &facts))
+            note_facts(q, &facts);
     }
     for (size_t i = 0; i < json_array_size(answers); i++) {
         const json_t *answer = json_array_get(answers, i);
@@ -203,14 +227,49 @@ static int take_named(const struct init_request *request, struct rabbit *r, cons
     return 0;
 }
 
+/* ---- permissions ---- */
+
+static void on_probed(void *ctx)
+{
+    *(bool *)ctx = true;
+}
+
+static bool is_denied(struct rabbit *r, enum probe_kind kind, const char *name)
+{
+    struct probe p = {.kind = kind};
+    struct probe_call *call = NULL;
+    bool done = false;
+    (void)snprintf(p.name, sizeof p.name, "%s", name);
+    bool has_answer = probe_send(r->link, &p, name, on_probed, &done, &call) == 0 &&
+                      rabbit_run(r, &done, ASK_PATIENCE);
+    probe_call_free(call);
+    return has_answer && p.result == PROBE_DENIED;
+}
+
+/* `harbinger check` tries every permission. These are the ones that a user usually lacks. */
+static bool lacks_permissions(struct rabbit *r, const struct found_queues *found)
+{
+    for (const struct found_queue *q = found->v; q < found->v + found->n; q++)
+        if (q->left_out == NULL && strcmp(q->vhost, r->conf->vhost) == 0 &&
+            (is_denied(r, PROBE_READ_QUEUE, q->name) ||
+             is_denied(r, PROBE_WRITE_EXCHANGE, q->name)))
+            return true;
+    return is_denied(r, PROBE_READ_QUEUE, r->conf->work.queue) ||
+           is_denied(r, PROBE_WRITE_EXCHANGE, r->conf->reports.exchange);
+}
+
 /* ---- the survey ---- */
 
 static int find(const struct init_request *request, struct rabbit *r, struct found_queues *found,
                 struct err *e)
 {
     json_t *answers = NULL;
-    if (request->conf->management.uri[0] != '\0' && (answers = ask_for_queues(r, e)) == NULL)
-        return e->code;
+    if (request->conf->management.uri[0] != '\0' && (answers = ask_for_queues(r, e)) == NULL) {
+        if (!request->guesses_api)
+            return e->code;
+        request->conf->management.uri[0] = '\0';
+    }
+    found->has_api = answers != NULL;
     found->v = calloc(json_array_size(answers) + request->n_names + 1, sizeof *found->v);
     found->version = link_server_version(r->link);
     int code = ERR_NOMEM;
@@ -222,6 +281,8 @@ static int find(const struct init_request *request, struct rabbit *r, struct fou
     if (code < 0)
         return err_plain(e, code);
     found->n_celery_signs += rabbit_has_celery_control(r);
+    if (request->conf->backend == CONF_BACKEND_SIDECAR)
+        found->lacks_permissions = lacks_permissions(r, found);
     qsort(found->v, found->n, sizeof *found->v, compare_queues);
     return 0;
 }

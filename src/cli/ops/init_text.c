@@ -6,6 +6,7 @@
 #include "config/kept.h"
 #include "config/queues.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -205,13 +206,27 @@ static void recommend(struct init_writer *w, const struct init_request *request,
     kept_fini(&top);
 }
 
-static void put_top_options(struct init_writer *w, const struct init_request *request,
-                            bool has_list)
+/* A file in /etc is for the service, which has a folder for the snapshot. Without one, a restart would forget the estimates. */
+static void place_snapshot(const struct init_plan *plan, struct kept *k)
 {
+    struct buf path = {0};
+    if (plan->request->conf->backend == CONF_BACKEND_SIDECAR && plan->request->old == NULL &&
+        !plan->is_printed && init_absolute_path(plan->path, &path) == 0 &&
+        strncmp(path.p, "/etc/", 5) != 0 &&
+        asprintf(&k->value[KEPT_SNAPSHOT], "%.*s/harbinger.snapshot",
+                 (int)(strrchr(path.p, '/') - path.p), path.p) < 0)
+        k->value[KEPT_SNAPSHOT] = NULL;
+    buf_fini(&path);
+}
+
+static void put_top_options(struct init_writer *w, const struct init_plan *plan, bool has_list)
+{
+    const struct init_request *request = plan->request;
     struct kept k = {0};
     init_writer_check(w, kept_at_top(request->old, has_list, &k));
     if (!had_sidecar(request->old))
         recommend(w, request, &k);
+    place_snapshot(plan, &k);
     if (!kept_is_empty(&k))
         init_put(w, "\n");
     put_options(w, &k, "");
@@ -346,9 +361,11 @@ int init_configuration(const struct init_plan *plan, struct buf *out)
     const struct conf *c = plan->request->conf;
     const struct found_queue *sole = init_sole_intake(plan->request, plan->found);
     struct init_writer w = {.out = out};
-    init_put(&w, "# Written by harbinger init. harbinger.yaml(5) describes all options.\n#\n");
-    if (w.result == 0)
-        w.result = init_next_steps(plan, "# ", out);
+    init_put(&w, "# Written by harbinger init. harbinger.yaml(5) describes all options.\n");
+    if (plan->is_printed) {
+        init_put(&w, "#\n");
+        init_writer_check(&w, init_next_steps(plan, "# ", out));
+    }
     init_put(&w, "%s", c->backend == CONF_BACKEND_SIDECAR ? sidecar : proxy);
     put_amqp(&w, plan);
     put_management(&w, c);
@@ -356,9 +373,9 @@ int init_configuration(const struct init_plan *plan, struct buf *out)
         put_http(&w, c);
     else
         put_proxy_listeners(&w, c);
-    if (plan->found->n_celery_signs > 0)
+    if (plan->found->n_celery_signs > 0 && c->backend == CONF_BACKEND_PROXY)
         put_celery(&w);
-    put_top_options(&w, plan->request, sole == NULL);
+    put_top_options(&w, plan, sole == NULL);
     if (sole != NULL)
         put_intake(&w, sole);
     else

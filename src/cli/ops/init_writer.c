@@ -46,3 +46,17 @@ void init_put_name(struct init_writer *w, const char *name)
 {
     init_put_quoted(w, name, conf_name_problem(name) != NULL);
 }
+
+void init_put_shell_word(struct init_writer *w, const char *word)
+{
+    static const char plain[] =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-./,=";
+    const char *quote = word[strspn(word, plain)] != '\0' ? "'" : "";
+    init_put(w, "%s", quote);
+    for (; *word != '\0'; word++)
+        if (*word == '\'')
+            init_put(w, "'\\''");
+        else
+            init_put(w, "%c", *word);
+    init_put(w, "%s", quote);
+}

@@ -27,4 +27,6 @@ void init_put_quoted(struct init_writer *w, const char *text, bool ascii);
 /* Quotes the name of a queue or vhost. YAML, Python and JavaScript read the result alike. */
 void init_put_name(struct init_writer *w, const char *name);
 
+void init_put_shell_word(struct init_writer *w, const char *word);
+
 #endif

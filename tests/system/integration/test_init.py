@@ -4,11 +4,15 @@ import contextlib
 import json
 import os
 import pathlib
+import random
 import re
+import select
 import shlex
 import socket
+import socketserver
 import subprocess
 import tempfile
+import threading
 import urllib.parse
 
 from vhost import QUORUM, Daemon, Vhost, harness
@@ -169,7 +173,60 @@ def the_steps_for_the_sidecar_work_with_one_queue():
         text = (folder / "my file.yaml").read_text()
         assert "\nmode: shadow\n" in text and "  wait_for_workers: true\n" in text and "proxy" not in text, text
         equal(_follow_steps(v, folder, said, 1), {"jobs": "harbinger.work.jobs"})
-        assert "both queues" in said and 'queueName: "harbinger.work.jobs"' in said, said
+        assert "both queues" in said and f'path: "{folder}/harbinger.snapshot"' in text, said + text
+
+
+def the_table_shows_what_exists_and_names_what_does_not():
+    with Vhost() as v, _folder() as folder:
+        v.channel.basic_consume(v.declare("jobs", {"x-message-ttl": 60000, "x-dead-letter-exchange": "dead"}), print)
+        said = _init(folder, "--backend=sidecar", f"--uri={v.uri()}", "--queue=jobs", "--queue=jbos")
+        assert re.search(r"^jbos +does not exist yet.*\njobs +classic +1 +dead letters, TTL$", said, re.M), said
+        assert "without its management API" in said and "set_permissions" not in said, said
+
+
+def the_printed_command_grants_what_the_user_lacks():
+    with Vhost() as v, _folder() as folder, contextlib.ExitStack() as stack:
+        harness.ctl("add_user", v.name, "secret")
+        stack.callback(harness.ctl, "delete_user", v.name)
+        harness.ctl("set_permissions", "-p", v.name, v.name, "^$", "^$", "^$")
+        uri = v.uri().replace("guest:guest", f"{v.name}:secret")
+        words = ["--backend=sidecar", f"--uri={uri}", "--force", *("--queue=" + v.declare(name) for name in ("a.b", "it's (1)"))]
+        grant, workers = re.findall(r"^  rabbitmqctl (.*)", _init(folder, *words), re.M)
+        harness.ctl(*shlex.split(grant))
+        equal(re.findall(r"^  rabbitmqctl (.*)", _init(folder, *words), re.M), [workers], "the commands after the first")
+        done = subprocess.run([str(CLI), "check", "-c", "harbinger.yaml"], cwd=folder, text=True, capture_output=True, check=False)
+        assert done.returncode in (0, 3) and "permission" not in done.stdout, done
+
+
+@contextlib.contextmanager
+def _relay(host, port, to_port):
+    class Relay(socketserver.BaseRequestHandler):
+        def handle(self):
+            with socket.create_connection(("127.0.0.1", to_port)) as other, contextlib.suppress(OSError):
+                while data := (ready := select.select([self.request, other], [], [])[0][0]).recv(65536):
+                    (other if ready is self.request else self.request).sendall(data)
+    socketserver.TCPServer.allow_reuse_address = True
+    try:
+        server = socketserver.ThreadingTCPServer((host, port), Relay)
+    except OSError as error:
+        raise harness.Skip(f"another program has the port {port}") from error
+    with server:
+        server.daemon_threads = True
+        threading.Thread(target=server.serve_forever, args=(0.05,)).start()
+        try:
+            yield
+        finally:
+            server.shutdown()
+
+
+def the_api_is_found_beside_the_usual_port():
+    host = f"127.{random.randrange(1, 255)}.{random.randrange(255)}.{random.randrange(1, 255)}"
+    with Vhost() as v, _folder() as folder, _relay(host, 5672, harness.amqp_port()):
+        uri = v.uri().replace(f"127.0.0.1:{harness.amqp_port()}", host)
+        for to_port, is_found in (int(harness.fact("http")), True), (harness.amqp_port(), False):
+            with _relay(host, 15672, to_port):
+                text = _init(folder, "--backend=sidecar", f"--uri={uri}", f"--queue={v.declare('jobs')}", "--out=-")
+            equal(f'\nmanagement:\n  uri: "http://{host}:15672"' in text, is_found, text)
 
 
 def the_sidecar_names_the_choices_for_a_quorum_queue():
@@ -240,7 +297,7 @@ def init_and_check_propose_events_when_they_see_celery():
         equal(propose(*queues), (True, once), "with its control exchange")
         path.write_text(path.read_text().replace("# celery:\n#   enable_events", "celery:\n  enable_events"))
         equal((len(_entries(path)), warnings()), (2, []), "with the option")
-        equal(propose("--backend=sidecar", queues[0]), (True, once), "for the sidecar")
+        equal(propose("--backend=sidecar", queues[0]), (False, once), "for the sidecar, whose package turns them on")
         v.channel.basic_consume(v.declare("harbinger.work.orders"), print)
         equal(warnings(), [], "with a worker of the work queue")
 
@@ -320,7 +377,7 @@ def force_keeps_the_names_of_a_list():
                 ("work: {wait_for_workers: false}\nqueues: [{name: b}]", "harbinger.work.a",
                  "work: wait_for_workers: false queues: - name: a work: routing_key: original"),
                 ("typo: 1\nqueues: [{}, {name: a, work: {queue: w}}]", "w", "queues: - name: a work: queue: w"),
-                ("typo: [", "harbinger.work.a", f"{new} queues: - name: a"),
+                ("typo: [", "harbinger.work.a", f"{new} snapshot: path: {folder}/harbinger.snapshot queues: - name: a"),
                 (proxy, "harbinger.work.a", f"{new} queues: - name: a parked: queue: p.a")):
             (folder / "harbinger.yaml").write_text(f"amqp: {{uri: '{v.uri()}'}}\n{old}\n")
             said, text = _force(v, folder, "a")

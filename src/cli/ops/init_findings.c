@@ -1,0 +1,118 @@
+/* What `harbinger init` has seen: a table of the queues, and what the operator must do about them. */
+#include "cli/ops/init.h"
+
+#include "base/num.h"
+#include "cli/ops/init_writer.h"
+#include "config/queues.h"
+#include "io/amqp/uri.h"
+
+#include <string.h>
+
+enum { MOST_ROWS = 20, WIDEST_NAME = 40 };
+
+static bool is_listed(const struct found_queue *q)
+{
+    return q->left_out == NULL;
+}
+
+static void put_row(struct init_writer *w, const struct found_queue *q, size_t width)
+{
+    size_t before = w->out->n;
+    init_put_escaped(w, q->name, strlen(q->name), conf_name_problem(q->name) != NULL);
+    init_put(w, "%*s", (int)without(width, w->out->n - before), "");
+    if (q->is_missing) {
+        init_put(w, "  does not exist yet; check the name\n");
+        return;
+    }
+    init_put(w, "  %-7s  ", q->type != NULL ? q->type : "?");
+    if (q->consumers >= 0)
+        init_put(w, "%7lld", (long long)q->consumers);
+    else
+        init_put(w, "%7s", "?");
+    init_put(w, "%s", q->rules[0] != '\0' ? "  " : "");
+    init_put(w, "%s\n", q->rules);
+}
+
+static void put_table(struct init_writer *w, const struct found_queues *found)
+{
+    size_t width = strlen("queue"), n = 0, n_left = 0;
+    for (const struct found_queue *q = found->v; q < found->v + found->n; q++)
+        width = is_listed(q) ? maximum(width, minimum(strlen(q->name), WIDEST_NAME)) : width;
+    for (const struct found_queue *q = found->v; q < found->v + found->n; q++) {
+        if (!is_listed(q))
+            continue;
+        if (n++ == 0)
+            init_put(w, "\n%-*s  type     workers  rules\n", (int)width, "queue");
+        if (n <= MOST_ROWS || q->is_missing)
+            put_row(w, q, width);
+        else
+            n_left++;
+    }
+    if (n_left > 0)
+        init_put(w, "and %zu more\n", n_left);
+}
+
+/* The names stand in a regular expression, between the shell's single quotes. */
+static void put_pattern(struct init_writer *w, const struct init_plan *plan, const char *further)
+{
+    const struct found_queues *found = plan->found;
+    init_put(w, " '^(harbinger\\.");
+    for (const struct found_queue *q = found->v; q < found->v + found->n; q++) {
+        if (!is_listed(q) || strcmp(q->vhost, plan->request->conf->vhost) != 0)
+            continue;
+        init_put(w, "|");
+        for (const char *p = q->name; *p != '\0'; p++) {
+            if (*p == '\'')
+                init_put(w, "'\\''");
+            else
+                init_put(w, "%s%c", strchr("\\^$.|?*+()[]{}", *p) != NULL ? "\\" : "", *p);
+        }
+        init_put(w, "$");
+    }
+    init_put(w, "%s)'", further);
+}
+
+static void put_grant(struct init_writer *w, const struct conf *c, const char *user)
+{
+    init_put(w, "  rabbitmqctl set_permissions -p ");
+    init_put_shell_word(w, c->vhost);
+    init_put(w, " ");
+    init_put_shell_word(w, user);
+}
+
+/* Whoever logs in as guest is unlikely to have restricted the workers. */
+static void put_permissions(struct init_writer *w, const struct init_plan *plan)
+{
+    const struct conf *c = plan->request->conf;
+    char user[256];
+    uri_login(c->amqp.uri.v[0], user);
+    if (plan->found->lacks_permissions) {
+        init_put(w, "\nHarbinger's user lacks permissions. This command replaces those that it has:\n");
+        put_grant(w, c, user[0] != '\0' ? user : "USER");
+        put_pattern(w, plan, "");
+        put_pattern(w, plan, "|amq\\.default$");
+        put_pattern(w, plan, "|celeryev$");
+        init_put(w, "\n");
+    }
+    if (strcmp(user, "guest") == 0)
+        return;
+    init_put(w, "\nIf the workers' user is restricted, add to its three patterns:\n");
+    put_grant(w, c, "WORKER");
+    init_put(w, " 'CONFIGURE|^harbinger\\.work\\.' 'WRITE|^harbinger\\.reports$' "
+                "'READ|^harbinger\\.work\\.'\n");
+}
+
+int init_findings(const struct init_plan *plan, struct buf *out)
+{
+    const struct conf *c = plan->request->conf;
+    const struct found_queues *found = plan->found;
+    struct init_writer w = {.out = out};
+    init_put(&w, "RabbitMQ %u.%u; %s\n", found->version.major, found->version.minor,
+             found->has_api ? "its management API shows the policies."
+                            : "without its management API (--management), a policy's TTL and "
+                              "limits are not seen.");
+    put_table(&w, found);
+    if (c->backend == CONF_BACKEND_SIDECAR)
+        put_permissions(&w, plan);
+    return w.result;
+}
