@@ -64,7 +64,15 @@ static bool is_in_measured_order(const struct timeline *t, const struct recorded
     return !j->is_passed || t->measured == GAIN_FIFO;
 }
 
-/* A scheduled job joins the queue, as far as other jobs are concerned, when it starts. */
+/* A scheduled job joins the queue, as far as other jobs are concerned, when it is due, or else when it starts. */
+static mono_t due_at(const struct recorded_job *j, mono_t started_at)
+{
+    double ms = (double)j->due_in_ms;
+    return ms > 0 && ms < mono_to_ms(started_at - j->arrived_at)
+               ? j->arrived_at + (mono_t)(ms * (double)MONO_MS)
+               : started_at;
+}
+
 static void add(struct timeline *t, const struct builder *b, const struct recorded_job *j)
 {
     struct timeline_job *to = &t->jobs[t->n++];
@@ -84,7 +92,7 @@ static void add(struct timeline *t, const struct builder *b, const struct record
     to->started_at[t->measured] = j->ended_at - to->duration;
     t->ends_at = mono_max(t->ends_at, j->ended_at);
     if (j->is_scheduled)
-        to->arrived_at = to->started_at[t->measured];
+        to->arrived_at = due_at(j, to->started_at[t->measured]);
     else if (is_in_measured_order(t, j) && place_of(j) > facts_of(b, j)->last_place)
         facts_of(b, j)->last_place = place_of(j);
     to->paused_for = mono_min((mono_t)((double)j->paused_ms * (double)MONO_MS),

@@ -17,9 +17,9 @@ struct loop_step loops_judge(const struct loops *l, const struct hash_seed *seed
     if (job->header == NULL || job->header(job->message, "parent_id", scratch).n == 0)
         return (struct loop_step){0};
     struct hash_seed of_kind = {seed->k0, hash_bytes(seed, kind.p, kind.n)};
-    return (struct loop_step){
-        name_of(&of_kind, job, "id"),
-        l->steps != NULL && seen_has(l->steps, name_of(&of_kind, job, "parent_id"))};
+    return (struct loop_step){name_of(&of_kind, job, "id"),
+                              l->steps != NULL &&
+                                  seen_has(l->steps, name_of(&of_kind, job, "parent_id"))};
 }
 
 void loops_note(struct loops *l, struct loop_step step)

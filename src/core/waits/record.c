@@ -10,7 +10,10 @@ static void cut_off(struct recorded_job *j, mono_t since)
 {
     if (j->arrived_at < since && j->ended_at < since)
         j->state = RECORDED_DROPPED;
-    j->is_scheduled = j->is_scheduled || j->arrived_at < since;
+    if (j->arrived_at < since) {
+        j->is_scheduled = true;
+        j->due_in_ms = 0;
+    }
 }
 
 int waits_record_add(struct waits_record *r, const struct waits_record *other)

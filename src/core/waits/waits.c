@@ -199,6 +199,7 @@ void waits_arrived(struct waits *w, const struct waits_arrival *a, mono_t now)
         .tier = a->tier,
         .rank = a->rank,
         .is_scheduled = a->is_scheduled,
+        .due_in_ms = a->due_in_ms,
         .is_passed = a->is_passed,
         .is_sent_by_root = a->is_sent_by_root,
         .continues_loop = a->continues_loop,

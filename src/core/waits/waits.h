@@ -46,6 +46,7 @@ struct waits_arrival {
     uint16_t tenant;      /* a hash of its name; only a forecast needs it */
     uint8_t tier;         /* within a rank, higher tiers go first (core/pipeline/tiers.h) */
     uint8_t rank;         /* its producer's priority; higher ranks go first in any order */
+    float due_in_ms;      /* after `at`, if it is scheduled */
     bool is_scheduled;    /* it is meant to run later, so its time until then is no wait */
     bool is_passed;       /* RabbitMQ has served it, in its own order */
     bool continues_loop;  /* see core/pipeline/loops.h */
@@ -125,6 +126,7 @@ struct recorded_job {
     mono_t arrived_at, ended_at;
     float duration_ms;   /* negative if it is not known */
     float failed_ms;     /* the durations of the attempts before the latest one */
+    float due_in_ms;     /* after its arrival; 0 unless it is scheduled and that is known */
     float paused_ms;     /* the time between its attempts */
     uint32_t value_hash; /* of a value key, whose kind is `kind`; else 0 */
     struct lineage lineage;

@@ -32,9 +32,9 @@ static struct world {
     struct task tasks[MOST_TASKS];
     unsigned n_tasks, n_flows, at_ms;
     struct rng rng;
-    unsigned stop_ms;    /* 0 plays all tasks */
-    bool hides_parents;  /* they have run behind another daemon */
-    bool acks_first;     /* so each report has a duration of nearly 0, at the task's start */
+    unsigned stop_ms;   /* 0 plays all tasks */
+    bool hides_parents; /* they have run behind another daemon */
+    bool acks_first;    /* so each report has a duration of nearly 0, at the task's start */
     struct pipeline *pipeline;
     struct scheduler *scheduler;
     struct waits *waits;
@@ -131,9 +131,9 @@ static void send(struct task *t)
 {
     struct job job = {.type = text_of(t->kind), .message = t};
     t->sent_ms = world.now_ms;
-    ck_assert_int_eq(
-        scheduler_submit(world.scheduler, &(struct scheduler_message){.job = &job, .owner = t}, now()),
-        HB_BROKER_OK);
+    ck_assert_int_eq(scheduler_submit(world.scheduler,
+                                      &(struct scheduler_message){.job = &job, .owner = t}, now()),
+                     HB_BROKER_OK);
 }
 
 static void report(const struct worker *w, double ms)
@@ -150,7 +150,8 @@ static void end(struct worker *w)
     unsigned index = (unsigned)(ended - world.tasks);
     if (!world.acks_first)
         report(w, ended->ms);
-    for (struct task *t = world.tasks + index; t < world.tasks + world.n_tasks && t->flow == ended->flow; t++) {
+    for (struct task *t = world.tasks + index;
+         t < world.tasks + world.n_tasks && t->flow == ended->flow; t++) {
         if (index < t->after || index >= t->after + t->n_all || --t->n_awaited > 0)
             continue;
         t->parent = index;
@@ -206,9 +207,10 @@ static struct gain play(enum gain_order order)
     hb_broker_options_init(&o.broker);
     hb_predictor_options_init(&o.predictor);
     hb_predictor_options_sept(&o.predictor);
-    struct pipeline_rules rules = {.mode = order == GAIN_FIFO ? PIPELINE_SHADOW : PIPELINE_PREDICTIVE,
-                                   .key = {.label = {{KEY_TYPE, NULL}}, .n_label = 1, .families = true},
-                                   .max_duration_ms = 1e9};
+    struct pipeline_rules rules = {
+        .mode = order == GAIN_FIFO ? PIPELINE_SHADOW : PIPELINE_PREDICTIVE,
+        .key = {.label = {{KEY_TYPE, NULL}}, .n_label = 1, .families = true},
+        .max_duration_ms = 1e9};
     world.pipeline =
         pipeline_new(&(struct pipeline_options){.rules = rules, .predictor = o.predictor}, &err);
     world.scheduler = scheduler_new(

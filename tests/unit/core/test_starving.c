@@ -36,7 +36,9 @@ static struct world {
 static struct text header_of(const void *message, const char *name, char scratch[JOB_SCRATCH_BYTES])
 {
     const struct sent *j = message;
-    unsigned value = strcmp(name, "id") == 0 ? j->number : strcmp(name, "parent_id") == 0 ? j->parent : 0;
+    unsigned value = strcmp(name, "id") == 0          ? j->number
+                     : strcmp(name, "parent_id") == 0 ? j->parent
+                                                      : 0;
     if (value == 0)
         return (struct text){NULL, 0};
     (void)snprintf(scratch, JOB_SCRATCH_BYTES, "%u", value);
@@ -89,11 +91,12 @@ static struct sent *run_next(void)
 static void begin(struct setting setting)
 {
     struct err err = {0};
-    struct pipeline_options o = {.rules = {.mode = PIPELINE_PREDICTIVE,
-                                           .key = {.label = {{KEY_TYPE, NULL}}, .n_label = 1, .families = true},
-                                           .tenant = {{KEY_USER_ID, NULL}},
-                                           .n_tenant = setting.has_tenants,
-                                           .max_duration_ms = 1e9}};
+    struct pipeline_options o = {
+        .rules = {.mode = PIPELINE_PREDICTIVE,
+                  .key = {.label = {{KEY_TYPE, NULL}}, .n_label = 1, .families = true},
+                  .tenant = {{KEY_USER_ID, NULL}},
+                  .n_tenant = setting.has_tenants,
+                  .max_duration_ms = 1e9}};
     hb_predictor_options_init(&o.predictor);
     hb_predictor_options_sept(&o.predictor);
     world = (struct world){.setting = setting, .now = MONO_S};
@@ -116,12 +119,14 @@ static unsigned overtaken_for_ms(struct setting setting)
     begin(setting);
     for (unsigned i = 0; i < AT_ONCE; i++)
         send((struct sent){.ms = SHORT_MS, .tenant = "a"});
-    for (const struct sent *starving = NULL; ms < GIVES_UP_MS && (starving == NULL || starving->waits);) {
+    for (const struct sent *starving = NULL;
+         ms < GIVES_UP_MS && (starving == NULL || starving->waits);) {
         const struct sent *ended = run_next();
         if (ended->ms == LONG_MS)
             continue;
         ms += starving != NULL ? SHORT_MS : 0;
-        send((struct sent){.ms = SHORT_MS, .tenant = "a", .parent = setting.names_parents ? ended->number : 0});
+        send((struct sent){
+            .ms = SHORT_MS, .tenant = "a", .parent = setting.names_parents ? ended->number : 0});
         if (setting.urgent_one_in > 0 && world.n_jobs % setting.urgent_one_in == 0)
             send((struct sent){.ms = LONG_MS, .tenant = "a", .rank = 1});
         if (starving == NULL && world.n_jobs > 330)
@@ -135,18 +140,23 @@ static unsigned overtaken_for_ms(struct setting setting)
 /* A replica does not know of the other's long job. Urgent jobs make it older, and that allows it a longer delay. */
 START_TEST(a_long_job_is_overtaken_for_a_few_of_its_estimates)
 {
-    static const struct setting settings[] = {
-        {1}, {1, .has_tenants = true}, {2}, {1, .urgent_one_in = 50}, {1, .has_tenants = true, .urgent_one_in = 50}};
+    static const struct setting settings[] = {{1},
+                                              {1, .has_tenants = true},
+                                              {2},
+                                              {1, .urgent_one_in = 50},
+                                              {1, .has_tenants = true, .urgent_one_in = 50}};
     for (size_t i = 0; i < ARRAY_SIZE(settings); i++) {
         unsigned ms = overtaken_for_ms(settings[i]);
-        ck_assert_msg(ms > LONG_MS / 2 && ms <= (i < 2 ? 2 : 5) * LONG_MS, "setting %zu: %u ms", i, ms);
+        ck_assert_msg(ms > LONG_MS / 2 && ms <= (i < 2 ? 2 : 5) * LONG_MS, "setting %zu: %u ms", i,
+                      ms);
     }
 }
 END_TEST
 
 START_TEST(the_steps_of_a_loop_overtake_nothing)
 {
-    ck_assert_uint_le(overtaken_for_ms((struct setting){1, .names_parents = true}), AT_ONCE * SHORT_MS);
+    ck_assert_uint_le(overtaken_for_ms((struct setting){1, .names_parents = true}),
+                      AT_ONCE * SHORT_MS);
     ck_assert_str_eq(world.jobs[world.n_jobs - 1].decision.reason, PIPELINE_REASON_LOOP);
 }
 END_TEST
@@ -155,8 +165,10 @@ START_TEST(a_task_that_another_kind_has_sent_keeps_its_level)
 {
     begin((struct setting){1});
     const struct sent *first = send((struct sent){.ms = SHORT_MS, .parent = 1, .tenant = "a"});
-    const struct sent *second = send((struct sent){.ms = LONG_MS, .parent = first->number, .tenant = "a"});
-    const struct sent *third = send((struct sent){.ms = SHORT_MS, .parent = second->number, .tenant = "a"});
+    const struct sent *second =
+        send((struct sent){.ms = LONG_MS, .parent = first->number, .tenant = "a"});
+    const struct sent *third =
+        send((struct sent){.ms = SHORT_MS, .parent = second->number, .tenant = "a"});
     ck_assert(first->decision.level == 0 && third->decision.level == 0);
     pipeline_free(world.replicas[0]);
 }
