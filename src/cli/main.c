@@ -1,4 +1,5 @@
 /* harbinger: finds the command among the words, runs it, and says what there is. */
+#include "base/text.h"
 #include "cli/commands.h"
 #include "cli/common/cli.h"
 #include "cli/common/grpc.h"
@@ -11,15 +12,22 @@
 
 /* ---- help ---- */
 
-/* The help begins with these, in this order. */
-static const char *const everyday[] = {"init", "check", "status", "top",    "jobs",
-                                       "keys", "why",   "gain",   "bypass", "purge"};
+/* The help begins with these groups, whose names are separated by commas. The remaining commands follow. */
+static const struct {
+    const char *head, *names;
+} groups[] = {
+    {NULL, "init,check,gain,status,top,jobs,keys,why"},
+    {"To move or drop jobs:", "purge,parked list,parked show,parked redrive,work restore,drain"},
+    {"With the proxy:",
+     "bypass,pause,resume,spill status,spill restore,dlq list,dlq show,dlq redrive,dlq purge"},
+};
 
-static bool is_everyday(const struct command *c)
+static bool is_in_a_group(const struct command *c)
 {
-    for (size_t i = 0; i < ARRAY_SIZE(everyday); i++)
-        if (strcmp(c->name, everyday[i]) == 0)
-            return true;
+    for (size_t i = 0; i < ARRAY_SIZE(groups); i++)
+        for (struct text names = text_of(groups[i].names); names.n > 0;)
+            if (text_is(text_cut(&names, ','), c->name))
+                return true;
     return false;
 }
 
@@ -28,26 +36,37 @@ static void print_command(FILE *f, const struct command *c)
     fprintf(f, "  %-15s %s\n", c->name, c->help);
 }
 
-static void print_section(FILE *f, const char *head, bool for_operators)
+static void print_group(FILE *f, struct text names)
+{
+    while (names.n > 0) {
+        struct text name = text_cut(&names, ',');
+        for (const struct command *c = commands; c->name != NULL; c++)
+            if (text_is(name, c->name))
+                print_command(f, c);
+    }
+}
+
+static void print_others(FILE *f, const char *head, bool of_lab)
 {
     fprintf(f, "\n%s\n\n", head);
     for (const struct command *c = commands; c->name != NULL; c++)
-        if (!is_everyday(c) && (c->asks || c->over_grpc != NULL) == for_operators)
+        if (!is_in_a_group(c) && (strncmp(c->name, "lab ", 4) == 0) == of_lab)
             print_command(f, c);
 }
 
 static void print_commands(FILE *f)
 {
     fputs("usage: harbinger [OPTION]... COMMAND\n\n", f);
-    for (size_t i = 0; i < ARRAY_SIZE(everyday); i++)
-        for (const struct command *c = commands; c->name != NULL; c++)
-            if (strcmp(c->name, everyday[i]) == 0)
-                print_command(f, c);
+    print_group(f, text_of(groups[0].names));
     fputs("\nCommands find the daemon and its RabbitMQ in the configuration: that of -c FILE, or "
           "else\n" CONF_USUAL_PATH ", or else " CONFIG_LOCAL_PATH ".\n",
           f);
-    print_section(f, "More commands for operators:", true);
-    print_section(f, "Commands that work on files, without a running Harbinger:", false);
+    for (size_t i = 1; i < ARRAY_SIZE(groups); i++) {
+        fprintf(f, "\n%s\n\n", groups[i].head);
+        print_group(f, text_of(groups[i].names));
+    }
+    print_others(f, "On files, without a running Harbinger:", false);
+    print_others(f, "The paper's experiments:", true);
 }
 
 static int say_commands(struct args *w)

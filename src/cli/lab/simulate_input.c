@@ -49,6 +49,7 @@ static int load(const struct args *w, struct simulate_input *in)
     if (code == CLI_OK)
         cli_trace_print_rows(stderr, &rows);
     in->most_running = rows.most_running;
+    in->is_worker_log = code == CLI_OK && rows.is_worker_log;
     return code;
 }
 

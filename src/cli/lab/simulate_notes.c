@@ -154,9 +154,7 @@ void simulate_print_notes(const struct simulate *s)
                100 * SIMULATE_FITTED_LOAD);
     if (s->workers_from == SIMULATE_WORKERS_OBSERVED)
         puts("The number of workers is an estimate: the most jobs that ran at once in the log. Set "
-             "yours with --workers.\n"
-             "A worker's log does not show how long jobs waited in RabbitMQ. To simulate a "
-             "backlog, try --load 0.95.");
+             "yours with --workers.");
     if (s->workers_from == SIMULATE_WORKERS_ASSUMED)
         puts("The number of workers is assumed. Set yours with --workers.");
 }

@@ -102,6 +102,10 @@ int simulate_print_table(const struct simulate *s)
 {
     char low[32], high[32];
     size_t width = arm_width(s);
+    if (s->input.is_worker_log)
+        puts("A worker's log shows only its prefetch, and not how long jobs waited in RabbitMQ. So "
+             "these figures\nunderstate the backlog and the gain. Try --load 0.95, or run "
+             "'harbinger gain' in shadow mode.\n");
     printf("%s: %" PRIu64 " jobs after a history of %" PRIu64 ", %lu keys, %.1f h; short is below "
            "%s, long from %s on\n",
            s->input.name, s->info.n_evaluation, s->info.n_history, (unsigned long)s->info.n_keys,

@@ -4,8 +4,10 @@
 
 #include <stdio.h>
 
-#define ADD_THE_LINE(arguments)                                                          \
-    "add Harbinger's package to every worker (docs/workers.md)%s. For Celery, the line " \
+#define ADD_THE_LINE(arguments)                                                                    \
+    "add Harbinger's package to every worker (docs/workers.md)%s. The packages serve Celery, "     \
+    "pika, aio-pika, amqplib and the Java client; for other libraries use the proxy. For Celery, " \
+    "the line "                                                                                    \
     "`harbinger_celery.use_work_queue(app, " arguments ")` is enough"
 
 enum { LITERAL_BYTES = 512 };

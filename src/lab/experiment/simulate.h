@@ -18,6 +18,7 @@ struct simulate_input {
     struct trace_set set;
     bool has_history;      /* whether, unless the user says, a part of it only teaches */
     bool file_has_tenants; /* the trace at `path` */
+    bool is_worker_log;    /* see struct rows */
     uint32_t most_running; /* the most jobs that ran at once in a log; 0: unknown */
 };
 

@@ -244,6 +244,7 @@ bool convert_names_columns(const struct convert_options *o)
 
 int convert_worker_log(struct conversion *c, struct text sample)
 {
+    c->rows->is_worker_log = true;
     static const struct text task = {"task", 4};
     struct log_reader r = {.c = c,
                            .events = {.run_length = LOG_SORT_RUN},

@@ -52,6 +52,7 @@ struct rows {
     uint64_t taken, skipped[ROW_N_REASONS];
     uint64_t n_seen;       /* for `progress` */
     uint64_t shortened;    /* taken, with a label in place of a key or producer of over 128 bytes */
+    bool is_worker_log;    /* its arrivals are the times at which a worker got the jobs */
     uint32_t most_running; /* the most jobs that ran at once; 0: the log does not show it */
 };
 
