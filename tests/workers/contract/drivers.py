@@ -46,7 +46,7 @@ def _amqplib(folder):
     shutil.copytree(harness.node_modules("deploy/examples/node", "node") / "node_modules", folder / "node_modules")
     shutil.copytree(CLIENTS / "node", folder / "node_modules/harbinger-worker", ignore=shutil.ignore_patterns("node_modules"))
     node, puppet = ["env", f"--chdir={folder}", "/usr/bin/node"], shutil.copy(PUPPETS / "amqplib_puppet.js", folder)
-    return Driver([*node, puppet], [*node, "--import", "harbinger-worker/register", puppet], has_transactions=False)
+    return Driver([*node, puppet], [*node, "--require", "harbinger-worker/register", puppet], has_transactions=False)
 
 
 def _java(folder):

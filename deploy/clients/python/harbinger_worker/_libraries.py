@@ -17,6 +17,7 @@ _settings = parse({})
 _is_configured = False
 _mistake: str | None = None  # in the variables that start() has read
 _wrapped: set[str] = set()
+_given_to_celery: list[str] = []
 
 
 def start() -> None:
@@ -37,7 +38,7 @@ def start() -> None:
 def configure(settings: Settings) -> None:
     global _settings, _is_configured, _mistake
     _settings, _is_configured, _mistake = settings, True, None
-    if settings.work_queues:
+    if settings.work_queues or _given_to_celery:
         _await_imports()
 
 
@@ -76,12 +77,16 @@ def _wrap_celery_worker() -> None:
 
 def _wrap_celery() -> None:
     import importlib.util  # some versions of it import threading
-    if not _settings.work_queues:
+    if not _settings.work_queues and "harbinger_celery" not in sys.modules:
         return
     try:
         if not importlib.util.find_spec("harbinger_celery"):
             _load_sibling("harbinger_celery")
-        importlib.import_module("harbinger_celery").use_work_queues_everywhere(dict(_settings.work_queues))
+        module = importlib.import_module("harbinger_celery")
+        for queue in _given_to_celery:  # instrument() has replaced the variable since
+            module._everywhere.pop(queue, None)
+        _given_to_celery[:] = _settings.work_queues
+        module.use_work_queues_everywhere(dict(_settings.work_queues))
     except Exception as error:
         _give_up("celery", error)
 
