@@ -17,7 +17,7 @@ At the end of stdin it closes its connection and returns from its main function,
 It prints events as lines of JSON, with the name in the member "event":
 
     answer         one for each command, with `result` or `error`
-    job            body, consumer, exchange, routing_key, redelivered, priority, user_id, headers
+    job            body, tag, consumer, exchange, routing_key, redelivered, priority, user_id, headers
     cancelled      consumer; RabbitMQ has cancelled it
     recovered      the library has reconnected
     disconnected   the connection has closed, and the library does not reconnect

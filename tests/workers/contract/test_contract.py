@@ -709,6 +709,24 @@ def a_multiple_ack_covers_all_that_the_handler_got_before(s):
     equal(harness.message_count(s.other), 0, "the other queue's unsettled jobs")
 
 
+@_controlled
+def tags_rise_so_an_ack_of_the_highest_covers_the_whole_batch(s):
+    """The jobs x and y overtake c and d. The reject must reach x, and not the held job whose tag x is shown under."""
+    worker = _start_with_held_jobs(s)
+    s.declare(s.other)
+    worker.do("consume", s.other)
+    s.send("x", "y", queue=s.other)
+    worker.job("y")
+    worker.do("reject", "x")
+    worker.do("ack", "a")
+    s.expect_jobs(worker, "abxyc")
+    tags = [job["tag"] for job in worker.events("job")]
+    equal(tags, sorted(set(tags)), "the tags in the handler's order")
+    worker.do("ack", max(worker.events("job"), key=lambda job: job["tag"])["body"], "multiple")
+    s.expect_left(worker, "d")
+    equal(harness.message_count(s.other), 0, "the other queue's unsettled jobs")
+
+
 # --- rule 6: the prefetch changes only on request ---
 
 @_controlled

@@ -60,6 +60,19 @@ for (const [name, settle] of Object.entries({
   });
 }
 
+workerScenario('a second ack of a polled message closes the channel, and spares the held job whose tag it had', async (s) => {
+  await holdOneBack(s);
+  await s.send(s.other, 'polled');
+  const polled = await s.channel.get(s.other);
+  assert.equal(polled.fields.deliveryTag, 2);
+  s.channel.ack(polled);
+  s.channel.ack(polled);
+  const [error] = await once(s.channel, 'error');
+  assert.equal(error.code, 406);
+  await until(async () => await s.ready(s.work) === 1);
+  assert.equal(await s.ready(s.other), 0);
+});
+
 workerScenario('a held job does not inherit the context of the job that makes room for it', async (s) => {
   const [storage, stores] = [new AsyncLocalStorage(), []];
   await holdOneBack(s, (message) => {

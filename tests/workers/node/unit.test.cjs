@@ -141,30 +141,49 @@ test('a large prefetch crowds a sequential worker, but not a concurrent one', ()
   assert.deepEqual([sequential.ledger.isCrowded, concurrent.ledger.isCrowded], [true, false]);
 });
 
-test('in random histories, windows hold and RabbitMQ settles exactly what the application means', () => {
+test('deliveries have their own tags again once the held ones have gone', () => {
+  const recover = (ledger) => [ledger.beginRecover(), ledger.endRecover()];
+  for (const end of [(ledger, window) => ledger.closeWindow(window), recover]) {
+    const { ledger, window } = ledgerWith(3, 1);
+    assert.equal(ledger.pass(4, 0), 2);
+    end(ledger, window);
+    assert.equal(ledger.pass(5, 0), 5);
+  }
+});
+
+test('in random histories, windows hold, tags rise and RabbitMQ settles exactly what the application means', () => {
   for (let seed = 1; seed <= 200; seed++) {
     const [pick, ledger] = [picker(seed), new Ledger()];
     const windows = [ledger.openWindow(1), ledger.openWindow(3)];
     const unacked = new Map(); // RabbitMQ's view: the window of each tag
     let received = [];
+    const shown = new Map(); // the application's tags, by RabbitMQ's
+    const receive = (tag, shownTag) => {
+      assert.ok(shownTag > Math.max(...shown.values()), `seed ${seed}`);
+      shown.set(tag, shownTag);
+      received.push(tag);
+    };
     for (let step = 1; step <= 200; step++) {
       if (received.length === 0 || pick([true, true, false])) {
         const window = pick([...windows, undefined]);
         unacked.set(step, window);
         if (window) ledger.hold(window, { tag: step, id: 'id' });
-        else ledger.pass(step, step);
-        if (!window) received.push(step);
+        else receive(step, ledger.pass(step, step));
       } else {
-        const deliveryTag = pick([0, ...received]);
+        const named = pick([0, ...received]);
+        const deliveryTag = named && shown.get(named);
         const multiple = deliveryTag === 0 || pick([true, false]);
-        const meant = multiple ? received.slice(0, received.indexOf(deliveryTag) + 1 || Infinity) : [deliveryTag];
+        const meant = multiple ? received.slice(0, received.indexOf(named) + 1 || Infinity) : [named];
         const { singles } = ledger.settle({ deliveryTag, multiple }, pick(['ok', 'error']), step);
         const settled = singles ?? [...unacked.keys()].filter((tag) => (multiple ? tag <= (deliveryTag || Infinity) : tag === deliveryTag));
         assert.deepEqual([...settled].sort(), [...meant].sort(), `seed ${seed}`);
         settled.forEach((tag) => unacked.delete(tag));
         received = received.filter((tag) => unacked.has(tag));
       }
-      while (ledger.canRelease) received.push(ledger.release(step).tag);
+      while (ledger.canRelease) {
+        const { delivery, shownTag } = ledger.release(step);
+        receive(delivery.tag, shownTag);
+      }
       for (const window of windows) {
         const count = (tags) => [...tags].filter((tag) => unacked.get(tag) === window).length;
         assert.equal(count(received), Math.min(window.size, count(unacked.keys())), `seed ${seed}`);
@@ -373,9 +392,9 @@ test('a held job that may have timed out is requeued, and neither runs nor is ac
   const s = await cancelTwin(context, '4.3.0', 'jobs');
   await s.ack(1);
   s.deliver('app', 3);
-  await s.ack(3, true);
+  await s.ack(s.received[1], true);
   await s.probe(6);
-  assert.deepEqual([s.sent, s.received], [['BasicAck 1', 'BasicAck 3', 'BasicReject 2', 'BasicConsume twin 1'], [1, 3]]);
+  assert.deepEqual([s.sent, s.received], [['BasicAck 1', 'BasicAck 3', 'BasicReject 2', 'BasicConsume twin 1'], [1, 2]]);
 });
 
 test('a held job of a deleted work queue still runs', async (context) => {

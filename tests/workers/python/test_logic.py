@@ -10,7 +10,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path[:0] = [str(ROOT / "tests/lib"), str(ROOT / "deploy/clients/python")]
 import harness  # noqa: E402
 from harbinger_worker import _restore, _rules  # noqa: E402
-from harbinger_worker._ledger import Job, Ledger, Report, Running, Usage, Window  # noqa: E402
+from harbinger_worker._ledger import UNKNOWN_TAG, Job, Ledger, Report, Running, Usage, Window  # noqa: E402
 from harbinger_worker._pace import Pace  # noqa: E402
 from harbinger_worker._settings import parse  # noqa: E402
 from harbinger_worker._status import Status, encode  # noqa: E402
@@ -114,6 +114,34 @@ def a_multiple_ack_is_split_only_if_it_could_cover_an_unseen_job():
     equal(ledger.settle(0, True, True, 0).frames, [(1, False)])
 
 
+def a_tag_that_is_settled_twice_never_reaches_another_job():
+    ledger, _ = _ledger_with(2, limit=1)
+    other = Window()
+    ledger.arrive(Job(other, 3, None, "x"))
+    equal(ledger.take(other, 0), (2, "x"))
+    for named, sent in (3, UNKNOWN_TAG), (2, 3), (2, UNKNOWN_TAG), (4, 4):
+        equal(ledger.settle(named, False, True, 0).frames, [(sent, False)])
+
+
+def jobs_have_their_own_tags_again_once_the_held_ones_have_gone():
+    for end in Ledger.close, lambda ledger, _: ledger.recover():
+        (ledger, window), other = _ledger_with(3, limit=1), Window()
+        ledger.arrive(Job(other, 4, None, "x"))
+        equal(ledger.take(other, 0), (2, "x"))
+        end(ledger, window)
+        ledger.arrive(Job(other, 5, None, "y"))
+        equal(ledger.take(other, 0), (5, "y"))
+
+
+def a_multiple_ack_goes_by_tag_if_a_fetched_job_comes_late():
+    for last, covered in (1, [1]), (2, [2, 1]):
+        ledger, window = Ledger(), Window()
+        for tag in 2, 1:
+            ledger.arrive(Job(window, tag, None, None))
+            ledger.take(window, 0)
+        equal([job.tag for job in ledger.settle(last, True, True, 0).jobs], covered)
+
+
 class _Model:
     """RabbitMQ's view of a channel and the application's, with a ledger between them."""
 
@@ -122,6 +150,7 @@ class _Model:
         self.ledger.is_transactional = rng.random() < 0.3
         self.windows = [Window(0), Window(1), Window(3)]
         self.owners, self.unacked, self.uncommitted, self.seen = {}, set(), set(), []
+        self.shown = {}  # the application's tags, by RabbitMQ's
 
     def deliver(self, now):
         self.owners[now] = self.rng.choice(self.windows)
@@ -133,7 +162,7 @@ class _Model:
         tag = self.rng.choice([0, *unsettled])
         multiple = not tag or self.rng.random() < 0.3
         meant = unsettled[:unsettled.index(tag) + 1 if tag else None] if multiple else [tag]
-        frames, _, report = self.ledger.settle(tag, multiple, self.rng.random() < 0.8, now)
+        frames, _, report = self.ledger.settle(tag and self.shown[tag], multiple, self.rng.random() < 0.8, now)
         covered = [each for last, is_multiple in frames
                    for each in ([each for each in self.unacked if each <= (last or now)] if is_multiple else [last])]
         equal(sorted(covered), sorted(meant), "the jobs that RabbitMQ settles")
@@ -170,7 +199,10 @@ class _Model:
 
     def release_and_check(self, now):
         for window in self.ledger.ready_windows():
-            self.seen += iter(lambda: self.ledger.take(window, now), None)
+            for shown_tag, tag in iter(lambda: self.ledger.take(window, now), None):
+                assert shown_tag > max(self.shown.values(), default=0), "the tags do not rise"
+                self.shown[tag] = shown_tag
+                self.seen.append(tag)
         equal(len(set(self.seen)), len(self.seen))
         for window in self.windows:
             delivered = self.of(window, self.unacked | self.uncommitted)

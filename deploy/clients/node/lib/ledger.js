@@ -2,6 +2,10 @@
 //
 // RabbitMQ gives a consumer and its twin a full prefetch each. They share a Window here, and deliveries beyond it are held back.
 //
+// Another consumer's delivery can overtake a held one. Some applications end a batch with its highest tag and others with its last, so
+// the two must be the same: each delivery is shown under the lowest tag that has arrived and has not been shown. That is its own tag,
+// unless it overtakes or was overtaken.
+//
 // A delivery that the application has received may still wait inside it. Most workers start jobs in order, so a job counts as running
 // once it is among the `slots` oldest. An ack for a younger job proves that the worker runs more at once, and raises `slots`.
 'use strict';
@@ -9,9 +13,10 @@
 // The prefetch is too large once this many acks have each left this many jobs waiting per slot.
 const CROWDED_ACKS = 20;
 const CROWDED_JOBS_PER_SLOT = 8;
+const UNKNOWN_TAG = Number.MAX_SAFE_INTEGER; // no channel gets so far
 
 /** @typedef {{ id: string, durationMs: number, outcome: 'ok' | 'error', endedAt: number }} Report */
-/** @typedef {{ tag: number, consumer: string, id?: string, messageId?: string, deliver: () => void }} Delivery */
+/** @typedef {{ tag: number, consumer: string, id?: string, messageId?: string, deliver: (shownTag: number) => void }} Delivery */
 /** @typedef {{ consumer?: string, id?: string, messageId?: string, window?: Window, shownAt: number, since: number }} Job */
 /** @typedef {{ queue: string, slots: number, jobs: Job[], twins?: number }} Usage what one channel runs for one queue */
 /**
@@ -33,15 +38,17 @@ class Ledger {
   #hadWindow = false;
   /** @type {Set<Window>} */
   #windows = new Set();
-  /** @type {Map<number, Job>} by delivery tag, in the order in which the application received them */
+  /** @type {Map<number, Job>} by shown tag, in the order in which the application received them */
   #running = new Map();
   /** @type {Map<number, Job>} likewise, and all younger than the running jobs */
   #waiting = new Map();
   /** @type {Iterator<[number, Job]> | undefined} at the oldest waiting job; a new iterator would step over every deleted entry */
   #cursor;
-  #highestTag = 0;
-  /** @type {Set<number>} the unsettled tags that the application received after a higher one */
-  #overtaken = new Set();
+  /** @type {Set<number>} one tag for each held or parked delivery, lowest first */
+  #unshownTags = new Set();
+  /** @type {Map<number, number>} RabbitMQ's tags of the unsettled jobs that were shown under another, by that one */
+  #renumbered = new Map();
+  #highestSwappedTag = 0; // up to here, a tag may mean different jobs to the application and to RabbitMQ
 
   /** Whether far more jobs wait in the worker than it runs. Harbinger cannot order those. */
   get isCrowded() {
@@ -110,8 +117,7 @@ class Ledger {
    * @returns {number[]} the tags to requeue
    */
   closeWindow(window) {
-    const isOpen = this.#windows.delete(window);
-    return isOpen && this.#pendingRecovers === 0 ? [...window.parked, ...window.held].map(({ tag }) => tag) : [];
+    return this.#windows.delete(window) ? this.#drop([...window.parked.splice(0), ...window.held]) : [];
   }
 
   /**
@@ -137,8 +143,7 @@ class Ledger {
    * @returns {number[]} the tags to requeue
    */
   dropParked(window) {
-    const tags = window.parked.splice(0).map(({ tag }) => tag);
-    return this.#pendingRecovers === 0 ? tags : [];
+    return this.#drop(window.parked.splice(0));
   }
 
   /** @param {string} consumer whether the application has an unsettled job that RabbitMQ delivered with this tag */
@@ -150,9 +155,11 @@ class Ledger {
    * Records a delivery that is never held back: one from another queue, or from basic.get.
    * @param {number} tag
    * @param {number} now
+   * @returns {number} the tag to show
    */
   pass(tag, now) {
-    this.#add(tag, { shownAt: now, since: now });
+    this.#unshownTags.add(tag);
+    return this.#add(tag, { shownAt: now, since: now });
   }
 
   /**
@@ -162,11 +169,12 @@ class Ledger {
    */
   hold(window, delivery) {
     window.held.add(delivery);
+    this.#unshownTags.add(delivery.tag);
   }
 
   /**
    * @param {number} now
-   * @returns {Delivery | undefined} the next delivery for the application, if one fits into its window
+   * @returns {{ delivery: Delivery, shownTag: number } | undefined} the next delivery for the application, if one fits into its window
    */
   release(now) {
     const window = this.#readyWindow();
@@ -175,28 +183,30 @@ class Ledger {
     window.held.delete(delivery);
     window.used++;
     const { tag, consumer, id, messageId } = delivery;
-    this.#add(tag, { consumer, id, messageId, window, shownAt: now, since: now });
-    return delivery;
+    return { delivery, shownTag: this.#add(tag, { consumer, id, messageId, window, shownAt: now, since: now }) };
   }
 
   /**
    * Records an ack, a nack or a reject.
-   * @param {{ deliveryTag: number, multiple?: boolean }} frame
+   * @param {{ deliveryTag: number, multiple?: boolean }} frame with the application's tag
    * @param {Report['outcome']} outcome
    * @param {number} now
-   * @returns {{ singles?: number[], report?: Report }} `singles` are the tags to settle one by one, if the frame must not be sent as it is
+   * @returns {{ singles?: number[], report?: Report }} `singles` are RabbitMQ's tags to settle one by one, in place of the frame
    */
   settle({ deliveryTag, multiple }, outcome, now) {
     const isKnown = this.#running.has(deliveryTag) || this.#waiting.has(deliveryTag) || (multiple && deliveryTag === 0);
-    if (!isKnown) return {}; // RabbitMQ will close the channel, as it would without the package
-    const { tags, mustSplit } = multiple ? this.#coveredBy(deliveryTag) : { tags: [deliveryTag], mustSplit: false };
+    // RabbitMQ will close the channel, as it would without the package. It must not take the tag for another job's.
+    if (!isKnown) return deliveryTag > 0 && deliveryTag <= this.#highestSwappedTag ? { singles: [UNKNOWN_TAG] } : {};
+    const { tags, mustSplit } = multiple
+      ? this.#coveredBy(deliveryTag) : { tags: [deliveryTag], mustSplit: this.#renumbered.has(deliveryTag) };
+    const singles = mustSplit ? tags.map((tag) => this.#renumbered.get(tag) ?? tag) : undefined;
     if (outcome === 'ok' && tags.length === 1) this.#learnSlots(tags[0]);
     const job = tags.length === 1 ? this.#running.get(tags[0]) : undefined;
     this.#informPaces(tags, now);
     for (const tag of tags) this.#remove(tag);
     while (this.#waiting.size > 0 && this.#running.size < this.#slots) this.#startOldest().since = now;
     return {
-      singles: mustSplit ? tags : undefined,
+      singles,
       report: job?.id ? { id: job.id, durationMs: now - job.since, outcome, endedAt: now } : undefined,
     };
   }
@@ -208,11 +218,30 @@ class Ledger {
 
   endRecover() {
     this.#pendingRecovers--;
+    this.#unshownTags.clear();
     for (const tag of this.#received()) this.#remove(tag);
     for (const window of this.#windows) {
       window.held.clear();
       window.parked = [];
     }
+  }
+
+  /**
+   * @param {Delivery[]} deliveries they will never be shown, so each takes its own tag with it, or else the lowest
+   * @returns {number[]} the tags to requeue
+   */
+  #drop(deliveries) {
+    const tags = deliveries.map(({ tag }) => tag);
+    for (const tag of tags) {
+      if (!this.#unshownTags.delete(tag)) this.#takeLowestTag();
+    }
+    return this.#pendingRecovers === 0 ? tags : [];
+  }
+
+  #takeLowestTag() {
+    const [tag] = this.#unshownTags;
+    this.#unshownTags.delete(tag);
+    return tag;
   }
 
   #received() {
@@ -241,7 +270,7 @@ class Ledger {
       if (tag === last) break;
     }
     const holdsLowerTag = [...this.#windows].some(({ held: [oldest], parked }) => oldest?.tag < last || parked[0]?.tag < last);
-    return { tags, mustSplit: holdsLowerTag || this.#overtaken.size > 0 };
+    return { tags, mustSplit: holdsLowerTag || this.#renumbered.size > 0 };
   }
 
   /**
@@ -277,13 +306,18 @@ class Ledger {
   }
 
   /**
-   * @param {number} tag
+   * @param {number} tag RabbitMQ's
    * @param {Job} job
+   * @returns {number} the tag to show
    */
   #add(tag, job) {
-    if (tag < this.#highestTag) this.#overtaken.add(tag);
-    else this.#highestTag = tag;
-    (this.#running.size < this.#slots ? this.#running : this.#waiting).set(tag, job);
+    const shownTag = this.#takeLowestTag();
+    if (shownTag !== tag) {
+      this.#renumbered.set(shownTag, tag);
+      this.#highestSwappedTag = Math.max(this.#highestSwappedTag, shownTag, tag);
+    }
+    (this.#running.size < this.#slots ? this.#running : this.#waiting).set(shownTag, job);
+    return shownTag;
   }
 
   /** @param {number} tag */
@@ -291,7 +325,7 @@ class Ledger {
     const jobs = this.#running.has(tag) ? this.#running : this.#waiting;
     const window = jobs.get(tag)?.window;
     jobs.delete(tag);
-    this.#overtaken.delete(tag);
+    this.#renumbered.delete(tag);
     if (jobs === this.#waiting) this.#cursor = undefined; // an idle iterator would keep the map's old tables alive
     if (window && !window.isDraining) window.used--;
   }

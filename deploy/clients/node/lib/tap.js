@@ -140,7 +140,7 @@ class ChannelTap {
         return this.#wire.sendOrEnqueue(method, fields, before(reply, () => this.#ledger.endRecover()));
       case this.#defs.BasicGet:
         return this.#wire.sendOrEnqueue(method, fields, before(reply, (frame) => {
-          if (frame.id === this.#defs.BasicGetOk && !fields.noAck) this.#ledger.pass(frame.fields.deliveryTag, performance.now());
+          if (frame.id === this.#defs.BasicGetOk && !fields.noAck) this.#pass(frame.fields);
         }));
       default:
         return this.#wire.sendOrEnqueue(method, fields, reply);
@@ -174,8 +174,13 @@ class ChannelTap {
     const isAcked = this.#noAckTags.has(fields.consumerTag);
     if (route && !isAcked && isDead(message, route)) return this.#rejectDead(message);
     if (route) restoreReturned(message, route);
-    if (!isAcked) this.#ledger.pass(fields.deliveryTag, performance.now());
+    if (!isAcked) this.#pass(message.fields);
     return this.#wire.dispatchMessage(fields, message);
+  }
+
+  /** @param {Fields} fields of a delivery that is never held back; they get the tag that the application must see */
+  #pass(fields) {
+    fields.deliveryTag = this.#ledger.pass(fields.deliveryTag, performance.now());
   }
 
   /** @param {string} tag */
@@ -492,7 +497,10 @@ class ChannelTap {
     fields.consumerTag = pair.tag;
     const messageId = message.properties.messageId || message.properties.correlationId;
     const arrival = new AsyncResource('harbinger-worker'); // a held job must not inherit the context of the job that makes room for it
-    const deliver = () => arrival.runInAsyncScope(this.#wire.dispatchMessage, undefined, fields, message);
+    const deliver = (/** @type {number} */ shownTag) => {
+      fields.deliveryTag = shownTag;
+      arrival.runInAsyncScope(this.#wire.dispatchMessage, undefined, fields, message);
+    };
     this.#ledger.hold(pair.window, { tag: fields.deliveryTag, consumer, id, messageId, deliver });
     this.#releaseOne();
   }
@@ -504,7 +512,8 @@ class ChannelTap {
       // A tick that a microtask has queued runs after all promise callbacks, and before any timer or I/O.
       queueMicrotask(() => process.nextTick(() => { this.#ledger.turnBeganAt = Infinity; }));
     }
-    this.#ledger.release(now)?.deliver();
+    const released = this.#ledger.release(now);
+    released?.delivery.deliver(released.shownTag);
   }
 
   /**

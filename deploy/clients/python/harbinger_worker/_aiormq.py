@@ -100,7 +100,7 @@ class AiormqChannel(ChannelWrapper):
     async def basic_get(self, queue: str = "", no_ack: bool = False, *args: Any, **options: Any) -> Any:
         message = await self._plain.basic_get(self._channel, queue, no_ack, *args, **options)
         if not no_ack and isinstance(message.delivery, aiormq.spec.Basic.GetOk):
-            self._note_other_delivery(message.delivery_tag)
+            self._note_other_delivery(message.delivery)
         return message
 
     async def basic_cancel(self, consumer_tag: str, **options: Any) -> Any:
@@ -195,7 +195,7 @@ class AiormqChannel(ChannelWrapper):
 
     def _noting(self, handler: Any) -> Any:
         async def on_message(message: Any) -> None:
-            self._note_other_delivery(message.delivery.delivery_tag)
+            self._note_other_delivery(message.delivery)
             await handler(message)
 
         return on_message
@@ -288,7 +288,7 @@ class AiormqChannel(ChannelWrapper):
 
     async def _release(self, consumer: Consumer) -> None:
         """Runs one job, because aiormq gives each its own task. Taking it only here keeps the ledger in the handlers' order."""
-        message = self._ledger.take(consumer, time.monotonic())
+        message = self._take(consumer)
         if consumer.is_ready:
             self._channel.create_task(self._release(consumer))
         if message is not None:

@@ -230,20 +230,29 @@ class ChannelWrapper(abc.ABC):
             twin_tag, method.consumer_tag = method.consumer_tag, consumer.tag
             job_id = _restore.restore_forwarded(method, properties, consumer.queue, consumer.work)
         message_id = properties.message_id or properties.correlation_id
-        job = Job(consumer, method.delivery_tag, job_id, message, message_id)
+        job = Job(consumer, method.delivery_tag, job_id, (method, message), message_id)
         job.twin_tag = twin_tag
         self._ledger.arrive(job)
 
-    def _note_other_delivery(self, tag: int) -> None:
+    def _note_other_delivery(self, method: Any) -> None:
         """Any unsettled delivery of the channel takes up a slot, and may be part of a multiple ack."""
-        self._ledger.arrive(Job(self._others, tag, None, None))
-        self._ledger.take(self._others, time.monotonic())
+        self._ledger.arrive(Job(self._others, method.delivery_tag, None, (method, None)))
+        self._take(self._others)
+
+    def _take(self, window: Window) -> Any:
+        """Returns the next message that the application may see, with the tag that it must see, or None."""
+        taken = self._ledger.take(window, time.monotonic())
+        if not taken:
+            return None
+        tag, (method, message) = taken
+        method.delivery_tag = tag
+        return message
 
     def _settle(self, tag: int, multiple: bool, *, is_ok: bool) -> list[tuple[int, bool]]:
-        """Returns the delivery tag and the flag `multiple` of each frame to send."""
-        if not self._is_open():
-            return [(tag, multiple)]  # the library raises its usual error
+        """Takes the application's tag. Returns RabbitMQ's tag and the flag `multiple` of each frame to send."""
         frames, jobs, report = self._ledger.settle(tag, multiple, is_ok, time.monotonic())
+        if not self._is_open():  # the library raises its usual error, though aiormq may still send while it is closing
+            return frames or [(tag, multiple)]
         if report and self.is_reporting:
             self._report(report, jobs[0].window)
         for job in jobs:

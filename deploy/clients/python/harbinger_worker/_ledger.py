@@ -5,6 +5,10 @@ Prefetch. RabbitMQ gives a consumer and its twin a full prefetch each. They shar
 Durations. A worker that prefetches more jobs than it can run starts them in order. So a job is taken to start when it is
 among the `slots` oldest unsettled ones. An ack for a younger job proves that the worker has more slots.
 
+Tags. Another consumer's job can overtake a held one. Some applications end a batch with its highest tag and others with its
+last, so the two must be the same: each job is shown under the lowest tag that has arrived and has not been shown. That is its
+own tag, unless it overtakes or was overtaken. Only take() and settle() exchange shown tags with the caller.
+
 Multiple acks. The application means the jobs that it has seen, but RabbitMQ would include those that are held back. Once
 the two can differ, every multiple ack is split into single ones.
 
@@ -16,11 +20,15 @@ here, but after a deletion these are the only copies. So they stand aside until 
 """
 from __future__ import annotations
 
+import heapq
+import itertools
 from collections import Counter, OrderedDict, deque
 from collections.abc import Iterable
 from typing import Any, NamedTuple
 
 from ._pace import Pace
+
+UNKNOWN_TAG = 2 ** 63 - 1  # no channel gets so far
 
 
 class Report(NamedTuple):
@@ -63,12 +71,13 @@ class Window:
 
 
 class Job:
-    __slots__ = "window", "tag", "job_id", "message", "message_id", "twin_tag", "shown_at", "began_at", "rank"
+    __slots__ = "window", "tag", "job_id", "message", "message_id", "twin_tag", "shown_tag", "shown_at", "began_at", "rank"
 
     def __init__(self, window: Window, tag: int, job_id: str | None, message: Any, message_id: object = None) -> None:
         self.window, self.tag, self.job_id, self.message = window, tag, job_id, message
         self.message_id = message_id
         self.twin_tag: str | None = None  # of the twin that received it
+        self.shown_tag = 0  # the application's name for it, while `tag` is RabbitMQ's
         self.shown_at = self.began_at = 0.0
         self.rank = 0  # the order in which the application saw the jobs
 
@@ -86,10 +95,14 @@ class Ledger:
         self.is_transactional = False
         self.has_open_work = False  # the application has published or settled in the current transaction
         self.dead_tags: deque[int] = deque()  # still to be rejected
-        self.handled_tag = 0  # of the job whose synchronous handler is running
+        self.handled_tag = 0  # the shown tag of the job whose synchronous handler is running
         self._must_split = False
         self._n_taken = 0
-        self._running: dict[int, Job] = {}
+        self._unshown_tags: list[int] = []  # a heap, with one tag for each held or parked job
+        self._highest_shown = 0
+        self._highest_swapped = 0  # up to here, a tag may mean different jobs to the application and to RabbitMQ
+        self._has_late_tags = False  # aiormq can return the result of a basic.get after a later delivery
+        self._running: dict[int, Job] = {}  # by shown tag, like the waiting jobs
         self._waiting: OrderedDict[int, Job] = OrderedDict()
         self._uncommitted: list[Job] = []
         self._parked: dict[Window, list[Job]] = {}
@@ -99,6 +112,7 @@ class Ledger:
         """Records a delivery. Call take() next."""
         window = job.window
         window.held.append(job)
+        heapq.heappush(self._unshown_tags, job.tag)
         self._holding[window] = None
         self._must_split |= not window.is_ready
 
@@ -109,8 +123,8 @@ class Ledger:
     def note_work(self) -> None:
         self.has_open_work = self.is_transactional
 
-    def take(self, window: Window, now: float) -> Any:
-        """Returns the next message that the application may see, or None."""
+    def take(self, window: Window, now: float) -> tuple[int, Any] | None:
+        """Returns the next message that the application may see, after the tag to show it under."""
         if not window.is_ready:
             return None
         job = window.held.popleft()
@@ -119,9 +133,10 @@ class Ledger:
         window.n_shown += 1
         self._n_taken += 1
         job.shown_at, job.began_at, job.rank = now, now, self._n_taken
-        (self._running if len(self._running) < self.slots else self._waiting)[job.tag] = job
+        self._assign_tag(job)
+        (self._running if len(self._running) < self.slots else self._waiting)[job.shown_tag] = job
         message, job.message = job.message, None
-        return message
+        return job.shown_tag, message
 
     def shown_by(self, twin_tag: str) -> set[int]:
         """Returns the delivery tags of a twin's jobs that the application has, and has not settled."""
@@ -146,7 +161,7 @@ class Ledger:
 
     def drop_parked(self, window: Window) -> list[int]:
         """Returns the delivery tags to requeue."""
-        return [job.tag for job in self._parked.pop(window, [])]
+        return self._drop(self._parked.pop(window, []))
 
     def ready_windows(self) -> list[Window]:
         return [window for window in self._holding if window.is_ready]
@@ -167,7 +182,7 @@ class Ledger:
 
     def close(self, window: Window) -> list[int]:
         """Ends a window, and returns the delivery tags to requeue. Call it again if more jobs arrive."""
-        tags = self.drop_parked(window) + [job.tag for job in window.held]
+        tags = self.drop_parked(window) + self._drop(window.held)
         window.held.clear()
         window.is_open = False
         self._holding.pop(window, None)
@@ -175,10 +190,10 @@ class Ledger:
         return tags
 
     def settle(self, tag: int, multiple: bool, is_ok: bool, now: float) -> Settlement:
-        """Records an ack, nack or reject. An unknown tag is passed on, for RabbitMQ to judge."""
+        """Records an ack, nack or reject. An unknown tag is passed on for RabbitMQ to judge, but never as another job's."""
         means_all = multiple and tag == 0
         if not (means_all or tag in self._running or tag in self._waiting):
-            return Settlement([(tag, multiple)], [], None)
+            return Settlement([(UNKNOWN_TAG if tag in range(1, self._highest_swapped + 1) else tag, multiple)], [], None)
         tags = self._shown_up_to(tag) if multiple else [tag]
         if is_ok and not multiple:
             while tag in self._waiting:
@@ -193,7 +208,7 @@ class Ledger:
         if not self.is_transactional:
             self.commit()
         self._must_split |= means_all and self.has_twins  # it would include excess jobs that are still on their way
-        return Settlement([(each, False) for each in tags] if self._must_split else [(tag, multiple)], jobs, report)
+        return Settlement([(job.tag, False) for job in jobs] if self._must_split else [(tag, multiple)], jobs, report)
 
     def commit(self) -> None:
         """As in RabbitMQ, a job that is settled in a transaction uses up prefetch until the commit."""
@@ -209,7 +224,7 @@ class Ledger:
         self._uncommitted.clear()
         self.has_open_work = False
         self._running.clear()
-        self._waiting = OrderedDict((job.tag, job) for job in jobs)
+        self._waiting = OrderedDict((job.shown_tag, job) for job in jobs)
         self._fill_slots(now)
 
     def recover(self) -> None:
@@ -222,16 +237,30 @@ class Ledger:
             window.held.clear()
         self._holding.clear()
         self._parked.clear()
+        self._unshown_tags.clear()
         self.dead_tags.clear()
 
-    def _shown_up_to(self, last: int) -> list[int]:
-        tags = []
-        for jobs in self._running, self._waiting:
-            for tag in jobs:
-                tags.append(tag)
-                if tag == last:
-                    return tags
+    def _assign_tag(self, job: Job) -> None:
+        job.shown_tag = heapq.heappop(self._unshown_tags)
+        self._has_late_tags |= job.shown_tag < self._highest_shown
+        self._highest_shown = max(self._highest_shown, job.shown_tag)
+        if job.shown_tag != job.tag:
+            self._highest_swapped = max(self._highest_swapped, job.shown_tag, job.tag)
+            self._must_split = True
+
+    def _drop(self, jobs: Iterable[Job]) -> list[int]:
+        """Returns RabbitMQ's tags of jobs that will never be shown. Each takes its own tag with it, or else the lowest."""
+        tags = [job.tag for job in jobs]
+        if tags:
+            n_left = len(self._unshown_tags) - len(tags)
+            others = sorted(set(self._unshown_tags).difference(tags))
+            self._unshown_tags = others[len(others) - n_left:]
         return tags
+
+    def _shown_up_to(self, last: int) -> list[int]:
+        """Tag 0 means all."""
+        select = filter if self._has_late_tags else itertools.takewhile
+        return list(select(lambda tag: not last or tag <= last, itertools.chain(self._running, self._waiting)))
 
     def _inform_paces(self, tags: list[int], now: float) -> None:
         for tag in tags:

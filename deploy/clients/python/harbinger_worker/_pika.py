@@ -149,8 +149,9 @@ class PikaChannel(ChannelWrapper):
         self._release_soon()
 
     def basic_reject(self, delivery_tag: int = 0, requeue: bool = True) -> None:
-        self._plain.basic_reject(self._channel, delivery_tag, requeue)
-        self._settle(delivery_tag, False, is_ok=False)
+        """pika itself calls this for a delivery that crosses a cancel. That tag is new, so the ledger passes it on."""
+        for tag, _multiple in self._settle(delivery_tag, False, is_ok=False):
+            self._plain.basic_reject(self._channel, tag, requeue)
         self._release_soon()
 
     def basic_recover(self, requeue: bool = False, callback: Any = None) -> None:
@@ -225,7 +226,7 @@ class PikaChannel(ChannelWrapper):
 
     def _noting(self, handler: Any, auto_ack: bool) -> Any:
         def on_message(channel: Any, method: Any, properties: Any, body: bytes) -> None:
-            self._note_other_delivery(method.delivery_tag)
+            self._note_other_delivery(method)
             handler(channel, method, properties, body)
 
         return on_message if callable(handler) and not auto_ack else handler
@@ -328,7 +329,7 @@ class PikaChannel(ChannelWrapper):
 
     def _release(self, consumer: Consumer) -> None:
         while consumer.is_ready and self._is_open():
-            consumer.handler(self._channel, *self._ledger.take(consumer, time.monotonic()))
+            consumer.handler(self._channel, *self._take(consumer))
 
     def _on_cancelled_by_broker(self, frame: Any) -> None:
         tag = frame.method.consumer_tag

@@ -110,6 +110,7 @@ public final class Puppet implements RecoveryListener {
                     throws IOException {
                 tags.put(new String(body), envelope.getDeliveryTag());
                 tell("job", "body", new String(body), "consumer", tag, "exchange", envelope.getExchange(),
+                    "tag", envelope.getDeliveryTag(),
                     "routing_key", envelope.getRoutingKey(), "redelivered", envelope.isRedeliver(),
                     "priority", properties.getPriority(), "user_id", properties.getUserId(),
                     "headers", properties.getHeaders() == null ? Map.of() : properties.getHeaders());

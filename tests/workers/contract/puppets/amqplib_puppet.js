@@ -18,7 +18,7 @@ function onJob(message) {
   messages.set(String(content), message);
   tell('job', {
     body: String(content), consumer: fields.consumerTag, exchange: fields.exchange, routing_key: fields.routingKey,
-    redelivered: fields.redelivered, priority, user_id: userId, headers,
+    redelivered: fields.redelivered, priority, user_id: userId, headers, tag: fields.deliveryTag,
   });
 }
 
