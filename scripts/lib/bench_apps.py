@@ -51,7 +51,8 @@ class Figures:
 class Site:
     """One application in one arm."""
 
-    def __init__(self, stack: contextlib.ExitStack, shape: str, seed: int, has_sidecar: bool, options: argparse.Namespace) -> None:
+    def __init__(self, stack: contextlib.ExitStack, shape: str, seed: int, has_sidecar: bool,
+                 options: argparse.Namespace) -> None:
         self.stack, self.seconds, self.queues = stack, options.seconds, SHAPES[shape].queues()
         self.warm_up, self.timetable = plan(shape, seed, options.seconds)
         self.folder = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="harbinger-apps.")))
@@ -107,7 +108,11 @@ class Site:
 
     def wait_for(self, flows: list[Flow]) -> None:
         n_runs = 1 + max(step.number for flow in flows for step in flow.all_steps())
-        self.wait(lambda: time.sleep(0.5) or len(self.runs()) >= n_runs, 2 * self.seconds + 120, "the end of all tasks")
+
+        def has_all() -> bool:
+            time.sleep(0.5)  # reading the runs more often would take the workers' CPU time
+            return len(self.runs()) >= n_runs
+        self.wait(has_all, 2 * self.seconds + 120, "the end of all tasks")
 
     def figures(self, start: float) -> Figures:
         runs, since, until = self.runs(), start + self.seconds / 6, start + self.seconds * 2 / 3
@@ -163,7 +168,8 @@ def compare(plain: Site, ordered: Site, start: float) -> dict[str, Any]:
     return {"plain": dataclasses.asdict(before), "sidecar": dataclasses.asdict(after),
             "tasks": percent(before.task_s, after.task_s), "workflows": percent(before.workflow_s, after.workflow_s),
             "throughput": round(after.busy / before.busy, 3), "gain": gain,
-            "gain_tasks": None if is_doubted else claimed(gain), "gain_workflows": None if is_doubted else claimed(gain["workflows"])}
+            "gain_tasks": None if is_doubted else claimed(gain),
+            "gain_workflows": None if is_doubted else claimed(gain["workflows"])}
 
 
 def play(seed: int, options: argparse.Namespace) -> dict[str, dict[str, Any]]:
@@ -193,7 +199,8 @@ def play(seed: int, options: argparse.Namespace) -> dict[str, dict[str, Any]]:
         for site in sites:
             site.wait_for(site.timetable)
         time.sleep(2)
-        return {shape: compare(plain, ordered, start) for shape, (plain, ordered) in pairs.items()}
+        results = {shape: compare(plain, ordered, start) for shape, (plain, ordered) in pairs.items()}
+    return results
 
 
 def mean_of(results: list[dict[str, Any]], figure: str) -> Optional[float]:
@@ -252,7 +259,8 @@ def main() -> None:
     results = {shape: [each[shape] for each in played] for shape in options.shapes}
     judged = [target for shape in options.shapes for target in targets(shape, results[shape])]
     print("", HEADER, *(row(*each) for each in results.items()), "",
-          "Changes are in per cent, as the mean of the seeds and their range. `gain` is left out where it says not to rely on it.",
+          "Changes are in per cent, as the mean of the seeds and their range.",
+          "`gain` is left out where it says not to rely on it.",
           *(f"NOT MET: {each['what']}: {each['value']}, wanted {each['wanted']}" for each in judged if not each["met"]),
           sep="\n", file=sys.stderr if options.json else sys.stdout)
     if options.json:

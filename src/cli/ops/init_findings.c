@@ -87,7 +87,8 @@ static void put_permissions(struct init_writer *w, const struct init_plan *plan)
     char user[256];
     uri_login(c->amqp.uri.v[0], user);
     if (plan->found->lacks_permissions) {
-        init_put(w, "\nHarbinger's user lacks permissions. This command replaces those that it has:\n");
+        init_put(
+            w, "\nHarbinger's user lacks permissions. This command replaces those that it has:\n");
         put_grant(w, c, user[0] != '\0' ? user : "USER");
         put_pattern(w, plan, "");
         put_pattern(w, plan, "|amq\\.default$");

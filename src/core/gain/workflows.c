@@ -161,7 +161,8 @@ static void link_job(struct finder *f, uint32_t job)
 static int by_sender(const void *a, const void *b)
 {
     const struct job_link *x = a, *y = b;
-    return by_name(&(named_job){name_job(x->from, x->to)}, &(named_job){name_job(y->from, y->to)});
+    named_job of_x = name_job(x->from, x->to), of_y = name_job(y->from, y->to);
+    return by_name(&of_x, &of_y);
 }
 
 static void link_all(struct finder *f)

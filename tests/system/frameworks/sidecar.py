@@ -64,7 +64,8 @@ def _with_python(worker):
 
 def _with_node(worker):
     node, script = worker[0], pathlib.Path(worker[1])
-    return [f"--chdir={_node_application(script)}", "--", node, "--require", "harbinger-worker/register", script.name, *worker[2:]]
+    preload = ["--require", "harbinger-worker/register"]
+    return [f"--chdir={_node_application(script)}", "--", node, *preload, script.name, *worker[2:]]
 
 
 def _with_java(_worker):

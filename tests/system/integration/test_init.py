@@ -194,7 +194,8 @@ def the_printed_command_grants_what_the_user_lacks():
         grant, workers = re.findall(r"^  rabbitmqctl (.*)", _init(folder, *words), re.M)
         harness.ctl(*shlex.split(grant))
         equal(re.findall(r"^  rabbitmqctl (.*)", _init(folder, *words), re.M), [workers], "the commands after the first")
-        done = subprocess.run([str(CLI), "check", "-c", "harbinger.yaml"], cwd=folder, text=True, capture_output=True, check=False)
+        done = subprocess.run([str(CLI), "check", "-c", "harbinger.yaml"], cwd=folder, text=True, capture_output=True,
+                              check=False)
         assert done.returncode in (0, 3) and "permission" not in done.stdout, done
 
 

@@ -156,7 +156,7 @@ END_TEST
 START_TEST(the_steps_of_a_loop_overtake_nothing)
 {
     ck_assert_uint_le(overtaken_for_ms((struct setting){1, .names_parents = true}),
-                      AT_ONCE * SHORT_MS);
+                      (uintmax_t)AT_ONCE * SHORT_MS);
     ck_assert_str_eq(world.jobs[world.n_jobs - 1].decision.reason, PIPELINE_REASON_LOOP);
 }
 END_TEST
