@@ -52,6 +52,7 @@ struct waits {
     struct recorded_job *ring; /* has the jobs from `first` to `last` */
     size_t room, limit;        /* powers of two */
     uint64_t first, last;
+    uint64_t n_before; /* the jobs before the latest start of the record */
     struct checkpoint older, newer;
     uint64_t version;
     bool has_backlog;
@@ -147,6 +148,7 @@ void waits_set_limit(struct waits *w, size_t n_jobs)
 void waits_start_over(struct waits *w)
 {
     w->older.job = w->newer.job = 0;
+    w->n_before = w->last;
     w->version++;
 }
 
@@ -541,7 +543,7 @@ int waits_copy_record(const struct waits *w, mono_t now, struct waits_record *ou
         return ERR_NOMEM;
     for (uint64_t job = first; job <= w->last; job++)
         out->jobs[out->n_jobs++] = w->ring[job & (w->room - 1)];
-    if (first > 1 && out->n_jobs > w->room / 4)
+    if (first > w->n_before + 1 && out->n_jobs > 0)
         out->whole_since = w->ring[first & (w->room - 1)].arrived_at;
     return from->snapshot.n > 0 ? buf_append(&out->snapshots[0], from->snapshot.p, from->snapshot.n)
                                 : 0;

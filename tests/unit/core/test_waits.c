@@ -208,6 +208,30 @@ START_TEST(the_record_and_its_kinds_are_bounded)
 }
 END_TEST
 
+static mono_t whole_since_after(mono_t first_ms, unsigned n_jobs)
+{
+    struct waits_record r;
+    for (unsigned i = 0; i < n_jobs; i++)
+        arrive("a", AT(first_ms + i));
+    ck_assert_int_eq(waits_copy_record(w, AT(first_ms + n_jobs), &r), 0);
+    mono_t since = r.whole_since;
+    waits_record_fini(&r);
+    return since;
+}
+
+/* Otherwise a comparison of several queues would leave out what the others got before this one's first job. */
+START_TEST(a_record_that_starts_over_is_whole_until_it_forgets_a_job)
+{
+    begin();
+    waits_set_limit(w, WAITS_LEAST_JOBS);
+    ck_assert_int_eq(whole_since_after(0, 10), 0);
+    waits_start_over(w);
+    ck_assert_int_eq(whole_since_after(1000, WAITS_LEAST_JOBS / 2), 0);
+    ck_assert_int_gt(whole_since_after(100000, WAITS_LEAST_JOBS), AT(1000));
+    end();
+}
+END_TEST
+
 START_TEST(the_series_keeps_an_hour_of_short_and_long_jobs)
 {
     mono_t at;
@@ -270,6 +294,7 @@ Suite *suite(void)
                                   a_passed_job_arrives_when_the_count_grew_to_include_it,
                                   jobs_that_leave_rabbitmq_otherwise_do_not_age_later_ones,
                                   the_record_and_its_kinds_are_bounded,
+                                  a_record_that_starts_over_is_whole_until_it_forgets_a_job,
                                   the_series_keeps_an_hour_of_short_and_long_jobs,
                                   quantiles_are_close_and_old_times_fade,
                                   marks_stay_close_over_a_day,
