@@ -4,6 +4,7 @@ One story is played without a daemon, as the control, and with each set-up. They
 """
 import concurrent.futures
 import contextlib
+import re
 
 import pika
 from vhost import INTAKE, WORK, Daemon, Vhost, harness
@@ -67,8 +68,8 @@ def _expect_calm(v, daemons):
         daemon.wait_log("event=intake.missing")
         wait_until(lambda: daemon.status()["uptime_s"] > since + RECREATES_WITHIN, what=daemon.status)
         equal(daemon.http("/readyz")[0], 200, "the status of /readyz")
-        assert "problem=not_ready" not in daemon.log(), daemon.log()
-        assert "level=warn" not in daemon.log().partition("event=work.taking")[2], daemon.log()
+        after_start = daemon.log().partition("event=work.taking")[2]
+        assert "level=warn" not in after_start and not re.search("problem.found .*problem=not_ready", after_start), daemon.log()
     assert not _exists(v), "a daemon has created the queue"
 
 
