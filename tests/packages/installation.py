@@ -18,7 +18,7 @@ import urllib.request
 import harness
 
 ROOT = pathlib.Path(os.environ["HARBINGER_PACKAGE_ROOT"]).resolve(strict=True)
-assert (ROOT / "debs/previous.deb").exists(), f"{ROOT} was not prepared by tests/packages/run"
+assert (ROOT / "debs/current.deb").exists(), f"{ROOT} was not prepared by tests/packages/run"
 CONFIG = "/etc/harbinger/harbinger.yaml"
 FOLDERS = {"STATE_DIRECTORY": "/var/lib/harbinger", "RUNTIME_DIRECTORY": "/run/harbinger"}
 PATIENCE_S = 180

@@ -78,7 +78,7 @@ class Upgrade(contextlib.ExitStack):
         port, queue = (int(proxy.split(":")[1]), QUEUE) if self.holds else (None, WORK)
         self.app = self.enter_context(Application(self.vhost, self.vhost.user(".*", ".*", ".*"), port, queue, not self.holds))
         self.app.declare(self.queue_type)
-        installation.install_afresh("previous")
+        installation.install_afresh("0.4.0")
         self._configure(proxy, http)
         self.service.start()
 

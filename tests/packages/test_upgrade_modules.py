@@ -1,7 +1,7 @@
-"""A sidecar is upgraded from release 0.4.0, while its worker keeps the module that it copied from that release's package.
+"""A sidecar is upgraded, while its worker keeps the module of release 0.4.0 or the package of 0.5.0.
 
-The old `harbinger init` writes the configuration, so the backlog is in `harbinger.work`. Every job must run exactly once, and the
-new daemon must learn from the old module and order the jobs. tests/packages/run prepares the root.
+The old `harbinger init` writes the configuration, and the old daemon creates the work queue. Every job must run exactly once, and
+the new daemon must learn from the old worker and order the jobs. tests/packages/run prepares the root.
 """
 import contextlib
 import json
@@ -30,7 +30,7 @@ equal = harness.equal
 WORKERS = {"celery/harbinger_celery.py": [sys.executable, "celery_worker.py"],
            "python/harbinger_pika.py": [sys.executable, "pika_worker.py"],
            "node/harbinger.mjs": ["/usr/bin/node", "worker.mjs"]}
-N_LONG, N_SHORT = 6, 24
+N_LONG, N_SHORT, N_BAD = 6, 24, 3
 
 
 def _wait_until(condition, what):
@@ -45,25 +45,35 @@ def _short_jobs_went_first(order):
 class Sidecar(contextlib.ExitStack):
     """The installed daemon, a producer, and one worker that runs one job at a time."""
 
+    release, work, init_words = "0.4.0", WORK, []
+
     def set_up(self, module, queue_type):
         http, self.published = workers.free_address(), []
         self.folder = pathlib.Path(self.enter_context(tempfile.TemporaryDirectory()))
         self.vhost = self.enter_context(Vhost())
         self.service = self.enter_context(installation.Service(http))
-        self.vhost.declare(QUEUE, {"x-queue-type": queue_type})
-        installation.install_afresh("previous")
-        installation.configure(["--backend", "rabbitmq", "--uri", self.vhost.uri(), "--queue", QUEUE], {"127.0.0.1:9690": http})
+        self._declare(queue_type)
+        installation.install_afresh(self.release)
+        installation.configure(["--backend", "rabbitmq", "--uri", self.vhost.uri(), "--queue", QUEUE, *self.init_words],
+                               {"127.0.0.1:9690": http})
         self.service.start()
-        self._start_worker(module)
+        self._start_worker(self._copy_old_code(module))
 
-    def _start_worker(self, module):
+    def _declare(self, queue_type):
+        self.vhost.declare(QUEUE, {"x-queue-type": queue_type})
+
+    def _copy_old_code(self, module):
+        """Returns the worker's command."""
         if module.startswith("node/"):
             subprocess.run([harness.ROOT / "scripts/node-modules", harness.ROOT / "deploy/examples/node", self.folder],
                            stdout=sys.stderr, check=True)
-        shutil.copytree(HERE / "modules", self.folder, dirs_exist_ok=True)
         shutil.copy(outside(f"/usr/share/doc/harbinger/examples/{module}"), self.folder)
+        return WORKERS[module]
+
+    def _start_worker(self, command):
+        shutil.copytree(HERE / "modules", self.folder, dirs_exist_ok=True)
         (self.folder / "started").touch()
-        self.worker = self.enter_context(subprocess.Popen([*WORKERS[module], self.vhost.uri(), QUEUE], cwd=self.folder,
+        self.worker = self.enter_context(subprocess.Popen([*command, self.vhost.uri(), QUEUE], cwd=self.folder,
                                                           stdout=sys.stderr, start_new_session=True))
         self.callback(self._kill_worker)
 
@@ -98,13 +108,16 @@ class Sidecar(contextlib.ExitStack):
 
     def build_backlog(self):
         """Occupies the worker, and publishes long jobs and then short ones. Returns their names."""
-        _wait_until(lambda: self._consumers(QUEUE) > self._consumers(WORK) > 0, "the worker and the daemon to subscribe")
+        _wait_until(lambda: self._consumers(QUEUE) > self._consumers(self.work) > 0, "the worker and the daemon to subscribe")
         (self.folder / "closed").touch()
         self.publish("gate", 1)
         self._wait_for_all_jobs()
-        names = self.publish("report", N_LONG) + self.publish("mail", N_SHORT)
-        _wait_until(lambda: self.vhost.depth(WORK) >= len(names) - 1, "the backlog")  # the idle consumer may prefetch one
+        names = self._publish_backlog()
+        _wait_until(lambda: self.vhost.depth(self.work) >= len(names) - 1, "the backlog")  # the idle consumer may prefetch one
         return names
+
+    def _publish_backlog(self):
+        return self.publish("report", N_LONG) + self.publish("mail", N_SHORT)
 
     def run(self, names):
         """Lets the worker go on. Returns the kinds of these jobs in the order in which they started."""
@@ -121,9 +134,46 @@ class Sidecar(contextlib.ExitStack):
         self.service.take_over()
         self.publish("mail", N_SHORT)
 
+    def check_the_jobs(self):
+        _wait_until(lambda: depths(self.vhost, self.work) + depths(self.vhost, QUEUE) == 0, "all acks")
+        equal(sorted(self.started()), sorted(self.published), "the jobs that have run")
 
-def _upgrade(module, queue_type, replace_daemon):
-    with Sidecar() as sidecar:
+
+class SidecarWithPolicy(Sidecar):
+    """A policy names the dead-letter exchange, and each backlog has jobs that the worker rejects.
+
+    Release 0.5.0 kept such jobs if it had the management API, or if the policy covered the work queue too.
+    """
+    release, work = "0.5.0", f"{WORK}.{QUEUE}"
+
+    def __init__(self, has_api):
+        super().__init__()
+        self.init_words = [f"--management=http://127.0.0.1:{harness.fact('http')}"] if has_api else []
+
+    def _declare(self, queue_type):
+        super()._declare(queue_type)
+        self.vhost.channel.exchange_declare("dead", "fanout", durable=True)
+        self.vhost.channel.queue_bind(self.vhost.declare("dead"), "dead")
+        self.vhost.policy(QUEUE if self.init_words else f"({QUEUE}|{self.work})", {"dead-letter-exchange": "dead"})
+
+    def _copy_old_code(self, module):
+        shutil.copytree(outside("/usr/share/harbinger/clients/python"), self.folder / "old")
+        return ["env", f"PYTHONPATH={self.folder}/old", f"HARBINGER_WORKER_QUEUES={QUEUE}",
+                sys.executable, "-m", "harbinger_worker", sys.executable, module]
+
+    def _publish_backlog(self):
+        return super()._publish_backlog() + self.publish("bad", N_BAD)
+
+    def check_the_jobs(self):
+        super().check_the_jobs()
+        rejected = sorted(name for name in self.published if name.startswith("bad"))
+        self.vhost.wait_depth("dead", len(rejected))
+        equal(sorted(json.loads(body)[0][0] for _, _, body in harness.get_all(self.vhost.channel, "dead")), rejected,
+              "the dead letters")
+
+
+def _upgrade(module, queue_type, replace_daemon, set_up=Sidecar):
+    with set_up() as sidecar:
         sidecar.set_up(module, queue_type)
         _wait_until(lambda: _short_jobs_went_first(sidecar.run(sidecar.build_backlog())), "the old daemon to order the jobs")
         backlog, n_samples = sidecar.build_backlog(), sidecar.samples()
@@ -139,11 +189,10 @@ def _upgrade(module, queue_type, replace_daemon):
         n_samples = sidecar.samples()
         order = sidecar.run(sidecar.build_backlog())
         assert _short_jobs_went_first(order), f"the new daemon does not order: {order}"
-        _wait_until(lambda: sidecar.samples() >= n_samples + N_SHORT, "durations from the old module")
+        _wait_until(lambda: sidecar.samples() >= n_samples + N_SHORT, "durations from the old worker")
 
         sidecar.service.stop()
-        _wait_until(lambda: depths(sidecar.vhost, WORK) + depths(sidecar.vhost, QUEUE) == 0, "all acks")
-        equal(sorted(sidecar.started()), sorted(sidecar.published), "the jobs that have run")
+        sidecar.check_the_jobs()
 
 
 def the_old_celery_module_goes_on_after_a_takeover():
@@ -157,6 +206,14 @@ def the_old_pika_module_goes_on_after_a_restart():
 
 def the_old_node_module_goes_on_after_a_restart():
     _upgrade("node/harbinger.mjs", "classic", Sidecar.restart)
+
+
+def the_old_package_with_celery_keeps_a_visible_policys_dead_letters_after_a_takeover():
+    _upgrade("plain_celery_worker.py", "classic", Sidecar.take_over, lambda: SidecarWithPolicy(has_api=True))
+
+
+def the_old_package_with_pika_keeps_a_hidden_policys_dead_letters_after_a_restart():
+    _upgrade("plain_pika_worker.py", "classic", Sidecar.restart, lambda: SidecarWithPolicy(has_api=False))
 
 
 harness.main(globals())
