@@ -99,6 +99,8 @@ static void note_answer(const struct step *s)
     c->round_trips[0] = s->now - s->h->count.asked_at;
     c->has_zeros = shows_zeros(s);
     c->is_asking = c->is_late = false;
+    if (s->h->count.asked_at >= c->woke_at)
+        c->woke_at = 0;
     c->n_swallowed += c->has_zeros && !had_zeros; /* a requeue, or an ack before the question */
     c->n_swallowed += c->n_swallowed == 0 && has_left_unheard(s);
     if (c->has_zeros && (c->round_trips[0] < PROMPT || awaits_delivery(s))) {
@@ -159,6 +161,14 @@ static void note_missing_deliveries(const struct step *s)
         c->parted_at = c->heard_again_at = s->now;
 }
 
+/* The consumer timeout may be about to take the jobs of a daemon that was frozen, and an answer from before does not show that. */
+void contact_wake(const struct step *s)
+{
+    struct contact *c = &s->h->contact;
+    if (c->had_jobs_at == s->h->stepped_at)
+        c->woke_at = s->now;
+}
+
 void contact_note(const struct step *s, bool starts_over)
 {
     struct contact *c = &s->h->contact;
@@ -187,7 +197,7 @@ void contact_note(const struct step *s, bool starts_over)
     if (has_delivered)
         c->resumes_at = mono_min(c->resumes_at, s->now + CATCHES_UP_IN);
     if (!f->intake.link_is_up)
-        c->resumes_at = c->parted_at = c->had_jobs_at = c->n_swallowed = 0;
+        c->resumes_at = c->parted_at = c->had_jobs_at = c->woke_at = c->n_swallowed = 0;
     c->lacks_delivery = c->has_zeros ? awaits_delivery(s) : c->lacks_delivery && !has_delivered;
     note_missing_deliveries(s);
     note_leftovers(s);
@@ -222,7 +232,8 @@ static bool has_jobs_at_stake(const struct step *s)
 bool contact_needs_proof(const struct step *s)
 {
     const struct contact *c = &s->h->contact;
-    return !c->has_zeros && s->f->workers.n_finished != c->n_proven && s->f->intake.waiting > 0;
+    bool is_unproven = s->f->workers.n_finished != c->n_proven || c->woke_at != 0;
+    return !c->has_zeros && is_unproven && s->f->intake.waiting > 0;
 }
 
 /* Replicas would not notice a short partition in which no job ends. They also need a fresh count to give jobs away. */
@@ -266,7 +277,8 @@ void contact_decide(const struct step *s, struct hold_decision *d)
         recover(s, d);
     bool is_in_doubt = c->is_late || c->has_zeros || c->is_lost || c->parted_at != 0;
     d->is_out_of_reach = c->is_lost;
-    d->pauses = (is_in_doubt || d->drops_channels || awaits_delivery(s)) && has_jobs_at_stake(s);
+    d->pauses = (is_in_doubt || d->drops_channels || awaits_delivery(s) || c->woke_at != 0) &&
+                has_jobs_at_stake(s);
     /* A copy might be confirmed while the ack of its original is lost, or the queue has taken the original back. */
     d->is_in_doubt = is_in_doubt || d->drops_channels;
     if (d->is_in_doubt)

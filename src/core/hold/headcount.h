@@ -56,6 +56,12 @@ static inline bool headcount_has_frequent_excess(const struct headcount *c)
     return c->excess_for >= 3 * HEADCOUNT_LASTS;
 }
 
+/* Whether a present or recent excess has yet to prove a foreign consumer, or to fade. */
+static inline bool headcount_is_unsure(const struct headcount *c)
+{
+    return c->foreign == 0 && (c->excess_since != 0 || c->excess_for > 0);
+}
+
 /* Whether RabbitMQ has counted fewer consumers than are known, for longer than any figure lags. */
 static inline bool headcount_falls_short(const struct headcount *c)
 {

@@ -107,7 +107,10 @@ static void note_answer(const struct step *s)
 {
     struct hold *h = s->h;
     const struct hold_facts *f = s->f;
-    bool starts_over = has_lasted(s, h->stepped_at, LONGEST_GAP) || !f->intake.link_is_up;
+    bool was_frozen = has_lasted(s, h->stepped_at, LONGEST_GAP);
+    bool starts_over = was_frozen || !f->intake.link_is_up;
+    if (was_frozen)
+        contact_wake(s);
     /* The workers have been waiting for the link since it fell silent. */
     if (!f->intake.link_is_up && h->decision.pauses)
         h->link_down_since = h->contact.silent_since;
@@ -435,7 +438,7 @@ static mono_t pause_between_questions(const struct step *s, const struct hold_de
     if (is_anchored)
         return STEP_AGAIN;
     if (contact_is_watched(s) || casualties_are_in_doubt(&h->casualties) ||
-        (c->excess_since != 0 && c->foreign == 0) ||
+        headcount_is_unsure(c) ||
         (d->state == HOLD_JOINING &&
          (c->as_of < needed_since || (doubts_zeros(s) && is_subscribed(s)))) ||
         (h->was_watched && s->o->is_shadow))

@@ -225,6 +225,7 @@ struct contact {
     mono_t resumes_at;     /* after a partition, redeliveries may come until then */
     mono_t zeros_at;       /* the latest answer that has set `resumes_at` */
     mono_t had_jobs_at;    /* the latest step with an unacked delivery, since the channel opened */
+    mono_t woke_at; /* after a freeze with jobs, until a later question is answered; else 0 */
     mono_t round_trips[2]; /* the latest first */
     uint64_t n_received;   /* at the previous step */
     /* Of the finished jobs, those whose acks need no proof any more, and those that the latest answer is to prove. */

@@ -86,6 +86,8 @@ static inline bool has_passable_workers(const struct step *s)
 
 /* contact.c */
 
+/* The daemon was frozen since the previous step. Call it before contact_note. */
+void contact_wake(const struct step *s);
 /* Call it first in each step. With `starts_over`, the silence so far proves nothing. */
 void contact_note(const struct step *s, bool starts_over);
 /* A question is being asked. */
