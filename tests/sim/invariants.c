@@ -352,19 +352,30 @@ static unsigned n_repeats(const struct world *w)
     return n;
 }
 
-void check_finish(struct world *w, const struct replica *r)
+void check_finish(struct world *w, const struct replica *r, const struct task *t)
 {
     struct ledger *l = &w->ledger;
     if (l->n_finishes < MAX_READY)
-        l->finishes[l->n_finishes++] = (struct finish){r, w->now};
+        l->finishes[l->n_finishes++] = (struct finish){r, t, w->now, MONO_NEVER};
 }
 
-/* The first job whose ack had not reached RabbitMQ at that time, or NULL. */
+static void note_heard(struct world *w, const struct task *t)
+{
+    struct ledger *l = &w->ledger;
+    for (struct finish *e = l->finishes + l->n_finishes; e-- > l->finishes;)
+        if (e->task == t) {
+            e->heard_at = mono_min(e->heard_at, w->now);
+            return;
+        }
+}
+
+/* The first job whose ack had not reached RabbitMQ at that time, or NULL. An ack can wait a round trip for a cancel. */
 static const struct finish *first_unheard(const struct world *w, const struct replica *r, mono_t at)
 {
     const struct ledger *l = &w->ledger;
     for (const struct finish *e = l->finishes; e < l->finishes + l->n_finishes; e++)
-        if (e->replica == r && e->at >= at - r->consume.connection.latency)
+        if (e->replica == r &&
+            e->at >= at - (e->heard_at > at ? 3 : 1) * r->consume.connection.latency)
             return e;
     return NULL;
 }
@@ -600,6 +611,7 @@ void check_discard(struct world *w, const struct checkout *d)
 void check_ack(struct world *w, const struct checkout *d)
 {
     const struct task *t = d->entry.task;
+    note_heard(w, t);
     if (t->n_messages + t->n_done + t->n_dropped < t->n_published)
         world_fail(w, INVARIANT_KEPT, "job %d is lost", NUMBER(w, tasks, t));
 }
