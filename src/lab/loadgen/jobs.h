@@ -11,6 +11,8 @@
 #include "lab/trace/gen_prodflow.h"
 #include "lab/trace/set.h"
 
+#include <stdio.h>
+
 enum { LIVE_LEVELS = 3, LIVE_SERVICES_MAX = 8, LIVE_PARTS_MAX = 1000 };
 
 #define LIVE_NO_SIZE UINT64_MAX
@@ -64,7 +66,13 @@ struct live_flow_options {
 int live_jobs_of_flow(const struct live_flow_options *o, struct live_jobs *out,
                       struct err *e) MUST_CHECK;
 
-/* One of them; `jobs` has the costs and the boundaries. */
+/* Prints the flow's plan as one line of JSON: for each phase, the workers' time and the work that arrives, by
+ * type. CPU work costs what it did on the reference's machine, and failed attempts count, so the figures do not depend
+ * on this machine. 0, or negative with *e. */
+int live_print_plan(const struct prodflow_options *o, unsigned workers, FILE *out,
+                    struct err *e) MUST_CHECK;
+
+/* One job of the flow; `jobs` has the costs and the boundaries. */
 struct live_job live_job_of_flow(const struct live_flow_options *o, const struct live_jobs *jobs,
                                  const struct prodflow_job *job);
 

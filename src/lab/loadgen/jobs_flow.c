@@ -84,3 +84,28 @@ int live_jobs_of_flow(const struct live_flow_options *o, struct live_jobs *out, 
     name_phases(out);
     return 0;
 }
+
+int live_print_plan(const struct prodflow_options *o, unsigned workers, FILE *out, struct err *e)
+{
+    const struct prodflow_calibration *reference = prodflow_calibration("v2");
+    double ms[PRODFLOW_N_PHASES][PRODFLOW_N_TYPES] = {{0}};
+    struct prodflow_job *jobs;
+    size_t n;
+    if (prodflow_generate(o, &jobs, &n) < 0)
+        return err_set(e, ERR_NOMEM, "no memory for the flow");
+    for (size_t i = 0; i < n; i++)
+        ms[jobs[i].phase][jobs[i].type] +=
+            prodflow_planned_ms(&jobs[i], reference) + (jobs[i].fails ? PRODFLOW_TIMEOUT_MS : 0);
+    free(jobs);
+    for (int p = 0; p < PRODFLOW_N_PHASES; p++) {
+        fprintf(out, "%s\"%s\": {\"workers_ms\": %.3f, \"work_ms\": {", p > 0 ? ", " : "{",
+                prodflow_phase_name((enum prodflow_phase)p),
+                phase_shares[p] * o->seconds * 1000 * workers);
+        for (int t = 0; t < PRODFLOW_N_TYPES; t++)
+            fprintf(out, "%s\"%s\": %.3f", t > 0 ? ", " : "",
+                    prodflow_type_name((enum prodflow_type)t), ms[p][t]);
+        fputs("}}", out);
+    }
+    fputs("}\n", out);
+    return 0;
+}

@@ -25,6 +25,7 @@ static const char usage[] =
     "  prefetch=1           the AMQP workers' prefetch, or auto to let it follow the jobs\n"
     "  requeues=1           workers reject a failed job instead of publishing it again\n"
     "  streams=1            use one gRPC call for many messages\n"
+    "  plan=1               do not run; print the planned work of each phase\n"
     "instead of the production flow:\n"
     "  rate=N levels=turn   send N empty messages per second, on one level or on all in turn\n"
     "  trace=FILE history=0.5 load=0 speed=1 windows=28  send the jobs of a trace that follow its "
@@ -44,6 +45,7 @@ struct live_words {
     double workers, windows, every, prefetch;
     double rate; /* of empty messages; 0: none */
     bool levels_in_turn;
+    bool only_plan; /* print the flow's planned work instead of running it */
 };
 
 /* ---- what the words say ---- */
@@ -93,6 +95,7 @@ static int take_field(struct live_words *w, const char *name, const char *value)
         {"reports", .flag = &w->run.from.reports},
         {"requeues", .flag = &w->run.from.requeues},
         {"streams", .flag = &w->run.from.streams},
+        {"plan", .flag = &w->only_plan},
         {"seconds", .number = &w->trace.seconds, 0.1, 86400},
         {"workers", .number = &w->workers, 1, LIVE_WORKERS_MAX},
         {"prefetch", .number = &w->prefetch, 1, UINT16_MAX},
@@ -170,7 +173,7 @@ static bool take_words(struct live_words *w, char **words)
     w->run.to.streams = w->run.from.streams;
     if (w->snapshot != NULL)
         return w->trace_path != NULL;
-    return face_of(w->run.to.uri) != NULL && face_of(w->run.from.uri) != NULL;
+    return w->only_plan || (face_of(w->run.to.uri) != NULL && face_of(w->run.from.uri) != NULL);
 }
 
 /* ---- a trace ---- */
@@ -226,8 +229,9 @@ int main(int argc, char **argv)
         return 2;
     }
     struct live l = {.o = w.run};
-    int code = take_jobs(&w, &l.jobs, &e);
-    if (code == 0 && w.snapshot == NULL)
+    int code = w.only_plan ? live_print_plan(&w.flow.flow, w.run.workers, stdout, &e)
+                           : take_jobs(&w, &l.jobs, &e);
+    if (code == 0 && w.snapshot == NULL && !w.only_plan)
         code = run(&l, &e);
     if (code < 0)
         fprintf(stderr, "prodflow: %s\n", e.msg);
