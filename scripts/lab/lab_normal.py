@@ -16,6 +16,8 @@ from typing import Any, NamedTuple
 CHEAP = ("reserve_inventory", "push_notification", "reindex_product", "generate_invoice")
 LONG = "export_report"
 PLAIN = "rabbitmq-fifo"
+# The range of the paper's load in two phases: the work that arrives, divided by the workers' time.
+PAPERS_LOAD = {"steady": (0.55, 0.75), "flash": (1.2, 1.5)}
 
 Figures = dict[str, float]  # in ms, by the metric of a criterion (config/experiments/table15.yaml)
 

@@ -169,6 +169,10 @@ class Lab:
         """What must be the same for runs to be compared; the program prodflow knows these words."""
         raise NotImplementedError
 
+    def required_of(self, seed):
+        """The part of the flow that a finished run of this seed must match to stay in the folder."""
+        return self.flow(seed)
+
     def words(self, _seed):
         """Further words for it, or others than those of the flow."""
         return {}
@@ -237,7 +241,7 @@ class Lab:
         for path in sorted(self.options.out.glob("seed-*/*/run.json")):
             there = read_run(path)
             runs[path.parent.parent.name, path.parent.name] = there
-            for name, value in {"node": self.node, **self.flow(there["seed"])}.items():
+            for name, value in {"node": self.node, **self.required_of(there["seed"])}.items():
                 if there.get(name) != value:
                     raise Failed(f"{self.options.out} has runs with {name.replace('_', '-')} {shown(there.get(name))}, not "
                                  f"{shown(value)}; another --out is needed")
@@ -273,13 +277,17 @@ class Lab:
         path = self.options.out / FAILURES
         return ["", "runs that did not count:", *path.read_text(encoding="utf-8").splitlines()] if path.exists() else []
 
+    def judged(self, name, folder):
+        """The tables that `harbinger lab judge` prints for an experiment. It saves its figures in `folder`."""
+        return call([find("harbinger"), "lab", "judge", experiment(name), self.options.out, "--out", folder])
+
     def judge(self):
         """Writes summary.txt, and what `harbinger lab report` needs, out of all finished runs."""
         out, texts, there = self.options.out, [], {arm for _, arm in self.finished()}
         for name, folder in self.judges.items():
             if not there & set(re.findall(r"(?:arm|base): ([\w-]+)", experiment(name).read_text(encoding="utf-8"))):
                 continue
-            texts.append(call([find("harbinger"), "lab", "judge", experiment(name), out, "--out", out / folder]))
+            texts.append(self.judged(name, out / folder))
         text = "\n".join([*texts, *self.loads(), *self.notes(), *self.failures()]) + "\n"
         (out / "summary.txt").write_text(text, encoding="utf-8")
         return text

@@ -62,6 +62,7 @@ def each_way_serves_the_same_flow_and_goes_on_where_it_stopped():
         assert "\nevery message of these runs was done, 0 more than once\n" in summary, summary
         assert "\n1 s of arrivals, rate scale 1.8, 4 workers\n" in summary, summary
         assert summary.endswith(f"runs that did not count:\nseed {SEED}, {ARMS[-1]}: prodflow: workers=0\n"), summary
+        assert "runs with rate-scale 1.8, not 2;" in _lab("prodflow", *words, "--rate-scale", "2", "--arms", ARMS[0], code=1)
         assert "runs with seconds 1" in _lab("prodflow", *words[:-1], "2", "--arms", ARMS[0], code=1)
         said = _lab("prodflow", "--uri", "amqp://me:secret@rabbit.example/", *words[2:], "--arms", ARMS[0], code=1)
         assert "runs with node private, not rabbit.example;" in said, said
@@ -109,7 +110,9 @@ def the_jobs_of_a_log_find_a_harbinger_that_knows_them():
         words = ("replay", _log(folder, 800), "--uri", harness.AMQP, "--out", name, "--workers", "4", "--seconds", "1", "--speed", "2")
         said = _lab(*words, "--arms", arms[0], "--late-ms", "0", code=1)
         assert "does not count: 1 % of the jobs were sent over 0 ms late" in said, said
-        said = _lab(*words, "--arms", ",".join(arms), "--late-ms", "60000")
+        said = _lab(*words, "--arms", ",".join(("rabbitmq-fifo", *arms)), "--late-ms", "60000")
+        assert "28 windows" in said and re.search(r"^mean, sidecar-sept / rabbitmq-fifo +\S+ % +\S+ % to \S+ %$", said, re.M), said
+        assert not re.search(r"\b(gate|pass|fail)\b", said), f"a user's own trace gets a verdict: {said}"
         for arm in arms:
             rows = _rows(folder, arm, 1)
             equal({(row["job_type"], row["planned_ms"]) for row in rows}, {("mail", "1.0000"), ("film", "10.0000")}, arm)
@@ -118,7 +121,6 @@ def the_jobs_of_a_log_find_a_harbinger_that_knows_them():
             assert arm in said, said
             log = (folder / "seed-1" / arm / "harbingerd.log").read_text(encoding="utf-8")
             assert re.search(r"event=snapshot\.load .* keys=[23] dropped=0", log), log
-        assert "28 windows" in said, said
 
 
 def as_many_jobs_are_in_hand_as_there_are_workers():
