@@ -1,102 +1,141 @@
-"""sidecar_experiment.py HARBINGER DIR [SECONDS]: the paper's sidecar experiment with one seed, for `scripts/results`.
+"""The paper's sidecar experiment, for `scripts/results`.
 
-A short run of a plain queue finds the arrival rate that loads this machine as the paper's was loaded. The production flow then
-runs for SECONDS (300) in each of three arms. DIR keeps the finished runs, so an interrupted experiment resumes.
+The production flow runs at the paper's load in three arms. FIFO and the paper's sidecar run first with every seed, because the
+paper's figure needs only those two. DIR keeps the finished runs, so an interrupted experiment resumes.
 """
 import collections
 import json
 import pathlib
+import random
 import statistics
 import subprocess
-import sys
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any
 
+import calibrated_flow
 import lab_normal
+from calibrated_flow import Finished, Flow
 from lab_normal import PLAIN, Job, Run
+from lab_servers import Failed
 
-ARMS = {PLAIN: "plain RabbitMQ (FIFO)", "sidecar-predictive": "the paper's sidecar", "sidecar-sept": "the default sidecar"}
-PAPERS_CHANGE = {"sidecar-predictive": "-57.6 %"}  # Table 15, S3
-SEED = 11
-FIRST_SCALE = 1.8
-FLASH_LOAD = (1.2, 1.5)  # the work that arrives during the paper's flash sale, divided by the workers' time
+PAPERS_ARM, DEFAULT_ARM = "sidecar-predictive", "sidecar-sept"
+ARMS = {PLAIN: "plain RabbitMQ (FIFO)", PAPERS_ARM: "the paper's sidecar", DEFAULT_ARM: "the default sidecar"}
+PAPERS_CHANGE, PAPERS_INTERVAL = -0.576, (-0.586, -0.568)  # Table 15, S3
+DEFAULT_SEED = 11
+RESAMPLES, BOOTSTRAP_SEED = 10_000, 2026  # the reference's
 PLOT_POINTS = 30
 
-
-def run_flow(harbinger: str, out: pathlib.Path, arms: Sequence[str], seconds: float, scale: float) -> None:
-    done = subprocess.run([harbinger, "lab", "prodflow", "--out", str(out), "--seeds", str(SEED), "--arms", ",".join(arms),
-                           "--seconds", f"{seconds:g}", "--rate-scale", f"{scale:g}"], stdout=subprocess.DEVNULL, check=False)
-    if done.returncode != 0:
-        sys.exit(f"results: the experiment in {out} is unfinished; run the same command again to resume it")
+Runs = Mapping[str, Mapping[int, Run]]  # by arm and seed; each seed has a run of FIFO
+Changes = Mapping[str, Mapping[int, Mapping[str, float]]]  # of the mean latency, by arm and seed: measured and normalised
 
 
-def facts_of(out: pathlib.Path, arm: str) -> Any:
-    return json.loads((out / f"seed-{SEED}" / arm / "run.json").read_text(encoding="utf-8"))
+def changes_of(runs: Runs) -> Changes:
+    return {arm: {seed: {way: ratios["mean"] - 1 for way, ratios in lab_normal.compare(run, runs[PLAIN][seed]).items()}
+                  for seed, run in by_seed.items()} for arm, by_seed in runs.items() if arm != PLAIN}
 
 
-def read_run(out: pathlib.Path, arm: str) -> Run:
-    run = lab_normal.read(out / f"seed-{SEED}" / arm, facts_of(out, arm))
-    if run is None:
-        sys.exit(f"results: the run of {arm} has no measurements; delete {out} and start again")
-    return run
+def interval(changes: Sequence[float]) -> tuple[float, float]:
+    """The paper's 95 % bootstrap interval of the mean of the seeds' changes."""
+    draw_from = random.Random(BOOTSTRAP_SEED).choices
+    means = sorted(statistics.fmean(draw_from(changes, k=len(changes))) for _ in range(RESAMPLES))
+    tail = RESAMPLES // 40
+    return means[tail], means[-1 - tail]
 
 
-def calibrated_scale(flash_load: float) -> float:
-    """The rate scale for the middle of the paper's range, given the load at FIRST_SCALE."""
-    return round(FIRST_SCALE * statistics.fmean(FLASH_LOAD) / flash_load, 2)
+def percent(change: float) -> str:
+    return f"{100 * change:+.1f} %"
 
 
-def table(runs: Mapping[str, Run]) -> Iterator[str]:
+def span(bounds: tuple[float, float]) -> str:
+    return f"{100 * bounds[0]:+.1f} to {percent(bounds[1])}"
+
+
+def seeds_table(runs: Runs, changes: Changes, finished: Finished) -> Iterator[str]:
+    row = "{:<8}{:>12}{:>13}{:>12}{:>22}{:>22}{:>22}".format
+    yield row("seed", "rate scale", "steady load", "flash load", "FIFO's mean latency", ARMS[PAPERS_ARM], ARMS[DEFAULT_ARM])
+    for seed, run in runs[PLAIN].items():
+        facts = finished[seed, PLAIN]
+        yield row(seed, f"{facts['rate_scale']:g}", *(f"{facts['utilisation'][phase]:.2f}" for phase in ("steady", "flash")),
+                  f"{lab_normal.figures(run.jobs)['mean'] / 1000:.2f} s",
+                  *(percent(changes[arm][seed]["measured"]) if seed in changes.get(arm, {}) else "-"
+                    for arm in (PAPERS_ARM, DEFAULT_ARM)))
+
+
+def table(runs: Runs, changes: Changes) -> Iterator[str]:
+    """As in the paper, a time is the median over the seeds, and a change is the mean of the seeds' changes."""
     row = "{:<22}{:>9}{:>10}{:>13}{:>11}{:>13}{:>9}{:>14}".format
     yield f"{'':<24}{' mean latency ':-^41}{'short jobs':>13}{'':>9}{'long jobs':>14}"
     yield row("", "", "change", "equal speed", "the paper", "median", "p99", "longest wait")
-    for arm, run in runs.items():
-        seconds = {name: f"{ms / 1000:.2f} s" for name, ms in lab_normal.figures(run.jobs).items()}
-        ratios = lab_normal.compare(run, runs[PLAIN])
-        changes = ["" if arm == PLAIN else f"{100 * (ratios[way]['mean'] - 1):+.1f} %" for way in ("measured", "normalised")]
-        yield row(ARMS[arm], seconds["mean"], *changes, PAPERS_CHANGE.get(arm, ""), seconds["p50"], seconds["p99"],
-                  seconds["max_wait"])
+    for arm, by_seed in runs.items():
+        figures = [lab_normal.figures(run.jobs) for run in by_seed.values()]
+        seconds = {name: f"{statistics.median(each[name] for each in figures) / 1000:.2f} s" for name in figures[0]}
+        means = ["" if arm == PLAIN else percent(statistics.fmean(change[way] for change in changes[arm].values()))
+                 for way in ("measured", "normalised")]
+        yield row(ARMS[arm], seconds["mean"], *means, percent(PAPERS_CHANGE) if arm == PAPERS_ARM else "", seconds["p50"],
+                  seconds["p99"], seconds["max_wait"])
 
 
-def load_note(flash_load: float, scale: float) -> str:
-    low, high = FLASH_LOAD
-    note = f"At a rate scale of {scale:g}, the flash sale's load was {flash_load:.2f}; the paper's range is {low} to {high}."
-    return note if low <= flash_load <= high else note + " The figures are not comparable: measure again on an idle machine."
+def intervals(changes: Changes) -> Iterator[str]:
+    for arm, by_seed in changes.items():
+        name = ARMS[arm].capitalize()
+        if len(by_seed) < 2:
+            yield f"{name} has one seed, and an interval needs two. The paper used --seeds 11,22,33,44,55."
+            continue
+        measured, normalised = (interval([change[way] for change in by_seed.values()]) for way in ("measured", "normalised"))
+        yield f"{name}, over {len(by_seed)} seeds: the 95 % interval is {span(measured)}, or {span(normalised)} at equal speed."
+        if arm == PAPERS_ARM:
+            verb = "includes" if measured[0] <= PAPERS_CHANGE <= measured[1] else "misses"
+            yield f"The measured interval {verb} the paper's {percent(PAPERS_CHANGE)}, whose own is {span(PAPERS_INTERVAL)}."
 
 
-def latency_over_time(jobs: Sequence[Job], step_s: float) -> list[tuple[float, float]]:
-    """The mean latency in seconds of the jobs that arrived in each step."""
-    first = min(job.submit for job in jobs)
+def latency_over_time(runs: Sequence[Sequence[Job]], step_s: float) -> list[tuple[float, float]]:
+    """The mean latency in seconds of the jobs that arrived in each step of their run."""
     steps = collections.defaultdict(list)
-    for job in jobs:
-        steps[(job.submit - first) / 1000 // step_s].append((job.end - job.submit) / 1000)
+    for jobs in runs:
+        first = min(job.submit for job in jobs)
+        for job in jobs:
+            steps[(job.submit - first) / 1000 // step_s].append((job.end - job.submit) / 1000)
     return [((step + 0.5) * step_s, statistics.fmean(latencies)) for step, latencies in sorted(steps.items())]
 
 
-def draw(runs: Mapping[str, Run], seconds: float) -> str:
+def draw(runs: Runs, seconds: float) -> str:
     plot = {"kind": "lines", "title": "The production flow", "desc": "Each arm's mean latency by the jobs' time of arrival",
             "x": "arrival, s", "y": "mean latency, s",
-            "series": [{"label": ARMS[arm], "points": latency_over_time(run.jobs, seconds / PLOT_POINTS)}
-                       for arm, run in runs.items()]}
+            "series": [{"label": ARMS[arm],
+                        "points": latency_over_time([run.jobs for run in by_seed.values()], seconds / PLOT_POINTS)}
+                       for arm, by_seed in runs.items()]}
     return subprocess.run([pathlib.Path(__file__).with_name("plot"), "--alone", "--width", "800"], input=json.dumps(plot),
                           stdout=subprocess.PIPE, text=True, check=True).stdout
 
 
-def main(harbinger: str, out: pathlib.Path, seconds: float) -> None:
-    print("results: calibrating the load to this machine", file=sys.stderr, flush=True)
-    run_flow(harbinger, out / "calibration", [PLAIN], min(seconds, 40), FIRST_SCALE)
-    scale = calibrated_scale(facts_of(out / "calibration", PLAIN)["utilisation"]["flash"])
-    run_flow(harbinger, out, list(ARMS), seconds, scale)
-    runs = {arm: read_run(out, arm) for arm in ARMS}
-    print("", *table(runs), "", sep="\n")
-    print(load_note(facts_of(out, PLAIN)["utilisation"]["flash"], scale))
-    print("\"Equal speed\" corrects for the drift of this machine's speed. These are runs of one seed; the paper has five.")
-    (out / "latency.svg").write_text(draw(runs, seconds), encoding="utf-8")
-    print(f"The plot is {out / 'latency.svg'}. To measure again, delete its folder.")
+def summarise(flow: Flow, seeds: Sequence[int] | None) -> int:
+    """Prints the figures of those seeds, or of all, whose run of FIFO has finished. Returns the exit code."""
+    there = flow.finished()
+    finished = {(seed, arm): there[seed, arm] for seed, arm in sorted(there)
+                if arm in ARMS and (seed, PLAIN) in there and (seeds is None or seed in seeds)}
+    if not finished:
+        raise Failed(f"{flow.out} has no finished run of {PLAIN}{' with those seeds' if seeds else ''}")
+    runs = {arm: by_seed for arm in ARMS
+            if (by_seed := {seed: flow.read(seed, arm) for seed, its_arm in finished if its_arm == arm})}
+    changes = changes_of(runs)
+    print("", *seeds_table(runs, changes, finished), "", *table(runs, changes), "", *intervals(changes), sep="\n")
+    print("\"Equal speed\" corrects for the drift of this machine's speed.")
+    (flow.out / "latency.svg").write_text(draw(runs, flow.seconds), encoding="utf-8")
+    print(f"The plot is {flow.out / 'latency.svg'}. To measure again, delete its folder.")
+    return calibrated_flow.check_loads(flow.out, finished)
+
+
+def main() -> int:
+    parser = calibrated_flow.parser_of(__doc__)
+    parser.add_argument("--seeds", type=calibrated_flow.seed_list, help=f"[{DEFAULT_SEED}; with --summary, all in DIR]")
+    parser.add_argument("--summary", action="store_true", help="print the figures of the finished runs, and measure nothing")
+    options = parser.parse_args()
+    flow = Flow(options.harbinger, options.out, options.seconds)
+    if options.summary:
+        return summarise(flow, options.seeds)
+    seeds = options.seeds or [DEFAULT_SEED]
+    calibrated_flow.measure(flow, seeds, [[PLAIN, PAPERS_ARM], [DEFAULT_ARM]])
+    return summarise(flow, seeds)
 
 
 if __name__ == "__main__":
-    try:
-        main(sys.argv[1], pathlib.Path(sys.argv[2]), float(sys.argv[3]) if len(sys.argv) > 3 else 300)
-    except KeyboardInterrupt:
-        sys.exit(130)
+    calibrated_flow.exit_with(main)
