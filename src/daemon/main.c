@@ -6,6 +6,7 @@
 #include "config/validate.h"
 #include "daemon/admin/routes.h"
 #include "daemon/daemon.h"
+#include "daemon/sources.h"
 #include "daemon/takeover.h"
 #include "io/os/spawn.h"
 
@@ -29,7 +30,7 @@ struct arguments {
     enum action action;
     struct conf_from from;
     char *sets[MAX_SETS]; /* owned */
-    char *name, *config;  /* as on the command line; `config` may be NULL */
+    char *name, *config;  /* for the successor's command line; `config` may be NULL */
     struct takeover_plan takeover;
 };
 
@@ -46,7 +47,8 @@ static const char help[] =
     "RabbitMQ when a worker has acked it. Without rpc.durable, a restart loses jobs submitted over "
     "gRPC.\n\n"
     "  -c, --config FILE    read this YAML configuration; the default is " CONF_USUAL_PATH
-    "\n                       if it exists, and otherwise the built-in defaults\n"
+    ",\n                       or else " SOURCES_LOCAL_PATH
+    " unless --set or a variable sets an option\n"
     "      --set KEY=VALUE  override one option, e.g. --set mode=shadow; may be repeated\n"
     "      --takeover       take over the ports of the daemon at shutdown.takeover_socket\n"
     "      --check          check the configuration, report all errors, and exit\n"
@@ -147,13 +149,22 @@ static int print_defaults(int (*make)(const struct conf *c, struct buf *out))
     return status;
 }
 
+/* A successor (SIGUSR2) does not look into the working directory, so that it reads what its predecessor has read. */
+static void find_file(struct arguments *a)
+{
+    static char local[] = SOURCES_LOCAL_PATH;
+    a->from.path = conf_find(a->from.path, CONF_USUAL_PATH);
+    if (a->from.path == NULL && a->takeover.fd == 0 && sources_local_file_applies(&a->from))
+        a->from.path = a->config = local;
+}
+
 /* Printing needs no secret. */
 static int load(struct arguments *a, struct conf *c)
 {
     struct conf_errors errors = {0};
-    a->from.path = conf_find(a->from.path, CONF_USUAL_PATH);
-    a->from.check = a->action == PRINT_CONFIG ? checks_addresses : checks_all;
-    int r = conf_load(&a->from, c, &errors);
+    find_file(a);
+    a->from.check = a->action == PRINT_CONFIG ? checks_addresses : sources_check;
+    int r = sources_load(&a->from, c, &errors);
     for (size_t i = 0; i < errors.n && i < CONF_MAX_ERRORS; i++)
         fprintf(stderr, "%s\n", errors.line[i]);
     if (errors.n > CONF_MAX_ERRORS)
@@ -220,9 +231,11 @@ static int run(const struct arguments *a, struct conf *c)
     return r == ERR_CONFIG ? EXIT_USAGE : EXIT_FAILURE;
 }
 
-static void tell_strays(const struct arguments *a)
+static void tell_ignored(const struct arguments *a)
 {
-    const char *variable;
+    const char *variable, *why_skipped = sources_why_skipped(&a->from);
+    if (why_skipped != NULL)
+        fprintf(stderr, SOURCES_LOCAL_PATH " is not read, because %s; -c reads it\n", why_skipped);
     for (size_t at = 0; (variable = conf_stray_variable(a->from.environment, &at)) != NULL;)
         fprintf(stderr, "%.*s: this variable matches no option and is ignored\n",
                 (int)strcspn(variable, "="), variable);
@@ -244,7 +257,7 @@ static int with_configuration(struct arguments *a)
         return EXIT_USAGE;
     if (a->action == RUN)
         return run(a, &c);
-    tell_strays(a); /* when it runs the log says so */
+    tell_ignored(a); /* a running daemon logs these instead */
     int status = a->action == PRINT_CONFIG ? print_made(conf_print_origins, &c) : EXIT_SUCCESS;
     if (a->action == CHECK) {
         printf("%s: ok\n", a->from.path != NULL ? a->from.path : "built-in defaults");

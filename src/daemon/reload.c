@@ -3,6 +3,7 @@
  * current contents of amqp.password_file. */
 #include "base/num.h"
 #include "daemon/daemon_internal.h"
+#include "daemon/sources.h"
 #include "io/http/http.h"
 #include "io/os/clock.h"
 #include "io/os/systemd.h"
@@ -62,7 +63,7 @@ static void reload_http(struct daemon *d)
 static int read_again(struct daemon *d, struct conf_errors *errors)
 {
     struct conf fresh;
-    int r = conf_load(&d->from, &fresh, errors);
+    int r = sources_load(&d->from, &fresh, errors);
     if (r < 0)
         return r;
     r = conf_reload(&d->conf, &fresh, errors);
