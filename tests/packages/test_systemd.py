@@ -1,4 +1,4 @@
-"""The unit's watchdog under a real systemd, which runs as a private user instance. Needs root.
+"""The unit's watchdog and credentials under a real systemd, which runs as a private user instance. Needs root.
 
 A user instance cannot set up the unit's sandbox, so the test leaves that out.
 """
@@ -21,6 +21,8 @@ import frozen  # noqa: E402
 equal, wait_until = harness.equal, harness.wait_until
 UNIT = (harness.ROOT / "deploy/systemd/harbingerd.service").read_text(encoding="utf-8")
 OPTIONS = dict(re.findall(r"^((?:Type|Notify|Restart|Timeout|Watchdog|Kill|Send|Final)\w*)=(.*)", UNIT, re.M))
+CREDENTIALS = "".join(re.findall(r"^\w+Credential=.*\n", UNIT, re.M))
+DROP_IN = (harness.ROOT / "deploy/systemd/password.conf").read_text(encoding="utf-8")
 
 
 @contextlib.contextmanager
@@ -62,10 +64,23 @@ class Service:
         units.mkdir()
         (units / "default.target").write_text("[Unit]\n", encoding="ascii")
         (units / "harbingerd.service").write_text("[Unit]\nDefaultDependencies=no\n[Service]\n" + "".join(
-            f"{name}={value}\n" for name, value in options.items()), encoding="utf-8")
+            f"{name}={value}\n" for name, value in options.items()) + self.localize(CREDENTIALS), encoding="utf-8")
+
+    def localize(self, text):
+        """Puts the test's folder in place of /etc/harbinger and /usr/bin, also in the names of credentials."""
+        text = re.sub("/etc/harbinger|/usr/bin", lambda _: str(self.folder), text)
+        return text.replace("etc_harbinger", str(self.folder)[1:].replace("/", "_"))
+
+    def configure_login(self, login):
+        """`login` replaces the URI in the section amqp."""
+        file = self.folder / "harbinger.yaml"
+        file.write_text(re.sub("uri: '.*?'", lambda _: login, file.read_text(encoding="utf-8")), encoding="utf-8")
 
     def systemctl(self, *words):
-        return subprocess.check_output(["systemctl", "--user", *words, "harbingerd"], text=True, timeout=120,
+        return self.manage(*words, "harbingerd")
+
+    def manage(self, *words):
+        return subprocess.check_output(["systemctl", "--user", *words], text=True, timeout=120,
                                        env={"PATH": "/usr/bin:/bin", "XDG_RUNTIME_DIR": str(self.folder)}).strip()
 
     def show(self, name):
@@ -83,6 +98,44 @@ class Service:
             equal([self.show(name) for name in ("ActiveState", "MainPID", "NRestarts")], [state, pid, "0"], "the service")
             return int(self.show("WatchdogTimestampMonotonic")) / 1e6 > since + int(OPTIONS["WatchdogSec"]) + 1
         wait_until(is_long_enough, what="reports to the watchdog")
+
+
+def _assert_starts(service):
+    service.systemctl("start", "--no-block")
+    service.wait_log("event=ready")
+
+
+def a_password_file_that_the_daemon_may_not_read_comes_as_a_credential():
+    """Without these capabilities, root may not read another user's file."""
+    for name in "password", "harbinger.password":
+        with Group() as group:
+            service, file = Service(group, "/usr/bin/setpriv --bounding-set=-dac_override,-dac_read_search"), group.folder / name
+            file.write_text("guest\n", encoding="ascii")
+            file.chmod(0o600)
+            os.chown(file, 65534, 65534)
+            service.configure_login(f"uri: '{group.vhost.uri(password='wrong')}', password_file: '{file}'")
+            _assert_starts(service)
+
+
+def a_password_in_the_uri_works_with_and_without_a_password_file():
+    with Group() as group:
+        service = Service(group)
+        _assert_starts(service)
+        service.systemctl("stop")
+        (group.folder / "log").unlink()
+        (group.folder / "password").write_text("stale\n", encoding="ascii")
+        _assert_starts(service)
+
+
+def the_drop_in_still_passes_the_password():
+    with Group() as group:
+        service = Service(group)
+        (group.folder / "password").write_text("guest\n", encoding="ascii")
+        service.configure_login(f"uri: '{group.vhost.uri(password='wrong')}'")
+        (group.folder / "units/harbingerd.service.d").mkdir()
+        (group.folder / "units/harbingerd.service.d/password.conf").write_text(service.localize(DROP_IN), encoding="utf-8")
+        service.manage("daemon-reload")
+        _assert_starts(service)
 
 
 def a_frozen_daemon_is_replaced_and_its_jobs_run():
