@@ -97,17 +97,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ with $labels.queue }}{{ . }}: {{ end }}All jobs have the same key, so Harbinger cannot reorder them. Set key.label."
-      # If a worker runs several jobs at once (Celery's -c), replace the 2 with twice that number.
+      # Only the proxy sees the workers' acks. With the sidecar, the worker packages log a prefetch that is too large.
       - alert: HarbingerLargePrefetch
-        expr: |
-          harbinger_useless_large_prefetch == 1
-            or rabbitmq_queue_messages_unacked{queue=~"harbinger.work.*"} > 2 * rabbitmq_queue_consumers{queue=~"harbinger.work.*"}
+        expr: harbinger_useless_large_prefetch == 1
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: >-
-            Workers hold jobs that can no longer be overtaken. With the proxy, the log event useless.large_prefetch
-            names the fix. With the sidecar, set each worker's prefetch to the number of jobs that it runs at once.
+          summary: "{{ with $labels.queue }}{{ . }}: {{ end }}The proxy's workers hold jobs that can no longer be overtaken."
+          action: The log event useless.large_prefetch names the fix.
       # With the proxy: a worker that fell back to RabbitMQ while Harbinger restarted does not return by itself.
       - alert: HarbingerPassedBy
         expr: |

@@ -195,10 +195,26 @@ def jobs_of_one_kind_without_reports():
 
 def a_worker_with_a_large_prefetch():
     with Scene() as scene:
+        address = workers.free_address()
+        scene.start_with_clock({"proxy.listen": address, "intake.channels": 1, "intake.window": 30, "intake.worker_bytes": 0})
+        uri = re.sub("@[^/]*", f"@{address}", scene.vhost.uri())
+        with harness.connect(uri, heartbeat=0) as connection, scene.fires("HarbingerLargePrefetch"):
+            connection.channel().basic_consume(JOBS, lambda *_: None)
+            scene.prometheus.wait_for('harbinger_hold_state{state="holding"} == 1')
+            scene.publish(40)
+            wait_until(lambda: scene.harbinger.status()["broker"]["in_flight"] == 30, what="a worker with all of the window")
+            scene.skip_a_minute()
+
+
+def a_sidecar_whose_worker_runs_many_jobs_raises_no_alert():
+    with Scene() as scene:
         scene.start({"backend": "rabbitmq", "proxy.listen": ""})
-        with scene.fires("HarbingerLargePrefetch"):
-            scene.vhost.connection.channel().basic_consume(WORK, lambda *_: None)
-            scene.publish(10)
+        channel = scene.vhost.connection.channel()
+        channel.basic_qos(prefetch_count=24)
+        channel.basic_consume(WORK, lambda *_: None)
+        scene.publish(24)
+        scene.prometheus.wait_for(f'rabbitmq_queue_messages_unacked{{queue="{WORK}"}} == 24')
+        wait_until(lambda: not scene.prometheus.firing(), what=scene.prometheus.firing)
 
 
 def durations_that_change():

@@ -48,7 +48,7 @@ tests:
       - {series: 'rabbitmq_queue_consumers{vhost="/", queue="jobs"}', values: '4x12'}
     alert_rule_test:
       - {eval_time: 5m, alertname: HarbingerWorkersStarve}
-  - name: a prefetch of ten on either backend
+  - name: workers of the proxy that hold too much, and Celery workers of the sidecar with ten processes each
     interval: 1m
     input_series:
       - {series: 'harbinger_useless_large_prefetch{instance="proxy"}', values: '1x30'}
@@ -61,12 +61,9 @@ tests:
         alertname: HarbingerLargePrefetch
         exp_alerts:
           - exp_labels: {severity: warning, instance: proxy}
-            exp_annotations: &large
-              summary: >-
-                Workers hold jobs that can no longer be overtaken. With the proxy, the log event useless.large_prefetch
-                names the fix. With the sidecar, set each worker's prefetch to the number of jobs that it runs at once.
-          - exp_labels: {severity: warning, queue: harbinger.work}
-            exp_annotations: *large
+            exp_annotations:
+              summary: The proxy's workers hold jobs that can no longer be overtaken.
+              action: The log event useless.large_prefetch names the fix.
   - name: workers that stayed with RabbitMQ after a restart
     interval: 1m
     input_series:
