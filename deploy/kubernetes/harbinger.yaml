@@ -16,7 +16,7 @@ data:
     amqp:
       password_file: /run/secrets/harbinger/password
       uri: amqp://harbinger@rabbitmq/
-    backend: harbinger
+    backend: proxy
     http:
       listen: 0.0.0.0:9690
     log:
@@ -69,7 +69,7 @@ spec:
         app.kubernetes.io/name: harbinger
         app.kubernetes.io/instance: "harbinger"
       annotations:
-        checksum/config: "a8a5c6868c43e4eca34c9df13433a4e05f21d2bf0538a43a881bdf845a8c0c6c"
+        checksum/config: "5cf4dfc98f93e8af15b3a8d6e7b508c6959efd2ecd171e4d21bc01d3582ff787"
     spec:
       # This covers the preStop pause, shutdown.timeout and the last snapshot.
       terminationGracePeriodSeconds: 45

@@ -100,7 +100,7 @@ def config_file(parts, root):
 def start_daemon(group, parts, uri=None, **options):
     """The pod's daemon, in the vhost of `group`. Only its addresses and its log format differ from the chart's."""
     settings = {f"{section}.listen": workers.free_address() for section in ("proxy", "http") if section in config_of(parts)}
-    settings["log.format"] = "text"
+    settings.update({"log.format": "text", "management.uri": ""})
     uri = (uri or group.vhost.uri()).replace(":guest@", "@")
     return group.enter_context(harness.Daemon(settings, uri=uri, config=config_file(parts, group.folder),
                                               env={"HARBINGER_WORK_LIMIT_WITHOUT_WORKERS": "10"}, **options))

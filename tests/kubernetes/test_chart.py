@@ -80,6 +80,18 @@ def the_sidecar_has_no_proxy_in_either_layout():
         assert service["publishNotReadyAddresses"], "the autoscaler would be blind while the sidecar cannot forward"
 
 
+def the_users_values_override_the_defaults_for_a_new_sidecar():
+    for work, wanted in (({}, {"wait_for_workers": True, "routing_key": "original"}),
+                         ({"wait_for_workers": False}, {"wait_for_workers": False, "routing_key": "original"}),
+                         ({"routing_key": "both", "exchange": "out"},
+                          {"wait_for_workers": True, "routing_key": "both", "exchange": "out"})):
+        parts = render(SIDECAR, {"config": {"work": work}, "autoscaling": {"kind": "none"}})
+        equal(config_of(parts)["work"], wanted)
+        with tempfile.TemporaryDirectory() as root:
+            run(harness.DAEMON, "--check", "--config", chart.config_file(parts, pathlib.Path(root)))
+    assert "work" not in config_of(render()), "the proxy has the sidecar's options"
+
+
 def one_entry_with_the_proxy_brings_its_port_back():
     values = {"config": {"queues": [{"name": "jobs"}, {"match": "mail.*", "backend": "harbinger"}]}}
     parts, notes = render(SIDECAR, values), chart.notes(SIDECAR, values)

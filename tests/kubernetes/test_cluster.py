@@ -1,9 +1,13 @@
 """Applies and installs the chart in a real kube-apiserver. The custom resources are the stand-ins of crds.py."""
+import pathlib
+import shutil
+import tempfile
+
 import yaml
 
 import crds
 from apiserver import Apiserver
-from chart import CHART, LAYOUTS, SIDECAR, WITH_TOKEN, container_of, harness, helm, program, render, run
+from chart import CHART, LAYOUTS, SIDECAR, WITH_TOKEN, config_of, container_of, harness, helm, program, render, run
 
 equal = harness.equal
 KINDS = "configmaps,services,deployments,pdb,hpa,servicemonitors,prometheusrules,scaledobjects,triggerauthentications"
@@ -67,6 +71,27 @@ def helm_installs_upgrades_and_uninstalls():
         assert deploy({"config": {"mode": "predictive"}}) != first, "the pods keep the old configuration"
         run(program("helm"), "uninstall", "shop", f"--namespace={namespace}", f"--kubeconfig={cluster.kubeconfig}")
         equal(_kinds(namespace), set(), "objects that are left")
+
+
+def an_upgrade_gives_the_new_defaults_only_to_a_new_sidecar():
+    recommended = {"wait_for_workers": True, "routing_key": "original"}
+
+    def deploy(namespace, folder, example=SIDECAR, **work):
+        helm("upgrade", "--install", "shop", folder, f"--namespace={namespace}", example=example,
+             values={"config": {"work": work}} if work else {}, kubeconfig=cluster.kubeconfig)
+        return config_of({"ConfigMap": cluster.get(namespace, "configmap/shop-harbinger")}).get("work")
+    with tempfile.TemporaryDirectory() as name:
+        # Up to release 0.5.0 the chart had no defaults for the section `work`.
+        old = shutil.copytree(CHART, pathlib.Path(name, "harbinger"))
+        template = old / "templates/_config.tpl"
+        template.write_text(template.read_text(encoding="utf-8").replace("toJson $defaults", "toJson dict"), encoding="utf-8")
+        namespace = _namespace("old-sidecar")
+        equal([deploy(namespace, folder) for folder in (old, CHART, CHART)], [None] * 3, "an existing sidecar")
+        equal(deploy(namespace, CHART, routing_key="original"), {"routing_key": "original"}, "one that opts in")
+    namespace = _namespace("new-sidecar")
+    equal([deploy(namespace, CHART) for _ in range(2)], [recommended] * 2, "a new sidecar, and its upgrade")
+    namespace = _namespace("old-proxy")
+    equal([deploy(namespace, CHART, example) for example in ("deployment", SIDECAR)], [None, recommended], "a change of backend")
 
 
 with Apiserver() as cluster:

@@ -15,11 +15,12 @@ image:
 
 # The daemon's configuration; see harbinger.yaml(5). A change replaces the pods.
 # The chart sets proxy.listen, http.listen, http.token_file, amqp.password_file and shutdown.timeout.
+# For a new sidecar it also sets work.wait_for_workers: true and work.routing_key: original, unless you set them here.
 config:
-  # proxy:   Workers connect to Harbinger instead of to RabbitMQ. This is the default, written below with its old value.
   # sidecar: Workers stay connected to RabbitMQ, and also consume a work queue. List the queues by name;
   #          see examples/backend-rabbitmq.yaml.
-  backend: harbinger
+  # proxy:   Workers connect to Harbinger instead of to RabbitMQ.
+  backend: proxy
   # Harbinger learns, but does not reorder jobs until you set `predictive`.
   mode: shadow
   amqp:

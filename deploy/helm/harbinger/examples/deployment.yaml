@@ -2,6 +2,7 @@
 image:
   repository: registry.example/harbinger
 config:
+  backend: proxy
   amqp:
     uri: amqp://harbinger@rabbitmq/
   queues:

@@ -3,6 +3,7 @@ layout: sidecar
 image:
   repository: registry.example/harbinger
 config:
+  backend: proxy
   amqp:
     uri: amqp://harbinger@rabbitmq/
   queues:

@@ -1,6 +1,6 @@
 {{/* The backend of the queues whose entry names none. Values that are reused from release 0.3 lack it. */}}
 {{- define "harbinger.backend" -}}
-{{- .Values.config.backend | default "harbinger" -}}
+{{- .Values.config.backend | default "proxy" -}}
 {{- end -}}
 
 {{/* "true" if the top level or any entry selects the proxy, and otherwise empty. */}}
