@@ -88,7 +88,8 @@ class Service:
 
     def wait_log(self, text):
         log = self.folder / "log"
-        wait_until(lambda: log.exists() and text in log.read_text(encoding="utf-8"), what=text)
+        log.touch()
+        wait_until(lambda: text in log.read_text(encoding="utf-8"), what=lambda: f"{text} in {log.read_text(encoding='utf-8')}")
 
     def outlives_the_watchdog(self, state):
         """Waits until systemd has heard from the same process for longer than the watchdog allows between two reports."""
