@@ -92,7 +92,7 @@ def the_local_file_is_logged_reloaded_and_passed_to_a_successor() -> None:
                 daemon.wait_log('event=reloaded file="./harbinger.yaml"')
                 equal(daemon.status()["mode"], "predictive")
                 daemon.signal(signal.SIGUSR2)
-                successor = int(wait_until(lambda: re.search(r"event=takeover\S* .*\bpid=(\d+)", daemon.log()), what=daemon.log)[1])
+                successor = int(wait_until(lambda: re.search(r"takeover.done pid=(\d+)", daemon.log()), what=daemon.log)[1])
                 try:
                     equal(daemon.process.wait(60), 0, "the predecessor's exit code")
                     equal(daemon.log().count('config="./harbinger.yaml"'), 2, "starts with the file")
