@@ -1,8 +1,24 @@
-# A minimal configuration of harbingerd. harbinger.yaml(5) describes all options.
+# The sidecar for the queue "jobs", as `harbinger init --backend sidecar` sets it up. harbinger.yaml(5) describes all options.
+backend: sidecar
+
+# In shadow mode Harbinger learns how long jobs take, but keeps their order. With predictive, short jobs go first.
+mode: shadow
+
 amqp:
-  uri: amqp://guest:guest@127.0.0.1:5672/%2f
-intake:
-  queue: harbinger.intake
-  create: false
+  uri: amqp://harbinger@127.0.0.1:5672/
+  password_file: /etc/harbinger/password
+
+# The management API shows the policies of your queues. Harbinger's user needs the tag monitoring.
+management:
+  uri: http://127.0.0.1:15672
+
 work:
-  queue: harbinger.work
+  # While no worker runs, every job stays in your queue, where an autoscaler sees it.
+  wait_for_workers: true
+  # A rejected job is dead-lettered with its own routing key, as without Harbinger.
+  routing_key: original
+
+# Without systemd, also set snapshot.path, or a restart forgets what Harbinger has learned.
+
+queues:
+  - name: jobs

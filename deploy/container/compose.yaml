@@ -1,4 +1,4 @@
-# RabbitMQ, Harbinger and Prometheus, to try them together:
+# RabbitMQ, the proxy and Prometheus, to try them together. compose-sidecar.yaml runs the sidecar instead.
 #   HARBINGER_PASSWORD=... podman-compose -f deploy/container/compose.yaml up
 # Use only letters and digits in the password, because it becomes part of a URI. Anyone who can inspect the containers sees it.
 # This file is not tested with a container engine. `scripts/ci kubernetes` tests the image's files.

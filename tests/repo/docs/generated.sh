@@ -12,16 +12,15 @@ man=deploy/man/harbinger.yaml.5
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 "$gen" yaml > "$work/harbinger.yaml"
-"$gen" minimal > "$work/harbinger-minimal.yaml"
 {
     sed "/$begin/q" "$man"
     "$gen" man
     sed -n "/$end/,\$p" "$man"
 } > "$work/harbinger.yaml.5"
 
-echo "1..3"
+echo "1..2"
 n=0 failed=0
-for file in config/harbinger.yaml config/harbinger-minimal.yaml "$man"; do
+for file in config/harbinger.yaml "$man"; do
     n=$((n + 1))
     [ "$write" != --write ] || cp "$work/$(basename "$file")" "$file"
     if diff -u "$file" "$work/$(basename "$file")" > "$work/diff"; then

@@ -26,3 +26,6 @@ test('manual for the proxy', with_rabbit, args: ['--needs', 'celery curl jq pip'
 test('deploy', with_rabbit, args: ['--needs', 'curl promtool systemd-analyze yaml', '--plugins', 'rabbitmq_prometheus',
     python.full_path(), files('test_deploy.py')],
   suite: ['docs', 'broker', 'release', 'sidecar'], protocol: 'tap', env: live_env, timeout: 180, depends: [harbingerd, harbinger_cli])
+test('examples', with_rabbit, args: ['--needs', 'celery pip yaml', '--plugins', 'rabbitmq_management',
+    python.full_path(), files('test_examples.py')],
+  suite: ['docs', 'broker', 'sidecar'], protocol: 'tap', env: live_env, timeout: 600, depends: [harbingerd, harbinger_cli])

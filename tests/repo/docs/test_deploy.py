@@ -152,13 +152,12 @@ def no_metric_grows_with_what_producers_send():
         equal(sum(metrics[f'harbinger_jobs_predicted_total{{level="{level}"}}'] for level in range(3)), 200, "predicted")
 
 
-def definitions_are_what_the_daemon_needs_and_no_more():
-    """Its own user declares nothing, and a job goes through; a job that a worker rejects is parked."""
-    harness.delete_topology()
+def definitions_are_what_the_daemon_needs():
+    """The user has no password until it gets one. Then the minimal configuration forwards a job without a warning."""
     with open(DEPLOY / "rabbitmq/definitions.json", encoding="utf-8") as definitions:
         _run(harness.ROOT / "scripts/lab/rabbit-node", "ctl", harness.NODE_DIR, "import_definitions", stdin=definitions)
     address = harness.AMQP.split("@")[1]
-    wait_until(lambda: "harbinger-rejected" in harness.ctl("list_policies"), what="the import")
+    wait_until(lambda: "celeryev" in harness.ctl("list_permissions"), what="the import")
     for password in ("", "harbinger"):
         try:
             harness.connect(f"amqp://harbinger:{password}@{address}").close()
@@ -166,15 +165,16 @@ def definitions_are_what_the_daemon_needs_and_no_more():
         except pika.exceptions.AMQPError:
             pass
     harness.ctl("change_password", "harbinger", "secret")
-    with Daemon({"amqp.topology": "check"}, uri=f"amqp://harbinger:secret@{address}") as daemon, \
-            harness.connect() as connection:
-        equal(re.findall(r"level=(?:warning|error).*", daemon.log()), [], "complaints")
+    minimal, settings = harness.ROOT / "config/harbinger-minimal.yaml", {"amqp.password_file": "", "management.uri": ""}
+    with harness.connect() as connection:
         channel = connection.channel()
-        channel.basic_publish("", oracle.INTAKE, b"job")
-        (method, _, body), = wait_until(lambda: [one for one in [channel.basic_get(oracle.WORK)] if one[0]], what="the job")
-        equal(body, b"job", "the job")
-        channel.basic_reject(method.delivery_tag, requeue=False)
-        wait_until(lambda: harness.ready_count(channel, oracle.PARKED) == 1, what="one parked")
+        channel.queue_declare("jobs", durable=True)
+        with Daemon(settings, uri=f"amqp://harbinger:secret@{address}", config=minimal) as daemon:
+            jobs = channel.consume("harbinger.work.jobs", auto_ack=True, inactivity_timeout=60)
+            channel.basic_publish("", "jobs", b"job")
+            equal(next(jobs)[2], b"job", "the job")
+            equal(re.findall(r"level=(?:warning|error).*", daemon.log()), [], "complaints")
+    harness.delete_queues("jobs", "harbinger.work.jobs", "harbinger.reports.jobs")
 
 
 def _unit(folder, *names):

@@ -1,0 +1,21 @@
+# The configuration of the sidecar in compose-sidecar.yaml, which sets amqp.uri. harbinger.yaml(5) describes all options.
+backend: sidecar
+
+# In shadow mode Harbinger learns how long jobs take, but keeps their order. With predictive, short jobs go first.
+mode: shadow
+
+# The management API shows the policies of your queues.
+management:
+  uri: http://rabbitmq:15672
+
+http:
+  listen: 0.0.0.0:9690
+
+work:
+  # While no worker runs, every job stays in your queue, where an autoscaler sees it.
+  wait_for_workers: true
+  # A rejected job is dead-lettered with its own routing key, as without Harbinger.
+  routing_key: original
+
+queues:
+  - name: celery
