@@ -16,7 +16,4 @@ int conf_doc_help(const struct conf *defaults, struct buf *out) MUST_CHECK;
 /* The list of options in mdoc, for harbinger.yaml(5). */
 int conf_doc_man(const struct conf *defaults, struct buf *out) MUST_CHECK;
 
-/* A file with only the options that an installation cannot do without. */
-int conf_doc_minimal(const struct conf *c, struct buf *out) MUST_CHECK;
-
 #endif

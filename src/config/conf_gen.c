@@ -1,4 +1,4 @@
-/* Build tool: prints what is generated from conf_table. `conf_gen yaml|minimal|man|help|keys` */
+/* Build tool: prints what is generated from conf_table. `conf_gen yaml|man|help|keys` */
 #include "base/buf.h"
 #include "config/conf.h"
 #include "config/conf_doc.h"
@@ -23,14 +23,14 @@ int main(int argc, char **argv)
         const char *name;
         int (*print)(const struct conf *c, struct buf *out);
     } outputs[] = {
-        {"yaml", conf_print},    {"minimal", conf_doc_minimal}, {"man", conf_doc_man},
-        {"help", conf_doc_help}, {"keys", print_keys},
+        {"yaml", conf_print},
+        {"man", conf_doc_man},
+        {"help", conf_doc_help},
+        {"keys", print_keys},
     };
     struct conf defaults;
     struct buf out = {0};
     int r = conf_init_defaults(&defaults);
-    if (argc == 2 && strcmp(argv[1], "minimal") == 0)
-        defaults.intake.create = false; /* the default is true only for old configurations */
     for (size_t i = 0; r == 0 && argc == 2 && i < ARRAY_SIZE(outputs); i++)
         if (strcmp(argv[1], outputs[i].name) == 0)
             r = outputs[i].print(&defaults, &out);
@@ -39,6 +39,6 @@ int main(int argc, char **argv)
     buf_fini(&out);
     conf_fini(&defaults);
     if (!done)
-        fputs("usage: conf_gen yaml|minimal|man|help|keys\n", stderr);
+        fputs("usage: conf_gen yaml|man|help|keys\n", stderr);
     return done ? EXIT_SUCCESS : EXIT_FAILURE;
 }

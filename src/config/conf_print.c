@@ -133,7 +133,7 @@ static void print_help(struct writer *w, const struct conf_option *o, int indent
 }
 
 /* What else stands in the file besides the values. */
-enum style { WITH_HELP, MINIMAL, WITH_ORIGINS };
+enum style { WITH_HELP, BARE, WITH_ORIGINS };
 
 static void print_origin(struct writer *w, const struct conf_option *o, const struct conf *c)
 {
@@ -207,8 +207,7 @@ static void print_overrides(struct writer *w, const struct conf *c, const struct
         if (!named.place[i].in_entry)
             continue;
         print_section(w, &conf_options[i], before, false, ENTRY_INDENT);
-        print_line(w, &conf_options[i], &named, style == WITH_ORIGINS ? style : MINIMAL,
-                   ENTRY_INDENT);
+        print_line(w, &conf_options[i], &named, style == WITH_ORIGINS ? style : BARE, ENTRY_INDENT);
         before = &conf_options[i];
     }
 }
@@ -256,8 +255,7 @@ static int print_options(const struct conf *c, enum style style, const char *hea
     print_comment(&w, head, 0);
     for (size_t i = 0; i < conf_n_options; i++) {
         const struct conf_option *o = &conf_options[i];
-        if ((style == MINIMAL && !o->minimal) ||
-            (c->queues.present && strcmp(o->key, "intake.queue") == 0))
+        if (c->queues.present && strcmp(o->key, "intake.queue") == 0)
             continue;
         print_section(&w, o, before, style == WITH_HELP, 0);
         if (style == WITH_HELP)
@@ -265,8 +263,7 @@ static int print_options(const struct conf *c, enum style style, const char *hea
         print_line(&w, o, c, style, 0);
         before = o;
     }
-    if (style != MINIMAL)
-        print_queues(&w, c, style);
+    print_queues(&w, c, style);
     return w.failed;
 }
 
@@ -283,11 +280,4 @@ int conf_print(const struct conf *c, struct buf *out)
 int conf_print_origins(const struct conf *c, struct buf *out)
 {
     return print_options(c, WITH_ORIGINS, "", out);
-}
-
-int conf_doc_minimal(const struct conf *c, struct buf *out)
-{
-    return print_options(
-        c, MINIMAL,
-        "A minimal configuration of harbingerd. harbinger.yaml(5) describes all options.", out);
 }

@@ -36,7 +36,6 @@ static const char *const format_names[] = {"text", "json", NULL};
 #define RANGE(lo, hi)          .min = (lo), .max = (hi)
 #define R                      .reloadable = true
 #define SCOPE(s)               .scope = CONF_SCOPE_##s
-#define MINIMAL                .minimal = true
 #define HELP(text)             .help = (text)
 
 const struct conf_option conf_options[] = {
@@ -59,7 +58,7 @@ const struct conf_option conf_options[] = {
     {ROW("default_level", LEVEL, default_level, "auto"), RANGE("0", "9"), SCOPE(QUEUE),
      HELP("Level of jobs that have no estimate. Level 0 holds the shortest jobs, and auto means the middle level.")},
 
-    {ROW("amqp.uri", TEXTS, amqp.uri, "amqp://guest:guest@127.0.0.1:5672/%2f"), .syntax = CONF_S_URI, MINIMAL,
+    {ROW("amqp.uri", TEXTS, amqp.uri, "amqp://guest:guest@127.0.0.1:5672/%2f"), .syntax = CONF_S_URI,
      HELP("RabbitMQ's URI, or a list of URIs that are tried in order. RabbitMQ's query parameters are supported.")},
     {ROW("amqp.password_file", TEXT, amqp.password_file, ""), .example = "/etc/harbinger/password",
      HELP("File whose first line overrides the password in the URI. "
@@ -96,9 +95,9 @@ const struct conf_option conf_options[] = {
      HELP("How Harbinger treats the queues and exchanges that it needs. declare creates the missing ones, check only verifies "
           "them, and off does neither.")},
 
-    {ROW("intake.queue", TEXT, intake.queue, "harbinger.intake"), .syntax = CONF_S_NAME, MINIMAL, SCOPE(DAEMON),
+    {ROW("intake.queue", TEXT, intake.queue, "harbinger.intake"), .syntax = CONF_S_NAME, SCOPE(DAEMON),
      HELP("Queue that producers publish to. To serve several queues, list them under queues instead.")},
-    {ROW("intake.create", BOOL, intake.create, "true"), MINIMAL, SCOPE(DAEMON),
+    {ROW("intake.create", BOOL, intake.create, "true"), SCOPE(DAEMON),
      HELP("Whether Harbinger creates a missing intake. With false it waits until the application has declared the queue, "
           "so that the application's own arguments apply.")},
     {ROW("intake.channels", UNSIGNED, intake.channels, "0"), RANGE("0", "32"),
@@ -136,7 +135,7 @@ const struct conf_option conf_options[] = {
           "to RabbitMQ while the intake has one that is neither known nor listed here. List x-consistent-hash or "
           "x-modulus-hash to reorder a queue behind such an exchange (docs/reference/check.md).")},
 
-    {ROW("work.queue", TEXT, work.queue, "harbinger.work"), .syntax = CONF_S_NAME, MINIMAL,
+    {ROW("work.queue", TEXT, work.queue, "harbinger.work"), .syntax = CONF_S_NAME,
      HELP("Priority queue that workers consume from.")},
     {ROW("work.type", ENUM, work.type, "auto"), .names = work_type_names,
      HELP("Type of work.queue when the sidecar creates it. auto means quorum for a quorum intake, "

@@ -61,7 +61,6 @@ struct conf_option {
     enum conf_syntax syntax;
     enum conf_scope scope; /* read it with conf_table_scope */
     bool reloadable;
-    bool minimal;     /* stands in the shortest useful file */
     const char *help; /* one sentence or two */
 };
 

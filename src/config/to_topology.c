@@ -186,7 +186,7 @@ void topology_of(const struct conf *c, struct topology_of *out)
                                       .must_exist = !c->intake.create,
                                       .may_be_missing = !c->intake.create});
     add(out, topology_parked_queue(c));
-    /* A hidden policy may dead-letter the work queue's jobs to it, as in deploy/rabbitmq/definitions.json. */
+    /* A hidden policy may dead-letter the work queue's jobs to it. */
     if (c->backend == CONF_BACKEND_SIDECAR && !c->is_listed)
         out->objects[TOPOLOGY_PARKED].on_demand = false;
     if (c->backend == CONF_BACKEND_SIDECAR)

@@ -330,22 +330,18 @@ START_TEST(errors_hide_passwords)
 }
 END_TEST
 
-/* The shortest file is a valid one, and --help names every option. */
+/* --help names every option. */
 START_TEST(generated_texts_are_complete)
 {
     struct conf defaults;
-    struct buf minimal = {0}, help = {0};
+    struct buf help = {0};
     size_t n = conf_n_options;
     const struct conf_option *rows = conf_options;
     ck_assert_int_eq(conf_init_defaults(&defaults), 0);
-    ck_assert_int_eq(conf_doc_minimal(&defaults, &minimal), 0);
-    struct conf c = load(minimal.p);
-    conf_fini(&c);
     ck_assert_int_eq(conf_doc_help(&defaults, &help), 0);
     ck_assert_ptr_nonnull(strstr(help.p, "(R): "));
     for (size_t i = 0; i < n; i++)
         ck_assert_msg(strstr(help.p, rows[i].key) != NULL, "%s", rows[i].key);
-    buf_fini(&minimal);
     buf_fini(&help);
     conf_fini(&defaults);
 }
