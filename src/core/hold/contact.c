@@ -229,11 +229,15 @@ static bool has_jobs_at_stake(const struct step *s)
     return s->f->intake.waiting > 0 || s->f->intake.unacked > 0;
 }
 
+/* Without waiting jobs nothing can run twice, but many swallowed acks would still jam the channel. */
 bool contact_needs_proof(const struct step *s)
 {
     const struct contact *c = &s->h->contact;
-    bool is_unproven = s->f->workers.n_finished != c->n_proven || c->woke_at != 0;
-    return !c->has_zeros && is_unproven && s->f->intake.waiting > 0;
+    uint64_t n_unproven = s->f->workers.n_finished - c->n_proven;
+    if (c->has_zeros)
+        return false;
+    return s->f->intake.waiting > 0 ? n_unproven > 0 || c->woke_at != 0
+                                    : n_unproven > MOST_UNPROVEN_ACKS && !s->f->queue.is_classic;
 }
 
 /* Replicas would not notice a short partition in which no job ends. They also need a fresh count to give jobs away. */
