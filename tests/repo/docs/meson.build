@@ -16,7 +16,7 @@ test('backend names', python, args: files('test_backend_names.py'), suite: 'docs
 # These pages are scripts, which run on a private node. Each page of the manual continues where the previous one ends.
 test('README as a script', with_rabbit, args: ['--needs', 'celery curl java jq node pip', files('run-page', '../../../README.md')],
   suite: ['docs', 'broker', 'rabbitmq3', 'sidecar'], protocol: 'tap', env: live_env, timeout: 900, depends: [harbingerd, harbinger_cli])
-test('manual', with_rabbit, args: ['--needs', 'curl jq pip', '--plugins', 'rabbitmq_shovel',
+test('manual', with_rabbit, args: ['--needs', 'curl jq pip', '--plugins', 'rabbitmq_management rabbitmq_shovel',
     files('run-page', '../../../docs/getting-started.md',
     '../../../docs/monitoring.md', '../../../docs/troubleshooting.md', '../../../docs/sidecar.md', '../../../docs/production.md')],
   suite: ['docs', 'broker', 'sidecar'], protocol: 'tap', env: live_env, timeout: 600, depends: [harbingerd, harbinger_cli])
