@@ -24,7 +24,7 @@ static void put_proxy_steps(struct init_writer *w, const struct init_plan *plan,
         w, "%s  3. Point your workers at %.100s instead of RabbitMQ. Producers stay as they are.\n",
         prefix, plan->request->conf->proxy.listen);
     init_put(w,
-             "%s     So that they fall back to RabbitMQ and return (see docs/workers.md):\n"
+             "%s     So that they fall back to RabbitMQ and return (see docs/proxy.md):\n"
              "%s       Celery: add RabbitMQ as a second address, and -I harbinger_celery "
              "(pip install the wheel)\n"
              "%s       others: connect through HAProxy (examples/haproxy)\n",

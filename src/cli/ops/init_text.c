@@ -65,9 +65,8 @@ static void put_amqp(struct init_writer *w, const struct init_plan *plan)
         init_put(w, "\n");
     }
     if (plan->password_file != NULL)
-        init_put(w,
-                 "  # Its first line is the password. Under systemd, pass it as a credential: see "
-                 "docs/reference/queues.md.\n");
+        init_put(w, "  # Its first line is the password. For systemd, see "
+                    "docs/reference/install.md.\n");
     put_file_option(w, "password_file", plan->password_file);
     if (plan->needs_password)
         init_put(w,
