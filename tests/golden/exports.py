@@ -134,6 +134,59 @@ def pairs(text):
             for name, value in json.loads(text).items()]
 
 
+def later(lines):
+    """The lines with times in milliseconds, as CloudWatch's JSON and as CSV."""
+    return ({"events": [{"logStreamName": pod, "timestamp": at * 1000 + 250, "message": text} for at, pod, text in lines]},
+            table(["@timestamp", "@logStream", "@message"],
+                  [(date(at, "%Y-%m-%d %H:%M:%S.250"), pod, text) for at, pod, text in lines]))
+
+
+def overlapping_exports():
+    """An entry of an export counts as often as one page has it, whatever it holds."""
+    jobs = [*JOBS, ("a", "mail", 40, 1), ("a", "mail", 40, 1), ("b", "mail", 50, 1)]
+    for log, (i, layout) in itertools.product(("Symfony", "Laravel", "JSON", "logfmt"), enumerate(("JSON", "CSV"))):
+        lines = lines_of(log, jobs)
+        for name, pages in {"one entry": (lines[:3], lines[2:]), "identical jobs": (lines[:-1], lines[-3:]),
+                            "all entries": (lines[::-1], lines[::-1])}.items():
+            joined = "".join(text_of(later(page)[i]) for page in pages)
+            yield f"{log} in {layout} pages that share {name}", difference(trace_of(jobs), joined)
+
+
+def overlapping_rows():
+    """Tables and records do not show their pages, so equal rows are copies only if no two jobs could have made them."""
+    jobs = [("a", "report" if i % 3 else "mail", 10 * i, 1 + i % 4) for i in range(12)]
+    jobs.insert(5, jobs[5])
+    header, want = ["pod", "task", "start", "duration"], trace_of(jobs)
+    forms = {"CSV": lambda rows: table(header, rows),
+             "JSON": lambda rows: "".join(text_of(dict(zip(header, row))) for row in rows),
+             "logfmt": lambda rows: "".join("pod={} task={} start={} took={}s\n".format(*row) for row in rows)}
+    for (form, write), (name, pages) in itertools.product(forms.items(), {
+        "in order": (jobs[:4], jobs[2:9], jobs[6:]),
+        "in reverse": (jobs[7:], jobs[3:10], jobs[:5]),
+        "with the newest row first": (jobs[7::-1], jobs[:3:-1]),
+        "that contain each other": (jobs[:4], jobs[:8], jobs, jobs[3:8]),
+    }.items()):
+        yield f"pages of {form} {name}", difference(want, "".join(map(write, pages)))
+    yield "repeated rows are counted", says(0, "ignoring 13 of the lines", table(header, jobs * 2))
+
+    def has(n_jobs, columns, rows):
+        return says(0, f"{n_jobs} jobs,", table(columns.split(), [row.split() for row in rows]))
+
+    yield "a row with an id counts once", has(2, "id task start duration", ["7 mail 10 2", "8 mail 10 2", "8 mail 10 2"])
+    yield "so does a record that ends in the same microsecond", says(0, "2 jobs,", "".join(
+        f"task=mail end={at} took=2s\n" for at in (9.000123, 9.000123, 20)))
+    yield "a retry counts", has(2, "id task start duration", ["7 mail 10 2", "7 mail 15 2"])
+    yield "also within the same second", has(2, "id task start duration", ["7 mail 10 0"] * 2)
+    yield "also if the row has only the job's arrival", has(2, "id task arrival duration", ["7 mail 10 30"] * 2)
+    yield "a batch counts in full", has(7, "task start duration", ["mail 9.000123 1", "report 9.000123 5"] * 3 + ["mail 20 1"])
+    one, other = ([f"mail {at} 1" for at in times] for times in ((1, 2, 3, 4, 6, 8), (0, 2, 3, 4, 5, 8)))
+    yield "two workers that keep the same pace for a while count both", has(12, "task start duration", one + other)
+    twice = [(pod, *job[1:]) for pod in "ab" for job in jobs]
+    yield "so do rows that differ only in a column that is not read", says(0, "26 jobs,", table(header, twice))
+    said = subprocess.run([sys.argv[1], "simulate", "-"], input=table(header, jobs[:5] * 2), capture_output=True, text=True, check=True)
+    yield "a copy does not count as a second worker", "" if "workers: 1," in said.stdout else said.stdout
+
+
 def checks():
     """Yields each name, with what is wrong."""
     want = trace_of(JOBS)
@@ -186,7 +239,7 @@ def checks():
 
 
 def main():
-    results = list(checks())
+    results = [*checks(), *overlapping_exports(), *overlapping_rows()]
     print(f"1..{len(results)}")
     for number, (name, wrong) in enumerate(results, 1):
         print(f"{'not ok' if wrong else 'ok'} {number} - {name}", *wrong.splitlines(), sep="\n# ")

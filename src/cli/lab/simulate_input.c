@@ -59,7 +59,7 @@ int simulate_input_open(const struct args *w, struct simulate_input *in)
     *in = (struct simulate_input){0};
     trace_set_init(&in->set);
     if (w->n_operands > 1)
-        return args_usage(w, "unexpected argument '%s'", w->operands[1]);
+        return args_usage(w, TRACE_ONE_FILE, w->operands[1]);
     if ((what != NULL) == (w->n_operands == 1))
         return args_usage(w, "give either a FILE or --generate KIND:SEED");
     if (what != NULL && load_option != NULL)

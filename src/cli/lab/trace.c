@@ -220,7 +220,7 @@ int cli_trace_load(const struct args *w, struct trace_set *out, struct rows *row
                           "huawei or results",
                           format);
     if (w->n_operands > 1)
-        return args_usage(w, "unexpected argument '%s'", w->operands[1]);
+        return args_usage(w, TRACE_ONE_FILE, w->operands[1]);
     int code = check_options(w, format);
     if (code == CLI_OK)
         code = take_options(w, &o);

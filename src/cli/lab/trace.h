@@ -9,6 +9,10 @@
 
 #include <jansson.h>
 
+/* The format of the complaint about a second file. */
+#define TRACE_ONE_FILE \
+    "unexpected argument '%s'; to read several files, join them with cat, and give - as the FILE"
+
 /* The rows of the options that cli_trace_load reads. */
 /* clang-format off */
 #define TRACE_LOAD_OPTIONS \

@@ -307,10 +307,11 @@ static enum contents contents_of(const struct conversion *c, struct text sample,
     struct conversion trial = {.e = &e};
     struct text rows = {0};
     enum contents found = CONTENTS_UNKNOWN;
+    const struct unwrap_options options = {sample.n - 1, DATE_DAY_FIRST, &trial.n_repeated};
     /* With this limit, an envelope that the sample cuts off is entered like one that is too long. The rows before the cut
      * stay readable after its error. */
     if (input_open_bytes(&trial.lines.in, "sample", sample.p, sample.n, &e) == 0 &&
-        unwrap_open(&trial.lines.in, w, sample.n - 1, DATE_DAY_FIRST, &e) == 0 &&
+        unwrap_open(&trial.lines.in, w, options, &e) == 0 &&
         read_sample(&trial, DETECT_BYTES, &rows) < 0)
         (void)read_sample(&trial, 0, &rows);
     if (w == WRAPPER_TABLE ? job_lines_loggers(rows, LOG_TIME_NONE) != 0 : is_worker_log(c, rows))
@@ -365,6 +366,7 @@ static enum wrapper outer_wrapper_of(const struct conversion *c, struct text sam
 static int unwrap(struct conversion *c, struct text *sample)
 {
     const struct convert_options *o = c->options;
+    const struct unwrap_options options = {CONVERT_ROW_BYTES, o->date_order, &c->n_repeated};
     bool is_own_json = false; /* the rows of a table have become JSON, which is nothing to tell */
     int r = read_sample(c, DETECT_BYTES, sample);
     for (int i = 0; r == 0 && i < WRAPPERS_MAX && (o->guess || o->syntax == CONVERT_WORKER_LOG);
@@ -372,7 +374,7 @@ static int unwrap(struct conversion *c, struct text *sample)
         enum wrapper w = i == 0 ? outer_wrapper_of(c, *sample) : wrapper_of(c, *sample);
         if (w == WRAPPER_NONE)
             break;
-        if (unwrap_open(&c->lines.in, w, CONVERT_ROW_BYTES, o->date_order, c->e) < 0)
+        if (unwrap_open(&c->lines.in, w, options, c->e) < 0)
             return ERR_NOMEM;
         if (!is_own_json || w != WRAPPER_STRING)
             conversion_note(c, "reading each line without %s", wrapper_name(w));
@@ -438,6 +440,9 @@ int convert_read(struct trace_set *out, struct input *in, const struct convert_o
     int r = decode_open(&c->lines.in, in, o->encoding, e);
     if (r == 0)
         r = read_rows(c);
+    if (r == 0 && c->n_repeated > 0)
+        conversion_note(c, "ignoring %" PRIu64 " of the lines, which repeat what another line says",
+                        c->n_repeated);
     if (r == 0 && o->guess) /* the published formats have known columns and units */
         r = check_plausible(c);
     if (r == 0)

@@ -18,6 +18,12 @@ struct columns {
     int n;                     /* 0: there is none */
 };
 
+/* What tells a row from the others. */
+struct row_identity {
+    uint64_t digest; /* of all its cells, also those that are not read */
+    bool has_id;
+};
+
 /* One conversion under way, and the row at hand. */
 struct conversion {
     struct trace_set *set; /* NULL in a trial, which only finds the columns of a table or of JSON */
@@ -26,14 +32,16 @@ struct conversion {
     struct lines lines;
     uint64_t line; /* where the row at hand begins */
     struct csv csv;
+    struct row_identity identity;
+    uint64_t n_repeated; /* lines and rows that were left out as copies of others */
     struct overlap running;
     struct plausible evidence;
     bool
         is_sparse; /* a row need not have every column, and may be about something other than a job */
     struct err *e;
     struct columns key, producer, tenant, fields, arrival, start, end, cost, duration, size, done;
-    struct columns state, eta; /* only ever guessed */
-    const struct text *names;  /* of the columns, for messages */
+    struct columns state, eta, id; /* only ever guessed */
+    const struct text *names;      /* of the columns, for messages */
 };
 
 /* Skips the row at hand; `column` is the field to blame, NO_COLUMN for none. 0, or ERR_INVALID. */

@@ -1,5 +1,6 @@
 /* JSON objects, or lines of key=value pairs, as the rows of a table. Its columns are the members of the first objects;
  * "job.size" is a nested one. */
+#include "lab/trace/digests.h"
 #include "lab/trace/header.h"
 #include "lab/trace/json_rows.h"
 #include "lab/trace/logfmt.h"
@@ -136,12 +137,21 @@ static struct text cell_of(json_t *value, bool is_duration, char *number)
     return text_of(number);
 }
 
+static bool has_id(const struct json_reader *r, json_t *object)
+{
+    char number[NUMBER_BYTES];
+    const struct columns *id = &r->c->id;
+    return id->n > 0 && !value_is_missing(
+                            cell_of(member(object, r->columns.texts[id->index[0]]), false, number));
+}
+
 static int take_row(struct json_reader *r, json_t *object, uint64_t line)
 {
     struct conversion *c = r->c;
     c->line = line;
     if (object == NULL)
         return records_add_bad(&r->records, r->is_logfmt ? ROW_QUOTE : ROW_JSON);
+    c->identity = (struct row_identity){digests_of_json(object), has_id(r, object)};
     c->csv.n = r->columns.n;
     for (size_t i = 0; i < r->records.n_used; i++) {
         int column = r->records.used[i];

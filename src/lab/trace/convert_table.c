@@ -1,4 +1,5 @@
 /* Tables with a header row that names the columns. */
+#include "base/hash.h"
 #include "lab/trace/aligned.h"
 #include "lab/trace/detect.h"
 #include "lab/trace/header.h"
@@ -202,6 +203,16 @@ static int split_row(struct table *t, struct text row)
     return aligned_cut(&t->aligned, row, csv) ? 0 : csv_split(csv, row, t->separator);
 }
 
+/* Pages may be aligned or quoted differently, so the cells count and not the line. */
+static struct row_identity identity_of(const struct conversion *c)
+{
+    struct row_identity out = {.has_id = c->id.n > 0 && (size_t)c->id.index[0] < c->csv.n &&
+                                         !value_is_missing(c->csv.fields[c->id.index[0]])};
+    for (const struct text *cell = c->csv.fields; cell < c->csv.fields + c->csv.n; cell++)
+        out.digest = hash_bytes(&(struct hash_seed){out.digest, 0}, cell->p, cell->n);
+    return out;
+}
+
 static int take_line(struct table *t, struct text row, bool first)
 {
     struct conversion *c = t->c;
@@ -220,6 +231,7 @@ static int take_line(struct table *t, struct text row, bool first)
     }
     if (first && spelling_take_units(&t->records.spelling))
         return 0;
+    c->identity = identity_of(c);
     if (!has_harmful_surplus(t))
         return records_add(&t->records);
     if (t->first_surplus == 0)

@@ -27,7 +27,7 @@ struct log_reader {
     int64_t placed_us; /* of the event that was placed last */
     uint32_t part;
     struct log_parts parts;
-    uint64_t n_events, n_repeated;
+    uint64_t n_events;
 };
 
 /* ---- lines into events ---- */
@@ -201,7 +201,7 @@ static int pair_events(struct log_reader *r, struct log_pairs *pairs)
     int code = sort_events(r);
     for (; code == 0 && (code = log_sort_next(&r->events, &v, c->e)) == 1; previous = v) {
         bool repeats = is_copy(&v, &previous) || repeats_sidekiq(r, v.logger, v.worker);
-        r->n_repeated += repeats;
+        c->n_repeated += repeats;
         c->line = v.line;
         v.part = log_parts_are_workers(&r->parts, &v) ? v.part : 0;
         if (v.at_us <= v.span_us || v.at_us > TRACE_MAX_US)
@@ -224,9 +224,6 @@ static int make_jobs(struct log_reader *r)
                               .order = r->clock.order,
                               .leftovers = {.run_length = LOG_SORT_RUN}};
     int code = pair_events(r, &pairs);
-    if (code == 0 && r->n_repeated > 0)
-        conversion_note(c, "ignoring %" PRIu64 " of the lines, which repeat what another line says",
-                        r->n_repeated);
     if (code == 0 && r->clock.order == LOG_UNORDERED && r->clock.latest.kind == LOG_TIME_NO_DATE)
         conversion_note(c, "the lines have no dates and are not in order, so all were placed "
                            "within 12 hours of the first");

@@ -76,7 +76,7 @@ struct exported_row {
     struct log_time time;
     struct text
         other_time; /* a cell that begins with a time of any kind, in case `time` is missing */
-    bool is_ambiguous;
+    bool is_ambiguous, is_header;
     uint64_t source;
 };
 
@@ -85,7 +85,9 @@ static void read_cell(const struct export_table *t, size_t i, struct exported_ro
     struct text cell = t->csv.fields[i], rest = cell;
     switch (t->columns[i]) {
     case LOG_FIELD_LINE: /* the longest, and not the title in a repeated header */
-        if (cell.n > row->line.n && log_record_field(cell) != LOG_FIELD_LINE)
+        if (log_record_field(cell) == LOG_FIELD_LINE)
+            row->is_header = true;
+        else if (cell.n > row->line.n)
             row->line = cell;
         return;
     case LOG_FIELD_SOURCE:
@@ -154,6 +156,7 @@ int export_table_next(struct export_table *t, json_t **out, struct err *e)
     r = t->n_columns == 0 ? try_header(t, text) : read_row(t, text, &row, e);
     if (r < 0)
         return r;
+    t->n_joins += row.is_header;
     *out = json_pack("{s:o, s:o}", "line", json_stringn_nocheck(row.line.p, row.line.n),
                      LOG_TIME_COLUMN, json_stringn_nocheck(row.other_time.p, row.other_time.n));
     *out = log_record_label(*out, row.time, row.source);

@@ -11,6 +11,7 @@ struct export_table {
     struct lines *lines;        /* borrowed */
     enum date_order date_order; /* 0: a date that needs one is an error */
 
+    uint64_t n_joins; /* how often the header has come again */
     char separator;
     size_t n_columns; /* 0 until the header is found */
     enum log_field columns[CSV_FIELDS_MAX];

@@ -18,6 +18,7 @@
     "end ended ended_at end_time finished finished_at finish_time date_done completed " \
     "completed_at "                                                                     \
     "done_at succeeded,failed,retried"
+#define USUAL_ID       "task_id job_id jid message_id uuid id"
 #define USUAL_DURATION "duration runtime elapsed elapsed_time execution_time processing_time took"
 
 struct table_header {
@@ -165,6 +166,7 @@ static void guess_all(const struct table_header *h, int n_matches)
     }
     guess_among(h, USUAL_END, n_matches, &c->end);
     guess_among(h, "state status", n_matches, &c->state);
+    guess_among(h, USUAL_ID, n_matches, &c->id);
     if (o->arrival == NULL && c->arrival.n > 0 &&
         !text_is(h->names[c->arrival.index[0]], "arrival"))
         guess_among(h, "eta", n_matches, &c->eta);
@@ -220,6 +222,7 @@ int header_find(struct conversion *c, const struct text *names, size_t n)
         {o->done, &c->done},
         {NULL, &c->state},
         {NULL, &c->eta},
+        {NULL, &c->id},
     };
     c->names = names;
     for (size_t i = 0; i < ARRAY_SIZE(wanted); i++) {

@@ -224,6 +224,7 @@ static int enter(struct look *l, struct json_level level)
     level.bracket = (char)*l->p;
     level.source = l->j->depth > 0 ? l->j->open[l->j->depth - 1].source : 0;
     l->j->open[l->j->depth++] = level;
+    l->j->n_lists += level.bracket == '[';
     consume(l, 1);
     return NO_ROW;
 }

@@ -32,7 +32,8 @@ struct json_rows {
     struct input *in; /* borrowed */
     size_t max_bytes; /* of an object, and of what lies between two */
     bool opens_batches;
-    uint64_t line; /* where the row last returned begins */
+    uint64_t line;    /* where the row last returned begins */
+    uint64_t n_lists; /* the arrays that have been entered so far */
 
     uint64_t n_newlines, n_rows;
     struct export_json export;

@@ -1,8 +1,14 @@
 #include "lab/trace/records.h"
 
 #include "lab/trace/header.h"
+#include "lab/trace/row_copies.h"
 
-enum { HELD_BYTES = 32 * 1024 * 1024, SECOND_US = 1000000, CLOCK_ERROR_US = 2000 };
+enum {
+    HELD_BYTES = 32 * 1024 * 1024,
+    MILLISECOND_US = 1000,
+    SECOND_US = 1000000,
+    CLOCK_ERROR_US = 2000
+};
 
 #define UNKNOWN PLAUSIBLE_UNKNOWN
 
@@ -14,6 +20,11 @@ struct times {
     int64_t arrival, start, end, duration;
     double
         plain_us; /* the duration, if the row has it as a number without a unit; otherwise negative */
+};
+
+/* When a job kept a worker busy. */
+struct run {
+    int64_t start, end; /* both UNKNOWN if the row does not show it */
 };
 
 /* ---- one row ---- */
@@ -105,18 +116,43 @@ static int take_arrival(struct spelling *s, struct times *t)
 
 /* A run that is placed by one timestamp and a duration is shortened by that timestamp's resolution, so that two runs
  * of one worker do not seem to overlap. */
-static int add_run(struct conversion *c, const struct times *t)
+static struct run run_of(const struct conversion *c, const struct times *t)
 {
     int64_t start = t->start, end = t->end;
-    if (c->start.n == 0 && c->duration.n == 0)
-        return 0;
-    if (start == UNKNOWN && end == UNKNOWN)
-        return 0;
+    if ((c->start.n == 0 && c->duration.n == 0) || (start == UNKNOWN && end == UNKNOWN))
+        return (struct run){UNKNOWN, UNKNOWN};
     if (start == UNKNOWN)
         start = end - t->duration + (end % SECOND_US == 0 ? SECOND_US : CLOCK_ERROR_US);
     if (end == UNKNOWN)
         end = start + t->duration - (start % SECOND_US == 0 ? SECOND_US : CLOCK_ERROR_US);
-    return overlap_add(&c->running, start, end) < 0 ? conversion_no_memory(c) : 0;
+    return (struct run){start, end};
+}
+
+/* A retry keeps its job's id, and perhaps its arrival. It differs in a duration that is finer than milliseconds, and in its start and
+ * end unless these are too coarse for so short a job. Without an id, only a record's time in microseconds counts: a table can get
+ * such a time from one statement that updates a whole batch, or from a spreadsheet's rounding. */
+static bool is_unique(const struct conversion *c, const struct times *t)
+{
+    int64_t ran_at = t->end != UNKNOWN ? t->end : t->start;
+    if (c->identity.has_id && c->duration.n > 0 && t->duration % MILLISECOND_US != 0)
+        return true;
+    if (ran_at == UNKNOWN)
+        return false;
+    return c->identity.has_id ? ran_at % SECOND_US != 0 || t->duration >= SECOND_US
+                              : c->is_sparse && ran_at % MILLISECOND_US != 0;
+}
+
+static struct row_mark mark_of(const struct conversion *c, const struct times *t)
+{
+    int64_t first_us = c->arrival.n + c->start.n > 0 ? t->arrival : t->end;
+    return (struct row_mark){
+        .digest = c->identity.digest,
+        .first_us = first_us,
+        .last_us = t->end != UNKNOWN     ? t->end
+                   : t->start != UNKNOWN ? t->start
+                                         : first_us,
+        .is_unique = is_unique(c, t),
+    };
 }
 
 static void add_evidence(struct conversion *c, const struct times *t)
@@ -130,17 +166,23 @@ static void add_evidence(struct conversion *c, const struct times *t)
 }
 
 /* What a log of unknown origin shows beside its jobs: when they ran, and whether its times agree with each other. */
-static int study(struct spelling *s, struct times *t)
+static int study(struct records *r, struct times *t)
 {
+    struct spelling *s = &r->spelling;
     struct conversion *c = s->c;
     t->start = t->start != UNKNOWN ? t->start : optional(s, &c->start);
     t->end = t->end != UNKNOWN ? t->end : optional(s, &c->end);
     add_evidence(c, t);
-    return add_run(c, t);
+    struct row_mark mark = mark_of(c, t);
+    struct run run = run_of(c, t);
+    if (buf_append(&r->marks, &mark, sizeof mark) < 0 || buf_append(&r->runs, &run, sizeof run) < 0)
+        return conversion_no_memory(c);
+    return 0;
 }
 
-static int take_row(struct spelling *s)
+static int take_row(struct records *records)
 {
+    struct spelling *s = &records->spelling;
     struct conversion *c = s->c;
     struct trace_job job = {.size = TRACE_NO_SIZE, .producer = TRACE_NO_PRODUCER};
     struct times t = {UNKNOWN, UNKNOWN, UNKNOWN, 0, -1};
@@ -161,7 +203,7 @@ static int take_row(struct spelling *s)
     int64_t eta = optional(s, &c->eta); /* a task does not compete for a worker before it is due */
     job.arrival_us = eta > t.arrival ? eta : t.arrival;
     job.duration_us = t.duration;
-    r = c->options->guess ? study(s, &t) : 0;
+    r = c->options->guess ? study(records, &t) : 0;
     return r == 0 ? conversion_take(c, &job) : r;
 }
 
@@ -170,28 +212,10 @@ static int take_row(struct spelling *s)
 /* In `held`, this is followed by the length and the bytes of each used cell. */
 struct held_row {
     uint64_t line;
+    struct row_identity identity;
     uint32_t n_fields;
     int reason; /* SPELLING_OK, or why the row is bad */
 };
-
-static int hold(struct records *r, int reason)
-{
-    struct conversion *c = r->spelling.c;
-    struct held_row row = {c->line, reason == SPELLING_OK ? (uint32_t)c->csv.n : 0, reason};
-    size_t n_cells = 0, size = sizeof row;
-    for (; n_cells < r->n_used && (uint32_t)r->used[n_cells] < row.n_fields; n_cells++)
-        size += sizeof(uint32_t) + c->csv.fields[r->used[n_cells]].n;
-    char *p = buf_extend(&r->held, size);
-    if (p == NULL)
-        return conversion_no_memory(c);
-    p = mempcpy(p, &row, sizeof row);
-    for (size_t i = 0; i < n_cells; i++) {
-        struct text t = c->csv.fields[r->used[i]];
-        uint32_t n = (uint32_t)t.n;
-        p = mempcpy(mempcpy(p, &n, sizeof n), t.p, n);
-    }
-    return r->held.n > HELD_BYTES ? records_finish(r) : 0;
-}
 
 static int take_held(struct records *r, size_t *at)
 {
@@ -200,6 +224,7 @@ static int take_held(struct records *r, size_t *at)
     memcpy(&row, r->held.p + *at, sizeof row);
     *at += sizeof row;
     c->line = row.line;
+    c->identity = row.identity;
     c->csv.n = row.n_fields;
     for (size_t i = 0; i < r->n_used && (uint32_t)r->used[i] < row.n_fields; i++) {
         uint32_t n;
@@ -209,7 +234,7 @@ static int take_held(struct records *r, size_t *at)
     }
     if (row.reason != SPELLING_OK)
         return conversion_skip(c, (enum row_reason)row.reason, NO_COLUMN);
-    return take_row(&r->spelling);
+    return take_row(r);
 }
 
 static void note_unit(const struct spelling *s)
@@ -223,7 +248,7 @@ static void note_unit(const struct spelling *s)
     c->evidence.unit_is_given = c->options->duration_unit != CONVERT_DETECT;
 }
 
-int records_finish(struct records *r)
+static int settle(struct records *r)
 {
     if (r->settled || r->held.n == 0)
         return 0;
@@ -237,10 +262,60 @@ int records_finish(struct records *r)
     return code;
 }
 
+static int hold(struct records *r, int reason)
+{
+    struct conversion *c = r->spelling.c;
+    struct held_row row = {c->line, c->identity, reason == SPELLING_OK ? (uint32_t)c->csv.n : 0,
+                           reason};
+    size_t n_cells = 0, size = sizeof row;
+    for (; n_cells < r->n_used && (uint32_t)r->used[n_cells] < row.n_fields; n_cells++)
+        size += sizeof(uint32_t) + c->csv.fields[r->used[n_cells]].n;
+    char *p = buf_extend(&r->held, size);
+    if (p == NULL)
+        return conversion_no_memory(c);
+    p = mempcpy(p, &row, sizeof row);
+    for (size_t i = 0; i < n_cells; i++) {
+        struct text t = c->csv.fields[r->used[i]];
+        uint32_t n = (uint32_t)t.n;
+        p = mempcpy(mempcpy(p, &n, sizeof n), t.p, n);
+    }
+    return r->held.n > HELD_BYTES ? settle(r) : 0;
+}
+
+/* ---- all rows ---- */
+
+/* The jobs are still in the order of their rows. */
+static int drop_copies(struct records *r)
+{
+    struct conversion *c = r->spelling.c;
+    struct row_mark *marks = (void *)r->marks.p;
+    const struct run *runs = (void *)r->runs.p;
+    size_t n = r->marks.n / sizeof *marks, n_kept = 0;
+    if (row_copies_find(marks, n) < 0)
+        return conversion_no_memory(c);
+    for (size_t i = 0; i < n; i++) {
+        if (marks[i].is_copy)
+            continue;
+        c->set->jobs[n_kept++] = c->set->jobs[i];
+        if (runs[i].start != UNKNOWN && overlap_add(&c->running, runs[i].start, runs[i].end) < 0)
+            return conversion_no_memory(c);
+    }
+    c->set->n -= n - n_kept;
+    c->rows->taken -= n - n_kept;
+    c->n_repeated += n - n_kept;
+    return 0;
+}
+
+int records_finish(struct records *r)
+{
+    int code = settle(r);
+    return code == 0 ? drop_copies(r) : code;
+}
+
 int records_add(struct records *r)
 {
     if (r->settled)
-        return take_row(&r->spelling);
+        return take_row(r);
     spelling_observe(&r->spelling);
     return hold(r, SPELLING_OK);
 }
@@ -269,4 +344,6 @@ void records_init(struct records *r, struct conversion *c)
 void records_fini(struct records *r)
 {
     buf_fini(&r->held);
+    buf_fini(&r->marks);
+    buf_fini(&r->runs);
 }

@@ -12,6 +12,8 @@ struct records {
     int used[CSV_FIELDS_MAX]; /* the columns that are read, in order */
     size_t n_used;
     struct buf held;
+    struct buf marks,
+        runs; /* for each job, a struct row_mark and when it ran; only if the columns are guessed */
     bool settled;
 };
 
@@ -25,7 +27,7 @@ void records_fini(struct records *r);
 int records_add(struct records *r) MUST_CHECK;
 /* Counts the row at hand as bad, in its turn. */
 int records_add_bad(struct records *r, enum row_reason reason) MUST_CHECK;
-/* Reads the rows that are still held back. */
+/* Reads the rows that are still held back, and takes the copies among all rows (row_copies.h) out of the set. */
 int records_finish(struct records *r) MUST_CHECK;
 
 #endif

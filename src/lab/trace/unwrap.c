@@ -1,6 +1,7 @@
 #include "lab/trace/unwrap.h"
 
 #include "base/num.h"
+#include "lab/trace/digests.h"
 #include "lab/trace/export_table.h"
 #include "lab/trace/json_rows.h"
 #include "lab/trace/lines.h"
@@ -10,10 +11,15 @@
 
 #include <stdlib.h>
 
+enum { SECOND_US = 1000000 };
+
 struct unwrapper {
     struct lines lines;
     struct json_rows rows; /* instead of `lines`, for WRAPPER_ARRAY */
     struct export_table table;
+    struct digests entries; /* of the export */
+    bool has_fractions;     /* its times are finer than seconds */
+    uint64_t *n_repeated;
     enum wrapper wrapper;
     struct log_steps steps;
     struct log_clock clock;
@@ -27,6 +33,29 @@ static int append(const char *p, size_t n, void *buf)
     return buf_append(buf, p, n) < 0 ? -1 : 0;
 }
 
+/* Two jobs can log the same line in the same instant, and then one page has both entries. So an entry counts as often as any one
+ * page has it. With whole seconds, such twins are common enough to fall on both sides of a page's edge, and all of them count.
+ * Returns 1 for an entry that does not count, 0, or ERR_NOMEM. */
+static int repeats_a_page(struct unwrapper *u, json_t *entry)
+{
+    struct log_time time = {0};
+    json_t *context;
+    uint64_t page = u->rows.n_lists + u->table.n_joins;
+    (void)log_record_line(entry, &time, &context);
+    u->has_fractions |= time.us % SECOND_US != 0;
+    if (time.kind == LOG_TIME_NONE)
+        return 0;
+    struct digest_entry *seen = digests_enter(&u->entries, digests_of_json(entry));
+    if (seen == NULL)
+        return ERR_NOMEM;
+    seen->n_here = seen->place == page ? seen->n_here + 1 : 1;
+    seen->place = page;
+    if (seen->n_here <= seen->n_most)
+        return u->has_fractions;
+    seen->n_most = seen->n_here;
+    return 0;
+}
+
 /* Makes one line of the next record. A bad row stays a bad one. Results as json_rows_next. */
 static int next_row(struct unwrapper *u, struct err *e)
 {
@@ -34,6 +63,10 @@ static int next_row(struct unwrapper *u, struct err *e)
     int r = u->wrapper == WRAPPER_ARRAY ? json_rows_next(&u->rows, row, e)
                                         : export_table_next(&u->table, row, e);
     if (r != 1)
+        return r;
+    r = repeats_a_page(u, *row);
+    *u->n_repeated += r == 1;
+    if (r != 0)
         return r;
     if (*row != NULL && json_dump_callback(*row, append, &u->made, JSON_COMPACT) < 0)
         return ERR_NOMEM;
@@ -126,22 +159,23 @@ static void unwrap_close(void *ctx)
     json_decref(u->inner.json);
     json_rows_fini(&u->rows);
     export_table_fini(&u->table);
+    digests_fini(&u->entries);
     buf_fini(&u->made);
     input_close(u->lines.in);
     free(u);
 }
 
-int unwrap_open(struct input **inout, enum wrapper w, size_t max_bytes, enum date_order order,
-                struct err *e)
+int unwrap_open(struct input **inout, enum wrapper w, struct unwrap_options o, struct err *e)
 {
     struct input *in;
     struct unwrapper *u = calloc(1, sizeof *u);
     if (u == NULL)
         return err_set(e, ERR_NOMEM, "%s: out of memory", input_name(*inout));
-    u->lines = (struct lines){.in = *inout, .max_bytes = max_bytes, .allow_nul = true};
-    u->rows = (struct json_rows){.in = *inout, .max_bytes = max_bytes, .opens_batches = true};
+    u->lines = (struct lines){.in = *inout, .max_bytes = o.max_bytes, .allow_nul = true};
+    u->rows = (struct json_rows){.in = *inout, .max_bytes = o.max_bytes, .opens_batches = true};
     u->table.lines = &u->lines;
-    u->table.date_order = order;
+    u->table.date_order = o.date_order;
+    u->n_repeated = o.n_repeated;
     u->wrapper = w;
     const struct input_source source = {unwrap_read, unwrap_close, u};
     int r = input_open_source(&in, input_name(*inout), &source, e);
