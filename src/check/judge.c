@@ -106,6 +106,12 @@ static size_t count_foreign_consumers(const struct judged_queue *q)
     return n;
 }
 
+bool judge_is_before_first_start(const struct evidence *e)
+{
+    return e->conf->backend == CONF_BACKEND_SIDECAR &&
+           evidence_awaits(e, TOPOLOGY_QUEUE, e->conf->work.queue);
+}
+
 enum forward_obstacle judge_forwarding(const struct evidence *e, uint32_t intake_workers,
                                        struct forward_words *out)
 {
@@ -117,7 +123,8 @@ enum forward_obstacle judge_forwarding(const struct evidence *e, uint32_t intake
         return FORWARD_NO_OBSTACLE;
     enum forward_obstacle obstacle = forward_judge_consumers(
         intake_workers, count->n_consumers, evidence_intake_facts(e).single_active);
-    if (!forward_is_unordered(obstacle))
+    if (!forward_is_unordered(obstacle) ||
+        (obstacle == FORWARD_INTAKE_WORKERS && judge_is_before_first_start(e)))
         return FORWARD_NO_OBSTACLE;
     forward_words(obstacle,
                   &(struct forward_subject){.intake = c->intake.queue, .work_queue = c->work.queue},

@@ -14,6 +14,12 @@
 /* Adds the findings, what could not be checked, and the intake's rules to `out`. */
 void judge(const struct evidence *e, struct verdict *out);
 
+/* Whether a sidecar has yet to create its work queue. Workers with the package come after that start, so their absence is no fault. */
+bool judge_is_before_first_start(const struct evidence *e);
+
+/* Whether a rule's name is one of those that every queue has. */
+bool judge_rule_is_common(const char *rule);
+
 /* The obstacle that so many workers of the intake are to a sidecar, with its words in *out. Returns FORWARD_NO_OBSTACLE, with *out
  * unchanged, if there is none that the operator should hear of, or if the work queue could not be counted. */
 enum forward_obstacle judge_forwarding(const struct evidence *e, uint32_t intake_workers,

@@ -290,15 +290,24 @@ static void list_rules(const struct rules *r)
                             : "the queue does not survive a restart of harbingerd");
 }
 
-/* Every queue has these. */
+#define RULE_EXPIRATION "a message's expiration"
+#define RULE_PURGE      "purge and delete if-empty"
+#define RULE_AMQP_1_0   "AMQP 1.0 messages"
+
+bool judge_rule_is_common(const char *rule)
+{
+    return strcmp(rule, RULE_EXPIRATION) == 0 || strcmp(rule, RULE_PURGE) == 0 ||
+           strcmp(rule, RULE_AMQP_1_0) == 0;
+}
+
 static void list_common_rules(const struct rules *r)
 {
-    list(r, "a message's expiration", 0, TWICE_AS_LONG);
-    list(r, "purge and delete if-empty", 0,
+    list(r, RULE_EXPIRATION, 0, TWICE_AS_LONG);
+    list(r, RULE_PURGE, 0,
          r->republishes ? "they miss the jobs in the work queue; use 'harbinger purge'"
                         : "they cover the jobs that Harbinger holds only if sent to the proxy");
     if (r->republishes && server_version_at_least(r->judge->evidence->version, 4, 0))
-        list(r, "AMQP 1.0 messages", 0,
+        list(r, RULE_AMQP_1_0, 0,
              "AMQP 1.0 workers lose to, subject, absolute-expiry-time, group-sequence and "
              "reply-to-group-id");
 }

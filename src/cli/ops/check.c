@@ -24,17 +24,18 @@ const struct command_option cli_check_options[] = {
 
 /* ---- asking RabbitMQ ---- */
 
-/* RabbitMQ does not show whether a worker sends events, so this is only a warning, once for each vhost. The workers of a work
- * queue have the module for the sidecar, which turns the events on. */
-static void propose_events(struct rabbit *r, const struct evidence *e, json_t *warnings)
+/* RabbitMQ does not show whether a worker sends events, so this is only a warning, once for each vhost. A sidecar's workers
+ * need the package, which turns the events on; only those behind work.exchange do without it. */
+static void propose_events(struct rabbit *r, json_t *warnings)
 {
     const struct conf *c = r->conf;
-    if (c->celery.enable_events || e->probes[NEED_COUNT_WORK].n_consumers > 0)
+    if (c->celery.enable_events ||
+        (c->backend == CONF_BACKEND_SIDECAR && c->work.exchange[0] == '\0'))
         return;
-    json_t *warning = json_pack(
-        "{s:o, s:s, s:s}", "where", json_sprintf("vhost '%s'", c->vhost), "what",
-        "Celery uses it, and by default only its task events tell how long tasks take", "fix",
-        "set celery.enable_events: true, unless the workers have -E or the sidecar's package");
+    json_t *warning =
+        json_pack("{s:o, s:s, s:s}", "where", json_sprintf("vhost '%s'", c->vhost), "what",
+                  "Celery uses it, and by default only its task events tell how long tasks take",
+                  "fix", "set celery.enable_events: true, unless the workers have -E");
     bool is_new = true;
     for (size_t i = 0; i < json_array_size(warnings); i++)
         is_new = is_new && !json_equal(warning, json_array_get(warnings, i));
@@ -53,8 +54,9 @@ static void warn_of_backlog(struct rabbit *r, const struct evidence *e, struct h
     const struct probe *work = &e->probes[NEED_COUNT_WORK];
     bool is_finding =
         r->conf->backend == CONF_BACKEND_SIDECAR && work->n_ready > 0 && work->n_consumers == 0;
-    if (is_finding || e->found[0].away || link_is_blocked(r->link) ||
-        !ask_count(r, r->conf->intake.queue, &count) || count.ready == 0 || count.consumers > 0)
+    if (is_finding || judge_is_before_first_start(e) || e->found[0].away ||
+        link_is_blocked(r->link) || !ask_count(r, r->conf->intake.queue, &count) ||
+        count.ready == 0 || count.consumers > 0)
         return;
     (void)snprintf(what, sizeof what, "has no consumer, and jobs wait (%" PRIu32 ")", count.ready);
     hold_report_warn(h, r->conf, what, "start the workers, or look at their autoscaler");
@@ -89,7 +91,7 @@ static bool check(const struct conf *c, struct verdict *v, struct hold_report *h
         verdict_unseen(v, "RabbitMQ", r.why.code != 0 ? r.why.msg : "it did not answer");
     bool reached = r.up || r.why.code == ERR_REFUSED;
     if (is_collected) {
-        propose_events(&r, &e, hold->warnings);
+        propose_events(&r, hold->warnings);
         warn_of_backlog(&r, &e, hold);
         add_warnings(warnings_of_restore(&e), &e, hold);
         add_warnings(warnings_of_delivery_limit(&e), &e, hold);
@@ -170,6 +172,19 @@ static void print_entries(const json_t *entries, const struct column *columns, s
     }
 }
 
+/* The rules that every queue has tell nothing about this one, so only the JSON lists them. The caller frees the result. */
+static json_t *own_rules(const json_t *rules)
+{
+    size_t i;
+    json_t *rule, *own = json_array();
+    json_array_foreach(rules, i, rule)
+    {
+        if (!judge_rule_is_common(answer_text(rule, "rule")))
+            (void)json_array_append(own, rule);
+    }
+    return own;
+}
+
 /* The findings are printed already. The rules come last, because they call for no action. */
 static void print_rest(const struct verdict *v, const struct hold_report *h, const json_t *warnings)
 {
@@ -188,7 +203,9 @@ static void print_rest(const struct verdict *v, const struct hold_report *h, con
         cli_print_string(h->unknown, SIZE_MAX);
         puts("");
     }
-    print_entries(v->rules, rule, h->n_queues);
+    json_t *own = own_rules(v->rules);
+    print_entries(own, rule, h->n_queues);
+    json_decref(own);
 }
 
 static void print_conclusion(const struct verdict *v, const json_t *warnings,

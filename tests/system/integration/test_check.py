@@ -85,7 +85,8 @@ def check_reassures_only_when_it_has_seen_everything():
 def jobs_without_a_consumer_are_a_warning():
     for settings in _managed(), _managed(PROXY):
         with Vhost() as v:
-            v.declare(INTAKE)
+            with Daemon(settings, uri=v.uri()):  # before its first start, the sidecar expects no workers
+                v.declare(INTAKE)
             wait_until(lambda: "nothing wrong found" in v.cli("check", code=None, settings=settings))
             v.channel.basic_publish("", INTAKE, b"job")
             v.wait_depth(INTAKE, 1)
@@ -159,6 +160,8 @@ def a_forgotten_line_is_named_everywhere():
             tag = v.channel.basic_consume(INTAKE, lambda *_: None)
             for _ in range(4):
                 v.channel.basic_publish("", INTAKE, b"job")
+            equal(_warnings(v), [], "before the first start")
+            v.declare(WORK, {"x-max-priority": 2})
             predicted, = _warnings(v)
             with Daemon({"mode": mode}, uri=v.uri()) as daemon:
                 def get(path):

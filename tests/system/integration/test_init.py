@@ -298,9 +298,25 @@ def init_and_check_propose_events_when_they_see_celery():
         equal(propose(*queues), (True, once), "with its control exchange")
         path.write_text(path.read_text().replace("# celery:\n#   enable_events", "celery:\n  enable_events"))
         equal((len(_entries(path)), warnings()), (2, []), "with the option")
-        equal(propose("--backend=sidecar", queues[0]), (False, once), "for the sidecar, whose package turns them on")
-        v.channel.basic_consume(v.declare("harbinger.work.orders"), print)
-        equal(warnings(), [], "with a worker of the work queue")
+        equal(propose("--backend=sidecar", queues[0]), (False, []), "for the sidecar, whose package turns them on")
+
+
+def check_after_init_leaves_the_workers_to_the_next_steps():
+    def check():
+        done = subprocess.run([str(CLI), "check", "-c", str(folder / "harbinger.yaml")], capture_output=True, text=True,
+                              timeout=120, check=False)
+        return done.returncode, done.stdout
+
+    def passes():
+        return check() == (0, f"{folder / 'harbinger.yaml'}: nothing wrong found\n")
+
+    with Vhost() as v, _folder() as folder:
+        v.channel.basic_consume(v.declare("celery"), print)  # a worker without the package
+        v.channel.basic_publish("", v.declare("media"), b"a job whose worker has not started")
+        _init(folder, "--backend=sidecar", f"--uri={v.uri()}", _management(), "--queue=celery", "--queue=media")
+        wait_until(passes, what=check)
+        v.declare("harbinger.work.celery", {"x-max-priority": 3})  # as the daemon's first start does
+        wait_until(lambda: "has workers, and the work queue has none" in check()[1], what=check)
 
 
 def words_that_do_not_fit_the_backend_are_refused():
