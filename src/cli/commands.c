@@ -60,7 +60,8 @@ const struct command commands[] = {
      "with management.uri. With a list of queues, it checks all named entries, or the one that\n"
      "--queue selects. It also warns about public ports that have no token or TLS, about a\n"
      "running daemon that does not order a queue's jobs, about jobs that wait without a consumer,\n"
-     "and about Celery's task events.\n"
+     "and about Celery's task events. Before the sidecar's first start, it does not expect "
+     "workers.\n"
      "Exit status: 0 no problem, 1 a problem was found, 3 no problem was found, but the check is\n"
      "incomplete. Warnings do not change it.\n",
      cli_check_options, cli_check, true, .operands = OPERANDS_NONE},
@@ -76,14 +77,11 @@ const struct command commands[] = {
      cli_gain_options, cli_gain, true, .operands = OPERANDS_NONE},
     {"init", "[--backend NAME] [--uri URI] [--management URI] [--queue NAME]... [OPTION]...",
      "write a first configuration for your RabbitMQ, in shadow mode",
-     "With --management the file lists the queues that exist, and with --queue those that you "
-     "name.\n"
-     "The sidecar, --backend sidecar, also tries the API at its usual port. Without either, the "
-     "proxy covers every\n"
-     "queue that a worker consumes through it. Nothing changes at RabbitMQ, and no file is "
-     "replaced\n"
-     "without --force. A password in the URI goes into a second file, FILE.password without the\n"
-     ".yaml, which only you can read.\n",
+     "With --management the file lists the queues that exist, and with --queue those that you\n"
+     "name. Without either, the proxy covers every queue that a worker consumes through it.\n"
+     "With --backend sidecar, the command also tries the management API at its usual port.\n"
+     "Nothing changes at RabbitMQ, and no file is replaced without --force. A password in the\n"
+     "URI goes into a second file, FILE.password without the .yaml, which only you can read.\n",
      cli_init_options, cli_init, true},
     {"jobs", "[-c FILE] [--queue NAME] [--limit N] [--json]", "show what waits and what runs",
      "oldest    how long the kind's oldest waiting job has waited\n"
@@ -97,6 +95,7 @@ const struct command commands[] = {
      "list the keys with their durations, waits and levels",
      "Without --queue, the table and --json cover all queues, and --export the first one. --json\n"
      "and 'harbinger why' show more of each key.\n"
+     "(all)     a producer's kinds together, or all kinds that have no producer\n"
      "samples   durations learned\n"
      "wait      the median of its recent jobs' waits\n"
      "p99       the duration at the quantile predictor.spread_quantile\n"
@@ -213,8 +212,8 @@ const struct command commands[] = {
     {"purge", "--yes [-c FILE] [--queue NAME] [OPTION]...",
      "drop all waiting jobs, in RabbitMQ and in Harbinger",
      "Purges the intake and its spill queues at RabbitMQ.\n"
-     "With backend: sidecar it then purges the work queue, and with\n"
-     "backend: proxy the jobs that each replica holds; --connect limits that to one daemon.\n"
+     "With the sidecar it then purges the work queue. With the proxy it drops the jobs that each\n"
+     "replica holds; --connect limits that to one daemon.\n"
      "Jobs that workers already have, parked jobs and jobs submitted over gRPC\n"
      "without rpc.durable stay.\n"
      "Without --yes nothing is dropped. Exit status: 0 done, 1 a step was refused, 3 RabbitMQ or\n"
@@ -315,7 +314,7 @@ const struct command commands[] = {
      cli_trace_generate_options, cli_trace_generate},
     {"why", "KEY [-c FILE] [--queue NAME] [--json]",
      "explain how the next job of a key would be scheduled",
-     "KEY is PRODUCER/LABEL as harbinger keys shows it, or percent-encoded as in x-harbinger-id.\n"
+     "KEY is KIND or PRODUCER/KIND as harbinger keys shows it, or percent-encoded.\n"
      "Without --queue, the command answers for each queue that has seen the key.\n",
      cli_why_options, cli_why, true},
     {"work restore", "[-c FILE] [--set KEY=VALUE]... [--queue NAME] [OPTION]...",

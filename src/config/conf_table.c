@@ -50,7 +50,7 @@ const struct conf_option conf_options[] = {
           "estimates, but gives every job the same level. static uses the levels in the section static.")},
     {ROW("policy", ENUM, policy, "sept"), .names = policy_names, SCOPE(QUEUE),
      HELP("The scheduling policy. sept serves the shortest expected job first, and limits how long each job can be overtaken "
-          "(docs/reference/sept.md). paper derives levels from quantiles of the durations. With the proxy backend, aging, weights "
+          "(docs/reference/sept.md). paper derives levels from quantiles of the durations. With the proxy, aging, weights "
           "and static levels need paper.")},
     {ROW("levels", UNSIGNED, levels, "3"), RANGE("1", "10"), SCOPE(QUEUE),
      HELP("Number of levels that jobs are sorted into by duration. Each level costs RabbitMQ some throughput. 1 turns "
@@ -102,36 +102,36 @@ const struct conf_option conf_options[] = {
           "so that the application's own arguments apply.")},
     {ROW("intake.channels", UNSIGNED, intake.channels, "0"), RANGE("0", "32"),
      HELP("Number of channels that consume the intake. Holding jobs and acknowledging them out of order costs RabbitMQ less "
-          "on several channels. 0 means 8 with the proxy backend, and 1 otherwise. Unless the intake is known to be a "
+          "on several channels. 0 means 8 with the proxy, and 1 otherwise. Unless the intake is known to be a "
           "classic queue, one channel holds the combined window.")},
     {ROW("intake.window", UNSIGNED, intake.window, "0"), RANGE("0", "65535"),
      HELP("Number of waiting jobs that Harbinger holds on each channel; at most 200000 on all channels together. With 0, the "
-          "sidecar holds 250, and its crash can repeat as many jobs. The proxy backend holds 500, and up to 4000 when a classic "
+          "sidecar holds 250, and its crash can repeat as many jobs. The proxy holds 500, and up to 4000 when a classic "
           "queue has a deep backlog.")},
     {ROW("intake.window_bytes", SIZE, intake.window_bytes, "32MiB"), RANGE("4KiB", "4GiB"),
      HELP("Limit on the bytes of waiting jobs that Harbinger holds. While half of it is free, a job of any size is accepted. "
           "Jobs that can neither run nor be parked have a separate allowance of the same size.")},
     {ROW("intake.worker_bytes", SIZE, intake.worker_bytes, "1GiB"), RANGE("0", "1024GiB"),
-     HELP("The proxy backend keeps a job in memory while a worker has it. Up to this many bytes of such jobs do not count "
+     HELP("The proxy keeps a job in memory while a worker has it. Up to this many bytes of such jobs do not count "
           "against the window.")},
     {ROW("intake.per_worker", UNSIGNED, intake.per_worker, "1000"), RANGE("1", "65535"), R,
-     HELP("The proxy backend holds at most this many jobs for each job that its workers can take at once, so that several "
+     HELP("The proxy holds at most this many jobs for each job that its workers can take at once, so that several "
           "replicas can share an intake. The limit is applied in whole channels.")},
     {ROW("intake.idle_after", DURATION, intake.idle_after, "5s"), RANGE("0", "365d"), R,
-     HELP("After this long without a worker, the proxy backend returns its waiting jobs to RabbitMQ and stops consuming "
+     HELP("After this long without a worker, the proxy returns its waiting jobs to RabbitMQ and stops consuming "
           "until a worker connects. With 0, it always holds its whole window.")},
     {ROW("intake.delivery_timeout", DURATION, intake.delivery_timeout, "30min"), RANGE("0", "365d"),
-     HELP("Set this to RabbitMQ's consumer_timeout. When a job has waited for a third of this time, the proxy backend "
+     HELP("Set this to RabbitMQ's consumer_timeout. When a job has waited for a third of this time, the proxy "
           "returns it to a classic intake and consumes it again. 0 turns this off.")},
     {ROW("intake.hold", ENUM, intake.hold, "safe"), .names = hold_names, R,
-     HELP("When the proxy backend holds jobs. With always, it also holds them in shadow mode, and while the intake has "
+     HELP("When the proxy holds jobs. With always, it also holds them in shadow mode, and while the intake has "
           "consumers that do not come through Harbinger.")},
     {ROW("intake.give_back", ENUM, intake.give_back, "auto"), .names = way_back_names, R,
      HELP("How jobs that no worker has had go back to the intake. A requeue marks them as redelivered, and a copy joins the tail "
           "of the queue. With auto, Harbinger copies only where that changes nothing else, and for Symfony Messenger unless "
           "there is a TTL or a length limit. Otherwise, set copy for workers that discard marked jobs.")},
     {ROW("intake.ignore_rules", TEXTS, intake.ignore_rules, "[]"), .syntax = CONF_S_NAME, R, .example = "[x-team]",
-     HELP("Queue arguments and policy keys that do not affect how jobs are delivered. The proxy backend passes the workers "
+     HELP("Queue arguments and policy keys that do not affect how jobs are delivered. The proxy passes the workers "
           "to RabbitMQ while the intake has one that is neither known nor listed here. List x-consistent-hash or "
           "x-modulus-hash to reorder a queue behind such an exchange (docs/reference/check.md).")},
 
@@ -172,9 +172,9 @@ const struct conf_option conf_options[] = {
 
     {ROW("sept.work_ratio", DOUBLE, sept.work_ratio, "0"), RANGE("0", "1000"),
      HELP("The longest jobs, which together make up 1/work_ratio of all work, keep their order among themselves. 0 means 2 "
-          "with the proxy backend, and 1.5 with the sidecar, where nothing else protects them.")},
+          "with the proxy, and 1.5 with the sidecar, where nothing else protects them.")},
     {ROW("sept.patience", DOUBLE, sept.patience, "0.25"), RANGE(">0", "100"),
-     HELP("How much longer the proxy backend lets a job wait than FIFO would, roughly, as a fraction: 0.25 is 25 % "
+     HELP("How much longer the proxy lets a job wait than FIFO would, roughly, as a fraction: 0.25 is 25 % "
           "longer. Higher values speed up the jobs that overtake it.")},
     {ROW("sept.own_share", DOUBLE, sept.own_share, "0.25"), RANGE("0", "100"),
      HELP("Extra wait that a job may have on top of sept.patience, as a fraction of its own expected duration.")},
@@ -183,7 +183,7 @@ const struct conf_option conf_options[] = {
     {ROW("sept.reserve", LEVEL, sept.reserve, "0"), RANGE("0", "65535"), R,
      HELP("Number of worker slots that long jobs may not use, so that a short job need not wait for one to end. auto chooses "
           "the number, and lends the slots to long jobs in overload and while no short jobs come. Long jobs wait longer in "
-          "return. It needs the proxy backend (docs/reference/sept.md).")},
+          "return. It needs the proxy (docs/reference/sept.md).")},
 
     {ROW("broker.order", ENUM, broker.order, "auto"), .names = order_names,
      HELP("How the next waiting job is chosen. auto follows the policy, so sept orders by key. levels uses strict levels even "
@@ -295,7 +295,7 @@ const struct conf_option conf_options[] = {
           "AMQP 1.0 clients, whose user name the proxy cannot see.")},
 
     {ROW("parked.queue", TEXT, parked.queue, "harbinger.parked"), .syntax = CONF_S_NAME,
-     HELP("Queue for jobs that RabbitMQ refuses and, with the proxy backend, for jobs that have failed too often. A "
+     HELP("Queue for jobs that RabbitMQ refuses and, with the proxy, for jobs that have failed too often. A "
           "header gives the reason.")},
 
     {ROW("reports.exchange", TEXT, reports.exchange, "harbinger.reports"), .syntax = CONF_S_NAME,
@@ -347,7 +347,7 @@ const struct conf_option conf_options[] = {
           "as many (docs/reference/fairness.md). An empty list turns that off.")},
 
     {ROW("max_running", LABELS, max_running, ""), RANGE("0", "1000000"), R, .example = "export_report: 2", SCOPE(QUEUE),
-     HELP("The maximum number of running jobs of a kind, as LABEL: COUNT. 0 pauses the kind. It needs the proxy backend, and is not "
+     HELP("The maximum number of running jobs of a kind, as LABEL: COUNT. 0 pauses the kind. It needs the proxy, and is not "
           "a lock (docs/reference/fairness.md).")},
 
     {ROW("predictor.summary", ENUM, predictor.summary, "median"), .names = summary_names,
@@ -467,12 +467,12 @@ static const struct {
     {"amqp", CONF_SCOPE_VHOST, "The connection to RabbitMQ."},
     {"intake", CONF_SCOPE_QUEUE, "The queue that Harbinger takes jobs from."},
     {"work", CONF_SCOPE_QUEUE, "Where Harbinger sends the jobs, and with which priorities."},
-    {"spill", CONF_SCOPE_QUEUE, "How the proxy backend orders a backlog that is deeper than its window (docs/reference/backlog.md)."},
+    {"spill", CONF_SCOPE_QUEUE, "How the proxy orders a backlog that is deeper than its window (docs/reference/backlog.md)."},
     {"sept", CONF_SCOPE_QUEUE, "How long a job may be overtaken under policy sept."},
-    {"broker", CONF_SCOPE_QUEUE, "Order, retries and limits of the proxy backend. Aging and weights apply only to policy "
+    {"broker", CONF_SCOPE_QUEUE, "Order, retries and limits of the proxy. Aging and weights apply only to policy "
         "paper."},
-    {"rpc", CONF_SCOPE_DAEMON, "The proxy backend's gRPC server for workers and producers (docs/reference/security.md)."},
-    {"proxy", CONF_SCOPE_DAEMON, "The proxy backend's AMQP proxy. Consumers of the intake or the work queue get their "
+    {"rpc", CONF_SCOPE_DAEMON, "The proxy's gRPC server for workers and producers (docs/reference/security.md)."},
+    {"proxy", CONF_SCOPE_DAEMON, "The proxy's AMQP port. Consumers of the intake or the work queue get their "
         "jobs from Harbinger, and all other traffic is relayed to RabbitMQ."},
     {"parked", CONF_SCOPE_QUEUE, "Where jobs go that cannot be delivered."},
     {"reports", CONF_SCOPE_QUEUE, "The durations that workers report for finished jobs."},
@@ -487,7 +487,7 @@ static const struct {
     {"recorder", CONF_SCOPE_DAEMON, "A bounded record of the jobs, without their bodies (docs/reference/recorder.md)."},
     {"memory", CONF_SCOPE_DAEMON, "The memory that the queues of a list share."},
     {"http", CONF_SCOPE_DAEMON, "The web page, metrics, health checks and status (docs/reference/security.md)."},
-    {"admin", CONF_SCOPE_DAEMON, "Access to the proxy backend's administrative calls."},
+    {"admin", CONF_SCOPE_DAEMON, "Access to the proxy's administrative calls."},
     {"management", CONF_SCOPE_DAEMON, "Access to RabbitMQ's management API."},
     {"log", CONF_SCOPE_DAEMON, "The log, which is written to standard error."},
     {"shutdown", CONF_SCOPE_DAEMON, "Stopping and upgrading the daemon."},

@@ -183,7 +183,8 @@ def overlapping_rows():
     yield "two workers that keep the same pace for a while count both", has(12, "task start duration", one + other)
     twice = [(pod, *job[1:]) for pod in "ab" for job in jobs]
     yield "so do rows that differ only in a column that is not read", says(0, "26 jobs,", table(header, twice))
-    said = subprocess.run([sys.argv[1], "simulate", "-"], input=table(header, jobs[:5] * 2), capture_output=True, text=True, check=True)
+    said = subprocess.run([sys.argv[1], "simulate", "-"], input=table(header, jobs[:5] * 2), capture_output=True, text=True,
+                          check=True)
     yield "a copy does not count as a second worker", "" if "workers: 1," in said.stdout else said.stdout
 
 

@@ -83,7 +83,7 @@ has "the arm queues takes more keys than there are levels" "run['all']['n'] == 3
 result "the table says what is out of reach" "$(grep -q 'Up to 1993 jobs waited beyond the window' out || cat out)"
 "$harbinger" simulate "${deep[@]}" --arms daemon,daemon:backend=harbinger > out
 result "the table calls the backends sidecar and proxy" \
-    "$({ grep -q '^daemon: backend sidecar,' out && grep -q ': backend proxy,' out; } || cat out)"
+    "$({ grep -q '^daemon: sidecar,' out && grep -q ': proxy,' out; } || cat out)"
 
 refuses "a list needs --queue" 2 "which queue? Add --queue NAME" "$harbinger" simulate "${deep[@]}" -c list.yaml
 refuses "--queue needs a file" 2 "--queue and --vhost choose a queue of --config FILE or of a recording" \

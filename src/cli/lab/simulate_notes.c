@@ -48,7 +48,7 @@ static void print_window(const struct simulate *s, unsigned arm)
 static void print_daemon(const struct simulate *s, unsigned arm)
 {
     const struct simulate_run *r = &s->runs[arm];
-    printf("%s: backend %s, prefetch %lu", r->arm, is_sidecar(r) ? "sidecar" : "proxy",
+    printf("%s: %s, prefetch %lu", r->arm, is_sidecar(r) ? "sidecar" : "proxy",
            (unsigned long)r->o.prefetch);
     if (r->o.intake.window > 0)
         print_window(s, arm);

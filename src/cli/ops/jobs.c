@@ -158,7 +158,7 @@ static void print_totals(const json_t *q)
     if (answer_number(q, "done_in_ms") > 0)
         printf(", done in about %s", time_of(q, "done_in_ms", text));
     if (has(q, "wanted_slots"))
-        printf("\nWorker slots: %.0f wanted, %.0f known to be there.\n",
+        printf("\nWorker slots: %.0f wanted, %.0f running.\n",
                ceil(answer_number(q, "wanted_slots")), answer_number(q, "slots"));
     else
         puts("\nRabbitMQ has not counted its jobs, so these figures may be too low.");

@@ -4,6 +4,7 @@
 #include "cli/common/served_queues.h"
 #include "cli/ops/commands.h"
 #include "cli/common/http_get.h"
+#include "core/pipeline/key_name.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -76,12 +77,23 @@ static json_t *sort(const json_t *keys)
     return out;
 }
 
+/* A family's row sums up the kinds of one producer, or all kinds without a producer. Returns the number of columns. */
+static size_t print_name(const json_t *k)
+{
+    const char *name = http_key_name(k);
+    if (strcmp(name, KEY_NAME_NO_PRODUCER) == 0)
+        return cli_print_string("(all)", SIZE_MAX);
+    if (strcmp(name, "-") == 0)
+        return cli_print_string("(unnamed jobs)", SIZE_MAX);
+    size_t columns = cli_print_string(name, SIZE_MAX);
+    return columns + cli_print_string(http_is_family(k) ? " (all)" : "", SIZE_MAX);
+}
+
 /* `rank`: the member that says who goes first, level or class. A long key gets a line of its own instead of being cut,
  * because other commands take it as an argument. */
 static void print_key(const json_t *k, const char *rank)
 {
-    const char *whole = answer_text(k, "name"); /* with "-/", which has a row of its own here */
-    size_t columns = cli_print_string(whole[0] != '\0' ? whole : http_key_name(k), SIZE_MAX);
+    size_t columns = print_name(k);
     if (columns > KEY_WIDTH) {
         puts("");
         columns = 0;

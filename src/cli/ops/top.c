@@ -155,7 +155,9 @@ static const char *condition_of(const json_t *queue)
 
 static const char *state_of(const json_t *queue)
 {
-    return condition_of(queue)[0] != '\0' ? condition_of(queue) : word(queue, "mode");
+    if (condition_of(queue)[0] != '\0')
+        return condition_of(queue);
+    return strcmp(word(queue, "mode"), "predictive") == 0 ? "ordering" : word(queue, "mode");
 }
 
 /* The jobs of a queue that passes its workers, or does not forward, wait in RabbitMQ. */
@@ -195,7 +197,7 @@ static bool draw_queues(struct top *t)
     size_t n = json_array_size(queues);
     if (!has_list(t) || args_given(t->words, "queue"))
         return true;
-    printf("%-24s %-12s %-10s %9s %8s %7s", "queue", "vhost", "state", "a second", "waiting",
+    printf("%-24s %-12s %-10s %9s %8s %7s", "queue", "vhost", "state", "jobs/s", "waiting",
            "workers");
     bool room = screen_line(&t->screen);
     for (size_t i = 0; i < n && i < QUEUES_MAX && room; i++) {
@@ -242,7 +244,7 @@ static void draw_hold(struct top *t)
         draw_text(t, "because", word(hold, "reason"));
     if (strcmp(word(hold, "state"), "passing") != 0)
         return;
-    printf("at RabbitMQ %.0f jobs wait; %.0f workers of the proxy get %.1f a second",
+    printf("at RabbitMQ %.0f jobs wait; %.0f workers of the proxy get %.1f jobs/s",
            value(t->now.status, "backlog"), value(hold, "passed_workers"),
            rate_of(t, "hold.passed_deliveries"));
     screen_line(&t->screen);
@@ -279,6 +281,20 @@ static const char *backend_name(const json_t *status)
     return strcmp(old_value, "harbinger") == 0 ? "proxy" : old_value;
 }
 
+static const char *activity_of(const json_t *status)
+{
+    const char *mode = word(status, "mode"), *hold = word(status, "hold.state");
+    if (strcmp(mode, "shadow") == 0)
+        return "shadow mode";
+    if (!json_is_true(at(status, "ready")) || word(status, "work.obstacle")[0] != '\0' ||
+        (hold[0] != '\0' && strcmp(hold, "holding") != 0))
+        return "not ordering";
+    if (strcmp(mode, "static") == 0)
+        return "ordering by static levels";
+    return strcmp(word(status, "policy.name"), "paper") == 0 ? "ordering by policy paper"
+                                                             : "ordering";
+}
+
 static bool draw_head(struct top *t)
 {
     const json_t *s = t->now.status;
@@ -291,8 +307,7 @@ static bool draw_head(struct top *t)
     screen_line(&t->screen);
     if (!json_is_true(at(s, "ready")))
         draw_text(t, "because", word(s, "obstacle"));
-    printf("backend     %s, mode %s, policy %s", backend_name(s), word(s, "mode"),
-           word(s, "policy.name"));
+    printf("backend     %s, %s", backend_name(s), activity_of(s));
     screen_line(&t->screen);
     if (has_list(t)) {
         fputs("queue       ", stdout);
@@ -304,11 +319,11 @@ static bool draw_head(struct top *t)
     draw_hold(t);
     draw_forwarding(t);
     draw_backlog(t);
-    printf("a second    in %.1f, out %.1f, learned %.1f",
+    printf("jobs/s      in %.1f, out %.1f, learned %.1f",
            rate_of(t, at(s, "arrived") != NULL ? "arrived" : "intake.received"),
            rate_of(t, ours ? "broker.acked" : "work.confirmed"), rate_of(t, "predictor.learned"));
     screen_line(&t->screen);
-    printf("held        %.0f messages, %.0f KiB; %.0f %s", value(s, "intake.held"),
+    printf("held        %.0f jobs, %.0f KiB; %.0f %s", value(s, "intake.held"),
            value(s, "intake.held_bytes") / 1024,
            value(s, ours ? "broker.in_flight" : "work.unconfirmed"),
            ours ? "at workers" : "on their way to the work queue");
@@ -403,7 +418,7 @@ static bool draw_levels(struct top *t)
     bool ours = json_is_object(at(t->now.status, "broker"));
     size_t n = json_array_size(at(t->now.status, "levels"));
     screen_line(&t->screen);
-    printf("level   a second%s", ours ? "    waiting     oldest" : "");
+    printf("level     jobs/s%s", ours ? "    waiting     oldest" : "");
     bool room = screen_line(&t->screen);
     for (size_t level = 0; level < n && room; level++) {
         draw_level(t, level);
@@ -598,7 +613,7 @@ static void draw_keys(struct top *t)
     screen_line(&t->screen);
     printf("%*s %15s %15s", KEY_WIDTH + 17, "", "-- duration --", "---- wait ----");
     screen_line(&t->screen);
-    printf("%-*s %7s %8s %7s %7s %7s %7s %5s", KEY_WIDTH, "key, by work", "share", "a second",
+    printf("%-*s %7s %8s %7s %7s %7s %7s %5s", KEY_WIDTH, "key, by work", "share", "jobs/s",
            "median", "p99", "median", "p99", rank);
     bool room = screen_line(&t->screen);
     json_array_foreach(keys, i, one)

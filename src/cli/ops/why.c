@@ -89,11 +89,10 @@ static void print_levels(const json_t *o)
  * that is 0. */
 static const char *order_words(double dial, double least)
 {
-    if (dial < 0.05)
-        return "not at all, so it is first come, first served";
-    if (dial < least)
-        return "not well enough, so it is first come, first served";
-    return dial < 0.95 && least == 0 ? "in part, so that budgets are smaller" : "well";
+    if (dial < 0.05 || dial < least)
+        return "does not trust the estimates yet, so the order is FIFO";
+    return dial < 0.95 && least == 0 ? "trusts the estimates in part, so budgets are smaller"
+                                     : "trusts the estimates";
 }
 
 /* What stands behind the words of RESERVE_STATE_MAP. */
@@ -132,10 +131,10 @@ static void print_policy(const json_t *o)
         return;
     double dial = answer_number(p, "dial"), cap = answer_number(p, "cap_ms");
     print_class(o);
-    printf("dial        %.2f: estimates order the work %s\n", dial,
+    printf("dial        %.2f: Harbinger %s\n", dial,
            order_words(dial, answer_number(p, "min_dial")));
     if (!json_is_number(json_object_get(p, "cap_ms")))
-        puts("cap         none yet: too few messages have come");
+        puts("cap         none yet: too few jobs have arrived");
     else
         printf("cap         %.4g ms: %s\n", cap,
                answer_number(o, "estimate_ms") >= cap
@@ -207,7 +206,7 @@ static void print(const json_t *o)
     print_chain(json_object_get(o, "chain"));
     if (json_is_true(json_object_get(o, "known")))
         printf("durations   %.0f, median %.4g ms, mean %.4g ms, p99 %.4g ms (%.3g medians)\n"
-               "censored    %.1f %%\n",
+               "censored    %.1f %% of its deliveries ended without a duration\n",
                answer_number(o, "samples"), answer_number(o, "median_ms"),
                answer_number(o, "mean_ms"), answer_number(o, "tail_ms"),
                answer_number(o, "spread_ratio"), 100 * answer_number(o, "censored_share"));

@@ -22,7 +22,8 @@
 struct row_mark {
     uint64_t digest;           /* of all cells */
     int64_t first_us, last_us; /* the earliest and the latest time that the row states */
-    uint32_t twin;             /* set by row_copies_find: the previous equal row, counted from 1; 0 if there is none */
+    uint32_t
+        twin; /* set by row_copies_find: the previous equal row, counted from 1; 0 if there is none */
     bool is_unique;
     bool is_copy; /* set by row_copies_find */
 };

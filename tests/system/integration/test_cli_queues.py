@@ -94,8 +94,8 @@ def check_prints_what_queues_have_in_common_once():
         with _configuration(v, *entries, **PROXY) as config:
             lines = _run("check", config, code=3).splitlines()
         rules = [line.rpartition("; for ")[2] for line in lines if line.startswith("rule: ")]
-        equal(rules, ["all 4 queues", "all 4 queues", ", ".join(f"queue '{name}' in vhost '{v.name}'" for name in "bd")], lines)
-        equal(len(lines), 6, lines)
+        equal(rules, [", ".join(f"queue '{name}' in vhost '{v.name}'" for name in "bd")], lines)
+        equal([line.endswith("; for all 4 queues") for line in lines], [False, True, True, False], lines)
 
 
 def a_parked_job_goes_back_to_where_it_came_from():
@@ -173,7 +173,7 @@ def keys_why_and_top_tell_the_queues_apart():
             return [key["queue"] for key in _run("keys", "--json", web) if key["name"] == f"-/{kind}"]
         harness.wait_until(lambda: queues_with_the_kind() == ["b", "c"], what=queues_with_the_kind)
         table = _run("keys", web)
-        assert table.count(f"-/{kind}\n") == 2 and max(map(len, table.splitlines())) <= 80, table
+        assert table.count(f"\n{kind}\n") == 2 and max(map(len, table.splitlines())) <= 80, table
         why = _run("why", f"-/{kind}", "--json", web)
         equal((why["queue"], [one["queue"] for one in why["queues"]]), ("b", ["b", "c"]))
         said = _run("status", web, "--queue=c")  # one screen of top

@@ -76,7 +76,8 @@ def the_sidecar_orders_the_second_burst_and_shows_one_row():
         equal([(key["key"], key["field"] and key["field"]["name"]) for key in keys], [("-/", None), (KIND, FIELD)])
         field = keys[1]["field"]
         assert field["explains"] > 0.8 and field["shortest_ms"] < 20 and field["longest_ms"] > 1000, field
-        assert re.search(rf"^{KIND} .*\n  split by {FIELD}: .* to .*, explains \d+ %$", _cli(daemon, "keys"), re.M)
+        assert re.search(rf"^\(all\) .*\nexport .*\n  split by {FIELD}: .* to .*, explains \d+ %$",
+                         _cli(daemon, "keys", "--sort", "key"), re.M)
         assert f"\nfield       {FIELD}: " in _cli(daemon, "why", KIND)
         kinds = json.loads(_cli(daemon, "gain", "--json"))["queues"][0]["kinds"]
         equal([(kind["key"], kind["field"]["name"]) for kind in kinds], [(KIND, FIELD)])

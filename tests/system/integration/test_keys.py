@@ -66,7 +66,8 @@ def kinds_are_listed_before_any_duration_is_known():
             "-/Billing::InvoiceJob": ("json:job_class", 1), "-/größe/ändern": ("json:pattern", 1),
             "-/App\\Ping": ("symfony", 1), "-/order.*.paid": ("routing_key", 2), "-": (None, 2)})
         table = _cli(daemon, "keys")
-        assert re.search(r"^-/Billing::InvoiceJob +0 +- +- .* \d+ \w+$", table, re.M), table
+        assert re.search(r"^Billing::InvoiceJob +0 +- +- .* \d+ \w+$", table, re.M), table
+        assert "\n(unnamed jobs) " in table, table
         assert max(map(len, table.splitlines())) <= 80, table
         for typed, name in (("-/größe/ändern",) * 2, ("Billing::InvoiceJob",) * 2, ("-/App%5CPing", "App\\Ping")):
             said = _cli(daemon, "why", typed)

@@ -60,7 +60,7 @@ def rabbitmq_gets_priorities_once_estimates_order_the_work():
         equal((policy["name"], policy["order"], policy["work_ratio"], policy["min_dial"], policy["budget"]),
               ("sept", "priorities", 1.5, 0.5, None))
         said = _cli(daemon, "why", "shop/slow")
-        assert said.startswith("shop/slow: level 2\n") and "estimates order the work well\n" in said, said
+        assert said.startswith("shop/slow: level 2\n") and "Harbinger trusts the estimates\n" in said, said
         said = _cli(daemon, "keys", "--export", "static")  # "shop/" is no kind of work
         assert re.fullmatch(r'static:\n  "quick": [01]\n  "slow": 2\n', said), said
         assert policy["dial"] > 0.6 and 4 < policy["cap_ms"] <= 700, policy

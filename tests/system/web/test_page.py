@@ -88,8 +88,9 @@ def it_shows_what_waits_what_is_overdue_and_how_many_slots_are_wanted():
             page.wait_text("#running-count", "2, 1 overdue")
             equal((page.column("#running", 1), page.column("#workers")),
                   (["<b>worker-1", "<b>worker-0"], ["<b>worker-0", "<b>worker-1"]))
-            assert "11 (2 known to be there)" in page.text("#tiles") and "5.6 min" in page.text("#tiles"), page.text("#tiles")
+            assert "11 wanted, 2 running" in page.text("#tiles") and "5.6 min" in page.text("#tiles"), page.text("#tiles")
             assert "Ordering:" in page.text("#hold")
+            assert page.text("#queue-facts").endswith(" · proxy · ordering"), page.text("#queue-facts")
             page.check_looks("jobs")
 
 

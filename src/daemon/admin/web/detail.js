@@ -106,7 +106,7 @@ function showTiles(queue, detail) {
   const isForecast = queue.gain !== undefined && queue.gain.measured === "fifo";
   /** @type {[string, Node | string][]} */
   const tiles = [
-    [isForecast ? "Mean latency, if on" : "Mean latency vs FIFO", change(changeOf(queue.gain))],
+    [isForecast ? "Mean latency, predicted" : "Mean latency vs FIFO", change(changeOf(queue.gain))],
     ["Arrivals per second", rate(queue.rate)],
     ...jobTiles(detail.jobs),
   ];
@@ -212,6 +212,17 @@ function showParked({ parked }) {
 }
 
 /**
+ * @param {Queue} queue
+ * @param {Detail} detail
+ */
+function activityOf({ ready, mode, work, hold }, { policy }) {
+  if (mode === "shadow") return "shadow mode";
+  if (!ready || work?.obstacle || !["", "holding"].includes(hold.state)) return "not ordering";
+  if (mode === "static") return "ordering by static levels";
+  return policy === "paper" ? "ordering by policy paper" : "ordering";
+}
+
+/**
  * @param {QueueRow} queue
  * @param {Detail} detail
  * @param {{keys: Keys, waits: Waits}} history
@@ -219,7 +230,7 @@ function showParked({ parked }) {
 export function showDetail(queue, detail, { keys, waits }) {
   fill(byId("queue-name"), visible(queue.queue));
   const backend = BACKEND_NAMES.get(queue.backend) ?? queue.backend;
-  fill(byId("queue-facts"), `vhost ${visible(queue.vhost)} · backend ${backend} · mode ${queue.mode} · policy ${detail.policy}`);
+  fill(byId("queue-facts"), `vhost ${visible(queue.vhost)} · ${backend} · ${activityOf(queue, detail)}`);
   if (queue.hold.state === "") showForwarding(queue);
   else showHold(queue.hold);
   showTiles(queue, detail);

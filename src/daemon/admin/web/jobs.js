@@ -89,12 +89,12 @@ function runningNote(jobs, nListed) {
 export function jobTiles(jobs) {
   const wanted = jobs.wanted_slots === null ? null : Math.ceil(jobs.wanted_slots);
   const slots = element("span", wanted !== null && wanted > jobs.slots ? "warn" : "", count(wanted),
-    element("small", "muted", ` (${count(jobs.slots)} known to be there)`));
+    element("small", "muted", ` wanted, ${count(jobs.slots)} running`));
   slots.title = "The running jobs, plus the slots that would start every waiting job within a minute";
   return [
     ["Waiting jobs", count(jobs.waiting_jobs)],
     ["Backlog done in", jobs.waiting_jobs > 0 && jobs.done_in_ms ? duration(jobs.done_in_ms) : NONE],
-    ["Worker slots wanted", slots],
+    ["Worker slots", slots],
   ];
 }
 

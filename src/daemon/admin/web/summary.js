@@ -9,14 +9,14 @@ import { numbers, Table } from "./table.js";
 /** @param {Queue} queue */
 function stateOf(queue) {
   if (queue.condition !== null) return { text: queue.condition, tone: queue.outage ? "bad" : "warn" };
-  return { text: queue.mode, tone: queue.mode === "predictive" ? "good" : "muted" };
+  return queue.mode === "predictive" ? { text: "ordering", tone: "good" } : { text: queue.mode, tone: "muted" };
 }
 
 /** @param {QueueRow} row */
 function gainOf({ gain }) {
   const share = changeOf(gain);
   const isForecast = gain !== undefined && share !== null && gain.measured === "fifo";
-  return element("span", "", isForecast ? element("span", "muted", "if on: ") : "", change(share));
+  return element("span", "", isForecast ? element("span", "muted", "predicted: ") : "", change(share));
 }
 
 /** @param {number | null} n */
