@@ -31,7 +31,7 @@ def a_daemon_without_queues_says_so():
 def a_queue_without_jobs_says_so_with_both_backends():
     for backend, name in ("harbinger", "proxy"), ("rabbitmq", "sidecar"):
         with Group() as group, Page(group.daemon(backend=backend)) as page:
-            page.wait_text("#queue-facts", f"backend {name} ")
+            page.wait_text("#queue-facts", f" · {name} · ")
             page.wait_text("#kinds", "No job has arrived yet")
             page.wait_text("#waits-chart", "Nothing has been measured yet")
             if backend == "harbinger":
