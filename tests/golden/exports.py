@@ -181,6 +181,9 @@ def overlapping_rows():
     yield "a batch counts in full", has(7, "task start duration", ["mail 9.000123 1", "report 9.000123 5"] * 3 + ["mail 20 1"])
     one, other = ([f"mail {at} 1" for at in times] for times in ((1, 2, 3, 4, 6, 8), (0, 2, 3, 4, 5, 8)))
     yield "two workers that keep the same pace for a while count both", has(12, "task start duration", one + other)
+    busy = sorted(((f"k{s}", end - s, s) for seed in range(4) for spans in [random.Random(seed).choices((1, 1, 1, 5), k=2000)]
+                   for s, end in zip(spans, itertools.accumulate(spans))), key=lambda job: job[1] + job[2])
+    yield "so do four whose rows repeat by chance", says(0, "8000 jobs,", table(header[1:], busy))
     twice = [(pod, *job[1:]) for pod in "ab" for job in jobs]
     yield "so do rows that differ only in a column that is not read", says(0, "26 jobs,", table(header, twice))
     said = subprocess.run([sys.argv[1], "simulate", "-"], input=table(header, jobs[:5] * 2), capture_output=True, text=True,

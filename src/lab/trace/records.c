@@ -145,12 +145,11 @@ static bool is_unique(const struct conversion *c, const struct times *t)
 static struct row_mark mark_of(const struct conversion *c, const struct times *t)
 {
     int64_t first_us = c->arrival.n + c->start.n > 0 ? t->arrival : t->end;
+    int64_t start_us = t->start != UNKNOWN ? t->start : first_us;
     return (struct row_mark){
         .digest = c->identity.digest,
         .first_us = first_us,
-        .last_us = t->end != UNKNOWN     ? t->end
-                   : t->start != UNKNOWN ? t->start
-                                         : first_us,
+        .last_us = t->end != UNKNOWN ? t->end : start_us + t->duration,
         .is_unique = is_unique(c, t),
     };
 }

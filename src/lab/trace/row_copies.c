@@ -5,7 +5,10 @@
 #include "lab/trace/digests.h"
 #include "lab/trace/log_time.h"
 
-enum { TRIED_TWINS = 64 }; /* as the beginning of a stretch's original */
+enum {
+    TRIED_TWINS = 64, /* as the beginning of a stretch's original */
+    CHANCE_MARGIN = 2,
+};
 
 struct marked_file {
     const struct row_mark *rows;
@@ -57,6 +60,8 @@ static size_t overlap_at(const struct marked_file *f, size_t copy, size_t *n_ali
     size_t longest = 0, twin = f->rows[copy].twin;
     *n_alike = 0;
     for (int i = 0; i < TRIED_TWINS && twin > 0; i++, twin = f->rows[twin - 1].twin) {
+        if (twin + (size_t)i == copy) /* all rows from there on are equal, and so of one instant */
+            continue;
         size_t n = count_equal(f, twin - 1, copy);
         if (n > longest && is_overlap(f, twin - 1, copy, n))
             longest = n;
@@ -79,6 +84,23 @@ static int link_twins(struct row_mark *rows, size_t n)
     return i == n ? 0 : ERR_NOMEM;
 }
 
+/* Marks the overlaps that are longer than `too_short`. Returns the length of the longest stretch that repeats another and is no
+ * overlap. */
+static size_t mark_overlaps(const struct marked_file *f, size_t too_short, struct row_mark *out)
+{
+    size_t by_chance = 0, n_alike;
+    for (size_t i = 0; i < f->n;) {
+        size_t n_copies = overlap_at(f, i, &n_alike);
+        for (size_t k = i; n_copies > too_short && k < i + n_copies; k++)
+            out[k].is_copy = true;
+        if (n_copies == 0)
+            by_chance = maximum(by_chance, n_alike);
+        /* To try each row of a long stretch that is no overlap would take quadratic time. */
+        i += n_copies > 0 ? n_copies : maximum(n_alike, 1);
+    }
+    return by_chance;
+}
+
 int row_copies_find(struct row_mark *rows, size_t n)
 {
     struct log_steps steps = {0};
@@ -87,12 +109,7 @@ int row_copies_find(struct row_mark *rows, size_t n)
     for (size_t i = 0; i < n; i++)
         log_steps_add(&steps, (struct log_time){LOG_TIME_FULL, rows[i].first_us});
     const struct marked_file file = {rows, n, log_steps_order(&steps)};
-    for (size_t i = 0, n_alike; i < n;) {
-        size_t n_copies = overlap_at(&file, i, &n_alike);
-        for (size_t k = i; k < i + n_copies; k++)
-            rows[k].is_copy = true;
-        /* To try each row of a long stretch that is no overlap would take quadratic time. */
-        i += n_copies > 0 ? n_copies : maximum(n_alike, 1);
-    }
+    size_t by_chance = mark_overlaps(&file, SIZE_MAX, rows);
+    (void)mark_overlaps(&file, CHANCE_MARGIN * by_chance, rows);
     return 0;
 }

@@ -9,6 +9,9 @@
  *   more than one instant, which a batch does not. And it lasts from one page's edge to another's, whereas the logs of two workers
  *   differ somewhere in the time that they share. An edge is where the time steps against the file's order. A stretch that
  *   directly follows its original needs no such step, so the file may be sorted by any column.
+ *
+ * With coarse times and several workers, short stretches repeat by chance, and some of them look like an overlap. The others
+ * show how long such a stretch can get in this file, and an overlap must be more than twice as long.
  */
 #ifndef HARBINGER_LAB_TRACE_ROW_COPIES_H
 #define HARBINGER_LAB_TRACE_ROW_COPIES_H
@@ -21,7 +24,7 @@
 
 struct row_mark {
     uint64_t digest;           /* of all cells */
-    int64_t first_us, last_us; /* the earliest and the latest time that the row states */
+    int64_t first_us, last_us; /* the earliest time that the row states, and its job's end */
     uint32_t
         twin; /* set by row_copies_find: the previous equal row, counted from 1; 0 if there is none */
     bool is_unique;
