@@ -1262,6 +1262,10 @@ def _prepare_for_work_queues(worker: Any) -> None:
             if may_adapt and _acks_promptly(worker):
                 worker.harbinger_max_multiplier = own or MAX_PREFETCH_MULTIPLIER  # 0 means no limit
                 worker.prefetch_multiplier = worker.harbinger_max_multiplier if _has_rate_limits(worker) else 1
+    is_ordered = any(intake in queues.consume_from for intake in _work_queues(worker.app))
+    if is_ordered and not 0 < worker.prefetch_multiplier <= MAX_PREFETCH_MULTIPLIER:
+        warnings.warn(f"worker_prefetch_multiplier is {worker.prefetch_multiplier}, and prefetched tasks cannot be reordered. "
+                      "Leave it at its default.", RuntimeWarning)
 
 
 class ReturnToFirstAddress(bootsteps.StartStopStep):

@@ -87,6 +87,19 @@ def an_explicit_multiplier_stays_unless_the_prefetch_is_auto():
         equal(got, [[8, None], [1, 8]], "the first and the highest multiplier")
 
 
+def only_a_multiplier_that_defeats_the_order_gets_a_warning():
+    counting = """
+import warnings
+def n_warnings(multiplier):
+    with warnings.catch_warnings(record=True) as said:
+        warnings.simplefilter("always")
+        app.WorkController(prefetch_multiplier=multiplier)
+    return sum("cannot be reordered" in str(warning.message) for warning in said)
+"""
+    with Shop(SETTINGS + counting) as shop:
+        equal(shop.run("[n_warnings(multiplier) for multiplier in (1, 4, 16, 17, 0)]"), [0, 0, 0, 1, 1], "the warnings")
+
+
 def _widen_and_narrow(shop, queue, narrow, wide, narrowed):
     """The numbers are how many tasks the worker has taken at each stage, while none ends."""
     _send(queue, "note", 1)
