@@ -30,3 +30,5 @@ test('clients-celery-queues', with_rabbit, args: ['--needs', 'celery', python.fu
   suite: 'clients', protocol: 'tap', env: live_env, timeout: 300)
 test('clients-first-week', with_rabbit, args: ['--needs', 'celery', python.full_path(), files('test_first_week.py')],
   suite: ['clients', 'sidecar'], protocol: 'tap', env: live_env, timeout: 400, depends: [harbingerd, harbinger_cli])
+test('clients-first-hour', with_rabbit, args: ['--plugins', 'rabbitmq_management', python.full_path(), files('test_first_hour.py')],
+  suite: ['clients', 'sidecar'], protocol: 'tap', env: live_env, timeout: 400, depends: [harbingerd, harbinger_cli])
