@@ -100,7 +100,8 @@ static bool has_foreign_consumer(const struct step *s)
 {
     struct hold *h = s->h;
     bool heeds = obstacle_heeds_count(s);
-    headcount_watch(&h->count, heeds && h->decision.state == HOLD_HOLDING, s->now);
+    bool keeps_jobs = h->decision.state == HOLD_HOLDING || s->now < h->drains_until;
+    headcount_watch(&h->count, heeds && keeps_jobs, s->now);
     return heeds && (h->count.foreign > 0 || headcount_has_frequent_excess(&h->count));
 }
 
