@@ -147,6 +147,15 @@ static void note_leftovers(const struct step *s)
         c->parted_at = c->heard_again_at = s->now;
 }
 
+/* Deliveries that were on their way can hide a short partition. A stall without a waiting job is then its only sign. */
+void contact_note_stall(const struct step *s)
+{
+    struct contact *c = &s->h->contact;
+    if (!s->f->queue.is_classic && s->f->intake.waiting == 0 && s->h->count.ready > 0 &&
+        !c->is_lost && c->had_jobs_at != 0)
+        c->n_swallowed++;
+}
+
 /* After an election, the queue fills the room in the prefetch. If it keeps its ready jobs instead, the lack of redeliveries
  * does not rule a partition out. */
 static void note_missing_deliveries(const struct step *s)

@@ -90,6 +90,7 @@ static inline bool has_passable_workers(const struct step *s)
 void contact_wake(const struct step *s);
 /* Call it first in each step. With `starts_over`, the silence so far proves nothing. */
 void contact_note(const struct step *s, bool starts_over);
+void contact_note_stall(const struct step *s);
 /* A question is being asked. */
 void contact_ask(const struct step *s);
 /* Whether an ack calls for a question, and whether questions should be frequent even without acks. */

@@ -111,6 +111,8 @@ static enum hold_obstacle find_setback(const struct step *s)
     if (has_lasted(s, h->interrupted_at, CALM_RESETS) && h->setback != HOLD_TURNOVER)
         h->pause = 0;
     bool stalled = has_stalled(s), turns_over = turnover_does_harm(s);
+    if (stalled)
+        contact_note_stall(s);
     if (has_foreign_consumer(s))
         note_setback(s, HOLD_FOREIGN);
     else if (stalled)

@@ -322,6 +322,31 @@ START_TEST(a_free_worker_stalls_while_jobs_wait_at_a_replica_that_has_workers)
 }
 END_TEST
 
+/* RabbitMQ keeps the jobs of a channel that sends no more settlements until that channel closes. */
+START_TEST(a_quorum_queue_that_stops_delivering_gets_a_new_channel)
+{
+    for (int is_classic = 0; is_classic < 2; is_classic++) {
+        unsigned n_closes = 0;
+        begin();
+        facts.queue.is_classic = is_classic;
+        limit_for(1);
+        facts.intake.n_received = facts.intake.unacked = 1;
+        after_ms(100);
+        facts.intake.unacked = 0;
+        facts.workers.has_room = true;
+        n_ready = 30;
+        for (int i = 0; i < 90; i++) {
+            now += 100 * MONO_MS;
+            n_closes += hold_step(&hold, &options, &facts, now)->drops_channels;
+            facts.answer.is_new = hold.decision.asks;
+            settle();
+        }
+        ck_assert_int_eq(hold.decision.obstacle, HOLD_STALL);
+        ck_assert_uint_eq(n_closes, !is_classic);
+    }
+}
+END_TEST
+
 START_TEST(a_setback_gives_the_backlog_back_at_once_although_bound_workers_stay)
 {
     begin();
@@ -1267,6 +1292,7 @@ Suite *suite(void)
         workers_pass_after_five_seconds_without_a_link_or_at_a_refused_login,
         a_foreign_consumer_doubles_the_pause_before_holding_only_if_jobs_had_to_go_back,
         a_free_worker_stalls_while_jobs_wait_at_a_replica_that_has_workers,
+        a_quorum_queue_that_stops_delivering_gets_a_new_channel,
         a_setback_gives_the_backlog_back_at_once_although_bound_workers_stay,
         a_drain_does_not_wait_for_jobs_that_may_be_with_another_consumer,
         always_holds_despite_shadow_mode_and_foreign_consumers,
