@@ -9,8 +9,13 @@ install_data('../src/io/grpc/harbinger.proto', install_dir: get_option('datadir'
 clients_dir = get_option('datadir') / 'harbinger' / 'clients'
 install_subdir('clients/python/harbinger_worker', exclude_directories: ['__pycache__', '_boot/__pycache__', '.mypy_cache'],
   install_dir: clients_dir / 'python')
-install_data('clients/python/LICENSE', 'clients/python/README.md', 'clients/python/pyproject.toml', 'clients/python/harbinger_celery.py',
-  'clients/python/harbinger_celery_turns.py', 'clients/python/harbinger_worker.pth', install_dir: clients_dir / 'python')
+install_data('clients/python/LICENSE', 'clients/python/README.md', 'clients/python/pyproject.toml',
+  'clients/python/harbinger_worker.pth', install_dir: clients_dir / 'python')
+# The examples get copies of Celery's modules in place of their symbolic links. The package comes last, because meson's
+# introspection, which tests/compat reads, lists only a file's last destination.
+foreach folder : [doc_dir / 'examples' / 'celery', clients_dir / 'python']
+  install_data('clients/python/harbinger_celery.py', 'clients/python/harbinger_celery_turns.py', install_dir: folder)
+endforeach
 install_subdir('clients/node', exclude_directories: 'node_modules', install_dir: clients_dir)
 install_subdir('clients/java', exclude_directories: 'target', install_dir: clients_dir)
 
@@ -27,8 +32,6 @@ install_data('../README.md', '../CHANGELOG.md', '../CONTRIBUTING.md', '../DESIGN
 install_data('../src/daemon/admin/web/vendor/uplot/LICENSE', rename: 'LICENSE.uplot', install_dir: doc_dir)
 install_subdir('examples', exclude_directories: 'node/node_modules', install_dir: doc_dir,
   exclude_files: ['c/meson.build', 'celery/harbinger_celery.py', 'celery/harbinger_celery_turns.py'])
-# In a checkout, these two are symbolic links.
-install_data('clients/python/harbinger_celery.py', 'clients/python/harbinger_celery_turns.py', install_dir: doc_dir / 'examples' / 'celery')
 meson.add_install_script('link-docs', doc_dir)
 
 install_data('../config/experiments/cost.yaml', '../config/experiments/prodflow.yaml', '../config/experiments/replay.yaml', '../config/experiments/serverless.yaml', '../config/experiments/sept.yaml',
