@@ -392,7 +392,7 @@ def the_file_in_the_working_directory_never_redirects_a_purge():
 def the_help_leads_with_the_everyday_commands():
     text = subprocess.check_output([CLI, "--help"], text=True)
     first = [name for name in re.findall(r"^  (\w+)", text.split("\n\n")[1], re.M) if name != "jobs"]
-    equal(first, ["init", "check", "status", "top", "keys", "why", "gain", "bypass", "purge"])
+    equal(first, ["init", "check", "gain", "status", "top", "keys", "why"])
 
 
 harness.main(globals())
