@@ -37,6 +37,7 @@ import socket
 import threading
 import time
 import warnings
+import weakref
 from typing import Any, Callable, Iterable, Optional, Union
 
 import amqp.exceptions
@@ -621,7 +622,7 @@ class _Renewer:
             self.timer.cancel()
         self.timer, self.due_at = None, math.inf
 
-    def note_task(self, request: Any, **_: Any) -> None:
+    def note_task(self, request: Any) -> None:
         if request.eta and self.step.per_consumer:
             tag = request.message.delivery_info.get("consumer_tag")
             self.last_eta[tag] = max(self.last_eta.get(tag, 0.0), request.eta.timestamp())
@@ -758,7 +759,8 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
         self.timer: Any = None
         self.per_consumer = False  # whether the prefetch applies to each consumer, and not to the channel
         self.forbidden: set[str] = set()
-        self.cancelled: set[str] = set()  # the work queues whose consumer RabbitMQ may have ended for a timeout
+        self.cancelled: dict[str, str] = {}  # by work queue, the consumer that RabbitMQ may have ended for a timeout
+        self.requests: weakref.WeakSet[Any] = weakref.WeakSet()  # Celery's own sets lack the tasks that wait for their ETA
         self.searches = {work: _Search(work) for work in (*self.pairs.values(), SHARED_WORK)}
         self.sharers = _sharers(c.app)
         self.sharer: Optional[str] = None  # the intake whose tasks are expected in SHARED_WORK
@@ -783,7 +785,15 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
         for step in c.steps:
             if step.name == "celery.worker.consumer.events.Events":
                 step.start = functools.partial(_start_events, step.start)
-        signals.task_received.connect(self.renewer.note_task, sender=c, weak=False)
+        signals.task_received.connect(self.note_task, sender=c, weak=False)
+
+    def note_task(self, request: Any, **_: Any) -> None:
+        self.requests.add(request)
+        self.renewer.note_task(request)
+
+    def has_unacknowledged(self, tag: str) -> bool:
+        return any(not request.acknowledged and request.message.delivery_info.get("consumer_tag") == tag
+                   for request in list(self.requests))
 
     def start(self, c: Any) -> None:
         _defer_shutdown()
@@ -925,6 +935,8 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
             self.choose_sharer(c)
             if self.sharer is not None and self.sharer in intakes and self.follow(c, self.sharer, SHARED_WORK):
                 served.add(self.sharer)
+        if self.timer is None:  # the worker is about to reconnect
+            return
         for intake in set(intakes) - served - self.warned:
             logger.warning("The work queue '%s' is missing, forbidden or down. Tasks are not ordered until it is there.",
                            self.pairs[intake])
@@ -943,8 +955,8 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
                 consumer.cancel_by_queue(work)
                 self.subscribe(c, intake, work)
         elif not self.finds(c, work):
-            self.cancelled.discard(work)
-        elif work in self.cancelled:
+            self.cancelled.pop(work, None)
+        elif work in self.cancelled and self.has_unacknowledged(self.cancelled.pop(work)):
             # The queue is still there, so it has taken an overdue task back. Plain Celery reconnects then, and forgets the tasks
             # that wait for their ETA. Otherwise those would be received again, and run twice.
             logger.warning("RabbitMQ has cancelled the consumer of '%s', as it does at a consumer timeout. Reconnecting.", work)
@@ -1126,7 +1138,7 @@ def _has_global_prefetch(c: Any) -> bool:
     return not any((queue.queue_arguments or {}).get("x-queue-type") == "quorum" for queue in c.app.amqp.queues.values())
 
 
-def _consume(c: Any, intake: str, work: str, cancelled: set[str], tag: str, callback: Callable[[Any], None],
+def _consume(c: Any, intake: str, work: str, cancelled: dict[str, str], tag: str, callback: Callable[[Any], None],
              **options: Any) -> None:
     """Replaces kombu's Queue.consume() for a work queue."""
     consumer = c.task_consumer
@@ -1139,7 +1151,7 @@ def _consume(c: Any, intake: str, work: str, cancelled: set[str], tag: str, call
         if c.task_consumer is consumer and consumer.channel.is_open:
             consumer.cancel_by_queue(work)
             if _is_4_3_or_later(c):  # earlier versions close the channel at a timeout
-                cancelled.add(work)
+                cancelled[work] = tag
 
     # Without on_cancel, Celery reconnects when the work queue is deleted or its node fails, and repeats unacknowledged tasks.
     consumer.channel.basic_consume(work, tag, callback=deliver, on_cancel=lambda _: c.call_soon(forget), **options)
