@@ -135,7 +135,7 @@ def _wait_for_statistics(application):
                                      headers={"Authorization": "Basic " + base64.b64encode(b"guest:guest").decode()})
 
     def shown():
-        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=60) as answer:
+        with urllib.request.urlopen(request, timeout=60) as answer:
             return {queue["name"] for queue in json.load(answer)
                     if queue.get("effective_policy_definition") and queue.get("consumers") == 1}
     wait_until(lambda: shown() >= set(QUEUES), what="the policy and the worker in the management API")

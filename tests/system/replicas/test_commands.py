@@ -393,6 +393,8 @@ def the_help_leads_with_the_everyday_commands():
     text = subprocess.check_output([CLI, "--help"], text=True)
     first = [name for name in re.findall(r"^  (\w+)", text.split("\n\n")[1], re.M) if name != "jobs"]
     equal(first, ["init", "check", "gain", "status", "top", "keys", "why"])
+    equal(re.findall(r"^(To move or drop jobs|With the proxy):\n\n  (\w+)", text, re.M),
+          [("To move or drop jobs", "purge"), ("With the proxy", "bypass")])
 
 
 harness.main(globals())
