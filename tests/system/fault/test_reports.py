@@ -10,6 +10,7 @@ import oracle  # noqa: E402
 import pika  # noqa: E402
 from harness import Daemon, ctl, equal, wait_until  # noqa: E402
 from oracle import REPORTS, queue_ready  # noqa: E402
+from proxy import Proxy  # noqa: E402
 
 BAD = {
     "malformed": [b"{", b"[1]", b"null", b'{"id":"1-1-0-x","key":"-/k","outcome":"ok"}',
@@ -155,6 +156,18 @@ def loss_of_the_reports_queue_stops_learning_only_and_not_for_good():
             _report(connection.channel(), json.dumps(_event("-/k", number=2)).encode())
             return daemon.status()["predictor"]["learned"] == 2
         wait_until(is_learned, what="a report through the new inbox")
+
+
+def a_report_is_learned_once_the_status_says_consuming():
+    """Behind a slow link, the inbox is bound some round trips after the reports queue has its consumer."""
+    harness.delete_topology()
+    with Proxy(harness.amqp_port()) as between, harness.connect() as connection:
+        between("delay all down 100")
+        with Daemon(uri=between.uri(), wait=False) as daemon:
+            channel = connection.channel()
+            wait_until(lambda: daemon.status()["reports"]["consuming"], what="a way for reports")
+            _report(channel, json.dumps(_event("-/k")).encode())
+            wait_until(lambda: daemon.status()["predictor"]["learned"] == 1, what="a report that is learned")
 
 
 def a_full_reports_queue_costs_reports_only():
