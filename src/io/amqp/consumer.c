@@ -68,7 +68,7 @@ struct consumer {
     struct backoff backoff;
     struct event *timer; /* down: the next attempt; else the limit of the answers */
     struct event *step;  /* checks the cancels and requeues that wait */
-    bool want_paused, down_told;
+    bool want_paused, down_told, refusal_told;
     bool up_said; /* since it was down: a full window pauses and resumes it many times a second */
     bool quorum_care;
     bool
@@ -184,7 +184,7 @@ static void answered(struct consumer *c)
 static void tell_up(struct consumer *c)
 {
     backoff_up(&c->backoff, clock_now());
-    c->down_told = false;
+    c->down_told = c->refusal_told = false;
     log_event(link_log(c->link), c->up_said ? LOG_DEBUG : LOG_INFO, "consumer.up",
               "queue=%s prefetch=%u", c->queue, c->prefetch);
     c->up_said = true;
@@ -379,8 +379,10 @@ static void tell_down(struct consumer *c, const struct loss *why, mono_t retry_i
     loss_format(why, words, sizeof words);
     log_event(link_log(c->link), loss_level(why), "consumer.down",
               "queue=%s retry_ms=%.0f reason=" LOG_Q, c->queue, mono_to_ms(retry_in), words);
-    if (!c->down_told && c->o.on_down != NULL) {
+    bool is_refusal = loss_is_refusal(why);
+    if (!(is_refusal ? c->refusal_told : c->down_told) && c->o.on_down != NULL) {
         c->down_told = true;
+        c->refusal_told = is_refusal;
         c->o.on_down(c->o.ctx, why);
     }
     settle_reset(&c->settle);

@@ -66,8 +66,8 @@ struct consumer_options {
     /* Not consuming any more, not by consumer_pause: LOSS_CANCEL (queue gone), LOSS_CHANNEL (404,
      * 406 delivery timeout, ...), or the link's loss. All ids are stale from here on;
      * consumer_each tells of them for the last time. Comes once
-     * until the next on_up, also when the first attempt fails, and once more if it fails after a cancel
-     * that may have been a timeout. It tries again by itself. */
+     * until the next on_up, also when the first attempt fails. It comes once more if an attempt fails after a cancel
+     * that may have been a timeout, and for the first 403 after another loss. It tries again by itself. */
     void (*on_down)(void *ctx, const struct loss *why);
     void *ctx;
 };
