@@ -4,7 +4,8 @@ A relay delays all traffic between RabbitMQ and the producers, workers and daemo
 have a prefetch of 10. The proxy's workers have the same prefetch, and run beside the proxy. The sidecar's workers choose theirs
 with harbinger_prefetch.h. Each daemon starts untrained, with its default settings.
 
-The workers only sleep, and the three arms get the same jobs at the same time, so a busy machine slows them alike.
+The workers only sleep, and the three arms get the same jobs at the same time, so a busy machine slows them alike. With the
+shortest jobs that can overload RabbitMQ, which --in-turn avoids.
 """
 import argparse
 import concurrent.futures
@@ -79,8 +80,8 @@ def play_arm(arm: str, trace: pathlib.Path, trip_ms: int, workers: int) -> list[
                 for row in csv.DictReader(file, delimiter="\t")]
 
 
-def play(trace: pathlib.Path, trip_ms: int, workers: int) -> dict[str, list[Job]]:
-    with concurrent.futures.ThreadPoolExecutor() as pool:
+def play(trace: pathlib.Path, trip_ms: int, workers: int, in_turn: bool) -> dict[str, list[Job]]:
+    with concurrent.futures.ThreadPoolExecutor(1 if in_turn else None) as pool:
         runs = {arm: pool.submit(play_arm, arm, trace, trip_ms, workers) for arm in (PLAIN, *BACKENDS)}
         return {arm: run.result() for arm, run in runs.items()}
 
@@ -102,20 +103,23 @@ def throughput(jobs: list[Job]) -> float:
     return work / (end - begin)
 
 
-def measure_throughput(trace: pathlib.Path, trip_ms: int, mean_ms: int, is_quick: bool) -> dict[str, Any]:
+def measure_throughput(trace: pathlib.Path, trip_ms: int, mean_ms: int, options: argparse.Namespace) -> dict[str, Any]:
     say(f"round trip of {trip_ms} ms: jobs of {mean_ms} ms")
     rounds = []
-    for seed in range(1 if is_quick else 3):
+    for seed in range(1 if options.quick else 3):
         write_backlog(trace, mean_ms, BACKLOG_SECONDS[mean_ms], seed)
-        rounds.append({arm: throughput(jobs) for arm, jobs in play(trace, trip_ms, BACKLOG_WORKERS).items()})
+        played = play(trace, trip_ms, BACKLOG_WORKERS, options.in_turn)
+        rounds.append({arm: throughput(jobs) for arm, jobs in played.items()})
     ratios = {arm: round(median_ratio([one[arm] for one in rounds], [one[PLAIN] for one in rounds]), 3) for arm in BACKENDS}
     return {"trip_ms": trip_ms, "job_ms": mean_ms, **ratios}
 
 
-def measure_flow(trace: pathlib.Path, trip_ms: int, seed: int, is_quick: bool) -> dict[str, Any]:
+def measure_flow(trace: pathlib.Path, trip_ms: int, seed: int, options: argparse.Namespace) -> dict[str, Any]:
     say(f"round trip of {trip_ms} ms: the production flow with seed {seed}")
-    call(CLI, "trace", "generate", "prodflow", "--timeouts", "--seed", seed, "--seconds", 30 if is_quick else 300, "--out", trace)
-    latencies = {arm: [job.end - job.due for job in jobs] for arm, jobs in play(trace, trip_ms, FLOW_WORKERS).items()}
+    seconds = 30 if options.quick else 300
+    call(CLI, "trace", "generate", "prodflow", "--timeouts", "--seed", seed, "--seconds", seconds, "--out", trace)
+    played = play(trace, trip_ms, FLOW_WORKERS, options.in_turn)
+    latencies = {arm: [job.end - job.due for job in jobs] for arm, jobs in played.items()}
     mean = {arm: statistics.fmean(values) for arm, values in latencies.items()}
     p99 = {arm: statistics.quantiles(values, n=100)[-1] for arm, values in latencies.items()}
     return {"trip_ms": trip_ms, "seed": seed, "plain_mean_ms": round(mean[PLAIN]),
@@ -138,6 +142,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="bench distance", description=__doc__)
     parser.add_argument("--only", choices=("throughput", "flow"), help="run one part; they take 5 and 30 minutes")
     parser.add_argument("--seeds", type=int, nargs="+", default=[8101, 8202, 8303], help="of the production flow %(default)s")
+    parser.add_argument("--in-turn", action="store_true", help="run one arm at a time, which takes three times as long")
     parser.add_argument("--quick", action="store_true", help="one round and a short flow, to see that it works")
     parser.add_argument("--json", action="store_true", help="print the figures as one JSON object")
     options = parser.parse_args()
@@ -145,8 +150,8 @@ def main() -> None:
     seeds = [] if options.only == "throughput" else options.seeds[:1] if options.quick else options.seeds
     with tempfile.TemporaryDirectory(prefix="bench-distance.") as folder:
         trace = pathlib.Path(folder, "jobs.hbt")
-        results = {"throughput": [measure_throughput(trace, trip, ms, options.quick) for trip in TRIPS_MS for ms in durations],
-                   "flow": [measure_flow(trace, trip, seed, options.quick) for trip in TRIPS_MS for seed in seeds]}
+        results = {"throughput": [measure_throughput(trace, trip, ms, options) for trip in TRIPS_MS for ms in durations],
+                   "flow": [measure_flow(trace, trip, seed, options) for trip in TRIPS_MS for seed in seeds]}
     print(table_of(results), file=sys.stderr if options.json else sys.stdout)
     if options.json:
         print(json.dumps(results))
