@@ -3,6 +3,7 @@
 A test file defines functions whose names are claims and ends with `harness.main(globals())`. They run
 under with-rabbit, which says where the broker is.
 """
+import base64
 import contextlib
 import functools
 import json
@@ -189,6 +190,16 @@ def suspended_queue(name, vhost="/"):
 
 def fact(name):
     return dict(line.split("=", 1) for line in rabbit_node("facts").split())[name]
+
+
+def manage(path, put=None):
+    """Asks the node's management API as guest, and returns its answer, if any. `put` is the body of a PUT."""
+    headers = {"Authorization": "Basic " + base64.b64encode(b"guest:guest").decode(), "Content-Type": "application/json"}
+    request = urllib.request.Request(f"http://127.0.0.1:{fact('http')}/api/{path}", headers=headers)
+    if put is not None:
+        request.method, request.data = "PUT", json.dumps(put).encode()
+    with urllib.request.urlopen(request, timeout=60) as answer:
+        return json.loads(answer.read() or "null")
 
 
 def amqp_port():

@@ -3,7 +3,6 @@
 It has three queues on one worker, chains, ETAs, tasks that fail, a dead-letter exchange from a policy, a tracing agent and
 restricted users. Both arms get each burst at the same time, so a busy machine slows them alike.
 """
-import base64
 import collections
 import contextlib
 import json
@@ -16,7 +15,6 @@ import statistics
 import subprocess
 import sys
 import tempfile
-import urllib.request
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "integration"))
@@ -131,13 +129,9 @@ def _harbinger(application, *words):
 
 def _wait_for_statistics(application):
     """The management API shows a new queue's policy and workers only after some seconds."""
-    request = urllib.request.Request(f"http://127.0.0.1:{harness.fact('http')}/api/queues/{application.vhost.name}",
-                                     headers={"Authorization": "Basic " + base64.b64encode(b"guest:guest").decode()})
-
     def shown():
-        with urllib.request.urlopen(request, timeout=60) as answer:
-            return {queue["name"] for queue in json.load(answer)
-                    if queue.get("effective_policy_definition") and queue.get("consumers") == 1}
+        return {queue["name"] for queue in harness.manage(f"queues/{application.vhost.name}")
+                if queue.get("effective_policy_definition") and queue.get("consumers") == 1}
     wait_until(lambda: shown() >= set(QUEUES), what="the policy and the worker in the management API")
 
 

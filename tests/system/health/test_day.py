@@ -6,7 +6,6 @@ The day is a simulation of discrete events around the real programs. The daemon'
 next arrival, end of a job, or scrape. Before each move it waits until the previous event has had all its effects, and until
 RabbitMQ has answered the daemon (relay.py). So no job and no answer seems late, however slow the machine is.
 """
-import base64
 import collections
 import contextlib
 import functools
@@ -20,7 +19,6 @@ import sys
 import tempfile
 import time
 import urllib.error
-import urllib.request
 
 import pika
 from clock import Clock
@@ -139,7 +137,7 @@ class Site(contextlib.ExitStack):
     def _init(self, proxy):
         path = self.folder / "harbinger.yaml"
         amqp = self.relay.listen(AmqpConnection, harness.amqp_port())
-        management = self.relay.listen(HttpConnection, _management_port())
+        management = self.relay.listen(HttpConnection, int(harness.fact("http")))
         options = ["--backend", self.backend, "--queue", JOBS, "--out", path, "--http", free_address(),
                    "--uri", f"amqp://guest:guest@127.0.0.1:{amqp}/", "--management", f"http://127.0.0.1:{management}",
                    *([] if self.is_sidecar else ["--listen", proxy])]
@@ -266,17 +264,10 @@ class Site(contextlib.ExitStack):
 
 
 @functools.cache
-def _management_port():
-    return int(harness.fact("http"))
-
-
 def _listed_consumers(queue):
     """The number in the management API's statistics, or None if it has none yet."""
-    request = urllib.request.Request(f"http://127.0.0.1:{_management_port()}/api/queues/%2f/{queue}",
-                                     headers={"Authorization": f"Basic {base64.b64encode(b'guest:guest').decode()}"})
     try:
-        with urllib.request.urlopen(request, timeout=30) as answer:
-            return json.load(answer).get("consumers")
+        return harness.manage(f"queues/%2f/{queue}").get("consumers")
     except urllib.error.HTTPError as error:
         equal(error.code, 404, "the management API's status")
         return None

@@ -1,5 +1,4 @@
 """The command line harbinger: against the real server and a scripted one, and beside a RabbitMQ."""
-import base64
 import json
 import os
 import pathlib
@@ -13,7 +12,6 @@ import tempfile
 import termios
 import threading
 import time
-import urllib.request
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
@@ -392,13 +390,6 @@ def check_follows_a_named_exchange():
     harness.delete_queues("t.behind", exchanges=["t.tasks", "harbinger.reports"])
 
 
-def _manage(path, what):
-    request = urllib.request.Request(f"{_management()}api/{path}", method="PUT", data=json.dumps(what).encode(), headers={
-        "Authorization": "Basic " + base64.b64encode(b"guest:guest").decode(), "Content-Type": "application/json"})
-    with urllib.request.urlopen(request, timeout=60):
-        pass
-
-
 class _Secure:
     """The management API over TLS, as behind a proxy: each connection is one request."""
 
@@ -437,8 +428,8 @@ def check_asks_the_management_api_over_tls():
 
 def check_says_what_its_user_may_not_see():
     harness.delete_topology()
-    _manage("users/t.blind", {"password": "b", "tags": ""})
-    _manage("permissions/%2F/t.blind", {"configure": "^$", "write": "^$", "read": "^$"})
+    harness.manage("users/t.blind", {"password": "b", "tags": ""})
+    harness.manage("permissions/%2F/t.blind", {"configure": "^$", "write": "^$", "read": "^$"})
     with harness.connect() as connection:
         channel = connection.channel()
         channel.queue_declare("harbinger.intake", durable=True, arguments={"x-expires": 9000000})
@@ -514,10 +505,10 @@ def a_user_who_may_not_read_the_parked_queue_is_told():
         channel.queue_declare("t.parked", durable=True, arguments={"x-queue-type": "quorum"})
         channel.basic_publish("", "t.parked", b"x")
         wait_until(lambda: harness.ready_count(channel, "t.parked") == 1)
-        _manage("users/t.reader", {"password": "r", "tags": ""})
+        harness.manage("users/t.reader", {"password": "r", "tags": ""})
         reader = {"amqp__uri": f"amqp://t.reader:r@127.0.0.1:{harness.amqp_port()}/", "parked__queue": "t.parked"}
         for write in ("^$", ".*"):
-            _manage("permissions/%2F/t.reader", {"configure": "^$", "write": write, "read": "^$"})
+            harness.manage("permissions/%2F/t.reader", {"configure": "^$", "write": write, "read": "^$"})
             assert "access to queue 't.parked'" in _beside("parked", "list", "--yes", code=1, **reader)
         channel.queue_delete("t.parked")
 
