@@ -192,10 +192,15 @@ def fact(name):
     return dict(line.split("=", 1) for line in rabbit_node("facts").split())[name]
 
 
+@functools.cache
+def management_port():
+    return int(fact("http"))
+
+
 def manage(path, put=None):
     """Asks the node's management API as guest, and returns its answer, if any. `put` is the body of a PUT."""
     headers = {"Authorization": "Basic " + base64.b64encode(b"guest:guest").decode(), "Content-Type": "application/json"}
-    request = urllib.request.Request(f"http://127.0.0.1:{fact('http')}/api/{path}", headers=headers)
+    request = urllib.request.Request(f"http://127.0.0.1:{management_port()}/api/{path}", headers=headers)
     if put is not None:
         request.method, request.data = "PUT", json.dumps(put).encode()
     with urllib.request.urlopen(request, timeout=60) as answer:

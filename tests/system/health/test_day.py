@@ -8,7 +8,6 @@ RabbitMQ has answered the daemon (relay.py). So no job and no answer seems late,
 """
 import collections
 import contextlib
-import functools
 import json
 import os
 import pathlib
@@ -137,7 +136,7 @@ class Site(contextlib.ExitStack):
     def _init(self, proxy):
         path = self.folder / "harbinger.yaml"
         amqp = self.relay.listen(AmqpConnection, harness.amqp_port())
-        management = self.relay.listen(HttpConnection, int(harness.fact("http")))
+        management = self.relay.listen(HttpConnection, harness.management_port())
         options = ["--backend", self.backend, "--queue", JOBS, "--out", path, "--http", free_address(),
                    "--uri", f"amqp://guest:guest@127.0.0.1:{amqp}/", "--management", f"http://127.0.0.1:{management}",
                    *([] if self.is_sidecar else ["--listen", proxy])]
@@ -263,7 +262,6 @@ class Site(contextlib.ExitStack):
         return series
 
 
-@functools.cache
 def _listed_consumers(queue):
     """The number in the management API's statistics, or None if it has none yet."""
     try:
