@@ -79,7 +79,7 @@ struct restore {
     mono_t moved_at, settled_at, asked_at;
     mono_t shared_since; /* 0 if the latest count found no other consumer */
     bool must_yield;
-    bool is_finishing;
+    bool is_finishing, is_hurried;
     uint16_t prefetch;      /* for the next batch */
     uint64_t largest_bytes; /* of the jobs so far */
     uint64_t most_left;     /* of the counts since the jobs were settled */
@@ -359,8 +359,7 @@ static bool awaits_confirms(struct restore *r)
 {
     if (r->copier == NULL || copier_pending(r->copier) == 0)
         return false;
-    bool hurries = r->is_finishing && !r->o.is_command;
-    if (clock_now() < r->due_at && (hurries ? can_publish(r) : link_is_up(r->o.publish)))
+    if (clock_now() < r->due_at && (r->is_hurried ? can_publish(r) : link_is_up(r->o.publish)))
         return true;
     fail_unanswered(r);
     copier_free(r->copier, NULL);
@@ -626,6 +625,15 @@ void restore_finish(struct restore *r)
     if (r->phase == ENDED || r->is_finishing)
         return;
     r->is_finishing = true;
+    wake(r);
+}
+
+void restore_hurry(struct restore *r)
+{
+    if (r->phase == ENDED || r->is_hurried)
+        return;
+    r->is_hurried = true;
+    restore_finish(r);
     wake(r);
 }
 

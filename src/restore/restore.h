@@ -67,6 +67,8 @@ struct restore_outcome {
 int restore_start(const struct restore_options *o, struct restore **out) MUST_CHECK;
 /* Ends the run after the current batch, or promptly if there is none. Idempotent. */
 void restore_finish(struct restore *r);
+/* Like restore_finish, but it does not wait for copies that an alarm has caught, so their jobs may run twice. */
+void restore_hurry(struct restore *r);
 /* Call it before the links are freed. Before on_end, it can duplicate a batch. Accepts NULL. */
 void restore_free(struct restore *r);
 

@@ -152,7 +152,7 @@ static void watch_run(struct leftovers *l, mono_t now)
         l->is_stalled = false;
     } else if (now - l->progress_at >= STALLED_AFTER) {
         l->is_stalled = true;
-        restore_finish(l->run);
+        restore_hurry(l->run);
     }
 }
 
@@ -239,7 +239,7 @@ void leftovers_hold_back(struct leftovers *l, bool holds_back)
         return;
     l->is_held_back = holds_back;
     if (holds_back && l->run != NULL)
-        restore_finish(l->run);
+        restore_hurry(l->run);
 }
 
 bool leftovers_are_moving(const struct leftovers *l)
@@ -293,7 +293,7 @@ void leftovers_stop(struct leftovers *l)
         return;
     l->is_stopped = true;
     if (l->run != NULL)
-        restore_finish(l->run);
+        restore_hurry(l->run);
     else
         log_what_is_left(l);
 }
