@@ -27,12 +27,10 @@ def _declare(queue, arguments=None):
 
 
 def _wait_for_consumers(counts):
-    with harness.connect() as connection:
-        channel = connection.channel()
-
-        def found():
-            return {queue: channel.queue_declare(queue, passive=True).method.consumer_count for queue in counts}
-        wait_until(lambda: found() == counts, what=lambda: f"the consumers {counts}, not {found()}")
+    """Counts only the worker's, because the daemon adds consumers of its own to raise its prefetch."""
+    def found():
+        return {queue: len(harness.prefetches(queue, "^(?!harbinger[.])")) for queue in counts}
+    wait_until(lambda: found() == counts, what=lambda: f"the worker's consumers {counts}, not {found()}")
 
 
 def _wait_for_notes(shop, notes):
@@ -45,11 +43,12 @@ def a_worker_follows_the_daemon_and_the_commands_for_its_queue():
     with Shop(SETTINGS) as shop:
         shop.work(harness.AMQP, "-Q", "celery", *ALONE)
         with Daemon(INTAKE) as daemon:
-            _wait_for_consumers({"celery": 2, WORK: 1})
+            _wait_for_consumers({"celery": 1, WORK: 1})
+            daemon.wait_room(1)
             shop.run("note.delay('first').id")
             _wait_for_notes(shop, ["first ordered"])
         equal(daemon.process.returncode, -9, "the daemon's end")
-        _wait_for_consumers({"celery": 1, WORK: 1})
+        wait_until(lambda: not harness.prefetches("celery", "^harbinger[.]"), what="the end of the daemon's consumers")
         stats = shop.run("[note.delay('second').get(timeout=50), app.control.inspect(limit=1, timeout=50).stats(),"
                          " app.control.cancel_consumer('celery', reply=True, limit=1, timeout=50)][1]")
         equal([worker["prefetch_count"] for worker in stats.values()], [1], "prefetch")
@@ -69,9 +68,10 @@ def delayed_and_retried_tasks_run_once_on_a_quorum_queue():
     settings += " task_default_exchange_type='topic', broker_native_delayed_delivery_queue_type='classic')\n"
     with Shop(SETTINGS + settings, _celery_5_6()) as shop:
         _declare("celery", QUORUM)
-        with Daemon(INTAKE):
+        with Daemon(INTAKE) as daemon:
             shop.work(harness.AMQP, *ALONE)
-            _wait_for_consumers({"celery": 2, WORK: 1})
+            _wait_for_consumers({"celery": 1, WORK: 1})
+            daemon.wait_room(1)
             shop.run("[note.delay('now').id, note.apply_async(['later'], countdown=1).id, note.delay('retried', 1).id]")
             wait_until(lambda: len(shop.notes()) >= 4, what=shop.notes)
             # While the daemon's consumer is busy, the worker may get a task from the intake.
@@ -252,7 +252,7 @@ def children_and_retries_inherit_the_producers_priority():
             _declare("celery", {"x-max-priority": 10})
             with Daemon(INTAKE) as daemon:
                 shop.work(harness.AMQP, *ALONE)
-                _wait_for_consumers({"celery": 2, WORK: 1})
+                _wait_for_consumers({"celery": 1, WORK: 1})
                 daemon.wait_room(4)
                 shop.run("family.apply_async(['parent'], priority=2).id")
                 wait_until(lambda: len(shop.notes()) == 4, what=shop.notes)
