@@ -632,8 +632,7 @@ void restore_hurry(struct restore *r)
 {
     if (r->phase == ENDED || r->is_hurried)
         return;
-    r->is_hurried = true;
-    restore_finish(r);
+    r->is_finishing = r->is_hurried = true;
     wake(r);
 }
 
