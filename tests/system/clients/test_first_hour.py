@@ -150,6 +150,20 @@ def _set_up(application):
     return shlex.split(re.search(r"export (HARBINGER_WORKER_QUEUES=\S*)", said)[1])[0]
 
 
+def _warnings(daemon):
+    return re.findall(r".*level=(?:warn|error).*", daemon.log())
+
+
+def _roll_out(application, daemon, variable):
+    """Replaces the worker after the daemon has warned that it lacks the package. Returns those warnings."""
+    def warned():
+        return set(re.findall(r'event=work.no_workers .* intake="(\w+)" .* obstacle=intake_workers', daemon.log()))
+    wait_until(lambda: warned() == set(QUEUES), what=daemon.log)
+    application.add_package(variable)
+    wait_until(lambda: daemon.log().count("event=work.taking") == len(QUEUES), what=daemon.log)
+    return [line for line in _warnings(daemon) if line.endswith("obstacle=intake_workers")]
+
+
 def _gain(daemon, n_jobs):
     """The comparison of the three queues, once it covers the latest burst."""
     def replayed():
@@ -176,8 +190,7 @@ def an_ordinary_application_gains_and_notices_nothing_else():
         config = ordered.folder / "harbinger.yaml"
         _harbinger(ordered, "check", "-c", config)
         daemon = stack.enter_context(Daemon(uri=re.search(r'- "(amqp://.*)"', config.read_text())[1], config=config))
-        ordered.add_package(variable)
-        wait_until(lambda: daemon.log().count("event=work.taking") == len(QUEUES), what=daemon.log)
+        rollout_warnings = _roll_out(ordered, daemon, variable)
         _play("shadow", *both)
 
         config.write_text(config.read_text().replace("\nmode: shadow", "\nmode: predictive"))
@@ -202,7 +215,7 @@ def an_ordinary_application_gains_and_notices_nothing_else():
 
         _harbinger(ordered, "check", "-c", config)
         equal(daemon.status()["problems"], [], "the daemon's problems")
-        equal(re.findall(r".*level=(?:warn|error).*", daemon.log()), [], "the daemon's warnings")
+        equal(_warnings(daemon), rollout_warnings, "the daemon's warnings")
         equal(re.findall(r"(?i).*(?:WARNING|ERROR).*harbinger.*", ordered.log()), [], "the worker's warnings")
 
 
