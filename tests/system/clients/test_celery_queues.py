@@ -132,6 +132,7 @@ def _keeps_the_turns_of_rabbitmq(shop):
     _send("celery", "first")
     _wait_for_starts(shop, 1)
     _send(EXPORTS, "export")
+    _wait_for_received(shop, 2)  # until the first task's ack, both would wait in RabbitMQ, which may then deliver either
     _send(MAILS, "mail")
     _wait_for_length(MAILS, 1 if _has_global_prefetch() else 0)
     _wait_for_received(shop, 2 if _has_global_prefetch() else 3)
