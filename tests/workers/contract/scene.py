@@ -232,6 +232,10 @@ class Scene(contextlib.ExitStack):
             return sum(harness.ready_count(self.channel, queue) for queue in (self.intake, self.work))
         wait_until(lambda: ready() == count, lambda: f"{count} ready jobs, not {ready()}")
 
+    def wait_settled(self):
+        """Waits until both queues are empty. A handler that acks by itself may do so in another thread, after its event."""
+        wait_until(lambda: harness.message_count(self.intake) == harness.message_count(self.work) == 0, "empty queues")
+
     def expect_jobs(self, worker, bodies):
         """The handler has got exactly these jobs, even after what RabbitMQ has sent so far has arrived."""
         worker.wait_event("job", len(bodies))

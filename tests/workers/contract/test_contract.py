@@ -152,6 +152,7 @@ def every_job_runs_once_beside_a_daemon_without_a_consumer_priority(s):
     s.send(*bodies)
     wait_until(have_all_run, "all jobs")
     s.channel.basic_cancel(tag)
+    s.wait_settled()
     s.expect_left(worker, "")
     equal(sorted(worker.bodies()), sorted(bodies), "the jobs")
     equal({"x-harbinger-id" in (job["headers"] or {}) for job in worker.events("job")}, {False, True}, "which were forwarded")
@@ -824,6 +825,7 @@ def auto_requeues_nothing_while_jobs_flow(s):
     _wait_for_new_twin(s, 2)
     s.expect_jobs(worker, bodies)
     equal([job for job in worker.events("job") if job["redelivered"]], [], "redeliveries")
+    s.wait_settled()
     s.expect_left(worker, [])
 
 
@@ -1011,7 +1013,7 @@ def _drain_in_alarm(s, worker, bodies):
     worker.do("sync")
     equal(worker.end(), 0, "the exit code")
     assert len(s.warnings(worker)) <= 1, worker.stderr
-    wait_until(lambda: harness.message_count(s.intake) + harness.message_count(s.work) == 0, "empty queues")
+    s.wait_settled()
 
 
 @_controlled
