@@ -72,6 +72,7 @@ def a_queue_that_an_entry_names_stays():
         site.wait_holding("jobs")
         site.home.channel.queue_delete("jobs")
         daemon.wait_log("queue 'harbinger.reports.jobs' was deleted")
+        wait_until(lambda: "harbinger.reports.inbox" not in _own(site), what="RabbitMQ to delete the inbox")
         equal(_own(site), [mine])
 
 
