@@ -56,6 +56,13 @@ def _workers(site, queue):
     return sorted(worker["name"] for worker in json.loads(site.ask("/jobs", queue)[1])["queues"][0]["workers"])
 
 
+def _let_run(daemon, seconds):
+    """Unlike a sleep, it ends only when the daemon has got to the timers that are due by then."""
+    until = daemon.status()["uptime_s"] + seconds
+    wait_until(lambda: daemon.status()["uptime_s"] > until, what="the daemon's clock")
+    daemon.http("/livez")  # the previous answer may have come before the timers of its turn
+
+
 def _consume(site, *queues):
     """The consumer stays until its connection is closed."""
     connection = site.enter_context(harness.connect(site.home.uri()))
@@ -168,6 +175,9 @@ def replicas_each_learn_a_report_once_and_only_its_forwarder_counts_it():
     def n_samples(one):
         return one.status("jobs")["predictor"]["learned"]
 
+    def n_bulletins(one):
+        return one.status("jobs")["replicas"]["messages"]["received"]
+
     with Site() as site, Site() as other:
         other.home = site.home
         both = site, other
@@ -178,7 +188,10 @@ def replicas_each_learn_a_report_once_and_only_its_forwarder_counts_it():
             wait_until(lambda one=one: one.status("jobs")["replicas"]["peers"] == 1, what="the peer")
         publish(site.home, "jobs", range(10), type="kind")
         site.home.wait_depth("harbinger.work.jobs", 10)
-        time.sleep(2)  # the replicas tell each other once a second how they hear the reports
+        for one in both:  # once a second, a replica looks at its peers and tells them how it hears the reports
+            _let_run(one.daemon, 1)
+        for one, before in [(one, n_bulletins(one)) for one in both]:
+            wait_until(lambda one=one, before=before: n_bulletins(one) > before, what="the peer's next bulletin")
         for _ in range(10):
             _, properties, _ = site.home.channel.basic_get("harbinger.work.jobs", auto_ack=True)
             report = {"id": properties.headers["x-harbinger-id"], "duration_ms": 5}
@@ -222,10 +235,14 @@ def the_events_of_all_queues_come_through_one_queue():
 def a_rollback_while_a_queue_rests_strands_no_job():
     names = [f"jobs{number}" for number in range(100)]
     with Site() as site:
-        _start(site, names)
-        new = _consume(site, "jobs0", "harbinger.work.jobs0")
-        wait_until(lambda: site.status("jobs0")["work"]["consumers"] == 1, what="the worker")
-        time.sleep(7)  # the queue rests now, and is counted every 10 s
+        daemon = _start(site, names)
+        new = _consume(site, "harbinger.work.jobs0")
+        # Each change of the consumers puts the rest off, so the worker's subscription to the intake is to be the last one.
+        wait_until(lambda: sum(harness.prefetches("jobs0", "^harbinger[.]", site.home.name))
+                   == site.status("jobs0")["intake"]["prefetch"] > 1, what="the daemon's prefetch for a worker")
+        new.basic_consume("jobs0", lambda *_: None)
+        wait_until(lambda: site.status("jobs0")["work"]["intake_workers"] == 1, what="the worker's count")
+        _let_run(daemon, 6)  # the queue rests from the first tick after 5 s, and is then counted every 10 s
         new.close()
         old = site.enter_context(harness.connect(site.home.uri())).channel()
         jobs = old.consume("jobs0", auto_ack=True, inactivity_timeout=0.05)
