@@ -46,11 +46,17 @@ class Site(contextlib.ExitStack):
             wait_until(lambda: self.v.channel.queue_declare(INTAKE, passive=True).method.consumer_count > 1)
 
     def publish(self, bodies, **properties):
-        """Each job is forwarded before the next is published, so that the worker gets none from the intake."""
+        """The worker must get no job from the intake, and the daemon's prefetch on a quorum queue begins at 1.
+
+        So RabbitMQ has each job's ack before the next is published, and in the end it has the prefetch for the jobs that return.
+        """
         for body in bodies:
-            n_before = self.daemon and self.daemon.status()["intake"]["acked"]
             self.v.channel.basic_publish("shop", "order", body, pika.BasicProperties(**properties))
-            wait_until(lambda n=n_before: not self.daemon or self.daemon.status()["intake"]["acked"] > n)
+            wait_until(lambda: not self.daemon or self.v.unsettled(INTAKE) == 0, what="the daemon's ack")
+        wait_until(lambda: not self.daemon or self._has_the_daemons_prefetch(), what="the daemon's subscriptions")
+
+    def _has_the_daemons_prefetch(self):
+        return sum(harness.prefetches(INTAKE, "^harbinger[.]", self.v.name)) >= self.daemon.status()["intake"]["prefetch"]
 
     def await_policy(self, text):
         if self.daemon:
