@@ -54,6 +54,11 @@ def wait_until_holding(daemon, query=""):
     harness.wait_until(lambda: product.http_json(daemon, f"/status?{query}")["hold"]["state"] == "holding", what="holding")
 
 
+def wait_for_reports(daemon, query=""):
+    """A proxy with a list opens its inbox when the first worker comes. Meanwhile it misses reports, and is not ready."""
+    harness.wait_until(lambda: product.http_json(daemon, f"/status?{query}")["reports"]["consuming"], what="a way for reports")
+
+
 def receive(channel, queue):
     """Waits for the next job: (method, properties, body)."""
     delivery = next(channel.consume(queue, inactivity_timeout=60))

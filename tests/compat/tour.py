@@ -85,7 +85,7 @@ def _publish(channel, kinds):
             app_id="shop", type=kind, user_id="guest", headers={"CC": ["audit"]}))
 
 
-def _run_jobs(channel, daemon):
+def _run_jobs(channel, daemon, query):
     """Runs jobs of two kinds. Returns the names and types of the headers that Harbinger has added.
 
     The proxy takes no duration from an ack that comes at once, so the worker reports with either backend. The histogram of
@@ -99,6 +99,7 @@ def _run_jobs(channel, daemon):
         for number in range(N_JOBS):
             method, properties, _ = online.receive(worker, WORK if is_forwarded else INTAKE)
             if number == 0:
+                online.wait_for_reports(daemon, query)
                 _publish(channel, ["report"] + ["mail", "report"] * (N_JOBS // 2 - 1))
             job = {"id": properties.headers["x-harbinger-id"]} if is_forwarded else {"key": f"guest/{properties.type}"}
             online.report(channel, **job, queue=INTAKE, duration_ms=2 if properties.type == "mail" else 12)
@@ -142,7 +143,7 @@ def assert_connected_daemon_keeps_its_names(setup):
         def status():
             return json.loads(_get(daemon, "/status", query)[2])
 
-        headers = _run_jobs(channel, daemon)
+        headers = _run_jobs(channel, daemon, query)
         harness.wait_until(lambda: status()["predictor"]["learned"] >= N_JOBS, what="all durations are learned")
         harness.wait_until(lambda: status()["check"], what="the result of the daemon's check")
         if setup == "rabbitmq":
@@ -175,6 +176,7 @@ def _busy_worker(channel, daemon, query):
     with online.subscribed_worker(daemon, WORK if is_forwarded else INTAKE) as (worker, take):
         if not is_forwarded:
             online.wait_until_holding(daemon, query)
+            online.wait_for_reports(daemon, query)
         publish("mail", "a", N_JOBS)
         publish("report", "b", N_JOBS)
         for _ in range(N_JOBS * 3 // 2):
