@@ -39,8 +39,9 @@ class Week:
         """Whether each of some new tasks comes through the work queue."""
         return {forwarded for _, _, forwarded in self.fleet.finish(self.fleet.send(["mail", "mail", "export"] * 8, queue))}
 
-    def expect_order(self, worker, long_ones, short_ones):
-        """The held worker has a few tasks already, and all others are in the work queue."""
+    def expect_order(self, worker, long_ones, short_ones, n_reserved=0):
+        """The held worker has a few tasks already, `n_reserved` of them unacked in the intake. The rest are in the work queue."""
+        wait_until(lambda: harness.message_count("celery") <= n_reserved, what="the forwarding of the last task")
         wait_until(lambda: harness.message_count(WORK) >= len(long_ones) + len(short_ones) - 4, what="a backlog")
         self.fleet.release(worker)
         order = [run[0] for run in self.fleet.finish([*long_ones, *short_ones])]
@@ -101,7 +102,7 @@ class Week:
         long_ones, short_ones = self.fleet.send(["export"] * 20), self.fleet.send(["mail"] * 10)
         assert harness.message_count("celery") >= 30, "the autoscaler does not see the tasks"
         self.fleet.start("woken", self.line, BOTH, held=True)
-        self.expect_order("woken", long_ones, short_ones)
+        self.expect_order("woken", long_ones, short_ones, n_reserved=1)
         self.fleet.set_load("celery", "media")
 
     def a_rollback_with_a_backlog(self):
