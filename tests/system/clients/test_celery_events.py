@@ -94,7 +94,8 @@ def durations_come_from_events_with_nothing_configured():
         shop.work(harness.AMQP)
         _run_tasks_until_one_is_learned(shop, daemon)
         equal(daemon.status()["reports"]["messages"], 0, "reports")
-        equal(len(_event_queues()), 1, "event queues")
+        # RabbitMQ may still be deleting an earlier queue, which was for the heartbeats alone.
+        wait_until(lambda: len(_event_queues()) == 1, what=lambda: f"one event queue, not {_event_queues()}")
         equal(daemon.stop(), 0, "exit code")
         wait_until(lambda: not _event_queues(), what="the end of the event queue")
 
