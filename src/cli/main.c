@@ -22,11 +22,11 @@ static const struct {
      "bypass,pause,resume,spill status,spill restore,dlq list,dlq show,dlq redrive,dlq purge"},
 };
 
-static bool is_in_a_group(const struct command *c)
+static bool is_in_a_group(struct text name)
 {
     for (size_t i = 0; i < ARRAY_SIZE(groups); i++)
         for (struct text names = text_of(groups[i].names); names.n > 0;)
-            if (text_is(text_cut(&names, ','), c->name))
+            if (text_equal(text_cut(&names, ','), name))
                 return true;
     return false;
 }
@@ -50,7 +50,7 @@ static void print_others(FILE *f, const char *head, bool of_lab)
 {
     fprintf(f, "\n%s\n\n", head);
     for (const struct command *c = commands; c->name != NULL; c++)
-        if (!is_in_a_group(c) && (strncmp(c->name, "lab ", 4) == 0) == of_lab)
+        if (!is_in_a_group(text_of(c->name)) && (strncmp(c->name, "lab ", 4) == 0) == of_lab)
             print_command(f, c);
 }
 
