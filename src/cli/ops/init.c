@@ -91,15 +91,26 @@ static bool begins_address(const char *p)
     return strncmp(p + strspn(p, "abcdefghijklmnopqrstuvwxyz"), "://", 3) == 0;
 }
 
+/* Celery's pyamqp:// and pyamqps:// are amqp:// and amqps://. */
+static const char *skip_py(const char *address)
+{
+    address += strspn(address, " ");
+    return strncmp(address, "pyamqp", 6) == 0 ? address + 2 : address;
+}
+
 static void put_addresses(struct writer *out, const char *given)
 {
-    for (const char *p = given; *p != '\0'; p++) {
-        if (*p == ';' && begins_address(p + 1))
+    for (const char *p = skip_py(given); *p != '\0';) {
+        if (*p == ';' && begins_address(p + 1)) {
             put_format(out, ",");
-        else if (*p == ',')
+            p = skip_py(p + 1);
+            continue;
+        }
+        if (*p == ',')
             put_format(out, "%%2C");
         else if (*p != ';' || p[1] != '\0')
             put_bytes(out, p, 1);
+        p++;
     }
 }
 

@@ -97,7 +97,8 @@ def every_address_and_any_number_of_queues_are_kept():
         user = v.user(".*", ".*", ".*", password="a;b,c")
         first, second, third = (v.uri(user, "a;b,c", port) for port in (None, 1, 2))
         names = [f"jobs{number}" for number in range(200)]
-        _init(folder, f"--uri={first};{second}", f"--uri={third}", "--backend=sidecar", *(f"--queue={name}" for name in names))
+        _init(folder, f"--uri=py{first}; py{second}", f"--uri={third}", "--backend=sidecar",
+              *(f"--queue={name}" for name in names))
         equal(re.findall(r'- "amqp://.*:(\d+)/', (folder / "harbinger.yaml").read_text()), [str(harness.amqp_port()), "1", "2"])
         equal((folder / "harbinger.password").read_text().strip(), "a;b,c")
         equal(_entries(folder / "harbinger.yaml"), {(v.name, name) for name in names})
