@@ -99,8 +99,8 @@ static void put_permissions(struct init_writer *w, const struct init_plan *plan)
         return;
     init_put(w, "\nIf the workers' user is restricted, add to its three patterns:\n");
     put_grant(w, c, "WORKER");
-    init_put(w, " 'CONFIGURE|^harbinger\\.work\\.' 'WRITE|^harbinger\\.reports$' "
-                "'READ|^harbinger\\.work\\.'\n");
+    init_put(w, " 'CONFIGURE|^harbinger\\.work\\.|^celeryev$' "
+                "'WRITE|^harbinger\\.reports$|^celeryev$' 'READ|^harbinger\\.work\\.'\n");
 }
 
 int init_findings(const struct init_plan *plan, struct buf *out)

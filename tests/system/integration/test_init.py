@@ -199,6 +199,14 @@ def the_printed_command_grants_what_the_user_lacks():
                               check=False)
         assert done.returncode in (0, 3) and "permission" not in done.stdout, done
 
+        worker = v.user("^$", "^$", "^$")
+        harness.ctl(*shlex.split(re.sub("CONFIGURE|WRITE|READ", "^$", workers).replace("WORKER", worker)))
+        with harness.connect(v.uri(worker)) as connection:  # a refusal raises
+            channel = connection.channel()
+            channel.confirm_delivery()
+            channel.exchange_declare("celeryev", "topic", durable=True)
+            channel.basic_publish("celeryev", "task.multi", b"[]")
+
 
 @contextlib.contextmanager
 def _relay(host, port, to_port):
