@@ -937,13 +937,19 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
                 served.add(self.sharer)
         if self.timer is None:  # the worker is about to reconnect
             return
-        for intake in set(intakes) - served - self.warned:
+        unserved = {intake for intake in set(intakes) - served if intake in self.warned or not self.awaits_answer(intake)}
+        for intake in unserved - self.warned:
             logger.warning("The work queue '%s' is missing, forbidden or down. Tasks are not ordered until it is there.",
                            self.pairs[intake])
-        self.warned = set(intakes) - served
+        self.warned = unserved
         if self.chooser:
             self.chooser.count_backlogs({intake: SHARED_WORK if intake == self.sharer else self.pairs[intake]
                                          for intake in served})
+
+    def awaits_answer(self, intake: str) -> bool:
+        """A slow answer about a work queue does not show that anything is wrong with it."""
+        works = (self.pairs[intake], SHARED_WORK) if intake == self.sharer else (self.pairs[intake],)
+        return any(self.searches[work].scout.is_asking() for work in works)
 
     def follow(self, c: Any, intake: str, work: str) -> bool:
         """Returns whether the worker now consumes `work`."""

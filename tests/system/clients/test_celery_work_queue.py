@@ -149,8 +149,32 @@ def a_worker_keeps_its_connection_if_its_own_work_queue_is_forbidden():
         assert "Connection to broker lost" not in log.read_text(errors="replace")
 
 
+def only_an_answer_about_the_work_queue_can_cause_a_warning():
+    """The question waits until the worker has had three occasions to warn."""
+    slow = """
+import itertools, threading, harbinger_celery as h
+rounds, may_ask = itertools.count(), threading.Event()
+def run(*arguments, original=h._Scout.run):
+    may_ask.wait()
+    original(*arguments)
+def follow_intakes(*arguments, original=h.ConsumeWorkQueues.follow_intakes):
+    original(*arguments)
+    if next(rounds) == 2:
+        may_ask.set()
+h._Scout.run, h.ConsumeWorkQueues.follow_intakes, h.ANSWER_S = run, follow_intakes, 0
+"""
+    warning = "is missing, forbidden or down"
+    with Shop(SETTINGS + slow) as shop:
+        _declare(WORK)
+        shop.work(harness.AMQP, *ALONE)
+        _wait_for_consumers({WORK: 1})
+        assert warning not in (shop.dir / "log").read_text(errors="replace")
+        harness.delete_queues(WORK)
+        wait_until(lambda: warning in (shop.dir / "log").read_text(errors="replace"), what="the warning")
+
+
 def a_solo_worker_consumes_both_queues_before_its_first_task():
-    with Shop(SETTINGS) as shop:
+    with Shop(SETTINGS + f"import harbinger_celery\nharbinger_celery.ANSWER_S = {LIMIT}\n") as shop:
         _declare(WORK)
         shop.run("sleep.delay(3600).id")
         shop.work(harness.AMQP, "-P", "solo", *ALONE, until=b"received")
