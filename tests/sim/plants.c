@@ -158,7 +158,7 @@ const struct plant plants[] = {
     {"ack-without-confirm", INVARIANT_KEPT, 89, .in_order = copy_all, .ignores_refusals = true},
     {"discard-waiting-jobs", INVARIANT_KEPT, 1000000000004, .in_ending = discard},
     {"ack-waiting-jobs", INVARIANT_KEPT, 1000000000004, .in_ending = ack_unfinished},
-    {"hold-returned-jobs", INVARIANT_RUN, 2000000001437, .in_order = hold_returned_jobs},
+    {"hold-returned-jobs", INVARIANT_RUN, 2000000005075, .in_order = hold_returned_jobs},
     {"use-up-a-visible-limit", INVARIANT_RUN, 101, .in_decision = use_up_a_visible_limit,
      .in_count = overlook_counts},
     {"use-up-a-hidden-limit", INVARIANT_RUN, 83, .in_decision = use_up_a_hidden_limit,
