@@ -49,6 +49,7 @@ def a_worker_follows_the_daemon_and_the_commands_for_its_queue():
             _wait_for_notes(shop, ["first ordered"])
         equal(daemon.process.returncode, -9, "the daemon's end")
         wait_until(lambda: not harness.prefetches("celery", "^harbinger[.]"), what="the end of the daemon's consumers")
+        _wait_for_consumers({"celery": 1, WORK: 1})
         stats = shop.run("[note.delay('second').get(timeout=50), app.control.inspect(limit=1, timeout=50).stats(),"
                          " app.control.cancel_consumer('celery', reply=True, limit=1, timeout=50)][1]")
         equal([worker["prefetch_count"] for worker in stats.values()], [1], "prefetch")

@@ -95,11 +95,12 @@ def without_the_api_the_file_has_the_given_names_or_a_glob():
 def every_address_and_any_number_of_queues_are_kept():
     with Vhost() as v, _folder() as folder:
         user = v.user(".*", ".*", ".*", password="a;b,c")
-        first, second, third = (v.uri(user, "a;b,c", port) for port in (None, 1, 2))
+        first, second, third, fourth = (v.uri(user, "a;b,c", port) for port in (None, 1, 2, 3))
         names = [f"jobs{number}" for number in range(200)]
-        _init(folder, f"--uri=py{first}; py{second}", f"--uri={third}", "--backend=sidecar",
+        _init(folder, f"--uri={first};{second}", f"--uri=py{third}; py{fourth}", "--backend=sidecar",
               *(f"--queue={name}" for name in names))
-        equal(re.findall(r'- "amqp://.*:(\d+)/', (folder / "harbinger.yaml").read_text()), [str(harness.amqp_port()), "1", "2"])
+        equal(re.findall(r'- "amqp://.*:(\d+)/', (folder / "harbinger.yaml").read_text()),
+              [str(harness.amqp_port()), "1", "2", "3"])
         equal((folder / "harbinger.password").read_text().strip(), "a;b,c")
         equal(_entries(folder / "harbinger.yaml"), {(v.name, name) for name in names})
         assert "same password" in _init(folder, f"--uri={first}", f"--uri={v.uri(user, 'other', 1)}", "--out=-x", code=2)

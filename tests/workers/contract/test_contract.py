@@ -1126,10 +1126,8 @@ def an_idle_worker_has_one_connection_and_sends_nothing(s):
     time.sleep(6 if s.is_packaged else 0)  # longer than the pause between two statuses
     equal((s.wire.n_connections, len(s.wire.sent)), before, "the connections and methods so far")
     if s.is_packaged:
-        began = time.monotonic()
         equal(worker.end(), 0, "the exit code")
-        if time.monotonic() - began < 1:  # the contract lets a worker give up its last status after a second
-            assert "rests" not in s.wait_status(), s.statuses
+        assert "rests" not in s.wait_status(), s.statuses
 
 
 @_packaged
