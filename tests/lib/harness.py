@@ -349,6 +349,16 @@ def message_count(queue):
         end."""))
 
 
+def unsettled_count(queue, vhost="/"):
+    """The ready and unacked messages of a queue that is up. A quorum queue's statistics lag, so its state machine is asked."""
+    return int(evaluate(f"""
+        {{ok, Q}} = rabbit_amqqueue:lookup(rabbit_misc:r(<<{json.dumps(vhost)}>>, queue, <<{json.dumps(queue)}>>)),
+        case amqqueue:get_pid(Q) of
+            {{_, _}} = Server -> {{ok, {{_, N}}, _}} = ra:local_query(Server, fun rabbit_fifo:query_messages_total/1), N;
+            _ -> [{{messages, N}}] = rabbit_amqqueue:info(Q, [messages]), N
+        end."""))
+
+
 def set_queue_state(queue, state):
     """What RabbitMQ believes of a queue, which itself is well: "crashed", and it says that it cannot be reached; "live"."""
     store = f"rabbit_amqqueue:store_queue(amqqueue:set_state(Q, {state}))"

@@ -85,13 +85,7 @@ class Vhost:
         harness.wait_until(lambda: self.depth(queue) == count, what=lambda: f"{count} in {queue}, not {self.depth(queue)}")
 
     def unsettled(self, queue):
-        """The ready and unacked jobs. A quorum queue's own statistics lag by seconds, so its state machine is asked."""
-        lookup = f"{{ok, Q}} = rabbit_amqqueue:lookup(rabbit_misc:r({erlang(self.name)}, queue, {erlang(queue)}))"
-        return int(self._eval(lookup, """
-            case amqqueue:get_pid(Q) of
-                {_, _} = Server -> {ok, {_, N}, _} = ra:local_query(Server, fun rabbit_fifo:query_messages_total/1), N;
-                _ -> [{messages, N}] = rabbit_amqqueue:info(Q, [messages]), N
-            end"""))
+        return harness.unsettled_count(queue, self.name)
 
     def get(self, queue):
         """Waits for a message, and leaves it unacknowledged: (method, properties, body)."""

@@ -127,12 +127,9 @@ class Scene(contextlib.ExitStack):
         return harness.ready_count(self.channel, queue)
 
     def wait_unsettled(self, count):
-        """Waits until RabbitMQ has applied the acks of all but `count` jobs. A quorum queue's statistics would lag by seconds."""
-        def unsettled():
-            return int(harness.evaluate(f"""
-                {{ok, Q}} = rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"{INTAKE}">>)),
-                {{ok, {{_, N}}, _}} = ra:local_query(amqqueue:get_pid(Q), fun rabbit_fifo:query_messages_total/1), N."""))
-        wait_until(lambda: unsettled() == count, what=lambda: f"{count} ready or unacked jobs, not {unsettled()}")
+        """Waits until RabbitMQ has applied the acks of all but `count` jobs."""
+        wait_until(lambda: harness.unsettled_count(INTAKE) == count,
+                   what=lambda: f"{count} ready or unacked jobs, not {harness.unsettled_count(INTAKE)}")
 
     def outstanding(self):
         return self.published - len(self.runs)

@@ -137,12 +137,10 @@ class Stage(contextlib.ExitStack):
         return found
 
     def unsettled(self, queue=None):
-        """The ready and unacked jobs. A quorum queue's own statistics lag by seconds, so its state machine is asked."""
+        """The ready and unacked jobs. A classic queue may be missing or down."""
         if self.kind == CLASSIC:
             return harness.message_count(queue or self.intake)
-        return int(harness.evaluate(f"""
-            {{ok, Q}} = rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"{queue or self.intake}">>)),
-            {{ok, {{_, N}}, _}} = ra:local_query(amqqueue:get_pid(Q), fun rabbit_fifo:query_messages_total/1), N."""))
+        return harness.unsettled_count(queue or self.intake)
 
     def expect_empty(self):
         """No job is left in the intake, ready or unacked, and none was parked."""
