@@ -1126,8 +1126,10 @@ def an_idle_worker_has_one_connection_and_sends_nothing(s):
     time.sleep(6 if s.is_packaged else 0)  # longer than the pause between two statuses
     equal((s.wire.n_connections, len(s.wire.sent)), before, "the connections and methods so far")
     if s.is_packaged:
+        began = time.monotonic()
         equal(worker.end(), 0, "the exit code")
-        assert "rests" not in s.wait_status(), s.statuses
+        has_tried_long_enough = time.monotonic() - began >= 1  # the last status needs a new connection, and gets one second
+        assert has_tried_long_enough or "rests" not in s.wait_status(), s.statuses
 
 
 @_packaged
