@@ -53,7 +53,8 @@ def _wait_learned(site, queue, count):
 
 
 def _workers(site, queue):
-    return sorted(worker["name"] for worker in json.loads(site.ask("/jobs", queue)[1])["queues"][0]["workers"])
+    """The daemon's list is null while no worker tells what it runs."""
+    return sorted(worker["name"] for worker in json.loads(site.ask("/jobs", queue)[1])["queues"][0]["workers"] or [])
 
 
 def _let_run(daemon, seconds):
