@@ -337,25 +337,24 @@ def delete_queues(*queues, exchanges=()):
             channel.exchange_delete(exchange)
 
 
-def message_count(queue):
-    """Ready and unacked messages together: 0 if there is no such queue, -1 while it is down."""
+def message_count(queue, vhost="/"):
+    """Ready and unacked messages together: 0 if there is no such queue, -1 while it is down.
+
+    A quorum queue's statistics lag, so its state machine is asked.
+    """
     return int(evaluate(f"""
-        case rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"{queue}">>)) of
+        case rabbit_amqqueue:lookup(rabbit_misc:r(<<{json.dumps(vhost)}>>, queue, <<{json.dumps(queue)}>>)) of
             {{error, not_found}} -> 0;
-            {{ok, Q}} -> case catch rabbit_amqqueue:info(Q, [messages]) of
-                             [{{messages, N}}] when is_integer(N) -> N;
-                             _ -> -1
-                         end
-        end."""))
-
-
-def unsettled_count(queue, vhost="/"):
-    """The ready and unacked messages of a queue that is up. A quorum queue's statistics lag, so its state machine is asked."""
-    return int(evaluate(f"""
-        {{ok, Q}} = rabbit_amqqueue:lookup(rabbit_misc:r(<<{json.dumps(vhost)}>>, queue, <<{json.dumps(queue)}>>)),
-        case amqqueue:get_pid(Q) of
-            {{_, _}} = Server -> {{ok, {{_, N}}, _}} = ra:local_query(Server, fun rabbit_fifo:query_messages_total/1), N;
-            _ -> [{{messages, N}}] = rabbit_amqqueue:info(Q, [messages]), N
+            {{ok, Q}} ->
+                Answer = case amqqueue:get_pid(Q) of
+                             {{_, _}} = Server -> catch ra:local_query(Server, fun rabbit_fifo:query_messages_total/1);
+                             _ -> catch rabbit_amqqueue:info(Q, [messages])
+                         end,
+                case Answer of
+                    {{ok, {{_, N}}, _}} -> N;
+                    [{{messages, N}}] when is_integer(N) -> N;
+                    _ -> -1
+                end
         end."""))
 
 

@@ -128,8 +128,8 @@ class Scene(contextlib.ExitStack):
 
     def wait_unsettled(self, count):
         """Waits until RabbitMQ has applied the acks of all but `count` jobs."""
-        wait_until(lambda: harness.unsettled_count(INTAKE) == count,
-                   what=lambda: f"{count} ready or unacked jobs, not {harness.unsettled_count(INTAKE)}")
+        wait_until(lambda: harness.message_count(INTAKE) == count,
+                   what=lambda: f"{count} ready or unacked jobs, not {harness.message_count(INTAKE)}")
 
     def outstanding(self):
         return self.published - len(self.runs)

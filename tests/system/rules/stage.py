@@ -137,10 +137,8 @@ class Stage(contextlib.ExitStack):
         return found
 
     def unsettled(self, queue=None):
-        """The ready and unacked jobs. A classic queue may be missing or down."""
-        if self.kind == CLASSIC:
-            return harness.message_count(queue or self.intake)
-        return harness.unsettled_count(queue or self.intake)
+        """The ready and unacked jobs."""
+        return harness.message_count(queue or self.intake)
 
     def expect_empty(self):
         """No job is left in the intake, ready or unacked, and none was parked."""
