@@ -1125,11 +1125,28 @@ def an_idle_worker_has_one_connection_and_sends_nothing(s):
     before = s.wire.n_connections, len(s.wire.sent)
     time.sleep(6 if s.is_packaged else 0)  # longer than the pause between two statuses
     equal((s.wire.n_connections, len(s.wire.sent)), before, "the connections and methods so far")
-    if s.is_packaged:
-        began = time.monotonic()
-        equal(worker.end(), 0, "the exit code")
-        has_tried_long_enough = time.monotonic() - began >= 1  # the last status needs a new connection, and gets one second
-        assert has_tried_long_enough or "rests" not in s.wait_status(), s.statuses
+
+
+@_packaged
+def a_resting_worker_says_when_its_last_consumer_has_ended(s):
+    s.declare_all()
+    worker = s.start()
+    s.wait_rest()
+    worker.do("cancel", worker.tag)
+    assert "rests" not in s.wait_status(), s.statuses
+
+
+@_packaged
+def a_resting_worker_connects_again_for_its_last_status(s):
+    """A worker gives that status only a second, so it may exit in the middle of the handshake."""
+    s.declare_all()
+    worker = s.start()
+    s.wait_rest()
+    last = s.wire.n_connections
+    equal(worker.end(), 0, "the exit code")
+    wait_until(lambda: len(s.wire.ports_at_broker()) > last and s.wire.count_open() == 0, "a new connection and its end")
+    if any(frame.connection == last for frame in s.wire.frames("Connection.Close")):
+        assert "rests" not in s.wait_status(), s.statuses
 
 
 @_packaged
