@@ -153,7 +153,8 @@ def the_daemon_passes_its_worker_beside_a_replica_that_does():
             channel.basic_publish(EXCHANGE, "all", message)
         assert_same(V0_3.expected("bulletins"), {
             "obstacle": harness.wait_until(lambda: _obstacle(daemon), what="an obstacle"),
-            "wanted slots": harness.wait_until(lambda: product.http_json(daemon, "/scale")["wanted_slots"], what="the demand")})
+            "wanted slots": harness.wait_until(lambda: product.http_json(daemon, "/scale").get("wanted_slots"),
+                                               what="the demand")})
 
 
 harness.main(globals())

@@ -69,7 +69,7 @@ class Application(contextlib.ExitStack):
     def wait_until_forwarding(self):
         def is_forwarding():
             work = self.daemon.status()["work"]
-            return not work["obstacle"] and work["consumers"] > 0
+            return not work["obstacle"] and (work["consumers"] or 0) > 0
         wait_until(is_forwarding, self.describe)
 
     def send(self, count):

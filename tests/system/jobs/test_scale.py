@@ -85,7 +85,7 @@ def jobs_beyond_the_window_count_whether_they_are_spilled_or_not():
             place = "spilled" if spills else "intake"
             wait_until(lambda: any(pile["place"] == place and pile["waiting"] > 30 for pile in jobs(daemon)["elsewhere"]),
                        what=lambda: jobs(daemon))
-            wait_until(lambda: jobs(daemon)["waiting_jobs"] == 200 and 95 < jobs(daemon)["wanted_slots"] < 107,
+            wait_until(lambda: jobs(daemon)["waiting_jobs"] == 200 and 95 < (jobs(daemon)["wanted_slots"] or 0) < 107,
                        what=lambda: jobs(daemon))  # a spill queue knows its jobs' estimates, which are medians of a histogram
 
 

@@ -27,7 +27,7 @@ def _wait_put_aside(stage, count):
 
 
 def _wait_no_slot_wanted(stage):
-    wait_until(lambda: json.loads(stage.daemon.http("/scale")[1])["wanted_slots"] == 0, what="no wanted slot")
+    wait_until(lambda: json.loads(stage.daemon.http("/scale")[1]).get("wanted_slots") == 0, what="no wanted slot")
 
 
 def _holding_worker(stage):
