@@ -337,14 +337,14 @@ def delete_queues(*queues, exchanges=()):
             channel.exchange_delete(exchange)
 
 
-def message_count(queue, vhost="/"):
-    """Ready and unacked messages together: 0 if there is no such queue, -1 while it is down.
+def message_count(queue, vhost="/", must_be_up=False):
+    """Ready and unacked messages together: 0 if there is no such queue, -1 while it is down. With must_be_up, both fail.
 
     A quorum queue's statistics lag, so its state machine is asked.
     """
-    return int(evaluate(f"""
+    said = evaluate(f"""
         case rabbit_amqqueue:lookup(rabbit_misc:r(<<{json.dumps(vhost)}>>, queue, <<{json.dumps(queue)}>>)) of
-            {{error, not_found}} -> 0;
+            {{error, not_found}} -> missing;
             {{ok, Q}} ->
                 Answer = case amqqueue:get_pid(Q) of
                              {{_, _}} = Server -> catch ra:local_query(Server, fun rabbit_fifo:query_messages_total/1);
@@ -353,9 +353,13 @@ def message_count(queue, vhost="/"):
                 case Answer of
                     {{ok, {{_, N}}, _}} -> N;
                     [{{messages, N}}] when is_integer(N) -> N;
-                    _ -> -1
+                    _ -> down
                 end
-        end."""))
+        end.""")
+    if said.isdigit():
+        return int(said)
+    assert not must_be_up, f"the queue {queue} is {said}"
+    return {"missing": 0, "down": -1}[said]
 
 
 def set_queue_state(queue, state):

@@ -85,7 +85,7 @@ class Vhost:
         harness.wait_until(lambda: self.depth(queue) == count, what=lambda: f"{count} in {queue}, not {self.depth(queue)}")
 
     def unsettled(self, queue):
-        return harness.message_count(queue, self.name)
+        return harness.message_count(queue, self.name, must_be_up=True)
 
     def get(self, queue):
         """Waits for a message, and leaves it unacknowledged: (method, properties, body)."""

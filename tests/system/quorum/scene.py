@@ -128,7 +128,7 @@ class Scene(contextlib.ExitStack):
 
     def wait_unsettled(self, count):
         """Waits until RabbitMQ has applied the acks of all but `count` jobs."""
-        wait_until(lambda: harness.message_count(INTAKE) == count,
+        wait_until(lambda: harness.message_count(INTAKE, must_be_up=True) == count,
                    what=lambda: f"{count} ready or unacked jobs, not {harness.message_count(INTAKE)}")
 
     def outstanding(self):

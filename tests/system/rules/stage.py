@@ -137,8 +137,8 @@ class Stage(contextlib.ExitStack):
         return found
 
     def unsettled(self, queue=None):
-        """The ready and unacked jobs."""
-        return harness.message_count(queue or self.intake)
+        """The ready and unacked jobs. A classic queue may be missing or down."""
+        return harness.message_count(queue or self.intake, must_be_up=self.kind != CLASSIC)
 
     def expect_empty(self):
         """No job is left in the intake, ready or unacked, and none was parked."""
