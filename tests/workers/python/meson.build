@@ -3,5 +3,8 @@ foreach name : ['logic', 'command', 'celery_turns']
     env: {'PYTHONDONTWRITEBYTECODE': '1'})
 endforeach
 
+test('worker-python-command-frameworks', python, args: files('test_command_frameworks.py'), suite: 'clients', protocol: 'tap',
+  env: {'PYTHONDONTWRITEBYTECODE': '1'})
+
 test('worker-python-libraries', with_rabbit, args: ['--needs', 'aio_pika celery', python.full_path(), files('test_libraries.py')],
   suite: 'clients', protocol: 'tap', env: live_env, timeout: 180)

@@ -3,16 +3,15 @@ import os
 import pathlib
 import re
 import signal
-import subprocess
 import sys
 import tempfile
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
-import user_site  # noqa: E402
 from harness import equal  # noqa: E402
+from processes import check_unlisted, run, run_installed  # noqa: E402
+from user_site import PACKAGE  # noqa: E402
 
-PACKAGE = harness.ROOT / "deploy/clients/python"
 # The package is on the launcher's path only, as if the worker had another virtual environment.
 LAUNCHER = [sys.executable, "-c", f"import sys; sys.path.append({str(PACKAGE)!r}); import harbinger_worker.__main__"]
 COUNT_WRAPPERS = """
@@ -24,20 +23,14 @@ print(depth)
 """
 
 
-def _run(*command, queues="jobs", path="", **more):
-    done = subprocess.run(command, capture_output=True, text=True, timeout=60,
-                          env={**os.environ, "HARBINGER_WORKER_QUEUES": queues, "PYTHONPATH": str(path), **more})
-    return done.returncode, done.stdout.strip(), done.stderr.strip()
-
-
 def _launch_python(source, **options):
-    return _run(*LAUNCHER, sys.executable, "-c", source, **options)
+    return run(*LAUNCHER, sys.executable, "-c", source, **options)
 
 
 def it_has_help_and_the_projects_version():
     version = re.search(r"\bversion: '(.+?)'", (harness.ROOT / "meson.build").read_text())[1]
-    equal(_run(*LAUNCHER, "--version"), (0, f"harbinger-worker {version}", ""))
-    assert "HARBINGER_WORKER_QUEUES" in _run(*LAUNCHER, "--help")[1]
+    equal(run(*LAUNCHER, "--version"), (0, f"harbinger-worker {version}", ""))
+    assert "HARBINGER_WORKER_QUEUES" in run(*LAUNCHER, "--help")[1]
 
 
 def mistakes_get_a_message_and_a_shells_status():
@@ -45,12 +38,12 @@ def mistakes_get_a_message_and_a_shells_status():
             ([], "a", 2, "usage:"), (["--queues"], "a", 2, "unknown option"), (["true"], "a=", 2, "QUEUES is 'a='"),
             (["absent.py"], "a", 127, "python absent.py"), (["/"], "a", 126, "cannot run"), (["true"], ",", 0, "names no queue"),
             (["env", "HARBINGER_WORKER_PREFETCH=x", sys.executable, "-c", ""], "a", 2, "PREFETCH is 'x'")]:
-        code, _, said = _run(*LAUNCHER, *words, queues=queues)
+        code, _, said = run(*LAUNCHER, *words, queues=queues)
         assert code == status and text in said and "Traceback" not in said, (words, code, said)
 
 
 def the_command_replaces_the_launcher_and_has_default_signals():
-    equal(_run(*LAUNCHER, "--", "sh", "-c", "echo $PPID $0; kill -PIPE $$", "--help"),
+    equal(run(*LAUNCHER, "--", "sh", "-c", "echo $PPID $0; kill -PIPE $$", "--help"),
           (-signal.SIGPIPE, f"{os.getpid()} --help", ""))
 
 
@@ -60,105 +53,60 @@ def child_processes_are_wrapped():
 
 def no_library_is_imported_before_the_application_does():
     source = "import sys; print(sorted({'pika', 'aiormq', 'celery', 'logging', 'socket', 'threading'} & set(sys.modules)))"
-    equal(_launch_python(source), _run(sys.executable, "-c", source))
+    equal(_launch_python(source), run(sys.executable, "-c", source))
 
 
 def another_sitecustomize_runs_once_even_under_two_launchers():
     with tempfile.TemporaryDirectory() as folder:
         pathlib.Path(folder, "sitecustomize.py").write_text("import builtins, pika; builtins.n = getattr(builtins, 'n', 0) + 1")
         source = f"import sitecustomize; print(n, sitecustomize.__file__){COUNT_WRAPPERS}"
-        equal(_run(*LAUNCHER, *LAUNCHER, sys.executable, "-c", source, path=folder), (0, f"1 {folder}/sitecustomize.py\n1", ""))
+        equal(run(*LAUNCHER, *LAUNCHER, sys.executable, "-c", source, path=folder), (0, f"1 {folder}/sitecustomize.py\n1", ""))
 
 
 def instrument_wraps_once_in_any_order_and_only_with_queues():
     for steps, depth in [("go(); go(); import pika; go()", "1"), ("import pika; go(); go()", "1"), ("go([])", "0"),
                          ("go(); import importlib.util; importlib.util.find_spec('pika')", "1")]:
         source = f"from harbinger_worker import instrument as go; {steps}{COUNT_WRAPPERS}"
-        equal(_run(sys.executable, "-c", source, path=PACKAGE), (0, depth, ""), steps)
+        equal(run(sys.executable, "-c", source, path=PACKAGE), (0, depth, ""), steps)
 
 
 def an_unrecognised_library_is_left_alone_with_one_warning():
     for change in "pika.__version__ = '2.0'", "del pika.channel.Channel._rpc", "pika.channel.Channel.tx_select = lambda s, x: 0":
         source = f"import pika; {change}; from harbinger_worker import instrument as go; go(); go(){COUNT_WRAPPERS}"
-        code, depth, said = _run(sys.executable, "-c", source, path=PACKAGE)
+        code, depth, said = run(sys.executable, "-c", source, path=PACKAGE)
         equal((code, depth), (0, "0"), change)
         assert re.fullmatch("harbinger-worker: .*pika is not recognised.*'jobs'.*", said), said
 
 
-def _run_installed(source, *launcher, **options):
-    with user_site.installed() as (base, _):
-        return _run(*launcher, sys.executable, "-c", source, PYTHONUSERBASE=base, **options)
-
-
 def the_variable_suffices_and_the_launcher_does_not_wrap_again():
-    equal(_run_installed(COUNT_WRAPPERS), (0, "1", ""))
-    equal(_run_installed(COUNT_WRAPPERS, *LAUNCHER), (0, "1", ""))
+    equal(run_installed(COUNT_WRAPPERS), (0, "1", ""))
+    equal(run_installed(COUNT_WRAPPERS, *LAUNCHER), (0, "1", ""))
 
 
 def the_pth_file_imports_nothing_without_the_variable_and_no_library_with_it():
     source = "import sys; print(sorted(sys.modules))"
-    equal(_run_installed(source, queues=""), _run(sys.executable, "-s", "-c", source))
+    equal(run_installed(source, queues=""), run(sys.executable, "-s", "-c", source))
     source = "import sys; print(sorted({'pika', 'aiormq', 'celery', 'logging', 'socket', 'threading'} & set(sys.modules)))"
-    equal(_run_installed(source), _run(sys.executable, "-s", "-c", source))
+    equal(run_installed(source), run(sys.executable, "-s", "-c", source))
 
 
 def a_wrong_variable_stops_only_a_process_that_consumes():
     consume = "\ntry: pika.channel.Channel.basic_consume(None, 'jobs', print)\nexcept BaseException: print('went on')"
-    equal(_run_installed("import pika; print('ran')", queues="jobs="), (0, "ran", ""))
-    code, printed, said = _run_installed(f"import pika{consume}", queues="jobs=")
+    equal(run_installed("import pika; print('ran')", queues="jobs="), (0, "ran", ""))
+    code, printed, said = run_installed(f"import pika{consume}", queues="jobs=")
     assert (code, printed) == (2, "") and re.fullmatch("harbinger-worker: HARBINGER_WORKER_QUEUES is 'jobs=': .*", said), said
-    code, printed, _ = _run_installed(f"import pika, harbinger_worker; harbinger_worker.instrument('a'){consume}", queues="jobs=")
+    code, printed, _ = run_installed(f"import pika, harbinger_worker; harbinger_worker.instrument('a'){consume}", queues="jobs=")
     equal((code, printed), (0, "went on"))
-
-
-def a_wrong_variable_stops_a_celery_worker():
-    harness.need("celery")
-    equal(_run_installed("import celery.bin.celery", queues="jobs="), (0, "", ""))
-    code, _, said = _run_installed("import celery.apps.worker", queues="jobs=")
-    assert code == 2 and "QUEUES is 'jobs='" in said, said
 
 
 def the_applications_call_wins_over_the_pth_file():
     start = "import site, harbinger_worker as h; h.instrument({}); site.addsitedir(site.USER_SITE)"
-    equal(_run_installed(start.format("'own'") + "; print(*h._libraries._settings.work_queues)"), (0, "own", ""))
-    equal(_run_installed(start.format("[]") + COUNT_WRAPPERS), (0, "0", ""))
-
-
-def _consume_unlisted(steps, first_line=""):
-    source = f"""{first_line}
-import functools, os, time
-from harbinger_worker import _log, _settings, _unlisted
-consume = functools.partial(_unlisted.note_consumer, settings=lambda: _settings.parse(os.environ))
-def judge(): _unlisted._processes[os.getpid()]._judge()
-def await_warning():
-    while not _log._warned: time.sleep(0.01)
-    judge()
-    for thread in __import__("threading").enumerate():
-        if thread.name.endswith("timer"): thread.join()
-_unlisted.PATIENCE_SECONDS = 600
-{steps}"""
-    code, _, said = _run(sys.executable, "-c", source, path=PACKAGE)
-    equal(code, 0, said)
-    return [re.fullmatch("harbinger-worker: this process consumes (.*), but HARBINGER_WORKER_QUEUES .* 'jobs', .*", line)[1]
-            for line in said.splitlines()]
-
-
-def _check_unlisted(first_line=""):
-    for steps, warnings in [("consume('a')", []),  # the timer does not delay the exit
-                            ("consume('a'); consume('jobs'); judge()", []),
-                            ("consume('a'); consume('b'); consume('a'); judge(); judge()", ["'a', 'b'"]),
-                            ("consume('jobs'); _unlisted.PATIENCE_SECONDS = 0.01\n"
-                             "if os.fork(): os.wait()\nelse: consume('c'); await_warning()", ["'c'"])]:
-        equal(_consume_unlisted(steps, first_line), warnings, steps)
+    equal(run_installed(start.format("'own'") + "; print(*h._libraries._settings.work_queues)"), (0, "own", ""))
+    equal(run_installed(start.format("[]") + COUNT_WRAPPERS), (0, "0", ""))
 
 
 def a_process_without_a_listed_queue_warns_once():
-    _check_unlisted()
-
-
-def a_process_without_a_listed_queue_warns_once_under_gevent():
-    harness.need("gevent")
-    _check_unlisted("from gevent import monkey; monkey.patch_all()")
+    check_unlisted()
 
 
 harness.main(globals())
