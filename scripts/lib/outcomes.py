@@ -72,6 +72,8 @@ def outcomes(program: Program) -> list[Outcome]:
 def repeat_command(build: pathlib.Path, program: Program, outcome: Outcome) -> str:
     settings = [f"{name}={shlex.quote(program['env'][name])}" for name in SETTINGS if program["env"].get(name)]
     words = ["meson", "test", "-C", str(build), "--setup", "all", "-v", name_of(program)]
+    if program["env"].get("HARBINGER_HIDDEN"):  # a rebuild would not find ccache
+        words = ["scripts/lib/with-test-packages", str(build), *words, "--no-rebuild"]
     if program["env"].get("HARBINGER_TEST_LONG"):
         words.append("--timeout-multiplier=0")
     if re.search(rf"^# {re.escape(outcome.test)}: [\d.]+ s$", program.get("stderr", ""), re.M):

@@ -58,7 +58,7 @@ def from_conda(what, script, *arguments):
     found = subprocess.run([ROOT / "scripts/lib" / script, *arguments], stdout=subprocess.PIPE, text=True, check=False)
     if found.returncode == 0:
         return found.stdout.rstrip("\n")
-    if shutil.which("micromamba"):
+    if shutil.which("micromamba") or "HARBINGER_HIDDEN" in os.environ:  # the short set must not need it
         raise Missing(f"scripts/deps has not installed {what}")
     raise Skip(f"scripts/deps needs micromamba on the PATH to install {what}")
 
@@ -362,12 +362,12 @@ def message_count(queue, vhost="/", must_be_up=False):
     return {"missing": 0, "down": -1}[said]
 
 
-def set_queue_state(queue, state):
+def set_queue_state(queue, state, vhost="/"):
     """What RabbitMQ believes of a queue, which itself is well: "crashed", and it says that it cannot be reached; "live"."""
     store = f"rabbit_amqqueue:store_queue(amqqueue:set_state(Q, {state}))"
     if rabbitmq_major() < 4:  # later versions make their own transaction, and may have Khepri instead of Mnesia
         store = f"{{atomic, _}} = mnesia:transaction(fun() -> {store} end)"
-    evaluate(f'{{ok, Q}} = rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"{queue}">>)), {store}.')
+    evaluate(f'{{ok, Q}} = rabbit_amqqueue:lookup(rabbit_misc:r(<<"{vhost}">>, queue, <<"{queue}">>)), {store}.')
 
 
 @contextlib.contextmanager

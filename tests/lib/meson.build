@@ -36,6 +36,7 @@ worker = executable('worker', 'worker.c', dependencies: client_dep)
 
 slowsync = shared_module('slowsync', 'slowsync.c', name_prefix: 'lib', override_options: 'b_sanitize=none')
 fulldisk = shared_module('fulldisk', 'fulldisk.c', name_prefix: 'lib', override_options: 'b_sanitize=none')
+hidefiles = shared_module('hidefiles', 'hidefiles.c', name_prefix: 'lib', override_options: 'b_sanitize=none')
 
 # A sanitizer has its own allocator.
 if get_option('b_sanitize') == 'none'
