@@ -2,6 +2,7 @@
 
 #include "config/work_priority.h"
 #include "io/amqp/header_names.h"
+#include "io/amqp/ttl.h"
 
 #include <string.h>
 
@@ -26,13 +27,15 @@ static bool is_opaque(struct text raw)
 static int unforward_props(const struct props *props, bool with_user, struct buf *out)
 {
     struct text user = props_header_text(props, text_of(X_HARBINGER_USER_ID));
+    struct text parked_expiration = props_header_text(props, text_of(X_HARBINGER_EXPIRATION));
     struct props_edit edit = {
         .priority = (int)work_producer_priority(props),
         .strip_prefix = text_of(X_HARBINGER_PREFIX),
         .strip = unforward_stripped,
         .n_strip = UNFORWARD_N_STRIPPED,
         .user_id = with_user && user.n > 0 ? user : (struct text){NULL, 0},
-        .expiration = props_header_text(props, text_of(X_HARBINGER_EXPIRATION)),
+        .drop_expiration = true,
+        .expiration = parked_expiration.p != NULL ? parked_expiration : ttl_of_producer(props),
     };
     struct header whole;
     if (props_header(props, text_of(X_HARBINGER_PROPERTIES), &whole) && is_opaque(whole.value))

@@ -131,6 +131,7 @@ unit_tests = {
   },
   'restore': {
     'restore_room': restore_dep,
+    'unforward': restore_dep,
   },
   'queue': {
     'advice': queue_dep,

@@ -4,6 +4,7 @@
 #include "base/num.h"
 #include "io/amqp/deaths.h"
 #include "io/amqp/header_names.h"
+#include "io/amqp/ttl.h"
 #include "io/amqp/wire.h"
 
 #include <inttypes.h>
@@ -38,6 +39,7 @@ static const struct text removed[] = {{TEXT("CC")},
                                       {TEXT("BCC")},
                                       {TEXT("x-delivery-count")},
                                       {TEXT("x-acquired-count")},
+                                      {TEXT(X_HARBINGER_TTL)},
                                       {TEXT(X_DEATH)}};
 
 #define LARGEST_EXACT 9007199254740992.0 /* 2^53 */
@@ -106,8 +108,8 @@ static int64_t rejection_mark(const struct props *props)
 /* ---- making a copy ---- */
 
 struct copy_additions {
-    struct header headers[13];
-    char numbers[13][8];
+    struct header headers[14];
+    char numbers[14][8];
     size_t n;
 };
 
@@ -171,7 +173,7 @@ int copy_props(const struct message *m, const struct copy_request *request, stru
     bool moves_user = user_id.p != NULL && (signs || request->user != COPY_USER_KEEP);
     bool moves_deaths = request->carries_deaths && !request->bare;
     struct copy_additions a = {.n = 0};
-    char left[24];
+    char left[24], ttl[TTL_HEADER_BYTES];
     struct props_edit edit = {
         .priority = -1,
         .drop_reply_to = text_is(props_text(&props, PROP_REPLY_TO), DIRECT_REPLY_TO),
@@ -199,6 +201,7 @@ int copy_props(const struct message *m, const struct copy_request *request, stru
     add_text(&a, EXCHANGE, message_exchange(m));
     add_text(&a, ROUTING_KEY, message_routing_key(m));
     add_text(&a, EXPIRATION, expiration);
+    add_text(&a, X_HARBINGER_TTL, ttl_header(&props, edit.expiration, ttl));
     add_renamed(&a, &props, "CC", CC);
     edit.persist = request->persist && props_number(&props, PROP_DELIVERY_MODE) != PERSISTENT;
     struct text mode = props_field(&props, PROP_DELIVERY_MODE);
@@ -241,11 +244,14 @@ static bool is_signed(const struct props *props, const struct copy_route *route)
     return route->login.n > 0 && text_equal(props_text(props, PROP_USER_ID), route->login);
 }
 
+/* Restoring removes the first of these, and the second if it has a replacement. */
+static const struct text replaced[] = {{TEXT(X_HARBINGER_TTL)}, {TEXT(X_DEATH)}};
+
 /* Adds the whole dead-letter history, if the copy carries one. `joined` holds its bytes. */
 static int restore_deaths(const struct props *props, struct copy_additions *a,
                           struct props_edit *edit, struct buf *joined)
 {
-    static const struct text name = {TEXT(X_DEATH)};
+    struct text name = text_of(X_DEATH);
     struct header since;
     if (!props_header(props, name, &since)) {
         add_renamed(a, props, DEATHS, X_DEATH);
@@ -254,8 +260,7 @@ static int restore_deaths(const struct props *props, struct copy_additions *a,
     int r = deaths_joined(props, DEATHS, joined);
     if (r == 0 && joined->n > 0) {
         a->headers[a->n++] = (struct header){name, 'A', {joined->p, joined->n}};
-        edit->strip = &name;
-        edit->n_strip = 1;
+        edit->n_strip = ARRAY_SIZE(replaced);
     }
     return r;
 }
@@ -265,8 +270,11 @@ static int restored_props(const struct props *props, const struct copy_route *ro
 {
     struct text user_id = short_text(props, USER_ID);
     struct copy_additions a = {.n = 0};
-    struct props_edit edit = {
-        .priority = -1, .strip_prefix = text_of(COPY_PREFIX), .add = a.headers};
+    struct props_edit edit = {.priority = -1,
+                              .strip_prefix = text_of(COPY_PREFIX),
+                              .strip = replaced,
+                              .n_strip = 1,
+                              .add = a.headers};
     edit.drop_user_id = user_id.p == NULL && number_of(props, VERSION, UINT8_MAX) >= SIGNED_VERSION;
     if (is_signed(props, route))
         edit.user_id = user_id;

@@ -4,7 +4,7 @@
  * Publishing changes a message: it gets another exchange and perhaps another routing key, RabbitMQ
  * would route its CC header again and refuse its user_id, and its expiration and the queue's TTL would start over. The copy
  * carries the original values in headers that begin with COPY_PREFIX. Restoring removes these headers,
- * so a worker sees the job as its producer sent it.
+ * so a worker sees the job as its producer sent it. For a worker that gets the copy itself, it also has x-harbinger-ttl (ttl.h).
  *
  * A producer can set the same headers. So the route that they name is restored only from a copy that is *proven* by something
  * that RabbitMQ has checked: it came through the queue's exchange for copies or from a spill queue, or it is *signed* with

@@ -3,12 +3,15 @@
 #include "base/err.h"
 #include "base/num.h"
 #include "io/amqp/header_names.h"
+#include "io/amqp/ttl.h"
 #include "io/amqp/wire.h"
 
 #include <assert.h>
 
 /* Far above any real count. It is exact as a double. */
 #define MAX_COUNT UINT64_C(1000000000000000)
+
+#define ORIGINAL_EXPIRATION "original-expiration"
 
 #define TEXT(literal) (literal), sizeof(literal) - 1
 
@@ -25,6 +28,8 @@ const struct text deaths_headers[] = {
 /* One entry of x-death. RabbitMQ keeps one for each pair of queue and reason. */
 struct death {
     struct text table, queue, reason;
+    struct text
+        expiration; /* what dead-lettering has removed from the job; absent if it had none */
     uint64_t count;
     bool marked;
 };
@@ -33,6 +38,11 @@ struct death_history {
     struct death v[DEATHS_MAX]; /* the latest first */
     size_t n;
 };
+
+static bool is_expiration(const struct header *field)
+{
+    return text_is(field->name, ORIGINAL_EXPIRATION) && field->type == 'S';
+}
 
 static bool read_death(struct text table, struct death *out)
 {
@@ -46,6 +56,8 @@ static bool read_death(struct text table, struct death *out)
             out->queue = h.value;
         else if (text_is(h.name, "reason") && h.type == 'S')
             out->reason = h.value;
+        else if (is_expiration(&h))
+            out->expiration = h.value;
         else if (text_is(h.name, DEATHS_MARK))
             out->marked = true;
         else if (text_is(h.name, "count") && !header_number(&h, &count))
@@ -79,6 +91,7 @@ static void add_earlier(struct death_history *h, const struct death *earlier)
     for (struct death *d = h->v; d < h->v + h->n; d++) {
         if (text_equal(d->queue, earlier->queue) && text_equal(d->reason, earlier->reason)) {
             d->table = earlier->table;
+            d->expiration = earlier->expiration;
             d->count += earlier->count;
             return;
         }
@@ -87,21 +100,31 @@ static void add_earlier(struct death_history *h, const struct death *earlier)
         h->v[h->n++] = *earlier;
 }
 
+static int write_text_field(const char *name, struct text value, struct buf *out)
+{
+    char start[5] = {'S'};
+    wire_put32(start + 1, (uint32_t)value.n);
+    int r = props_put_short_text(out, text_of(name));
+    if (r == 0)
+        r = buf_append(out, start, sizeof start);
+    return r == 0 ? buf_append(out, value.p, value.n) : r;
+}
+
 static int write_fields(const struct death *d, bool mark, struct buf *out)
 {
     static const char mark_field[] = "\x13" DEATHS_MARK "t\1";
     static_assert(sizeof DEATHS_MARK - 1 == 0x13, "the length in front of the name");
-    char count_field[7 + 8] = "\5countl", queue_field[7 + 4] = "\5queueS";
+    char count_field[7 + 8] = "\5countl";
     struct header h;
     wire_put64(count_field + 7, minimum(d->count, MAX_COUNT));
-    wire_put32(queue_field + 7, (uint32_t)d->queue.n);
     int r = buf_append(out, count_field, sizeof count_field);
     if (r == 0)
-        r = buf_append(out, queue_field, sizeof queue_field);
-    if (r == 0)
-        r = buf_append(out, d->queue.p, d->queue.n);
+        r = write_text_field("queue", d->queue, out);
+    if (r == 0 && d->expiration.p != NULL)
+        r = write_text_field(ORIGINAL_EXPIRATION, d->expiration, out);
     for (size_t at = 0, from = 0; r == 0 && header_next(d->table, true, &at, &h) == 0; from = at)
-        if (!text_is(h.name, "count") && !text_is(h.name, "queue") && !text_is(h.name, DEATHS_MARK))
+        if (!text_is(h.name, "count") && !text_is(h.name, "queue") &&
+            !text_is(h.name, DEATHS_MARK) && !is_expiration(&h))
             r = buf_append(out, d->table.p + from, at - from);
     return r == 0 && mark ? buf_append(out, mark_field, sizeof mark_field - 1) : r;
 }
@@ -166,8 +189,8 @@ static uint64_t count_false_rejections(const struct death_history *h, const stru
  *
  * RabbitMQ 3 drops a dead letter on its way to a queue in which it has died before, unless it was rejected there or since. On that
  * version the way back therefore needs all other deaths under the work queue's name. */
-static bool credit_intake(const struct death_history *h, const struct deaths_view *v,
-                          struct death_history *out)
+static bool credit_intake(const struct props *props, const struct death_history *h,
+                          const struct deaths_view *v, struct death_history *out)
 {
     bool avoids_cycle = v->sends_back && v->is_continued, differs = false;
     uint64_t n_false = v->sends_back && !avoids_cycle ? count_false_rejections(h, v) : 0;
@@ -178,11 +201,14 @@ static bool credit_intake(const struct death_history *h, const struct deaths_vie
              of_intake = text_equal(d.queue, v->intake);
         if (of_work || of_intake)
             d.queue = avoids_cycle && !is_rejection(&d) ? v->work_queue : v->intake;
+        if (of_work)
+            d.expiration = ttl_undo(props, d.expiration);
         if (of_intake && is_rejection(&d))
             d.count = without(d.count, n_false);
         bool is_gone = (of_work && v->sends_back && is_repeated_by_intake(&d)) ||
                        (d.count == 0 && h->v[i].count > 0);
-        differs = differs || is_gone || !text_equal(d.queue, h->v[i].queue);
+        differs = differs || is_gone || !text_equal(d.queue, h->v[i].queue) ||
+                  !text_equal(d.expiration, h->v[i].expiration);
         if (!is_gone)
             add_earlier(out, &d);
     }
@@ -196,7 +222,8 @@ int deaths_of(const struct props *props, const struct deaths_view *v, struct buf
     if (!(v->is_continued ? read_history(props, X_DEATH, &whole)
                           : read_whole_history(props, &whole)))
         return 0;
-    bool differs = v->work_queue.n > 0 && credit_intake(&whole, v, &credited) && credited.n > 0;
+    bool differs =
+        v->work_queue.n > 0 && credit_intake(props, &whole, v, &credited) && credited.n > 0;
     if (!differs && v->is_continued)
         return 0;
     return write_history(differs ? &credited : &whole, !v->is_continued, out);

@@ -10,7 +10,8 @@
  * again. That must not be counted twice, and two rounds within a second look alike. So the first entry of
  * a history from Harbinger has an additional field, DEATHS_MARK.
  *
- * On every version, workers look for the deaths of their own queue. So those in the work queue are credited to the intake.
+ * On every version, workers look for the deaths of their own queue. So those in the work queue are credited to the intake,
+ * and their `original-expiration` becomes the producer's (ttl.h).
  */
 #ifndef HARBINGER_IO_AMQP_DEATHS_H
 #define HARBINGER_IO_AMQP_DEATHS_H

@@ -23,6 +23,7 @@
 #define X_HARBINGER_PROPERTIES    "x-harbinger-properties"
 #define X_HARBINGER_LEFT_OUT      "x-harbinger-left-out"
 #define X_HARBINGER_PRIORITY      "x-harbinger-priority"
+#define X_HARBINGER_TTL           "x-harbinger-ttl"
 #define X_HARBINGER_DEATHS        "x-harbinger-deaths"
 
 /* Workers send this one to the reports exchange. */

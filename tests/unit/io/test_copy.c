@@ -107,6 +107,29 @@ START_TEST(restoring_gives_the_job_and_its_history_back)
 }
 END_TEST
 
+/* A worker's package can get the copy straight from the queue. */
+START_TEST(a_copy_tells_the_producers_expiration_until_it_is_restored)
+{
+    struct message *copy = copy_at("", "jobs", COPY_USER_VOUCH, 1500);
+    ck_assert(has_header(copy, "x-harbinger-ttl", "5000/3500"));
+    struct message *m = restored_from(copy).message;
+    ck_assert(has_header(m, "x-harbinger-ttl", NULL));
+    message_free(m);
+
+    struct message_address address = {text_of(""), text_of("jobs")};
+    struct copy_request request = {.history = {1000, 0, 1}, .queue_ttl_ms = {true, 800}};
+    m = message_new(0, &address, (struct text){"\0", 2}, 0);
+    for (request.now_ms = 1100; request.now_ms <= 1200; request.now_ms += 100) {
+        struct buf raw = {0};
+        ck_assert_int_eq(copy_props(m, &request, &raw), 0);
+        message_free(m);
+        m = message_at("", "jobs", &raw);
+    }
+    ck_assert(has(m, PROP_EXPIRATION, "500") && has_header(m, "x-harbinger-ttl", "/500"));
+    message_free(m);
+}
+END_TEST
+
 START_TEST(a_user_id_that_we_did_not_vouch_for_stays_a_header)
 {
     struct copy_restored r = restored_from(copy_at("", "jobs", COPY_USER_DROP, 0));
@@ -268,6 +291,7 @@ Suite *suite(void)
 {
     const TTest *const tests[] = {a_copy_has_no_count_no_cc_our_user_and_the_time_that_is_left,
                                   restoring_gives_the_job_and_its_history_back,
+                                  a_copy_tells_the_producers_expiration_until_it_is_restored,
                                   a_user_id_that_we_did_not_vouch_for_stays_a_header,
                                   a_route_is_restored_only_with_a_proof,
                                   a_copy_that_has_left_the_queue_has_no_history,

@@ -14,6 +14,7 @@
 struct entry {
     const char *queue, *reason;
     uint32_t count;
+    const char *expiration; /* NULL leaves original-expiration out */
 };
 
 #define HISTORY(...) ((const struct entry[]){__VA_ARGS__, {NULL, NULL, 0}})
@@ -54,6 +55,10 @@ static void put_history(struct buf *out, const char *name, const struct entry *h
         put_sized(&table, text_of(e->reason));
         put_name(&table, "count", "I");
         put_number(&table, e->count);
+        if (e->expiration != NULL) {
+            put_name(&table, "original-expiration", "S");
+            put_sized(&table, text_of(e->expiration));
+        }
         put(&array, "F", 1);
         put_sized(&array, buf_text(&table));
     }
@@ -64,6 +69,7 @@ static void put_history(struct buf *out, const char *name, const struct entry *h
 }
 
 static uint32_t acquired_count; /* of the next job; 0 leaves the header out */
+static const char *ttl;         /* the same for x-harbinger-ttl, with NULL */
 
 /* Either history may be NULL. */
 static struct message *job(const char *exchange, const struct entry *history,
@@ -80,7 +86,12 @@ static struct message *job(const char *exchange, const struct entry *history,
         put_name(&table, "x-acquired-count", "I");
         put_number(&table, acquired_count);
     }
+    if (ttl != NULL) {
+        put_name(&table, "x-harbinger-ttl", "S");
+        put_sized(&table, text_of(ttl));
+    }
     acquired_count = 0;
+    ttl = NULL;
     put(&props, "\x20\0", 2);
     put_sized(&props, buf_text(&table));
     struct message_address address = {text_of(exchange), text_of("orders")};
@@ -136,7 +147,7 @@ START_TEST(a_job_at_the_delivery_limit_spends_as_many_deliveries_in_the_intake)
 }
 END_TEST
 
-/* The history that is forwarded, as `queue reason count;...`. */
+/* The history that is forwarded, as `queue reason count;...`. An original-expiration is shown in place of the count. */
 static const char *forwarded(struct message *m, bool sends_back, bool is_continued)
 {
     static char out[256];
@@ -148,15 +159,18 @@ static const char *forwarded(struct message *m, bool sends_back, bool is_continu
     out[0] = '\0';
     ck_assert_int_eq(deaths_of(&props, &view, &array), 0);
     for (size_t at = 0; array.n > 0 && header_next(buf_text(&array), false, &at, &entry) == 0;) {
-        char queue[32] = "", reason[32] = "", count[32] = "";
+        char queue[32] = "", reason[32] = "", count[32] = "", expiration[32] = "";
         for (size_t in = 0; header_next(entry.value, true, &in, &field) == 0;)
-            if (!text_is(field.name, DEATHS_MARK))
+            if (text_is(field.name, "original-expiration"))
+                header_print(&field, expiration, sizeof expiration);
+            else if (!text_is(field.name, DEATHS_MARK))
                 header_print(&field,
                              text_is(field.name, "queue")    ? queue
                              : text_is(field.name, "reason") ? reason
                                                              : count,
                              sizeof queue);
-        n += (size_t)snprintf(out + n, sizeof out - n, "%s %s %s;", queue, reason, count);
+        n += (size_t)snprintf(out + n, sizeof out - n, "%s %s %s;", queue, reason,
+                              expiration[0] != '\0' ? expiration : count);
     }
     buf_fini(&array);
     message_free(m);
@@ -191,6 +205,22 @@ START_TEST(an_expiry_is_no_rejection_unless_rabbitmq_3_would_see_a_cycle)
 }
 END_TEST
 
+START_TEST(a_death_in_the_work_queue_names_the_producers_expiration)
+{
+    const struct entry *history =
+        HISTORY({"wait", "expired", 1, "500"}, {"work", "expired", 1, "500"});
+    ttl = "60000/500";
+    ck_assert_str_eq(forwarded(job("", history, NULL, 0), false, false),
+                     "wait expired 500;jobs expired 60000;");
+    ttl = "/500";
+    ck_assert_str_eq(forwarded(job("", history, NULL, 0), true, true),
+                     "wait expired 500;work expired 1;");
+    ttl = "/700";
+    ck_assert_str_eq(forwarded(job("", history, NULL, 0), false, false),
+                     "wait expired 500;jobs expired 500;");
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {
@@ -199,6 +229,7 @@ Suite *suite(void)
         a_job_at_the_delivery_limit_spends_as_many_deliveries_in_the_intake,
         a_round_of_a_retry_loop_counts_once_and_for_the_intake,
         an_expiry_is_no_rejection_unless_rabbitmq_3_would_see_a_cycle,
+        a_death_in_the_work_queue_names_the_producers_expiration,
         NULL};
     return suite_of("dead_jobs", tests);
 }

@@ -254,6 +254,38 @@ START_TEST(parked_messages_do_not_expire)
 }
 END_TEST
 
+static void earlier_ttl(struct raw *t)
+{
+    put_header(t, "x-harbinger-ttl", "90000/60000");
+}
+
+START_TEST(parked_messages_name_the_producers_expiration)
+{
+    struct message *m = message(HEADERS | EXPIRATION, earlier_ttl);
+    struct rewrite o = rewrite(m);
+    o.parked_reason = "refused";
+    ck_assert_ptr_nonnull(strstr(shown(&o, REWRITE_WHOLE), "x-harbinger-expiration=90000;"));
+    ck_assert_ptr_null(strstr(shown(&o, REWRITE_WHOLE), "x-harbinger-ttl"));
+    message_free(m);
+}
+END_TEST
+
+/* Without the header, no worker could undo it. */
+START_TEST(the_expiration_changes_only_together_with_its_header)
+{
+    struct message *m = message(EXPIRATION, NULL);
+    struct rewrite o = rewrite(m);
+    struct buf raw = {0};
+    o.expiration = text_of("500");
+    ck_assert(text_equal(expiration_in(&o, REWRITE_WHOLE, &raw), text_of("500")));
+    ck_assert_ptr_nonnull(strstr(shown(&o, REWRITE_WHOLE), "x-harbinger-ttl=60000/500;"));
+    ck_assert(text_equal(expiration_in(&o, REWRITE_BARE, &raw), text_of("60000")));
+    ck_assert(text_equal(expiration_in(&o, REWRITE_LEAST, &raw), text_of("60000")));
+    buf_fini(&raw);
+    message_free(m);
+}
+END_TEST
+
 static void full(struct raw *t)
 {
     static const char filling[2000] = {[0 ... 1998] = 'f'};
@@ -331,6 +363,8 @@ Suite *suite(void)
                                   user_id_moves_unless_impersonating,
                                   parked_messages_say_why,
                                   parked_messages_do_not_expire,
+                                  parked_messages_name_the_producers_expiration,
+                                  the_expiration_changes_only_together_with_its_header,
                                   an_address_that_only_its_own_channel_may_use_is_removed,
                                   parked_messages_can_do_without_their_deaths,
                                   parked_messages_fit_any_frame_without_their_headers,

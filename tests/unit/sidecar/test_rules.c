@@ -59,6 +59,45 @@ START_TEST(the_remaining_life_goes_with_the_job)
 }
 END_TEST
 
+/* The new x-harbinger-ttl of a job with this expiration and this header, which may each be NULL. */
+static const char *told_ttl(const char *own, const char *carried, mono_t lives_for)
+{
+    static char out[32];
+    struct header h = header_text("x-harbinger-ttl", text_of(carried));
+    struct props_edit job = {.priority = -1,
+                             .expiration = own ? text_of(own) : (struct text){0},
+                             .add = &h,
+                             .n_add = carried != NULL};
+    struct props props = forwarded(job, lives_for);
+    struct text t = props_header_text(&props, h.name);
+    snprintf(out, sizeof out, "%.*s", (int)t.n, t.n > 0 ? t.p : "");
+    return out;
+}
+
+START_TEST(the_producers_expiration_is_told_if_it_is_replaced)
+{
+    intake = work = (struct queue_facts){0};
+    ck_assert_str_eq(told_ttl(NULL, NULL, MONO_NEVER), "");
+    ck_assert_str_eq(told_ttl("60000", NULL, 59900 * MONO_MS), "");
+    ck_assert_str_eq(told_ttl("60000", NULL, 30000 * MONO_MS), "60000/30000");
+    intake.message_ttl_ms = (struct queue_number){true, 1000};
+    ck_assert_str_eq(told_ttl(NULL, NULL, 999 * MONO_MS), "/999");
+}
+END_TEST
+
+/* A worker without a current package has published the job to the intake again, or a retry loop has dead-lettered it there. */
+START_TEST(a_job_that_is_forwarded_twice_keeps_its_producers_expiration)
+{
+    intake = work = (struct queue_facts){0};
+    ck_assert_str_eq(told_ttl("900", "/900", 900 * MONO_MS), "/900");
+    ck_assert_str_eq(told_ttl("900", "60000/900", 400 * MONO_MS), "60000/400");
+    ck_assert_str_eq(told_ttl("700", "60000/900", 700 * MONO_MS), "");
+    ck_assert_str_eq(told_ttl("700", "60000/900", 400 * MONO_MS), "700/400");
+    ck_assert_str_eq(told_ttl(NULL, "60000/900", MONO_NEVER), "");
+    ck_assert_str_eq(told_ttl(NULL, "60000/900", 900 * MONO_MS), "/900");
+}
+END_TEST
+
 static int64_t priority(int of_message, const char *header)
 {
     struct header h = header_text(X_HARBINGER_PRIORITY, text_of(header));
@@ -176,6 +215,8 @@ END_TEST
 Suite *suite(void)
 {
     const TTest *const tests[] = {the_remaining_life_goes_with_the_job,
+                                  the_producers_expiration_is_told_if_it_is_replaced,
+                                  a_job_that_is_forwarded_twice_keeps_its_producers_expiration,
                                   a_returning_job_has_its_producers_priority,
                                   a_priority_is_told_even_if_the_intake_ignores_it,
                                   a_priority_is_told_even_if_its_rank_stays,

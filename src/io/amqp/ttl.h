@@ -1,0 +1,29 @@
+/*
+ * The header x-harbinger-ttl, which keeps the producer's `expiration` while a job has Harbinger's. Pure.
+ *
+ * A forwarded job or a copy gets what is left of its TTL as its `expiration`. A worker that published the job elsewhere with that
+ * value would make it expire there. So the header says "P/W": P is the producer's value, or empty for none, and W is Harbinger's.
+ *
+ * The header can outlive the value that it describes, because dead-lettering removes `expiration` and a worker can set a new one.
+ * It therefore applies only to a value that equals W. A producer that forges it affects only its own job, and P is always a value
+ * that RabbitMQ accepts.
+ */
+#ifndef HARBINGER_IO_AMQP_TTL_H
+#define HARBINGER_IO_AMQP_TTL_H
+
+#include "base/text.h"
+#include "io/amqp/props.h"
+
+enum { TTL_HEADER_BYTES = 48 };
+
+/* Returns P if `expiration` is the W of the job's header, and otherwise `expiration`. Absent means none. The result points into
+ * one of the arguments. */
+struct text ttl_undo(const struct props *props, struct text expiration);
+
+/* The same for the job's own `expiration`. */
+struct text ttl_of_producer(const struct props *props);
+
+/* Writes the header's value for a job that is published with the expiration `given`. The result is absent if the job needs none. */
+struct text ttl_header(const struct props *props, struct text given, char out[TTL_HEADER_BYTES]);
+
+#endif
