@@ -43,7 +43,7 @@ class Release:
 
 V0_1, V0_2 = RELEASES = Release("0.1.0"), Release("0.2.0")
 # Their folders have only what each release added, so they have no headers, symbols or sample configuration.
-V0_3, V0_4, V0_5 = LATER_RELEASES = Release("0.3.0"), Release("0.4.0"), Release("0.5.0")
+V0_3, V0_4, V0_5, V0_6 = LATER_RELEASES = Release("0.3.0"), Release("0.4.0"), Release("0.5.0"), Release("0.6.0")
 
 
 def of_all_releases(name):
@@ -52,7 +52,7 @@ def of_all_releases(name):
 
 
 def shown_by(name, setup, releases=(V0_2, V0_3, V0_4)):
-    """The names that one set-up of tour.py shows in any of `releases`. In 0.5.0, "all" means only its own two set-ups."""
+    """The names that one set-up of tour.py shows in any of `releases`. From 0.5.0 on, "all" means only two set-ups."""
     return {line for release in releases if release.has(name) for line in release.shown_by(name, setup)}
 
 

@@ -49,9 +49,17 @@ def idle_worker(queue):
         yield
 
 
-def send_status(channel, worker, intake=INTAKE):
+def dead_letter(channel):
+    """Waits for the dead letter of topology.with_a_dead_job(), and describes it in the form of expected.json."""
+    _, properties, body = take(channel, topology.DEAD)
+    deaths = [(death["queue"], death["reason"]) for death in properties.headers["x-death"]]
+    return {"dead letter": [properties.message_id, properties.headers["attempt"], body.decode()],
+            "rejected by the intake": (INTAKE, "rejected") in deaths}
+
+
+def send_status(channel, worker, intake=INTAKE, release=V0_5):
     """Publishes the status that a worker of workers.json sent."""
-    sent = V0_5.document("workers.json")[worker]
+    sent = release.document("workers.json")[worker]
     channel.basic_publish(topology.REPORTS, "", "[]", pika.BasicProperties(
         expiration=sent["expiration"], headers={"x-harbinger-worker": json.dumps(sent["status"]).replace(INTAKE, intake)}))
 

@@ -1,4 +1,4 @@
-"""A sidecar goes on with the fields, the work queues, the workers and the replicas of releases 0.4.0 and 0.5.0."""
+"""A sidecar goes on with the fields, the work queues, the workers and the replicas of releases 0.4.0 to 0.6.0."""
 import contextlib
 import json
 import pathlib
@@ -17,7 +17,7 @@ import scenes  # noqa: E402
 import sidecar  # noqa: E402
 import topology  # noqa: E402
 from oracle import INTAKE, PARKED, WORK  # noqa: E402
-from release import V0_4, V0_5, assert_same  # noqa: E402
+from release import V0_4, V0_5, V0_6, assert_same  # noqa: E402
 from released_replica import EXCHANGE  # noqa: E402
 
 LEVELS_PER_BAND = 3  # in the release's work queue, each priority of the producers has a band
@@ -129,18 +129,39 @@ def a_quorum_work_queue_is_accepted_and_its_job_is_restored():
     _assert_work_queue_of_0_5("quorum", "quorum work queue", {})
 
 
-def _assert_status_and_report(worker):
+def _assert_way_back(setup):
+    """The daemon ends the job that has died in the release's work queue, and goes on forwarding into that queue."""
+    with topology.with_a_dead_job(setup) as channel, product.running_daemon(sidecar.SETTINGS):
+        with harness.connect() as connection:
+            deliveries = connection.channel().consume(WORK, auto_ack=True, inactivity_timeout=0.1)
+            channel.basic_publish("", INTAKE, b"alive")
+            body = harness.wait_until(lambda: next(deliveries)[2], what="the next job in the work queue")
+            found = {"next job": body.decode(), **sidecar.dead_letter(channel)}
+    assert_same(V0_6.expected(f"dead job, {setup}"), found)
+
+
+def a_dead_job_on_the_way_back_from_a_classic_work_queue_is_rejected():
+    _assert_way_back("classic")
+
+
+def a_dead_job_on_the_way_back_from_a_quorum_work_queue_is_rejected():
+    _assert_way_back("quorum")
+
+
+def _assert_status_and_report(release, worker):
+    """The messages of 0.6.0 differ from those of 0.5.0 only in the job's id, so they are read alike."""
     with topology.empty() as channel, product.running_daemon(sidecar.SETTINGS) as daemon, sidecar.idle_worker(WORK):
-        listed = sidecar.repeat_until_listed(daemon, lambda: sidecar.send_status(channel, worker))
-        channel.basic_publish(topology.REPORTS, "", json.dumps(V0_5.document("workers.json")[worker]["report"]))
+        listed = sidecar.repeat_until_listed(daemon, lambda: sidecar.send_status(channel, worker, release=release))
+        channel.basic_publish(topology.REPORTS, "", json.dumps(release.document("workers.json")[worker]["report"]))
         harness.wait_until(lambda: daemon.status()["predictor"]["learned"], what="the report is learned")
         assert_same(V0_5.expected(f"messages of the release, {worker}"),
                     {**listed, "keys": sorted(product.samples_by_key(daemon))})
 
 
 def the_status_and_the_report_of_each_package_are_read():
-    for worker in "python launcher", "node register", "java factory":
-        _assert_status_and_report(worker)
+    for release in V0_5, V0_6:
+        for worker in "python launcher", "node register", "java factory":
+            _assert_status_and_report(release, worker)
 
 
 def the_status_in_a_celery_heartbeat_is_read():

@@ -55,12 +55,12 @@ def a_daemon_that_has_chosen_a_field_shows_the_released_names():
     tour.assert_daemon_with_a_field_keeps_its_names()
 
 
-def a_sidecar_with_a_listed_worker_shows_the_names_of_0_5():
-    tour.assert_daemon_keeps_the_names_of_0_5("sidecar")
+def a_sidecar_with_a_listed_worker_shows_the_names_of_0_5_and_0_6():
+    tour.assert_daemon_keeps_the_names_of_0_5_and_0_6("sidecar")
 
 
-def a_proxy_shows_the_names_of_0_5():
-    tour.assert_daemon_keeps_the_names_of_0_5("proxy")
+def a_proxy_shows_the_names_of_0_5_and_0_6():
+    tour.assert_daemon_keeps_the_names_of_0_5_and_0_6("proxy")
 
 
 def metric_labels_keep_their_values():

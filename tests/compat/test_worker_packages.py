@@ -1,4 +1,4 @@
-"""The workers of release 0.5.0 run with this build's packages, and send what a daemon of that release reads.
+"""The workers of releases 0.5.0 and 0.6.0 run with this build's packages, and send what a daemon of their release reads.
 
 No daemon runs. The work queue has jobs that the release forwarded, and the test reads the statuses and reports itself.
 """
@@ -16,14 +16,16 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import harness  # noqa: E402
 import parse  # noqa: E402
 import product  # noqa: E402
+import sidecar  # noqa: E402
 import topology  # noqa: E402
 from oracle import INTAKE, WORK  # noqa: E402
-from release import V0_5, assert_same  # noqa: E402
+from release import V0_5, V0_6, assert_same  # noqa: E402
 
 N_JOBS = 3
 OTHER_REPORTS = "compat.reports"  # with the default, a package that ignores the setting would pass
 VARIABLES = {"HARBINGER_WORKER_QUEUES": f"other, {INTAKE}={WORK}", "HARBINGER_WORKER_PREFETCH": "1",
              "HARBINGER_WORKER_REPORTS": OTHER_REPORTS}
+CELERY_VARIABLES = {"EVENTS": topology.JOBS, "C_FORCE_ROOT": "1", "PYTHONWARNINGS": "ignore"}
 ARGUMENTS = json.dumps({"queues": [INTAKE], "prefetch": "auto", "reports": OTHER_REPORTS})
 DEFAULT_WORK = f"harbinger.work.{INTAKE}"
 DIFFER_BY_RUN = {"name", "running_ms", "duration_ms", "ended_ago_ms"}
@@ -34,6 +36,9 @@ NODE = "/usr/bin/node"
 JARS = ":".join(f"/usr/share/java/{name}.jar" for name in ("amqp-client", "slf4j-api", "slf4j-nop"))
 QUICK_JVM = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
 JAVA = ["java", *QUICK_JVM, "-cp", f".:{JARS}", "Worker"]
+AS_SITE_PACKAGES = "import runpy, site; site.addsitedir('.'); runpy.run_path('worker.py')"  # reads the .pth file
+WAYS_OF_0_6 = {"python .pth": [sys.executable, "-c", AS_SITE_PACKAGES], "java wrap": JAVA,
+               "node --require": [NODE, "--require", "harbinger-worker/register", "worker.js"]}
 
 
 # --- installing a package -----------------------------------------------------------------------
@@ -65,10 +70,11 @@ def _install_java(folder):
 
 
 @functools.cache
-def _installed(language):
+def _installed(language, release):
     """A temporary folder with the release's workers and this build's package. It lasts until the program ends."""
     folder = tempfile.TemporaryDirectory()
-    shutil.copytree(V0_5.folder / "workers", folder.name, dirs_exist_ok=True)
+    for source in V0_5, release:  # a later release has only the workers that differ
+        shutil.copytree(source.folder / "workers", folder.name, dirs_exist_ok=True)
     {"python": _install_python, "node": _install_node, "java": _install_java}[language](pathlib.Path(folder.name))
     return folder
 
@@ -76,8 +82,13 @@ def _installed(language):
 # --- running a worker ---------------------------------------------------------------------------
 
 @contextlib.contextmanager
-def _worker(language, command, variables):
-    folder = _installed(language).name
+def _worker(language, command, variables, release=V0_5):
+    with _running(_installed(language, release).name, command, variables) as process:
+        yield process
+
+
+@contextlib.contextmanager
+def _running(folder, command, variables):
     environment = {**product.ENVIRONMENT, "URL": harness.AMQP, "QUEUE": INTAKE, "PYTHONPATH": folder, **variables}
     with subprocess.Popen(command, cwd=folder, env=environment, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
                           text=True) as process:
@@ -128,26 +139,52 @@ def _status_and_report(channel, tap, worker, publish_job):
     return sent
 
 
-def _assert_worker(name, command, variables, work=WORK, reports=OTHER_REPORTS):
+def _assert_worker(name, command, variables, work=WORK, reports=OTHER_REPORTS, release=V0_5):
     language = name.split()[0]
-    job = {**V0_5.document("rabbitmq.json")["messages"]["forwarded"], "exchange": "", "routing_key": work}
+    job = {**release.document("rabbitmq.json")["messages"]["forwarded"], "exchange": "", "routing_key": work}
     with topology.empty() as channel, _tap(channel, reports, "fanout") as tap:
         for queue in INTAKE, work:
             channel.queue_declare(queue, durable=True)
         for _ in range(N_JOBS):
             topology.publish(channel, job)
-        with _worker(language, command, variables) as worker:
+        with _worker(language, command, variables, release) as worker:
             sent = _status_and_report(channel, tap, worker, lambda: topology.publish(channel, job))
             seen_by_handler = worker.stdout.readline().split()
             prefetch, = harness.prefetches(work, "")  # unlike the queue's length, it does not depend on the moment
 
-    released = V0_5.document("workers.json")[RECORDED_WORKERS[language]]
+    released = release.document("workers.json")[RECORDED_WORKERS[language]]
     assert_same(released, sent, may_change=DIFFER_BY_RUN)
     report, = sent["report"]
-    assert_same(V0_5.expected(f"package, {name}"), {
+    assert_same(release.expected(f"package, {name}"), {
         "job": seen_by_handler, "members that are gone": sorted(parse.json_members(released) - parse.json_members(sent)),
         "report": [report["id"] == job["properties"]["headers"]["x-harbinger-id"], report["outcome"]],
         "jobs that a prefetch of 1 leaves": N_JOBS - prefetch})
+
+
+def _assert_way_of_0_6(name):
+    """The worker runs jobs. It also rejects a job that has taken the way back, because no daemon is there to do so."""
+    _assert_worker(name, WAYS_OF_0_6[name], VARIABLES, release=V0_6)
+    with topology.with_a_dead_job("classic") as channel, _worker(name.split()[0], WAYS_OF_0_6[name], VARIABLES, V0_6) as worker:
+        _wait(worker, lambda: harness.ready_count(channel, topology.DEAD), "the dead letter")
+        assert_same(V0_6.expected(f"dead job, {name}"), sidecar.dead_letter(channel))
+
+
+def _assert_copied_module(name, *files):
+    """The application has copied these files of the examples, and has no package."""
+    harness.need("celery")
+    command = [sys.executable, "-m", "celery", "-q", "-A", "shop", "worker", "-P", "solo", "--without-mingle", "--without-gossip"]
+    call = f"import harbinger_celery\nharbinger_celery.use_work_queue(app, queue={INTAKE!r}, work={WORK!r})\n"
+    with tempfile.TemporaryDirectory() as folder, topology.empty() as channel, contextlib.ExitStack() as stack:
+        stack.callback(harness.delete_queues, exchanges=[INTAKE])  # Celery names an exchange after its queue
+        for file in files:
+            shutil.copyfile(product.example(f"celery/{file}"), pathlib.Path(folder, file))
+        pathlib.Path(folder, "shop.py").write_text(V0_5.text("workers/shop.py") + call, encoding="utf-8")
+        for queue in INTAKE, WORK:
+            channel.queue_declare(queue, durable=True)
+        with _running(folder, command, CELERY_VARIABLES) as worker:
+            n_consumers = _wait(worker, lambda: channel.queue_declare(WORK, passive=True).method.consumer_count,
+                                "a consumer of the work queue")
+    assert_same(V0_6.expected(name), n_consumers)
 
 
 # --- tests --------------------------------------------------------------------------------------
@@ -181,8 +218,7 @@ def a_celery_worker_adds_its_status_to_its_heartbeats():
     harness.need("celery")
     command = [*LAUNCHER, sys.executable, "-m", "celery", "-q", "-A", "shop", "worker", "-P", "threads", "-c", "3",
                "-n", "shop@host", "--without-mingle", "--without-gossip"]
-    variables = {"HARBINGER_WORKER_QUEUES": f"{INTAKE}={WORK}", "EVENTS": topology.JOBS, "C_FORCE_ROOT": "1",
-                 "PYTHONWARNINGS": "ignore"}
+    variables = {"HARBINGER_WORKER_QUEUES": f"{INTAKE}={WORK}", **CELERY_VARIABLES}
     with topology.empty() as channel, _tap(channel, topology.JOBS, "topic") as tap, contextlib.ExitStack() as stack:
         stack.callback(harness.delete_queues, exchanges=[INTAKE])  # Celery names an exchange after its queue
         for queue in INTAKE, WORK:
@@ -196,6 +232,26 @@ def a_celery_worker_adds_its_status_to_its_heartbeats():
             harness.get_all(channel, tap)  # these events are from before it subscribed
             status = _wait(worker, status_with_a_queue, "a heartbeat with a status")
     assert_same(V0_5.expected("package, celery launcher"), status)
+
+
+def a_pika_worker_runs_with_the_pth_file_and_rejects_a_dead_job():
+    _assert_way_of_0_6("python .pth")
+
+
+def an_amqplib_worker_runs_with_require_and_rejects_a_dead_job():
+    _assert_way_of_0_6("node --require")
+
+
+def a_java_worker_runs_with_a_wrapped_factory_and_rejects_a_dead_job():
+    _assert_way_of_0_6("java wrap")
+
+
+def a_copy_of_the_celery_module_runs_by_itself():
+    _assert_copied_module("copied Celery module", "harbinger_celery.py")
+
+
+def a_copy_of_the_celery_module_runs_with_its_turns():
+    _assert_copied_module("copied Celery module, with its turns", "harbinger_celery.py", "harbinger_celery_turns.py")
 
 
 harness.main(globals())

@@ -6,10 +6,11 @@ import pika
 
 import harness
 from oracle import INTAKE, PARKED, WORK
-from release import V0_2, V0_3, V0_4
+from release import V0_2, V0_3, V0_4, V0_6
 
 REPORTS = "harbinger.reports"
 JOBS = "harbinger.jobs"  # the producers' exchange
+DEAD = "compat.dead"  # the application's queue for dead letters
 OTHER = "harbinger.other"  # a second intake
 RECORDED_INTAKE = "compat.0000000.peers"  # the queue that the messages in replicas.json of 0.3.0 and 0.4.0 are about
 # The queues that the messages in replicas.json of 0.5.0 are about. A bulletin has a hash of the reports queue's name.
@@ -24,11 +25,11 @@ PAUSE_MARKERS = {name: flags for name, flags in V0_4.document("rabbitmq.json")["
 def _delete():
     of_a_list = [f"{name}.{intake}" for name in (WORK, PARKED, REPORTS) for intake in (INTAKE, OTHER)]
     harness.delete_queues(INTAKE, WORK, PARKED, REPORTS, OTHER, *of_a_list, RECORDED_INTAKE, LONG_INTAKE,
-                          *SIDECAR_QUEUES.values(),
+                          *SIDECAR_QUEUES.values(), DEAD,
                           *harness.spill_queues(INTAKE), *harness.crowd_queues(INTAKE), *harness.pause_queues(INTAKE),
                           *harness.pause_queues(RECORDED_INTAKE), PAUSED_INTAKE, *harness.pause_queues(PAUSED_INTAKE),
                           exchanges=[REPORTS, JOBS, f"harbinger.to.{WORK}", f"harbinger.copies.{INTAKE}", *BYPASS["exchanges"],
-                                     *PAUSE_MARKERS])
+                                     *PAUSE_MARKERS, f"harbinger.back.{INTAKE}"])
 
 
 @contextlib.contextmanager
@@ -76,6 +77,25 @@ def left_by_release(setup, *message_names, release=V0_2):
         _declare(channel, stored["declared"][setup])
         for name in message_names:
             publish(channel, stored["messages"][name])
+        yield channel
+
+
+@contextlib.contextmanager
+def with_a_dead_job(setup):
+    """The objects of release 0.6.0, after a worker has rejected its forwarded job and the job has taken the way back.
+
+    The intake dead-letters to DEAD. These arguments stand for a policy that was added after the work queue's creation.
+    """
+    stored = V0_6.document("rabbitmq.json")
+    objects = stored["declared"][setup]
+    objects["queues"][INTAKE] |= {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": DEAD}
+    with empty() as channel:
+        channel.queue_declare(DEAD, durable=True)
+        _declare(channel, objects)
+        publish(channel, stored["messages"]["forwarded"])
+        method = harness.wait_until(lambda: channel.basic_get(WORK)[0], what="the job in the work queue")
+        channel.basic_reject(method.delivery_tag, requeue=False)
+        harness.wait_until(lambda: harness.ready_count(channel, INTAKE), what="the dead job in the intake")
         yield channel
 
 

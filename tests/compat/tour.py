@@ -3,8 +3,8 @@
 Each line of the releases' lists begins with the set-ups that show it. "rabbitmq" and "harbinger" are connected daemons with
 these backends, and "list" has a list of queues. With "-alone", the daemon has no RabbitMQ. With "busy-", one job
 runs and others wait, and a daemon with a proxy has tenants, a limit and a reserve. "fields" is a sidecar that has
-split a kind by a field and has seen failures. Release 0.5.0 has only the set-ups "sidecar" and "proxy", which are daemons
-with these backends and a list of queues. That sidecar has a worker that has sent its status.
+split a kind by a field and has seen failures. Releases 0.5.0 and 0.6.0 have only the set-ups "sidecar" and "proxy", which
+are daemons with these backends and a list of queues. That sidecar has a worker that has sent its status.
 """
 import contextlib
 import http.client
@@ -23,7 +23,7 @@ import product
 import sidecar
 import topology
 from oracle import INTAKE, WORK
-from release import V0_2, V0_3, V0_4, V0_5, assert_kept, shown_by
+from release import V0_2, V0_3, V0_4, V0_5, V0_6, assert_kept, shown_by
 
 N_JOBS = 40  # enough for an estimate of both kinds
 N_EXPORTS = 200  # enough for the choice of a field
@@ -236,9 +236,15 @@ def assert_daemon_with_a_field_keeps_its_names():
         _assert_log_fields(daemon, "fields")
 
 
-def assert_daemon_keeps_the_names_of_0_5(backend):
+def _problems_without_rabbitmq(settings):
+    with product.offline_daemon(settings) as daemon:
+        return harness.wait_until(lambda: daemon.status()["problems"], what="a problem")
+
+
+def assert_daemon_keeps_the_names_of_0_5_and_0_6(backend):
     """`backend` is "sidecar" or "proxy". JSON still has the backend's older name, which is a line of json.txt."""
     settings = {**product.listeners("harbinger" if backend == "proxy" else "rabbitmq"), "backend": backend}
+    problems = _problems_without_rabbitmq(settings)
     with tempfile.TemporaryDirectory() as folder, topology.empty() as channel, contextlib.ExitStack() as stack:
         channel.queue_declare(INTAKE, durable=True)
         config = pathlib.Path(folder, "harbinger.yaml")
@@ -249,6 +255,7 @@ def assert_daemon_keeps_the_names_of_0_5(backend):
             sidecar.repeat_until_listed(daemon, lambda: sidecar.send_status(channel, "python launcher"))
         answers = {"jobs": product.harbinger_json("jobs", "--http", product.address(daemon, "http")),
                    "/jobs": product.http_json(daemon, "/jobs"), "/status": product.http_json(daemon, f"/status?queue={INTAKE}")}
-        assert_kept(V0_5.shown_by("json.txt", backend),
+        answers["/status problems"] = problems
+        assert_kept(shown_by("json.txt", backend, (V0_5, V0_6)),
                     parse.members_by_source(answers, " ") | {f"backend {answers['/status']['backend']}"})
-        assert_kept(V0_5.shown_by("metrics.txt", backend), _metrics(daemon))
+        assert_kept(shown_by("metrics.txt", backend, (V0_5, V0_6)), _metrics(daemon))
