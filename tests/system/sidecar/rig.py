@@ -66,11 +66,16 @@ class Consumers(typing.NamedTuple):
 
 
 class Worker(scripted.Worker):
-    """Has a connection of its own. Each job also names the queue that it came from."""
+    """Has a connection of its own. Each job also names the queue that it came from. `done` lists the finished jobs."""
 
     def __init__(self, uri, prefetch):
         super().__init__(harness.connect(uri).channel(), [], prefetch,
                          read=lambda queue, _channel, *delivery: Job(queue, *delivery))
+        self.done = []
+
+    def finish(self, job):
+        self.done.append(job)
+        return super().finish(job)
 
     def bodies(self):
         """The bodies of the jobs that have come and were not taken, oldest first."""
@@ -117,12 +122,15 @@ class Application(contextlib.ExitStack):
     # ---- what RabbitMQ and the daemons say
 
     def consumers(self):
-        """The packages' tags begin with "harbinger." too, but only the daemon's go on with a number."""
+        """The packages' tags begin with "harbinger." too, but only the daemon's go on with a number.
+
+        A quorum queue also lists whoever holds a job from basic.get, without a prefetch.
+        """
         rows = json.loads(harness.evaluate(f"""lists:flatten(io_lib:format("~w", [[
             [case element(4, proplists:get_value(queue_name, C)) of
                  {erlang(self.intake)} -> 0; {erlang(self.work)} -> 1; _ -> 2 end,
              case re:run(proplists:get_value(consumer_tag, C), "^harbinger[.][0-9]+$") of nomatch -> 0; _ -> 1 end,
-             proplists:get_value(prefetch_count, C)]
+             case proplists:get_value(prefetch_count, C) of undefined -> 0; N -> N end]
             || C <- rabbit_amqqueue:consumers_all({erlang(self.v.name)})]])).""").strip('"'))
         workers = [queue for queue, is_daemon, _ in rows if not is_daemon]
         return Consumers([prefetch for queue, is_daemon, prefetch in rows if is_daemon and queue == 0],
@@ -199,6 +207,9 @@ class Application(contextlib.ExitStack):
     @contextlib.contextmanager
     def frozen_daemon(self):
         """The daemon notices what happens in the block only afterwards, and all at once."""
+        if not self.daemon:
+            yield
+            return
         stat = pathlib.Path(f"/proc/{self.daemon.process.pid}/stat")
         self.daemon.signal(signal.SIGSTOP)
         wait_until(lambda: stat.read_text(encoding="ascii").rpartition(")")[2].split()[0] == "T", what="a stopped process")
