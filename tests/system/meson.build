@@ -1,4 +1,5 @@
 subdir('integration')
+subdir('sidecar')
 subdir('clients')
 subdir('frameworks')
 subdir('same')

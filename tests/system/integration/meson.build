@@ -97,16 +97,11 @@ test('recorder', with_rabbit, args: [python.full_path(), files('test_recorder.py
   suite: ['integration', 'sidecar'], protocol: 'tap', env: live_env, timeout: 300, depends: [fulldisk, harbinger_cli, harbingerd])
 
 # What depends on RabbitMQ's version, its delivery limits and its dead-lettering.
-foreach name, tags : {'amqp10': ['sidecar'], 'parked': ['rabbitmq3'], 'routing_key': ['sidecar'], 'safe_state': ['sidecar'],
-                      'tokens': ['rabbitmq3', 'sidecar'], 'work_queue': ['rabbitmq3', 'sidecar'], 'work_stranding': ['sidecar'],
-                      'work_auto_delete': ['sidecar'], 'work_tenants': ['sidecar']}
+foreach name, tags : {'amqp10': ['sidecar'], 'parked': ['rabbitmq3'], 'safe_state': ['sidecar'], 'tokens': ['rabbitmq3', 'sidecar']}
   test(name, with_rabbit, args: [python.full_path(), files('test_@0@.py'.format(name))],
     suite: ['integration'] + tags, protocol: 'tap', env: live_env, timeout: 300, priority: 1,
     depends: [harbinger_cli, harbingerd])
 endforeach
-test('dead_jobs', with_rabbit, args: ['--plugins', 'rabbitmq_management', '--conf', 'collect_statistics_interval = 300',
-    python.full_path(), files('test_dead_jobs.py')],
-  suite: ['integration', 'rabbitmq3', 'sidecar'], protocol: 'tap', env: live_env, timeout: 600, priority: 1, depends: harbingerd)
 test('check', with_rabbit, args: ['--plugins', 'rabbitmq_management', '--conf', 'collect_statistics_interval = 300',
     python.full_path(), files('test_check.py')],
   suite: ['integration', 'sidecar'], protocol: 'tap', env: live_env, timeout: 400, priority: 1,
@@ -137,8 +132,6 @@ test('rpc durable', with_rabbit, args: [python.full_path(), files('test_rpc_dura
 test('mover', with_rabbit, args: [python.full_path(), files('test_mover.py')],
   suite: ['integration', 'sidecar'], protocol: 'tap', env: live_env, timeout: 300,
   depends: executable('mover', 'mover.c', dependencies: restore_dep))
-test('work_restore', with_rabbit, args: [python.full_path(), files('test_work_restore.py')],
-  suite: ['integration', 'sidecar'], protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])
 test('spill cli', with_rabbit, args: ['--plugins', 'rabbitmq_management', '--conf', 'collect_statistics_interval = 300',
     python.full_path(), files('test_spill_cli.py')],
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 300, depends: harbinger_cli)

@@ -1,4 +1,7 @@
-"""The mover as the daemon runs it (src/restore), through the program mover.c. test_work_restore.py has the daemon itself."""
+"""The mover as the daemon runs it (src/restore), through the program mover.c.
+
+sidecar/test_work_restore.py has the daemon itself.
+"""
 import contextlib
 import subprocess
 

@@ -1,0 +1,12 @@
+# The sidecar's own live tests, which play an application through rig.py.
+foreach name, tags : {'routing_key': [], 'work_auto_delete': [], 'work_queue': ['rabbitmq3'], 'work_stranding': [],
+                      'work_tenants': []}
+  test(name, with_rabbit, args: [python.full_path(), files('test_@0@.py'.format(name))],
+    suite: ['integration'] + tags + ['sidecar'], protocol: 'tap', env: live_env, timeout: 300, priority: 1,
+    depends: [harbinger_cli, harbingerd])
+endforeach
+test('dead_jobs', with_rabbit, args: ['--plugins', 'rabbitmq_management', '--conf', 'collect_statistics_interval = 300',
+    python.full_path(), files('test_dead_jobs.py')],
+  suite: ['integration', 'rabbitmq3', 'sidecar'], protocol: 'tap', env: live_env, timeout: 600, priority: 1, depends: harbingerd)
+test('work_restore', with_rabbit, args: [python.full_path(), files('test_work_restore.py')],
+  suite: ['integration', 'sidecar'], protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])

@@ -1,0 +1,232 @@
+"""A job that is rejected, expires or reaches a delivery limit ends as on plain RabbitMQ (docs/reference/work-queue.md).
+
+A test marked with `like_plain_rabbitmq` runs on plain RabbitMQ first, and must return the same result through the sidecar.
+"""
+import collections
+import contextlib
+
+import pika
+from rig import INTAKE, KINDS, QUORUM, WORK, Application, equal, harness, like_plain_rabbitmq
+
+TO_DLX = {"dead-letter-exchange": "dlx"}
+OWN_QUEUES = r"harbinger\.(intake|work)"
+WAITS = {"work.wait_for_workers": "true"}
+ORDER = {"exchange": "shop", "key": "order"}
+BODIES = [str(number) for number in range(10)]
+
+
+def _declare(app, arguments=None):
+    """Jobs come through the exchange `shop` with the key `order`. Only that key leads from `dlx` to the queue `dead`."""
+    for exchange in ("shop", "dlx"):
+        app.v.channel.exchange_declare(exchange, "direct", durable=True)
+    app.v.channel.queue_bind(app.v.declare("dead"), "dlx", "order")
+    app.v.channel.queue_bind(app.declare_intake(arguments), "shop", "order")
+
+
+@like_plain_rabbitmq
+def a_hidden_policy_gets_rejected_jobs_even_if_it_comes_while_they_wait(app):
+    _declare(app)
+    app.start_daemon(WAITS)
+    worker = app.start_worker()
+    app.publish(BODIES, **ORDER)
+    app.v.policy(INTAKE, TO_DLX)
+    worker.reject(len(BODIES))
+    dead = app.dead_letters(len(BODIES), worker)
+    if app.daemon:
+        equal([one for one in app.daemon.status()["problems"] if "too few priorities" not in one["what"]], [])
+        assert "rule=dead-letter" not in app.daemon.log(), app.daemon.log()
+    return dead
+
+
+@like_plain_rabbitmq
+def a_visible_policy_for_all_queues_is_followed_when_it_changes(app):
+    _declare(app)
+    app.v.policy(".*", {"dead-letter-exchange": "retired"})
+    app.start_daemon(WAITS, is_managed=True)
+    worker = app.start_worker()
+    app.publish(BODIES, **ORDER)
+    app.v.policy(".*", TO_DLX)
+    worker.reject(len(BODIES))
+    return app.dead_letters(len(BODIES), worker)
+
+
+@like_plain_rabbitmq
+def the_daemon_needs_no_permission_on_the_dead_letter_exchange(app):
+    _declare(app, {"x-dead-letter-exchange": "dlx"})
+    app.start_daemon(WAITS, user=app.v.user(r"^harbinger\.", r"^(harbinger\.|amq\.default$)", r"^(harbinger\.|celeryev$)"))
+    worker = app.start_worker()
+    app.publish(BODIES, **ORDER)
+    worker.reject(len(BODIES))
+    return app.dead_letters(len(BODIES), worker)
+
+
+def _loop(app, n_rounds):
+    """Returns the counts in x-death at each attempt of one job."""
+    app.v.channel.queue_delete("dead")
+    app.v.channel.queue_bind(app.v.declare("wait", {"x-message-ttl": 1, "x-dead-letter-exchange": "shop"}), "dlx", "order")
+    app.start_daemon(WAITS)
+    worker = app.start_worker()
+    app.publish(["job"], **ORDER)
+    seen = []
+    for _ in range(n_rounds):
+        job = worker.take()
+        assert app.is_plain or "x-harbinger-id" in job.properties.headers, "the job has passed Harbinger"
+        seen.append([(one["queue"], one["reason"], one["count"]) for one in (job.properties.headers or {}).get("x-death", [])])
+        worker.channel.basic_reject(job.tag, requeue=False)
+    return seen
+
+
+@like_plain_rabbitmq
+def a_retry_loop_by_a_policy_counts_each_round_once(app):
+    _declare(app)
+    app.v.policy(INTAKE, TO_DLX)
+    return _loop(app, 4)
+
+
+@like_plain_rabbitmq
+def a_retry_loop_by_an_argument_counts_for_the_intake(app):
+    _declare(app, {"x-dead-letter-exchange": "dlx"})
+    return _loop(app, 4)
+
+
+@like_plain_rabbitmq
+def a_dead_letter_can_be_replayed_to_the_exchange_in_its_history(app):
+    _declare(app)
+    app.v.policy(INTAKE, TO_DLX)
+    app.start_daemon(WAITS)
+    worker = app.start_worker()
+    app.publish(["job"], **ORDER)
+    worker.reject(1)
+    worker.until(lambda: app.v.depth("dead"), "the dead letter")
+    (method, properties, body), = harness.get_all(app.v.channel, "dead")
+    app.v.channel.basic_publish(properties.headers["x-death"][0]["exchange"], method.routing_key, body, properties)
+    return worker.work(1)
+
+
+def _bodies(dead):
+    return [(body, key) for body, key, *_ in dead]
+
+
+@like_plain_rabbitmq
+def an_operators_ttl_is_followed_when_it_is_raised(app):
+    _declare(app)
+    app.v.policy(INTAKE, TO_DLX)
+    app.v.policy(INTAKE, {"message-ttl": 1000}, of_operator=True)
+    app.start_daemon(WAITS, is_managed=True)
+    worker = app.start_worker()
+    app.await_policy("1000")
+    app.publish(["running"], **ORDER)
+    running = worker.take()
+    worker.channel.basic_cancel(worker.channel.consumer_tags[-1])
+    app.publish(BODIES, **ORDER)
+    expired = _bodies(app.dead_letters(len(BODIES), worker))
+
+    app.v.policy(INTAKE, {"message-ttl": 600000}, of_operator=True)
+    app.await_policy("600000")
+    app.publish(BODIES, **ORDER)
+    app.v.declare("clock", {"x-message-ttl": 1500, "x-dead-letter-exchange": "dlx", "x-dead-letter-routing-key": "order"})
+    app.v.channel.basic_publish("", "clock", "the old TTL has passed")
+    app.v.wait_depth("dead", 1)
+    worker.finish(running)
+    if app.is_plain:
+        worker.consume(INTAKE)
+    return expired, sorted(worker.work(len(BODIES)))
+
+
+def _fail_until_dead(app, worker):
+    """Returns how often the only job was delivered, and its dead letter."""
+    n_attempts = 0
+    while worker.until(lambda: worker.in_hand or app.v.depth("dead"), "a delivery or a dead letter") != 1:
+        worker.channel.basic_reject(worker.take().tag, requeue=True)
+        n_attempts += 1
+    return n_attempts, app.dead_letters(1, worker)
+
+
+@like_plain_rabbitmq(kinds=[QUORUM])
+def a_job_at_the_delivery_limit_ends_at_the_intakes_exchange(app):
+    _declare(app, {"x-delivery-limit": 4})
+    app.v.policy(INTAKE, TO_DLX)
+    app.start_daemon(WAITS)
+    worker = app.start_worker()
+    app.publish(["poison"], **ORDER)
+    return _fail_until_dead(app, worker)
+
+
+def a_hidden_delivery_limit_above_the_default_ends_no_job_early():
+    if harness.rabbitmq_major() < 4:
+        raise harness.Skip("quorum queues have a default delivery limit from RabbitMQ 4.0 on")
+    with Application(kind=QUORUM) as app:
+        _declare(app, {"x-dead-letter-exchange": "dlx"})
+        app.v.policy(INTAKE, {"delivery-limit": 50})
+        app.start_daemon(WAITS)
+        worker = app.start_worker()
+        app.publish(["poison"], **ORDER)
+        equal(_fail_until_dead(app, worker), (3 * 21, [("poison", "order", INTAKE, "delivery_limit", 1)]))
+
+
+def no_job_is_lost_while_both_queues_are_full():
+    for kind in KINDS:
+        for overflow in ("reject-publish", "drop-head"):
+            with Application(kind=kind) as app:
+                _declare(app)
+                app.v.policy(OWN_QUEUES, {**TO_DLX, "max-length": 5, "overflow": overflow})
+                app.start_daemon(WAITS, is_managed=True)
+                worker = app.start_worker()
+                accepted = []
+                for body in map(str, range(60)):
+                    with contextlib.suppress(pika.exceptions.NackError):
+                        app.enqueue([body], **ORDER)
+                        accepted.append(body)
+                rejected = collections.Counter()
+                while worker.until(lambda: worker.in_hand or app.v.depth("dead") == len(accepted),
+                                   "a job or the last dead letter") is not True:
+                    job = worker.take()
+                    rejected[job.body] += 1
+                    worker.channel.basic_reject(job.tag, requeue=False)
+                equal(_bodies(app.dead_letters(len(accepted), worker)), [(body, "order") for body in sorted(accepted)])
+                equal(set(rejected.values()), {1}, "the attempts of a job")
+
+
+@like_plain_rabbitmq
+def the_way_back_returns_with_a_deleted_intake(app):
+    _declare(app)
+    app.v.policy(INTAKE, TO_DLX)
+    app.start_daemon({**WAITS, "intake.create": "false"})  # or else it may create a classic queue before the application can
+    worker = app.start_worker()
+    app.v.channel.queue_delete(INTAKE)
+    worker.wait_cancelled()
+    app.v.channel.queue_bind(app.declare_intake(), "shop", "order")
+    app.consume(worker, INTAKE)
+    equal(app.await_decision(), "", "the obstacle")
+    app.publish(BODIES, **ORDER)
+    worker.reject(len(BODIES))
+    return app.dead_letters(len(BODIES), worker)
+
+
+def a_restarted_daemon_knows_the_way_back_although_rabbitmq_cuts_its_name():
+    with Application(intake="i" * 90, work="w" * 90) as app:
+        app.declare_intake({"x-max-priority": 3})
+        for _ in range(2):
+            with app.running_daemon() as daemon:
+                daemon.wait_log("event=check.not_checked")
+                equal(daemon.status()["work"]["differences"], "")
+                assert "w" * 90 not in "".join(line for line in daemon.log().splitlines() if "not_checked" in line), daemon.log()
+
+
+def jobs_stay_in_the_intake_if_an_older_work_queue_would_drop_them():
+    for of_intake, of_work in (({"x-dead-letter-exchange": "dlx"}, {}),
+                               ({"x-dead-letter-exchange": "dlx", "x-message-ttl": 600000},
+                                {"x-dead-letter-exchange": "dlx", "x-message-ttl": 1})):
+        with Application() as app:
+            _declare(app, of_intake)
+            app.v.declare(WORK, {"x-max-priority": 2, **of_work})
+            app.start_daemon(WAITS)
+            worker = app.start_worker(obstacle="work_queue_drops")
+            app.enqueue(BODIES, **ORDER)
+            worker.reject(len(BODIES))
+            equal(app.dead_letters(len(BODIES), worker), [(body, "order", INTAKE, "rejected", 1) for body in BODIES])
+            fixes = [one["fix"] for one in app.daemon.status()["problems"] if one["problem"] == "not_forwarding"]
+            assert "replace the work queue" in "".join(fixes), app.daemon.status()["problems"]
+
+
+harness.main(globals())
