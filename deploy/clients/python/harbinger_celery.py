@@ -67,12 +67,14 @@ MAX_LIMITED_S, MAX_LIMITED_TASKS = 180.0, 1000  # bounds on the extra tasks that
 SHARED_WORK = "harbinger.work"  # the work queue of a configuration that has intake.queue instead of a list
 MAX_NAME_BYTES = 255
 MAX_PRIORITY = 255
+MAX_EXPIRATION_MS = 315_360_000_000  # RabbitMQ refuses more than ten years
 MAX_PURGE_ROUNDS = 10  # a busy producer never lets the work queue stay empty
 MAX_COMPARED_TASKS = 256  # of those that wait for a process; thousands can, when their ETA has come
 MAX_LISTED_TASKS = 32  # the running tasks that a heartbeat names
 _BACK_PREFIX = "harbinger.back."  # of the exchange through which a work queue dead-letters to its intake
 _CARRIED = "x-harbinger-deaths"  # on RabbitMQ 4, the x-death of a job's earlier rounds
 _DEATH_HEADERS = ("x-death", *(f"x-{end}-death-{part}" for end in ("first", "last") for part in ("exchange", "queue", "reason")))
+_TTLS = re.compile(r"([0-9]{0,12})/([0-9]{1,12})")  # the producer's expiration, if any, and Harbinger's
 
 # What the module replaces or reads in Celery and kombu, apart from their documented API. _Chooser checks its own part.
 _PURGE_INTERNALS = {"celery.app.control:Control": "purge", "kombu.transport.pyamqp:Channel": "queue_purge"}
@@ -894,6 +896,7 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
             if not str(message.delivery_info.get("exchange")).startswith(_BACK_PREFIX):
                 self.unordered_at = time.monotonic()
                 message.delivery_info["harbinger_intake"] = queue.name
+                _restore_expiration(message.properties, headers, work)
                 _restore_deaths(headers, queue.name, work)
             elif no_ack or not _has_died_in_work_queue(headers, queue.name):  # without acks it cannot be rejected
                 _restore_task(message, queue.name, work)
@@ -1166,6 +1169,7 @@ def _consume(c: Any, intake: str, work: str, cancelled: dict[str, str], tag: str
 def _restore_task(message: Any, intake: str, work: str) -> None:
     """Celery sends a retry to the address that the task came from. With the original address, it passes Harbinger again."""
     headers = message.headers or {}
+    _restore_expiration(message.properties, headers, work)
     _restore_deaths(headers, intake, work, str(message.delivery_info.get("exchange")).startswith(_BACK_PREFIX))
     message.delivery_info.update(exchange=headers.get("x-harbinger-exchange", ""),
                                  routing_key=headers.get("x-harbinger-routing-key", intake), harbinger_intake=intake)
@@ -1182,6 +1186,33 @@ def _restore_priority(properties: dict[str, Any], headers: dict[str, Any]) -> No
         headers["x-harbinger-priority"] = f"{match[1]}/{match[1]}"
     elif headers.get("x-harbinger-reason") != "producer_priority":  # for which daemons up to 0.4.0 write no header
         properties.pop("priority", None)
+
+
+def _restore_expiration(properties: dict[str, Any], headers: dict[str, Any], work: str) -> None:
+    """A task that is published again with request.properties must not take the rest of the intake's TTL along."""
+    expiration = _undo_ttl(properties.pop("expiration", None), headers, work)
+    if expiration is not None:
+        properties["expiration"] = expiration
+
+
+def _undo_ttl(expiration: Any, headers: dict[str, Any], work: str) -> Any:
+    """Returns the producer's expiration. If dead-lettering has moved Harbinger's into x-death, it is corrected there.
+
+    The header is removed, so that it cannot apply to an expiration that the application gives to a retry.
+    """
+    match = _TTLS.fullmatch(str(headers.pop("x-harbinger-ttl", "")))
+    if not match or int(match[1] or 0) > MAX_EXPIRATION_MS:
+        return expiration
+    if expiration == match[2]:
+        return match[1] or None
+    deaths = headers.get("x-death")
+    for death in deaths if isinstance(deaths, list) else ():
+        if _field(death, "queue") == work and death.get("original-expiration") == match[2]:
+            if match[1]:
+                death["original-expiration"] = match[1]
+            else:
+                del death["original-expiration"]
+    return expiration
 
 
 def _restore_deaths(headers: dict[str, Any], queue: str, work: str, is_back: bool = False) -> None:

@@ -33,10 +33,23 @@ def fail(self, name, *steps):
     if step != "succeed":
         raise celery.exceptions.Reject(requeue=step == "requeue")
 """
+EXPIRING_TASK = """
+@app.task(name="fail", bind=True, acks_late=True, ignore_result=True)
+def fail(self, name, step=None):
+    request = self.request
+    originals = [death.get("original-expiration") for death in request.get("x-death") or []]
+    with open("notes", "a") as file:
+        print(name, request.properties.get("expiration"), request.get("x-harbinger-ttl"), *filter(None, originals), file=file)
+    if step == "retry" and not request.retries:
+        raise self.retry(countdown=0, expiration=600)
+    if step == "reject" and not originals:
+        raise celery.exceptions.Reject(requeue=False)
+"""
 
 
-def _send(channel: Any, exchange: str, key: str, *arguments: str, headers: dict[str, str] | None = None) -> None:
-    properties = pika.BasicProperties(content_type="application/json", content_encoding="utf-8",
+def _send(channel: Any, exchange: str, key: str, *arguments: str, headers: dict[str, str] | None = None,
+          expiration: str | None = None) -> None:
+    properties = pika.BasicProperties(content_type="application/json", content_encoding="utf-8", expiration=expiration,
                                       headers={"task": "fail", "id": arguments[0], **(headers or {})})
     channel.basic_publish(exchange, key, json.dumps([arguments, {}, {}]), properties)
 
@@ -75,6 +88,33 @@ def dead_tasks_and_retry_loops_behave_as_on_plain_rabbitmq() -> None:
     """A dead task that reached the application would run once too often, and with a count too low."""
     for is_packaged in False, True:
         _play(is_packaged)
+
+
+def _play_expirations(is_packaged: bool) -> None:
+    with Shop(EXPIRING_TASK + LINE * is_packaged) as shop, harness.connect() as connection, contextlib.ExitStack() as stack:
+        stack.callback(harness.delete_queues, INTAKE, WORK)
+        channel = connection.channel()
+        channel.queue_declare(INTAKE, durable=True)
+        channel.queue_declare(WORK, durable=True, arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": INTAKE})
+        shop.work(harness.AMQP, "--without-mingle", "--without-gossip")
+
+        def send(queue: str, own: str | None, *arguments: str) -> None:
+            _send(channel, "", queue if is_packaged else INTAKE, *arguments, expiration="600000" if is_packaged else own,
+                  headers={"x-harbinger-ttl": f"{own or ''}/600000"} if is_packaged else None)
+
+        for own in None, "900000":
+            send(INTAKE, own, f"copy-{own}")
+            _expect_runs(shop, f"copy-{own}", [f"{own} None"])
+            send(WORK, own, f"retry-{own}", "retry")  # the retry asks for the same expiration as the daemon
+            _expect_runs(shop, f"retry-{own}", [f"{own} None", "600000 None"])
+            if is_packaged:
+                send(WORK, own, f"dead-{own}", "reject")
+                _expect_runs(shop, f"dead-{own}", [f"{own} None", f"None None {own or ''}".strip()])
+
+
+def a_task_and_its_retry_have_their_own_expirations() -> None:
+    for is_packaged in False, True:
+        _play_expirations(is_packaged)
 
 
 def _log(shop: Shop) -> str:

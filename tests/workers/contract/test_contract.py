@@ -523,10 +523,26 @@ def only_jobs_of_the_work_queue_get_their_address_and_user_from_headers(s):
 
 
 @_packaged
+def the_expiration_is_restored_only_while_it_is_the_daemons(s):
+    """The header is removed, so that it cannot apply to an expiration that the handler gives to a retry."""
+    s.declare_all()
+    worker = s.start("serve")
+    cases = [("600000", "/600000", None), ("600000", "900000/600000", "900000"),
+             ("600000", "315360000000/600000", "315360000000"),
+             ("700000", "/600000", "700000"), (None, "900000/600000", None), (None, "900000/", None)]
+    cases += [("600000", f"{bad}/600000", "600000") for bad in ("x", "-1", "1/2", "315360000001", "0" * 300)]
+    for number, (expiration, header, wanted) in enumerate(cases):
+        for queue in s.work, s.intake:
+            s.send(f"{queue}{number}", queue=queue, expiration=expiration, headers={"x-harbinger-ttl": header})
+            job = worker.job(f"{queue}{number}")
+            equal((job["expiration"], job["headers"].get("x-harbinger-ttl")), (wanted, None), f"{header} in {queue}")
+
+
+@_packaged
 def malformed_headers_do_not_stop_a_job(s):
     s.declare_all()
     worker = s.start("serve")
-    names = ["x-death", *(f"x-harbinger-{name}" for name in ("exchange", "routing-key", "priority", "user-id", "cc"))]
+    names = ["x-death", *(f"x-harbinger-{name}" for name in ("exchange", "routing-key", "priority", "user-id", "cc", "ttl"))]
     values = [None, 7, True, "", "/", "x/y", "-1/2", "999/2", "9" * 5000, [1, None, {"queue": 3}], {"queue": []}]
     for number, value in enumerate(values):
         s.forward(f"id{number}", headers={"x-harbinger-id": value})
@@ -543,6 +559,10 @@ def _retry_loop(s):
     """Returns the arguments of a queue whose rejected jobs come back through the intake."""
     s.declare(s.other, {"x-message-ttl": 0, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": s.intake})
     return {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": s.other}
+
+
+def _original_expirations(job):
+    return {death["queue"]: death.get("original-expiration") for death in job["headers"]["x-death"]}
 
 
 def _expect_retries(s, worker, body, n_retries, n_earlier=0):
@@ -562,6 +582,18 @@ def a_job_that_is_retried_through_the_intake_looks_original(s):
     s.forward("a", priority=5 if s.is_packaged else 1, headers={"x-harbinger-priority": "1/5"})
     _expect_retries(s, worker, "a", 1)
     _expect(worker.job("a", 2), priority=1)
+
+
+@_controlled
+def a_dead_letter_has_no_expiration_and_its_history_names_the_producers(s):
+    s.declare_all(_retry_loop(s))
+    worker = s.start()
+    for body, own in ("a", None), ("b", "900000"):
+        s.forward(body, expiration="600000" if s.is_packaged else own, headers={"x-harbinger-ttl": f"{own or ''}/600000"})
+        _expect_retries(s, worker, body, 1)
+        job = worker.job(body, 2)
+        _expect(job, expiration=None)
+        equal(_original_expirations(job), {s.intake: own, s.other: None}, "original-expiration")
 
 
 @_controlled
@@ -630,6 +662,25 @@ def the_daemons_jobs_keep_the_producers_priority(s):
         s.send(str(priority), priority=priority)
         worker.finish(str(priority))
     equal([job["priority"] for job in worker.events("job")], list(range(6)), "the priorities")
+
+
+@_controlled
+def the_daemons_jobs_keep_the_producers_expiration(s):
+    """The work queue lacks the intake's TTL, so the daemon gives that to each job."""
+    s.declare(s.work, {**_retry_loop(s), "x-max-priority": 2})
+    s.declare(s.intake, {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": s.other, "x-message-ttl": 600000})
+    daemon = s.start_daemon()
+    worker = s.start()
+    if daemon:
+        daemon.wait_room(20)
+    for body, own in ("a", None), ("b", "900000"):
+        s.send(body, expiration=own)
+        _expect(worker.job(body), expiration=own)
+        _expect_retries(s, worker, body, 1)
+        _expect(worker.job(body, 2), expiration=None)
+        equal(_original_expirations(worker.job(body, 2)), {s.intake: own, s.other: None}, "original-expiration")
+    if daemon:
+        wait_until(lambda: daemon.status()["work"]["confirmed"] == 4, "four forwarded jobs")
 
 
 @_packaged

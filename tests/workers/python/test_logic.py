@@ -219,7 +219,7 @@ def the_ledger_fills_the_prefetch_and_settles_exactly_what_was_meant():
 
 
 def _restored(headers, exchange="harbinger.to.w", routing_key="w"):
-    job = SimpleNamespace(exchange=exchange, routing_key=routing_key, headers=headers, priority=5, user_id=None)
+    job = SimpleNamespace(exchange=exchange, routing_key=routing_key, headers=headers, priority=5, user_id=None, expiration=None)
     job.id = _restore.restore_forwarded(job, job, "q", "w")
     return job
 
@@ -231,13 +231,14 @@ def a_forwarded_job_looks_as_it_was_sent():
     equal((job.id, job.exchange, job.routing_key, job.priority, job.user_id), ("1", "shop", "", 1, "ann"))
     equal([job.headers[name] for name in ("CC", "x-death", "x-last-death-queue")],
           [["audit"], [{"queue": "q"}, {"queue": "retry"}], "q"])
-    equal(vars(_restored(None)), dict(id=None, exchange="", routing_key="q", headers=None, priority=None, user_id=None))
+    equal(vars(_restored(None)), dict(id=None, exchange="", routing_key="q", headers=None, priority=None, user_id=None,
+                                      expiration=None))
     equal(_restored(None, exchange="").priority, 5, "the priority of a job that was published to the work queue")
 
 
 def a_job_from_the_intake_gets_its_priority_back_only_if_it_still_has_harbingers():
     for header, priority, expected in ("1/5", 5, 1), ("1/5", 4, 4), ("1/5", None, None), ("256/5", 5, 5), (None, 5, 5):
-        job = SimpleNamespace(headers={"x-harbinger-priority": header}, priority=priority)
+        job = SimpleNamespace(headers={"x-harbinger-priority": header}, priority=priority, expiration=None)
         _restore.restore_returned(job, "q", "w")
         equal(job.priority, expected, header)
 
@@ -247,7 +248,7 @@ def deaths_in_both_queues_are_merged_by_reason():
         return {"x-death": [dict(zip(("queue", "reason", "count"), row)) for row in rows]}
 
     others = ("retry", "rejected", 5), ("q", "expired", 1), ("q", [], 1), ("q", "rejected", "many")
-    job = SimpleNamespace(headers=deaths(("w", "rejected", 2), *others, ("q", "rejected", 3)), priority=None)
+    job = SimpleNamespace(headers=deaths(("w", "rejected", 2), *others, ("q", "rejected", 3)), priority=None, expiration=None)
     _restore.restore_returned(job, "q", "w")
     equal(job.headers, deaths(("q", "rejected", 5), *others))
 
@@ -255,16 +256,17 @@ def deaths_in_both_queues_are_merged_by_reason():
 def random_histories_never_raise_an_error():
     rng = random.Random(1)
     fields = {"queue": ["q", "w", [], None], "reason": ["rejected", "expired", "delivery_limit", {}],
-              "count": [1, 2, "many", None], "exchange": ["harbinger.back.q", "", 3]}
+              "count": [1, 2, "many", None], "exchange": ["harbinger.back.q", "", 3], "original-expiration": ["5", "6", []]}
 
     def history():
         return [rng.choice([None, *[{name: rng.choice(values) for name, values in fields.items()}] * 5])
                 for _ in range(rng.randrange(5))]
 
     for _ in range(3000):
-        headers = {"x-death": history(), "x-harbinger-deaths": rng.choice([history(), 7])}
+        headers = {"x-death": history(), "x-harbinger-deaths": rng.choice([history(), 7]),
+                   "x-harbinger-ttl": rng.choice(["/5", "9/5", 7])}
         job = SimpleNamespace(exchange=rng.choice(["", "harbinger.back.q"]), routing_key="q", headers=headers, priority=None,
-                              user_id=None)
+                              user_id=None, expiration=None)
         _restore.is_dead(job, job, "q")
         _restore.restore_from_intake(job, job, "q", "w")
         assert job.exchange == "" and not any(death and death["queue"] == "w" for death in headers.get("x-death", [])), job

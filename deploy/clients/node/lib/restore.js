@@ -6,6 +6,7 @@
 
 // Ids are percent-encoded. The bound keeps a batch of reports within the size that the daemon accepts.
 const VALID_ID = /^[ -~]{1,1024}$/;
+const MAX_EXPIRATION_MS = 315_360_000_000; // RabbitMQ refuses more than ten years
 const BACK_PREFIX = 'harbinger.back.'; // of the exchange through which a work queue dead-letters to its intake
 const CARRIED = 'x-harbinger-deaths'; // on RabbitMQ 4, the x-death of a job's earlier rounds
 const DEATH_HEADERS = ['x-death', ...['exchange', 'queue', 'reason'].flatMap((part) => [`x-first-death-${part}`, `x-last-death-${part}`])];
@@ -101,12 +102,34 @@ function restoreDeaths(message, { queue, work }) {
 }
 
 /**
+ * Gives a job the producer's expiration. If dead-lettering has moved Harbinger's into x-death, it is corrected there.
+ * @param {Message} message
+ * @param {Route} route
+ */
+function restoreExpiration({ properties }, { work }) {
+  const headers = properties.headers ?? {};
+  const [, producer, given] = /^(\d{0,12})\/(\d{1,12})$/.exec(text(headers['x-harbinger-ttl']) ?? '') ?? [];
+  delete headers['x-harbinger-ttl']; // so that it cannot apply to an expiration that the application gives to a retry
+  if (given === undefined || Number(producer) > MAX_EXPIRATION_MS) return;
+  if (properties.expiration === given) {
+    properties.expiration = producer || undefined;
+    return;
+  }
+  for (const death of Array.isArray(headers['x-death']) ? headers['x-death'] : []) {
+    if (death?.queue !== work || death['original-expiration'] !== given) continue;
+    if (producer) death['original-expiration'] = producer;
+    else delete death['original-expiration'];
+  }
+}
+
+/**
  * Makes a delivery from the work queue look like one from the intake.
  * @param {Message} message
  * @param {Route} route
  * @returns {string | undefined} the id for the job's report
  */
 function restoreForwarded(message, route) {
+  restoreExpiration(message, route);
   restoreDeaths(message, route);
   const { fields, properties } = message;
   const headers = properties.headers ?? {};
@@ -132,6 +155,7 @@ function restoreReturned(message, route) {
   const headers = properties.headers ?? {};
   const known = priorities(headers);
   if (known && known.work === properties.priority) properties.priority = known.producer;
+  restoreExpiration(message, route);
   restoreDeaths(message, route);
 }
 

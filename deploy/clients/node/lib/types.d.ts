@@ -13,7 +13,7 @@ export type Reply = (failure: unknown, frame: { id: number; fields: Fields }) =>
 
 export interface Message {
   fields: { consumerTag: string; deliveryTag: number; exchange: string; routingKey: string };
-  properties: { headers?: Table; priority?: number; userId?: string; messageId?: string; correlationId?: string };
+  properties: { headers?: Table; priority?: number; expiration?: string; userId?: string; messageId?: string; correlationId?: string };
 }
 
 /** The methods that carry all traffic of a channel, under both of amqplib's APIs. */

@@ -5,10 +5,12 @@ import re
 from typing import Any
 
 MAX_ID_LENGTH = 2048
+MAX_EXPIRATION_MS = 315_360_000_000  # RabbitMQ refuses more than ten years
 _BACK_PREFIX = "harbinger.back."  # of the exchange through which a work queue dead-letters to its intake
 _CARRIED = "x-harbinger-deaths"  # on RabbitMQ 4, the x-death of a job's earlier rounds
 _DEATH_HEADERS = ("x-death", *(f"x-{end}-death-{part}" for end in ("first", "last") for part in ("exchange", "queue", "reason")))
 _PRIORITIES = re.compile(r"([0-9]{1,3})/([0-9]{1,3})")
+_TTLS = re.compile(r"([0-9]{0,12})/([0-9]{1,12})")  # the producer's expiration, if any, and Harbinger's
 
 
 def is_dead(method: Any, properties: Any, queue: str) -> bool:
@@ -31,6 +33,7 @@ def restore_from_intake(method: Any, properties: Any, queue: str, work: str) -> 
 def restore_forwarded(method: Any, properties: Any, queue: str, work: str) -> str | None:
     """Edits a delivery from the work queue, and returns the id for its report, if it has one."""
     headers = properties.headers or {}
+    properties.expiration = _undo_ttl(properties.expiration, headers, work)
     _restore_deaths(headers, queue, work, _is_back(method))
     # A job whose header frame is full gets Harbinger's priority, but none of its headers.
     if "x-harbinger-id" in headers or "x-harbinger-priority" in headers or method.exchange == f"harbinger.to.{work}":
@@ -50,6 +53,7 @@ def restore_returned(properties: Any, queue: str, work: str) -> None:
     original, assigned = _priorities(headers)
     if assigned is not None and properties.priority == assigned:
         properties.priority = original
+    properties.expiration = _undo_ttl(properties.expiration, headers, work)
     _restore_deaths(headers, queue, work)
 
 
@@ -67,6 +71,26 @@ def _priorities(headers: dict[str, Any]) -> tuple[int | None, int | None]:
     """Returns the producer's priority and Harbinger's."""
     match = _PRIORITIES.fullmatch(_text(headers, "x-harbinger-priority", ""))
     return (int(match[1]), int(match[2])) if match and int(match[1]) <= 255 else (None, None)
+
+
+def _undo_ttl(expiration: Any, headers: dict[str, Any], work: str) -> Any:
+    """Returns the producer's expiration. If dead-lettering has moved Harbinger's into x-death, it is corrected there.
+
+    The header is removed, so that it cannot apply to an expiration that the application gives to a retry.
+    """
+    match = _TTLS.fullmatch(str(headers.pop("x-harbinger-ttl", "")))
+    if not match or int(match[1] or 0) > MAX_EXPIRATION_MS:
+        return expiration
+    if expiration == match[2]:
+        return match[1] or None
+    deaths = headers.get("x-death")
+    for death in deaths if isinstance(deaths, list) else ():
+        if _field(death, "queue") == work and death.get("original-expiration") == match[2]:
+            if match[1]:
+                death["original-expiration"] = match[1]
+            else:
+                del death["original-expiration"]
+    return expiration
 
 
 def _restore_deaths(headers: dict[str, Any], queue: str, work: str, is_back: bool = False) -> None:

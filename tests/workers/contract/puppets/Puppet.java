@@ -113,6 +113,7 @@ public final class Puppet implements RecoveryListener {
                     "tag", envelope.getDeliveryTag(),
                     "routing_key", envelope.getRoutingKey(), "redelivered", envelope.isRedeliver(),
                     "priority", properties.getPriority(), "user_id", properties.getUserId(),
+                    "expiration", properties.getExpiration(),
                     "headers", properties.getHeaders() == null ? Map.of() : properties.getHeaders());
                 if (flags.contains("serve")) {
                     getChannel().basicAck(envelope.getDeliveryTag(), false);

@@ -36,7 +36,8 @@ class Worker:
             self.messages[message.body.decode()] = message
             tell("job", body=message.body.decode(), consumer=message.consumer_tag, exchange=message.exchange,
                  routing_key=message.routing_key, redelivered=message.redelivered, priority=message.priority,
-                 user_id=message.user_id, headers=dict(message.headers), tag=message.delivery_tag)
+                 user_id=message.user_id, headers=dict(message.headers), tag=message.delivery_tag,
+                 expiration=message.properties.expiration)
             if "serve" in flags:
                 await message.ack()
         queue = await self.channel.get_queue(name)

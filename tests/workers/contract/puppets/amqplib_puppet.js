@@ -14,11 +14,11 @@ function tlsOptions(identity) {
 }
 
 function onJob(message) {
-  const { content, fields, properties: { priority = null, userId = null, headers = {} } } = message;
+  const { content, fields, properties: { priority = null, userId = null, expiration = null, headers = {} } } = message;
   messages.set(String(content), message);
   tell('job', {
     body: String(content), consumer: fields.consumerTag, exchange: fields.exchange, routing_key: fields.routingKey,
-    redelivered: fields.redelivered, priority, user_id: userId, headers, tag: fields.deliveryTag,
+    redelivered: fields.redelivered, priority, user_id: userId, expiration, headers, tag: fields.deliveryTag,
   });
 }
 

@@ -41,7 +41,8 @@ class Worker:
             self.tags[body.decode()] = method.delivery_tag
             tell("job", body=body.decode(), consumer=method.consumer_tag, exchange=method.exchange,
                  routing_key=method.routing_key, redelivered=method.redelivered, priority=properties.priority,
-                 user_id=properties.user_id, headers=properties.headers or {}, tag=method.delivery_tag)
+                 user_id=properties.user_id, headers=properties.headers or {}, tag=method.delivery_tag,
+                 expiration=properties.expiration)
             if "serve" in flags:
                 channel.basic_ack(method.delivery_tag)
         return self.channel.basic_consume(name, on_job, auto_ack="auto_ack" in flags, exclusive="exclusive" in flags,

@@ -25,6 +25,12 @@ final class Route {
     private static final int MAX_ID_LENGTH = 2048;
     private static final int MAX_PRIORITY = 255;
     private static final Pattern PRIORITIES = Pattern.compile("([0-9]{1,3})/([0-9]{1,3})");
+    private static final String TTL = "x-harbinger-ttl";
+    /** The producer's expiration, if any, and Harbinger's. */
+    private static final Pattern TTLS = Pattern.compile("([0-9]{1,12})?/([0-9]{1,12})");
+    /** RabbitMQ refuses more than ten years. */
+    private static final long MAX_EXPIRATION_MS = 315_360_000_000L;
+    private static final String ORIGINAL_EXPIRATION = "original-expiration";
 
     final String queue;
     final String work;
@@ -50,7 +56,8 @@ final class Route {
         return isBack(envelope) && !diedIn.equals(queue) && !isAtDeliveryLimit(properties);
     }
 
-    Delivery fromWorkQueue(Envelope envelope, AMQP.BasicProperties properties, byte[] body) {
+    Delivery fromWorkQueue(Envelope envelope, AMQP.BasicProperties delivered, byte[] body) {
+        AMQP.BasicProperties properties = withExpirationRestored(delivered);
         boolean back = isBack(envelope);
         Map<String, Object> headers = properties.getHeaders() == null ? new HashMap<>() : withDeathsRestored(properties, back);
         boolean forwarded = back || headers.containsKey(ID) || envelope.getExchange().equals("harbinger.to." + work);
@@ -74,7 +81,8 @@ final class Route {
     }
 
     /** A job that was dead-lettered from the work queue can return through the intake while the daemon is down. */
-    AMQP.BasicProperties fromIntake(AMQP.BasicProperties properties) {
+    AMQP.BasicProperties fromIntake(AMQP.BasicProperties delivered) {
+        AMQP.BasicProperties properties = withExpirationRestored(delivered);
         if (properties.getHeaders() == null) {
             return properties;
         }
@@ -82,6 +90,35 @@ final class Route {
         Integer priority = properties.getPriority();
         boolean assigned = priority != null && priority.equals(priority(headers, 2));
         return properties.builder().headers(headers).priority(assigned ? priority(headers, 1) : priority).build();
+    }
+
+    /** Gives a job the producer's expiration. If dead-lettering has moved Harbinger's into x-death, it is corrected there. */
+    private AMQP.BasicProperties withExpirationRestored(AMQP.BasicProperties properties) {
+        if (properties.getHeaders() == null || !properties.getHeaders().containsKey(TTL)) {
+            return properties;
+        }
+        Map<String, Object> headers = new HashMap<>(properties.getHeaders());
+        // It is removed, so that it cannot apply to an expiration that the application gives to a retry.
+        Matcher matcher = TTLS.matcher(text(headers.remove(TTL), ""));
+        String expiration = properties.getExpiration();
+        boolean valid = matcher.matches() && (matcher.group(1) == null || Long.parseLong(matcher.group(1)) <= MAX_EXPIRATION_MS);
+        if (valid && matcher.group(2).equals(expiration)) {
+            expiration = matcher.group(1);
+        } else if (valid && !deaths(properties).isEmpty()) {
+            List<Object> deaths = new ArrayList<>(deaths(properties));
+            deaths.replaceAll(death -> withOriginalExpiration(death, matcher.group(1), matcher.group(2)));
+            headers.put("x-death", deaths);
+        }
+        return properties.builder().headers(headers).expiration(expiration).build();
+    }
+
+    private Object withOriginalExpiration(Object death, String producer, String given) {
+        if (!diedIn(death, work) || !given.equals(text(field(death, ORIGINAL_EXPIRATION), null))) {
+            return death;
+        }
+        Map<Object, Object> entry = new HashMap<>((Map<?, ?>) death);
+        entry.compute(ORIGINAL_EXPIRATION, (key, value) -> producer == null ? null : Internals.longString(producer));
+        return entry;
     }
 
     /** Returns the producer's priority (part 1) or the work queue's (part 2), or null. */
