@@ -1,4 +1,4 @@
-"""A sidecar is upgraded, while its worker keeps the module of release 0.4.0 or the package of 0.5.0.
+"""A sidecar is upgraded, while its worker keeps the module of release 0.4.0 or the package of 0.5.0 or 0.6.0.
 
 The old `harbinger init` writes the configuration, and the old daemon creates the work queue. Every job must run exactly once, and
 the new daemon must learn from the old worker and order the jobs. tests/packages/run prepares the root.
@@ -62,11 +62,14 @@ class Sidecar(contextlib.ExitStack):
     def _declare(self, queue_type):
         self.vhost.declare(QUEUE, {"x-queue-type": queue_type})
 
+    def _install_amqplib(self):
+        subprocess.run([harness.ROOT / "scripts/node-modules", harness.ROOT / "deploy/examples/node", self.folder],
+                       stdout=sys.stderr, check=True)
+
     def _copy_old_code(self, module):
         """Returns the worker's command."""
         if module.startswith("node/"):
-            subprocess.run([harness.ROOT / "scripts/node-modules", harness.ROOT / "deploy/examples/node", self.folder],
-                           stdout=sys.stderr, check=True)
+            self._install_amqplib()
         shutil.copy(outside(f"/usr/share/doc/harbinger/examples/{module}"), self.folder)
         return WORKERS[module]
 
@@ -154,7 +157,10 @@ class SidecarWithPolicy(Sidecar):
         super()._declare(queue_type)
         self.vhost.channel.exchange_declare("dead", "fanout", durable=True)
         self.vhost.channel.queue_bind(self.vhost.declare("dead"), "dead")
-        self.vhost.policy(QUEUE if self.init_words else f"({QUEUE}|{self.work})", {"dead-letter-exchange": "dead"})
+        self.vhost.policy(self._covered_by_policy(), {"dead-letter-exchange": "dead"})
+
+    def _covered_by_policy(self):
+        return QUEUE if self.init_words else f"({QUEUE}|{self.work})"
 
     def _copy_old_code(self, module):
         shutil.copytree(outside("/usr/share/harbinger/clients/python"), self.folder / "old")
@@ -170,6 +176,24 @@ class SidecarWithPolicy(Sidecar):
         self.vhost.wait_depth("dead", len(rejected))
         equal(sorted(json.loads(body)[0][0] for _, _, body in harness.get_all(self.vhost.channel, "dead")), rejected,
               "the dead letters")
+
+
+class SidecarWithWayBack(SidecarWithPolicy):
+    """The policy is hidden and covers only the intake. In release 0.6.0, the rejected jobs return there from the work queue."""
+    release = "0.6.0"
+
+    def __init__(self):
+        super().__init__(has_api=False)
+
+    def _covered_by_policy(self):
+        return QUEUE
+
+    def _copy_old_code(self, module):
+        if not module.endswith(".mjs"):
+            return super()._copy_old_code(module)
+        self._install_amqplib()
+        shutil.copytree(outside("/usr/share/harbinger/clients/node"), self.folder / "node_modules/harbinger-worker")
+        return ["env", f"HARBINGER_WORKER_QUEUES={QUEUE}", "/usr/bin/node", "--require", "harbinger-worker/register", module]
 
 
 def _upgrade(module, queue_type, replace_daemon, set_up=Sidecar):
@@ -214,6 +238,18 @@ def the_old_package_with_celery_keeps_a_visible_policys_dead_letters_after_a_tak
 
 def the_old_package_with_pika_keeps_a_hidden_policys_dead_letters_after_a_restart():
     _upgrade("plain_pika_worker.py", "classic", Sidecar.restart, lambda: SidecarWithPolicy(has_api=False))
+
+
+def the_package_of_0_6_with_celery_keeps_the_way_back_after_a_takeover():
+    _upgrade("plain_celery_worker.py", "classic", Sidecar.take_over, SidecarWithWayBack)
+
+
+def the_package_of_0_6_with_pika_keeps_the_way_back_after_a_restart():
+    _upgrade("plain_pika_worker.py", "classic", Sidecar.restart, SidecarWithWayBack)
+
+
+def the_package_of_0_6_with_amqplib_keeps_the_way_back_after_a_restart():
+    _upgrade("plain_worker.mjs", "classic", Sidecar.restart, SidecarWithWayBack)
 
 
 harness.main(globals())
