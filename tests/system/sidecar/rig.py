@@ -17,15 +17,19 @@ import urllib.parse
 
 import pika
 
-sys.path += [str(pathlib.Path(__file__).resolve().parents[2] / folder) for folder in ("lib", "system/integration")]
+sys.path += [str(pathlib.Path(__file__).resolve().parents[2] / folder)
+             for folder in ("lib", "system/integration", "workers/contract")]
+import drivers  # noqa: E402
 import harness  # noqa: E402
 import scripted  # noqa: E402
 from harness import equal, wait_until  # noqa: E402
 from later_rabbit import LaterRabbit  # noqa: E402
+from puppet import Puppet  # noqa: E402
 from vhost import INTAKE, PARKED, QUORUM, RELEASED_PERMISSIONS, WORK, Vhost, erlang  # noqa: E402
 
 __all__ = ["CLASSIC", "INTAKE", "KINDS", "PARKED", "QUORUM", "RELEASED_PERMISSIONS", "WORK", "Application", "DeadLetter",
-           "LaterRabbit", "Vhost", "Worker", "equal", "erlang", "harness", "like_plain_rabbitmq", "side_by_side", "wait_until"]
+           "LaterRabbit", "Puppet", "Vhost", "Worker", "drivers", "equal", "erlang", "harness", "like_plain_rabbitmq",
+           "side_by_side", "wait_until"]
 
 CLASSIC: dict = {}
 KINDS = (CLASSIC, QUORUM)
