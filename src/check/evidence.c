@@ -27,8 +27,8 @@ void evidence_init(struct evidence *e, const struct conf *c)
 void evidence_fini(struct evidence *e)
 {
     json_decref(e->answers);
-    json_decref(e->earlier_intake);
-    e->answers = e->earlier_intake = NULL;
+    json_decref(e->earlier);
+    e->answers = e->earlier = NULL;
 }
 
 /* ---- the topology ---- */
@@ -204,15 +204,23 @@ void evidence_forget_answers(struct evidence *e)
         err_set(&e->no_management, ERR_CONFIG, "management.uri is not set");
 }
 
-void evidence_forget_intake(struct evidence *e)
+static void forget(struct evidence *e, struct management_path question)
 {
     char key[KEY_BYTES];
-    json_decref(e->earlier_intake);
-    e->earlier_intake = json_incref(
-        json_object_get(e->answers, key_of(&QUESTION_QUEUE(e->conf->intake.queue), key)));
-    json_object_del(e->answers, key);
-    json_object_del(e->answers, key_of(&QUESTION_RULES(e->conf->intake.queue), key));
-    json_object_del(e->answers, key_of(&QUESTION_QUEUE_SOURCES(e->conf->intake.queue), key));
+    json_object_del(e->answers, key_of(&question, key));
+}
+
+void evidence_forget_queues(struct evidence *e)
+{
+    json_decref(e->earlier);
+    e->earlier = json_copy(e->answers);
+    forget(e, QUESTION_QUEUE(e->conf->intake.queue));
+    forget(e, QUESTION_RULES(e->conf->intake.queue));
+    forget(e, QUESTION_QUEUE_SOURCES(e->conf->intake.queue));
+    if (e->wanted.has_heir) {
+        forget(e, QUESTION_QUEUE(e->conf->work.queue));
+        forget(e, QUESTION_RULES(e->conf->work.queue));
+    }
     e->has_just_answered = e->intake_was_unreadable = false;
 }
 
@@ -249,7 +257,8 @@ static json_t *with_member(json_t *answer, const json_t *from, const char *name)
 static void merge(struct evidence *e, const struct management_path *question, json_t *entry)
 {
     struct management_path whole = QUESTION_QUEUE(question->name);
-    const json_t *earlier = is_about_intake(e, question) ? e->earlier_intake : NULL;
+    char key[KEY_BYTES];
+    const json_t *earlier = json_object_get(e->earlier, key_of(&whole, key));
     if (question->rest[0] == '\0')
         store(e, &whole,
               with_member(entry, evidence_answer(e, QUESTION_RULES(whole.name), NULL), POLICIES));

@@ -60,9 +60,9 @@ struct evidence {
     struct probe probes[N_NEEDS];
 
     /* What the management API has answered. */
-    json_t *answers;        /* by path: the body, or a string that says why there is none */
-    json_t *earlier_intake; /* the answer that evidence_forget_intake has taken out, or NULL */
-    bool skips_statistics;  /* they are asked for only if a queue's policies need them */
+    json_t *answers;       /* by path: the body, or a string that says why there is none */
+    json_t *earlier;       /* the answers before evidence_forget_queues, or NULL */
+    bool skips_statistics; /* they are asked for only if a queue's policies need them */
     char spill_queue[CONF_QUEUE_NAME_BYTES]; /* the first one */
     struct err no_management;   /* why the API cannot be asked; its code is 0 if it can */
     bool has_just_answered;     /* an earlier question of this inquiry got an answer */
@@ -98,8 +98,8 @@ bool evidence_next_question(const struct evidence *e, bool own_queues, struct ma
 void evidence_take_answer(struct evidence *e, const struct management_path *question,
                           const struct management_answer *a);
 void evidence_forget_answers(struct evidence *e);
-/* Forgets only the answers about the intake and its bindings, so that these are asked for again. */
-void evidence_forget_intake(struct evidence *e);
+/* Forgets only the answers about the intake, its bindings and the sidecar's work queue, so that these are asked for again. */
+void evidence_forget_queues(struct evidence *e);
 /* Whether the question has not been asked. It is copied to *out. */
 bool evidence_is_open(const struct evidence *e, struct management_path question,
                       struct management_path *out);

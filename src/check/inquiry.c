@@ -138,8 +138,8 @@ int inquiry_run(const struct inquiry_job *job, struct inquiry **out)
     *i = (struct inquiry){.job = *job, .untried = job->needs};
     job->evidence->version = link_server_version(job->link);
     job->evidence->skips_statistics = job->skips_statistics;
-    if (job->intake_only)
-        evidence_forget_intake(job->evidence);
+    if (job->is_poll)
+        evidence_forget_queues(job->evidence);
     else
         evidence_forget_answers(job->evidence);
     i->step = event_new(link_base(job->link), -1, 0, on_step, i);

@@ -21,7 +21,7 @@ struct inquiry_job {
     bool topology;
     uint64_t needs;        /* the bit 1 << need for each probe to send */
     bool own_queues;       /* as in evidence_next_question */
-    bool intake_only;      /* keep the management API's other answers */
+    bool is_poll;          /* ask only for what evidence_forget_queues forgets */
     bool skips_statistics; /* as in struct evidence */
     /* `lost`: the topology could not be asked, so nothing else was. It may free the inquiry. */
     void (*done)(void *ctx, bool lost);

@@ -3,16 +3,11 @@
 #include "check/partition.h"
 #include "check/sightings.h"
 #include "config/known_rules.h"
+#include "config/work_gaps.h"
 #include "config/work_queue.h"
 
 #include <stdio.h>
 #include <string.h>
-
-#define GAP(name) (1U << WORK_GAP_##name)
-
-/* A policy on the work queue can close these gaps. */
-#define POLICY_GAPS \
-    (GAP(DEAD_LETTERS) | GAP(BOUND) | GAP(DELIVERY_LIMIT) | GAP(TIMEOUT) | GAP(RETRY_DELAY))
 
 #define TWICE_AS_LONG \
     "the TTL can restart when Harbinger receives a job, so a job can live up to twice as long"
@@ -25,6 +20,7 @@ struct rules {
     unsigned gaps, possible_gaps;
     unsigned trade_offs; /* those of `gaps` that are listed with the rules, and are no findings */
     unsigned gaps_of_ranks; /* the gaps if producers use all of the intake's priorities */
+    struct work_gap_words words[WORK_N_GAPS];
 };
 
 /* ---- backend: proxy ---- */
@@ -122,7 +118,7 @@ static unsigned trade_offs_of(const struct work_view *v)
 
 static void report_gap(const struct rules *r, const struct judged_queue *work, enum work_gap gap)
 {
-    const struct work_gap_words *words = work_gap_words(gap);
+    const struct work_gap_words *words = &r->words[gap];
     struct verdict *v = r->judge->verdict;
     char what[400];
     snprintf(what, sizeof what, "the %s of %s", words->rule, work->where);
@@ -168,15 +164,13 @@ static void judge_gaps(struct rules *r, const struct judged_queue *work)
         return;
     unsigned gaps = work_queue_gaps(&view, false);
     r->gaps_of_ranks = work_queue_gaps(&view, true);
-    r->possible_gaps = facts.policies_known ? 0 : gaps & POLICY_GAPS;
-    if (!view.intake->has_dead_letters) /* only a hidden policy would give it one */
-        r->possible_gaps |= gaps & GAP(TARGET);
-    enum work_gap loss = work_queue_loss(&view); /* the daemon acts on it, even in doubt */
-    r->possible_gaps &= ~(1U << loss);
+    r->possible_gaps = gaps & work_queue_doubts(&view);
     r->gaps = gaps & ~r->possible_gaps;
     r->trade_offs = r->gaps & trade_offs_of(&view);
-    for (enum work_gap gap = 0; gap < WORK_N_GAPS; gap++)
+    for (enum work_gap gap = 0; gap < WORK_N_GAPS; gap++) {
+        r->words[gap] = work_gap_words(&view, gap);
         report_gap(r, work, gap);
+    }
 }
 
 /* This backend cannot step aside. */
@@ -207,7 +201,7 @@ static void list(const struct rules *r, const char *rule, unsigned gaps, const c
     if (r->judge->aside != NULL)
         verdict_rule(v, rule, RULE_STEPPED_ASIDE, "RabbitMQ applies it");
     else if (gap < WORK_N_GAPS)
-        verdict_rule(v, rule, RULE_NOT_KEPT, work_gap_words(gap)->effect);
+        verdict_rule(v, rule, RULE_NOT_KEPT, r->words[gap].effect);
     else if (gaps != 0 && r->work_is_unseen)
         verdict_rule(v, rule, RULE_LIMITED, "the queue that workers consume must have it too");
     else
@@ -270,9 +264,10 @@ static void list_rules(const struct rules *r)
              "a quorum work queue has only two priorities before RabbitMQ 4.3, so the full gain "
              "needs the proxy, or work.type: classic, which is not replicated");
     list_setting(r, "message-ttl", GAP(TTL), TWICE_AS_LONG);
-    list_setting(r, "max-length", GAP(BOUND), bound);
-    list_setting(r, "max-length-bytes", GAP(BOUND), bound);
-    list_setting(r, "dead-letter-exchange", GAP(DEAD_LETTERS) | GAP(TARGET) | GAP(WAY_BACK), NULL);
+    list_setting(r, "max-length", GAP(BOUND) | GAP(DROP_HEAD), bound);
+    list_setting(r, "max-length-bytes", GAP(BOUND) | GAP(DROP_HEAD), bound);
+    list_setting(r, "dead-letter-exchange",
+                 GAP(DEAD_LETTERS) | GAP(TARGET) | GAP(WAY_BACK) | GAP(STRATEGY), NULL);
     list_priorities(r);
     list_delivery_limit(r);
     list_setting(r, "consumer-timeout", GAP(NO_TIMEOUT) | GAP(TIMEOUT), NULL);

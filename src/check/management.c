@@ -222,10 +222,10 @@ mono_t management_answered_at(const struct management *m)
     return m->answered_at;
 }
 
-mono_t management_reserve(struct management *m, mono_t earliest)
+mono_t management_reserve(struct management *m, mono_t earliest, unsigned n_queues)
 {
     mono_t at = mono_max(earliest, m->reserved_until);
-    m->reserved_until = at + POLL_SPACING;
+    m->reserved_until = at + n_queues * POLL_SPACING;
     return at;
 }
 

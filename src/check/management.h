@@ -45,8 +45,8 @@ int management_reload(struct management *m, struct err *e) MUST_CHECK;
 bool management_is_silent(const struct management *m);
 /* When any request was last answered, or 0. */
 mono_t management_answered_at(const struct management *m);
-/* Reserves a time for a poll, at `earliest` or later. The times are spaced, so that many queues take turns. */
-mono_t management_reserve(struct management *m, mono_t earliest);
+/* Reserves a time for a poll of so many queues, at `earliest` or later. The times are spaced, so that many queues take turns. */
+mono_t management_reserve(struct management *m, mono_t earliest, unsigned n_queues);
 
 /* Starts a request. `done` is called once, from the loop, and must free the call. Returns 0 or ERR_NOMEM. */
 int management_ask(struct management *m, const struct management_path *path,

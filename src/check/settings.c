@@ -1,6 +1,9 @@
 #include "check/settings.h"
 
+#include "base/hash.h"
+
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 static const char *text_or_empty(const json_t *value)
@@ -137,6 +140,14 @@ static bool is_by_policy(const struct settings *s, const char *full_name)
     return applied(s, full_name + 2, &is_argument) != NULL && !is_argument;
 }
 
+static uint64_t digest_of(const json_t *policy)
+{
+    char *text = json_object_size(policy) > 0 ? json_dumps(policy, JSON_SORT_KEYS) : NULL;
+    uint64_t digest = text != NULL ? hash_bytes(&(struct hash_seed){0}, text, strlen(text)) | 1 : 0;
+    free(text);
+    return digest;
+}
+
 /* The settings become the arguments of an equivalent queue, so that one function derives all facts. */
 struct queue_facts settings_facts(const struct settings *s)
 {
@@ -153,6 +164,7 @@ struct queue_facts settings_facts(const struct settings *s)
         add_number(s, "x-delivery-limit", true, &shape);
     add_text(s, SHAPE_DEAD_LETTER_EXCHANGE, &shape);
     add_text(s, SHAPE_DEAD_LETTER_KEY, &shape);
+    add_text(s, SHAPE_DEAD_LETTER_STRATEGY, &shape);
     add_text(s, "x-overflow", &shape);
     add_text(s, RETRY_DELAY_TYPE, &shape);
     if (json_is_true(json_object_get(s->arguments, "x-single-active-consumer")))
@@ -163,6 +175,8 @@ struct queue_facts settings_facts(const struct settings *s)
     facts.dead_letters_by_policy =
         is_by_policy(s, SHAPE_DEAD_LETTER_EXCHANGE) || is_by_policy(s, SHAPE_DEAD_LETTER_KEY);
     facts.delivery_limit_by_policy = is_by_policy(s, "x-delivery-limit");
+    facts.overflow_by_policy = is_by_policy(s, "x-overflow");
+    facts.policy_digest = digest_of(s->policy);
     facts.exclusive = s->exclusive;
     facts.arguments_known = s->arguments != NULL;
     facts.policies_known = s->policy != NULL;

@@ -40,6 +40,7 @@ struct work_stats sidecar_stats(const struct sidecar *s)
         queue_priorities_of(s->rules.view.work, s->rules.view.version).kind == PRIORITIES_TWO;
     work.has_tiers = work_has_tiers(&s->rules.view);
     work.differences = s->rules.gap_names;
+    work.loss = s->rules.loss.rule != NULL ? s->rules.loss.rule : "";
     return work;
 }
 

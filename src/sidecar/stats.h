@@ -20,6 +20,7 @@ struct work_stats {
     const char *held_back;   /* `why` if the obstacle lies with the workers, or "" */
     bool holds_back;         /* there is such a reason */
     const char *differences; /* the intake's rules that the work queue does not keep, or "" */
+    const char *loss;        /* the first of them that can lose or misroute a job, or "" */
     uint64_t published;      /* including repeats */
     uint64_t confirmed, returned, nacked, lost;
     uint64_t without_headers; /* sent without Harbinger's headers, which did not fit the frame */

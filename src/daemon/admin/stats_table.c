@@ -170,6 +170,7 @@ const struct stat_row stats_table[] = {
     STATUS("work.state", backend.work.state),
     STATUS("work.reason", backend.work.reason),
     STATUS("work.differences", backend.work.differences),
+    STATUS("work.loss", backend.work.loss),
     STATUS("work.obstacle", forward.obstacle),
     STATUS("work.why", backend.work.why),
     STATUS("work.fix", backend.work.fix),

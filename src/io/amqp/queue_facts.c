@@ -58,6 +58,12 @@ static struct queue_retry_delay retry_delay_of(const struct shape *shape)
     return (struct queue_retry_delay){0};
 }
 
+static const char *text_or_empty(const struct shape *shape, const char *name)
+{
+    const struct shape_extra *x = shape_find(shape, name);
+    return x != NULL ? shape_text(shape, x) : "";
+}
+
 struct queue_facts queue_facts_of(enum topology_queue_type type, const struct shape *shape)
 {
     const struct shape_extra *single = shape_find(shape, "x-single-active-consumer");
@@ -81,6 +87,11 @@ struct queue_facts queue_facts_of(enum topology_queue_type type, const struct sh
     facts.has_dead_letters =
         copy_text(shape, SHAPE_DEAD_LETTER_EXCHANGE, facts.dead_letter_exchange);
     facts.has_dead_letter_key = copy_text(shape, SHAPE_DEAD_LETTER_KEY, facts.dead_letter_key);
+    facts.drops_head = !queue_rejects_when_full(type, text_or_empty(shape, "x-overflow"));
+    /* RabbitMQ ignores the strategy without reject-publish. */
+    facts.keeps_dead_letters =
+        type == TOPOLOGY_QUORUM && facts.has_dead_letters && !facts.drops_head &&
+        strcmp(text_or_empty(shape, SHAPE_DEAD_LETTER_STRATEGY), "at-least-once") == 0;
     return facts;
 }
 
@@ -114,6 +125,8 @@ bool queue_facts_equal(const struct queue_facts *a, const struct queue_facts *b)
            a->unreadable == b->unreadable && a->partition == b->partition &&
            a->delivery_limit_by_policy == b->delivery_limit_by_policy &&
            a->dead_letters_by_policy == b->dead_letters_by_policy &&
+           a->drops_head == b->drops_head && a->keeps_dead_letters == b->keeps_dead_letters &&
+           a->overflow_by_policy == b->overflow_by_policy && a->policy_digest == b->policy_digest &&
            numbers_equal(a->ttl_argument_ms, b->ttl_argument_ms) &&
            a->consumer_quota == b->consumer_quota && a->has_unknown_rule == b->has_unknown_rule &&
            a->unknown_is_policy == b->unknown_is_policy &&
@@ -137,6 +150,11 @@ struct delivery_limit queue_delivery_limit(const struct queue_facts *facts, stru
         return (struct delivery_limit){.kind = DELIVERY_LIMIT_NONE};
     return (struct delivery_limit){.kind = DELIVERY_LIMIT_DEFAULT,
                                    .returns = QUEUE_DEFAULT_DELIVERY_LIMIT};
+}
+
+bool queue_is_bounded(const struct queue_facts *facts)
+{
+    return facts->max_length.is_set || facts->max_length_bytes.is_set;
 }
 
 bool queue_dead_letters_to(const struct queue_facts *facts, const char *queue)

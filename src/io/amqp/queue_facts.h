@@ -77,10 +77,17 @@ struct queue_facts {
     char dead_letter_exchange[256];
     bool has_dead_letter_key;
     char dead_letter_key[256];
+    /* At a length limit it drops jobs, instead of refusing new ones. */
+    bool drops_head;
+    /* The strategy at-least-once is in force, so it keeps a dead letter that the target refuses. */
+    bool keeps_dead_letters;
     /* What a policy sets can change, unlike an argument. */
     bool dead_letters_by_policy; /* the exchange or the key */
     bool delivery_limit_by_policy;
+    bool overflow_by_policy;
     struct queue_number ttl_argument_ms;
+    /* Queues with the same effective policy have the same digest. It is 0 without a policy. */
+    uint64_t policy_digest;
 
     bool unreadable; /* an answer about its arguments was cut or could not be read */
     /* Only the daemon's check and check/sightings.h set the rest, and only for the intake. */
@@ -131,6 +138,9 @@ struct delivery_limit {
 
 struct delivery_limit queue_delivery_limit(const struct queue_facts *facts,
                                            struct server_version v);
+
+/* Whether it has a length limit, in messages or in bytes. */
+bool queue_is_bounded(const struct queue_facts *facts);
 
 /* Whether its dead letters go straight to `queue`, through the default exchange. */
 bool queue_dead_letters_to(const struct queue_facts *facts, const char *queue);

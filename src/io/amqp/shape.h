@@ -23,6 +23,7 @@ enum { SHAPE_EXTRAS = 16, SHAPE_TEXT_BYTES = 256, SHAPE_ALL_TEXT_BYTES = 1024 };
 
 #define SHAPE_DEAD_LETTER_EXCHANGE "x-dead-letter-exchange"
 #define SHAPE_DEAD_LETTER_KEY      "x-dead-letter-routing-key"
+#define SHAPE_DEAD_LETTER_STRATEGY "x-dead-letter-strategy"
 
 /* Borrows from the broker's words. Values are bare: none, true, 5, dlx. */
 struct difference {

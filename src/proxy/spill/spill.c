@@ -255,7 +255,7 @@ static void steer_readers(struct spill *s)
 static void follow_pauses(struct spill *s, enum spill_mode mode)
 {
     const struct spill_pauses *p = s->o.pauses;
-    bool is_bounded = s->o.facts->max_length.is_set || s->o.facts->max_length_bytes.is_set;
+    bool is_bounded = queue_is_bounded(s->o.facts);
     unsigned paused = 0;
     for (unsigned k = 0; k < SPILL_PAUSED_LANES; k++)
         paused |= p->kinds[k] != NULL ? 1U << k : 0;

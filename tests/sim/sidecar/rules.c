@@ -5,6 +5,7 @@
  * As in RabbitMQ, an argument overrides the policy's exchange, and the lower of two numbers applies. A message keeps the deadline
  * that it got when it entered the queue.
  */
+#include "io/amqp/header_names.h"
 #include "sim/sidecar/site.h"
 
 #include <stdio.h>
@@ -95,6 +96,17 @@ void rules_show(const struct world *w, const struct rabbit *q, struct queue_fact
     facts->ttl_argument_ms = in_ms(arguments.ttl);
     facts->has_delivery_limit = q->is_quorum && seen.delivery_limit > 0;
     facts->delivery_limit = facts->has_delivery_limit ? seen.delivery_limit : 0;
+    facts->delivery_limit_by_policy = seen.delivery_limit != arguments.delivery_limit;
+    bool shows_length = q->max_length > 0 && (shows_limits(q) || w->site->sees_policies);
+    facts->max_length = (struct queue_number){shows_length, shows_length ? q->max_length : 0};
+}
+
+bool rules_show_unkept_limit(const struct world *w)
+{
+    const char *exchange = w->site->rules.work.exchange;
+    bool sends_back = exchange != NULL && is_back_exchange(text_of(exchange));
+    return w->site->sees_policies && w->rabbit.max_length > 0 &&
+           (sends_back || w->work->max_length == 0);
 }
 
 void rules_create_work_queue(struct world *w, const struct topology_object *o,
@@ -123,22 +135,37 @@ void rules_create_work_queue(struct world *w, const struct topology_object *o,
 static void learn(struct world *w, const struct action *e)
 {
     const struct queue_check_options *check = &process_of(w, e->host)->check;
-    struct queue_facts *intake = &check->topology->facts[0];
-    if (!intake->policies_known)
+    struct topology_of *t = check->topology;
+    if (!t->facts[0].policies_known)
         return;
     TRACE(w, "replica %d reads the policy", NUMBER(w, replicas, e->host));
-    rules_show(w, &w->rabbit, intake);
+    rules_show(w, &w->rabbit, &t->facts[0]);
+    rules_show(w, w->work, &t->facts[t->work_facts - t->facts]);
     check->on_facts(check->ctx);
+}
+
+static void let_replicas_learn(struct world *w)
+{
+    FOR_EACH_REPLICA (r, w)
+        if (r->is_running)
+            world_at(w, w->now + world_ms(w, 0, LEARNS_WITHIN / MONO_MS),
+                     (struct action){.run = learn, .host = r, .epoch = &r->epoch});
 }
 
 static void change_policy(struct world *w, const struct action *e)
 {
     w->site->rules.current++;
     enforce(w, &w->rabbit);
-    FOR_EACH_REPLICA (r, w)
-        if (r->is_running)
-            world_at(w, w->now + world_ms(w, 0, LEARNS_WITHIN / MONO_MS),
-                     (struct action){.run = learn, .host = r, .epoch = &r->epoch});
+    let_replicas_learn(w);
+}
+
+static void add_late_limit(struct world *w, const struct action *e)
+{
+    const struct rulebook *b = &w->site->rules;
+    TRACE(w, "RULES of the intake: max_length=%u", b->late_limit.max_length);
+    w->rabbit.max_length = b->late_limit.max_length;
+    w->work->max_length = b->late_limit.is_for_all_queues ? b->late_limit.max_length : 0;
+    let_replicas_learn(w);
 }
 
 /* ---- the draw ---- */
@@ -242,6 +269,22 @@ void rules_draw_older_work_queue(struct world *w, mono_t at)
     draw_failures(w);
 }
 
+/* The exchange comes from a policy, so the work queue sends its dead jobs back. */
+void rules_draw_late_limit(struct world *w, mono_t at)
+{
+    struct rulebook *b = &w->site->rules;
+    w->site->sees_policies = true;
+    w->rabbit.has_policy = w->work->has_policy = true;
+    w->rabbit.overflow = world_chance(w, 50) ? DROP_HEAD : REJECT_PUBLISH;
+    b->policies[0].rules.exchange = DEAD_EXCHANGE;
+    b->late_limit.at = at;
+    b->late_limit.max_length = 10 + world_below(w, 50);
+    b->late_limit.is_for_all_queues = world_chance(w, 50);
+    draw_failures(w);
+    b->percent_requeued = 0;
+    w->site->may_lag = MONO_NEVER; /* the two runs lose different jobs to the limit */
+}
+
 /* Most of these jobs need about as many deliveries as one of the intake's limits allows. */
 static unsigned draw_requeues(struct world *w)
 {
@@ -290,6 +333,8 @@ void rules_plan(struct world *w)
     draw_conducts(w);
     for (unsigned i = 1; i <= b->n_changes; i++)
         world_at(w, b->policies[i].from, (struct action){.run = change_policy});
+    if (b->late_limit.at != 0)
+        world_at(w, b->late_limit.at, (struct action){.run = add_late_limit});
     enforce(w, &w->rabbit);
     if (b->has_work_queue)
         enforce(w, w->work);

@@ -11,6 +11,7 @@
 #define RESTORE_COSTS  (20 * MONO_S)
 #define FIRST_BACKLOG  2000000000u
 #define FIRST_CROWDED  2010000000u
+#define FIRST_LIMITED  2020000000u
 #define SEEDS_IN_RANGE 10000000u
 
 enum { MOST_IN_FLEET = MAX_WORKERS / 2 };
@@ -450,6 +451,17 @@ static void older_work_queue(struct world *w)
         add_fault(w, at + world_ms(w, 0, 3000), MISHAP_NACKS);
 }
 
+/* A burst overfills the intake when the daemons know of the limit. They cannot save a dead job that they have forwarded earlier. */
+static void late_limit(struct world *w)
+{
+    mono_t at = SETTLED + LEARNS_WITHIN + STOPPED_AFTER;
+    deploy(w, START, ROLE_BOTH, 1);
+    rules_draw_late_limit(w, SETTLED);
+    add_jobs(w, 10, START, SETTLED);
+    add_jobs(w, 150, at, at);
+    w->calm_at = at + 15 * MONO_S;
+}
+
 /* ---- the draw ---- */
 
 struct story {
@@ -490,6 +502,9 @@ static const struct story backlogs[] = {
 static const struct story crowded = {"a rollback beside a steady backlog below a hidden limit",
                                      steady_backlog_below_limit};
 
+/* For those from FIRST_LIMITED on. */
+static const struct story limited = {"a late length limit", late_limit};
+
 static void make_queue(struct rabbit *q, bool is_quorum)
 {
     q->is_quorum = is_quorum;
@@ -528,6 +543,8 @@ void scenario_make(struct world *w, uint64_t seed)
         story = &backlogs[seed % ARRAY_SIZE(backlogs)];
     if (seed - FIRST_CROWDED < SEEDS_IN_RANGE)
         story = &crowded;
+    if (seed - FIRST_LIMITED < SEEDS_IN_RANGE)
+        story = &limited;
     make_site(w);
     story->make(w);
     complete_jobs(w);

@@ -491,7 +491,7 @@ static const char *poll_intake(struct server_version version)
     given(MANAGED HARBINGER, version);
     answer((struct management_path){"whoami", NULL, ""}, parse("{}"));
     evidence.skips_statistics = true;
-    evidence_forget_intake(&evidence);
+    evidence_forget_queues(&evidence);
     ck_assert(evidence_next_question(&evidence, false, &question));
     return question.rest;
 }

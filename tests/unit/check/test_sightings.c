@@ -284,7 +284,7 @@ START_TEST(a_hash_exchange_is_found_behind_a_fanout)
            "{'type': 'x-delayed-message', 'arguments': {'x-delayed-type': 'x-consistent-hash'}}");
     REASON("partition behind an x-consistent-hash exchange");
 
-    evidence_forget_intake(&evidence);
+    evidence_forget_queues(&evidence);
     sightings_take_answers(&seen, &evidence);
     set("intake.ignore_rules=x-modulus-hash");
     REASON("partition behind");

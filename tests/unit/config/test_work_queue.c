@@ -1,5 +1,6 @@
 #include "config/work_queue.h"
 
+#include "config/work_gaps.h"
 #include "lib/testmain.h"
 
 #include <inttypes.h>
@@ -80,11 +81,10 @@ static unsigned gaps(void)
     return work_queue_gaps(&view, false);
 }
 
-#define GAP(name) (1U << WORK_GAP_##name)
-#define CLASSIC   "work: {type: classic}"
-#define QUORUM    "work: {type: quorum}"
-#define BACK      "harbinger.back.jobs"
-#define TO_BACK   "dead-letter-exchange=" BACK ";"
+#define CLASSIC "work: {type: classic}"
+#define QUORUM  "work: {type: quorum}"
+#define BACK    "harbinger.back.jobs"
+#define TO_BACK "dead-letter-exchange=" BACK ";"
 
 static void send_dead_letters(struct queue_facts *q, const char *exchange)
 {
@@ -159,7 +159,7 @@ START_TEST(dead_jobs_go_back_unless_the_intakes_exchange_is_an_argument)
     ck_assert_str_eq(created(), "queue-type=classic;max-priority=2;dead-letter-exchange=dlx;");
     send_dead_letters(&intake, "another");
     ck_assert_uint_eq(gaps(), GAP(TARGET));
-    ck_assert_int_eq(work_queue_loss(&view), WORK_N_GAPS);
+    ck_assert_int_eq(work_queue_loss(&view), WORK_GAP_TARGET);
 }
 END_TEST
 
@@ -184,9 +184,11 @@ START_TEST(dead_jobs_do_not_go_back_into_an_intake_that_can_be_full)
     (void)created();
     view.was_full = true;
     ck_assert_uint_eq(gaps(), GAP(WAY_BACK));
+    ck_assert_int_eq(work_queue_loss(&view), WORK_N_GAPS);
+    intake.max_length = (struct queue_number){true, 9};
+    ck_assert_int_eq(work_queue_loss(&view), WORK_GAP_WAY_BACK);
 
     intake.policies_known = intake.dead_letters_by_policy = true;
-    intake.max_length = (struct queue_number){true, 9};
     ck_assert_str_eq(created(), "queue-type=classic;max-priority=2;max-length=9;");
     send_dead_letters(&intake, "dlx");
     ck_assert_str_eq(created(),
@@ -212,7 +214,6 @@ START_TEST(only_a_difference_that_drops_jobs_is_a_loss)
 {
     given("", v4_3, quorum(), quorum());
     view.way_back = BACK;
-    intake.max_length = (struct queue_number){true, 9};
     intake.has_delivery_limit = true;
     intake.delivery_limit = 5;
     ck_assert_int_eq(work_queue_loss(&view), WORK_N_GAPS);
@@ -226,7 +227,7 @@ START_TEST(only_a_difference_that_drops_jobs_is_a_loss)
     send_dead_letters(&work, "harbinger.back.another");
     ck_assert_int_eq(work_queue_loss(&view), WORK_GAP_TARGET);
     send_dead_letters(&work, BACK);
-    ck_assert_uint_eq(gaps(), GAP(BOUND));
+    ck_assert_uint_eq(gaps(), 0);
     view.way_back = NULL;
     ck_assert_int_eq(work_queue_loss(&view), WORK_GAP_TARGET);
 
@@ -235,6 +236,139 @@ START_TEST(only_a_difference_that_drops_jobs_is_a_loss)
     ck_assert_int_eq(work_queue_loss(&view), WORK_N_GAPS);
     intake.message_ttl_ms.value++;
     ck_assert_int_eq(work_queue_loss(&view), WORK_GAP_TTL);
+}
+END_TEST
+
+/* Creates the work queue behind an intake whose policies are visible. */
+static void create_behind(struct server_version version, struct queue_facts of_intake)
+{
+    given("", version, of_intake, classic(0));
+    view.way_back = BACK;
+    intake.policies_known = true;
+    (void)created();
+    work.policies_known = true;
+    ck_assert_int_eq(work_queue_loss(&view), WORK_N_GAPS);
+}
+
+static struct queue_facts with_dead_letters(struct queue_facts q, bool by_policy)
+{
+    send_dead_letters(&q, "dlx");
+    q.dead_letters_by_policy = by_policy;
+    return q;
+}
+
+static void give_key(struct queue_facts *q, const char *key)
+{
+    q->has_dead_letter_key = q->dead_letters_by_policy = true;
+    snprintf(q->dead_letter_key, sizeof q->dead_letter_key, "%s", key);
+}
+
+static bool advises(enum work_gap loss, const char *words)
+{
+    ck_assert_int_eq(work_queue_loss(&view), loss);
+    return strstr(work_gap_words(&view, loss).fix, words) != NULL;
+}
+
+#define REPLACING  "replace the work queue"
+#define ONE_POLICY "let one policy match both queues"
+
+START_TEST(the_work_queue_keeps_dead_letters_if_the_intake_does)
+{
+    struct queue_facts careful = with_dead_letters(quorum(), false);
+    careful.keeps_dead_letters = careful.has_delivery_limit = true;
+    careful.delivery_limit = 10;
+    create_behind(v4_3, careful);
+    ck_assert(work.keeps_dead_letters && !work_queue_sends_back(&view));
+    work.keeps_dead_letters = work.policies_known = false;
+    ck_assert(advises(WORK_GAP_STRATEGY, REPLACING));
+
+    given(CLASSIC, v4_3, careful, classic(0));
+    view.way_back = BACK;
+    ck_assert_ptr_nonnull(strstr(created(), TO_BACK));
+    ck_assert_int_eq(work_queue_loss(&view), WORK_N_GAPS);
+}
+END_TEST
+
+START_TEST(a_later_length_limit_is_a_loss)
+{
+    create_behind(v4_2, with_dead_letters(classic(0), true));
+    intake.max_length = (struct queue_number){true, 30};
+    ck_assert(advises(WORK_GAP_WAY_BACK, REPLACING));
+    work.max_length = intake.max_length;
+    ck_assert(advises(WORK_GAP_WAY_BACK, REPLACING));
+
+    create_behind(v4_2, with_dead_letters(classic(0), false));
+    intake.max_length_bytes = (struct queue_number){true, 3000};
+    ck_assert(advises(WORK_GAP_BOUND, REPLACING));
+    work.max_length_bytes = (struct queue_number){true, 3001};
+    ck_assert(advises(WORK_GAP_BOUND, REPLACING));
+    work.policies_known = false;
+    ck_assert_uint_ne(gaps() & work_queue_doubts(&view), 0);
+    ck_assert_int_eq(work_queue_loss(&view), WORK_N_GAPS);
+    work.max_length_bytes.value = 3000;
+    ck_assert_uint_eq(gaps(), 0);
+}
+END_TEST
+
+START_TEST(the_work_queue_may_drop_its_head_only_where_the_intake_would)
+{
+    struct queue_facts bounded = quorum();
+    bounded.max_length = (struct queue_number){true, 30};
+    bounded.drops_head = true;
+    create_behind(v4_3, bounded);
+    work.drops_head = work.overflow_by_policy = true;
+    work.policy_digest = intake.policy_digest = 1;
+    ck_assert_uint_eq(gaps(), 0);
+    intake.max_length.value++;
+    ck_assert(advises(WORK_GAP_DROP_HEAD, REPLACING));
+    intake.max_length = (struct queue_number){0};
+    intake.policy_digest = 3;
+    ck_assert(advises(WORK_GAP_DROP_HEAD, ONE_POLICY));
+}
+END_TEST
+
+START_TEST(a_policy_of_only_the_work_queue_is_not_cured_by_replacing_it)
+{
+    create_behind(v4_2, with_dead_letters(classic(0), true));
+    intake.policy_digest = 1;
+    work.policy_digest = 3;
+    give_key(&work, "theirs");
+    ck_assert(advises(WORK_GAP_TARGET, ONE_POLICY) && !advises(WORK_GAP_TARGET, REPLACING));
+    give_key(&intake, "ours");
+    ck_assert_int_eq(work_queue_loss(&view), WORK_N_GAPS);
+
+    work.message_ttl_ms = (struct queue_number){true, 500};
+    ck_assert(advises(WORK_GAP_TTL, ONE_POLICY) && !advises(WORK_GAP_TTL, REPLACING));
+    work.ttl_argument_ms = work.message_ttl_ms;
+    ck_assert(advises(WORK_GAP_TTL, REPLACING));
+}
+END_TEST
+
+START_TEST(a_dead_letter_exchange_that_the_intake_has_lost_misroutes_jobs)
+{
+    struct queue_facts bounded = with_dead_letters(classic(0), true);
+    bounded.max_length = (struct queue_number){true, 30};
+    create_behind(v4_2, bounded);
+    intake.has_dead_letters = false;
+    ck_assert(advises(WORK_GAP_TARGET, REPLACING));
+    intake.policies_known = false;
+    ck_assert_int_eq(work_queue_loss(&view), WORK_N_GAPS);
+}
+END_TEST
+
+START_TEST(a_delivery_limit_may_only_give_a_job_more_attempts)
+{
+    struct queue_facts limited = with_dead_letters(quorum(), false);
+    limited.has_delivery_limit = true;
+    limited.delivery_limit = 10;
+    create_behind(v3_13, limited);
+    intake.delivery_limit = 9;
+    ck_assert_uint_ne(gaps() & GAP(DELIVERY_LIMIT), 0);
+    ck_assert_int_eq(work_queue_loss(&view), WORK_N_GAPS);
+    intake.delivery_limit = 11;
+    ck_assert(advises(WORK_GAP_DELIVERY_LIMIT, REPLACING));
+    work.has_delivery_limit = false;
+    ck_assert(advises(WORK_GAP_DELIVERY_LIMIT, REPLACING));
 }
 END_TEST
 
@@ -594,6 +728,12 @@ Suite *suite(void)
                                   dead_jobs_go_back_if_a_policy_can_raise_the_delivery_limit,
                                   a_policys_ttl_does_not_become_an_argument,
                                   only_a_difference_that_drops_jobs_is_a_loss,
+                                  the_work_queue_keeps_dead_letters_if_the_intake_does,
+                                  a_later_length_limit_is_a_loss,
+                                  the_work_queue_may_drop_its_head_only_where_the_intake_would,
+                                  a_policy_of_only_the_work_queue_is_not_cured_by_replacing_it,
+                                  a_dead_letter_exchange_that_the_intake_has_lost_misroutes_jobs,
+                                  a_delivery_limit_may_only_give_a_job_more_attempts,
                                   a_delivery_limit_never_comes_without_a_known_end,
                                   a_queue_without_a_limit_leaves_dead_letters_to_policies,
                                   a_lost_consumer_timeout_is_a_gap,
