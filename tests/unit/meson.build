@@ -127,6 +127,7 @@ unit_tests = {
   },
   'check': {
     'judge': checks_dep,
+    'policies': checks_dep,
     'sightings': checks_dep,
   },
   'restore': {

@@ -8,6 +8,8 @@
 #include "config/conf.h"
 #include "io/amqp/queue_facts.h"
 
+#include <jansson.h>
+
 struct found_queue {
     char *vhost, *name;   /* owned */
     const char *left_out; /* why it gets no entry, as a static text; NULL if it gets one */
@@ -18,6 +20,11 @@ struct found_queue {
     int64_t consumers; /* negative if it is not known */
     char rules[96];    /* those that matter to Harbinger, in words */
     char note[80];     /* what was seen of it; may be empty */
+    /* The dead-letter exchange that its work queue must have too, so that the sidecar's user needs to write to it. May be empty. */
+    char exchange[256];
+    /* A policy that would govern only its work queue, and what that does to jobs as a static text. NULL if there is none. */
+    const char *rival_effect;
+    char rival[128];
 };
 
 /* A zeroed struct is empty. */
@@ -26,6 +33,7 @@ struct found_queues {
     size_t n;
     size_t n_reserved;     /* reply and control queues and Harbinger's own, which are not in `v` */
     size_t n_celery_signs; /* Celery's default queue, control queues and control exchange */
+    json_t *policies;      /* all that the management API shows; NULL if it has not shown them */
     struct server_version version;
     bool has_api;           /* the management API has answered */
     bool lacks_permissions; /* the sidecar's user, in the vhost of amqp.uri */

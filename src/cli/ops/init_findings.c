@@ -52,24 +52,59 @@ static void put_table(struct init_writer *w, const struct found_queues *found)
         init_put(w, "and %zu more\n", n_left);
 }
 
-/* The names stand in a regular expression, between the shell's single quotes. */
-static void put_pattern(struct init_writer *w, const struct init_plan *plan, const char *further)
+/* The name stands in a regular expression, between the shell's single quotes. */
+static void put_literal(struct init_writer *w, const char *name)
+{
+    for (const char *p = name; *p != '\0'; p++) {
+        if (*p == '\'')
+            init_put(w, "'\\''");
+        else if ((unsigned char)*p < ' ' || *p == 0x7f)
+            init_put(w, "\\x%02x", (unsigned)*p);
+        else
+            init_put(w, "%s%c", strchr("\\^$.|?*+()[]{}", *p) != NULL ? "\\" : "", *p);
+    }
+}
+
+static void put_alternative(struct init_writer *w, const char *name)
+{
+    init_put(w, "|");
+    put_literal(w, name);
+    init_put(w, "$");
+}
+
+static void put_pattern(struct init_writer *w, const struct init_plan *plan, bool with_exchanges,
+                        const char *further)
 {
     const struct found_queues *found = plan->found;
     init_put(w, " '^(harbinger\\.");
     for (const struct found_queue *q = found->v; q < found->v + found->n; q++) {
         if (!is_listed(q) || strcmp(q->vhost, plan->request->conf->vhost) != 0)
             continue;
-        init_put(w, "|");
-        for (const char *p = q->name; *p != '\0'; p++) {
-            if (*p == '\'')
-                init_put(w, "'\\''");
-            else
-                init_put(w, "%s%c", strchr("\\^$.|?*+()[]{}", *p) != NULL ? "\\" : "", *p);
-        }
-        init_put(w, "$");
+        put_alternative(w, q->name);
+        if (with_exchanges && q->exchange[0] != '\0')
+            put_alternative(w, q->exchange);
     }
     init_put(w, "%s)'", further);
+}
+
+static void put_rivals(struct init_writer *w, const struct found_queues *found)
+{
+    size_t n = 0;
+    for (const struct found_queue *q = found->v; q < found->v + found->n; q++) {
+        if (!is_listed(q) || q->rival_effect == NULL || n++ >= MOST_ROWS)
+            continue;
+        init_put(w, "\nThe policy ");
+        init_put_quoted(w, q->rival, true);
+        init_put(w, " would govern the work queue of ");
+        init_put_name(w, q->name);
+        init_put(w, ", but not that queue itself:\n  %s.\n", q->rival_effect);
+        init_put(w, "Harbinger leaves the jobs alone until you let one policy match both queues, "
+                    "for example with the pattern\n  '^(harbinger\\.work\\.)?");
+        put_literal(w, q->name);
+        init_put(w, "$'\n");
+    }
+    if (n > MOST_ROWS)
+        init_put(w, "The same applies to %zu more queues.\n", n - MOST_ROWS);
 }
 
 static void put_grant(struct init_writer *w, const struct conf *c, const char *user)
@@ -90,9 +125,9 @@ static void put_permissions(struct init_writer *w, const struct init_plan *plan)
         init_put(
             w, "\nHarbinger's user lacks permissions. This command replaces those that it has:\n");
         put_grant(w, c, user[0] != '\0' ? user : "USER");
-        put_pattern(w, plan, "");
-        put_pattern(w, plan, "|amq\\.default$");
-        put_pattern(w, plan, "|celeryev$");
+        put_pattern(w, plan, false, "");
+        put_pattern(w, plan, true, "|amq\\.default$");
+        put_pattern(w, plan, false, "|celeryev$");
         init_put(w, "\n");
     }
     if (strcmp(user, "guest") == 0)
@@ -113,6 +148,7 @@ int init_findings(const struct init_plan *plan, struct buf *out)
                             : "without its management API (--management), a policy's TTL and "
                               "limits are not seen.");
     put_table(&w, found);
+    put_rivals(&w, found);
     if (c->backend == CONF_BACKEND_SIDECAR)
         put_permissions(&w, plan);
     return w.result;

@@ -2,10 +2,12 @@
 #include "cli/ops/init.h"
 
 #include "check/management.h"
+#include "check/policies.h"
 #include "check/settings.h"
 #include "cli/common/answer.h"
 #include "cli/common/rabbit.h"
 #include "config/kept.h"
+#include "config/queues.h"
 #include "config/step_aside.h"
 #include "cli/ops/ask.h"
 #include "io/amqp/probe.h"
@@ -26,6 +28,7 @@ void found_queues_fini(struct found_queues *found)
         free(found->v[i].name);
     }
     free(found->v);
+    json_decref(found->policies);
     *found = (struct found_queues){0};
 }
 
@@ -84,14 +87,14 @@ static void on_answer(void *ctx, const struct management_answer *a)
 }
 
 /* Returns a new array, or NULL with the reason in *e. */
-static json_t *ask_for_queues(struct rabbit *r, struct err *e)
+static json_t *ask_for_list(struct rabbit *r, const char *path, struct err *e)
 {
     struct management *api = NULL;
     struct management_call *call = NULL;
     struct reply reply = {0};
     if (management_new(r->base, r->conf, &api) < 0 ||
-        management_ask(api, &(struct management_path){ALL_QUEUES, NULL, ""}, on_answer, &reply,
-                       &call) < 0)
+        management_ask(api, &(struct management_path){path, NULL, ""}, on_answer, &reply, &call) <
+            0)
         err_plain(e, ERR_NOMEM);
     else if (!rabbit_run(r, &reply.done, ASK_PATIENCE))
         *e = r->why;
@@ -124,9 +127,11 @@ static void note_facts(struct found_queue *q, const struct queue_facts *f)
     } rules[] = {
         {f->has_dead_letters, f->dead_letters_by_policy ? "dead letters (policy)" : "dead letters"},
         {f->message_ttl_ms.is_set, "TTL"},
-        {f->max_length.is_set || f->max_length_bytes.is_set, "length limit"},
+        {queue_is_bounded(f), "length limit"},
         {f->has_delivery_limit, "delivery limit"},
         {f->max_priority > 0, "priorities"}};
+    if (queue_is_bounded(f))
+        snprintf(q->exchange, sizeof q->exchange, "%s", f->dead_letter_exchange);
     q->is_quorum = f->type == TOPOLOGY_QUORUM;
     q->type = q->is_quorum ? "quorum" : f->type == TOPOLOGY_CLASSIC ? "classic" : NULL;
     for (size_t i = 0, n = 0; i < ARRAY_SIZE(rules); i++)
@@ -135,18 +140,34 @@ static void note_facts(struct found_queue *q, const struct queue_facts *f)
                                   rules[i].words);
 }
 
+static void note_rival(struct found_queue *q, const struct queue_facts *facts, const struct conf *c,
+                       const struct found_queues *found)
+{
+    struct buf work = {0};
+    if (found->policies != NULL && conf_derived_name(c->work.queue, q->name, &work) == 0) {
+        struct work_view view = {.conf = c, .intake = facts, .version = found->version};
+        struct rival_policy rival = policies_find_rival(
+            found->policies, &(struct policy_subject){q->vhost, q->name, work.p, view});
+        q->rival_effect = rival.effect;
+        snprintf(q->rival, sizeof q->rival, "%s", rival.name != NULL ? rival.name : "");
+    }
+    buf_fini(&work);
+}
+
 /* The counts are missing until the API has collected its statistics. */
-static void describe(struct found_queue *q, const json_t *answer, struct server_version version)
+static void describe(struct found_queue *q, const json_t *answer, const struct conf *c,
+                     const struct found_queues *found)
 {
     const json_t *consumers = json_object_get(answer, "consumers");
     struct settings settings;
-    if (!settings_of_answer(answer, version, &settings))
+    if (!settings_of_answer(answer, found->version, &settings))
         return;
     struct queue_facts facts = settings_facts(&settings);
     settings_fini(&settings);
     note_facts(q, &facts);
+    note_rival(q, &facts, c, found);
     if (q->left_out == NULL)
-        q->left_out = queue_unkept_rule(&facts, version);
+        q->left_out = queue_unkept_rule(&facts, found->version);
     if (json_is_integer(consumers))
         note_counts(q, facts.type == TOPOLOGY_QUORUM ? "quorum, " : "",
                     json_integer_value(consumers),
@@ -154,7 +175,7 @@ static void describe(struct found_queue *q, const json_t *answer, struct server_
 }
 
 static int take_all(const struct init_request *request, const json_t *answers,
-                    struct server_version version, struct found_queues *found)
+                    struct found_queues *found)
 {
     for (size_t i = 0; i < json_array_size(answers); i++) {
         const json_t *answer = json_array_get(answers, i);
@@ -169,7 +190,7 @@ static int take_all(const struct init_request *request, const json_t *answers,
         struct found_queue *q = add(found, vhost, name);
         if (q == NULL)
             return ERR_NOMEM;
-        describe(q, answer, version);
+        describe(q, answer, request->conf, found);
         /* The sidecar creates a work queue for each entry, and may move messages into it. */
         if (request->conf->backend == CONF_BACKEND_SIDECAR && q->left_out == NULL &&
             json_integer_value(json_object_get(answer, "consumers")) == 0)
@@ -188,7 +209,8 @@ static void on_declared(void *ctx, const void *decoded)
     note_counts(ctx, "", ok->consumer_count, ok->message_count);
 }
 
-static void look_up(struct rabbit *r, const json_t *answers, struct found_queue *q)
+static void look_up(struct rabbit *r, const json_t *answers, const struct found_queues *found,
+                    struct found_queue *q)
 {
     amqp_queue_declare_t declare = {.queue = lib_string(q->name), .passive = true};
     if (!rabbit_call(r, AMQP_QUEUE_DECLARE_METHOD, &declare, on_declared, q)) {
@@ -206,7 +228,7 @@ static void look_up(struct rabbit *r, const json_t *answers, struct found_queue 
         const json_t *answer = json_array_get(answers, i);
         if (strcmp(answer_text(answer, "name"), q->name) == 0 &&
             strcmp(answer_text(answer, "vhost"), q->vhost) == 0)
-            describe(q, answer, link_server_version(r->link));
+            describe(q, answer, r->conf, found);
     }
 }
 
@@ -222,7 +244,7 @@ static int take_named(const struct init_request *request, struct rabbit *r, cons
         struct found_queue *q = add(found, request->conf->vhost, request->names[i]);
         if (q == NULL)
             return ERR_NOMEM;
-        look_up(r, answers, q);
+        look_up(r, answers, found, q);
     }
     return 0;
 }
@@ -252,7 +274,8 @@ static bool lacks_permissions(struct rabbit *r, const struct found_queues *found
     for (const struct found_queue *q = found->v; q < found->v + found->n; q++)
         if (q->left_out == NULL && strcmp(q->vhost, r->conf->vhost) == 0 &&
             (is_denied(r, PROBE_READ_QUEUE, q->name) ||
-             is_denied(r, PROBE_WRITE_EXCHANGE, q->name)))
+             is_denied(r, PROBE_WRITE_EXCHANGE, q->name) ||
+             (q->exchange[0] != '\0' && is_denied(r, PROBE_WRITE_EXCHANGE, q->exchange))))
             return true;
     return is_denied(r, PROBE_READ_QUEUE, r->conf->work.queue) ||
            is_denied(r, PROBE_WRITE_EXCHANGE, r->conf->reports.exchange);
@@ -264,19 +287,22 @@ static int find(const struct init_request *request, struct rabbit *r, struct fou
                 struct err *e)
 {
     json_t *answers = NULL;
-    if (request->conf->management.uri[0] != '\0' && (answers = ask_for_queues(r, e)) == NULL) {
+    if (request->conf->management.uri[0] != '\0' &&
+        (answers = ask_for_list(r, ALL_QUEUES, e)) == NULL) {
         if (!request->guesses_api)
             return e->code;
         request->conf->management.uri[0] = '\0';
     }
     found->has_api = answers != NULL;
+    if (found->has_api && request->conf->backend == CONF_BACKEND_SIDECAR)
+        found->policies = ask_for_list(r, "policies", &(struct err){0});
     found->v = calloc(json_array_size(answers) + request->n_names + 1, sizeof *found->v);
     found->version = link_server_version(r->link);
     int code = ERR_NOMEM;
     if (found->v != NULL && request->n_names > 0)
         code = take_named(request, r, answers, found);
     else if (found->v != NULL)
-        code = take_all(request, answers, link_server_version(r->link), found);
+        code = take_all(request, answers, found);
     json_decref(answers);
     if (code < 0)
         return err_plain(e, code);

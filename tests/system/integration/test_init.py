@@ -193,7 +193,10 @@ def the_printed_command_grants_what_the_user_lacks():
         harness.ctl("set_permissions", "-p", v.name, v.name, "^$", "^$", "^$")
         uri = v.uri().replace("guest:guest", f"{v.name}:secret")
         words = ["--backend=sidecar", f"--uri={uri}", "--force", *("--queue=" + v.declare(name) for name in ("a.b", "it's (1)"))]
+        words.append("--queue=" + v.declare("bounded", {"x-max-length": 9, "x-dead-letter-exchange": "dead.letters"}))
+        harness.ctl("set_permissions", "-p", v.name, v.name, "^bounded$", "^$", "^$")  # so that init sees the arguments
         grant, workers = re.findall(r"^  rabbitmqctl (.*)", _init(folder, *words), re.M)
+        equal([bool(re.search(pattern, "dead.letters")) for pattern in shlex.split(grant)[-3:]], [False, True, False], grant)
         harness.ctl(*shlex.split(grant))
         equal(re.findall(r"^  rabbitmqctl (.*)", _init(folder, *words), re.M), [workers], "the commands after the first")
         done = subprocess.run([str(CLI), "check", "-c", "harbinger.yaml"], cwd=folder, text=True, capture_output=True,
@@ -207,6 +210,22 @@ def the_printed_command_grants_what_the_user_lacks():
             channel.confirm_delivery()
             channel.exchange_declare("celeryev", "topic", durable=True)
             channel.basic_publish("celeryev", "task.multi", b"[]")
+
+
+def a_policy_that_would_govern_only_the_work_queue_is_named():
+    with Vhost() as v, _folder() as folder:
+        user = v.user(".*", ".*", ".*")
+        harness.ctl("set_user_tags", user, "monitoring")
+        harness.ctl("set_policy", "-p", v.name, "all", ".*", '{"message-ttl": 60000}')
+        v.declare("a.b")
+
+        def advice(pattern):
+            harness.ctl("set_policy", "-p", v.name, "--priority", "1", "own", pattern, '{"dead-letter-exchange": "dlx"}')
+            wait_until(lambda: harness.manage(f"queues/{v.name}/a.b").get("policy") == "own", what="the policy in the API")
+            said = _init(folder, "--backend=sidecar", f"--uri={v.uri(user)}", _management(), "--queue=a.b", "--force")
+            return re.findall(r'The policy "all" would govern.*\n  jobs expire earlier.*\n.*match both queues.*\n  \'(.*)\'', said)
+        pattern, = advice(r"^a\.b$")
+        equal(advice(pattern), [], f"the advice after the pattern {pattern}")
 
 
 @contextlib.contextmanager
