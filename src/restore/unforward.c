@@ -24,7 +24,8 @@ static bool is_opaque(struct text raw)
 }
 
 /* Appends the properties with which the job came to the intake. Returns as props_edit. */
-static int unforward_props(const struct props *props, bool with_user, struct buf *out)
+static int unforward_props(const struct message *m, const struct props *props, bool with_user,
+                           struct buf *out)
 {
     struct text user = props_header_text(props, text_of(X_HARBINGER_USER_ID));
     struct text parked_expiration = props_header_text(props, text_of(X_HARBINGER_EXPIRATION));
@@ -35,7 +36,7 @@ static int unforward_props(const struct props *props, bool with_user, struct buf
         .n_strip = UNFORWARD_N_STRIPPED,
         .user_id = with_user && user.n > 0 ? user : (struct text){NULL, 0},
         .drop_expiration = true,
-        .expiration = parked_expiration.p != NULL ? parked_expiration : ttl_of_producer(props),
+        .expiration = parked_expiration.p != NULL ? parked_expiration : ttl_of_producer(m),
     };
     struct header whole;
     if (props_header(props, text_of(X_HARBINGER_PROPERTIES), &whole) && is_opaque(whole.value))
@@ -62,7 +63,7 @@ struct message *unforward_message(const struct message *m, const char *intake, c
     struct text user = props_header_text(&props, text_of(X_HARBINGER_USER_ID));
     struct buf raw = {0};
     struct message *out = NULL;
-    if (unforward_props(&props, login == NULL || text_is(user, login), &raw) == 0)
+    if (unforward_props(m, &props, login == NULL || text_is(user, login), &raw) == 0)
         out = message_with_body(0, &address, buf_text(&raw), message_body(m));
     buf_fini(&raw);
     return out;

@@ -1169,8 +1169,9 @@ def _consume(c: Any, intake: str, work: str, cancelled: dict[str, str], tag: str
 def _restore_task(message: Any, intake: str, work: str) -> None:
     """Celery sends a retry to the address that the task came from. With the original address, it passes Harbinger again."""
     headers = message.headers or {}
-    _restore_expiration(message.properties, headers, work)
-    _restore_deaths(headers, intake, work, str(message.delivery_info.get("exchange")).startswith(_BACK_PREFIX))
+    is_back = str(message.delivery_info.get("exchange")).startswith(_BACK_PREFIX)
+    _restore_expiration(message.properties, headers, work, is_back)
+    _restore_deaths(headers, intake, work, is_back)
     message.delivery_info.update(exchange=headers.get("x-harbinger-exchange", ""),
                                  routing_key=headers.get("x-harbinger-routing-key", intake), harbinger_intake=intake)
     if "x-harbinger-id" in headers:
@@ -1188,22 +1189,24 @@ def _restore_priority(properties: dict[str, Any], headers: dict[str, Any]) -> No
         properties.pop("priority", None)
 
 
-def _restore_expiration(properties: dict[str, Any], headers: dict[str, Any], work: str) -> None:
+def _restore_expiration(properties: dict[str, Any], headers: dict[str, Any], work: str, is_back: bool = False) -> None:
     """A task that is published again with request.properties must not take the rest of the intake's TTL along."""
-    expiration = _undo_ttl(properties.pop("expiration", None), headers, work)
+    expiration = _undo_ttl(properties.pop("expiration", None), headers, work, is_back)
     if expiration is not None:
         properties["expiration"] = expiration
 
 
-def _undo_ttl(expiration: Any, headers: dict[str, Any], work: str) -> Any:
+def _undo_ttl(expiration: Any, headers: dict[str, Any], work: str, is_back: bool = False) -> Any:
     """Returns the producer's expiration. If dead-lettering has moved Harbinger's into x-death, it is corrected there.
 
     The header is removed, so that it cannot apply to an expiration that the application gives to a retry.
     """
     match = _TTLS.fullmatch(str(headers.pop("x-harbinger-ttl", "")))
+    is_alive = is_back and _is_at_delivery_limit(headers)  # so it gets back what dead-lettering has removed
     if not match or int(match[1] or 0) > MAX_EXPIRATION_MS:
-        return expiration
-    if expiration == match[2]:
+        removed = headers["x-death"][0].get("original-expiration") if is_alive else None
+        return removed if isinstance(removed, str) else expiration
+    if is_alive or expiration == match[2]:
         return match[1] or None
     deaths = headers.get("x-death")
     for death in deaths if isinstance(deaths, list) else ():

@@ -201,7 +201,7 @@ int copy_props(const struct message *m, const struct copy_request *request, stru
     add_text(&a, EXCHANGE, message_exchange(m));
     add_text(&a, ROUTING_KEY, message_routing_key(m));
     add_text(&a, EXPIRATION, expiration);
-    add_text(&a, X_HARBINGER_TTL, ttl_header(&props, edit.expiration, ttl));
+    add_text(&a, X_HARBINGER_TTL, ttl_header(m, edit.expiration, ttl));
     add_renamed(&a, &props, "CC", CC);
     edit.persist = request->persist && props_number(&props, PROP_DELIVERY_MODE) != PERSISTENT;
     struct text mode = props_field(&props, PROP_DELIVERY_MODE);

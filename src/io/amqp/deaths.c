@@ -240,7 +240,8 @@ bool deaths_latest(const struct props *props, struct latest_death *out)
           header_next(array.value, false, &at, &entry) == 0 && entry.type == 'F' &&
           read_death(entry.value, &whole.v[0])))
         return false;
-    *out = (struct latest_death){whole.v[0].queue, whole.v[0].reason, whole.v[0].count};
+    *out = (struct latest_death){whole.v[0].queue, whole.v[0].reason, whole.v[0].count,
+                                 whole.v[0].expiration};
     return true;
 }
 

@@ -1,6 +1,7 @@
 #include "io/amqp/ttl.h"
 
 #include "base/num.h"
+#include "io/amqp/deaths.h"
 #include "io/amqp/header_names.h"
 
 #include <stdio.h>
@@ -17,29 +18,51 @@ static bool is_valid(struct text expiration)
            ms <= MAX_MS;
 }
 
-struct text ttl_undo(const struct props *props, struct text expiration)
+/* Reads P and W. Returns false if the job has no valid header. */
+static bool read_header(const struct props *props, struct text *producer, struct text *given)
 {
     struct text header = props_header_text(props, text_of(X_HARBINGER_TTL));
     const char *slash = header.n > 0 ? memchr(header.p, '/', header.n) : NULL;
     if (slash == NULL)
-        return expiration;
-    struct text producer = {header.p, (size_t)(slash - header.p)};
-    struct text given = {slash + 1, header.n - producer.n - 1};
-    if (!is_valid(given) || !text_equal(given, expiration))
-        return expiration;
-    if (producer.n == 0)
+        return false;
+    size_t n = (size_t)(slash - header.p);
+    *producer = (struct text){n > 0 ? header.p : NULL, n};
+    *given = (struct text){slash + 1, header.n - n - 1};
+    return is_valid(*given) && (n == 0 || is_valid(*producer));
+}
+
+struct text ttl_undo(const struct props *props, struct text expiration)
+{
+    struct text producer, given;
+    bool applies = read_header(props, &producer, &given) && text_equal(given, expiration);
+    return applies ? producer : expiration;
+}
+
+/* The header comes first, because on RabbitMQ 3 the entry of x-death keeps the value of the job's first round. */
+struct text ttl_lost_on_way_back(const struct message *m)
+{
+    if (!is_back_exchange(message_exchange(m)))
         return (struct text){NULL, 0};
-    return is_valid(producer) ? producer : expiration;
+    struct props props = message_props(m);
+    struct latest_death latest;
+    struct text producer, given;
+    if (!deaths_latest(&props, &latest) || !text_is(latest.reason, "delivery_limit"))
+        return (struct text){NULL, 0};
+    if (read_header(&props, &producer, &given))
+        return producer;
+    return is_valid(latest.expiration) ? latest.expiration : (struct text){NULL, 0};
 }
 
-struct text ttl_of_producer(const struct props *props)
+struct text ttl_of_producer(const struct message *m)
 {
-    return ttl_undo(props, props_text(props, PROP_EXPIRATION));
+    struct props props = message_props(m);
+    struct text own = props_text(&props, PROP_EXPIRATION);
+    return own.p != NULL ? ttl_undo(&props, own) : ttl_lost_on_way_back(m);
 }
 
-struct text ttl_header(const struct props *props, struct text given, char out[TTL_HEADER_BYTES])
+struct text ttl_header(const struct message *m, struct text given, char out[TTL_HEADER_BYTES])
 {
-    struct text producer = ttl_of_producer(props);
+    struct text producer = ttl_of_producer(m);
     if (!is_valid(given) || text_equal(given, producer))
         return (struct text){NULL, 0};
     if (!is_valid(producer))

@@ -12,7 +12,7 @@
 #define HARBINGER_IO_AMQP_TTL_H
 
 #include "base/text.h"
-#include "io/amqp/props.h"
+#include "io/amqp/message.h"
 
 enum { TTL_HEADER_BYTES = 48 };
 
@@ -20,10 +20,14 @@ enum { TTL_HEADER_BYTES = 48 };
  * one of the arguments. */
 struct text ttl_undo(const struct props *props, struct text expiration);
 
-/* The same for the job's own `expiration`. */
-struct text ttl_of_producer(const struct props *props);
+/* The producer's `expiration` of a job that has come back alive from the work queue's delivery limit, and has lost the property on
+ * that way. It is absent for any other job. */
+struct text ttl_lost_on_way_back(const struct message *m);
+
+/* The producer's `expiration` of any job. */
+struct text ttl_of_producer(const struct message *m);
 
 /* Writes the header's value for a job that is published with the expiration `given`. The result is absent if the job needs none. */
-struct text ttl_header(const struct props *props, struct text given, char out[TTL_HEADER_BYTES]);
+struct text ttl_header(const struct message *m, struct text given, char out[TTL_HEADER_BYTES]);
 
 #endif

@@ -11,6 +11,7 @@ static struct conf conf = {.levels = 3,
                                     .respect_priority = CONF_RESPECT_AUTO}};
 static struct queue_facts intake, work;
 static bool keeps_priority;
+static const char *exchange = "";
 static struct job_rules rules = {.view = {&conf, &intake, &work, {4, 2, 0}}};
 
 /* The properties that the work queue gets for a job of the last level with these properties. */
@@ -18,7 +19,7 @@ static struct props forwarded(struct props_edit job, mono_t lives_for)
 {
     static struct buf in, out;
     struct props props = {0};
-    struct message_address address = {text_of(""), text_of("jobs")};
+    struct message_address address = {text_of(exchange), text_of("jobs")};
     buf_reset(&in);
     buf_reset(&out);
     ck_assert_int_eq(props_edit(&props, &job, &in), 0);
@@ -95,6 +96,37 @@ START_TEST(a_job_that_is_forwarded_twice_keeps_its_producers_expiration)
     ck_assert_str_eq(told_ttl("700", "60000/900", 400 * MONO_MS), "700/400");
     ck_assert_str_eq(told_ttl(NULL, "60000/900", MONO_NEVER), "");
     ck_assert_str_eq(told_ttl(NULL, "60000/900", 900 * MONO_MS), "/900");
+}
+END_TEST
+
+/* The new expiration and x-harbinger-ttl of a job that has reached the work queue's delivery limit with the expiration 900. */
+static const char *after_the_limit(const char *carried, mono_t lives_for)
+{
+    static const char death[] =
+        "F\0\0\0\x54\5countl\0\0\0\0\0\0\0\1\5queueS\0\0\0\4work"
+        "\6reasonS\0\0\0\16delivery_limit\23original-expirationS\0\0\0\003900";
+    static char out[64];
+    struct header h[] = {{text_of("x-death"), 'A', {death, sizeof death - 1}},
+                         header_text("x-harbinger-ttl", text_of(carried))};
+    struct props props = forwarded(
+        (struct props_edit){.priority = -1, .add = h, .n_add = carried != NULL ? 2 : 1}, lives_for);
+    struct text own = props_text(&props, PROP_EXPIRATION),
+                told = props_header_text(&props, h[1].name);
+    snprintf(out, sizeof out, "%.*s %.*s", (int)own.n, own.n > 0 ? own.p : "", (int)told.n,
+             told.n > 0 ? told.p : "");
+    return out;
+}
+
+START_TEST(a_job_that_outlives_the_delivery_limit_gets_its_expiration_back)
+{
+    intake = work = (struct queue_facts){0};
+    exchange = "harbinger.back.jobs";
+    ck_assert_str_eq(after_the_limit(NULL, MONO_NEVER), "900 ");
+    ck_assert_str_eq(after_the_limit(NULL, 400 * MONO_MS), "400 900/400");
+    ck_assert_str_eq(after_the_limit("60000/800", MONO_NEVER), "60000 ");
+    ck_assert_str_eq(after_the_limit("/900", MONO_NEVER), " ");
+    exchange = "";
+    ck_assert_str_eq(after_the_limit(NULL, MONO_NEVER), " ");
 }
 END_TEST
 
@@ -217,6 +249,7 @@ Suite *suite(void)
     const TTest *const tests[] = {the_remaining_life_goes_with_the_job,
                                   the_producers_expiration_is_told_if_it_is_replaced,
                                   a_job_that_is_forwarded_twice_keeps_its_producers_expiration,
+                                  a_job_that_outlives_the_delivery_limit_gets_its_expiration_back,
                                   a_returning_job_has_its_producers_priority,
                                   a_priority_is_told_even_if_the_intake_ignores_it,
                                   a_priority_is_told_even_if_its_rank_stays,

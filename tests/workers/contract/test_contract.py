@@ -1319,6 +1319,20 @@ def a_job_outlives_the_work_queues_delivery_limit_and_is_dead_when_rejected(s):
 
 
 @_controlled
+def a_job_that_outlives_the_work_queues_delivery_limit_keeps_its_expiration(s):
+    s.declare_way_back(is_quorum=True, delivery_limit=1)
+    worker = s.start()
+    for body, own, given in ("a", "900000", None), ("b", "900000", "600000"), ("c", None, "600000"):
+        if s.is_packaged and given:
+            s.forward(body, expiration=given, headers={"x-harbinger-ttl": f"{own or ''}/{given}"})
+        else:
+            s.forward(body, expiration=own)
+        for delivery in range(1, 4):
+            _expect(worker.job(body, delivery), expiration=own)
+            worker.do(*(["reject", body, "requeue"] if delivery < 3 else ["ack", body]))
+
+
+@_controlled
 def a_dead_letter_that_is_replayed_to_the_exchange_in_its_history_runs(s):
     s.declare_way_back()
     s.forward("a")

@@ -106,16 +106,22 @@ function restoreDeaths(message, { queue, work }) {
  * @param {Message} message
  * @param {Route} route
  */
-function restoreExpiration({ properties }, { work }) {
+function restoreExpiration(message, { work }) {
+  const { properties } = message;
   const headers = properties.headers ?? {};
   const [, producer, given] = /^(\d{0,12})\/(\d{1,12})$/.exec(text(headers['x-harbinger-ttl']) ?? '') ?? [];
   delete headers['x-harbinger-ttl']; // so that it cannot apply to an expiration that the application gives to a retry
-  if (given === undefined || Number(producer) > MAX_EXPIRATION_MS) return;
-  if (properties.expiration === given) {
+  const deaths = Array.isArray(headers['x-death']) ? headers['x-death'] : [];
+  const isAlive = isBack(message) && isAtDeliveryLimit(headers); // so it gets back what dead-lettering has removed
+  if (given === undefined || Number(producer) > MAX_EXPIRATION_MS) {
+    if (isAlive) properties.expiration = text(deaths[0]['original-expiration']) ?? properties.expiration;
+    return;
+  }
+  if (isAlive || properties.expiration === given) {
     properties.expiration = producer || undefined;
     return;
   }
-  for (const death of Array.isArray(headers['x-death']) ? headers['x-death'] : []) {
+  for (const death of deaths) {
     if (death?.queue !== work || death['original-expiration'] !== given) continue;
     if (producer) death['original-expiration'] = producer;
     else delete death['original-expiration'];

@@ -33,7 +33,7 @@ def restore_from_intake(method: Any, properties: Any, queue: str, work: str) -> 
 def restore_forwarded(method: Any, properties: Any, queue: str, work: str) -> str | None:
     """Edits a delivery from the work queue, and returns the id for its report, if it has one."""
     headers = properties.headers or {}
-    properties.expiration = _undo_ttl(properties.expiration, headers, work)
+    properties.expiration = _undo_ttl(properties.expiration, headers, work, _is_back(method))
     _restore_deaths(headers, queue, work, _is_back(method))
     # A job whose header frame is full gets Harbinger's priority, but none of its headers.
     if "x-harbinger-id" in headers or "x-harbinger-priority" in headers or method.exchange == f"harbinger.to.{work}":
@@ -73,15 +73,17 @@ def _priorities(headers: dict[str, Any]) -> tuple[int | None, int | None]:
     return (int(match[1]), int(match[2])) if match and int(match[1]) <= 255 else (None, None)
 
 
-def _undo_ttl(expiration: Any, headers: dict[str, Any], work: str) -> Any:
+def _undo_ttl(expiration: Any, headers: dict[str, Any], work: str, is_back: bool = False) -> Any:
     """Returns the producer's expiration. If dead-lettering has moved Harbinger's into x-death, it is corrected there.
 
     The header is removed, so that it cannot apply to an expiration that the application gives to a retry.
     """
     match = _TTLS.fullmatch(str(headers.pop("x-harbinger-ttl", "")))
+    is_alive = is_back and _is_at_delivery_limit(headers)  # so it gets back what dead-lettering has removed
     if not match or int(match[1] or 0) > MAX_EXPIRATION_MS:
-        return expiration
-    if expiration == match[2]:
+        removed = headers["x-death"][0].get("original-expiration") if is_alive else None
+        return removed if isinstance(removed, str) else expiration
+    if is_alive or expiration == match[2]:
         return match[1] or None
     deaths = headers.get("x-death")
     for death in deaths if isinstance(deaths, list) else ():

@@ -57,8 +57,8 @@ final class Route {
     }
 
     Delivery fromWorkQueue(Envelope envelope, AMQP.BasicProperties delivered, byte[] body) {
-        AMQP.BasicProperties properties = withExpirationRestored(delivered);
         boolean back = isBack(envelope);
+        AMQP.BasicProperties properties = withExpirationRestored(delivered, back && isAtDeliveryLimit(delivered));
         Map<String, Object> headers = properties.getHeaders() == null ? new HashMap<>() : withDeathsRestored(properties, back);
         boolean forwarded = back || headers.containsKey(ID) || envelope.getExchange().equals("harbinger.to." + work);
         String routingKey = work.equals(envelope.getRoutingKey()) ? queue : envelope.getRoutingKey();
@@ -82,7 +82,7 @@ final class Route {
 
     /** A job that was dead-lettered from the work queue can return through the intake while the daemon is down. */
     AMQP.BasicProperties fromIntake(AMQP.BasicProperties delivered) {
-        AMQP.BasicProperties properties = withExpirationRestored(delivered);
+        AMQP.BasicProperties properties = withExpirationRestored(delivered, false);
         if (properties.getHeaders() == null) {
             return properties;
         }
@@ -92,9 +92,12 @@ final class Route {
         return properties.builder().headers(headers).priority(assigned ? priority(headers, 1) : priority).build();
     }
 
-    /** Gives a job the producer's expiration. If dead-lettering has moved Harbinger's into x-death, it is corrected there. */
-    private AMQP.BasicProperties withExpirationRestored(AMQP.BasicProperties properties) {
-        if (properties.getHeaders() == null || !properties.getHeaders().containsKey(TTL)) {
+    /**
+     * Gives a job the producer's expiration. If dead-lettering has moved Harbinger's into x-death, it is corrected there.
+     * A job that is alive after the work queue's delivery limit gets back what dead-lettering has removed.
+     */
+    private AMQP.BasicProperties withExpirationRestored(AMQP.BasicProperties properties, boolean alive) {
+        if (!alive && (properties.getHeaders() == null || !properties.getHeaders().containsKey(TTL))) {
             return properties;
         }
         Map<String, Object> headers = new HashMap<>(properties.getHeaders());
@@ -102,8 +105,10 @@ final class Route {
         Matcher matcher = TTLS.matcher(text(headers.remove(TTL), ""));
         String expiration = properties.getExpiration();
         boolean valid = matcher.matches() && (matcher.group(1) == null || Long.parseLong(matcher.group(1)) <= MAX_EXPIRATION_MS);
-        if (valid && matcher.group(2).equals(expiration)) {
+        if (valid && (alive || matcher.group(2).equals(expiration))) {
             expiration = matcher.group(1);
+        } else if (alive) {
+            expiration = text(field(deaths(properties).get(0), ORIGINAL_EXPIRATION), expiration);
         } else if (valid && !deaths(properties).isEmpty()) {
             List<Object> deaths = new ArrayList<>(deaths(properties));
             deaths.replaceAll(death -> withOriginalExpiration(death, matcher.group(1), matcher.group(2)));
