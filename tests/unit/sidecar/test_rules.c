@@ -130,6 +130,25 @@ START_TEST(a_job_that_outlives_the_delivery_limit_gets_its_expiration_back)
 }
 END_TEST
 
+/* Only the way back vouches for these headers, because any producer can write them. */
+START_TEST(a_job_that_comes_back_keeps_its_user_and_its_cc)
+{
+    const struct header h[] = {header_text("x-harbinger-user-id", text_of("alice")),
+                               {text_of("x-harbinger-cc"), 'A', {"S\0\0\0\1a", 6}}};
+    struct header kept;
+    intake = work = (struct queue_facts){0};
+    for (int is_back = 1; is_back >= 0; is_back--) {
+        exchange = is_back ? "harbinger.back.jobs" : "";
+        struct props props =
+            forwarded((struct props_edit){.priority = -1, .add = h, .n_add = 2}, MONO_NEVER);
+        for (size_t i = 0; i < ARRAY_SIZE(h); i++)
+            ck_assert_int_eq(props_header(&props, h[i].name, &kept) &&
+                                 text_equal(kept.value, h[i].value),
+                             is_back);
+    }
+}
+END_TEST
+
 static int64_t priority(int of_message, const char *header)
 {
     struct header h = header_text(X_HARBINGER_PRIORITY, text_of(header));
@@ -250,6 +269,7 @@ Suite *suite(void)
                                   the_producers_expiration_is_told_if_it_is_replaced,
                                   a_job_that_is_forwarded_twice_keeps_its_producers_expiration,
                                   a_job_that_outlives_the_delivery_limit_gets_its_expiration_back,
+                                  a_job_that_comes_back_keeps_its_user_and_its_cc,
                                   a_returning_job_has_its_producers_priority,
                                   a_priority_is_told_even_if_the_intake_ignores_it,
                                   a_priority_is_told_even_if_its_rank_stays,
