@@ -154,7 +154,9 @@ class Application(contextlib.ExitStack):
 
     @staticmethod
     def _has_prefetch(statuses, consumers):
-        return sum(consumers.daemons_prefetches) >= sum(status["intake"]["prefetch"] for status in statuses)
+        """A daemon whose jobs wait for room in the work queue subscribes only to the rest of its prefetch."""
+        wanted = (status["intake"]["prefetch"] - status["intake"]["waiting"] * status["work"]["full"] for status in statuses)
+        return sum(consumers.daemons_prefetches) >= sum(wanted)
 
     # ---- daemons
 

@@ -10,6 +10,7 @@ A puppet has one connection and one channel. It reads a command from each line o
     cancel TAG
     ack BODY [multiple], nack BODY [multiple] [requeue], reject BODY [requeue]
     publish QUEUE BODY
+    move BODY QUEUE            publishes the job with its properties, and acks it
     tx select|commit|rollback
     sync                       a round trip on the channel
 
@@ -17,11 +18,13 @@ At the end of stdin it closes its connection and returns from its main function,
 It prints events as lines of JSON, with the name in the member "event":
 
     answer         one for each command, with `result` or `error`
-    job            body, tag, consumer, exchange, routing_key, redelivered, priority, user_id, headers
+    job            body, tag, consumer, exchange, routing_key, redelivered, headers, and the properties content_type, delivery_mode,
+                   priority, correlation_id, reply_to, expiration, message_id, type, user_id and app_id
     cancelled      consumer; RabbitMQ has cancelled it
     recovered      the library has reconnected
     disconnected   the connection has closed, and the library does not reconnect
 """
+import contextlib
 import json
 import os
 import subprocess
@@ -50,8 +53,14 @@ class Puppet:
         return self
 
     def __exit__(self, *_):
+        self.kill()
+
+    def kill(self):
+        """The end of stdin also ends a process that the puppet has started."""
         self.process.kill()
         self.process.wait()
+        with contextlib.suppress(BrokenPipeError):
+            self.process.stdin.close()
 
     def _read(self, stream, into, parse):
         for line in stream:
@@ -94,6 +103,11 @@ class Puppet:
         """Waits until the handler has got this job for the given time, and returns the event."""
         return self.wait(lambda: [job for job in self.events("job") if job["body"] == body][delivery - 1:],
                          f"delivery {delivery} of the job {body}")[0]
+
+    def next_job(self, n_seen, patience):
+        """The event of the job after the first `n_seen`, or None if it has not come within `patience` seconds."""
+        with self._changed:
+            return next(iter(self._changed.wait_for(lambda: self.events("job")[n_seen:], patience)), None)
 
     def finish(self, *bodies):
         for body in bodies:

@@ -27,6 +27,7 @@ import javax.net.ssl.TrustManagerFactory;
  */
 public final class Puppet implements RecoveryListener {
     private final Map<String, Long> tags = new ConcurrentHashMap<>();
+    private final Map<String, AMQP.BasicProperties> propertiesOfJobs = new ConcurrentHashMap<>();
     private final ConnectionFactory factory;
     private Connection connection;
     private Channel channel;
@@ -65,11 +66,17 @@ public final class Puppet implements RecoveryListener {
             case "nack" -> channel.basicNack(tags.get(subject), words.contains("multiple"), words.contains("requeue"));
             case "reject" -> channel.basicReject(tags.get(subject), words.contains("requeue"));
             case "publish" -> channel.basicPublish("", subject, null, words.get(2).getBytes());
+            case "move" -> move(subject, words.get(2));
             case "tx" -> transact(subject);
             case "sync" -> channel.exchangeDeclarePassive("amq.direct");
             default -> throw new IllegalArgumentException(words.get(0));
         }
         return null;
+    }
+
+    private void move(String body, String queue) throws IOException {
+        channel.basicPublish("", queue, propertiesOfJobs.get(body), body.getBytes());
+        channel.basicAck(tags.get(body), false);
     }
 
     private void transact(String step) throws IOException {
@@ -109,11 +116,15 @@ public final class Puppet implements RecoveryListener {
             public void handleDelivery(String tag, Envelope envelope, AMQP.BasicProperties properties, byte[] body)
                     throws IOException {
                 tags.put(new String(body), envelope.getDeliveryTag());
+                propertiesOfJobs.put(new String(body), properties);
                 tell("job", "body", new String(body), "consumer", tag, "exchange", envelope.getExchange(),
                     "tag", envelope.getDeliveryTag(),
                     "routing_key", envelope.getRoutingKey(), "redelivered", envelope.isRedeliver(),
                     "priority", properties.getPriority(), "user_id", properties.getUserId(),
-                    "expiration", properties.getExpiration(),
+                    "expiration", properties.getExpiration(), "content_type", properties.getContentType(),
+                    "delivery_mode", properties.getDeliveryMode(), "correlation_id", properties.getCorrelationId(),
+                    "reply_to", properties.getReplyTo(), "message_id", properties.getMessageId(),
+                    "type", properties.getType(), "app_id", properties.getAppId(),
                     "headers", properties.getHeaders() == null ? Map.of() : properties.getHeaders());
                 if (flags.contains("serve")) {
                     getChannel().basicAck(envelope.getDeliveryTag(), false);

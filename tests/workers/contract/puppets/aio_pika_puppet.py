@@ -37,7 +37,9 @@ class Worker:
             tell("job", body=message.body.decode(), consumer=message.consumer_tag, exchange=message.exchange,
                  routing_key=message.routing_key, redelivered=message.redelivered, priority=message.priority,
                  user_id=message.user_id, headers=dict(message.headers), tag=message.delivery_tag,
-                 expiration=message.properties.expiration)
+                 expiration=message.properties.expiration, content_type=message.content_type, type=message.type,
+                 delivery_mode=message.delivery_mode, correlation_id=message.correlation_id, reply_to=message.reply_to,
+                 message_id=message.message_id, app_id=message.app_id)
             if "serve" in flags:
                 await message.ack()
         queue = await self.channel.get_queue(name)
@@ -65,6 +67,10 @@ class Worker:
 
     async def publish(self, name, body):
         await self.channel.default_exchange.publish(aio_pika.Message(body.encode()), name)
+
+    async def move(self, body, name):
+        await self.channel.default_exchange.publish(self.messages[body], name)
+        await self.ack(body)
 
     async def tx(self, step):
         self.transaction = self.transaction or self.channel.transaction()

@@ -14,11 +14,14 @@ function tlsOptions(identity) {
 }
 
 function onJob(message) {
-  const { content, fields, properties: { priority = null, userId = null, expiration = null, headers = {} } } = message;
+  const { content, fields, properties } = message;
+  const { priority = null, userId = null, expiration = null, headers = {} } = properties;
   messages.set(String(content), message);
   tell('job', {
     body: String(content), consumer: fields.consumerTag, exchange: fields.exchange, routing_key: fields.routingKey,
     redelivered: fields.redelivered, priority, user_id: userId, expiration, headers, tag: fields.deliveryTag,
+    content_type: properties.contentType, delivery_mode: properties.deliveryMode, correlation_id: properties.correlationId,
+    reply_to: properties.replyTo, message_id: properties.messageId, type: properties.type, app_id: properties.appId,
   });
 }
 
@@ -54,6 +57,11 @@ const commands = {
   nack: (body, ...flags) => channel.nack(messages.get(body), flags.includes('multiple'), flags.includes('requeue')),
   reject: (body, ...flags) => channel.reject(messages.get(body), flags.includes('requeue')),
   publish: (queue, body) => channel.sendToQueue(queue, Buffer.from(body)),
+  move(body, queue) {
+    const message = messages.get(body);
+    channel.sendToQueue(queue, message.content, message.properties);
+    channel.ack(message);
+  },
   sync: () => channel.checkExchange('amq.direct'),
 };
 

@@ -16,7 +16,7 @@ def tell(event, **fields):
 class Worker:
     def __init__(self):
         self.connection = self.channel = None
-        self.tags = {}
+        self.tags, self.properties = {}, {}
 
     def connect(self, url, identity=None):
         parameters = pika.URLParameters(url)
@@ -38,11 +38,10 @@ class Worker:
 
     def consume(self, name, *flags):
         def on_job(channel, method, properties, body):
-            self.tags[body.decode()] = method.delivery_tag
+            self.tags[body.decode()], self.properties[body.decode()] = method.delivery_tag, properties
             tell("job", body=body.decode(), consumer=method.consumer_tag, exchange=method.exchange,
-                 routing_key=method.routing_key, redelivered=method.redelivered, priority=properties.priority,
-                 user_id=properties.user_id, headers=properties.headers or {}, tag=method.delivery_tag,
-                 expiration=properties.expiration)
+                 routing_key=method.routing_key, redelivered=method.redelivered, tag=method.delivery_tag,
+                 **{**vars(properties), "headers": properties.headers or {}})
             if "serve" in flags:
                 channel.basic_ack(method.delivery_tag)
         return self.channel.basic_consume(name, on_job, auto_ack="auto_ack" in flags, exclusive="exclusive" in flags,
@@ -63,6 +62,10 @@ class Worker:
 
     def publish(self, name, body):
         self.channel.basic_publish("", name, body)
+
+    def move(self, body, name):
+        self.channel.basic_publish("", name, body, self.properties[body])
+        self.ack(body)
 
     def tx(self, step):
         getattr(self.channel, f"tx_{step}")()

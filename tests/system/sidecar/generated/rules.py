@@ -1,0 +1,62 @@
+"""Turns a scenario's rules into the arguments and policies of its queue. The module is pure."""
+from .scenarios import PLACES
+
+SHORT_TTL_MS, LONG_TTL_MS = 1500, 3_600_000
+DEAD_EXCHANGES = ("dead.1", "dead.2", "dead.3")
+LENGTH_RULES = ("drop-head", "reject-publish", "reject-publish-dlx")
+
+# A rule's key, and its values: as the first rule, after a change, and as the second rule. Some changes tighten and some loosen.
+_VALUES = {
+    "exchange": ("dead-letter-exchange", *DEAD_EXCHANGES),
+    "key": ("dead-letter-routing-key", "key.1", "key.2", "key.3"),
+    "at-least-once": ("dead-letter-strategy", "at-least-once", "at-most-once", "at-least-once"),
+    "short-ttl": ("message-ttl", SHORT_TTL_MS, LONG_TTL_MS, SHORT_TTL_MS - 100),
+    "long-ttl": ("message-ttl", LONG_TTL_MS, SHORT_TTL_MS, LONG_TTL_MS // 2),
+    "drop-head": ("max-length", 5, 3, 4),
+    "reject-publish": ("max-length", 3, 5, 4),
+    "reject-publish-dlx": ("max-length", 5, 3, 4),
+    "delivery-limit": ("delivery-limit", 11, 15, 10),
+}
+_FIRST, _CHANGED, _SECOND = 1, 2, 3
+_VALUE_AT = {"before": (_FIRST, _FIRST), "added": (None, _FIRST), "changed": (_FIRST, _CHANGED), "removed": (_FIRST, None)}
+
+
+def _add(places, rule, place, which):
+    if rule == "none" or which is None:
+        return
+    places[place][_VALUES[rule][0]] = _VALUES[rule][which]
+    if rule in LENGTH_RULES or rule == "at-least-once":  # an operator policy of RabbitMQ 3.10 cannot have the overflow
+        places["argument" if place == "operator-policy" else place]["overflow"] = rule if rule in LENGTH_RULES else "reject-publish"
+
+
+def _add_exchange(places, rule, place, other_rule):
+    """A dead-letter exchange stands beside a rule from the start, so that jobs can be followed to their end.
+
+    A limit that is the only rule has none, and a limit beside the rule `exchange` uses that one.
+    """
+    if rule in ("key", "at-least-once") or (rule not in ("none", "exchange") and other_rule not in ("none", "exchange")):
+        places["all-policy" if place == "operator-policy" else place].setdefault("dead-letter-exchange", DEAD_EXCHANGES[0])
+
+
+def settings(scenario, is_changed):
+    """{place: definition} before or after the scenario's change. The arguments are the same both times."""
+    s = scenario
+    places = {place: {} for place in PLACES}
+    _add(places, s.second_rule, s.second_place, _SECOND)
+    if s.place == "operator-policy" and s.rule in LENGTH_RULES:
+        places["argument"]["overflow"] = s.rule
+    _add(places, s.rule, s.place, _VALUE_AT[s.time][is_changed])
+    _add_exchange(places, s.rule, s.place, s.second_rule)
+    if s.second_rule in ("key", "at-least-once") or s.rule == "none":
+        _add_exchange(places, s.second_rule, s.second_place, s.rule)
+    return places
+
+
+def arguments(scenario):
+    own = {f"x-{key}": value for key, value in settings(scenario, False)["argument"].items()}
+    has_max_priority = scenario.queue == "classic" and scenario.priorities == "priorities"
+    return {"x-queue-type": scenario.queue, **own, **({"x-max-priority": 3} if has_max_priority else {})}
+
+
+def policies(scenario, is_changed):
+    return {place: definition for place, definition in settings(scenario, is_changed).items() if place != "argument"}

@@ -1,0 +1,121 @@
+"""Plays generated scenarios on plain RabbitMQ and with the sidecar, and compares each job's fate and properties.
+
+Without arguments it plays a fixed sample. A failure prints the command that repeats its scenario. The node needs the plugin
+rabbitmq_management; the script `compare` beside this file starts one.
+"""
+import argparse
+import concurrent.futures
+import contextlib
+import functools
+import os
+import pathlib
+import signal
+import sys
+import tempfile
+import threading
+import time
+import traceback
+
+from generated import differences, play, scenarios
+from rig import drivers, harness
+
+SAMPLE_SEED = 1
+MOST_FINDINGS = 12  # that are printed for a scenario
+
+
+class Libraries(contextlib.ExitStack):
+    """Installs each library's package when a scenario first needs it."""
+
+    def __init__(self):
+        super().__init__()
+        self._lock, self._install = threading.Lock(), functools.cache(self._new_driver)
+
+    def _new_driver(self, library):
+        folder = pathlib.Path(self.enter_context(tempfile.TemporaryDirectory(prefix="harbinger-package.")))
+        return {**drivers.INSTALLERS, "celery": drivers.celery}[library](folder)
+
+    def driver(self, library):
+        with self._lock:
+            return self._install(library)
+
+
+def compare(scenario, driver):
+    """Returns the differences that the table does not explain."""
+    with play.Run(scenario, driver, is_plain=True) as run:
+        controls = run.first_backlog(), run.second_backlog()
+    with play.Run(scenario, driver, is_plain=False) as run:
+        first = differences.Comparison(scenario, controls[0], run.first_backlog(), is_first=True)
+        second = differences.Comparison(scenario, controls[1], run.second_backlog(), is_first=False)
+        try:
+            if second.sidecar.obstacle:
+                run.follow_advice()
+            of_advice = []
+        except AssertionError as error:
+            of_advice = [str(error)]
+    if scenario.time != "before" and differences.findings(first):
+        with play.Run(scenario, driver, is_plain=True) as run:
+            first.unchanged = run.first_backlog(with_change=False)
+    return differences.findings(first) + differences.findings(second) + of_advice
+
+
+def verdict(scenario, libraries):
+    """The scenario's lines in TAP, with {} in place of its number."""
+    started = time.monotonic()
+    try:
+        found = compare(scenario, libraries.driver(scenario.library))
+    except harness.Skip as reason:
+        return [f"ok {{}} {scenario} # SKIP {reason}"]
+    except Exception as error:  # pylint: disable=broad-except
+        traceback.print_exc()
+        found = [f"{type(error).__name__}: {' '.join(str(error).split())}"]
+    print(f"# {scenario}: {time.monotonic() - started:.1f} s", file=sys.stderr, flush=True)
+    if not found:
+        return [f"ok {{}} {scenario}"]
+    more = [f"# and {len(found) - MOST_FINDINGS} more"] * (len(found) > MOST_FINDINGS)
+    root = os.environ.get("HARBINGER_RABBITMQ_ROOT")
+    command = f"{f'HARBINGER_RABBITMQ_ROOT={root} ' if root else ''}tests/system/sidecar/compare {scenario}"
+    return [f"not ok {{}} {scenario}", *(f"# because: {one}" for one in found[:MOST_FINDINGS]), *more, f"# repeat: {command}"]
+
+
+def chosen():
+    """The scenarios that the command line asks for, and how many to play at once."""
+    def scenario(text):
+        try:
+            return scenarios.parse(text)
+        except ValueError as error:
+            raise argparse.ArgumentTypeError(str(error)) from error
+
+    parser = argparse.ArgumentParser(prog="compare", description=__doc__)
+    parser.add_argument("scenarios", nargs="*", type=scenario, metavar="SCENARIO", help=f"a value of each row: {','.join(scenarios.ROWS)}")
+    parser.add_argument("--whole", type=int, metavar="SEED", help="play the whole set, as this seed generates it")
+    parser.add_argument("--list", action="store_true", help="print the scenarios, and play none")
+    parser.add_argument("--at-once", type=int, default=12, metavar="N", help="play so many side by side (default: %(default)s)")
+    options = parser.parse_args()
+    if options.scenarios and options.whole is not None:
+        parser.error("name either scenarios or --whole")
+    groups, seed = (scenarios.SAMPLE, SAMPLE_SEED) if options.whole is None else (scenarios.WHOLE, options.whole)
+    todo = options.scenarios or scenarios.cover(groups, seed)
+    if options.list:
+        print(*todo, sep="\n")
+        sys.exit()
+    return todo, max(options.at_once, 1)
+
+
+def main():
+    todo, at_once = chosen()
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # by an exception, so that all is cleaned up
+    play.hurry_the_node()
+    print(f"1..{len(todo)}", flush=True)
+    n_failed = 0
+    with Libraries() as libraries, contextlib.ExitStack() as stack:
+        pool = concurrent.futures.ThreadPoolExecutor(at_once)
+        stack.callback(pool.shutdown, cancel_futures=True)
+        futures = [pool.submit(verdict, scenario, libraries) for scenario in todo]
+        for number, future in enumerate(concurrent.futures.as_completed(futures), 1):
+            result, *comments = future.result()
+            n_failed += result.startswith("not")
+            print(result.replace("{}", str(number), 1), *comments, sep="\n", flush=True)
+    sys.exit(1 if n_failed else 0)
+
+
+main()
