@@ -11,6 +11,7 @@ import functools
 import json
 import pathlib
 import signal
+import subprocess
 import sys
 import typing
 import urllib.parse
@@ -28,7 +29,7 @@ from puppet import Puppet  # noqa: E402
 from vhost import INTAKE, PARKED, QUORUM, RELEASED_PERMISSIONS, WORK, Vhost, erlang  # noqa: E402
 
 __all__ = ["CLASSIC", "INTAKE", "KINDS", "PARKED", "QUORUM", "RELEASED_PERMISSIONS", "WORK", "Application", "DeadLetter",
-           "LaterRabbit", "Puppet", "Vhost", "Worker", "drivers", "equal", "erlang", "harness", "like_plain_rabbitmq",
+           "LaterRabbit", "Puppet", "Vhost", "Worker", "drivers", "equal", "erlang", "evaluate", "harness", "like_plain_rabbitmq",
            "side_by_side", "wait_until"]
 
 CLASSIC: dict = {}
@@ -39,6 +40,19 @@ FALLBACK = {"x-priority": -1}
 
 # The daemon leaves these obstacles by itself once workers have subscribed.
 PASSING_OBSTACLES = ("connection", "uncounted", "no_workers")
+
+
+@functools.cache
+def _erl_call():
+    return ["/usr/bin/erl_call", "-R", "-address", f"127.0.0.1:{harness.fact('dist')}", "-timeout", "120", "-e"]
+
+
+def evaluate(expression):
+    """Does what harness.evaluate does at a third of its cost, for polling. Debian's erl_call can talk to every RabbitMQ."""
+    done = subprocess.run(_erl_call(), input=f"{expression}\n", env={"HOME": f"{harness.NODE_DIR}/home"}, capture_output=True,
+                          text=True, check=False)
+    assert done.stdout.startswith("{ok, "), f"the node's answer to {expression}: {done.stdout}{done.stderr}"
+    return done.stdout.strip().removeprefix("{ok, ").removesuffix("}")
 
 
 class Job(typing.NamedTuple):
@@ -130,7 +144,7 @@ class Application(contextlib.ExitStack):
 
         A quorum queue also lists whoever holds a job from basic.get, without a prefetch.
         """
-        rows = json.loads(harness.evaluate(f"""lists:flatten(io_lib:format("~w", [[
+        rows = json.loads(evaluate(f"""lists:flatten(io_lib:format("~w", [[
             [case element(4, proplists:get_value(queue_name, C)) of
                  {erlang(self.intake)} -> 0; {erlang(self.work)} -> 1; _ -> 2 end,
              case re:run(proplists:get_value(consumer_tag, C), "^harbinger[.][0-9]+$") of nomatch -> 0; _ -> 1 end,

@@ -40,7 +40,7 @@ class Libraries(contextlib.ExitStack):
 
 
 def compare(scenario, driver):
-    """Returns the differences that the table does not explain."""
+    """Returns the differences that the table does not explain, and prints the daemons' log if there are any."""
     with play.Run(scenario, driver, is_plain=True) as run:
         controls = run.first_backlog(), run.second_backlog()
     with play.Run(scenario, driver, is_plain=False) as run:
@@ -52,10 +52,14 @@ def compare(scenario, driver):
             of_advice = []
         except AssertionError as error:
             of_advice = [str(error)]
+        log = run.log()
     if scenario.time != "before" and differences.findings(first):
         with play.Run(scenario, driver, is_plain=True) as run:
             first.unchanged = run.first_backlog(with_change=False)
-    return differences.findings(first) + differences.findings(second) + of_advice
+    found = differences.findings(first) + differences.findings(second) + of_advice
+    if found:
+        print(f"# the daemons' log of {scenario}:\n{log}", file=sys.stderr, flush=True)
+    return found
 
 
 def verdict(scenario, libraries):

@@ -70,7 +70,7 @@ def _ttl(c, d):
     had_short_ttl = c.has_short_ttl or (c.is_first and c.scenario.has_rule("short-ttl"))
     if d.plain.n_runs == 0:
         return had_short_ttl and _ends_like_its_peers(c, d.sidecar)
-    is_published_again = c.has_met("stop", "kill", "rollback") or d.plain.conduct == "poison"
+    is_published_again = c.has_met("stop", "kill") or c.sidecar.was_restored or d.plain.conduct == "poison"
     return c.has_short_ttl and is_published_again and c.ends_as_dead(d.sidecar)
 
 
@@ -149,7 +149,7 @@ def _delivery_counts(c, d):
 
 
 def _restored_jobs(c, d):
-    if not c.has_met("rollback"):
+    if not c.sidecar.was_restored:
         return False
     if d.field == "routing_key":
         return c.scenario.library == "celery"
@@ -158,7 +158,7 @@ def _restored_jobs(c, d):
 
 def _restored_tasks_key(c, d):
     """A restored Celery task has its queue's name as its routing key, also as a dead letter."""
-    return (c.has_met("rollback") and c.scenario.library == "celery" and d.sidecar.summary()[:3] == d.plain.summary()[:3]
+    return (c.sidecar.was_restored and c.scenario.library == "celery" and d.sidecar.summary()[:3] == d.plain.summary()[:3]
             and [end.queue for end in d.sidecar.ends] == [end.queue for end in d.plain.ends])
 
 

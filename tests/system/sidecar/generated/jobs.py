@@ -55,6 +55,7 @@ class Backlog:
     fates: dict[str, Fate]
     rules: dict = dataclasses.field(default_factory=dict)
     obstacle: str = ""
+    was_restored: bool = False  # in a rollback, or because a crashed worker took long to start
 
 
 def _properties(scenario, name, number, conduct):

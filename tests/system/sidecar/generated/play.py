@@ -16,7 +16,7 @@ import tempfile
 import typing
 
 import pika
-from rig import Application, Puppet, equal, erlang, harness, wait_until
+from rig import Application, Puppet, equal, erlang, evaluate, harness, wait_until
 
 from . import jobs, rules
 from .differences import is_dead_letter_queue_full
@@ -30,8 +30,8 @@ STRANDED_AFTER = 120  # seconds without a delivery; only a failing run waits so 
 
 def hurry_the_node():
     """Shortens the pauses before RabbitMQ offers a refused dead letter again, and before its API shows a quorum queue's policy."""
-    harness.evaluate("application:set_env(rabbit, dead_letter_worker_publisher_confirm_timeout, 3000), "
-                     "application:set_env(rabbit, quorum_tick_interval, 2000).")
+    evaluate("application:set_env(rabbit, dead_letter_worker_publisher_confirm_timeout, 3000), "
+             "application:set_env(rabbit, quorum_tick_interval, 2000).")
 
 
 class Counts(typing.NamedTuple):
@@ -52,7 +52,8 @@ class Run(Application):
         self.scenario, self.driver = scenario, driver
         self.folder = pathlib.Path(self.enter_context(tempfile.TemporaryDirectory(prefix="harbinger-generated.")))
         self.worker, self.is_packaged, self.n_handled = None, not is_plain, 0
-        self.fates, self.policies = {}, {}
+        self.fates, self.policies, self.all_daemons = {}, {}, []
+        self.n_restores = 0  # before the current backlog
         self.callback(lambda: self.worker and self.worker.kill())
 
     # ---- RabbitMQ
@@ -60,7 +61,7 @@ class Run(Application):
     def _ask(self, expression):
         """The value of an Erlang expression as JSON. `Find` returns a queue of this vhost in a list, which may be empty."""
         find = f"fun(Name) -> [Q || {{ok, Q}} <- [rabbit_amqqueue:lookup(rabbit_misc:r({erlang(self.v.name)}, queue, Name))]] end"
-        said = harness.evaluate(f"Find = {find}, binary_to_list(base64:encode(iolist_to_binary(rabbit_json:encode({expression})))).")
+        said = evaluate(f"Find = {find}, binary_to_list(base64:encode(iolist_to_binary(rabbit_json:encode({expression})))).")
         return json.loads(base64.b64decode(said.strip('"')))
 
     def counts(self):
@@ -91,8 +92,8 @@ class Run(Application):
             change = f"rabbit_policy:parse_set{suffix}({words})"
         else:
             change = f"rabbit_policy:delete{suffix}({erlang(self.v.name)}, {erlang(name)}, {erlang('test')})"
-        equal(harness.evaluate(f"ok = {change}, [catch rabbit_amqqueue:info(Q, [messages]) "
-                               f"|| Q <- rabbit_amqqueue:list({erlang(self.v.name)}), is_pid(amqqueue:get_pid(Q))], ok."), "ok")
+        equal(evaluate(f"ok = {change}, [catch rabbit_amqqueue:info(Q, [messages]) "
+                       f"|| Q <- rabbit_amqqueue:list({erlang(self.v.name)}), is_pid(amqqueue:get_pid(Q))], ok."), "ok")
 
     def set_policies(self, is_changed):
         for place, definition in rules.policies(self.scenario, is_changed).items():
@@ -128,7 +129,11 @@ class Run(Application):
         equal(done.returncode, 0, f"the exit code of init, which says {done.stdout}{done.stderr}")
 
     def start_sidecar(self):
-        self.start_daemon({"mode": self.scenario.mode}, config=self.folder / "harbinger.yaml")
+        if not self.is_plain:
+            self.all_daemons.append(self.start_daemon({"mode": self.scenario.mode}, config=self.folder / "harbinger.yaml"))
+
+    def log(self):
+        return "".join(daemon.log() for daemon in self.all_daemons)
 
     def _policy_seen(self, queue):
         lines = re.findall(rf'event=check\.policy .*queue="{re.escape(queue)}" definition=(".*")', self.daemon.log())
@@ -231,6 +236,7 @@ class Run(Application):
 
     def build_backlog(self, prefix):
         """Under a short TTL, it returns when the backlog has expired."""
+        self.n_restores = self.log().count("event=work.restoring")
         self.close_gate()
         if is_dead_letter_queue_full(self.scenario):
             self.fill_dead_letter_queues(True)
@@ -251,9 +257,10 @@ class Run(Application):
         backlog.rules = self.rules_in_force()
         if is_dead_letter_queue_full(self.scenario):
             # The dead letters that the intake keeps count towards its length limit, and can keep a restore waiting.
-            self.work_until(lambda intake, work: intake.live == 0 and (work.live == 0 or (intake.total > 0 and not self.is_packaged)))
+            self.work_until(lambda intake, work: intake.live == 0 and (work.live == 0 or intake.total > 0))
             self.fill_dead_letter_queues(False)
         self.work_until(lambda intake, work: intake.total + work.total == 0)
+        backlog.was_restored = self.log().count("event=work.restoring") > self.n_restores
         for queue in *DEAD_QUEUES, FAILED:
             for method, properties, _ in harness.get_all(self.v.channel, queue):
                 if properties.message_id in self.fates:  # a policy for all queues also dead-letters reports and events
@@ -275,7 +282,7 @@ class Run(Application):
             self.replace_worker()
 
     def recover(self):
-        if not self.is_plain and not self.daemon:
+        if not self.daemon:
             self.start_sidecar()
         if not self.is_plain and not self.is_packaged:
             self.is_packaged = True
