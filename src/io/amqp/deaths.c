@@ -169,10 +169,15 @@ static bool is_rejection(const struct death *d)
     return text_is(d->reason, "rejected");
 }
 
+bool deaths_is_by_limit(struct text reason)
+{
+    return text_is(reason, "delivery_limit") || text_is(reason, "maxlen");
+}
+
 /* A job that has returned to the intake has died twice. For these reasons, the intake's entry is the right one. */
 static bool is_repeated_by_intake(const struct death *d)
 {
-    return is_rejection(d) || text_is(d->reason, "delivery_limit");
+    return is_rejection(d) || deaths_is_by_limit(d->reason);
 }
 
 /* The intake has counted the other deaths in the work queue as rejections. */

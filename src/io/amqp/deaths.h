@@ -45,6 +45,9 @@ struct latest_death {
     struct text expiration; /* that dead-lettering has removed; absent if there was none */
 };
 
+/* Whether a delivery limit or a length limit has caused a death with this reason. Such a limit of the work queue ends no job. */
+bool deaths_is_by_limit(struct text reason);
+
 /* Returns false if the job has no usable x-death. */
 bool deaths_latest(const struct props *props, struct latest_death *out);
 

@@ -46,7 +46,7 @@ struct text ttl_lost_on_way_back(const struct message *m)
     struct props props = message_props(m);
     struct latest_death latest;
     struct text producer, given;
-    if (!deaths_latest(&props, &latest) || !text_is(latest.reason, "delivery_limit"))
+    if (!deaths_latest(&props, &latest) || !deaths_is_by_limit(latest.reason))
         return (struct text){NULL, 0};
     if (read_header(&props, &producer, &given))
         return producer;

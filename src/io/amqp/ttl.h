@@ -20,7 +20,7 @@ enum { TTL_HEADER_BYTES = 48 };
  * one of the arguments. */
 struct text ttl_undo(const struct props *props, struct text expiration);
 
-/* The producer's `expiration` of a job that has come back alive from the work queue's delivery limit, and has lost the property on
+/* The producer's `expiration` of a job that has come back alive from a limit of the work queue, and has lost the property on
  * that way. It is absent for any other job. */
 struct text ttl_lost_on_way_back(const struct message *m);
 

@@ -24,7 +24,7 @@ enum job_fate job_fate_of(const struct message *m, bool redelivered, const char 
     if (!deaths_latest(&props, &latest) || text_is(latest.queue, intake))
         return FATE_ALIVE;
     if (!text_is(latest.reason, "delivery_limit"))
-        return FATE_DEAD;
+        return deaths_is_by_limit(latest.reason) ? FATE_ALIVE : FATE_DEAD;
     double returns = read_count(&props, "x-delivery-count", redelivered);
     if (work_deliveries == 0 || (redelivered && returns == 0))
         return FATE_ALIVE;

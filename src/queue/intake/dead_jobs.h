@@ -8,6 +8,7 @@
  *
  * A job at the work queue's delivery limit may have deliveries left by the intake's, which a policy can hide. It is therefore
  * *worn down*: it is requeued once for each delivery that it has spent. If the intake has not ended it by then, it is a job again.
+ * So is one that a policy's `drop-head` has pushed out of the work queue, because the intake has found room for it.
  *
  * The module is pure.
  */

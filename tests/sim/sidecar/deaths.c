@@ -94,7 +94,7 @@ bool deaths_is_dead(const struct content *c)
         return false;
     props_parse(&props, c->props);
     return deaths_latest(&props, &latest) && !text_is(latest.queue, QUEUE_NAME) &&
-           !text_is(latest.reason, "delivery_limit");
+           !deaths_is_by_limit(latest.reason);
 }
 
 /* ---- the way of a dead letter ---- */

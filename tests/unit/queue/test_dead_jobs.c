@@ -113,6 +113,8 @@ START_TEST(only_a_job_that_has_just_died_in_the_work_queue_is_dead)
     const struct entry *rejected = HISTORY({"work", "rejected", 1});
     ck_assert_int_eq(fate(job(BACK, rejected, NULL, 0), false, 21), FATE_DEAD);
     ck_assert_int_eq(fate(job(BACK, HISTORY({"work", "expired", 1}), NULL, 3), true, 0), FATE_DEAD);
+    ck_assert_int_eq(fate(job(BACK, HISTORY({"work", "maxlen", 1}), NULL, 0), false, 21),
+                     FATE_ALIVE);
     ck_assert_int_eq(fate(job("shop", rejected, NULL, 0), false, 21), FATE_ALIVE);
     ck_assert_int_eq(fate(job(BACK, NULL, NULL, 0), false, 21), FATE_ALIVE);
     const struct entry *replayed = HISTORY({"jobs", "rejected", 1}, {"work", "rejected", 1});

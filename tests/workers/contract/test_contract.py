@@ -1333,6 +1333,20 @@ def a_job_that_outlives_the_work_queues_delivery_limit_keeps_its_expiration(s):
 
 
 @_controlled
+def a_job_that_a_policy_has_pushed_out_of_the_work_queue_runs(s):
+    s.declare_way_back()
+    harness.ctl("set_policy", s.work, f"^{s.work}$", '{"max-length": 1}')
+    s.callback(harness.ctl, "clear_policy", s.work)
+    for body in "ab":
+        s.forward(body, expiration="900000")
+    worker = s.start("serve")
+    for body in "ab":
+        _expect(worker.job(body), exchange="", expiration="900000")
+        equal([name for name in worker.job(body)["headers"] if "death" in name], [], "the headers about deaths")
+    equal(s.count_sent_back() > 0, s.is_packaged, "whether a job has left the work queue")
+
+
+@_controlled
 def a_dead_letter_that_is_replayed_to_the_exchange_in_its_history_runs(s):
     s.declare_way_back()
     s.forward("a")

@@ -8,6 +8,7 @@
 const VALID_ID = /^[ -~]{1,1024}$/;
 const MAX_EXPIRATION_MS = 315_360_000_000; // RabbitMQ refuses more than ten years
 const BACK_PREFIX = 'harbinger.back.'; // of the exchange through which a work queue dead-letters to its intake
+const LIMITS = ['delivery_limit', 'maxlen']; // as reasons in x-death
 const CARRIED = 'x-harbinger-deaths'; // on RabbitMQ 4, the x-death of a job's earlier rounds
 const DEATH_HEADERS = ['x-death', ...['exchange', 'queue', 'reason'].flatMap((part) => [`x-first-death-${part}`, `x-last-death-${part}`])];
 
@@ -28,12 +29,12 @@ function isBack({ fields }) {
 }
 
 /** @param {Table} headers */
-function isAtDeliveryLimit(headers) {
-  return Array.isArray(headers['x-death']) && headers['x-death'][0]?.reason === 'delivery_limit';
+function hasMetLimit(headers) {
+  return Array.isArray(headers['x-death']) && LIMITS.includes(headers['x-death'][0]?.reason);
 }
 
 /**
- * Whether a delivery from the intake has died in the work queue. The work queue's delivery limit does not end a job, because the
+ * Whether a delivery from the intake has died in the work queue. The work queue's limits do not end a job, because the
  * intake's may be higher. A job that last died in the intake is a dead letter that somebody has replayed.
  * @param {Message} message
  * @param {Route} route
@@ -41,7 +42,7 @@ function isAtDeliveryLimit(headers) {
 function isDead(message, { queue }) {
   const headers = message.properties.headers ?? {};
   const diedIn = Array.isArray(headers['x-death']) ? text(headers['x-death'][0]?.queue) : undefined;
-  return isBack(message) && diedIn !== undefined && diedIn !== queue && !isAtDeliveryLimit(headers);
+  return isBack(message) && diedIn !== undefined && diedIn !== queue && !hasMetLimit(headers);
 }
 
 /**
@@ -59,7 +60,7 @@ function withoutRepeats(deaths, { queue, work }, beganInIntake) {
   if (!repeat || !(beganInIntake || text(repeat.exchange)?.startsWith(BACK_PREFIX))) return deaths;
   const gone = new Set();
   for (const death of counted.filter((each) => each.queue === work)) {
-    if (death.reason === 'rejected' || death.reason === 'delivery_limit') gone.add(death);
+    if (death.reason === 'rejected' || LIMITS.includes(death.reason)) gone.add(death);
     else repeat.count -= death.count; // such as expiries, which are no rejections
   }
   if (repeat.count <= 0) gone.add(repeat);
@@ -91,7 +92,7 @@ function restoreDeaths(message, { queue, work }) {
   if (Array.isArray(given) && given.length > 0) {
     const earlier = given[0]?.['x-harbinger-carried'] === undefined && Array.isArray(carried) ? carried : [];
     if (earlier === carried) delete headers[CARRIED]; // so that it is never added twice
-    const latest = isBack(message) && isAtDeliveryLimit(headers) ? given.slice(1) : given;
+    const latest = isBack(message) && hasMetLimit(headers) ? given.slice(1) : given;
     const deaths = withoutRepeats(latest, { queue, work }, headers['x-first-death-queue'] === queue).concat(earlier);
     headers['x-death'] = merged(deaths.map((death) => (death?.queue === work ? { ...death, queue } : death)));
     if (deaths.length === 0) DEATH_HEADERS.forEach((name) => delete headers[name]);
@@ -112,7 +113,7 @@ function restoreExpiration(message, { work }) {
   const [, producer, given] = /^(\d{0,12})\/(\d{1,12})$/.exec(text(headers['x-harbinger-ttl']) ?? '') ?? [];
   delete headers['x-harbinger-ttl']; // so that it cannot apply to an expiration that the application gives to a retry
   const deaths = Array.isArray(headers['x-death']) ? headers['x-death'] : [];
-  const isAlive = isBack(message) && isAtDeliveryLimit(headers); // so it gets back what dead-lettering has removed
+  const isAlive = isBack(message) && hasMetLimit(headers); // so it gets back what dead-lettering has removed
   if (given === undefined || Number(producer) > MAX_EXPIRATION_MS) {
     if (isAlive) properties.expiration = text(deaths[0]['original-expiration']) ?? properties.expiration;
     return;

@@ -7,6 +7,7 @@ from typing import Any
 MAX_ID_LENGTH = 2048
 MAX_EXPIRATION_MS = 315_360_000_000  # RabbitMQ refuses more than ten years
 _BACK_PREFIX = "harbinger.back."  # of the exchange through which a work queue dead-letters to its intake
+_LIMITS = ("delivery_limit", "maxlen")  # as reasons in x-death
 _CARRIED = "x-harbinger-deaths"  # on RabbitMQ 4, the x-death of a job's earlier rounds
 _DEATH_HEADERS = ("x-death", *(f"x-{end}-death-{part}" for end in ("first", "last") for part in ("exchange", "queue", "reason")))
 _PRIORITIES = re.compile(r"([0-9]{1,3})/([0-9]{1,3})")
@@ -14,12 +15,12 @@ _TTLS = re.compile(r"([0-9]{0,12})/([0-9]{1,12})")  # the producer's expiration,
 
 
 def is_dead(method: Any, properties: Any, queue: str) -> bool:
-    """Whether a delivery from the intake has died in the work queue. The work queue's delivery limit does not end a job, because
+    """Whether a delivery from the intake has died in the work queue. The work queue's limits do not end a job, because
     the intake's may be higher. A job that last died in the intake is a dead letter that somebody has replayed."""
     headers = properties.headers or {}
     deaths = headers.get("x-death")
     died_in = _field(deaths[0], "queue") if isinstance(deaths, list) and deaths else None
-    return _is_back(method) and died_in not in (None, queue) and not _is_at_delivery_limit(headers)
+    return _is_back(method) and died_in not in (None, queue) and not _has_met_limit(headers)
 
 
 def restore_from_intake(method: Any, properties: Any, queue: str, work: str) -> None:
@@ -79,7 +80,7 @@ def _undo_ttl(expiration: Any, headers: dict[str, Any], work: str, is_back: bool
     The header is removed, so that it cannot apply to an expiration that the application gives to a retry.
     """
     match = _TTLS.fullmatch(str(headers.pop("x-harbinger-ttl", "")))
-    is_alive = is_back and _is_at_delivery_limit(headers)  # so it gets back what dead-lettering has removed
+    is_alive = is_back and _has_met_limit(headers)  # so it gets back what dead-lettering has removed
     if not match or int(match[1] or 0) > MAX_EXPIRATION_MS:
         removed = headers["x-death"][0].get("original-expiration") if is_alive else None
         return removed if isinstance(removed, str) else expiration
@@ -101,7 +102,7 @@ def _restore_deaths(headers: dict[str, Any], queue: str, work: str, is_back: boo
     if isinstance(deaths, list) and deaths:
         is_complete = _field(deaths[0], "x-harbinger-carried") is not None or not isinstance(headers.get(_CARRIED), list)
         earlier = [] if is_complete else headers.pop(_CARRIED)  # removed, so that it is never added twice
-        if is_back and _is_at_delivery_limit(headers):
+        if is_back and _has_met_limit(headers):
             deaths = deaths[1:]
         deaths = _without_repeats(deaths, queue, work, headers.get("x-first-death-queue") == queue)
         headers["x-death"] = _merged([{**death, "queue": queue} if _field(death, "queue") == work else death
@@ -118,9 +119,9 @@ def _field(death: object, name: str) -> Any:
     return death.get(name) if isinstance(death, dict) else None
 
 
-def _is_at_delivery_limit(headers: dict[str, Any]) -> bool:
+def _has_met_limit(headers: dict[str, Any]) -> bool:
     deaths = headers.get("x-death")
-    return isinstance(deaths, list) and bool(deaths) and _field(deaths[0], "reason") == "delivery_limit"
+    return isinstance(deaths, list) and bool(deaths) and _field(deaths[0], "reason") in _LIMITS
 
 
 def _without_repeats(deaths: list[Any], queue: str, work: str, began_in_intake: bool) -> list[Any]:
@@ -134,7 +135,7 @@ def _without_repeats(deaths: list[Any], queue: str, work: str, began_in_intake: 
     if repeat is None or not (began_in_intake or str(repeat.get("exchange")).startswith(_BACK_PREFIX)):
         return deaths
     in_work = [death for death in counted if death.get("queue") == work]
-    gone = [death for death in in_work if death.get("reason") in ("rejected", "delivery_limit")]
+    gone = [death for death in in_work if death.get("reason") in ("rejected", *_LIMITS)]
     n_other = sum(death["count"] for death in in_work if death not in gone)  # such as expiries, which are no rejections
     if n_other >= repeat["count"]:
         gone.append(repeat)

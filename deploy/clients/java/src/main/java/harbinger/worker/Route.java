@@ -47,18 +47,18 @@ final class Route {
     }
 
     /**
-     * Whether a delivery from the intake has died in the work queue. The work queue's delivery limit does not end a job, because
+     * Whether a delivery from the intake has died in the work queue. The work queue's limits do not end a job, because
      * the intake's may be higher. A job that last died in the intake is a dead letter that somebody has replayed.
      */
     boolean isDead(Envelope envelope, AMQP.BasicProperties properties) {
         List<?> deaths = deaths(properties);
         String diedIn = deaths.isEmpty() ? queue : text(field(deaths.get(0), "queue"), queue);
-        return isBack(envelope) && !diedIn.equals(queue) && !isAtDeliveryLimit(properties);
+        return isBack(envelope) && !diedIn.equals(queue) && !hasMetLimit(properties);
     }
 
     Delivery fromWorkQueue(Envelope envelope, AMQP.BasicProperties delivered, byte[] body) {
         boolean back = isBack(envelope);
-        AMQP.BasicProperties properties = withExpirationRestored(delivered, back && isAtDeliveryLimit(delivered));
+        AMQP.BasicProperties properties = withExpirationRestored(delivered, back && hasMetLimit(delivered));
         Map<String, Object> headers = properties.getHeaders() == null ? new HashMap<>() : withDeathsRestored(properties, back);
         boolean forwarded = back || headers.containsKey(ID) || envelope.getExchange().equals("harbinger.to." + work);
         String routingKey = work.equals(envelope.getRoutingKey()) ? queue : envelope.getRoutingKey();
@@ -94,7 +94,7 @@ final class Route {
 
     /**
      * Gives a job the producer's expiration. If dead-lettering has moved Harbinger's into x-death, it is corrected there.
-     * A job that is alive after the work queue's delivery limit gets back what dead-lettering has removed.
+     * A job that is alive after a limit of the work queue gets back what dead-lettering has removed.
      */
     private AMQP.BasicProperties withExpirationRestored(AMQP.BasicProperties properties, boolean alive) {
         if (!alive && (properties.getHeaders() == null || !properties.getHeaders().containsKey(TTL))) {
@@ -138,7 +138,7 @@ final class Route {
         Map<String, Object> headers = new HashMap<>(properties.getHeaders());
         List<?> given = deaths(properties);
         if (!given.isEmpty()) {
-            List<Object> deaths = new ArrayList<>(given.subList(back && isAtDeliveryLimit(properties) ? 1 : 0, given.size()));
+            List<Object> deaths = new ArrayList<>(given.subList(back && hasMetLimit(properties) ? 1 : 0, given.size()));
             removeRepeats(deaths, queue.equals(text(headers.get("x-first-death-queue"), null)));
             if (field(given.get(0), "x-harbinger-carried") == null && headers.get(CARRIED) instanceof List) {
                 deaths.addAll((List<?>) headers.remove(CARRIED)); // removed, so that it is never added twice
@@ -165,7 +165,7 @@ final class Route {
         if (repeat == null || !(beganInIntake || text(field(repeat, "exchange"), "").startsWith(BACK_PREFIX))) {
             return;
         }
-        deaths.removeIf(death -> diedIn(death, work) && (hasReason(death, "rejected") || hasReason(death, "delivery_limit")));
+        deaths.removeIf(death -> diedIn(death, work) && (hasReason(death, "rejected") || isByLimit(death)));
         // The others, such as expiries, are no rejections.
         long others = deaths.stream().filter(death -> diedIn(death, work)).mapToLong(Route::count).sum();
         if (others >= count(repeat)) {
@@ -213,9 +213,13 @@ final class Route {
         return envelope.getExchange().startsWith(BACK_PREFIX);
     }
 
-    private static boolean isAtDeliveryLimit(AMQP.BasicProperties properties) {
+    private static boolean hasMetLimit(AMQP.BasicProperties properties) {
         List<?> deaths = deaths(properties);
-        return !deaths.isEmpty() && hasReason(deaths.get(0), "delivery_limit");
+        return !deaths.isEmpty() && isByLimit(deaths.get(0));
+    }
+
+    private static boolean isByLimit(Object death) {
+        return hasReason(death, "delivery_limit") || hasReason(death, "maxlen");
     }
 
     private static List<?> deaths(AMQP.BasicProperties properties) {
