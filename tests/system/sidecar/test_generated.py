@@ -44,7 +44,7 @@ def compare(scenario, driver):
     with play.Run(scenario, driver, is_plain=True) as run:
         controls = run.first_backlog(), run.second_backlog()
     with play.Run(scenario, driver, is_plain=False) as run:
-        first = differences.Comparison(scenario, controls[0], run.first_backlog(), is_first=True)
+        first = differences.Comparison(scenario, controls[0], run.first_backlog(), is_first=True, later=controls[1])
         second = differences.Comparison(scenario, controls[1], run.second_backlog(), is_first=False)
         try:
             if second.sidecar.obstacle:

@@ -16,12 +16,13 @@ SPARE_PLACES = 4
 @dataclasses.dataclass
 class Comparison:
     """`is_first` says that the backlog has met the scenario's change and its fault. `unchanged` is that backlog on plain
-    RabbitMQ without the change, if it has been played."""
+    RabbitMQ without the change, if it has been played. `later` is the next backlog there."""
     scenario: Scenario
     plain: Backlog
     sidecar: Backlog
     is_first: bool
     unchanged: Backlog | None = None
+    later: Backlog | None = None
 
     def has_met(self, *faults):
         return self.is_first and self.scenario.meanwhile in faults
@@ -32,8 +33,9 @@ class Comparison:
 
     @property
     def dead_ends(self):
-        """Where plain RabbitMQ has sent the backlog's dead letters."""
-        return {end for fate in self.plain.fates.values() for end in fate.ends if end.queue.startswith("kept.dead")}
+        """Where plain RabbitMQ sends dead letters, from this backlog on."""
+        return {end for backlog in filter(None, (self.plain, self.later)) for fate in backlog.fates.values() for end in fate.ends
+                if end.queue.startswith("kept.dead")}
 
     def ends_as_dead(self, fate):
         return not fate.n_acks and set(fate.ends) <= self.dead_ends
@@ -75,18 +77,20 @@ def _ttl(c, d):
 
 
 def _length_limits(c, d):
-    """Other jobs find room. `_counts` checks how many."""
+    """Other jobs find room, and others meet a full queue when they are requeued. `_counts` checks how many run."""
     if not c.scenario.has_rule(*LENGTH_RULES) or not (c.is_first or "max-length" in c.plain.rules):
         return False
-    if d.plain.n_runs == 0:
-        return _ends_like_its_peers(c, d.sidecar)
-    return c.ends_as_dead(d.sidecar) and d.sidecar.n_runs <= d.plain.n_runs or _ends_like_its_peers(c, d.sidecar)
+    is_requeued = d.plain.conduct in ("requeue", "crash", "poison")
+    return (is_requeued and c.ends_as_dead(d.sidecar)) or _ends_like_its_peers(c, d.sidecar)
 
 
 def _changed_policies(c, d):
-    """A job that was forwarded before the change fares as without it, and the daemon has stepped aside."""
+    """The daemon has stepped aside. A job that it had forwarded fares as without the change, or the work queue's policy
+    dead-letters it."""
     if c.unchanged is None or c.sidecar.obstacle != "work_queue_drops" or not d.name:
         return False
+    if d.plain.conduct in ("reject", "poison") and d.sidecar.n_runs and d.sidecar.ends and not d.sidecar.n_acks:
+        return d.plain.conduct == "poison" or d.sidecar.n_runs == 1
     before = c.unchanged.fates[d.name]
     return before.summary() == d.sidecar.summary() or _explains(
         dataclasses.replace(c, plain=c.unchanged, unchanged=None), OtherFate(d.name, before, d.sidecar))
@@ -98,8 +102,9 @@ def _delivery_limit(c, d):
 
 
 def _failures(c, d):
-    """A kill repeats a job in flight. The end of a daemon or a worker costs the jobs that it holds a delivery."""
-    is_repeated = c.has_met("kill") and d.plain.n_runs < d.sidecar.n_runs <= 2 * d.plain.n_runs
+    """A kill repeats a job in flight, and a worker's crash can lose its last ack. The end of a daemon or a worker costs the jobs
+    that it holds a delivery."""
+    is_repeated = (c.has_met("kill") or d.sidecar.precedes_crash) and d.plain.n_runs < d.sidecar.n_runs <= 2 * d.plain.n_runs
     has_lost_deliveries = (d.plain.conduct == "poison" and d.plain.n_runs - 2 <= d.sidecar.n_runs < d.plain.n_runs
                            and (c.has_met("stop", "kill", "rollback") or c.scenario.handler == "crash"))
     return (is_repeated or has_lost_deliveries) and (
@@ -130,8 +135,8 @@ def _dead_letters_values(c, d):
 
 
 def _later_round(c, d):
-    """A job that the daemon forwards again after the work queue's delivery limit has that death in its headers."""
-    return d.field.startswith(_DEATH_HEADERS) and c.sidecar.fates[d.name].conduct == "poison"
+    """A job that the daemon forwards again after a limit of the work queue has that death in its headers."""
+    return d.field.startswith(_DEATH_HEADERS) and (c.sidecar.fates[d.name].conduct == "poison" or c.scenario.has_rule("drop-head"))
 
 
 def _message_properties(c, d):

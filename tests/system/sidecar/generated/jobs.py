@@ -31,6 +31,7 @@ class Fate:
     is_refused: bool = False
     views: list[dict] = dataclasses.field(default_factory=list)  # the handler's, one for each run
     n_acks: int = 0
+    precedes_crash: bool = False  # the worker was killed in its next job
     copies: list[tuple[End, dict]] = dataclasses.field(default_factory=list)
 
     @property

@@ -44,6 +44,12 @@ class Counts(typing.NamedTuple):
         return self.ready + self.unacked
 
 
+def _only_dead_letters_can_move(intake, work):
+    """The dead letters that a queue keeps count towards its length limit, so they can keep the other queue's jobs waiting."""
+    waits_for_intake = intake.live == 0 and (work.live == 0 or intake.total > 0)
+    return waits_for_intake or (intake.ready + work.live == 0 and work.total > 0)
+
+
 class Run(Application):
     """`driver` starts the library's worker, as in tests/workers/contract/drivers.py."""
 
@@ -53,6 +59,7 @@ class Run(Application):
         self.folder = pathlib.Path(self.enter_context(tempfile.TemporaryDirectory(prefix="harbinger-generated.")))
         self.worker, self.is_packaged, self.n_handled = None, not is_plain, 0
         self.fates, self.policies, self.all_daemons = {}, {}, []
+        self.latest = None  # the fate of the job that was handled last
         self.n_restores = 0  # before the current backlog
         self.callback(lambda: self.worker and self.worker.kill())
 
@@ -202,7 +209,9 @@ class Run(Application):
         self.n_handled += 1
         action = jobs.action(fate.conduct, fate.n_runs)
         fate.n_acks += action in ("ack", "republish")
+        previous, self.latest = self.latest, fate
         if action == "crash":
+            previous.precedes_crash = True
             self.replace_worker()
         elif action == "requeue":
             self.worker.do("reject", name, "requeue")
@@ -256,8 +265,7 @@ class Run(Application):
     def work_off(self, backlog):
         backlog.rules = self.rules_in_force()
         if is_dead_letter_queue_full(self.scenario):
-            # The dead letters that the intake keeps count towards its length limit, and can keep a restore waiting.
-            self.work_until(lambda intake, work: intake.live == 0 and (work.live == 0 or intake.total > 0))
+            self.work_until(_only_dead_letters_can_move)
             self.fill_dead_letter_queues(False)
         self.work_until(lambda intake, work: intake.total + work.total == 0)
         backlog.was_restored = self.log().count("event=work.restoring") > self.n_restores
