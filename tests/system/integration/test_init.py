@@ -223,7 +223,7 @@ def a_policy_that_would_govern_only_the_work_queue_is_named():
             harness.ctl("set_policy", "-p", v.name, "--priority", "1", "own", pattern, '{"dead-letter-exchange": "dlx"}')
             wait_until(lambda: harness.manage(f"queues/{v.name}/a.b").get("policy") == "own", what="the policy in the API")
             said = _init(folder, "--backend=sidecar", f"--uri={v.uri(user)}", _management(), "--queue=a.b", "--force")
-            return re.findall(r'The policy "all" would govern.*\n  jobs expire earlier.*\n.*match both queues.*\n  \'(.*)\'', said)
+            return re.findall(r'policy "all" would govern.*\n  jobs expire earlier.*\n.*match both queues.*\n  \'(.*)\'', said)
         pattern, = advice(r"^a\.b$")
         equal(advice(pattern), [], f"the advice after the pattern {pattern}")
 

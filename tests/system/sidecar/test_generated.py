@@ -90,7 +90,8 @@ def chosen():
             raise argparse.ArgumentTypeError(str(error)) from error
 
     parser = argparse.ArgumentParser(prog="compare", description=__doc__)
-    parser.add_argument("scenarios", nargs="*", type=scenario, metavar="SCENARIO", help=f"a value of each row: {','.join(scenarios.ROWS)}")
+    parser.add_argument("scenarios", nargs="*", type=scenario, metavar="SCENARIO",
+                        help=f"a value of each row: {','.join(scenarios.ROWS)}")
     parser.add_argument("--whole", type=int, metavar="SEED", help="play the whole set, as this seed generates it")
     parser.add_argument("--list", action="store_true", help="print the scenarios, and play none")
     parser.add_argument("--at-once", type=int, default=12, metavar="N", help="play so many side by side (default: %(default)s)")

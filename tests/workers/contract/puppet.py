@@ -18,8 +18,8 @@ At the end of stdin it closes its connection and returns from its main function,
 It prints events as lines of JSON, with the name in the member "event":
 
     answer         one for each command, with `result` or `error`
-    job            body, tag, consumer, exchange, routing_key, redelivered, headers, and the properties content_type, delivery_mode,
-                   priority, correlation_id, reply_to, expiration, message_id, type, user_id and app_id
+    job            body, tag, consumer, exchange, routing_key, redelivered, headers, and the properties content_type,
+                   delivery_mode, priority, correlation_id, reply_to, expiration, message_id, type, user_id and app_id
     cancelled      consumer; RabbitMQ has cancelled it
     recovered      the library has reconnected
     disconnected   the connection has closed, and the library does not reconnect

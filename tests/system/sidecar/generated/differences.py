@@ -136,7 +136,8 @@ def _dead_letters_values(c, d):
 
 def _later_round(c, d):
     """A job that the daemon forwards again after a limit of the work queue has that death in its headers."""
-    return d.field.startswith(_DEATH_HEADERS) and (c.sidecar.fates[d.name].conduct == "poison" or c.scenario.has_rule("drop-head"))
+    may_meet_limit = c.sidecar.fates[d.name].conduct == "poison" or c.scenario.has_rule("drop-head")
+    return may_meet_limit and d.field.startswith(_DEATH_HEADERS)
 
 
 def _message_properties(c, d):

@@ -52,7 +52,7 @@ class Fate:
 
 @dataclasses.dataclass
 class Backlog:
-    """What a run has observed of one backlog. The rules are the intake's, as RabbitMQ reports them when the jobs are worked off."""
+    """What a run has observed of one backlog. `rules` are the intake's when the jobs are worked off."""
     fates: dict[str, Fate]
     rules: dict = dataclasses.field(default_factory=dict)
     obstacle: str = ""

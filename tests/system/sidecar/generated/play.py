@@ -29,7 +29,7 @@ STRANDED_AFTER = 120  # seconds without a delivery; only a failing run waits so 
 
 
 def hurry_the_node():
-    """Shortens the pauses before RabbitMQ offers a refused dead letter again, and before its API shows a quorum queue's policy."""
+    """Makes RabbitMQ offer a refused dead letter again sooner, and show a quorum queue's policy sooner in its API."""
     evaluate("application:set_env(rabbit, dead_letter_worker_publisher_confirm_timeout, 3000), "
              "application:set_env(rabbit, quorum_tick_interval, 2000).")
 
@@ -68,7 +68,7 @@ class Run(Application):
     def _ask(self, expression):
         """The value of an Erlang expression as JSON. `Find` returns a queue of this vhost in a list, which may be empty."""
         find = f"fun(Name) -> [Q || {{ok, Q}} <- [rabbit_amqqueue:lookup(rabbit_misc:r({erlang(self.v.name)}, queue, Name))]] end"
-        said = evaluate(f"Find = {find}, binary_to_list(base64:encode(iolist_to_binary(rabbit_json:encode({expression})))).")
+        said = evaluate(f"Find = {find}, base64:encode_to_string(iolist_to_binary(rabbit_json:encode({expression}))).")
         return json.loads(base64.b64decode(said.strip('"')))
 
     def counts(self):
@@ -89,7 +89,8 @@ class Run(Application):
     def rules_in_force(self):
         """The intake's numbers. The lower one of an argument and a policy applies."""
         sources = self.policy_of(INTAKE), rules.settings(self.scenario, False)["argument"]
-        return {key: min(values) for key in ("message-ttl", "max-length") if (values := [one[key] for one in sources if key in one])}
+        return {key: min(values) for key in ("message-ttl", "max-length")
+                if (values := [one[key] for one in sources if key in one])}
 
     def set_policy(self, name, pattern, definition, priority=0):
         """An empty definition removes the policy. The classic queues have applied the change when this returns."""
@@ -259,7 +260,10 @@ class Run(Application):
         """Lets the worker handle jobs until condition(intake, work) holds for the queues' counts."""
         def describe():
             return f"jobs are stranded: {self.counts()}; the worker says {self.worker.stderr[-9:]}"
-        while (event := wait_until(lambda: self.job_in_hand(0.2) or condition(*self.counts()), STRANDED_AFTER, describe)) is not True:
+
+        def next_step():
+            return self.job_in_hand(0.2) or condition(*self.counts())
+        while (event := wait_until(next_step, STRANDED_AFTER, describe)) is not True:
             self.handle(event)
 
     def work_off(self, backlog):

@@ -26,7 +26,8 @@ def _add(places, rule, place, which):
         return
     places[place][_VALUES[rule][0]] = _VALUES[rule][which]
     if rule in LENGTH_RULES or rule == "at-least-once":  # an operator policy of RabbitMQ 3.10 cannot have the overflow
-        places["argument" if place == "operator-policy" else place]["overflow"] = rule if rule in LENGTH_RULES else "reject-publish"
+        overflow = rule if rule in LENGTH_RULES else "reject-publish"
+        places["argument" if place == "operator-policy" else place]["overflow"] = overflow
 
 
 def _add_exchange(places, rule, place, other_rule):
