@@ -14,7 +14,7 @@ static double read_count(const struct props *props, const char *name, bool redel
 }
 
 enum job_fate job_fate_of(const struct message *m, bool redelivered, const char *intake,
-                          uint64_t work_deliveries)
+                          uint64_t work_deliveries, bool sees_policies)
 {
     if (!is_back_exchange(message_exchange(m)))
         return FATE_ALIVE;
@@ -24,7 +24,7 @@ enum job_fate job_fate_of(const struct message *m, bool redelivered, const char 
     if (!deaths_latest(&props, &latest) || text_is(latest.queue, intake))
         return FATE_ALIVE;
     if (!text_is(latest.reason, "delivery_limit"))
-        return deaths_is_by_limit(latest.reason) ? FATE_ALIVE : FATE_DEAD;
+        return sees_policies && deaths_is_by_limit(latest.reason) ? FATE_ALIVE : FATE_DEAD;
     double returns = read_count(&props, "x-delivery-count", redelivered);
     if (work_deliveries == 0 || (redelivered && returns == 0))
         return FATE_ALIVE;

@@ -8,7 +8,9 @@
  *
  * A job at the work queue's delivery limit may have deliveries left by the intake's, which a policy can hide. It is therefore
  * *worn down*: it is requeued once for each delivery that it has spent. If the intake has not ended it by then, it is a job again.
- * So is one that a policy's `drop-head` has pushed out of the work queue, because the intake has found room for it.
+ *
+ * A job that a policy's `drop-head` has pushed out of the work queue is alive too, because the intake has found room for it. That
+ * holds only if Harbinger sees policies. It would never learn a hidden limit, and each forwarded job would push out the next.
  *
  * The module is pure.
  */
@@ -29,6 +31,6 @@ enum job_fate {
 
 /* `work_deliveries` is how many the work queue allows a job. It is 0 if the intake has no delivery limit to apply. */
 enum job_fate job_fate_of(const struct message *m, bool redelivered, const char *intake,
-                          uint64_t work_deliveries);
+                          uint64_t work_deliveries, bool sees_policies);
 
 #endif
