@@ -122,6 +122,8 @@ static void report_gap(const struct rules *r, const struct judged_queue *work, e
     struct verdict *v = r->judge->verdict;
     char what[400];
     snprintf(what, sizeof what, "the %s of %s", words->rule, work->where);
+    if (gap == WORK_GAP_DROP_HEAD) /* judge_queue.c reports any such limit */
+        return;
     if ((r->possible_gaps & 1U << gap) != 0) {
         verdict_unseen(v, what, words->effect);
     } else if ((r->gaps & ~r->trade_offs & 1U << gap) != 0) {

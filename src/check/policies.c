@@ -6,6 +6,7 @@
 #include "io/amqp/header_names.h"
 
 #include <regex.h>
+#include <stdio.h>
 #include <string.h>
 
 static const char *member(const json_t *policy, const char *name)
@@ -14,15 +15,50 @@ static const char *member(const json_t *policy, const char *name)
     return text != NULL ? text : "";
 }
 
-/* RabbitMQ's patterns are Perl's. One that POSIX cannot read usually leaves a few queues out, as ^(?!dead$) does. */
-static bool may_match(const char *pattern, const char *name)
+enum { PATTERN_BYTES = 1024 };
+enum match { MATCH_UNKNOWN, MATCH_NO, MATCH_YES };
+
+/* Takes the first `n` bytes of `pattern`. Perl's group "(?:" becomes a plain one. */
+static enum match match_posix(const char *start, const char *pattern, size_t n, const char *name)
 {
+    char plain[PATTERN_BYTES];
     regex_t compiled;
-    if (regcomp(&compiled, pattern, REG_EXTENDED | REG_NOSUB) != 0)
-        return true;
-    bool matches = regexec(&compiled, name, 0, NULL, 0) == 0;
+    if (snprintf(plain, sizeof plain, "%s%.*s", start, (int)n, pattern) >= (int)sizeof plain)
+        return MATCH_UNKNOWN;
+    for (char *p = plain; (p = strstr(p, "(?:")) != NULL; p++)
+        memmove(p + 1, p + 3, strlen(p + 3) + 1);
+    if (regcomp(&compiled, plain, REG_EXTENDED | REG_NOSUB) != 0)
+        return MATCH_UNKNOWN;
+    bool is_found = regexec(&compiled, name, 0, NULL, 0) == 0;
     regfree(&compiled);
-    return matches;
+    return is_found ? MATCH_YES : MATCH_NO;
+}
+
+/* The length of a group's content with its closing parenthesis, or 0 if it has none. */
+static size_t group_length(const char *content)
+{
+    unsigned depth = 1;
+    for (size_t n = 0; content[n] != '\0'; n++) {
+        if (content[n] == '\\' && content[n + 1] != '\0')
+            n++;
+        else if (content[n] == '(')
+            depth++;
+        else if (content[n] == ')' && --depth == 0)
+            return n + 1;
+    }
+    return 0;
+}
+
+/* RabbitMQ's patterns are Perl's. Beyond POSIX, this reads the usual way to leave queues out, as in ^(?!dead$). Any other pattern
+ * matches nothing here, and the daemon reports its effect once the work queue exists. */
+static bool matches(const char *pattern, const char *name)
+{
+    static const char unless[] = "^(?!";
+    if (strncmp(pattern, unless, strlen(unless)) != 0)
+        return match_posix("", pattern, strlen(pattern), name) == MATCH_YES;
+    const char *left_out = pattern + strlen(unless), *rest = left_out + group_length(left_out);
+    return match_posix("^(", left_out, (size_t)(rest - left_out), name) == MATCH_NO &&
+           match_posix("^", rest, strlen(rest), name) == MATCH_YES;
 }
 
 static bool applies_to(const json_t *policy, enum topology_queue_type type)
@@ -45,7 +81,7 @@ static const json_t *policy_of(const json_t *policies, const char *vhost, const 
         const json_t *one = json_array_get(policies, i);
         if (strcmp(member(one, "vhost"), vhost) == 0 && applies_to(one, type) &&
             (best == NULL || priority_of(one) > priority_of(best)) &&
-            may_match(member(one, "pattern"), queue))
+            matches(member(one, "pattern"), queue))
             best = one;
     }
     return best;

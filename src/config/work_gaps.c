@@ -101,7 +101,9 @@ static bool can_time_out(const struct queue_facts *q, struct server_version v)
 
 static bool lacks_timeout(const struct work_view *v)
 {
-    return v->intake->consumer_timeout_ms.is_set && !v->work->consumer_timeout_ms.is_set &&
+    struct queue_number intake = v->intake->consumer_timeout_ms,
+                        work = v->work->consumer_timeout_ms;
+    return intake.is_set && (!work.is_set || work.value < intake.value) &&
            can_time_out(v->intake, v->version) && can_time_out(v->work, v->version);
 }
 
@@ -158,8 +160,8 @@ unsigned work_queue_gaps(const struct work_view *v, bool all_ranks)
 
 /* ---- what a gap means ---- */
 
-/* A missing dead-letter exchange or strategy is no doubt, because every dead job is at stake. A policy cannot raise the delivery
- * limit of an argument. A work queue that only seemed full may have refused jobs for another reason. */
+/* A missing dead-letter exchange or strategy counts even if a hidden policy might supply it, because it affects every dead job. A
+ * policy cannot raise the delivery limit of an argument. A work queue that only seemed full may have refused jobs for another reason. */
 unsigned work_queue_doubts(const struct work_view *v)
 {
     unsigned doubts = 0;
@@ -276,9 +278,9 @@ struct work_gap_words work_gap_words(const struct work_view *v, enum work_gap ga
              "set work.type to auto or quorum, and " REPLACE},
         [WORK_GAP_TIMEOUT] =
             {"consumer-timeout",
-             "the intake has a consumer timeout of its own, but the work queue has "
-             "the node's unless a policy gives it one",
-             "set such a policy, or " REPLACE},
+             "the intake has a consumer timeout of its own, but the work queue has a shorter one, "
+             "or the node's unless a policy gives it one",
+             REPLACE},
         [WORK_GAP_RETRY_DELAY] =
             {"delayed-retry",
              "the intake delays retries, but the work queue delivers a returned job again at once, "
@@ -314,7 +316,8 @@ struct work_gap_words work_gap_words(const struct work_view *v, enum work_gap ga
     };
     struct work_gap_words out = words[gap];
     if (is_by_another_policy(v, gap))
-        out.fix = "the work queue has another policy than the intake, so let one policy match both "
-                  "queues, for example with the pattern ^(harbinger\\.work\\.)?QUEUE$";
+        out.fix =
+            "the work queue has another policy than the intake, so let one policy match both "
+            "queues, which for the usual names takes the pattern ^(harbinger\\.work\\.)?QUEUE$";
     return out;
 }

@@ -45,13 +45,22 @@ START_TEST(a_hidden_policy_for_all_queues_is_a_rival_if_it_harms_jobs)
     ck_assert_str_eq(rival_among("[" OWN "," POLICY("all", ".*", 0, WITH_KEY) "]"), "all");
     ck_assert_str_eq(rival_among("[" POLICY("all", "", 0, SHORT_TTL) "," OWN "]"), "all");
     ck_assert_str_eq(rival_among("[" OWN "," POLICY("all", "^(?!dead$)", 0, SHORT_TTL) "]"), "all");
+    ck_assert_str_eq(
+        rival_among("[" OWN "," POLICY("all", "^(?!(?:a|b)$).*jobs", 0, SHORT_TTL) "]"), "all");
     ck_assert_str_eq(rival_among("[" OWN "," POLICY("all", ".*", 0, TO_DLX) "]"), "");
 }
 END_TEST
 
 START_TEST(a_policy_that_does_not_govern_the_work_queue_alone_is_none)
 {
-    ck_assert_str_eq(rival_among("[" OWN "," POLICY("mail", "^mail", 0, SHORT_TTL) "]"), "");
+    const char *const patterns[] = {"^mail",         "^(?!harbinger)", "^(?:a|b)$",
+                                    "^(?!dead)mail", "(?<=x)",         "^(?!open"};
+    for (size_t i = 0; i < ARRAY_SIZE(patterns); i++) {
+        char text[512];
+        snprintf(text, sizeof text, "[" OWN "," POLICY("other", "%s", 0, SHORT_TTL) "]",
+                 patterns[i]);
+        ck_assert_str_eq(rival_among(text), "");
+    }
     ck_assert_str_eq(rival_among("[" POLICY("own", "jobs$", 1, TO_DLX) "," POLICY("all", ".*", 0,
                                                                                   SHORT_TTL) "]"),
                      "");

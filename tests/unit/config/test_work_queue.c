@@ -419,6 +419,9 @@ START_TEST(a_lost_consumer_timeout_is_a_gap)
     ck_assert_uint_eq(gaps(), GAP(TIMEOUT));
     ck_assert_str_eq(created(), "queue-type=quorum;consumer-timeout=2000;");
     ck_assert_uint_eq(gaps(), 0);
+    work.policies_known = true;
+    intake.consumer_timeout_ms.value++;
+    ck_assert_int_eq(work_queue_loss(&view), WORK_GAP_TIMEOUT);
     given(CLASSIC, v4_3, timed, classic(0));
     ck_assert_ptr_null(strstr(created(), "consumer-timeout"));
     ck_assert_uint_eq(gaps(), GAP(DELIVERY_COUNT) | GAP(NO_TIMEOUT));
