@@ -71,6 +71,13 @@ def no_row_excuses_a_loss_a_wrong_address_or_a_wrong_property():
         assert "expiration" in _findings(scenario, give_expiration, rules)[0], scenario
 
 
+def a_rejected_job_that_vanishes_excuses_no_accepted_one():
+    plain = Backlog({"rejected": Fate("reject", views=[{}]), "late": Fate("ack", is_refused=True)}, {"max-length": 1})
+    sidecar = Backlog({**plain.fates, "late": Fate("ack")})
+    found, = differences.findings(differences.Comparison(LIMITED, plain, sidecar, is_first=False))
+    assert found.startswith("job late (ack) is lost"), found
+
+
 def a_row_applies_only_with_its_cause():
     def run_shed_job(fates):
         fates["shed"] = Fate("ack", views=[{}], n_acks=1)

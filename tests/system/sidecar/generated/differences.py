@@ -80,8 +80,8 @@ def _length_limits(c, d):
     """Other jobs find room, and others meet a full queue when they are requeued. `_counts` checks how many run."""
     if not c.scenario.has_rule(*LENGTH_RULES) or not (c.is_first or "max-length" in c.plain.rules):
         return False
-    is_requeued = d.plain.conduct in ("requeue", "crash", "poison")
-    return (is_requeued and c.ends_as_dead(d.sidecar)) or _ends_like_its_peers(c, d.sidecar)
+    is_pushed_out = d.plain.conduct in ("requeue", "crash", "poison") and c.scenario.has_rule("drop-head")
+    return (is_pushed_out and c.ends_as_dead(d.sidecar)) or _ends_like_its_peers(c, d.sidecar)
 
 
 def _changed_policies(c, d):
@@ -214,12 +214,17 @@ def _is_nowhere(fate):
     return not (fate.is_refused or fate.n_acks or fate.ends)
 
 
+def _was_ended(fate):
+    """Whether the handler has given the job up. Any other job that is not acked was shed by a limit or a TTL."""
+    return fate.n_runs > 0 and fate.conduct in ("reject", "poison")
+
+
 def _losses(c):
-    """A job may vanish only where plain RabbitMQ drops jobs too, for lack of a dead-letter exchange or of room behind it."""
-    controls = [c.plain, *([c.unchanged] if c.unchanged and c.sidecar.obstacle else [])]
-    if any(_is_nowhere(fate) for control in controls for fate in control.fates.values()):
-        return []
-    return [name for name, fate in c.sidecar.fates.items() if _is_nowhere(fate)]
+    """A job may vanish only as jobs vanish on plain RabbitMQ, for lack of a dead-letter exchange or of room behind it."""
+    controls = filter(None, (c.plain, c.later, c.sidecar.obstacle and c.unchanged))
+    vanished = [fate for control in controls for fate in control.fates.values() if _is_nowhere(fate)]
+    sheds = any(not _was_ended(fate) for fate in vanished)
+    return [name for name, fate in c.sidecar.fates.items() if _is_nowhere(fate) and not (vanished if _was_ended(fate) else sheds)]
 
 
 def _n_run(backlog):
