@@ -124,7 +124,7 @@ def a_worker_sees_the_job_nearly_as_it_was_published() -> None:
         equal((properties.priority, properties.message_id, properties.delivery_mode), (3, "m", 2), "properties")
         assert 0 < int(properties.expiration) <= 500000, properties.expiration
         equal({name: value for name, value in properties.headers.items() if not name.startswith(COPY)},
-              {"job_type": "mail", "x-death": deaths}, "headers")
+              {"job_type": "mail", "x-death": deaths, "x-harbinger-ttl": f"600000/{properties.expiration}"}, "headers")
         equal([properties.headers[f"{COPY}-{name}"] for name in ("exchange", "user-id", "failures")],
               ["shop", "alice", 2], "what a daemon restores")
         assert f"{COPY}-received" not in properties.headers, "a retry with these headers would look old"
