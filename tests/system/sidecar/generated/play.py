@@ -151,7 +151,7 @@ class Run(Application):
         """Returns the obstacle, or "", when the daemon has acted on both queues' policies and on the worker."""
         if not self.daemon:
             return ""
-        wait_until(lambda: self._ask(f"length(Find({erlang(WORK)}))"), what="the work queue")
+        wait_until(lambda: self.consumers().n_work_workers, STRANDED_AFTER, "the package's consumer of the work queue")
         for queue in INTAKE, WORK:
             policy = self.policy_of(queue)
             wait_until(lambda: self._policy_seen(queue) == policy, 90, f"the policy of {queue} in the daemon's log")

@@ -91,6 +91,7 @@ public final class Puppet implements RecoveryListener {
     private void connect(String url, String identity) throws Exception {
         factory.setUri(url);
         factory.setNetworkRecoveryInterval(100);
+        factory.setHandshakeTimeout(120_000); // the default gives a busy machine 5 s to greet, and then decides the test
         if (identity != null) {
             factory.useSslProtocol(tlsContext(identity));
         }
