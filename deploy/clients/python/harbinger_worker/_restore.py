@@ -39,8 +39,9 @@ def restore_forwarded(method: Any, properties: Any, queue: str, work: str) -> st
     # A job whose header frame is full gets Harbinger's priority, but none of its headers.
     if "x-harbinger-id" in headers or "x-harbinger-priority" in headers or method.exchange == f"harbinger.to.{work}":
         properties.priority, _ = _priorities(headers)
+    has_own_key = method.routing_key != work and not _is_back(method)  # a policy can replace it on the way back
     method.exchange = _text(headers, "x-harbinger-exchange", "")
-    method.routing_key = _text(headers, "x-harbinger-routing-key", queue if method.routing_key == work else method.routing_key)
+    method.routing_key = _text(headers, "x-harbinger-routing-key", method.routing_key if has_own_key else queue)
     properties.user_id = _text(headers, "x-harbinger-user-id", properties.user_id)
     if isinstance(headers.get("x-harbinger-cc"), list):
         headers["CC"] = headers["x-harbinger-cc"]

@@ -61,7 +61,8 @@ final class Route {
         AMQP.BasicProperties properties = withExpirationRestored(delivered, back && hasMetLimit(delivered));
         Map<String, Object> headers = properties.getHeaders() == null ? new HashMap<>() : withDeathsRestored(properties, back);
         boolean forwarded = back || headers.containsKey(ID) || envelope.getExchange().equals("harbinger.to." + work);
-        String routingKey = work.equals(envelope.getRoutingKey()) ? queue : envelope.getRoutingKey();
+        // A policy can replace the routing key on the way back.
+        String routingKey = back || work.equals(envelope.getRoutingKey()) ? queue : envelope.getRoutingKey();
         Envelope original = new Envelope(envelope.getDeliveryTag(), envelope.isRedeliver(),
             text(headers.get("x-harbinger-exchange"), forwarded ? "" : envelope.getExchange()),
             text(headers.get("x-harbinger-routing-key"), routingKey));
