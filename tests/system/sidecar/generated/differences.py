@@ -107,6 +107,8 @@ def _failures(c, d):
     is_repeated = (c.has_met("kill") or d.sidecar.precedes_crash) and d.plain.n_runs < d.sidecar.n_runs <= 2 * d.plain.n_runs
     has_lost_deliveries = (d.plain.conduct == "poison" and d.plain.n_runs - 2 <= d.sidecar.n_runs < d.plain.n_runs
                            and (c.has_met("stop", "kill", "rollback") or c.scenario.handler == "crash"))
+    if d.sidecar.precedes_crash and d.sidecar.n_acks and c.scenario.has_rule("drop-head"):  # the repeat can meet a full queue
+        return set(d.sidecar.ends) <= c.dead_ends | set(d.plain.ends) and d.sidecar.n_runs <= 2
     return (is_repeated or has_lost_deliveries) and (
         (bool(d.sidecar.n_acks), set(d.sidecar.ends)) == (bool(d.plain.n_acks), set(d.plain.ends)))
 
