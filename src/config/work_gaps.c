@@ -175,11 +175,12 @@ unsigned work_queue_doubts(const struct work_view *v)
     return doubts;
 }
 
-/* A job that always fails gets more deliveries, and still reaches the intake's dead-letter exchange if there is one. */
+/* A job that always fails gets more deliveries, but still ends. Older work queues have no limit, which is harmless where only
+ * RabbitMQ's default would have dropped the job. */
 static bool only_delivers_more(const struct work_view *v)
 {
     return !has_lower_limit(v) && (work_delivery_limit(v->work, v->version) != WORK_NO_LIMIT ||
-                                   !v->intake->has_dead_letters);
+                                   !(v->intake->has_dead_letters || v->intake->has_delivery_limit));
 }
 
 /* No rule ends a job differently because of these gaps. Any gap that is not listed here is a loss. */

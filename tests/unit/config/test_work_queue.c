@@ -369,6 +369,8 @@ START_TEST(a_delivery_limit_may_only_give_a_job_more_attempts)
     ck_assert(advises(WORK_GAP_DELIVERY_LIMIT, REPLACING));
     work.has_delivery_limit = false;
     ck_assert(advises(WORK_GAP_DELIVERY_LIMIT, REPLACING));
+    intake.has_dead_letters = work.has_dead_letters = false;
+    ck_assert(advises(WORK_GAP_DELIVERY_LIMIT, REPLACING));
 }
 END_TEST
 
