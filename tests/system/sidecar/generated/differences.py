@@ -6,8 +6,8 @@ import dataclasses
 import typing
 
 from .jobs import Backlog, Fate
-from .rules import LENGTH_RULES, SHORT_TTL_MS
-from .scenarios import Scenario
+from .rules import SHORT_TTL_MS
+from .scenarios import LENGTH_RULES, Scenario
 
 # The package's second consumer holds a job, and the daemon and each quorum queue can exceed a length limit by one.
 SPARE_PLACES = 4

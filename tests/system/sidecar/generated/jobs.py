@@ -71,7 +71,7 @@ def _properties(scenario, name, number, conduct):
 
 
 def gate(scenario, name):
-    """A job that only keeps the worker busy."""
+    """A job that only keeps the worker busy or the queue full, and is not compared."""
     return Job(name, "ack", _properties(scenario, name, 0, "ack"))
 
 

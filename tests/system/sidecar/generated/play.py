@@ -3,7 +3,8 @@
 A run has two backlogs. The worker holds a job while each is published, so the rules act on the same counts in both runs.
 
 1. The first backlog meets the change of the policy, and the scenario's fault.
-2. The second comes when the daemon and the worker's package are back, and shows how the queue behaves from then on.
+2. The second comes when the daemon and the worker's package are back, and shows how the queue behaves from then on. If the
+   queue refuses jobs, the producer keeps it full, so that each rejected job meets a full queue.
 
 If the daemon has then stepped aside, the run follows its advice, which must bring it back.
 """
@@ -59,6 +60,7 @@ class Run(Application):
         self.folder = pathlib.Path(self.enter_context(tempfile.TemporaryDirectory(prefix="harbinger-generated.")))
         self.worker, self.is_packaged, self.n_handled = None, not is_plain, 0
         self.fates, self.policies, self.all_daemons = {}, {}, []
+        self.is_overloaded = False
         self.latest = None  # the fate of the job that was handled last
         self.n_restores = 0  # before the current backlog
         self.callback(lambda: self.worker and self.worker.kill())
@@ -211,6 +213,8 @@ class Run(Application):
         action = jobs.action(fate.conduct, fate.n_runs)
         fate.n_acks += action in ("ack", "republish")
         previous, self.latest = self.latest, fate
+        if action == "reject" and self.is_overloaded:
+            self.refill()
         if action == "crash":
             previous.precedes_crash = True
             self.replace_worker()
@@ -240,13 +244,25 @@ class Run(Application):
         """Returns when the worker holds a job. A short TTL can end one on its way there."""
         def is_over():
             return self.job_in_hand(0.2) or not any(counts.live for counts in self.counts())
-        while not self.job_in_hand():
+
+        def send_gate():
             self.send(jobs.gate(self.scenario, f"gate{len(self.fates)}"))
             wait_until(is_over, what="a job at the worker")
+            return self.job_in_hand()
+        wait_until(send_gate, STRANDED_AFTER, "a job that reaches the worker")
+
+    def refill(self):
+        """Publishes until the queue refuses a job, as the producers of an overloaded application do."""
+        for _ in range(jobs.JOBS_IN_BACKLOG):
+            if self.send(jobs.gate(self.scenario, f"filler{len(self.fates)}")).is_refused:
+                return
 
     def build_backlog(self, prefix):
         """Under a short TTL, it returns when the backlog has expired."""
         self.n_restores = self.log().count("event=work.restoring")
+        # A quorum queue that changes to drop-head while it refuses a channel's jobs goes on refusing them (RabbitMQ 4.2 and 4.3).
+        self.v.channel = self.v.connection.channel()
+        self.v.channel.confirm_delivery()
         self.close_gate()
         if is_dead_letter_queue_full(self.scenario):
             self.fill_dead_letter_queues(True)
@@ -327,5 +343,6 @@ class Run(Application):
         self.recover()
         obstacle = self.await_verdict()
         backlog = self.build_backlog("b")
+        self.is_overloaded = any(fate.is_refused for fate in backlog.fates.values())
         backlog.obstacle = obstacle
         return self.work_off(backlog)

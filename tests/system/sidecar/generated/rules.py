@@ -1,9 +1,8 @@
 """Turns a scenario's rules into the arguments and policies of its queue. The module is pure."""
-from .scenarios import PLACES
+from .scenarios import LENGTH_RULES, PLACES
 
 SHORT_TTL_MS, LONG_TTL_MS = 1500, 3_600_000
 DEAD_EXCHANGES = ("dead.1", "dead.2", "dead.3")
-LENGTH_RULES = ("drop-head", "reject-publish", "reject-publish-dlx")
 
 # A rule's key, and its values: as the first rule, after a change, and as the second rule. Some changes tighten and some loosen.
 _VALUES = {

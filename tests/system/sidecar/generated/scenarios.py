@@ -3,8 +3,9 @@ import itertools
 import random
 import typing
 
-RULES = ("none", "exchange", "key", "at-least-once", "short-ttl", "long-ttl", "drop-head", "reject-publish", "reject-publish-dlx",
-         "delivery-limit")
+DEAD_LETTER_RULES = ("exchange", "key", "at-least-once")
+LENGTH_RULES = ("drop-head", "reject-publish", "reject-publish-dlx")
+RULES = ("none", *DEAD_LETTER_RULES, "short-ttl", "long-ttl", *LENGTH_RULES, "delivery-limit")
 PLACES = ("argument", "own-policy", "all-policy", "operator-policy")
 
 
@@ -53,12 +54,15 @@ PAIRS = tuple(_group(*pair) for pair in itertools.combinations(ROWS, 2))
 # What a rule does depends on where it stands and on when it comes. A queue's own policy hides the one for all queues from that
 # queue, but not from its work queue.
 WHOLE = (*PAIRS, _group("rule", "place", "time"),
-         _group("place", "second_rule", "second_place", place=["own-policy"], second_place=["all-policy"]))
+         _group("place", "second_rule", "second_place", place=["own-policy"], second_place=["all-policy"]),
+         # The way of a dead letter depends on whether the queue has a length limit, and since when.
+         _group("rule", "place", "second_rule", rule=DEAD_LETTER_RULES, place=["argument"], second_rule=LENGTH_RULES),
+         _group("queue", "rule", "place", "time", "second_rule", "second_place", rule=LENGTH_RULES, place=["all-policy"],
+                time=["added"], second_rule=["exchange"], second_place=["all-policy"]))
 # The sample has every value, and each rule both from the start and added later.
 SAMPLE = (_group("rule", "time", time=["before", "added"]), *map(_group, ROWS))
 
 _ONLY_FOR = {"at-least-once": "quorum", "delivery-limit": "quorum", "reject-publish-dlx": "classic"}
-_NOT_FOR_OPERATORS = ("exchange", "key", "at-least-once")
 
 
 def objection(values):
@@ -66,7 +70,7 @@ def objection(values):
     for rule, place in (values.get("rule"), values.get("place")), (values.get("second_rule"), values.get("second_place")):
         if rule in _ONLY_FOR and values.get("queue", _ONLY_FOR[rule]) != _ONLY_FOR[rule]:
             return f"only a {_ONLY_FOR[rule]} queue has the rule {rule}"
-        if rule in _NOT_FOR_OPERATORS and place == "operator-policy":
+        if rule in DEAD_LETTER_RULES and place == "operator-policy":
             return f"an operator policy cannot have the rule {rule}"
         if rule == "none" and place not in (None, "argument"):
             return "the rule none takes the place argument"
