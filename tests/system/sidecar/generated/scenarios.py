@@ -55,10 +55,12 @@ PAIRS = tuple(_group(*pair) for pair in itertools.combinations(ROWS, 2))
 # queue, but not from its work queue.
 WHOLE = (*PAIRS, _group("rule", "place", "time"),
          _group("place", "second_rule", "second_place", place=["own-policy"], second_place=["all-policy"]),
-         # The way of a dead letter depends on whether the queue has a length limit, and since when.
+         # The way of a dead letter depends on whether the queue has a length limit, and since when. A full dead-letter queue
+         # would hide a lost one.
          _group("rule", "place", "second_rule", rule=DEAD_LETTER_RULES, place=["argument"], second_rule=LENGTH_RULES),
-         _group("queue", "rule", "place", "time", "second_rule", "second_place", rule=LENGTH_RULES, place=["all-policy"],
-                time=["added"], second_rule=["exchange"], second_place=["all-policy"]))
+         _group("queue", "rule", "place", "time", "second_rule", "second_place", "meanwhile", rule=LENGTH_RULES,
+                place=["all-policy"], time=["added"], second_rule=["exchange"], second_place=["all-policy"],
+                meanwhile=["nothing"]))
 # The sample has every value, and each rule both from the start and added later.
 SAMPLE = (_group("rule", "time", time=["before", "added"]), *map(_group, ROWS))
 
