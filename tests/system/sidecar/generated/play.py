@@ -310,10 +310,12 @@ class Run(Application):
             self.replace_worker()
 
     def recover(self):
+        """On RabbitMQ 3.10, each job that reaches the delivery limit raises its consumer's prefetch by one. So both runs go on
+        with a new consumer."""
         if not self.daemon:
             self.start_sidecar()
-        if not self.is_plain and not self.is_packaged:
-            self.is_packaged = True
+        if self.scenario.meanwhile == "rollback" or self.scenario.has_rule("delivery-limit"):
+            self.is_packaged = not self.is_plain
             self.replace_worker()
 
     def begin(self):
