@@ -23,6 +23,7 @@ static void check_worker(const struct crew_worker *w)
 {
     check_name(w->name);
     must(w->n_jobs <= WORKER_STATUS_JOBS && w->counts.slots <= WORKER_MOST_SLOTS);
+    must(w->counts.prefetch <= WORKER_MOST_SLOTS);
     for (size_t i = 0; i < w->n_jobs; i++) {
         check_name(w->jobs[i].name);
         must(w->jobs[i].running_for >= 0 && w->jobs[i].key.n > 0);
@@ -53,6 +54,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         (void)crew_hear(c, line, CREW_FROM_WORKER, now);
         crew_take_count(c, 2, now);
         crew_tick(c, now);
+        must(crew_held_per_slot(c, 0) < WORKER_MOST_SLOTS);
         for (size_t i = 0; i < c->n; i++) {
             check_worker(c->v[i]);
             must(i == 0 || strcmp(c->v[i - 1]->name, c->v[i]->name) < 0);

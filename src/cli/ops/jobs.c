@@ -9,6 +9,7 @@
 #include <string.h>
 
 enum { KIND_WIDTH = 32, JOB_WIDTH = 26, WORKER_WIDTH = 24, USUAL_ROWS = 15, MOST_ROWS = 100 };
+enum { WORKER_NAME_WIDTH = 50 }; /* in the list of workers */
 
 const struct command_option cli_jobs_options[] = {
     HTTP_GET_OPTIONS,
@@ -116,12 +117,13 @@ static void print_workers(const json_t *q, size_t limit)
     const json_t *workers = json_object_get(q, "workers");
     if (json_array_size(workers) == 0)
         return;
-    printf("\n%-*s %9s %9s\n", JOB_WIDTH + 1 + WORKER_WIDTH, "worker", "slots", "running");
+    printf("\n%-*s %9s %9s %9s\n", WORKER_NAME_WIDTH, "worker", "slots", "running", "prefetch");
     for (size_t i = 0; i < json_array_size(workers) && i < limit; i++) {
         const json_t *worker = json_array_get(workers, i);
-        cli_print_column(answer_text(worker, "name"), JOB_WIDTH + 1 + WORKER_WIDTH);
+        cli_print_column(answer_text(worker, "name"), WORKER_NAME_WIDTH);
         print_count(worker, "slots");
         print_count(worker, "running");
+        print_count(worker, "prefetch");
         puts("");
     }
     print_rest((double)json_array_size(workers), limit);

@@ -100,6 +100,20 @@ bool crew_shares_time(const struct crew *c, bool previous)
     return has_worker || previous;
 }
 
+double crew_held_per_slot(const struct crew *c, double previous)
+{
+    uint64_t held = 0, slots = 0;
+    for (size_t i = 0; i < c->n; i++) {
+        const struct worker_counts *told = &c->v[i]->counts;
+        if (!c->v[i]->serves)
+            continue;
+        slots += maximum(told->slots, 1);
+        if (told->has_prefetch && told->slots > 0)
+            held += without(told->prefetch, told->slots);
+    }
+    return slots > 0 ? (double)held / (double)slots : previous;
+}
+
 void crew_tick(struct crew *c, mono_t now)
 {
     for (size_t i = c->n; i-- > 0;)

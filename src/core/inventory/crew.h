@@ -73,6 +73,9 @@ void crew_take_count(struct crew *c, uint32_t consumers, mono_t now);
 uint64_t crew_fleet(const struct crew *c, uint64_t previous);
 /* Whether all of them give their queues equal time, and not equal turns. A crew without workers keeps `previous`. */
 bool crew_shares_time(const struct crew *c, bool previous);
+/* The jobs that can wait inside the workers, divided by all their slots. A worker that does not tell its prefetch and its slots is taken
+ * to hold none. A crew without workers keeps `previous`. */
+double crew_held_per_slot(const struct crew *c, double previous);
 
 /* ---- counting ---- */
 

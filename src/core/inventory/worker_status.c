@@ -79,6 +79,8 @@ static void read_entry(struct text entry, struct worker_status *out)
     if (!add_count(entry, "consumers", &c->consumers) && c->consumers < WORKER_MOST_SLOTS)
         c->consumers++;
     c->has_busy = add_count(entry, "busy", &c->busy) && (c->has_busy || !out->serves);
+    c->has_prefetch =
+        add_count(entry, "prefetch", &c->prefetch) && (c->has_prefetch || !out->serves);
     c->shares_time = text_is(value_of(entry, "shares_time"), "true");
     out->serves = true;
     struct json_scan s = json_scan_start(value_of(entry, "running"));

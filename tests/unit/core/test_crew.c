@@ -79,6 +79,35 @@ START_TEST(only_the_entries_of_this_queue_count)
 }
 END_TEST
 
+START_TEST(the_prefetch_beyond_the_slots_is_held)
+{
+    static const struct {
+        const char *status;
+        double held_per_slot;
+    } rows[] = {
+        {ENTRY("'slots':4,'prefetch':40"), 9},
+        {ENTRY("'slots':50,'prefetch':50"), 0},
+        {ENTRY("'slots':4,'prefetch':0"), 0},
+        {ENTRY("'slots':1,'prefetch':2},{'queue':'work','slots':1,'prefetch':6"), 3},
+        {ENTRY("'slots':1,'prefetch':65535},{'queue':'work','prefetch':65535"), 65534},
+        {ENTRY("'slots':4,'busy':4"), 0}, /* as up to release 0.6.0 */
+        {ENTRY("'slots':1},{'queue':'work','slots':1,'prefetch':6"), 0},
+        {ENTRY("'prefetch':40"), 0},
+        {ENTRY("'slots':4,'prefetch':'40'"), 0},
+        {ENTRY("'slots':4,'prefetch':65536"), 0},
+    };
+    begin();
+    ck_assert_double_eq(crew_held_per_slot(crew, 7), 7);
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+        ck_assert(hear(rows[i].status, AT(0)));
+        ck_assert_double_eq(crew_held_per_slot(crew, 7), rows[i].held_per_slot);
+    }
+    ck_assert(hear("{'name':'v','queues':[{'queue':'jobs','slots':4,'prefetch':20}]}", AT(0)));
+    ck_assert_double_eq(crew_held_per_slot(crew, 7), 2);
+    end();
+}
+END_TEST
+
 START_TEST(malformed_parts_are_left_out_and_names_stay_text)
 {
     static const char *const refused[] = {"", "[]", "{'name':'w'}",
@@ -239,6 +268,7 @@ Suite *suite(void)
         only_the_entries_of_this_queue_count,
         a_worker_that_rests_is_listed_for_as_long_as_rabbitmq_counts_it,
         queues_are_a_fleet_if_they_have_the_same_celery_workers,
+        the_prefetch_beyond_the_slots_is_held,
         malformed_parts_are_left_out_and_names_stay_text,
         the_crew_has_a_limit_and_silent_workers_make_room,
         a_late_copy_from_a_replica_does_not_bring_a_worker_back,

@@ -81,6 +81,7 @@ const crewColumns = [
   { title: "Worker", sortBy: row => row.name, show: row => name(row.name) },
   numbers("Slots", row => row.slots, count, { optional: true, help: "Jobs that it can run at once" }),
   numbers("Running", row => row.running, count, { optional: true, help: "Jobs of this queue" }),
+  numbers("Prefetch", row => row.prefetch, count, { optional: true, help: "Jobs that it takes at most, with the running ones" }),
 ];
 
 /** @type {import("./table.js").Column<ParkedReason>[]} */

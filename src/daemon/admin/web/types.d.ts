@@ -75,7 +75,7 @@ interface Jobs {
   work: Work | null;
 }
 
-interface CrewWorker { name: string; slots: number | null; running: number | null }
+interface CrewWorker { name: string; slots: number | null; running: number | null; prefetch: number | null }
 
 interface Waiting { waiting: number; oldest_ms: number | null; work_ms: number | null }
 interface WaitingKind extends Waiting { key: string; name: string; running: number | null; done_in_ms: number | null; limit: number | null }
