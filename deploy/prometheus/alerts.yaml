@@ -97,13 +97,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ with $labels.queue }}{{ . }}: {{ end }}All jobs have the same key, so Harbinger cannot reorder them. Set key.label."
-      # Only the proxy sees the workers' acks. With the sidecar, the worker packages log a prefetch that is too large.
+      # The proxy judges this by the workers' acks, and the sidecar by their statuses.
       - alert: HarbingerLargePrefetch
         expr: harbinger_useless_large_prefetch == 1
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ with $labels.queue }}{{ . }}: {{ end }}The proxy's workers hold jobs that can no longer be overtaken."
+          summary: "{{ with $labels.queue }}{{ . }}: {{ end }}The workers hold jobs that can no longer be overtaken."
           action: The log event useless.large_prefetch names the fix.
       # With the proxy: a worker that fell back to RabbitMQ while Harbinger restarted does not return by itself.
       - alert: HarbingerPassedBy

@@ -106,6 +106,13 @@ static size_t count_foreign_consumers(const struct judged_queue *q)
     return n;
 }
 
+/* The management API shows neither a channel's own limit nor a worker's pool, so the daemon judges a package's prefetch by its status.
+ * Every package consumes the intake too. */
+static bool has_no_package(const struct judge *j, const struct judged_queue *intake)
+{
+    return j->conf->backend == CONF_BACKEND_SIDECAR && count_foreign_consumers(intake) == 0;
+}
+
 bool judge_is_before_first_start(const struct evidence *e)
 {
     return e->conf->backend == CONF_BACKEND_SIDECAR &&
@@ -181,6 +188,7 @@ static void judge_behind(const struct judge *j, const char *name)
                       "has x-max-priority %u, and the levels need %u", q.facts.max_priority,
                       highest);
     judge_queue(j, &q);
+    judge_consumers(j, &q, true);
     settings_fini(&q.settings);
 }
 
@@ -346,6 +354,7 @@ void judge(const struct evidence *e, struct verdict *out)
             judge_object(&j, i, queues);
     judge_rules(&j, &queues[JUDGED_INTAKE], &queues[JUDGED_WORK]);
     judge_workers(&j, &queues[JUDGED_INTAKE], &queues[JUDGED_WORK]);
+    judge_consumers(&j, &queues[JUDGED_WORK], has_no_package(&j, &queues[JUDGED_INTAKE]));
     judge_work_bindings(&j, &queues[JUDGED_WORK]);
     judge_spill(&j, &queues[JUDGED_INTAKE]);
     if (route_is_wanted(c) && route_problem(&j)[0] != '\0')

@@ -24,6 +24,8 @@ struct judged_queue {
 
 /* judge_queue.c: what loses jobs or their order in one queue. */
 void judge_queue(const struct judge *j, const struct judged_queue *q);
+/* The consumers of a work queue that take many jobs at once. Without `trusts_prefetch`, only automatic acks count. */
+void judge_consumers(const struct judge *j, const struct judged_queue *q, bool trusts_prefetch);
 /* Bindings that let jobs into the work queue without Harbinger. */
 void judge_work_bindings(const struct judge *j, const struct judged_queue *work);
 /* Jobs cannot keep their routing keys in the work queue, for this reason. */

@@ -131,41 +131,17 @@ static void judge_type(const struct judge *j, const struct judged_queue *q)
         judge_quorum(j, q);
 }
 
-static const json_t *channel_of(const json_t *consumer)
-{
-    return json_object_get(json_object_get(consumer, "channel_details"), "name");
-}
-
-/* A package consumes both queues on one channel. It sees the worker's pool and the channel's own limit, which the management API
- * does not list, and it warns of a large prefetch itself. */
-static bool has_package(const struct judge *j, const json_t *consumer)
-{
-    const json_t *intake =
-        evidence_answer(j->evidence, QUESTION_QUEUE(j->conf->intake.queue), NULL);
-    const json_t *other;
-    size_t i;
-    json_array_foreach(json_object_get(intake, "consumer_details"), i, other)
-    {
-        if (json_equal(channel_of(consumer), channel_of(other)))
-            return true;
-    }
-    return false;
-}
-
-static void judge_consumers(const struct judge *j, const struct judged_queue *q)
+void judge_consumers(const struct judge *j, const struct judged_queue *q, bool trusts_prefetch)
 {
     size_t n_wide = 0, i;
     json_int_t widest = 0;
     const json_t *one;
-    /* The proxy narrows the window of every consumer that acks. */
-    bool narrowed = j->conf->backend == CONF_BACKEND_PROXY && j->conf->proxy.listen[0] != '\0' &&
-                    (j->conf->proxy.narrow_windows || j->conf->proxy.max_window > 0);
     json_array_foreach(q->settings.consumers, i, one)
     {
         json_int_t n = json_integer_value(json_object_get(one, "prefetch_count"));
         bool acks = !json_is_false(json_object_get(one, "ack_required"));
         bool unlimited = n == 0 || !acks;
-        if ((acks && (narrowed || has_package(j, one))) || (!unlimited && n <= LARGE_PREFETCH))
+        if ((acks && !trusts_prefetch) || (!unlimited && n <= LARGE_PREFETCH))
             continue;
         n_wide++;
         widest = unlimited || widest < 0 ? -1 : n > widest ? n : widest;
@@ -175,17 +151,11 @@ static void judge_consumers(const struct judge *j, const struct judged_queue *q)
     char largest[40] = "without a limit";
     if (widest > 0)
         snprintf(largest, sizeof largest, "%" JSON_INTEGER_FORMAT, widest);
-    verdict_found(
-        j->verdict, q->where,
-        j->conf->backend == CONF_BACKEND_PROXY
-            ? "let the workers ack each job after the work, and keep proxy.narrow_windows on"
-            : "use manual acks and a prefetch near the number of jobs that run at once, or "
-              "HARBINGER_WORKER_PREFETCH=auto for one job at a time (Celery: leave "
-              "worker_prefetch_multiplier at its default, and set task_acks_late if the tasks are "
-              "idempotent)",
-        "%zu of %zu consumers have a large prefetch (up to %s): the jobs that they hold "
-        "cannot be reordered",
-        n_wide, json_array_size(q->settings.consumers), largest);
+    verdict_found(j->verdict, q->where,
+                  "use manual acks and a prefetch near the number of jobs that run at once",
+                  "%zu of %zu consumers have a large prefetch (up to %s): the jobs that they hold "
+                  "cannot be reordered",
+                  n_wide, json_array_size(q->settings.consumers), largest);
 }
 
 /* While no daemon runs, the workers' reports and statuses expire in a reports queue that is bound. */
@@ -208,8 +178,6 @@ void judge_queue(const struct judge *j, const struct judged_queue *q)
         judge_expired_reports(j, q);
     else
         judge_length(j, q);
-    if (q->role == JUDGED_WORK)
-        judge_consumers(j, q);
 }
 
 /* Harbinger publishes through the default exchange, which is bound to every queue, or through its own. */

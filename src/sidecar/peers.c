@@ -32,6 +32,7 @@ static void on_relayed_worker(void *queue, struct text status)
 static void tell_decision(const struct sidecar *s, struct roll_answer *a)
 {
     struct work_stats work = sidecar_stats(s);
+    const struct problem *prefetch = sidecar_prefetch_problem(s);
     a->is_unordered = work.is_unordered;
     a->n_peers = clamped(replica_queue_stats(s->queue.replicas).peers);
     (void)snprintf(a->state, sizeof a->state, "%s",
@@ -39,6 +40,8 @@ static void tell_decision(const struct sidecar *s, struct roll_answer *a)
     (void)snprintf(a->obstacle, sizeof a->obstacle, "%s", forward_obstacle_name(work.obstacle));
     (void)snprintf(a->reason, sizeof a->reason, "%s%s%s", work.why, work.fix[0] != '\0' ? "; " : "",
                    work.fix);
+    if (prefetch != NULL)
+        (void)snprintf(a->advice, sizeof a->advice, "%s; %s", prefetch->what, prefetch->fix);
 }
 
 static bool answer(void *queue, const struct roll_call *call, struct roll_answer *a)

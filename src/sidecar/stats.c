@@ -99,6 +99,15 @@ static void add_obstacle(const struct sidecar *s, struct problems *out)
                           .remedy = blames_workers ? REMEDY_LIST_CONSUMERS : REMEDY_CHECK});
 }
 
+const struct problem *sidecar_prefetch_problem(const struct sidecar *s)
+{
+    static const struct problem large = {
+        PROBLEM_LARGE_PREFETCH,
+        "the workers have a large prefetch, and the jobs that wait in it cannot be reordered",
+        PREFETCHED_FIX, .remedy = REMEDY_JOBS};
+    return s->prefetched.is_large ? &large : NULL;
+}
+
 void sidecar_add_problems(const struct queue *q, struct problems *out)
 {
     const struct sidecar *s = sidecar_of(q);
@@ -108,6 +117,8 @@ void sidecar_add_problems(const struct queue *q, struct problems *out)
     if (peers.has_conflict)
         problems_add(out, &(struct problem){PROBLEM_SHARED_WORK_QUEUE, peers.conflict,
                                             REPLICA_CONFLICT_FIX, .remedy = REMEDY_RESTART});
+    if (sidecar_prefetch_problem(s) != NULL)
+        problems_add(out, sidecar_prefetch_problem(s));
     leftovers_add_problems(s->leftovers, out);
     /* The verdict on health tells of missing workers. Unlike the finding, it gives an autoscaler time, and ends as soon as a
      * worker comes. It says nothing if the intake has workers. */
@@ -122,6 +133,7 @@ void sidecar_measure(const struct queue *q, struct meter_facts *out, mono_t now)
     out->is_bypassed = forward_is_bypassed(work.obstacle);
     out->fleet = crew_fleet(s->crew, q->meter.fleet);
     out->shares_time = crew_shares_time(s->crew, q->meter.shares_time);
+    out->held_per_slot = crew_held_per_slot(s->crew, q->meter.held_per_slot);
     out->has_tiers = work.has_tiers;
     out->is_fifo = work.is_fifo;
     out->has_two_priorities = work.has_two_priorities;

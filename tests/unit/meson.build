@@ -61,6 +61,7 @@ unit_tests = {
     'spill_lanes': spill_dep,
     'window': worker_model_dep,
     'waits': waits_dep,
+    'prefetched': waits_dep,
     'inventory': inventory_dep,
     'health': inventory_dep,
     'audience': inventory_dep,

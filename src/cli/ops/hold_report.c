@@ -30,12 +30,12 @@ void hold_report_warn(struct hold_report *h, const struct conf *c, const char *w
                        c);
 }
 
-/* The text has the form "PROBLEM: FIX". A name in the problem may contain a colon too. */
-static void add_conflict(struct hold_report *h, const struct conf *c, const struct roll_answer *a)
+/* The last `mark` in the text stands between the problem and its fix. A name in the problem may contain that mark too. */
+static void add_problem(struct hold_report *h, const struct conf *c, const char *text, char mark)
 {
-    char what[sizeof a->conflict];
-    memcpy(what, a->conflict, sizeof what);
-    char *rest = strrchr(what, ':');
+    char what[512];
+    (void)snprintf(what, sizeof what, "%s", text);
+    char *rest = strrchr(what, mark);
     if (rest != NULL)
         *rest++ = '\0';
     hold_report_warn(h, c, what, rest != NULL ? rest + strspn(rest, " ") : "");
@@ -117,10 +117,11 @@ static bool is_about_workers(const char *obstacle)
 static bool add_sidecars(struct hold_report *h, const struct caller *c, bool blames_workers)
 {
     const struct conf *conf = c->rabbit->conf;
-    const struct roll_answer *all = c->roll.answers, *conflict = NULL;
+    const struct roll_answer *all = c->roll.answers, *conflict = NULL, *advice = NULL;
     bool is_served = false;
     for (const struct roll_answer *a = all; a < all + c->roll.n_answers; a++) {
         conflict = a->conflict[0] != '\0' ? a : conflict;
+        advice = a->advice[0] != '\0' ? a : advice;
         if (a->state[0] == '\0')
             continue;
         is_served = true;
@@ -133,7 +134,9 @@ static bool add_sidecars(struct hold_report *h, const struct caller *c, bool bla
             add_obstacle(h, conf, a);
     }
     if (conflict != NULL)
-        add_conflict(h, conf, conflict);
+        add_problem(h, conf, conflict->conflict, ':');
+    if (advice != NULL)
+        add_problem(h, conf, advice->advice, ';');
     return is_served;
 }
 

@@ -4,6 +4,7 @@
 #include "base/num.h"
 #include "core/gain/replay.h"
 #include "core/predict/snapshot.h"
+#include "core/waits/prefetched.h"
 
 #include <math.h>
 #include <stdlib.h>
@@ -17,6 +18,8 @@ enum { MOST_DRAWS = 16, DRAWN_JOBS = 1 << 17, JOBS_PER_SETUP = 2000 };
 
 /* The comparison is in doubt if the replay cannot place one job in so many. */
 enum { DOUBTFUL_ONE_IN = 5 };
+
+#define SAME_MEAN 0.02 /* two replays whose mean latencies differ by a smaller share are equal */
 
 /* The compared jobs of one kind are adjacent in a summary's `jobs`. */
 struct gain_group {
@@ -147,16 +150,33 @@ static void sum_up_reserve(struct summary *s, struct gain_reserve *out)
     group_jobs(s);
 }
 
+/* Call summary_fini in any case. */
+static int summary_init(struct summary *s, const struct timeline *t,
+                        const struct waits_record *record)
+{
+    *s = (struct summary){.timeline = t,
+                          .groups = calloc(record->n_keys + 1, sizeof *s->groups),
+                          .n_groups = record->n_keys + 1,
+                          .jobs = calloc(t->n, sizeof *s->jobs),
+                          .latencies = calloc(t->n, sizeof *s->latencies)};
+    if (s->groups == NULL || s->jobs == NULL || s->latencies == NULL)
+        return ERR_NOMEM;
+    group_jobs(s);
+    return 0;
+}
+
+static void summary_fini(struct summary *s)
+{
+    free(s->groups);
+    free(s->jobs);
+    free(s->latencies);
+}
+
 static int sum_up(const struct timeline *t, const struct waits_record *record, struct gain *out)
 {
-    struct summary s = {.timeline = t,
-                        .groups = calloc(record->n_keys + 1, sizeof *s.groups),
-                        .n_groups = record->n_keys + 1,
-                        .jobs = calloc(t->n, sizeof *s.jobs),
-                        .latencies = calloc(t->n, sizeof *s.latencies)};
-    int r = ERR_NOMEM;
-    if (s.groups != NULL && s.jobs != NULL && s.latencies != NULL) {
-        group_jobs(&s);
+    struct summary s;
+    int r = summary_init(&s, t, record);
+    if (r == 0) {
         if (out->reserve.is_possible)
             sum_up_reserve(&s, &out->reserve);
         out->n_jobs = s.n_jobs;
@@ -165,9 +185,7 @@ static int sum_up(const struct timeline *t, const struct waits_record *record, s
         out->kind_spread = kind_spread_of(&s);
         r = list_kinds(&s, record, out);
     }
-    free(s.groups);
-    free(s.jobs);
-    free(s.latencies);
+    summary_fini(&s);
     return r;
 }
 
@@ -247,14 +265,44 @@ static int try_luck(const struct replay_input *in, struct gain_options o, double
     return r;
 }
 
-/* If the measured order was in effect that of arrival, a cut could only be the replay's error. A rise can be real, because
- * workers may have idled. Several queues take turns in FIFO, so their order of arrival is another one. */
-static int drop_false_cut(const struct replay_input *in, struct gain *out)
+static int replay_mean(const struct replay_input *in, const struct gain_options *o, double *mean_ms)
 {
-    if (out->measured != GAIN_HARBINGER || in->pool.is_reordered || in->record->n_queues > 1 ||
-        out->by[GAIN_HARBINGER].mean_ms >= out->by[GAIN_FIFO].mean_ms)
+    struct replay_reserve seen;
+    struct summary s;
+    int r = summary_init(&s, in->timeline, in->record);
+    if (r == 0)
+        r = replay_in_order(in, o, GAIN_UNRESERVED, &seen);
+    if (r == 0)
+        *mean_ms = figures_of(&s, 0, s.n_jobs, GAIN_UNRESERVED).mean_ms;
+    summary_fini(&s);
+    return r;
+}
+
+/* The replay's workers share what they hold. Real ones do not, so the replay beats them even if its prefetch takes every job. */
+static int forecast_reorders(const struct replay_input *in, struct gain_options o, double mean_ms,
+                             bool *out)
+{
+    double unordered_ms = INFINITY;
+    bool is_wide = o.held_per_slot > PREFETCHED_USUAL_PER_SLOT;
+    o.held_per_slot = (double)in->timeline->n;
+    int r = is_wide ? replay_mean(in, &o, &unordered_ms) : 0;
+    *out = mean_ms < (1 - SAME_MEAN) * unordered_ms;
+    return r;
+}
+
+/* If Harbinger's order is in effect that of arrival, a cut could only be the replay's error. A rise can be real, because
+ * workers may have idled. Several queues take turns in FIFO, so their order of arrival is another one. */
+static int drop_false_cut(const struct replay_input *in, const struct gain_options *o,
+                          struct gain *out)
+{
+    double mean_ms = out->by[GAIN_HARBINGER].mean_ms;
+    bool is_forecast = out->measured == GAIN_FIFO, reorders = in->pool.is_reordered;
+    if (in->record->n_queues > 1 || mean_ms >= out->by[GAIN_FIFO].mean_ms)
         return 0;
-    copy_starts(in->timeline, GAIN_HARBINGER, GAIN_FIFO);
+    int r = is_forecast ? forecast_reorders(in, *o, mean_ms, &reorders) : 0;
+    if (r < 0 || reorders)
+        return r;
+    copy_starts(in->timeline, out->measured, is_forecast ? GAIN_HARBINGER : GAIN_FIFO);
     free(out->kinds);
     out->kinds = NULL;
     out->n_kinds = 0;
@@ -272,11 +320,24 @@ static int replay_and_sum_up(struct replay_input *in, const struct gain_options 
     if (r == 0)
         r = sum_up(in->timeline, in->record, out);
     if (r == 0)
-        r = drop_false_cut(in, out);
+        r = drop_false_cut(in, o, out);
     if (r == 0)
         r = workflows_sum_up(in->timeline, &out->workflows);
     if (r == 0 && gain_takes_turns(o) && o->measured == GAIN_FIFO && in->record->n_queues > 1)
         r = try_luck(in, *o, &out->unlucky_rise);
+    return r;
+}
+
+/* Both sides are replayed, so that the replay's error does not pass for an effect of the prefetch. */
+static int weigh_prefetch(const struct replay_input *in, struct gain_options o, struct gain *out)
+{
+    double with_ms = out->by[GAIN_HARBINGER].mean_ms, without_ms = 0;
+    int r = o.measured == GAIN_HARBINGER ? replay_mean(in, &o, &with_ms) : 0;
+    o.held_per_slot = 0;
+    if (r == 0)
+        r = replay_mean(in, &o, &without_ms);
+    if (r == 0)
+        out->prefetch_cost_ms = fmax(with_ms - without_ms, 0);
     return r;
 }
 
@@ -305,6 +366,9 @@ static int compare_orders(struct replay_input *in, const struct gain_options *o,
         return r;
     for (size_t i = 0; i < record->n_jobs; i++)
         out->n_split += record->jobs[i].value_hash != 0;
+    out->finding = gain_judge(out);
+    if (gain_may_blame_prefetch(out) && (r = weigh_prefetch(in, *o, out)) < 0)
+        return r;
     out->workers = in->pool.usual;
     out->idle_share = in->pool.idle_share;
     /* Other jobs can come between two neighbours of one kind: those of another queue, of another value of the kind's field, or of
@@ -322,7 +386,8 @@ static int compare_orders(struct replay_input *in, const struct gain_options *o,
 int gain_update_snapshot(struct waits_record *record, const struct gain_options *o,
                          const struct hb_predictor *predictor)
 {
-    if (!o->republishes || o->measured != GAIN_FIFO || record->n_jobs < GAIN_LEAST_JOBS)
+    bool looks_ahead = o->measured == GAIN_FIFO || o->held_per_slot > 0;
+    if (!o->republishes || !looks_ahead || record->n_jobs < GAIN_LEAST_JOBS)
         return 0;
     buf_reset(&record->snapshots[0]);
     return snapshot_encode_within(predictor, "", SNAPSHOT_BYTES, record->taken_at,
@@ -340,6 +405,7 @@ int gain_compute(const struct waits_record *record, const struct gain_options *o
                          .republishes = o->republishes,
                          .is_fifo = o->is_fifo,
                          .has_two_priorities = o->high_per_normal > 0,
+                         .held_per_slot = o->held_per_slot,
                          .n_queues = record->n_queues,
                          .n_jobs = t.n_finished};
     if (o->is_bypassed)

@@ -39,7 +39,9 @@ struct gain_options {
     bool has_tiers;   /* the work queue is fair between tenants (core/pipeline/tiers.h) */
     /* Unless it is 0, the work queue has two priorities, and serves so many high jobs before it turns to the oldest job. */
     unsigned high_per_normal;
-    bool rations;  /* the high one of these is rationed (core/pipeline/credit.h) */
+    bool rations; /* the high one of these is rationed (core/pipeline/credit.h) */
+    /* The jobs that can wait inside the sidecar's workers, for each slot. They start in the order of their delivery. */
+    double held_per_slot;
     uint64_t draw; /* gain.c sets this seed to make the queues' turns random */
 };
 
@@ -92,6 +94,7 @@ enum gain_finding {
     GAIN_NO_WAITS,
     GAIN_NO_PRIORITIES, /* the work queue cannot reorder jobs */
     GAIN_ALIKE,         /* the kinds take about equally long */
+    GAIN_PREFETCHED,    /* there would be a cut if no job waited inside the workers */
     GAIN_SMALL,
     GAIN_BETTER,
     GAIN_WORSE,
@@ -117,6 +120,9 @@ struct gain {
     /* In the sidecar's forecast for several queues: the largest share by which a frequent kind's mean latency has grown in a few
      * replays with random turns. Otherwise 0. */
     double unlucky_rise;
+    double held_per_slot; /* as in gain_options */
+    /* What those jobs add to the mean latency of Harbinger's order. It is 0 unless gain_may_blame_prefetch. */
+    double prefetch_cost_ms;
     struct gain_workflows workflows;
     struct gain_reserve reserve;
     struct gain_kind *kinds; /* the GAIN_MOST_KINDS with the most work, in that order */
@@ -124,7 +130,7 @@ struct gain {
 };
 
 /* Call it for each queue's own record, before gain_compute. A priority queue orders a burst only by what was known before it.
- * So for that backend's forecast, this replaces the record's snapshot by what the predictor knows now.
+ * So for that backend's forecasts, of ordering or of a smaller prefetch, this replaces the record's snapshot by what the predictor knows now.
  * Returns 0 or an error of the snapshot. */
 int gain_update_snapshot(struct waits_record *record, const struct gain_options *o,
                          const struct hb_predictor *predictor) MUST_CHECK;
@@ -142,6 +148,8 @@ static inline bool gain_has_figures(const struct gain *g)
 
 /* What the figures amount to. */
 enum gain_finding gain_judge(const struct gain *g);
+/* Whether the words would depend on prefetch_cost_ms. The finding must be set. */
+bool gain_may_blame_prefetch(const struct gain *g);
 /* At most two sentences. */
 void gain_verdict(const struct gain *g, char out[GAIN_VERDICT_BYTES]);
 /* What else to weigh, or "". */

@@ -22,6 +22,7 @@ struct gain_attempt {
     struct heap_node node; /* must be first */
     mono_t free_at;
     uint64_t id, token;
+    struct gain_attempt *next_held;
     bool waits, is_high; /* in a work queue with two priorities */
 };
 
@@ -40,6 +41,8 @@ struct gain_line {
         oldest_high; /* no such job of this line waits before these places in `arrived` */
     size_t n_delivered;
     size_t n_waiting;
+    struct gain_attempt *first_held, *last_held; /* the waiting jobs that workers have prefetched */
+    size_t n_held;
     mono_t used;    /* worker time, or the number of jobs if the lines take turns */
     mono_t backlog; /* the durations of the jobs that wait */
     mono_t ceded;   /* as in struct sharing */
@@ -270,12 +273,43 @@ static void end(struct replay *r, mono_t now)
     (void)hb_broker_ack(scheduler_broker(line_of(r, j)->scheduler), &s, now);
 }
 
+/* Takes the line's next job from where it can be overtaken. Returns NULL if the reserve keeps it there. */
+static struct gain_attempt *deliver(struct replay *r, struct gain_line *l, mono_t now)
+{
+    struct gain_attempt *a =
+        r->options->high_per_normal > 0 ? next_of_two_priorities(r, l) : pull(r, l, now);
+    if (a != NULL)
+        a->waits = false;
+    return a;
+}
+
+/* RabbitMQ delivers a job as soon as a worker has room, so the first jobs of a burst keep their order. */
+static void fill_prefetch(struct replay *r, unsigned workers, mono_t now)
+{
+    double room = round(r->options->held_per_slot * workers);
+    for (struct gain_line *l = r->lines; room > 0 && l < r->lines + r->n_lines; l++) {
+        struct gain_attempt *a;
+        while (l->n_held < l->n_waiting && (double)(l->n_held + r->n_busy) < room + workers &&
+               (a = deliver(r, l, now)) != NULL) {
+            *(l->n_held++ > 0 ? &l->last_held->next_held : &l->first_held) = a;
+            l->last_held = a;
+        }
+    }
+}
+
+static struct gain_attempt *take_held(struct gain_line *l)
+{
+    struct gain_attempt *a = l->first_held;
+    l->first_held = a->next_held;
+    l->n_held--;
+    return a;
+}
+
 /* Returns false if the reserve keeps the worker idle. */
 static bool start(struct replay *r, mono_t now)
 {
     struct gain_line *l = r->options->draw != 0 ? random_line(r) : next_line(r);
-    struct gain_attempt *a =
-        r->options->high_per_normal > 0 ? next_of_two_priorities(r, l) : pull(r, l, now);
+    struct gain_attempt *a = l->n_held > 0 ? take_held(l) : deliver(r, l, now);
     if (a == NULL)
         return false;
     struct timeline_job *j = &r->timeline->jobs[a - r->attempts];
@@ -285,7 +319,6 @@ static bool start(struct replay *r, mono_t now)
     bool takes_turns = r->order == GAIN_FIFO || gain_takes_turns(r->options);
     l->used += takes_turns ? 1 : j->duration + surcharge(r, l);
     take_from(r, l, j->duration);
-    a->waits = false;
     a->free_at = now + j->duration + r->pool->gap;
     heap_add(&r->busy, &a->node, is_free_before);
     r->n_busy++;
@@ -316,8 +349,8 @@ static int step(struct replay *r, mono_t *now)
     scheduler_set_reserve(first, r->reserve, r->n_lines == 1 ? workers : 0);
     while (next_end(r) <= *now)
         end(r, *now);
-    while (result == 0 && next_arrival(r) <= *now)
-        result = arrive(r, *now);
+    while (result == 0 && next_arrival(r) <= *now && (result = arrive(r, *now)) == 0)
+        fill_prefetch(r, workers, *now);
     for (size_t i = 0; i < r->n_lines; i++)
         (void)hb_broker_tick(scheduler_broker(r->lines[i].scheduler), *now);
     while (result == 0 && r->owed <= 0 && r->n_busy < workers && r->n_started < r->n_arrived) {
@@ -329,6 +362,8 @@ static int step(struct replay *r, mono_t *now)
         until = mono_min(until, hb_broker_tick(scheduler_broker(first), *now));
         break;
     }
+    if (result == 0)
+        fill_prefetch(r, workers, *now);
     until = mono_min(until, mono_min(next_arrival(r), next_end(r)));
     *now = settle_time(r, workers, *now, until);
     return result;

@@ -3,7 +3,10 @@
  * may have made that snapshot a current one.
  *
  * The queues of a record share the workers, but each has its own predictor. RabbitMQ lets them take turns, so they do in FIFO.
- * The proxy and Celery's module give them equal shares of worker time, unless one claims turns (core/window/sharing.h). */
+ * The proxy and Celery's module give them equal shares of worker time, unless one claims turns (core/window/sharing.h).
+ *
+ * The sidecar's workers take jobs before they can start them. The replay keeps those of each queue in one line, in the order of
+ * their delivery. */
 #ifndef HARBINGER_CORE_GAIN_REPLAY_H
 #define HARBINGER_CORE_GAIN_REPLAY_H
 

@@ -1,6 +1,7 @@
 #include "base/time_pair.h"
 #include "core/gain/gain.h"
 #include "core/pipeline/key_name.h"
+#include "core/waits/prefetched.h"
 
 #include <math.h>
 #include <stdarg.h>
@@ -25,6 +26,31 @@ static bool hardly_waits(const struct gain_figures *f)
     return f->mean_wait_ms < fmax(LEAST_WAIT_MS, LEAST_CHANGE * f->mean_ms);
 }
 
+/* As a share of FIFO's mean latency. */
+static double prefetch_cost_of(const struct gain *g)
+{
+    return g->prefetch_cost_ms > 0 ? g->prefetch_cost_ms / g->by[GAIN_FIFO].mean_ms : 0;
+}
+
+/* The cut if no job waited inside the workers. */
+static double possible_cut_of(const struct gain *g)
+{
+    return prefetch_cost_of(g) - change_of(g->by);
+}
+
+static bool has_costly_prefetch(const struct gain *g)
+{
+    return prefetch_cost_of(g) >= LEAST_CHANGE && possible_cut_of(g) >= LEAST_CHANGE;
+}
+
+/* A usual prefetch is the price of busy workers, so it is named only where it leaves no cut at all. */
+bool gain_may_blame_prefetch(const struct gain *g)
+{
+    if (g->finding == GAIN_BETTER || g->finding == GAIN_WORSE)
+        return g->held_per_slot > PREFETCHED_USUAL_PER_SLOT;
+    return (g->finding == GAIN_SMALL || g->finding == GAIN_ALIKE) && g->held_per_slot > 0;
+}
+
 enum gain_finding gain_judge(const struct gain *g)
 {
     double change = change_of(g->by);
@@ -34,6 +60,8 @@ enum gain_finding gain_judge(const struct gain *g)
         return GAIN_NO_PRIORITIES;
     if (fabs(change) >= LEAST_CHANGE)
         return change < 0 ? GAIN_BETTER : GAIN_WORSE;
+    if (has_costly_prefetch(g))
+        return GAIN_PREFETCHED;
     return g->kind_spread < LEAST_SPREAD && g->n_split == 0 ? GAIN_ALIKE : GAIN_SMALL;
 }
 
@@ -118,6 +146,14 @@ static void tell_worse(const struct gain *g, char out[GAIN_VERDICT_BYTES])
             rise);
 }
 
+static void tell_prefetch(const struct gain *g, const char *effect, char out[GAIN_VERDICT_BYTES])
+{
+    add(out, "%s, because jobs wait in the workers' prefetch, where nothing can overtake them.",
+        effect);
+    add(out, "For a cut of up to %.0f %%, " PREFETCHED_FIX ".",
+        100 * fmin(possible_cut_of(g), 0.99));
+}
+
 static void tell_finding(const struct gain *g, char out[GAIN_VERDICT_BYTES])
 {
     double wait_ms = g->by[g->measured].mean_wait_ms;
@@ -151,6 +187,12 @@ static void tell_finding(const struct gain *g, char out[GAIN_VERDICT_BYTES])
                  "from long ones (see key.fields), so ordering gains nothing. If some jobs do take "
                  "longer, let the producers name each job's kind in the property 'type' or the "
                  "header 'job_type', and let the workers ack after the work.");
+        break;
+    case GAIN_PREFETCHED:
+        tell_prefetch(g,
+                      is_forecast(g) ? "Ordering would gain almost nothing"
+                                     : "Ordering has gained almost nothing",
+                      out);
         break;
     case GAIN_SMALL:
         add(out,
@@ -201,6 +243,8 @@ void gain_notes(const struct gain *g, char out[GAIN_VERDICT_BYTES])
     if (!gain_has_figures(g))
         return;
     tell_tail(g, out);
+    if (has_costly_prefetch(g) && (g->finding != GAIN_PREFETCHED || g->doubt != GAIN_NO_DOUBT))
+        tell_prefetch(g, "Ordering gains less than it could", out);
     if (g->finding == GAIN_BETTER &&
         g->unlucky_rise >= (payer != NULL ? change_of(payer->by) : 0) + LEAST_CHANGE)
         add(out,

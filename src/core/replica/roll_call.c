@@ -91,8 +91,10 @@ int roll_answer_put(struct buf *out, const struct roll_answer *a)
         put_uint(&w, a->n_of_kind, 4);
     if (a->clock != 0)
         put_uint(&w, a->clock, 8);
-    if (a->conflict[0] != '\0')
+    if (a->conflict[0] != '\0' || a->advice[0] != '\0')
         put_string(&w, a->conflict, 2);
+    if (a->advice[0] != '\0')
+        put_string(&w, a->advice, 2);
     return w.failed;
 }
 
@@ -189,7 +191,8 @@ bool roll_answer_read(struct text bytes, struct roll_answer *out)
     out->clock = flags & CLOCK ? get_uint(&r, 8) : 0;
     if (!is_whole || r.short_)
         return false;
-    (void)get_string(&r, 2, out->conflict, sizeof out->conflict);
+    if (get_string(&r, 2, out->conflict, sizeof out->conflict))
+        (void)get_string(&r, 2, out->advice, sizeof out->advice);
     return true;
 }
 

@@ -8,7 +8,7 @@
  *   answer   "HBRA"  u8 version  u64 sender  u32 round  u8 flags (1 bypassed, 2 passing, 4 unordered, 8 blind, 16 obeyed,
  *            32 has a clock, 64 guarded, 128 a strange kind)
  *            u32 peers, waiting, running  text8 instance, reports queue, state, obstacle  text16 reason  [u32 jobs of the kind]
- *            [u64 clock]  [text16 conflict]
+ *            [u64 clock]  [text16 conflict  [text16 advice]]
  *
  * A reader skips unknown flags, and bytes after the fields that it knows.
  *
@@ -95,6 +95,7 @@ struct roll_answer {
     char reports_queue[ROLL_NAME_BYTES]; /* "" while it does not consume one */
     char state[16], obstacle[16], reason[768];
     char conflict[480]; /* "PROBLEM: FIX" if another intake feeds the work queue, or "" */
+    char advice[480];   /* "PROBLEM; FIX" if the statuses of a sidecar's workers show one, or "" */
 };
 
 /* Each appends to `out`. Returns 0 or ERR_NOMEM. */

@@ -105,7 +105,7 @@ static json_t *queue_json(struct member *m, struct replays *replays, mono_t max_
     if (has_figures)
         gain_notes(g, notes);
     return json_pack("{s:o, s:o, s:s, s:b, s:o, s:I, s:I, s:o, s:I, s:s, s:o, s:o, s:o, s:o, s:f, "
-                     "s:o, s:I, s:o, s:o}",
+                     "s:o, s:I, s:o, s:o, s:f}",
                      "vhost", text_json(m->conf.vhost), "queue", text_json(m->conf.intake.queue),
                      "mode", stats_mode_name(m->conf.mode), "pending", is_pending, "age_ms",
                      ms_json(o->has_ended ? mono_to_ms(clock_now() - o->taken_at) : -1), "jobs",
@@ -119,7 +119,7 @@ static json_t *queue_json(struct member *m, struct replays *replays, mono_t max_
                      has_figures ? reserve_json(&g->reserve) : json_null(), "compared_queues",
                      (json_int_t)maximum(g->n_queues, 1), "workflows",
                      has_figures ? workflows_json(&g->workflows) : json_null(), "notes",
-                     text_json(notes));
+                     text_json(notes), "held_per_slot", round(g->held_per_slot * 100) / 100);
 }
 
 struct replays *gain_replays(struct daemon *d)

@@ -62,7 +62,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: proxy}
             exp_annotations:
-              summary: The proxy's workers hold jobs that can no longer be overtaken.
+              summary: The workers hold jobs that can no longer be overtaken.
               action: The log event useless.large_prefetch names the fix.
   - name: workers that stayed with RabbitMQ after a restart
     interval: 1m

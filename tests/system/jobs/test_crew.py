@@ -1,8 +1,10 @@
 """The sidecar lists the workers that tell of themselves, and their running jobs."""
 import json
+import re
+import time
 
 import pika
-from stock import JOBS, Group, counts, equal, harness, jobs, meet, teach, wait_for, wait_slots, wait_until
+from stock import JOBS, Group, counts, equal, harness, jobs, meet, printed, teach, wait_for, wait_slots, wait_until
 
 WORK = "harbinger.work"
 
@@ -52,12 +54,59 @@ def a_status_gives_the_slots_the_running_jobs_and_the_verdict():
               [("p/short", "<b>", "order 7", True)])
         equal((now["slots"], now["running_jobs"], now["unlisted_consumers"], round(now["done_in_ms"], -3)), (4, 4, 0, 12000))
         equal((_workers(daemon), daemon.metrics()["harbinger_overdue_jobs"]), ([("<b>", 4, 4)], 1))
+        equal(now["workers"][0]["prefetch"], None)
         wait_slots(daemon, 4 + 8 / 10)
 
         _consume(group, 1)  # a worker that tells nothing
         wait_until(lambda: _tell(group, "<b>", entries)
                    or [jobs(daemon)[name] for name in ("slots", "running_jobs", "unlisted_consumers")] == [5, 5, 1],
                    what=lambda: jobs(daemon))
+
+
+def a_prefetch_that_holds_the_backlog_is_named_until_it_is_lowered():
+    seconds = {"long": 1.2, "short": 0.02}
+
+    def tell(prefetch):
+        _tell(group, "w", [{"queue": JOBS, "slots": 1, "prefetch": prefetch}])
+
+    def problems():
+        return [one["problem"] for one in daemon.status()["problems"]]
+
+    def warnings():
+        said = json.loads(group.vhost.cli("check", "--json", settings={"backend": "rabbitmq", "intake.queue": JOBS}, code=None))
+        return [one["fix"] for one in said["warnings"] if "large prefetch" in one["what"]]
+
+    def says(words):
+        [gain] = json.loads(daemon.http("/gain?max_age_ms=0")[1])["queues"]
+        return gain["jobs"] == 24 and words in gain["verdict"]
+    with Group() as group:
+        daemon = group.daemon({"mode": "shadow"}, "rabbitmq")
+        teach(group, daemon, {kind: 1000 * s for kind, s in seconds.items()})
+        channel = group.enter_context(harness.connect(group.vhost.uri())).channel()
+        channel.basic_qos(prefetch_count=24)
+        deliveries = channel.consume(WORK, inactivity_timeout=20)
+        wait_until(lambda: tell(24) or [row["prefetch"] for row in jobs(daemon)["workers"] or []] == [24])
+        assert re.search(r"^w +1 +- +24$", printed(daemon), re.M), printed(daemon)
+        equal((problems(), warnings()), ([], []), "before a job has waited")
+
+        for kind in [*seconds] * 12:
+            group.publish(1, kind)
+        for _ in range(24):
+            method, properties, _ = next(deliveries)
+            time.sleep(seconds[properties.type])
+            report = {"id": properties.headers["x-harbinger-id"], "duration_ms": 1000 * seconds[properties.type]}
+            group.channel.basic_publish("harbinger.reports", "", json.dumps(report))
+            channel.basic_ack(method.delivery_tag)
+            tell(24)
+        wait_until(lambda: tell(24) or problems() == ["large_prefetch"] and says("the workers' prefetch"),
+                   what=lambda: (problems(), daemon.http("/gain")))
+        daemon.wait_log("event=useless.large_prefetch")
+        equal(daemon.metrics()["harbinger_useless_large_prefetch"], 1)
+        [fix] = warnings()
+        assert fix.startswith("set HARBINGER_WORKER_PREFETCH") and fix.endswith("idempotent)"), fix
+
+        wait_until(lambda: tell(1) or problems() == [] and says("would cut"), what=lambda: (problems(), daemon.http("/gain")))
+        equal(warnings(), [])
 
 
 def short_jobs_are_done_first_only_with_strict_priorities():
@@ -118,6 +167,9 @@ def a_celery_worker_without_a_status_is_known_by_its_events():
         send("task-started", 1, uuid="t1")  # the retry has gone to another queue
         send("task-started", 1, uuid="t2")
         expect([("celery@host", 3, 1)], ["t2"])
+        status = {"name": "celery@host", "queues": [{"queue": JOBS, "slots": 3, "prefetch": 15}]}
+        send("worker-heartbeat", 1, freq=60, harbinger=status)
+        wait_until(lambda: jobs(daemon)["workers"][0]["prefetch"] == 15, what=lambda: jobs(daemon))
         send("worker-offline", 1)
         expect([], [])
 

@@ -578,35 +578,32 @@ static void work_queue_with_prefetch(int n)
     answer(QUESTION_QUEUE(conf.work.queue), info);
 }
 
-START_TEST(the_automatic_prefetch_is_advised_and_is_no_finding)
+START_TEST(the_widest_prefetch_of_a_module_is_no_finding)
 {
     work_queue_with_prefetch(HARBINGER_PREFETCH_WIDE);
     ck_assert_str_eq(judged("findings"), "[]");
     work_queue_with_prefetch(HARBINGER_PREFETCH_WIDE + 1);
     says("findings", "1 of 1 consumers have a large prefetch (up to 17)");
-    says("findings", "HARBINGER_WORKER_PREFETCH=auto");
-    says("findings", "leave worker_prefetch_multiplier at its default");
 }
 END_TEST
 
-static void unlimited_consumers_on(const char *intake_channel, const char *work_channel)
+static void consumers_of(const char *queue, const char *arguments, json_t *consumers)
 {
-    given(MANAGED, v4_2);
-    for (int is_work = 0; is_work < 2; is_work++) {
-        json_t *info = queue_info("classic", is_work ? "{'x-max-priority': 2}" : "{}", "{}");
-        json_object_set_new(info, "consumer_details",
-                            json_pack("[{s:i, s:{s:s}}]", "prefetch_count", 0, "channel_details",
-                                      "name", is_work ? work_channel : intake_channel));
-        answer(QUESTION_QUEUE(is_work ? conf.work.queue : conf.intake.queue), info);
-    }
+    json_t *info = queue_info("classic", arguments, "{}");
+    json_object_set_new(info, "consumer_details", consumers);
+    answer(QUESTION_QUEUE(queue), info);
 }
 
-START_TEST(a_worker_with_a_package_judges_its_own_prefetch)
+/* RabbitMQ lists Celery's consumers without a prefetch, and the intake's consumer of any package may keep a large one. */
+START_TEST(only_automatic_acks_are_blamed_where_workers_may_have_a_package)
 {
-    unlimited_consumers_on("one", "one");
-    ck_assert_ptr_null(strstr(judged("findings"), "large prefetch"));
-    unlimited_consumers_on("one", "another");
-    says("findings", "large prefetch");
+    for (int acks = 0; acks < 2; acks++) {
+        given(MANAGED, v4_2);
+        consumers_of(conf.intake.queue, "{}", json_pack("[{s:i}]", "prefetch_count", 250));
+        consumers_of(conf.work.queue, "{'x-max-priority': 2}",
+                     json_pack("[{s:i, s:b}]", "prefetch_count", 0, "ack_required", acks));
+        ck_assert_int_eq(strstr(judged("findings"), "large prefetch") == NULL, acks);
+    }
 }
 END_TEST
 
@@ -636,8 +633,8 @@ Suite *suite(void)
                                   the_policy_in_the_statistics_yields_to_the_current_one,
                                   a_404_means_missing_only_beside_a_visible_intake,
                                   a_guess_has_the_known_arguments_only,
-                                  the_automatic_prefetch_is_advised_and_is_no_finding,
-                                  a_worker_with_a_package_judges_its_own_prefetch,
+                                  the_widest_prefetch_of_a_module_is_no_finding,
+                                  only_automatic_acks_are_blamed_where_workers_may_have_a_package,
                                   NULL};
     return suite_of("judge", tests);
 }

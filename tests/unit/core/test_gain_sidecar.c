@@ -9,7 +9,7 @@
 #include <math.h>
 #include <string.h>
 
-enum { MOST_JOBS = 8000, N_QUEUES = 2, N_WORKERS = 4 };
+enum { MOST_JOBS = 8000, N_QUEUES = 2, N_WORKERS = 4, MOST_PREFETCH = 10 };
 
 #define TICK (1 * MONO_MS) /* a worker also loses one between two jobs */
 
@@ -28,7 +28,7 @@ struct work_queue {
 };
 
 struct worker {
-    struct hb_delivery held[2]; /* the first one runs */
+    struct hb_delivery held[MOST_PREFETCH]; /* the first one runs */
     unsigned n_held;
     mono_t ends_at; /* 0 until that has started */
 };
@@ -137,7 +137,8 @@ static void work(struct worker *w)
         return;
     struct hb_settlement ack = {.id = w->held->id, .token = w->held->token, .duration_ms = ms};
     ck_assert_int_eq(hb_broker_ack(scheduler_broker(q->scheduler), &ack, world.now), HB_BROKER_OK);
-    *w = (struct worker){.held = {w->held[1]}, .n_held = w->n_held - 1};
+    memmove(w->held, w->held + 1, --w->n_held * sizeof *w->held);
+    w->ends_at = 0;
     j->has_failed = fails;
     if (fails) {
         waits_failed(q->waits, j->number, ms, world.now);
@@ -172,14 +173,17 @@ struct said {
     unsigned workers;
     bool seems_rate_limited;
     double unlucky_rise;
-    char notes[GAIN_VERDICT_BYTES];
+    enum gain_finding finding;
+    char notes[GAIN_VERDICT_BYTES], verdict[GAIN_VERDICT_BYTES];
 };
 
 static struct said said_by(const struct gain *g)
 {
     struct said s = {.workers = g->workers,
                      .seems_rate_limited = g->doubt == GAIN_RATE_LIMITED,
-                     .unlucky_rise = g->unlucky_rise};
+                     .unlucky_rise = g->unlucky_rise,
+                     .finding = g->finding};
+    gain_verdict(g, s.verdict);
     gain_notes(g, s.notes);
     for (unsigned order = 0; order < GAIN_ORDERS; order++) {
         s.all_ms[order] = g->by[order].mean_ms;
@@ -384,6 +388,79 @@ START_TEST(a_late_retry_takes_no_worker_from_fifo)
 }
 END_TEST
 
+/* Long and short jobs alternate, so that every worker gets both. */
+static void plan_burst(unsigned n_jobs, unsigned prefetch)
+{
+    struct rng rng = {1};
+    for (unsigned i = 0; i < n_jobs; i++) {
+        bool is_long = (i + i / N_WORKERS) % 2 == 0;
+        plan(&rng, i, is_long ? "long" : "short", is_long ? 3000 : 200);
+    }
+    world.prefetch = prefetch;
+    world.options.held_per_slot = prefetch - 1;
+}
+
+START_TEST(a_prefetch_that_holds_the_whole_backlog_is_named_in_place_of_a_cut)
+{
+    for (unsigned high_per_normal = 0; high_per_normal <= 2; high_per_normal += 2) {
+        begin();
+        plan_burst(40, 10);
+        world.options.high_per_normal = high_per_normal;
+        struct said fifo = play(GAIN_FIFO), ordered = play(GAIN_HARBINGER);
+        ck_assert_msg(fifo.finding == GAIN_PREFETCHED, "%s", fifo.verdict);
+        ck_assert_ptr_nonnull(strstr(fifo.verdict, "the workers' prefetch"));
+        ck_assert_ptr_nonnull(strstr(fifo.verdict, "if the tasks are idempotent)."));
+        ck_assert_ptr_null(strstr(fifo.notes, "prefetch"));
+        /* The replay of FIFO balances the workers, so the measured order is a little worse. A rise is never hidden. */
+        ck_assert_int_eq(ordered.finding, GAIN_WORSE);
+        ck_assert_ptr_nonnull(strstr(ordered.notes, "the workers' prefetch"));
+        end();
+    }
+}
+END_TEST
+
+START_TEST(the_forecast_leaves_out_what_a_prefetch_takes_and_notes_a_large_one)
+{
+    static const unsigned prefetches[] = {1, 2, 5, 10};
+    for (size_t i = 0; i < ARRAY_SIZE(prefetches); i++) {
+        begin();
+        plan_burst(100, prefetches[i]);
+        struct said fifo = play(GAIN_FIFO), ordered = play(GAIN_HARBINGER);
+        ck_assert_double_eq_tol(change(fifo.all_ms, fifo.all_ms),
+                                change(fifo.all_ms, ordered.all_ms), 3);
+        ck_assert_int_eq(fifo.finding, GAIN_BETTER);
+        ck_assert_int_eq(strstr(fifo.notes, "prefetch") != NULL, prefetches[i] == 10);
+        end();
+    }
+}
+END_TEST
+
+START_TEST(a_prefetch_is_not_blamed_if_there_is_nothing_to_gain)
+{
+    begin();
+    plan_burst(40, 10);
+    for (struct planned *j = world.jobs; j < world.jobs + world.n_jobs; j++)
+        j->ms = 500;
+    ck_assert_int_eq(play(GAIN_FIFO).finding, GAIN_ALIKE);
+    end();
+}
+END_TEST
+
+START_TEST(a_prefetch_is_named_if_it_has_kept_the_order_of_arrival)
+{
+    begin();
+    plan_burst(40, 10);
+    for (unsigned i = 0; i < world.n_jobs; i++) { /* all workers get the same jobs */
+        bool is_long = i / N_WORKERS % 2 == 0;
+        world.jobs[i] =
+            (struct planned){i, is_long ? 3000 : 200, 0, is_long ? "long" : "short", ""};
+    }
+    struct said ordered = play(GAIN_HARBINGER);
+    ck_assert_msg(ordered.finding == GAIN_PREFETCHED, "%s", ordered.verdict);
+    end();
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {
@@ -394,6 +471,10 @@ Suite *suite(void)
         the_forecast_knows_what_a_noisy_tenant_pays,
         fifo_does_not_inherit_the_waits_in_a_prefetch,
         a_late_retry_takes_no_worker_from_fifo,
+        a_prefetch_that_holds_the_whole_backlog_is_named_in_place_of_a_cut,
+        the_forecast_leaves_out_what_a_prefetch_takes_and_notes_a_large_one,
+        a_prefetch_is_not_blamed_if_there_is_nothing_to_gain,
+        a_prefetch_is_named_if_it_has_kept_the_order_of_arrival,
         NULL};
     return suite_of("gain_sidecar", tests);
 }

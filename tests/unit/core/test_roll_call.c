@@ -168,6 +168,22 @@ START_TEST(a_call_to_sidecars_names_the_work_queue_and_an_answer_its_conflict)
 }
 END_TEST
 
+START_TEST(advice_follows_all_that_an_earlier_release_reads)
+{
+    struct roll_answer answer = {.sender = 3, .clock = 1}, heard;
+    struct buf plain = {0}, out = {0};
+    ck_assert_int_eq(roll_answer_put(&plain, &answer), 0);
+    strcpy(answer.advice, "wide; narrow it");
+    ck_assert_int_eq(roll_answer_put(&out, &answer), 0);
+    ck_assert_mem_eq(out.p, plain.p, plain.n);
+    ck_assert(roll_answer_read(buf_text(&out), &heard) && heard.conflict[0] == '\0');
+    ck_assert_str_eq(heard.advice, answer.advice);
+    ck_assert(roll_answer_read(buf_text(&plain), &heard) && heard.advice[0] == '\0');
+    buf_fini(&plain);
+    buf_fini(&out);
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {
@@ -179,6 +195,7 @@ Suite *suite(void)
         answers_beyond_the_table_count_as_silent,
         an_order_binds_only_its_addressees_and_only_in_time,
         a_call_to_sidecars_names_the_work_queue_and_an_answer_its_conflict,
+        advice_follows_all_that_an_earlier_release_reads,
         NULL};
     return suite_of("roll_call", tests);
 }
