@@ -1,7 +1,8 @@
 """Celery applications of several shapes behind the sidecar, each beside the same application on plain RabbitMQ.
 
-Called by scripts/bench, beside a private RabbitMQ. Each application has a vhost and one worker with four processes and Celery's
-defaults. Its tasks sleep, so all applications of a seed play at the same time. The daemon learns the kinds in shadow mode first.
+Called by scripts/bench, beside a private RabbitMQ. Each application has a vhost and one worker with four processes or threads, and
+otherwise Celery's defaults. Its tasks sleep, so all applications of a seed play at the same time. The daemon learns the kinds in
+shadow mode first. A slower link affects only the worker, in both arms, and begins after that warm-up.
 
 A timetable has a rush at 1.6 times the worker's capacity, and then as long at half of it. A task's latency runs from its publish,
 or its ETA, to its end. A workflow's runs from its first publish to its last end. Throughput is the work that is done between a
@@ -23,11 +24,12 @@ from typing import Any, Optional
 
 from measure import say  # first: it finds what the tests share
 import harness
-from bench_apps_shapes import SHAPES, Flow, plan
+from bench_apps_shapes import PROCESSES, SHAPES, Flow, plan
+from proxy import Proxy
 
 HERE = pathlib.Path(__file__).resolve().parent
 MODULE = "harbinger_celery.use_work_queue(application.app, queue={queues!r})"
-MOST_LATENCY, HALF, LEAST_THROUGHPUT, MOST_ERROR = 0.0, -50.0, 0.97, 15.0
+MOST_LATENCY, HALF, MOST_ERROR = 0.0, -50.0, 15.0
 HEADER = f"""\
 {'':<42}{'tasks':^26}{'workflows':^26}{'through-':>9}{'gain says':^20}
 {'shape':<42}{'plain, s':>9}{'change':>17}{'plain, s':>9}{'change':>17}{'put':>9}{'tasks':>10}{'workflows':>10}"""
@@ -58,10 +60,14 @@ class Site:
         self.folder = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="harbinger-apps.")))
         uri = f"{harness.AMQP.rsplit('/', 1)[0]}/{vhost_of(shape, seed, has_sidecar)}"
         self.env = {**os.environ, "APPS_BROKER": uri, "APPS_SHAPE": shape, "APPS_SEED": str(seed),
-                    "APPS_SECONDS": str(options.seconds), "PYTHONPATH": f"{HERE}:{harness.ROOT}/deploy/examples/celery"}
+                    "APPS_SECONDS": str(options.seconds), "PYTHONPATH": f"{HERE}:{harness.ROOT}/deploy/clients/python"}
         line = f"import harbinger_celery; {MODULE.format(queues=self.queues)}" if has_sidecar else ""
         (self.folder / "shop.py").write_text(f"import bench_apps_celery as application\napp = application.app\n{line}\n")
-        self.spawn(options.python, "-m", "celery", "-A", "shop", "worker", "-c", "4", "-Q", ",".join(self.queues))
+        self.round_trip_ms = SHAPES[shape].round_trip_ms
+        self.link = stack.enter_context(Proxy(harness.amqp_port())) if self.round_trip_ms else None
+        workers_uri = uri.replace(f":{harness.amqp_port()}/", f":{self.link.port}/") if self.link else uri
+        self.spawn(options.python, "-m", "celery", "-A", "shop", "-b", workers_uri, "worker", "-P", SHAPES[shape].pool,
+                   "-c", str(PROCESSES), "-Q", ",".join(self.queues))
         self.producer = self.spawn(options.python, str(HERE / "bench_apps_celery.py"))
         self.uri = uri
         self.daemon: Optional[harness.Daemon] = None
@@ -95,6 +101,10 @@ class Site:
             self.configure("predictive")
             self.daemon.signal(signal.SIGHUP)
             self.daemon.wait_log("event=reloaded")
+
+    def slow_down(self) -> None:
+        if self.link:
+            self.link(f"delay all both {self.round_trip_ms // 2}")
 
     def tell_producer(self, line: object) -> None:
         print(line, file=self.producer.stdin, flush=True)
@@ -191,6 +201,7 @@ def play(seed: int, options: argparse.Namespace) -> dict[str, dict[str, Any]]:
         time.sleep(1)  # for the last events
         for site in sites:
             site.start_ordering()
+            site.slow_down()
         say(f"seed {seed}: playing for {options.seconds:.0f} s")
         start = time.monotonic() + 1
         for site in sites:
@@ -209,14 +220,14 @@ def mean_of(results: list[dict[str, Any]], figure: str) -> Optional[float]:
 
 
 def targets(shape: str, results: list[dict[str, Any]]) -> list[dict[str, Any]]:
-    most = HALF if SHAPES[shape].must_halve else MOST_LATENCY
+    most, least = HALF if SHAPES[shape].must_halve else MOST_LATENCY, SHAPES[shape].least_throughput
     tasks, throughput = mean_of(results, "tasks"), mean_of(results, "throughput")
     error = max((abs(each[f"gain_{what}"] - each[what]) for each in results for what in ("tasks", "workflows")
                  if None not in (each[f"gain_{what}"], each[what])), default=0.0)
     assert tasks is not None and throughput is not None
     return [{"what": f"{shape}, {what}", "value": value, "wanted": wanted, "met": met} for what, value, wanted, met in (
         ("change of the tasks' mean latency, %", tasks, f"<= {most}", tasks <= most),
-        ("throughput", throughput, f">= {LEAST_THROUGHPUT}", throughput >= LEAST_THROUGHPUT),
+        ("throughput", throughput, f">= {least}", throughput >= least),
         ("largest error of gain, points", round(error, 1), f"<= {MOST_ERROR}", error <= MOST_ERROR))]
 
 

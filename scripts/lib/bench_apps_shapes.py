@@ -47,6 +47,9 @@ class Shape:
     routes: dict[str, str] = dataclasses.field(default_factory=lambda: dict.fromkeys(SECONDS, "celery"))
     must_halve: bool = False  # the mean latency
     backfills: int = 0  # so many short tasks run from the start, and each sends the next
+    pool: str = "prefork"
+    round_trip_ms: int = 0  # between the worker and RabbitMQ, from the end of the warm-up on
+    least_throughput: float = 0.97  # as a share of plain RabbitMQ's
 
     def queues(self) -> list[str]:
         return sorted(set(self.routes.values()))
@@ -83,6 +86,8 @@ def _with_outage(rng: random.Random, passed: float) -> Flow:
 
 SHAPES = {
     "one-queue": Shape("one queue", _mixed, must_halve=True),
+    "threads": Shape("one queue, a pool of threads", _mixed, must_halve=True, pool="threads"),
+    "slower-link": Shape("one queue, the round trip rises to 200 ms", _mixed, round_trip_ms=200, least_throughput=0.9),
     "queue-per-kind": Shape("a queue for each kind", _mixed, {kind: kind for kind in SECONDS}, must_halve=True),
     "long-apart": Shape("long tasks have their own queue", _mixed,
                         {"mail": "celery", "thumbnail": "celery", "report": "slow", "export": "slow"}, must_halve=True),
