@@ -5,6 +5,7 @@ declared, that no report uses the consumer's connection, and that there are only
 """
 import contextlib
 import functools
+import itertools
 import pathlib
 import signal
 import subprocess
@@ -827,39 +828,54 @@ def _wait_for_new_twin(s, number):
                f"twin {number}")
 
 
-def _finish_in_a_line(s, worker, bodies):
-    """Each of the first jobs stays with the worker over a quarter longer than the one before, however slow the machine is."""
-    began = time.monotonic()
-    s.forward(*bodies[:7])
-    worker.job(bodies[6])
-    spread = time.monotonic() - began
-    for body in bodies[:7]:
-        time.sleep(spread + 0.3 * (time.monotonic() - began))
-        worker.finish(body)
-    s.forward(*bodies[7:])
-    worker.finish(*bodies[7:])
+def _wait_for_prefetch(s, count):
+    def latest():
+        s.read_reports()
+        return [each["prefetch"] for status in s.statuses[-1:] for each in status["queues"]]
+    wait_until(lambda: latest() == [count], lambda: f"a status with the prefetch {count}, not {latest()}")
 
 
 @_packaged
-def auto_narrows_for_one_job_at_a_time_and_gives_way_to_concurrency(s):
+def auto_starts_narrow_and_gives_a_pool_or_a_batch_the_applications_prefetch(s):
     s.declare_all()
     worker = s.start(qos=8, prefetch="auto")
-    s.run_one(worker, "first")
-    _finish_in_a_line(s, worker, "abcdefghijklmno")
-    _wait_for_new_twin(s, 2)
-    worker.do("sync")
-    s.forward(*"pqrstuvwxyz")
-    s.expect_jobs(worker, ["first", *"abcdefghijklmnopq"])
-    s.wait_ready(9)
-    worker.finish("q")
-    _wait_for_new_twin(s, 3)
-    s.expect_jobs(worker, ["first", *"abcdefghijklmnopqrstuvwx"])
+    _wait_for_prefetch(s, 2 if s.driver.has_synchronous_handlers else 8)
+    s.forward(*"abcdefghijkl")
+    s.expect_jobs(worker, "abcdefgh")  # without a single ack
+    _wait_for_prefetch(s, 8)
     s.wait_twins(1)
     equal({(job["consumer"], job["redelivered"]) for job in worker.events("job")}, {(worker.tag, False)})
     equal((len(s.wire.subscriptions(s.intake)), worker.events("cancelled")), (1, []), "the application's consumer")
+    worker.finish("a")
+    worker.job("i")
     worker.do("cancel", worker.tag)
     s.wait_twins(0)
-    s.expect_left(worker, "prstuvwxyz")
+    s.expect_left(worker, "bcdefghijkl")
+
+
+@_controlled
+def auto_runs_the_jobs_behind_those_that_always_fail(s):
+    s.declare_all()
+    s.forward(*(f"bad{number}" for number in range(4)), *"abcdefgh")
+    worker = s.start("serve", qos=8, prefetch="auto", twins=0)
+    worker.job("h")
+    worker.kill()
+
+
+@_packaged
+def auto_widens_when_the_round_trip_rises(s):
+    s.declare_all()
+    worker = s.start("serve", qos=200, prefetch="auto")
+    s.wire.qos_delay = 0.5
+    numbers = itertools.count()
+
+    def is_wide():
+        body = str(next(numbers))
+        s.forward(body)
+        worker.job(body)
+        return s.wire.prefetches(s.work)[-1] == 200
+    wait_until(is_wide, lambda: f"the application's prefetch, not {s.wire.prefetches(s.work)}")
+    s.wire.qos_delay = 0
 
 
 @_packaged
@@ -870,6 +886,7 @@ def auto_requeues_nothing_while_jobs_flow(s):
     bodies = [str(number) for number in range(50)]
     s.forward(*bodies)
     worker = s.start("serve", qos=20, prefetch="auto", twins=0)
+    s.wire.qos_delay = 0.02  # so that no machine is slow enough for the first prefetch
     while not s.wire.frames("Basic.Cancel") and len(bodies) < 100_000:
         bodies.append(str(len(bodies)))
         s.forward(bodies[-1])
@@ -1158,7 +1175,7 @@ def the_status_follows_the_worker_from_its_twin_to_its_end(s):
     s.forward("waiting")
     entry, = s.wait_status((s.intake, 2, 2, ["a"]))["queues"]
     job, = entry["running"]
-    equal((entry["consumers"], job["message_id"]), (1, "order é"))
+    equal((entry["consumers"], entry["prefetch"], job["message_id"]), (1, 4, "order é"))
     assert 1000 <= job["running_ms"] <= 1000 * (time.monotonic() - began), job
     assert len(s.statuses) <= 1 + time.monotonic() - began, f"more than one a second: {s.statuses}"
     equal(worker.end(), 0, "the exit code")

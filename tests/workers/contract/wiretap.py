@@ -22,6 +22,7 @@ class Wiretap:
         self.sent, self.received = [], []  # from the workers' point of view
         self.swallows_probes = False  # they get no answer, as while the queue's node is down
         self.refuses_connections = False
+        self.qos_delay = 0  # in seconds, as on a slow link
         self.n_connections = 0
         self._broker_port, self._links = broker_port, []
         self._loop = asyncio.new_event_loop()
@@ -58,6 +59,16 @@ class Wiretap:
     def subscriptions(self, queue):
         return [frame for frame in self.frames("Basic.Consume") if frame.method.queue == queue and not is_probe(frame.method)]
 
+    def prefetches(self, queue):
+        """Of each subscription."""
+        latest, found = {}, []
+        for connection, channel, method in list(self.sent):
+            if method.NAME == "Basic.Qos":
+                latest[connection, channel] = method.prefetch_count
+            elif method.NAME == "Basic.Consume" and method.queue == queue and not is_probe(method):
+                found.append(latest.get((connection, channel), 0))
+        return found
+
     def count_received(self, name):
         return sum(frame.method.NAME == name for frame in self.received)
 
@@ -90,4 +101,6 @@ class Wiretap:
                     record.append(Frame(connection, channel, method))
                     if self.swallows_probes and is_probe(method):
                         continue
+                    if self.qos_delay and method.NAME == "Basic.Qos":
+                        await asyncio.sleep(self.qos_delay)
                 writer.write(data)

@@ -6,6 +6,7 @@ import static org.junit.Assert.assertNotNull;
 import static org.junit.Assert.assertNull;
 import static org.junit.Assert.assertTrue;
 
+import harbinger.worker.Ledger.Outcome;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.List;
@@ -22,9 +23,17 @@ public class LedgerTest {
     private final TreeMap<Long, Long> shownTags = new TreeMap<>();
     private long lastShownTag;
 
+    static Ledger.Facts facts(String id, String messageId) {
+        Ledger.Facts facts = new Ledger.Facts();
+        facts.twinTag = "twin";
+        facts.id = id;
+        facts.messageId = messageId;
+        return facts;
+    }
+
     private void deliver(Ledger.Account account, long... tags) {
         for (long tag : tags) {
-            ledger.arrive(account, tag, true, "id", null, shownTag -> {
+            ledger.arrive(account, tag, facts("id", null), shownTag -> {
                 assertTrue("the tags rise", shownTag > lastShownTag);
                 lastShownTag = shownTag;
                 shownTags.put(tag, shownTag);
@@ -41,7 +50,7 @@ public class LedgerTest {
     }
 
     private Report ack(long tag, long now) {
-        return ledger.settle(tag, false, true, now).report;
+        return ledger.settle(tag, false, Outcome.ACK, now).report;
     }
 
     @Test
@@ -62,7 +71,7 @@ public class LedgerTest {
     @Test
     public void anOrdinaryMultipleAckIsNeitherSplitNorReported() {
         deliver(ledger.open("jobs", 2), 1, 2, 3);
-        Ledger.Settlement settlement = ledger.settle(2, true, true, 0);
+        Ledger.Settlement settlement = ledger.settle(2, true, Outcome.ACK, 0);
         assertTrue(settlement.multiple);
         assertNull(settlement.report);
     }
@@ -71,8 +80,8 @@ public class LedgerTest {
     public void aMultipleAckSparesJobsThatTheDispatcherStillHas() {
         deliver(ledger.open("jobs", 1), 1);
         ledger.fetched(3, 0);
-        assertEquals(List.of(1L, 3L), ledger.settle(3, true, true, 0).tags);
-        assertEquals(List.of(), ledger.settle(0, true, true, 0).tags);
+        assertEquals(List.of(1L, 3L), ledger.settle(3, true, Outcome.ACK, 0).tags);
+        assertEquals(List.of(), ledger.settle(0, true, Outcome.ACK, 0).tags);
     }
 
     /** Job 3 of another queue overtakes job 2, and then both are at the application. */
@@ -88,7 +97,7 @@ public class LedgerTest {
     public void theHighestTagOfABatchIsItsLastAndSettlesAllOfIt() {
         overtake();
         assertEquals(shownTags.get(2L), Collections.max(shownTags.values()));
-        Ledger.Settlement settlement = ledger.settle(shownTags.get(2L), true, true, 0);
+        Ledger.Settlement settlement = ledger.settle(shownTags.get(2L), true, Outcome.ACK, 0);
         assertEquals(List.of(3L, 2L), settlement.tags);
         assertFalse(settlement.multiple);
     }
@@ -96,7 +105,7 @@ public class LedgerTest {
     @Test
     public void aBatchSparesTheOvertakenJobThatFollowsIt() {
         overtake();
-        Ledger.Settlement settlement = ledger.settle(shownTags.get(3L), true, false, 0);
+        Ledger.Settlement settlement = ledger.settle(shownTags.get(3L), true, Outcome.DISCARD, 0);
         assertEquals(List.of(3L), settlement.tags);
         assertFalse(settlement.multiple);
     }
@@ -105,7 +114,7 @@ public class LedgerTest {
     public void aSecondAckNeverSettlesAnotherJob() {
         overtake();
         ack(shownTags.get(3L), 0);
-        assertEquals(List.of(Long.MAX_VALUE), ledger.settle(shownTags.get(3L), false, true, 0).tags);
+        assertEquals(List.of(Long.MAX_VALUE), ledger.settle(shownTags.get(3L), false, Outcome.ACK, 0).tags);
     }
 
     @Test
@@ -229,7 +238,8 @@ public class LedgerTest {
         List<Long> meant = handled.subList(multiple ? 0 : last, last + 1);
         Set<Long> expected = new TreeSet<>(broker.keySet());
         expected.removeAll(meant);
-        Ledger.Settlement settlement = ledger.settle(shownTags.get(handled.get(last)), multiple, random.nextBoolean(), 0);
+        Ledger.Settlement settlement = ledger.settle(shownTags.get(handled.get(last)), multiple,
+            random.nextBoolean() ? Outcome.ACK : Outcome.DISCARD, 0);
         for (long tag : settlement.tags) {
             assertNotNull(broker.remove(tag));
             broker.headMap(settlement.multiple ? tag : 0).clear();

@@ -42,6 +42,8 @@ import java.util.concurrent.Executors;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.TimeoutException;
 import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.locks.Condition;
+import java.util.concurrent.locks.LockSupport;
 import org.junit.After;
 import org.junit.Before;
 import org.junit.Rule;
@@ -140,6 +142,50 @@ public class LiveTest {
         send(work, 2);
         waitUntil(() -> producer.messageCount(work) == 0);
         return consumerTag;
+    }
+
+    /** As in Spring, the subscribing thread takes the jobs from the inbox. This returns once it waits there. */
+    private void startLoop(Callable<?> step) throws Exception {
+        factory = new HarbingerConnectionFactory(
+            new Settings(Map.of(Settings.QUEUES, intake, Settings.PREFETCH, "auto", Settings.REPORTS, intake)));
+        factory.setUri(System.getenv("HARBINGER_TEST_AMQP"));
+        factory.setVirtualHost("/");
+        connect();
+        CompletableFuture<Thread> loop = new CompletableFuture<>();
+        pool.submit(() -> {
+            consume(intake, (tag, job) -> inbox.add(job));
+            loop.complete(Thread.currentThread());
+            return step.call();
+        });
+        waitUntil(() -> producer.consumerCount(work) == 1 && LockSupport.getBlocker(loop.get()) instanceof Condition);
+    }
+
+    @Test
+    public void autoKeepsALoopNarrowWhileItRunsItsFirstJob() throws Exception {
+        CountDownLatch end = new CountDownLatch(1);
+        startLoop(() -> {
+            inbox.take();
+            end.await();
+            return null;
+        });
+        send(work, 10);
+        Thread.sleep(1000); // gives a wrong widening the time to show
+        waitUntil(() -> !inbox.isEmpty());
+        assertEquals(8, producer.messageCount(work));
+        end.countDown();
+    }
+
+    @Test
+    public void autoWidensForALoopThatGathersABatch() throws Exception {
+        List<Delivery> batch = new CopyOnWriteArrayList<>();
+        startLoop(() -> {
+            while (batch.size() < 10) {
+                batch.add(inbox.take());
+            }
+            return null;
+        });
+        send(work, 10);
+        waitUntil(() -> batch.size() == 10);
     }
 
     @Test

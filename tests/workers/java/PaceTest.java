@@ -2,55 +2,60 @@ package harbinger.worker;
 
 import static org.junit.Assert.assertEquals;
 
+import java.util.List;
 import org.junit.Test;
 
 public class PaceTest {
     private static final long MS = 1_000_000;
 
-    private final Pace pace = new Pace();
-    private long now;
+    private final Pace pace = new Pace(0);
 
-    private int after(int count, long waitedMs, long ms, Pace.Site site) {
+    private int after(long second, long tripMs, int count, long ms) {
         for (int i = 0; i < count; i++) {
-            pace.noteJob(waitedMs * MS, ms * MS, site);
-            pace.update(4_500_000, now);
+            pace.noteJob(ms * MS);
         }
+        pace.update(tripMs * MS, 1000 * second * MS);
         return pace.limit();
     }
 
     @Test
-    public void theLimitFollowsTheDurations() {
-        int[][] steps = {{0, 15, 300, 0}, {0, 1, 300, 1}, {900, 256, 20, 1}, {1000, 1, 20, 2}, {2000, 256, 15, 2},
-            {3000, 256, 2, 16}, {4000, 256, 15, 16}, {4000, 1, 50, 2}, {5000, 256, 300, 2}, {6000, 256, 330, 1}};
+    public void itStartsNarrowWidensAtOnceAndNarrowsSlowly() {
+        int[][] steps = {{0, 5, 15, 1, 2}, {0, 5, 1, 9000, 1}, {1, 5, 256, 260, 1}, {2, 5, 256, 240, 2}, {3, 5, 256, 2, 4},
+            {4, 200, 256, 100, 4}, {5, 200, 256, 20, 16}, {9, 5, 256, 400, 16}, {10, 5, 256, 300, 2}, {11, 5, 256, 330, 1},
+            {12, 5, 256, 0, 1 << 15}};
         for (int[] step : steps) {
-            now = step[0] * MS;
-            assertEquals("at " + step[0], step[3], after(step[1], 0, step[2], Pace.Site.HANDLER));
+            assertEquals("at " + step[0], step[4], after(step[0], step[1], step[2], step[3]));
         }
     }
 
     @Test
-    public void equalJobsThatRunTogetherKeepTheirPrefetch() {
-        after(1, 0, 1000, Pace.Site.ELSEWHERE);
-        assertEquals(0, after(100, 1000, 1, Pace.Site.ELSEWHERE));
-    }
-
-    @Test
-    public void aLineLeavesRoomToBeDisproved() {
-        for (int place = 0; place < 16; place++) {
-            after(1, 1000 * place, 1000, Pace.Site.ELSEWHERE);
-        }
-        assertEquals(2, pace.limit());
+    public void concurrencyRestoresThePrefetchForGoodAndARepeatedFailureForAMinute() {
+        pace.noteRepeatedFailure(0);
+        assertEquals(List.of(0, 1), List.of(after(59, 1, 16, 300), after(60, 1, 16, 300)));
         pace.noteConcurrency();
-        assertEquals(0, after(1, 0, 1000, Pace.Site.ELSEWHERE));
+        assertEquals(0, after(1000, 1, 256, 300));
     }
 
     @Test
-    public void aLoopGetsOneJobOnlyAfterItHasLeftOthersWaiting() {
-        assertEquals(0, after(100, 0, 1000, Pace.Site.LOOP));
-        for (int place = 1; place < 9; place++) {
-            after(1, 1000 * place, 1000, Pace.Site.LOOP);
+    public void aJobThatIsHandedOverNeedsALoopThatLeavesItsInbox() {
+        pace.noteHandOver(false);
+        assertEquals(0, after(0, 1, 16, 300));
+        pace.noteHandOver(true);
+        List.of(true, true, false, true, true).forEach(pace::noteLook);
+        assertEquals(1, after(1, 1, 16, 300));
+        pace.noteLook(true);
+        assertEquals(0, after(2, 1, 16, 300));
+    }
+
+    @Test
+    public void theTripRisesWithThreeSlowCalls() {
+        Trip trip = new Trip();
+        trip.noteCall(0, MS);
+        assertEquals(false, trip.claim(900 * MS));
+        for (long now = 1000 * MS; now <= 1400 * MS; now += 200 * MS) {
+            assertEquals(List.of(1_500_000L, true, false), List.of(trip.nanos(), trip.claim(now), trip.claim(now)));
+            trip.noteCall(now, now + 200 * MS);
         }
-        assertEquals(2, pace.limit());
-        assertEquals(1, after(16, 1000, 1000, Pace.Site.LOOP));
+        assertEquals(List.of(200_500_000L, false), List.of(trip.nanos(), trip.claim(1600 * MS)));
     }
 }

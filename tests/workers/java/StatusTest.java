@@ -17,7 +17,7 @@ public class StatusTest {
     /** A channel whose only job has run for so long. */
     private static Usage usage(String queue, String id, long seconds) {
         Ledger ledger = new Ledger();
-        ledger.arrive(ledger.open(queue, 0), 1, true, id, "m".repeat(129), shownTag -> { });
+        ledger.arrive(ledger.open(queue, 0), 1, LedgerTest.facts(id, "m".repeat(129)), shownTag -> { });
         ledger.next(0);
         return ledger.usages(seconds * SECOND).get(0);
     }
@@ -33,12 +33,12 @@ public class StatusTest {
         Ledger.Account wide = ledger.open("wide", 0);
         ledger.passed(1, 0);
         for (long tag = 2; tag <= 5; tag++) {
-            ledger.arrive(tag == 2 ? narrow : wide, tag, true, null, null, shownTag -> { });
+            ledger.arrive(tag == 2 ? narrow : wide, tag, LedgerTest.facts(null, null), shownTag -> { });
             ledger.next(0);
         }
-        ledger.settle(3, false, true, 0);
+        ledger.settle(3, false, Ledger.Outcome.ACK, 0);
         assertEquals("narrow11 wide31 ", slotsAndBusy(ledger));
-        ledger.settle(2, false, true, 0);
+        ledger.settle(2, false, Ledger.Outcome.ACK, 0);
         List.of(narrow, wide).forEach(ledger::close);
         assertEquals("wide22 ", slotsAndBusy(ledger));
     }
@@ -47,7 +47,7 @@ public class StatusTest {
     public void itAddsUpChannelsAndListsTheLongestJobsThatFit() {
         List<Usage> usages = new ArrayList<>(List.of(usage("q", "young", 0), usage("q", null, 9), usage("q", "b", 1),
             usage("q", "\n".repeat(2000), 9), usage("q", "\"", 8)));
-        assertEquals("{'name':'w','queues':[{'queue':'q','consumers':0,'slots':5,'busy':5,'running':"
+        assertEquals("{'name':'w','queues':[{'queue':'q','consumers':0,'slots':5,'prefetch':65535,'busy':5,'running':"
             + "[{'id':'\\u0022','running_ms':8000},{'id':'b','running_ms':1000}]}]}", status.take(usages, 0).replace('"', '\''));
         assertEquals(32, status.take(Collections.nCopies(40, usage("q", "a", 1)), 0).split("running_ms").length - 1);
         for (int i = 0; i < 200; i++) {

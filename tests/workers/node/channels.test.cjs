@@ -168,14 +168,15 @@ workerScenario('closing the connection keeps the acks that wait for a new twin',
   };
   try {
     await channel.prefetch(50);
-    await channel.consume(s.queue, (message) => {
+    await channel.consume(s.queue, async (message) => {
+      await new Promise(setImmediate);
       channel.ack(message);
       acks++;
     });
-    for (let i = 0; i < 16; i++) await s.send(s.work, 'teaches the pace');
+    await s.send(s.work, 'shows that jobs can overlap');
     await until(() => subscriptions === 3);
     for (let i = 0; i < 3; i++) await s.send(s.queue, 'its ack waits');
-    await until(() => acks === 19);
+    await until(() => acks === 4);
   } finally {
     await connection.close();
   }

@@ -5,7 +5,7 @@ const { EventEmitter } = require('node:events');
 const { test } = require('node:test');
 const timers = require('node:timers/promises');
 const { Ledger } = require('../../../deploy/clients/node/lib/ledger.js');
-const { Pace } = require('../../../deploy/clients/node/lib/pace.js');
+const { Pace, Trip } = require('../../../deploy/clients/node/lib/pace.js');
 const { ChannelTap } = require('../../../deploy/clients/node/lib/tap.js');
 const { Reporter } = require('../../../deploy/clients/node/lib/reporter.js');
 const { restoreForwarded, restoreReturned } = require('../../../deploy/clients/node/lib/restore.js');
@@ -219,13 +219,13 @@ test("a queue's slots keep to its prefetch, and outlast a cancel", () => {
 });
 
 const usage = (queue, ...jobs) => (
-  { queue, twins: 1, slots: 3, jobs: jobs.map(([id, since]) => ({ id, since, messageId: 'é'.repeat(65) })) });
+  { queue, twins: 1, slots: 3, prefetch: 40000, jobs: jobs.map(([id, since]) => ({ id, since, messageId: 'é'.repeat(65) })) });
 
 test('a status adds up channels, and lists the longest jobs that fit', () => {
   const encode = (usages) => new Status('w').take(usages, 10000);
   const text = encode([usage('q', ['young', 9500], [undefined, 0], ['b', 9000]), usage('q', ['é'.repeat(2000), 0], ['"', 2000])]);
   const running = [{ id: '"', running_ms: 8000 }, { id: 'b', running_ms: 1000 }];
-  assert.deepEqual(JSON.parse(text).queues, [{ queue: 'q', consumers: 2, slots: 6, busy: 5, running }]);
+  assert.deepEqual(JSON.parse(text).queues, [{ queue: 'q', consumers: 2, slots: 6, prefetch: 65535, busy: 5, running }]);
   assert.equal(encode(Array(40).fill(usage('q', ['a', 0]))).match(/running_ms/g).length, 32);
   const size = Buffer.byteLength(encode(Array.from({ length: 200 }, (_, i) => usage(`ééé${i}`, ['a', 0]))));
   assert.ok(size > 3000 && size < 3500, `${size} bytes`);
@@ -258,34 +258,49 @@ test('a refused status is tried ever more rarely', () => {
   assert.deepEqual(attempts, [0, 5, 25, 105, 425, 1025, 1625]);
 });
 
-test('the pace follows the durations', () => {
+function limitAfter(pace, second, trip, count, ms) {
+  for (let i = 0; i < count; i++) pace.noteJob(ms);
+  pace.update(trip, 1000 * second);
+  return pace.limit;
+}
+
+test('the pace starts narrow, widens at once and narrows slowly', () => {
   const pace = new Pace();
-  for (const [now, count, ms, limit] of [[0, 15, 300, 0], [0, 1, 300, 1], [900, 256, 20, 1], [1000, 1, 20, 2], [2000, 256, 15, 2],
-    [3000, 256, 2, 16], [4000, 256, 15, 16], [4000, 1, 50, 2], [5000, 256, 300, 2], [6000, 256, 330, 1]]) {
-    for (let i = 0; i < count; i++) {
-      pace.noteJob(0, ms, true);
-      pace.update(4.5, now);
-    }
-    assert.equal(pace.limit, limit, `after ${count} jobs of ${ms} ms`);
+  for (const step of [[0, 5, 15, 1, 2], [0, 5, 1, 9000, 1], [1, 5, 256, 260, 1], [2, 5, 256, 240, 2], [3, 5, 256, 2, 4],
+    [4, 200, 256, 100, 4], [5, 200, 256, 20, 16], [9, 5, 256, 400, 16], [10, 5, 256, 300, 2], [11, 5, 256, 330, 1],
+    [12, 5, 256, 0, 2 ** 15]]) {
+    assert.equal(limitAfter(pace, ...step), step.at(-1), `after ${step}`);
   }
 });
 
-test('the pace limits only a consumer that runs one job at a time', () => {
-  const line = Array.from({ length: 20 }, (_, i) => [i + 1, false, 1000 * (i + 1)]);
-  const together = line.map(([tag]) => [tag, false, (tag < 10 ? 1000 : 9000) + tag]);
-  for (const [acks, limit] of [[line, 2], [together, 0], [[...line, [22, false, 21000]], 0], [[...line, [22, true, 21000]], 0]]) {
+test('concurrency restores the prefetch for good, and a repeated failure for a minute', () => {
+  for (const [isRedelivered, requeue, limits] of [[true, true, [0, 1]], [false, true, [1, 1]], [true, false, [1, 1]]]) {
     const ledger = new Ledger();
-    const window = Object.assign(ledger.openWindow(0), { pace: new Pace() });
-    for (let tag = 1; tag <= 22; tag++) {
-      ledger.hold(window, { tag });
-      ledger.release(0);
-    }
-    for (const [deliveryTag, multiple, now] of acks) {
-      ledger.settle({ deliveryTag, multiple }, 'ok', now);
-      window.pace.update(1, now);
-    }
-    assert.equal(window.pace.limit, limit, `after ${acks.at(-1)}`);
+    const window = Object.assign(ledger.openWindow(8), { pace: new Pace() });
+    ledger.hold(window, { tag: 1, isRedelivered });
+    ledger.release(0);
+    ledger.settle({ deliveryTag: 1, requeue }, 'error', 0);
+    assert.deepEqual([59, 60].map((second) => limitAfter(window.pace, second, 1, 16, 300)), limits);
+    assert.equal(ledger.usages()[0].prefetch, 1);
+    window.pace.isConcurrent = true;
+    assert.deepEqual([limitAfter(window.pace, 1000, 1, 256, 300), ledger.usages()[0].prefetch], [0, 8]);
   }
+});
+
+test('the trip rises with three slow calls, unless jobs have delayed them', () => {
+  const trip = new Trip();
+  const call = (now, ms, delivery) => {
+    assert.ok(trip.isDue(now));
+    trip.begin(now);
+    assert.ok(!trip.isDue(now + 9000));
+    if (delivery !== undefined) trip.noteDelivery(now + delivery);
+    trip.end(now + ms);
+    return trip.ms;
+  };
+  assert.deepEqual([call(0, 1), trip.isDue(900)], [1.5, false]);
+  assert.deepEqual([1000, 2000, 3000].map((now) => call(now, 200, 0.0625)), [1.5, 1.5, 1.5]);
+  assert.deepEqual([call(4000, 200), call(4200, 200), call(4400, 200, 50), trip.isDue(4600)], [1.5, 1.5, 200.5, false]);
+  assert.deepEqual([call(6000, 200, 0), call(7000, 1)], [200.5, 1.5]);
 });
 
 test("the application's request does not overtake an ack that waits for a new twin", async () => {
@@ -311,9 +326,10 @@ test("the application's request does not overtake an ack that waits for a new tw
   };
   tap.sendOrEnqueue('BasicConsume', { queue: 'jobs', consumerTag: 'app', arguments: {} }, () => {});
   await nextTurn();
-  for (let tag = 1; tag <= 16; tag++) run(tag);
+  const unsettled = { consumerTag: 'app', deliveryTag: 1 };
+  tap.dispatchMessage(unsettled, { fields: unsettled, properties: {} }); // restores the application's prefetch
   await nextTurn();
-  run(17);
+  run(2);
   assert.equal(sent.at(-1), 'BasicCancel');
   tap.sendOrEnqueue('BasicRecover', {}, () => {});
   assert.deepEqual(sent.slice(-2), ['BasicAck', 'BasicRecover']);

@@ -11,7 +11,7 @@ sys.path[:0] = [str(ROOT / "tests/lib"), str(ROOT / "deploy/clients/python")]
 import harness  # noqa: E402
 from harbinger_worker import _restore, _rules  # noqa: E402
 from harbinger_worker._ledger import UNKNOWN_TAG, Job, Ledger, Report, Running, Usage, Window  # noqa: E402
-from harbinger_worker._pace import Pace  # noqa: E402
+from harbinger_worker._pace import Pace, Trip  # noqa: E402
 from harbinger_worker._settings import parse  # noqa: E402
 from harbinger_worker._status import Status, encode  # noqa: E402
 from harness import equal  # noqa: E402
@@ -297,29 +297,55 @@ def batches_keep_every_report_and_fit_the_daemons_limit():
     equal(sent, [{"id": each, "duration_ms": 500, "outcome": "error", "ended_ago_ms": 1500} for each in ids])
 
 
-def the_pace_follows_the_durations():
+def _limit_after(pace, now, trip_ms, count, ms):
+    for _ in range(count):
+        pace.note_job(ms / 1000)
+    pace.update(trip_ms / 1000, now)
+    return pace.limit
+
+
+def the_pace_starts_narrow_widens_at_once_and_narrows_slowly():
     pace = Pace()
-    for now, count, ms, limit in ((0, 15, 300, 0), (0, 1, 300, 1), (0.9, 256, 20, 1), (1, 1, 20, 2), (2, 256, 15, 2),
-                                  (3, 256, 2, 16), (4, 256, 15, 16), (4, 1, 50, 2), (5, 256, 300, 2), (6, 256, 330, 1)):
-        for _ in range(count):
-            pace.note_job(0, ms / 1000, is_inline=True)
-            pace.update(0.0045, now)
-        equal(pace.limit, limit, f"after {count} jobs of {ms} ms")
+    for *step, limit in ((0, 5, 15, 1, 2), (0, 5, 1, 9000, 1), (1, 5, 256, 260, 1), (2, 5, 256, 240, 2), (3, 5, 256, 2, 4),
+                         (4, 200, 256, 100, 4), (5, 200, 256, 20, 16), (9, 5, 256, 400, 16), (10, 5, 256, 300, 2),
+                         (11, 5, 256, 330, 1), (12, 5, 256, 0, 2 ** 15)):
+        equal(_limit_after(pace, *step), limit, f"after {step}")
 
 
-def the_pace_limits_only_a_consumer_that_runs_one_job_at_a_time():
-    line = [(tag, False, tag) for tag in range(1, 21)]
-    together = [(tag, False, (1 if tag < 10 else 9) + tag / 1000) for tag in range(1, 21)]
-    for acks, limit in (line, 2), (together, 0), ([*line, (22, False, 21)], 0), ([*line, (22, True, 21)], 0):
-        ledger, window = Ledger(), Window()
-        window.pace = Pace()
-        for tag in range(1, 23):
-            ledger.arrive(Job(window, tag, None, None))
-            ledger.take(window, 0)
-        for tag, multiple, now in acks:
-            ledger.settle(tag, multiple, True, now)
-            window.pace.update(0.001, now)
-        equal(window.pace.limit, limit, f"after {acks[-1]}")
+def a_long_job_does_not_hide_the_idle_time_between_short_ones():
+    pace = Pace()
+    _limit_after(pace, 0, 20, 4, 200)
+    equal(_limit_after(pace, 0, 20, 12, 5), 4)
+
+
+def concurrency_restores_the_prefetch_for_good_and_a_repeated_failure_for_a_minute():
+    for is_redelivered, requeue, limits in (True, True, [0, 1]), (False, True, [1, 1]), (True, False, [1, 1]):
+        ledger, window = Ledger(), Window(8)
+        window.pace, job = Pace(), Job(window, 1, None, None)
+        job.is_redelivered = is_redelivered
+        ledger.arrive(job)
+        ledger.take(window, 0)
+        ledger.settle(1, False, False, 0, requeue)
+        equal([_limit_after(window.pace, now, 1, 16, 300) for now in (59, 60)], limits)
+    window.pace.is_concurrent = True
+    equal((_limit_after(window.pace, 1000, 1, 256, 300), window.twin_prefetch), (0, 8))
+
+
+def the_trip_rises_with_three_slow_calls_unless_jobs_have_delayed_them():
+    def call(now, seconds, delivery=None):
+        assert trip.is_due(now), now
+        trip.begin(now)
+        assert not trip.is_due(now + 9)
+        if delivery is not None:
+            trip.note_delivery(now + delivery)
+        trip.end(now + seconds)
+        return round(1000 * trip.seconds, 1)
+
+    trip = Trip()
+    equal([call(0, 0.001), trip.is_due(0.9)], [1.5, False])
+    equal([call(now, 0.2, 0.0001) for now in (1, 2, 3)], [1.5, 1.5, 1.5])
+    equal([call(4, 0.2), call(4.2, 0.2), call(4.4, 0.2, 0.05), trip.is_due(4.6)], [1.5, 1.5, 200.5, False])
+    equal([call(6, 0.2, 0), call(7, 0.001)], [200.5, 1.5])
 
 
 def a_queues_slots_keep_to_its_prefetch_and_outlast_a_cancel():
@@ -328,17 +354,18 @@ def a_queues_slots_keep_to_its_prefetch_and_outlast_a_cancel():
         ledger.arrive(Job(window, tag, str(tag), None))
         ledger.take(window, 0)
     ledger.settle(3, False, True, 7)
-    equal(ledger.usages([narrow, wide]), [Usage("narrow", 1, [Running("1", 0)]), Usage("wide", 3, [Running("4", 7)])])
+    equal(ledger.usages([narrow, wide]),
+          [Usage("narrow", 1, [Running("1", 0)], 0, 1), Usage("wide", 3, [Running("4", 7)], 0, 65535)])
     ledger.settle(1, False, True, 8)
-    equal(ledger.usages([]), [Usage("wide", 2, [Running("4", 7), Running("5", 8)])])
+    equal(ledger.usages([]), [Usage("wide", 2, [Running("4", 7), Running("5", 8)], 0, 2)])
 
 
 def a_status_adds_up_channels_and_lists_the_longest_jobs_that_fit():
-    usages = [Usage("q", 3, [Running("young", 9.5), Running(None, 0), Running("b", 9, b"\xff")], 1),
-              Usage("q", 3, [Running("é" * 2000, 0), Running('"', 2, "é" * 65)], 1)]
+    usages = [Usage("q", 3, [Running("young", 9.5), Running(None, 0), Running("b", 9, b"\xff")], 1, 4),
+              Usage("q", 3, [Running("é" * 2000, 0), Running('"', 2, "é" * 65)], 1, 65535)]
     running = [{"id": '"', "running_ms": 8000}, {"id": "b", "running_ms": 1000}]
     equal(json.loads(encode("w", usages, 10))["queues"],
-          [{"queue": "q", "consumers": 2, "slots": 6, "busy": 5, "running": running}])
+          [{"queue": "q", "consumers": 2, "slots": 6, "prefetch": 65535, "busy": 5, "running": running}])
     equal(encode("w", [Usage("q", 1, [Running("a", 0)])] * 40, 10).count("running_ms"), 32)
     assert 3000 < len(encode("w", [Usage(f"é{number}", 1, [Running("a", 0)]) for number in range(200)], 10).encode()) < 3500
 

@@ -16,9 +16,10 @@ const CROWDED_JOBS_PER_SLOT = 8;
 const UNKNOWN_TAG = Number.MAX_SAFE_INTEGER; // no channel gets so far
 
 /** @typedef {{ id: string, durationMs: number, outcome: 'ok' | 'error', endedAt: number }} Report */
-/** @typedef {{ tag: number, consumer: string, id?: string, messageId?: string, deliver: (shownTag: number) => void }} Delivery */
-/** @typedef {{ consumer?: string, id?: string, messageId?: string, window?: Window, shownAt: number, since: number }} Job */
-/** @typedef {{ queue: string, slots: number, jobs: Job[], twins?: number }} Usage what one channel runs for one queue */
+/** @typedef {{ consumer?: string, id?: string, messageId?: string, isRedelivered?: boolean }} Facts */
+/** @typedef {Facts & { tag: number, deliver: (shownTag: number) => void }} Delivery */
+/** @typedef {Facts & { window?: Window, since: number }} Job */
+/** @typedef {{ queue: string, slots: number, prefetch: number, jobs: Job[], twins?: number }} Usage what one channel runs for one queue */
 /**
  * @typedef {object} Window
  * @property {string} queue
@@ -31,7 +32,6 @@ const UNKNOWN_TAG = Number.MAX_SAFE_INTEGER; // no channel gets so far
  */
 
 class Ledger {
-  turnBeganAt = Infinity; // no later than the first release in this turn of the event loop
   #slots = 1;
   #crowdedAcks = 0;
   #pendingRecovers = 0;
@@ -67,18 +67,26 @@ class Ledger {
     return this.#readyWindow() !== undefined;
   }
 
+  get isIdle() {
+    return this.#running.size === 0 && this.#unshownTags.size === 0;
+  }
+
   /** A cancelled consumer counts until its jobs have ended. */
   usages() {
     /** @type {Map<string, Usage>} */
     const usages = new Map();
-    for (const { queue, size } of this.#windows) {
-      usages.set(queue, { queue, slots: Math.min((usages.get(queue)?.slots ?? 0) + size, this.#slots), jobs: [] });
+    for (const { queue, size, pace } of this.#windows) {
+      const usage = usages.get(queue) ?? { queue, slots: 0, prefetch: 0, jobs: [] };
+      usage.slots = Math.min(usage.slots + size, this.#slots);
+      usage.prefetch += Math.min(size, pace?.limit || Infinity);
+      usages.set(queue, usage);
     }
     for (const job of this.#running.values()) {
       if (!job.window) continue;
-      const usage = usages.get(job.window.queue) ?? { queue: job.window.queue, slots: 0, jobs: [] };
+      const usage = usages.get(job.window.queue) ?? { queue: job.window.queue, slots: 0, prefetch: 0, jobs: [] };
       usage.jobs.push(job);
       usage.slots = Math.max(usage.slots, usage.jobs.length);
+      usage.prefetch = Math.max(usage.prefetch, usage.jobs.length);
       usages.set(usage.queue, usage);
     }
     return [...usages.values()];
@@ -159,7 +167,7 @@ class Ledger {
    */
   pass(tag, now) {
     this.#unshownTags.add(tag);
-    return this.#add(tag, { shownAt: now, since: now });
+    return this.#add(tag, { since: now });
   }
 
   /**
@@ -182,18 +190,18 @@ class Ledger {
     const [delivery] = window.held;
     window.held.delete(delivery);
     window.used++;
-    const { tag, consumer, id, messageId } = delivery;
-    return { delivery, shownTag: this.#add(tag, { consumer, id, messageId, window, shownAt: now, since: now }) };
+    const { tag, consumer, id, messageId, isRedelivered } = delivery;
+    return { delivery, shownTag: this.#add(tag, { consumer, id, messageId, isRedelivered, window, since: now }) };
   }
 
   /**
    * Records an ack, a nack or a reject.
-   * @param {{ deliveryTag: number, multiple?: boolean }} frame with the application's tag
+   * @param {{ deliveryTag: number, multiple?: boolean, requeue?: boolean }} frame with the application's tag
    * @param {Report['outcome']} outcome
    * @param {number} now
    * @returns {{ singles?: number[], report?: Report }} `singles` are RabbitMQ's tags to settle one by one, in place of the frame
    */
-  settle({ deliveryTag, multiple }, outcome, now) {
+  settle({ deliveryTag, multiple, requeue = false }, outcome, now) {
     const isKnown = this.#running.has(deliveryTag) || this.#waiting.has(deliveryTag) || (multiple && deliveryTag === 0);
     // RabbitMQ will close the channel, as it would without the package. It must not take the tag for another job's.
     if (!isKnown) return deliveryTag > 0 && deliveryTag <= this.#highestSwappedTag ? { singles: [UNKNOWN_TAG] } : {};
@@ -202,7 +210,7 @@ class Ledger {
     const singles = mustSplit ? tags.map((tag) => this.#renumbered.get(tag) ?? tag) : undefined;
     if (outcome === 'ok' && tags.length === 1) this.#learnSlots(tags[0]);
     const job = tags.length === 1 ? this.#running.get(tags[0]) : undefined;
-    this.#informPaces(tags, now);
+    this.#informPaces(tags, requeue, now);
     for (const tag of tags) this.#remove(tag);
     while (this.#waiting.size > 0 && this.#running.size < this.#slots) this.#startOldest().since = now;
     return {
@@ -275,15 +283,16 @@ class Ledger {
 
   /**
    * @param {number[]} tags
+   * @param {boolean} requeue
    * @param {number} now
    */
-  #informPaces(tags, now) {
+  #informPaces(tags, requeue, now) {
     for (const tag of tags) {
       const job = this.#running.get(tag) ?? this.#waiting.get(tag);
       const pace = job?.window?.pace;
       if (!job || !pace) continue;
-      if (this.#slots > 1 || tags.length > 1) pace.isConcurrent = true;
-      else if (this.#running.has(tag)) pace.noteJob(job.since - job.shownAt, now - job.since, job.shownAt >= this.turnBeganAt);
+      if (requeue && job.isRedelivered) pace.noteRepeatedFailure(now);
+      else if (this.#running.has(tag)) pace.noteJob(now - job.since);
     }
   }
 

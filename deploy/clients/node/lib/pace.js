@@ -1,65 +1,112 @@
 // Chooses a twin's prefetch for HARBINGER_WORKER_PREFETCH=auto. It does no I/O, and the caller supplies times in milliseconds.
 //
-// The application's prefetch may be its concurrency, so it stays until the consumer has shown that it runs one job at a time. A handler
-// that settles its job without yielding to the event loop proves that. Acks in order do not: equal jobs that run together end in order.
-// But those all stay equally long, whereas each job in a line stays longer than the one before. That is only evidence, so the prefetch
-// then stays above 1, where one job can still overtake another and disprove it.
+// A consumer starts narrow, because a wide one would take a whole burst from its narrow peers. It stays narrow only while it is seen to
+// run one job at a time. Acks in order do not show that, because equal jobs that run together also end in order. So one job that is
+// still unsettled when the event loop goes on gives the consumer the application's prefetch for good.
+//
+// With a prefetch of n, an ack's replacement arrives a trip later, and the other n - 1 jobs have to fill that time. The queue is sorted,
+// so they are about as long as this one. What they leave is idle time, which n jobs share. The limit is the lowest power of two that
+// would have kept this idle time negligible for the latest jobs.
 'use strict';
 
+const FIRST_LIMIT = 2;
+const MAX_LIMIT = 2 ** 15;
 const HISTORY = 256;
-const LONG_JOB_MS = 50;
+const ENOUGH_JOBS = 16;
+const IDLE_SHARE = 0.02;
 const DELIVERY_COST_MS = 0.5; // a delivery takes longer than the quickest call
-const RISE = 1.25;
-const RISES_OF_A_LINE = 6; // nine equal jobs in a line show this many
+const MARGIN = 1.3; // a narrower limit must also do for a trip that is so much longer
+const REVIEW_MS = 250;
+const WIDE_MS = 5000;
+const FAILURE_MS = 60000;
+const CALLS = 3;
+const CALL_INTERVAL_MS = 1000;
 
-class Pace {
-  limit = 0; // 0 leaves the application's prefetch
-  isConcurrent = false;
-  /** @type {number[]} */
-  #durations = [];
-  #total = 0;
-  #longJobs = 0;
-  #isAlwaysInline = true;
-  #rises = 0;
-  #stay = Infinity; // from delivery to ack, at the latest rise
-  #changedAt = -Infinity;
+/** The round trip to RabbitMQ, which is the shortest of the latest calls on a channel. */
+class Trip {
+  /** @type {number[]} newest first */
+  #calls = [];
+  #beganAt = -Infinity;
+  #isPending = false;
+  #longest = Infinity; // that the pending call can count for
 
-  /**
-   * @param {number} waited
-   * @param {number} duration
-   * @param {boolean} isInline whether the job ended in the turn of the event loop that delivered it
-   */
-  noteJob(waited, duration, isInline) {
-    const oldest = this.#durations.length === HISTORY ? this.#durations.shift() ?? 0 : 0;
-    this.#durations.push(duration);
-    this.#total += duration - oldest;
-    this.#longJobs += Number(duration >= LONG_JOB_MS) - Number(oldest >= LONG_JOB_MS);
-    this.#isAlwaysInline &&= isInline;
-    if (this.#rises === RISES_OF_A_LINE) return;
-    const stay = waited + duration;
-    if (waited === 0 || stay < this.#stay / RISE) [this.#rises, this.#stay] = [0, stay];
-    else if (stay >= this.#stay * RISE) [this.#rises, this.#stay] = [this.#rises + 1, stay];
+  get ms() {
+    return (this.#calls.length > 0 ? Math.min(...this.#calls) : 0) + DELIVERY_COST_MS;
   }
 
   /**
-   * @param {number} shortestCall
+   * A slow call is confirmed or refuted at once.
    * @param {number} now
    */
-  update(shortestCall, now) {
-    const wanted = this.#wanted(shortestCall + DELIVERY_COST_MS);
-    if (wanted === this.limit || (wanted > this.limit && now < this.#changedAt + 1000)) return;
-    this.limit = wanted;
-    this.#changedAt = now;
+  isDue(now) {
+    return !this.#isPending && (this.#calls[0] > 4 * this.ms || now >= this.#beganAt + CALL_INTERVAL_MS);
   }
 
-  /** @param {number} trip */
-  #wanted(trip) {
-    const jobs = this.#durations.length;
-    if (this.isConcurrent || jobs < 16 || !(this.#isAlwaysInline || this.#rises === RISES_OF_A_LINE)) return 0;
-    const tripsPerJob = this.#total / jobs / trip;
-    if (this.#isAlwaysInline && tripsPerJob >= (this.limit > 1 ? 64 : 50)) return 1;
-    return jobs >= 64 && this.#longJobs === 0 && tripsPerJob < (this.limit === 16 ? 4 : 2) ? 16 : 2;
+  /** @param {number} now */
+  begin(now) {
+    [this.#beganAt, this.#isPending, this.#longest] = [now, true, Infinity];
+  }
+
+  /**
+   * A job that comes before the reply keeps it from being read. That is a slow link only if the job was long in coming.
+   * @param {number} now
+   */
+  noteDelivery(now) {
+    if (this.#isPending) this.#longest = Math.min(this.#longest, Math.max(10 * (now - this.#beganAt), Math.min(...this.#calls)));
+  }
+
+  /** @param {number} now */
+  end(now) {
+    this.#calls = [Math.min(now - this.#beganAt, this.#longest), ...this.#calls].slice(0, CALLS);
+    this.#isPending = false;
   }
 }
 
-module.exports = { Pace };
+class Pace {
+  limit = FIRST_LIMIT; // 0 leaves the application's prefetch
+  isConcurrent = false;
+  /** @type {number[]} */
+  #durations = [];
+  #reviewedAt = -Infinity;
+  #widenedAt = -Infinity;
+  #failedAt = -Infinity;
+
+  /** @param {number} duration */
+  noteJob(duration) {
+    if (this.#durations.push(duration) > HISTORY) this.#durations.shift();
+  }
+
+  /**
+   * A requeued job returns to the head of the queue, so a few of them would fill a narrow prefetch for ever.
+   * @param {number} now
+   */
+  noteRepeatedFailure(now) {
+    this.#failedAt = now;
+  }
+
+  /**
+   * @param {number} trip
+   * @param {number} now
+   */
+  update(trip, now) {
+    if (this.isConcurrent || now < this.#failedAt + FAILURE_MS) {
+      this.limit = 0;
+    } else if (this.#durations.length >= ENOUGH_JOBS && now >= this.#reviewedAt + REVIEW_MS) {
+      this.#reviewedAt = now;
+      const needed = this.#needed(trip);
+      if (this.limit > 0 && this.limit < needed) [this.limit, this.#widenedAt] = [needed, now];
+      else if (now >= this.#widenedAt + WIDE_MS) this.limit = Math.min(this.limit || MAX_LIMIT, this.#needed(MARGIN * trip));
+    }
+  }
+
+  /** @param {number} trip */
+  #needed(trip) {
+    const allowed = IDLE_SHARE * this.#durations.reduce((sum, each) => sum + each, 0);
+    const idle = (/** @type {number} */ n) => this.#durations.reduce((sum, each) => sum + Math.max(0, trip - (n - 1) * each), 0) / n;
+    let limit = 1;
+    while (limit < MAX_LIMIT && idle(limit) > allowed) limit *= 2;
+    return limit;
+  }
+}
+
+module.exports = { Pace, Trip };

@@ -5,6 +5,7 @@
 
 const MAX_BYTES = 3400; // a message's properties must fit into the smallest frame
 const MAX_JOBS = 32;
+const MAX_PREFETCH = 65535; // it also stands for no limit
 const MAX_MESSAGE_ID_BYTES = 128;
 const LONG_JOB_MS = 1000;
 const REPEAT_MS = 3500; // at the fourth of the reporter's ticks
@@ -27,11 +28,15 @@ function encode(name, usages, now, rests) {
     room -= size;
     return true;
   };
-  /** @type {Map<string, { queue: string, consumers: number, slots: number, busy: number, running: object[] }>} */
+  /** @type {Map<string, { queue: string, consumers: number, slots: number, prefetch: number, busy: number, running: object[] }>} */
   const totals = new Map();
-  for (const { queue, slots, jobs, twins = 0 } of usages) {
-    const sum = totals.get(queue) ?? { consumers: 0, slots: 0, busy: 0 };
-    totals.set(queue, { queue, consumers: sum.consumers + twins, slots: sum.slots + slots, busy: sum.busy + jobs.length, running: [] });
+  for (const { queue, slots, prefetch, jobs, twins = 0 } of usages) {
+    const sum = totals.get(queue) ?? { queue, consumers: 0, slots: 0, prefetch: 0, busy: 0, running: [] };
+    sum.consumers += twins;
+    sum.slots += slots;
+    sum.prefetch = Math.min(sum.prefetch + prefetch, MAX_PREFETCH);
+    sum.busy += jobs.length;
+    totals.set(queue, sum);
   }
   const queues = new Map([...totals].filter(([, entry]) => takeRoom(entry)));
   const longJobs = usages.flatMap(({ queue, jobs }) => jobs.map((job) => ({ ...job, queue })))

@@ -8,7 +8,7 @@ const { randomUUID } = require('node:crypto');
 const timers = require('node:timers/promises');
 const { Ledger } = require('./ledger.js');
 const { cancelsOnTimeout, isOpen, writeBuffered } = require('./library.js');
-const { Pace } = require('./pace.js');
+const { Pace, Trip } = require('./pace.js');
 const { isDead, restoreForwarded, restoreReturned } = require('./restore.js');
 const { ignore, warnOnce, warnUnordered } = require('./warnings.js');
 
@@ -22,6 +22,7 @@ const { ignore, warnOnce, warnUnordered } = require('./warnings.js');
  * @property {string} tag
  * @property {string} twinTag
  * @property {'probing' | 'subscribed' | 'stopped'} twin 'stopped' is final
+ * @property {number} probedAt when the latest successful probe ended
  * @property {symbol} [search] identifies the running series of probes
  * @property {string} [suspect] the tag of a twin that a consumer timeout may have cancelled, until the probes have decided
  * @property {Fields} fields the application's basic.consume
@@ -36,6 +37,7 @@ const MAX_PROBE_DELAY_MS = 30000;
 // A quorum queue cancels its consumers before its deletion is complete. Until then it passes a probe, but a real consumer would
 // close the connection. So after such a cancel, this many successful probes are ignored, unless one fails first.
 const DOUBTED_PROBES = 5;
+const FRESH_PROBE_MS = 5000; // a twin that RabbitMQ has not cancelled is replaced without a new probe, if the last is no older
 const ACCESS_REFUSED = 403;
 const INTERNAL_ERROR = 541;
 
@@ -73,7 +75,8 @@ class ChannelTap {
   #sentPrefetch = 0; // the latest, which RabbitMQ gives to the next consumer
   #hasGlobalPrefetch = false;
   #hasSuggestedLimit = false;
-  #shortestCallMs = Infinity;
+  #trip = new Trip();
+  #awaitsEndOfTurn = false;
   /** @type {[number, Fields][] | undefined} the acks that wait while a twin is replaced */
   #deferred;
   #hasReplacedTwin = false;
@@ -92,24 +95,8 @@ class ChannelTap {
   constructor(channel, session, wire) {
     this.#channel = channel;
     this.#session = session;
-    this.#wire = session.settings.prefetch === 'auto' ? this.#timed(wire) : wire;
+    this.#wire = wire;
     this.#defs = session.library.defs;
-  }
-
-  /**
-   * @param {Wire} wire
-   * @returns {Wire} one that measures the round trip to RabbitMQ
-   */
-  #timed(wire) {
-    return {
-      ...wire,
-      sendOrEnqueue: (method, fields, reply) => {
-        const sentAt = performance.now();
-        wire.sendOrEnqueue(method, fields, before(reply, () => {
-          this.#shortestCallMs = Math.min(this.#shortestCallMs, performance.now() - sentAt);
-        }));
-      },
-    };
   }
 
   usages() {
@@ -223,6 +210,28 @@ class ChannelTap {
     this.#sentPrefetch = prefetchCount;
   }
 
+  /** @param {number} count of requests that change nothing; amqplib sends each when the last has been answered */
+  #timeCalls(count) {
+    const fields = { prefetchCount: this.#sentPrefetch, prefetchSize: 0, global: false };
+    this.#trip.begin(performance.now());
+    for (let number = 1; number <= count; number++) {
+      this.#wire.sendOrEnqueue(this.#defs.BasicQos, fields, before(ignore, () => {
+        this.#trip.end(performance.now());
+        if (number < count) this.#trip.begin(performance.now());
+      }));
+    }
+  }
+
+  /** Measures again when the worker runs out of jobs. The request precedes the ack, so its reply precedes the next job. */
+  #timeTrip() {
+    if (!this.#isNarrow() || !this.#ledger.isIdle || this.#deferred || this.#hasGlobalPrefetch) return;
+    if (this.#trip.isDue(performance.now())) this.#timeCalls(1);
+  }
+
+  #isNarrow() {
+    return this.#session.settings.prefetch === 'auto' && [...this.#pairs.values()].some(({ window }) => window.pace?.limit);
+  }
+
   /**
    * @param {Fields} fields
    * @returns {string | undefined} why this consumer must not get a twin
@@ -258,11 +267,12 @@ class ChannelTap {
     const limit = this.#session.settings.prefetch;
     const prefetch = limit === 'auto' ? this.#askedPrefetch : limited(this.#askedPrefetch, limit);
     this.#usePrefetch(prefetch);
+    if (limit === 'auto') this.#timeCalls(3); // before a job can delay a reply
     this.#wire.sendOrEnqueue(this.#defs.BasicConsume, fields, before(reply, (frame) => {
       /** @type {Pair} */
       const pair = {
         queue: fields.queue, work, tag: frame.fields.consumerTag, twinTag: `harbinger.${randomUUID()}`, twin: 'probing',
-        fields, prefetch, window: this.#ledger.openWindow(prefetch, fields.queue),
+        probedAt: -Infinity, fields, prefetch, window: this.#ledger.openWindow(prefetch, fields.queue),
       };
       if (limit === 'auto') pair.window.pace = new Pace();
       this.#pairs.set(pair.tag, pair).set(pair.twinTag, pair);
@@ -297,8 +307,10 @@ class ChannelTap {
     pair.search = search;
     const isWanted = () => pair.search === search && pair.twin !== 'stopped' && isOpen(this.#channel);
     while (isWanted()) {
-      const refusal = await this.#session.probe(pair.work);
+      const isFresh = pair.twin === 'subscribed' && performance.now() < pair.probedAt + FRESH_PROBE_MS;
+      const refusal = await (isFresh ? undefined : this.#session.probe(pair.work));
       if (!isWanted()) return;
+      if (!refusal && !isFresh) pair.probedAt = performance.now();
       if (!refusal && doubts === 0) {
         pair.search = undefined;
         if (pair.suspect) this.#onTimeout(pair, pair.suspect);
@@ -395,7 +407,7 @@ class ChannelTap {
       const { pace } = pair.window;
       if (!pace) return;
       const prefetch = limited(pair.prefetch, pace.limit);
-      pace.update(this.#shortestCallMs, performance.now());
+      pace.update(this.#trip.ms, performance.now());
       if (limited(pair.prefetch, pace.limit) !== prefetch && !pair.search) this.#search(pair, 0);
     }
   }
@@ -501,19 +513,27 @@ class ChannelTap {
       fields.deliveryTag = shownTag;
       arrival.runInAsyncScope(this.#wire.dispatchMessage, undefined, fields, message);
     };
-    this.#ledger.hold(pair.window, { tag: fields.deliveryTag, consumer, id, messageId, deliver });
+    this.#trip.noteDelivery(performance.now());
+    this.#ledger.hold(pair.window, { tag: fields.deliveryTag, consumer, id, messageId, isRedelivered: fields.redelivered, deliver });
     this.#releaseOne();
   }
 
   #releaseOne() {
-    const now = performance.now();
-    if (this.#session.settings.prefetch === 'auto' && this.#ledger.turnBeganAt === Infinity) {
-      this.#ledger.turnBeganAt = now;
+    if (this.#session.settings.prefetch === 'auto' && !this.#awaitsEndOfTurn) {
+      this.#awaitsEndOfTurn = true;
       // A tick that a microtask has queued runs after all promise callbacks, and before any timer or I/O.
-      queueMicrotask(() => process.nextTick(() => { this.#ledger.turnBeganAt = Infinity; }));
+      queueMicrotask(() => process.nextTick(() => this.#onEndOfTurn()));
     }
-    const released = this.#ledger.release(now);
+    const released = this.#ledger.release(performance.now());
     released?.delivery.deliver(released.shownTag);
+  }
+
+  #onEndOfTurn() {
+    this.#awaitsEndOfTurn = false;
+    for (const { window } of this.#pairs.values()) {
+      if (window.pace && window.used > 0) window.pace.isConcurrent = true;
+    }
+    this.#followPaces();
   }
 
   /**
@@ -522,9 +542,10 @@ class ChannelTap {
    */
   #settle(method, fields) {
     const outcome = method === this.#defs.BasicAck ? 'ok' : 'error';
-    const frame = { deliveryTag: fields.deliveryTag, multiple: fields.multiple };
+    const frame = { deliveryTag: fields.deliveryTag, multiple: fields.multiple, requeue: fields.requeue };
     const { singles, report } = this.#ledger.settle(frame, outcome, performance.now());
     const frames = singles?.map((deliveryTag) => ({ ...fields, deliveryTag, multiple: false })) ?? [fields];
+    if (outcome === 'ok') this.#timeTrip();
     for (const each of frames) {
       if (this.#deferred) this.#deferred.push([method, each]);
       else this.#wire.sendImmediately(method, each);
@@ -551,12 +572,12 @@ class ChannelTap {
 
   #suggestLimit() {
     const { prefetch } = this.#session.settings;
-    const isSerial = this.#ledger.slots === 1;
-    if (this.#hasSuggestedLimit || (prefetch === 'auto' ? isSerial : prefetch)) return;
+    if (this.#hasSuggestedLimit || (prefetch && ![...this.#pairs.values()].some(({ window }) => window.pace?.isConcurrent))) return;
+    const value = !prefetch && this.#ledger.slots === 1 ? 'auto' : 'the number of jobs that it runs at once';
     this.#hasSuggestedLimit = true;
     for (const { queue } of this.#pairs.values()) {
       warnOnce(`the worker seems to prefetch far more jobs of '${queue}' than it runs at once, and those cannot be ordered. `
-        + `Unless it gathers batches, set HARBINGER_WORKER_PREFETCH to ${isSerial ? 'auto' : 'the number of jobs that it runs at once'}`);
+        + `Unless it gathers batches, set HARBINGER_WORKER_PREFETCH to ${value}`);
     }
   }
 }

@@ -12,7 +12,7 @@ export type Fields = Record<string, any>;
 export type Reply = (failure: unknown, frame: { id: number; fields: Fields }) => void;
 
 export interface Message {
-  fields: { consumerTag: string; deliveryTag: number; exchange: string; routingKey: string };
+  fields: { consumerTag: string; deliveryTag: number; redelivered: boolean; exchange: string; routingKey: string };
   properties: { headers?: Table; priority?: number; expiration?: string; userId?: string; messageId?: string; correlationId?: string };
 }
 

@@ -50,6 +50,8 @@ class _ObservedConsumers(dict[str, Any]):
 
 
 class AiormqChannel(ChannelWrapper):
+    has_synchronous_handlers = False
+
     def __init__(self, channel: Any, plain: SimpleNamespace, settings: Settings) -> None:
         super().__init__(AiormqOrigin(channel.connection), settings)
         self._channel, self._plain = channel, plain
@@ -63,11 +65,7 @@ class AiormqChannel(ChannelWrapper):
         if isinstance(frame, aiormq.spec.Channel.Close):
             async with self._lock:
                 self._is_closing = True
-        began_at = time.monotonic()
-        reply = await self._plain.rpc(self._channel, frame, *args, **options)
-        if reply is not None:
-            self._note_call(began_at)
-        return reply
+        return await self._plain.rpc(self._channel, frame, *args, **options)
 
     async def basic_qos(self, *, prefetch_count: int | None = None, global_: bool = False, **options: Any) -> Any:
         async with self._lock:

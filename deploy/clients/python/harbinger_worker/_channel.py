@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 from . import _libraries, _patch, _restore, _rules, _unlisted
 from ._ledger import Job, Ledger, Report, Usage, Window
 from ._log import warn_once
-from ._pace import Pace
+from ._pace import Pace, Trip
 from ._prober import Prober, Watch
 from ._reporter import Reporter
 from ._service import Origin
@@ -66,13 +66,12 @@ class Consumer(Window):
         self.replaced_tags: list[str] = []  # of earlier twins that the library still knows
         self.watch: Watch | None = None
         self.suspicion: Suspicion | None = None
-
-    @property
-    def twin_prefetch(self) -> int:
-        return _rules.limited_prefetch(self.limit, self.pace.limit if self.pace else 0)
+        self.probed_at = -math.inf
 
 
 class ChannelWrapper(abc.ABC):
+    has_synchronous_handlers = True  # only those can show that they run one job at a time
+
     def __init__(self, origin: Origin, settings: Settings) -> None:
         self.is_reporting = True
         self._origin, self._settings = origin, settings
@@ -81,7 +80,7 @@ class ChannelWrapper(abc.ABC):
         self._others = Window()
         self._prefetch = self._global_prefetch = 0  # as the application has set them
         self._n_reports = 0
-        self._shortest_call = math.inf
+        self._trip = Trip()
         # A quorum queue requeues a delivery that crosses a cancel, so no ack should make room for one while a twin is replaced.
         self._is_replacing = False
 
@@ -109,9 +108,6 @@ class ChannelWrapper(abc.ABC):
         """Runs on the reporter's thread, so a handler that blocks does not silence the worker."""
         return self._ledger.usages(self._consumers.copy().values()) if self._is_open() else None
 
-    def _note_call(self, began_at: float) -> None:
-        self._shortest_call = min(self._shortest_call, time.monotonic() - began_at)
-
     def _note_qos(self, prefetch: int, is_global: bool) -> None:
         if is_global:
             self._global_prefetch = prefetch
@@ -135,8 +131,10 @@ class ChannelWrapper(abc.ABC):
         consumer = Consumer(queue, self._settings.work_queues[queue], self._prefetch, handler, arguments)
         if isinstance(self._settings.prefetch, int):
             consumer.limit = _rules.limited_prefetch(self._prefetch, self._settings.prefetch)
-        else:
+        elif self._settings.prefetch == "auto":
             consumer.pace = Pace()
+            consumer.pace.is_concurrent = not self.has_synchronous_handlers
+            consumer.pace.update(self._trip.seconds, time.monotonic())
         return consumer
 
     def _register(self, consumer: Consumer, tag: str) -> None:
@@ -172,6 +170,10 @@ class ChannelWrapper(abc.ABC):
         watch: Watch = Watch(consumer.queue, consumer.work, is_wanted, on_news, probe_in_place)
         watch.doubts = doubts
         consumer.watch = watch
+        if consumer.twin_tag and watch.began_at < consumer.probed_at + _rules.FRESH_PROBE_SECONDS:
+            watch.record(True)
+        else:
+            consumer.probed_at = watch.began_at
         Prober.shared(self._origin).add(self._origin, watch)
 
     def _claim_twin(self, consumer: Consumer) -> bool:
@@ -231,7 +233,7 @@ class ChannelWrapper(abc.ABC):
             job_id = _restore.restore_forwarded(method, properties, consumer.queue, consumer.work)
         message_id = properties.message_id or properties.correlation_id
         job = Job(consumer, method.delivery_tag, job_id, (method, message), message_id)
-        job.twin_tag = twin_tag
+        job.twin_tag, job.is_redelivered = twin_tag, method.redelivered
         self._ledger.arrive(job)
 
     def _note_other_delivery(self, method: Any) -> None:
@@ -248,9 +250,9 @@ class ChannelWrapper(abc.ABC):
         method.delivery_tag = tag
         return message
 
-    def _settle(self, tag: int, multiple: bool, *, is_ok: bool) -> list[tuple[int, bool]]:
+    def _settle(self, tag: int, multiple: bool, *, is_ok: bool, requeue: bool = False) -> list[tuple[int, bool]]:
         """Takes the application's tag. Returns RabbitMQ's tag and the flag `multiple` of each frame to send."""
-        frames, jobs, report = self._ledger.settle(tag, multiple, is_ok, time.monotonic())
+        frames, jobs, report = self._ledger.settle(tag, multiple, is_ok, time.monotonic(), requeue)
         if not self._is_open():  # the library raises its usual error, though aiormq may still send while it is closing
             return frames or [(tag, multiple)]
         if report and self.is_reporting:
@@ -263,7 +265,7 @@ class ChannelWrapper(abc.ABC):
     def _follow_pace(self, consumer: Consumer, pace: Pace) -> None:
         """A new prefetch needs a new twin. The old one serves until a probe has succeeded."""
         before = consumer.twin_prefetch
-        pace.update(self._shortest_call, time.monotonic())
+        pace.update(self._trip.seconds, time.monotonic())
         if consumer.twin_prefetch != before and not consumer.watch:
             self._probe(consumer)
 
@@ -274,7 +276,8 @@ class ChannelWrapper(abc.ABC):
         if self._n_reports % _rules.JOBS_TO_LEARN_SLOTS or is_limited:
             return
         if _rules.is_prefetch_excessive(window.limit, self._ledger.slots):
-            value = "the number of jobs that it should run at once" if window.pace or self._ledger.slots > 1 else "auto"
+            is_serial = self.has_synchronous_handlers and not window.pace and self._ledger.slots == 1
+            value = "auto" if is_serial else "the number of jobs that it should run at once"
             warn_once("prefetch", window.queue,
                       f"the consumer of '{window.queue}' prefetches {window.limit or 'all'} jobs, and prefetched jobs cannot be "
                       f"reordered. Unless it gathers batches, set HARBINGER_WORKER_PREFETCH to {value}.")

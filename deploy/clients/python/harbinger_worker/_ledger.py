@@ -29,6 +29,7 @@ from typing import Any, NamedTuple
 from ._pace import Pace
 
 UNKNOWN_TAG = 2 ** 63 - 1  # no channel gets so far
+MAX_PREFETCH = 65535  # in a status, it also stands for no limit
 
 
 class Report(NamedTuple):
@@ -50,6 +51,7 @@ class Usage(NamedTuple):
     slots: int
     jobs: list[Running]
     n_twins: int = 0
+    prefetch: int = 0
 
 
 class Window:
@@ -65,20 +67,27 @@ class Window:
         self.pace: Pace | None = None
 
     @property
+    def twin_prefetch(self) -> int:
+        """0 means unlimited."""
+        paced = self.pace.limit if self.pace else 0
+        return min(self.limit, paced) if self.limit and paced else self.limit or paced
+
+    @property
     def is_ready(self) -> bool:
         """Whether Ledger.take() would return a job."""
         return bool(self.held) and self.is_open and not self.is_paused and not 0 < self.limit <= self.n_shown
 
 
 class Job:
-    __slots__ = "window", "tag", "job_id", "message", "message_id", "twin_tag", "shown_tag", "shown_at", "began_at", "rank"
+    __slots__ = "window", "tag", "job_id", "message", "message_id", "twin_tag", "is_redelivered", "shown_tag", "began_at", "rank"
 
     def __init__(self, window: Window, tag: int, job_id: str | None, message: Any, message_id: object = None) -> None:
         self.window, self.tag, self.job_id, self.message = window, tag, job_id, message
         self.message_id = message_id
         self.twin_tag: str | None = None  # of the twin that received it
+        self.is_redelivered = False
         self.shown_tag = 0  # the application's name for it, while `tag` is RabbitMQ's
-        self.shown_at = self.began_at = 0.0
+        self.began_at = 0.0
         self.rank = 0  # the order in which the application saw the jobs
 
 
@@ -95,7 +104,6 @@ class Ledger:
         self.is_transactional = False
         self.has_open_work = False  # the application has published or settled in the current transaction
         self.dead_tags: deque[int] = deque()  # still to be rejected
-        self.handled_tag = 0  # the shown tag of the job whose synchronous handler is running
         self._must_split = False
         self._n_taken = 0
         self._unshown_tags: list[int] = []  # a heap, with one tag for each held or parked job
@@ -107,6 +115,15 @@ class Ledger:
         self._uncommitted: list[Job] = []
         self._parked: dict[Window, list[Job]] = {}
         self._holding: dict[Window, None] = {}  # an ordered set
+
+    @property
+    def is_idle(self) -> bool:
+        return not (self._running or self._holding)
+
+    def window_of(self, tag: int) -> Window | None:
+        """Takes the application's tag. Returns None if that job is settled."""
+        job = self._running.get(tag) or self._waiting.get(tag)
+        return job.window if job else None
 
     def arrive(self, job: Job) -> None:
         """Records a delivery. Call take() next."""
@@ -132,7 +149,7 @@ class Ledger:
             del self._holding[window]
         window.n_shown += 1
         self._n_taken += 1
-        job.shown_at, job.began_at, job.rank = now, now, self._n_taken
+        job.began_at, job.rank = now, self._n_taken
         self._assign_tag(job)
         (self._running if len(self._running) < self.slots else self._waiting)[job.shown_tag] = job
         message, job.message = job.message, None
@@ -171,13 +188,15 @@ class Ledger:
         slots: dict[str, int] = {}
         jobs: dict[str, list[Running]] = {}
         n_twins: Counter[str] = Counter()
+        prefetch: Counter[str] = Counter()
         for window in windows:
+            prefetch[window.queue] += window.twin_prefetch or MAX_PREFETCH
             slots[window.queue] = min(slots.get(window.queue, 0) + (window.limit or self.slots), self.slots)
             jobs[window.queue] = []
             n_twins[window.queue] += window.twin_tag is not None
         for job in self._running.copy().values():
             jobs.setdefault(job.window.queue, []).append(Running(job.job_id, job.began_at, job.message_id))
-        return [Usage(queue, max(slots.get(queue, 0), len(running)), running, n_twins[queue])
+        return [Usage(queue, max(slots.get(queue, 0), len(running)), running, n_twins[queue], max(prefetch[queue], len(running)))
                 for queue, running in jobs.items() if queue]
 
     def close(self, window: Window) -> list[int]:
@@ -189,7 +208,7 @@ class Ledger:
         self._must_split |= self.is_transactional  # a rollback would undo the requeueing
         return tags
 
-    def settle(self, tag: int, multiple: bool, is_ok: bool, now: float) -> Settlement:
+    def settle(self, tag: int, multiple: bool, is_ok: bool, now: float, requeue: bool = False) -> Settlement:
         """Records an ack, nack or reject. An unknown tag is passed on for RabbitMQ to judge, but never as another job's."""
         means_all = multiple and tag == 0
         if not (means_all or tag in self._running or tag in self._waiting):
@@ -200,7 +219,7 @@ class Ledger:
                 self._promote()
                 self.slots += 1
         report = self._report(tags[0], is_ok, now) if len(tags) == 1 else None
-        self._inform_paces(tags, now)
+        self._inform_paces(tags, requeue, now)
         jobs = [(self._running if each in self._running else self._waiting).pop(each) for each in tags]
         self._fill_slots(now)
         self._uncommitted += jobs
@@ -262,14 +281,14 @@ class Ledger:
         select = filter if self._has_late_tags else itertools.takewhile
         return list(select(lambda tag: not last or tag <= last, itertools.chain(self._running, self._waiting)))
 
-    def _inform_paces(self, tags: list[int], now: float) -> None:
+    def _inform_paces(self, tags: list[int], requeue: bool, now: float) -> None:
         for tag in tags:
             job = self._running.get(tag) or self._waiting[tag]
             pace = job.window.pace
-            if pace and (self.slots > 1 or len(tags) > 1 or self._uncommitted):
-                pace.is_concurrent = True
+            if pace and requeue and job.is_redelivered:
+                pace.note_repeated_failure(now)
             elif pace and tag in self._running:
-                pace.note_job(job.began_at - job.shown_at, now - job.began_at, is_inline=tag == self.handled_tag)
+                pace.note_job(now - job.began_at)
 
     def _report(self, tag: int, is_ok: bool, now: float) -> Report | None:
         job = self._running.get(tag)

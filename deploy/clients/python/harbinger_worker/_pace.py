@@ -1,57 +1,86 @@
 """Chooses a twin's prefetch for HARBINGER_WORKER_PREFETCH=auto. Pure: times are arguments, in seconds.
 
-The application's prefetch may be its concurrency, so it stays until the consumer has shown that it runs one job at a time. A
-handler that settles its job before it returns proves that. Acks in order do not, because equal jobs that run together also end in
-order. But those all stay equally long, whereas each job in a line stays longer than the one before. That is only evidence, so the
-prefetch then stays above 1, where one job can still overtake another and disprove it.
+A consumer starts narrow, because a wide one would take a whole burst from its narrow peers. It stays narrow only while it is seen
+to run one job at a time. Acks in order do not show that, because equal jobs that run together also end in order. So one handler
+that returns before its job is settled gives the consumer the application's prefetch for good.
+
+With a prefetch of n, an ack's replacement arrives a trip later, and the other n - 1 jobs have to fill that time. The queue is
+sorted, so they are about as long as this one. What they leave is idle time, which n jobs share. The limit is the lowest power of
+two that would have kept this idle time negligible for the latest jobs.
 """
 from __future__ import annotations
 
 import math
 from collections import deque
 
-_HISTORY = 256
-_LONG_JOB = 0.05
+_FIRST_LIMIT = 2
+_MAX_LIMIT = 2 ** 15
+_HISTORY, _ENOUGH_JOBS = 256, 16
+_IDLE_SHARE = 0.02
 _DELIVERY_COST = 0.0005  # a delivery takes longer than the quickest call
-_RISE, _RISES_OF_A_LINE = 1.25, 6  # nine equal jobs in a line show this many
+_MARGIN = 1.3  # a narrower limit must also do for a trip that is so much longer
+_REVIEW_SECONDS, _WIDE_SECONDS, _FAILURE_SECONDS = 0.25, 5, 60
+_CALLS, _CALL_SECONDS = 3, 1
+
+
+class Trip:
+    """The round trip to RabbitMQ, which is the shortest of the latest calls on a channel."""
+
+    def __init__(self) -> None:
+        self._calls: deque[float] = deque(maxlen=_CALLS)
+        self._began_at = -math.inf
+        self._is_pending = False
+        self._longest = math.inf  # that the pending call can count for
+
+    @property
+    def seconds(self) -> float:
+        return min(self._calls, default=0) + _DELIVERY_COST
+
+    def is_due(self, now: float) -> bool:
+        """A slow call is confirmed or refuted at once."""
+        is_slow = bool(self._calls) and self._calls[-1] > 4 * self.seconds
+        return not self._is_pending and (is_slow or now >= self._began_at + _CALL_SECONDS)
+
+    def begin(self, now: float) -> None:
+        self._began_at, self._is_pending, self._longest = now, True, math.inf
+
+    def note_delivery(self, now: float) -> None:
+        """A job that comes before the reply keeps it from being read. That is a slow link only if the job was long in coming."""
+        if self._is_pending and self._calls:
+            self._longest = min(self._longest, max(10 * (now - self._began_at), min(self._calls)))
+
+    def end(self, now: float) -> None:
+        self._calls.append(min(now - self._began_at, self._longest))
+        self._is_pending = False
 
 
 class Pace:
     def __init__(self) -> None:
-        self.limit = 0  # 0 leaves the application's prefetch
+        self.limit = _FIRST_LIMIT  # 0 leaves the application's prefetch
         self.is_concurrent = False
-        self._durations: deque[float] = deque()
-        self._total = 0.0
-        self._n_long = 0
-        self._is_always_inline = True
-        self._n_rises = 0
-        self._stay = math.inf  # from delivery to ack, at the latest rise
-        self._changed_at = -math.inf
+        self._durations: deque[float] = deque(maxlen=_HISTORY)
+        self._reviewed_at = self._widened_at = self._failed_at = -math.inf
 
-    def note_job(self, waited: float, duration: float, *, is_inline: bool) -> None:
-        oldest = self._durations.popleft() if len(self._durations) == _HISTORY else 0
+    def note_job(self, duration: float) -> None:
         self._durations.append(duration)
-        self._total += duration - oldest
-        self._n_long += (duration >= _LONG_JOB) - (oldest >= _LONG_JOB)
-        self._is_always_inline &= is_inline
-        if self._n_rises == _RISES_OF_A_LINE:
-            return
-        stay = waited + duration
-        if not waited or stay < self._stay / _RISE:
-            self._n_rises, self._stay = 0, stay
-        elif stay >= self._stay * _RISE:
-            self._n_rises, self._stay = self._n_rises + 1, stay
 
-    def update(self, shortest_call: float, now: float) -> None:
-        wanted = self._wanted(shortest_call + _DELIVERY_COST)
-        if wanted != self.limit and (wanted < self.limit or now >= self._changed_at + 1):
-            self.limit, self._changed_at = wanted, now
+    def note_repeated_failure(self, now: float) -> None:
+        """A requeued job returns to the head of the queue, so a few of them would fill a narrow prefetch for ever."""
+        self._failed_at = now
 
-    def _wanted(self, trip: float) -> int:
-        n_jobs = len(self._durations)
-        if self.is_concurrent or n_jobs < 16 or not (self._is_always_inline or self._n_rises == _RISES_OF_A_LINE):
-            return 0
-        trips_per_job = self._total / n_jobs / trip
-        if self._is_always_inline and trips_per_job >= (64 if self.limit > 1 else 50):
-            return 1
-        return 16 if n_jobs >= 64 and not self._n_long and trips_per_job < (4 if self.limit == 16 else 2) else 2
+    def update(self, trip: float, now: float) -> None:
+        if self.is_concurrent or now < self._failed_at + _FAILURE_SECONDS:
+            self.limit = 0
+        elif len(self._durations) >= _ENOUGH_JOBS and now >= self._reviewed_at + _REVIEW_SECONDS:
+            self._reviewed_at = now
+            needed = self._needed(trip)
+            if 0 < self.limit < needed:
+                self.limit, self._widened_at = needed, now
+            elif now >= self._widened_at + _WIDE_SECONDS:
+                self.limit = min(self.limit or _MAX_LIMIT, self._needed(_MARGIN * trip))
+
+    def _needed(self, trip: float) -> int:
+        limit, allowed = 1, _IDLE_SHARE * sum(self._durations)
+        while limit < _MAX_LIMIT and sum(max(0, trip - (limit - 1) * each) for each in self._durations) / limit > allowed:
+            limit *= 2
+        return limit

@@ -34,7 +34,7 @@ def install(settings: Callable[[], Settings]) -> None:
     if not pika.__version__.startswith("1."):
         raise _patch.Unrecognised(f"version {pika.__version__}")
     _patch.require(Channel, "_rpc", "_send_method", "_set_cookie")
-    _patch.require(BlockingChannel, "basic_cancel", "basic_consume", "cancel")
+    _patch.require(BlockingChannel, "basic_cancel", "basic_consume", "cancel", "consume")
     _patch.require(Connection, "_adapter_add_callback_threadsafe")
     plain = _patch.originals(Channel, PikaChannel, METHODS)
     all_tags = Channel.consumer_tags.fget
@@ -42,6 +42,7 @@ def install(settings: Callable[[], Settings]) -> None:
     BlockingChannel.basic_cancel = _unreported(BlockingChannel.basic_cancel)
     BlockingChannel.cancel = _unreported(BlockingChannel.cancel)
     BlockingChannel.basic_consume = _with_watched_handler(BlockingChannel.basic_consume)
+    BlockingChannel.consume = _with_watched_loop(BlockingChannel.consume)
     Channel.consumer_tags = property(lambda channel: [tag for tag in all_tags(channel) if not is_twin(tag)])
     _patch.route(Channel, plain, lambda channel: PikaChannel(channel, plain, settings()))
     _patch.remember_secrets(Connection)
@@ -69,10 +70,27 @@ def _with_watched_handler(consume: Callable[..., Any]) -> Callable[..., Any]:
     """BlockingChannel buffers deliveries, so its handlers run outside those of the wrapped channel."""
     @functools.wraps(consume)
     def call(channel: Any, queue: Any, on_message_callback: Any, *args: Any, **kwargs: Any) -> Any:
-        wrapper = getattr(getattr(channel, "_impl", None), _patch.WRAPPER, None)
+        wrapper = _blocking_wrapper(channel)
         return consume(channel, queue, wrapper.watched(on_message_callback) if wrapper else on_message_callback, *args, **kwargs)
 
     return call
+
+
+def _with_watched_loop(consume: Callable[..., Any]) -> Callable[..., Any]:
+    """The body of a loop over BlockingChannel.consume() is a handler too."""
+    @functools.wraps(consume)
+    def call(channel: Any, *args: Any, **kwargs: Any) -> Any:
+        wrapper, deliveries = _blocking_wrapper(channel), consume(channel, *args, **kwargs)
+        return wrapper.watched_loop(channel, deliveries) if wrapper else deliveries
+
+    return call
+
+
+def _blocking_wrapper(channel: Any) -> PikaChannel | None:
+    wrapper = getattr(getattr(channel, "_impl", None), _patch.WRAPPER, None)
+    if wrapper:
+        wrapper.is_blocking = True
+    return wrapper
 
 
 class PikaChannel(ChannelWrapper):
@@ -81,23 +99,43 @@ class PikaChannel(ChannelWrapper):
     def __init__(self, channel: Any, plain: SimpleNamespace, settings: Settings) -> None:
         super().__init__(PikaOrigin(channel.connection), settings)
         self._channel, self._plain = channel, plain
+        self.is_blocking = False  # its handlers only fill the buffer of a BlockingChannel
         self._n_recovers = 0  # that RabbitMQ has not answered
         self._awaits_turn = False  # to reject the dead jobs
         self._context = contextvars.Context()  # the one in which pika has last delivered a job
         plain.add_on_cancel_callback(channel, self._on_cancelled_by_broker)
 
     def watched(self, handler: Any) -> Any:
-        """Lets the ledger see whether the handler settles its job before it returns."""
+        """Lets the pace see whether the handler settles its job before it returns."""
         def on_message(channel: Any, method: Any, properties: Any, body: bytes) -> None:
-            if self._is_replacing and isinstance(channel, BlockingChannel) and channel.is_open and not self._global_prefetch:
-                channel.basic_qos(prefetch_count=self._prefetch)  # waits for the requests before it
-            outer, self._ledger.handled_tag = self._ledger.handled_tag, method.delivery_tag
+            self._before_handler(channel)
             try:
                 handler(channel, method, properties, body)
             finally:
-                self._ledger.handled_tag = outer
+                self._after_handler(method.delivery_tag)
 
         return on_message if callable(handler) and self._settings.prefetch == "auto" else handler
+
+    def watched_loop(self, channel: Any, deliveries: Iterator[Any]) -> Iterator[Any]:
+        def watch() -> Iterator[Any]:
+            for delivery in deliveries:
+                self._before_handler(channel)
+                try:
+                    yield delivery
+                finally:
+                    self._after_handler(getattr(delivery[0], "delivery_tag", 0))  # it has none at a timeout
+
+        return watch() if self._settings.prefetch == "auto" else deliveries
+
+    def _before_handler(self, channel: Any) -> None:
+        if self._is_replacing and self.is_blocking and channel.is_open and not self._global_prefetch:
+            channel.basic_qos(prefetch_count=self._prefetch)  # waits for the requests before it
+
+    def _after_handler(self, tag: int) -> None:
+        consumer = self._ledger.window_of(tag)
+        if isinstance(consumer, Consumer) and consumer.pace and self._is_open():
+            consumer.pace.is_concurrent = True
+            self._follow_pace(consumer, consumer.pace)
 
     def add_on_cancel_callback(self, callback: Any) -> None:
         def unless_twin(frame: Any) -> None:
@@ -116,11 +154,12 @@ class PikaChannel(ChannelWrapper):
             return self._plain.basic_consume(self._channel, queue, handler, auto_ack, exclusive, consumer_tag, arguments,
                                              callback)
 
-        consumer = self._new_consumer(queue, self.watched(on_message_callback), arguments, auto_ack=auto_ack, exclusive=exclusive)
+        handler = on_message_callback if self.is_blocking else self.watched(on_message_callback)
+        consumer = self._new_consumer(queue, handler, arguments, auto_ack=auto_ack, exclusive=exclusive)
         if not consumer or not callable(on_message_callback):
             return consume(self._screening(queue, self._noting(on_message_callback, auto_ack), auto_ack))
         if consumer.pace:
-            self._time_calls()
+            self._time_calls(3)  # before a job can delay a reply
         with self._next_prefetch(consumer.limit):
             tag = consume(self._screening(queue, functools.partial(self._on_message, consumer)))
         self._register(consumer, tag)
@@ -139,18 +178,20 @@ class PikaChannel(ChannelWrapper):
         self._ledger.note_work()
 
     def basic_ack(self, delivery_tag: int = 0, multiple: bool = False) -> None:
-        for frame in self._settle(delivery_tag, multiple, is_ok=True):
+        frames = self._settle(delivery_tag, multiple, is_ok=True)
+        self._time_trip()
+        for frame in frames:
             self._plain.basic_ack(self._channel, *frame)
         self._release_soon()
 
     def basic_nack(self, delivery_tag: int = 0, multiple: bool = False, requeue: bool = True) -> None:
-        for frame in self._settle(delivery_tag, multiple, is_ok=False):
+        for frame in self._settle(delivery_tag, multiple, is_ok=False, requeue=requeue):
             self._plain.basic_nack(self._channel, *frame, requeue)
         self._release_soon()
 
     def basic_reject(self, delivery_tag: int = 0, requeue: bool = True) -> None:
         """pika itself calls this for a delivery that crosses a cancel. That tag is new, so the ledger passes it on."""
-        for tag, _multiple in self._settle(delivery_tag, False, is_ok=False):
+        for tag, _multiple in self._settle(delivery_tag, False, is_ok=False, requeue=requeue):
             self._plain.basic_reject(self._channel, tag, requeue)
         self._release_soon()
 
@@ -243,17 +284,25 @@ class PikaChannel(ChannelWrapper):
         finally:
             self._plain.basic_qos(self._channel, prefetch_count=self._prefetch)
 
-    def _time_calls(self) -> None:
-        """Measures the round trip before a job can delay a reply. pika sends each request when the last has been answered."""
-        sent_at = time.monotonic()
+    def _time_calls(self, count: int) -> None:
+        """The requests change nothing. pika sends each when the last has been answered."""
+        def on_reply(is_last: bool, _frame: Any) -> None:
+            self._trip.end(time.monotonic())
+            if not is_last:
+                self._trip.begin(time.monotonic())
 
-        def on_reply(_frame: Any) -> None:
-            nonlocal sent_at
-            self._note_call(sent_at)
-            sent_at = time.monotonic()
+        self._trip.begin(time.monotonic())
+        for number in range(1, count + 1):
+            self._plain.basic_qos(self._channel, prefetch_count=self._prefetch,
+                                  callback=functools.partial(on_reply, number == count))
 
-        for _ in range(3):
-            self._plain.basic_qos(self._channel, prefetch_count=self._prefetch, callback=on_reply)
+    def _time_trip(self) -> None:
+        """Measures again when the worker runs out of jobs. The request precedes the ack, so its reply precedes the next job."""
+        if not (self._ledger.is_idle and self._trip.is_due(time.monotonic())):
+            return
+        is_narrow = any(consumer.pace and consumer.pace.limit for consumer in self._consumers.values())
+        if is_narrow and self._is_open() and not (self._ledger.is_transactional or self._global_prefetch or self._is_waiting()):
+            self._time_calls(1)
 
     def _call_soon(self, function: Callable[..., None], *arguments: object) -> None:
         self._channel.connection._adapter_add_callback_threadsafe(functools.partial(function, *arguments))
@@ -319,6 +368,7 @@ class PikaChannel(ChannelWrapper):
 
     def _on_message(self, consumer: Consumer, _channel: Any, method: Any, properties: Any, body: bytes) -> None:
         self._context = contextvars.copy_context()
+        self._trip.note_delivery(time.monotonic())
         self._arrive(consumer, method, properties, (method, properties, body))
         self._release(consumer)
 

@@ -14,6 +14,8 @@ FORBIDDEN, MISSING, USABLE = 403, 404, 406
 # A quorum queue cancels its consumers before its deletion is complete. Until then it passes a probe, but a twin would close the
 # connection. So after such a cancel, this many successful probes are ignored, unless one fails first.
 DOUBTED_PROBES = 5
+# A twin that RabbitMQ has not cancelled is replaced without a new probe, if the last one is no older than this.
+FRESH_PROBE_SECONDS = 5
 
 BATCH_BYTES = 128 * 1024  # half of the daemon's limit, which leaves room for the report that crosses it
 JOBS_TO_LEARN_SLOTS = 50

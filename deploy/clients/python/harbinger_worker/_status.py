@@ -8,7 +8,7 @@ import math
 from collections.abc import Sequence
 from typing import Any
 
-from ._ledger import Usage
+from ._ledger import MAX_PREFETCH, Usage
 
 HEADER = "x-harbinger-worker"
 EXPIRATION_MS = "5000"
@@ -38,9 +38,11 @@ def encode(name: str, usages: Sequence[Usage], now: float, rests: bool = False) 
 
     queues: dict[str, dict[str, Any]] = {}
     for usage in usages:
-        entry = queues.setdefault(usage.queue, {"queue": usage.queue, "consumers": 0, "slots": 0, "busy": 0, "running": []})
+        entry = queues.setdefault(usage.queue,
+                                  {"queue": usage.queue, "consumers": 0, "slots": 0, "prefetch": 0, "busy": 0, "running": []})
         entry["consumers"] += usage.n_twins
         entry["slots"] += usage.slots
+        entry["prefetch"] = min(entry["prefetch"] + usage.prefetch, MAX_PREFETCH)
         entry["busy"] += len(usage.jobs)
     queues = {queue: entry for queue, entry in queues.items() if take_room(entry)}
     long_jobs = [(job, usage.queue) for usage in usages for job in usage.jobs

@@ -127,7 +127,9 @@ public final class Puppet implements RecoveryListener {
                     "reply_to", properties.getReplyTo(), "message_id", properties.getMessageId(),
                     "type", properties.getType(), "app_id", properties.getAppId(),
                     "headers", properties.getHeaders() == null ? Map.of() : properties.getHeaders());
-                if (flags.contains("serve")) {
+                if (flags.contains("serve") && new String(body).startsWith("bad")) {
+                    getChannel().basicNack(envelope.getDeliveryTag(), false, true);
+                } else if (flags.contains("serve")) {
                     getChannel().basicAck(envelope.getDeliveryTag(), false);
                 }
             }

@@ -41,7 +41,7 @@ class Worker:
                  delivery_mode=message.delivery_mode, correlation_id=message.correlation_id, reply_to=message.reply_to,
                  message_id=message.message_id, app_id=message.app_id)
             if "serve" in flags:
-                await message.ack()
+                await (message.nack() if message.body.startswith(b"bad") else message.ack())
         queue = await self.channel.get_queue(name)
         consumer = await queue.consume(on_job, no_ack="auto_ack" in flags, exclusive="exclusive" in flags,
                                        consumer_tag="mine" if "named" in flags else None,

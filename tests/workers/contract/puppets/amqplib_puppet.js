@@ -41,7 +41,7 @@ const commands = {
     const { consumerTag } = await channel.consume(queue, (message) => {
       if (message === null) return tell('cancelled', { consumer: consumerTag });
       onJob(message);
-      if (flags.includes('serve')) channel.ack(message);
+      if (flags.includes('serve')) channel[String(message.content).startsWith('bad') ? 'nack' : 'ack'](message);
     }, {
       noAck: flags.includes('auto_ack'),
       exclusive: flags.includes('exclusive'),

@@ -42,7 +42,9 @@ class Worker:
             tell("job", body=body.decode(), consumer=method.consumer_tag, exchange=method.exchange,
                  routing_key=method.routing_key, redelivered=method.redelivered, tag=method.delivery_tag,
                  **{**vars(properties), "headers": properties.headers or {}})
-            if "serve" in flags:
+            if "serve" in flags and body.startswith(b"bad"):
+                channel.basic_nack(method.delivery_tag)
+            elif "serve" in flags:
                 channel.basic_ack(method.delivery_tag)
         return self.channel.basic_consume(name, on_job, auto_ack="auto_ack" in flags, exclusive="exclusive" in flags,
                                           consumer_tag="mine" if "named" in flags else None,

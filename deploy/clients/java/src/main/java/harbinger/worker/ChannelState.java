@@ -62,6 +62,10 @@ final class ChannelState implements RecoveryListener {
         consumer.afterCancel();
     }
 
+    boolean hasGlobalPrefetch() {
+        return globalPrefetch;
+    }
+
     Collection<SerialConsumer> consumers() {
         return consumers.values();
     }

@@ -38,9 +38,15 @@ final class Ledger {
 
     /** Learns how a consumer's jobs end. It is called on the settling thread, under the ledger's lock. */
     interface Observer {
-        void ranAlone(long tag, long waited, long duration);
+        void ranAlone(long duration);
 
         void ranWithOthers();
+
+        /** The application requeues a job that was redelivered. */
+        void failedAgain();
+
+        /** Whether only the need to keep the worker busy decides the prefetch. */
+        boolean isSerial();
     }
 
     /** The prefetch that a consumer shares with its twin. */
@@ -48,6 +54,8 @@ final class Ledger {
         /** 0 means unlimited. */
         final int prefetch;
         volatile boolean hasTwin;
+        /** As at the latest subscription. */
+        volatile int twinPrefetch;
         private final String queue;
         private final Deque<Job> held = new ArrayDeque<>();
         /** The twin's jobs that the application had when RabbitMQ cancelled the twin. */
@@ -62,6 +70,7 @@ final class Ledger {
         private Account(String queue, int prefetch) {
             this.queue = queue;
             this.prefetch = prefetch;
+            twinPrefetch = prefetch;
         }
 
         private int room() {
@@ -86,24 +95,45 @@ final class Ledger {
         }
     }
 
+    /** What is known about a delivery for a pair of consumers. */
+    static final class Facts {
+        /** The tag of the twin that received it, or null. */
+        String twinTag;
+        /** The ids may be null. */
+        String id;
+        String messageId;
+        boolean redelivered;
+    }
+
+    /** How the application settles a job. */
+    enum Outcome {
+        ACK, DISCARD, NACK_TO_REQUEUE, REJECT_TO_REQUEUE;
+
+        boolean requeues() {
+            return this == NACK_TO_REQUEUE || this == REJECT_TO_REQUEUE;
+        }
+    }
+
     private static final class Job {
         /** RabbitMQ's tag. */
         private final long tag;
         /** The application's tag. */
         private long shownTag;
         private Account account;
-        private boolean fromTwin;
-        private String id;
-        private String messageId;
+        private final Facts facts;
         private LongConsumer handler;
         private boolean fetched;
         /** Its place in the order in which the application saw the jobs. */
         private long place;
-        private long shownAt;
         private long startedAt;
 
-        private Job(long tag) {
+        private Job(long tag, Facts facts) {
             this.tag = tag;
+            this.facts = facts;
+        }
+
+        private boolean isFromTwin() {
+            return facts.twinTag != null;
         }
     }
 
@@ -154,12 +184,37 @@ final class Ledger {
         return slots;
     }
 
+    /** Whether a twin has less than its consumer's prefetch. */
+    synchronized boolean isNarrow() {
+        return accounts.stream().anyMatch(account -> account.twinPrefetch != account.prefetch);
+    }
+
+    synchronized boolean isIdle() {
+        return seen.isEmpty() && holding.isEmpty();
+    }
+
+    /** Takes the application's tag, like isOnlyJob(). */
+    synchronized boolean isUnsettled(long tag) {
+        return seen.containsKey(tag);
+    }
+
+    synchronized boolean isOnlyJob(long tag) {
+        return seen.size() == 1 && isUnsettled(tag);
+    }
+
+    /** Returns for how long the account's oldest job has run, or -1 if it has none. */
+    synchronized long oldestAge(Account account, long now) {
+        return seen.values().stream().filter(job -> job.account == account).findFirst()
+            .map(job -> Math.max(0, now - job.startedAt)).orElse(-1L);
+    }
+
     /** A cancelled consumer counts until its jobs have ended. */
     synchronized List<Usage> usages(long now) {
         Map<String, Usage> usages = new TreeMap<>();
         for (Account account : accounts) {
             Usage usage = usages.computeIfAbsent(account.queue, Usage::new);
             usage.twins += account.hasTwin ? 1 : 0;
+            usage.addPrefetch(account.twinPrefetch == 0 ? Usage.MAX_PREFETCH : account.twinPrefetch);
             usage.slots = account.prefetch == 0 ? slots : Math.min(usage.slots + account.prefetch, slots);
         }
         for (Job job : running.values()) {
@@ -169,9 +224,10 @@ final class Ledger {
             Usage usage = usages.computeIfAbsent(job.account.queue, Usage::new);
             usage.busy++;
             usage.slots = Math.max(usage.slots, usage.busy);
-            if (job.id != null) {
+            usage.prefetch = Math.max(usage.prefetch, usage.busy);
+            if (job.facts.id != null) {
                 long runningMs = TimeUnit.NANOSECONDS.toMillis(now - job.startedAt);
-                usage.jobs.add(new Usage.Job(usage.queue, job.id, job.messageId, runningMs));
+                usage.jobs.add(new Usage.Job(usage.queue, job.facts.id, job.facts.messageId, runningMs));
             }
         }
         return new ArrayList<>(usages.values());
@@ -214,14 +270,14 @@ final class Ledger {
         account.suspects.clear();
         for (Iterable<Job> jobs : Arrays.asList(seen.values(), uncommitted)) {
             for (Job job : jobs) {
-                if (job.account == account && job.fromTwin) {
+                if (job.account == account && job.isFromTwin()) {
                     account.suspects.add(job);
                 }
             }
         }
         if (!transactional) {
-            account.held.stream().filter(job -> job.fromTwin).forEach(parked::add);
-            account.held.removeIf(job -> job.fromTwin);
+            account.held.stream().filter(Job::isFromTwin).forEach(parked::add);
+            account.held.removeIf(Job::isFromTwin);
         }
         if (account.held.isEmpty()) {
             holding.remove(account);
@@ -270,16 +326,13 @@ final class Ledger {
         return job.tag;
     }
 
-    /** Takes a delivery for a pair of consumers. Its handler gets the tag to show, once it has room. The ids may be null. */
-    synchronized void arrive(Account account, long tag, boolean fromTwin, String id, String messageId, LongConsumer handler) {
+    /** Takes a delivery for a pair of consumers. Its handler gets the tag to show, once it has room. */
+    synchronized void arrive(Account account, long tag, Facts facts, LongConsumer handler) {
         if (account.pendingRecovers > 0) {
             return;
         }
-        Job job = new Job(tag);
+        Job job = new Job(tag, facts);
         job.account = account;
-        job.fromTwin = fromTwin;
-        job.id = id;
-        job.messageId = messageId;
         job.handler = handler;
         unshownTags.add(tag);
         account.held.add(job);
@@ -289,12 +342,12 @@ final class Ledger {
     /** Notes a delivery for a consumer without a twin, and returns the tag to show. */
     synchronized long passed(long tag, long now) {
         unshownTags.add(tag);
-        return show(new Job(tag), now);
+        return show(new Job(tag, new Facts()), now);
     }
 
     /** Notes the result of a basic.get, and returns the tag to show. */
     synchronized long fetched(long tag, long now) {
-        Job job = new Job(tag);
+        Job job = new Job(tag, new Facts());
         job.fetched = true;
         unshownTags.add(tag);
         return show(job, now);
@@ -348,7 +401,8 @@ final class Ledger {
     }
 
     /** Takes the application's tag. An unknown one is passed on, so that RabbitMQ refuses it, but never as another job's. */
-    synchronized Settlement settle(long tag, boolean multiple, boolean ok, long now) {
+    synchronized Settlement settle(long tag, boolean multiple, Outcome outcome, long now) {
+        boolean ok = outcome == Outcome.ACK;
         Job named = seen.get(tag);
         if (named == null && !(multiple && tag == 0)) {
             return new Settlement(Collections.singletonList(isInUse(tag) ? UNKNOWN_TAG : tag), multiple, null);
@@ -364,7 +418,7 @@ final class Ledger {
         List<Long> tags = new ArrayList<>(jobs.size());
         for (Job job : jobs) {
             tags.add(job.tag);
-            inform(job, slots == 1 && jobs.size() == 1 && uncommitted.isEmpty(), now);
+            inform(job, outcome, slots == 1 && jobs.size() == 1 && uncommitted.isEmpty(), now);
             remove(job);
         }
         while (running.size() < slots && !waiting.isEmpty()) {
@@ -387,7 +441,7 @@ final class Ledger {
     /** The jobs are unsettled again, but are not reported twice. */
     synchronized void rollback() {
         for (Job job : uncommitted) {
-            job.id = null;
+            job.facts.id = null;
             markSeen(job);
             running.put(job.place, job);
         }
@@ -428,6 +482,7 @@ final class Ledger {
         if (reportCount >= REPORTS_BEFORE_HINT) {
             reportCount = 0;
             accounts.stream().filter(account -> account.prefetch == 0 || account.prefetch > OVERSIZE_FACTOR * slots)
+                .filter(account -> account.observer == null || !account.observer.isSerial())
                 .forEach(account -> queues.add(account.queue));
         }
         return queues;
@@ -445,7 +500,6 @@ final class Ledger {
     private long show(Job job, long now) {
         job.shownTag = unshownTags.pollFirst();
         job.place = ++lastPlace;
-        job.shownAt = now;
         job.startedAt = now;
         markSeen(job);
         (running.size() < slots ? running : waiting).put(job.place, job);
@@ -478,23 +532,25 @@ final class Ledger {
             && holding.stream().allMatch(account -> account.held.element().tag > last.tag);
     }
 
-    private void inform(Job job, boolean alone, long now) {
+    private void inform(Job job, Outcome outcome, boolean alone, long now) {
         if (job.account == null || job.account.observer == null) {
             return;
         }
-        if (!alone) {
+        if (job.facts.redelivered && outcome.requeues()) {
+            job.account.observer.failedAgain();
+        } else if (!alone) {
             job.account.observer.ranWithOthers();
         } else if (running.containsKey(job.place)) {
-            job.account.observer.ranAlone(job.tag, job.startedAt - job.shownAt, Math.max(0, now - job.startedAt));
+            job.account.observer.ranAlone(Math.max(0, now - job.startedAt));
         }
     }
 
     private Report report(Job job, boolean ok, long now) {
-        if (job.id == null || !running.containsKey(job.place)) {
+        if (job.facts.id == null || !running.containsKey(job.place)) {
             return null;
         }
         reportCount++;
-        return new Report(job.id, Math.max(0, now - job.startedAt), ok, now);
+        return new Report(job.facts.id, Math.max(0, now - job.startedAt), ok, now);
     }
 
     private Job startOldest() {

@@ -1,99 +1,118 @@
 package harbinger.worker;
 
+import java.util.Arrays;
+import java.util.concurrent.TimeUnit;
+
 /**
  * Chooses a twin's prefetch for HARBINGER_WORKER_PREFETCH=auto. It is thread-safe, does no I/O, and takes times in nanoseconds.
  *
- * <p>The application's prefetch may be its concurrency, so it stays until the consumer has shown that it runs one job at a time.
- * A handler that settles its job before it returns proves that. Acks in order do not, because equal jobs that run together also
- * end in order. But those all stay equally long, whereas each job in a line stays longer than the one before. That is only
- * evidence, so the prefetch then stays above 1, where one job can still overtake another and disprove it. A line that
- * the subscribing thread works off alone counts as proof.
+ * <p>A consumer starts narrow, because a wide one would take a whole burst from its narrow peers. It stays narrow only while it
+ * is seen to run one job at a time. Acks in order do not show that, because equal jobs that run together also end in order. So
+ * each job must be settled by its own handler, or by a {@link Loop} that leaves its inbox to run it.
+ *
+ * <p>With a prefetch of n, an ack's replacement arrives a trip later, and the other n - 1 jobs have to fill that time. The queue
+ * is sorted, so they are about as long as this one. What they leave is idle time, which n jobs share. The limit is the lowest
+ * power of two that would have kept this idle time negligible for the latest jobs.
  */
 final class Pace {
-    /** Where a job was settled. */
-    enum Site {
-        /** In its own call of handleDelivery(). */
-        HANDLER,
-        /** On the thread that subscribed. In Spring, that thread takes the jobs from the consumer's buffer and runs them. */
-        LOOP,
-        ELSEWHERE
-    }
-
+    private static final int FIRST_LIMIT = 2;
+    private static final int MAX_LIMIT = 1 << 15;
     private static final int HISTORY = 256;
     private static final int ENOUGH_JOBS = 16;
-    private static final long SECOND = 1_000_000_000;
-    private static final long LONG_JOB = 50_000_000;
-    /** A delivery takes longer than the quickest call. */
-    private static final double DELIVERY_COST = 500_000;
-    private static final double RISE = 1.25;
-    /** Nine equal jobs in a line show this many. */
-    private static final int RISES_OF_A_LINE = 6;
+    private static final double IDLE_SHARE = 0.02;
+    /** A narrower limit must also do for a trip that is so much longer. */
+    private static final double MARGIN = 1.3;
+    private static final long REVIEW = TimeUnit.MILLISECONDS.toNanos(250);
+    private static final long WIDE = TimeUnit.SECONDS.toNanos(5);
+    private static final long FAILURE = TimeUnit.SECONDS.toNanos(60);
+    /** One look can fall between a delivery and the waking of the loop. */
+    private static final int LOOKS_OF_A_WAIT = 3;
 
     private final long[] durations = new long[HISTORY];
     private long jobs;
-    private long total;
-    private int longJobs;
-    private long jobsThatWaited;
-    private boolean alwaysInHandler = true;
-    private boolean everElsewhere;
     private boolean concurrent;
-    private int rises;
-    /** From delivery to ack, at the latest rise. */
-    private long lastStay = Long.MAX_VALUE;
-    private int limit;
-    private long changedAt;
+    private boolean inDoubt;
+    private int waitingLooks;
+    private int limit = FIRST_LIMIT;
+    private long reviewedAt;
+    private long widenedAt;
+    private long failedAt;
+
+    Pace(long now) {
+        reviewedAt = now - REVIEW;
+        widenedAt = now - WIDE;
+        failedAt = now - FAILURE;
+    }
 
     /** 0 leaves the application's prefetch. */
     synchronized int limit() {
         return limit;
     }
 
+    synchronized boolean isConcurrent() {
+        return concurrent;
+    }
+
+    synchronized boolean isSerial() {
+        return !concurrent && !inDoubt;
+    }
+
     synchronized void noteConcurrency() {
         concurrent = true;
     }
 
-    synchronized void noteJob(long waited, long duration, Site site) {
-        int index = (int) (jobs++ % HISTORY);
-        total += duration - durations[index];
-        longJobs += (duration >= LONG_JOB ? 1 : 0) - (durations[index] >= LONG_JOB ? 1 : 0);
-        durations[index] = duration;
-        jobsThatWaited += waited > 0 ? 1 : 0;
-        alwaysInHandler &= site == Site.HANDLER;
-        everElsewhere |= site == Site.ELSEWHERE;
-        if (rises == RISES_OF_A_LINE) {
-            return;
-        }
-        long stay = waited + duration;
-        if (waited <= 0 || stay < lastStay / RISE) {
-            rises = 0;
-            lastStay = stay;
-        } else if (stay >= lastStay * RISE) {
-            rises++;
-            lastStay = stay;
-        }
+    /** A handler has returned before its job was settled. Unless a loop is known, nothing shows who runs the job. */
+    synchronized void noteHandOver(boolean toLoop) {
+        inDoubt = !toLoop;
+    }
+
+    /** A loop that waits at its inbox although it has jobs gathers a batch, or has passed them on to other threads. */
+    synchronized void noteLook(boolean waitsWithJobs) {
+        waitingLooks = waitsWithJobs ? waitingLooks + 1 : 0;
+        concurrent |= waitingLooks >= LOOKS_OF_A_WAIT;
+    }
+
+    synchronized void noteJob(long duration) {
+        durations[(int) (jobs++ % HISTORY)] = duration;
+    }
+
+    /** A requeued job returns to the head of the queue, so a few of them would fill a narrow prefetch for ever. */
+    synchronized void noteRepeatedFailure(long now) {
+        failedAt = now;
     }
 
     /** Returns whether the limit has changed. */
-    synchronized boolean update(long shortestCall, long now) {
-        int wanted = wanted(shortestCall + DELIVERY_COST);
-        if (wanted == limit || limit != 0 && wanted > limit && now - changedAt < SECOND) {
-            return false;
+    synchronized boolean update(long trip, long now) {
+        int before = limit;
+        if (concurrent || inDoubt || now - failedAt < FAILURE) {
+            limit = 0;
+        } else if (jobs >= ENOUGH_JOBS && now - reviewedAt >= REVIEW) {
+            reviewedAt = now;
+            int needed = needed(trip);
+            if (limit > 0 && limit < needed) {
+                limit = needed;
+                widenedAt = now;
+            } else if (now - widenedAt >= WIDE) {
+                limit = Math.min(limit == 0 ? MAX_LIMIT : limit, needed(MARGIN * trip));
+            }
         }
-        limit = wanted;
-        changedAt = now;
-        return true;
+        return limit != before;
     }
 
-    private int wanted(double trip) {
-        if (concurrent || jobs < ENOUGH_JOBS || !alwaysInHandler && rises < RISES_OF_A_LINE) {
-            return 0;
+    private int needed(double trip) {
+        double allowed = IDLE_SHARE * Arrays.stream(durations).sum();
+        int needed = 1;
+        while (needed < MAX_LIMIT && idle(needed, trip) > allowed) {
+            needed *= 2;
         }
-        // A loop that gathers batches also settles single jobs, but only while no other job waits.
-        boolean proved = alwaysInHandler || !everElsewhere && jobsThatWaited >= ENOUGH_JOBS;
-        double tripsPerJob = total / trip / Math.min(jobs, HISTORY);
-        if (proved && tripsPerJob >= (limit > 1 ? 64 : 50)) {
-            return 1;
+        return needed;
+    }
+
+    private double idle(int prefetch, double trip) {
+        double idle = 0;
+        for (int i = 0; i < Math.min(jobs, HISTORY); i++) {
+            idle += Math.max(0, trip - (prefetch - 1.0) * durations[i]);
         }
-        return jobs >= 64 && longJobs == 0 && tripsPerJob < (limit == 16 ? 4 : 2) ? 16 : 2;
+        return idle / prefetch;
     }
 }

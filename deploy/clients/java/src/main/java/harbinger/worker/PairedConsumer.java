@@ -8,10 +8,8 @@ import java.util.function.LongConsumer;
 
 /** The application's consumer of a listed queue. In each session it has a twin, and gets the jobs of both through the ledger. */
 final class PairedConsumer extends SerialConsumer {
+    final Loop loop = new Loop();
     private final int firstPrefetch;
-    private final Thread subscriber = Thread.currentThread();
-    private volatile Thread handlerThread;
-    private volatile long handledTag;
     private volatile String consumerTag;
     private volatile Twin twin;
     private boolean cancelRequested;
@@ -19,14 +17,6 @@ final class PairedConsumer extends SerialConsumer {
     PairedConsumer(ChannelState state, ConsumeCall call, Route route, int prefetch) {
         super(state, call, route);
         firstPrefetch = prefetch;
-    }
-
-    /** Returns where the calling thread is settling this job. */
-    Pace.Site site(long tag) {
-        if (Thread.currentThread() == handlerThread && tag == handledTag) {
-            return Pace.Site.HANDLER;
-        }
-        return Thread.currentThread() == subscriber ? Pace.Site.LOOP : Pace.Site.ELSEWHERE;
     }
 
     @Override
@@ -37,8 +27,8 @@ final class PairedConsumer extends SerialConsumer {
         consumerTag = tag;
         int prefetch = twin == null ? firstPrefetch : state.connection.settings.limit(session.initialPrefetch);
         twin = new Twin(this, route, session, session.ledger.open(route.queue, prefetch));
-        if (state.connection.settings.autoPrefetch) {
-            session.ledger.observe(twin.account, twin);
+        if (twin.pacer != null) {
+            session.ledger.observe(twin.account, twin.pacer);
         }
         if (!cancelRequested) {
             state.connection.subscribeLater(twin);
@@ -76,27 +66,30 @@ final class PairedConsumer extends SerialConsumer {
         if (route.isDead(envelope, properties)) {
             twin.session.rejectDead(this, envelope.getDeliveryTag());
         } else {
-            receive(twin, false, null, route.fromIntake(envelope, properties, body));
+            receive(twin, new Ledger.Facts(), route.fromIntake(envelope, properties, body));
         }
     }
 
     /** Takes a delivery from either queue. One from a closed channel is dropped, because RabbitMQ has requeued it. */
-    void receive(Twin current, boolean fromTwin, String id, Delivery job) {
+    void receive(Twin current, Ledger.Facts facts, Delivery job) {
         Session session = current.session;
         long tag = job.getEnvelope().getDeliveryTag();
         if (session.isEarlier(tag) || !session.bare.isOpen()) {
             return;
         }
         LongConsumer handler = shownTag -> {
-            handledTag = tag;
-            handlerThread = Thread.currentThread();
-            guard(session, consumerTag, "handleDelivery", () -> deliver(consumerTag, shownTag, job));
-            handlerThread = null;
+            Runnable call = () -> guard(session, consumerTag, "handleDelivery", () -> deliver(consumerTag, shownTag, job));
+            if (current.pacer == null) {
+                call.run();
+            } else {
+                current.pacer.handle(shownTag, call);
+            }
         };
         AMQP.BasicProperties properties = job.getProperties();
-        String messageId = properties.getMessageId() == null ? properties.getCorrelationId() : properties.getMessageId();
+        facts.redelivered = job.getEnvelope().isRedeliver();
+        facts.messageId = properties.getMessageId() == null ? properties.getCorrelationId() : properties.getMessageId();
         session.dispatch(() -> {
-            session.ledger.arrive(current.account, tag, fromTwin, id, messageId, handler);
+            session.ledger.arrive(current.account, tag, facts, handler);
             if (current.isCancelled()) {
                 session.requeueExcess(current.account);
             }

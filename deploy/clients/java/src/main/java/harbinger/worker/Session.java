@@ -40,6 +40,7 @@ final class Session {
     /** Whether a consumer timeout can cancel a consumer, and not only close the channel. */
     final boolean cancelsOnTimeout;
     final Ledger ledger;
+    final Trip trip = new Trip();
     /** The prefetch with which automatic recovery subscribes the application's consumers. */
     final int initialPrefetch;
     /** Held while consumers or the prefetch change. */
@@ -53,7 +54,6 @@ final class Session {
     private final ChannelState state;
     private final long tagOffset;
     private int sentPrefetch;
-    private volatile long shortestCall = Long.MAX_VALUE;
 
     Session(ChannelState state, Channel bare, Ledger ledger, int prefetch) {
         this.state = state;
@@ -88,28 +88,25 @@ final class Session {
     /** Sets the prefetch of the next consumer. Existing consumers keep theirs. */
     void usePrefetch(int count) throws IOException {
         if (sentPrefetch != count) {
-            long sentAt = System.nanoTime();
             Internals.setPrefetch(bare, count);
-            noteCall(sentAt);
             sentPrefetch = count;
         }
     }
 
-    /** RabbitMQ has just answered a request. The caller holds the control lock. */
-    private void noteCall(long sentAt) {
-        shortestCall = Math.min(shortestCall, System.nanoTime() - sentAt);
-    }
-
-    long shortestCall() {
-        return shortestCall;
-    }
-
-    /** Measures the round trip with requests that change nothing, because a cold JVM inflates the first ones. */
-    void timeCalls() throws IOException {
-        for (int i = 0; i < 3; i++) {
+    /** Measures the round trip with requests that change nothing. The caller holds the control lock. */
+    void timeCalls(int count) throws IOException {
+        for (int i = 0; i < count && !state.hasGlobalPrefetch(); i++) {
             long sentAt = System.nanoTime();
             Internals.setPrefetch(bare, sentPrefetch);
-            noteCall(sentAt);
+            trip.noteCall(sentAt, System.nanoTime());
+        }
+    }
+
+    /** Measures again when the worker runs out of jobs. A commit would have to wait for that call. */
+    private void timeTrip() {
+        if (state.connection.settings.autoPrefetch && ledger.isIdle() && ledger.isNarrow() && !ledger.isTransactional()
+                && trip.claim(System.nanoTime())) {
+            Daemons.POOL.execute(() -> quietly(() -> timeCalls(1)));
         }
     }
 
@@ -139,14 +136,14 @@ final class Session {
         }
     }
 
-    void settle(long tag, boolean multiple, boolean ok, Sender sender) throws IOException {
+    void settle(long tag, boolean multiple, Ledger.Outcome outcome, Sender sender) throws IOException {
         if (tag > 0 && isEarlier(tag)) {
             return; // old clients would send the last such tag as 0, which also settles the jobs that are held back
         }
         Ledger.Settlement settlement;
         settling.lock();
         try {
-            settlement = ledger.settle(tag, multiple, ok, System.nanoTime());
+            settlement = ledger.settle(tag, multiple, outcome, System.nanoTime());
             for (long each : settlement.tags) {
                 sender.send(each, settlement.multiple);
             }
@@ -157,13 +154,14 @@ final class Session {
             state.connection.reporter.add(settlement.report);
             ledger.takeOversized().forEach(this::suggestLimit);
         }
+        timeTrip();
         releaseLater();
     }
 
     private void suggestLimit(String queue) {
         Settings settings = state.connection.settings;
-        boolean serial = ledger.slots() == 1;
-        if (settings.prefetch == 0 && !(settings.autoPrefetch && serial)) {
+        boolean serial = ledger.slots() == 1 && !settings.autoPrefetch;
+        if (settings.prefetch == 0) {
             Warnings.once("prefetch", queue, "The consumer of '" + queue + "' prefetches far more jobs than it runs at once,"
                 + " and those cannot be reordered. Unless it gathers batches, set " + Settings.PREFETCH
                 + (serial ? " to auto." : " to the number that it runs at once."));

@@ -106,7 +106,8 @@ final class Status {
         List<Usage.Job> jobs = new ArrayList<>();
         for (Usage total : totals.values()) {
             StringJoiner entry = new StringJoiner(",", "{\"queue\":" + Report.quote(total.queue) + ",\"consumers\":"
-                + total.twins + ",\"slots\":" + total.slots + ",\"busy\":" + total.busy + ",\"running\":[", "]}");
+                + total.twins + ",\"slots\":" + total.slots + ",\"prefetch\":" + total.prefetch + ",\"busy\":" + total.busy
+                + ",\"running\":[", "]}");
             if (entry.length() < room) {
                 room -= entry.length() + 1;
                 entries.put(total.queue, entry);

@@ -5,24 +5,29 @@ import com.rabbitmq.client.DefaultConsumer;
 import com.rabbitmq.client.Envelope;
 import java.io.IOException;
 import java.util.UUID;
+import java.util.concurrent.TimeUnit;
 
 /**
  * The hidden consumer of a work queue, for one session. It uses the bare channel, so automatic recovery does not record it:
  * recovering it while the work queue is missing would close the application's channel.
  */
-final class Twin extends DefaultConsumer implements Ledger.Observer {
+final class Twin extends DefaultConsumer {
     static final String TAG_PREFIX = "harbinger.";
     /**
      * A quorum queue cancels its consumers before its deletion is complete. Until then it passes a probe, but a real consumer
      * would close the connection. So after such a cancel, this many successful probes are ignored, unless one fails first.
      */
     private static final int DOUBTED_PROBES = 5;
+    /** A twin that RabbitMQ has not cancelled is replaced without a new probe, if the last one is no older than this. */
+    private static final long FRESH_PROBE = TimeUnit.SECONDS.toNanos(5);
 
     final Route route;
     final Session session;
     final Ledger.Account account;
+    /** Null unless the prefetch is automatic. */
+    final Pacer pacer;
     private final PairedConsumer owner;
-    private final Pace pace = new Pace();
+    private volatile long probedAt;
     private volatile boolean cancelled;
     private volatile int doubts;
     private volatile boolean timedOut;
@@ -30,7 +35,6 @@ final class Twin extends DefaultConsumer implements Ledger.Observer {
     private volatile String lostTag;
     /** Null unless it is subscribed. Guarded by the session's control lock. */
     private String subscribedTag;
-    private int subscribedPrefetch;
 
     Twin(PairedConsumer owner, Route route, Session session, Ledger.Account account) {
         super(session.bare);
@@ -38,6 +42,7 @@ final class Twin extends DefaultConsumer implements Ledger.Observer {
         this.route = route;
         this.session = session;
         this.account = account;
+        pacer = owner.state.connection.settings.autoPrefetch ? new Pacer(this, owner.loop) : null;
     }
 
     boolean isCancelled() {
@@ -62,6 +67,7 @@ final class Twin extends DefaultConsumer implements Ledger.Observer {
             doubts--;
             return false;
         }
+        probedAt = System.nanoTime();
         session.requeueParked(account);
         if (session.ledger.takeOverdue(account)) {
             timeOut();
@@ -88,45 +94,43 @@ final class Twin extends DefaultConsumer implements Ledger.Observer {
         });
     }
 
-    @Override
-    public void ranAlone(long tag, long waited, long duration) {
-        pace.noteJob(waited, duration, owner.site(tag));
-        followPace();
-    }
-
-    @Override
-    public void ranWithOthers() {
-        pace.noteConcurrency();
-        followPace();
-    }
-
     /** A new prefetch needs a new subscription. The old one serves until a probe has succeeded. */
-    private void followPace() {
-        int before = prefetch();
-        if (pace.update(session.shortestCall(), System.nanoTime()) && prefetch() != before) {
-            Daemons.POOL.execute(() -> owner.state.connection.subscribeLater(this));
-        }
+    void replaceIfNeeded() {
+        Daemons.POOL.execute(() -> session.quietly(() -> {
+            if (subscribedTag == null || !isOutdated()) {
+                return;
+            }
+            if (doubts == 0 && System.nanoTime() - probedAt < FRESH_PROBE) {
+                subscribe();
+            } else {
+                owner.state.connection.subscribeLater(this);
+            }
+        }));
+    }
+
+    private boolean isOutdated() {
+        return prefetch() != account.twinPrefetch;
     }
 
     private int prefetch() {
-        return Settings.limit(account.prefetch, pace.limit());
+        return Settings.limit(account.prefetch, pacer == null ? 0 : pacer.limit());
     }
 
     private void subscribe() {
         session.quietly(() -> {
             String oldTag = subscribedTag;
             int prefetch = prefetch();
-            if (!isWanted() || oldTag != null && prefetch == subscribedPrefetch || !owner.state.allowsTwin(owner.call)) {
+            if (!isWanted() || oldTag != null && !isOutdated() || !owner.state.allowsTwin(owner.call)) {
                 return;
             }
-            if (oldTag == null && owner.state.connection.settings.autoPrefetch) {
-                session.timeCalls();
+            if (oldTag == null && pacer != null) {
+                session.timeCalls(Trip.CALLS);
             }
             if (session.cancelsOnTimeout) {
                 Strays.catchOn(session, owner.state);
             }
             session.usePrefetch(prefetch);
-            subscribedPrefetch = prefetch;
+            account.twinPrefetch = prefetch;
             if (oldTag == null) {
                 consume();
                 owner.state.connection.reporter.watch(session);
@@ -169,7 +173,10 @@ final class Twin extends DefaultConsumer implements Ledger.Observer {
 
     @Override
     public void handleDelivery(String tag, Envelope envelope, AMQP.BasicProperties properties, byte[] body) {
-        owner.receive(this, true, Route.id(properties), route.fromWorkQueue(envelope, properties, body));
+        Ledger.Facts facts = new Ledger.Facts();
+        facts.twinTag = tag;
+        facts.id = Route.id(properties);
+        owner.receive(this, facts, route.fromWorkQueue(envelope, properties, body));
     }
 
     /** The work queue was deleted, its node is down, or a job is overdue. The next probes tell which. */

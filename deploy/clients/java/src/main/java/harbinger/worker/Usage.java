@@ -21,19 +21,28 @@ final class Usage {
         }
     }
 
+    /** It also stands for no limit. */
+    static final int MAX_PREFETCH = 65_535;
+
     final String queue;
     final List<Job> jobs = new ArrayList<>();
     int twins;
     int slots;
+    int prefetch;
     int busy;
 
     Usage(String queue) {
         this.queue = queue;
     }
 
+    void addPrefetch(int count) {
+        prefetch = Math.min(prefetch + count, MAX_PREFETCH);
+    }
+
     void add(Usage other) {
         twins += other.twins;
         slots += other.slots;
+        addPrefetch(other.prefetch);
         busy += other.busy;
         jobs.addAll(other.jobs);
     }

@@ -3,6 +3,7 @@ package harbinger.worker;
 import com.rabbitmq.client.Channel;
 import com.rabbitmq.client.Consumer;
 import com.rabbitmq.client.GetResponse;
+import harbinger.worker.Ledger.Outcome;
 import java.io.IOException;
 import java.lang.reflect.Method;
 
@@ -19,14 +20,15 @@ final class WrappedChannel extends Wrapper<Channel> {
     Object intercept(Method method, Object[] args) throws Throwable {
         switch (method.getName()) {
             case "basicAck":
-                state.session().settle((Long) args[0], (Boolean) args[1], true, target::basicAck);
+                state.session().settle((Long) args[0], (Boolean) args[1], Outcome.ACK, target::basicAck);
                 return null;
             case "basicNack":
-                state.session().settle((Long) args[0], (Boolean) args[1], false,
+                state.session().settle((Long) args[0], (Boolean) args[1],
+                    (Boolean) args[2] ? Outcome.NACK_TO_REQUEUE : Outcome.DISCARD,
                     (tag, multiple) -> target.basicNack(tag, multiple, (Boolean) args[2]));
                 return null;
             case "basicReject":
-                state.session().settle((Long) args[0], false, false,
+                state.session().settle((Long) args[0], false, (Boolean) args[1] ? Outcome.REJECT_TO_REQUEUE : Outcome.DISCARD,
                     (tag, multiple) -> target.basicReject(tag, (Boolean) args[1]));
                 return null;
             case "basicGet":
