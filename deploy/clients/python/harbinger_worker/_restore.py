@@ -4,28 +4,20 @@ from __future__ import annotations
 import re
 from typing import Any
 
+from ._deaths import has_died_in_work_queue, is_way_back, restore_deaths, undo_ttl
+
 MAX_ID_LENGTH = 2048
-MAX_EXPIRATION_MS = 315_360_000_000  # RabbitMQ refuses more than ten years
-_BACK_PREFIX = "harbinger.back."  # of the exchange through which a work queue dead-letters to its intake
-_LIMITS = ("delivery_limit", "maxlen")  # as reasons in x-death
-_CARRIED = "x-harbinger-deaths"  # on RabbitMQ 4, the x-death of a job's earlier rounds
-_DEATH_HEADERS = ("x-death", *(f"x-{end}-death-{part}" for end in ("first", "last") for part in ("exchange", "queue", "reason")))
 _PRIORITIES = re.compile(r"([0-9]{1,3})/([0-9]{1,3})")
-_TTLS = re.compile(r"([0-9]{0,12})/([0-9]{1,12})")  # the producer's expiration, if any, and Harbinger's
 
 
 def is_dead(method: Any, properties: Any, queue: str) -> bool:
-    """Whether a delivery from the intake has died in the work queue. The work queue's limits do not end a job, because
-    the intake's may be higher. A job that last died in the intake is a dead letter that somebody has replayed."""
-    headers = properties.headers or {}
-    deaths = headers.get("x-death")
-    died_in = _field(deaths[0], "queue") if isinstance(deaths, list) and deaths else None
-    return _is_back(method) and died_in not in (None, queue) and not _has_met_limit(headers)
+    """Whether a delivery from the intake has died in the work queue."""
+    return is_way_back(method.exchange) and has_died_in_work_queue(properties.headers or {}, queue)
 
 
 def restore_from_intake(method: Any, properties: Any, queue: str, work: str) -> None:
     """Edits a delivery from the intake that the application is to get."""
-    if _is_back(method):
+    if is_way_back(method.exchange):
         restore_forwarded(method, properties, queue, work)
     else:
         restore_returned(properties, queue, work)
@@ -34,12 +26,12 @@ def restore_from_intake(method: Any, properties: Any, queue: str, work: str) -> 
 def restore_forwarded(method: Any, properties: Any, queue: str, work: str) -> str | None:
     """Edits a delivery from the work queue, and returns the id for its report, if it has one."""
     headers = properties.headers or {}
-    properties.expiration = _undo_ttl(properties.expiration, headers, work, _is_back(method))
-    _restore_deaths(headers, queue, work, _is_back(method))
+    properties.expiration = undo_ttl(properties.expiration, headers, work, is_way_back(method.exchange))
+    restore_deaths(headers, queue, work, is_way_back(method.exchange))
     # A job whose header frame is full gets Harbinger's priority, but none of its headers.
     if "x-harbinger-id" in headers or "x-harbinger-priority" in headers or method.exchange == f"harbinger.to.{work}":
         properties.priority, _ = _priorities(headers)
-    has_own_key = method.routing_key != work and not _is_back(method)  # a policy can replace it on the way back
+    has_own_key = method.routing_key != work and not is_way_back(method.exchange)  # a policy can replace it on the way back
     method.exchange = _text(headers, "x-harbinger-exchange", "")
     method.routing_key = _text(headers, "x-harbinger-routing-key", method.routing_key if has_own_key else queue)
     properties.user_id = _text(headers, "x-harbinger-user-id", properties.user_id)
@@ -55,12 +47,8 @@ def restore_returned(properties: Any, queue: str, work: str) -> None:
     original, assigned = _priorities(headers)
     if assigned is not None and properties.priority == assigned:
         properties.priority = original
-    properties.expiration = _undo_ttl(properties.expiration, headers, work)
-    _restore_deaths(headers, queue, work)
-
-
-def _is_back(method: Any) -> bool:
-    return isinstance(method.exchange, str) and method.exchange.startswith(_BACK_PREFIX)
+    properties.expiration = undo_ttl(properties.expiration, headers, work)
+    restore_deaths(headers, queue, work)
 
 
 def _text(headers: dict[str, Any], name: str, default: str) -> str:
@@ -73,84 +61,3 @@ def _priorities(headers: dict[str, Any]) -> tuple[int | None, int | None]:
     """Returns the producer's priority and Harbinger's."""
     match = _PRIORITIES.fullmatch(_text(headers, "x-harbinger-priority", ""))
     return (int(match[1]), int(match[2])) if match and int(match[1]) <= 255 else (None, None)
-
-
-def _undo_ttl(expiration: Any, headers: dict[str, Any], work: str, is_back: bool = False) -> Any:
-    """Returns the producer's expiration. If dead-lettering has moved Harbinger's into x-death, it is corrected there.
-
-    The header is removed, so that it cannot apply to an expiration that the application gives to a retry.
-    """
-    match = _TTLS.fullmatch(str(headers.pop("x-harbinger-ttl", "")))
-    is_alive = is_back and _has_met_limit(headers)  # so it gets back what dead-lettering has removed
-    if not match or int(match[1] or 0) > MAX_EXPIRATION_MS:
-        removed = headers["x-death"][0].get("original-expiration") if is_alive else None
-        return removed if isinstance(removed, str) else expiration
-    if is_alive or expiration == match[2]:
-        return match[1] or None
-    deaths = headers.get("x-death")
-    for death in deaths if isinstance(deaths, list) else ():
-        if _field(death, "queue") == work and death.get("original-expiration") == match[2]:
-            if match[1]:
-                death["original-expiration"] = match[1]
-            else:
-                del death["original-expiration"]
-    return expiration
-
-
-def _restore_deaths(headers: dict[str, Any], queue: str, work: str, is_back: bool = False) -> None:
-    """Gives a job the x-death that it would have without the work queue."""
-    deaths = headers.get("x-death")
-    if isinstance(deaths, list) and deaths:
-        is_complete = _field(deaths[0], "x-harbinger-carried") is not None or not isinstance(headers.get(_CARRIED), list)
-        earlier = [] if is_complete else headers.pop(_CARRIED)  # removed, so that it is never added twice
-        if is_back and _has_met_limit(headers):
-            deaths = deaths[1:]
-        deaths = _without_repeats(deaths, queue, work, headers.get("x-first-death-queue") == queue)
-        headers["x-death"] = _merged([{**death, "queue": queue} if _field(death, "queue") == work else death
-                                      for death in deaths + earlier])
-        if not headers["x-death"]:
-            for name in _DEATH_HEADERS:
-                headers.pop(name, None)
-    for name in "x-first-death-queue", "x-last-death-queue":
-        if headers.get(name) == work:
-            headers[name] = queue
-
-
-def _field(death: object, name: str) -> Any:
-    return death.get(name) if isinstance(death, dict) else None
-
-
-def _has_met_limit(headers: dict[str, Any]) -> bool:
-    deaths = headers.get("x-death")
-    return isinstance(deaths, list) and bool(deaths) and _field(deaths[0], "reason") in _LIMITS
-
-
-def _without_repeats(deaths: list[Any], queue: str, work: str, began_in_intake: bool) -> list[Any]:
-    """A job that came back from the work queue was rejected in the intake too, so each such death is listed twice.
-
-    The intake's entry then names the exchange of the way back, unless the job had died there before. The order of the entries
-    shows nothing, because RabbitMQ 3 shuffles all but the first.
-    """
-    counted = [death for death in deaths if isinstance(_field(death, "count"), int)]
-    repeat = next((death for death in counted if (death.get("queue"), death.get("reason")) == (queue, "rejected")), None)
-    if repeat is None or not (began_in_intake or str(repeat.get("exchange")).startswith(_BACK_PREFIX)):
-        return deaths
-    in_work = [death for death in counted if death.get("queue") == work]
-    gone = [death for death in in_work if death.get("reason") in ("rejected", *_LIMITS)]
-    n_other = sum(death["count"] for death in in_work if death not in gone)  # such as expiries, which are no rejections
-    if n_other >= repeat["count"]:
-        gone.append(repeat)
-    else:
-        repeat["count"] = type(repeat["count"])(repeat["count"] - n_other)
-    return [death for death in deaths if death not in gone]
-
-
-def _merged(deaths: list[Any]) -> list[Any]:
-    """RabbitMQ keeps one entry for each queue and reason, with the total count, and the time and address of the first death."""
-    merged: dict[object, Any] = {}
-    for place, death in enumerate(deaths):
-        queue, reason, count = (_field(death, name) for name in ("queue", "reason", "count"))
-        key = (queue, reason) if isinstance(queue, str) and isinstance(reason, str) and isinstance(count, int) else place
-        # pika's type keeps the field's width.
-        merged[key] = {**death, "count": type(count)(count + merged[key]["count"])} if key in merged else death
-    return list(merged.values())
