@@ -7,15 +7,18 @@ install_data('../src/io/grpc/harbinger.proto', install_dir: get_option('datadir'
 
 # The sources of the worker packages, without what their tools leave in a checkout.
 clients_dir = get_option('datadir') / 'harbinger' / 'clients'
-install_subdir('clients/python/harbinger_worker', exclude_directories: ['__pycache__', '_boot/__pycache__', '.mypy_cache'],
-  install_dir: clients_dir / 'python')
-install_data('clients/python/LICENSE', 'clients/python/README.md', 'clients/python/pyproject.toml',
-  'clients/python/harbinger_worker.pth', install_dir: clients_dir / 'python')
-# The examples get copies of Celery's modules in place of their symbolic links. The package comes last, because meson's
-# introspection, which tests/compat reads, lists only a file's last destination.
-foreach folder : [doc_dir / 'examples' / 'celery', clients_dir / 'python']
-  install_data('clients/python/harbinger_celery.py', 'clients/python/harbinger_celery_turns.py', install_dir: folder)
+foreach package : ['harbinger_celery', 'harbinger_worker']
+  install_subdir('clients/python' / package, exclude_directories: ['__pycache__', '_boot/__pycache__', '.mypy_cache'],
+    install_dir: clients_dir / 'python')
 endforeach
+install_data('clients/python/LICENSE', 'clients/python/README.md', 'clients/python/pyproject.toml',
+  'clients/python/harbinger_worker.pth', 'clients/python/harbinger_worker.start', 'clients/python/harbinger_worker_start.py',
+  'clients/python/harbinger_celery_turns.py', install_dir: clients_dir / 'python')
+# The examples get Celery's package as one file. That file needs no other, but users' scripts still copy the rule for turns too.
+custom_target('harbinger_celery.py', output: 'harbinger_celery.py', depfile: 'harbinger_celery.d',
+  command: [find_program('bundle-celery'), '@OUTPUT@', '@DEPFILE@'], install: true, install_dir: doc_dir / 'examples' / 'celery')
+configure_file(input: 'clients/python/harbinger_celery_turns.py', output: '@PLAINNAME@', copy: true,
+  install_dir: doc_dir / 'examples' / 'celery')
 install_subdir('clients/node', exclude_directories: 'node_modules', install_dir: clients_dir)
 install_subdir('clients/java', exclude_directories: 'target', install_dir: clients_dir)
 
@@ -31,7 +34,7 @@ endforeach
 install_data('../README.md', '../CHANGELOG.md', '../CONTRIBUTING.md', '../DESIGN.md', '../LICENSE', install_dir: doc_dir)
 install_data('../src/daemon/admin/web/vendor/uplot/LICENSE', rename: 'LICENSE.uplot', install_dir: doc_dir)
 install_subdir('examples', exclude_directories: 'node/node_modules', install_dir: doc_dir,
-  exclude_files: ['c/meson.build', 'celery/harbinger_celery.py', 'celery/harbinger_celery_turns.py'])
+  exclude_files: 'c/meson.build')
 meson.add_install_script('link-docs', doc_dir)
 
 install_data('../config/experiments/cost.yaml', '../config/experiments/prodflow.yaml', '../config/experiments/replay.yaml', '../config/experiments/serverless.yaml', '../config/experiments/sept.yaml',

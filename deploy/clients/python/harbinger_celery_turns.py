@@ -1,4 +1,4 @@
-"""Chooses the queue whose task a Celery worker's free process gets. harbinger_celery.py uses this file if it lies beside it.
+"""Chooses the queue whose task a Celery worker's free process gets.
 
 RabbitMQ gives a worker one task of each queue in turn, so short tasks wait for another queue's long ones. This rule gives each
 queue the same time instead of the same number of tasks. That alone would starve a queue which needs more than an equal share, and
@@ -8,6 +8,8 @@ which gets it from RabbitMQ because its tasks are longer. Two limits prevent tha
 - A queue of longer tasks cedes only a budget of time to shorter ones. After that it gets what turns would give it, until it has
   emptied: the shorter queues together may use the time of one task each between two of its own.
 
+A task that waits in the worker is unacknowledged, so RabbitMQ's consumer timeout runs. Once the oldest is overdue, it goes first.
+
 The rule is pure: it has no clock, socket or file. Times are estimates in seconds.
 """
 import re
@@ -16,6 +18,7 @@ from typing import Any, Collection, Mapping, Optional
 SIMILAR = 2  # tasks are similar if the longer one takes at most this many times as long
 BUDGET_OF_BACKLOG = 2 / 3
 MIN_BUDGET_TASKS = 6  # for each process
+MIN_OVERDUE_S = 5.0  # far below any consumer timeout
 _ID = re.compile(r"[0-9a-f]+-[0-9a-f]+-[0-9a-f]+-([0-9a-f]{1,16})(?:/|$)")  # the last number is the estimate in microseconds
 _NOT_BY_ESTIMATE = ("shadow", "static", "producer_priority")
 
@@ -26,6 +29,12 @@ def estimate(headers: Mapping[str, Any]) -> Optional[float]:
     if not match or headers.get("x-harbinger-reason") in _NOT_BY_ESTIMATE:
         return None
     return max(int(match[1], 16), 1) / 1e6
+
+
+def is_overdue(waited: float, longest: float, depth: int) -> bool:
+    """With the application's own prefetch, a task waits while each process runs up to `depth` others. The last of those is left
+    out here, because an overdue task must still wait for a process."""
+    return waited > max((depth - 1) * longest, MIN_OVERDUE_S)
 
 
 class Turns:

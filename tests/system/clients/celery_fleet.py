@@ -99,7 +99,7 @@ class Fleet:
         (self.folder / f"{name}.py").write_text(f"{APPLICATION}\n{line}\n", encoding="ascii")
         if held:
             (self.folder / f"{name}.hold").touch()
-        env = {**os.environ, "BROKER": self.uri, "WORKER": name, "PYTHONPATH": str(harness.ROOT / "deploy/examples/celery"),
+        env = {**os.environ, "BROKER": self.uri, "WORKER": name, "PYTHONPATH": str(harness.ROOT / "deploy/clients/python"),
                "PYTHONDONTWRITEBYTECODE": "1"}
         with open(self.folder / f"{name}.log", "wb") as log:
             self.workers[name] = subprocess.Popen(

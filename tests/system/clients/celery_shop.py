@@ -48,8 +48,8 @@ class Shop:
         self.dir = pathlib.Path(tempfile.mkdtemp(prefix="harbinger-shop."))
         (self.dir / "shop.py").write_text(APPLICATION + changes, encoding="ascii")
         (self.dir / "reports.py").write_text(HANDLER, encoding="ascii")
-        for name in "harbinger_celery.py", "harbinger_celery_turns.py":
-            shutil.copy(harness.ROOT / "deploy/examples/celery" / name, self.dir)
+        # In the file that users copy, a test can reach every name of the package as harbinger_celery.NAME.
+        subprocess.run([sys.executable, harness.ROOT / "deploy/bundle-celery", self.dir / "harbinger_celery.py"], check=True)
         self.python = python
         self.process = None
         self._stack = contextlib.ExitStack()

@@ -1,4 +1,5 @@
 """The prefetch that harbinger_celery gives a worker of the sidecar."""
+import json
 import pathlib
 import sys
 
@@ -7,25 +8,22 @@ import harness  # noqa: E402
 from celery_shop import SETTINGS, Shop  # noqa: E402
 from harness import equal, wait_until  # noqa: E402
 
-sys.path.insert(0, str(harness.ROOT / "deploy/examples/celery"))
+sys.path.insert(0, str(harness.ROOT / "deploy/clients/python"))
 import celery  # noqa: E402
-import harbinger_celery  # noqa: E402
 import kombu  # noqa: E402
+from harbinger_celery._rate_limits import room_for_limited  # noqa: E402
 
 WORK = "harbinger.work"
 ALONE = ("--without-mingle", "--without-gossip")
 QUORUM = {"x-queue-type": "quorum"}
 
-# A file stands in for the rule once a task has been timed, so that the machine's speed decides nothing.
+# The file `wide` stands in for the rule, so that the machine's speed decides nothing.
 STEERED = """
-def choose(rule, current, *_):
-    if rule.durations and current == 3:
-        open("was_wide", "w").close()
-    elif os.path.exists("was_wide"):
-        open("narrowed", "w").close()
-    return 3 if rule.durations and os.path.exists("wide") else 1
-harbinger_celery._PrefetchRule.choose = choose
-
+def resize(window, least, slots, most, now):
+    window.size = most if os.path.exists("wide") else min(least, most)
+harbinger_celery.Window.resize = resize
+"""
+GATED = """
 @app.task(name="gated", bind=True)
 def gated(self, name):
     while not os.path.exists("open"):
@@ -34,13 +32,13 @@ def gated(self, name):
 """
 
 
-def _work(shop, arguments):
+def _work(shop, arguments, *options):
     with harness.connect() as connection:
         for queue in "celery", WORK:
             connection.channel().queue_declare(queue, durable=True, arguments=arguments)
     with open(shop.dir / "shop.py", "a", encoding="ascii") as file:
         file.write(f"app.conf.task_queues = [kombu.Queue('celery', queue_arguments={arguments})]\n")
-    shop.work(harness.AMQP, "-c", "2", *ALONE)
+    shop.work(harness.AMQP, "-c", "2", *ALONE, *options)
 
 
 def _send(queue, task, count, **options):
@@ -59,32 +57,12 @@ def _wait_for_length(queue, count):
         wait_until(lambda: ready() == count, what=lambda: f"{count} ready tasks, not {ready()}")
 
 
-def the_multiplier_follows_the_durations():
-    for durations_ms, current, wanted in [([1] * 15, 1, 1), ([1] * 16, 1, 2), ([1] * 63, 2, 2), ([1] * 64, 2, 4),
-                                          ([1] * 255 + [50], 4, 2), ([50] + [1] * 256, 2, 4), ([11] * 64, 2, 2),
-                                          ([19] * 64, 4, 4), ([21] * 64, 4, 2), ([249] * 16, 1, 2), ([251] * 16, 1, 1),
-                                          ([319] * 16, 2, 2), ([321] * 16, 2, 1)]:
-        rule = harbinger_celery._PrefetchRule(4)
-        rule.durations.extend(ms / 1000 for ms in durations_ms)
-        equal(rule.choose(current, 0.0045, 0), wanted, f"the multiplier after {current} and {durations_ms}")
-
-
-def it_narrows_at_once_and_widens_once_a_second():
-    rule = harbinger_celery._PrefetchRule(4)
-    rule.durations.extend([0.001] * 16)
-    equal(rule.choose(1, 0.005, 0), 2, "the first step")
-    rule.durations.extend([0.001] * 48)
-    equal([rule.choose(2, 0.005, now) for now in (0.9, 1)], [2, 4], "the second step")
-    rule.durations.append(60)
-    equal(rule.choose(4, 0.005, 1), 1, "after a long task")
-
-
-def an_explicit_multiplier_stays_unless_the_prefetch_is_auto():
+def a_wide_multiplier_stays_unless_the_prefetch_is_auto():
     with Shop(SETTINGS) as shop:
         got = shop.run("[os.environ.update(HARBINGER_WORKER_PREFETCH=value) or"
-                       " [(one := app.WorkController(prefetch_multiplier=8)).prefetch_multiplier,"
-                       " getattr(one, 'harbinger_max_multiplier', None)] for value in ('', 'auto')]")
-        equal(got, [[8, None], [1, 8]], "the first and the highest multiplier")
+                       " [(one := app.WorkController(prefetch_multiplier=own)).prefetch_multiplier,"
+                       " hasattr(one, 'harbinger_may_narrow')] for own, value in ((2, ''), (8, ''), (8, 'auto'), (0, 'auto'))]")
+        equal(got, [[2, True], [8, False], [8, True], [16, True]], "the highest multiplier, and whether the worker narrows it")
 
 
 def only_a_multiplier_that_defeats_the_order_gets_a_warning():
@@ -100,95 +78,97 @@ def n_warnings(multiplier):
         equal(shop.run("[n_warnings(multiplier) for multiplier in (1, 4, 16, 17, 0)]"), [0, 0, 0, 1, 1], "the warnings")
 
 
-def _widen_and_narrow(shop, queue, narrow, wide, narrowed):
-    """The numbers are how many tasks the worker has taken at each stage, while none ends."""
-    _send(queue, "note", 1)
-    wait_until(shop.notes, what="the first task")
-    _send(queue, "gated", 20)
-    _wait_for_length(queue, 20 - narrow)
-    (shop.dir / "wide").touch()
-    wait_until((shop.dir / "was_wide").exists, what="a wide prefetch")
-    _wait_for_length(queue, 20 - wide)
-    (shop.dir / "wide").unlink()
-    wait_until((shop.dir / "narrowed").exists, what="a narrow prefetch")
-    _wait_for_length(queue, 20 - narrowed)
-    (shop.dir / "open").touch()
-    wait_until(lambda: len(shop.notes()) >= 21, what=shop.notes)
-    equal(sorted(note.split()[0] for note in shop.notes()[1:]), sorted(f"{n}:False" for n in range(20)), "runs and redeliveries")
-    (shop.dir / "open").unlink()
-    _send(queue, "gated", 20)
-    _wait_for_length(queue, 20 - narrow)
+def _celery_5_6():
+    return harness.from_conda("Celery 5.6", "conda-celery")
+
+
+def _wait_for_status(connection, tap, prefetch):
+    def says_so():
+        statuses = (json.loads(body).get("harbinger", {}) for _, _, body in harness.get_all(channel, tap))
+        return any(entry["prefetch"] == prefetch for status in statuses for entry in status.get("queues", ()))
+
+    with connection.channel() as channel:
+        harness.get_all(channel, tap)
+        wait_until(says_so, what=f"a status with a prefetch of {prefetch}")
+
+
+def _widen_and_narrow(shop, narrow, wide, statuses):
+    """The first two numbers are how many tasks the worker takes of a new backlog, while none ends."""
+    def take(count, prefetch):
+        done = len(shop.notes())
+        _wait_for_status(connection, tap, prefetch)
+        _send(WORK, "gated", 20)
+        _wait_for_length(WORK, 20 - count)
+        (shop.dir / "open").touch()
+        wait_until(lambda: len(shop.notes()) >= done + 20, what=shop.notes)
+        equal(sorted(note.split()[0] for note in shop.notes()[done:]), sorted(f"{n}:False" for n in range(20)), "the runs")
+        (shop.dir / "open").unlink()
+
+    with harness.connect() as connection:
+        with connection.channel() as channel:
+            tap = channel.queue_declare("", exclusive=True).method.queue
+            channel.queue_bind(tap, "celeryev", "worker.heartbeat")
+        take(narrow, statuses[0])
+        (shop.dir / "wide").touch()
+        take(wide, statuses[1])
+        (shop.dir / "wide").unlink()
+        take(narrow, statuses[0])
     assert "Traceback" not in (shop.dir / "log").read_text(errors="replace")
 
 
-def a_classic_intake_follows_with_early_acks():
-    full_reserve = "harbinger_celery._Pacer.choose_reserve = lambda _: None\n"  # however long the gated tasks take
-    with Shop(SETTINGS + STEERED + full_reserve) as shop, kombu.Connection(harness.AMQP) as connection:
-        is_global = [int(part) for part in connection.connection.server_properties["version"].split(".")[:2]] < [4, 3]
-        _work(shop, None)
-        _widen_and_narrow(shop, "celery", *((4, 8, 8) if is_global else (4, 10, 11)))
+def with_early_acks_the_window_ranges_from_one_task_to_celerys_own_prefetch():
+    for pool in "prefork", "threads", "gevent":
+        with Shop(SETTINGS + STEERED + GATED) as shop:
+            _work(shop, None, "--pool", pool)
+            _widen_and_narrow(shop, 2 + 1, 2 + 8, (3, 10))
 
 
-def a_quorum_work_queue_follows_with_late_acks():
-    with Shop(SETTINGS + STEERED + "app.conf.task_acks_late = True\n", harness.from_conda("Celery 5.6", "conda-celery")) as shop:
+def with_late_acks_it_begins_at_the_size_of_the_pool():
+    with Shop(SETTINGS + STEERED + GATED + "app.conf.task_acks_late = True\n", _celery_5_6()) as shop:
         _work(shop, QUORUM)
-        _widen_and_narrow(shop, WORK, 2, 8, 9)
+        _widen_and_narrow(shop, 2, 8, (2, 8))
 
 
-def the_reserve_follows_the_durations():
-    for durations_s, current, processes, round_trip, wanted in [
-            ([9] * 15, 4, 4, 0, 4), ([9] * 16, 4, 4, 0, 1), ([0.39] * 16, 2, 4, 0, 4), ([0.45] * 16, 2, 4, 0, 2),
-            ([0.45] * 16, 4, 4, 0, 4), ([0.51] * 16, 4, 4, 0, 2), ([1.1] * 16, 2, 4, 0, 1), ([0] * 16, 1, 6, 0, 6),
-            ([3] * 16, 64, 64, 0, 8), ([3] * 16, 4, 4, 0.05, 4), ([60] * 16, 1, 1, 0, 1)]:
-        rule = harbinger_celery._PrefetchRule(4)
-        rule.durations.extend(durations_s)
-        equal(rule.reserve(current, processes, round_trip), wanted, f"the reserve after {current} and {durations_s}")
+def a_narrower_consumer_adds_one_task_to_those_that_wait():
+    with Shop(SETTINGS + STEERED + GATED, _celery_5_6()) as shop:
+        (shop.dir / "wide").touch()
+        _work(shop, QUORUM)
+        _send(WORK, "gated", 20)
+        _wait_for_length(WORK, 20 - 2 - 8)
+        (shop.dir / "wide").unlink()
+        _wait_for_length(WORK, 20 - 2 - 8 - 1)
 
 
-# The worker's history consists of long tasks while the file `long` exists, and of short ones otherwise.
-LONG_OR_SHORT = """
-def adapt(pacer, original=harbinger_celery._Pacer.adapt):
-    is_long = os.path.exists("long")
-    pacer.rule.durations.extend([3600 if is_long else 0.1] * 256)
-    original(pacer)
-    open("was_long" if is_long else "was_short", "w").close()
-harbinger_celery._Pacer.adapt = adapt
-harbinger_celery._PrefetchRule.choose = lambda *_: 1
-"""
-
-
-def _pretend(shop, length):
-    (shop.dir / f"was_{length}").unlink(missing_ok=True)
-    if length == "long":
-        (shop.dir / "long").touch()
-    else:
-        (shop.dir / "long").unlink()
-    wait_until((shop.dir / f"was_{length}").exists, what=f"a history of {length} tasks")
-
-
-def with_early_acks_a_worker_reserves_less_while_tasks_are_long():
-    for arguments, settings in (None, ""), (QUORUM, "app.conf.worker_prefetch_multiplier = 1\n"):
-        with Shop(SETTINGS + STEERED + LONG_OR_SHORT + settings) as shop, kombu.Connection(harness.AMQP) as connection:
-            version = [int(part) for part in connection.connection.server_properties["version"].split(".")[:2]]
-            _work(shop, arguments)
-            _pretend(shop, "long")
-            _send(WORK, "note", 3, countdown=3600)
-            _send(WORK, "gated", 20)
-            _wait_for_length(WORK, 20 - 2 - 1)
-            _pretend(shop, "short")
-            _wait_for_length(WORK, 20 - 2 - (3 if arguments or version >= [4, 3] else 2))
-
-
-def with_a_late_ack_every_process_gets_a_long_task():
-    with Shop(SETTINGS + STEERED.replace("bind=True", "bind=True, acks_late=True") + LONG_OR_SHORT) as shop:
+def one_task_with_a_late_ack_gives_every_process_a_place():
+    with Shop(SETTINGS + STEERED + GATED.replace("bind=True", "bind=True, acks_late=True")) as shop:
         _work(shop, None)
-        _pretend(shop, "long")
         _send(WORK, "gated", 20)
         _wait_for_length(WORK, 20 - 2)
 
 
+def a_rate_limit_that_is_not_reached_leaves_the_window_narrow():
+    with Shop(SETTINGS + STEERED + GATED.replace("bind=True", "bind=True, rate_limit='1000/s'")) as shop:
+        _work(shop, None)
+        _send(WORK, "gated", 20)
+        _wait_for_length(WORK, 20 - 2 - 1)
+
+
+def tasks_that_are_requeued_again_and_again_lead_back_to_celerys_own_prefetch():
+    failing = """
+@app.task(name="requeued", acks_late=True)
+def requeued(_):
+    time.sleep(0.05)
+    raise celery.exceptions.Reject(requeue=True)
+"""
+    with Shop(SETTINGS + failing) as shop:
+        _work(shop, None)
+        _send(WORK, "requeued", 7)
+        _send(WORK, "note", 5)
+        wait_until(lambda: len(shop.notes()) == 5, what="the tasks behind the requeued ones")
+
+
 def the_room_for_tasks_with_a_rate_limit_is_bounded():
-    got = [harbinger_celery._room_for_limited(buckets)
+    got = [room_for_limited(buckets)
            for buckets in ([], [(40, 2)], [(500, 2), (3, 1)], [(9, 1 / 3600)], [(5000, 100)])]
     equal(got, [0, 40, 363, 0, 1000], "extra tasks")
 
@@ -210,26 +190,33 @@ def limited(_): pass
             wait_until(lambda: len(shop.notes()) == 2, what="the task behind the limited ones")
 
 
-# The check that runs once a second is off, so only the prompt replacement can make room.
-NEVER_STARVED = "harbinger_celery.ConsumeWorkQueues.is_starved = lambda *_: False\n"
-
-
-def tasks_that_wait_for_their_eta_fill_no_consumer():
-    for queue, python in (WORK, "/usr/bin/python3"), ("celery", harness.from_conda("Celery 5.6", "conda-celery")):
-        with Shop(SETTINGS + NEVER_STARVED, python) as shop:
-            _work(shop, QUORUM)
-            _send(queue, "note", 200, countdown=3600)
-            _send(queue, "note", 1)
+def tasks_that_wait_for_their_eta_fill_no_consumer_of_a_work_queue():
+    for python, pool in ("/usr/bin/python3", "prefork"), ("/usr/bin/python3", "gevent"), (_celery_5_6(), "threads"):
+        with Shop(SETTINGS + STEERED, python) as shop:
+            _work(shop, QUORUM, "--pool", pool)
+            _send(WORK, "note", 40, countdown=3600)
+            _send(WORK, "note", 1)
             wait_until(shop.notes, what="the task behind those with an ETA")
             equal(shop.notes(), ["0 ordered"], "the tasks that ran")
 
 
+def a_quorum_intake_keeps_one_consumer_with_celerys_own_prefetch():
+    with Shop(SETTINGS + STEERED, _celery_5_6()) as shop, harness.connect() as connection:
+        _work(shop, QUORUM)
+        _send("celery", "note", 7, countdown=3600)
+        _send("celery", "note", 1)
+        wait_until(shop.notes, what="the task behind those with an ETA")
+        _send("celery", "note", 2, countdown=3600)
+        _wait_for_length("celery", 1)
+        equal(connection.channel().queue_declare("celery", passive=True).method.consumer_count, 1, "the intake's consumers")
+
+
 def tasks_whose_eta_has_passed_count_against_the_prefetch():
-    with Shop(SETTINGS + STEERED) as shop:
+    with Shop(SETTINGS + STEERED + GATED) as shop:
         _work(shop, QUORUM)
         _send(WORK, "gated", 20, countdown=-60)
-        wait_until(lambda: (shop.dir / "log").read_text(errors="replace").count("] received") >= 4, what="four tasks")
-        _wait_for_length(WORK, 16)
+        wait_until(lambda: (shop.dir / "log").read_text(errors="replace").count("] received") >= 3, what="three tasks")
+        _wait_for_length(WORK, 17)
         assert "Traceback" not in (shop.dir / "log").read_text(errors="replace")
 
 

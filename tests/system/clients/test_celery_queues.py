@@ -15,10 +15,12 @@ MAILS, EXPORTS = "harbinger.work.celery", "harbinger.work.bulk"
 QUEUES = ("bulk", "other", MAILS, EXPORTS)
 WARNING = "short tasks do not overtake"
 
-# The file `open` ends the gated tasks. The file `wide` stands in for a history of very short tasks.
+# The file `open` ends the gated tasks. The file `wide` stands in for slots that have waited.
 APPLICATION = """
 import harbinger_celery; harbinger_celery.use_work_queue(app, queue=["celery", "bulk"])
-harbinger_celery._PrefetchRule.choose = lambda rule, *_: min(3, rule.most) if os.path.exists("wide") else 1
+def resize(window, least, slots, most, now):
+    window.size = min(3 if os.path.exists("wide") else least, most)
+harbinger_celery.Window.resize = resize
 
 @app.task(name="gated")
 def gated(name):
@@ -28,6 +30,7 @@ def gated(name):
         time.sleep(0.02)
 """
 LATE_ACKS = "app.conf.task_acks_late = True\n"
+RATE_LIMIT = "@app.task(name='limited', rate_limit='1/s')\ndef limited(): pass\n"
 MULTIPLIER_1 = "app.conf.worker_prefetch_multiplier = 1\n"
 
 
@@ -36,13 +39,11 @@ def _celery_5_6():
 
 
 @contextlib.contextmanager
-def _worker(changes="", python="/usr/bin/python3", has_rule=True):
+def _worker(changes="", python="/usr/bin/python3"):
     harness.delete_queues(*QUEUES)
     with contextlib.ExitStack() as stack:
         stack.callback(harness.delete_queues, *QUEUES)
         shop = stack.enter_context(Shop(APPLICATION + changes, python))
-        if not has_rule:
-            (shop.dir / "harbinger_celery_turns.py").unlink()
         with harness.connect() as connection:
             for queue in MAILS, EXPORTS:
                 connection.channel().queue_declare(queue, durable=True)
@@ -94,7 +95,7 @@ def _has_global_prefetch():
 
 
 def a_short_task_overtakes_a_long_one_of_another_queue():
-    for changes, python in ("", "/usr/bin/python3"), (MULTIPLIER_1, _celery_5_6()), (LATE_ACKS, _celery_5_6()):
+    for changes, python in ("", "/usr/bin/python3"), (RATE_LIMIT, _celery_5_6()), (LATE_ACKS, _celery_5_6()):
         with _worker(changes, python) as shop:
             equal(_export_and_mail(shop), ["mail", "export"], f"the order with {changes!r}")
             assert WARNING not in _log(shop)
@@ -140,8 +141,26 @@ def _keeps_the_turns_of_rabbitmq(shop):
     _wait_for_starts(shop, 3)
 
 
-def the_module_works_without_the_file_of_the_rule():
-    with _worker(has_rule=False) as shop:
+def an_overdue_task_is_not_overtaken():
+    with _worker("harbinger_celery.is_overdue = lambda *_: True\n") as shop:
+        equal(_export_and_mail(shop), ["export", "mail"], "the order")
+
+
+def all_queues_together_keep_to_celerys_own_prefetch():
+    if not _has_global_prefetch():
+        raise harness.Skip("RabbitMQ 4.3 gives each queue its own prefetch")
+    with _worker() as shop:
+        (shop.dir / "wide").touch()
+        _send(EXPORTS, *["export"] * 20)
+        wait_until(lambda: _log(shop).count("] received") >= 4, what="a wider consumer")
+        _send(MAILS, *["mail"] * 20)
+        _wait_for_received(shop, 1 + 4)
+        _send("other", "other")
+        _wait_for_length("other", 1)
+
+
+def a_multiplier_of_1_leaves_no_room_for_a_choice():
+    with _worker(MULTIPLIER_1) as shop:
         _keeps_the_turns_of_rabbitmq(shop)
         equal((shop.notes(), _log(shop).count(WARNING)), (["first", "export", "mail"], 0), "the order and the warnings")
 
@@ -191,7 +210,7 @@ def tasks_with_an_eta_block_no_queue_of_a_busy_worker():
 
 
 def a_changing_prefetch_does_not_collect_long_tasks():
-    with _worker() as shop:
+    with _worker("os.environ['HARBINGER_WORKER_PREFETCH'] = 'auto'\napp.conf.worker_prefetch_multiplier = 16\n") as shop:
         _send(EXPORTS, *[f"export{number}" for number in range(20)])
         _wait_for_length(EXPORTS, 20 - 2)
         (shop.dir / "wide").touch()
@@ -201,23 +220,29 @@ def a_changing_prefetch_does_not_collect_long_tasks():
         _wait_for_length(MAILS, 20 - 3)
         (shop.dir / "wide").unlink()
         _wait_for_length(MAILS, 20 - 3 - 1)
-        _wait_for_length(EXPORTS, 20 - 2 - 3)  # its first consumer's task still waits
+        _wait_for_length(EXPORTS, 20 - 2 - 3 - 1)
+        _wait_for_old_consumers_to_end(EXPORTS, MAILS, "other")
+        _send("other", *["other"] * 20)
+        _wait_for_length("other", 20 - 1)
+        (shop.dir / "wide").touch()
+        _wait_for_length("other", 20 - 1 - 3)
+        _wait_for_length(EXPORTS, 20 - 2 - 3 - 1)  # the tasks of its earlier consumers still wait
         (shop.dir / "open").touch()
-        _wait_for_starts(shop, 40)
-        equal(len(set(shop.notes())), 21, "the different tasks that ran")
+        _wait_for_starts(shop, 60)
+        equal(len(set(shop.notes())), 22, "the different tasks that ran")
 
 
 def the_budget_follows_this_workers_share_of_the_backlog():
     spy = """
-def backlogs(census, original=harbinger_celery._Census.backlogs):
+def backlogs(census, original=harbinger_celery.Census.backlogs):
     with open("backlogs", "w") as file:
         print(sorted(original(census).items()), file=file)
     return original(census)
-harbinger_celery._Census.backlogs = backlogs
-def count(chooser, queues, original=harbinger_celery._Chooser.count_backlogs):
+harbinger_celery.Census.backlogs = backlogs
+def count(chooser, queues, original=harbinger_celery.Chooser.count_backlogs):
     original(chooser, queues)
     chooser.census.backlogs()
-harbinger_celery._Chooser.count_backlogs = count
+harbinger_celery.Chooser.count_backlogs = count
 """
     with _worker(spy) as shop, harness.connect() as connection:
         _send(EXPORTS, *["export"] * 13)
@@ -234,7 +259,7 @@ def the_rule_outlives_a_reconnect():
 from celery.worker.control import control_command
 @control_command()
 def reconnect(state):
-    harbinger_celery._end_socket(state.consumer)
+    harbinger_celery.end_socket(state.consumer)
 """
     with _worker(command, _celery_5_6()) as shop:
         shop.run("app.control.broadcast('reconnect')")

@@ -387,7 +387,7 @@ harbinger_celery.use_work_queue(app, work={WORK!r})
 
 
 def each_queue_needs_a_work_queue_of_its_own():
-    sys.path.insert(0, str(harness.ROOT / "deploy/examples/celery"))
+    sys.path.insert(0, str(harness.ROOT / "deploy/clients/python"))
     import celery
     from harbinger_celery import use_work_queue
     app = celery.Celery()

@@ -49,8 +49,8 @@ def _program(module):
     """The command, and the folder in which it finds the module."""
     if module == "node":
         return ["/usr/bin/node", "--input-type=module", "-e", NODE], harness.node_modules("deploy/examples/node", "node")
-    source, folder = {"pika": (PIKA, "python"), "celery": (CELERY, "celery")}[module]
-    return ["/usr/bin/python3", "-B", "-W", "ignore", "-c", source], harness.ROOT / "deploy/examples" / folder
+    source, folder = {"pika": (PIKA, "examples/python"), "celery": (CELERY, "clients/python")}[module]
+    return ["/usr/bin/python3", "-B", "-W", "ignore", "-c", source], harness.ROOT / "deploy" / folder
 
 
 class CeleryProducer(traffic.BurstProducer):

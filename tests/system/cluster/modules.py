@@ -58,7 +58,7 @@ class Application(contextlib.ExitStack):
 
     def start_worker(self):
         self.worker = self.enter_context(subprocess.Popen([*self.command, HOME.uri, self.intake, self.work],
-                                                          stdin=subprocess.DEVNULL, cwd=EXAMPLES / "celery"))
+                                                          stdin=subprocess.DEVNULL, cwd=harness.ROOT / "deploy/clients/python"))
         self.callback(self.worker.kill)
 
     def stop_worker(self):

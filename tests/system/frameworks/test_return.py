@@ -33,7 +33,7 @@ def _changed(name, before=(), after=(), **env):
 
 
 def _with_module(name, *options, **env):
-    return _changed(name, after=["-I", "harbinger_celery", *options], PYTHONPATH=str(EXAMPLES / "celery"), **env)
+    return _changed(name, after=["-I", "harbinger_celery", *options], PYTHONPATH=str(harness.ROOT / "deploy/clients/python"), **env)
 
 
 class TwoAddresses(frameworks.Deployment):

@@ -1,4 +1,4 @@
-foreach name : ['logic', 'command', 'celery_turns']
+foreach name : ['logic', 'command', 'celery_turns', 'celery_window']
   test('worker-python-' + name, python, args: files('test_@0@.py'.format(name)), suite: 'script', protocol: 'tap',
     env: {'PYTHONDONTWRITEBYTECODE': '1'})
 endforeach

@@ -4,9 +4,9 @@ import random
 import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
-sys.path[:0] = [str(ROOT / "tests/lib"), str(ROOT / "deploy/examples/celery")]
+sys.path[:0] = [str(ROOT / "tests/lib"), str(ROOT / "deploy/clients/python")]
 import harness  # noqa: E402
-from harbinger_celery_turns import Turns, estimate  # noqa: E402
+from harbinger_celery_turns import Turns, estimate, is_overdue  # noqa: E402
 from harness import equal  # noqa: E402
 
 
@@ -106,6 +106,12 @@ def whatever_keeps_up_with_turns_keeps_up_here():
 def a_rotation_serves_each_waiting_queue_in_turn():
     turns = Turns()
     equal("".join(turns.rotate(waiting) for waiting in ("abc", "abc", "abc", "abc", "ab", "ab", "abc")), "abcabac", "the turns")
+
+
+def a_task_is_overdue_one_long_task_before_the_applications_prefetch_would_have_started_it():
+    equal([is_overdue(waited, 330, 4) for waited in (989, 991)], [False, True], "with early acks")
+    equal([is_overdue(waited, 330, 3) for waited in (659, 661)], [False, True], "with late acks")
+    equal([is_overdue(waited, 0.1, 4) for waited in (4.9, 5.1)], [False, True], "among short tasks")
 
 
 harness.main(globals())

@@ -178,7 +178,7 @@ def a_child_under_gevent_does_not_repeat_its_parents_reports():
 
 def celery_gets_the_queues_whatever_is_imported_first():
     for modules in "harbinger_celery, celery.apps.worker", "celery.apps.worker", "celery.bin.celery":
-        done = _launch("-c", f"import {modules}, harbinger_celery; print(harbinger_celery._work_queues(celery.Celery()))")
+        done = _launch("-c", f"import {modules}, harbinger_celery; print(harbinger_celery.work_queues_of(celery.Celery()))")
         equal((done.stdout.strip(), done.stderr), (str({INTAKE: WORK}), ""), modules)
 
 

@@ -21,7 +21,7 @@ _given_to_celery: list[str] = []
 
 
 def start() -> None:
-    """harbinger_worker.pth calls this in every Python process that has the variable, including pip and the producers.
+    """The .pth or .start file calls this in every Python process that has the variable, including pip and the producers.
 
     So a wrong setting stops only a process that goes on to consume, and has not replaced it by calling instrument().
     """
@@ -81,6 +81,7 @@ def _wrap_celery() -> None:
         return
     try:
         if not importlib.util.find_spec("harbinger_celery"):
+            _load_sibling("harbinger_celery_turns")
             _load_sibling("harbinger_celery")
         module = importlib.import_module("harbinger_celery")
         for queue in _given_to_celery:  # instrument() has replaced the variable since

@@ -1,0 +1,85 @@
+"""Sets a Celery worker up for Harbinger, with either backend. It comes with the package harbinger-worker.
+
+With the sidecar, add one line to the application:
+
+    import harbinger_celery; harbinger_celery.use_work_queue(app, queue=["celery"])
+
+With the proxy, the application needs no change. The module brings a worker back after it has fallen back to RabbitMQ:
+
+    celery -A APP -b 'amqp://HARBINGER:5673;amqp://RABBITMQ:5672' worker -E -I harbinger_celery
+"""
+# mypy: allow-untyped-decorators
+from __future__ import annotations
+
+import warnings
+from typing import Any, Iterable
+
+from celery import signals
+
+from ._internals import WORKER_INTERNALS, missing_internals, uses_amqp
+from ._pairs import MAX_NAME_BYTES, SHARED_WORK, add_pair, _everywhere, sharers_of, work_queues_of
+from ._purge import extend_purges
+from ._return import ReturnToFirstAddress
+from ._worker import ConsumeWorkQueues, prepare_for_work_queues
+
+__all__ = ["use_work_queue", "use_work_queues_everywhere"]
+
+
+def use_work_queue(app: Any, queue: str | Iterable[str] = "celery", work: str = "harbinger.work") -> None:
+    """Makes each worker that consumes `queue` consume Harbinger's work queue too, and Celery's purges empty both.
+
+    Producers are not affected, and neither is a worker whose broker is not RabbitMQ.
+
+    Call it with a list of queues, or once for each. The work queues of a list are named `work`.QUEUE, as the daemon names those
+    of its own list. For a single name, `work` is the full name. Without `work`, the worker then uses harbinger.work.QUEUE, and
+    harbinger.work for as long as that does not exist.
+    """
+    names = [queue] if isinstance(queue, str) else list(queue)
+    if not names or not all(isinstance(name, str) and name for name in (*names, work)):
+        raise ValueError(f"use_work_queue: queue and work must be names of queues, not {queue!r} and {work!r}")
+    may_share = (isinstance(queue, str) and isinstance(work, _Default) and queue != work
+                 and len(f"{work}.{queue}".encode()) <= MAX_NAME_BYTES)
+    pairs = dict(getattr(app, "harbinger_work_queues", {}))
+    for name in names:
+        add_pair(pairs, name, str(work) if isinstance(queue, str) and not may_share else f"{work}.{name}")
+    app.harbinger_work_queues = pairs
+    if may_share:
+        app.harbinger_sharers = [*sharers_of(app), queue]
+    extend_purges()
+
+
+class _Default(str):
+    """Tells an omitted `work` from an explicit "harbinger.work", which means that queue and no other."""
+
+
+use_work_queue.__defaults__ = ("celery", _Default(SHARED_WORK))
+
+
+def use_work_queues_everywhere(pairs: dict[str, str]) -> None:
+    """Like use_work_queue(), for whichever application starts a worker or purges in this process.
+
+    `pairs` maps each queue to the full name of its work queue. An application's own call wins where the two disagree.
+    """
+    checked = dict(_everywhere)
+    for queue, work in pairs.items():
+        if not all(isinstance(name, str) and name for name in (queue, work)):
+            raise ValueError(f"use_work_queues_everywhere: {queue!r} and {work!r} must be names of queues")
+        add_pair(checked, queue, work)
+    _everywhere.update(checked)
+    if _everywhere:
+        extend_purges()
+
+
+@signals.worker_init.connect
+def _install(sender: Any, **_: Any) -> None:
+    missing = missing_internals(WORKER_INTERNALS)
+    if missing:
+        # Celery has not set logging up yet.
+        warnings.warn(f"This version of Celery is not recognised (it lacks {', '.join(missing)}), so Harbinger leaves the "
+                      "worker alone, and the sidecar does not order its tasks.", RuntimeWarning)
+    elif work_queues_of(sender.app):
+        sender.app.steps["consumer"].add(ConsumeWorkQueues)
+        if uses_amqp(sender.app):
+            prepare_for_work_queues(sender)
+    elif uses_amqp(sender.app):
+        sender.app.steps["consumer"].add(ReturnToFirstAddress)

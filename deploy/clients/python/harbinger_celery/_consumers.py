@@ -1,0 +1,163 @@
+"""Gives the worker's channel and its consumers their prefetch. `c` is the worker's Consumer.
+
+A channel's prefetch can change at any time, but RabbitMQ fixes a consumer's own when the consumer starts. So a consumer is
+replaced when the window changes, and when tasks that cannot start yet take up its places.
+
+Where Celery itself gives each consumer its own prefetch, only the work queues' consumers are replaced. The others keep Celery's,
+and so behave as on plain RabbitMQ. A quorum intake needs that: it counts a cancelled consumer until its tasks are acked, and the
+daemon would take that consumer for a worker without the package.
+"""
+from __future__ import annotations
+
+import collections
+import dataclasses
+import time
+from typing import Any
+
+import amqp.spec
+from celery.worker import state
+
+from ._internals import is_4_3_or_later
+from ._rate_limits import LimitedTasks
+from ._window import Ledger
+
+MAX_PREFETCH = 0xFFFF
+
+
+def has_global_prefetch(c: Any) -> bool:
+    """Quorum queues refuse a prefetch for the whole channel, and RabbitMQ 4.3 applies it to each consumer."""
+    if is_4_3_or_later(c):
+        return False
+    return not any((queue.queue_arguments or {}).get("x-queue-type") == "quorum" for queue in c.app.amqp.queues.values())
+
+
+def may_have_single_consumer(queue: Any) -> bool:
+    """A single active consumer would lose its place if it were replaced. An undeclared queue's arguments are unknown."""
+    return bool(queue.no_declare or (queue.queue_arguments or {}).get("x-single-active-consumer"))
+
+
+@dataclasses.dataclass
+class Subscription:
+    queue: Any
+    limit: int  # 0 for none
+    is_replaceable: bool
+    predecessor: str = ""  # its tag
+    last_eta: float = 0.0
+
+
+class Consumers:
+    """Lives as long as the channel. Nothing here waits for basic.qos, because that would stop the worker for a round trip."""
+
+    def __init__(self, c: Any, ledger: Ledger, limits_channel: bool, limits_each: bool) -> None:
+        self.c, self.ledger, self.consumer, self.channel = c, ledger, c.task_consumer, c.task_consumer.channel
+        self.limits_channel, self.limits_each = limits_channel, limits_each
+        self.replaces_all = has_global_prefetch(c)
+        self.subscriptions: dict[str, Subscription] = {}  # by tag
+        self.size = 0  # the prefetch of a replaceable consumer
+        self.shared = 0  # the channel's prefetch
+        self.next_limit: int | None = None  # what RabbitMQ gives the next consumer
+        self.asked_at: collections.deque[float] = collections.deque()  # for each unanswered basic.qos
+        self.channel._callbacks[amqp.spec.Basic.QosOk] = self.note_answer
+        self.basic_consume = self.consumer._basic_consume
+        self.consumer._basic_consume = self.subscribe
+
+    def send_qos(self, count: int, is_global: bool) -> None:
+        self.asked_at.append(time.monotonic())
+        self.channel.send_method(amqp.spec.Basic.Qos, "lBb", (0, count if count <= MAX_PREFETCH else 0, is_global))
+
+    def note_answer(self) -> None:
+        if self.asked_at:
+            self.ledger.round_trip = max(time.monotonic() - self.asked_at.popleft(), 0.0)
+
+    def note_pause(self, seconds: float) -> None:
+        """The solo pool runs its task in the event loop, which reads no answer meanwhile."""
+        self.asked_at = collections.deque(at + seconds for at in self.asked_at)
+
+    def time_round_trip(self) -> None:
+        if not self.asked_at:
+            self.send_qos(self.shared if self.limits_channel else self.next_limit or 0, self.limits_channel)
+
+    def limit_channel(self, count: int) -> None:
+        if self.limits_channel and count != self.shared:
+            self.shared = count
+            self.send_qos(count, True)
+
+    def limit_next(self, count: int) -> None:
+        if self.limits_each and count != self.next_limit:
+            self.next_limit = count
+            self.send_qos(count, False)
+            if self.limits_channel:  # RabbitMQ has just dropped that limit
+                self.send_qos(self.shared, True)
+
+    def subscribe(self, queue: Any, *arguments: Any, limit: int | None = None, **options: Any) -> str:
+        """Replaces kombu's method, which returns the tag of a queue that already has a consumer."""
+        if queue.name in self.consumer._active_tags:
+            return str(self.consumer._active_tags[queue.name])
+        is_replaceable = hasattr(queue, "harbinger_intake") or (self.replaces_all and not may_have_single_consumer(queue))
+        limit = limit or (self.size if is_replaceable else self.c.initial_prefetch_count)
+        self.limit_next(limit)
+        tag: str = self.basic_consume(queue, *arguments, **options)
+        self.subscriptions[tag] = Subscription(queue, limit if self.limits_each else 0, self.limits_each and is_replaceable)
+        return tag
+
+    def limit_of(self, tag: str) -> int:
+        if not self.limits_each:
+            return self.shared
+        return self.subscriptions[tag].limit if tag in self.subscriptions else 0
+
+    def is_fixed(self, tag: str) -> bool:
+        return self.limits_each and tag in self.subscriptions and not self.subscriptions[tag].is_replaceable
+
+    def is_full(self) -> bool:
+        return (0 < self.shared <= len(self.ledger.consumers)
+                or any(0 < one.limit <= self.ledger.held[tag] for tag, one in self.subscriptions.items()))
+
+    def note_eta(self, tag: str, eta: float) -> None:
+        if tag in self.subscriptions:
+            self.subscriptions[tag].last_eta = max(self.subscriptions[tag].last_eta, eta)
+
+    def is_outdated(self) -> bool:
+        """A task that is due counts like any other. Otherwise the worker would take a whole backlog of them."""
+        return any(one.is_replaceable and (one.limit != self.size or one.last_eta > time.time())
+                   for one in self.subscriptions.values())
+
+    def renew(self, limited: LimitedTasks, is_held_up: bool) -> bool:
+        """A new consumer gets its whole prefetch beside the tasks of the old one. So it starts when those no longer wait, or it
+        gets a prefetch of 1 until then. Returns whether any consumer was replaced."""
+        active = set(self.consumer._active_tags.values())
+        self.subscriptions = {tag: one for tag, one in self.subscriptions.items() if tag in active}
+        if not (self.is_outdated() or is_held_up):
+            return False
+        try:
+            runnable = {_consumer_of(request) for request in set(state.reserved_requests) - set(state.active_requests)}
+        except RuntimeError:  # a pool's threads have changed the set of tasks meanwhile
+            return False
+        waiting = runnable | set(map(_consumer_of, limited.requests))
+        may_hold_etas = self.c.qos.value < (getattr(self.c.qos, "max_prefetch", None) or float("inf"))  # worker_eta_task_limit
+
+        def is_due(tag: str, one: Subscription) -> bool:
+            return (one.limit > self.size or (one.limit < self.size and one.predecessor not in waiting)
+                    or (one.last_eta > time.time() and may_hold_etas and tag not in waiting)
+                    or (is_held_up and 0 < one.limit <= self.ledger.held[tag] and tag not in runnable))
+
+        due = {one.queue.name for tag, one in self.subscriptions.items() if one.is_replaceable and is_due(tag, one)}
+        self.replace({tag: 1 if tag in runnable and one.limit > 1 else self.size
+                      for tag, one in self.subscriptions.items()
+                      if one.queue.name in due or getattr(one.queue, "harbinger_intake", None) in due})
+        return bool(due)
+
+    def replace(self, limits: dict[str, int]) -> None:
+        """Each new consumer starts before the old one ends, so no queue is ever without one. The work queues are the first to get
+        a second consumer and the last to lose it, because the daemon steps aside if an intake has more workers than they do."""
+        tags = sorted(limits, key=lambda tag: not hasattr(self.subscriptions[tag].queue, "harbinger_intake"))
+        for tag in tags:
+            queue = self.subscriptions.pop(tag).queue
+            del self.consumer._active_tags[queue.name]
+            new_tag = self.subscribe(queue, no_ack=self.consumer.no_ack, nowait=False, limit=limits[tag])
+            self.subscriptions[new_tag].predecessor = tag
+        for tag in reversed(tags):
+            self.channel.send_method(amqp.spec.Basic.Cancel, "sb", (tag, False))
+
+
+def _consumer_of(request: Any) -> str:
+    return str(request.message.delivery_info.get("consumer_tag"))

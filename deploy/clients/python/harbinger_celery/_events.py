@@ -1,0 +1,67 @@
+"""Adds the worker's status to its heartbeats, and keeps its events from blocking it. `c` is the worker's Consumer."""
+from __future__ import annotations
+
+import collections
+import time
+from typing import Any, Callable, Iterable
+
+from celery import concurrency
+from celery.worker import state
+
+from ._internals import logger, pool_size
+
+MAX_LISTED_TASKS = 32  # the running tasks that a heartbeat names
+
+
+def add_status(c: Any, intakes: Iterable[str], prefetch: Callable[[], int], shares_time: bool) -> None:
+    """Celery's heartbeat names neither the queues nor the pool's size. A status in it needs no connection or permission."""
+    def publish(type: str, fields: dict[str, Any], *arguments: Any, **options: Any) -> Any:
+        if type == "worker-heartbeat":
+            try:
+                fields = {**fields, "harbinger": _worker_status(c, intakes, prefetch(), shares_time)}
+            except Exception as error:  # a pool's threads can change the set of tasks meanwhile
+                logger.debug("This heartbeat has no status: %r", error)
+        return as_usual(type, fields, *arguments, **options)
+
+    as_usual, c.event_dispatcher.publish = c.event_dispatcher.publish, publish
+
+
+def _worker_status(c: Any, intakes: Iterable[str], prefetch: int, shares_time: bool) -> dict[str, Any]:
+    """What the daemon shows of this worker. All queues share the pool, so each of them is told all of its slots."""
+    tasks = [(request.message.delivery_info.get("harbinger_intake"), request)
+             for request in sorted(state.active_requests, key=lambda request: request.time_start)]
+    busy = collections.Counter(intake for intake, _ in tasks)
+    entries: dict[str, dict[str, Any]] = {
+        intake: {"queue": intake, "slots": pool_size(c), "prefetch": prefetch, "running": []}
+        for intake in intakes if busy[intake] or c.task_consumer.consuming_from(intake)}
+    if not isinstance(c.pool, concurrency.get_implementation("solo")):  # whose heartbeats all fall between its tasks
+        for intake, entry in entries.items():
+            entry["busy"] = busy[intake]
+    if shares_time:
+        for entry in entries.values():
+            entry["shares_time"] = True
+    forwarded = [(intake, request) for intake, request in tasks if intake in entries and "x-harbinger-id" in request.request_dict]
+    for intake, request in forwarded[:MAX_LISTED_TASKS]:
+        entries[intake]["running"].append({"id": str(request.request_dict["x-harbinger-id"]), "message_id": str(request.id),
+                                           "running_ms": max(round(1000 * (time.time() - request.time_start)), 0)})
+    return {"name": c.hostname, "queues": list(entries.values())}
+
+
+def start_events(start: Callable[[Any], None], c: Any) -> None:
+    """Turns `confirm_publish` off on the connection for the worker's events, which carries nothing else.
+
+    RabbitMQ nacks every event while the node of the daemon's queue for them is down. Celery would retry a heartbeat for ever, in
+    its event loop.
+    """
+    def connect(*arguments: Any, **options: Any) -> Any:
+        connection = connect_as_usual(*arguments, **options)
+        connection.connection.confirm_publish = False  # it has no channel yet
+        # For kombu's reconnects. The dictionary is the application's, so it is copied.
+        connection.transport_options = {**connection.transport_options, "confirm_publish": False}
+        return connection
+
+    connect_as_usual, c.connection_for_write = c.connection_for_write, connect
+    try:
+        start(c)
+    finally:
+        c.connection_for_write = connect_as_usual

@@ -1,0 +1,44 @@
+"""Sets aside the tasks that have overtaken others, and then wait for their rate limit.
+
+Harbinger sends short tasks first, even if they have a rate limit. They would fill the prefetch, and slots would idle while the
+tasks that plain RabbitMQ delivers meanwhile wait behind them. `c` is the worker's Consumer.
+"""
+from __future__ import annotations
+
+from typing import Any, Callable, Iterable
+
+from celery.worker import state
+
+MAX_LIMITED_S, MAX_LIMITED_TASKS = 180.0, 1000
+
+
+def room_for_limited(buckets: Iterable[tuple[int, float]]) -> int:
+    """Of the tasks that wait for a rate limit, how many need not count against the prefetch. Each bucket is its number of tasks
+    and its rate per second. The bound keeps them from RabbitMQ's consumer timeout, and leaves a long backlog to other workers."""
+    return min(sum(min(waiting, int(rate * MAX_LIMITED_S)) for waiting, rate in buckets), MAX_LIMITED_TASKS)
+
+
+class LimitedTasks:
+    """A view of the worker's buckets at one moment. The command rate_limit can change them at any time."""
+
+    def __init__(self, c: Any) -> None:
+        buckets = {name: bucket for name, bucket in c.task_buckets.items() if bucket and bucket.contents}
+        self.requests = [request for bucket in buckets.values() for request, _ in list(bucket.contents)]
+        self.room = room_for_limited((len(bucket.contents), bucket.fill_rate) for bucket in buckets.values())
+        # A worker that has never run another task gains nothing from taking more.
+        self.block_others = (any(_may_have_overtaken(request.request_dict) for request in self.requests)
+                             and any(name not in buckets for name in list(state.total_count))
+                             and len(self.requests) - self.room < c.initial_prefetch_count)
+
+
+def _may_have_overtaken(headers: dict[str, Any]) -> bool:
+    return "x-harbinger-id" in headers and headers.get("x-harbinger-reason") != "shadow"
+
+
+def limit_with_one_timer(limit: Callable[..., None], request: Any, bucket: Any, tokens: int) -> None:
+    """Celery starts a repeating timer for each task in a bucket, and its loop sleeps for a second whenever ten timers are due at
+    once. A fuller bucket would therefore empty more slowly. The first task's timer serves them all."""
+    if bucket.contents:
+        bucket.add((request, tokens))
+    else:
+        limit(request, bucket, tokens)

@@ -1,0 +1,226 @@
+"""Consumes a work queue whenever it exists and the worker consumes its intake. `c` is the worker's Consumer.
+
+The work queues stay out of `task_queues`. Celery would bind each queue in there to an exchange, for delayed delivery even
+with `no_declare`, and a task would then reach both queues. It would also fail to start while the work queue is missing.
+"""
+from __future__ import annotations
+
+import functools
+import time
+from typing import Any, Callable
+
+import amqp.exceptions
+import kombu
+
+from ._chooser import Chooser
+from ._deliveries import has_come_back, is_dead_task, restore_task, restore_unordered_task
+from ._internals import is_4_3_or_later, logger
+from ._pairs import SHARED_WORK, sharers_of, work_queues_of
+from ._prefetch import Prefetch
+from ._scout import Search
+
+
+class WorkQueues:
+    def __init__(self, c: Any, prefetch: Prefetch, chooser: Chooser | None, reconnect: Callable[[], None]) -> None:
+        self.prefetch, self.chooser, self.reconnect = prefetch, chooser, reconnect
+        self.pairs = work_queues_of(c.app)
+        self.timer: Any = None
+        self.forbidden: set[str] = set()
+        self.cancelled: dict[str, str] = {}  # by work queue, the consumer that RabbitMQ may have ended for a timeout
+        self.searches = {work: Search(work) for work in (*self.pairs.values(), SHARED_WORK)}
+        self.sharers = sharers_of(c.app)
+        self.sharer: str | None = None  # the intake whose tasks are expected in SHARED_WORK
+        self.unordered_at = 0.0  # when a task last came straight from an intake
+        self.warned: set[str] = set()  # the intakes whose missing work queue has been logged
+
+    def start(self, c: Any) -> None:
+        consumer = c.task_consumer
+        self.cancelled.clear()
+        for queue in consumer.queues:
+            self.screen_intake(queue)
+        consumer.add_queue = functools.partial(self.add_queue, c, consumer.add_queue)
+        consumer.cancel_by_queue = functools.partial(self.cancel_by_queue, consumer.cancel_by_queue)
+        # With gevent or eventlet, timers run in other greenlets. call_soon() leads back to the one that owns the connection.
+        self.timer = c.timer.call_repeatedly(1.0, c.call_soon, (self.follow_intakes, c))
+        consumer.consume = functools.partial(self.first_consume, c, consumer.consume)
+
+    def stop(self) -> None:
+        if self.timer is not None:
+            self.timer.cancel()
+        self.timer = None
+
+    def first_consume(self, c: Any, consume: Callable[[], None]) -> None:
+        """Celery's event loop begins with this call. The solo pool is blocked by its first task, so the work queues are found
+        before one can arrive, and get their consumers together with the intakes."""
+        c.task_consumer.consume = consume
+        for search in self.searches.values():
+            search.exists, search.missed_at, search.scout.is_missing = False, 0.0, False
+        intakes = [queue.name for queue in c.task_consumer.queues if queue.name in self.pairs]
+        found = [(intake, self.pairs[intake]) for intake in intakes if self.finds(c, self.pairs[intake])]
+        if any(intake in self.sharers for intake in intakes):
+            self.choose_sharer(c)
+            if self.sharer in intakes and self.finds(c, SHARED_WORK):
+                found.append((self.sharer, SHARED_WORK))
+        consume()
+        for intake, work in found:
+            self.follow(c, intake, work)
+
+    def screen_intake(self, queue: Any) -> None:
+        """The worker gets the tasks that Harbinger does not take, among them those that come back from the work queue."""
+        if queue.name in self.pairs:
+            queue.consume = functools.partial(self.consume_intake, queue)
+
+    def consume_intake(self, queue: Any, tag: str, callback: Callable[[Any], None], **options: Any) -> Any:
+        def deliver(message: Any) -> None:
+            work = SHARED_WORK if queue.name == self.sharer else self.pairs[queue.name]
+            if not has_come_back(message):
+                self.unordered_at = time.monotonic()
+                restore_unordered_task(message, queue.name, work)
+            elif no_ack or not is_dead_task(message, queue.name):  # without acks it cannot be rejected
+                restore_task(message, queue.name, work)
+            else:  # the intake's rules decide where it goes
+                queue.channel.basic_reject(message.delivery_tag, requeue=False)
+                return
+            callback(message)
+
+        no_ack = queue.no_ack if options.get("no_ack") is None else options["no_ack"]
+        return type(queue).consume(queue, tag, deliver, **options)
+
+    def add_queue(self, c: Any, add: Callable[[Any], Any], queue: Any) -> Any:
+        """The command add_consumer leads here."""
+        added = add(queue)
+        if added.name in self.pairs:
+            self.screen_intake(added)
+            c.call_soon(self.follow_intakes, c)
+        return added
+
+    def cancel_by_queue(self, cancel: Callable[[str], None], queue: Any) -> None:
+        """The command cancel_consumer leads here."""
+        name = getattr(queue, "name", queue)
+        cancel(name)
+        if name in self.pairs:
+            cancel(self.pairs[name])
+        if name == self.sharer:
+            cancel(SHARED_WORK)
+
+    def follow_intakes(self, c: Any) -> None:
+        consumer = c.task_consumer
+        if self.timer is None:
+            return
+        for search in self.searches.values():
+            search.scout.rest()
+        intakes = [intake for intake in self.pairs if consumer.consuming_from(intake)]
+        served = {intake for intake in intakes if self.follow(c, intake, self.pairs[intake])}
+        if self.timer is not None and any(intake in self.sharers for intake in intakes):
+            self.choose_sharer(c)
+            if self.sharer is not None and self.sharer in intakes and self.follow(c, self.sharer, SHARED_WORK):
+                served.add(self.sharer)
+        if self.timer is None:  # the worker is about to reconnect
+            return
+        unserved = {intake for intake in set(intakes) - served if intake in self.warned or not self.awaits_answer(intake)}
+        for intake in unserved - self.warned:
+            logger.warning("The work queue '%s' is missing, forbidden or down. Tasks are not ordered until it is there.",
+                           self.pairs[intake])
+        self.warned = unserved
+        if self.chooser:
+            self.chooser.count_backlogs({intake: SHARED_WORK if intake == self.sharer else self.pairs[intake]
+                                         for intake in served})
+
+    def awaits_answer(self, intake: str) -> bool:
+        """A slow answer about a work queue does not show that anything is wrong with it."""
+        works = (self.pairs[intake], SHARED_WORK) if intake == self.sharer else (self.pairs[intake],)
+        return any(self.searches[work].scout.is_asking() for work in works)
+
+    def follow(self, c: Any, intake: str, work: str) -> bool:
+        """Returns whether the worker now consumes `work`."""
+        consumer = c.task_consumer
+        if self.timer is None or work in self.forbidden:
+            return False
+        if consumer.consuming_from(work):
+            return True
+        if not self.finds(c, work):
+            self.cancelled.pop(work, None)
+        elif work in self.cancelled and self.prefetch.ledger.held[self.cancelled.pop(work)]:
+            # The queue is still there, so it has taken an overdue task back. Plain Celery reconnects then, and forgets the tasks
+            # that wait for their ETA. Otherwise those would be received again, and run twice.
+            logger.warning("RabbitMQ has cancelled the consumer of '%s', as it does at a consumer timeout. Reconnecting.", work)
+            self.reconnect()
+        else:
+            self.searches[work].exists = False
+            if intake != self.sharer or not consumer.consuming_from(SHARED_WORK) or self.may_move_to(c, work):
+                self.subscribe(c, intake, work)
+        return bool(consumer.consuming_from(work))
+
+    def finds(self, c: Any, work: str) -> bool:
+        """A queue that SHARED_WORK stands in for may never appear. There is no hurry unless tasks bypass Harbinger."""
+        search = self.searches[work]
+        has_stand_in = (self.sharer is not None and self.pairs[self.sharer] == work
+                        and (c.task_consumer.consuming_from(SHARED_WORK) or not c.task_consumer.consuming_from(self.sharer)))
+        return search.finds(c, is_urgent=not has_stand_in or self.unordered_at > search.missed_at)
+
+    def choose_sharer(self, c: Any) -> None:
+        """Only one intake can feed SHARED_WORK: the first that has never had a work queue of its own. A worker does not go back
+        when its own queue disappears, because SHARED_WORK may belong to another application."""
+        def has_own(intake: str) -> bool:
+            work = self.pairs[intake]
+            search = self.searches[work]
+            return work not in self.forbidden and (search.has_existed or self.finds(c, work) or search.scout.is_down
+                                                   or (search.scout.is_asking() and intake != self.sharer))
+
+        sharer = next((intake for intake in self.sharers if not has_own(intake)), None)
+        if sharer == self.sharer:
+            return
+        # The daemon no longer looks after the queue that the worker leaves, so the worker empties it first.
+        shared = self.searches[SHARED_WORK]
+        if sharer is None and shared.has_existed and (shared.scout.length(c, will_repeat=True) or shared.scout.is_asking()):
+            return
+        c.task_consumer.cancel_by_queue(SHARED_WORK)
+        self.sharer = sharer
+
+    def may_move_to(self, c: Any, work: str) -> bool:
+        """Tries the permission on a spare channel. A refusal on the main one would repeat the unacknowledged tasks."""
+        with c.connection.channel() as channel:
+            try:
+                channel.basic_qos(0, 1, False)
+                channel.basic_consume(work, callback=lambda _: None, arguments={"x-priority": -1})
+                return True
+            except amqp.exceptions.ChannelError as error:
+                self.note_refusal(work, error)
+                return False
+
+    def note_refusal(self, work: str, error: Exception) -> None:
+        if isinstance(error, amqp.exceptions.AccessRefused):
+            logger.error("Give the worker's user read permission on '%s', and restart the worker: %s", work, error)
+            self.forbidden.add(work)
+
+    def subscribe(self, c: Any, intake: str, work: str) -> None:
+        queue = c.task_consumer.add_queue(kombu.Queue(work, no_declare=True))
+        queue.consume = functools.partial(_consume, c, intake, work, self.cancelled)
+        queue.harbinger_intake = intake
+        try:
+            c.task_consumer.consume()
+        except amqp.exceptions.AMQPNotImplementedError:
+            self.prefetch.has_quorum_work = True
+            raise  # RabbitMQ has closed the connection, and Celery reconnects
+        except (amqp.exceptions.AccessRefused, amqp.exceptions.NotFound) as error:
+            self.note_refusal(work, error)
+            self.reconnect()  # RabbitMQ has closed the channel, and with it the other consumers
+
+
+def _consume(c: Any, intake: str, work: str, cancelled: dict[str, str], tag: str, callback: Callable[[Any], None],
+             **options: Any) -> None:
+    """Replaces kombu's Queue.consume() for a work queue."""
+    consumer = c.task_consumer
+
+    def deliver(message: Any) -> None:
+        restore_task(message, intake, work)
+        callback(message)
+
+    def forget() -> None:
+        if c.task_consumer is consumer and consumer.channel.is_open:
+            consumer.cancel_by_queue(work)
+            if is_4_3_or_later(c):  # earlier versions close the channel at a timeout
+                cancelled[work] = tag
+
+    # Without on_cancel, Celery reconnects when the work queue is deleted or its node fails, and repeats unacknowledged tasks.
+    consumer.channel.basic_consume(work, tag, callback=deliver, on_cancel=lambda _: c.call_soon(forget), **options)

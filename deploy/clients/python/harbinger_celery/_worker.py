@@ -1,0 +1,95 @@
+"""Sets a worker up for the sidecar, and connects the other modules with its life cycle."""
+from __future__ import annotations
+
+import functools
+import os
+import warnings
+from typing import Any, Iterable
+
+from celery import bootsteps
+
+from ._chooser import create_chooser
+from ._events import add_status, start_events
+from ._internals import defer_shutdown, end_socket, is_4_3_or_later, logger, reconnect_after_timeouts, uses_amqp
+from ._pairs import SHARED_WORK, _everywhere, sharers_of, work_queues_of
+from ._prefetch import Prefetch
+from ._work_queues import WorkQueues
+
+DEFAULT_PREFETCH_MULTIPLIER = 4  # Celery's
+MAX_PREFETCH_MULTIPLIER = 16
+
+
+def prepare_for_work_queues(worker: Any) -> None:
+    """Changes the worker and not app.conf, so it does not matter how and when the application loads its settings."""
+    queues, multiplier = worker.app.amqp.queues, worker.prefetch_multiplier
+    pairs = {intake: work for intake, work in work_queues_of(worker.app).items() if intake in queues.consume_from}
+    if not pairs:
+        return
+    for intake, work in pairs.items():
+        for name in (work, SHARED_WORK) if intake in sharers_of(worker.app) else (work,):
+            queues.consume_from.pop(name, None)  # if task_queues or -Q name it too
+            queues.pop(name, None)
+    worker.task_events = True  # Harbinger learns the durations from them
+    if 0 < multiplier <= DEFAULT_PREFETCH_MULTIPLIER or os.environ.get("HARBINGER_WORKER_PREFETCH", "").strip() == "auto":
+        worker.harbinger_may_narrow = True
+        worker.prefetch_multiplier = multiplier or MAX_PREFETCH_MULTIPLIER  # 0 means no limit
+    elif not 0 < multiplier <= MAX_PREFETCH_MULTIPLIER:
+        warnings.warn(f"worker_prefetch_multiplier is {multiplier}, and prefetched tasks cannot be reordered. "
+                      "Leave it at its default.", RuntimeWarning)
+
+
+class ConsumeWorkQueues(bootsteps.StartStopStep):
+    """Celery starts and stops this step with each connection. `c` is the worker's Consumer."""
+
+    requires = ("celery.worker.consumer.tasks:Tasks",)
+
+    def __init__(self, c: Any, **options: Any) -> None:
+        super().__init__(c, **options)
+        self.pairs = work_queues_of(c.app)
+        self.work_queues: WorkQueues | None = None  # from the first connection on
+
+    def include_if(self, c: Any) -> bool:
+        if uses_amqp(c.app):
+            return True
+        logger.warning("The broker is not RabbitMQ, so Harbinger does not order the tasks in %s.",
+                       ", ".join(map(repr, self.pairs)))
+        return False
+
+    def create(self, c: Any) -> None:
+        """This step starts too late to change the events' connection, because the first heartbeat can precede it."""
+        for step in c.steps:
+            if step.name == "celery.worker.consumer.events.Events":
+                step.start = functools.partial(start_events, step.start)
+
+    def set_up(self, c: Any) -> WorkQueues:
+        def reconnect() -> None:
+            self.stop(c)
+            end_socket(c)
+
+        defer_shutdown()
+        _warn_if_unlisted([queue.name for queue in c.task_consumer.queues], self.pairs)
+        chooser = create_chooser(c, self.pairs)
+        return WorkQueues(c, Prefetch(c, chooser is not None, reconnect), chooser, reconnect)
+
+    def start(self, c: Any) -> None:
+        queues = self.work_queues = self.work_queues or self.set_up(c)
+        if is_4_3_or_later(c):
+            reconnect_after_timeouts(c.task_consumer.channel)
+        queues.prefetch.start()
+        queues.start(c)
+        if c.event_dispatcher:  # each connection has a new one
+            add_status(c, self.pairs, queues.prefetch.most_held, queues.chooser is not None)
+
+    def stop(self, c: Any) -> None:
+        if self.work_queues:
+            self.work_queues.stop()
+            self.work_queues.prefetch.stop()
+
+    shutdown = stop
+
+
+def _warn_if_unlisted(consumed: list[str], listed: Iterable[str]) -> None:
+    """An application's own line serves all of its workers, so only the variable can be wrong for one of them."""
+    if _everywhere and set(consumed).isdisjoint(listed):
+        logger.warning("This worker consumes %s, but HARBINGER_WORKER_QUEUES lists %s, so Harbinger does not order its tasks.",
+                       ", ".join(map(repr, consumed)), ", ".join(map(repr, _everywhere)))

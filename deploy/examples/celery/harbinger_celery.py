@@ -1,1 +1,0 @@
-../../clients/python/harbinger_celery.py

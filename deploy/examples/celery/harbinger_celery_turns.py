@@ -1,1 +1,0 @@
-../../clients/python/harbinger_celery_turns.py
