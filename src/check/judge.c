@@ -352,9 +352,9 @@ void judge(const struct evidence *e, struct verdict *out)
     for (size_t i = 0; i < e->wanted.n; i++)
         if (e->wanted.objects[i].kind != TOPOLOGY_BINDING && !e->wanted.objects[i].optional)
             judge_object(&j, i, queues);
+    judge_consumers(&j, &queues[JUDGED_WORK], has_no_package(&j, &queues[JUDGED_INTAKE]));
     judge_rules(&j, &queues[JUDGED_INTAKE], &queues[JUDGED_WORK]);
     judge_workers(&j, &queues[JUDGED_INTAKE], &queues[JUDGED_WORK]);
-    judge_consumers(&j, &queues[JUDGED_WORK], has_no_package(&j, &queues[JUDGED_INTAKE]));
     judge_work_bindings(&j, &queues[JUDGED_WORK]);
     judge_spill(&j, &queues[JUDGED_INTAKE]);
     if (route_is_wanted(c) && route_problem(&j)[0] != '\0')

@@ -6,8 +6,10 @@
 #define LEAST_PERIOD (10 * MONO_S)
 enum { LEAST_JOBS = 20, LEAST_JOBS_PER_SLOT = 4 };
 
-/* A package needs work for a few round trips in reserve, which is less than this even between continents. */
-#define LEAST_HELD_S 2.0
+/* Behind a slow link, a few tiny jobs among long ones make the automatic prefetch this wide. */
+#define AUTOMATIC_PER_SLOT 15.0
+
+#define LEAST_HELD_S 5.0
 #define LEAST_WAIT_S 1.0
 
 struct prefetched_sums prefetched_sums_of(const struct waits_totals *totals)
@@ -38,7 +40,7 @@ static bool has_held_jobs_up(const struct prefetched *p, const struct prefetched
 
 void prefetched_judge(struct prefetched *p, const struct prefetched_facts *f, mono_t now)
 {
-    if (f->held_per_slot <= PREFETCHED_USUAL_PER_SLOT)
+    if (f->held_per_slot <= (f->is_celery ? PREFETCHED_USUAL_PER_SLOT : AUTOMATIC_PER_SLOT))
         *p = (struct prefetched){0};
     else if (!p->is_watching || has_period_ended(p, f, now))
         *p = (struct prefetched){.is_large =

@@ -11,7 +11,7 @@
 
 #include "core/waits/waits.h"
 
-/* What Celery holds with its defaults, which is the most that its package chooses. */
+/* What Celery holds with its defaults, and its package never takes more than the application would. */
 #define PREFETCHED_USUAL_PER_SLOT 4.0
 
 #define PREFETCHED_FIX                                                                            \
@@ -28,6 +28,7 @@ struct prefetched_sums {
 struct prefetched_facts {
     double held_per_slot; /* 0 without workers */
     uint32_t slots;
+    bool is_celery;               /* every worker */
     struct prefetched_sums ended; /* they count up */
 };
 

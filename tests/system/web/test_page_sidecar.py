@@ -54,7 +54,7 @@ def it_lists_a_celery_worker_and_its_tasks() -> None:
         page.wait_text("#tiles", " wanted, 2 running")
         page.wait_column("#kinds", ["sleep"])
         jobs, top = _commands(daemon)
-        assert re.search(r"^sleep +shop@host ", jobs, re.M) and re.search(r"^shop@host +2 +2$", jobs, re.M), jobs
+        assert re.search(r"^sleep +shop@host ", jobs, re.M) and re.search(r"^shop@host +2 +2 +\d+$", jobs, re.M), jobs
         assert re.search(r" sleep .* at shop@host$", top, re.M) and re.search(r"shop@host +slots 2, running 2", top), top
         page.check_looks("sidecar-celery")
 

@@ -11,7 +11,7 @@ static mono_t now;
 static void begin(double held_per_slot)
 {
     verdict = (struct prefetched){0};
-    facts = (struct prefetched_facts){held_per_slot, SLOTS, {1000, 5000, 5000}};
+    facts = (struct prefetched_facts){held_per_slot, SLOTS, true, {1000, 5000, 5000}};
     now = 1000 * MONO_S;
 }
 
@@ -44,10 +44,15 @@ START_TEST(a_prefetch_that_has_held_a_backlog_is_large_until_it_is_lowered)
 }
 END_TEST
 
-START_TEST(celerys_default_is_never_large)
+START_TEST(what_a_package_chooses_for_a_slow_link_is_never_large)
 {
     begin(4);
-    ck_assert(!is_large_after(600, BACKLOG));
+    ck_assert(!is_large_after(600, (struct second){4, 60, 600}));
+    facts.is_celery = false;
+    facts.held_per_slot = 15;
+    ck_assert(!is_large_after(600, (struct second){4, 60, 600}));
+    facts.held_per_slot = 16;
+    ck_assert(is_large_after(20, BACKLOG));
 }
 END_TEST
 
@@ -99,7 +104,7 @@ END_TEST
 Suite *suite(void)
 {
     const TTest *const tests[] = {a_prefetch_that_has_held_a_backlog_is_large_until_it_is_lowered,
-                                  celerys_default_is_never_large,
+                                  what_a_package_chooses_for_a_slow_link_is_never_large,
                                   tiny_jobs_and_a_slow_link_may_have_a_wide_prefetch,
                                   a_pool_in_which_no_job_waits_is_not_blamed,
                                   a_package_has_time_to_narrow_its_prefetch,
