@@ -11,9 +11,12 @@ test('dead_jobs', with_rabbit, args: ['--plugins', 'rabbitmq_management', '--con
 test('work_restore', with_rabbit, args: [python.full_path(), files('test_work_restore.py')],
   suite: ['integration', 'sidecar'], protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])
 
-# The fixed sample of the generated comparisons. `scripts/test --long generated` plays the whole set.
-test('generated', with_rabbit, args: ['--needs', 'aio_pika java node pip', '--plugins', 'rabbitmq_management',
-    '--conf', 'collect_statistics_interval = 1000', python.full_path(), files('test_generated.py'), '--at-once', '4'],
-  suite: ['clients', 'sidecar'], protocol: 'tap', env: live_env, timeout: 600, priority: 2, depends: [harbinger_cli, harbingerd])
+# The fixed samples of the generated comparisons. `scripts/test --long generated` plays the whole sets.
+foreach name, options : {'generated': ['--only', 'rules', '--at-once', '4'],
+                         'generated_workers': ['--only', 'workers', '--at-once', '6']}
+  test(name, with_rabbit, args: ['--needs', 'aio_pika gevent java node pip', '--plugins', 'rabbitmq_management',
+      '--conf', 'collect_statistics_interval = 1000', python.full_path(), files('test_generated.py')] + options,
+    suite: ['clients', 'sidecar'], protocol: 'tap', env: live_env, timeout: 600, priority: 2, depends: [harbinger_cli, harbingerd])
+endforeach
 test('generator', needs, args: ['rabbitmq', python.full_path(), files('test_generator.py')],
   suite: 'script', protocol: 'tap', env: live_env, timeout: 60)

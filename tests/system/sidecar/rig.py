@@ -7,6 +7,7 @@ Several threads may each play an Application of their own.
 """
 import concurrent.futures
 import contextlib
+import copy
 import functools
 import json
 import pathlib
@@ -133,6 +134,12 @@ class Application(contextlib.ExitStack):
     def daemon(self):
         """The replica that has run longest, or None."""
         return self.daemons[0] if self.daemons else None
+
+    def with_queue(self, intake, work):
+        """The same vhost and daemons, with questions and waits that are about another queue. Do not use `with` on it."""
+        other = copy.copy(self)
+        other.intake, other.work = intake, work
+        return other
 
     def declare_intake(self, arguments=None, **flags):
         return self.v.declare(self.intake, {**self.kind, **(arguments or {})}, **flags)

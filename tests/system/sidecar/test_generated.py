@@ -1,4 +1,7 @@
-"""Plays generated scenarios on plain RabbitMQ and with the sidecar, and compares each job's fate and properties.
+"""Plays generated scenarios on plain RabbitMQ and with the sidecar, and compares the two.
+
+The set `rules` varies the queue's rules, and compares each job's fate and properties. The set `workers` varies the workers, and
+counts what they hold and start.
 
 Without arguments it plays a fixed sample. A failure prints the command that repeats its scenario. The node needs the plugin
 rabbitmq_management; the script `compare` beside this file starts one.
@@ -17,6 +20,7 @@ import time
 import traceback
 
 from generated import differences, play, scenarios
+from generated.workers import play as workers_play, promises, scenarios as workers
 from rig import drivers, harness
 
 SAMPLE_SEED = 1
@@ -39,7 +43,7 @@ class Libraries(contextlib.ExitStack):
             return self._install(library)
 
 
-def compare(scenario, driver):
+def compare_rules(scenario, driver):
     """Returns the differences that the table does not explain, and prints the daemons' log if there are any."""
     with play.Run(scenario, driver, is_plain=True) as run:
         controls = run.first_backlog(), run.second_backlog()
@@ -62,10 +66,28 @@ def compare(scenario, driver):
     return found
 
 
+def compare_workers(scenario, driver):
+    """Does what compare_rules does. Both runs mostly wait, so they play at the same time."""
+    def play_once(is_plain):
+        with workers_play.Run(scenario, driver, is_plain) as run:
+            return run.play(), run.log()
+
+    if scenario.queue == "quorum" and harness.rabbitmq_major() < 4:
+        raise harness.Skip("a quorum queue of RabbitMQ 3 has no priorities")
+    with concurrent.futures.ThreadPoolExecutor(2) as pool:
+        (plain, _), (sidecar, log) = pool.map(play_once, (True, False))
+    found = promises.findings(plain, sidecar)
+    print(f"# {scenario}: plain: {promises.figures(plain)}; sidecar: {promises.figures(sidecar)}", file=sys.stderr, flush=True)
+    if found:
+        print(f"# the logs of {scenario}:\n{log}", file=sys.stderr, flush=True)
+    return found
+
+
 def verdict(scenario, libraries):
     """The scenario's lines in TAP, with {} in place of its number."""
     started = time.monotonic()
     try:
+        compare = compare_workers if isinstance(scenario, workers.Scenario) else compare_rules
         found = compare(scenario, libraries.driver(scenario.library))
     except harness.Skip as reason:
         return [f"ok {{}} {scenario} # SKIP {reason}"]
@@ -81,25 +103,34 @@ def verdict(scenario, libraries):
     return [f"not ok {{}} {scenario}", *(f"# because: {one}" for one in found[:MOST_FINDINGS]), *more, f"# repeat: {command}"]
 
 
+def generate(seed, only):
+    """The whole set of this seed, or the sample if it is None."""
+    if seed is None:
+        of_rules, of_workers = scenarios.cover(scenarios.SAMPLE, SAMPLE_SEED), workers.sample(SAMPLE_SEED)
+    else:
+        of_rules, of_workers = scenarios.cover(scenarios.WHOLE, seed), workers.whole(seed)
+    return of_rules * (only != "workers") + of_workers * (only != "rules")
+
+
 def chosen():
     """The scenarios that the command line asks for, and how many to play at once."""
     def scenario(text):
         try:
-            return scenarios.parse(text)
+            return (workers if text.split(",")[0] in workers.LIBRARIES else scenarios).parse(text)
         except ValueError as error:
             raise argparse.ArgumentTypeError(str(error)) from error
 
     parser = argparse.ArgumentParser(prog="compare", description=__doc__)
     parser.add_argument("scenarios", nargs="*", type=scenario, metavar="SCENARIO",
-                        help=f"a value of each row: {','.join(scenarios.ROWS)}")
+                        help=f"a value of each row: {','.join(scenarios.ROWS)}; or {','.join(workers.CELERY.rows)}")
+    parser.add_argument("--only", choices=("rules", "workers"), help="leave the other set out")
     parser.add_argument("--whole", type=int, metavar="SEED", help="play the whole set, as this seed generates it")
     parser.add_argument("--list", action="store_true", help="print the scenarios, and play none")
     parser.add_argument("--at-once", type=int, default=12, metavar="N", help="play so many side by side (default: %(default)s)")
     options = parser.parse_args()
-    if options.scenarios and options.whole is not None:
-        parser.error("name either scenarios or --whole")
-    groups, seed = (scenarios.SAMPLE, SAMPLE_SEED) if options.whole is None else (scenarios.WHOLE, options.whole)
-    todo = options.scenarios or scenarios.cover(groups, seed)
+    if options.scenarios and (options.whole is not None or options.only):
+        parser.error("name either scenarios, or --whole and --only")
+    todo = options.scenarios or generate(options.whole, options.only)
     if options.list:
         print(*todo, sep="\n")
         sys.exit()

@@ -5,18 +5,21 @@ import re
 
 from generated import differences, scenarios
 from generated.jobs import Backlog, End, Fate
+from generated.workers import floor, jobs, promises, scenarios as workers
 from rig import equal, harness
 
 DEAD = End("kept.dead.1", "jobs")
 LIMITED = scenarios.parse("quorum,priorities,topic,reject-publish,all-policy,added,short-ttl,argument,celery,crash,kill,shadow")
 
 
-def the_whole_set_has_every_possible_pair():
-    played = [one._asdict() for one in scenarios.cover(scenarios.WHOLE, 1)]
-    equal([one for one in played if scenarios.objection(one)], [], "the impossible scenarios")
-    for a, b in itertools.combinations(scenarios.ROWS, 2):
-        possible = {(x, y) for x in scenarios.ROWS[a] for y in scenarios.ROWS[b] if not scenarios.objection({a: x, b: y})}
-        equal({(one[a], one[b]) for one in played}, possible, f"the pairs of {a} and {b}")
+def the_whole_sets_have_every_possible_pair():
+    for table, whole in ((scenarios.TABLE, scenarios.cover(scenarios.WHOLE, 1)), (workers.CELERY, workers.whole(1)),
+                         (workers.OTHERS, workers.whole(1))):
+        played = [one._asdict() for one in whole if one.library in table.rows["library"]]
+        equal([one for one in played if table.objection(one)], [], "the impossible scenarios")
+        for a, b in itertools.combinations(table.rows, 2):
+            possible = {(x, y) for x in table.rows[a] for y in table.rows[b] if not table.objection({a: x, b: y})}
+            equal({(one[a], one[b]) for one in played}, possible, f"the pairs of {a} and {b}")
 
 
 def a_seed_decides_the_scenarios_and_each_can_be_read_back():
@@ -24,6 +27,7 @@ def a_seed_decides_the_scenarios_and_each_can_be_read_back():
     equal(scenarios.cover(scenarios.SAMPLE, 1), sample)
     assert scenarios.cover(scenarios.SAMPLE, 2) != sample
     equal([scenarios.parse(str(one)) for one in sample], sample)
+    equal([workers.parse(str(one)) for one in workers.sample(1)], workers.sample(1))
 
 
 def a_wrong_scenario_is_refused_with_the_reason():
@@ -91,6 +95,62 @@ def a_row_applies_only_with_its_cause():
         equal(_findings(LIMITED, change), [])
         assert _findings(calm, change), change
     assert _findings(LIMITED, repeat, is_first=False)
+
+
+def _outcome(scenario, story, **facts):
+    """Each step of `story` is an event, its jobs, and optionally more members of the event."""
+    scenario = workers.parse(scenario)
+    record = [floor.Event(what, 0, job)._replace(**dict(*more)) for what, some, *more in story for job in some]
+    return promises.Outcome(scenario, jobs.plan(scenario), **{"has_global_prefetch": False, "record": record, **facts})
+
+
+def _broken(scenario, story, **facts):
+    return "; ".join(promises.findings(_outcome(scenario, []), _outcome(scenario, story, **facts)))
+
+
+def _jobs(count, kind="mail"):
+    return [jobs.Job(f"{kind}.{number}", kind, "jobs0") for number in range(count)]
+
+
+def _one_by_one(some):
+    return [(what, [job]) for job in some for what in ("take", "start", "end")]
+
+
+def a_worker_may_hold_its_own_prefetch_and_what_a_row_allows():
+    late, early = "celery,solo,late,4,1,classic,eta,restart", "celery,solo,early,4,1,classic,eta,restart"
+    from_intake = [("take", _jobs(4)), ("take", _jobs(1, "export"), {"queue": "jobs0"})]
+    equal(_broken(late, [("take", _jobs(4)), ("take", _jobs(2, "tomorrow"))]), "")
+    equal(_broken(late, [("take", _jobs(4)), ("release", _jobs(1)), ("take", _jobs(1, "export"))]), "")
+    equal(_broken(early, [("take", _jobs(5))]), "")
+    equal(_broken(late, from_intake, daemon_left_at=4), "")
+    for story, facts in (([("take", _jobs(5))], {"daemon_left_at": 0}), (from_intake, {}),
+                         (from_intake, {"daemon_left_at": 0, "has_global_prefetch": True})):
+        assert "held 5 jobs" in _broken(late, story, **facts), (story, facts)
+
+
+def only_a_worker_with_several_queues_may_pass_a_held_job_and_not_for_long():
+    def passed_by(count):
+        return [("take", _jobs(1, "report")), *_one_by_one(_jobs(count, "thumbnail"))]
+
+    assert "while the worker held report.0" in _broken("celery,solo,late,4,1,classic,plain,nothing", passed_by(1))
+    equal(_broken("celery,solo,late,4,2,classic,plain,nothing", passed_by(21)), "")
+    assert "22 later jobs" in _broken("celery,solo,late,4,2,classic,plain,nothing", passed_by(22))
+    equal(_broken("pika,pool,late,fixed,1,classic,plain,nothing", passed_by(9)), "", "beside a job on its way to a free slot")
+
+
+def long_jobs_may_go_first_only_if_the_daemon_says_why():
+    scenario = "pika,serial,late,auto,1,classic,plain,nothing"
+    plan = jobs.plan(workers.parse(scenario))
+    equal(_broken(scenario, _one_by_one(plan.short_ones + plan.long_ones)), "")
+    equal(_broken(scenario, _one_by_one(plan.long_ones + plan.short_ones), is_prefetch_named=True), "")
+    assert "before a short one" in _broken(scenario, _one_by_one(plan.long_ones + plan.short_ones))
+
+
+def a_repeated_job_and_a_greedy_newcomer_are_found():
+    scenario = "pika,serial,late,auto,1,classic,plain,join"
+    assert "more than once" in _broken(scenario, _one_by_one(_jobs(1) * 2))
+    equal(_broken(scenario, [("take", _jobs(5), {"worker": 1})], burst_shared_at=5), "")
+    assert "joining worker took 6" in _broken(scenario, [("take", _jobs(6), {"worker": 1})], burst_shared_at=6)
 
 
 harness.main(globals())

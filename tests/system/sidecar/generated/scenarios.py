@@ -1,7 +1,7 @@
-"""Chooses the scenarios. A scenario has one value from each row. The module is pure."""
-import itertools
-import random
+"""The scenarios about the queue's rules. A scenario has one value from each row. The module is pure."""
 import typing
+
+from .covering import Table
 
 DEAD_LETTER_RULES = ("exchange", "key", "at-least-once")
 LENGTH_RULES = ("drop-head", "reject-publish", "reject-publish-dlx")
@@ -44,26 +44,6 @@ ROWS = dict(
     meanwhile=("nothing", "stop", "kill", "rollback", "full-dead-letters"),
     mode=("shadow", "predictive"))
 
-
-def _group(*rows, **narrowed):
-    """The rows whose values are to be combined, each with those values."""
-    return {row: narrowed.get(row, ROWS[row]) for row in rows}
-
-
-PAIRS = tuple(_group(*pair) for pair in itertools.combinations(ROWS, 2))
-# What a rule does depends on where it stands and on when it comes. A queue's own policy hides the one for all queues from that
-# queue, but not from its work queue.
-WHOLE = (*PAIRS, _group("rule", "place", "time"),
-         _group("place", "second_rule", "second_place", place=["own-policy"], second_place=["all-policy"]),
-         # The way of a dead letter depends on whether the queue has a length limit, and since when. A full dead-letter queue
-         # would hide a lost one.
-         _group("rule", "place", "second_rule", rule=DEAD_LETTER_RULES, place=["argument"], second_rule=LENGTH_RULES),
-         _group("queue", "rule", "place", "time", "second_rule", "second_place", "meanwhile", rule=LENGTH_RULES,
-                place=["all-policy"], time=["added"], second_rule=["exchange"], second_place=["all-policy"],
-                meanwhile=["nothing"]))
-# The sample has every value, and each rule both from the start and added later.
-SAMPLE = (_group("rule", "time", time=["before", "added"]), *map(_group, ROWS))
-
 _ONLY_FOR = {"at-least-once": "quorum", "delivery-limit": "quorum", "reject-publish-dlx": "classic"}
 
 
@@ -83,50 +63,18 @@ def objection(values):
     return ""
 
 
-def parse(text):
-    """The inverse of str(scenario). Raises ValueError with the reason."""
-    words = text.split(",")
-    if len(words) != len(ROWS):
-        raise ValueError(f"a scenario has {len(ROWS)} values, not {len(words)}: {','.join(ROWS)}")
-    for word, (row, values) in zip(words, ROWS.items()):
-        if word not in values:
-            raise ValueError(f"{word!r} is no value of the row {row}: {', '.join(values)}")
-    if reason := objection(dict(zip(ROWS, words))):
-        raise ValueError(reason)
-    return Scenario(*words)
+TABLE = Table(Scenario, ROWS, objection)
+parse, cover, _group = TABLE.parse, TABLE.cover, TABLE.group
 
-
-def combinations(groups):
-    """Every possible combination of the values of each group of rows, as tuples of (row, value)."""
-    return [combination for group in groups for values in itertools.product(*group.values())
-            if not objection(dict(combination := tuple(zip(group, values))))]
-
-
-def covered(values, groups):
-    """The combinations that these values have."""
-    return {tuple((row, values[row]) for row in group) for group in groups if all(row in values for row in group)}
-
-
-def _complete(values, groups, open_ones, rng):
-    """Fills the other rows, each with the value that covers the most open combinations."""
-    for row in rng.sample(list(ROWS), len(ROWS)):
-        if row not in values:
-            own = [group for group in groups if row in group]
-            choices = [{**values, row: value} for value in rng.sample(ROWS[row], len(ROWS[row]))]
-            values = max((one for one in choices if not objection(one)), key=lambda one: len(covered(one, own) & open_ones))
-    return values
-
-
-def cover(groups, seed):
-    """Scenarios that together have every combination of each group. The search is greedy, and takes the best of a few tries."""
-    rng = random.Random(seed)
-    wanted = combinations(groups)
-    rng.shuffle(wanted)
-    open_ones, scenarios = set(wanted), []
-    for combination in sorted(wanted, key=len, reverse=True):
-        if combination in open_ones:
-            tries = [_complete(dict(combination), groups, open_ones, rng) for _ in range(5)]
-            best = max(tries, key=lambda values: len(covered(values, groups) & open_ones))
-            open_ones -= covered(best, groups)
-            scenarios.append(Scenario(**best))
-    return scenarios
+# What a rule does depends on where it stands and on when it comes. A queue's own policy hides the one for all queues from that
+# queue, but not from its work queue.
+WHOLE = (*TABLE.pairs(), _group("rule", "place", "time"),
+         _group("place", "second_rule", "second_place", place=["own-policy"], second_place=["all-policy"]),
+         # The way of a dead letter depends on whether the queue has a length limit, and since when. A full dead-letter queue
+         # would hide a lost one.
+         _group("rule", "place", "second_rule", rule=DEAD_LETTER_RULES, place=["argument"], second_rule=LENGTH_RULES),
+         _group("queue", "rule", "place", "time", "second_rule", "second_place", "meanwhile", rule=LENGTH_RULES,
+                place=["all-policy"], time=["added"], second_rule=["exchange"], second_place=["all-policy"],
+                meanwhile=["nothing"]))
+# The sample has every value, and each rule both from the start and added later.
+SAMPLE = (_group("rule", "time", time=["before", "added"]), *TABLE.singles())

@@ -1,0 +1,102 @@
+"""The kinds of jobs, and the backlogs of a scenario. The module is pure."""
+import itertools
+import typing
+
+
+class Kind(typing.NamedTuple):
+    seconds: float  # for which a job keeps its slot, and which the daemon is taught
+    lessons: int = 3  # the durations that the daemon gets before the first worker starts
+    can_wait: bool = False  # a worker may have it and be unable to start it
+    is_parked: bool = False  # it need not run before the end
+
+
+# Where there are only two priorities, only the longest kind gets the lower one. So reports are taught after the first backlog.
+KINDS = {
+    "mail": Kind(0.02, lessons=36),
+    "export": Kind(0.25, lessons=36),
+    "thumbnail": Kind(0.25),
+    "report": Kind(1.5, lessons=0),
+    "broken": Kind(0.02),  # always fails
+    "update": Kind(0.05, can_wait=True),  # is requeued until an older job has started
+    "poison": Kind(0.05, can_wait=True),  # is requeued until all other jobs have ended
+    "reminder": Kind(0.02, can_wait=True),  # has an ETA that is near
+    "tomorrow": Kind(0.02, can_wait=True, is_parked=True),  # has one that is not
+    "call": Kind(0.02, can_wait=True),  # has a rate limit that delays it
+    "rare": Kind(0.02, can_wait=True, is_parked=True),  # has one that lets a single job start
+}
+RATE_LIMITS = {"call": "5/s", "rare": "1/h"}
+COUNTDOWNS = {"reminder": 3, "tomorrow": 86400}
+
+# For the values of the row `tasks`: the kind that is mixed into a backlog, and the kind that stays in a worker's prefetch.
+_MIXED_IN = {"failing": "broken", "requeued": "update", "eta": "reminder", "rate-limit": "call"}
+_BLOCKING = {"always-requeued": "poison", "eta": "tomorrow", "rate-limit": "rare"}
+
+
+class Job(typing.NamedTuple):
+    name: str
+    kind: str
+    queue: str
+    older: str = ""  # the job that an update waits for
+
+
+class Plan(typing.NamedTuple):
+    """The jobs of a scenario, in the order of their publishing. play.py tells the story."""
+    waiting: list[Job]
+    long_ones: list[Job]
+    short_ones: list[Job]
+    blockers: list[Job]
+    burst: list[Job]
+    flood: list[Job]
+
+
+def kinds_of(scenario):
+    return ["mail", "export", "thumbnail", "report",
+            *(kinds[scenario.tasks] for kinds in (_MIXED_IN, _BLOCKING) if scenario.tasks in kinds)]
+
+
+def lasting_backlog(scenario):
+    """Batches of long jobs, which together take 40 s or more."""
+    return [[Job(f"export{batch}.{number}", "export", scenario.intakes[0]) for number in range(20 * scenario.slots)]
+            for batch in range(8)]
+
+
+def _spare_prefetch(scenario):
+    """How many jobs can stay in the application's prefetch for ever, while all its slots still get others."""
+    return scenario.own_prefetch - (scenario.slots if scenario.acks == "late" else 1)
+
+
+def _n_short_ones(scenario):
+    return 2 * len(scenario.intakes) + 2
+
+
+def most_long_ones_first(scenario):
+    """For each slot, a narrow worker has the running job, one in reserve from each queue, and at most one more. A quorum queue
+    with two priorities also lets a long job through before every two short ones."""
+    return scenario.slots * (len(scenario.intakes) + 2) + _n_short_ones(scenario) * (scenario.queue == "quorum")
+
+
+def plan(scenario):
+    """The numbers grow with the slots, so that a pool takes as long as a single slot."""
+    numbers, slots, intakes = itertools.count(), scenario.slots, scenario.intakes
+    first, others = intakes[:1], intakes[1:]
+
+    def some(count, kind, queues=first):
+        return [Job(f"{kind}{next(numbers)}", kind, queue) for queue in itertools.islice(itertools.cycle(queues), count)]
+
+    # The blockers fill a prefetch of two jobs for each slot, if the application's own has that much to spare.
+    n_blockers = min(_spare_prefetch(scenario), 2 * slots) if scenario.tasks in _BLOCKING else 0
+    waiting = some(min(n_blockers, 1), "tomorrow") if scenario.tasks == "eta" else []
+    blockers = some(n_blockers - len(waiting), _BLOCKING.get(scenario.tasks))
+
+    long_ones = some(2 * most_long_ones_first(scenario), "export", intakes)
+    short_ones = some(_n_short_ones(scenario), "mail", intakes)
+
+    burst = some(8 * slots, "report" if others else "export")
+    if scenario.tasks in _MIXED_IN:
+        mixed_in = some(2 * slots + 1, _MIXED_IN[scenario.tasks])
+        if scenario.tasks == "requeued":
+            mixed_in = [job._replace(older=older.name) for job, older in zip(mixed_in, burst[-len(mixed_in):])]
+        burst += mixed_in
+    # With several queues, the flood is more work than may pass a job that the worker holds.
+    flood = some(36 * slots, "thumbnail", others) if others else some(8 * slots, "mail")
+    return Plan(waiting, long_ones, short_ones, blockers, burst, flood)

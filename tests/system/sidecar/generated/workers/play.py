@@ -1,0 +1,273 @@
+"""Plays a scenario on plain RabbitMQ, or with the sidecar and the file that `harbinger init` writes.
+
+The daemon first learns each kind from reports with fixed durations, so the machine's load does not change its estimates. Two
+backlogs follow. Each is published while the gate keeps a job in every slot.
+
+1. Long jobs, and then short ones, in every queue. The worker is new, so it has not adapted its prefetch to the machine's load.
+   This backlog shows whether short jobs go first.
+2. The scenario's special tasks and its event meet a burst of long jobs. When most of those have started, short jobs flood in,
+   through the other queues if there are any.
+"""
+import datetime
+import functools
+import json
+import pathlib
+import subprocess
+import tempfile
+
+import pika
+from rig import Application, equal, harness, wait_until
+
+from . import crew, jobs, promises
+from .floor import Floor
+from .tap import Tap
+
+DELAY_S = 0.05  # of the slower link, in each direction
+LESSONS_AT_ONCE = 6
+
+
+class Stalled(Exception):
+    """The run cannot go on. What it has recorded so far is still judged."""
+
+
+class Run(Application):
+    """`driver` starts the library's worker, as in tests/workers/contract/drivers.py."""
+
+    def __init__(self, scenario, driver, is_plain):
+        super().__init__(is_plain)
+        self.scenario, self.driver, self.plan = scenario, driver, jobs.plan(scenario)
+        self.queues = [self.with_queue(intake, f"harbinger.work.{intake}") for intake in scenario.intakes]
+        self.folder = pathlib.Path(self.enter_context(tempfile.TemporaryDirectory(prefix="harbinger-generated.")))
+        self.floor, self.workers, self.taps, self.all_daemons = Floor(), [], [], []
+        self.producer = None  # as the daemon's keys name it
+        self.callback(self.floor.set_gate, True)
+        is_global = scenario.library == "celery" and scenario.queue == "classic" and harness.rabbitmq_version() < (4, 3)
+        self.outcome = promises.Outcome(scenario, self.plan, is_global)
+
+    def log(self):
+        workers = "".join(f"worker {number}: {line}\n" for number, worker in enumerate(self.workers)
+                          for line in worker.output()[-20:])
+        return "".join(daemon.log() for daemon in self.all_daemons) + workers
+
+    # ---- the daemon
+
+    def harbinger(self, *words):
+        done = subprocess.run([harness.BUILD / "src/cli/harbinger", *words], cwd=self.folder, capture_output=True, text=True,
+                              timeout=120, check=False)
+        equal(done.returncode, 0, f"the exit code of {words[0]}, which says {done.stdout}{done.stderr}")
+        return done.stdout
+
+    def start_sidecar(self):
+        if not self.is_plain:
+            settings = {"mode": "predictive", "snapshot.path": self.folder / "snapshot"}
+            self.all_daemons.append(self.start_daemon(settings, config=self.folder / "harbinger.yaml"))
+
+    def await_forwarding(self):
+        for queue in self.queues:
+            equal(queue.await_decision(), "", f"the obstacle of {queue.intake}")
+
+    def report(self, lessons, n_each):
+        """A lesson is a kind and the members that name its job. Returns when each queue has learned `n_each` more durations."""
+        def learned():
+            return [queue.statuses()[0]["reports"]["learned"] for queue in self.queues]
+        before = learned()
+        reports = [{**members, "duration_ms": 1000 * jobs.KINDS[kind].seconds, "outcome": "ok"} for kind, members in lessons]
+        self.enqueue([json.dumps(reports)], "harbinger.reports", "")
+        wait_until(lambda: all(now >= then + n_each for now, then in zip(learned(), before)), what="the reports")
+
+    def teach(self):
+        """Plays a worker that only reports. The daemon orders once its estimates have proved right, so it takes some rounds."""
+        teacher = self.subscribe(*(queue.work for queue in self.queues), auto_ack=True)
+        self.await_forwarding()
+        for first in range(0, max(kind.lessons for kind in jobs.KINDS.values()), LESSONS_AT_ONCE):
+            kinds = [kind for number in range(first, first + LESSONS_AT_ONCE) for kind in jobs.kinds_of(self.scenario)
+                     if number < jobs.KINDS[kind].lessons]
+            lessons = [jobs.Job("lesson", kind, intake) for kind in kinds for intake in self.scenario.intakes]
+            for job in lessons:
+                self.send(job)
+            taken = [teacher.take().properties for _ in lessons]
+            self.report([(one.type, {"id": one.headers["x-harbinger-id"]}) for one in taken], len(kinds))
+        self.producer = taken[0].headers["x-harbinger-id"].split("/")[1]
+        teacher.close()
+        for queue in self.queues:
+            queue.await_obstacle("no_workers")
+
+    def problems(self):
+        return {problem["problem"] for queue in self.queues for status in queue.statuses() for problem in status["problems"]}
+
+    def is_prefetch_named(self):
+        address = self.daemon.log().rpartition("event=http.up address=")[2].split()[0]
+        return "large_prefetch" in self.problems() and "prefetch" in self.harbinger("gain", "--http", address)
+
+    # ---- workers
+
+    def add_worker(self):
+        """Returns when it consumes each queue, and the daemon forwards."""
+        number = len(self.workers)
+        tap = self.enter_context(Tap(harness.amqp_port(), lambda what, *job: self.floor.note(what, number, *job)))
+        self.taps.append(tap)
+        self.workers.append(self.enter_context(crew.start(self.scenario, self.driver, self.is_plain, self.v.uri(port=tap.port),
+                                                          functools.partial(self.floor.perform, number))))
+
+        def has_subscribed():
+            consumers = queue.consumers()
+            return consumers.n_intake_workers > number and (self.is_plain or consumers.n_work_workers > number)
+        for queue in self.queues:
+            wait_until(has_subscribed, 120, lambda: f"the worker's consumers: {self.workers[number].output()[-9:]}")
+        self.await_forwarding()
+
+    def await_full_slots(self):
+        def counts():
+            return [self.floor.n_at_gate(number) for number in range(len(self.workers))]
+        if not self.floor.wait(lambda: min(counts()) >= self.scenario.slots):
+            self.outcome.failures.append(f"slots stay idle beside waiting jobs: {counts()} of {self.scenario.slots} have a job")
+
+    def await_narrow_prefetch(self, n_running):
+        """Celery's package widens its prefetch if a busy machine has delayed the first jobs, and narrows it again after a while.
+        A worker that does not tell its prefetch counts as narrow."""
+        def entries():
+            return [worker for queue in json.loads(self.daemon.http("/jobs")[1])["queues"] for worker in queue["workers"] or []]
+
+        def is_narrow():
+            told = entries()
+            return (told and sum(one["running"] or 0 for one in told) == n_running
+                    and all((one.get("prefetch") or 0) <= 2 * self.scenario.slots for one in told))
+        if self.daemon and self.scenario.prefetch == "4":
+            wait_until(is_narrow, what=lambda: f"a narrow prefetch beside {n_running} running jobs: {entries()}")
+
+    # ---- jobs
+
+    def send(self, job):
+        body, properties = job.name, {"message_id": job.name, "type": job.kind, "delivery_mode": 2}
+        if self.scenario.library == "celery":
+            body, headers = "[[], {}, {}]", {"task": job.kind, "id": job.name}
+            if job.kind in jobs.COUNTDOWNS and job.name != "lesson":
+                due = datetime.datetime.now(datetime.timezone.utc) + datetime.timedelta(seconds=jobs.COUNTDOWNS[job.kind])
+                headers["eta"] = due.isoformat()
+            properties.update(content_type="application/json", content_encoding="utf-8", correlation_id=job.name, headers=headers)
+        self.v.channel.basic_publish("", job.queue, body, pika.BasicProperties(**properties))
+
+    def submit(self, backlog):
+        for job in backlog:
+            self.floor.expect(job)
+            self.send(job)
+
+    def await_intakes(self):
+        """Waits until the daemon has forwarded each job, or a worker has it."""
+        def are_empty():
+            return sum(map(self.v.unsettled, self.scenario.intakes)) <= self.floor.n_taken_from(self.scenario.intakes)
+        if self.daemon:
+            wait_until(are_empty, what="a forwarded backlog")
+
+    def feed(self, backlog):
+        """Lets the daemon forward all these jobs. On a quorum queue its prefetch begins at 1, and workers get the rest."""
+        at_once = len(self.queues) if self.scenario.queue == "quorum" else len(backlog)
+        for first in range(0, len(backlog), at_once):
+            self.submit(backlog[first:first + at_once])
+            self.await_intakes()
+
+    def await_ends(self, backlog):
+        if not self.floor.wait(lambda: not self.floor.unfinished(backlog)):
+            left = self.floor.unfinished(backlog)
+            raise Stalled(f"{len(left)} jobs did not run, and RabbitMQ has {self.n_in_queues()}: "
+                          f"{' '.join(job.name for job in left[:5])}")
+
+    def n_in_queues(self):
+        return sum(harness.message_count(name, self.v.name) for queue in self.queues for name in (queue.intake, queue.work))
+
+    # ---- the story
+
+    def begin(self):
+        for intake in self.scenario.intakes:
+            self.v.declare(intake, crew.queue_arguments(self.scenario))
+        if self.scenario.library == "celery":  # as earlier workers have left it
+            self.v.channel.exchange_declare("celeryev", "topic", durable=True)
+        if not self.is_plain:
+            self.harbinger("init", "--backend", "sidecar", "--uri", self.v.uri(),
+                           "--management", f"http://127.0.0.1:{harness.management_port()}",
+                           *(f"--queue={name}" for name in self.scenario.intakes))
+            self.start_sidecar()
+            self.teach()
+        self.submit(self.plan.waiting)
+        self.add_worker()
+
+    def first_backlog(self):
+        """The other jobs come when the slots are full, so that no slot waits for a delivery beside them."""
+        long_ones, slots = self.plan.long_ones, self.scenario.slots
+        self.floor.set_gate(False)
+        if self.scenario.pool == "solo":  # it tells nothing during a task
+            self.await_narrow_prefetch(0)
+        self.feed(long_ones[:slots])
+        self.await_full_slots()
+        if self.scenario.pool != "solo":
+            self.await_narrow_prefetch(slots)
+        self.feed(long_ones[slots:] + self.plan.short_ones)
+        self.floor.set_gate(True)
+        self.await_ends(long_ones + self.plan.short_ones)
+
+    def strike(self, backlog):
+        """The scenario's event comes before these jobs. A daemon that restarts is away while they are published."""
+        meanwhile = self.scenario.meanwhile
+        if meanwhile == "restart" and self.daemon:
+            self.outcome.daemon_left_at = len(self.floor.record)
+            self.stop_daemon()
+        self.submit(backlog)
+        if meanwhile == "restart":
+            self.start_sidecar()
+            self.await_forwarding()
+
+    def second_backlog(self):
+        plan, scenario = self.plan, self.scenario
+        if self.daemon and plan.burst[0].kind == "report":
+            self.report([("report", {"key": f"{self.producer}/report"})] * LESSONS_AT_ONCE, LESSONS_AT_ONCE)
+        self.submit(plan.blockers)
+        if scenario.meanwhile == "join":
+            self.add_worker()
+        elif scenario.meanwhile == "slower-link":
+            self.taps[0].delay_s = DELAY_S
+        self.floor.set_gate(False)
+        self.submit(plan.burst[:4 * scenario.slots])
+        self.await_intakes()
+        self.strike(plan.burst[4 * scenario.slots:])
+        self.await_full_slots()
+        self.await_intakes()
+        self.outcome.burst_shared_at = len(self.floor.record)
+        self.floor.set_gate(True)
+        self.floor.wait(lambda: self.floor.n_started(plan.burst[:8 * scenario.slots]) >= 6 * scenario.slots)
+        self.submit(plan.flood)
+        self.await_ends(plan.burst + plan.flood)
+
+    def await_explanation(self):
+        """The daemon judges a prefetch only in a backlog that lasts."""
+        self.outcome.record = list(self.floor.record)
+        if self.daemon and not promises.is_ordered(self.outcome):
+            for batch in jobs.lasting_backlog(self.scenario):
+                if self.is_prefetch_named():
+                    break
+                self.submit(batch)
+                self.await_ends(batch)
+            self.outcome.is_prefetch_named = self.is_prefetch_named()
+
+    def finish(self):
+        """Only the parked jobs may be left. A job that RabbitMQ has twice runs again meanwhile."""
+        blockers = self.plan.waiting + self.plan.blockers
+        self.floor.cure_poison()
+        self.await_ends([job for job in blockers if not jobs.KINDS[job.kind].is_parked])
+        wait_until(lambda: self.n_in_queues() == len(self.floor.unfinished(blockers)),
+                   what=lambda: f"{len(self.floor.unfinished(blockers))} jobs in RabbitMQ, not {self.n_in_queues()}")
+        self.await_forwarding()
+        assert self.scenario.multiplier > 4 or "large_prefetch" not in self.problems(), "the daemon calls a usual prefetch large"
+
+    def play(self):
+        try:
+            self.begin()
+            self.first_backlog()
+            self.second_backlog()
+            self.await_explanation()
+            self.finish()
+        except (AssertionError, Stalled) as error:
+            self.outcome.failures.append(" ".join(str(error).split()))
+        self.outcome.record = list(self.floor.record)
+        self.outcome.failures += [f"a worker has ended with {worker.process.returncode}: {worker.output()[-3:]}"
+                                  for worker in self.workers if worker.process.poll() is not None]
+        return self.outcome

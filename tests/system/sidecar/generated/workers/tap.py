@@ -1,0 +1,102 @@
+"""A relay between one worker and RabbitMQ. It tells the floor which jobs the worker takes and gives back, and can add a delay."""
+import contextlib
+import socket
+import struct
+import threading
+import time
+
+import pika
+from pika.spec import Basic, Channel
+
+_PROTOCOL_HEADER_BYTES, _FRAME_HEADER = 8, struct.Struct(">BHI")
+
+
+class Tap(contextlib.AbstractContextManager):
+    """note(what, name, queue) gets the events "take" and "release". A job's name is its message_id."""
+
+    def __init__(self, broker_port, note):
+        self.delay_s = 0.0  # in each direction
+        self._broker_port, self._note = broker_port, note
+        self._listener = socket.create_server(("127.0.0.1", 0))
+        self.port = self._listener.getsockname()[1]
+        threading.Thread(target=self._accept, daemon=True).start()
+
+    def __exit__(self, *_):
+        self._listener.shutdown(socket.SHUT_RDWR)
+        self._listener.close()
+
+    def _accept(self):
+        with contextlib.suppress(OSError):
+            while True:
+                threading.Thread(target=self._serve, args=self._listener.accept()[:1], daemon=True).start()
+
+    def _serve(self, worker):
+        ledger = _Ledger(self._note)
+        with worker, socket.create_connection(("127.0.0.1", self._broker_port)) as broker:
+            downwards = threading.Thread(target=self._relay, args=(broker, worker, ledger.from_broker, 0), daemon=True)
+            downwards.start()
+            self._relay(worker, broker, ledger.from_worker, _PROTOCOL_HEADER_BYTES)
+            downwards.join()
+        ledger.close()
+
+    def _relay(self, source, target, read_frame, position):
+        """Each frame is read before its last byte is passed on."""
+        stream = b""
+        with contextlib.suppress(OSError):
+            target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            while piece := source.recv(65536):
+                time.sleep(self.delay_s)
+                stream += piece
+                while len(stream) >= position + _FRAME_HEADER.size:
+                    kind, _, size = _FRAME_HEADER.unpack_from(stream, position)
+                    end = position + _FRAME_HEADER.size + size + 1
+                    if len(stream) < end:
+                        break
+                    if kind in (pika.spec.FRAME_METHOD, pika.spec.FRAME_HEADER):
+                        read_frame(pika.frame.decode_frame(stream[position:end])[1])
+                    stream, position = stream[end:], 0
+                target.sendall(piece)
+        with contextlib.suppress(OSError):
+            target.shutdown(socket.SHUT_RDWR)
+
+
+class _Ledger:
+    """The unsettled deliveries of one connection. Its keys begin with the channel's number."""
+
+    def __init__(self, note):
+        self._note, self._lock = note, threading.Lock()
+        self._queues, self._subscribing, self._arriving, self._unsettled = {}, {}, {}, {}
+
+    def from_broker(self, frame):
+        channel, method = frame.channel_number, getattr(frame, "method", None)
+        with self._lock:
+            if isinstance(method, Basic.ConsumeOk):
+                self._queues.setdefault((channel, method.consumer_tag), self._subscribing[channel])
+            elif isinstance(method, Basic.Deliver):
+                self._arriving[channel] = method
+            elif isinstance(method, Channel.Close):
+                self._settle(lambda number, _: number == channel)
+            elif method is None and (delivery := self._arriving.pop(channel, None)):
+                name = self._unsettled[channel, delivery.delivery_tag] = frame.properties.message_id
+                self._note("take", name, self._queues[channel, delivery.consumer_tag])
+
+    def from_worker(self, frame):
+        channel, method = frame.channel_number, getattr(frame, "method", None)
+        with self._lock:
+            if isinstance(method, Basic.Consume):
+                self._subscribing[channel] = self._queues[channel, method.consumer_tag] = method.queue
+            elif isinstance(method, (Basic.Ack, Basic.Nack, Basic.Reject)):
+                lowest = 0 if getattr(method, "multiple", False) else method.delivery_tag
+                self._settle(lambda number, tag: number == channel and lowest <= tag <= method.delivery_tag,
+                             is_ack=isinstance(method, Basic.Ack))
+            elif isinstance(method, Channel.Close):
+                self._settle(lambda number, _: number == channel)
+
+    def close(self):
+        self._settle(lambda *_: True)
+
+    def _settle(self, is_meant, is_ack=False):
+        for key in [key for key in self._unsettled if is_meant(*key)]:
+            name = self._unsettled.pop(key)
+            if not is_ack:
+                self._note("release", name, "")
