@@ -121,11 +121,12 @@ def _wait_for_length(queue, count):
         wait_until(lambda: ready() == count, what=lambda: f"{count} ready tasks in {queue}, not {ready()}")
 
 
-def _wait_for_old_consumers_to_end(*queues):
-    """The first queue must have its new consumer already. Its old one ends only after all queues have a new one."""
+def _wait_for_size(shop, size):
+    """Waits until the worker has replaced the consumers that it can, and the old ones have ended."""
+    wait_until(lambda: (shop.dir / f"size_{size}").exists(), what=f"consumers with a prefetch of {size}")
     with harness.connect() as connection:
         channel = connection.channel()
-        for queue in queues:
+        for queue in QUEUES:
             wait_until(lambda q=queue: channel.queue_declare(q, passive=True).method.consumer_count == 1, what="one consumer")
 
 
@@ -210,18 +211,28 @@ def tasks_with_an_eta_block_no_queue_of_a_busy_worker():
 
 
 def a_changing_prefetch_does_not_collect_long_tasks():
-    with _worker("os.environ['HARBINGER_WORKER_PREFETCH'] = 'auto'\napp.conf.worker_prefetch_multiplier = 16\n") as shop:
+    changes = """
+os.environ["HARBINGER_WORKER_PREFETCH"] = "auto"
+app.conf.worker_prefetch_multiplier = 16
+def renew(consumers, *arguments, original=harbinger_celery.Consumers.renew):
+    has_replaced = original(consumers, *arguments)
+    if has_replaced:
+        open(f"size_{consumers.size}", "w").close()
+    return has_replaced
+harbinger_celery.Consumers.renew = renew
+"""
+    with _worker(changes) as shop:
         _send(EXPORTS, *[f"export{number}" for number in range(20)])
         _wait_for_length(EXPORTS, 20 - 2)
         (shop.dir / "wide").touch()
         _wait_for_length(EXPORTS, 20 - 2 - 3)
-        _wait_for_old_consumers_to_end(EXPORTS, MAILS)
+        _wait_for_size(shop, 3)
         _send(MAILS, *["mail"] * 20)
         _wait_for_length(MAILS, 20 - 3)
         (shop.dir / "wide").unlink()
         _wait_for_length(MAILS, 20 - 3 - 1)
         _wait_for_length(EXPORTS, 20 - 2 - 3 - 1)
-        _wait_for_old_consumers_to_end(EXPORTS, MAILS, "other")
+        _wait_for_size(shop, 1)
         _send("other", *["other"] * 20)
         _wait_for_length("other", 20 - 1)
         (shop.dir / "wide").touch()

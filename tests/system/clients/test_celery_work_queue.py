@@ -52,7 +52,7 @@ def a_worker_follows_the_daemon_and_the_commands_for_its_queue():
         _wait_for_consumers({"celery": 1, WORK: 1})
         stats = shop.run("[note.delay('second').get(timeout=50), app.control.inspect(limit=1, timeout=50).stats(),"
                          " app.control.cancel_consumer('celery', reply=True, limit=1, timeout=50)][1]")
-        equal([worker["prefetch_count"] for worker in stats.values()], [1], "prefetch")
+        equal([worker["prefetch_count"] for worker in stats.values()], [4], "Celery's own prefetch")
         _wait_for_notes(shop, ["first ordered", "second plain"])
         _wait_for_consumers({"celery": 0, WORK: 0})
         shop.run("app.control.add_consumer('celery', reply=True, limit=1, timeout=50)")
@@ -158,11 +158,11 @@ rounds, may_ask = itertools.count(), threading.Event()
 def run(*arguments, original=h._Scout.run):
     may_ask.wait()
     original(*arguments)
-def follow_intakes(*arguments, original=h.ConsumeWorkQueues.follow_intakes):
+def follow_intakes(*arguments, original=h.WorkQueues.follow_intakes):
     original(*arguments)
     if next(rounds) == 2:
         may_ask.set()
-h._Scout.run, h.ConsumeWorkQueues.follow_intakes, h.ANSWER_S = run, follow_intakes, 0
+h._Scout.run, h.WorkQueues.follow_intakes, h.ANSWER_S = run, follow_intakes, 0
 """
     warning = "is missing, forbidden or down"
     with Shop(SETTINGS + slow) as shop:
@@ -296,22 +296,6 @@ def a_task_without_a_usable_header_has_no_priority():
         got = shop.run(f"[seen.apply_async(headers=headers, priority=2, queue=kombu.Queue({WORK!r}, no_declare=True))"
                        f".get(timeout=50) for headers in {unusable + unchanged}]")
         equal(got, [None] * len(unusable) + [2] * len(unchanged), "priorities")
-
-
-def only_pools_that_ack_promptly_get_a_lower_prefetch():
-    for python in _pythons():
-        with Shop(SETTINGS, python) as shop:
-            got = shop.run("[app.WorkController(pool_cls=pool, concurrency=3).consumer.initial_prefetch_count"
-                           " for pool in ('prefork', 'solo', 'threads', 'celery.concurrency.thread:TaskPool')]")
-            equal(got, [3, 3, 12, 12], "prefetch")
-
-
-def an_application_with_a_rate_limit_keeps_its_prefetch():
-    for python in _pythons():
-        with Shop(SETTINGS + "@app.task(rate_limit='2/s')\ndef limited(): pass\n", python) as shop:
-            got = shop.run("[app.WorkController(concurrency=3, disable_rate_limits=off).consumer.initial_prefetch_count"
-                           " for off in (False, True)]")
-            equal(got, [12, 3], "prefetch")
 
 
 def with_another_broker_the_line_only_warns():

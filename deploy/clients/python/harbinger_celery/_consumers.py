@@ -18,6 +18,7 @@ import amqp.spec
 from celery.worker import state
 
 from ._internals import is_4_3_or_later
+from ._pairs import work_queues_of
 from ._rate_limits import LimitedTasks
 from ._window import Ledger
 
@@ -51,6 +52,7 @@ class Consumers:
     def __init__(self, c: Any, ledger: Ledger, limits_channel: bool, limits_each: bool) -> None:
         self.c, self.ledger, self.consumer, self.channel = c, ledger, c.task_consumer, c.task_consumer.channel
         self.limits_channel, self.limits_each = limits_channel, limits_each
+        self.intakes = work_queues_of(c.app).keys()
         self.replaces_all = has_global_prefetch(c)
         self.subscriptions: dict[str, Subscription] = {}  # by tag
         self.size = 0  # the prefetch of a replaceable consumer
@@ -93,7 +95,7 @@ class Consumers:
         """Replaces kombu's method, which returns the tag of a queue that already has a consumer."""
         if queue.name in self.consumer._active_tags:
             return str(self.consumer._active_tags[queue.name])
-        is_replaceable = hasattr(queue, "harbinger_intake") or (self.replaces_all and not may_have_single_consumer(queue))
+        is_replaceable = hasattr(queue, "is_harbinger_work") or (self.replaces_all and not may_have_single_consumer(queue))
         limit = limit or (self.size if is_replaceable else self.c.initial_prefetch_count)
         self.limit_next(limit)
         tag: str = self.basic_consume(queue, *arguments, **options)
@@ -140,23 +142,26 @@ class Consumers:
                     or (one.last_eta > time.time() and may_hold_etas and tag not in waiting)
                     or (is_held_up and 0 < one.limit <= self.ledger.held[tag] and tag not in runnable))
 
-        due = {one.queue.name for tag, one in self.subscriptions.items() if one.is_replaceable and is_due(tag, one)}
-        self.replace({tag: 1 if tag in runnable and one.limit > 1 else self.size
-                      for tag, one in self.subscriptions.items()
-                      if one.queue.name in due or getattr(one.queue, "harbinger_intake", None) in due})
+        due = {tag: one for tag, one in self.subscriptions.items() if one.is_replaceable and is_due(tag, one)}
+        for tag, one in due.items():
+            self.replace(tag, 1 if tag in runnable and one.limit > 1 else self.size)
         return bool(due)
 
-    def replace(self, limits: dict[str, int]) -> None:
-        """Each new consumer starts before the old one ends, so no queue is ever without one. The work queues are the first to get
-        a second consumer and the last to lose it, because the daemon steps aside if an intake has more workers than they do."""
-        tags = sorted(limits, key=lambda tag: not hasattr(self.subscriptions[tag].queue, "harbinger_intake"))
-        for tag in tags:
-            queue = self.subscriptions.pop(tag).queue
-            del self.consumer._active_tags[queue.name]
-            new_tag = self.subscribe(queue, no_ack=self.consumer.no_ack, nowait=False, limit=limits[tag])
-            self.subscriptions[new_tag].predecessor = tag
-        for tag in reversed(tags):
-            self.channel.send_method(amqp.spec.Basic.Cancel, "sb", (tag, False))
+    def replace(self, tag: str, limit: int) -> None:
+        """The daemon steps aside if an intake has more workers than its work queue. So an intake's old consumer ends first,
+        unless that would delete the queue. Any other queue is never without a consumer."""
+        queue = self.subscriptions.pop(tag).queue
+        del self.consumer._active_tags[queue.name]
+        ends_first = queue.name in self.intakes and not queue.auto_delete
+        if ends_first:
+            self.cancel(tag)
+        self.subscriptions[self.subscribe(queue, no_ack=self.consumer.no_ack, nowait=False, limit=limit)].predecessor = tag
+        if not ends_first:
+            self.cancel(tag)
+
+    def cancel(self, tag: str) -> None:
+        """py-amqp passes on the deliveries that cross this, until the answer comes."""
+        self.channel.send_method(amqp.spec.Basic.Cancel, "sb", (tag, False))
 
 
 def _consumer_of(request: Any) -> str:

@@ -196,7 +196,7 @@ class WorkQueues:
     def subscribe(self, c: Any, intake: str, work: str) -> None:
         queue = c.task_consumer.add_queue(kombu.Queue(work, no_declare=True))
         queue.consume = functools.partial(_consume, c, intake, work, self.cancelled)
-        queue.harbinger_intake = intake
+        queue.is_harbinger_work = True
         try:
             c.task_consumer.consume()
         except amqp.exceptions.AMQPNotImplementedError:
