@@ -1,8 +1,8 @@
 """Celery applications of several shapes behind the sidecar, each beside the same application on plain RabbitMQ.
 
-Called by scripts/bench, beside a private RabbitMQ. Each application has a vhost and one worker with four processes or threads, and
-otherwise Celery's defaults. Its tasks sleep, so all applications of a seed play at the same time. The daemon learns the kinds in
-shadow mode first. A slower link affects only the worker, in both arms, and begins after that warm-up.
+Called by scripts/bench, beside a private RabbitMQ. Each application has a vhost and one worker with four processes or threads,
+and otherwise Celery's defaults. Its tasks sleep, so all applications of a seed play at the same time. The daemon learns the kinds
+in shadow mode first. A slower link affects only the worker, in both arms, and begins after that warm-up.
 
 A timetable has a rush at 1.6 times the worker's capacity, and then as long at half of it. A task's latency runs from its publish,
 or its ETA, to its end. A workflow's runs from its first publish to its last end. Throughput is the work that is done between a
