@@ -6,8 +6,9 @@ A puppet has one connection and one channel. It reads a command from each line o
     open_channel, close_channel
     qos COUNT [global]
     consume QUEUE [FLAG...]    returns the consumer tag. The flags are exclusive, auto_ack, named (the tag is "mine"),
-                               preferred (x-priority is 5) and serve (the handler acks each job at once, but requeues
-                               it if its body begins with "bad").
+                               preferred (x-priority is 5), serve (the handler acks each job at once, but requeues
+                               it if its body begins with "bad") and block (the handler returns only after the next command,
+                               which must be ack or reject; aio-pika ignores it).
     cancel TAG
     ack BODY [multiple], nack BODY [multiple] [requeue], reject BODY [requeue]
     publish QUEUE BODY

@@ -17,6 +17,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.StringJoiner;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.Semaphore;
 import javax.net.ssl.KeyManagerFactory;
 import javax.net.ssl.SSLContext;
 import javax.net.ssl.TrustManagerFactory;
@@ -28,6 +29,7 @@ import javax.net.ssl.TrustManagerFactory;
 public final class Puppet implements RecoveryListener {
     private final Map<String, Long> tags = new ConcurrentHashMap<>();
     private final Map<String, AMQP.BasicProperties> propertiesOfJobs = new ConcurrentHashMap<>();
+    private final Semaphore settlements = new Semaphore(0);
     private final ConnectionFactory factory;
     private Connection connection;
     private Channel channel;
@@ -70,6 +72,9 @@ public final class Puppet implements RecoveryListener {
             case "tx" -> transact(subject);
             case "sync" -> channel.exchangeDeclarePassive("amq.direct");
             default -> throw new IllegalArgumentException(words.get(0));
+        }
+        if (List.of("ack", "reject").contains(words.get(0))) {
+            settlements.release();
         }
         return null;
     }
@@ -131,6 +136,8 @@ public final class Puppet implements RecoveryListener {
                     getChannel().basicNack(envelope.getDeliveryTag(), false, true);
                 } else if (flags.contains("serve")) {
                     getChannel().basicAck(envelope.getDeliveryTag(), false);
+                } else if (flags.contains("block")) {
+                    settlements.acquireUninterruptibly();
                 }
             }
 

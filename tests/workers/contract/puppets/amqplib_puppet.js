@@ -1,6 +1,6 @@
 // The puppet for amqplib's promise API. ../puppet.py describes the commands and events.
 'use strict';
-const { readFileSync } = require('node:fs');
+const { readFileSync, readSync } = require('node:fs');
 const { createInterface } = require('node:readline');
 const amqp = require('amqplib');
 
@@ -25,6 +25,19 @@ function onJob(message) {
   });
 }
 
+// Blocks the event loop. Node has made stdin non-blocking, so this polls it.
+function readCommand() {
+  const line = Buffer.alloc(4096);
+  for (;;) {
+    try {
+      return line.toString('utf8', 0, readSync(0, line)).trim().split(' ');
+    } catch (error) {
+      if (error.code !== 'EAGAIN') throw error;
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5);
+    }
+  }
+}
+
 const commands = {
   async connect(url, identity) {
     connection = await amqp.connect(url, { noDelay: true, ...(identity && tlsOptions(identity)) });
@@ -42,6 +55,10 @@ const commands = {
       if (message === null) return tell('cancelled', { consumer: consumerTag });
       onJob(message);
       if (flags.includes('serve')) channel[String(message.content).startsWith('bad') ? 'nack' : 'ack'](message);
+      if (flags.includes('block')) {
+        const [command, ...words] = readCommand();
+        tell('answer', { result: commands[command](...words) });
+      }
     }, {
       noAck: flags.includes('auto_ack'),
       exclusive: flags.includes('exclusive'),

@@ -16,7 +16,13 @@ def tell(event, **fields):
 class Worker:
     def __init__(self):
         self.connection = self.channel = None
-        self.tags, self.properties = {}, {}
+        self.tags, self.properties, self.commands = {}, {}, queue.Queue()
+
+    def obey(self, words):
+        try:
+            tell("answer", result=getattr(self, words[0])(*words[1:]))
+        except pika.exceptions.AMQPError as error:
+            tell("answer", error=repr(error))
 
     def connect(self, url, identity=None):
         parameters = pika.URLParameters(url)
@@ -46,6 +52,8 @@ class Worker:
                 channel.basic_nack(method.delivery_tag)
             elif "serve" in flags:
                 channel.basic_ack(method.delivery_tag)
+            elif "block" in flags:
+                self.obey(self.commands.get())
         return self.channel.basic_consume(name, on_job, auto_ack="auto_ack" in flags, exclusive="exclusive" in flags,
                                           consumer_tag="mine" if "named" in flags else None,
                                           arguments={"x-priority": 5} if "preferred" in flags else None)
@@ -95,13 +103,10 @@ def next_command(worker, commands):
 
 def main():
     logging.basicConfig()
-    worker, commands = Worker(), queue.Queue()
-    threading.Thread(target=read_commands, args=(commands,), daemon=True).start()
-    while words := next_command(worker, commands):
-        try:
-            tell("answer", result=getattr(worker, words[0])(*words[1:]))
-        except pika.exceptions.AMQPError as error:
-            tell("answer", error=repr(error))
+    worker = Worker()
+    threading.Thread(target=read_commands, args=(worker.commands,), daemon=True).start()
+    while words := next_command(worker, worker.commands):
+        worker.obey(words)
     if worker.connection:
         worker.connection.close()
 
