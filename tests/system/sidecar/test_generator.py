@@ -123,6 +123,8 @@ def a_worker_may_hold_its_own_prefetch_and_what_a_row_allows():
     equal(_broken(late, [("take", _jobs(4)), ("release", _jobs(1)), ("take", _jobs(1, "export"))]), "")
     equal(_broken(early, [("take", _jobs(5))]), "")
     equal(_broken(late, from_intake, daemon_left_at=4), "")
+    equal(_broken(late, [("take", _jobs(1, "export"), {"consumer": "old"}), ("take", _jobs(4))]), "")
+    assert "held 5 jobs" in _broken(late, [("take", _jobs(2, "export"), {"consumer": "old"}), ("take", _jobs(4))])
     for story, facts in (([("take", _jobs(5))], {"daemon_left_at": 0}), (from_intake, {}),
                          (from_intake, {"daemon_left_at": 0, "has_global_prefetch": True})):
         assert "held 5 jobs" in _broken(late, story, **facts), (story, facts)

@@ -73,7 +73,8 @@ class CeleryWorker(contextlib.ExitStack):
 
 
 class PuppetWorker(contextlib.ExitStack):
-    """Its deliveries wait in a line for one of its slots, as in Spring's container or behind an executor."""
+    """A serial worker does each job inside its handler, if the library allows that. Otherwise the handler returns at once, and
+    the deliveries wait in a line for a slot, as behind an executor."""
 
     _COMMANDS = {"ack": "ack {}", "fail": "reject {}", "requeue": "reject {} requeue"}
 
@@ -88,7 +89,7 @@ class PuppetWorker(contextlib.ExitStack):
         self.process = self._puppet.process
         self._puppet.connect(uri)
         self._puppet.do("qos", scenario.own_prefetch)
-        self._puppet.do("consume", intake)
+        self._puppet.do("consume", intake, *["block"] * (scenario.pool == "serial"))
         threading.Thread(target=self._dispatch, daemon=True).start()
 
     def _dispatch(self):

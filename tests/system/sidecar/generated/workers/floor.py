@@ -16,7 +16,7 @@ STALLED_AFTER = 60  # seconds without progress; only a failing run waits so long
 class Event(typing.NamedTuple):
     """`what` is one of these:
 
-    take      RabbitMQ has delivered the job; `queue` is where it came from
+    take      RabbitMQ has delivered the job; `queue` is where it came from, and `consumer` is the tag
     start     a handler has it
     end       the handler has succeeded or failed
     requeue   the handler sends it back
@@ -26,6 +26,7 @@ class Event(typing.NamedTuple):
     worker: int
     job: Job
     queue: str = ""
+    consumer: str = ""
 
 
 class Floor:
@@ -41,11 +42,11 @@ class Floor:
     def expect(self, job):
         self._jobs[job.name] = job
 
-    def note(self, what, worker, name, queue=""):
+    def note(self, what, worker, name, *source):
         with self._changed:
             if name not in self._jobs:  # Celery's remote control
                 return
-            event = Event(what, worker, self._jobs[name], queue)
+            event = Event(what, worker, self._jobs[name], *source)
             self.record.append(event)
             if what == "take":
                 self._holders[name] = event

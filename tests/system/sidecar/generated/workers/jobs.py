@@ -44,6 +44,7 @@ class Plan(typing.NamedTuple):
     waiting: list[Job]
     long_ones: list[Job]
     short_ones: list[Job]
+    routine: list[Job]
     blockers: list[Job]
     burst: list[Job]
     flood: list[Job]
@@ -55,9 +56,9 @@ def kinds_of(scenario):
 
 
 def lasting_backlog(scenario):
-    """Batches of long jobs, which together take 40 s or more."""
-    return [[Job(f"export{batch}.{number}", "export", scenario.intakes[0]) for number in range(20 * scenario.slots)]
-            for batch in range(8)]
+    """Batches of long and short jobs, which take 15 s each. The daemon names a prefetch only if it stands for 5 s of work."""
+    return [[Job(f"{kind}{batch}.{number}", kind, scenario.intakes[0])
+             for number, kind in enumerate(["report", "mail"] * 10 * scenario.slots)] for batch in range(5)]
 
 
 def _spare_prefetch(scenario):
@@ -91,6 +92,9 @@ def plan(scenario):
     long_ones = some(2 * most_long_ones_first(scenario), "export", intakes)
     short_ones = some(_n_short_ones(scenario), "mail", intakes)
 
+    # A newcomer joins a worker that has had enough jobs to adapt its prefetch.
+    routine = some(8 * slots * (scenario.meanwhile == "join"), "export")
+
     burst = some(8 * slots, "report" if others else "export")
     if scenario.tasks in _MIXED_IN:
         mixed_in = some(2 * slots + 1, _MIXED_IN[scenario.tasks])
@@ -99,4 +103,4 @@ def plan(scenario):
         burst += mixed_in
     # With several queues, the flood is more work than may pass a job that the worker holds.
     flood = some(36 * slots, "thumbnail", others) if others else some(8 * slots, "mail")
-    return Plan(waiting, long_ones, short_ones, blockers, burst, flood)
+    return Plan(waiting, long_ones, short_ones, routine, blockers, burst, flood)

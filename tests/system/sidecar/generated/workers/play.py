@@ -24,6 +24,7 @@ from .tap import Tap
 
 DELAY_S = 0.05  # of the slower link, in each direction
 LESSONS_AT_ONCE = 6
+LOGGED_EVENTS = 2000
 
 
 class Stalled(Exception):
@@ -40,6 +41,7 @@ class Run(Application):
         self.folder = pathlib.Path(self.enter_context(tempfile.TemporaryDirectory(prefix="harbinger-generated.")))
         self.floor, self.workers, self.taps, self.all_daemons = Floor(), [], [], []
         self.producer = None  # as the daemon's keys name it
+        self.gain = ""  # what `harbinger gain` has said, once the daemon had the problem large_prefetch
         self.callback(self.floor.set_gate, True)
         is_global = scenario.library == "celery" and scenario.queue == "classic" and harness.rabbitmq_version() < (4, 3)
         self.outcome = promises.Outcome(scenario, self.plan, is_global)
@@ -47,7 +49,9 @@ class Run(Application):
     def log(self):
         workers = "".join(f"worker {number}: {line}\n" for number, worker in enumerate(self.workers)
                           for line in worker.output()[-20:])
-        return "".join(daemon.log() for daemon in self.all_daemons) + workers
+        record = ", ".join(f"{worker} {what} {job.name} {queue} {consumer}".rstrip()
+                           for what, worker, job, queue, consumer in self.floor.record[:LOGGED_EVENTS])
+        return "".join(daemon.log() for daemon in self.all_daemons) + f"{workers}{self.gain}the record: {record}\n"
 
     # ---- the daemon
 
@@ -97,7 +101,9 @@ class Run(Application):
 
     def is_prefetch_named(self):
         address = self.daemon.log().rpartition("event=http.up address=")[2].split()[0]
-        return "large_prefetch" in self.problems() and "prefetch" in self.harbinger("gain", "--http", address)
+        if "large_prefetch" in self.problems():
+            self.gain = self.harbinger("gain", "--http", address)
+        return "prefetch" in self.gain
 
     # ---- workers
 
@@ -220,6 +226,8 @@ class Run(Application):
         plan, scenario = self.plan, self.scenario
         if self.daemon and plan.burst[0].kind == "report":
             self.report([("report", {"key": f"{self.producer}/report"})] * LESSONS_AT_ONCE, LESSONS_AT_ONCE)
+        self.submit(plan.routine)
+        self.await_ends(plan.routine)
         self.submit(plan.blockers)
         if scenario.meanwhile == "join":
             self.add_worker()

@@ -34,26 +34,26 @@ class Moment(typing.NamedTuple):
     event: typing.Any
     waiting: list
     running: list
-    sources: dict  # the queue that each job was taken from
+    takes: dict  # the latest of each job
     n_waited: int  # the jobs that could not start at once, and have been in a handler since
 
 
 def _moments(outcome):
     waiting, running, waited = (collections.defaultdict(kind) for kind in (list, list, set))
-    sources = {}
+    takes = {}
     for place, event in enumerate(outcome.record):
-        what, worker, job, queue = event
+        what, worker, job, *_ = event
         if what in ("start", "release") and job in waiting[worker]:
             waiting[worker].remove(job)
         if what == "take":
             waiting[worker].append(job)
-            sources[job] = queue
+            takes[job] = event
         elif what == "start":
             running[worker].append(job)
             waited[worker] |= {job} if KINDS[job.kind].can_wait else set()
         elif what in ("end", "requeue"):
             running[worker].remove(job)
-        yield Moment(outcome, place, event, waiting[worker], running[worker], sources, len(waited[worker]))
+        yield Moment(outcome, place, event, waiting[worker], running[worker], takes, len(waited[worker]))
 
 
 def _ordinary(jobs):
@@ -74,7 +74,13 @@ def _second_consumer(moment):
     was_away = outcome.daemon_left_at is not None and moment.place >= outcome.daemon_left_at
     if outcome.has_global_prefetch or not (was_away or outcome.scenario.queue == "quorum"):
         return 0
-    return min(sum(moment.sources[job] == job.queue for job in moment.waiting + moment.running), _prefetched(outcome))
+    return min(sum(moment.takes[job].queue == job.queue for job in moment.waiting + moment.running), _prefetched(outcome))
+
+
+def _replaced_consumer(moment):
+    takes = [moment.takes[job] for job in moment.waiting + moment.running]
+    n_replaced = len({(take.queue, take.consumer) for take in takes}) - len({take.queue for take in takes})
+    return int(n_replaced > 0 and not moment.outcome.has_global_prefetch)
 
 
 def _turns(scenario):
@@ -95,6 +101,8 @@ DIFFERENCES = {
         Difference(more_jobs=_set_aside),
     "Where each consumer has its own prefetch, a worker also holds the jobs that the daemon has left to it in the intake.":
         Difference(more_jobs=_second_consumer),
+    "Where each consumer has its own prefetch, a worker holds one job more while it has jobs of a consumer and of its successor.":
+        Difference(more_jobs=_replaced_consumer),
     "With several queues, Celery lets short tasks pass a held one for (multiplier - 1) times its longest estimate, or 5 s.":
         Difference(passing_work=_turns),
 }
@@ -125,7 +133,7 @@ def most_passed(outcome):
     """
     passing, worst, taken_at = {}, (None, []), {}
     for moment in _moments(outcome):
-        what, worker, job, _ = moment.event
+        what, worker, job, *_ = moment.event
         if what == "take":
             taken_at[worker, job], passing[worker, job] = moment.place, []
         elif what == "start":

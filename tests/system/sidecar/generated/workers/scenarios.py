@@ -13,7 +13,7 @@ class Scenario(typing.NamedTuple):
     library: str
     pool: str
     acks: str
-    prefetch: str  # Celery's multiplier; "fixed" for two jobs per slot; "auto" for ten, with HARBINGER_WORKER_PREFETCH=auto
+    prefetch: str  # Celery's multiplier; "fixed" for two jobs per slot; "auto" for 20, with HARBINGER_WORKER_PREFETCH=auto
     queues: str
     queue: str
     tasks: str
@@ -28,7 +28,7 @@ class Scenario(typing.NamedTuple):
 
     @property
     def multiplier(self):
-        return int({"fixed": 2, "auto": 10}.get(self.prefetch, self.prefetch))
+        return int({"fixed": 2, "auto": 20}.get(self.prefetch, self.prefetch))
 
     @property
     def own_prefetch(self):
@@ -68,6 +68,7 @@ OTHERS = Table(Scenario, dict(
     tasks=_TASKS,
     meanwhile=_MEANWHILE), objection)
 LIBRARIES = (*CELERY.rows["library"], *OTHERS.rows["library"])
+_NARROW = dict(library=("pika", "amqplib", "java"), pool=["serial"], prefetch=["auto"])
 
 
 def parse(text):
@@ -75,9 +76,13 @@ def parse(text):
 
 
 def whole(seed):
-    """Every pair of values. Celery's defaults, which most workers have, also meet each number of queues on each type."""
+    """Every pair of values. Celery's defaults, which most workers have, also meet each number of queues on each type.
+
+    Only a handler that blocks keeps an automatic prefetch narrow. So in each package, it meets all jobs and all events.
+    """
     defaults = CELERY.group("pool", "acks", "prefetch", "queues", "queue", pool=["prefork"], acks=["early"], prefetch=["4"])
-    return CELERY.cover((*CELERY.pairs(), defaults), seed) + OTHERS.cover(OTHERS.pairs(), seed)
+    narrow = [OTHERS.group(*_NARROW, row, **_NARROW) for row in ("tasks", "meanwhile")]
+    return CELERY.cover((*CELERY.pairs(), defaults), seed) + OTHERS.cover((*OTHERS.pairs(), *narrow), seed)
 
 
 def sample(seed):

@@ -12,7 +12,7 @@ _PROTOCOL_HEADER_BYTES, _FRAME_HEADER = 8, struct.Struct(">BHI")
 
 
 class Tap(contextlib.AbstractContextManager):
-    """note(what, name, queue) gets the events "take" and "release". A job's name is its message_id."""
+    """It calls note("take", name, queue, consumer) and note("release", name). A job's name is its message_id."""
 
     def __init__(self, broker_port, note):
         self.delay_s = 0.0  # in each direction
@@ -78,7 +78,7 @@ class _Ledger:
                 self._settle(lambda number, _: number == channel)
             elif method is None and (delivery := self._arriving.pop(channel, None)):
                 name = self._unsettled[channel, delivery.delivery_tag] = frame.properties.message_id
-                self._note("take", name, self._queues[channel, delivery.consumer_tag])
+                self._note("take", name, self._queues[channel, delivery.consumer_tag], delivery.consumer_tag)
 
     def from_worker(self, frame):
         channel, method = frame.channel_number, getattr(frame, "method", None)
@@ -99,4 +99,4 @@ class _Ledger:
         for key in [key for key in self._unsettled if is_meant(*key)]:
             name = self._unsettled.pop(key)
             if not is_ack:
-                self._note("release", name, "")
+                self._note("release", name)
