@@ -1389,6 +1389,127 @@ def without_a_twin_a_dead_job_is_rejected_unless_it_was_acked_automatically(s):
     s.expect_jobs(worker, "y")
 
 
+# --- rule 12: jobs that are set aside ---
+
+def _forward_ordered(s, body, sequence, **headers):
+    """An update is short, and any other job has the last level. The queues ignore or agree with the priorities."""
+    level, priority = (0, 5) if body.startswith("update") else (2, 0)
+    s.forward(body, priority=priority if s.is_packaged else None,
+              headers={"x-harbinger-id": f"a-{sequence:x}-{level}-x", **headers})
+
+
+def _requeue_until(worker, wanted, n_seen=0, commits=False):
+    """Requeues the jobs after the first `n_seen` until the wanted one comes. Returns how many the handler has got by then."""
+    while (body := worker.wait_event("job", n_seen + 1)["body"]) != wanted:
+        assert worker.bodies().count(body) < 10, f"{body} keeps {wanted} from running"
+        worker.do("nack" if n_seen % 2 else "reject", body, "requeue")
+        if commits:
+            worker.do("tx", "commit")
+        n_seen += 1
+    return n_seen + 1
+
+
+def _start_overtaken(s, arguments=None, commits=False):
+    """Three updates have overtaken the import that they wait for."""
+    s.declare_all(arguments)
+    worker = s.start(qos=1)
+    if commits:
+        worker.do("tx", "select")
+    jobs = [("import", 1), *((f"update{number}", 2 + number) for number in range(3))]
+    for body, sequence in jobs[1:] + jobs[:1] if s.is_packaged else jobs:
+        _forward_ordered(s, body, sequence)
+    return worker, _requeue_until(worker, "import", commits=commits)
+
+
+def _finish_overtaken(s, arguments=None, commits=False):
+    worker, n_seen = _start_overtaken(s, arguments, commits)
+    for number in range(n_seen, n_seen + 4):
+        worker.do("ack", worker.wait_event("job", number)["body"], "multiple")
+        if commits:
+            worker.do("tx", "commit")
+    equal(sorted(worker.bodies()[n_seen:]), ["update0", "update1", "update2"], "the jobs after the import")
+    equal(set(s.wire.prefetches(s.work)) - {1}, set(), "wider twins")
+    s.wait_settled()
+
+
+@_controlled
+def a_requeued_job_lets_the_older_one_run_that_it_has_overtaken(s):
+    _finish_overtaken(s)
+
+
+@_controlled
+def a_requeued_job_stays_below_a_quorum_queues_delivery_limit(s):
+    _finish_overtaken(s, {**QUORUM, "x-delivery-limit": 10})
+
+
+@_controlled
+def a_requeued_job_lets_the_older_one_run_in_transactions(s):
+    if not s.driver.has_transactions:
+        raise harness.Skip("the library has no transactions")
+    _finish_overtaken(s, commits=True)
+
+
+@_controlled
+def a_requeued_job_whose_nack_was_rolled_back_is_still_unsettled(s):
+    if not s.driver.has_transactions:
+        raise harness.Skip("the library has no transactions")
+    s.declare_all()
+    worker = s.start(qos=1)
+    worker.do("tx", "select")
+    _forward_ordered(s, "update", 2)
+    for delivery, end in (1, "commit"), (2, "rollback"):
+        worker.job("update", delivery)
+        worker.do("nack", "update", "requeue")
+        worker.do("tx", end)
+    worker.do("ack", "update")
+    worker.do("tx", "commit")
+    s.expect_left(worker, [])
+
+
+@_controlled
+def a_requeued_job_returns_although_no_other_job_comes(s):
+    s.declare_all()
+    worker = s.start(qos=1)
+    _forward_ordered(s, "update", 2)
+    for delivery in range(1, 4):
+        worker.job("update", delivery)
+        worker.do("nack", "update", "requeue")
+    worker.job("update", 4)
+    worker.do("ack", "update")
+    s.expect_left(worker, [])
+
+
+@_controlled
+def a_requeued_job_outlasts_a_multiple_ack_and_the_workers_end(s):
+    worker, _ = _start_overtaken(s)
+    worker.do("ack", "import", "multiple")
+    s.expect_left(worker, ["update0", "update1", "update2"])
+
+
+@_controlled
+def a_cancel_returns_each_requeued_job(s):
+    worker, _ = _start_overtaken(s)
+    worker.do("cancel", worker.tag)
+    s.wait_ready(3)
+    worker.do("ack", "import", "multiple")
+    s.expect_left(worker, ["update0", "update1", "update2"])
+
+
+@_packaged
+def a_requeued_job_returns_at_once_if_it_has_had_its_turn_or_overtaken_nothing(s):
+    s.declare_all()
+    worker = s.start(qos=1)
+    for body, sequence, headers in (("update-in-shadow", 1, {"x-harbinger-reason": "shadow"}), ("import", 3, {}),
+                                    ("update-of-before", 2, {})):
+        _forward_ordered(s, body, sequence, **headers)
+        for delivery in range(1, 4):
+            worker.job(body, delivery)
+            worker.do("reject", body, "requeue")
+        worker.job(body, 4)
+        worker.do("ack", body)
+    equal((len(s.wire.frames("Basic.Reject")), s.wire.prefetches(s.work)), (9, [1]), "the rejections and the twins")
+
+
 if len(sys.argv) < 2 or sys.argv[1] not in drivers.INSTALLERS:
     sys.exit(f"usage: test_contract.py {'|'.join(drivers.INSTALLERS)} [PART-OF-NAME...]")
 with tempfile.TemporaryDirectory(prefix="harbinger-contract.") as folder:

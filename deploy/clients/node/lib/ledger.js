@@ -9,14 +9,16 @@
 // A delivery that the application has received may still wait inside it. Most workers start jobs in order, so a job counts as running
 // once it is among the `slots` oldest. An ack for a younger job proves that the worker runs more at once, and raises `slots`.
 'use strict';
+const { Aside } = require('./aside.js');
 
 // The prefetch is too large once this many acks have each left this many jobs waiting per slot.
 const CROWDED_ACKS = 20;
 const CROWDED_JOBS_PER_SLOT = 8;
 const UNKNOWN_TAG = Number.MAX_SAFE_INTEGER; // no channel gets so far
 
+/** @import { Place } from './aside.js' */
 /** @typedef {{ id: string, durationMs: number, outcome: 'ok' | 'error', endedAt: number }} Report */
-/** @typedef {{ consumer?: string, id?: string, messageId?: string, isRedelivered?: boolean }} Facts */
+/** @typedef {{ consumer?: string, id?: string, messageId?: string, isRedelivered?: boolean, place?: Place }} Facts */
 /** @typedef {Facts & { tag: number, deliver: (shownTag: number) => void }} Delivery */
 /** @typedef {Facts & { window?: Window, since: number }} Job */
 /** @typedef {{ queue: string, slots: number, prefetch: number, jobs: Job[], twins?: number }} Usage what one channel runs for one queue */
@@ -28,6 +30,7 @@ const UNKNOWN_TAG = Number.MAX_SAFE_INTEGER; // no channel gets so far
  * @property {boolean} isDraining the consumer is being cancelled, so an ack makes no room for another job
  * @property {Set<Delivery>} held oldest first
  * @property {Delivery[]} parked held deliveries that RabbitMQ may have requeued, oldest first; they are not released
+ * @property {Aside} aside the jobs that the application has requeued, but RabbitMQ does not know it yet
  * @property {import('./pace.js').Pace} [pace]
  */
 
@@ -98,7 +101,7 @@ class Ledger {
    */
   openWindow(prefetch, queue) {
     /** @type {Window} */
-    const window = { queue, size: prefetch || Infinity, used: 0, isDraining: false, held: new Set(), parked: [] };
+    const window = { queue, size: prefetch || Infinity, used: 0, isDraining: false, held: new Set(), parked: [], aside: new Aside() };
     this.#windows.add(window);
     this.#hadWindow = true;
     return window;
@@ -154,6 +157,16 @@ class Ledger {
     return this.#drop(window.parked.splice(0));
   }
 
+  /**
+   * Whether jobs that are set aside leave the twin too little for the slots. No sooner, because a new one takes more.
+   * @param {Window} window
+   * @param {string} consumer
+   */
+  isBlocked(window, consumer) {
+    const count = window.aside.count(consumer);
+    return count > 0 && window.size - count < this.#slots && window.held.size === 0;
+  }
+
   /** @param {string} consumer whether the application has an unsettled job that RabbitMQ delivered with this tag */
   hasJobOf(consumer) {
     return [...this.#running.values(), ...this.#waiting.values()].some((job) => job.consumer === consumer);
@@ -190,8 +203,8 @@ class Ledger {
     const [delivery] = window.held;
     window.held.delete(delivery);
     window.used++;
-    const { tag, consumer, id, messageId, isRedelivered } = delivery;
-    return { delivery, shownTag: this.#add(tag, { consumer, id, messageId, isRedelivered, window, since: now }) };
+    const { tag, consumer, id, messageId, isRedelivered, place } = delivery;
+    return { delivery, shownTag: this.#add(tag, { consumer, id, messageId, isRedelivered, place, window, since: now }) };
   }
 
   /**
@@ -207,7 +220,8 @@ class Ledger {
     if (!isKnown) return deliveryTag > 0 && deliveryTag <= this.#highestSwappedTag ? { singles: [UNKNOWN_TAG] } : {};
     const { tags, mustSplit } = multiple
       ? this.#coveredBy(deliveryTag) : { tags: [deliveryTag], mustSplit: this.#renumbered.has(deliveryTag) };
-    const singles = mustSplit ? tags.map((tag) => this.#renumbered.get(tag) ?? tag) : undefined;
+    const sent = requeue ? tags.filter((tag) => !this.#setAside(tag, now)) : tags;
+    const singles = mustSplit || sent.length < tags.length ? sent.map((tag) => this.#renumbered.get(tag) ?? tag) : undefined;
     if (outcome === 'ok' && tags.length === 1) this.#learnSlots(tags[0]);
     const job = tags.length === 1 ? this.#running.get(tags[0]) : undefined;
     this.#informPaces(tags, requeue, now);
@@ -231,7 +245,23 @@ class Ledger {
     for (const window of this.#windows) {
       window.held.clear();
       window.parked = [];
+      window.aside.takeAll();
     }
+  }
+
+  /**
+   * @param {number} shownTag of a job that the application requeues
+   * @param {number} now
+   * @returns {boolean} whether its nack must wait; without a limit, every job is delivered anyway
+   */
+  #setAside(shownTag, now) {
+    const { window, place, isRedelivered, consumer } = this.#running.get(shownTag) ?? this.#waiting.get(shownTag) ?? {};
+    if (!window || !place || !isRedelivered || window.size === Infinity) return false;
+    if (!this.#windows.has(window) || !window.aside.admits(place)) return false;
+    const tag = this.#renumbered.get(shownTag) ?? shownTag;
+    window.aside.add({ tag, place, consumer, since: now });
+    this.#highestSwappedTag = Math.max(this.#highestSwappedTag, tag); // so that a second ack for it is still refused
+    return true;
   }
 
   /**
@@ -277,7 +307,8 @@ class Ledger {
       tags.push(tag);
       if (tag === last) break;
     }
-    const holdsLowerTag = [...this.#windows].some(({ held: [oldest], parked }) => oldest?.tag < last || parked[0]?.tag < last);
+    const holdsLowerTag = [...this.#windows].some(({ held: [oldest], parked, aside }) => (
+      oldest?.tag < last || parked[0]?.tag < last || aside.entries.length > 0));
     return { tags, mustSplit: holdsLowerTag || this.#renumbered.size > 0 };
   }
 

@@ -6,6 +6,7 @@
 const { AsyncResource } = require('node:async_hooks');
 const { randomUUID } = require('node:crypto');
 const timers = require('node:timers/promises');
+const { TICK_MS } = require('./aside.js');
 const { Ledger } = require('./ledger.js');
 const { cancelsOnTimeout, isOpen, writeBuffered } = require('./library.js');
 const { Pace, Trip } = require('./pace.js');
@@ -23,6 +24,7 @@ const { ignore, warnOnce, warnUnordered } = require('./warnings.js');
  * @property {string} twinTag
  * @property {'probing' | 'subscribed' | 'stopped'} twin 'stopped' is final
  * @property {number} probedAt when the latest successful probe ended
+ * @property {boolean} [awaitsTick]
  * @property {symbol} [search] identifies the running series of probes
  * @property {string} [suspect] the tag of a twin that a consumer timeout may have cancelled, until the probes have decided
  * @property {Fields} fields the application's basic.consume
@@ -412,6 +414,32 @@ class ChannelTap {
     }
   }
 
+  /** A new twin frees the prefetch of the jobs that are set aside. */
+  #tendAside() {
+    for (const pair of this.#pairs.values()) {
+      if (pair.window.aside.entries.length === 0 || !isOpen(this.#channel)) continue;
+      if (!pair.search && this.#ledger.isBlocked(pair.window, pair.twinTag)) this.#search(pair, 0);
+      if (pair.awaitsTick) continue;
+      pair.awaitsTick = true;
+      setTimeout(() => this.#tick(pair), TICK_MS).unref();
+    }
+  }
+
+  /** @param {Pair} pair */
+  #tick(pair) {
+    const { aside, used, held, size } = pair.window;
+    const hasRoom = pair.twin === 'subscribed' && !this.#deferred && used + held.size + aside.count(pair.twinTag) < size;
+    pair.awaitsTick = false;
+    if (aside.entries.length > 0) this.#returnAside(aside.tick(hasRoom, performance.now()));
+    this.#tendAside();
+  }
+
+  /** @param {number[]} tags a pending basic.recover requeues them instead */
+  #returnAside(tags) {
+    if (this.#ledger.isRecovering || !isOpen(this.#channel)) return;
+    for (const deliveryTag of tags) this.#wire.sendImmediately(this.#defs.BasicNack, { deliveryTag, multiple: false, requeue: true });
+  }
+
   /** @param {Pair} pair */
   #stopTwin(pair) {
     if (pair.twin === 'subscribed') this.#cancelTwin(pair, ignore);
@@ -490,6 +518,7 @@ class ChannelTap {
     if (this.#pairs.get(pair.tag) === pair) this.#pairs.delete(pair.tag);
     this.#pairs.delete(pair.twinTag);
     this.#requeue(this.#ledger.closeWindow(pair.window));
+    this.#returnAside(pair.window.aside.takeAll());
   }
 
   /**
@@ -503,6 +532,9 @@ class ChannelTap {
       return;
     }
     const consumer = fields.consumerTag;
+    const { aside } = pair.window;
+    const place = consumer === pair.tag ? undefined : aside.noteArrival(message.properties);
+    if (aside.entries.length > 0) this.#returnAside(aside.takeDue());
     let id;
     if (consumer !== pair.tag) id = restoreForwarded(message, pair);
     else restoreReturned(message, pair);
@@ -514,7 +546,8 @@ class ChannelTap {
       arrival.runInAsyncScope(this.#wire.dispatchMessage, undefined, fields, message);
     };
     this.#trip.noteDelivery(performance.now());
-    this.#ledger.hold(pair.window, { tag: fields.deliveryTag, consumer, id, messageId, isRedelivered: fields.redelivered, deliver });
+    const { deliveryTag: tag, redelivered: isRedelivered } = fields;
+    this.#ledger.hold(pair.window, { tag, consumer, id, messageId, isRedelivered, place, deliver });
     this.#releaseOne();
   }
 
@@ -552,6 +585,7 @@ class ChannelTap {
     }
     if (this.#ledger.canRelease) setImmediate(() => this.#releaseHeld()); // amqplib never calls a handler from within ack()
     this.#followPaces();
+    this.#tendAside();
     if (!report) return;
     this.#session.reporter.add(report);
     if (this.#ledger.isCrowded) this.#suggestLimit();

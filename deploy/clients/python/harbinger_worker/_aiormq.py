@@ -127,12 +127,13 @@ class AiormqChannel(ChannelWrapper):
         await self._send(self._settle(delivery_tag, multiple, is_ok=True),
                          lambda *frame: self._plain.basic_ack(self._channel, *frame, *args, **options))
 
-    async def basic_nack(self, delivery_tag: int, multiple: bool = False, *args: Any, **options: Any) -> None:
-        await self._send(self._settle(delivery_tag, multiple, is_ok=False),
-                         lambda *frame: self._plain.basic_nack(self._channel, *frame, *args, **options))
+    async def basic_nack(self, delivery_tag: int, multiple: bool = False, requeue: bool = True, *args: Any,
+                         **options: Any) -> None:
+        await self._send(self._settle(delivery_tag, multiple, is_ok=False, requeue=requeue),
+                         lambda *frame: self._plain.basic_nack(self._channel, *frame, requeue, *args, **options))
 
     async def basic_reject(self, delivery_tag: int, **options: Any) -> None:
-        await self._send(self._settle(delivery_tag, False, is_ok=False),
+        await self._send(self._settle(delivery_tag, False, is_ok=False, requeue=options.get("requeue", True)),
                          lambda tag, _multiple: self._plain.basic_reject(self._channel, tag, **options))
 
     async def basic_recover(self, **options: Any) -> Any:
@@ -146,9 +147,10 @@ class AiormqChannel(ChannelWrapper):
 
     async def tx_commit(self, *args: Any, **options: Any) -> Any:
         async with self._lock:
-            await self._send_rejections()
+            await self._send_refusals()
             reply = await self._plain.tx_commit(self._channel, *args, **options)
             self._ledger.commit()
+        self._tend_aside()
         self._release_soon()
         return reply
 
@@ -156,7 +158,7 @@ class AiormqChannel(ChannelWrapper):
         async with self._lock:
             self._ledger.roll_back(time.monotonic())
             reply = await self._plain.tx_rollback(self._channel, *args, **options)
-        await self._reject_dead()
+        await self._refuse()
         return reply
 
     def _is_open(self) -> bool:
@@ -173,23 +175,31 @@ class AiormqChannel(ChannelWrapper):
             if self._admits(queue, message.delivery, message.header.properties, auto_ack=auto_ack):
                 await handler(message)
             else:
-                await self._reject_dead()
+                await self._refuse()
 
         return on_message
 
-    async def _reject_dead(self) -> None:
+    async def _refuse(self) -> None:
         """In a transaction, the application's publishes and acks take the lock too, so none can slip into this commit."""
         with contextlib.suppress(Exception):  # the channel has closed, and aiormq tells the application
             async with self._lock:
-                if self._ledger.dead_tags and not self._ledger.has_open_work:
-                    await self._send_rejections()
+                if self._ledger.refusals and not self._ledger.has_open_work:
+                    await self._send_refusals()
                     if self._ledger.is_transactional and self._is_open():
                         await self._plain.tx_commit(self._channel)
 
-    async def _send_rejections(self) -> None:
+    async def _send_refusals(self) -> None:
         """The caller holds the lock."""
-        while self._ledger.dead_tags and self._is_open():
-            await self._plain.basic_reject(self._channel, self._ledger.dead_tags.popleft(), requeue=False)
+        while self._ledger.refusals and self._is_open():
+            tag, requeue = self._ledger.refusals.popleft()
+            await (self._return_job(tag) if requeue else self._plain.basic_reject(self._channel, tag, requeue=False))
+
+    def _refuse_soon(self) -> None:
+        if self._is_open():
+            self._channel.create_task(self._refuse())
+
+    def _call_later(self, seconds: float, function: Callable[[], None]) -> None:
+        self._channel.loop.call_later(seconds, function, context=self._context.copy())
 
     def _noting(self, handler: Any) -> Any:
         async def on_message(message: Any) -> None:
@@ -201,6 +211,8 @@ class AiormqChannel(ChannelWrapper):
     def _receiver(self, consumer: Consumer) -> Any:
         async def on_message(message: Any) -> None:
             self._arrive(consumer, message.delivery, message.header.properties, message)
+            if self._ledger.refusals:
+                self._refuse_soon()
             if consumer.is_open:
                 await self._release(consumer)
             elif not {consumer.tag, consumer.twin_tag} & self._channel.consumers.keys():  # else the cancel will requeue it
@@ -267,6 +279,7 @@ class AiormqChannel(ChannelWrapper):
                 for frame in frames:
                     await send(*frame)
             finally:
+                self._tend_aside()
                 self._release_soon()
 
         async def send_together() -> None:
@@ -348,3 +361,5 @@ class AiormqChannel(ChannelWrapper):
         for tag in self._ledger.close(consumer):
             if self._is_open():
                 await self._plain.basic_reject(self._channel, tag, requeue=True)
+        if self._ledger.refusals:
+            self._refuse_soon()  # the caller may hold the lock

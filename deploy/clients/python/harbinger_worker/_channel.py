@@ -10,7 +10,7 @@ import weakref
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
-from . import _libraries, _patch, _restore, _rules, _unlisted
+from . import _aside, _libraries, _patch, _restore, _rules, _unlisted
 from ._ledger import Job, Ledger, Report, Usage, Window
 from ._log import warn_once
 from ._pace import Pace, Trip
@@ -67,6 +67,7 @@ class Consumer(Window):
         self.watch: Watch | None = None
         self.suspicion: Suspicion | None = None
         self.probed_at = -math.inf
+        self.awaits_tick = False
 
 
 class ChannelWrapper(abc.ABC):
@@ -95,6 +96,14 @@ class ChannelWrapper(abc.ABC):
     @abc.abstractmethod
     def _probe_soon(self, work: str, on_answer: Callable[[int], None]) -> None:
         """Asks the channel's thread to probe on a spare channel of its connection. May be called from any thread."""
+
+    @abc.abstractmethod
+    def _call_later(self, seconds: float, function: Callable[[], None]) -> None:
+        """Calls it on the channel's thread."""
+
+    @abc.abstractmethod
+    def _refuse_soon(self) -> None:
+        """Sends the ledger's refusals, as soon as the application's transaction allows it."""
 
     @abc.abstractmethod
     def _obstacle(self) -> str | None:
@@ -227,13 +236,16 @@ class ChannelWrapper(abc.ABC):
         return True
 
     def _arrive(self, consumer: Consumer, method: Any, properties: Any, message: object) -> None:
-        job_id = twin_tag = None
+        job_id = twin_tag = place = None
         if is_twin(method.consumer_tag):
             twin_tag, method.consumer_tag = method.consumer_tag, consumer.tag
+            priority, headers = properties.priority, properties.headers or {}
             job_id = _restore.restore_forwarded(method, properties, consumer.queue, consumer.work)
+            place = consumer.aside.note_arrival(job_id, priority, headers.get("x-harbinger-level"),
+                                                headers.get("x-harbinger-reason"))
         message_id = properties.message_id or properties.correlation_id
         job = Job(consumer, method.delivery_tag, job_id, (method, message), message_id)
-        job.twin_tag, job.is_redelivered = twin_tag, method.redelivered
+        job.twin_tag, job.is_redelivered, job.place = twin_tag, method.redelivered, place
         self._ledger.arrive(job)
 
     def _note_other_delivery(self, method: Any) -> None:
@@ -268,6 +280,25 @@ class ChannelWrapper(abc.ABC):
         pace.update(self._trip.seconds, time.monotonic())
         if consumer.twin_prefetch != before and not consumer.watch:
             self._probe(consumer)
+
+    def _tend_aside(self) -> None:
+        """Call it after the frames of a settlement or a commit. A new twin frees the prefetch of the jobs that are set aside."""
+        for consumer in self._consumers.values():
+            if not (consumer.aside.entries and self._is_open()):
+                continue
+            if self._ledger.is_blocked(consumer) and not consumer.watch:
+                self._probe(consumer)
+            if not consumer.awaits_tick:
+                consumer.awaits_tick = True
+                self._call_later(_aside.TICK_SECONDS, functools.partial(self._tick, consumer))
+        if self._ledger.refusals:
+            self._refuse_soon()
+
+    def _tick(self, consumer: Consumer) -> None:
+        consumer.awaits_tick = False
+        if consumer.aside.entries:
+            self._ledger.tick(consumer, consumer.twin_tag is not None and not self._is_replacing, time.monotonic())
+        self._tend_aside()
 
     def _report(self, report: Report, window: Window) -> None:
         self._reporter.add(self._origin, report)

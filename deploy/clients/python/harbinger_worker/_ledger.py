@@ -15,6 +15,8 @@ the two can differ, every multiple ack is split into single ones.
 Dead jobs. They belong to no window and take no slot. In a transaction, their rejection needs a commit, which must not include
 half of the application's work. So they wait while the transaction has any.
 
+Jobs that are set aside. The application has requeued them, but RabbitMQ hears of that later, as of a dead job's rejection.
+
 Parked jobs. They were held when RabbitMQ cancelled their twin. After a timeout they may be back in the queue and must not run
 here, but after a deletion these are the only copies. So they stand aside until the cause is known.
 """
@@ -26,6 +28,7 @@ from collections import Counter, OrderedDict, deque
 from collections.abc import Iterable
 from typing import Any, NamedTuple
 
+from ._aside import Aside, Entry, Place
 from ._pace import Pace
 
 UNKNOWN_TAG = 2 ** 63 - 1  # no channel gets so far
@@ -65,6 +68,7 @@ class Window:
         self.is_paused = False
         self.twin_tag: str | None = None
         self.pace: Pace | None = None
+        self.aside = Aside()
 
     @property
     def twin_prefetch(self) -> int:
@@ -79,16 +83,24 @@ class Window:
 
 
 class Job:
-    __slots__ = "window", "tag", "job_id", "message", "message_id", "twin_tag", "is_redelivered", "shown_tag", "began_at", "rank"
+    __slots__ = ("window", "tag", "job_id", "message", "message_id", "twin_tag", "is_redelivered", "place", "goes_aside",
+                 "shown_tag", "began_at", "settled_at", "rank")
 
     def __init__(self, window: Window, tag: int, job_id: str | None, message: Any, message_id: object = None) -> None:
         self.window, self.tag, self.job_id, self.message = window, tag, job_id, message
         self.message_id = message_id
         self.twin_tag: str | None = None  # of the twin that received it
-        self.is_redelivered = False
+        self.is_redelivered = self.goes_aside = False
+        self.place: Place | None = None  # if it may have overtaken others
         self.shown_tag = 0  # the application's name for it, while `tag` is RabbitMQ's
-        self.began_at = 0.0
+        self.began_at = self.settled_at = 0.0
         self.rank = 0  # the order in which the application saw the jobs
+
+
+class Refusal(NamedTuple):
+    """The rejection of a dead job, or the nack of one that was set aside."""
+    tag: int
+    requeue: bool
 
 
 class Settlement(NamedTuple):
@@ -103,7 +115,7 @@ class Ledger:
         self.has_twins = False
         self.is_transactional = False
         self.has_open_work = False  # the application has published or settled in the current transaction
-        self.dead_tags: deque[int] = deque()  # still to be rejected
+        self.refusals: deque[Refusal] = deque()  # still to be sent
         self._must_split = False
         self._n_taken = 0
         self._unshown_tags: list[int] = []  # a heap, with one tag for each held or parked job
@@ -115,6 +127,7 @@ class Ledger:
         self._uncommitted: list[Job] = []
         self._parked: dict[Window, list[Job]] = {}
         self._holding: dict[Window, None] = {}  # an ordered set
+        self._with_aside: set[Window] = set()  # the open windows that have ever set a job aside
 
     @property
     def is_idle(self) -> bool:
@@ -132,9 +145,11 @@ class Ledger:
         heapq.heappush(self._unshown_tags, job.tag)
         self._holding[window] = None
         self._must_split |= not window.is_ready
+        if window.aside.entries:
+            self._return(window.aside.take_due())
 
     def note_dead(self, tag: int) -> None:
-        self.dead_tags.append(tag)
+        self.refusals.append(Refusal(tag, False))
         self._must_split = True
 
     def note_work(self) -> None:
@@ -180,6 +195,16 @@ class Ledger:
         """Returns the delivery tags to requeue."""
         return self._drop(self._parked.pop(window, []))
 
+    def is_blocked(self, window: Window) -> bool:
+        """Whether jobs that are set aside leave the twin too little for the slots. No sooner, because a new one takes more."""
+        n_aside = window.aside.count(window.twin_tag)
+        return n_aside > 0 and window.limit - n_aside < self.slots and not window.held
+
+    def tick(self, window: Window, is_subscribed: bool, now: float) -> None:
+        """Call it at each tick while the window has jobs set aside."""
+        n_used = window.n_shown + len(window.held) + window.aside.count(window.twin_tag)
+        self._return(window.aside.tick(is_subscribed and n_used < window.limit, now))
+
     def ready_windows(self) -> list[Window]:
         return [window for window in self._holding if window.is_ready]
 
@@ -202,9 +227,11 @@ class Ledger:
     def close(self, window: Window) -> list[int]:
         """Ends a window, and returns the delivery tags to requeue. Call it again if more jobs arrive."""
         tags = self.drop_parked(window) + self._drop(window.held)
+        self._return(window.aside.take_all())
         window.held.clear()
         window.is_open = False
         self._holding.pop(window, None)
+        self._with_aside.discard(window)
         self._must_split |= self.is_transactional  # a rollback would undo the requeueing
         return tags
 
@@ -222,17 +249,23 @@ class Ledger:
         self._inform_paces(tags, requeue, now)
         jobs = [(self._running if each in self._running else self._waiting).pop(each) for each in tags]
         self._fill_slots(now)
+        for job in jobs:
+            job.goes_aside, job.settled_at = requeue and self._may_go_aside(job), now
         self._uncommitted += jobs
         self.note_work()
         if not self.is_transactional:
             self.commit()
+        self._must_split |= any(job.goes_aside for job in jobs)
         self._must_split |= means_all and self.has_twins  # it would include excess jobs that are still on their way
-        return Settlement([(job.tag, False) for job in jobs] if self._must_split else [(tag, multiple)], jobs, report)
+        frames = [(job.tag, False) for job in jobs if not job.goes_aside] if self._must_split else [(tag, multiple)]
+        return Settlement(frames, jobs, report)
 
     def commit(self) -> None:
         """As in RabbitMQ, a job that is settled in a transaction uses up prefetch until the commit."""
         for job in self._uncommitted:
             job.window.n_shown -= 1
+            if job.goes_aside:
+                self._set_aside(job)
         self._uncommitted.clear()
         self.has_open_work = False
 
@@ -248,6 +281,10 @@ class Ledger:
 
     def recover(self) -> None:
         """Forgets the jobs that basic.recover has requeued."""
+        for window in self._with_aside:
+            window.aside.take_all()
+        for job in self._uncommitted:
+            job.goes_aside = False
         for jobs in self._running, self._waiting:
             for job in jobs.values():
                 job.window.n_shown -= 1
@@ -257,7 +294,24 @@ class Ledger:
         self._holding.clear()
         self._parked.clear()
         self._unshown_tags.clear()
-        self.dead_tags.clear()
+        self.refusals.clear()
+
+    @staticmethod
+    def _may_go_aside(job: Job) -> bool:
+        """Without a limit, every job is delivered anyway."""
+        window = job.window
+        return bool(job.place and job.is_redelivered and window.limit and window.is_open and window.aside.admits(job.place))
+
+    def _set_aside(self, job: Job) -> None:
+        self._highest_swapped = max(self._highest_swapped, job.tag)  # so that a second ack for it is still refused
+        if job.place and self._may_go_aside(job):
+            job.window.aside.add(Entry(job.tag, job.place, job.twin_tag, job.settled_at))
+            self._with_aside.add(job.window)
+        else:  # that has changed since the application's nack
+            self._return([job.tag])
+
+    def _return(self, tags: list[int]) -> None:
+        self.refusals.extend(Refusal(tag, True) for tag in tags)
 
     def _assign_tag(self, job: Job) -> None:
         job.shown_tag = heapq.heappop(self._unshown_tags)

@@ -1,8 +1,8 @@
 """Wraps pika.channel.Channel, which lies under every adapter, including BlockingConnection.
 
 Only public methods are replaced. These private members are used, and checked first: Channel._rpc, Channel._consumers,
-Channel._blocking, Channel._send_method, Channel._set_cookie, Connection._channels, Connection._adapter_add_callback_threadsafe
-and BlockingChannel._impl.
+Channel._blocking, Channel._send_method, Channel._set_cookie, Connection._channels, Connection._adapter_add_callback_threadsafe,
+Connection._adapter_call_later and BlockingChannel._impl.
 """
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def install(settings: Callable[[], Settings]) -> None:
         raise _patch.Unrecognised(f"version {pika.__version__}")
     _patch.require(Channel, "_rpc", "_send_method", "_set_cookie")
     _patch.require(BlockingChannel, "basic_cancel", "basic_consume", "cancel", "consume")
-    _patch.require(Connection, "_adapter_add_callback_threadsafe")
+    _patch.require(Connection, "_adapter_add_callback_threadsafe", "_adapter_call_later")
     plain = _patch.originals(Channel, PikaChannel, METHODS)
     all_tags = Channel.consumer_tags.fget
 
@@ -101,7 +101,7 @@ class PikaChannel(ChannelWrapper):
         self._channel, self._plain = channel, plain
         self.is_blocking = False  # its handlers only fill the buffer of a BlockingChannel
         self._n_recovers = 0  # that RabbitMQ has not answered
-        self._awaits_turn = False  # to reject the dead jobs
+        self._awaits_turn = False  # to send the refusals
         self._context = contextvars.Context()  # the one in which pika has last delivered a job
         plain.add_on_cancel_callback(channel, self._on_cancelled_by_broker)
 
@@ -182,17 +182,20 @@ class PikaChannel(ChannelWrapper):
         self._time_trip()
         for frame in frames:
             self._plain.basic_ack(self._channel, *frame)
+        self._tend_aside()
         self._release_soon()
 
     def basic_nack(self, delivery_tag: int = 0, multiple: bool = False, requeue: bool = True) -> None:
         for frame in self._settle(delivery_tag, multiple, is_ok=False, requeue=requeue):
             self._plain.basic_nack(self._channel, *frame, requeue)
+        self._tend_aside()
         self._release_soon()
 
     def basic_reject(self, delivery_tag: int = 0, requeue: bool = True) -> None:
         """pika itself calls this for a delivery that crosses a cancel. That tag is new, so the ledger passes it on."""
         for tag, _multiple in self._settle(delivery_tag, False, is_ok=False, requeue=requeue):
             self._plain.basic_reject(self._channel, tag, requeue)
+        self._tend_aside()
         self._release_soon()
 
     def basic_recover(self, requeue: bool = False, callback: Any = None) -> None:
@@ -211,16 +214,16 @@ class PikaChannel(ChannelWrapper):
 
     def tx_commit(self, callback: Any = None) -> None:
         if not self._is_waiting():
-            self._send_rejections()
+            self._send_refusals()
         self._plain.tx_commit(self._channel, callback)
         self._ledger.commit()
-        self._reject_dead()
+        self._tend_aside()
         self._release_soon()
 
     def tx_rollback(self, callback: Any = None) -> None:
         self._plain.tx_rollback(self._channel, callback)
         self._ledger.roll_back(time.monotonic())
-        self._reject_dead()
+        self._refuse_soon()
 
     def _is_open(self) -> bool:
         return self._channel.is_open
@@ -236,7 +239,7 @@ class PikaChannel(ChannelWrapper):
             if self._admits(queue, method, properties, auto_ack=auto_ack):
                 handler(channel, method, properties, body)
             else:
-                self._reject_dead()
+                self._refuse_soon()
 
         return on_message if callable(handler) else handler
 
@@ -244,26 +247,30 @@ class PikaChannel(ChannelWrapper):
         """While a reply is outstanding, pika queues further requests, and lets publishes and acks overtake them."""
         return bool(getattr(self._channel, "_blocking", None))
 
-    def _reject_dead(self) -> None:
+    def _refuse_soon(self) -> None:
         def on_turn(_frame: Any) -> None:
             self._awaits_turn = False
-            self._reject_dead()
+            self._refuse_soon()
 
-        if not self._ledger.dead_tags or self._ledger.has_open_work or self._awaits_turn or not self._is_open():
+        if not self._ledger.refusals or self._ledger.has_open_work or self._awaits_turn or not self._is_open():
             return
         if not self._ledger.is_transactional:
-            self._send_rejections()
+            self._send_refusals()
         elif self._is_waiting():
             self._awaits_turn = True
             self._plain.tx_select(self._channel, on_turn)  # changes nothing, and is answered after the earlier requests
         else:
-            self._send_rejections()
+            self._send_refusals()
             self._plain.tx_commit(self._channel)
 
-    def _send_rejections(self) -> None:
+    def _send_refusals(self) -> None:
         """A pending basic.recover requeues the jobs, after which RabbitMQ does not know their tags."""
-        while self._ledger.dead_tags and not self._n_recovers and self._is_open():
-            self._plain.basic_reject(self._channel, self._ledger.dead_tags.popleft(), False)
+        while self._ledger.refusals and not self._n_recovers and self._is_open():
+            tag, requeue = self._ledger.refusals.popleft()
+            if requeue:
+                self._plain.basic_nack(self._channel, tag, False, True)
+            else:
+                self._plain.basic_reject(self._channel, tag, False)
 
     def _noting(self, handler: Any, auto_ack: bool) -> Any:
         def on_message(channel: Any, method: Any, properties: Any, body: bytes) -> None:
@@ -306,6 +313,9 @@ class PikaChannel(ChannelWrapper):
 
     def _call_soon(self, function: Callable[..., None], *arguments: object) -> None:
         self._channel.connection._adapter_add_callback_threadsafe(functools.partial(function, *arguments))
+
+    def _call_later(self, seconds: float, function: Callable[[], None]) -> None:
+        self._channel.connection._adapter_call_later(seconds, function)
 
     def _probe_soon(self, work: str, on_answer: Callable[[int], None]) -> None:
         self._call_soon(self._probe_in_place, work, on_answer)
@@ -370,6 +380,7 @@ class PikaChannel(ChannelWrapper):
         self._context = contextvars.copy_context()
         self._trip.note_delivery(time.monotonic())
         self._arrive(consumer, method, properties, (method, properties, body))
+        self._refuse_soon()
         self._release(consumer)
 
     def _release_soon(self) -> None:
@@ -404,3 +415,4 @@ class PikaChannel(ChannelWrapper):
         if consumer and self._is_open():
             for delivery_tag in self._ledger.close(consumer):
                 self._plain.basic_reject(self._channel, delivery_tag, True)
+            self._refuse_soon()

@@ -28,7 +28,8 @@ import java.util.function.LongConsumer;
  * {@code slots} oldest. An ack for a younger job shows that there are more slots.
  *
  * <p>Dead jobs belong to no account and take no slot. In a transaction, their rejection needs a commit, which must not include
- * half of the application's work. So they wait while the transaction has any.
+ * half of the application's work. So they wait while the transaction has any. So does the nack of a job that was
+ * {@link Aside set aside}.
  */
 final class Ledger {
     /** The slots have had time to grow after this many reports. */
@@ -60,6 +61,7 @@ final class Ledger {
         private final Deque<Job> held = new ArrayDeque<>();
         /** The twin's jobs that the application had when RabbitMQ cancelled the twin. */
         private final List<Job> suspects = new ArrayList<>();
+        private final Aside aside = new Aside();
         private Observer observer;
         private int used;
         private int pendingRecovers;
@@ -103,16 +105,12 @@ final class Ledger {
         String id;
         String messageId;
         boolean redelivered;
+        /** Null unless the daemon has ordered it. */
+        Place place;
     }
 
     /** How the application settles a job. */
-    enum Outcome {
-        ACK, DISCARD, NACK_TO_REQUEUE, REJECT_TO_REQUEUE;
-
-        boolean requeues() {
-            return this == NACK_TO_REQUEUE || this == REJECT_TO_REQUEUE;
-        }
-    }
+    enum Outcome { ACK, DISCARD, REQUEUE }
 
     private static final class Job {
         /** RabbitMQ's tag. */
@@ -123,9 +121,12 @@ final class Ledger {
         private final Facts facts;
         private LongConsumer handler;
         private boolean fetched;
+        private boolean mayHaveOvertaken;
+        private boolean goesAside;
         /** Its place in the order in which the application saw the jobs. */
         private long place;
         private long startedAt;
+        private long settledAt;
 
         private Job(long tag, Facts facts) {
             this.tag = tag;
@@ -153,6 +154,10 @@ final class Ledger {
     private final List<Job> uncommitted = new ArrayList<>();
     /** The tags that are still to be rejected. */
     private final List<Long> dead = new ArrayList<>();
+    /** The tags of jobs that were set aside, and are still to be requeued. */
+    private final List<Long> returning = new ArrayList<>();
+    /** Up to here, an unknown tag may be that of a job that is set aside. */
+    private long highestAsideTag;
     private boolean transactional;
     /** The application has published or settled in the open transaction. */
     private boolean openWork;
@@ -237,6 +242,7 @@ final class Ledger {
     synchronized void cancel(Account account) {
         account.remaining = transactional ? Integer.MAX_VALUE : account.room();
         account.cancelled = true;
+        returning.addAll(account.aside.takeAll());
     }
 
     /** The application is told that its consumer has ended, so any later job is excess. */
@@ -334,6 +340,8 @@ final class Ledger {
         Job job = new Job(tag, facts);
         job.account = account;
         job.handler = handler;
+        job.mayHaveOvertaken = job.isFromTwin() && account.aside.noteArrival(facts.place);
+        returning.addAll(account.aside.takeDue());
         unshownTags.add(tag);
         account.held.add(job);
         holding.add(account);
@@ -364,6 +372,35 @@ final class Ledger {
         return tags;
     }
 
+    /** Returns the tags that are no longer set aside, which the caller must requeue. */
+    synchronized List<Long> takeReturning() {
+        List<Long> tags = new ArrayList<>(returning);
+        returning.clear();
+        return tags;
+    }
+
+    synchronized boolean hasAside() {
+        return accounts.stream().anyMatch(this::hasAside);
+    }
+
+    synchronized boolean hasAside(Account account) {
+        return !account.aside.isEmpty();
+    }
+
+    /** Whether jobs that are set aside leave the twin too little for the slots. No sooner, because a new one takes more. */
+    synchronized boolean isBlocked(Account account, String twinTag) {
+        int count = account.aside.count(twinTag);
+        return count > 0 && account.prefetch - count < slots && account.held.isEmpty();
+    }
+
+    /** Call it at each tick while the account has jobs set aside. The tag is null if no delivery could arrive now. */
+    synchronized void tick(Account account, String twinTag, long now) {
+        if (hasAside(account)) {
+            int used = account.used + account.held.size() + account.aside.count(twinTag);
+            returning.addAll(account.aside.tick(twinTag != null && used < account.prefetch, now));
+        }
+    }
+
     synchronized boolean isTransactional() {
         return transactional;
     }
@@ -372,8 +409,8 @@ final class Ledger {
         openWork = transactional;
     }
 
-    synchronized boolean mayRejectDead() {
-        return !dead.isEmpty() && !openWork;
+    synchronized boolean mayRefuse() {
+        return !(dead.isEmpty() && returning.isEmpty()) && !openWork;
     }
 
     synchronized boolean hasNext() {
@@ -408,7 +445,9 @@ final class Ledger {
             return new Settlement(Collections.singletonList(isInUse(tag) ? UNKNOWN_TAG : tag), multiple, null);
         }
         List<Job> jobs = multiple ? coveredBy(named) : Collections.singletonList(named);
-        boolean split = multiple && (!dead.isEmpty() || everPaired && !brokerAgrees(named));
+        jobs.forEach(job -> job.goesAside = outcome == Outcome.REQUEUE && mayGoAside(job));
+        boolean split = multiple && (!dead.isEmpty() || everPaired && !brokerAgrees(named)
+            || jobs.stream().anyMatch(job -> job.goesAside));
         noteWork();
         while (ok && !multiple && waiting.containsKey(named.place)) {
             startOldest();
@@ -417,8 +456,11 @@ final class Ledger {
         Report report = jobs.size() == 1 ? report(jobs.get(0), ok, now) : null;
         List<Long> tags = new ArrayList<>(jobs.size());
         for (Job job : jobs) {
-            tags.add(job.tag);
+            if (!job.goesAside) {
+                tags.add(job.tag);
+            }
             inform(job, outcome, slots == 1 && jobs.size() == 1 && uncommitted.isEmpty(), now);
+            job.settledAt = now;
             remove(job);
         }
         while (running.size() < slots && !waiting.isEmpty()) {
@@ -433,7 +475,7 @@ final class Ledger {
     }
 
     synchronized void commit() {
-        uncommitted.forEach(Ledger::refund);
+        uncommitted.forEach(this::end);
         uncommitted.clear();
         openWork = false;
     }
@@ -458,6 +500,9 @@ final class Ledger {
         unshownTags.clear();
         renumbered.clear();
         dead.clear();
+        returning.clear();
+        accounts.forEach(account -> account.aside.takeAll());
+        uncommitted.forEach(job -> job.goesAside = false);
         seen.values().forEach(Ledger::refund);
         seen.clear();
         running.clear();
@@ -518,7 +563,7 @@ final class Ledger {
         List<Job> jobs = new ArrayList<>(renumbered);
         jobs.addAll(parked);
         holding.forEach(account -> jobs.addAll(account.held));
-        return jobs.stream().anyMatch(job -> job.tag == tag);
+        return tag > 0 && tag <= highestAsideTag || jobs.stream().anyMatch(job -> job.tag == tag);
     }
 
     /** Returns the jobs that the application means by a multiple ack. Null stands for tag 0, which means all. */
@@ -528,7 +573,8 @@ final class Ledger {
 
     /** Whether RabbitMQ would settle the same jobs. Tag 0 and a fetched job's tag may cover jobs that have yet to arrive. */
     private boolean brokerAgrees(Job last) {
-        return last != null && !last.fetched && renumbered.isEmpty() && parked.isEmpty()
+        return last != null && !last.fetched && renumbered.isEmpty() && parked.isEmpty() && returning.isEmpty()
+            && !hasAside() && uncommitted.stream().noneMatch(job -> job.goesAside)
             && holding.stream().allMatch(account -> account.held.element().tag > last.tag);
     }
 
@@ -536,7 +582,7 @@ final class Ledger {
         if (job.account == null || job.account.observer == null) {
             return;
         }
-        if (job.facts.redelivered && outcome.requeues()) {
+        if (job.facts.redelivered && outcome == Outcome.REQUEUE) {
             job.account.observer.failedAgain();
         } else if (!alone) {
             job.account.observer.ranWithOthers();
@@ -567,7 +613,26 @@ final class Ledger {
         if (transactional) {
             uncommitted.add(job);
         } else {
-            refund(job);
+            end(job);
+        }
+    }
+
+    /** Without a limit, every job is delivered anyway. */
+    private static boolean mayGoAside(Job job) {
+        return job.mayHaveOvertaken && job.facts.redelivered && job.account.prefetch > 0 && !job.account.cancelled
+            && job.account.aside.admits(job.facts.place);
+    }
+
+    private void end(Job job) {
+        refund(job);
+        if (!job.goesAside) {
+            return;
+        }
+        highestAsideTag = Math.max(highestAsideTag, job.tag);
+        if (mayGoAside(job)) {
+            job.account.aside.add(job.tag, job.facts.place, job.facts.twinTag, job.settledAt);
+        } else { // that has changed since the application's nack
+            returning.add(job.tag);
         }
     }
 

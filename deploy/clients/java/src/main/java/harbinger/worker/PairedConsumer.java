@@ -90,6 +90,7 @@ final class PairedConsumer extends SerialConsumer {
         facts.messageId = properties.getMessageId() == null ? properties.getCorrelationId() : properties.getMessageId();
         session.dispatch(() -> {
             session.ledger.arrive(current.account, tag, facts, handler);
+            session.refuseUnlessBusy();
             if (current.isCancelled()) {
                 session.requeueExcess(current.account);
             }

@@ -154,8 +154,29 @@ final class Session {
             state.connection.reporter.add(settlement.report);
             ledger.takeOversized().forEach(this::suggestLimit);
         }
+        tendAside();
         timeTrip();
         releaseLater();
+    }
+
+    /** An ack must not wait for the control lock, so the work is left to other threads. */
+    private void tendAside() {
+        if (ledger.mayRefuse()) {
+            Daemons.POOL.execute(this::refuseUnlessBusy);
+        }
+        if (!ledger.hasAside()) {
+            return;
+        }
+        for (SerialConsumer consumer : state.consumers()) {
+            if (consumer instanceof PairedConsumer) {
+                ((PairedConsumer) consumer).twin().tendAside();
+            }
+        }
+    }
+
+    /** While a callback runs, the client keeps further deliveries back. */
+    boolean isDispatching() {
+        return callbacks.isLocked();
     }
 
     private void suggestLimit(String queue) {
@@ -185,12 +206,13 @@ final class Session {
     AMQP.Tx.CommitOk commit() throws IOException {
         settling.lock();
         try {
-            sendRejections();
+            sendRefusals();
             AMQP.Tx.CommitOk reply = bare.txCommit();
             ledger.commit();
             return reply;
         } finally {
             settling.unlock();
+            tendAside();
             releaseLater();
         }
     }
@@ -204,7 +226,7 @@ final class Session {
         } finally {
             settling.unlock();
         }
-        rejectDeadUnlessBusy();
+        refuseUnlessBusy();
         return reply;
     }
 
@@ -238,16 +260,17 @@ final class Session {
         } finally {
             settling.unlock();
         }
-        rejectDeadUnlessBusy();
+        refuseUnlessBusy();
     }
 
-    private void rejectDeadUnlessBusy() {
-        if (!ledger.mayRejectDead()) {
+    /** Rejects the dead jobs, and requeues those that are no longer set aside. */
+    void refuseUnlessBusy() {
+        if (!ledger.mayRefuse()) {
             return;
         }
         quietly(() -> withoutAcks(() -> {
-            if (ledger.mayRejectDead()) {
-                sendRejections();
+            if (ledger.mayRefuse()) {
+                sendRefusals();
                 if (ledger.isTransactional()) {
                     bare.txCommit();
                 }
@@ -256,15 +279,19 @@ final class Session {
     }
 
     /** The caller holds the settling lock. */
-    private void sendRejections() throws IOException {
+    private void sendRefusals() throws IOException {
         for (long tag : ledger.takeDead()) {
             bare.basicReject(tag, false);
+        }
+        for (long tag : ledger.takeReturning()) {
+            bare.basicNack(tag, false, true);
         }
     }
 
     /** Requeues the jobs that a cancelled consumer will not get. */
     void requeueExcess(Ledger.Account account) {
         requeue(() -> ledger.takeExcess(account));
+        refuseUnlessBusy();
     }
 
     /** RabbitMQ ignores this for a job that a timeout has already requeued. */

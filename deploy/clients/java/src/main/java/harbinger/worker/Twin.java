@@ -6,6 +6,7 @@ import com.rabbitmq.client.Envelope;
 import java.io.IOException;
 import java.util.UUID;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
  * The hidden consumer of a work queue, for one session. It uses the bare channel, so automatic recovery does not record it:
@@ -27,14 +28,15 @@ final class Twin extends DefaultConsumer {
     /** Null unless the prefetch is automatic. */
     final Pacer pacer;
     private final PairedConsumer owner;
+    private final AtomicBoolean awaitsTick = new AtomicBoolean();
     private volatile long probedAt;
     private volatile boolean cancelled;
     private volatile int doubts;
     private volatile boolean timedOut;
     /** The tag that RabbitMQ cancelled last, or null. */
     private volatile String lostTag;
-    /** Null unless it is subscribed. Guarded by the session's control lock. */
-    private String subscribedTag;
+    /** Null unless it is subscribed. Changed only under the session's control lock. */
+    private volatile String subscribedTag;
 
     Twin(PairedConsumer owner, Route route, Session session, Ledger.Account account) {
         super(session.bare);
@@ -108,8 +110,28 @@ final class Twin extends DefaultConsumer {
         }));
     }
 
+    /** A new subscription frees the prefetch of the jobs that are set aside. */
+    void tendAside() {
+        if (!isWanted() || !session.ledger.hasAside(account)) {
+            return;
+        }
+        if (session.ledger.isBlocked(account, subscribedTag)) {
+            replaceIfNeeded();
+        }
+        if (awaitsTick.compareAndSet(false, true)) {
+            Daemons.later(Aside.TICK_MS, this::tick);
+        }
+    }
+
+    private void tick() {
+        session.ledger.tick(account, session.isDispatching() ? null : subscribedTag, System.nanoTime());
+        session.refuseUnlessBusy();
+        awaitsTick.set(false);
+        tendAside();
+    }
+
     private boolean isOutdated() {
-        return prefetch() != account.twinPrefetch;
+        return prefetch() != account.twinPrefetch || session.ledger.isBlocked(account, subscribedTag);
     }
 
     private int prefetch() {
@@ -176,6 +198,7 @@ final class Twin extends DefaultConsumer {
         Ledger.Facts facts = new Ledger.Facts();
         facts.twinTag = tag;
         facts.id = Route.id(properties);
+        facts.place = Place.of(properties);
         owner.receive(this, facts, route.fromWorkQueue(envelope, properties, body));
     }
 

@@ -23,12 +23,11 @@ final class WrappedChannel extends Wrapper<Channel> {
                 state.session().settle((Long) args[0], (Boolean) args[1], Outcome.ACK, target::basicAck);
                 return null;
             case "basicNack":
-                state.session().settle((Long) args[0], (Boolean) args[1],
-                    (Boolean) args[2] ? Outcome.NACK_TO_REQUEUE : Outcome.DISCARD,
+                state.session().settle((Long) args[0], (Boolean) args[1], (Boolean) args[2] ? Outcome.REQUEUE : Outcome.DISCARD,
                     (tag, multiple) -> target.basicNack(tag, multiple, (Boolean) args[2]));
                 return null;
             case "basicReject":
-                state.session().settle((Long) args[0], false, (Boolean) args[1] ? Outcome.REJECT_TO_REQUEUE : Outcome.DISCARD,
+                state.session().settle((Long) args[0], false, (Boolean) args[1] ? Outcome.REQUEUE : Outcome.DISCARD,
                     (tag, multiple) -> target.basicReject(tag, (Boolean) args[1]));
                 return null;
             case "basicGet":
