@@ -34,7 +34,7 @@ class Moment(typing.NamedTuple):
     event: typing.Any
     waiting: list
     running: list
-    takes: dict  # the latest of each job
+    takes: dict  # the latest of each job, oldest first
     n_waited: int  # the jobs that could not start at once, and have been in a handler since
 
 
@@ -47,6 +47,7 @@ def _moments(outcome):
             waiting[worker].remove(job)
         if what == "take":
             waiting[worker].append(job)
+            takes.pop(job, None)
             takes[job] = event
         elif what == "start":
             running[worker].append(job)
@@ -78,9 +79,13 @@ def _second_consumer(moment):
 
 
 def _replaced_consumer(moment):
-    takes = [moment.takes[job] for job in moment.waiting + moment.running]
-    n_replaced = len({(take.queue, take.consumer) for take in takes}) - len({take.queue for take in takes})
-    return int(n_replaced > 0 and not moment.outcome.has_global_prefetch)
+    """The package cannot count the deliveries that are on their way. Only the jobs of an earlier consumer are excused."""
+    if moment.outcome.has_global_prefetch:
+        return 0
+    held = moment.waiting + moment.running
+    takes = [take for job, take in moment.takes.items() if job in held]
+    latest = {take.queue: take.consumer for take in takes}
+    return min(sum(take.consumer != latest[take.queue] for take in takes), moment.outcome.scenario.slots)
 
 
 def _turns(scenario):
@@ -101,7 +106,7 @@ DIFFERENCES = {
         Difference(more_jobs=_set_aside),
     "Where each consumer has its own prefetch, a worker also holds the jobs that the daemon has left to it in the intake.":
         Difference(more_jobs=_second_consumer),
-    "Where each consumer has its own prefetch, a worker holds one job more while it has jobs of a consumer and of its successor.":
+    "Where each consumer has its own prefetch, a worker can hold one job more for each slot while it replaces a consumer.":
         Difference(more_jobs=_replaced_consumer),
     "With several queues, Celery lets short tasks pass a held one for (multiplier - 1) times its longest estimate, or 5 s.":
         Difference(passing_work=_turns),
@@ -174,7 +179,8 @@ def is_ordered(outcome):
 
 
 def figures(outcome):
-    return (f"held {most_held(outcome)} of {own_limit(outcome)}, passed by {len(most_passed(outcome)[1])}, "
+    n_ended = sum(event.what == "end" for event in outcome.record)
+    return (f"ran {n_ended}, held {most_held(outcome)} of {own_limit(outcome)}, passed by {len(most_passed(outcome)[1])}, "
             f"{long_ones_first(outcome)} of {len(outcome.plan.long_ones)} long jobs first")
 
 
