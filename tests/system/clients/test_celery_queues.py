@@ -202,11 +202,12 @@ def tasks_with_an_eta_block_no_queue_of_a_busy_worker():
     with _worker(python=_celery_5_6()) as shop:
         _send(EXPORTS, "running", "waiting")
         _wait_for_received(shop, 2)
-        for queue in "celery", MAILS, "other":
+        queues = ("celery", MAILS, "other") if _has_global_prefetch() else (MAILS,)  # whose consumers the worker replaces
+        for queue in queues:
             _send(queue, *["later"] * 10, countdown=3600)
             _send(queue, "now", "next")
-        _wait_for_received(shop, 2 + 3 * 11)
-        for queue in "celery", MAILS, "other":
+        _wait_for_received(shop, 2 + len(queues) * 11)
+        for queue in queues:
             _wait_for_length(queue, 1)
 
 
@@ -234,9 +235,10 @@ harbinger_celery.Consumers.renew = renew
         _wait_for_length(EXPORTS, 20 - 2 - 3 - 1)
         _wait_for_size(shop, 1)
         _send("other", *["other"] * 20)
-        _wait_for_length("other", 20 - 1)
+        is_replaced = _has_global_prefetch()  # or else that consumer keeps Celery's prefetch
+        _wait_for_length("other", 20 - (1 if is_replaced else 16))
         (shop.dir / "wide").touch()
-        _wait_for_length("other", 20 - 1 - 3)
+        _wait_for_length("other", 20 - (1 + 3 if is_replaced else 16))
         _wait_for_length(EXPORTS, 20 - 2 - 3 - 1)  # the tasks of its earlier consumers still wait
         (shop.dir / "open").touch()
         _wait_for_starts(shop, 60)
