@@ -19,13 +19,13 @@ SIMILAR = 2  # tasks are similar if the longer one takes at most this many times
 BUDGET_OF_BACKLOG = 2 / 3
 MIN_BUDGET_TASKS = 6  # for each process
 MIN_OVERDUE_S = 5.0  # far below any consumer timeout
-_ID = re.compile(r"[0-9a-f]+-[0-9a-f]+-[0-9a-f]+-([0-9a-f]{1,16})(?:/|$)")  # the last number is the estimate in microseconds
+_ID_WITH_ESTIMATE = re.compile(r"[0-9a-f]+-[0-9a-f]+-[0-9a-f]+-([0-9a-f]{1,16})(?:/|$)")  # the last number is the estimate in microseconds
 _NOT_BY_ESTIMATE = ("shadow", "static", "producer_priority")
 
 
 def estimate(headers: Mapping[str, Any]) -> Optional[float]:
     """Returns a task's expected duration, or None if Harbinger has no estimate or does not order the task by it."""
-    match = _ID.match(str(headers.get("x-harbinger-id")))
+    match = _ID_WITH_ESTIMATE.match(str(headers.get("x-harbinger-id")))
     if not match or headers.get("x-harbinger-reason") in _NOT_BY_ESTIMATE:
         return None
     return max(int(match[1], 16), 1) / 1e6

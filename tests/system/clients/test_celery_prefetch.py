@@ -41,10 +41,10 @@ def _work(shop, arguments, *options):
     shop.work(harness.AMQP, "-c", "2", *ALONE, *options)
 
 
-def _send(queue, task, count, **options):
+def _send(queue, task, count, first=0, job_id="a-1", **options):
     with celery.Celery(broker=harness.AMQP, broker_transport_options={"confirm_publish": True}) as app:
-        for number in range(count):
-            app.send_task(task, [number], queue=kombu.Queue(queue, no_declare=True), headers={"x-harbinger-id": "a-1"},
+        for number in range(first, first + count):
+            app.send_task(task, [number], queue=kombu.Queue(queue, no_declare=True), headers={"x-harbinger-id": job_id},
                           ignore_result=True, **options)
 
 
@@ -92,12 +92,16 @@ def _wait_for_status(connection, tap, prefetch):
         wait_until(says_so, what=f"a status with a prefetch of {prefetch}")
 
 
-def _widen_and_narrow(shop, narrow, wide, statuses):
-    """The first two numbers are how many tasks the worker takes of a new backlog, while none ends."""
+def _widen_and_narrow(shop, narrow, wide, statuses, n_early_acks=0):
+    """The first two numbers are how many tasks the worker takes of a new backlog, while none ends. A third task blocks the event
+    loop of the gevent pool, so the backlog comes after the acks of the running ones."""
     def take(count, prefetch):
         done = len(shop.notes())
         _wait_for_status(connection, tap, prefetch)
-        _send(WORK, "gated", 20)
+        _send(WORK, "gated", n_early_acks)
+        if n_early_acks:
+            wait_until(lambda: (shop.dir / f"ack_{done + n_early_acks}").exists(), what="the early acks")
+        _send(WORK, "gated", 20 - n_early_acks, first=n_early_acks)
         _wait_for_length(WORK, 20 - count)
         (shop.dir / "open").touch()
         wait_until(lambda: len(shop.notes()) >= done + 20, what=shop.notes)
@@ -117,10 +121,17 @@ def _widen_and_narrow(shop, narrow, wide, statuses):
 
 
 def with_early_acks_the_window_ranges_from_one_task_to_celerys_own_prefetch():
+    counting = """
+import itertools
+def note_ack(*arguments, original=harbinger_celery.Ledger.note_ack, numbers=itertools.count(1)):
+    original(*arguments)
+    open(f"ack_{next(numbers)}", "w").close()
+harbinger_celery.Ledger.note_ack = note_ack
+"""
     for pool in "prefork", "threads", "gevent":
-        with Shop(SETTINGS + STEERED + GATED) as shop:
+        with Shop(SETTINGS + STEERED + GATED + counting) as shop:
             _work(shop, None, "--pool", pool)
-            _widen_and_narrow(shop, 2 + 1, 2 + 8, (3, 10))
+            _widen_and_narrow(shop, 2 + 1, 2 + 8, (3, 10), n_early_acks=2)
 
 
 def with_late_acks_it_begins_at_the_size_of_the_pool():
@@ -165,6 +176,37 @@ def requeued(_):
         _send(WORK, "requeued", 7)
         _send(WORK, "note", 5)
         wait_until(lambda: len(shop.notes()) == 5, what="the tasks behind the requeued ones")
+
+
+def a_requeued_task_lets_the_older_one_run_that_it_has_overtaken():
+    needy = """
+app.conf.update(task_acks_late=True, worker_prefetch_multiplier=1)
+@app.task(name="needy")
+def needy(number):
+    if not os.path.exists("notes"):
+        raise celery.exceptions.Reject(requeue=True)
+    note(f"needy{number}")
+"""
+    # The queues have no priorities, so the order of the publishes stands in for them.
+    for arguments, python, pool in (None, "/usr/bin/python3", "prefork"), (QUORUM, _celery_5_6(), "threads"):
+        with Shop(SETTINGS + needy, python) as shop:
+            _work(shop, arguments, "--pool", pool)
+            _send(WORK, "needy", 7, job_id="a-2-0-x", priority=4)
+            _send(WORK, "note", 1, job_id="a-1-2-x")
+            wait_until(lambda: len(shop.notes()) >= 8, what=shop.notes)
+            equal(sorted(note.split()[0] for note in shop.notes()), ["0", *(f"needy{n}" for n in range(7))], "the runs")
+
+
+def a_new_consumer_leaves_room_for_the_tasks_that_run_with_a_late_ack():
+    settings = "app.conf.update(task_acks_late=True, worker_prefetch_multiplier=1)\n"
+    with Shop(SETTINGS + GATED + settings, _celery_5_6()) as shop:
+        _work(shop, QUORUM)
+        _send(WORK, "gated", 1)
+        _send(WORK, "note", 1, countdown=3600)
+        _send(WORK, "gated", 20, first=1)
+        _wait_for_length(WORK, 20 - 1)
+        (shop.dir / "open").touch()
+        wait_until(lambda: len(shop.notes()) == 21, what=shop.notes)
 
 
 def the_room_for_tasks_with_a_rate_limit_is_bounded():

@@ -43,7 +43,7 @@ class Subscription:
     limit: int  # 0 for none
     is_replaceable: bool
     predecessor: str = ""  # its tag
-    last_eta: float = 0.0
+    blocked_until: float = 0.0  # by the wall clock: until then, a task that cannot start takes up a place
 
 
 class Consumers:
@@ -111,40 +111,52 @@ class Consumers:
         return self.limits_each and tag in self.subscriptions and not self.subscriptions[tag].is_replaceable
 
     def is_full(self) -> bool:
-        return (0 < self.shared <= len(self.ledger.consumers)
-                or any(0 < one.limit <= self.ledger.held[tag] for tag, one in self.subscriptions.items()))
+        return any(map(self.is_filled, self.subscriptions))
 
-    def note_eta(self, tag: str, eta: float) -> None:
+    def is_filled(self, tag: str) -> bool:
+        return 0 < self.shared <= len(self.ledger.consumers) or 0 < self.subscriptions[tag].limit <= self.ledger.held[tag]
+
+    def has_room(self, queue: str) -> bool:
+        tag = self.consumer._active_tags.get(queue)
+        return tag in self.subscriptions and not self.is_filled(tag)
+
+    def note_blocked(self, tag: str, until: float) -> None:
         if tag in self.subscriptions:
-            self.subscriptions[tag].last_eta = max(self.subscriptions[tag].last_eta, eta)
+            self.subscriptions[tag].blocked_until = max(self.subscriptions[tag].blocked_until, until)
 
     def is_outdated(self) -> bool:
         """A task that is due counts like any other. Otherwise the worker would take a whole backlog of them."""
-        return any(one.is_replaceable and (one.limit != self.size or one.last_eta > time.time())
+        return any(one.is_replaceable and (one.limit != self.size or one.blocked_until > time.time())
                    for one in self.subscriptions.values())
 
-    def renew(self, limited: LimitedTasks, is_held_up: bool) -> bool:
+    def renew(self, limited: LimitedTasks, is_held_up: bool, has_idle_slot: bool) -> bool:
         """A new consumer gets its whole prefetch beside the tasks of the old one. So it starts when those no longer wait, or it
-        gets a prefetch of 1 until then. Returns whether any consumer was replaced."""
+        gets a prefetch of 1 until then. It also leaves room in Celery's prefetch for the tasks that run with a late ack.
+        Returns whether any consumer was replaced."""
         active = set(self.consumer._active_tags.values())
         self.subscriptions = {tag: one for tag, one in self.subscriptions.items() if tag in active}
         if not (self.is_outdated() or is_held_up):
             return False
         try:
-            runnable = {_consumer_of(request) for request in set(state.reserved_requests) - set(state.active_requests)}
+            reserved, running = set(state.reserved_requests), set(state.active_requests)
         except RuntimeError:  # a pool's threads have changed the set of tasks meanwhile
             return False
+        runnable = set(map(_consumer_of, reserved - running))
+        room = self.c.initial_prefetch_count - sum(not request.acknowledged for request in running)
+        size = min(self.size, max(room, 1))
         waiting = runnable | set(map(_consumer_of, limited.requests))
         may_hold_etas = self.c.qos.value < (getattr(self.c.qos, "max_prefetch", None) or float("inf"))  # worker_eta_task_limit
 
         def is_due(tag: str, one: Subscription) -> bool:
-            return (one.limit > self.size or (one.limit < self.size and one.predecessor not in waiting)
-                    or (one.last_eta > time.time() and may_hold_etas and tag not in waiting)
-                    or (is_held_up and 0 < one.limit <= self.ledger.held[tag] and tag not in runnable))
+            is_filled = 0 < one.limit <= self.ledger.held[tag]
+            is_too_narrow = one.limit < (self.size if is_filled and has_idle_slot else size)
+            return (one.limit > self.size or (is_too_narrow and one.predecessor not in waiting)
+                    or (one.blocked_until > time.time() and may_hold_etas and tag not in waiting)
+                    or (is_held_up and is_filled and tag not in runnable))
 
         due = {tag: one for tag, one in self.subscriptions.items() if one.is_replaceable and is_due(tag, one)}
         for tag, one in due.items():
-            self.replace(tag, 1 if tag in runnable and one.limit > 1 else self.size)
+            self.replace(tag, 1 if tag in runnable and one.limit > 1 else size)
         return bool(due)
 
     def replace(self, tag: str, limit: int) -> None:

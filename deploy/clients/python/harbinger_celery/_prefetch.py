@@ -17,6 +17,7 @@ from celery.worker import state
 from ._consumers import MAX_PREFETCH, Consumers, has_global_prefetch
 from ._internals import POLL_S, has_late_acks, pool_size
 from ._rate_limits import LimitedTasks, limit_with_one_timer
+from ._requeued import RequeuedTasks
 from ._window import Ledger, Window
 
 GATHER_S = 0.005  # before a change, so that one new consumer makes room for several tasks with an ETA
@@ -44,6 +45,7 @@ class Prefetch:
         limits_channel = has_global_prefetch(c) and not self.has_quorum_work
         self.ledger = Ledger(time.monotonic())
         self.consumers = Consumers(c, self.ledger, limits_channel, limits_each=self.has_chooser or not limits_channel)
+        self.requeued = RequeuedTasks()
         self.extra = 0  # places in the channel's prefetch for tasks that wait for their rate limit
         self.has_idled = False  # whether a delivery has found an idle slot since the round trip was timed
         self.timed_at = -math.inf
@@ -98,15 +100,20 @@ class Prefetch:
         self.observe()
 
     def settle(self, ledger: Ledger, send: Callable[..., Any], tag: int, *arguments: Any, **options: Any) -> Any:
-        ledger.note_ack(tag, time.monotonic())
-        if options.get("requeue"):  # the same few tasks may go round and round
-            self.window.note_wait(math.inf, time.monotonic())
+        requeue, now = bool(options.get("requeue")), time.monotonic()
+        if ledger is self.ledger and self.requeued.keeps(tag, requeue, now):
+            self.consumers.note_blocked(ledger.consumers.get(tag, ""), math.inf)
+            self.adjust_after(GATHER_S)
+            return None
+        ledger.note_ack(tag, now)
+        if requeue:  # the same few tasks may go round and round
+            self.window.note_wait(math.inf, now)
         self.observe()
         return send(tag, *arguments, **options)
 
     def note_task(self, request: Any, **_: Any) -> None:
         if request.eta:
-            self.consumers.note_eta(request.message.delivery_info.get("consumer_tag"), request.eta.timestamp())
+            self.consumers.note_blocked(request.message.delivery_info.get("consumer_tag"), request.eta.timestamp())
 
     def observe(self) -> None:
         self.note_slots()
@@ -147,11 +154,13 @@ class Prefetch:
         finally:
             self.cancel_timer()  # one that has become due meanwhile would keep the loop from reading
             is_outdated = self.consumers.is_outdated()
-            self.adjust_after(GATHER_S if is_urgent else POLL_S if is_outdated or self.extra else TICK_S)
+            self.adjust_after(GATHER_S if is_urgent else POLL_S if is_outdated or self.extra or self.requeued else TICK_S)
 
     def apply(self) -> bool:
         """Returns whether consumers were replaced."""
         self.note_slots()
+        for tag in self.requeued.take_due(self.consumers.has_room, time.monotonic()):
+            self.consumers.channel.basic_reject(tag, requeue=True)
         limited = LimitedTasks(self.c)
         is_held_up = limited.block_others and self.idle_slots() > 0 and self.window.size == self.c.initial_prefetch_count
         # Small steps share the tasks among the workers, each of which has its own rate limit.
@@ -160,7 +169,7 @@ class Prefetch:
         if self.may_narrow and self.has_idled and time.monotonic() >= self.timed_at + TICK_S:
             self.has_idled, self.timed_at = False, time.monotonic()
             self.consumers.time_round_trip()
-        has_replaced = self.consumers.renew(limited, is_held_up)
+        has_replaced = self.consumers.renew(limited, is_held_up, self.idle_slots() > 0)
         self.note_slots()
         return has_replaced and not is_held_up
 
@@ -176,4 +185,5 @@ class Prefetch:
     def limit_channel(self) -> None:
         c = self.c
         unused = 0 if self.consumers.limits_each else max(c.initial_prefetch_count - self.window.size, 0)
-        self.consumers.limit_channel(max(c.qos.value - unused + self.extra, 1) if c.qos.value else 0)  # 0 means no limit
+        count = max(c.qos.value - unused + self.extra + len(self.requeued), 1)
+        self.consumers.limit_channel(count if c.qos.value else 0)  # 0 means no limit

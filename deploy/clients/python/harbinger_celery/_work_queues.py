@@ -17,6 +17,7 @@ from ._deliveries import has_come_back, is_dead_task, restore_task, restore_unor
 from ._internals import is_4_3_or_later, logger
 from ._pairs import SHARED_WORK, sharers_of, work_queues_of
 from ._prefetch import Prefetch
+from ._requeued import RequeuedTasks
 from ._scout import Search
 
 
@@ -195,7 +196,7 @@ class WorkQueues:
 
     def subscribe(self, c: Any, intake: str, work: str) -> None:
         queue = c.task_consumer.add_queue(kombu.Queue(work, no_declare=True))
-        queue.consume = functools.partial(_consume, c, intake, work, self.cancelled)
+        queue.consume = functools.partial(_consume, c, intake, work, self.cancelled, self.prefetch.requeued)
         queue.is_harbinger_work = True
         try:
             c.task_consumer.consume()
@@ -207,12 +208,13 @@ class WorkQueues:
             self.reconnect()  # RabbitMQ has closed the channel, and with it the other consumers
 
 
-def _consume(c: Any, intake: str, work: str, cancelled: dict[str, str], tag: str, callback: Callable[[Any], None],
-             **options: Any) -> None:
+def _consume(c: Any, intake: str, work: str, cancelled: dict[str, str], requeued: RequeuedTasks, tag: str,
+             callback: Callable[[Any], None], **options: Any) -> None:
     """Replaces kombu's Queue.consume() for a work queue."""
     consumer = c.task_consumer
 
     def deliver(message: Any) -> None:
+        requeued.note_arrival(work, message)
         restore_task(message, intake, work)
         callback(message)
 
