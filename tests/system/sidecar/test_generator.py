@@ -97,6 +97,19 @@ def a_row_applies_only_with_its_cause():
     assert _findings(LIMITED, repeat, is_first=False)
 
 
+def a_restored_task_that_meets_a_shorter_ttl_has_its_queues_name_as_the_key():
+    def findings(key, ttl):
+        plain = Backlog({"acked": Fate("ack", views=[{}], n_acks=1),
+                         "rejected": Fate("reject", views=[{}], copies=[(DEAD._replace(routing_key="order.new"), {})])},
+                        {"message-ttl": ttl})
+        sidecar = Backlog({**plain.fates, "acked": Fate("ack", copies=[(DEAD._replace(routing_key=key), {})])}, was_restored=True)
+        return differences.findings(differences.Comparison(scenario, plain, sidecar, is_first=True))
+
+    scenario = LIMITED._replace(rule="long-ttl", second_rule="exchange", meanwhile="rollback")
+    equal(findings("jobs", 1), [])
+    assert findings("other", 1) and findings("jobs", 3_600_000)
+
+
 def _outcome(scenario, story, **facts):
     """Each step of `story` is an event, its jobs, and optionally more members of the event."""
     scenario = workers.parse(scenario)

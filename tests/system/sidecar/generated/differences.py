@@ -5,7 +5,7 @@ Any difference fails unless a row of DIFFERENCES explains it. No row explains th
 import dataclasses
 import typing
 
-from .jobs import Backlog, Fate
+from .jobs import INTAKE, Backlog, Fate
 from .rules import SHORT_TTL_MS
 from .scenarios import LENGTH_RULES, Scenario
 
@@ -165,9 +165,14 @@ def _restored_jobs(c, d):
 
 
 def _restored_tasks_key(c, d):
-    """A restored Celery task has its queue's name as its routing key, also as a dead letter."""
-    return (c.sidecar.was_restored and c.scenario.library == "celery" and d.sidecar.summary()[:3] == d.plain.summary()[:3]
-            and [end.queue for end in d.sidecar.ends] == [end.queue for end in d.plain.ends])
+    """A restored Celery task has its queue's name as its routing key, also as a dead letter. With plain RabbitMQ's key in its
+    place, the task must fare as there, or as another row allows."""
+    if not (c.sidecar.was_restored and c.scenario.library == "celery"):
+        return False
+    plains = {end.queue: end for end in (*c.dead_ends, *d.plain.ends)}
+    fate = dataclasses.replace(d.sidecar, copies=[(plains.get(end.queue, end) if end.routing_key == INTAKE else end, view)
+                                                  for end, view in d.sidecar.copies])
+    return fate.ends != d.sidecar.ends and (fate.summary() == d.plain.summary() or _explains(c, d._replace(sidecar=fate)))
 
 
 class Row(typing.NamedTuple):

@@ -5,6 +5,7 @@ import typing
 
 from .rules import LONG_TTL_MS
 
+INTAKE = "jobs"
 JOBS_IN_BACKLOG = 24
 MOST_ATTEMPTS = 45  # of a job that always fails; two rounds at RabbitMQ's default delivery limit have 42
 

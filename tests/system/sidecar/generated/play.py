@@ -21,8 +21,9 @@ from rig import Application, Puppet, equal, erlang, evaluate, harness, wait_unti
 
 from . import jobs, rules
 from .differences import is_dead_letter_queue_full
+from .jobs import INTAKE
 
-INTAKE, WORK, FAILED = "jobs", "harbinger.work.jobs", "kept.failed"
+WORK, FAILED = "harbinger.work.jobs", "kept.failed"
 DEAD_QUEUES = [f"kept.{exchange}" for exchange in rules.DEAD_EXCHANGES]
 ALL_QUEUES = r"^(?!kept\.)"  # but those in which the jobs end
 PATTERNS = {"own-policy": f"^{INTAKE}$", "all-policy": ALL_QUEUES, "operator-policy": ALL_QUEUES}
