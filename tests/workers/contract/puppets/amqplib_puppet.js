@@ -1,4 +1,5 @@
 // The puppet for amqplib's promise API. ../puppet.py describes the commands and events.
+/* global Atomics, SharedArrayBuffer */
 'use strict';
 const { readFileSync, readSync } = require('node:fs');
 const { createInterface } = require('node:readline');
