@@ -249,12 +249,12 @@ class Run(Application):
         """The daemon judges a prefetch only in a backlog that lasts."""
         self.outcome.record = list(self.floor.record)
         if self.daemon and not promises.is_ordered(self.outcome):
-            for batch in jobs.lasting_backlog(self.scenario):
-                if self.is_prefetch_named():
-                    break
+            batches = jobs.lasting_backlog(self.scenario)
+            while not (is_named := self.is_prefetch_named()) and batches:
+                batch = batches.pop(0)
                 self.submit(batch)
                 self.await_ends(batch)
-            self.outcome.is_prefetch_named = self.is_prefetch_named()
+            self.outcome.is_prefetch_named = is_named
 
     def finish(self):
         """Only the parked jobs may be left. A job that RabbitMQ has twice runs again meanwhile."""
