@@ -19,7 +19,7 @@ SIMILAR = 2  # tasks are similar if the longer one takes at most this many times
 BUDGET_OF_BACKLOG = 2 / 3
 MIN_BUDGET_TASKS = 6  # for each process
 MIN_OVERDUE_S = 5.0  # far below any consumer timeout
-_ID_WITH_ESTIMATE = re.compile(r"[0-9a-f]+-[0-9a-f]+-[0-9a-f]+-([0-9a-f]{1,16})(?:/|$)")  # the last number is the estimate in microseconds
+_ID_WITH_ESTIMATE = re.compile(r"[0-9a-f]+-[0-9a-f]+-[0-9a-f]+-([0-9a-f]{1,16})(?:/|$)")  # the last number, in microseconds
 _NOT_BY_ESTIMATE = ("shadow", "static", "producer_priority")
 
 

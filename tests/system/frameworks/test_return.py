@@ -33,7 +33,8 @@ def _changed(name, before=(), after=(), **env):
 
 
 def _with_module(name, *options, **env):
-    return _changed(name, after=["-I", "harbinger_celery", *options], PYTHONPATH=str(harness.ROOT / "deploy/clients/python"), **env)
+    return _changed(name, after=["-I", "harbinger_celery", *options],
+                    PYTHONPATH=str(harness.ROOT / "deploy/clients/python"), **env)
 
 
 class TwoAddresses(frameworks.Deployment):
