@@ -163,4 +163,9 @@ def only_a_consumer_that_was_full_has_made_slots_wait():
     equal((waits, dict(ledger.held)), ([0, 0.5], {"exports": 1, "mails": 1}), "the waits and the held tasks")
 
 
+def the_narrowest_window_holds_what_acks_the_autoscaler_and_the_chooser_need():
+    reasons = (False, False, False), (True, False, True), (False, True, False), (False, False, True)
+    equal([[rule.narrowest(slots, *reason) for reason in reasons] for slots in (1, 5)], [[1, 1, 1, 1], [1, 5, 5, 3]], "the sizes")
+
+
 harness.main(globals())

@@ -18,7 +18,7 @@ from ._consumers import MAX_PREFETCH, Consumers, has_global_prefetch
 from ._internals import POLL_S, has_late_acks, pool_size
 from ._rate_limits import LimitedTasks, limit_with_one_timer
 from ._requeued import RequeuedTasks
-from ._window import Ledger, Window
+from ._window import Ledger, Window, narrowest
 
 GATHER_S = 0.005  # before a change, so that one new consumer makes room for several tasks with an ETA
 TICK_S = 1.0
@@ -176,8 +176,7 @@ class Prefetch:
     def resize(self) -> None:
         c, slots = self.c, self.slots()
         most = c.initial_prefetch_count
-        # A task with a late ack counts while it runs. The autoscaler and the chooser need a waiting task for each slot.
-        least = slots if self.has_late_acks or self.has_chooser or c.controller.max_concurrency else 1
+        least = narrowest(slots, self.has_late_acks, bool(c.controller.max_concurrency), self.has_chooser)
         self.window.resize(least if self.may_narrow else most, slots, most, time.monotonic())
         self.consumers.size = self.window.size
         self.limit_channel()

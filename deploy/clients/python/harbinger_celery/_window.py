@@ -15,6 +15,14 @@ MIN_PATIENCE_S, MAX_PATIENCE_S = 2.0, 64.0  # before a narrower size is tried
 DELIVERY_S = 0.02  # on a busy machine, a delivery takes this much longer than a call
 
 
+def narrowest(slots: int, has_late_acks: bool, autoscales: bool, has_chooser: bool) -> int:
+    """A task with a late ack counts while it runs, and the autoscaler needs a waiting task for each slot. The chooser needs short
+    tasks at hand when several slots end together. But each long one that waits beside them becomes overdue, and goes first."""
+    if has_late_acks or autoscales:
+        return slots
+    return math.ceil(slots / 2) if has_chooser else 1
+
+
 class Window:
     def __init__(self, now: float) -> None:
         self.size = 0
