@@ -2,6 +2,7 @@
 import json
 import pathlib
 import sys
+import types
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
@@ -11,7 +12,7 @@ from harness import equal, wait_until  # noqa: E402
 sys.path.insert(0, str(harness.ROOT / "deploy/clients/python"))
 import celery  # noqa: E402
 import kombu  # noqa: E402
-from harbinger_celery._rate_limits import room_for_limited  # noqa: E402
+from harbinger_celery._rate_limits import is_reached, room_for_limited  # noqa: E402
 
 WORK = "harbinger.work"
 ALONE = ("--without-mingle", "--without-gossip")
@@ -213,6 +214,25 @@ def the_room_for_tasks_with_a_rate_limit_is_bounded():
     got = [room_for_limited(buckets)
            for buckets in ([], [(40, 2)], [(500, 2), (3, 1)], [(9, 1 / 3600)], [(5000, 100)])]
     equal(got, [0, 40, 363, 0, 1000], "extra tasks")
+
+
+def a_rate_limit_is_reached_when_a_task_has_to_wait_noticeably():
+    got = [is_reached(types.SimpleNamespace(contents=[None] * waiting, fill_rate=rate))
+           for waiting, rate in ((0, 0.01), (1, 4), (9, 100), (10, 100))]
+    equal(got, [False, True, False, True], "which limits are reached")
+
+
+def a_rate_limit_that_is_reached_leads_back_to_celerys_own_prefetch_before_a_slot_idles():
+    with Shop(SETTINGS + GATED + "@app.task(name='limited', rate_limit='1/h')\ndef limited(_): note('limited')\n") as shop:
+        _work(shop, None)
+        _send(WORK, "limited", 1)
+        wait_until(shop.notes, what="the task that takes the only token")
+        _send(WORK, "gated", 2)
+        _send(WORK, "limited", 1)
+        _send(WORK, "gated", 20)
+        with harness.connect() as connection:
+            channel = connection.channel()
+            wait_until(lambda: harness.ready_count(channel, WORK) <= 20 - 7, what="a prefetch of 8")
 
 
 def tasks_that_wait_for_a_rate_limit_do_not_block_the_others():

@@ -16,7 +16,7 @@ from celery.worker import state
 
 from ._consumers import MAX_PREFETCH, Consumers, has_global_prefetch
 from ._internals import POLL_S, has_late_acks, pool_size
-from ._rate_limits import LimitedTasks, limit_with_one_timer
+from ._rate_limits import LimitedTasks, is_reached, limit_with_one_timer
 from ._requeued import RequeuedTasks
 from ._window import Ledger, Window, narrowest
 
@@ -37,7 +37,7 @@ class Prefetch:
         self.timer: Any = None
         self.due_at = math.inf
         self.is_running = False
-        c._limit_task = functools.partial(limit_with_one_timer, c._limit_task)
+        c._limit_task = functools.partial(self.limit_task, c._limit_task)
         signals.task_received.connect(self.note_task, sender=c, weak=False)
 
     def start(self) -> None:
@@ -107,9 +107,14 @@ class Prefetch:
             return None
         ledger.note_ack(tag, now)
         if requeue:  # the same few tasks may go round and round
-            self.window.note_wait(math.inf, now)
+            self.window.give_up(now)
         self.observe()
         return send(tag, *arguments, **options)
+
+    def limit_task(self, limit: Callable[..., None], request: Any, bucket: Any, tokens: int) -> None:
+        limit_with_one_timer(limit, request, bucket, tokens)
+        if is_reached(bucket):
+            self.window.give_up(time.monotonic())
 
     def note_task(self, request: Any, **_: Any) -> None:
         if request.eta:
@@ -162,6 +167,8 @@ class Prefetch:
         for tag in self.requeued.take_due(self.consumers.has_room, time.monotonic()):
             self.consumers.channel.basic_reject(tag, requeue=True)
         limited = LimitedTasks(self.c)
+        if limited.is_reached:
+            self.window.give_up(time.monotonic())
         is_held_up = limited.block_others and self.idle_slots() > 0 and self.window.size == self.c.initial_prefetch_count
         # Small steps share the tasks among the workers, each of which has its own rate limit.
         self.extra = min(self.extra + (self.slots() if is_held_up else 0), limited.room)

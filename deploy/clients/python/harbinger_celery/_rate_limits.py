@@ -10,12 +10,18 @@ from typing import Any, Callable, Iterable
 from celery.worker import state
 
 MAX_LIMITED_S, MAX_LIMITED_TASKS = 180.0, 1000
+NOTICEABLE_S = 0.1
 
 
 def room_for_limited(buckets: Iterable[tuple[int, float]]) -> int:
     """Of the tasks that wait for a rate limit, how many need not count against the prefetch. Each bucket is its number of tasks
     and its rate per second. The bound keeps them from RabbitMQ's consumer timeout, and leaves a long backlog to other workers."""
     return min(sum(min(waiting, int(rate * MAX_LIMITED_S)) for waiting, rate in buckets), MAX_LIMITED_TASKS)
+
+
+def is_reached(bucket: Any) -> bool:
+    """Two tasks that arrive together meet even a generous limit, but only for a moment."""
+    return bool(len(bucket.contents) >= max(NOTICEABLE_S * bucket.fill_rate, 1))
 
 
 class LimitedTasks:
@@ -25,6 +31,7 @@ class LimitedTasks:
         buckets = {name: bucket for name, bucket in c.task_buckets.items() if bucket and bucket.contents}
         self.requests = [request for bucket in buckets.values() for request, _ in list(bucket.contents)]
         self.room = room_for_limited((len(bucket.contents), bucket.fill_rate) for bucket in buckets.values())
+        self.is_reached = any(map(is_reached, buckets.values()))
         # A worker that has never run another task gains nothing from taking more.
         self.block_others = (any(_may_have_overtaken(request.request_dict) for request in self.requests)
                              and any(name not in buckets for name in list(state.total_count))

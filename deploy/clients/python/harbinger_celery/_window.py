@@ -38,6 +38,9 @@ class Window:
         if self._waited > WIDENING_WAIT_S / 4:
             self._calm_since = now
 
+    def give_up(self, now: float) -> None:
+        self.note_wait(math.inf, now)
+
     def is_too_narrow(self) -> bool:
         return self._waited >= WIDENING_WAIT_S
 
