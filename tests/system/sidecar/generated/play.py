@@ -217,7 +217,8 @@ class Run(Application):
         if action == "reject" and self.is_overloaded:
             self.refill()
         if action == "crash":
-            previous.precedes_crash = True
+            if previous:  # a rollback returns the gate, and a limit can then drop it
+                previous.precedes_crash = True
             self.replace_worker()
         elif action == "requeue":
             self.worker.do("reject", name, "requeue")
