@@ -39,6 +39,11 @@ def again(self, queue=None):
 '''
 
 
+def celery_5_6():
+    """The path of a Python that has it."""
+    return harness.from_conda("Celery 5.6", "conda-celery")
+
+
 class Shop:
     """The application in a folder of its own, and its worker. `changes`: the lines that the page adds to it."""
 

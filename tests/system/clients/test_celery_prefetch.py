@@ -6,7 +6,7 @@ import types
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
-from celery_shop import SETTINGS, Shop  # noqa: E402
+from celery_shop import SETTINGS, Shop, celery_5_6  # noqa: E402
 from harness import equal, wait_until  # noqa: E402
 
 sys.path.insert(0, str(harness.ROOT / "deploy/clients/python"))
@@ -79,10 +79,6 @@ def n_warnings(multiplier):
         equal(shop.run("[n_warnings(multiplier) for multiplier in (1, 4, 16, 17, 0)]"), [0, 0, 0, 1, 1], "the warnings")
 
 
-def _celery_5_6():
-    return harness.from_conda("Celery 5.6", "conda-celery")
-
-
 def _wait_for_status(connection, tap, prefetch):
     def says_so():
         statuses = (json.loads(body).get("harbinger", {}) for _, _, body in harness.get_all(channel, tap))
@@ -136,13 +132,13 @@ harbinger_celery.Ledger.note_ack = note_ack
 
 
 def with_late_acks_it_begins_at_the_size_of_the_pool():
-    with Shop(SETTINGS + STEERED + GATED + "app.conf.task_acks_late = True\n", _celery_5_6()) as shop:
+    with Shop(SETTINGS + STEERED + GATED + "app.conf.task_acks_late = True\n", celery_5_6()) as shop:
         _work(shop, QUORUM)
         _widen_and_narrow(shop, 2, 8, (2, 8))
 
 
 def a_narrower_consumer_adds_one_task_to_those_that_wait():
-    with Shop(SETTINGS + STEERED + GATED, _celery_5_6()) as shop:
+    with Shop(SETTINGS + STEERED + GATED, celery_5_6()) as shop:
         (shop.dir / "wide").touch()
         _work(shop, QUORUM)
         _send(WORK, "gated", 20)
@@ -189,7 +185,7 @@ def needy(number):
     note(f"needy{number}")
 """
     # The queues have no priorities, so the order of the publishes stands in for them.
-    for arguments, python, pool in (None, "/usr/bin/python3", "prefork"), (QUORUM, _celery_5_6(), "threads"):
+    for arguments, python, pool in (None, "/usr/bin/python3", "prefork"), (QUORUM, celery_5_6(), "threads"):
         with Shop(SETTINGS + needy, python) as shop:
             _work(shop, arguments, "--pool", pool)
             _send(WORK, "needy", 7, job_id="a-2-0-x", priority=4)
@@ -200,7 +196,7 @@ def needy(number):
 
 def a_new_consumer_leaves_room_for_the_tasks_that_run_with_a_late_ack():
     settings = "app.conf.update(task_acks_late=True, worker_prefetch_multiplier=1)\n"
-    with Shop(SETTINGS + GATED + settings, _celery_5_6()) as shop:
+    with Shop(SETTINGS + GATED + settings, celery_5_6()) as shop:
         _work(shop, QUORUM)
         _send(WORK, "gated", 1)
         _send(WORK, "note", 1, countdown=3600)
@@ -244,7 +240,7 @@ kombu.utils.limits.TokenBucket.expected_time = lambda *_: 3600
 def limited(_): pass
 """
     for arguments, python in (None, "/usr/bin/python3"), (QUORUM, None):
-        with Shop(SETTINGS + limited, python or harness.from_conda("Celery 5.6", "conda-celery")) as shop:
+        with Shop(SETTINGS + limited, python or celery_5_6()) as shop:
             _work(shop, arguments)
             _send(WORK, "note", 1)
             _send(WORK, "limited", 12)
@@ -253,7 +249,7 @@ def limited(_): pass
 
 
 def tasks_that_wait_for_their_eta_fill_no_consumer_of_a_work_queue():
-    for python, pool in ("/usr/bin/python3", "prefork"), ("/usr/bin/python3", "gevent"), (_celery_5_6(), "threads"):
+    for python, pool in ("/usr/bin/python3", "prefork"), ("/usr/bin/python3", "gevent"), (celery_5_6(), "threads"):
         with Shop(SETTINGS + STEERED, python) as shop:
             _work(shop, QUORUM, "--pool", pool)
             _send(WORK, "note", 40, countdown=3600)
@@ -263,7 +259,7 @@ def tasks_that_wait_for_their_eta_fill_no_consumer_of_a_work_queue():
 
 
 def a_quorum_intake_keeps_one_consumer_with_celerys_own_prefetch():
-    with Shop(SETTINGS + STEERED, _celery_5_6()) as shop, harness.connect() as connection:
+    with Shop(SETTINGS + STEERED, celery_5_6()) as shop, harness.connect() as connection:
         _work(shop, QUORUM)
         _send("celery", "note", 7, countdown=3600)
         _send("celery", "note", 1)

@@ -5,7 +5,7 @@ import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
-from celery_shop import Shop  # noqa: E402
+from celery_shop import Shop, celery_5_6  # noqa: E402
 from harness import equal, wait_until  # noqa: E402
 
 import celery  # noqa: E402
@@ -32,10 +32,6 @@ def gated(name):
 LATE_ACKS = "app.conf.task_acks_late = True\n"
 RATE_LIMIT = "@app.task(name='limited', rate_limit='1/s')\ndef limited(): pass\n"
 MULTIPLIER_1 = "app.conf.worker_prefetch_multiplier = 1\n"
-
-
-def _celery_5_6():
-    return harness.from_conda("Celery 5.6", "conda-celery")
 
 
 @contextlib.contextmanager
@@ -95,7 +91,7 @@ def _has_global_prefetch():
 
 
 def a_short_task_overtakes_a_long_one_of_another_queue():
-    for changes, python in ("", "/usr/bin/python3"), (RATE_LIMIT, _celery_5_6()), (LATE_ACKS, _celery_5_6()):
+    for changes, python in ("", "/usr/bin/python3"), (RATE_LIMIT, celery_5_6()), (LATE_ACKS, celery_5_6()):
         with _worker(changes, python) as shop:
             equal(_export_and_mail(shop), ["mail", "export"], f"the order with {changes!r}")
             assert WARNING not in _log(shop)
@@ -199,7 +195,7 @@ def with_late_acks_and_a_multiplier_of_1_no_task_waits_in_the_worker():
 
 
 def tasks_with_an_eta_block_no_queue_of_a_busy_worker():
-    with _worker(python=_celery_5_6()) as shop:
+    with _worker(python=celery_5_6()) as shop:
         _send(EXPORTS, "running", "waiting")
         _wait_for_received(shop, 2)
         queues = ("celery", MAILS, "other") if _has_global_prefetch() else (MAILS,)  # whose consumers the worker replaces
@@ -274,7 +270,7 @@ from celery.worker.control import control_command
 def reconnect(state):
     harbinger_celery.end_socket(state.consumer)
 """
-    with _worker(command, _celery_5_6()) as shop:
+    with _worker(command, celery_5_6()) as shop:
         shop.run("app.control.broadcast('reconnect')")
         wait_until(lambda: _log(shop).count("Connected to") == 2, what="a new connection")
         equal(_export_and_mail(shop), ["mail", "export"], "the order")

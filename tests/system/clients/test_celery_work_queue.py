@@ -7,7 +7,7 @@ import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
-from celery_shop import LIMIT, SETTINGS, Shop  # noqa: E402
+from celery_shop import LIMIT, SETTINGS, Shop, celery_5_6  # noqa: E402
 from harness import Daemon, equal, wait_until  # noqa: E402
 from restricted import application_user, user_without  # noqa: E402
 
@@ -15,10 +15,6 @@ WORK = "harbinger.work"
 INTAKE = {"intake.queue": "celery", "intake.create": "false"}
 QUORUM = {"x-queue-type": "quorum"}
 ALONE = ("--without-mingle", "--without-gossip")
-
-
-def _celery_5_6():
-    return harness.from_conda("Celery 5.6", "conda-celery")
 
 
 def _declare(queue, arguments=None):
@@ -67,7 +63,7 @@ def delayed_and_retried_tasks_run_once_on_a_quorum_queue():
     settings = "app.conf.update(task_default_queue_type='quorum', task_default_exchange='shop',"
     # Celery declares 28 queues for the delays, which takes seconds if they are quorum queues.
     settings += " task_default_exchange_type='topic', broker_native_delayed_delivery_queue_type='classic')\n"
-    with Shop(SETTINGS + settings, _celery_5_6()) as shop:
+    with Shop(SETTINGS + settings, celery_5_6()) as shop:
         _declare("celery", QUORUM)
         with Daemon(INTAKE) as daemon:
             shop.work(harness.AMQP, *ALONE)
@@ -201,7 +197,7 @@ amqp.Channel._do_revive = revive
 
 def _pythons():
     yield "/usr/bin/python3"
-    yield _celery_5_6()
+    yield celery_5_6()
 
 
 FAMILY = """
