@@ -38,8 +38,7 @@ static void add_way_back(const struct conf *c, struct topology_of *t)
     const char *exchange = t->back_exchange, *queue = c->intake.queue;
     const struct topology_object objects[] = {
         {.kind = TOPOLOGY_QUEUE_ACCESS, .name = queue, .type = exchange},
-        {.kind = TOPOLOGY_EXCHANGE, .name = exchange, .type = "fanout", .is_declared_first = true},
-        {.kind = TOPOLOGY_BINDING, .name = queue, .type = exchange}};
+        {.kind = TOPOLOGY_EXCHANGE, .name = exchange, .type = "fanout", .is_declared_first = true}};
     for (size_t i = 0; i < ARRAY_SIZE(objects); i++) {
         struct topology_object object = objects[i];
         object.optional = object.serves_heir = true;
@@ -55,13 +54,25 @@ const char *topology_way_back(const struct topology_of *t)
     return t->back_exchange[0] != '\0' ? t->back_exchange : NULL;
 }
 
-const struct topology_object *topology_binding_back(const struct topology_of *t, size_t *n)
+static bool takes_detour(const void *ctx)
 {
-    const struct topology_object *o = t->objects;
-    while (o < t->objects + t->n && !(o->serves_heir && o->kind == TOPOLOGY_EXCHANGE))
-        o++;
-    *n = o < t->objects + t->n ? 2 : 0;
-    return o;
+    const struct topology_of *t = ctx;
+    return work_needs_detour(&(struct work_view){.conf = t->conf,
+                                                 .intake = t->intake_facts,
+                                                 .work = t->work_facts,
+                                                 .way_back = topology_way_back(t)});
+}
+
+/* The binding follows the work queue, whose facts say whether the way back leads to the intake. */
+static void bind_way_back(const struct conf *c, struct topology_of *t)
+{
+    add(t, (struct topology_object){.kind = TOPOLOGY_BINDING,
+                                    .name = c->intake.queue,
+                                    .type = t->back_exchange,
+                                    .optional = true,
+                                    .serves_heir = true,
+                                    .is_unwanted = takes_detour,
+                                    .inherit_ctx = t});
 }
 
 static void inherit(const void *ctx, struct server_version version, unsigned n_refused,
@@ -118,9 +129,12 @@ static void add_destination(const struct conf *c, struct topology_of *t)
     if (snprintf(t->back_exchange, ROUTE_NAME_BYTES, BACK_EXCHANGE_PREFIX "%s", c->intake.queue) >=
         ROUTE_NAME_BYTES)
         t->back_exchange[0] = '\0';
-    else if (c->amqp.topology == CONF_TOPOLOGY_DECLARE)
+    bool builds_way_back = t->back_exchange[0] != '\0' && c->amqp.topology == CONF_TOPOLOGY_DECLARE;
+    if (builds_way_back)
         add_way_back(c, t);
     add_work_queue(c, t);
+    if (builds_way_back)
+        bind_way_back(c, t);
     if (route_exchange(c, t->route_exchange))
         add_route(c, t);
 }

@@ -30,8 +30,6 @@ struct topology_of {
 void topology_of(const struct conf *c, struct topology_of *out);
 /* The exchange through which the work queue's dead jobs can return to the intake, or NULL if RabbitMQ has refused it. */
 const char *topology_way_back(const struct topology_of *t);
-/* That exchange and its binding, for a job of their own. `*n` is 0 unless the daemon may declare them. */
-const struct topology_object *topology_binding_back(const struct topology_of *t, size_t *n);
 struct topology_object topology_parked_queue(const struct conf *c);
 /* RabbitMQ drops dead letters for a missing queue, so the parked queue cannot wait for its first job if the facts send them
  * there. Returns whether that is news, which the next check acts on. */

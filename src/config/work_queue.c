@@ -72,17 +72,22 @@ static void add_delivery_limit(const struct work_view *v, enum ending ending, st
         shape_add(shape, "x-delivery-limit", NULL, limit);
 }
 
+static void add_target_of(const struct queue_facts *intake, struct shape *shape)
+{
+    if (intake->has_dead_letters)
+        shape_add(shape, SHAPE_DEAD_LETTER_EXCHANGE, intake->dead_letter_exchange, 0);
+    if (intake->has_dead_letters && intake->has_dead_letter_key)
+        shape_add(shape, SHAPE_DEAD_LETTER_KEY, intake->dead_letter_key, 0);
+}
+
 /* With at-least-once, the work queue keeps a dead letter while its target, which may be the intake, is full or away. */
 static void add_dead_letters(const struct work_view *v, enum ending ending, struct shape *shape)
 {
     const struct queue_facts *intake = v->intake;
-    if (ending == END_BACK) {
+    if (ending == END_BACK)
         shape_add(shape, SHAPE_DEAD_LETTER_EXCHANGE, v->way_back, 0);
-    } else if (ending == END_AS_IN_INTAKE && intake->has_dead_letters) {
-        shape_add(shape, SHAPE_DEAD_LETTER_EXCHANGE, intake->dead_letter_exchange, 0);
-        if (intake->has_dead_letter_key)
-            shape_add(shape, SHAPE_DEAD_LETTER_KEY, intake->dead_letter_key, 0);
-    }
+    else if (ending == END_AS_IN_INTAKE)
+        add_target_of(intake, shape);
     bool keeps = ending == END_BACK || (ending == END_AS_IN_INTAKE && intake->keeps_dead_letters);
     if (keeps && work_queue_type(v) == TOPOLOGY_QUORUM)
         shape_add(shape, SHAPE_DEAD_LETTER_STRATEGY, "at-least-once", 0);
@@ -135,4 +140,18 @@ bool work_queue_sends_back(const struct work_view *v)
 {
     return v->way_back != NULL && v->work->has_dead_letters &&
            strcmp(v->work->dead_letter_exchange, v->way_back) == 0;
+}
+
+bool work_needs_detour(const struct work_view *v)
+{
+    return work_queue_sends_back(v) && v->work->type == TOPOLOGY_CLASSIC &&
+           queue_is_bounded(v->intake) &&
+           (work_knows_exchange(v->intake) || v->intake->policies_known);
+}
+
+void work_detour_shape(const struct work_view *v, struct shape *shape)
+{
+    shape_add(shape, "x-queue-type", "classic", 0);
+    shape_add(shape, "x-message-ttl", NULL, 0);
+    add_target_of(v->intake, shape);
 }

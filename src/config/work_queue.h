@@ -28,4 +28,11 @@ void work_queue_shape(const struct work_view *v, unsigned n_refused, struct shap
 /* Whether a job that dies in the work queue returns to the intake (queue/intake/dead_jobs.h). */
 bool work_queue_sends_back(const struct work_view *v);
 
+/* Whether dead jobs must avoid the intake, because it may be full (sidecar/way_back.c). A quorum work queue keeps a dead job until
+ * the intake has room. */
+bool work_needs_detour(const struct work_view *v);
+
+/* Adds the arguments of a queue that passes each job on at once to where the intake sends its dead letters. */
+void work_detour_shape(const struct work_view *v, struct shape *shape);
+
 #endif

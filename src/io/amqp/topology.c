@@ -626,6 +626,7 @@ static bool is_skipped(const struct topology *t)
     return (o->kind == TOPOLOGY_EXCHANGE && o->name[0] == '\0') ||
            (o->kind == TOPOLOGY_BINDING && t->job.mode == TOPOLOGY_CHECK) ||
            (o->kind == TOPOLOGY_BINDING && o->on_demand && t->previous_is_missing) ||
+           (o->is_unwanted != NULL && o->is_unwanted(o->inherit_ctx)) ||
            (o->serves_heir && (t->first_is_absent || t->has_failed_heir)) ||
            (o->optional && (t->unmet.n > 0 || t->postponed));
 }

@@ -81,7 +81,7 @@ struct topology_object {
     bool auto_delete;       /* of an exchange */
     bool is_declared_first; /* an exchange of ours: one declaration creates or compares it */
     bool optional;          /* a failure is no problem: see topology_report.unmet */
-    /* An optional object that the heir after it can use. If it fails, only its facts say so, as `missing`, and the other such
+    /* An optional object that the heir can use. If it fails, only its facts say so, as `missing`, and the other such
      * objects are skipped. They all wait for the job's first object, as the heir does. */
     bool serves_heir;
     enum topology_creation creation;
@@ -93,8 +93,9 @@ struct topology_object {
      * for lack of a permission, the function is asked again with a higher `n_refused`. */
     void (*inherit)(const void *ctx, struct server_version v, unsigned n_refused,
                     struct shape *shape);
-    const void *inherit_ctx;
-    const struct topology_arg *args; /* with any_arguments: only for one that is created */
+    bool (*is_unwanted)(const void *ctx); /* NULL, or it says whether to skip the object */
+    const void *inherit_ctx;              /* for both functions */
+    const struct topology_arg *args;      /* with any_arguments: only for one that is created */
     size_t n_args;
     const char *
         option; /* of a queue: where the configuration has its name, so that a difference comes with what to

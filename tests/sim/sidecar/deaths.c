@@ -122,7 +122,10 @@ static void come_back(struct world *w, const struct action *e)
 void deaths_on_dead(struct world *w, struct entry e, enum cause cause)
 {
     const char *exchange = rules_in_force(w, e.queue).exchange;
+    const struct queue_facts *detour = w->site->rules.detour;
     check_death(w, &e, cause);
+    if (exchange != NULL && is_back_exchange(text_of(exchange)) && detour != NULL)
+        exchange = detour->has_dead_letters ? detour->dead_letter_exchange : NULL;
     if (exchange != NULL && is_back_exchange(text_of(exchange)))
         world_at(w, w->now + RETURN_TAKES,
                  (struct action){.run = come_back,

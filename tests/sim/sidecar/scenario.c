@@ -451,13 +451,16 @@ static void older_work_queue(struct world *w)
         add_fault(w, at + world_ms(w, 0, 3000), MISHAP_NACKS);
 }
 
-/* A burst overfills the intake when the daemons know of the limit. They cannot save a dead job that they have forwarded earlier. */
+/* A burst overfills the intake when the daemons know of the limit. A classic work queue may still have a backlog then. The model's
+ * quorum queue does not keep a dead letter that the intake refuses, so it has none. */
 static void late_limit(struct world *w)
 {
     mono_t at = SETTLED + LEARNS_WITHIN + STOPPED_AFTER;
     deploy(w, START, ROLE_BOTH, 1);
     rules_draw_late_limit(w, SETTLED);
     add_jobs(w, 10, START, SETTLED);
+    if (!w->work->is_quorum && world_chance(w, 50))
+        add_jobs(w, 150, SETTLED - MONO_S, SETTLED - MONO_S);
     add_jobs(w, 150, at, at);
     w->calm_at = at + 15 * MONO_S;
 }

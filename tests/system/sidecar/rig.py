@@ -317,6 +317,21 @@ class Application(contextlib.ExitStack):
             wait_until(lambda: any("event=check.policy" in line and f'queue="{self.intake}"' in line and text in line
                                    for line in daemon.log().splitlines()), what=daemon.log)
 
+    def await_way_back(self, detour=None):
+        """Waits until the way back leads only to the intake, or only to a detour with this text in its arguments."""
+        back = f"harbinger.back.{self.intake}"
+
+        def targets():
+            return evaluate(f"""lists:flatten(io_lib:format("~1000p", [[{{Name, amqqueue:get_arguments(Q)}}
+                || B <- rabbit_binding:list_for_source(rabbit_misc:r({erlang(self.v.name)}, exchange, {erlang(back)})),
+                   {{resource, _, _, Name}} = To <- [element(4, B)], {{ok, Q}} <- [rabbit_amqqueue:lookup(To)]]])).""").replace("\\", "")
+
+        def is_ready():
+            now = targets()
+            has_intake, has_detour = (f'{{<<"{name}">>,[' in now for name in (self.intake, back))
+            return has_intake and not has_detour if detour is None else has_detour and detour in now and not has_intake
+        wait_until(lambda: not self.daemons or is_ready(), what=lambda: f"the way back, which leads to {targets()}")
+
     def let_pass(self, seconds):
         """Waits until each daemon's own clock has advanced so far. Use it to show that something does not happen."""
         for daemon, since in [(daemon, daemon.status()["uptime_s"]) for daemon in self.daemons]:

@@ -6,7 +6,7 @@ import collections
 import contextlib
 
 import pika
-from rig import INTAKE, KINDS, QUORUM, WORK, Application, equal, harness, like_plain_rabbitmq
+from rig import CLASSIC, INTAKE, KINDS, QUORUM, WORK, Application, equal, harness, like_plain_rabbitmq
 
 TO_DLX = {"dead-letter-exchange": "dlx"}
 OWN_QUEUES = r"harbinger\.(intake|work)"
@@ -185,6 +185,49 @@ def no_job_is_lost_while_both_queues_are_full():
                     worker.channel.basic_reject(job.tag, requeue=False)
                 equal(_bodies(app.dead_letters(len(accepted), worker)), [(body, "order") for body in sorted(accepted)])
                 equal(set(rejected.values()), {1}, "the attempts of a job")
+
+
+@like_plain_rabbitmq(kinds=[CLASSIC])
+def a_forwarded_job_keeps_its_dead_letter_when_the_intake_gets_a_limit_and_is_full(app):
+    unlimited = {**TO_DLX, "overflow": "reject-publish"}  # a classic queue that gets both rules at once drops its head first
+    limited = {**unlimited, "max-length": 2}
+    _declare(app)
+    app.v.channel.queue_bind("dead", "dlx", "moved")
+    app.v.policy(INTAKE, unlimited)
+    app.start_daemon(WAITS, is_managed=True)
+    worker = app.start_worker()
+    app.publish(BODIES, **ORDER)
+    keys = []
+
+    def reject_two():
+        """The worker keeps the job that it gets from the sidecar's intake, so that queue stays full."""
+        for _ in range(2):
+            job = worker.until(lambda: next((job for job in worker.in_hand if job.body != b"filler"), None), "a job")
+            worker.in_hand.remove(job)
+            worker.channel.basic_reject(job.tag, requeue=False)
+        app.v.wait_depth("dead", 2)
+        keys.extend((body, method.routing_key) for method, _, body in harness.get_all(app.v.channel, "dead"))
+
+    app.v.policy(INTAKE, limited)
+    app.await_obstacle("work_queue_drops")
+    app.await_way_back(detour="dlx")
+    app.await_decision()
+    with contextlib.suppress(pika.exceptions.NackError):
+        app.enqueue(["filler"] * 10, **ORDER)
+    reject_two()
+    app.stop_daemon()
+    reject_two()
+    app.start_daemon(WAITS, is_managed=True)
+    reject_two()
+    app.v.policy(INTAKE, {**limited, "dead-letter-routing-key": "moved"})
+    app.await_way_back(detour="moved")
+    reject_two()
+
+    app.stop_daemon()
+    app.v.policy(INTAKE, unlimited)
+    app.start_daemon(WAITS, is_managed=True)
+    app.await_way_back()
+    return keys
 
 
 @like_plain_rabbitmq

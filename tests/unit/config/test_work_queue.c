@@ -200,6 +200,32 @@ START_TEST(dead_jobs_do_not_go_back_into_an_intake_that_can_be_full)
 }
 END_TEST
 
+START_TEST(dead_jobs_of_a_classic_work_queue_avoid_an_intake_that_has_got_a_limit)
+{
+    given("", v4_2, classic(0), classic(0));
+    view.way_back = BACK;
+    (void)created();
+    ck_assert(!work_needs_detour(&view));
+    intake.max_length = (struct queue_number){true, 9};
+    ck_assert(!work_needs_detour(&view)); /* a policy may hide the exchange */
+    intake.policies_known = true;
+    ck_assert(work_needs_detour(&view));
+
+    struct shape shape;
+    send_dead_letters(&intake, "dlx");
+    shape_init(&shape);
+    work_detour_shape(&view, &shape);
+    struct queue_facts detour = queue_facts_of(TOPOLOGY_CLASSIC, &shape);
+    ck_assert_str_eq(detour.dead_letter_exchange, "dlx");
+    ck_assert(detour.message_ttl_ms.is_set && detour.message_ttl_ms.value == 0);
+
+    work.type = TOPOLOGY_QUORUM;
+    ck_assert(!work_needs_detour(&view));
+    (void)created();
+    ck_assert(!work_needs_detour(&view));
+}
+END_TEST
+
 START_TEST(a_policys_ttl_does_not_become_an_argument)
 {
     given("", v4_2, classic(0), classic(0));
@@ -717,36 +743,38 @@ END_TEST
 
 Suite *suite(void)
 {
-    const TTest *const tests[] = {a_new_queue_inherits_and_has_no_gap,
-                                  only_a_quorum_work_queue_can_delay_retries,
-                                  a_name_that_may_be_cut_short_is_not_inherited,
-                                  a_quorum_queue_takes_over_the_delivery_limit,
-                                  levels_map_to_the_priorities_of_the_version,
-                                  the_producers_priority_goes_first,
-                                  scarce_priorities_go_to_the_usual_ranks,
-                                  a_small_existing_queue_keeps_two_levels_for_a_quorum_intake,
-                                  leaving_shadow_mode_moves_no_band,
-                                  a_new_queue_has_the_intakes_type,
-                                  half_of_the_jobs_get_the_higher_of_two_priorities,
-                                  dead_jobs_go_back_unless_the_intakes_exchange_is_an_argument,
-                                  dead_jobs_do_not_go_back_into_an_intake_that_can_be_full,
-                                  dead_jobs_go_back_if_a_policy_can_raise_the_delivery_limit,
-                                  a_policys_ttl_does_not_become_an_argument,
-                                  only_a_difference_that_drops_jobs_is_a_loss,
-                                  the_work_queue_keeps_dead_letters_if_the_intake_does,
-                                  a_later_length_limit_is_a_loss,
-                                  the_work_queue_may_drop_its_head_only_where_the_intake_would,
-                                  a_policy_of_only_the_work_queue_is_not_cured_by_replacing_it,
-                                  a_dead_letter_exchange_that_the_intake_has_lost_misroutes_jobs,
-                                  a_delivery_limit_may_only_give_a_job_more_attempts,
-                                  a_delivery_limit_never_comes_without_a_known_end,
-                                  a_queue_without_a_limit_leaves_dead_letters_to_policies,
-                                  a_lost_consumer_timeout_is_a_gap,
-                                  listed_priorities_are_sent_as_they_are,
-                                  ranks_keep_their_order,
-                                  tiers_need_three_times_the_priorities,
-                                  a_new_classic_queue_has_tiers_below_the_next_rank,
-                                  fixed_priorities_rule_tenants_out,
-                                  NULL};
+    const TTest *const tests[] = {
+        a_new_queue_inherits_and_has_no_gap,
+        only_a_quorum_work_queue_can_delay_retries,
+        a_name_that_may_be_cut_short_is_not_inherited,
+        a_quorum_queue_takes_over_the_delivery_limit,
+        levels_map_to_the_priorities_of_the_version,
+        the_producers_priority_goes_first,
+        scarce_priorities_go_to_the_usual_ranks,
+        a_small_existing_queue_keeps_two_levels_for_a_quorum_intake,
+        leaving_shadow_mode_moves_no_band,
+        a_new_queue_has_the_intakes_type,
+        half_of_the_jobs_get_the_higher_of_two_priorities,
+        dead_jobs_go_back_unless_the_intakes_exchange_is_an_argument,
+        dead_jobs_do_not_go_back_into_an_intake_that_can_be_full,
+        dead_jobs_go_back_if_a_policy_can_raise_the_delivery_limit,
+        dead_jobs_of_a_classic_work_queue_avoid_an_intake_that_has_got_a_limit,
+        a_policys_ttl_does_not_become_an_argument,
+        only_a_difference_that_drops_jobs_is_a_loss,
+        the_work_queue_keeps_dead_letters_if_the_intake_does,
+        a_later_length_limit_is_a_loss,
+        the_work_queue_may_drop_its_head_only_where_the_intake_would,
+        a_policy_of_only_the_work_queue_is_not_cured_by_replacing_it,
+        a_dead_letter_exchange_that_the_intake_has_lost_misroutes_jobs,
+        a_delivery_limit_may_only_give_a_job_more_attempts,
+        a_delivery_limit_never_comes_without_a_known_end,
+        a_queue_without_a_limit_leaves_dead_letters_to_policies,
+        a_lost_consumer_timeout_is_a_gap,
+        listed_priorities_are_sent_as_they_are,
+        ranks_keep_their_order,
+        tiers_need_three_times_the_priorities,
+        a_new_classic_queue_has_tiers_below_the_next_rank,
+        fixed_priorities_rule_tenants_out,
+        NULL};
     return suite_of("work_queue", tests);
 }

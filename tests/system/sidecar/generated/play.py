@@ -164,6 +164,8 @@ class Run(Application):
             work = self.statuses()[0]["work"]
             return "loss" not in work or bool(work["loss"]) == (work["obstacle"] == "work_queue_drops")
         wait_until(has_acted, what=lambda: f"an obstacle if and only if there is a loss: {self.statuses()[0]['work']}")
+        if self.scenario.queue == "classic" and "dead-letter-room" in self.statuses()[0]["work"]["differences"]:
+            self.await_way_back(detour="")
         return self.await_decision()
 
     def await_backlog(self):

@@ -1,0 +1,31 @@
+/*
+ * Points a fanout exchange either at a queue, or at a *detour*: a queue of Harbinger's own, with the exchange's name.
+ *
+ * The new binding comes before the old one goes, so a message is never unroutable, and for a moment it can reach both queues.
+ * A detour that exists with other arguments is replaced. If RabbitMQ refuses the detour, the exchange leads to the queue.
+ */
+#ifndef HARBINGER_IO_AMQP_REROUTE_H
+#define HARBINGER_IO_AMQP_REROUTE_H
+
+#include "base/compiler.h"
+#include "io/amqp/link.h"
+#include "io/amqp/loss.h"
+#include "io/amqp/shape.h"
+
+struct reroute;
+
+struct reroute_job {
+    const char *exchange, *queue; /* borrowed until `done` */
+    bool takes_detour;
+    struct shape detour; /* its arguments */
+    /* Called once, from the loop; it may free the reroute. `why` is NULL after a success. */
+    void (*done)(void *ctx, const struct loss *why);
+    void *ctx;
+};
+
+/* Copies the job. Returns 0, or a negative code if it cannot begin. */
+int reroute_run(struct link *l, const struct reroute_job *job, struct reroute **out) MUST_CHECK;
+/* NULL does nothing. */
+void reroute_free(struct reroute *r);
+
+#endif
