@@ -322,9 +322,10 @@ class Application(contextlib.ExitStack):
         back = f"harbinger.back.{self.intake}"
 
         def targets():
-            return evaluate(f"""lists:flatten(io_lib:format("~1000p", [[{{Name, amqqueue:get_arguments(Q)}}
+            said = evaluate(f"""lists:flatten(io_lib:format("~1000p", [[{{Name, amqqueue:get_arguments(Q)}}
                 || B <- rabbit_binding:list_for_source(rabbit_misc:r({erlang(self.v.name)}, exchange, {erlang(back)})),
-                   {{resource, _, _, Name}} = To <- [element(4, B)], {{ok, Q}} <- [rabbit_amqqueue:lookup(To)]]])).""").replace("\\", "")
+                   {{resource, _, _, Name}} = To <- [element(4, B)], {{ok, Q}} <- [rabbit_amqqueue:lookup(To)]]])).""")
+            return said.replace("\\", "")
 
         def is_ready():
             now = targets()
