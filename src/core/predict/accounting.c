@@ -16,6 +16,8 @@
 #define FADE_EVERY 2048
 #define FADE       0.8
 
+#define LOWEST_DEFAULT_RATIO 1.5 /* the sidecar's */
+
 /* Looking at the cap costs a pass over the classes. */
 enum { CAP_EVERY = 256, CAP_EVERY_AT_FIRST = 32 };
 
@@ -94,7 +96,10 @@ static bool caps_most(const struct accounting *a)
 
 /* Sizes come in lumps: where the long messages of two kinds hold just less than the share, the short
  * ones would be capped with them, and nobody could overtake anybody. So if most messages would be
- * capped, half of the share has to do. */
+ * capped, half of the share has to do.
+ *
+ * A ratio below the defaults asks for a shorter tail, and caps most messages of nearly any workload. Half of its share would
+ * then let more work overtake than a default does, so its cap rises only until most messages are below it. */
 void accounting_find_cap(struct accounting *a)
 {
     double work[HB_SIZE_CLASSES];
@@ -102,8 +107,13 @@ void accounting_find_cap(struct accounting *a)
         work[i] = a->arrivals[i] * a->cost_ms[i];
     double share = sum(work, 0) / a->work_ratio;
     a->cap = highest_with(work, share);
-    if (caps_most(a))
-        a->cap = highest_with(work, share / 2);
+    if (!caps_most(a))
+        return;
+    unsigned highest = highest_with(work, share / 2);
+    if (a->work_ratio >= LOWEST_DEFAULT_RATIO)
+        a->cap = highest;
+    while (a->cap < highest && (caps_most(a) || a->arrivals[a->cap] == 0))
+        a->cap++;
 }
 
 /* After a cold start the accounts may know short jobs only, and the cap is their class. Nothing overtakes the first

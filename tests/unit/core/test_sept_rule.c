@@ -202,6 +202,30 @@ START_TEST(two_kinds_are_told_apart)
 }
 END_TEST
 
+/* A higher cap lets more work overtake the long messages. */
+START_TEST(a_ratio_below_the_defaults_never_raises_the_cap)
+{
+    static const double ratios[] = {1, 1.1, 1.2, 1.33, 1.49, 1.5, 2, 3};
+    struct rng rng = {5};
+    for (int round = 0; round < 300; round++) {
+        struct accounting a;
+        unsigned lowest_allowed = 0;
+        accounting_init(&a, 1);
+        for (uint64_t n = 2 + rng_next(&rng) % 8; n > 0; n--) {
+            double ms = pow(10, 3 * rng_unit(&rng));
+            arrive(&a, ms, 1 + (int)(rng_unit(&rng) * 400 / sqrt(ms)));
+        }
+        for (size_t i = 0; i < ARRAY_SIZE(ratios); i++) {
+            a.work_ratio = ratios[i];
+            accounting_find_cap(&a);
+            ck_assert_uint_ge(a.cap, lowest_allowed);
+            if (ratios[i] < 1.5)
+                lowest_allowed = a.cap;
+        }
+    }
+}
+END_TEST
+
 START_TEST(a_class_costs_what_it_took)
 {
     struct accounting a;
@@ -428,6 +452,7 @@ Suite *suite(void)
                                   size_classes,
                                   the_cap_leaves_the_share,
                                   two_kinds_are_told_apart,
+                                  a_ratio_below_the_defaults_never_raises_the_cap,
                                   a_class_costs_what_it_took,
                                   boundaries_always_rise,
                                   the_first_long_jobs_raise_the_cap_above_the_short_ones,
