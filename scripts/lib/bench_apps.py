@@ -200,7 +200,8 @@ def play(seed: int, options: argparse.Namespace) -> dict[str, dict[str, Any]]:
             site.wait_for(site.warm_up)
         time.sleep(1)  # for the last events
         for site in sites:
-            site.start_ordering()
+            if not options.shadow:
+                site.start_ordering()
             site.slow_down()
         say(f"seed {seed}: playing for {options.seconds:.0f} s")
         start = time.monotonic() + 1
@@ -252,6 +253,8 @@ def parse() -> argparse.Namespace:
     parser.add_argument("shapes", nargs="*", metavar="SHAPE", help=f"{', '.join(SHAPES)} [all]")
     parser.add_argument("--seeds", type=int, nargs="+", default=[1, 2, 3], metavar="SEED", help="[1 2 3]")
     parser.add_argument("--seconds", type=float, default=180, help="the length of a timetable [180]")
+    parser.add_argument("--shadow", action="store_true",
+                        help="stay in shadow mode, which shows what the package's prefetch changes by itself; no target applies")
     parser.add_argument("--json", action="store_true", help="print one object with the numbers; the table goes to stderr")
     options = parser.parse_args()
     for shape in set(options.shapes) - set(SHAPES):
@@ -268,7 +271,7 @@ def main() -> None:
     say(f"the workers run {options.python}")
     played = [play(seed, options) for seed in dict.fromkeys(options.seeds)]
     results = {shape: [each[shape] for each in played] for shape in options.shapes}
-    judged = [target for shape in options.shapes for target in targets(shape, results[shape])]
+    judged = [target for shape in options.shapes for target in targets(shape, results[shape]) if not options.shadow]
     print("", HEADER, *(row(*each) for each in results.items()), "",
           "Changes are in per cent, as the mean of the seeds and their range.",
           "`gain` is left out where it says not to rely on it.",
