@@ -39,7 +39,7 @@ meson.add_install_script('link-docs', doc_dir)
 
 install_data('../config/experiments/cost.yaml', '../config/experiments/prodflow.yaml', '../config/experiments/replay.yaml', '../config/experiments/serverless.yaml', '../config/experiments/sept.yaml',
   '../config/experiments/sweep.yaml', '../config/experiments/table14.yaml', '../config/experiments/table15.yaml', '../config/experiments/traces.yaml', install_dir: doc_dir / 'examples' / 'experiments')
-install_data('../scripts/lab/lab_arms.py', '../scripts/lab/lab_gain.py', '../scripts/lab/lab_normal.py', '../scripts/lab/lab_runs.py', '../scripts/lab/lab_servers.py', install_dir: prefix / 'libexec' / 'harbinger')
+install_data('../scripts/lab/lab_arms.py', '../scripts/lab/lab_gain.py', '../scripts/lab/lab_normal.py', '../scripts/lab/lab_prodflow.py', '../scripts/lab/lab_runs.py', '../scripts/lab/lab_servers.py', install_dir: prefix / 'libexec' / 'harbinger')
 install_data('../scripts/lab/lab-cost', '../scripts/lab/lab-hol', '../scripts/lab/lab-prodflow', '../scripts/lab/lab-replay', '../scripts/lab/lab-report', '../scripts/lab/plot', '../scripts/lab/rabbit-node', '../scripts/lab/with-rabbit',
   install_dir: prefix / 'libexec' / 'harbinger', install_mode: 'rwxr-xr-x')
 foreach name : ['cells', 'command', 'handlers', 'jobs', 'learners', 'replay', 'signal']

@@ -12,6 +12,12 @@ criteria:
   D2: {metric: p50, of: cheap, arm: sidecar-sept, base: rabbitmq-fifo, change: -0.90}
   D3: {metric: p99, arm: sidecar-sept, base: rabbitmq-fifo, max_ratio: 1.25}
   D4: {metric: max_wait, of: export, arm: sidecar-sept, base: rabbitmq-fifo, max_ratio: 2, limit_ms: 60000}
+  # The same against FIFO with those workers' automatic prefetch, which leaves only the order.
+  E1: {metric: mean, arm: sidecar-sept, base: rabbitmq-auto-fifo, change: -0.50}
+  E2: {metric: p50, of: cheap, arm: sidecar-sept, base: rabbitmq-auto-fifo, change: -0.90}
+  E3: {metric: p99, arm: sidecar-sept, base: rabbitmq-auto-fifo, max_ratio: 1.25}
+  E4: {metric: max_wait, of: export, arm: sidecar-sept, base: rabbitmq-auto-fifo, max_ratio: 2, limit_ms: 60000}
+  # The proxy's workers have a prefetch of 1.
   K1: {metric: mean, arm: proxy-sept, base: rabbitmq-fifo, change: -0.50}
   K2: {metric: p50, of: cheap, arm: proxy-sept, base: rabbitmq-fifo, change: -0.90}
   K3: {metric: p99, arm: proxy-sept, base: rabbitmq-fifo, max_ratio: 1.25}
@@ -44,5 +50,6 @@ criteria:
 gates:
   Table 15: [P1, P3, P2, G1]
   sidecar-sept: [D1, D2, D3, D4]
+  sidecar-sept at the same prefetch: [E1, E2, E3, E4]
   proxy-sept: [K1, K2, K3, K4]
   sidecar-predictive: [L1, L2]

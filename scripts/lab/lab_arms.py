@@ -31,6 +31,7 @@ def by_hand(levels):
 Arm = collections.namedtuple("Arm", "name way words levels settings snapshot prefetch", defaults=(None, {}, "", "1"))
 ARMS = {arm.name: arm for arm in (
     Arm("rabbitmq-fifo", "rabbitmq", "a plain queue"),
+    Arm("rabbitmq-auto-fifo", "rabbitmq", "a plain queue, with the automatic prefetch of sidecar-sept's workers", prefetch="auto"),
     Arm("rabbitmq-static-tuned", "rabbitmq", "priorities by somebody who knows the costs", TUNED),
     Arm("rabbitmq-static-misconfigured", "rabbitmq", "priorities by somebody who guesses", MISCONFIGURED),
     Arm("sidecar-shadow", "sidecar", "predicts and learns, orders nothing", None, {"mode": "shadow"}),

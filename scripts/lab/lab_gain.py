@@ -11,7 +11,7 @@ from lab_servers import Harbinger
 
 Runs = Mapping[tuple[str, str], Mapping[str, Any]]  # run.json by the folders of its seed and arm
 
-PLAIN = "rabbitmq-fifo"
+PLAIN, PLAIN_AUTO = "rabbitmq-fifo", "rabbitmq-auto-fifo"
 # Each shadow arm with the arm that differs from it only in the mode.
 ORDERING = {"sidecar-sept-shadow": "sidecar-sept", "proxy-sept-shadow": "proxy-sept", "sidecar-shadow": "sidecar-predictive",
             "harbinger-shadow": "harbinger-predictive"}
@@ -36,10 +36,11 @@ def told_change(folder: pathlib.Path) -> tuple[float, int] | None:
 
 def pair_of(seed: str, arm: str, runs: Runs) -> tuple[str, str]:
     """The FIFO arm and the ordering arm whose difference this arm's daemon tells. The first is plain RabbitMQ if the shadow
-    arm has not run."""
+    arm has not run, with the same prefetch if possible."""
     if arm in ORDERING:
         return arm, ORDERING[arm]
-    return next((shadow for shadow, other in ORDERING.items() if other == arm and (seed, shadow) in runs), PLAIN), arm
+    plain = PLAIN_AUTO if runs[seed, arm].get("prefetch") == "auto" and (seed, PLAIN_AUTO) in runs else PLAIN
+    return next((shadow for shadow, other in ORDERING.items() if other == arm and (seed, shadow) in runs), plain), arm
 
 
 def forecasts(out: pathlib.Path, runs: Runs) -> Iterator[str]:

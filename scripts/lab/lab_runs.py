@@ -31,12 +31,12 @@ def cpu_s(pid):
 
 
 class ServersCpu:
-    """Of the server that a run has started, and of RabbitMQ where it is our private node."""
+    """Of the server that a run has started, and of RabbitMQ where it is our private node and no other run shares it."""
 
-    def __init__(self, server):
+    def __init__(self, server, shares_node=False):
         self.pids = {type(server).__name__.lower(): server.process.pid} if server else {}
         node = os.environ.get("HARBINGER_TEST_NODE_DIR")
-        if node:
+        if node and not shares_node:
             self.pids["rabbitmq"] = int((pathlib.Path(node) / "broker.pid").read_text(encoding="ascii"))
         self.before = {name: cpu_s(pid) for name, pid in self.pids.items()}
 
@@ -160,6 +160,7 @@ class Lab:
     """An experiment. Those below say what is special about it."""
     name = ""  # as in `harbinger lab NAME`
     judges = {}  # the experiments that judge the runs, and where each keeps its figures for `harbinger lab report`
+    shares_node = False  # several runs use RabbitMQ at the same time
 
     def __init__(self, options):
         self.options, self.node = options, node_of(options.uri)
@@ -180,6 +181,9 @@ class Lab:
     def prepare(self, arm, _seed, _scratch):
         """The arm as it is run; `scratch` is a folder for it."""
         return arm
+
+    def complete(self, result, folder):
+        """Adds to the result what the run's files tell. It raises Failed if the run does not count."""
 
     def refuse(self, result):
         """Why the run does not count; "" where it does."""
@@ -212,9 +216,10 @@ class Lab:
                 if arm.levels:
                     words["levels"] = arm.levels if isinstance(arm.levels, str) else ",".join(
                         f"{name}:{level}" for name, level in arm.levels.items())
-                used = ServersCpu(server)
+                used = ServersCpu(server, self.shares_node)
                 words = {**self.flow(seed), **self.words(seed), **words, "prefetch": arm.prefetch, "table": folder / "messages.tsv"}
                 result = serve(words, folder, server, progress)
+                self.complete(result, folder)
                 if why := self.refuse(result):
                     raise Failed(why)
                 result["cpu_s"].update(used.used())
