@@ -14,7 +14,7 @@ static struct forward_announcement announce(void *queue)
     return (struct forward_announcement){
         .consumers = live + casualties_claimed(&s->state.consumers.casualties),
         .is_restoring = s->restoring.run != NULL,
-        .was_nacked = work_room_has_nacked(s->room)};
+        .was_nacked = headroom_has_nacked(s->headroom)};
 }
 
 void sidecar_hear_worker(void *queue, struct text status)

@@ -30,10 +30,10 @@ struct work_stats sidecar_stats(const struct sidecar *s)
     work.n_resend = sidecar_n_resend(s);
     work.n_suspects = list_length(&s->suspects) + parking.n_waiting;
     work.unconfirmed = sidecar_n_unconfirmed(s);
-    work.depth_known = work_room_depth(s->room, &work.depth);
-    work.full = work_room_is_full(s->room);
-    work.is_away = work_room_is_away(s->room);
-    work.limit = work_room_limit(s->room);
+    work.depth_known = headroom_depth(s->headroom, &work.depth);
+    work.full = headroom_is_full(s->headroom);
+    work.is_away = headroom_is_away(s->headroom);
+    work.limit = headroom_limit(s->headroom);
     describe_decision(s, &work);
     work.is_fifo = work_slots(&s->rules.view) == 1 && s->rules.view.work->type == TOPOLOGY_QUORUM;
     work.has_two_priorities =
@@ -65,7 +65,7 @@ struct queue_view sidecar_view(const struct queue *q)
 {
     const struct sidecar *s = sidecar_of(q);
     struct queue_depth_value depth;
-    uint64_t in_work_queue = work_room_depth(s->room, &depth) ? depth.waiting : 0;
+    uint64_t in_work_queue = headroom_depth(s->headroom, &depth) ? depth.waiting : 0;
     return (struct queue_view){
         .ends_with_workers = s->is_auto_delete,
         .may_lack_topology = sidecar_failure(s)[0] != '\0',

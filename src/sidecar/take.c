@@ -12,15 +12,15 @@ static struct sidecar *sidecar_taking(struct backend *backend)
 static bool waits_for_batch(struct sidecar *s, const struct delivery *d, mono_t now)
 {
     struct queue_depth_value depth;
-    if (s->queue.intake == NULL || d->redelivered || !work_room_depth(s->room, &depth) ||
+    if (s->queue.intake == NULL || d->redelivered || !headroom_depth(s->headroom, &depth) ||
         depth.consumers == 0)
         return false;
     struct batch_facts f = {.published_at = s->published_at,
                             .backlog = depth.waiting,
-                            .counted_at = work_room_counted_at(s->room),
+                            .counted_at = headroom_counted_at(s->headroom),
                             .n_waiting = 1 + intake_stats(s->queue.intake)->waiting};
     if (batch_wants_count(&f, now))
-        (void)work_room_ask(s->room, false);
+        (void)headroom_ask(s->headroom, false);
     mono_t due_at = batch_due_at(&f, now);
     if (due_at == now || intake_view(s->queue.intake).is_full)
         return false;

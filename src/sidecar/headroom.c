@@ -1,4 +1,4 @@
-#include "sidecar/room.h"
+#include "sidecar/headroom.h"
 
 #include "base/err.h"
 #include "core/forward/away.h"
@@ -20,8 +20,8 @@ enum { UNSEEN_JOBS = 100 };
 
 enum { TYPICAL_OF = 16 }; /* the typical size is a moving average over about this many jobs */
 
-struct work_room {
-    struct work_room_options options;
+struct headroom {
+    struct headroom_options options;
     struct queue_depth *depth;
     struct event *timer;
     mono_t pause;
@@ -40,7 +40,7 @@ struct work_room {
     bool depth_is_refused; /* at the latest answer; a lost link is no refusal */
 };
 
-static uint64_t limit_of(const struct work_room *r)
+static uint64_t limit_of(const struct headroom *r)
 {
     const struct queue_facts *facts = r->options.facts;
     uint64_t limit = facts->max_length.is_set ? (uint64_t)facts->max_length.value : UINT64_MAX;
@@ -53,7 +53,7 @@ static uint64_t limit_of(const struct work_room *r)
     return maximum(limit, 1);
 }
 
-bool work_room_ask(struct work_room *r, bool hurry)
+bool headroom_ask(struct headroom *r, bool hurry)
 {
     if (r == NULL || r->options.facts->missing)
         return false;
@@ -69,10 +69,10 @@ bool work_room_ask(struct work_room *r, bool hurry)
 
 static void on_timer(evutil_socket_t fd, short what, void *ctx)
 {
-    work_room_ask(ctx, false);
+    headroom_ask(ctx, false);
 }
 
-static void ask_soon(struct work_room *r)
+static void ask_soon(struct headroom *r)
 {
     if (evtimer_pending(r->timer, NULL))
         return;
@@ -80,7 +80,7 @@ static void ask_soon(struct work_room *r)
     r->pause = mono_min(2 * r->pause, LONGEST_PAUSE);
 }
 
-static void watch_refusal(struct work_room *r, uint32_t waiting)
+static void watch_refusal(struct headroom *r, uint32_t waiting)
 {
     if (waiting < r->full_depth) {
         r->refused = false;
@@ -96,7 +96,7 @@ static void watch_refusal(struct work_room *r, uint32_t waiting)
         ask_soon(r);
 }
 
-static void note_length(struct work_room *r, uint64_t length)
+static void note_length(struct headroom *r, uint64_t length)
 {
     uint64_t limit = limit_of(r);
     bool was_unwatched = r->crowded_until == 0 && limit != UINT64_MAX;
@@ -106,7 +106,7 @@ static void note_length(struct work_room *r, uint64_t length)
 
 static void on_answer(void *ctx)
 {
-    struct work_room *r = ctx;
+    struct headroom *r = ctx;
     struct queue_depth_value depth;
     r->n_covered = r->n_answered_at_request;
     r->counted_at = clock_now();
@@ -118,12 +118,12 @@ static void on_answer(void *ctx)
     r->options.on_answer(r->options.ctx);
 }
 
-bool work_room_admits(struct work_room *r, uint32_t ration)
+bool headroom_admits(struct headroom *r, uint32_t ration)
 {
     struct queue_depth_value depth;
-    if (!work_room_depth(r, &depth))
-        return ration == 0 || work_room_is_absent(r);
-    uint64_t most = depth.waiting + work_room_unseen(r);
+    if (!headroom_depth(r, &depth))
+        return ration == 0 || headroom_is_absent(r);
+    uint64_t most = depth.waiting + headroom_unseen(r);
     note_length(r, most);
     if (most < limit_of(r) && (ration == 0 || most < ration))
         return true;
@@ -131,12 +131,12 @@ bool work_room_admits(struct work_room *r, uint32_t ration)
     return false;
 }
 
-bool work_room_is_uncountable(const struct work_room *r)
+bool headroom_is_uncountable(const struct headroom *r)
 {
-    return r != NULL && r->depth_is_refused && !work_room_is_absent(r);
+    return r != NULL && r->depth_is_refused && !headroom_is_absent(r);
 }
 
-void work_room_published(struct work_room *r, size_t body_bytes)
+void headroom_published(struct headroom *r, size_t body_bytes)
 {
     if (r == NULL)
         return;
@@ -146,7 +146,7 @@ void work_room_published(struct work_room *r, size_t body_bytes)
     r->pause = FIRST_PAUSE;
 }
 
-void work_room_refused(struct work_room *r)
+void headroom_refused(struct headroom *r)
 {
     if (r == NULL)
         return;
@@ -156,16 +156,16 @@ void work_room_refused(struct work_room *r)
     r->refused = true;
     r->drained = false;
     r->full_depth = r->learned_limit = 0;
-    work_room_ask(r, false);
+    headroom_ask(r, false);
 }
 
-void work_room_accepted(struct work_room *r)
+void headroom_accepted(struct headroom *r)
 {
     if (r != NULL)
         r->refused = false;
 }
 
-bool work_room_has_drained(struct work_room *r)
+bool headroom_has_drained(struct headroom *r)
 {
     bool drained = r != NULL && r->drained;
     if (drained)
@@ -173,7 +173,7 @@ bool work_room_has_drained(struct work_room *r)
     return drained;
 }
 
-bool work_room_is_away(const struct work_room *r)
+bool headroom_is_away(const struct headroom *r)
 {
     if (r == NULL)
         return false;
@@ -188,64 +188,64 @@ bool work_room_is_away(const struct work_room *r)
     return !r->options.facts->missing && forward_is_away(&signs);
 }
 
-bool work_room_is_absent(const struct work_room *r)
+bool headroom_is_absent(const struct headroom *r)
 {
     return r != NULL &&
-           (r->options.facts->missing || queue_depth_not_found(r->depth) || work_room_is_away(r));
+           (r->options.facts->missing || queue_depth_not_found(r->depth) || headroom_is_away(r));
 }
 
-bool work_room_is_full(const struct work_room *r)
+bool headroom_is_full(const struct headroom *r)
 {
     struct queue_depth_value depth;
-    return work_room_depth(r, &depth) && depth.waiting >= limit_of(r);
+    return headroom_depth(r, &depth) && depth.waiting >= limit_of(r);
 }
 
-bool work_room_was_crowded(const struct work_room *r)
+bool headroom_was_crowded(const struct headroom *r)
 {
     return r != NULL && clock_now() < r->crowded_until;
 }
 
-bool work_room_has_nacked(const struct work_room *r)
+bool headroom_has_nacked(const struct headroom *r)
 {
     return r != NULL && clock_now() < r->nacked_until;
 }
 
-void work_room_refused_another(struct work_room *r)
+void headroom_refused_another(struct headroom *r)
 {
     if (r != NULL && !r->options.facts->policies_known)
         r->crowded_until = clock_now() + CROWDED_FOR;
 }
 
-uint64_t work_room_limit(const struct work_room *r)
+uint64_t headroom_limit(const struct headroom *r)
 {
     return r != NULL ? limit_of(r) : UINT64_MAX;
 }
 
-uint64_t work_room_unseen(const struct work_room *r)
+uint64_t headroom_unseen(const struct headroom *r)
 {
     return r != NULL ? r->n_published - r->n_covered : 0;
 }
 
-mono_t work_room_counted_at(const struct work_room *r)
+mono_t headroom_counted_at(const struct headroom *r)
 {
     return r->counted_at;
 }
 
-bool work_room_depth(const struct work_room *r, struct queue_depth_value *out)
+bool headroom_depth(const struct headroom *r, struct queue_depth_value *out)
 {
     return r != NULL && queue_depth_value(r->depth, out);
 }
 
-int work_room_new(const struct work_room_options *o, struct work_room **out)
+int headroom_new(const struct headroom_options *o, struct headroom **out)
 {
-    struct work_room *r = calloc(1, sizeof *r);
+    struct headroom *r = calloc(1, sizeof *r);
     if (r == NULL)
         return ERR_NOMEM;
     r->options = *o;
     r->pause = FIRST_PAUSE;
     r->timer = timer_new(link_base(o->link), on_timer, r);
     if (r->timer == NULL || queue_depth_new(o->link, o->queue, &r->depth) < 0) {
-        work_room_free(r);
+        headroom_free(r);
         return ERR_NOMEM;
     }
     queue_depth_notify(r->depth, on_answer, r);
@@ -253,7 +253,7 @@ int work_room_new(const struct work_room_options *o, struct work_room **out)
     return 0;
 }
 
-void work_room_free(struct work_room *r)
+void headroom_free(struct headroom *r)
 {
     if (r == NULL)
         return;
