@@ -118,14 +118,14 @@ static void on_answer(void *ctx)
     r->options.on_answer(r->options.ctx);
 }
 
-bool headroom_admits(struct headroom *r, uint32_t ration)
+bool headroom_admits(struct headroom *r, uint32_t depth_limit)
 {
     struct queue_depth_value depth;
     if (!headroom_depth(r, &depth))
-        return ration == 0 || headroom_is_absent(r);
+        return depth_limit == 0 || headroom_is_absent(r);
     uint64_t most = depth.waiting + headroom_unseen(r);
     note_length(r, most);
-    if (most < limit_of(r) && (ration == 0 || most < ration))
+    if (most < limit_of(r) && (depth_limit == 0 || most < depth_limit))
         return true;
     ask_soon(r);
     return false;

@@ -40,8 +40,8 @@ void headroom_free(struct headroom *r);
  * delay it. */
 bool headroom_ask(struct headroom *r, bool hurry);
 
-/* Whether another job may be published. If not, on_answer follows. A `ration` other than 0 is a further limit. */
-bool headroom_admits(struct headroom *r, uint32_t ration);
+/* Whether another job may be published. If not, on_answer follows. A `depth_limit` other than 0 is a further limit. */
+bool headroom_admits(struct headroom *r, uint32_t depth_limit);
 void headroom_published(struct headroom *r, size_t body_bytes);
 /* Call it after a nack. The depth is then watched closely until it has fallen. */
 void headroom_refused(struct headroom *r);

@@ -84,7 +84,7 @@ static void follow_room(struct forward *state, const struct forward_facts *f)
 
 /* A cause ranks before its effects. */
 static enum forward_obstacle find_obstacle(const struct forward *state,
-                                           const struct forward_facts *f, uint32_t ration)
+                                           const struct forward_facts *f, uint32_t depth_limit)
 {
     if (!f->publishing.link_is_up)
         return FORWARD_CONNECTION;
@@ -98,7 +98,8 @@ static enum forward_obstacle find_obstacle(const struct forward *state,
         return FORWARD_FULL;
     if (f->publishing.is_failing)
         return FORWARD_FAILING;
-    return ration > 0 && f->work.ready >= ration ? FORWARD_NO_WORKERS : FORWARD_NO_OBSTACLE;
+    return depth_limit > 0 && f->work.ready >= depth_limit ? FORWARD_NO_WORKERS
+                                                           : FORWARD_NO_OBSTACLE;
 }
 
 /* Behind work.exchange, a job that waits for its own queue must not keep the others out. */
@@ -122,13 +123,13 @@ static bool would_hide_workers(const struct forward_consumers *c, const struct f
            !has_work;
 }
 
-/* A ration is taken one job at a time. The sidecar gets rid of a job only by publishing it, so it subscribes only when
+/* A depth limit is taken one job at a time. The sidecar gets rid of a job only by publishing it, so it subscribes only when
  * that can work. A work queue that is half full keeps its workers busy, so a wider prefetch would gain little, and would
  * collect the jobs that other replicas return. */
 static void take_jobs(const struct forward *state, const struct forward_facts *f,
                       struct forward_decision *d)
 {
-    d->is_exact = d->ration > 0;
+    d->is_exact = d->depth_limit > 0;
     d->limit = d->is_exact ? 1 + f->publishing.n_stuck : UINT32_MAX;
     d->lean = forwardable_at_once(f);
     d->stays_lean = room_of(&f->work) <= minimum(f->work.limit / 2, AMPLE_ROOM);
@@ -158,10 +159,10 @@ struct forward_decision forward_step(struct forward *state, const struct forward
     d.restores = forward_should_restore(state, f, now);
     d.recounts = c->differs_since != 0 || casualties_are_in_doubt(&c->casualties) ||
                  now < c->unannounced_until || (f->is_stopping && d.restores);
-    d.ration = c->has_seen_worker || f->work.is_uncountable ? 0 : f->options.ration;
+    d.depth_limit = c->has_seen_worker || f->work.is_uncountable ? 0 : f->options.depth_limit;
     if (c->may_be_dead)
-        d.ration = f->work.consumers;
-    d.obstacle = find_obstacle(state, f, d.ration);
+        d.depth_limit = f->work.consumers;
+    d.obstacle = find_obstacle(state, f, d.depth_limit);
     d.publishes = (forward_verdict_allows(c->verdict, f) || c->may_be_dead) && !f->is_restoring &&
                   !f->is_stopping;
 

@@ -47,7 +47,7 @@ enum { FORWARD_N_OBSTACLES = FORWARD_WORK_DROPS + 1 };
 struct forward_options {
     bool has_exchange;      /* work.exchange, behind which no queue can be counted */
     bool waits_for_workers; /* work.wait_for_workers */
-    uint32_t ration;        /* work.limit_without_workers */
+    uint32_t depth_limit;   /* work.limit_without_workers */
     mono_t stop_timeout;    /* shutdown.timeout */
 };
 
@@ -141,16 +141,16 @@ struct forward_decision {
     uint32_t limit, lean;
     bool stays_lean, is_exact, is_frozen;
 
-    uint32_t ration;   /* the most jobs that the work queue may have; 0 for any number */
-    bool is_sparing;   /* the delivery limit is too low for any job to wait in the sidecar */
-    bool publishes;    /* jobs that the sidecar has may go to the work queue */
-    bool requeues;     /* those that are not in flight go back to the intake */
-    bool may_leave;    /* no worker needs its subscription to keep an auto-delete intake alive */
-    bool probes;       /* a probe must pass before the intake subscribes */
-    bool restores;     /* the work queue's jobs are to be moved to the intake */
-    bool recounts;     /* the next count is due after FORWARD_RECOUNT_AFTER, not a second */
-    mono_t rests_for;  /* it is due only this long after the latest one; else 0 */
-    bool awaits_count; /* no job is published before the next one */
+    uint32_t depth_limit; /* the most jobs that the work queue may have; 0 for any number */
+    bool is_sparing;      /* the delivery limit is too low for any job to wait in the sidecar */
+    bool publishes;       /* jobs that the sidecar has may go to the work queue */
+    bool requeues;        /* those that are not in flight go back to the intake */
+    bool may_leave;       /* no worker needs its subscription to keep an auto-delete intake alive */
+    bool probes;          /* a probe must pass before the intake subscribes */
+    bool restores;        /* the work queue's jobs are to be moved to the intake */
+    bool recounts;        /* the next count is due after FORWARD_RECOUNT_AFTER, not a second */
+    mono_t rests_for;     /* it is due only this long after the latest one; else 0 */
+    bool awaits_count;    /* no job is published before the next one */
 };
 
 /* ---- state; a time of 0 means never ---- */
@@ -168,11 +168,11 @@ struct forward_consumers {
     uint32_t of_silent;       /* consumers that are taken for those of silent replicas */
     mono_t silenced_at;
     struct casualties casualties;
-    bool has_seen_worker; /* of the work queue; this ends the ration */
+    bool has_seen_worker; /* of the work queue; this ends the depth limit */
     bool is_deserted;     /* jobs were left in the work queue without a consumer */
     mono_t deserted_at;   /* the latest count that found no worker there */
     bool work_was_gone;   /* at some time since the start */
-    bool may_be_dead;     /* the intake's workers, so the work queue's get a ration */
+    bool may_be_dead;     /* the intake's workers, so the work queue's get a depth limit */
     mono_t served_at;     /* the latest count that gave no reason to think so */
 
     /* The facts of the previous step. */

@@ -89,15 +89,16 @@ static void follow_runs(struct forward *state, const struct forward_facts *f, mo
 }
 
 /* The intake's consumers may belong to a replica that would forward the jobs again. One that cannot be heard shows
- * when it has done so. With its ration in the work queue, it shows in a backlog of the intake that does not shrink. A daemon that
+ * when it has done so. With its depth limit in the work queue, it shows in a backlog of the intake that does not shrink. A daemon that
  * stops cannot wait for that to change, and may be the last one. */
 static bool would_circle(const struct forward_restoring *r, const struct forward_facts *f)
 {
     bool have_come_back = r->has_run && f->restore_was_complete;
-    bool is_its_ration =
-        r->is_intake_stalled && f->work.ready >= f->options.ration && !f->is_stopping;
+    bool is_its_depth_limit =
+        r->is_intake_stalled && f->work.ready >= f->options.depth_limit && !f->is_stopping;
     return f->replicas.has_untold || f->replicas.consumers > 0 ||
-           (may_have_unheard_forwarder(f) && !r->is_running && (have_come_back || is_its_ration));
+           (may_have_unheard_forwarder(f) && !r->is_running &&
+            (have_come_back || is_its_depth_limit));
 }
 
 /* Without any worker, a restore only serves to wake an autoscaler of an empty intake. That is not worth breaking a strict

@@ -5,7 +5,7 @@
 
 #include <string.h>
 
-enum { SUBSCRIPTIONS = 4, RATION = 10 };
+enum { SUBSCRIPTIONS = 4, DEPTH_LIMIT = 10 };
 
 /* One replica, whose intake and restore do at once what it decides. */
 struct replica {
@@ -46,10 +46,11 @@ static void set_consumers(struct replica *r, uint32_t of_intake, uint32_t of_wor
 
 static struct replica replica_with(uint32_t of_intake, uint32_t of_work_queue)
 {
-    struct replica r = {.facts = {.options = {.ration = RATION, .stop_timeout = 10 * MONO_S},
-                                  .intake = {.link_is_up = true, .outlives_consumers = true},
-                                  .work = {.is_known = true, .limit = UINT64_MAX},
-                                  .publishing = {.link_is_up = true, .is_proven = true}}};
+    struct replica r = {
+        .facts = {.options = {.depth_limit = DEPTH_LIMIT, .stop_timeout = 10 * MONO_S},
+                  .intake = {.link_is_up = true, .outlives_consumers = true},
+                  .work = {.is_known = true, .limit = UINT64_MAX},
+                  .publishing = {.link_is_up = true, .is_proven = true}}};
     forward_init(&r.state, 1);
     set_consumers(&r, of_intake, of_work_queue);
     return r;
@@ -57,8 +58,8 @@ static struct replica replica_with(uint32_t of_intake, uint32_t of_work_queue)
 
 static bool forwards_all(const struct replica *r)
 {
-    return r->d.obstacle == FORWARD_NO_OBSTACLE && r->d.limit == UINT32_MAX && r->d.ration == 0 &&
-           r->d.publishes && !r->d.is_frozen && !r->d.requeues;
+    return r->d.obstacle == FORWARD_NO_OBSTACLE && r->d.limit == UINT32_MAX &&
+           r->d.depth_limit == 0 && r->d.publishes && !r->d.is_frozen && !r->d.requeues;
 }
 
 static bool is_stopped_by(const struct replica *r, enum forward_obstacle obstacle)
@@ -134,7 +135,7 @@ START_TEST(it_forwards_on_when_rabbitmq_forgets_a_cancelled_subscription)
 }
 END_TEST
 
-START_TEST(idle_workers_get_a_ration_if_the_intakes_consumers_take_nothing)
+START_TEST(idle_workers_get_a_depth_limit_if_the_intakes_consumers_take_nothing)
 {
     struct replica r = replica_with(SUBSCRIPTIONS, 2);
     r.facts.intake.ready = 100;
@@ -145,7 +146,7 @@ START_TEST(idle_workers_get_a_ration_if_the_intakes_consumers_take_nothing)
     r.facts.work.ready = 2;
     pass(&r, 1);
     ck_assert_int_eq(r.d.obstacle, FORWARD_INTAKE_WORKERS);
-    ck_assert(r.d.publishes && !r.d.requeues && r.d.limit == 1 && r.d.ration == 2);
+    ck_assert(r.d.publishes && !r.d.requeues && r.d.limit == 1 && r.d.depth_limit == 2);
 
     set_consumers(&r, SUBSCRIPTIONS, 0);
     count(&r);
@@ -222,7 +223,7 @@ START_TEST(an_idle_subscription_does_not_hide_the_workers_behind_a_single_active
     r.facts.intake.ready = 50;
     count(&r);
     ck_assert(r.facts.intake.is_subscribed);
-    r.facts.work.ready = RATION;
+    r.facts.work.ready = DEPTH_LIMIT;
     count(&r);
     set_consumers(&r, 0, 1);
     count(&r);
@@ -234,13 +235,13 @@ START_TEST(an_idle_subscription_does_not_hide_the_workers_behind_a_single_active
 }
 END_TEST
 
-START_TEST(the_ration_lasts_until_a_worker_is_seen_and_returns_after_a_rollback)
+START_TEST(the_depth_limit_lasts_until_a_worker_is_seen_and_returns_after_a_rollback)
 {
     struct replica r = replica_with(0, 0);
-    r.facts.work.ready = RATION;
+    r.facts.work.ready = DEPTH_LIMIT;
     pass(&r, 60);
     ck_assert(r.d.obstacle == FORWARD_NO_WORKERS && r.d.limit == 1 && r.d.is_exact);
-    ck_assert_uint_eq(r.d.ration, RATION);
+    ck_assert_uint_eq(r.d.depth_limit, DEPTH_LIMIT);
     r.facts.work.ready--; /* a worker polls */
     pass(&r, 60);
     ck_assert(forwards_all(&r));
@@ -249,21 +250,21 @@ START_TEST(the_ration_lasts_until_a_worker_is_seen_and_returns_after_a_rollback)
     pass(&r, 2);
     set_consumers(&r, 0, 0);
     pass(&r, 4);
-    ck_assert(r.d.publishes && r.d.ration == RATION);
+    ck_assert(r.d.publishes && r.d.depth_limit == DEPTH_LIMIT);
 }
 END_TEST
 
-START_TEST(a_canary_does_not_end_the_ration)
+START_TEST(a_canary_does_not_end_the_depth_limit)
 {
     struct replica r = replica_with(0, 0);
-    r.facts.work.ready = RATION;
+    r.facts.work.ready = DEPTH_LIMIT;
     count(&r);
     set_consumers(&r, 6, 1);
-    for (int i = 0; i < RATION; i++) {
+    for (int i = 0; i < DEPTH_LIMIT; i++) {
         r.facts.work.ready--;
         r.facts.work.n_reports++;
         count(&r);
-        ck_assert_uint_eq(r.d.ration, RATION);
+        ck_assert_uint_eq(r.d.depth_limit, DEPTH_LIMIT);
     }
 }
 END_TEST
@@ -482,7 +483,7 @@ START_TEST(jobs_that_have_just_reached_an_empty_work_queue_are_not_restored_at_o
 {
     struct replica r = replica_with(1, 0);
     pass(&r, 60);
-    r.facts.work.ready = RATION;
+    r.facts.work.ready = DEPTH_LIMIT;
     pass(&r, 4);
     ck_assert_uint_eq(r.n_restores, 0);
     pass(&r, 2);
@@ -525,11 +526,11 @@ START_TEST(an_announced_restore_is_no_worker_and_postpones_the_next_rank)
 }
 END_TEST
 
-START_TEST(the_ration_of_an_unheard_replica_is_not_restored)
+START_TEST(the_depth_limit_of_an_unheard_replica_is_not_restored)
 {
     struct replica r = replica_with(1, 0);
     r.facts.replicas.are_unheard = true;
-    r.facts.work.ready = RATION;
+    r.facts.work.ready = DEPTH_LIMIT;
     r.facts.intake.ready = 30;
     pass(&r, 60);
     ck_assert_uint_eq(r.n_restores, 0);
@@ -564,7 +565,7 @@ START_TEST(a_replica_that_forwards_without_workers_takes_no_restore_for_one)
     struct replica r = replica_with(0, 0);
     r.facts.replicas.are_unheard = true;
     count(&r);
-    r.facts.work.ready = RATION;
+    r.facts.work.ready = DEPTH_LIMIT;
     set_consumers(&r, 1, 1);
     pass(&r, 1);
     ck_assert(is_stopped_by(&r, FORWARD_INTAKE_WORKERS));
@@ -965,14 +966,14 @@ Suite *suite(void)
         a_rollback_stops_forwarding_within_a_second,
         its_subscriptions_on_a_dead_node_are_no_workers,
         it_forwards_on_when_rabbitmq_forgets_a_cancelled_subscription,
-        idle_workers_get_a_ration_if_the_intakes_consumers_take_nothing,
+        idle_workers_get_a_depth_limit_if_the_intakes_consumers_take_nothing,
         slow_workers_of_the_intake_keep_its_jobs,
         nothing_is_forwarded_until_the_last_worker_has_the_line,
         a_deploy_in_which_some_worker_is_always_subscribing_stops_nothing,
         a_single_active_consumer_allows_only_workers_of_the_work_queue,
         an_idle_subscription_does_not_hide_the_workers_behind_a_single_active_consumer,
-        the_ration_lasts_until_a_worker_is_seen_and_returns_after_a_rollback,
-        a_canary_does_not_end_the_ration,
+        the_depth_limit_lasts_until_a_worker_is_seen_and_returns_after_a_rollback,
+        a_canary_does_not_end_the_depth_limit,
         waiting_for_workers_takes_no_job_and_ends_at_the_first_count,
         an_auto_delete_intake_is_left_with_its_last_worker,
         an_auto_delete_intake_is_not_consumed_before_its_first_worker,
@@ -989,7 +990,7 @@ Suite *suite(void)
         a_work_queue_that_another_intake_feeds_is_not_restored,
         jobs_that_an_unheard_replica_forwards_to_polling_workers_are_not_restored,
         an_announced_restore_is_no_worker_and_postpones_the_next_rank,
-        the_ration_of_an_unheard_replica_is_not_restored,
+        the_depth_limit_of_an_unheard_replica_is_not_restored,
         the_restore_of_an_unheard_replica_is_no_worker,
         a_replica_that_forwards_without_workers_takes_no_restore_for_one,
         two_restores_that_overlap_are_no_workers,
