@@ -102,7 +102,7 @@ static enum forward_obstacle judge(const struct forward *state, const struct for
              ? intake_workers >= f->work.consumers
              : latest == FORWARD_NO_WORKERS && c->verdict == FORWARD_WORK_DROPS))
         return FORWARD_WORK_DROPS;
-    if (latest == FORWARD_NO_OBSTACLE && state->deliveries.are_scarce &&
+    if (latest == FORWARD_NO_OBSTACLE && state->deliveries.delivery_limit_is_low &&
         may_step_aside(f, intake_workers))
         return FORWARD_DELIVERY_LIMIT;
     return latest;

@@ -24,5 +24,5 @@ void forward_follow_deliveries(struct forward_deliveries *d, const struct forwar
         d->enough_at = now;
     else if (now - d->enough_at >= TOO_MANY_AFTER || now - d->started_at < TOO_MANY_AFTER)
         d->too_many_until = now + TOO_MANY_FOR;
-    d->are_scarce = limit < LEAST_LIMIT || now < d->too_many_until;
+    d->delivery_limit_is_low = limit < LEAST_LIMIT || now < d->too_many_until;
 }

@@ -74,7 +74,7 @@ static void follow_room(struct forward *state, const struct forward_facts *f)
         state->lacks_room = false;
     else if (!i->has_waiting && !awaits_room(state, f) &&
              (!i->is_subscribed ||
-              ((i->has_returned || state->deliveries.are_scarce) && i->is_saturated)))
+              ((i->has_returned || state->deliveries.delivery_limit_is_low) && i->is_saturated)))
         state->lacks_room = true;
     if (state->lacks_room)
         state->full_depth = 0;
@@ -133,7 +133,7 @@ static void take_jobs(const struct forward *state, const struct forward_facts *f
     d->limit = d->is_exact ? 1 + f->publishing.n_stuck : UINT32_MAX;
     d->lean = forwardable_at_once(f);
     d->stays_lean = room_of(&f->work) <= minimum(f->work.limit / 2, AMPLE_ROOM);
-    if (d->is_sparing)
+    if (d->delivery_limit_is_low)
         d->limit = minimum(d->limit, d->lean);
     d->probes = !f->intake.is_subscribed && !f->publishing.is_proven;
     d->is_frozen = d->probes || awaits_room(state, f);
@@ -155,7 +155,7 @@ struct forward_decision forward_step(struct forward *state, const struct forward
     forward_follow_consumers(state, f, now);
 
     struct forward_decision d = {.intake_workers = c->intake_workers,
-                                 .is_sparing = state->deliveries.are_scarce};
+                                 .delivery_limit_is_low = state->deliveries.delivery_limit_is_low};
     d.restores = forward_should_restore(state, f, now);
     d.recounts = c->differs_since != 0 || casualties_are_in_doubt(&c->casualties) ||
                  now < c->unannounced_until || (f->is_stopping && d.restores);

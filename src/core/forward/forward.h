@@ -142,15 +142,16 @@ struct forward_decision {
     bool stays_lean, is_exact, is_frozen;
 
     uint32_t depth_limit; /* the most jobs that the work queue may have; 0 for any number */
-    bool is_sparing;      /* the delivery limit is too low for any job to wait in the sidecar */
-    bool publishes;       /* jobs that the sidecar has may go to the work queue */
-    bool requeues;        /* those that are not in flight go back to the intake */
-    bool may_leave;       /* no worker needs its subscription to keep an auto-delete intake alive */
-    bool probes;          /* a probe must pass before the intake subscribes */
-    bool restores;        /* the work queue's jobs are to be moved to the intake */
-    bool recounts;        /* the next count is due after FORWARD_RECOUNT_AFTER, not a second */
-    mono_t rests_for;     /* it is due only this long after the latest one; else 0 */
-    bool awaits_count;    /* no job is published before the next one */
+    bool
+        delivery_limit_is_low; /* the delivery limit is too low for any job to wait in the sidecar */
+    bool publishes;            /* jobs that the sidecar has may go to the work queue */
+    bool requeues;             /* those that are not in flight go back to the intake */
+    bool may_leave;    /* no worker needs its subscription to keep an auto-delete intake alive */
+    bool probes;       /* a probe must pass before the intake subscribes */
+    bool restores;     /* the work queue's jobs are to be moved to the intake */
+    bool recounts;     /* the next count is due after FORWARD_RECOUNT_AFTER, not a second */
+    mono_t rests_for;  /* it is due only this long after the latest one; else 0 */
+    bool awaits_count; /* no job is published before the next one */
 };
 
 /* ---- state; a time of 0 means never ---- */
@@ -195,7 +196,7 @@ struct forward_restoring {
 };
 
 struct forward_deliveries {
-    bool are_scarce;
+    bool delivery_limit_is_low;
     uint32_t limit; /* UINT32_MAX for none */
     mono_t started_at;
     mono_t enough_at;      /* the limit was last above the number of replicas */

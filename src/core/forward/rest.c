@@ -32,7 +32,7 @@ static bool is_empty(const struct forward_facts *f)
 /* A queue that ends with its workers must notice their end, and one whose jobs cannot wait must not make them. */
 static bool may_rest(const struct forward_facts *f, const struct forward_decision *d)
 {
-    return is_empty(f) && !f->intake.auto_delete && !d->is_sparing && !d->recounts &&
+    return is_empty(f) && !f->intake.auto_delete && !d->delivery_limit_is_low && !d->recounts &&
            !d->restores && !forward_is_fault(d->obstacle) && d->obstacle != FORWARD_UNCOUNTED;
 }
 

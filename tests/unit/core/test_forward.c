@@ -794,7 +794,7 @@ START_TEST(a_low_limit_starves_no_worker_of_only_the_work_queue)
     ck_assert(is_stopped_by(&r, FORWARD_DELIVERY_LIMIT) && r.n_stops == 0);
     set_consumers(&r, 2, 3);
     pass(&r, 4);
-    ck_assert(r.d.publishes && r.d.is_sparing && r.d.limit == 1);
+    ck_assert(r.d.publishes && r.d.delivery_limit_is_low && r.d.limit == 1);
 }
 END_TEST
 
