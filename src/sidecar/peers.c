@@ -12,7 +12,7 @@ static struct forward_announcement announce(void *queue)
     struct sidecar *s = sidecar_of(queue);
     uint32_t live = s->queue.intake != NULL ? intake_counted_consumers(s->queue.intake) : 0;
     return (struct forward_announcement){
-        .consumers = live + casualties_claimed(&s->state.consumers.casualties),
+        .consumers = live + stale_consumers_claimed(&s->state.consumers.stale_consumers),
         .is_restoring = s->restoring.run != NULL,
         .was_nacked = headroom_has_nacked(s->headroom)};
 }

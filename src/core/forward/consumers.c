@@ -58,7 +58,7 @@ static uint32_t count_intake_workers(struct forward_consumers *c, const struct f
     uint64_t known = (uint64_t)f->intake.own_consumers + f->replicas.consumers;
     uint32_t live = f->intake.consumers;
     if (live > 0) /* a queue that elects a leader answers with zeros */
-        live = casualties_deduct(&c->casualties, live, clamped(known), now);
+        live = stale_consumers_deduct(&c->stale_consumers, live, clamped(known), now);
     uint32_t others = (uint32_t)without(live, known);
     uint32_t excess = (uint32_t)without(others, f->intake.single_active ? 0 : f->work.consumers);
     bool may_be_frozen =
@@ -241,13 +241,14 @@ static void note_losses(struct forward_consumers *c, const struct forward_facts 
 }
 
 /* A classic queue forgets the consumers of a dead node. */
-static void note_casualties(struct forward_consumers *c, const struct forward_intake *i, mono_t now)
+static void note_stale_consumers(struct forward_consumers *c, const struct forward_intake *i,
+                                 mono_t now)
 {
-    struct casualties_facts facts = {.link_is_up = i->link_is_up,
-                                     .n_failovers = i->n_failovers,
-                                     .own = i->is_classic ? 0 : i->own_consumers,
-                                     .cancelled = i->own_cancelled};
-    casualties_note(&c->casualties, &facts, now);
+    struct stale_consumers_facts facts = {.link_is_up = i->link_is_up,
+                                          .n_failovers = i->n_failovers,
+                                          .own = i->is_classic ? 0 : i->own_consumers,
+                                          .cancelled = i->own_cancelled};
+    stale_consumers_note(&c->stale_consumers, &facts, now);
 }
 
 /* A quorum queue also counts dead consumers that no replica knows of. They take no job, so workers that consume only the work
@@ -276,7 +277,7 @@ void forward_follow_consumers(struct forward *state, const struct forward_facts 
     }
     note_signs_of_workers(c, f);
     note_losses(c, f);
-    note_casualties(c, &f->intake, now);
+    note_stale_consumers(c, &f->intake, now);
     if (f->has_new_count && !f->intake.is_gone) {
         note_new_consumers(c, f, now);
         take_count(state, f, now);

@@ -157,7 +157,7 @@ struct forward_decision forward_step(struct forward *state, const struct forward
     struct forward_decision d = {.intake_workers = c->intake_workers,
                                  .delivery_limit_is_low = state->deliveries.delivery_limit_is_low};
     d.restores = forward_should_restore(state, f, now);
-    d.recounts = c->differs_since != 0 || casualties_are_in_doubt(&c->casualties) ||
+    d.recounts = c->differs_since != 0 || stale_consumers_are_in_doubt(&c->stale_consumers) ||
                  now < c->unannounced_until || (f->is_stopping && d.restores);
     d.depth_limit = c->has_seen_worker || f->work.is_uncountable ? 0 : f->options.depth_limit;
     if (c->may_be_dead)

@@ -14,7 +14,7 @@
 
 #include "base/mono.h"
 #include "base/rng.h"
-#include "core/casualties/casualties.h"
+#include "core/stale_consumers/stale_consumers.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -168,7 +168,7 @@ struct forward_consumers {
     mono_t unannounced_until; /* a new one may belong to a replica */
     uint32_t of_silent;       /* consumers that are taken for those of silent replicas */
     mono_t silenced_at;
-    struct casualties casualties;
+    struct stale_consumers stale_consumers;
     bool has_seen_worker; /* of the work queue; this ends the depth limit */
     bool is_deserted;     /* jobs were left in the work queue without a consumer */
     mono_t deserted_at;   /* the latest count that found no worker there */

@@ -91,16 +91,16 @@ static void note_cancelled(const struct step *s)
 }
 
 /* A classic queue forgets the consumers of a dead node. */
-static void note_casualties(const struct step *s)
+static void note_stale_consumers(const struct step *s)
 {
     const struct hold_facts *f = s->f;
     uint32_t cancelled = clamped(without(f->intake.counted, f->intake.most_subscribed));
-    struct casualties_facts facts = {.link_is_up = f->intake.link_is_up,
-                                     .n_failovers = f->intake.n_failovers,
-                                     .own = f->queue.is_classic ? 0 : own_consumers(s),
-                                     .cancelled = sum(cancelled, f->workers.cancelled),
-                                     .workers = sum(f->workers.local, f->workers.passed)};
-    casualties_note(&s->h->casualties, &facts, s->now);
+    struct stale_consumers_facts facts = {.link_is_up = f->intake.link_is_up,
+                                          .n_failovers = f->intake.n_failovers,
+                                          .own = f->queue.is_classic ? 0 : own_consumers(s),
+                                          .cancelled = sum(cancelled, f->workers.cancelled),
+                                          .workers = sum(f->workers.local, f->workers.passed)};
+    stale_consumers_note(&s->h->stale_consumers, &facts, s->now);
 }
 
 static void note_answer(const struct step *s)
@@ -121,7 +121,7 @@ static void note_answer(const struct step *s)
     }
     note_cancelled(s);
     headcount_know(&h->count, sum(own_consumers(s), s->peers.consumers));
-    note_casualties(s);
+    note_stale_consumers(s);
     /* A quorum queue that cannot be reached answers with zeros, also while a cancel or a passed worker waits for it.
      * See `an_unreachable_quorum_queue_answers_with_zeros` in the suite `peer` (RabbitMQ 4.2). */
     bool hides_backlog = f->intake.counted > 0 && h->count.ready > 0;
@@ -129,8 +129,8 @@ static void note_answer(const struct step *s)
     bool may_be_empty =
         !is_subscribed(s) && (f->queue.is_classic || f->answer.ready > 0 || is_unused);
     if (f->answer.is_new && (f->answer.consumers > 0 || may_be_empty)) {
-        uint32_t live =
-            casualties_deduct(&h->casualties, f->answer.consumers, h->count.most_known, s->now);
+        uint32_t live = stale_consumers_deduct(&h->stale_consumers, f->answer.consumers,
+                                               h->count.most_known, s->now);
         headcount_answer(&h->count, f->answer.ready, live, s->now);
     }
 }
@@ -437,7 +437,7 @@ static mono_t pause_between_questions(const struct step *s, const struct hold_de
         return HOLD_STEP_WHILE_SERVING;
     if (is_anchored)
         return STEP_AGAIN;
-    if (contact_is_watched(s) || casualties_are_in_doubt(&h->casualties) ||
+    if (contact_is_watched(s) || stale_consumers_are_in_doubt(&h->stale_consumers) ||
         headcount_is_unsure(c) ||
         (d->state == HOLD_JOINING &&
          (c->as_of < needed_since || (doubts_zeros(s) && is_subscribed(s)))) ||
@@ -447,7 +447,7 @@ static mono_t pause_between_questions(const struct step *s, const struct hold_de
     bool is_deserted =
         h->worked_at != s->now && was_within(s, h->worked_at, mono_add(s->o->idle_after, PATIENCE));
     bool is_busy = is_deserted || f->intake.unacked > 0 || h->was_watched ||
-                   h->stalled_since != 0 || h->contact.is_lost || h->casualties.n > 0 ||
+                   h->stalled_since != 0 || h->contact.is_lost || h->stale_consumers.n > 0 ||
                    (h->workers_since != 0 && (c->ready > 0 || c->foreign > 0));
     return is_busy || !s->o->asks_rarely ? ASK_USUALLY : ASK_RARELY;
 }
@@ -494,7 +494,7 @@ static struct replica_stance stance_of(const struct step *s, const struct hold_d
         .insists = (is_own || is_in_doubt) && !s->f->is_stopping && depends_on_rabbitmq,
         .is_going = is_going(s),
         .has_returns = s->f->intake.returned > maximum(d->lean, 1),
-        .consumers = sum(own_consumers(s), casualties_claimed(&s->h->casualties)),
+        .consumers = sum(own_consumers(s), stale_consumers_claimed(&s->h->stale_consumers)),
     };
 }
 

@@ -25,7 +25,7 @@
 #define HARBINGER_CORE_HOLD_HOLD_H
 
 #include "base/mono.h"
-#include "core/casualties/casualties.h"
+#include "core/stale_consumers/stale_consumers.h"
 #include "core/hold/headcount.h"
 #include "core/replica/share.h"
 #include "core/replica/stance.h"
@@ -251,7 +251,7 @@ struct turnover {
 struct hold {
     struct hold_decision decision; /* the latest */
     struct headcount count;
-    struct casualties casualties;
+    struct stale_consumers stale_consumers;
     struct contact contact;
     struct share share;
     struct turnover turnover;

@@ -1,7 +1,7 @@
 # The architecture as tests: what the pure archives import, who includes whom, each header alone.
 plain = get_option('b_sanitize') == 'none' and not get_option('b_coverage')
 plain_env = {'HARBINGER_PLAIN': plain ? '1' : '0'}
-pure_libs = [base_lib, predict_lib, policy_lib, broker_lib, pipeline_lib, replica_lib, casualties_lib, hold_lib, forward_lib, intake_lib, spill_lib, window_lib, slots_lib, waits_lib, gain_lib, inventory_lib, stats_lib, sim_lib]
+pure_libs = [base_lib, predict_lib, policy_lib, broker_lib, pipeline_lib, replica_lib, stale_consumers_lib, hold_lib, forward_lib, intake_lib, spill_lib, window_lib, slots_lib, waits_lib, gain_lib, inventory_lib, stats_lib, sim_lib]
 
 test('imports', find_program('imports.sh'), args: [files('allowed.txt'), pure_libs],
   suite: ['layer', 'release'], protocol: 'tap', env: plain_env)

@@ -2,28 +2,28 @@
  * Tells how many of a quorum queue's consumers are this daemon's own that have died with their node. RabbitMQ counts them until
  * that node is back. See `a_dead_nodes_consumers_count_until_it_is_back` in the suite `peer` (RabbitMQ 4.2).
  *
- * A count cannot tell such *casualties* from foreign workers, whom the intake would starve. So they are deducted only if
+ * A count cannot tell such *stale consumers* from foreign workers, whom the intake would starve. So they are deducted only if
  * all of this is true:
  *
  * - The last count before the link broke showed no foreign consumer, and the link has had to move to another node.
  * - Too few workers are missing from the proxy to explain the excess. They might have failed over to RabbitMQ.
  * - The excess is exactly what was lost. A lower one means that the node is back. A higher one is a foreign consumer, which
- *   could pass for a casualty after the node's return. Either ends the deduction for good.
+ *   could pass for a stale consumer after the node's return. Either ends the deduction for good.
  *
  * Cancelled consumers are the exception, because they count only while they have jobs. RabbitMQ 4.3 takes those back after
  * `consumer-disconnected-timeout`, and then forgets the consumers. So the excess may fall by their number, but not rise again.
  *
  * The module is pure.
  */
-#ifndef HARBINGER_CORE_CASUALTIES_CASUALTIES_H
-#define HARBINGER_CORE_CASUALTIES_CASUALTIES_H
+#ifndef HARBINGER_CORE_STALE_CONSUMERS_STALE_CONSUMERS_H
+#define HARBINGER_CORE_STALE_CONSUMERS_STALE_CONSUMERS_H
 
 #include "base/mono.h"
 
 #include <stdbool.h>
 #include <stdint.h>
 
-struct casualties_facts {
+struct stale_consumers_facts {
     bool link_is_up;
     uint64_t n_failovers; /* it counts up */
     uint32_t own;         /* the live consumers that RabbitMQ counts for this daemon */
@@ -31,9 +31,9 @@ struct casualties_facts {
     uint32_t workers;     /* consumers at the proxy, whoever serves them; 0 for the sidecar */
 };
 
-/* Zero it before the first use. Only casualties.c changes the fields. A time of 0 means never, or not now. */
-struct casualties {
-    struct casualties_facts facts; /* the latest */
+/* Zero it before the first use. Only stale_consumers.c changes the fields. A time of 0 means never, or not now. */
+struct stale_consumers {
+    struct stale_consumers_facts facts; /* the latest */
     uint32_t n;
     uint32_t n_cancelled; /* the part of `n` that RabbitMQ may forget */
     bool are_plausible;   /* enough workers have come back */
@@ -50,19 +50,21 @@ struct casualties {
     uint32_t cancelled_at_stake, cancelled_survivors;
 };
 
-/* Call it whenever a fact may have changed, and before casualties_deduct. */
-void casualties_note(struct casualties *c, const struct casualties_facts *f, mono_t now);
-/* Takes RabbitMQ's count of the consumers and the number of known ones. Returns the count without the casualties. */
-uint32_t casualties_deduct(struct casualties *c, uint32_t consumers, uint32_t known, mono_t now);
+/* Call it whenever a fact may have changed, and before stale_consumers_deduct. */
+void stale_consumers_note(struct stale_consumers *c, const struct stale_consumers_facts *f,
+                          mono_t now);
+/* Takes RabbitMQ's count of the consumers and the number of known ones. Returns the count without the stale consumers. */
+uint32_t stale_consumers_deduct(struct stale_consumers *c, uint32_t consumers, uint32_t known,
+                                mono_t now);
 
 /* How many the other replicas should deduct. */
-static inline uint32_t casualties_claimed(const struct casualties *c)
+static inline uint32_t stale_consumers_claimed(const struct stale_consumers *c)
 {
     return c->are_plausible ? c->n : 0;
 }
 
 /* Whether the next count should come soon. Other replicas rely on this one to notice in time what RabbitMQ has forgotten. */
-static inline bool casualties_are_in_doubt(const struct casualties *c)
+static inline bool stale_consumers_are_in_doubt(const struct stale_consumers *c)
 {
     return c->n_cancelled > 0 || (c->n > 0 && c->differs_since != 0);
 }

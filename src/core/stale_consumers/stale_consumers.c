@@ -1,4 +1,4 @@
-#include "core/casualties/casualties.h"
+#include "core/stale_consumers/stale_consumers.h"
 
 #include "base/num.h"
 
@@ -14,7 +14,8 @@
 /* Workers may give up on a node before the daemon does. */
 #define WORKERS_MISSED_FOR (5 * MONO_S)
 
-void casualties_note(struct casualties *c, const struct casualties_facts *f, mono_t now)
+void stale_consumers_note(struct stale_consumers *c, const struct stale_consumers_facts *f,
+                          mono_t now)
 {
     c->facts = *f;
     c->survivors = (uint32_t)minimum(c->survivors, f->own);
@@ -27,7 +28,7 @@ void casualties_note(struct casualties *c, const struct casualties_facts *f, mon
         c->n = c->n_cancelled = 0;
 }
 
-static void add_lost(struct casualties *c, mono_t now)
+static void add_lost(struct stale_consumers *c, mono_t now)
 {
     if (c->facts.n_failovers != c->n_failovers && now < c->expires_at) {
         uint64_t lost = without(c->at_stake, c->survivors);
@@ -41,7 +42,7 @@ static void add_lost(struct casualties *c, mono_t now)
     c->differs_since = 0;
 }
 
-static void confirm(struct casualties *c, mono_t now)
+static void confirm(struct stale_consumers *c, mono_t now)
 {
     c->are_confirmed = true;
     c->expires_at = now + UNCONFIRMED_FOR;
@@ -55,7 +56,7 @@ static void confirm(struct casualties *c, mono_t now)
     }
 }
 
-static void contradict(struct casualties *c, mono_t now)
+static void contradict(struct stale_consumers *c, mono_t now)
 {
     if (c->differs_since == 0)
         c->differs_since = now;
@@ -63,7 +64,8 @@ static void contradict(struct casualties *c, mono_t now)
         c->n = c->n_cancelled = c->at_stake = 0;
 }
 
-static void drop_forgotten(struct casualties *c, uint32_t consumers, uint32_t known, mono_t now)
+static void drop_forgotten(struct stale_consumers *c, uint32_t consumers, uint32_t known,
+                           mono_t now)
 {
     bool has_lasted = c->differs_since != 0 && now - c->differs_since >= FORGOTTEN_AFTER;
     if (!has_lasted && consumers >= c->n)
@@ -74,14 +76,15 @@ static void drop_forgotten(struct casualties *c, uint32_t consumers, uint32_t kn
     c->n_cancelled -= forgotten;
 }
 
-/* Workers that have failed over to RabbitMQ could pass for all casualties, for the cancelled ones, or later for the rest. */
-static bool are_workers_back(const struct casualties *c)
+/* Workers that have failed over to RabbitMQ could pass for all stale consumers, for the cancelled ones, or later for the rest. */
+static bool are_workers_back(const struct stale_consumers *c)
 {
     uint32_t smaller_part = (uint32_t)minimum(c->n_cancelled, c->n - c->n_cancelled);
     return without(c->workers, c->facts.workers) < (smaller_part > 0 ? smaller_part : c->n);
 }
 
-uint32_t casualties_deduct(struct casualties *c, uint32_t consumers, uint32_t known, mono_t now)
+uint32_t stale_consumers_deduct(struct stale_consumers *c, uint32_t consumers, uint32_t known,
+                                mono_t now)
 {
     if (c->is_interrupted && c->facts.link_is_up)
         add_lost(c, now);
@@ -92,15 +95,15 @@ uint32_t casualties_deduct(struct casualties *c, uint32_t consumers, uint32_t kn
     uint32_t live = consumers - c->n;
     if (live > known)
         c->at_stake = 0;
-    /* At first, the count may include the casualties of replicas that have yet to claim them. */
+    /* At first, the count may include the stale consumers of replicas that have yet to claim them. */
     if (live < known || (live > known && c->are_confirmed))
         contradict(c, now);
-    else if (live == known && casualties_claimed(c) == c->n)
+    else if (live == known && stale_consumers_claimed(c) == c->n)
         confirm(c, now);
     else
         c->differs_since = 0;
     if (live >= known)
-        return consumers - casualties_claimed(c);
+        return consumers - stale_consumers_claimed(c);
     bool may_be_forgotten = c->are_plausible && c->n_cancelled > 0;
     return may_be_forgotten ? (uint32_t)minimum(consumers, known) : consumers;
 }
