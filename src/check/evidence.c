@@ -136,8 +136,8 @@ bool evidence_probe_for(const struct evidence *e, enum need need, struct probe *
         return probe_spill(e, need, out);
     const struct conf *c = e->conf;
     struct queue_facts intake = evidence_intake_facts(e);
-    bool republishes = c->backend == CONF_BACKEND_SIDECAR;
-    bool restores = republishes && c->work.exchange[0] == '\0' && !e->is_of_daemon;
+    bool is_sidecar = c->backend == CONF_BACKEND_SIDECAR;
+    bool restores = is_sidecar && c->work.exchange[0] == '\0' && !e->is_of_daemon;
     bool creates_copies = restores && c->amqp.topology == CONF_TOPOLOGY_DECLARE;
     char copies[300];
     (void)copies_exchange_name(c->intake.queue, copies, sizeof copies);
@@ -147,7 +147,7 @@ bool evidence_probe_for(const struct evidence *e, enum need need, struct probe *
         return probe_if(!can_wait(e, c->reports.queue), PROBE_READ_QUEUE, c->reports.queue, out);
     case NEED_WRITE_DEFAULT: return probe_if(true, PROBE_WRITE_EXCHANGE, "", out);
     case NEED_WRITE_WORK_EXCHANGE:
-        return probe_if(republishes && c->work.exchange[0] != '\0', PROBE_WRITE_EXCHANGE,
+        return probe_if(is_sidecar && c->work.exchange[0] != '\0', PROBE_WRITE_EXCHANGE,
                         c->work.exchange, out);
     case NEED_WRITE_COPIES:
         return probe_if((intake.type == TOPOLOGY_QUORUM || evidence_spills(e)) &&
@@ -165,7 +165,7 @@ bool evidence_probe_for(const struct evidence *e, enum need need, struct probe *
         return probe_if(evidence_awaits(e, TOPOLOGY_EXCHANGE, c->reports.exchange),
                         PROBE_CONFIGURE_EXCHANGE, c->reports.exchange, out);
     case NEED_READ_NEW_WORK:
-        return probe_if(republishes && intake.has_dead_letters &&
+        return probe_if(is_sidecar && intake.has_dead_letters &&
                             evidence_awaits(e, TOPOLOGY_QUEUE, c->work.queue),
                         PROBE_READ_QUEUE, c->work.queue, out);
     case NEED_RESTORE_READ: return probe_if(restores, PROBE_READ_QUEUE, c->work.queue, out);

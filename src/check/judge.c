@@ -143,7 +143,7 @@ static void judge_workers(const struct judge *j, const struct judged_queue *inta
                           const struct judged_queue *work)
 {
     const struct probe *count = &j->evidence->probes[NEED_COUNT_WORK];
-    bool republishes = j->conf->backend == CONF_BACKEND_SIDECAR;
+    bool is_sidecar = j->conf->backend == CONF_BACKEND_SIDECAR;
     struct probe needed;
     if (evidence_probe_for(j->evidence, NEED_COUNT_WORK, &needed) &&
         count->result == PROBE_UNANSWERED) {
@@ -156,8 +156,8 @@ static void judge_workers(const struct judge *j, const struct judged_queue *inta
         return;
     if (is_counted && count->n_ready > 0)
         verdict_found(j->verdict, work->where,
-                      republishes ? "let the workers consume it"
-                                  : "let a worker consume it at RabbitMQ until it is empty",
+                      is_sidecar ? "let the workers consume it"
+                                 : "let a worker consume it at RabbitMQ until it is empty",
                       JUDGE_NO_CONSUMER);
     struct forward_words words;
     if (!j->evidence->is_of_daemon &&

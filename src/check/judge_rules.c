@@ -15,7 +15,7 @@
 struct rules {
     const struct judge *judge;
     const struct judged_queue *intake;
-    bool republishes;
+    bool is_sidecar;
     bool work_is_unseen; /* the rules depend on a queue whose settings are unknown */
     unsigned gaps, possible_gaps;
     unsigned trade_offs; /* those of `gaps` that are listed with the rules, and are no findings */
@@ -222,13 +222,12 @@ static void list_delivery_limit(const struct rules *r)
     const struct queue_facts *facts = &r->intake->facts;
     struct delivery_limit in_force = queue_delivery_limit(facts, r->judge->evidence->version);
     unsigned gaps = GAP(DELIVERY_COUNT) | GAP(DELIVERY_LIMIT);
-    const char *limit = !r->republishes && r->judge->conf->broker.max_attempts > 0
+    const char *limit = !r->is_sidecar && r->judge->conf->broker.max_attempts > 0
                             ? "broker.max_attempts is set, and applies in its place"
                             : NULL;
     if (facts->type != TOPOLOGY_QUORUM)
         return;
-    if (r->republishes && facts->policies_known && !facts->has_dead_letters &&
-        !in_force.is_negative)
+    if (r->is_sidecar && facts->policies_known && !facts->has_dead_letters && !in_force.is_negative)
         limit = "the intake has no dead-letter exchange, so a job that reaches it can be dropped";
     if (facts->has_delivery_limit)
         list_setting(r, "delivery-limit", gaps, limit);
@@ -277,14 +276,14 @@ static void list_rules(const struct rules *r)
         list(r, "the node's consumer timeout", GAP(NO_TIMEOUT), NULL);
     if (queue_delays_retries(facts, r->judge->evidence->version))
         list_setting(r, "delayed-retry-type", GAP(RETRY_DELAY),
-                     r->republishes ? NULL : "it can also delay jobs that no worker has had");
+                     r->is_sidecar ? NULL : "it can also delay jobs that no worker has had");
     if (facts->single_active)
         list(r, "x-single-active-consumer", GAP(SINGLE_ACTIVE), NULL);
     if (facts->auto_delete)
         list(r, "auto-delete", 0,
-             r->republishes ? "the queue does not survive a restart of harbingerd unless workers "
-                              "consume it too"
-                            : "the queue does not survive a restart of harbingerd");
+             r->is_sidecar ? "the queue does not survive a restart of harbingerd unless workers "
+                             "consume it too"
+                           : "the queue does not survive a restart of harbingerd");
 }
 
 #define RULE_EXPIRATION "a message's expiration"
@@ -301,9 +300,9 @@ static void list_common_rules(const struct rules *r)
 {
     list(r, RULE_EXPIRATION, 0, TWICE_AS_LONG);
     list(r, RULE_PURGE, 0,
-         r->republishes ? "they miss the jobs in the work queue; use 'harbinger purge'"
-                        : "they cover the jobs that Harbinger holds only if sent to the proxy");
-    if (r->republishes && server_version_at_least(r->judge->evidence->version, 4, 0))
+         r->is_sidecar ? "they miss the jobs in the work queue; use 'harbinger purge'"
+                       : "they cover the jobs that Harbinger holds only if sent to the proxy");
+    if (r->is_sidecar && server_version_at_least(r->judge->evidence->version, 4, 0))
         list(r, RULE_AMQP_1_0, 0,
              "AMQP 1.0 workers lose to, subject, absolute-expiry-time, group-sequence and "
              "reply-to-group-id");
@@ -313,9 +312,9 @@ void judge_rules(const struct judge *j, const struct judged_queue *intake,
                  const struct judged_queue *work)
 {
     struct rules r = {
-        .judge = j, .intake = intake, .republishes = j->conf->backend == CONF_BACKEND_SIDECAR};
+        .judge = j, .intake = intake, .is_sidecar = j->conf->backend == CONF_BACKEND_SIDECAR};
     judge_stepping_aside(&r);
-    if (r.republishes) {
+    if (r.is_sidecar) {
         judge_gaps(&r, work);
         judge_federation(&r);
     } else {

@@ -312,7 +312,7 @@ static int drop_false_cut(const struct replay_input *in, const struct gain_optio
 static int replay_and_sum_up(struct replay_input *in, const struct gain_options *o,
                              struct gain *out)
 {
-    int r = pool_infer(&in->pool, in->timeline, &in->record->staffing, o->republishes);
+    int r = pool_infer(&in->pool, in->timeline, &in->record->staffing, o->is_sidecar);
     if (r == 0)
         r = workflows_find(&in->workflows, in->timeline, in->record);
     if (r == 0)
@@ -387,7 +387,7 @@ int gain_update_snapshot(struct waits_record *record, const struct gain_options 
                          const struct hb_predictor *predictor)
 {
     bool looks_ahead = o->measured == GAIN_FIFO || o->held_per_slot > 0;
-    if (!o->republishes || !looks_ahead || record->n_jobs < GAIN_LEAST_JOBS)
+    if (!o->is_sidecar || !looks_ahead || record->n_jobs < GAIN_LEAST_JOBS)
         return 0;
     buf_reset(&record->snapshots[0]);
     return snapshot_encode_within(predictor, "", SNAPSHOT_BYTES, record->taken_at,
@@ -402,7 +402,7 @@ int gain_compute(const struct waits_record *record, const struct gain_options *o
     size_t n_ended = t.n_finished + t.n_lost;
     *out = (struct gain){.measured = o->measured,
                          .finding = GAIN_TOO_FEW,
-                         .republishes = o->republishes,
+                         .is_sidecar = o->is_sidecar,
                          .is_fifo = o->is_fifo,
                          .has_two_priorities = o->high_per_normal > 0,
                          .held_per_slot = o->held_per_slot,

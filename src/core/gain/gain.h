@@ -33,7 +33,7 @@ struct gain_options {
     bool chain;                      /* the option key.chain */
     int reserve;      /* slots or SCHEDULER_RESERVE_AUTO; only the order by keys has one */
     bool is_bypassed; /* some workers do not come through Harbinger */
-    bool republishes; /* the backend is the sidecar */
+    bool is_sidecar;
     bool is_fifo;     /* the work queue is a quorum queue without priorities */
     bool shares_time; /* the sidecar's workers give their queues equal time, as the proxy does */
     bool has_tiers;   /* the work queue is fair between tenants (core/pipeline/tiers.h) */
@@ -48,7 +48,7 @@ struct gain_options {
 /* Whether the queues of one worker get equal turns in Harbinger's order too. */
 static inline bool gain_takes_turns(const struct gain_options *o)
 {
-    return o->republishes && !o->shares_time;
+    return o->is_sidecar && !o->shares_time;
 }
 
 /* The first three are latencies. Quantiles are by nearest rank. */
@@ -103,7 +103,7 @@ enum gain_finding {
 struct gain {
     enum gain_order measured;
     enum gain_finding finding;
-    bool republishes;                 /* the backend is the sidecar */
+    bool is_sidecar;
     bool is_fifo, has_two_priorities; /* of the work queue */
     enum gain_doubt doubt;
     size_t n_jobs;   /* those that are compared; without figures, those that have finished */

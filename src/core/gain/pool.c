@@ -322,14 +322,14 @@ static bool is_reordered(struct study *s, const struct pool *p, const struct tim
 }
 
 int pool_infer(struct pool *p, const struct timeline *t, const struct staffing *staffing,
-               bool republishes)
+               bool is_sidecar)
 {
     size_t room = t->n + 1;
     for (size_t i = 0; i < t->n; i++)
         room += t->jobs[i].paused_for > 0;
     mono_t *times = calloc((N_STEPS + 2) * room, sizeof *times);
     struct study s = {.runs = malloc(room * sizeof *s.runs),
-                      .prefetches = republishes && t->measured == GAIN_HARBINGER};
+                      .prefetches = is_sidecar && t->measured == GAIN_HARBINGER};
     bool has_memory = times != NULL && s.runs != NULL;
     if (has_memory) {
         for (size_t i = 0; i < N_STEPS; i++)

@@ -38,7 +38,7 @@ struct pool {
 
 /* The timeline must have a job that has started. Returns 0 or ERR_NOMEM. */
 int pool_infer(struct pool *p, const struct timeline *t, const struct staffing *staffing,
-               bool republishes) MUST_CHECK;
+               bool is_sidecar) MUST_CHECK;
 
 /* The number of workers at a time. *until is the next time at which it may change, or MONO_NEVER. */
 unsigned pool_workers_at(const struct pool *p, mono_t at, mono_t *until);

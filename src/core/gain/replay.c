@@ -397,7 +397,7 @@ static int make_line(struct replay *r, struct gain_line *l, const struct buf *sn
         return ERR_NOMEM;
     if (pipeline_allow_tiers(l->pipeline, o->has_tiers) < 0)
         return ERR_NOMEM;
-    if (o->republishes)
+    if (o->is_sidecar)
         hindsight_forget_singles(pipeline_predictor(l->pipeline));
     struct scheduler_options scheduler = {.pipeline = l->pipeline,
                                           .broker = broker_options_of(r, o)};

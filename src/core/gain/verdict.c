@@ -170,8 +170,8 @@ static void tell_finding(const struct gain *g, char out[GAIN_VERDICT_BYTES])
         add(out,
             "Some workers consume this queue at RabbitMQ, so Harbinger does not see all jobs "
             "and cannot compare the orders: %s.",
-            g->republishes ? "let every worker consume the work queue"
-                           : "connect every worker to the proxy");
+            g->is_sidecar ? "let every worker consume the work queue"
+                          : "connect every worker to the proxy");
         break;
     case GAIN_NO_WAITS:
         add(out,

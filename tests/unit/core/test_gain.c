@@ -610,7 +610,7 @@ START_TEST(a_verdict_on_two_priorities_says_what_gains_more)
     struct gain_kind payer = {.key = {.n = 100}, .by = {{.mean_ms = 1}, {.mean_ms = 100}}};
     memset(payer.key.raw, 'k', payer.key.n);
     struct gain g = {.has_two_priorities = true,
-                     .republishes = true,
+                     .is_sidecar = true,
                      .unlucky_rise = 200,
                      .by = {{.mean_ms = 900, .p99_ms = 1000}, {.mean_ms = 500, .p99_ms = 9000}},
                      .kinds = &payer,
@@ -697,7 +697,7 @@ START_TEST(a_verdict_has_at_most_two_sentences)
     char verdict[GAIN_VERDICT_BYTES];
     plan_mix(9, 1.2, 10, 300);
     struct gain g = play(GAIN_HARBINGER);
-    g.republishes = g.has_two_priorities = true;
+    g.is_sidecar = g.has_two_priorities = true;
     for (g.finding = GAIN_TOO_FEW; g.finding <= GAIN_WORSE; g.finding++) {
         for (g.doubt = GAIN_NO_DOUBT; g.doubt <= GAIN_UNFINISHED; g.doubt++) {
             gain_verdict(&g, verdict);

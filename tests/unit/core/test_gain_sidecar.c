@@ -74,7 +74,7 @@ static void on_arrived(void *ctx, struct witness_id id, const struct job *job,
 static void begin(void)
 {
     world =
-        (struct world){.prefetch = 1, .n_compared = 1, .options.republishes = true, .now = MONO_S};
+        (struct world){.prefetch = 1, .n_compared = 1, .options.is_sidecar = true, .now = MONO_S};
     struct gain_options *o = &world.options;
     struct err err = {0};
     hb_broker_options_init(&o->broker);

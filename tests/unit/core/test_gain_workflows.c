@@ -202,7 +202,7 @@ static void teach(const char *key, double ms)
 /* The result has no kinds. */
 static struct gain play(enum gain_order order)
 {
-    struct gain_options o = {.measured = order, .republishes = true};
+    struct gain_options o = {.measured = order, .is_sidecar = true};
     struct err err = {0};
     hb_broker_options_init(&o.broker);
     hb_predictor_options_init(&o.predictor);

@@ -179,7 +179,7 @@ static double serve(struct sidecar *s, const struct flow *f, enum pipeline_mode 
 static double forecast(const struct sidecar *s)
 {
     struct gain_options o = {
-        .measured = GAIN_FIFO, .predictor = s->options.predictor, .republishes = true};
+        .measured = GAIN_FIFO, .predictor = s->options.predictor, .is_sidecar = true};
     struct waits_record record;
     struct gain g;
     hb_broker_options_init(&o.broker);
