@@ -93,10 +93,10 @@ static enum forward_obstacle judge(const struct forward *state, const struct for
     const struct forward_consumers *c = &state->consumers;
     enum forward_obstacle latest = forward_judge_consumers(
         intake_workers, count_work_consumers(c, f), f->intake.single_active);
-    /* These workers will come back to the intake, and newer jobs would then overtake a depth limit. */
+    /* These workers will come back to the intake, and newer jobs would then overtake the few that were forwarded. */
     if (latest == FORWARD_NO_WORKERS && c->verdict == FORWARD_SINGLE_ACTIVE)
         return FORWARD_SINGLE_ACTIVE;
-    /* A worker of only the work queue would starve. While the workers are away, a depth limit would be at risk too. */
+    /* A worker of only the work queue would starve. While the workers are away, even a few forwarded jobs would be at risk. */
     if (f->work.drops_jobs &&
         (latest == FORWARD_NO_OBSTACLE
              ? intake_workers >= f->work.consumers
@@ -252,7 +252,7 @@ static void note_stale_consumers(struct forward_consumers *c, const struct forwa
 }
 
 /* A quorum queue also counts dead consumers that no replica knows of. They take no job, so workers that consume only the work
- * queue would idle until the node is back. Busy workers can look the same, and lose little to a depth limit. */
+ * queue would idle until the node is back. Busy workers can look the same, and lose little if a few jobs are forwarded. */
 static void note_stall(struct forward_consumers *c, const struct forward_facts *f, mono_t now)
 {
     bool is_possible = c->verdict == FORWARD_INTAKE_WORKERS && !f->intake.is_classic &&

@@ -123,7 +123,7 @@ static bool would_hide_workers(const struct forward_consumers *c, const struct f
            !has_work;
 }
 
-/* A depth limit is taken one job at a time. The sidecar gets rid of a job only by publishing it, so it subscribes only when
+/* Under a depth limit, one job is taken at a time. The sidecar gets rid of a job only by publishing it, so it subscribes only when
  * that can work. A work queue that is half full keeps its workers busy, so a wider prefetch would gain little, and would
  * collect the jobs that other replicas return. */
 static void take_jobs(const struct forward *state, const struct forward_facts *f,

@@ -173,7 +173,7 @@ struct forward_consumers {
     bool is_deserted;     /* jobs were left in the work queue without a consumer */
     mono_t deserted_at;   /* the latest count that found no worker there */
     bool work_was_gone;   /* at some time since the start */
-    bool may_be_dead;     /* the intake's workers, so the work queue's get a depth limit */
+    bool may_be_dead;     /* the intake's workers, so the work queue's get a few jobs */
     mono_t served_at;     /* the latest count that gave no reason to think so */
 
     /* The facts of the previous step. */

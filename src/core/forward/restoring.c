@@ -89,7 +89,7 @@ static void follow_runs(struct forward *state, const struct forward_facts *f, mo
 }
 
 /* The intake's consumers may belong to a replica that would forward the jobs again. One that cannot be heard shows
- * when it has done so. With its depth limit in the work queue, it shows in a backlog of the intake that does not shrink. A daemon that
+ * when it has done so. With the work queue at its depth limit, it shows in a backlog of the intake that does not shrink. A daemon that
  * stops cannot wait for that to change, and may be the last one. */
 static bool would_circle(const struct forward_restoring *r, const struct forward_facts *f)
 {
