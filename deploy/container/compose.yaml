@@ -3,7 +3,7 @@
 # Use only letters and digits in the password, because it becomes part of a URI. Anyone who can inspect the containers sees it.
 # This file is not tested with a container engine. `scripts/ci kubernetes` tests the image's files.
 # Every port is published on the host's loopback address only. Harbinger cannot see that, so it logs port.exposed.
-# Read reference/security.md before you publish a port to a network.
+# Read "Security" in docs/operating.md before you publish a port to a network.
 # Workers connect to port 5673 and consume the queue `jobs`; producers publish to port 5672. Harbinger waits
 # until one of them has declared the queue.
 services:

@@ -1,5 +1,5 @@
 # Two Harbinger replicas between AMQP workers and the RabbitMQ service "rabbitmq". Workers connect to harbinger:5673.
-# scripts/lib/manifest renders this file from the Helm chart; see reference/kubernetes.md. In your copy, set the image and amqp.uri. Then run:
+# scripts/lib/manifest renders this file from the Helm chart; see containers.md. In your copy, set the image and amqp.uri. Then run:
 #   kubectl create secret generic harbinger --from-literal=password=...
 #   kubectl apply -f harbinger.yaml
 # After a change to the ConfigMap, run `kubectl rollout restart deployment/harbinger`.
