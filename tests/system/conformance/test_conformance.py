@@ -1,4 +1,4 @@
-"""What each backend does and does not, shown on both alike; docs/reference/backends.md lists what differs.
+"""What each backend does and does not, shown on both alike; behaviours.md lists what differs.
 
 A behaviour is a function that tries it and returns whether it is there; one that is listed as missing is tried as
 well. What must never be missing is asserted inside.
@@ -12,7 +12,7 @@ from backends import BACKENDS, LIMIT, harness  # noqa: E402
 from harness import equal, wait_until  # noqa: E402
 from oracle import INTAKE, PARKED, unsettled  # noqa: E402
 
-TABLE = harness.ROOT / "docs/reference/backends.md"
+TABLE = pathlib.Path(__file__).resolve().with_name("behaviours.md")
 BRIEFLY = 2  # seconds in which nothing may come
 
 
@@ -238,7 +238,7 @@ ROWS = {
     "Jobs stay in your queue until they are done.": [what_is_not_held_waits_in_the_intake, a_job_leaves_the_intake_only_when_it_is_done],
     "Workers need not send reports.": [durations_are_learned_without_reports],
     "`policy: paper` has aging and weights.": [work_that_has_waited_long_is_promoted, levels_share_worker_time_by_weights],
-    "A job has [a lease](grpc.md#the-life-of-a-job), and settling it twice is harmless.":
+    "A job has a lease, and settling it twice is harmless.":
         [the_job_of_a_worker_that_says_nothing_comes_again, a_repeated_settlement_does_no_harm],
     "By default, a job is parked after three failures.": [a_job_that_fails_three_times_is_parked_with_the_reason],
 }
@@ -248,7 +248,7 @@ COLUMNS = {"rabbitmq": "sidecar", "harbinger": "gRPC"}  # the workers of backend
 def _documented():
     """{row: {column: whether it says yes}} from the table."""
     rows = [[cell.strip() for cell in line.strip().strip("|").split("|")]
-            for line in TABLE.read_text(encoding="utf-8").split("\n## ")[1].splitlines() if line.startswith("|")]
+            for line in TABLE.read_text(encoding="utf-8").splitlines() if line.startswith("|")]
     header = rows[0][1:]
     return {row[0]: {name: cell == "yes" for name, cell in zip(header, row[1:])} for row in rows[2:]}
 
