@@ -16,6 +16,24 @@
  * Such a job has the queue's name as its first key and the original as its second. The copy that returns to the
  * intake is then unmistakable, because nothing else gets there through the default exchange under another
  * queue's name, and the daemon drops it.
+ *
+ * The daemon does keep that copy if the work queue may have refused the other one (sidecar/headroom.h). So with `both`,
+ * such a retry fares as follows:
+ *
+ *   the sidecar forwards                        The job runs once.
+ *   the sidecar does not forward                The job runs twice.
+ *   the work queue is full, at a known limit    The intake's copy is kept for a minute after the daemon's start, and after the
+ *                                               queue was seen nearly full.
+ *   the work queue is full, at a hidden limit   After a nack of a forwarded job, all replicas keep the intake's copies for up
+ *                                               to two minutes. Before that nack, or after a restart of all replicas, the
+ *                                               retry can be lost.
+ *
+ * `work.routing_key: original` has none of these cases and needs no header, so `harbinger init` writes it. `both` acts
+ * like it if dead jobs return to the intake. `queue` uses the default exchange, and so does any setting while the
+ * fanout exchange cannot be used, as with `amqp.topology: off`. The daemon then logs `work.routing_key`.
+ *
+ * If the exchange is deleted just as Harbinger binds it, RabbitMQ 4.2 can keep a binding that routes nothing. The
+ * daemon then logs NO_ROUTE and leaves the jobs in the intake. Deleting the exchange again repairs it.
  */
 #ifndef HARBINGER_CONFIG_ROUTE_H
 #define HARBINGER_CONFIG_ROUTE_H
@@ -36,10 +54,9 @@ enum { ROUTE_NAME_BYTES = 256 };
     "key, "                                                                                    \
     "not with its own"
 #define ROUTE_FIX                                                                                \
-    "grant the permissions in harbingerd(8); unless amqp.topology is declare, also declare the " \
-    "exchange as docs/reference/backends.md shows; or set work.routing_key: queue if the key "   \
-    "does not "                                                                                  \
-    "matter"
+    "grant the permissions in harbingerd(8), and set amqp.topology to declare or check; with "   \
+    "check, also declare " ROUTE_PREFIX "WORK_QUEUE as a durable, auto-delete fanout exchange, " \
+    "and bind work.queue to it; or set work.routing_key: queue if the key does not matter"
 
 struct route {
     struct text exchange, routing_key;
