@@ -42,7 +42,7 @@ class Deployment:
 
     The work queue of backend rabbitmq is a classic priority queue, which lives on one node and is lost with it. It is placed on
     HOME, which is drained but never killed or cut off, so a failure shows Harbinger's behaviour and not the classic queue's.
-    Backend harbinger gets a quorum work queue, as docs/reference/clusters.md advises.
+    Backend harbinger gets a quorum work queue, so that workers which name it do not depend on one node.
     """
 
     def __init__(self, setup, prefix, stack):

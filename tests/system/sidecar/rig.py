@@ -4,6 +4,23 @@ Each action returns only when its effect has arrived, so a test needs no wait of
 status shows a subscription or an ack before RabbitMQ has read it, so the rig asks RabbitMQ too.
 
 Several threads may each play an Application of their own.
+
+If a test must wait for something else before it can go on, add that wait to the rig. `like_plain_rabbitmq` plays a test without a
+daemon and then with the sidecar, on a classic and on a quorum intake, and the results must be equal:
+
+    @like_plain_rabbitmq
+    def a_rejected_job_reaches_the_policys_exchange(app):
+        app.declare_intake()
+        app.v.channel.queue_bind(app.v.declare("dead"), "amq.fanout")
+        app.v.policy(INTAKE, {"dead-letter-exchange": "amq.fanout"})
+        app.start_daemon()
+        worker = app.start_worker()  # returns when RabbitMQ has the daemon's prefetch, and reports can arrive
+        app.publish(["a", "b"])      # returns when RabbitMQ has the daemon's acks
+        worker.reject(2)
+        return [letter.body for letter in app.dead_letters(2, worker)]
+
+Use `enqueue` instead of `publish` for jobs that the daemon must not forward at once, and `subscribe` instead of `start_worker` to
+act before the daemon has counted the worker.
 """
 import concurrent.futures
 import contextlib

@@ -1,4 +1,4 @@
-"""A job that is rejected, expires or reaches a delivery limit ends as on plain RabbitMQ (docs/reference/work-queue.md).
+"""A job that is rejected, expires or reaches a delivery limit ends as on plain RabbitMQ.
 
 A test marked with `like_plain_rabbitmq` runs on plain RabbitMQ first, and must return the same result through the sidecar.
 """

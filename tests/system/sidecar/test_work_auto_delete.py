@@ -1,4 +1,4 @@
-"""An auto-delete intake lives as long with the sidecar as on plain RabbitMQ (docs/reference/work-queue.md).
+"""An auto-delete intake lives as long with the sidecar as on plain RabbitMQ.
 
 One story is played without a daemon, as the control, and with each set-up. They run side by side, each in its own vhost.
 """

@@ -1,4 +1,4 @@
-"""With backend rabbitmq, the work queue keeps the rules of the intake (docs/reference/work-queue.md)."""
+"""With backend rabbitmq, the work queue keeps the rules of the intake."""
 from rig import INTAKE, KINDS, PARKED, QUORUM, RELEASED_PERMISSIONS, WORK, Application, LaterRabbit, equal, harness, wait_until
 
 TO_DEAD = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"}

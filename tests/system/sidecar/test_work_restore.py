@@ -1,4 +1,4 @@
-"""The sidecar returns the work queue's jobs to the intake when only the intake has workers (docs/reference/work-queue.md).
+"""The sidecar returns the work queue's jobs to the intake when only the intake has workers.
 
 A daemon waits about 15 s before it does so. The scenarios therefore run side by side, each in its own vhost.
 integration/test_mover.py covers the failures of a run.

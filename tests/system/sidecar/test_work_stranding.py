@@ -1,4 +1,4 @@
-"""With backend rabbitmq, no job is kept where no worker can reach it (docs/reference/work-queue.md)."""
+"""With backend rabbitmq, no job is kept where no worker can reach it."""
 import contextlib
 
 from rig import INTAKE, KINDS, QUORUM, WORK, Application, equal, harness, wait_until

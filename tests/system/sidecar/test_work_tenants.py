@@ -1,4 +1,4 @@
-"""The sidecar applies fair.tenant through the work queue's priorities (docs/reference/fairness.md)."""
+"""The sidecar applies fair.tenant through the work queue's priorities (src/core/pipeline/tiers.h)."""
 import collections
 import json
 import pathlib

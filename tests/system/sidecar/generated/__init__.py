@@ -7,4 +7,13 @@
     play.py          plays a scenario on plain RabbitMQ or with the sidecar
     differences.py   compares the two, and has the table of the differences that remain
     workers/         the same for the rows about workers
+
+The handlers wait at a gate while a backlog is published, so counts decide and no duration does. ../compare plays the scenarios:
+
+    compare                             the fixed samples, which `scripts/test --all` runs too
+    compare --whole 7 --only workers    one whole set, as the seed 7 generates it
+    compare classic,no-priorities,topic,long-ttl,own-policy,before,none,argument,pika,republish,nothing,shadow
+    compare celery,threads,late,4,2,quorum,eta,restart
+
+A failure prints one of the last two forms, which repeats its scenario.
 """

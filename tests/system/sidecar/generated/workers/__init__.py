@@ -8,4 +8,10 @@
     celery_app.py   the Celery worker
     play.py         plays a scenario on plain RabbitMQ or with the sidecar
     promises.py     counts in the two records, and has the table of the differences that remain
+
+The packages are started only through HARBINGER_WORKER_QUEUES, and a run watches the workers' connections and handlers, so the set
+also runs against an earlier release. The whole set has about 55 scenarios, which cover every pair of values in each table. The
+gevent pool runs on Debian's Python, which has gevent.
+
+The machine's load must not decide a verdict. How long slots idle is a duration, so `scripts/bench apps` measures that instead.
 """

@@ -2,6 +2,19 @@
 
 A package may exceed a count of plain RabbitMQ's only as a row of DIFFERENCES allows. No row excuses a job that did not run once,
 a worker that has ended, or a slot that got no job.
+
+every job         It runs once, and the workers live. A job whose ETA or rate limit lies beyond the run is still in RabbitMQ.
+held jobs         A worker never has more than the application's prefetch allows.
+passed jobs       No job starts while one that the worker took earlier waits in it.
+slots             Each gets a job at the gate, also while jobs that cannot start fill a narrow prefetch.
+a joining worker  It takes no more of a burst than half, or than on plain RabbitMQ, plus a job for each slot.
+the order         No more long jobs precede the short ones than a narrow worker holds. Otherwise a lasting backlog follows, in
+                  which the problem `large_prefetch` and `harbinger gain` must name the prefetch.
+the daemon        It forwards in the end, and does not call a prefetch of up to four jobs for each slot large.
+
+The plain run must pass the first four checks too. DIFFERENCES has the exceptions to the second and the third: jobs that are set
+aside, jobs that the daemon has left in the intake, a job more for each slot while a consumer is replaced, and a Celery worker's
+turns between its queues.
 """
 import collections
 import dataclasses
