@@ -1,6 +1,13 @@
 /*
  * What a check has found out at RabbitMQ about one queue's configuration, and what it still has to ask.
  * inquiry.h collects the evidence, and judge.h draws the conclusions. Pure.
+ *
+ * A queue's type and arguments show to a user with configure permission on it, or in the management API. Policies,
+ * consumers and bindings show only in the API. A policy can make any queue drop jobs, so without the API a check is
+ * never complete, and `harbinger check` never exits with 0. RabbitMQ 3 shows a new queue's policies only after 5 to
+ * 10 s, and perhaps never with management_agent.disable_metrics_collector. The daemon sees the same as the command.
+ *
+ * The probes cover those permissions of harbingerd(8) that the configuration needs, and those for spilling.
  */
 #ifndef HARBINGER_CHECK_EVIDENCE_H
 #define HARBINGER_CHECK_EVIDENCE_H

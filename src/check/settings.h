@@ -1,10 +1,12 @@
 /*
  * The settings that RabbitMQ applies to a queue, from its arguments and its policies. Pure.
  *
- * A setting is named as in a policy: max-length, not x-max-length. If an argument and a policy set the same
- * thing, the smaller of two numbers applies, and of two texts the argument. There are two exceptions, both for
- * quorum queues: the policy's overflow applies, and from RabbitMQ 4.0 on a negative delivery limit means
- * unlimited and yields to the other value.
+ * A setting is named as in a policy: max-length, not x-max-length. If an argument and a policy set the same thing, the
+ * smaller of two numbers applies, as for the length limits, message-ttl, expires, consumer-timeout and the delays of
+ * delayed retry. Of two texts the argument applies, as for the dead-letter exchange and routing key.
+ *
+ * There are three exceptions, all for quorum queues. The policy's overflow applies, and so does its delayed-retry-type.
+ * From RabbitMQ 4.0 on, a negative delivery limit means unlimited and yields to the other value.
  */
 #ifndef HARBINGER_CHECK_SETTINGS_H
 #define HARBINGER_CHECK_SETTINGS_H

@@ -1,4 +1,16 @@
-/* The result of a check, in the form that `harbinger check --json` and /status print. Pure. */
+/*
+ * The result of a check, in the form that `harbinger check --json` and /status print. Pure.
+ *
+ * The command prints `configuration` and these lists:
+ *
+ *   findings, warnings   where, what and fix; also rule, if a finding is about one
+ *   not_checked          what and why
+ *   rules                rule, state and detail
+ *   hold                 instance, state, obstacle and reason of each running daemon
+ *
+ * The state of a rule is `kept`, `kept with a limit` that the detail names, `stepped aside`, or `not kept`. The state
+ * of a sidecar is `forwarding` or `waiting`.
+ */
 #ifndef HARBINGER_CHECK_VERDICT_H
 #define HARBINGER_CHECK_VERDICT_H
 

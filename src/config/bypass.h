@@ -13,6 +13,9 @@
  *
  * The markers are internal, and earlier releases rely on that flag. RabbitMQ exports the bindings of an internal exchange
  * without the exchange, and cannot import the result. So no marker may stay longer than it is needed.
+ *
+ * The format has version 1, which stands nowhere in the markers. A daemon before release 0.3.0 does not know them, and
+ * goes on holding jobs.
  */
 #ifndef HARBINGER_CONFIG_BYPASS_H
 #define HARBINGER_CONFIG_BYPASS_H

@@ -1,5 +1,5 @@
 /*
- * Finds the listening ports that other machines can reach and that lack a token or TLS (docs/reference/security.md). The
+ * Finds the listening ports that other machines can reach and that lack a token or TLS (docs/operating.md, "Security"). The
  * daemon's log, /status and `harbinger check` all report this one list. Pure.
  */
 #ifndef HARBINGER_CONFIG_EXPOSURE_H

@@ -15,6 +15,8 @@
  * the only one that RabbitMQ compares. The refusal is cut at 255 bytes, so the kind is split into *parts*, and a part that is not
  * full is the last. The same refusal keeps two commands from taking one place.
  *
+ * Version 1 is from release 0.4.0. Release 0.3.0 does not see these markers.
+ *
  * The module is pure: the daemon and the commands send the questions.
  */
 #ifndef HARBINGER_CONFIG_PAUSE_H

@@ -1,4 +1,4 @@
-/* Where replicas meet (docs/reference/clusters.md). `c` is the daemon's configuration, not that of one queue. */
+/* Where replicas meet (queue/replicas/mailbox.h). `c` is the daemon's configuration, not that of one queue. */
 #ifndef HARBINGER_CONFIG_REPLICAS_H
 #define HARBINGER_CONFIG_REPLICAS_H
 

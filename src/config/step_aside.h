@@ -1,6 +1,18 @@
 /*
  * Some rules of a queue cannot be kept by anyone who holds its jobs. For such a queue `backend: proxy` steps
  * aside: the proxy passes the workers that name it straight to RabbitMQ. Pure.
+ *
+ * The operator can remove four of the reasons:
+ *   - An argument or a policy key is unknown (known_rules.h). It goes into intake.ignore_rules if it does not affect
+ *     waiting or returned jobs. Without the management API, unknown arguments show only in the declarations that the
+ *     proxy relays, and count until the queue is replaced or the daemon restarts (check/sightings.h).
+ *   - A hash exchange feeds the queue (check/partition.h). Its type goes into intake.ignore_rules if the order within a
+ *     key does not matter. With the management API, a new queue's workers are passed until the API has shown its
+ *     bindings, or has failed.
+ *   - A policy federates the queue. Its key, such as federation-upstream, goes into intake.ignore_rules if the upstream
+ *     has no workers.
+ *   - RabbitMQ's answer about the arguments is cut. An AMQP answer has room for about 100 bytes of the queue's name,
+ *     vhost and value. The management API has no such limit.
  */
 #ifndef HARBINGER_CONFIG_STEP_ASIDE_H
 #define HARBINGER_CONFIG_STEP_ASIDE_H

@@ -1,4 +1,19 @@
-/* What must exist at RabbitMQ for a configuration (docs/reference/amqp.md, "Queues"). */
+/*
+ * What must exist at RabbitMQ for a configuration (docs/protocol.md, "Queues and exchanges").
+ *
+ * An existing classic or quorum queue is accepted in any role. A missing one is created with this type:
+ *
+ *   intake    the vhost's default, so that the application's declaration matches
+ *   work      as work_queue.h says
+ *   reports   classic
+ *   parked    classic if the intake is known to be classic; otherwise quorum, with x-delivery-limit -1 from RabbitMQ 4.0 on
+ *
+ * All of them are durable, because from RabbitMQ 4.3 on a transient queue must be exclusive. A policy that matches all
+ * queues applies to them too, and `harbinger check` names the policies that can lose jobs.
+ *
+ * Reports normally come through a queue on the daemon's own node. If they come through reports.queue instead and its
+ * node is down, jobs keep flowing, but nothing is learned from reports.
+ */
 #ifndef HARBINGER_CONFIG_TO_TOPOLOGY_H
 #define HARBINGER_CONFIG_TO_TOPOLOGY_H
 

@@ -1,7 +1,36 @@
 /*
- * The ways in which an existing work queue can fall short of the intake's rules (docs/reference/work-queue.md). Pure.
+ * The ways in which an existing work queue can fall short of the intake's rules. Pure.
  *
- * Every gap counts as a loss, for which the sidecar leaves the jobs in the intake, unless work_gaps.c lists it as harmless.
+ * Harbinger never changes or deletes an existing work queue. The sidecar logs `work.differs` for each gap, and /status
+ * lists the gaps in `work.differences` and names the first loss in `work.loss`.
+ *
+ * Every gap counts as a loss, for which the sidecar leaves the jobs in the intake with the obstacle `work_queue_drops`,
+ * unless work_gaps.c lists it as harmless or a hidden policy may close it:
+ *
+ *   rule                     counts as a loss
+ *   dead-letter-exchange     always
+ *   dead-letter-target       unless the work queue parks its dead letters and the intake's exchange is not visible
+ *   dead-letter-strategy     always
+ *   dead-letter-room         if the intake's limit is visible; without policies the gap shows once the work queue was full
+ *   overflow, message-ttl    always
+ *   max-length               if Harbinger sees policies
+ *   delivery-limit           if a job would end earlier, or never
+ *   consumer-timeout         if Harbinger sees policies, and the work queue can have a timeout
+ *   delayed-retry            if Harbinger sees policies, and the work queue is a quorum queue
+ *   single-active-consumer   never, but it has the obstacle `single_active`
+ *   type, delivery-count, levels, max-priority, priorities and tenants are never losses.
+ *
+ * The obstacle does not apply while some workers consume only the work queue, because they would get no jobs. Nor does
+ * it apply to the first jobs that look for such workers (core/forward/consumers.c).
+ *
+ * A gap has one of two remedies. If it lies in the work queue's arguments, the queue must be replaced. If it lies in a
+ * policy, one policy must match both queues: RabbitMQ applies only one policy to a queue, so when the intake has its
+ * own, a policy for all queues governs only the work queue. `harbinger init` predicts that case (check/policies.h).
+ *
+ * When a policy of the intake changes, the sidecar follows a new TTL. If dead jobs return to the intake, it also
+ * follows a new dead-letter exchange or routing key, and a higher delivery limit. Any other change may open a gap. The
+ * jobs that were already forwarded then end by the work queue's rules, which may be the earlier ones, or those of a
+ * policy that governs only that queue.
  */
 #ifndef HARBINGER_CONFIG_WORK_GAPS_H
 #define HARBINGER_CONFIG_WORK_GAPS_H

@@ -17,7 +17,24 @@
  * every rank that would have a band without them gets all three.
  *
  * The numbers in `work.priorities` are sent as they are, because other publishers or queues may rely on them.
- * Ranks then get bands only while levels play no role.
+ * Ranks then get bands only while levels play no role: in shadow mode, and with a single active consumer.
+ *
+ * Examples. If the intake has no priorities, level l gets the priority `levels - 1 - l`. With x-max-priority 10 and
+ * three levels, the producer's 0 becomes 0 to 2, and 10 becomes 30 to 32. A quorum queue of RabbitMQ 4.3 has 32
+ * priorities, which are too few for all bands of three levels:
+ *
+ *   the producer's priority   0        1 to 3   4 or none   5 to 26   27 and more
+ *   in the work queue         0 to 2   3 to 5   6 to 8      9 to 30   31
+ *
+ * The daemon reports the gap `max-priority` when it sees a job whose rank has no band. A classic work queue serves a
+ * quorum intake's two priorities strictly, and not 2:1. In a quorum work queue on 4.0 to 4.2, or a very small work
+ * queue behind a quorum intake, urgent jobs share their priority with short ones.
+ *
+ * In a quorum work queue on 4.0 to 4.2, the longest level gets priority 0 and all others get 5, which is the gap
+ * `levels` unless `levels` is 2. RabbitMQ prefers priority 5 in two deliveries of three, and gives the third to the
+ * oldest job. Little would overtake if most jobs had priority 5, so it is rationed while long jobs wait
+ * (core/pipeline/credit.h). Jobs of one kind can change their order during that time. The rationing helps in a lasting
+ * overload, but little in a single burst of mostly short jobs.
  */
 #ifndef HARBINGER_CONFIG_WORK_PRIORITY_H
 #define HARBINGER_CONFIG_WORK_PRIORITY_H

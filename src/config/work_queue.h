@@ -1,6 +1,42 @@
 /*
- * The rules that the work queue of `backend: sidecar` takes over from the intake (docs/reference/work-queue.md).
- * work_gaps.h compares an existing work queue with them. Pure.
+ * The rules that the work queue of `backend: sidecar` takes over from the intake. work_gaps.h compares an existing work
+ * queue with them. Pure.
+ *
+ * With `amqp.topology: declare`, a missing work queue is created as soon as the intake is available. It copies only
+ * what Harbinger can see at that moment (check/evidence.h), and no later change.
+ *
+ *   the intake has                    the work queue gets
+ *   a dead-letter exchange or none    the way back to the intake (sidecar/way_back.c), or the same exchange, key and strategy
+ *   x-message-ttl                     the same; a policy's TTL is given to each job instead (sidecar/rules.h)
+ *   max-length, max-length-bytes      the same, always with reject-publish, because drop-head would drop the short jobs
+ *   priorities                        a band for each (work_priority.h)
+ *   a single active consumer          the same, and the jobs keep their order
+ *   a consumer timeout                the same, except for a classic work queue from RabbitMQ 4.3 on
+ *   a delivery limit, delayed retry   the same, if the work queue is a quorum queue
+ *
+ * Other settings, such as x-expires, are not copied. Workers cannot know these arguments, so they declare the queue
+ * only passively.
+ *
+ * The way back is the usual choice for dead jobs. In three cases the work queue gets the intake's own dead-letter
+ * exchange instead, or none if the intake has none:
+ *   - The exchange is an argument of the intake, as is a quorum queue's delivery limit if it has one, and Harbinger may
+ *     write to the exchange. An argument cannot change, and this way is shorter.
+ *   - The intake has a length limit, and its exchange is visible. A full intake would drop the returning job, or
+ *     another one. Harbinger's user needs write permission on the exchange.
+ *   - Harbinger may not create harbinger.back.QUEUE, or bind the intake to it. If a policy may hide the exchange, the
+ *     work queue then gets no exchange and no delivery limit, and `harbinger check` says what is at risk.
+ *
+ * `work.type` chooses the type. By default it is the intake's type, and classic if that cannot be seen.
+ *
+ *                             classic                            quorum
+ *   the jobs are              on one node, lost with its disk    replicated
+ *   x-delivery-count          is absent                          counts the workers' returns from 0
+ *   a job that always fails   is delivered for ever              ends at the intake's delivery limit, if there is one
+ *   a worker that hangs       keeps its jobs from 4.3 on         loses them at the consumer timeout
+ *   levels that stay apart    all                                none on RabbitMQ 3, two on 4.0 to 4.2, all from 4.3 on
+ *   a global prefetch         works                              is refused
+ *
+ * A max-length on a classic work queue limits the jobs that are at risk on its node, but also the gain.
  */
 #ifndef HARBINGER_CONFIG_WORK_QUEUE_H
 #define HARBINGER_CONFIG_WORK_QUEUE_H

@@ -1,4 +1,24 @@
-/* A delivery from the work queue or a spill queue, and what the mover publishes for it. Pure. */
+/*
+ * A delivery from the work queue or a spill queue, and what the mover publishes for it. Pure.
+ *
+ * A job from the work queue is not marked as redelivered, and its TTL and delivery count start again. It has its
+ * producer's `expiration`, or none. It does not get back its exchange or its CC header. The producer's `priority` is
+ * restored if it matters to the intake, and another user's `user_id` only with work.impersonate.
+ *
+ * Some workers publish a retry to the exchange and routing key of their delivery, so the address of the copy matters:
+ *
+ *   job                                       exchange                 routing key   a retry needs
+ *   a Celery task (headers `task` and `id`)   the default exchange     the intake    nothing new
+ *   another job from the default exchange     the default exchange     the intake    nothing new
+ *   any other, also Celery's protocol 1       harbinger.copies.QUEUE   its own       write permission on that exchange
+ *
+ * Celery sends its retry to the intake as `task_queues` declares it. A restored Celery task loses its routing key, and
+ * so does its dead letter. That matters only if the key differs from the intake's name, the dead-letter exchange routes
+ * by it, and no dead-letter-routing-key is set. The dead-letter queue then needs a binding with the intake's name too.
+ *
+ * harbinger.copies.QUEUE leads only to the intake and needs no daemon. It must stay until the restored jobs and their
+ * retries have run.
+ */
 #ifndef HARBINGER_RESTORE_JOB_H
 #define HARBINGER_RESTORE_JOB_H
 

@@ -10,6 +10,10 @@
  *   - It has at most one subscription to the work queue, which is not exclusive. It ends when that
  *     queue has another consumer or no more jobs.
  *   - Callbacks come from the loop only.
+ *
+ * A restored job is a copy at the tail of the intake, and a batch has up to 100 of them. The jobs keep their order
+ * among themselves, and reach no other queue. job.h says what a copy keeps. The mover needs read permission on the work
+ * queue.
  */
 #ifndef HARBINGER_RESTORE_RESTORE_H
 #define HARBINGER_RESTORE_RESTORE_H

@@ -1,6 +1,25 @@
 /*
  * How many restored jobs the intake can take. A publish to a full queue drops its oldest job, or is
  * refused and perhaps dead-lettered. Pure.
+ *
+ * A copy must not push a job out, so the daemon fills only half of the capacity that it knows of, and goes on as the
+ * workers take jobs. room.c has the reasons.
+ *
+ *   what the daemon knows                   the capacity
+ *   the management API shows the policies   max-length, or any number
+ *   a policy may hide a limit               the greatest length that the intake has had during the restore, or one job
+ *   the intake has refused a copy           half of its length at that moment
+ *   the intake has max-length-bytes         one job in an empty intake
+ *
+ * So with visible policies and no limit, a backlog returns at once. If a policy may hide a limit, restoring 200 jobs
+ * beside a backlog takes at least as long as the workers need for 200 others. The daemon fills a freed place at once
+ * while producers keep taking the intake beyond its greatest length. After four jobs without that sign, it fills half
+ * of the free places every 3 s, and the last one only every 30 s. A restore that takes over a minute logs
+ * `work.restore_slow`.
+ *
+ * Two risks remain. Restored jobs lengthen a backlog that producers keep up, and if it then reaches a limit with
+ * drop-head, RabbitMQ drops the oldest jobs. And AMQP has no conditional publish, so a copy can drop a job if a
+ * producer takes the last place at the same moment.
  */
 #ifndef HARBINGER_RESTORE_ROOM_H
 #define HARBINGER_RESTORE_ROOM_H

@@ -10,6 +10,13 @@
  * A limit in bytes is converted to a number of jobs of the typical size. That estimate, another replica
  * and a policy that Harbinger cannot see can still lead to a nack, and the breaker then pauses. As soon as
  * the depth falls, the pause ends, and the depth at which the queue was full serves as its limit for 10 s.
+ *
+ * The sidecar itself holds up to as many jobs as the limit, and the intake's own overflow applies to the rest. So about
+ * three times the limit can wait. The dead letters that a quorum work queue keeps count towards its limit, so jobs also
+ * wait in the sidecar while the dead-letter queue is full. A full work queue is no fault: harbinger_work_full is 1, and
+ * /readyz succeeds. A job that is larger than a classic work queue's max-length-bytes is parked (send.c).
+ *
+ * The depth is polled on the consuming connection, which an alarm does not block.
  */
 #ifndef HARBINGER_SIDECAR_HEADROOM_H
 #define HARBINGER_SIDECAR_HEADROOM_H

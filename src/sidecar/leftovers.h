@@ -4,6 +4,9 @@
  * It looks for those queues when the sidecar starts. If there are any, it counts them every few seconds, because during a rolling
  * change of the backend a proxy can still fill them. It leaves them alone while they have a consumer.
  *
+ * It takes one spill queue after the other, moves the jobs to the tail of the intake as that has room, and logs
+ * `spill.restored`. Deleting the intake does not delete these jobs.
+ *
  * The jobs of a paused kind stay where they are until `harbinger resume`. They are only counted.
  */
 #ifndef HARBINGER_SIDECAR_LEFTOVERS_H

@@ -1,15 +1,41 @@
 /*
  * Keeps the way back for dead jobs bound.
  *
- * The binding disappears with the intake. An application can delete and declare its queue so quickly that no check notices, so
- * the sidecar binds the intake again whenever it begins to consume it.
+ * A job that is rejected or expires in the work queue returns to the intake, and is rejected there. RabbitMQ then
+ * applies the rules that the intake has at that moment, whether or not Harbinger can see them.
  *
- * A policy can give the intake a length limit while jobs wait in the work queue. The sidecar then steps aside, the intake fills
- * up, and it would refuse those of them that die. So the way back takes a detour for as long as work_needs_detour() holds:
+ *   work queue ─► harbinger.back.QUEUE ─► intake ─ rejected ─► the intake's dead-letter exchange, or nowhere
+ *
+ * The daemon rejects such a job (queue/intake/dead_jobs.h). While it is away, the worker packages do, and the
+ * application never sees the job. Without workers the job waits in the intake, and counts in its length. A worker
+ * without a current package would run it a second time.
+ *
+ * The dead letter keeps its routing key. Its x-death begins with the intake's entry, which says `rejected` even for an
+ * expired job. The work queue's entry follows with the true reason.
+ *
+ * A job that returns from the work queue's delivery limit is requeued at the intake once for each delivery that it has
+ * used. If that exceeds the intake's limit, RabbitMQ ends the job with the reason `delivery_limit`. Otherwise it is
+ * forwarded again for another round. A hidden limit of 50 thus becomes 63 deliveries, in three rounds of 21.
+ *
+ * While the intake's node is down, a quorum work queue keeps its dead jobs, but a classic one on another node drops
+ * them.
+ *
+ * The binding disappears with the intake, and the exchange stays. An application can delete and declare its queue so
+ * quickly that no check notices, so the sidecar binds the intake again whenever it begins to consume it. That needs
+ * `amqp.topology: declare`. With `check`, the user builds the way back: harbinger.back.QUEUE is a durable fanout
+ * exchange, the intake is bound to it, and it is the work queue's dead-letter exchange.
+ *
+ * A policy can give the intake a length limit while jobs wait in the work queue. The sidecar then steps aside, the
+ * intake fills up, and it would refuse those of them that die. A quorum work queue keeps them until there is room. For
+ * a classic one, the way back takes a detour for as long as work_needs_detour() holds:
  *
  *   work queue ─► harbinger.back.QUEUE ─► a queue of that name, whose TTL is 0 ─► the intake's dead-letter exchange, or nowhere
  *
- * The detour needs no daemon. It is declared again now and then, because a policy may let unused queues expire.
+ * The detour needs write permission on that exchange, and the first entry of a dead letter's x-death is then an expiry
+ * in the detour's queue. It needs no daemon. It is declared again now and then, because a policy may let unused queues
+ * expire.
+ *
+ * The way back and its exchange are from release 0.6.0. They have no version number, and change only by additions.
  */
 #include "config/work_queue.h"
 #include "io/os/clock.h"

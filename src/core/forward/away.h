@@ -1,5 +1,13 @@
-/* Judges whether the work queue's node is down. RabbitMQ 4 says so only after a minute, during which the sidecar would keep
- * new jobs from the intake's workers. The module is pure. */
+/*
+ * Judges whether the work queue's node is down. The jobs in a classic work queue then wait for that node, and RabbitMQ
+ * cancels the queue's consumers. RabbitMQ 4 takes a minute to refuse each request about the queue, during which the
+ * sidecar would keep new jobs from the intake's workers.
+ *
+ * So the node counts as down once the queue has nacked a job and has not answered for 5 s. The health verdict is then
+ * `node_down`. Without new jobs, the verdict takes the full minute.
+ *
+ * The module is pure.
+ */
 #ifndef HARBINGER_CORE_FORWARD_AWAY_H
 #define HARBINGER_CORE_FORWARD_AWAY_H
 

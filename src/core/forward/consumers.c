@@ -1,15 +1,61 @@
 /*
  * Judges from the numbers of consumers whether every worker can get a forwarded job.
  *
- * A worker that has Harbinger's line consumes both queues, and one without it only the intake. So no worker is left out
+ * A worker that has Harbinger's package consumes both queues, and one without it only the intake. So no worker is left out
  * while the work queue has as many consumers as the intake has besides the replicas.
  *
  * One count proves little. A worker subscribes to its queues one after the other, a replica announces its subscriptions a
  * moment late, and a busy quorum queue answers with zeros. So the verdict changes only after the counts have contradicted
  * it for a while.
  *
- * A replica that cannot be heard looks like workers without the line. That is safe: this replica leaves the jobs to it, and
+ * A replica that cannot be heard looks like workers without the package. That is safe: this replica leaves the jobs to it, and
  * takes over when its consumers are gone. If both stop at once, the jitter lets one of them resume first.
+ *
+ * Numbers are all there is to judge by: AMQP tells nothing else, the management API is optional, and a worker without
+ * the package sends nothing to Harbinger. Both queues are counted once a second, and the verdicts are these:
+ *
+ *   the workers                                                the sidecar                     obstacle
+ *   the work queue has at least as many as the intake          forwards
+ *   the work queue has fewer                                   stops after about 5 s           intake_workers
+ *   only the intake has any                                    stops within 2 s                intake_workers
+ *   the intake has any, and a single active consumer           stops within 2 s                single_active
+ *   as many on both, and a delivery limit that is too low      stops once no job waits in it   delivery_limit
+ *   as many on both, and a work queue that could lose jobs     stops within 2 s                work_queue_drops
+ *   none, and work.wait_for_workers or an auto-delete intake   stops within 2 s                no_workers
+ *   none, otherwise                                            forwards up to a depth limit    no_workers
+ *
+ * A rolling deploy does not reach those 5 s. The sidecar logs `work.no_workers` with the obstacle when it stops. It
+ * resumes within 4 s, and logs `work.taking`. The obstacle `single_active` lasts while the workers are away, so that
+ * their restart does not break the order.
+ *
+ * The last row serves workers that poll the work queue, and autoscalers that read only that queue. They would never see
+ * a job with work.wait_for_workers, which is why that option is off by default. The depth limit is
+ * work.limit_without_workers, by default ten jobs. It ends once a worker has shown itself by a consumer, a report, or a
+ * length that falls without a TTL.
+ *
+ * Counting has these limits:
+ *   - Each worker must have as many consumers on the work queue as on the intake, as the packages do.
+ *   - Workers that poll the intake with basic.get are invisible.
+ *   - A quorum queue counts only its single active consumer. If workers of the work queue begin to consume such an
+ *     intake too, the daemon must be restarted while the work queue is empty.
+ *   - In a mixed fleet, the jobs that were already forwarded wait for the workers of the work queue. New jobs go to all
+ *     workers in turn, as on plain RabbitMQ.
+ *   - A quorum queue counts a failed node's consumers until that node is back. The sidecar deducts its own if no worker
+ *     consumes the intake (core/stale_consumers), and takes any others for workers, which can stop the forwarding. Once
+ *     the intake has not shrunk for 30 s while the work queue is empty, the sidecar keeps one job there for each
+ *     consumer, so that workers of only that queue go on.
+ *
+ * The sidecar consumes an auto-delete intake only while either queue has a worker. So the intake waits for its first
+ * worker, and RabbitMQ deletes it within 2 s after the last one has left. The daemon then stays ready, logs
+ * `intake.missing` without a warning, and does not create the queue. It forwards again when the application has
+ * declared the queue and its workers are back. These differences from plain RabbitMQ remain:
+ *   - Jobs in the work queue outlive the intake, and run when the workers return.
+ *   - A daemon that starts while the intake is missing cannot know that it was auto-delete. It reports the queue as
+ *     missing, or creates an ordinary one unless intake.create is false or the queue is listed under `queues`.
+ *   - If the workers consume only the work queue, the intake also ends when the last replica stops. Workers that poll
+ *     must poll the intake.
+ *   - The sidecar keeps the intake alive if it cannot see the flag and work.wait_for_workers is off, or if it cannot
+ *     count the workers, as behind work.exchange.
  */
 #include "base/num.h"
 #include "core/forward/forward_internal.h"

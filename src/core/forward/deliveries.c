@@ -2,6 +2,15 @@
  * Judges whether the intake's delivery limit leaves jobs enough deliveries to wait in the sidecar. Each replica can cost such a
  * job one, for example in a rollout. The times are the proxy's (core/hold/obstacle.c), which needs one more delivery
  * because it holds a backlog.
+ *
+ * The sidecar has only the jobs that it is forwarding, so a fault costs only those a delivery. A forwarded job is a new
+ * message, whose count starts at 0 and falls under the work queue's limit.
+ *
+ * The limit must be at least 3, and above the number of replicas. Otherwise the sidecar logs `intake.limited`. If all
+ * workers consume the intake too, it stops forwarding, with the obstacle `delivery_limit`. It goes on if some workers
+ * consume only the work queue, if there are none, or behind work.exchange, because those workers would get no jobs
+ * otherwise. It then takes at most 16 jobs at a time, and none while the work queue is known to be full, which lowers
+ * its throughput.
  */
 #include "core/forward/forward_internal.h"
 

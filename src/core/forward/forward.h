@@ -7,6 +7,23 @@
  * the job from the work queue (consumers.c). Otherwise the job stays in the intake, as on plain RabbitMQ. Jobs in a work
  * queue that has lost its workers are restored to the intake (restoring.c). An idle queue is counted rarely (rest.c).
  *
+ * When publishing fails, the sidecar returns the jobs that it has not published and cancels its consumer, so that
+ * workers which also consume the intake get the jobs there. The queue logs `intake.limited`, and /readyz fails.
+ *
+ *   cause                                             the sidecar resumes when
+ *   the write permission or the exchange is missing   a probe succeeds; it probes after 1 to 30 s
+ *   the work queue is missing, or its node is down    the queue is back, and the workers have subscribed again
+ *   RabbitMQ has a memory or disk alarm               the alarm ends
+ *   the publishing connection has been down for 5 s   it is back
+ *
+ * The sidecar keeps its jobs if the work queue is merely full. It also keeps them if the intake is auto-delete, expires
+ * or has hidden arguments, because cancelling its consumer could delete the queue. Jobs that are being published when
+ * an alarm begins, at most three quarters of the window, wait until it ends, because returning them would run them
+ * twice.
+ *
+ * An obstacle that lies with the workers leaves the daemon ready. The daemon is deployed before the workers get the
+ * package, and an unready pod would block that rollout.
+ *
  * The module is pure.
  */
 #ifndef HARBINGER_CORE_FORWARD_FORWARD_H

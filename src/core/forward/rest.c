@@ -1,9 +1,9 @@
 /*
  * Decides how often a queue without jobs is counted. Each count costs RabbitMQ two questions, so a daemon's idle queues share
- * about ten counts a second. A few queues are thus still counted every second.
+ * about ten counts a second. Up to ten queues are thus still counted every second.
  *
- * The workers may have been rolled back since the latest count of a queue that *rests*. So its next job waits for a fresh
- * count, and goes to the work queue only if that has consumers.
+ * The workers may have been rolled back since the latest count of a queue that *rests*. So its next job waits up to 3 s for
+ * a fresh count, and goes to the work queue only if that has consumers.
  */
 #include "core/forward/forward_internal.h"
 

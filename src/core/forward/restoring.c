@@ -3,6 +3,20 @@
  *
  * A short absence of its workers is only a restart. Replicas try in the order of their ranks, and one's restore postpones
  * the others'.
+ *
+ *   - A restore starts when the intake has workers and the work queue has had none for 15 s. It stops when a worker
+ *     subscribes again. After a failure the next one follows in 15 s, and that pause doubles up to 4 minutes while no
+ *     attempt moves a job.
+ *   - With work.wait_for_workers, the jobs also go back to an empty intake without workers, so that an autoscaler wakes
+ *     up. That is not done from a quorum work queue, whose delivery counts would be lost, or with a single active
+ *     consumer.
+ *   - If only the intake has workers, a daemon that stops restores at once, for up to half of shutdown.timeout. The
+ *     event `work.left` gives the number of jobs that remain, which `harbinger work restore` can move while no daemon
+ *     runs.
+ *   - A work queue that another intake feeds too is left alone.
+ *   - Replicas that cannot hear each other might forward what one of them restores. Without work.wait_for_workers, they
+ *     begin only when the intake is empty or shrinks, unless the work queue has fewer jobs than
+ *     work.limit_without_workers.
  */
 #include "base/num.h"
 #include "core/forward/forward_internal.h"

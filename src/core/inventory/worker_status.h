@@ -1,5 +1,5 @@
 /*
- * Reads what a worker says about itself (docs/reference/amqp.md, "Worker status").
+ * Reads what a worker says about itself (docs/protocol.md, "Worker status").
  *
  * Each queue reads a status for itself, so the parser allocates nothing and skips the other queues' entries. The module is pure.
  */

@@ -21,7 +21,8 @@
  *
  * The other records belong to the queue record before them. A reader skips records of unknown types,
  * unknown flags, and bytes after the fields that it knows. So a release can add to the format, and the
- * version changes only if older replicas must ignore the whole bulletin.
+ * version changes only if older replicas must ignore the whole bulletin. Version 1 is from release 0.2.0,
+ * and a reader ignores a bulletin of a version that it does not know.
  *
  * The module is pure.
  */

@@ -11,6 +11,10 @@
  *            [u64 clock]  [text16 conflict  [text16 advice]]
  *
  * A reader skips unknown flags, and bytes after the fields that it knows.
+ * It ignores a call or an answer of a version that it does not know. Version 1 is from release 0.3.0, and has two
+ * additions. Release 0.4.0 added the look-up of a kind, which an older replica answers without saying whether it knows
+ * the kind. Release 0.5.0 added ROLL_ASKS_SIDECARS, which an older sidecar does not answer, so that its state is
+ * unknown.
  *
  * Answers alone cannot show that nobody is missing: a frozen replica holds jobs and says nothing. So the caller has two
  * witnesses. A daemon consumes the queue's reports queue before it holds a job, and RabbitMQ counts those consumers. And each

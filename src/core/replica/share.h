@@ -1,5 +1,5 @@
 /*
- * Divides a queue's backlog among the replicas that hold it (docs/reference/clusters.md).
+ * Divides a queue's backlog among the replicas of the proxy that hold it.
  *
  * A replica's fair share is one job for each of its workers' slots, plus a part of the remaining jobs in
  * proportion to its capacity. The capacity is the slots times the jobs that a busy slot finishes per
@@ -7,7 +7,8 @@
  *
  * A replica that holds far more than its share caps its intake at that share. If it still has too much a
  * moment later, and other replicas have room, it gives the excess back to RabbitMQ. The cap keeps those
- * jobs from coming straight back.
+ * jobs from coming straight back. Too much is more than 1.5 times the share, or any excess while another
+ * replica's workers are idle, unless its own workers would clear the excess within a second.
  *
  * A cap follows what the replicas hold, so it cannot discover a growing backlog. Therefore a replica stays
  * capped only while another one with workers is not. That one fills its window, and the capped ones settle

@@ -13,6 +13,9 @@
  * Cancelled consumers are the exception, because they count only while they have jobs. RabbitMQ 4.3 takes those back after
  * `consumer-disconnected-timeout`, and then forgets the consumers. So the excess may fall by their number, but not rise again.
  *
+ * The move to another node shows only if amqp.uri lists the nodes. Behind one address, such as a load balancer's, the
+ * daemon cannot tell that a node has failed.
+ *
  * The module is pure.
  */
 #ifndef HARBINGER_CORE_STALE_CONSUMERS_STALE_CONSUMERS_H

@@ -7,6 +7,9 @@
  * decoder recurses: codec_method first proves, without recursion, that a method's tables nest at
  * most CODEC_MAX_DEPTH deep. Content headers are never decoded here; message.h reads and edits
  * their raw bytes.
+ *
+ * A header frame of up to 16 MiB is accepted even above the connection's own frame size, because a producer may have
+ * sent it.
  */
 #ifndef HARBINGER_IO_AMQP_CODEC_H
 #define HARBINGER_IO_AMQP_CODEC_H

@@ -16,6 +16,10 @@
  *     closing.
  *   - Callbacks come from the loop only; conn_free may be called in any of them. on_closed is the
  *     last one.
+ *
+ * The frame_max that is asked for is raised to the smallest one that the server's version allows. A password may have
+ * 255 bytes in a URI, and CONN_PASSWORD_MAX in amqp.password_file. The login must also fit into RabbitMQ's
+ * initial_frame_max, which a long OAuth 2 token can exceed.
  */
 #ifndef HARBINGER_IO_AMQP_CONN_H
 #define HARBINGER_IO_AMQP_CONN_H

@@ -11,6 +11,12 @@
  * Harbinger's login as its user_id. The other headers say nothing that a producer could not decide for its own job anyway,
  * except that an early time of receipt would put the job ahead of others.
  *
+ * The headers have version 1 from release 0.2.0, and version 2 from 0.3.0, which stands in a signed copy's
+ * x-harbinger-copy-version. A reader of version 1 restores such a job, but not its user_id. Release 0.5.0 added
+ * x-harbinger-copy-delivery-mode, which has the producer's delivery_mode if the copy was made persistent; an older
+ * reader delivers the job as a persistent message. A copy that 0.2.0 has published through the default exchange keeps
+ * the route that RabbitMQ gave it, unless its job had a user_id, because nothing else proves that Harbinger wrote it.
+ *
  * Pure.
  */
 #ifndef HARBINGER_IO_AMQP_COPY_H

@@ -12,6 +12,10 @@
  *
  * On every version, workers look for the deaths of their own queue. So those in the work queue are credited to the intake,
  * and their `original-expiration` becomes the producer's (ttl.h).
+ *
+ * A history has at most DEATHS_MAX entries, and travels in x-harbinger-deaths. A death that took the way back is
+ * counted only once. RabbitMQ 3 would take a second expiry under the intake's name for a cycle, and drop the job. So on
+ * that version, expiries stay under the work queue's name, and also count as rejections by the intake.
  */
 #ifndef HARBINGER_IO_AMQP_DEATHS_H
 #define HARBINGER_IO_AMQP_DEATHS_H

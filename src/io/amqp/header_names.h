@@ -1,5 +1,5 @@
 /* The AMQP headers that the daemon adds to forwarded and parked messages, and that the CLI reads.
- * docs/reference/amqp.md describes their values. */
+ * docs/protocol.md, "Headers", describes their values. */
 #ifndef HARBINGER_IO_AMQP_HEADER_NAMES_H
 #define HARBINGER_IO_AMQP_HEADER_NAMES_H
 

@@ -13,6 +13,7 @@
  *     the callback stack has unwound.
  *   - A refusal (login 403, virtual host 530) waits refused_backoff_for instead of the short delay, and
  *     is logged with the broker's words. A forced close (320) is an ordinary loss.
+ *   - A TLS failure is retried like any other loss, because certificates are replaced while programs run.
  *   - Consumers, publishers and topologies on a link must be freed before it.
  */
 #ifndef HARBINGER_IO_AMQP_LINK_H

@@ -2,6 +2,8 @@
  * Tries a permission, or counts a queue's messages, on a throw-away channel. A probe changes nothing: it
  * takes no message and leaves no consumer.
  *
+ * Only RabbitMQ knows what an LDAP or OAuth backend grants, so each permission is tried over AMQP.
+ *
  * AMQP cannot ask for a permission. But RabbitMQ checks permissions before anything else, so a request that
  * is invalid for another reason is refused with 403 without the permission, and for that other reason with
  * it. Either way RabbitMQ logs one channel error.

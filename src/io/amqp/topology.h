@@ -22,6 +22,13 @@
  * `job.facts`, one per object, as each object is finished. Until then an entry keeps the value of the
  * previous run, so the caller starts them zeroed and may read them at any time. The daemon has the
  * intake's in its queue's `topology.facts[0]`, which its survey keeps fresh.
+ *
+ * RabbitMQ does not record who has created a queue, so any queue may be the user's, and is never deleted or declared
+ * anew. The only exceptions are the reports, parked and spill queues whose names Harbinger has derived
+ * (queue/queue_own.c), and the detour of reroute.h.
+ *
+ * The permissions in harbingerd(8) work on every version. With fewer, an object that is only assumed to exist is logged
+ * as `topology.note`, and the daemon can neither create it nor report its length.
  */
 #ifndef HARBINGER_IO_AMQP_TOPOLOGY_H
 #define HARBINGER_IO_AMQP_TOPOLOGY_H
