@@ -1,9 +1,20 @@
 /*
- * The accounts of SEPT with an overtake budget: how many messages come per size class of their
- * estimate, and what they turn out to cost. From both follows the cap, the class from which on the
- * messages hold 1/R of all work, and boundaries between levels that leave that work in the last one.
+ * The accounts of the policy SEPT: how many jobs arrive in each size class, and what they turn out to cost. The cap and the
+ * boundaries between the levels follow from them. They belong to the predictor and not to the policy, so that the snapshot has
+ * everything that was learned. The policy keeps only the delay budget.
  *
- * Constants are those of the simulations that the policy was found by (docs/contributing/sept.md).
+ * Estimates fall into 64 *classes*, each 1.5 times as long as the one before. For each class, the accounts count the arrivals and keep
+ * a running mean of the real durations, with a gain of at least 1/50. The counts fade by a fifth every 2,048 jobs. A job whose
+ * estimate is only a guess is not counted on arrival (but see hindsight.h).
+ *
+ * The *cap* is the highest class that, together with the classes above it, holds 1 / work_ratio of all work. Jobs at or above the cap
+ * keep their order of arrival, because sorting them would gain little and lengthen their waits a lot. The default ratio is 2 with the
+ * proxy. It is 1.5 with the sidecar, whose budget is looser (core/pipeline/overdue.h).
+ *
+ * If that cap would cover most jobs, half of the share is enough. Without this exception, the sidecar would not reorder two kinds that
+ * hold 47 % and 53 % of the work. A ratio below 1.5 raises the cap only until most jobs are below it, so it does not lengthen the tail.
+ *
+ * The constants come from simulations of the production flow and of real job logs.
  */
 #ifndef HARBINGER_CORE_PREDICT_ACCOUNTING_H
 #define HARBINGER_CORE_PREDICT_ACCOUNTING_H

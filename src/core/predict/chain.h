@@ -1,5 +1,5 @@
 /*
- * The chain is an optional way to estimate under the rule SEPT (docs/reference/keys.md). A key has up to three links,
+ * The chain is an optional way to estimate under the rule SEPT (the option key.chain). A key has up to three links,
  * and each link learns the durations of all keys that start with it:
  *
  *   producer 0x1F   >   producer 0x1F kind   >   producer 0x1F kind 0x1F size
@@ -14,6 +14,12 @@
  * thousand times shorter than its kind is believed within a few dozen jobs.
  *
  * The links are ordinary keys. Snapshots, journals and replicas therefore need to know nothing about the chain.
+ *
+ * The chain does not always help, least of all in the sidecar, where a job keeps its first estimate. `harbinger why shop/ocr/s8`
+ * prints each link, and these commands try the chain on a log with the columns service, task and pages:
+ *
+ *   harbinger trace convert --format csv --producer service --key task --size pages jobs.csv --out jobs.hbt
+ *   harbinger simulate jobs.hbt --workers 16 --load 0.5,0.8,0.95 --arms fifo,sept,sept-chain
  */
 #ifndef HARBINGER_CORE_PREDICT_CHAIN_H
 #define HARBINGER_CORE_PREDICT_CHAIN_H

@@ -6,8 +6,8 @@
 #include <math.h>
 #include <stddef.h>
 
-/* From the simulations (docs/contributing/sept.md): a skill of 0.3 is as good as any for ordering; the means
- * remember about 10,000 pairs. */
+/* In simulations, a skill of 0.3 orders jobs as well as any higher one, so it turns the dial fully up. The means remember about
+ * 10,000 pairs. */
 #define SKILL_ENOUGH 0.3
 #define GAIN         1e-4
 

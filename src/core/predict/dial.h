@@ -11,6 +11,14 @@
  * But a burst that came before anything was known teaches nothing so, be it thousands of messages. So
  * there are two dials: `ingress`, and `early` with estimates of the moment before each message's own
  * duration was learned, which is listened to as far as the other one is not sure yet.
+ *
+ * Each finished job is compared with four of the latest 256, and a pair counts if its estimates differ by a factor of 1.5 or more.
+ * With few pairs the dial is scaled down, to half at 200 pairs. The proxy scales its budget by the dial. The sidecar keeps the order of
+ * arrival below 0.5, so its early dial compares a job with up to 16 others. When a kind is first split by a field, a dial below 0.5
+ * starts over (sept.c). `harbinger why`, the member `policy` of /status and the metrics harbinger_sept_* show the dial.
+ *
+ * Two alternatives were simulated and rejected. A dial that follows how unevenly the work is spread gives a worse mean latency. The
+ * early dial alone helps cold bursts, but lengthens the tails when the keys say nothing about heavy-tailed durations.
  */
 #ifndef HARBINGER_CORE_PREDICT_DIAL_H
 #define HARBINGER_CORE_PREDICT_DIAL_H

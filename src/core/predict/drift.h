@@ -1,7 +1,8 @@
 /*
  * Two signals that predictions have gone wrong (paper 3.9): the share of the last HB_DRIFT_WINDOW
  * scored messages whose predicted level was right, and a running average of the error in powers of
- * two. They inform and change nothing.
+ * two. They inform and change nothing. The share is a rolling figure, unlike that of the reference
+ * implementation.
  */
 #ifndef HARBINGER_CORE_PREDICT_DRIFT_H
 #define HARBINGER_CORE_PREDICT_DRIFT_H

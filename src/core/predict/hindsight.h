@@ -5,6 +5,16 @@
  * the mix of arriving estimates (accounting.h). But a cold burst has no estimates, a new kind arrives with a borrowed one, and
  * a standby replica sees no arrivals at all. So for a priority queue, such a job is counted when it ends, by the estimate
  * that its key has then. The others still count on arrival, because in a backlog the short jobs end first.
+ *
+ * These jobs are counted when they end:
+ *
+ *   - A job that arrived without an estimate counts as an arrival. That includes the jobs with the reason `new_kind`, and during
+ *     the first 100 durations those with a parent's estimate.
+ *   - A job that another replica has forwarded counts as an arrival, unless this replica awaits a job of the same class.
+ *   - If a key's estimate has grown fourfold since the job arrived, the job's count and its duration move to the new class.
+ *
+ * A new long kind raises the cap only once it holds a third of the remembered work. Until then, the short kind that holds the rest
+ * stays in order with it.
  */
 #ifndef HARBINGER_CORE_PREDICT_HINDSIGHT_H
 #define HARBINGER_CORE_PREDICT_HINDSIGHT_H

@@ -1,7 +1,24 @@
 /*
- * The rule SEPT: always an estimate, from the nearest that is known. What summary it is hardly
- * matters (only the order of magnitude decides who goes first); that no key is refused matters most
- * (docs/contributing/sept.md).
+ * How the policy SEPT estimates a job: every job gets an estimate, from the nearest thing that is known. core/policy/sept.h gives an
+ * overview of the policy.
+ *
+ * Each key has a histogram of 48 geometric bins, from 1 ms to 11 days. Each duration weighs 0.995 times as much as the next one. The
+ * estimate is the geometric mean of the histogram's median and its mean. The choice of that summary hardly matters, because only the
+ * order of magnitude decides which job goes first.
+ *
+ * What matters most is that no key is refused. A key needs no minimum number of durations, may have any spread, and never goes stale.
+ * Refusing to estimate was the largest loss of the paper's rules on logs of long jobs.
+ *
+ * A key without durations gets the median of the last five durations of its parent, which is the key without its last part. Failing
+ * that, it gets a running geometric mean of all durations. In a priority queue, a new value of a field gets its kind's estimate
+ * instead, because values often come in runs, and a new kind gets trials (trials.h).
+ *
+ * Attempts that do not succeed are learned as follows:
+ *
+ *   - A job whose lease expires is learned as twice the lease. In simulations, learning one lease or nothing made the longest wait
+ *     grow with short leases, and learning nothing made parts of the log KTH much worse than FIFO.
+ *   - A failed attempt is learned only if it took longer than its key's estimate (core/pipeline/pipeline_learn.c).
+ *   - Few acks are learned that come at once although the key is long, because the worker may have skipped the job (instant_acks.h).
  */
 #include "core/predict/predictor_internal.h"
 
@@ -35,9 +52,11 @@ enum hb_reason predictor_guess(const struct hb_predictor *p, const struct histog
 
 /*
  * A kind has turned slow when its latest durations are all several times as long as nearly all earlier ones. Its whole past then
- * weighs only as much as those few. A kind that often has slow runs is left alone.
+ * weighs only as much as those five, so the estimate follows within about ten jobs. A kind that often has slow runs is left alone.
  *
- * A stronger decay for all kinds, or the same rule for one that turns fast, costs several points of the gain on real logs.
+ * An estimate falls only gradually: after an outage, a kind needs about as many quick jobs as it has had slow ones, and at most 140.
+ * A stronger decay for all kinds, or the same rule for one that turns fast, cost the sidecar three to six points of its gain on
+ * real logs.
  */
 #define TURNED_SLOW 4
 #define NEARLY_ALL  0.95

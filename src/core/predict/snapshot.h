@@ -25,6 +25,8 @@
  * The context is text in which the caller names everything that gives a key its meaning (policy
  * version, key options). Times are ages, so that a snapshot outlives the process and its clock; the
  * time between saving and loading does not count.
+ *
+ * A load into a smaller table keeps the most recently active keys, which corrects a fault of the reference implementation.
  */
 #ifndef HARBINGER_CORE_PREDICT_SNAPSHOT_H
 #define HARBINGER_CORE_PREDICT_SNAPSHOT_H
@@ -34,6 +36,7 @@
 #include "base/mono.h"
 #include "harbinger/predictor.h"
 
+/* Every release from 0.1.0 on reads this version. core/pipeline/saved.h wraps it in version 2. */
 #define SNAPSHOT_VERSION 1
 
 /* Appends to *out. Returns 0, or ERR_NOMEM with *out as it was. */

@@ -10,6 +10,11 @@
  * whose reports were lost is tried again.
  *
  * Only keys and durations count, so a journal's replay gives the same trials.
+ *
+ * The price is that the first burst of a new short kind waits behind the long jobs that came before it. Each replica has its own
+ * places. A cold start has no trials, because all jobs keep their order then, and a new value or size of a known kind needs none.
+ * The proxy needs none either, because it moves waiting jobs. With `broker.order: levels` it does not, and a new kind's jobs keep
+ * the level of their guess.
  */
 #ifndef HARBINGER_CORE_PREDICT_TRIALS_H
 #define HARBINGER_CORE_PREDICT_TRIALS_H

@@ -2,6 +2,8 @@
  * A *value key* is the key of a kind with one more part: '~' and eight hexadecimal digits, a keyed hash of the value that a job
  * has in the kind's chosen field (core/pipeline/fields.h). Its parent is the kind's key. A kind without a label has an empty
  * middle part, so a value key always has three parts.
+ *
+ * Value keys count against predictor.max_keys, but never evict a kind.
  */
 #ifndef HARBINGER_CORE_PREDICT_VALUE_KEY_H
 #define HARBINGER_CORE_PREDICT_VALUE_KEY_H
