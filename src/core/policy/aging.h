@@ -9,8 +9,8 @@
  * nothing.
  *
  * Passes are made `interval` after one another, the first one after the levels were last seen
- * empty; those that would find nothing are skipped. Time spent here: O(1) per promotion and
- * O(levels) per pass, nothing per message that is not due.
+ * empty, as in the reference's simulator; those that would find nothing are skipped.
+ * Time spent here: O(1) per promotion and O(levels) per pass, nothing per message that is not due.
  *
  * For the policies of this folder only.
  */

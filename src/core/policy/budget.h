@@ -24,6 +24,10 @@
  * Work is counted in whole microseconds: sums are exact, in any order. Time spent: O(1) for
  * everything, but for passing over the messages in hand between the oldest and the next.
  *
+ * The number of workers is the most messages that were in hand at once during the last 30 to 60 s, so it follows changes. A number
+ * that is wrong by a factor of two acts like half or twice the patience. The correction for prefetching leaves out failed attempts,
+ * because one that hung would make all jobs look expensive. sept.h has the size of the budget, and the bound that follows from it.
+ *
  * For the policies of this folder only.
  */
 #ifndef HARBINGER_CORE_POLICY_BUDGET_H

@@ -1,6 +1,6 @@
 /*
  * Waiting messages in the order of their time and then their `place`. Neither changes while they stand in the line.
- * Those that are held back keep their place and are passed over.
+ * Those that are held back keep their place and are passed over, so releasing one needs no search.
  *
  * For the policies of this folder only.
  */

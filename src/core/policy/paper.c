@@ -1,6 +1,16 @@
 /*
  * The paper's order: which level is served is strict or by weights (shares), who climbs is aging's
  * business, and levels keep each list in order. Here they meet.
+ *
+ * A job gets its level on arrival, by the median duration of its key. A retried job goes to the tail of its original level. In the
+ * proxy, these options choose the order; the sidecar only maps the levels to priorities.
+ *
+ *   broker.aging_threshold: 0   Strict levels. The first level that has jobs is served, in order of arrival.
+ *   broker.aging_threshold: 5s  Aging (aging.h). It suits short backlogs. In a backlog of minutes, every job reaches the top level,
+ *                               and the order becomes FIFO.
+ *   broker.weights: [8, 3, 1]   The levels share the workers' expected time in this proportion (shares.h). Ties go to the higher
+ *                               level, and an idle level saves no credit.
+ *   broker.pause_when_behind    Pausing aging (aging.h). With `auto`, weights turn it on.
  */
 #include "core/policy/aging.h"
 #include "core/policy/policy_impl.h"

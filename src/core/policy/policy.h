@@ -234,7 +234,7 @@ struct policy_paper_options {
  */
 struct policy *policy_paper_new(const struct policy_paper_options *o);
 
-/* SEPT with an overtake budget (docs/contributing/sept.md): the shortest expected work first, as long as the
+/* SEPT with an overtake budget (sept.h): the shortest expected work first, as long as the
  * message that came first has not been overtaken by more than its budget. */
 struct policy_sept_options {
     const struct hb_workload *workload; /* borrowed */

@@ -1,5 +1,5 @@
 /*
- * Decides how many of the workers' slots are kept for short jobs (docs/reference/sept.md). The module is pure and allocates nothing.
+ * Decides how many of the workers' slots are kept for short jobs (sept.reserve). The module is pure and allocates nothing.
  *
  * An order cannot preempt, so a short job waits for a long one to end whenever long jobs hold every slot. The *reserve* is
  * the number of slots that long jobs may not use. Short jobs may use any slot.
@@ -8,6 +8,26 @@
  * slot is likely to be running. A job is *short* if it is expected to take less than about a twentieth of that.
  *
  * An automatic reserve is *lent* to long jobs when it would help nobody or cost throughput. A fixed one is never lent.
+ *
+ * A fixed reserve leaves long jobs at least one slot, so it needs two slots. An automatic one needs four. It keeps the slots that short
+ * jobs use on average, plus half a slot, rounded up, and at most a quarter of all slots. A key without durations is long, and so is a
+ * job once it has run for longer than a short one may. With L for the typical job, an automatic reserve keeps nothing in these states:
+ *
+ *   learning   Fewer than 64 jobs have arrived since the daemon started or the option was set, or the dial is 0.
+ *   few_short  Fewer than half of the arrivals are short.
+ *   quiet      No short job has arrived for L, or for ten mean gaps between short jobs if that is longer.
+ *   load       Long jobs would keep their slots busy for more than 90 % of the time.
+ *   backlog    The workers need more than 8 L for the jobs that wait.
+ *   budget     The oldest job has used up its budget, without the allowance for a deep backlog. Idle slots count against it.
+ *
+ * The caller counts the slots that acks have proved. The jobs in flight would include prefetched ones, and the reserve itself lowers
+ * their number. A consumer with a prefetch of 1 has one slot, and a pool has proxy.max_window or as many as its acks have proved. So a
+ * fixed reserve starts only once a pool's size is known, and a job that overruns its estimate eightfold can make the pool look too
+ * small for a while.
+ *
+ * Nothing is kept in shadow mode, while the workers are passed, or while other consumers or replicas share the queue. The same holds
+ * while any worker acks before the work, in batches or automatically, consumes several of Harbinger's queues on one connection, polls
+ * with basic.get, or uses gRPC. The reserve returns a minute after a polling or gRPC worker was last seen.
  */
 #ifndef HARBINGER_CORE_POLICY_RESERVE_H
 #define HARBINGER_CORE_POLICY_RESERVE_H

@@ -2,7 +2,7 @@
 
 #include <math.h>
 
-/* Later messages may delay the oldest by this share of the time that the backlog takes (docs/contributing/sept.md). */
+/* Later messages may delay the oldest by this share of the time that the backlog takes (sept.h). */
 #define BACKLOG_SHARE 0.45
 
 /* A backlog begins to count as a burst when the mean wait in it is this share of the longest. Steady arrivals give a half. */

@@ -1,5 +1,68 @@
 /*
- * What both forms of SEPT share: the budget, the counting, and what follows from the options.
+ * The default policy, SEPT: the job with the shortest expected processing time goes first, as long as the oldest job has not been
+ * delayed by more than its budget. It is the default because real servers confirm its simulated gain (docs/results.md). This file
+ * has what its two forms in the proxy share. The rules are spread over these files:
+ *
+ *   core/predict/sept.c        the estimates
+ *   core/predict/accounting.h  the size classes, and the cap from which on jobs keep their order
+ *   core/predict/dial.h        how far the estimates are trusted
+ *   budget.h                   how the oldest job's delay is measured
+ *   sept_keys.c                the order by keys, which is the proxy's default
+ *   sept_levels.c              the order by levels
+ *   reserve.h                  the slots that are kept for short jobs
+ *
+ * The sidecar cannot move a published job. It shares only the first three, and adds core/predict/hindsight.h, core/predict/trials.h
+ * and core/pipeline/overdue.h. The bound below does not hold for it.
+ *
+ * THE BUDGET. The oldest job's delay may reach the larger of these two allowances. After that, the job goes next.
+ *
+ *   dial x patience / (1 + dial x patience) x its wait + dial x (own_share x its cost + grace)
+ *   dial x 0.45 x the expected work that waits / workers
+ *
+ * Only the order by keys has the second one. Without it, a lasting overload would leave short jobs only a fifth of the workers. The
+ * work that waits is the sum of the estimates, including those of the jobs in RabbitMQ. A job whose key has no estimate counts as the
+ * mean of the last 2,000 jobs.
+ *
+ * Estimates that are far too long must not inflate the budget, because the jobs that would correct them would then never run. So the
+ * waiting work is limited to the number of waiting jobs times the mean job. A burst is exempt, because no later jobs prolong it: the
+ * limit is lifted gradually as the mean wait of the waiting jobs rises from 70 % to 100 % of the longest wait.
+ *
+ * THE BOUND. Suppose that all durations are known, and that a job would wait for F under FIFO. It then waits for at most the larger of
+ *
+ *   (1 + patience) x (F + 2 J + own_share x J + grace) + patience x g
+ *   F + 2 J + 0.45 x B
+ *
+ * J is the duration of the longest job. The other two values are taken when the job was last overtaken: g is how much earlier the
+ * oldest job had arrived, and B is the time that the workers needed for the whole backlog. B is about what a new job would wait under
+ * FIFO, so the second line allows about 1.45 times FIFO's longest wait. The order by levels has only the first line.
+ *
+ * The bound holds because the workers do only two kinds of work while the job waits:
+ *
+ *   1. Work that arrived before the job. This takes at most F, plus the jobs in flight, because every order that keeps the workers
+ *      busy has done about the same amount of work at any time.
+ *   2. Work that overtook the job. All of it also overtook the oldest job, so it fitted into that job's budget. Each of the two
+ *      allowances gives one line of the bound.
+ *
+ * tests/unit/core/test_sept.c has the algebra, and tests the result. The bound has these limits:
+ *
+ *   - With estimates instead of known durations, it is only a guideline.
+ *   - It is approximate for a spilled job, because the work that overtook that job is interpolated between its neighbours.
+ *   - A long job can wait for about as long as it runs, even if it would hardly wait under FIFO.
+ *   - The budget counts the time of all workers together. While half of them run earlier long jobs, the others need twice as long to
+ *     use it up.
+ *   - An automatic reserve idles slots only while the backlog is below eight typical jobs, so read F + 8 L for F (reserve.h). With a
+ *     fixed reserve there is no bound, because long jobs can arrive faster than their slots serve them.
+ *
+ * REJECTED ALTERNATIVES. These were simulated on the logs LPC-EGEE and KTH and on the production flow, at loads of 0.8 and 0.95:
+ *
+ *   - Limit a key whose jobs run late to a share of the workers. The mean does not improve, and the longest wait grows.
+ *   - In the order by levels, charge a late job for as long as it has run. The mean is worse when keys swap their durations.
+ *   - Let the oldest job wait for as long as the whole backlog takes. Cold bursts gain nothing, and the longest wait grows a lot when
+ *     short jobs are taken for long ones, as in the log DAS2-fs1.
+ *   - Raise the default of sept.patience, sept.grace or sept.work_ratio. The production flow gains little before its p99 latency
+ *     misses the target.
+ *   - Let the budget grow with the longest recent wait. The production flow hardly gains.
+ *   - Give the order by levels the allowance for the backlog. The logs lose a little, and the production flow gains only a little.
  *
  * For the policies of this folder only.
  */

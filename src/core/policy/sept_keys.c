@@ -2,6 +2,21 @@
  * SEPT with an overtake budget, by keys: a message is weighed when it is served, not when it came.
  * The messages of a key wait in the order of their arrival; each key waits in the size class of what
  * is expected of it now, the one whose first message came first in front.
+ *
+ * The lowest class goes first, and the classes from the cap on count as one. The cap is applied when a worker pulls, so a new cap
+ * affects all keys at once. It is never below a quarter of the mean job, because a cold burst may have been taken for short jobs only.
+ * For the first 100 durations, the mean of the waiting jobs counts if it is higher.
+ *
+ * What is expected of a key can exceed its estimate:
+ *
+ *   - A key without durations is estimated again when it reaches the front. While its first job runs, it counts as at least the mean
+ *     job, or the mean first job of new keys if that is longer.
+ *   - Before such a key has started a job, it counts as at least that mean divided by its number of waiting jobs, because one job
+ *     reveals what all of them take. This rule ends after 256 keys have been tried.
+ *   - A key counts as at least the median of its last seven started jobs, finished or not. So a key that turns slow is noticed before
+ *     its first slow job ends. A prefetched job is assumed to wait inside its worker for as long as recent jobs did.
+ *
+ * A Celery task that is delivered before its `eta` counts neither as running late nor towards the budget.
  */
 #include "core/policy/budget.h"
 #include "core/policy/groups.h"

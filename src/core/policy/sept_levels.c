@@ -1,7 +1,7 @@
 /*
  * SEPT with an overtake budget, by levels: strict ones, first come, first served inside. A message
  * keeps the level that it was given when it came; the last one holds a share of the work that the
- * levels above cannot delay for ever (docs/reference/sept.md).
+ * levels above cannot delay for ever. `broker.order: levels` selects this form, and sept.h has its budget.
  */
 #include "core/policy/levels.h"
 #include "core/policy/sept.h"

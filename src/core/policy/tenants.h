@@ -3,7 +3,7 @@
  *
  * A tenant's own order of service takes about 6.5 kB, far more than a small job. So while TENANTS_MOST have jobs, further ones
  * are divided among TENANTS_POOLS *pools* by a hash of their names, and each pool counts as one tenant. A flood among them
- * then delays only the others in its pool.
+ * then delays only the others in its pool. A queue's tenants thus take at most about 8 MiB.
  */
 #ifndef HARBINGER_CORE_POLICY_TENANTS_H
 #define HARBINGER_CORE_POLICY_TENANTS_H
