@@ -6,6 +6,9 @@
  * That reorders the short jobs, so it is done only while a long job may wait. The normal priority is served in order, so the
  * report of the newest long job, or of the newest job with that priority, shows that none does.
  *
+ * Credit is saved up to 32, and a short job that cannot pay gets the last level. Jobs whose priority comes from their producer or from
+ * work.priorities are exempt.
+ *
  * Pure.
  */
 #ifndef HARBINGER_CORE_PIPELINE_CREDIT_H

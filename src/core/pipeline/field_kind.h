@@ -13,6 +13,12 @@
  * after other jobs. So a candidate may pass a second test instead: what was known of a value before its return must predict the
  * new run better than the jobs that had ended last, and better than the kind's mean. A return is judged by the order of arrival,
  * so a value that only grows never returns, however deep the backlog and in whatever order the jobs end.
+ *
+ * A field whose values come in long runs, such as the step of a workflow, thus looks like a counter at first. It is usually chosen about
+ * a dozen jobs after a slow value has returned.
+ *
+ * A kind takes the candidate with the largest share, if that is over 10 % and beyond chance, and drops it below 5 %. It has up to 64
+ * candidates at a time, and further ones take turns of 500 jobs.
  */
 #ifndef HARBINGER_CORE_PIPELINE_FIELD_KIND_H
 #define HARBINGER_CORE_PIPELINE_FIELD_KIND_H

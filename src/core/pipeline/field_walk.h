@@ -5,6 +5,9 @@
  * appears as it is and by the power of two of its length, and a list or an object only by that of its number of elements.
  *
  * The walk allocates nothing, and its time is bounded by the limits below, whatever the message holds.
+ *
+ * A string that holds a JSON object is walked too. A body that is not JSON shows only its length. A job that was submitted over gRPC
+ * and is kept only in memory shows no headers.
  */
 #ifndef HARBINGER_CORE_PIPELINE_FIELD_WALK_H
 #define HARBINGER_CORE_PIPELINE_FIELD_WALK_H

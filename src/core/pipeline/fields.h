@@ -1,9 +1,13 @@
 /*
- * Splits a queue's kinds of job by the field that tells their durations (docs/reference/keys.md). field_kind.h has the rule for
+ * Splits a queue's kinds of job by the field that tells their durations (key.fields). field_kind.h has the rule for
  * one kind. This module keeps the kinds, remembers sampled jobs until they end, and hashes a job's value for its key.
  *
  * No value is stored. A plain hash of a customer's number could be reversed by trying all numbers, so the hash in a key takes
- * a secret. Replicas and restarts share that secret, or the same value would get different keys.
+ * a secret. Replicas and restarts share that secret, or the same value would get different keys. The hash is all that the journal,
+ * the snapshot, other replicas and the header x-harbinger-id get.
+ *
+ * A new replica starts with the others' fields, and then chooses for itself. The options max_running and static, and pauses, name a
+ * kind whether or not it is split. A producer can send values that look short, but the overtake budget still protects the other jobs.
  *
  * Pure. If memory is short, it learns less. A kind is given by its key.
  */
@@ -16,7 +20,8 @@
 #include "core/pipeline/field_walk.h"
 #include "core/pipeline/key.h"
 
-/* The queues of a daemon share these, but each may use a sixteenth. */
+/* The kinds, the values and the unfinished samples take at most 17 MiB. The queues of a daemon share them, but each may use a
+ * sixteenth. */
 enum { FIELDS_KINDS = 1024, FIELDS_CELLS = 65536, FIELDS_SAMPLES = 4096 };
 
 struct fields_secret {

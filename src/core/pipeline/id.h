@@ -1,6 +1,6 @@
 /*
  * Message ids that carry what was predicted: `instance-sequence-level-estimate`, hexadecimal, the
- * estimate in microseconds or `x` for none (docs/reference/amqp.md, "What changes on the way"). Any replica,
+ * estimate in microseconds or `x` for none (docs/protocol.md, "Headers"). Any replica,
  * also after a restart, reads from a report's id what was predicted at ingress, without remembering
  * anything.
  */

@@ -9,6 +9,8 @@
  *   9223456   timeout  orders/mail   -      30000 -              ms: it took at least, - for unknown
  *
  * Times are of a monotonic clock; the key is in printed form (key.h), empty where a message had none.
+ *
+ * The journal has decisions and learned durations instead of raw input, so a replay needs no model of workers or connections.
  */
 #ifndef HARBINGER_CORE_PIPELINE_JOURNAL_H
 #define HARBINGER_CORE_PIPELINE_JOURNAL_H

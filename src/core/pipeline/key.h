@@ -1,7 +1,8 @@
 /*
  * The key under which a message's duration is learned: `producer`, or `producer 0x1F label`, and
- * with size bins one more part `0x1F s<n>`, n = floor(log2(size)) (paper 3.4 and 3.8;
- * docs/reference/amqp.md, "Key").
+ * with size bins one more part `0x1F s<n>`, n = floor(log2(size)) (paper 3.4 and 3.8). A job whose
+ * key would exceed KEY_MAX_BYTES is not predicted. By default the producer is `user_id` if there is
+ * one, because RabbitMQ validates that property.
  *
  * The producer is the first configured source that gives a usable text, else "-". The label
  * likewise, else none. A usable text is 1..128 bytes without control characters: so no producer can
@@ -12,7 +13,7 @@
  * together, a key that no message has.
  *
  * Printed, the parts are percent-encoded and joined by '/': what stands behind the id in the header
- * x-harbinger-id, and in reports.
+ * x-harbinger-id, and in reports (docs/protocol.md, "Keys").
  */
 #ifndef HARBINGER_CORE_PIPELINE_KEY_H
 #define HARBINGER_CORE_PIPELINE_KEY_H

@@ -1,4 +1,34 @@
-/* The places in a message that a part of its key can come from (docs/reference/amqp.md, "Key"). */
+/*
+ * The places in a message that a part of its key can come from. The default for the label, `auto`, tries these from top to bottom:
+ *
+ *   header job_type                             the application's own code
+ *   header task                                 Celery
+ *   property type, unless it is "amqp-1.0"      NServiceBus, EasyNetQ, Wolverine
+ *   header __TypeId__                           Spring AMQP with JSON
+ *   header type                                 Symfony Messenger with JSON
+ *   header MT-MessageType, up to the first ';'  MassTransit
+ *   header rbs2-msg-type                        Rebus
+ *   header task_name                            Taskiq
+ *   header cloudEvents:type, cloudEvents_type   CloudEvents
+ *   JSON member actor_name                      Dramatiq
+ *   JSON member pattern                         NestJS
+ *   JSON member messageType                     MassTransit
+ *   JSON member job_class                       Active Job with Sneakers
+ *   JSON member displayName, beside job         Laravel
+ *   JSON member Name or name, beside UUID       Machinery
+ *   JSON member type                            CloudEvents
+ *   the class in a PHP-serialized body          Symfony Messenger
+ *   the routing key, unless it names the queue  FastStream, Nameko, Broadway, plain clients
+ *
+ * Those JSON members must be among the first 32 at the top level, and within the first 2 KiB. The first one in the body wins, except
+ * that `type` counts only if there is no other. Symfony's class must be within the first 16 KiB. Compressed and Base64 bodies are not read.
+ *
+ * A source `json:PATH` searches the first 64 KiB, at most 32 levels deep. A number in the path selects an element of an array, and a
+ * value that is an array stands for its first element.
+ *
+ * Labels from JSON, from routing keys and from the headers below the property `type` may be ids, so the census rations their new keys
+ * (census.h).
+ */
 #ifndef HARBINGER_CORE_PIPELINE_KEY_SOURCE_H
 #define HARBINGER_CORE_PIPELINE_KEY_SOURCE_H
 

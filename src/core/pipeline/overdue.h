@@ -5,7 +5,17 @@
  * Only publishes and reports are known. The last level is served in order, so the report of one of its jobs shows that all
  * earlier ones have started, unless their producers gave them a lower priority. The next one counts as the oldest that waits, although it may be running. Its delay is its age
  * times the share of the work reported since its arrival that came from higher levels. That needs neither the number of workers
- * nor right estimates. docs/reference/sept.md has the allowances.
+ * nor right estimates. The job is overdue when both of these hold:
+ *
+ *   its delay > 0.35 x its age + its estimate + 1 s
+ *   the work that overtook it > 0.45 x the work that waits at the last level
+ *
+ * The job is allowed one estimate because it may be running. With more, short jobs that each send the next would keep it waiting for
+ * many times its duration. The constants were chosen on the production flow and on real job logs, and no option changes them.
+ *
+ * This budget is loose, because the jobs that have already overtaken stay ahead. So the sidecar keeps two thirds of the work in
+ * order, where the proxy keeps half. A replica knows only its own jobs, so with two replicas a long job is overtaken for about twice
+ * as long.
  *
  * If reports are lost, the delay seems to grow. The jobs that then join the last level end that with their own reports.
  *

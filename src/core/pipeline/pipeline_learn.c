@@ -211,8 +211,10 @@ static enum pipeline_report_result learn(struct pipeline *pl, const struct repor
     return take_own_sample(pl, &sample, now) ? PIPELINE_LEARNED : PIPELINE_MALFORMED;
 }
 
-/* The prediction was for the whole job, not for this attempt, so it is scored only when the job
- * succeeds. */
+/* A failed attempt is learned only if it took longer than its key's estimate. Otherwise jobs that hang during an outage would stay
+ * ahead of all others. A quick failure is not learned, because an outage would then make long jobs look short.
+ *
+ * The prediction was for the whole job, not for this attempt, so it is scored only when the job succeeds. */
 static void learn_failure(struct pipeline *pl, const struct hb_lesson *l, bool reported, mono_t now)
 {
     struct shared_sample sample = {

@@ -1,5 +1,5 @@
 /*
- * Ack reports: what a worker says about one job (docs/reference/amqp.md, "Ack report"). The body is one JSON
+ * Ack reports: what a worker says about one job (docs/protocol.md, "Job reports"). The body is one JSON
  * object or a list of them; unknown members are ignored, so that workers may add their own.
  *
  *   {"id": "...", "duration_ms": 12.5, "outcome": "ok" | "error" | "timeout"}

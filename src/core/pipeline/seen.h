@@ -2,7 +2,7 @@
  * A bounded memory of ids: which reports were learned already. Remembers the latest `capacity`
  * values; an older one is forgotten for each new one. Values are 64-bit hashes: two ids that
  * collide (one in 10^13 at the default size) cost one report, never a delivery. All memory is
- * allocated at creation: 16 bytes per id.
+ * allocated at creation: 16 bytes per id. A forged id cannot affect a delivery either.
  */
 #ifndef HARBINGER_CORE_PIPELINE_SEEN_H
 #define HARBINGER_CORE_PIPELINE_SEEN_H

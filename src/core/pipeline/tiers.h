@@ -16,6 +16,32 @@
  * So a tenant cannot starve its own long jobs, and a flood that is overdue demotes no quiet tenant.
  *
  * Memory is fixed: only the latest TIERS_JOBS jobs count, and tenants are hashed into TIERS_ACCOUNTS accounts. Pure.
+ *
+ * With three levels, the bottom tier has the priorities 0 to 2, the middle one 3 to 5, and the top one 6 to 8. A classic work queue thus
+ * needs x-max-priority 8. Behind an intake with priorities it needs nine for each of those, so an intake's 10 becomes 98. With one level
+ * the usual 2 is enough, but short jobs do not go first. A work queue that the proxy has created has too few. Behind a quorum intake on
+ * RabbitMQ 4.3, only the priorities 0 and 4 and jobs without one get tiers, and the priorities from 15 on are served alike. A work queue
+ * with too few priorities keeps its levels and ignores tenants, which the daemon logs as work.differs with the rule `tenants`.
+ * config/work_priority.h computes the numbers.
+ *
+ * The sidecar must choose the priorities itself. So it refuses fair.tenant together with work.priorities, work.exchange, or
+ * work.respect_priority `always` or `nonzero`. It reports the rule `tenants` instead if the queue only inherits the option, or has a
+ * single active consumer.
+ *
+ * The design has these consequences:
+ *
+ *   - The counts take about 1 MiB for each queue. One tenant in 4,096 shares a flood's account, and so its tier. No names are kept, so
+ *     only the proxy lists tenants.
+ *   - Two floods share the bottom tier as they would without tenants.
+ *   - A burst of several equal tenants gains less, because long jobs in a higher tier go before short ones in a lower tier.
+ *   - The queue's length corrects the counts once a second, so a single daemon needs no reports for them.
+ *   - Each replica counts the jobs that it has forwarded, so each grants the 16 and the 512 jobs.
+ *   - After a restart, or a reload that sets fair.tenant, the waiting jobs keep their priorities and are not counted. New jobs overtake
+ *     an old flood until they are a flood themselves.
+ *   - In shadow mode and without fair.tenant, new jobs get the bottom tier.
+ *   - While a job is overdue, a new job gets the last level if it belongs in that job's tier, or if its tenant has sunk to that tier.
+ *   - The new jobs that join a stalled middle tier can be overtaken in their turn.
+ *   - A new kind's trial jobs count as jobs of the first level, and its other jobs as jobs of the last.
  */
 #ifndef HARBINGER_CORE_PIPELINE_TIERS_H
 #define HARBINGER_CORE_PIPELINE_TIERS_H
