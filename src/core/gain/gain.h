@@ -1,6 +1,6 @@
 /*
  * Compares the order in which the recorded jobs were served with the other one: FIFO with Harbinger's, or Harbinger's
- * with FIFO. docs/reference/gain.md describes the method.
+ * with FIFO. docs/ordering.md, "The gain", tells users how far to trust the result.
  *
  *   timeline.c   decides which recorded jobs count, and fills in missing durations
  *   pool.c       infers the workers from the times at which the jobs ran
@@ -9,7 +9,34 @@
  *   gain.c       sums both orders up, overall and by kind
  *   verdict.c    puts the result into words
  *
- * The module is pure and shares nothing with the daemon, so it can run in another thread.
+ * The module is pure and shares nothing with the daemon, so it can run in another thread. It replays up to 65,536 jobs, and the
+ * daemon gives each queue at most 5 % of a core for that. Up to 16 queues that share all their workers are compared together. Each
+ * replica describes its own jobs, and waits from before the daemon started to consume are unknown.
+ *
+ * If the measured order is in effect that of arrival, as when workers ack before the work, no cut is claimed. A forecast claims none
+ * either if a large prefetch would keep that order.
+ *
+ * The comparison has these limits with the sidecar:
+ *
+ *   - Queues are compared together only if the same Celery workers serve them all. If workers serve further queues, long kinds can
+ *     pay far more than the result says, because each job that overtakes them also gives those queues a turn.
+ *   - A quorum work queue of RabbitMQ 4.0 to 4.2 is replayed with its two priorities.
+ *   - An idle worker looks like one that has left. If workers idle because of a rate limit, the replay of FIFO can err either way.
+ *   - FIFO means shadow mode, which includes the cost of republishing.
+ *   - Reports need an id. Batches of reports distort the waits if they lack ended_ago_ms or reach another replica.
+ *
+ * It has these limits with the proxy:
+ *
+ *   - The forecast assumes that the whole backlog can be reordered, which beyond the window needs spilling.
+ *   - The forecast leaves fair.tenant out, unlike the sidecar's. Workers that a limit keeps idle count as a loss.
+ *   - Idle time is counted only for consumers that ack after the work and serve one queue.
+ *   - While workers are passed, arrivals are inferred from the queue's length, so the result is right only once the backlog has
+ *     drained, and waits under 0.1 s can be missed. With priorities, the mean wait is right but its split between the kinds is not.
+ *     Outside shadow mode, passed jobs count only as load.
+ *
+ * On an idle machine, this command puts each forecast beside the change that the workers measure:
+ *
+ *   harbinger lab prodflow --seeds 11 --arms sidecar-sept-shadow,sidecar-sept,proxy-sept-shadow,proxy-sept
  */
 #ifndef HARBINGER_CORE_GAIN_GAIN_H
 #define HARBINGER_CORE_GAIN_GAIN_H

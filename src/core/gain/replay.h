@@ -1,12 +1,18 @@
-/* Serves a timeline's jobs in an order that was not measured. The predictor starts from the record's snapshot and a few
- * durations of each frequent kind. It learns the others only when their jobs end in the replay. gain_update_snapshot
- * may have made that snapshot a current one.
+/*
+ * Serves a timeline's jobs in an order that was not measured. The predictor starts from the record's snapshot and three durations of
+ * each frequent kind. It learns the others only when their jobs end in the replay. For the sidecar's forecast, gain_update_snapshot has
+ * made that snapshot a current one. The forecast thus tells what the same jobs would gain next time, and a first burst without a
+ * snapshot gains less.
  *
  * The queues of a record share the workers, but each has its own predictor. RabbitMQ lets them take turns, so they do in FIFO.
- * The proxy and Celery's module give them equal shares of worker time, unless one claims turns (core/window/sharing.h).
+ * The proxy and Celery's module give them equal shares of worker time, unless one claims turns (core/window/sharing.h). Where the
+ * queues get turns in Harbinger's order too, chance decides whose long jobs go first, and a note gives the worst of up to 16 replays
+ * with random turns.
  *
  * The sidecar's workers take jobs before they can start them. The replay keeps those of each queue in one line, in the order of
- * their delivery. */
+ * their delivery. Their number is each worker's prefetch minus its slots, by the present statuses, or by the last ones if no worker is
+ * left. A worker whose status has no prefetch is taken to hold no waiting job.
+ */
 #ifndef HARBINGER_CORE_GAIN_REPLAY_H
 #define HARBINGER_CORE_GAIN_REPLAY_H
 

@@ -1,4 +1,9 @@
-/* The recorded jobs that a comparison uses, in the order of their arrival, with their times in both orders. */
+/*
+ * The recorded jobs that a comparison uses, in the order of their arrival, with their times in both orders.
+ *
+ * Failed attempts move with their job, but a job that an AMQP worker returns counts as a new one. An unfinished job gets its kind's mean
+ * duration. A Celery task with an ETA counts only as load from that time on, and a job that never succeeds counts only as load too.
+ */
 #ifndef HARBINGER_CORE_GAIN_TIMELINE_H
 #define HARBINGER_CORE_GAIN_TIMELINE_H
 

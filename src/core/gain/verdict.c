@@ -1,3 +1,23 @@
+/*
+ * Puts a comparison into words: a verdict of at most two sentences, and notes. The first of these findings that applies is given:
+ *
+ *   no durations   At least 20 jobs have ended, but fewer than a quarter of them with a known duration.
+ *   too early      Fewer than 20 jobs have finished in this mode.
+ *   nothing waits  In both orders, the mean wait is below 5 ms or below 5 % of the latency.
+ *   no priorities  The work queue is a quorum queue of RabbitMQ 3.
+ *   better, worse  The mean latency changes by 5 % or more. After a cut, the second sentence says if whole workflows take 5 % longer,
+ *                  and otherwise names the kind that pays the most.
+ *   prefetched     There is no such change, but there would be a cut if no job waited in the workers' prefetch.
+ *   alike, small   No kind or field tells the durations, or short jobs gain no more than long ones lose.
+ *
+ * There are no figures either if some workers bypass Harbinger. While the sidecar leaves the jobs to the intake's workers, there is
+ * nothing to compare, and the record starts again when it forwards. If the replay cannot place a fifth of the jobs, the verdict says
+ * only not to rely on the comparison, and why.
+ *
+ * A note says if the p99 latency grows by 25 % or more, or if a quorum work queue limits the gain. Another names the prefetch if the
+ * workers hold more than four waiting jobs for each slot, and that costs 5 % or more of FIFO's mean latency. The cut that it offers is
+ * an upper bound, because it leaves out the round trip for which a worker without a prefetched job idles.
+ */
 #include "base/time_pair.h"
 #include "core/gain/gain.h"
 #include "core/pipeline/key_name.h"

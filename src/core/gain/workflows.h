@@ -6,6 +6,14 @@
  * last, and follows the ends of all members.
  *
  * Jobs that are linked in this way are a *workflow*. It lasts from its first arrival to its last end.
+ *
+ * The replay cannot place a step whose sender has run where this daemon cannot see it: on other workers, behind another replica, or
+ * behind a chord that Celery has to poll. If a fifth of the jobs are such steps, or many workflows are unfinished, the verdict says not
+ * to rely on the comparison.
+ *
+ * Other producers do not say what a job has waited for, so the replay keeps its time of arrival. The gain is then too high if a producer
+ * sends its next job only when the previous one has ended. In one run with Airflow, which does that with the tasks of a DAG, the
+ * comparison claimed 35 % where a plain queue beside it showed 13 %.
  */
 #ifndef HARBINGER_CORE_GAIN_WORKFLOWS_H
 #define HARBINGER_CORE_GAIN_WORKFLOWS_H

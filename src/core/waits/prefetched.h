@@ -5,6 +5,11 @@
  * The number alone proves nothing. A package widens its prefetch while jobs are tiny or its link is slow, and it learns the size
  * of a pool only from a backlog. So a prefetch is *large* only after the workers have kept it for a whole period, in which it stood
  * for seconds of work and the jobs did wait. It then stays large until the workers lower it or leave. The module is pure.
+ *
+ * In numbers: the workers have held more than 15 jobs for each slot, or more than four if all are Celery's, those stood for 5 s of work
+ * or more, and the mean wait was at least 1 s. A period lasts until 10 s have passed and 20 jobs have ended, and at least four for each
+ * slot. So Celery's defaults are never large, nor is a pool whose prefetch is its size, or `auto` while the jobs are tiny or it keeps
+ * to 16. A large prefetch is the problem `large_prefetch`, and a warning of `harbinger check`.
  */
 #ifndef HARBINGER_CORE_WAITS_PREFETCHED_H
 #define HARBINGER_CORE_WAITS_PREFETCHED_H
