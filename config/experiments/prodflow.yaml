@@ -1,5 +1,20 @@
 # The production flow (paper, Table 14): four workers, five seeds; levels by hand as an operator would set them.
 # Failing first attempts are jobs of their own, which the static map leaves at the default level.
+#
+# `harbinger lab run prodflow.yaml` compares `policy: paper` with the paper's Tables 14 and 10. The intervals are 95 %.
+#
+#                                          simulated               paper
+#   predictive against FIFO, mean          -32.2 % [-35.5, -28.6]  -30.8 % [-35.3, -27.1]
+#   median of the four cheap kinds         -97.6 % [-99.0, -95.2]  -94.8 % [-99.0, -86.5]
+#   p99                                    1.04x [1.02, 1.06]      1.03x [1.02, 1.05]
+#   longest wait of an export              0.99x [0.89, 1.05]      0.99x [0.90, 1.05]
+#   predictive against levels set by hand  -14.6 % [-18.0, -11.1]  -14.4 % [-18.4, -10.7]
+#   a queue per kind against predictive    -30.6 % [-35.5, -25.7]  -42.1 %
+#   size bins against predictive           -0.1 % [-0.7, +0.4]     -1.5 % [-4.5, +0.4]
+#
+# The failed first attempts deepen the backlog, so aging undoes more of the order than in sept.yaml, whose trace lacks them. The
+# simulator treats a failed attempt as a job of its own, whereas the paper retries it at its kind's level. That lowers the gain
+# of a queue per kind.
 name: production flow
 trace: prodflow-attempts
 seeds: [11, 22, 33, 44, 55]

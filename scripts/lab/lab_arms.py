@@ -1,4 +1,9 @@
-"""The arms of experiments on real servers: a broker and its order of service. All else is the same for all."""
+"""The arms of experiments on real servers: a broker and its order of service. All else is the same for all.
+
+The arms named harbinger-* use gRPC without RabbitMQ. They and the sidecar learn from durations in whole milliseconds, and the
+proxy from the time to the ack. Each run starts with empty queues and a new daemon, which has `policy: paper` unless the arm's
+settings override it. run.json lists those settings.
+"""
 import collections
 import contextlib
 import urllib.parse

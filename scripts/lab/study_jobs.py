@@ -1,4 +1,7 @@
-"""The jobs that a study looks at, read from a recording (`recorder.path`) or from a trace."""
+"""The jobs that a study looks at, read from a recording (`recorder.path`) or from a trace.
+
+Of a recording, only one queue's successful jobs count. A trace has no waits, so its durations are learned as early as possible.
+"""
 import collections
 import csv
 import dataclasses

@@ -7,6 +7,9 @@ in shadow mode first. A slower link affects only the worker, in both arms, and b
 A timetable has a rush at 1.6 times the worker's capacity, and then as long at half of it. A task's latency runs from its publish,
 or its ETA, to its end. A workflow's runs from its first publish to its last end. Throughput is the work that is done between a
 sixth and two thirds of the timetable, while tasks wait in both arms.
+
+Behind the sidecar, the worker's package chooses the prefetch, and the plain worker keeps Celery's fixed one. So a change
+includes the effect of that prefetch, which --shadow measures by itself.
 """
 import argparse
 import contextlib

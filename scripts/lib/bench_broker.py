@@ -4,6 +4,10 @@ Called by scripts/bench, beside a private RabbitMQ. 4 producers and 4 consumers,
 time, are processes of their own (tests/bench/bench_rpc.c); so is each server. Each round runs all kinds; the
 result of each number is the median of the rounds, the spread is the lowest and the highest. CPU time is per message, of the server
 and of all producers and all consumers together.
+
+There are 9 rounds, and the messages are not persistent. Harbinger's unary consumer sends its ack and the next pull in one
+write, so the fair comparison for it is Redis with LREM and the next BLMOVE in one write. The streams have up to 1,000
+submissions in flight, and are compared with Redis pipelined in the same way.
 """
 import json
 import shutil

@@ -6,6 +6,13 @@ with harbinger_prefetch.h. Each daemon starts untrained, with its default settin
 
 The workers only sleep, and the three arms get the same jobs at the same time, so a busy machine slows them alike. With the
 shortest jobs that can overload RabbitMQ, which --in-turn avoids.
+
+A throughput is the median of three rounds, and leaves out the first quarter and the last fifth of each. The flow runs for 300 s
+with each of three seeds.
+
+With the shortest jobs, the three arms publish 4,500 jobs a second, so that even the plain queue's workers idle a quarter of the
+time. The proxy's queue then falls silent for up to half a second. The proxy cannot tell that from a cut link, so it starts no
+held job until the queue answers. Arms that take turns do not share the machine's changes of speed, so their ratios vary.
 """
 import argparse
 import concurrent.futures

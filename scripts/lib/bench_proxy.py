@@ -18,6 +18,9 @@ RabbitMQ and only watches. For HAProxy, `proxy` is its CPU time. With --passing 
 
 With --fields, Celery's messages go through the default proxy with key.fields off, with `auto` while no field tells, and with a
 kind that a snapshot has split. Its field is the last member of the body's keyword arguments.
+
+--passing and --fields have 25 rounds. The jobs of --fields take no time, so few of them are sampled, whereas longer jobs are
+sampled up to 200 times a second. The split kind costs more, because it has 300 keys to order.
 """
 import json
 import pathlib

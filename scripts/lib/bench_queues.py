@@ -12,6 +12,8 @@ is the median of each round's ratio.
 
 With --against, this build and another one each serve 50 queues in vhosts of their own, and take turns: first as proxies, and then
 as sidecars. Only the daemons' CPU time is compared.
+
+That comparison has 9 rounds, and ten queues share each reports exchange.
 """
 import argparse
 import contextlib

@@ -1,4 +1,12 @@
-"""How long workers idle during a restart, how replicas share a backlog, and how soon a new one has learned."""
+"""How long workers idle during a restart, how replicas share a backlog, and how soon a new one has learned.
+
+All figures are for the proxy. During a restart, one worker runs a job of 20 s, and eight work on a backlog of 50 ms jobs. The
+restart begins 3 s into the long job. The workers retry a lost connection after 50 ms, and a client that waits longer adds that
+time.
+
+The times for sharing a backlog and for learning are medians of three runs. With `reports.share: false`, the replicas pass their
+workers to RabbitMQ, and that figure is from one run.
+"""
 import contextlib
 import json
 import math

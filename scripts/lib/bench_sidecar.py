@@ -7,6 +7,8 @@ RabbitMQ's own shovel, which moves the same messages to the same queue, confirme
 when all messages have the same one: so it moves some that bring as many priorities as the sidecar sets, and some
 without. The backlog's messages have an id and a content type, as most producers send: very small properties are
 cheaper for RabbitMQ, and the sidecar's header would be what makes them larger. The result of each number is the median of the rounds; the spread is the lowest and the highest.
+
+The sidecar has its default window of 250.
 """
 import json
 import sys

@@ -9,6 +9,10 @@ published at once. Latency runs from just before the publish to the end of the j
 by the time from the first publish to the last end. The arms celery-limit-* add a few tasks with a `rate_limit`. In
 celery-queues-*, the worker consumes one queue of short jobs and two of long ones.
 The warm-up of celery-autoscale sends one job at a time, so its pool has to grow during the backlog.
+
+Behind the sidecar, Python's workers start through harbinger-worker, NestJS starts with `--require harbinger-worker/register`,
+and Java gets the package's connection factory. --no-settings leaves out the rows' own settings, and plain RabbitMQ always runs
+without them.
 """
 import argparse
 import dataclasses

@@ -2,7 +2,7 @@
 """chain_logs.py HARBINGER [--table]: simulates key.chain on published job logs, and checks it against FIFO.
 
 HARBINGER_TRACES names the folder with the logs, by default ../shared/traces.
-With --table, the script also runs the arms that docs/measurements/order.md
+With --table, the script also runs the arms that docs/results.md
 compares the chain with, and prints that page's figures.
 """
 import csv

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""field_logs.py HARBINGER: simulates key.fields on published job logs, and prints the figures of docs/measurements/order.md.
+"""field_logs.py HARBINGER: simulates key.fields on published job logs, and prints the figures of docs/results.md.
 
 The fields are the columns that were known when a job was submitted. HARBINGER_TRACES names the folder with the logs, by default
 ../shared/traces.

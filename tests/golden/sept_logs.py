@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""sept_logs.py HARBINGER: SEPT keeps its limits against FIFO on real job logs (docs/measurements/order.md).
+"""sept_logs.py HARBINGER: SEPT keeps its limits against FIFO on real job logs (docs/results.md).
 
 The logs are in the folder that HARBINGER_TRACES names, or in ../shared/traces. The test is skipped without them.
 """

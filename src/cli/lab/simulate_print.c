@@ -1,4 +1,10 @@
-/* harbinger simulate: results as a table, as JSON and as CSV, and the log of decisions. */
+/*
+ * harbinger simulate: results as a table, as JSON and as CSV, and the log of decisions.
+ *
+ * In the table, `backlog` is the JSON's max_waiting. If an arm has a reserve or a split, the table also shows the p99
+ * latency of the shortest third of the jobs, and the mean latency of the longest third. The history defines those
+ * thirds.
+ */
 #include "base/num.h"
 #include "cli/common/cli.h"
 #include "cli/lab/simulate.h"

@@ -1,4 +1,8 @@
-/* What an experiment says of keys: the level of each, and groups of them. */
+/*
+ * What an experiment says of keys: the level of each, and groups of them.
+ *
+ * A line of a map of levels may have 4 KiB.
+ */
 #include "base/num.h"
 #include "lab/experiment/simulate.h"
 #include "lab/trace/decode.h"

@@ -1,3 +1,14 @@
+/*
+ * Writes a run's results. The folders of results have no version number, so they may change only by additions.
+ *
+ * In messages.tsv, the columns that end in _ns are on the monotonic clock. A job's latency is end_ns - submit_ns, and
+ * its wait is first_start_ns - submit_ns. In `lab replay` and `lab cost`, submit_ns is the time at which the job was
+ * due. planned_ms is the calibrated CPU work plus the sleep. busy_ms covers all attempts, and start_ns, handler_ms and
+ * sleep_ms cover the last one.
+ *
+ * In run.json, `utilisation` is each phase's work divided by the workers' time, and `repeated` counts the jobs that ran
+ * more than once. late_by_ms and latest_by_ms are the p99 and the maximum of how late the jobs were sent.
+ */
 #include "lab/loadgen/run.h"
 #include "lab/stats/quantile.h"
 

@@ -1,11 +1,16 @@
 /*
- * Reads a recording (docs/reference/recorder.md) into a table of jobs.
+ * Reads a recording (docs/protocol.md) into a table of jobs.
  *
  * A job is an arrival joined to its outcomes by their id. The lines may come in any order and from any segment,
  * because two processes write at once during a takeover. A job's duration is that of its first successful attempt
  * with a duration, or else that of its first failed one.
  *
  * The rows that `struct rows` counts are the arrivals of the chosen queue, and the lines that cannot be read.
+ *
+ * Jobs that went back to RabbitMQ or have no duration are left out. A file may be gzipped, and standard input needs
+ * --format recording. `harbinger simulate -c FILE` applies the file's key sources until it meets one that was not
+ * recorded (sources.h), and its --tenant defaults to the sources of fair.tenant. The simulated daemon chooses among all
+ * recorded fields, whereas a trace gets only those that --fields names.
  */
 #ifndef HARBINGER_LAB_RECORDING_READ_H
 #define HARBINGER_LAB_RECORDING_READ_H

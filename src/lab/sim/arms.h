@@ -1,6 +1,9 @@
 /*
  * Arms: named ways to serve a trace, to be compared with each other. An arm is a row of data, who
  * routes and which options differ from the defaults; nothing else in the program knows it.
+ *
+ * Only the arm `daemon` (lab/experiment/daemon.h) reads a configuration file. sept-priorities has five levels, whereas
+ * the sidecar has three by default, so sept-priorities:levels=3 is the sidecar's order.
  */
 #ifndef HARBINGER_LAB_SIM_ARMS_H
 #define HARBINGER_LAB_SIM_ARMS_H

@@ -1,6 +1,8 @@
 /*
  * The decisions that a daemon has written into its journal (core/pipeline/journal.h), taken again by the same
  * pipeline: with the daemon's options they are the same, with others one sees how many are not.
+ *
+ * A line of the journal may have 64 KiB.
  */
 #ifndef HARBINGER_LAB_SIM_REPLAY_H
 #define HARBINGER_LAB_SIM_REPLAY_H

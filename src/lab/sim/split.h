@@ -3,6 +3,11 @@
  *
  * The workers are interchangeable. So it is enough to let a job enter the broker only while its queue has fewer jobs there
  * than it has workers.
+ *
+ * A key is short if its median duration in the history is below split.below, and a key that the history lacks is long.
+ * The default is a twentieth of the keys' medians, averaged by their work. split.workers is the number of workers for
+ * the short keys. Its default is the number that they keep busy, plus half a worker, rounded up. Like a reserve, a
+ * split needs a prefetch of 1.
  */
 #ifndef HARBINGER_LAB_SIM_SPLIT_H
 #define HARBINGER_LAB_SIM_SPLIT_H

@@ -6,6 +6,14 @@
  * field, or of several joined by "/"; a "/" or "%" inside one of several is written %2F and %25. A
  * key, producer or tenant of more than 128 bytes becomes a label, "~" and 16 hexadecimal digits of its
  * hash, the same in every file.
+ *
+ * The published tables are read as follows. Azure has end_timestamp and duration, with the key app,func. Huawei has the
+ * key funcName,userID,pool, where pool is podID without its number. messages.tsv gives submit_ns and handler_ms, from
+ * the rows in which done is 1.
+ *
+ * A log may have 250 million jobs, 16,777,216 keys and as many producers and tenants, 4 GiB of fields, and times of up
+ * to 100 years. A line, a row, a JSON object or an entry of an export may have 16 MiB. Memory depends on the number of
+ * jobs, and not on the size or the order of the log.
  */
 #ifndef HARBINGER_LAB_TRACE_CONVERT_H
 #define HARBINGER_LAB_TRACE_CONVERT_H

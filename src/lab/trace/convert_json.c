@@ -1,5 +1,10 @@
-/* JSON objects, or lines of key=value pairs, as the rows of a table. Its columns are the members of the first objects;
- * "job.size" is a nested one. */
+/*
+ * JSON objects, or lines of key=value pairs, as the rows of a table. Its columns are the members of the first objects;
+ * "job.size" is a nested one.
+ *
+ * The columns are collected from the first 10,000 objects or 8 MiB, down to 4 levels. A job may nest 200 levels, and
+ * the envelope around it 8. Truncated JSON fails the whole conversion.
+ */
 #include "lab/trace/digests.h"
 #include "lab/trace/header.h"
 #include "lab/trace/json_rows.h"

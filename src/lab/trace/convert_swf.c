@@ -1,5 +1,10 @@
-/* The Standard Workload Format: a job a line, 18 numbers; -1 is "not known"; ';' begins a comment.
- * */
+/*
+ * The Standard Workload Format: a job a line, 18 numbers; -1 is "not known"; ';' begins a comment.
+ *
+ * A job arrives at `submit` and takes `run`, and its default key is user,queue. Jobs with a run time of 0 or -1 are
+ * left out, and failed jobs stay. A parallel job counts once. --serial keeps only the jobs that used one processor, or
+ * that requested one if the use is unknown.
+ */
 #include "lab/trace/convert_internal.h"
 
 #include <math.h>

@@ -1,4 +1,10 @@
-/* Tables with a header row that names the columns. */
+/*
+ * Tables with a header row that names the columns.
+ *
+ * The separator may be a comma, a semicolon, a tab or a bar, or be named by Excel's "sep=". The header must be within
+ * the first 30 lines, and 1,024 columns are usable. Titles, empty rows and repeated headers are skipped. A missing
+ * column, a NUL byte, an unclosed multi-line cell, or surplus fields in most rows fail the whole conversion.
+ */
 #include "base/hash.h"
 #include "lab/trace/aligned.h"
 #include "lab/trace/detect.h"

@@ -2,6 +2,10 @@
  * A worker's log, in which one line marks the beginning of each attempt and one its outcome. The lines may come in any
  * order, and from a pipe. So each becomes an event, the events are sorted by their times (log_sort.h), and only then are
  * they paired (log_pairs.h).
+ *
+ * A line can occur twice, from pages that overlap or from two log handlers. It counts once if it has a job's id or a
+ * time in microseconds. The lines of Symfony and of Laravel from 9 need the latter. If one source has both Sidekiq's
+ * and Active Job's lines, only Sidekiq's count, because both describe the same jobs.
  */
 #include "lab/trace/log_pairs.h"
 #include "lab/trace/log_parts.h"

@@ -2,6 +2,23 @@
  * The layouts in which log services export many lines as one JSON document. A *batch* is an object with a list of entries
  * or of further batches: a page, a stream, a table. Its other members are *details*, which may name the source or the
  * columns of the entries after them. json_rows.h walks the document, and this module knows what the parts mean.
+ *
+ * These services are known, and keep their lines here:
+ *
+ *   Loki                        data.result[].values[]
+ *   CloudWatch Logs             events[].message, or logEvents[].message from a subscription
+ *   CloudWatch Logs Insights    the field @message in results[]
+ *   Elasticsearch               hits.hits[]._source.message
+ *   Datadog                     data[].attributes.message, or a job's fields in the attributes beside it
+ *   Google Cloud Logging        textPayload or jsonPayload.message, in an array or in entries[]
+ *   Azure Monitor               tables[].rows[], in a column such as LogMessage
+ *   OpenTelemetry (OTLP JSON)   resourceLogs[].scopeLogs[].logRecords[].body, or a job's fields in attributes
+ *   Splunk                      result._raw
+ *
+ * In JSON of any other layout, every string is searched for a worker's lines. An export may hold a worker's lines, or a
+ * JSON or logfmt record for each job. It may be pretty-printed or on one line of any length, its pages may be
+ * concatenated, and every line of a multi-line message is read. A message about a bad row numbers the entries, and not
+ * the lines of the file.
  */
 #ifndef HARBINGER_LAB_TRACE_EXPORT_JSON_H
 #define HARBINGER_LAB_TRACE_EXPORT_JSON_H

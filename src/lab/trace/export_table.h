@@ -1,4 +1,8 @@
-/* The CSV that a log service exports: one column holds the lines of a log, and others their times and sources. */
+/*
+ * The CSV that a log service exports: one column holds the lines of a log, and others their times and sources.
+ *
+ * The lines are in a column such as @message, Content or Line, and the times in one such as @timestamp or Date.
+ */
 #ifndef HARBINGER_LAB_TRACE_EXPORT_TABLE_H
 #define HARBINGER_LAB_TRACE_EXPORT_TABLE_H
 

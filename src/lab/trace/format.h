@@ -1,4 +1,9 @@
-/* The bytes of a trace file, for its reader and its writer; docs/reference/trace.md says what they mean. */
+/*
+ * The bytes of a trace file, for its reader and its writer; docs/protocol.md says what they mean.
+ *
+ * Release 0.1.0 introduced version 1, release 0.3.0 version 2 (tenants), and release 0.4.0 version 3 (fields). A reader
+ * refuses a version that it does not know.
+ */
 #ifndef HARBINGER_LAB_TRACE_FORMAT_H
 #define HARBINGER_LAB_TRACE_FORMAT_H
 

@@ -5,6 +5,20 @@
  * them.
  *
  * Pure: everything follows from the arguments.
+ *
+ * The table shows the simulated mean wait under strict levels divided by that under FIFO, for a million jobs, with the
+ * closed form in parentheses.
+ *
+ *   printf 'short: 0\nlong: 1\n' > levels
+ *   harbinger trace generate mg1 --seed 5 --load 0.8 --out t --json
+ *   harbinger simulate t --workers 1 --history 0 --arms fifo,static:aging_threshold=0 --map levels \
+ *       --group 'short=short;long=long' --json |
+ *       jq '.runs | map([.groups.short, .groups.long, .all] | map(.mean_wait_ms)) | transpose | map(.[1] / .[0])'
+ *
+ *   load  short jobs     long jobs      all jobs
+ *   0.5   0.654 (0.655)  1.311 (1.310)  0.719 (0.721)
+ *   0.8   0.318 (0.322)  1.609 (1.610)  0.448 (0.451)
+ *   0.9   0.169 (0.174)  1.741 (1.743)  0.327 (0.331)
  */
 #ifndef HARBINGER_LAB_TRACE_GEN_MG1_H
 #define HARBINGER_LAB_TRACE_GEN_MG1_H

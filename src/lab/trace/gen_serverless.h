@@ -5,6 +5,8 @@
  * second half's work. Nothing of the trace itself is in it.
  *
  * Pure: everything follows from the arguments.
+ *
+ * By default it has 1,980,951 jobs and 424 keys over 14 days, and is within 10 % of those statistics.
  */
 #ifndef HARBINGER_LAB_TRACE_GEN_SERVERLESS_H
 #define HARBINGER_LAB_TRACE_GEN_SERVERLESS_H

@@ -1,4 +1,9 @@
-/* Finds the columns of a table, or the members of JSON objects, by the names that were given or by their usual names. */
+/*
+ * Finds the columns of a table, or the members of JSON objects, by the names that were given or by their usual names.
+ *
+ * A record that has neither an arrival nor a start ends at its own `time` if it has a level, and otherwise at the time
+ * of its wrapper (log_time). An empty cell is a missing value, except that an empty key becomes "(none)".
+ */
 #ifndef HARBINGER_LAB_TRACE_HEADER_H
 #define HARBINGER_LAB_TRACE_HEADER_H
 

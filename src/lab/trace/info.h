@@ -16,6 +16,11 @@
  * durations differ by more than a factor of 2. The key orders them rightly when the per-key
  * prediction of the shorter one is the smaller; it may also leave them tied. The pairs are a random
  * sample with a seed: place and distance are uniform.
+ *
+ * In the JSON, span_s is the time from the first arrival to the last, and mean_concurrency is the work divided by that.
+ * key_spread is a key's p99 divided by its median. median_abs_log2_error is the median error in octaves, and within_2x
+ * the share of the jobs within one octave. tier_accuracy is the share whose tier is right, and a value on boundaries_ms
+ * counts as above it. near_pairs is from 200,000 pairs.
  */
 #ifndef HARBINGER_LAB_TRACE_INFO_H
 #define HARBINGER_LAB_TRACE_INFO_H

@@ -1,4 +1,18 @@
-/* What a line of a worker's log says about a job. It may stand in any of the wrappers of wrapper.h. */
+/*
+ * What a line of a worker's log says about a job. It may stand in any of the wrappers of wrapper.h.
+ *
+ * Only the first 1 KiB of a line is searched for the worker's message. A line that marks no start or end is ignored.
+ *
+ *   worker                            arrival                 duration                        lines are paired by
+ *   Celery                            the receipt, or when    as logged for a success; for    task id
+ *                                     a retry is due          others see log_pairs.c
+ *   Symfony Messenger                 the start               end minus start                 class and source
+ *   Laravel up to 8                   the start               the same, in whole seconds      class, source and job id
+ *   Laravel from 9, Sidekiq 5 to 8,   the start               as logged                       class, source and duration
+ *   Active Job
+ *
+ * The *source* is the host, pod, container or log stream, where a wrapper or an export names one.
+ */
 #ifndef HARBINGER_LAB_TRACE_JOB_LINE_H
 #define HARBINGER_LAB_TRACE_JOB_LINE_H
 

@@ -1,4 +1,9 @@
-/* The time at which a line was logged, as loggers and log collectors write it. */
+/*
+ * The time at which a line was logged, as loggers and log collectors write it.
+ *
+ * A log whose times lack the year may pass New Year. One whose times lack the date may pass midnight, if its gaps are
+ * under 23 hours. If such lines are in no order, they are placed within 12 hours of the first.
+ */
 #ifndef HARBINGER_LAB_TRACE_LOG_TIME_H
 #define HARBINGER_LAB_TRACE_LOG_TIME_H
 

@@ -2,6 +2,15 @@
  * Whether the jobs that were read from a log can be the jobs that it describes. A log rarely states the unit of its
  * durations, and a wrong unit or column still gives a well-formed trace. The caller adds what each row says, and then
  * asks for a verdict. This module does no I/O.
+ *
+ * These results are refused unless the user adds --force:
+ *
+ * - Most durations contradict their jobs' timestamps, or exceed both a week and ten times the log's span.
+ * - A quarter of the durations exceed 100 years.
+ * - The durations are whole seconds although the timestamps are finer, and either 1,000 jobs run at once for an hour,
+ *   or a quarter of the jobs take 100 times the period in which all of them end.
+ * - At least ten rows are unreadable, and they outnumber the jobs.
+ * - The guessed key is always empty.
  */
 #ifndef HARBINGER_LAB_TRACE_PLAUSIBLE_H
 #define HARBINGER_LAB_TRACE_PLAUSIBLE_H

@@ -1,6 +1,10 @@
 /*
  * What became of the rows of a foreign log: taken, left out by a rule, or bad. Nothing is skipped
  * without a count; bad rows are told one by one, too, as long as they are few.
+ *
+ * A row is left out if its job is unfinished, if it has no duration, or if it is an end whose start is needed and
+ * missing. It is bad if it has an unreadable, negative or out-of-range value, a wrong number of fields, broken quotes
+ * or JSON, or a control character in its key.
  */
 #ifndef HARBINGER_LAB_TRACE_ROWS_H
 #define HARBINGER_LAB_TRACE_ROWS_H

@@ -2,6 +2,14 @@
  * How a file spells its times and numbers: the decimal mark, the order of day and month, and each column's unit. The
  * first rows give the evidence (spelling_observe), spelling_settle decides, and then the cells can be read. What the
  * evidence leaves open is refused with the option that decides it.
+ *
+ * These spellings need no option:
+ *
+ *   numbers     12,5   1,234.5   1.234,5
+ *   dates       ISO 8601, RFC 2822, 01.12.2026 11:39 and 12/1/26 11:39 AM. A time without a zone is in UTC.
+ *   times       seconds, and Unix time in ms, us or ns. Spreadsheet and Julian dates need --unit days.
+ *   durations   seconds, 1m2.5s, PT12.5S, "1 day, 2:03:04", {"secs":1,"nanos":5}, and a unit in a name such as
+ *               runtime_ms. Their unit defaults to --unit, unless that is days.
  */
 #ifndef HARBINGER_LAB_TRACE_SPELLING_H
 #define HARBINGER_LAB_TRACE_SPELLING_H

@@ -1,6 +1,6 @@
 /*
  * A trace: jobs in the order of their arrival, each with its key and how long it took. One file
- * format, which `harbinger trace` writes and the simulator reads; docs/reference/trace.md describes its
+ * format, which `harbinger trace` writes and the simulator reads; docs/protocol.md describes its
  * bytes.
  *
  * Times are whole microseconds. Arrivals count from the trace's start (the first arrival need not

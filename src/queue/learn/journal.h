@@ -2,6 +2,8 @@
  * The journal (journal.path): every decision of the pipeline and every sample, as lines of a file
  * (core/pipeline/journal.h). Lines are written once a second or by 64 KiB; what cannot be written is lost,
  * counted and said, and holds nothing up.
+ *
+ * The format is from release 0.1.0. It has no version number, so it may change only by additions.
  */
 #ifndef HARBINGER_QUEUE_LEARN_JOURNAL_H
 #define HARBINGER_QUEUE_LEARN_JOURNAL_H

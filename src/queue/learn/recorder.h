@@ -1,6 +1,8 @@
 /*
- * The recorder (recorder.path) writes the arrival and the outcomes of every job to a folder (docs/reference/recorder.md). The
+ * The recorder (recorder.path) writes the arrival and the outcomes of every job to a folder (docs/job-logs.md). The
  * daemon has one, and each queue feeds it through a struct recorded_queue. Delivery never depends on it.
+ *
+ * Each line has its format's version in `v`. Release 0.2.0 introduced version 1.
  */
 #ifndef HARBINGER_QUEUE_LEARN_RECORDER_H
 #define HARBINGER_QUEUE_LEARN_RECORDER_H

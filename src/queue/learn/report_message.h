@@ -1,4 +1,4 @@
-/* Reads a message of the reports exchange, which has ack reports, a worker's status, or both (docs/reference/amqp.md). */
+/* Reads a message of the reports exchange, which has ack reports, a worker's status, or both (docs/protocol.md). */
 #ifndef HARBINGER_QUEUE_LEARN_REPORT_MESSAGE_H
 #define HARBINGER_QUEUE_LEARN_REPORT_MESSAGE_H
 
