@@ -1,4 +1,4 @@
-# docs/contributing/testing.md describes the suites, and the tags that say on which build and which RabbitMQ a test runs.
+# CONTRIBUTING.md describes the suites, and the tags that say on which build and which RabbitMQ a test runs.
 dep_check = dependency('check', version: '>= 0.15')
 tap_env = {'CK_TAP_LOG_FILE_NAME': '-', 'CK_VERBOSITY': 'silent'}
 needs = find_program('lib/needs')

@@ -1,6 +1,12 @@
 /*
  * What must hold. The checks look at the models, and not at the facts that the product was given. Each invariant stands above
  * its check, with its exceptions. The first five compare the run with that on the plain queue.
+ *
+ * AMQP hides some events from the proxy, so about one seed in 100,000 still breaks `once` or `empty`, without losing or stranding a job:
+ *
+ * - A partition can begin and end between two polls.
+ * - A channel can be lost between a copy and its original's ack. If that job always fails, both run until the delivery limit.
+ * - On a queue whose type is hidden, a cancelled subscription with paused jobs can stand in for a foreign consumer in the count.
  */
 #include "sim/rabbit.h"
 

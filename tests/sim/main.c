@@ -5,6 +5,10 @@
  * hold_sim replay SEED [PLANT]   runs one seed, and prints what happens
  *
  * sidecar_sim takes the same arguments. The output is TAP.
+ *
+ * A broken strict invariant fails every command. `seeds` prints the seeds that exceed a tolerance even when it passes, and its budget
+ * is 1 of 100 seeds, or 6 of 3,000. `plants` and mutants.py have no budget. Each plant names the seed at which the search for it
+ * begins, so if a change to the scenarios makes `plants` slow, copy the new seeds from its output.
  */
 #include "sim/world.h"
 

@@ -1,4 +1,10 @@
-/* What a seed decides: the queue, the options, the workers, the faults and the jobs. All of it is drawn before the run. */
+/*
+ * What a seed decides: the queue, the options, the workers, up to six faults, and the jobs. All of it is drawn before the run.
+ *
+ * In every sixteenth seed, the workers go from replica to replica. A quorum queue has a delivery limit of 3, 10 or 20, which the daemons
+ * may or may not see. The harsh seeds always have two or three replicas and a limit that they cannot see. It is 3 in the seeds from
+ * 1000000000000, and 10 in those from 2000000000000.
+ */
 #include "sim/rabbit.h"
 
 #include <stdlib.h>

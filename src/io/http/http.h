@@ -4,7 +4,8 @@
  * libmicrohttpd speaks HTTP and TLS, on the daemon's event loop and without threads. This module accepts the
  * connections, so that a new process can take the port over, and adds the limits that libmicrohttpd lacks. The number
  * of connections is bounded (more wait in the kernel's queue), and so is the whole life of each, however slowly its
- * client reads or writes. A connection serves one request.
+ * client reads or writes. A connection serves one request. libevent's own server is no alternative, because it
+ * cannot limit connections before version 2.2.
  *
  * Slow clients do not lock out a probe: at the limit of connections, the oldest one that has no
  * answer after 100 ms is cut to make room, else the oldest of all.

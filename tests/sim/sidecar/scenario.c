@@ -1,6 +1,18 @@
 /*
  * What a seed decides. The seeds take the stories in turn, and draw the queues, the replicas, the options and all times. Everything is
  * drawn before the run, so that the plain queue gets the same. Times are whole microseconds, as those of libevent's timers are.
+ *
+ * Three ranges have stories of their own. The seeds from FIRST_BACKLOG on restore beside a backlog. Those from FIRST_CROWDED on do so
+ * below a hidden limit, where a copy can still push a job out, so no suite runs them. In those from FIRST_LIMITED on, a policy adds a
+ * length limit later.
+ *
+ * The stories avoid these limits of the product:
+ *
+ * - A dead job returns into a full intake, whose length limit is hidden or came after the job was forwarded.
+ * - The policy changes the dead-letter exchange of an intake with a length limit, whose work queue has a copy of that exchange.
+ * - A work queue that drops jobs holds some already, has workers of its own, or gets the jobs that are forwarded without any worker.
+ * - A retry loop with both routing keys (config/route.h) meets a rollback, or a hidden limit of the work queue.
+ * - The daemons stop after a rollback without management.uri, so the restore does not finish.
  */
 #include "sim/sidecar/site.h"
 
