@@ -71,7 +71,7 @@ struct hb_broker_options {
     uint16_t weights[HB_LEVELS_MAX]; /* one per level, 1..1000 */
     enum hb_pause pause;             /* [with weights] */
 
-    /* Orders sept and sept_levels (docs/reference/sept.md). The oldest message may be overtaken as long as later
+    /* Orders sept and sept_levels (docs/proxy.md). The oldest message may be overtaken as long as later
      * ones have delayed it for less than patience / (1 + patience) of its wait, plus own_share of its
      * expected cost, plus grace; all of it times the workload's dial. */
     const struct hb_workload *workload; /* [NULL] borrowed; NULL: estimates are true */

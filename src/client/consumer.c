@@ -1,6 +1,9 @@
 /*
  * The loop of a consumer: register, then deliveries one after the other, each handled, timed and
  * settled. Two ways to get them: one Pull at a time, or a Work stream with credit.
+ *
+ * The loop goes on when a settlement is lost, because the message is delivered again. The consumer of the paper's reference stops in
+ * that case.
  */
 #include "base/array.h"
 #include "client/consumer_internal.h"

@@ -8,6 +8,10 @@
  *
  * The markers are read once more whenever the replicas' mailbox opens. A command sets the marker before it calls, so
  * either that reading sees the marker or the call arrives.
+ *
+ * A roll call has limits. A replica with its own reports.queue needs the command to be run with its configuration too, and the
+ * command misses a frozen daemon that does not consume that queue. A reconnecting daemon can take jobs for a moment before it sees
+ * the bypass.
  */
 #ifndef HARBINGER_PROXY_BYPASS_H
 #define HARBINGER_PROXY_BYPASS_H

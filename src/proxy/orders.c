@@ -1,4 +1,8 @@
-/* What a bypass (bypass.h) means for one queue, and what the queue answers to a roll call. */
+/*
+ * What a bypass (bypass.h) means for one queue, and what the queue answers to a roll call.
+ *
+ * The commands that pause, purge and drain arrive as roll calls too, and are obeyed here.
+ */
 #include "base/num.h"
 #include "proxy/proxy_internal.h"
 

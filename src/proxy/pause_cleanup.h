@@ -4,6 +4,9 @@
  *
  * It goes from the last place to the first, and stops at any sign of a new pause and at any refusal. A command that records a
  * pause at the same moment checks its record afterwards.
+ *
+ * If the commands cannot reach the daemons, as without reports.share, the markers stay until `harbinger spill restore --delete`,
+ * which also removes the empty queues after a resume.
  */
 #ifndef HARBINGER_PROXY_PAUSE_CLEANUP_H
 #define HARBINGER_PROXY_PAUSE_CLEANUP_H

@@ -14,6 +14,16 @@
  *     failed job is deferred, so all jobs are tried in turn.
  *   - A failure always counts if another job has succeeded since this job's previous failure. So any number of
  *     poison jobs is parked in the end, as long as some jobs succeed.
+ *
+ * So an outage with fewer than OUTAGE_JOBS jobs parks them, and a window that holds only poison jobs is retried for ever. An outage
+ * also suspends RabbitMQ 4's default delivery limit, unless Harbinger has read the policies and knows that it applies.
+ *
+ * The attempts end in one of three ways. The counts are in memory, and start over when the daemon restarts.
+ *
+ *   - With broker.max_attempts, the job is parked after that many failures (at most 65,535), whatever the delivery limit is.
+ *   - Under the intake's delivery limit, it is rejected at the first failure over the limit, so its x-death says `rejected`. If
+ *     Harbinger sees no dead-letter exchange, it parks a copy first.
+ *   - Otherwise it is parked after 3 failures, except during an outage and in shadow mode.
  */
 #ifndef HARBINGER_PROXY_RETRIES_H
 #define HARBINGER_PROXY_RETRIES_H

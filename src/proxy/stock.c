@@ -1,4 +1,9 @@
-/* The proxy's part in taking stock (queue/stock.h). It sees each job that waits in it or runs at its workers. */
+/*
+ * The proxy's part in taking stock (queue/stock.h). It sees each job that waits in it or runs at its workers.
+ *
+ * Among the health problems, no_workers ignores paused jobs once the proxy has seen them, growing ignores the jobs of limited kinds,
+ * and unordered ignores a bypass.
+ */
 #include "queue/stock.h"
 
 #include "proxy/proxy_internal.h"

@@ -10,6 +10,25 @@
  *   dead.c      death, and the letters that are kept
  *   fairness.c  tenants, and limits for kinds
  *   reserving.c the slots that are kept for short jobs
+ *
+ * Some choices, with their reasons. The *reference* is the implementation that comes with the paper.
+ *
+ *   - Deadlines are exact. Each call first checks what is due, whereas the reference sweeps periodically.
+ *   - A suspended message stays in its list and is skipped, so resuming it needs no search.
+ *   - Ids and tokens are counters, so one lookup identifies a live attempt.
+ *   - A message's owner handles its dead letter. The daemon parks jobs from the intake, and other dead letters stay here.
+ *   - Aging passes count from the time when the queues were last empty, as in the reference's simulator.
+ *
+ * To add an order of service:
+ *
+ *   1. In core/policy, implement struct policy_ops from policy_impl.h, and declare the constructor in policy.h. fifo.c is the
+ *      shortest example.
+ *   2. Append a value to HB_ORDER_MAP in include/harbinger/broker.h, and create the policy in policy_for() in broker.c.
+ *   3. Add a value to the option broker.order or policy, and map it in order_of() in config/conf_broker.c. Give it a name for
+ *      /status in order_name() in proxy/held.c.
+ *   4. Test it in tests/unit/core/test_policy.c. To compare it with others in the simulator, add a row to lab/sim/arms.c.
+ *
+ * Such an order does not apply to the sidecar, where only the level from pipeline_decide() counts.
  */
 #ifndef HARBINGER_CORE_BROKER_BROKER_INTERNAL_H
 #define HARBINGER_CORE_BROKER_BROKER_INTERNAL_H

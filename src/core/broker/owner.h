@@ -67,7 +67,7 @@ bool broker_limit_of(const struct hb_broker *b, struct text kind, struct kind_us
 enum { BROKER_RESERVE_AUTO = -1 };
 
 /*
- * Keeps slots for short jobs (docs/reference/sept.md). `wanted` is 0, a number of slots or BROKER_RESERVE_AUTO. `slots` is how many
+ * Keeps slots for short jobs (docs/proxy.md). `wanted` is 0, a number of slots or BROKER_RESERVE_AUTO. `slots` is how many
  * jobs the workers can run at once; with 0, nothing is kept. Both hold until the next call. Only HB_ORDER_SEPT has a reserve.
  *
  * A pull can then return HB_BROKER_EMPTY although jobs wait. Pull again after the event `available`. It may come from

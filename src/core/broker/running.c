@@ -7,6 +7,14 @@
  *   A job that its worker keeps until it is due does not count until then.
  *   A job that is acked at its start stays handed out. Its owner is told of the ack and its bytes are released, but its record
  *   moves to `acked` until the owner tells of the end.
+ *
+ * So a job counts for its tenant and its limit from its delivery, or from its ETA, until its ack or the event of its end. Tasks that
+ * a worker has prefetched before another tenant arrives still run first.
+ *
+ * If a Celery task's last event is missing, as after `Ignore`, the heartbeats end the task, or at the latest a timeout of 11 minutes
+ * or ten times its estimate. Without heartbeats the timeout is three times the estimate plus 10 s, and without any events about 5 s.
+ * After a timeout the daemon warns, and for two minutes that worker's tasks count only until their acks. If a task ends without an
+ * event, another one can stop counting in its place.
  */
 #include "core/broker/broker_internal.h"
 

@@ -23,6 +23,18 @@
  * queue that was only slow applies them.
  *
  * tests/sim/test_cluster_quirks.py shows the zeros and the swallowed settlements on RabbitMQ 4.2.
+ *
+ * In doubt the intake *pauses*: no held job starts or goes back. These are the signs:
+ *
+ *   - An answer is late, which takes 10 ms or two round trips, whichever is longer. The pause lasts until the answer comes.
+ *   - The daemon wakes after more than 3 s, as a frozen process does. The pause lasts until a new question is answered.
+ *   - The queue is silent for 5 s. It is then not ready, and the workers that have room are passed.
+ *   - A quorum queue answers with zeros. After 2 s it is not ready, and the waiting jobs start only if RabbitMQ delivers them again.
+ *     If the queue has or gains other consumers, prompt zeros have that effect at once.
+ *
+ * A partition that begins while the intake has no subscription goes unnoticed, also by /readyz. So does one that falls between two
+ * questions, unless one of the held jobs is redelivered to the same replica. The questions are 100 ms apart while a replica holds
+ * jobs beside others.
  */
 #include "core/hold/hold_internal.h"
 

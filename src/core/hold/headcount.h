@@ -5,6 +5,17 @@
  * RabbitMQ's answer and the replicas' figures are of different ages. An excess therefore counts only if every answer of a
  * whole second exceeds the highest figure of that second.
  *
+ * The daemon polls the count once a second, so it misses a tool that consumes for less than 2 s or uses basic.get. With a list of
+ * queues, an idle one is polled every 15 s, and a stall can be noticed that much later. No consumer counts as foreign during an
+ * alarm. A poll counts as a use of a classic queue, so one that is known to expire is not polled while it has no workers, and its
+ * backlog then comes from the management API. An `expires` in a policy that Harbinger cannot see never takes effect.
+ *
+ * The consumers that this daemon has lost with a node are known too, its own and its workers' (core/stale_consumers), and the other
+ * replicas are told of them. They must be recognised within 30 s of the lost connection. The deduction ends when the count has
+ * differed for a second, and when the daemon restarts. Foreign consumers go unnoticed if they replace the lost ones in equal number
+ * between two polls: as RabbitMQ stops counting those, or while the daemon leaves a node that has not failed. They then get their
+ * share of new jobs, but none of the held ones, until their number changes.
+ *
  * The module is pure.
  */
 #ifndef HARBINGER_CORE_HOLD_HEADCOUNT_H

@@ -20,6 +20,13 @@
  * The module is pure. The caller gathers the facts, calls hold_step, and carries out the decision. It does so once a
  * second, at the decision's deadline, after each answer about the queue, and soon after any other fact has changed in a
  * state other than HOLDING. While jobs start in that state, it does so every HOLD_STEP_WHILE_SERVING.
+ *
+ * Every obstacle has the same remedy. A special remedy for each fault could fail too, whereas a passed worker depends only on
+ * RabbitMQ. An empty queue is held too, or workers with a large prefetch would take a whole backlog before Harbinger could notice
+ * it. Joining takes up to a second.
+ *
+ * A daemon that passes its workers is ready, so that a load balancer keeps sending them. If its own connection is down, it needs a
+ * sign that RabbitMQ is reachable: a refused login, a passed worker, or a successful check of proxy.upstream.
  */
 #ifndef HARBINGER_CORE_HOLD_HOLD_H
 #define HARBINGER_CORE_HOLD_HOLD_H

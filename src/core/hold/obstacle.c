@@ -10,6 +10,40 @@
  *
  * obstacle_find() evaluates every condition, even behind one that applies, because several of them keep a time since
  * which they hold.
+ *
+ * The obstacles, and when each passes the workers:
+ *
+ *   bypass      An operator has run `harbinger bypass`. At once.
+ *   connection  The daemon's login is refused (at once), or its connection is down (after 5 s).
+ *   refused     RabbitMQ refuses the daemon's consumer (at once), or does not confirm it (after 5 s).
+ *   unchecked   The queue is missing, may have been replaced, or is not checked yet, or RabbitMQ has not answered about the
+ *               reports queue for 2 s. At once, but at the daemon's start, connections wait up to 5 s for the check.
+ *   rule        Harbinger cannot keep a rule of the queue. When the held jobs are done, or after 10 s.
+ *   shadow      The queue is in shadow mode. The same.
+ *   drain       An operator has run `harbinger drain`. When the held jobs are done, or after 30 s.
+ *   foreign     A consumer does not come through Harbinger. Within about 2 s.
+ *   stall       No job has started for 5 s although a worker had room and a job waited, or RabbitMQ does not answer. At once.
+ *   turnover    Workers leave before they get the held jobs. At once.
+ *   replica     Another replica passes its workers, which would starve if this one held the backlog. At once.
+ *   removed     A reload has removed the queue. At once.
+ *   idle        There has been no worker for intake.idle_after.
+ *   stopping    The daemon is stopping.
+ *
+ * intake.hold: always overrides shadow, foreign and replica. A replica does not stop holding for lack of workers with that option or
+ * with intake.idle_after: 0, on an auto-delete queue, or just after it has served gRPC workers.
+ *
+ * Each replica can cost a waiting job a delivery, as in a rollout, so a delivery limit below the number of replicas plus 2 is a rule
+ * that forbids holding. A running replica waits for 7 s first, because one that has crashed is still counted for a moment. Meanwhile
+ * its prefetch grows no further than its workers' slots. It holds again as soon as the limit is high enough, or a minute after the
+ * surplus replicas have gone.
+ *
+ * To add an obstacle:
+ *
+ *   1. Add what the daemon knows to struct hold_facts, and set it in proxy/steering_facts.c.
+ *   2. Add a name to HOLD_OBSTACLE_MAP, its condition to obstacle_find(), and its sentence and fix to proxy/steering_report.c.
+ *   3. Add its cause to the simulation's faults, and a row to the list above.
+ *
+ * A queue's rule needs none of this: give a reason in queue_steps_aside().
  */
 #include "core/hold/hold_internal.h"
 

@@ -8,6 +8,27 @@
  *
  * Jobs of a limited kind cannot start, however many workers are free. They come on top of the last two bounds, or
  * they would fill the limit and keep the other kinds in RabbitMQ.
+ *
+ * The window is intake.channels x intake.window, within intake.window_bytes. Jobs at workers, including Celery tasks that wait for
+ * their ETA, count against intake.worker_bytes instead. On a quorum or priority queue, one daemon can hold 65,535 jobs in all. In a
+ * deep backlog the window grows from 4,000 to 32,000 jobs if all of this is true:
+ *
+ *   - The intake is known to be a classic queue, where a requeue is harmless.
+ *   - No other replica consumes it. If one appears, the excess is returned.
+ *   - None of intake.window, intake.channels and intake.per_worker is set.
+ *   - Spilling and shadow mode are off.
+ *
+ * Where the limit follows the workers' capacity, it is rounded to whole channels, because each change replaces a subscription.
+ *
+ * Once the durations are known, the last bound is what the workers finish in half of the consumer timeout. With spilling the intake
+ * takes the whole window instead. Beside other replicas, it then requeues waiting jobs earlier by the mean duration of a job, so
+ * that those that start have time to end. If the mean job takes more than two fifths of the timeout, replicas pass their workers,
+ * because a job that had waited could run twice.
+ *
+ * A replica returns jobs if it holds 1.5 times its share (core/replica/share.h), or if another's workers are idle, and logs
+ * intake.gave_back. It keeps the jobs that have failed at its workers, and returns nothing with intake.idle_after: 0. On a quorum
+ * queue before RabbitMQ 4.3 it copies these jobs, because a requeued job could come straight back. If it cannot, and another
+ * replica's workers are idle and no job is ready, it requeues all of its waiting jobs, which then run in RabbitMQ's order.
  */
 #include "base/num.h"
 #include "core/hold/hold_internal.h"

@@ -11,6 +11,12 @@
  *
  * Where holding more does not help, all replicas hold nothing. The jobs then go back once, and the workers share RabbitMQ's
  * queue for as long as they keep leaving.
+ *
+ * Even one job for each slot would be left behind and marked at most reconnects. A replica counts as deserted if other replicas'
+ * workers are idle meanwhile, or if it has at most four workers and keeps returning jobs. For a minute after such a move, the
+ * replica that was left limits itself to half of its window, unless it spills or needs the whole backlog.
+ *
+ * Turnover does not begin while a kind is paused or jobs wait for their limit, because passing would start them.
  */
 #include "base/num.h"
 #include "core/hold/hold_internal.h"

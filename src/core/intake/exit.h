@@ -12,6 +12,35 @@
  * come from policies that Harbinger cannot see. So unless such a job is done, it is *sent home*: its copy goes into the
  * intake queue, which then applies its own rules.
  *
+ * The conditions of the three cases are these:
+ *
+ *   - For the first, no consumer has had the job, and no job is ready behind it. It came through the default exchange, and has no
+ *     user_id, CC or x-death. Harbinger sees no TTL, expiration or length limit.
+ *   - For the second, which is Symfony Messenger's, no consumer has had the job, and Harbinger sees none of those limits either.
+ *   - For the third, the job's delivery count is 3 or has reached the limit. A policy can set a limit that AMQP does not show, so 3
+ *     is assumed. Unless only this daemon's workers have returned the job, it is replaced when it arrives, or when its worker
+ *     returns it. It is not copied under a length limit while jobs are ready.
+ *
+ * intake.give_back: copy copies every job that no consumer has had, and `requeue` copies none. Jobs are requeued after all if
+ * RabbitMQ refuses a copy or has an alarm, or if they exceed intake.window_bytes. Under the obstacle `rule`, only the third case
+ * applies. If that copy is impossible, the job stays for a worker until the daemon stops, which logs intake.copies_wait.
+ *
+ * A copy goes into the intake itself, so that it keeps the intake's replication, dead-letter exchange and other consumers. A crash
+ * leaves the waiting jobs marked. Clearing that mark would be unsafe, because another consumer may have run them.
+ *
+ * Up to RabbitMQ 4.2, these events cost a job in a quorum queue one delivery. From 4.3 on, Harbinger's own returns are free, because
+ * it uses a nack, and only a crash or a lost channel counts.
+ *
+ *   an obstacle, a stop, a takeover, or intake.lets_go                       each job that is requeued
+ *   a crash, a lost connection, a partition, or an unknown consumer timeout  each held job
+ *   a known consumer timeout is near                                         the oldest jobs
+ *   much larger jobs overfill intake.window_bytes                            the excess
+ *   a job expires, or its AMQP worker requeues it or dies                    that job
+ *
+ * Only the process that has returned a job can subtract that return, so workers see the count of a crash or a restart. RabbitMQ 3
+ * without a delivery limit puts a requeued job at the tail of a quorum queue, so it loses its place there. A job that kills
+ * Harbinger itself is not parked, because Harbinger cannot identify it.
+ *
  * The module is pure.
  */
 #ifndef HARBINGER_CORE_INTAKE_EXIT_H

@@ -9,6 +9,9 @@
  * But a reserve that trusted this lower bound would never deliver enough jobs to raise it. So the consumer has one more,
  * *unproven* slot, until its window or a job shows otherwise. The next short job that gets this slot either overtakes all
  * others and proves it, or has to wait and shows the limit.
+ *
+ * The reserve counts these slots, and not the jobs in flight. Those would include prefetched jobs, and the reserve itself lowers
+ * their number.
  */
 #ifndef HARBINGER_CORE_SLOTS_SLOTS_H
 #define HARBINGER_CORE_SLOTS_SLOTS_H

@@ -8,6 +8,10 @@
  *
  * The jobs of other tenants stay in the window. If there are more crowds than lanes, a new crowd joins the shortest lane.
  * A job moves on from one lane to another only to get into a limited lane, so it cannot circle. The module is pure.
+ *
+ * There are four lanes of each sort, tenant1 to tenant4 and limited1 to limited4. So a sixth flood or a fifth limited kind shares a
+ * lane and waits behind its jobs, even if their limit is 0. A replica without fair.tenant or max_running looks for these lanes only
+ * when it starts, which is why all replicas need the same options.
  */
 #ifndef HARBINGER_CORE_SPILL_CROWDS_H
 #define HARBINGER_CORE_SPILL_CROWDS_H

@@ -12,6 +12,9 @@
  * A job is judged whenever it arrives, and again while it waits in the scheduler if it came from a lane. It moves from
  * the intake to a lane, from the unknown lane to another, or from a sized lane to a much longer one. It never moves
  * back, so it cannot circle.
+ *
+ * The suffixes of the sized lanes are 8ms, 32ms, 128ms, 512ms, 2s, 8s, 33s, 131s and 524s, for the jobs that are expected to take
+ * less than that, and `longer`.
  */
 #ifndef HARBINGER_CORE_SPILL_LANES_H
 #define HARBINGER_CORE_SPILL_LANES_H

@@ -30,6 +30,18 @@
  * time that it has *ceded* to other queues since its own was last empty. If the worker could cope with that queue alone, this time
  * grows faster than the backlog. Once it would have cleared the backlog, the consumer *claims turns*: no other queue then gets more
  * jobs for each of its own than on RabbitMQ. A flood claims none until it is nearly over, so short jobs still pass it.
+ *
+ * Queues differ if one's jobs are more than twice as long as another's. A consumer claims turns once the ceded time covers two
+ * thirds of its queue's backlog, and four of its jobs for each handler. The division has these limits:
+ *
+ *   - If a worker's consumers have different prefetches, the one with the larger prefetch can get fewer turns than on RabbitMQ, and
+ *     fall behind.
+ *   - The worker gets its whole prefetch while it has jobs of a queue in shadow mode or with proxy.narrow_windows: false.
+ *   - A queue can get less than its share if its jobs take under ten round trips.
+ *   - Celery with early acks needs its events for this. Its queues take turns while it keeps tasks back for a rate_limit.
+ *   - It cannot be seen that separate connections share handlers, or that only some consumers of a channel do. Their durations then
+ *     include the wait.
+ *   - Durations are fewer or less exact with proxy.max_window, and for separate handlers whose jobs all take equally long.
  */
 #ifndef HARBINGER_CORE_WINDOW_SHARING_H
 #define HARBINGER_CORE_WINDOW_SHARING_H

@@ -6,6 +6,8 @@
  * acked when a handler gets free, and only the series of instant acks around them tells them from jobs that have run.
  *
  * Cache hits are instant too, but they do use a handler. They alternate with real runs, and soon count as ordinary acks.
+ *
+ * With late acks and no events, a series of skipped jobs lowers its kind's estimate only if it lasts a minute.
  */
 #ifndef HARBINGER_CORE_WINDOW_SKIPS_H
 #define HARBINGER_CORE_WINDOW_SKIPS_H

@@ -19,6 +19,30 @@
  * narrows to it until a few jobs have given fresh baselines. A probe at least as wide as the old window follows, or a
  * small one if the worker holds its acks back. These pauses take about 2 % of the time at most. If the belief was right, they idle
  * handlers. So unless jobs seem to wait inside the worker, only short jobs are used for this, and for two seconds at most.
+ *
+ * The concurrency is inferred instead of configured, because a wrong fixed limit would idle workers unnoticed. A job counts as short
+ * for send-ahead if it takes less than 25 ms. A stall begins after twice the expected time, and without a prefetch only
+ * intake.worker_bytes limits it. A floor lasts for up to ten minutes. While the kinds do not differ in duration, consumers get their
+ * whole prefetch, or 250 jobs if they have none.
+ *
+ * A new consumer's first window is limited by what other consumers of its queue have shown, or a worker that starts with a long job
+ * would collect the backlog. Other queues do not count, because different workers often share a user, client and prefetch.
+ *
+ * The inference has limits. docs/proxy.md names the workers that it never recognises reliably. Besides those:
+ *
+ *   - While a worker that gathers batches, acks in order or sleeps is being recognised, it can lose about ten seconds of work, or a
+ *     few batches or pauses. Of 400 simulated workers with random mixes of these habits, at most 8 fall below 0.95 of their
+ *     throughput (tests/unit/core/test_window.c).
+ *   - A queue's first sequential worker gets its whole prefetch once if its first job takes longer than half a second.
+ *   - Acks cannot show in time whether long jobs run or wait. So if a worker's first backlog has only long jobs, it gets up to 16 of
+ *     them, or four rounds, and later jobs cannot overtake those. A pool of more than 16 that is not Celery needs a second round to
+ *     reach its size.
+ *   - If all jobs are long and about equal, a pool's size can be misjudged. Some handlers then idle for a few jobs' time while it is
+ *     measured again.
+ *   - If a worker acks before the work, a job's time may be attributed to the next job.
+ *
+ * proxy.max_window replaces the inference, and the worker's acks then show as `unknown`. A worker that waits for a batch of more
+ * jobs than that, or of more than 250 without a prefetch, stalls.
  */
 #ifndef HARBINGER_CORE_WINDOW_WINDOW_H
 #define HARBINGER_CORE_WINDOW_WINDOW_H

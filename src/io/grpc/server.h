@@ -4,6 +4,14 @@
  * Everything is bounded: connections, streams of a connection, a message's size, a request's
  * headers, and the bytes that a connection makes us hold. A client that does not read what it asked
  * for can soon send no further requests until it does; others do not notice.
+ *
+ * The server uses nghttp2, because gRPC's own core library needs threads and was slower. nghttp2's header validation and priorities
+ * are off, and each call checks the few fields that matter. A client that does not read its replies gets no flow-control window for
+ * more requests. Its other frames are still read, because they open the server's sending windows.
+ *
+ * Until a connection has presented the token, it is limited to 64 KiB and 100 calls. It is also the first to be closed at
+ * rpc.max_connections, or health checks could occupy every connection. Registered clients are counted and not stored, so an id such
+ * as producer-7 is a name and not a credential.
  */
 #ifndef HARBINGER_IO_GRPC_SERVER_H
 #define HARBINGER_IO_GRPC_SERVER_H

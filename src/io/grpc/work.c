@@ -2,6 +2,8 @@
  * Work: one stream per consumer. Streams with credit stand in a ring and get one message each in
  * turn. What a stream has and has not settled is remembered here, to go back when it ends: as it
  * was when the consumer ended its side in order; when the stream broke, the oldest has failed.
+ *
+ * Node's gRPC library closes its side before it cancels a stream, so its cancellations count as clean closes.
  */
 #include "base/array.h"
 #include "io/grpc/harbinger.pb-c.h"

@@ -3,6 +3,8 @@
  * RabbitMQ judges the worker (permission.h) would take the first job, which the service could then neither order nor count.
  *
  * The worker wakes the service although its permission is not known yet. It gets nothing by that.
+ *
+ * The wait lasts for at most 2 s. Any user that can log in can wake a queue this way.
  */
 #ifndef HARBINGER_IO_PROXY_ARRIVAL_H
 #define HARBINGER_IO_PROXY_ARRIVAL_H

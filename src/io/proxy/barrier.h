@@ -10,6 +10,8 @@
  *
  * What is held while a flow is under way goes with the next one, if its channel published again
  * since. Held deliveries count as unsettled, so their number is that of the channel's window.
+ *
+ * If the worker disconnects meanwhile, its ack waits for at most 30 s.
  */
 #ifndef HARBINGER_IO_PROXY_BARRIER_H
 #define HARBINGER_IO_PROXY_BARRIER_H

@@ -15,6 +15,8 @@
  *   a window that it shares with others is full   session.sharers
  *   another queue is to serve its worker first    context.yielding if that can be at once, or else session.sharers
  *   too much waits to be sent to its client       session.stalled
+ *
+ * Nothing is injected between basic.recover and its reply, because a client may discard the deliveries of that interval.
  */
 #include "io/proxy/chan.h"
 

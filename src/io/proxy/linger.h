@@ -15,6 +15,16 @@
  *   - The daemon is stopping. It cuts the connections at its timeout, which would lose the acks.
  *
  * A trial (trial.h) has only one job, so it lingers without withholding anything.
+ *
+ * The proxy also cancels a subscription with unfinished jobs if the worker renews its credentials while it has the job of a trial,
+ * if the consumer is exclusive or the queue has a single active consumer, and when the daemon has just stopped holding, lowered its
+ * own prefetch or requeued all waiting jobs. If jobs wait on such a subscription and the daemon has had no worker for 5 s, it gives
+ * its waiting jobs back, whatever intake.idle_after is.
+ *
+ * A lingering subscription can use up its spare prefetch once. Those jobs are not ordered, and come on top of the proxy's.
+ *
+ * On RabbitMQ 4.2.5, subscribing again under the cancelled tag also prevents stranded jobs. But that must be repeated at each ack,
+ * and a refusal would close the worker's channel.
  */
 #ifndef HARBINGER_IO_PROXY_LINGER_H
 #define HARBINGER_IO_PROXY_LINGER_H

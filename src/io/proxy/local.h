@@ -9,6 +9,8 @@
  *
  * While the service passes the intake through, its consumers are real ones. move.h moves them from one form to the
  * other.
+ *
+ * The proxy applies x-priority and the exclusive flag among its local consumers. As on RabbitMQ, a quorum queue ignores that flag.
  */
 #ifndef HARBINGER_IO_PROXY_LOCAL_H
 #define HARBINGER_IO_PROXY_LOCAL_H

@@ -16,6 +16,10 @@
  * Where a cancel could strand the jobs that the worker still has, it is postponed (linger.h).
  *
  * At a stop, the consumers of served queues move only to the proxy, where they get nothing more.
+ *
+ * An alias begins with `amq.harbinger.`, and RabbitMQ lists the consumer under it. In both directions the new side subscribes before
+ * the old one cancels, unless the consumer is exclusive. A full worker that moved to RabbitMQ only later could get no job in the
+ * meantime. A job that is published just as a consumer moves to the proxy can still be marked by a quorum queue.
  */
 #ifndef HARBINGER_IO_PROXY_MOVE_H
 #define HARBINGER_IO_PROXY_MOVE_H

@@ -6,6 +6,8 @@
  * (core/window/sharing.h), because they may share handlers.
  *
  * A task with an ETA is left out: its worker keeps it without using a handler.
+ *
+ * While Celery's events arrive, the times of its acks are ignored, because they are less accurate.
  */
 #ifndef HARBINGER_IO_PROXY_PACING_H
 #define HARBINGER_IO_PROXY_PACING_H

@@ -4,6 +4,13 @@
  *
  * The parser is pure and incremental. It never consumes a byte beyond the header, and it skips the
  * extensions (TLVs) of version 2 without storing them.
+ *
+ * With proxy.proxy_protocol, every connection must start with the header (`send-proxy` in HAProxy), which is not passed on to
+ * RabbitMQ. It decides which address /status and the log show, and whether `guest` may log in:
+ *
+ *   a TCP address               that address          if it and the load balancer's are both loopback addresses
+ *   LOCAL (a health check)      the load balancer's   if that is a loopback address
+ *   UNKNOWN, or another family  the load balancer's   never
  */
 #ifndef HARBINGER_IO_PROXY_PREAMBLE_H
 #define HARBINGER_IO_PROXY_PREAMBLE_H

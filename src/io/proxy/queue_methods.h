@@ -1,5 +1,13 @@
-/* The methods of class `queue`. RabbitMQ does not see the jobs that wait in Harbinger or the local consumers, so
- * the proxy adds them to its answers and decisions. Each function is a handler (chan.h). */
+/*
+ * The methods of class `queue`. RabbitMQ does not see the jobs that wait in Harbinger or the local consumers, so
+ * the proxy adds them to its answers and decisions. Each function is a handler (chan.h).
+ *
+ * The counts of queue.declare include the held jobs and the proxy's workers, but not Harbinger's own consumers. The waiting jobs are
+ * dropped once RabbitMQ has accepted a queue.purge. If-empty and if-unused of queue.delete count the held jobs and the proxy's
+ * workers. However the queue is deleted, its workers are cancelled.
+ *
+ * While the daemon waits for a missing intake, clients can declare it through the proxy.
+ */
 #ifndef HARBINGER_IO_PROXY_QUEUE_METHODS_H
 #define HARBINGER_IO_PROXY_QUEUE_METHODS_H
 

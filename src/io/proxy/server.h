@@ -10,6 +10,19 @@
  *
  * A connection of AMQP 1.0 is a plain tunnel: RabbitMQ answers it, and nothing is injected. From other
  * machines there is none unless `guest_anyone`: in a tunnel nobody sees who logs in.
+ *
+ * The proxy leaves requests to RabbitMQ and only adds deliveries, so permissions, errors and quirks stay RabbitMQ's own. It refuses
+ * only a remote `guest`, whatever exceeds its tables, clients during its shutdown, and what RabbitMQ would refuse if it could see
+ * the held jobs and the local consumers. It shows RabbitMQ no client certificate, or a worker could log in as Harbinger with SASL
+ * EXTERNAL.
+ *
+ * A connection may have 65,536 consumers, and a channel 65,536 unanswered requests and a million unacknowledged messages. Beyond
+ * that, the proxy closes it with code 506. At proxy.max_connections, the oldest connection that has not logged in is closed. If all
+ * have, a new client is refused with code 320, which makes Celery try its next address. A closed connection counts until the client
+ * closes its socket, for at most 30 s. Each connection takes two open files.
+ *
+ * A stopping daemon disconnects idle workers at once. Busy workers, also passed ones, and connections that only publish get
+ * shutdown.timeout. A single active or exclusive consumer is disconnected at once, so that its successor gets the jobs in order.
  */
 #ifndef HARBINGER_IO_PROXY_SERVER_H
 #define HARBINGER_IO_PROXY_SERVER_H

@@ -11,6 +11,9 @@
  * another subscription must be there first. A quorum queue marks a delivery that crosses a cancel, so there the trial must
  * have its job, or have been quiet for a moment. Where a cancel could strand that job (linger.h), the trial stays until
  * the client settles it. It is full, so the service's jobs need not wait for its end.
+ *
+ * broker.max_attempts does not count the attempt of a trial's job. After the trial the proxy restores the channel's prefetch. If the
+ * worker has set none, that overrides RabbitMQ's default_consumer_prefetch.
  */
 #ifndef HARBINGER_IO_PROXY_TRIAL_H
 #define HARBINGER_IO_PROXY_TRIAL_H

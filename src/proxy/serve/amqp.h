@@ -15,6 +15,17 @@
  *
  * A job from the intake goes out as its producer published it. A job that was submitted over gRPC comes from
  * the default exchange, and its headers are strings.
+ *
+ * Failures count only with broker.max_attempts. A channel that is closed for an error counts like a broken connection. The jobs
+ * behind the oldest were probably only prefetched, which is why each is charged a tenth. So are all jobs of a Celery worker that
+ * acks early, and a task that waits for its ETA is not charged. Nothing counts if the connection to RabbitMQ broke, or if the job's
+ * ack was waiting for a publish. A requeue within 50 ms before or 1 s after a cancel or close does not count, because a client that
+ * stops cleanly, such as pika, returns its prefetched jobs that way. So a requeue is classified only 50 ms later.
+ *
+ * Without that option RabbitMQ judges the retries. An imitation of its count would be inexact, and a limit that the queue does not
+ * have would park healthy jobs. A nack or reject reaches the intake as it is, which preserves RabbitMQ 4.3's distinction between
+ * them. If a worker closes its channel or dies, its jobs are rejected with requeue, unless RabbitMQ or the proxy has ended the
+ * connection.
  */
 #ifndef HARBINGER_PROXY_SERVE_AMQP_H
 #define HARBINGER_PROXY_SERVE_AMQP_H

@@ -8,6 +8,21 @@
  *
  * A submitted job has its registered producer as app_id. It exists only in memory, so a restart loses it.
  * With rpc.durable it goes through the intake (grpc_durable.h), and a worker gets exactly the submitted headers.
+ *
+ * The life of a job at a gRPC worker:
+ *
+ *   - After a nack, the job returns to its place at once. A submitted job is *dead* after three failures (broker.max_attempts), and
+ *     a job from the intake follows proxy/retries.h.
+ *   - After a reject, RabbitMQ dead-letters a job from the intake. A submitted job is dead, with the reason processing_error.
+ *   - An expired lease counts as a nack, and the job is learned as twice the lease.
+ *   - When its TTL expires, a job is dead. A running job dies when it is settled, although an ack returns OK. An acked job from the
+ *     intake counts as done.
+ *   - If a Pull is cancelled before the job was sent, the job returns to its place, and nothing is counted.
+ *   - A job that the client refuses as too large fails its attempt when its lease ends (the log event rpc.large_message). With
+ *     broker.lease: 0 it fails at once, so such a set-up needs broker.max_attempts too.
+ *
+ * While RabbitMQ is unreachable, the server serves only the jobs that were submitted in memory. While there are any such jobs, the
+ * AMQP workers are not passed, and the intake takes only what they can start. A reload that removes the queue loses them.
  */
 #ifndef HARBINGER_PROXY_SERVE_GRPC_H
 #define HARBINGER_PROXY_SERVE_GRPC_H

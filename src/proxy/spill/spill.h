@@ -11,6 +11,22 @@
  *
  * The jobs of a paused kind go to a lane of their own, whether or not spilling is on. That lane is neither read nor restored
  * until the pause ends.
+ *
+ * A lane is the queue harbinger.spill.QUEUE.SUFFIX. It is durable, and is a quorum queue unless the intake is classic. The daemon
+ * needs configure and read permission on it, and write permission on amq.default. It holds the oldest spill.window jobs of each
+ * lane, within an eighth of intake.window_bytes. A crash can duplicate about spill.unconfirmed jobs.
+ *
+ * A spilled job keeps its time of arrival, so the bound on its wait still applies. A worker gets it as a first delivery, with its
+ * original route, properties and headers. If it is rejected or requeued, or expires, it returns to the intake, whose rules then
+ * apply. A policy that Harbinger cannot see does not cover it while it is spilled.
+ *
+ * Only jobs of the default priority are spilled, and none in shadow or static mode, during an alarm, or while the workers are
+ * passed. Spilling stops when the held and spilled jobs reach the intake's length limit. After a crash, it resumes only when a
+ * quorum intake's returned jobs have run.
+ *
+ * queue.declare and queue.purge at the proxy cover the spilled jobs. Deleting the intake drops them, unless the daemon is down or
+ * the queue is declared again at once. When the daemon stops holding, it restores them, unless another daemon holds the queue or
+ * takes over.
  */
 #ifndef HARBINGER_PROXY_SPILL_SPILL_H
 #define HARBINGER_PROXY_SPILL_SPILL_H

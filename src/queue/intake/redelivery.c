@@ -10,6 +10,14 @@
  * never acked. If it was dead, nothing happens. If it was alive, its message comes again and runs as a job of its own.
  *
  * See `a_partition_returns_jobs_without_telling_their_consumer` in the suite `peer` (RabbitMQ 4.2).
+ *
+ * The daemon logs intake.taken_back when RabbitMQ has requeued its jobs. A job that has finished meanwhile is acked when it comes
+ * again. One that is not back within 10 s is forgotten, because another consumer has it. Once the redeliveries have stopped, a job
+ * that is still missing does not start, because RabbitMQ may have dead-lettered it. After a lost channel, no waiting job starts
+ * until it is redelivered, unless the intake is a classic queue without other consumers.
+ *
+ * Redeliveries are not matched to acks that were sent (core/hold/contact.c says why). The exception is a consumer timeout of
+ * RabbitMQ 4.3, which ignores the acks that cross it: those of its last 250 ms are repeated, unless an identical message is known.
  */
 #include "base/num.h"
 #include "queue/intake/intake_internal.h"

@@ -6,6 +6,11 @@
  * gets back its place in the order, the attempts that were counted here, and the workers' part of the count.
  *
  * An entry never settles a message. If it matches an identical one, the worst outcome is a wrong place or count.
+ *
+ * From a job's fifth return on, the daemon logs job.keeps_returning, at most once a minute for each queue.
+ *
+ * If the queue delays retries with the type `failed`, RabbitMQ delays the jobs that AMQP workers return. It never sees the returns
+ * of gRPC workers, or those under broker.max_attempts, so with that option the proxy steps aside for such a queue.
  */
 #include "base/num.h"
 #include "queue/intake/intake_internal.h"
