@@ -35,7 +35,7 @@ def _missing(page: str) -> list[str]:
 
 
 def all_that_the_pages_name_exists() -> None:
-    for page in "DESIGN.md", "docs/contributing/proxy.md":
+    for page in "DESIGN.md", "src/proxy/proxy.h":
         equal(_missing((harness.ROOT / page).read_text(encoding="utf-8")), [], f"names in {page} that do not exist")
 
 

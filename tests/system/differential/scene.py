@@ -4,7 +4,9 @@ A scenario is a function of a Scene. Everything that it receives goes into a tra
 line with that of the first, and fails at the first difference.
 
 A scenario may treat the two runs differently only through `scene.differs(ROW)`, where ROW names a row of the table
-"Remaining differences" in docs/reference/differences.md.
+"Differences" in docs/proxy.md.
+
+The proxy runs with `intake.hold: always`, so it holds the jobs although it keeps their order.
 """
 import contextlib
 import copy
@@ -32,8 +34,8 @@ SETTINGS = {"backend": "harbinger", "mode": "shadow", "intake.hold": "always", "
 @functools.cache
 def documented(row):
     """Fails unless the docs have this difference."""
-    table = (harness.ROOT / "docs/reference/differences.md").read_text(encoding="utf-8").split("## Remaining differences")[1]
-    assert f"\n| {row} |" in table, f"docs/reference/differences.md has no row {row!r}"
+    table = (harness.ROOT / "docs/proxy.md").read_text(encoding="utf-8").split("\n## Differences\n")[1].split("\n## ")[0]
+    assert f"\n| {row} |" in table, f"docs/proxy.md has no row {row!r}"
     return True
 
 
