@@ -8,7 +8,12 @@ which gets it from RabbitMQ because its tasks are longer. Two limits prevent tha
 - A queue of longer tasks cedes only a budget of time to shorter ones. After that it gets what turns would give it, until it has
   emptied: the shorter queues together may use the time of one task each between two of its own.
 
+The budget is two thirds of this worker's share of the queue's backlog, and at least six of its tasks for each process. So it
+grows again when the backlog does. Within it, a queue of longer tasks can wait longer than on plain RabbitMQ.
+
 A task that waits in the worker is unacknowledged, so RabbitMQ's consumer timeout runs. Once the oldest is overdue, it goes first.
+It is overdue when it has waited as long as Celery's own prefetch could have kept it there, or for 5 s if that is longer. With
+Celery's defaults that is the time of three of the longest tasks. So a flood does not bring it closer to the consumer timeout.
 
 The rule is pure: it has no clock, socket or file. Times are estimates in seconds.
 """

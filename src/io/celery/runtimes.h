@@ -10,8 +10,14 @@
  * in any order, and any event can be missing. So a task is followed only until a deadline, which each sign of life
  * moves on, and is *lost* after that.
  *
+ * Events are read only in JSON, the default of Celery's event_serializer. Only events or reports give the duration of a task
+ * with an ETA, which its worker keeps until it is due. A failed attempt teaches only if it took longer than expected, so a
+ * task that hangs until its time limit loses its priority. A retry without an exception is a poll, as in a chord, and counts
+ * as neither a failure nor a success. A task that runs out of retries has failed.
+ *
  * Tasks are remembered in a table of fixed size. A newer task replaces the oldest one of a few slots that does not
- * run, and the duration of the loser is not learned.
+ * run, and the duration of the loser is not learned. So with a backlog of more than a few thousand tasks, Harbinger
+ * learns from a sample.
  */
 #ifndef HARBINGER_IO_CELERY_RUNTIMES_H
 #define HARBINGER_IO_CELERY_RUNTIMES_H

@@ -1,12 +1,27 @@
 """Sets a Celery worker up for Harbinger, with either backend. It comes with the package harbinger-worker.
 
-With the sidecar, add one line to the application:
+With the sidecar, install the wheel and set HARBINGER_WORKER_QUEUES=celery. Without the variable, or with a copy of this package
+as one file, add one line to the application:
 
     import harbinger_celery; harbinger_celery.use_work_queue(app, queue=["celery"])
 
 With the proxy, the application needs no change. The module brings a worker back after it has fallen back to RabbitMQ:
 
     celery -A APP -b 'amqp://HARBINGER:5673;amqp://RABBITMQ:5672' worker -E -I harbinger_celery
+
+The package keeps the four promises of the worker contract (docs/protocol.md). Each of its modules explains one part:
+
+    _worker.py                 what changes when a worker starts, and when the prefetch is left alone
+    _work_queues.py            consuming a work queue beside its intake
+    _deliveries.py             giving a task back what its producer sent
+    _prefetch.py, _window.py   the size of the prefetch
+    _consumers.py              changing the prefetch, and tasks with an ETA
+    _rate_limits.py            tasks that wait for a rate limit
+    _requeued.py               tasks that are requeued again and again
+    _chooser.py                sharing a worker's time between its queues, by the rule in harbinger_celery_turns.py
+    _events.py                 the worker's status
+    _purge.py                  purges
+    _return.py                 the return to the proxy
 """
 # mypy: allow-untyped-decorators
 from __future__ import annotations

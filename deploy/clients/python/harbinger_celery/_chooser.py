@@ -1,7 +1,20 @@
 """Gives a free process of the prefork pool the task that harbinger_celery_turns.py chooses.
 
 Reserved tasks wait in a semaphore, which has no public way to change their order. If its internals are not as expected, the tasks
-start in the order of delivery, as they do without this module. `c` is the worker's Consumer.
+start in the order of delivery, as they do without this module, and the worker logs one warning.
+
+The chooser serves a worker that starts with two or more of Harbinger's queues. It leaves the turns to RabbitMQ in these cases:
+
+- The multiplier is above 4 or is 0, without HARBINGER_WORKER_PREFETCH=auto. The worker leaves that prefetch alone.
+- The multiplier is 1, or 2 with late acks. An overtaken task would wait longer in the worker than that prefetch allows.
+- The worker has --autoscale, or a queue with x-single-active-consumer or no_declare. They depend on a prefetch that can change
+  while a consumer runs.
+
+RabbitMQ's turns also apply while a queue's next task has no estimate, has a producer's priority, or comes from a queue that
+Harbinger does not serve. So they apply in shadow and static mode, and while the daemon is down.
+
+While tasks wait in the worker, it asks for the work queues' lengths once a second, on one more connection. `c` is the worker's
+Consumer.
 """
 from __future__ import annotations
 

@@ -5,7 +5,17 @@ replaced when the window changes, and when tasks that cannot start yet take up i
 
 Where Celery itself gives each consumer its own prefetch, only the work queues' consumers are replaced. The others keep Celery's,
 and so behave as on plain RabbitMQ. A quorum intake needs that: it counts a cancelled consumer until its tasks are acked, and the
-daemon would take that consumer for a worker without the package.
+daemon would take that consumer for a worker without the package. While such a consumer has a backlog, the work queues get
+Celery's prefetch too, because consumers share the slots in proportion to their prefetch. The same holds beside a queue with
+x-single-active-consumer or no_declare.
+
+Each consumer has its own prefetch with quorum queues, with the chooser, and from RabbitMQ 4.3 on. During a replacement the worker
+can hold one task more than Celery's prefetch, and those that were on their way. A task that a quorum queue sends at that moment
+can be marked as redelivered.
+
+Tasks that wait for their ETA would fill such a consumer. So it is replaced as soon as none of its other tasks waits, and the
+tasks behind them keep coming. That stops at worker_eta_task_limit. A consumer that keeps Celery's prefetch is not replaced, and
+fills as on plain RabbitMQ.
 """
 from __future__ import annotations
 

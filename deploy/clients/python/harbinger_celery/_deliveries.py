@@ -1,4 +1,8 @@
-"""Gives each task back what its producer sent. The module is pure, and edits py-amqp's messages."""
+"""Gives each task back what its producer sent. The module is pure, and edits py-amqp's messages.
+
+A task sees the producer's priority, and passes that on to its retries and, with task_inherit_parent_priority, to its children.
+request.properties has the producer's expiration, and not what is left of the queue's TTL.
+"""
 from __future__ import annotations
 
 import re

@@ -1,4 +1,17 @@
-"""Adds the worker's status to its heartbeats, and keeps its events from blocking it. `c` is the worker's Consumer."""
+"""Adds the worker's status to its heartbeats, and keeps its events from blocking it. `c` is the worker's Consumer.
+
+The status (docs/protocol.md, "Worker status") is the heartbeat's field `harbinger`. A worker of several queues appears in each
+with all its slots, and a task only in its own queue. The daemon then shows the worker's slots and tasks, also after its own
+restart. It drops the worker after 15 s of silence, or after three heartbeats if that is longer. It knows less of other workers:
+
+- A worker without this status appears after its first task, and its slots are the most tasks that a heartbeat has counted. Only
+  the tasks that this daemon remembers are listed. If the worker also runs others, none is called overdue. The number of running
+  tasks stays an estimate, which is too high if queues share the worker.
+- A worker with --without-heartbeat is not listed, and counts as an unlisted consumer.
+- The solo pool sends nothing during a task. So its tasks are not listed, and a long one takes the worker off the list.
+
+Events are published without confirms, whereas confirm_publish still applies to tasks and results.
+"""
 from __future__ import annotations
 
 import collections

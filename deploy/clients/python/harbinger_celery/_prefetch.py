@@ -1,6 +1,14 @@
 """Watches the worker's deliveries and acks, and keeps its prefetch at the size that _window.py chooses.
 
 Celery's own count is never changed. It is the upper limit, and Celery goes on adding the tasks that wait for their ETA to it.
+`celery inspect stats` therefore shows Celery's count, and `harbinger jobs` the present one.
+
+With quorum queues, and from RabbitMQ 4.3 on, the prefetch applies to each queue. Before 4.3, a quorum work queue behind a classic
+intake refuses the global prefetch, so the worker reconnects once without it.
+
+With threads, gevent and eventlet, each ack is sent within WAKE_S. Celery alone can delay it by 2 s, which a narrow prefetch would
+turn into idle time.
+
 Everything here runs in the worker's event loop, with every pool. `c` is the worker's Consumer.
 """
 from __future__ import annotations

@@ -1,4 +1,9 @@
-"""Makes Celery's purges empty the work queues too."""
+"""Makes Celery's purges empty the work queues too.
+
+`celery purge`, `celery worker --purge` and app.control.purge() also empty the work queue of each queue that they purge, and count
+its tasks. If the work queue is forbidden or down, they warn and go on. The purging process must know the work queues: Celery's
+command line gets them from HARBINGER_WORKER_QUEUES, and an application can call use_work_queue().
+"""
 from __future__ import annotations
 
 import contextvars

@@ -1,7 +1,14 @@
 """Sets aside the tasks that have overtaken others, and then wait for their rate limit.
 
 Harbinger sends short tasks first, even if they have a rate limit. They would fill the prefetch, and slots would idle while the
-tasks that plain RabbitMQ delivers meanwhile wait behind them. `c` is the worker's Consumer.
+tasks that plain RabbitMQ delivers meanwhile wait behind them.
+
+A rate limit changes nothing until a task has to wait NOTICEABLE_S for it. The worker then goes back to Celery's own prefetch. If
+slots still idle, a worker that has also run other tasks sets the limited ones aside and takes more: at most as many as the limit
+lets it start in three minutes, and at most 1,000. A worker that joins later does not get those. Beyond these bounds, longer tasks
+can wait beside idle slots, and only a queue and workers of their own for the limited tasks help.
+
+`c` is the worker's Consumer.
 """
 from __future__ import annotations
 

@@ -10,6 +10,10 @@ This module adds two things:
 
 A long task must not keep the worker's other processes idle. If one still runs HARBINGER_RETURN_TIMEOUT seconds (30) after the
 worker has started its last task, the worker stays where it is, and tries again five minutes later.
+
+The worker tries the first address every 2 s, or every 50 s if that address is silent. Celery logs each move as a lost connection,
+and an auto-delete queue disappears if the worker was its only consumer. With gevent, which the tests of this module do not cover,
+worker_enable_prefetch_count_reduction is turned off to avoid a fault of Celery 5.6.
 """
 from __future__ import annotations
 

@@ -3,6 +3,13 @@
 A prefetched task cannot be overtaken, so the window starts narrow. Nothing predicts whether that is safe. The window widens when
 slots have waited because of it, whatever the cause was: a slow link, tiny tasks, or tasks that cannot start yet. After a calm
 time it tries a narrower size. If that try fails, the next one comes later.
+
+With every pool, the narrowest window lets one task wait if acks are early, and none beyond the running ones if any task has a
+late ack. With --autoscale it is at least the pool's size, and with the chooser at least half of that for each queue.
+
+The window widens once the slots have spent more than 2 % of their time waiting for tasks that RabbitMQ had. It never exceeds
+Celery's own prefetch, and goes straight back to that when a task is rejected with `requeue` or a rate limit is reached. After two
+calm seconds it tries half its size. Each try that fails doubles that pause, up to about a minute.
 """
 from __future__ import annotations
 

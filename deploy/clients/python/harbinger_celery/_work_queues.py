@@ -2,6 +2,13 @@
 
 The work queues stay out of `task_queues`. Celery would bind each queue in there to an exchange, for delayed delivery even
 with `no_declare`, and a task would then reach both queues. It would also fail to start while the work queue is missing.
+
+So the worker never declares or binds a work queue, and needs only read permission on it. It goes on consuming the intake, so that
+tasks keep running while the daemon is down. There it rejects the tasks that have died in the work queue, without running them
+(docs/protocol.md, rule 11). The commands add_consumer and cancel_consumer for an intake cover its work queue too.
+
+A worker with the solo pool finds a new work queue only between tasks. If it has several queues, its first task can delay their
+subscriptions. When a task outlasts the consumer timeout on RabbitMQ 4.3, the worker reconnects, as plain Celery does.
 """
 from __future__ import annotations
 

@@ -1,4 +1,15 @@
-"""Sets a worker up for the sidecar, and connects the other modules with its life cycle."""
+"""Sets a worker up for the sidecar, and connects the other modules with its life cycle.
+
+A worker that consumes one of Harbinger's queues from its start sends task events, as with -E, and narrows its prefetch. A queue
+that it gets later, by add_consumer, gets its work queue but causes neither change.
+
+A worker_prefetch_multiplier above Celery's default, or of 0, is the application's choice. It stays as it is, and `harbinger gain`
+names it if it costs the gain. With HARBINGER_WORKER_PREFETCH=auto it becomes the upper limit instead, and 0 becomes 16.
+
+task_acks_late is never changed, because it decides whether a killed worker's tasks run again. An idle worker has the same
+connections and heartbeats as with Celery's defaults. With another broker, such as Redis or memory://, the worker logs one warning
+and runs unchanged.
+"""
 from __future__ import annotations
 
 import functools

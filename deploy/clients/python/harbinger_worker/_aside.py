@@ -1,4 +1,4 @@
-"""The jobs that one consumer has set aside. Pure: times are arguments, in seconds.
+"""The jobs that one consumer has set aside (docs/protocol.md, rule 12). Pure: times are arguments, in seconds.
 
 A requeued job returns to the head of its priority. If it has overtaken the job that it waits for, it would come back for ever,
 or until a quorum queue drops it. So when such a job fails again, its nack is delayed, and other jobs take its place.

@@ -1,4 +1,4 @@
-"""The contract's small decisions. Pure."""
+"""The small decisions of the worker contract (docs/protocol.md). Pure."""
 from __future__ import annotations
 
 import json
