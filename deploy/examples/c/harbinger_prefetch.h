@@ -2,7 +2,9 @@
  * Chooses a worker's prefetch from its latest jobs. Copy this file into your worker.
  *
  * A prefetched job cannot be overtaken, but a prefetch of 1 idles the worker for a round trip after
- * each job. So the prefetch is 1 unless that pause matters.
+ * each job. So the prefetch is 1 unless that pause matters. It follows the last 256 jobs, and is 2
+ * while their mean is below 50 round trips. It is 16 while the mean is below 2 round trips and no
+ * job takes 50 ms. It narrows at once, and widens at most once a second.
  *
  *     static struct harbinger_prefetch prefetch = {.count = 1};
  *     harbinger_prefetch_trip(&prefetch, ms);                      after a few synchronous calls

@@ -4,7 +4,8 @@
  *
  * Given both queues, it takes jobs from QUEUE only while Harbinger does not. A lost connection or a
  * missing QUEUE ends it, and its supervisor starts it again. While WORK-QUEUE is missing or its node
- * is down, it goes on with QUEUE. With the file that `harbinger init` writes, WORK-QUEUE is
+ * is down, it goes on with QUEUE: it asks on a separate channel without waiting for the answer, and
+ * asks again 2 s after each refusal. With the file that `harbinger init` writes, WORK-QUEUE is
  * harbinger.work.QUEUE. */
 #include "harbinger_prefetch.h"
 #include "harbinger_report.h"

@@ -5,7 +5,8 @@
 
 The results are files in the folder shop-results beside this file, so run both commands on one machine.
 
-With the sidecar, add this line at the end:
+With the sidecar, install the wheel harbinger-worker and start the worker with HARBINGER_WORKER_QUEUES=orders,media. Or add this
+line at the end:
 
     import harbinger_celery; harbinger_celery.use_work_queue(app, queue=["orders", "media"])
 """

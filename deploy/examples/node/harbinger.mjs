@@ -173,6 +173,15 @@ async function* links(url, stop) {
  * Chooses how many extra consumers each queue has. Times are in milliseconds.
  *
  * A job that waits in a worker cannot be overtaken, but a prefetch of 1 idles a slot for a round trip after each job.
+ * So the prefetch for each slot follows the last 256 jobs. A trip is the shortest of at least three synchronous calls to
+ * RabbitMQ, plus 0.5 ms. The first row that fits applies:
+ *
+ *     fewer than 16 jobs                                                                              1
+ *     a mean of 50 trips or more (64 while the prefetch is above 1)                                   1
+ *     at least 64 jobs, none of 50 ms or more, and a mean below 2 trips (4 while the prefetch is 16)  16
+ *     otherwise                                                                                       2
+ *
+ * The prefetch narrows at once, and widens at most once a second. A single active consumer keeps a prefetch of 1 for each slot.
  */
 class Pace {
   nExtras = 0;

@@ -1,4 +1,4 @@
-"""A Celery application and its worker, with the code of docs/reference/celery.md."""
+"""A Celery application and its worker, with the code of deploy/examples/celery/README.md."""
 import contextlib
 import json
 import os
@@ -13,8 +13,8 @@ import harness
 from harness import equal, wait_until
 
 LIMIT = 60
-SETTINGS, HANDLER = re.findall(r"^```python\n(.*?)^```$", (harness.ROOT / "docs/reference/celery.md").read_text(encoding="utf-8"),
-                               re.M | re.S)
+PAGE = harness.ROOT / "deploy/examples/celery/README.md"
+SETTINGS, HANDLER = re.findall(r"^```python\n(.*?)^```$", PAGE.read_text(encoding="utf-8"), re.M | re.S)
 APPLICATION = '''
 import os, time, celery, kombu
 app = celery.Celery("shop", broker=os.environ["SHOP_BROKER"], backend="rpc://")

@@ -74,6 +74,7 @@ def broken():
 
 
 def tasks_that_poll_fail_only_when_they_give_up():
+    """Chords poll with self.retry(). Without `exc`, that is neither a failure nor a success, until the retries run out."""
     address = workers.free_address()
     proxy = {"backend": "harbinger", "proxy.listen": address, "rpc.listen": ""}
     for module, settings, uri in (SETTINGS, {}, harness.AMQP), ("", proxy, f"amqp://guest:guest@{address}//"):

@@ -1,4 +1,4 @@
-"""What docs/reference/celery.md says, with the code that stands there."""
+"""Celery's features work with both backends, and so does the code in deploy/examples/celery/README.md."""
 import json
 import pathlib
 import sys
@@ -100,6 +100,7 @@ def gated(name):
 
 
 def a_limit_counts_a_task_until_its_end():
+    """A task that raises Ignore sends no event at its end, so it counts until the worker's heartbeats say otherwise."""
     address = workers.free_address()
     with Shop(GATED) as shop, Daemon({"backend": "harbinger", "intake.queue": "celery", "proxy.listen": address, "rpc.listen": "",
                                       "max_running.gated": 2}) as daemon:

@@ -60,6 +60,7 @@ def a_worker_follows_the_daemon_and_the_commands_for_its_queue():
 
 
 def delayed_and_retried_tasks_run_once_on_a_quorum_queue():
+    """For delayed delivery, Celery binds each of task_queues to the exchange. With the work queue in there, tasks ran twice."""
     settings = "app.conf.update(task_default_queue_type='quorum', task_default_exchange='shop',"
     # Celery declares 28 queues for the delays, which takes seconds if they are quorum queues.
     settings += " task_default_exchange_type='topic', broker_native_delayed_delivery_queue_type='classic')\n"
@@ -179,7 +180,10 @@ def a_solo_worker_consumes_both_queues_before_its_first_task():
 
 
 def a_worker_obeys_a_sigterm_that_interrupts_the_search_for_its_work_queue():
-    """The signal arrives after RabbitMQ has closed the spare channel, and before py-amqp has reopened it."""
+    """The signal arrives after RabbitMQ has closed the spare channel, and before py-amqp has reopened it.
+
+    Plain Celery 5.2 acts in the signal handler, and can hang. The package waits for the next turn of the loop, as 5.6 does.
+    """
     interrupt = """
 import amqp, signal
 def revive(channel, original=amqp.Channel._do_revive):
