@@ -79,21 +79,21 @@ static int read_again(struct daemon *d, struct conf_errors *errors)
     return r;
 }
 
+/* The problem's usual sentence is the topic of the details. */
+static void add_with_details(struct problems *out, enum problem_id id, const char *details)
+{
+    struct problem p = problem_saying(id, details);
+    p.topic = problem_usual(id)->what;
+    problems_add(out, &p);
+}
+
 void daemon_list_problems(const struct daemon *d, struct problems *out)
 {
     out->n = 0;
     if (d->reload_error[0] != '\0')
-        problems_add(out, &(struct problem){.id = PROBLEM_RELOAD_REFUSED,
-                                            .topic = "the last reload was refused",
-                                            .what = d->reload_error,
-                                            .fix = "correct the configuration, and reload it again",
-                                            .remedy = REMEDY_RELOAD});
+        add_with_details(out, PROBLEM_RELOAD_REFUSED, d->reload_error);
     if (d->restart_keys.n > 0)
-        problems_add(out, &(struct problem){.id = PROBLEM_RESTART_NEEDED,
-                                            .topic = "changed options are not in effect yet",
-                                            .what = d->restart_keys.p,
-                                            .fix = "restart harbingerd",
-                                            .remedy = REMEDY_RESTART});
+        add_with_details(out, PROBLEM_RESTART_NEEDED, d->restart_keys.p);
 }
 
 static void log_problems(struct daemon *d)

@@ -89,17 +89,12 @@ static bool strands_spilled_jobs(const struct proxy *p)
 
 static void add_problems(const struct queue *q, struct problems *out)
 {
-    static const struct problem stranded = {PROBLEM_STRANDED,
-                                            "workers consume from RabbitMQ and do not see the "
-                                            "spilled jobs, which the daemon cannot restore",
-                                            "run `harbinger spill restore`",
-                                            .remedy = REMEDY_SPILL_RESTORE};
     const struct proxy *p = proxy_of(q);
     steering_add_problems(&p->steering, out);
     if (p->fairness.advice != NULL)
         problems_add(out, p->fairness.advice);
     if (strands_spilled_jobs(p))
-        problems_add(out, &stranded);
+        problems_add(out, problem_usual(PROBLEM_STRANDED));
 }
 
 /* The jobs in the intake reach the pipeline in their order, unless they are spilled or others consume them. */

@@ -1,7 +1,7 @@
 queue_uses = [checks_dep, config_dep, gain_dep, http_dep, intake_dep, inventory_dep, replica_dep]
 queue_lib = static_library('queue',
-  'advice.c', 'checkup.c', 'losses.c', 'parked_depth.c', 'parking.c', 'problems.c', 'queue.c', 'queue_check.c',
-  'queue_depth.c', 'queue_intake.c', 'queue_names.c', 'queue_own.c', 'queue_problems.c', 'queue_state.c', 'rewrite.c',
+  'advice.c', 'checkup.c', 'losses.c', 'parked_depth.c', 'parking.c', 'problem_words.c', 'problems.c', 'queue.c',
+  'queue_check.c', 'queue_depth.c', 'queue_intake.c', 'queue_names.c', 'queue_own.c', 'queue_problems.c', 'queue_state.c', 'rewrite.c',
   'stock.c', 'survey.c',
   'gain/meter.c', 'gain/replays.c',
   'intake/arrival.c', 'intake/dead_jobs.c', 'intake/delivery.c', 'intake/flow_control.c', 'intake/intake.c', 'intake/message_job.c',

@@ -65,6 +65,13 @@ struct problem {
     bool is_hidden;
 };
 
+#define PROBLEM_SEND_EVENTS "start Celery's workers with -E or set celery.enable_events"
+
+/* The problem in its usual words (problem_words.c). */
+const struct problem *problem_usual(enum problem_id id);
+/* The same with another `what`, which is borrowed. */
+struct problem problem_saying(enum problem_id id, const char *what);
+
 /* What is the same for all problems with one id. */
 struct problem_kind {
     const char *name; /* public */

@@ -9,18 +9,17 @@ static void add_not_ready(const struct queue *q, struct problems *out)
     const char *why = queue_not_ready(q);
     if (why[0] == '\0')
         return;
-    const char *fix =
-        q->was_missing
-            ? "start the application that declares it, or correct its name in the configuration"
-            : "see the daemon's log";
-    problems_add(out, &(struct problem){PROBLEM_NOT_READY, why, fix, REMEDY_CHECK,
-                                        .is_hidden = strcmp(why, sm_name(&q->sm)) == 0});
+    struct problem p = problem_saying(PROBLEM_NOT_READY, why);
+    if (q->was_missing)
+        p.fix = "start the application that declares it, or correct its name in the configuration";
+    p.is_hidden = strcmp(why, sm_name(&q->sm)) == 0;
+    problems_add(out, &p);
 }
 
 static void add_findings(const struct verdict *v, struct problems *out)
 {
     for (size_t i = 0; v != NULL && i < json_array_size(v->findings); i++) {
-        struct problem p = {.id = PROBLEM_FINDING, .remedy = REMEDY_CHECK};
+        struct problem p = *problem_usual(PROBLEM_FINDING);
         if (json_unpack(json_array_get(v->findings, i), "{s:s, s:s, s:s}", "where", &p.topic,
                         "what", &p.what, "fix", &p.fix) == 0)
             problems_add(out, &p);

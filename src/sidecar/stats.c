@@ -101,11 +101,7 @@ static void add_obstacle(const struct sidecar *s, struct problems *out)
 
 const struct problem *sidecar_prefetch_problem(const struct sidecar *s)
 {
-    static const struct problem large = {
-        PROBLEM_LARGE_PREFETCH,
-        "the workers have a large prefetch, and the jobs that wait in it cannot be reordered",
-        PREFETCHED_FIX, .remedy = REMEDY_JOBS};
-    return s->prefetched.is_large ? &large : NULL;
+    return s->prefetched.is_large ? problem_usual(PROBLEM_LARGE_PREFETCH) : NULL;
 }
 
 void sidecar_add_problems(const struct queue *q, struct problems *out)
