@@ -22,13 +22,12 @@ celery_turns = import('fs').copyfile('clients/python/harbinger_celery_turns.py',
 install_subdir('clients/node', exclude_directories: 'node_modules', install_dir: clients_dir)
 install_subdir('clients/java', exclude_directories: 'target', install_dir: clients_dir)
 
-# The manual's pages lie beside the README, so the manual's own README gets another name. link-docs adjusts the links.
-install_subdir('../docs', strip_directory: true, exclude_files: 'README.md', install_dir: doc_dir)
-install_data('../docs/README.md', rename: 'index.md', install_dir: doc_dir)
-# Release 0.1.0 installed these pages at the top.
-foreach old, page : {'amqp': 'reference/amqp', 'backends': 'reference/backends', 'broker': 'reference/grpc', 'celery': 'reference/celery',
-    'drop-in': 'proxy', 'experiments': 'measurements/experiments', 'faults': 'contributing/faults', 'sept': 'reference/sept',
-    'simulate': 'reference/simulate', 'trace': 'reference/trace'}
+# The manual's pages lie beside the README. link-docs adjusts the links.
+install_subdir('../docs', strip_directory: true, install_dir: doc_dir)
+# Release 0.1.0 installed these pages, and the alerts of 0.2.0 name the last two.
+foreach old, page : {'amqp': 'protocol', 'backends': 'proxy', 'broker': 'proxy', 'celery': 'workers', 'drop-in': 'proxy',
+    'experiments': 'results', 'faults': 'CONTRIBUTING', 'sept': 'ordering', 'simulate': 'job-logs', 'trace': 'job-logs',
+    'quorum-queues': 'what-changes', 'runbook': 'production'}
   install_symlink(old + '.md', pointing_to: page + '.md', install_dir: doc_dir)
 endforeach
 install_data('../README.md', '../CHANGELOG.md', '../CONTRIBUTING.md', '../DESIGN.md', '../LICENSE', install_dir: doc_dir)

@@ -10,7 +10,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Harbinger is down. Workers without a fallback to RabbitMQ get no jobs.
-          action: "Start Harbinger, or point the workers at RabbitMQ. See production.md, \"When Harbinger is down\"."
+          action: "Start Harbinger, or point the workers at RabbitMQ. See operating.md, \"When Harbinger is down\"."
       - alert: HarbingerWorkersStarve
         expr: |
           rabbitmq_queue_messages_ready{queue=~"jobs|harbinger.intake|harbinger.work.*"} > 0
@@ -20,7 +20,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Jobs wait in {{ or $labels.queue "the queue" }}, which has no consumer.
-          action: "If Harbinger is up, start the workers. Otherwise see production.md, \"When Harbinger is down\"."
+          action: "If Harbinger is up, start the workers. Otherwise see operating.md, \"When Harbinger is down\"."
       - alert: HarbingerNotReady
         expr: harbinger_ready == 0
         for: 2m
@@ -56,7 +56,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ with $labels.queue }}{{ . }}: {{ end }}Harbinger leaves the jobs in RabbitMQ, because the delivery limit is too small or the sidecar cannot forward them."
-          action: "intake.limited in /status has the cause and the fix; see reference/quorum-queues.md."
+          action: "intake.limited in /status has the cause and the fix."
       - alert: HarbingerParked
         expr: increase(harbinger_parked_total[10m]) > 0
         labels: {severity: warning}

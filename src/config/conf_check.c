@@ -158,7 +158,8 @@ static void check_levels_by_hand(struct conf_checker *k)
                  "broker.order: levels");
 }
 
-/* Options that policy sept has its own answer to. */
+/* Options that policy sept has its own answer to. Changing one of them under sept is an error: ignoring it would hide a mistake, and
+ * inferring the policy from it would let an unrelated line change the order. */
 static bool is_of_the_paper(const char *key)
 {
     static const char *const keys[] = {

@@ -44,13 +44,13 @@ const struct conf_option conf_options[] = {
     {ROW("backend", ENUM, backend, "sidecar"), .names = backend_names, .old_names = backend_old_names, SCOPE(QUEUE),
      HELP("How jobs reach the workers. With sidecar, Harbinger republishes each job to a priority queue, and its level "
           "becomes its priority. With proxy, it holds the intake's jobs unacknowledged and delivers them to the workers "
-          "itself (docs/reference/backends.md).")},
+          "itself (docs/proxy.md).")},
     {ROW("mode", ENUM, mode, "predictive"), .names = mode_names, R, SCOPE(QUEUE),
      HELP("How a job gets its level. predictive uses the estimated duration. shadow is a dry run: Harbinger records its "
           "estimates, but gives every job the same level. static uses the levels in the section static.")},
     {ROW("policy", ENUM, policy, "sept"), .names = policy_names, SCOPE(QUEUE),
      HELP("The scheduling policy. sept serves the shortest expected job first, and limits how long each job can be overtaken "
-          "(docs/reference/sept.md). paper derives levels from quantiles of the durations. With the proxy, aging, weights "
+          "(docs/ordering.md). paper derives levels from quantiles of the durations. With the proxy, aging, weights "
           "and static levels need paper.")},
     {ROW("levels", UNSIGNED, levels, "3"), RANGE("1", "10"), SCOPE(QUEUE),
      HELP("Number of levels that jobs are sorted into by duration. Each level costs RabbitMQ some throughput. 1 turns "
@@ -133,7 +133,7 @@ const struct conf_option conf_options[] = {
     {ROW("intake.ignore_rules", TEXTS, intake.ignore_rules, "[]"), .syntax = CONF_S_NAME, R, .example = "[x-team]",
      HELP("Queue arguments and policy keys that do not affect how jobs are delivered. The proxy passes the workers "
           "to RabbitMQ while the intake has one that is neither known nor listed here. List x-consistent-hash or "
-          "x-modulus-hash to reorder a queue behind such an exchange (docs/reference/check.md).")},
+          "x-modulus-hash to reorder a queue behind such an exchange (docs/proxy.md).")},
 
     {ROW("work.queue", TEXT, work.queue, "harbinger.work"), .syntax = CONF_S_NAME,
      HELP("Priority queue that workers consume from.")},
@@ -172,7 +172,7 @@ const struct conf_option conf_options[] = {
 
     {ROW("sept.work_ratio", DOUBLE, sept.work_ratio, "0"), RANGE("0", "1000"),
      HELP("The longest jobs, which together make up 1/work_ratio of all work, keep their order among themselves. 0 means 2 "
-          "with the proxy, and 1.5 with the sidecar, where nothing else protects them.")},
+          "with the proxy, and 1.5 with the sidecar, whose limit on overtaking is looser.")},
     {ROW("sept.patience", DOUBLE, sept.patience, "0.25"), RANGE(">0", "100"),
      HELP("How much longer the proxy lets a job wait than FIFO would, roughly, as a fraction: 0.25 is 25 % "
           "longer. Higher values speed up the jobs that overtake it.")},
@@ -183,7 +183,7 @@ const struct conf_option conf_options[] = {
     {ROW("sept.reserve", LEVEL, sept.reserve, "0"), RANGE("0", "65535"), R,
      HELP("Number of worker slots that long jobs may not use, so that a short job need not wait for one to end. auto chooses "
           "the number, and lends the slots to long jobs in overload and while no short jobs come. Long jobs wait longer in "
-          "return. It needs the proxy (docs/reference/sept.md).")},
+          "return. It needs the proxy (docs/proxy.md).")},
 
     {ROW("broker.order", ENUM, broker.order, "auto"), .names = order_names,
      HELP("How the next waiting job is chosen. auto follows the policy, so sept orders by key. levels uses strict levels even "
@@ -344,11 +344,11 @@ const struct conf_option conf_options[] = {
     {ROW("fair.tenant", SOURCES, fair.tenant, "[]"), .sources = PRODUCERS | BIT(CONF_SOURCE_TYPE), R, .example = "[header:tenant]",
      HELP("Sources of a job's tenant, as for key.producer. With the proxy, a free worker gets a job of the tenant with the "
           "fewest running jobs. The sidecar gives lower priorities to tenants with a backlog, so its work queue needs three times "
-          "as many (docs/reference/fairness.md). An empty list turns that off.")},
+          "as many (docs/ordering.md). An empty list turns that off.")},
 
     {ROW("max_running", LABELS, max_running, ""), RANGE("0", "1000000"), R, .example = "export_report: 2", SCOPE(QUEUE),
      HELP("The maximum number of running jobs of a kind, as LABEL: COUNT. 0 pauses the kind. It needs the proxy, and is not "
-          "a lock (docs/reference/fairness.md).")},
+          "a lock (docs/proxy.md).")},
 
     {ROW("predictor.summary", ENUM, predictor.summary, "median"), .names = summary_names,
      HELP("Statistic of a key's durations that serves as its estimate.")},
@@ -467,26 +467,26 @@ static const struct {
     {"amqp", CONF_SCOPE_VHOST, "The connection to RabbitMQ."},
     {"intake", CONF_SCOPE_QUEUE, "The queue that Harbinger takes jobs from."},
     {"work", CONF_SCOPE_QUEUE, "Where Harbinger sends the jobs, and with which priorities."},
-    {"spill", CONF_SCOPE_QUEUE, "How the proxy orders a backlog that is deeper than its window (docs/reference/backlog.md)."},
+    {"spill", CONF_SCOPE_QUEUE, "How the proxy orders a backlog that is deeper than its window (docs/proxy.md)."},
     {"sept", CONF_SCOPE_QUEUE, "How long a job may be overtaken under policy sept."},
     {"broker", CONF_SCOPE_QUEUE, "Order, retries and limits of the proxy. Aging and weights apply only to policy "
         "paper."},
-    {"rpc", CONF_SCOPE_DAEMON, "The proxy's gRPC server for workers and producers (docs/reference/security.md)."},
+    {"rpc", CONF_SCOPE_DAEMON, "The proxy's gRPC server for workers and producers (docs/proxy.md)."},
     {"proxy", CONF_SCOPE_DAEMON, "The proxy's AMQP port. Consumers of the intake or the work queue get their "
         "jobs from Harbinger, and all other traffic is relayed to RabbitMQ."},
     {"parked", CONF_SCOPE_QUEUE, "Where jobs go that cannot be delivered."},
     {"reports", CONF_SCOPE_QUEUE, "The durations that workers report for finished jobs."},
-    {"celery", CONF_SCOPE_VHOST, "How Harbinger gets durations from Celery's task events (docs/reference/celery.md)."},
+    {"celery", CONF_SCOPE_VHOST, "How Harbinger gets durations from Celery's task events (docs/workers.md)."},
     {"key", CONF_SCOPE_QUEUE, "How jobs are grouped into kinds. The sources user_id, app_id and type are AMQP properties. "
         "routing_key has its ids replaced by *. json:FIELD is a member of a JSON body, or a path such as json:job.name."},
-    {"fair", CONF_SCOPE_QUEUE, "How the workers are shared between tenants (docs/reference/fairness.md)."},
+    {"fair", CONF_SCOPE_QUEUE, "How the workers are shared between tenants (docs/ordering.md)."},
     {"predictor", CONF_SCOPE_QUEUE, "How durations are learned and turned into levels. Policy sept uses only decay, "
         "idle_eviction, cold_eviction_grace and max_keys. The other options apply to policy paper."},
     {"snapshot", CONF_SCOPE_QUEUE, "How the learned durations survive a restart."},
     {"journal", CONF_SCOPE_QUEUE, "A log of the scheduling decisions and their inputs."},
-    {"recorder", CONF_SCOPE_DAEMON, "A bounded record of the jobs, without their bodies (docs/reference/recorder.md)."},
+    {"recorder", CONF_SCOPE_DAEMON, "A bounded record of the jobs, without their bodies (docs/job-logs.md)."},
     {"memory", CONF_SCOPE_DAEMON, "The memory that the queues of a list share."},
-    {"http", CONF_SCOPE_DAEMON, "The web page, metrics, health checks and status (docs/reference/security.md)."},
+    {"http", CONF_SCOPE_DAEMON, "The web page, metrics, health checks and status (docs/operating.md)."},
     {"admin", CONF_SCOPE_DAEMON, "Access to the proxy's administrative calls."},
     {"management", CONF_SCOPE_DAEMON, "Access to RabbitMQ's management API."},
     {"log", CONF_SCOPE_DAEMON, "The log, which is written to standard error."},

@@ -65,13 +65,13 @@ struct conf_option {
 };
 
 /* The list has no row, because only the file can give it. */
-#define CONF_QUEUES_HELP                                                                          \
-    "Several queues, instead of intake.queue (docs/reference/queues.md). Each entry has a name, " \
-    "or a glob "                                                                                  \
-    "in match, "                                                                                  \
-    "and optionally a vhost. It can override the options of a queue. The values of work.queue, "  \
-    "parked.queue "                                                                               \
-    "and reports.queue become prefixes for the queue's name. Harbinger never creates a listed "   \
+#define CONF_QUEUES_HELP                                                                         \
+    "Several queues, instead of intake.queue (harbinger.yaml(5)). Each entry has a name, "       \
+    "or a glob "                                                                                 \
+    "in match, "                                                                                 \
+    "and optionally a vhost. It can override the options of a queue. The values of work.queue, " \
+    "parked.queue "                                                                              \
+    "and reports.queue become prefixes for the queue's name. Harbinger never creates a listed "  \
     "queue."
 
 /* The rows in the order of the file, at most CONF_MAX_OPTIONS. */

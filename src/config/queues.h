@@ -1,6 +1,16 @@
 /*
  * The list `queues:`. Each queue gets a whole configuration of its own, in which intake.queue is its name and
  * amqp.uri names its vhost. So the code that serves or inspects one queue need not know about the list.
+ *
+ * A glob takes *, ? and [abc]. It covers no auto-delete queue and none of the following names. An entry can still list one by `name`,
+ * unless it begins with amq. or another entry uses it.
+ *
+ *   RabbitMQ and its plugins   amq.*, aliveness-test, "federation: *", mqtt-subscription-*, stomp-subscription-*
+ *   Harbinger                  harbinger.*, and the work, parked and reports queues of any entry
+ *   Celery                     *.pidbox, celeryev.*, celery_delayed_*, and a bare UUID, which is a reply queue
+ *   Dramatiq                   *.DQ, *.XQ
+ *   Spring                     spring.gen-*, *.anonymous.ID
+ *   other frameworks' replies  *_bus_ID (MassTransit), easynetq.response.*, rpc.reply-* (Nameko), reply_ID (oslo.messaging)
  */
 #ifndef HARBINGER_CONFIG_QUEUES_H
 #define HARBINGER_CONFIG_QUEUES_H

@@ -1,5 +1,5 @@
 /*
- * Hands the listening sockets to a new process while the old one finishes its jobs (docs/reference/clusters.md).
+ * Hands the listening sockets to a new process while the old one finishes its jobs.
  *
  * The two talk over a Unix socket. On SIGUSR2 the old process starts the new one and gives it one end of a
  * pair. A process that is started with --takeover connects to shutdown.takeover_socket instead.
@@ -16,6 +16,9 @@
  *
  * Different releases talk to each other here, so the messages must stay as they are. Each is one packet of
  * text. "ports" is followed by a NUL, and by one NUL-terminated name for each descriptor.
+ *
+ * The new process inherits the sockets, so no connection is refused. With SO_REUSEPORT instead, a daemon that was started by mistake would
+ * silently get half of the workers, and closing a listener would reset the connections in its backlog.
  */
 #ifndef HARBINGER_DAEMON_TAKEOVER_H
 #define HARBINGER_DAEMON_TAKEOVER_H

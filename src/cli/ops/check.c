@@ -1,4 +1,5 @@
-/* harbinger check: asks RabbitMQ as the configuration has it, and prints the verdict (docs/reference/check.md). */
+/* harbinger check: asks RabbitMQ as the configuration has it, and prints the verdict. After the findings come the warnings,
+ * what it could not check, the daemons' states and the intake's rules. */
 #include "check/judge.h"
 #include "check/inquiry.h"
 #include "check/warnings.h"

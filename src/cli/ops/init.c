@@ -1,4 +1,4 @@
-/* harbinger init: looks at a RabbitMQ and writes a first configuration (docs/reference/queues.md). */
+/* harbinger init: looks at a RabbitMQ and writes a first configuration. */
 #include "cli/ops/init.h"
 
 #include "base/bytes.h"

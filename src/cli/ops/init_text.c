@@ -66,7 +66,7 @@ static void put_amqp(struct init_writer *w, const struct init_plan *plan)
     }
     if (plan->password_file != NULL)
         init_put(w, "  # Its first line is the password. For systemd, see "
-                    "docs/reference/install.md.\n");
+                    "harbingerd(8).\n");
     put_file_option(w, "password_file", plan->password_file);
     if (plan->needs_password)
         init_put(w,
@@ -117,7 +117,7 @@ static void put_proxy_listeners(struct init_writer *w, const struct conf *c)
              "\n"
              "# gRPC is off. Only gRPC producers and workers need it; 127.0.0.1:50051 is the usual "
              "address.\n"
-             "# If you turn it on, also set rpc.token_file: see docs/reference/security.md.\n"
+             "# If you turn it on, also set rpc.token_file: see docs/proxy.md.\n"
              "rpc:\n"
              "  listen: \"\"\n");
 }
@@ -125,12 +125,12 @@ static void put_proxy_listeners(struct init_writer *w, const struct conf *c)
 /* The option changes every Celery worker in the vhost, so the file only proposes it. */
 static void put_celery(struct init_writer *w)
 {
-    init_put(
-        w, "\n# Celery uses this RabbitMQ. By default only its task events tell how long tasks "
-           "take. To turn them\n"
-           "# on in all workers without -E, uncomment these lines. See docs/reference/celery.md.\n"
-           "# celery:\n"
-           "#   enable_events: true\n");
+    init_put(w,
+             "\n# Celery uses this RabbitMQ. By default only its task events tell how long tasks "
+             "take. To turn them\n"
+             "# on in all workers without -E, uncomment these lines. See docs/workers.md.\n"
+             "# celery:\n"
+             "#   enable_events: true\n");
 }
 
 static void put_name_and_note(struct init_writer *w, const struct found_queue *q)
@@ -141,8 +141,7 @@ static void put_name_and_note(struct init_writer *w, const struct found_queue *q
 
 static void put_intake(struct init_writer *w, const struct found_queue *q)
 {
-    init_put(
-        w, "\n# Your queue. For several queues, see docs/reference/queues.md.\nintake:\n  queue: ");
+    init_put(w, "\n# Your queue. For several queues, see harbinger.yaml(5).\nintake:\n  queue: ");
     put_name_and_note(w, q);
     init_put(w,
              "  # Your application declares the queue, with its own arguments.\n  create: false\n");

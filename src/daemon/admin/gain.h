@@ -1,4 +1,25 @@
-/* The pages /gain and /waits (docs/reference/gain.md). The functions return NULL if memory is short. */
+/*
+ * The pages /gain and /waits. The functions return NULL if memory is short.
+ *
+ * /gain, which `harbinger gain --json` prints, has the array `queues`. Each element has these members:
+ *
+ *   vhost, queue, mode   the queue and its mode
+ *   verdict, notes       the finding in words, and further sentences or an empty string
+ *   measured             "fifo" or "harbinger"; the other order was replayed
+ *   fifo, harbinger      mean_ms, median_ms and p99_ms of the latency, and longest_wait_ms; or null
+ *   kinds                up to 100, each with key, name, jobs, field, fifo and harbinger
+ *   workflows            null, or count, fifo and harbinger; the last two have mean_ms, median_ms and p99_ms
+ *   jobs, unfinished, span_ms, workers, compared_queues
+ *                        what the comparison covers
+ *   idle_share           the share of the workers' time that was spent idle while jobs waited
+ *   held_per_slot        the jobs that the replay lets wait in the workers' prefetch, for each slot; 0 with the proxy
+ *   reserve              null, or setting, configured, has_effect, short_below_ms, short and long; the last two have jobs,
+ *                        without and with
+ *   age_ms, pending      the comparison's age, and whether a newer one is under way
+ *
+ * /waits has step_s, short_up_to_ms and points. Each point has `at` in Unix seconds, the step's largest `backlog`, and `short`
+ * and `long`, each with jobs, median_ms and p99_ms.
+ */
 #ifndef HARBINGER_DAEMON_ADMIN_GAIN_H
 #define HARBINGER_DAEMON_ADMIN_GAIN_H
 

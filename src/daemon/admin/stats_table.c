@@ -1,6 +1,11 @@
 /*
  * Every metric and every member of /status. A row reads: the path in /status, the field of struct stats, the
  * metric, its help. Names are public, so rows are added and never renamed.
+ *
+ * The metrics by kind cover the 20 most common kinds of each queue, or fewer if the daemon has more than ten queues. The label `size` is
+ * 0-100ms, 100ms-1s, 1s-10s or 10s+, and a class appears with its first job. A job without a known duration has no wait, and its time
+ * until the ack counts as a latency of the class `unknown`. harbinger_learned_total includes other replicas' samples, but the histogram
+ * of durations does not, so that one can be summed. A scrape renews the gain once a minute.
  */
 #include "daemon/admin/problems.h"
 #include "daemon/admin/stats_parts.h"

@@ -19,14 +19,14 @@ tests:
           - exp_labels: {severity: critical, job: harbinger, instance: h}
             exp_annotations:
               summary: Harbinger is down. Workers without a fallback to RabbitMQ get no jobs.
-              action: "Start Harbinger, or point the workers at RabbitMQ. See production.md, \"When Harbinger is down\"."
+              action: "Start Harbinger, or point the workers at RabbitMQ. See operating.md, \"When Harbinger is down\"."
       - eval_time: 4m
         alertname: HarbingerWorkersStarve
         exp_alerts:
           - exp_labels: {severity: critical, vhost: /, queue: jobs}
             exp_annotations:
               summary: Jobs wait in jobs, which has no consumer.
-              action: &starve "If Harbinger is up, start the workers. Otherwise see production.md, \"When Harbinger is down\"."
+              action: &starve "If Harbinger is up, start the workers. Otherwise see operating.md, \"When Harbinger is down\"."
   - name: Harbinger moves jobs to workers that are gone
     interval: 1m
     input_series:
@@ -199,7 +199,7 @@ tests:
           - exp_labels: {severity: warning, job: harbinger, instance: h}
             exp_annotations:
               summary: Harbinger leaves the jobs in RabbitMQ, because the delivery limit is too small or the sidecar cannot forward them.
-              action: "intake.limited in /status has the cause and the fix; see reference/quorum-queues.md."
+              action: "intake.limited in /status has the cause and the fix."
   - name: the alerts about one queue of a list name it
     interval: 1m
     input_series:

@@ -21,10 +21,10 @@ uninstall() {
     fi
 }
 
-missing=$(for file in harbinger harbinger.1 harbingerd harbingerd.8 harbinger.yaml.5 harbingerd.service amqp.md backends.md grpc.md harbinger.proto harbinger-minimal.yaml harbinger.bash _harbinger lab-report plot \
+missing=$(for file in harbinger harbinger.1 harbingerd harbingerd.8 harbinger.yaml.5 harbingerd.service getting-started.md operating.md protocol.md harbinger.proto harbinger-minimal.yaml harbinger.bash _harbinger lab-report plot \
     README.md LICENSE sept-short.svg worker.py worker.mjs worker.c \
     harbinger_celery.py harbinger_celery_turns.py harbinger_pika.py send.py harbinger.mjs harbinger_report.h; do
-    [ "$(find "$work" ! -path '*/share/harbinger/clients/*' ! -path '*/measurements/results/*' -type f -name "$file" | wc -l)" -eq 1 ] || echo "$file"
+    [ "$(find "$work" ! -path '*/share/harbinger/clients/*' -type f -name "$file" | wc -l)" -eq 1 ] || echo "$file"
 done)
 if [ -z "$missing" ]; then
     echo "ok 1 - everything is installed"
@@ -41,7 +41,7 @@ else
     failed=1
 fi
 
-docs=$(dirname "$(find "$work" -name index.md)")
+docs=$(dirname "$(find "$work" -name operating.md)")
 links=$(cd "$docs" && find . -type f -name '*.md' -exec grep -HoP '\]\((?![a-z]+:)\K[^\s)#]+' {} + | sed -E 's|[^/]*:||; s|^\./||' | sort -u)
 broken=$(echo "$links" | while read -r link; do [ -e "$docs/$link" ] || echo "$link"; done; find "$docs" -xtype l)
 if echo "$links" | grep -q '^img/' && grep -qE '\]\([a-z-]+\.md' "$docs/README.md" && [ -z "$broken" ]; then

@@ -10,6 +10,9 @@ test('installation', find_program('install.sh'), args: meson.project_build_root(
 test('README', find_program('commands.sh'), args: meson.project_source_root(), suite: 'docs', protocol: 'tap')
 
 test('links', python, args: files('test_links.py'), suite: 'docs', protocol: 'tap')
+problem_words = executable('problem_words', 'problem_words.c', dependencies: [proxy_dep, forward_dep])
+test('tables of problems', python, args: [files('problem-table'), meson.project_build_root()], suite: 'docs', protocol: 'tap',
+  depends: problem_words)
 test('design', python, args: files('test_design.py'), suite: 'docs', protocol: 'tap')
 test('backend names', python, args: files('test_backend_names.py'), suite: 'docs', protocol: 'tap', env: live_env,
   depends: [harbingerd, harbinger_cli])
@@ -18,11 +21,10 @@ test('backend names', python, args: files('test_backend_names.py'), suite: 'docs
 test('README as a script', with_rabbit, args: ['--needs', 'celery curl java jq node pip', files('run-page', '../../../README.md')],
   suite: ['docs', 'broker', 'rabbitmq3', 'sidecar'], protocol: 'tap', env: live_env, timeout: 900, depends: [harbingerd, harbinger_cli])
 test('manual', with_rabbit, args: ['--needs', 'curl jq pip', '--plugins', 'rabbitmq_management rabbitmq_shovel',
-    files('run-page', '../../../docs/getting-started.md',
-    '../../../docs/monitoring.md', '../../../docs/troubleshooting.md', '../../../docs/sidecar.md', '../../../docs/production.md')],
+    files('run-page', '../../../docs/getting-started.md', '../../../docs/operating.md')],
   suite: ['docs', 'broker', 'sidecar'], protocol: 'tap', env: live_env, timeout: 600, depends: [harbingerd, harbinger_cli])
 test('manual for the proxy', with_rabbit, args: ['--needs', 'celery curl jq pip',
-    files('run-page', '../../../docs/proxy.md', '../../../docs/monitoring.md', '../../../docs/troubleshooting.md')],
+    files('run-page', '../../../docs/proxy.md')],
   suite: ['docs', 'broker', 'rabbitmq3'], protocol: 'tap', env: live_env, timeout: 600, depends: [harbingerd, harbinger_cli])
 test('deploy', with_rabbit, args: ['--needs', 'curl promtool systemd-analyze yaml', '--plugins', 'rabbitmq_prometheus',
     python.full_path(), files('test_deploy.py')],

@@ -30,7 +30,7 @@ def the_pattern_finds_old_names() -> None:
 
 def the_manual_has_no_old_names() -> None:
     pages = [page for pattern in ("README.md", "docs/**/*.md", "deploy/man/*.[158]", "config/*.yaml")
-             for page in harness.ROOT.glob(pattern) if page.parent.name != "contributing"]
+             for page in harness.ROOT.glob(pattern)]
     _assert_no_old_names({str(page): page.read_text(encoding="utf-8") for page in pages})
 
 

@@ -1,4 +1,4 @@
-"""Every relative link and anchor in the Markdown files resolves, and the index lists every page of the manual."""
+"""Every relative link and anchor in the Markdown files resolves, as does each page that a program names, or that a release has named."""
 import collections
 import pathlib
 import re
@@ -11,6 +11,9 @@ import harness  # noqa: E402
 from harness import equal  # noqa: E402
 
 FOLDERS = ("config", "deploy", "docs", "include", "scripts", "src", "tests")
+# What the alerts and the problems of earlier releases name: a page of docs/, and perhaps a heading.
+RELEASED = {"production.md": "When Harbinger is down", "reference/quorum-queues.md": "", "reference/backends.md": "",
+            "workers.md": "", "proxy.md": ""}
 
 
 def _prose(page: pathlib.Path) -> str:
@@ -45,29 +48,41 @@ def relative_links_and_anchors_resolve() -> None:
     assert not broken, "broken links:\n" + "\n".join(broken)
 
 
-def the_index_lists_every_page() -> None:
-    docs = harness.ROOT / "docs"
-    listed = {link.partition("#")[0] for link in _links(docs / "README.md")}
-    unlisted = {page.relative_to(docs).as_posix() for page in docs.rglob("*.md")} - listed
-    equal(unlisted, {"README.md"}, "pages that docs/README.md lacks")
+def the_readme_lists_every_page() -> None:
+    pages = {page.relative_to(harness.ROOT).as_posix() for page in (harness.ROOT / "docs").rglob("*.md")}
+    unlisted = pages - set(_links(harness.ROOT / "README.md")) - {f"docs/{page}" for page in RELEASED}
+    equal(unlisted, set(), "pages that the README lacks")
 
 
-def the_pages_that_programs_and_examples_name_exist() -> None:
-    files = [path for name in ("config", "deploy", "include", "scripts", "src") for path in (harness.ROOT / name).rglob("*")
-             if path.is_file() and not {"node_modules", "__pycache__"} & set(path.parts)]
-    missing = {f"{path.relative_to(harness.ROOT)}: {page}" for path in files
-               for page in re.findall(r"\bdocs/[\w/-]+\.md", path.read_text(encoding="utf-8", errors="replace"))
-               if not (harness.ROOT / page).exists()}
-    equal(missing, set(), "missing pages")
+def _named_pages(text: str) -> list[tuple[str, str]]:
+    """Each page of the manual that a comment or a message names, with the heading in quotes that may follow it."""
+    folders = "docs/|doc/harbinger/|(?=(?:reference|contributing|measurements)/)"
+    return re.findall(rf'(?:\b(?:{folders})|(?:\.Pa|[Ss]ee) )(?!docs/|share/)([a-z][\w/-]*\.md)(?:, \\?"([^"\\\n]+))?', text)
 
 
-def the_pages_and_headings_that_alerts_name_exist() -> None:
-    alerts = (harness.ROOT / "deploy/prometheus/alerts.yaml").read_text(encoding="utf-8")
-    named = re.findall(r'([\w/-]+\.md)(?:, \\"([^"]+)\\")?', alerts)
-    assert any(heading for _, heading in named), named
-    for page, heading in named:
-        text = _prose(harness.ROOT / "docs" / page)
-        assert not heading or f"# {heading}\n" in text, f"docs/{page} lacks the heading {heading!r}"
+def _is_missing(page: str, heading: str) -> bool:
+    path = harness.ROOT / "docs" / page
+    return not path.exists() or bool(heading and not re.search(rf"^#+ (\d+\. )?{re.escape(heading)}$", _prose(path), re.M))
+
+
+def the_pages_and_headings_that_code_messages_and_alerts_name_exist() -> None:
+    """The releases' own files in tests/compat never change."""
+    files = [path for name in FOLDERS for path in (harness.ROOT / name).rglob("*")
+             if path.is_file() and path.suffix != ".md" and path.name != "test_links.py"
+             and not {"node_modules", "__pycache__"} & set(path.parts) and not re.search(r"tests/compat/\d", path.as_posix())]
+    named = {(path.relative_to(harness.ROOT).as_posix(), *place) for path in files
+             for place in _named_pages(path.read_text(encoding="utf-8", errors="replace"))}
+    assert ("deploy/prometheus/alerts.yaml", "operating.md", "When Harbinger is down") in named
+    equal(sorted(place for place in named if _is_missing(*place[1:])), [], "missing pages and headings")
+
+
+def the_pages_that_releases_name_still_exist() -> None:
+    equal([place for place in RELEASED.items() if _is_missing(*place)], [])
+
+
+def a_page_is_found_however_it_is_named() -> None:
+    text = 'see docs/a.md, "One" and reference/b.md. See c.md, \\"Two\\".\n.Pa share/doc/harbinger/d.md\n.Pa e.md\nREADME.md'
+    equal(_named_pages(text), [("a.md", "One"), ("reference/b.md", ""), ("c.md", "Two"), ("d.md", ""), ("e.md", "")])
 
 
 def a_missing_file_and_a_missing_heading_are_found() -> None:

@@ -374,7 +374,7 @@ def the_manual_shows_the_call_and_the_variable_that_init_prints():
     with Vhost() as v, _folder() as folder:
         said = _init(folder, *re.sub(r"amqp://\S+", v.uri(), words).split())
         call = r"harbinger_celery\.use_work_queue\(.*?\)"
-        equal(re.findall(call, said), re.findall(call, (harness.ROOT / "docs/workers.md").read_text())[:1])
+        equal(re.findall(call, said), re.findall(call, (harness.ROOT / "docs/upgrading.md").read_text())[:1])
         assert f"`HARBINGER_WORKER_QUEUES={_variables(said)[0][0]}`" in readme, said
 
 

@@ -1,4 +1,4 @@
-"""When backend rabbitmq cannot forward, its workers get the jobs from the intake (docs/reference/work-queue.md)."""
+"""When backend rabbitmq cannot forward, its workers get the jobs from the intake."""
 import contextlib
 import signal
 

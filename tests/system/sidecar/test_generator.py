@@ -42,9 +42,8 @@ def a_wrong_scenario_is_refused_with_the_reason():
 
 
 def the_table_has_the_manuals_rows():
-    page = (harness.ROOT / "docs/reference/differences.md").read_text(encoding="utf-8")
-    tables = re.findall(r"^With (?:both backends|the sidecar):\n\n.*\n.*\n((?:\|.*\n)+)", page, re.M)
-    equal(list(differences.DIFFERENCES), re.findall(r"^\| (.*?) \|", "".join(tables), re.M))
+    table = (harness.ROOT / "docs/what-changes.md").read_text(encoding="utf-8").split("\n## Differences\n")[1]
+    equal(sorted(differences.DIFFERENCES), sorted(re.findall(r"^\| (.*?) \|", table, re.M)[1:]))
 
 
 def _findings(scenario, change, rules=None, is_first=True):

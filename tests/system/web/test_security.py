@@ -1,4 +1,4 @@
-"""What docs/reference/security.md says about the ports: their defaults, what they expose, and the warnings."""
+"""What docs/proxy.md says about the ports: their defaults, what they expose, and the warnings."""
 import json
 import os
 import pathlib
@@ -57,7 +57,7 @@ def _warnings(daemon: Any) -> list[tuple[str, str]]:
 def the_page_states_the_defaults() -> None:
     defaults = yaml.safe_load(_run(harness.DAEMON, "--print-defaults").stdout)
     equal([defaults[name]["listen"] for name in PORTS], ["127.0.0.1:9690", "127.0.0.1:50051", ""])
-    page = (harness.ROOT / "docs/reference/security.md").read_text("utf-8")
+    page = (harness.ROOT / "docs/proxy.md").read_text("utf-8")
     for name in PORTS:
         address = defaults[name]["listen"]
         assert f"| `{name}.listen` | {f'`{address}`' if address else 'off'}" in page, name

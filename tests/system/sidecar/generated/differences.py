@@ -181,7 +181,7 @@ class Row(typing.NamedTuple):
     value: typing.Callable[[Comparison, OtherValue], bool] | None = None
 
 
-# The rows of docs/reference/differences.md that apply to the sidecar. An empty one does not show in these scenarios.
+# The rows of docs/what-changes.md, "Differences". An empty one does not show in these scenarios.
 DIFFERENCES = {
     "TTL": Row(fate=_ttl),
     "length limits": Row(fate=_length_limits),
