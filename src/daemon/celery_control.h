@@ -5,7 +5,8 @@
  * every few seconds. It asks for no reply, and a worker that already sends events ignores it.
  *
  * The broadcast reaches every worker of the vhost, and so undoes `celery control disable_events`. When the option is turned off, a
- * worker goes on sending events until it restarts. It needs remote control and `json` in accept_content, as by default. One with both
+ * worker goes on sending events until it restarts or gets that command.
+ * It needs remote control and `json` in accept_content, as by default. One with both
  * --without-gossip and --without-heartbeat needs -E instead. Workers with -E or the sidecar's package need no broadcast. A failure is
  * logged as celery.no_control.
  */
