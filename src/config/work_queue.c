@@ -1,5 +1,7 @@
 #include "config/work_queue.h"
 
+#include "io/amqp/header_names.h"
+
 #include <string.h>
 
 int64_t work_delivery_limit(const struct queue_facts *q, struct server_version v)
@@ -154,4 +156,7 @@ void work_detour_shape(const struct work_view *v, struct shape *shape)
     shape_add(shape, "x-queue-type", "classic", 0);
     shape_add(shape, "x-message-ttl", NULL, 0);
     add_target_of(v->intake, shape);
+    /* An exchange that does not exist keeps a policy for all queues from giving the detour one. */
+    if (!v->intake->has_dead_letters)
+        shape_add(shape, SHAPE_DEAD_LETTER_EXCHANGE, BACK_EXCHANGE_PREFIX, 0);
 }

@@ -38,22 +38,25 @@
  * The way back and its exchange are from release 0.6.0. They have no version number, and change only by additions.
  */
 #include "config/work_queue.h"
+#include "io/amqp/lib.h"
 #include "io/os/clock.h"
 #include "queue/intake/intake.h"
 #include "sidecar/sidecar_internal.h"
 
-#define RENEW_DETOUR_AFTER (30 * MONO_S)
+#define REROUTE_AGAIN_AFTER (30 * MONO_S)
 
-/* A refusal is an error in RabbitMQ's log, so it is not repeated until something changes. */
+/* A refused detour is tried again, because the operator may grant the permission, and so is a queue whose node is away. Any other
+ * refusal would only fill RabbitMQ's log. */
 static void on_rerouted(void *ctx, const struct loss *why)
 {
     struct sidecar *s = ctx;
     struct sidecar_way_back *way = &s->way_back;
-    if (why == NULL && way->takes_detour)
-        way->due_at = mono_min(way->due_at, clock_now() + RENEW_DETOUR_AFTER);
-    else if (why != NULL && why->kind != LOSS_CHANNEL)
+    bool is_refused = why != NULL && why->kind == LOSS_CHANNEL;
+    if (why != NULL && !is_refused)
         way->due_at = 0;
-    else if (why != NULL)
+    else if (way->takes_detour || (is_refused && why->code == AMQP_NOT_FOUND))
+        way->due_at = mono_min(way->due_at, clock_now() + REROUTE_AGAIN_AFTER);
+    if (is_refused)
         log_event(s->log, LOG_INFO, "topology.note", "text=" LOG_Q, why->text);
     sidecar_way_back_close(s);
 }

@@ -12,7 +12,7 @@ struct reroute {
     struct link *link;
     struct reroute_job job;
     struct channel *ch;
-    enum { TRYING_DETOUR, REPLACING_DETOUR, GOING_DIRECT } phase;
+    enum { TRYING_DETOUR, REPLACING_DETOUR, GOING_DIRECT, ONLY_BINDING } phase;
     struct loss refusal; /* of the detour */
 };
 
@@ -21,7 +21,7 @@ static void on_closed(void *ctx, const struct loss *why);
 static void on_last_answer(void *ctx, const amqp_method_t *reply)
 {
     struct reroute *r = ctx;
-    r->job.done(r->job.ctx, r->job.takes_detour && r->phase == GOING_DIRECT ? &r->refusal : NULL);
+    r->job.done(r->job.ctx, r->job.takes_detour && r->phase >= GOING_DIRECT ? &r->refusal : NULL);
 }
 
 static int declare(struct reroute *r, struct topology_object object, const struct shape *shape)
@@ -31,10 +31,10 @@ static int declare(struct reroute *r, struct topology_object object, const struc
 
 static int bind_queue(struct reroute *r, const char *queue)
 {
-    return declare(
-        r,
-        (struct topology_object){.kind = TOPOLOGY_BINDING, .name = queue, .type = r->job.exchange},
-        NULL);
+    struct topology_object binding = {
+        .kind = TOPOLOGY_BINDING, .name = queue, .type = r->job.exchange};
+    return declare_object(r->ch, &(struct declaration){.object = &binding},
+                          r->phase == ONLY_BINDING ? on_last_answer : NULL);
 }
 
 static int ask_for_queue(struct reroute *r)
@@ -68,6 +68,8 @@ static int ask(struct reroute *r)
     struct shape plain;
     shape_init(&plain);
     int rc = conn != NULL ? channel_new(conn, &options, &r->ch) : ERR_LOST;
+    if (rc == 0 && r->phase == ONLY_BINDING)
+        return bind_queue(r, r->job.queue);
     if (rc == 0)
         rc = declare(r, exchange, &plain);
     if (rc == 0 && r->phase != TRYING_DETOUR)
@@ -78,9 +80,14 @@ static int ask(struct reroute *r)
 static void on_closed(void *ctx, const struct loss *why)
 {
     struct reroute *r = ctx;
-    bool goes_on = why->kind == LOSS_CHANNEL && r->phase != GOING_DIRECT;
+    bool is_denied = why->code == AMQP_ACCESS_REFUSED;
+    bool goes_on = why->kind == LOSS_CHANNEL &&
+                   (r->phase < GOING_DIRECT || (r->phase == GOING_DIRECT && is_denied));
     r->refusal = *why;
-    r->phase = r->phase == TRYING_DETOUR && why->code == 406 ? REPLACING_DETOUR : GOING_DIRECT;
+    if (r->phase == TRYING_DETOUR && why->code == AMQP_PRECONDITION_FAILED)
+        r->phase = REPLACING_DETOUR;
+    else
+        r->phase = r->phase < GOING_DIRECT ? GOING_DIRECT : ONLY_BINDING;
     channel_free(r->ch);
     r->ch = NULL;
     if (!goes_on || ask(r) < 0)

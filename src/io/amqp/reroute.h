@@ -3,6 +3,7 @@
  *
  * The new binding comes before the old one goes, so a message is never unroutable, and for a moment it can reach both queues.
  * A detour that exists with other arguments is replaced. If RabbitMQ refuses the detour, the exchange leads to the queue.
+ * A user who may not configure the exchange gets only that binding.
  */
 #ifndef HARBINGER_IO_AMQP_REROUTE_H
 #define HARBINGER_IO_AMQP_REROUTE_H

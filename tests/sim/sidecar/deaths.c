@@ -125,7 +125,9 @@ void deaths_on_dead(struct world *w, struct entry e, enum cause cause)
     const struct queue_facts *detour = w->site->rules.detour;
     check_death(w, &e, cause);
     if (exchange != NULL && is_back_exchange(text_of(exchange)) && detour != NULL)
-        exchange = detour->has_dead_letters ? detour->dead_letter_exchange : NULL;
+        exchange = strcmp(detour->dead_letter_exchange, BACK_EXCHANGE_PREFIX) != 0
+                       ? detour->dead_letter_exchange
+                       : NULL;
     if (exchange != NULL && is_back_exchange(text_of(exchange)))
         world_at(w, w->now + RETURN_TAKES,
                  (struct action){.run = come_back,

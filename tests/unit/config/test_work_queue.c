@@ -212,10 +212,15 @@ START_TEST(dead_jobs_of_a_classic_work_queue_avoid_an_intake_that_has_got_a_limi
     ck_assert(work_needs_detour(&view));
 
     struct shape shape;
-    send_dead_letters(&intake, "dlx");
     shape_init(&shape);
     work_detour_shape(&view, &shape);
     struct queue_facts detour = queue_facts_of(TOPOLOGY_CLASSIC, &shape);
+    ck_assert_str_eq(detour.dead_letter_exchange, "harbinger.back.");
+
+    send_dead_letters(&intake, "dlx");
+    shape_init(&shape);
+    work_detour_shape(&view, &shape);
+    detour = queue_facts_of(TOPOLOGY_CLASSIC, &shape);
     ck_assert_str_eq(detour.dead_letter_exchange, "dlx");
     ck_assert(detour.message_ttl_ms.is_set && detour.message_ttl_ms.value == 0);
 
