@@ -20,7 +20,7 @@ struct found_queue {
     int64_t consumers; /* negative if it is not known */
     char rules[96];    /* those that matter to Harbinger, in words */
     char note[80];     /* what was seen of it; may be empty */
-    /* The dead-letter exchange that its work queue must have too, so that the sidecar's user needs to write to it. May be empty. */
+    /* Its dead-letter exchange, which the sidecar's user needs to write to once the queue has a length limit. May be empty. */
     char exchange[256];
     /* A policy that would govern only its work queue, and what that does to jobs as a static text. NULL if there is none. */
     const char *rival_effect;

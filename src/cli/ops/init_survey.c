@@ -130,8 +130,7 @@ static void note_facts(struct found_queue *q, const struct queue_facts *f)
         {queue_is_bounded(f), "length limit"},
         {f->has_delivery_limit, "delivery limit"},
         {f->max_priority > 0, "priorities"}};
-    if (queue_is_bounded(f))
-        snprintf(q->exchange, sizeof q->exchange, "%s", f->dead_letter_exchange);
+    snprintf(q->exchange, sizeof q->exchange, "%s", f->dead_letter_exchange);
     q->is_quorum = f->type == TOPOLOGY_QUORUM;
     q->type = q->is_quorum ? "quorum" : f->type == TOPOLOGY_CLASSIC ? "classic" : NULL;
     for (size_t i = 0, n = 0; i < ARRAY_SIZE(rules); i++)

@@ -193,7 +193,7 @@ def the_printed_command_grants_what_the_user_lacks():
         harness.ctl("set_permissions", "-p", v.name, v.name, "^$", "^$", "^$")
         uri = v.uri().replace("guest:guest", f"{v.name}:secret")
         words = ["--backend=sidecar", f"--uri={uri}", "--force", *("--queue=" + v.declare(name) for name in ("a.b", "it's (1)"))]
-        arguments = {"x-max-length": 9, "x-overflow": "reject-publish", "x-dead-letter-exchange": "dead.letters"}
+        arguments = {"x-dead-letter-exchange": "dead.letters"}
         words.append("--queue=" + v.declare("bounded", arguments))
         harness.ctl("set_permissions", "-p", v.name, v.name, "^bounded$", "^$", "^$")  # so that init sees the arguments
         grant, workers = re.findall(r"^  rabbitmqctl (.*)", _init(folder, *words), re.M)
