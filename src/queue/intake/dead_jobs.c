@@ -13,18 +13,31 @@ static double read_count(const struct props *props, const char *name, bool redel
     return is_told ? count : 0;
 }
 
+/* A tool that replays dead letters publishes them to the exchange in their x-death. Their latest death was in the intake, or in the
+ * detour, which has the name of that exchange. */
+static bool has_come_back(const struct message *m, const char *intake, struct latest_death *latest)
+{
+    if (!is_back_exchange(message_exchange(m)))
+        return false;
+    struct props props = message_props(m);
+    return deaths_latest(&props, latest) && !text_is(latest->queue, intake) &&
+           !is_back_exchange(latest->queue);
+}
+
+bool job_has_come_back(const struct message *m, const char *intake)
+{
+    return has_come_back(m, intake, &(struct latest_death){0});
+}
+
 enum job_fate job_fate_of(const struct message *m, bool redelivered, const char *intake,
                           uint64_t work_deliveries, bool sees_policies)
 {
-    if (!is_back_exchange(message_exchange(m)))
-        return FATE_ALIVE;
-    /* A tool that replays dead letters publishes them to the exchange in their x-death. Their latest death was in the intake. */
-    struct props props = message_props(m);
     struct latest_death latest;
-    if (!deaths_latest(&props, &latest) || text_is(latest.queue, intake))
+    if (!has_come_back(m, intake, &latest))
         return FATE_ALIVE;
     if (!text_is(latest.reason, "delivery_limit"))
         return sees_policies && deaths_is_by_limit(latest.reason) ? FATE_ALIVE : FATE_DEAD;
+    struct props props = message_props(m);
     double returns = read_count(&props, "x-delivery-count", redelivered);
     if (work_deliveries == 0 || (redelivered && returns == 0))
         return FATE_ALIVE;

@@ -29,6 +29,9 @@ enum job_fate {
     FATE_UNJUDGED,  /* it needs one that does not */
 };
 
+/* Whether the job has come straight from the work queue. A dead letter that somebody has replayed has not. */
+bool job_has_come_back(const struct message *m, const char *intake);
+
 /* `work_deliveries` is how many the work queue allows a job. It is 0 if the intake has no delivery limit to apply. */
 enum job_fate job_fate_of(const struct message *m, bool redelivered, const char *intake,
                           uint64_t work_deliveries, bool sees_policies);

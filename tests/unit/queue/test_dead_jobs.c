@@ -122,8 +122,21 @@ START_TEST(only_a_job_that_has_just_died_in_the_work_queue_is_dead)
     ck_assert_int_eq(fate(job(BACK, rejected, NULL, 0), false, 21), FATE_DEAD);
     ck_assert_int_eq(fate(job("shop", rejected, NULL, 0), false, 21), FATE_ALIVE);
     ck_assert_int_eq(fate(job(BACK, NULL, NULL, 0), false, 21), FATE_ALIVE);
-    const struct entry *replayed = HISTORY({"jobs", "rejected", 1}, {"work", "rejected", 1});
-    ck_assert_int_eq(fate(job(BACK, replayed, NULL, 0), false, 21), FATE_ALIVE);
+}
+END_TEST
+
+START_TEST(a_dead_letter_that_is_replayed_to_the_way_back_is_an_ordinary_job)
+{
+    const struct entry *histories[] = {HISTORY({"jobs", "rejected", 1}, {"work", "rejected", 1}),
+                                       HISTORY({BACK, "expired", 1}, {"work", "rejected", 1})};
+    for (size_t i = 0; i < ARRAY_SIZE(histories); i++) {
+        struct message *m = job(BACK, histories[i], NULL, 0);
+        ck_assert(!job_has_come_back(m, "jobs"));
+        ck_assert_int_eq(fate(m, false, 21), FATE_ALIVE);
+    }
+    struct message *m = job(BACK, HISTORY({"work", "delivery_limit", 1}), NULL, 0);
+    ck_assert(job_has_come_back(m, "jobs"));
+    message_free(m);
 }
 END_TEST
 
@@ -232,6 +245,7 @@ Suite *suite(void)
 {
     const TTest *const tests[] = {
         only_a_job_that_has_just_died_in_the_work_queue_is_dead,
+        a_dead_letter_that_is_replayed_to_the_way_back_is_an_ordinary_job,
         a_history_that_is_too_long_keeps_no_job_alive,
         a_job_at_the_delivery_limit_spends_as_many_deliveries_in_the_intake,
         a_round_of_a_retry_loop_counts_once_and_for_the_intake,

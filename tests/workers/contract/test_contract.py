@@ -1371,8 +1371,13 @@ def a_dead_letter_that_is_replayed_to_the_exchange_in_its_history_runs(s):
     worker.job("a")
     worker.do("reject", "a")
     _, properties, body = way_back.take(s.channel, s.other)
-    s.channel.basic_publish(properties.headers["x-death"][0]["exchange"], s.intake, body, properties)
+    latest = properties.headers["x-death"][0]
+    s.channel.basic_publish(latest["exchange"], s.intake, body, properties)
     worker.job("a", 2)
+    worker.do("ack", "a")
+    latest.update(queue=f"harbinger.back.{s.intake}", reason="expired")  # as after the detour around a full intake
+    s.channel.basic_publish(latest["exchange"], s.intake, body, properties)
+    worker.job("a", 3)
 
 
 @_packaged

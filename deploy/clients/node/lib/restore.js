@@ -35,14 +35,16 @@ function hasMetLimit(headers) {
 
 /**
  * Whether a delivery from the intake has died in the work queue. The work queue's limits do not end a job, because the
- * intake's may be higher. A job that last died in the intake is a dead letter that somebody has replayed.
+ * intake's may be higher. A job that last died in the intake, or in the way back's own queue, is a dead letter that
+ * somebody has replayed.
  * @param {Message} message
  * @param {Route} route
  */
 function isDead(message, { queue }) {
   const headers = message.properties.headers ?? {};
   const diedIn = Array.isArray(headers['x-death']) ? text(headers['x-death'][0]?.queue) : undefined;
-  return isBack(message) && diedIn !== undefined && diedIn !== queue && !hasMetLimit(headers);
+  const isReplayed = diedIn === undefined || diedIn === queue || diedIn.startsWith(BACK_PREFIX);
+  return isBack(message) && !isReplayed && !hasMetLimit(headers);
 }
 
 /**

@@ -17,11 +17,11 @@ def is_way_back(exchange: object) -> bool:
 
 
 def has_died_in_work_queue(headers: dict[str, Any], queue: str) -> bool:
-    """The work queue's limits do not end a job, because the intake's may be higher. A job that last died in the intake is a
-    dead letter that somebody has replayed."""
+    """The work queue's limits do not end a job, because the intake's may be higher. A job that last died in the intake, or in
+    the way back's own queue, is a dead letter that somebody has replayed."""
     deaths = headers.get("x-death")
     died_in = _field(deaths[0], "queue") if isinstance(deaths, list) and deaths else None
-    return died_in not in (None, queue) and not _has_met_limit(headers)
+    return died_in not in (None, queue) and not is_way_back(died_in) and not _has_met_limit(headers)
 
 
 def undo_ttl(expiration: Any, headers: dict[str, Any], work: str, is_back: bool = False) -> Any:

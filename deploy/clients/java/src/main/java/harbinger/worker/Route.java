@@ -48,12 +48,13 @@ final class Route {
 
     /**
      * Whether a delivery from the intake has died in the work queue. The work queue's limits do not end a job, because
-     * the intake's may be higher. A job that last died in the intake is a dead letter that somebody has replayed.
+     * the intake's may be higher. A job that last died in the intake, or in the way back's own queue, is a dead letter
+     * that somebody has replayed.
      */
     boolean isDead(Envelope envelope, AMQP.BasicProperties properties) {
         List<?> deaths = deaths(properties);
         String diedIn = deaths.isEmpty() ? queue : text(field(deaths.get(0), "queue"), queue);
-        return isBack(envelope) && !diedIn.equals(queue) && !hasMetLimit(properties);
+        return isBack(envelope) && !diedIn.equals(queue) && !diedIn.startsWith(BACK_PREFIX) && !hasMetLimit(properties);
     }
 
     Delivery fromWorkQueue(Envelope envelope, AMQP.BasicProperties delivered, byte[] body) {
