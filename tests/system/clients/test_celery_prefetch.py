@@ -2,10 +2,12 @@
 import json
 import pathlib
 import sys
+import tempfile
 import types
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
+from celery_fleet import Fleet  # noqa: E402
 from celery_shop import SETTINGS, Shop, celery_5_6  # noqa: E402
 from harness import equal, wait_until  # noqa: E402
 
@@ -276,6 +278,18 @@ def tasks_whose_eta_has_passed_count_against_the_prefetch():
         wait_until(lambda: (shop.dir / "log").read_text(errors="replace").count("] received") >= 3, what="three tasks")
         _wait_for_length(WORK, 17)
         assert "Traceback" not in (shop.dir / "log").read_text(errors="replace")
+
+
+def a_warm_shutdown_acks_the_task_that_was_running():
+    """That late ack is sent after the pool has gone."""
+    line = "import harbinger_celery\nharbinger_celery.use_work_queue(app, queue='warm')\napp.conf.task_acks_late = True"
+    with tempfile.TemporaryDirectory() as folder, Fleet(pathlib.Path(folder), harness.AMQP) as fleet, harness.connect() as connection:
+        channel = connection.channel()
+        fleet.start("a", line, queues="warm", held=True)
+        fleet.finish(fleet.send(["mail"], "warm"))
+        fleet.stop("a")
+        wait_until(lambda: channel.queue_declare("warm", passive=True).method.consumer_count == 0, what="the worker's end")
+        equal(channel.queue_delete("warm").method.message_count, 0, "the tasks that came back")
 
 
 harness.main(globals())

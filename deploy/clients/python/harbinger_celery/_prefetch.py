@@ -116,7 +116,8 @@ class Prefetch:
         ledger.note_ack(tag, now)
         if requeue:  # the same few tasks may go round and round
             self.window.give_up(now)
-        self.observe()
+        if self.is_running:  # a warm shutdown sends its last acks when the pool has gone
+            self.observe()
         return send(tag, *arguments, **options)
 
     def limit_task(self, limit: Callable[..., None], request: Any, bucket: Any, tokens: int) -> None:
