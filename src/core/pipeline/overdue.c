@@ -8,7 +8,8 @@
 /* A deep backlog may be overtaken for longer, as in core/policy. */
 #define BACKLOG_SHARE 0.45
 
-enum { MEAN_OF = 200 };
+/* The mean starts at 0, and is within 5 % after three times its span. */
+enum { MEAN_OF = 200, SETTLED_AFTER = 3 * MEAN_OF };
 
 static unsigned place_of(const struct overdue *o, unsigned i)
 {
@@ -32,8 +33,9 @@ void overdue_published(struct overdue *o, uint64_t number, bool is_last_level, u
         return;
     if (o->n_marks == OVERDUE_MARKS)
         thin_out(o);
-    o->marks[place_of(o, o->n_marks++)] =
-        (struct overdue_mark){number, now, fmax(estimate_ms, 0), o->reported, o->n_last++, rank};
+    o->marks[place_of(o, o->n_marks++)] = (struct overdue_mark){
+        number, now, fmax(estimate_ms, 0), o->reported, o->last_ms, o->n_last++, rank};
+    o->last_ms += fmax(estimate_ms, 0);
 }
 
 static bool was_ahead(const struct overdue *o, uint64_t number)
@@ -68,8 +70,10 @@ void overdue_reported(struct overdue *o, uint64_t number, double duration_ms)
         o->reported.ahead_ms += fmax(duration_ms, 0);
         return;
     }
-    if (duration_ms >= 0)
+    if (duration_ms >= 0) {
+        o->n_in_mean += o->n_in_mean < SETTLED_AFTER;
         o->mean_last_ms += (duration_ms - o->mean_last_ms) / MEAN_OF;
+    }
     forget_started(o, number);
 }
 
@@ -89,6 +93,8 @@ bool overdue_is_due(const struct overdue *o, mono_t now)
     double age_ms = mono_to_ms(now - oldest->at);
     double delay_ms = fmin(ahead_ms, all_ms > 0 ? age_ms * ahead_ms / all_ms : 0);
     double backlog_ms = (double)(o->n_last - oldest->n_before) * o->mean_last_ms;
+    if (o->n_in_mean < SETTLED_AFTER)
+        backlog_ms = fmax(backlog_ms, o->last_ms - oldest->last_before_ms);
     /* The job may be running, so it is allowed its own estimate too. */
     return ahead_ms > BACKLOG_SHARE * backlog_ms &&
            delay_ms > WAIT_SHARE * age_ms + oldest->estimate_ms + GRACE_MS;

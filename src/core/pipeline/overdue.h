@@ -10,12 +10,16 @@
  *   its delay > 0.35 x its age + its estimate + 1 s
  *   the work that overtook it > 0.45 x the work that waits at the last level
  *
+ * The work that waits is the number of those jobs times the mean of their level's recent durations. A new process has no such mean,
+ * so until 600 such jobs have ended, it is at least the sum of their estimates. The sum alone costs eight points of the gain on the
+ * log DAS2.
+ *
  * The job is allowed one estimate because it may be running. With more, short jobs that each send the next would keep it waiting for
  * many times its duration. The constants were chosen on the production flow and on real job logs, and no option changes them.
  *
  * This budget is loose, because the jobs that have already overtaken stay ahead. So the sidecar keeps two thirds of the work in
- * order, where the proxy keeps half. A replica knows only its own jobs, so with two replicas a long job is overtaken for about twice
- * as long.
+ * order, where the proxy keeps half. A replica knows only its own jobs, so with two replicas a long job is overtaken for at least twice
+ * as long, and with few workers for as long as a flood lasts.
  *
  * If reports are lost, the delay seems to grow. The jobs that then join the last level end that with their own reports.
  *
@@ -41,8 +45,9 @@ struct overdue_mark {
     mono_t at;
     double estimate_ms;
     struct overdue_work before;
-    uint32_t n_before; /* earlier jobs of that level; it may wrap */
-    uint8_t rank;      /* of its producer's priority */
+    double last_before_ms; /* the expected work of the earlier jobs of that level */
+    uint32_t n_before;     /* their number; it may wrap */
+    uint8_t rank;          /* of its producer's priority */
 };
 
 /* It starts zeroed. */
@@ -50,7 +55,9 @@ struct overdue {
     struct overdue_work reported;
     uint64_t newest;
     uint32_t n_last;     /* jobs of the last level so far */
+    double last_ms;      /* the sum of their estimates */
     double mean_last_ms; /* of their recent durations */
+    unsigned n_in_mean;
     uint8_t
         is_ahead[OVERDUE_JOBS /
                  8]; /* a bit for each of the latest jobs; older ones count as the last level's */

@@ -84,6 +84,26 @@ START_TEST(a_deep_backlog_may_be_overtaken_for_longer)
 }
 END_TEST
 
+START_TEST(the_first_deep_backlog_counts_by_its_estimates)
+{
+    static struct flow f;
+    for (int i = 0; i < 1000; i++)
+        publish(&f, true, 1001);
+    ck_assert_int_eq(seconds_until_due(&f), 451); /* 0.45 x 1,000 x 1.001 s */
+}
+END_TEST
+
+START_TEST(a_settled_mean_replaces_the_estimates)
+{
+    static struct flow f;
+    for (int i = 0; i < 2000; i++)
+        overdue_reported(&f.o, publish(&f, true, -1), 101);
+    for (int i = 0; i < 1000; i++)
+        publish(&f, true, 2000);
+    ck_assert_int_eq(seconds_until_due(&f), 46); /* 0.45 x 1,000 x 0.101 s */
+}
+END_TEST
+
 START_TEST(reports_of_unknown_jobs_change_nothing)
 {
     static struct flow f;
@@ -101,6 +121,8 @@ Suite *suite(void)
                                   waiting_behind_earlier_jobs_is_no_delay,
                                   an_idle_queue_is_not_overdue,
                                   a_deep_backlog_may_be_overtaken_for_longer,
+                                  the_first_deep_backlog_counts_by_its_estimates,
+                                  a_settled_mean_replaces_the_estimates,
                                   reports_of_unknown_jobs_change_nothing,
                                   NULL};
     return suite_of("overdue", tests);
