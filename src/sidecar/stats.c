@@ -35,6 +35,7 @@ struct work_stats sidecar_stats(const struct sidecar *s)
     work.is_away = headroom_is_away(s->headroom);
     work.limit = headroom_limit(s->headroom);
     describe_decision(s, &work);
+    work.is_learning = pipeline_is_learning(s->queue.pipeline);
     work.is_fifo = work_slots(&s->rules.view) == 1 && s->rules.view.work->type == TOPOLOGY_QUORUM;
     work.has_two_priorities =
         queue_priorities_of(s->rules.view.work, s->rules.view.version).kind == PRIORITIES_TWO;

@@ -31,6 +31,7 @@ struct work_stats {
     uint32_t unconfirmed;
     bool is_fifo, has_two_priorities; /* a quorum queue of RabbitMQ 3, or of 4.0 to 4.2 */
     bool has_tiers;                   /* for fair.tenant; shadow mode does not use them */
+    bool is_learning;                 /* see pipeline_is_learning */
     bool depth_known;
     struct queue_depth_value depth;
 

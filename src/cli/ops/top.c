@@ -157,6 +157,8 @@ static const char *state_of(const json_t *queue)
 {
     if (condition_of(queue)[0] != '\0')
         return condition_of(queue);
+    if (json_is_true(at(queue, "work.learning")))
+        return "learning";
     return strcmp(word(queue, "mode"), "predictive") == 0 ? "ordering" : word(queue, "mode");
 }
 
@@ -289,6 +291,8 @@ static const char *activity_of(const json_t *status)
     if (!json_is_true(at(status, "ready")) || word(status, "work.obstacle")[0] != '\0' ||
         (hold[0] != '\0' && strcmp(hold, "holding") != 0))
         return "not ordering";
+    if (json_is_true(at(status, "work.learning")))
+        return "learning";
     if (strcmp(mode, "static") == 0)
         return "ordering by static levels";
     return strcmp(word(status, "policy.name"), "paper") == 0 ? "ordering by policy paper"

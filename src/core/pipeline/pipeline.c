@@ -416,6 +416,13 @@ bool pipeline_tells_kinds_apart(const struct pipeline *pl)
            hb_workload_dial(hb_predictor_workload(pl->predictor)) >= LEAST_SKILL;
 }
 
+bool pipeline_is_learning(const struct pipeline *pl)
+{
+    return pl->rules.mode == PIPELINE_PREDICTIVE && pl->is_sept &&
+           hb_workload_dial(hb_predictor_workload(pl->predictor)) <
+               hb_predictor_options(pl->predictor)->min_dial;
+}
+
 double pipeline_estimate(struct pipeline *pl, struct hb_key key, struct hb_key parent)
 {
     return pl->rules.mode == PIPELINE_PREDICTIVE ? hb_predictor_estimate(pl->predictor, key, parent)

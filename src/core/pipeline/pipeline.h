@@ -224,6 +224,8 @@ size_t pipeline_print_id(const struct pipeline *pl, const struct decision *decis
 
 /* False in shadow mode, and once enough durations have shown that the estimates do not order the jobs. */
 bool pipeline_tells_kinds_apart(const struct pipeline *pl);
+/* Whether a priority queue's jobs keep their order only because the estimates are not trusted yet. */
+bool pipeline_is_learning(const struct pipeline *pl);
 
 /* Records that a backend has taken the job. */
 void pipeline_commit(struct pipeline *pl, const struct decision *decision, mono_t now);

@@ -16,18 +16,25 @@
  * all that the dial sees, and it would fall just while the order works. */
 #define LEAST_RATIO 1.5
 
+/* Jobs whose estimates and durations both differ by this factor are a *clear* pair, which chance seldom produces. */
+#define CLEAR_RATIO 8
+
 /* More pairs of the same message say little more about it. */
 enum { PAIRS_PER_MESSAGE = 4 };
 
 void dial_init(struct dial *d, double doubt)
 {
-    *d = (struct dial){.doubt = doubt, .draws = PAIRS_PER_MESSAGE};
+    *d = (struct dial){.doubt = doubt, .draws = PAIRS_PER_MESSAGE, .clear_counts = 1};
+}
+
+static bool differ_by(double ratio, double a, double b)
+{
+    return a >= ratio * b || b >= ratio * a;
 }
 
 static void compare(struct dial *d, const struct dial_entry *a, const struct dial_entry *b)
 {
-    if (a->estimate_ms < LEAST_RATIO * b->estimate_ms &&
-        b->estimate_ms < LEAST_RATIO * a->estimate_ms)
+    if (!differ_by(LEAST_RATIO, a->estimate_ms, b->estimate_ms))
         return;
     unsigned class_a = hb_size_class(a->estimate_ms), class_b = hb_size_class(b->estimate_ms);
     if (class_a == class_b)
@@ -36,7 +43,9 @@ static void compare(struct dial *d, const struct dial_entry *a, const struct dia
     bool right = (class_a > class_b) == (a->duration_ms > b->duration_ms);
     d->right += GAIN * ((right ? weight : -weight) - d->right);
     d->weight += GAIN * (weight - d->weight);
-    d->pairs++;
+    bool is_clear = right && differ_by(CLEAR_RATIO, a->estimate_ms, b->estimate_ms) &&
+                    differ_by(CLEAR_RATIO, a->duration_ms, b->duration_ms);
+    d->pairs += is_clear ? d->clear_counts : 1;
 }
 
 void dial_learned(struct dial *d, double estimate_ms, double duration_ms)

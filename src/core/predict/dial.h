@@ -14,8 +14,9 @@
  *
  * Each finished job is compared with four of the latest 256, and a pair counts if its estimates differ by a factor of 1.5 or more.
  * With few pairs the dial is scaled down, to half at 200 pairs. The proxy scales its budget by the dial. The sidecar keeps the order of
- * arrival below 0.5, so its early dial compares a job with up to 16 others. When a kind is first split by a field, a dial below 0.5
- * starts over (sept.c). `harbinger why`, the member `policy` of /status and the metrics harbinger_sept_* show the dial.
+ * arrival below 0.5, so its early dial compares a job with up to 16 others, and trusts sooner if the differences are
+ * clear. When a kind is first split by a field, a dial below 0.5 starts over (sept.c).
+ * `harbinger why`, the member `policy` of /status and the metrics harbinger_sept_* show the dial.
  *
  * Two alternatives were simulated and rejected. A dial that follows how unevenly the work is spread gives a worse mean latency. The
  * early dial alone helps cold bursts, but lengthens the tails when the keys say nothing about heavy-tailed durations.
@@ -40,8 +41,9 @@ struct dial {
     uint64_t n;                        /* learned; the next goes to ring[n % DIAL_RING] */
     uint64_t pairs;
     double doubt;
-    unsigned draws;       /* each message is compared with up to so many others */
-    double right, weight; /* running means: of weights with their sign, and of weights */
+    unsigned draws;        /* each message is compared with up to so many others */
+    unsigned clear_counts; /* as so many pairs, if a clear pair is right */
+    double right, weight;  /* running means: of weights with their sign, and of weights */
     struct rng rng;
 };
 

@@ -85,15 +85,18 @@ unsigned predictor_sept_level(const struct hb_predictor *p, double estimate_ms)
 #define DOUBT_EARLY 50
 
 /* Below min_dial a priority queue gains nothing at all. In a burst with only a few long jobs, most draws find two short ones,
- * which say nothing, so its early dial draws more often. */
-enum { EARLY_DRAWS_WITH_MIN_DIAL = 16 };
+ * which say nothing, so its early dial draws more often. It also counts a clear pair many times, so that two dozen jobs can suffice. A
+ * lower doubt would do that too, but would trust kinds that predict nothing up to twice as often. */
+enum { EARLY_DRAWS_WITH_MIN_DIAL = 16, CLEAR_COUNTS_WITH_MIN_DIAL = 10 };
 
 static void start_dials(struct hb_workload *w, const struct hb_predictor_options *o)
 {
     dial_init(&w->ingress, DOUBT);
     dial_init(&w->early, DOUBT_EARLY);
-    if (o->min_dial > 0)
+    if (o->min_dial > 0) {
         w->early.draws = EARLY_DRAWS_WITH_MIN_DIAL;
+        w->early.clear_counts = CLEAR_COUNTS_WITH_MIN_DIAL;
+    }
 }
 
 void predictor_workload_init(struct hb_workload *w, const struct hb_predictor_options *o)

@@ -180,6 +180,7 @@ const struct stat_row stats_table[] = {
     STATUS("work.why", backend.work.why),
     STATUS("work.fix", backend.work.fix),
     STATUS("work.unordered", backend.work.is_unordered),
+    STATUS("work.learning", backend.work.is_learning),
     GAUGE(NULL, forward.has_obstacle[1], "harbinger_work_obstacle",
         "1 for the obstacle that keeps the sidecar from forwarding jobs.", EACH(work_obstacles, forward.has_obstacle)),
     GAUGE("work.intake_workers", backend.work.intake_workers, "harbinger_intake_workers",

@@ -232,6 +232,24 @@ START_TEST(the_second_burst_is_fully_ordered)
 }
 END_TEST
 
+START_TEST(two_dozen_jobs_of_clearly_different_kinds_end_the_learning)
+{
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        struct sidecar s;
+        struct flow f = burst(seed, 19, 5, MONO_US);
+        start(&s, 1);
+        s.options.rules.mode = PIPELINE_PREDICTIVE;
+        pipeline_set_rules(s.pipeline, &s.options.rules);
+        ck_assert(pipeline_is_learning(s.pipeline));
+        serve(&s, &f, PIPELINE_PREDICTIVE);
+        ck_assert_msg(!pipeline_is_learning(s.pipeline), "seed %d", (int)seed);
+        expect_full_order(&s, seed);
+        free(f.jobs);
+        stop(&s);
+    }
+}
+END_TEST
+
 START_TEST(a_snapshot_keeps_the_order_of_the_second_burst)
 {
     struct sidecar before, after;
@@ -557,6 +575,7 @@ END_TEST
 Suite *suite(void)
 {
     const TTest *const tests[] = {the_second_burst_is_fully_ordered,
+                                  two_dozen_jobs_of_clearly_different_kinds_end_the_learning,
                                   a_snapshot_keeps_the_order_of_the_second_burst,
                                   a_replica_that_has_seen_no_arrival_orders_its_first_burst,
                                   a_new_kind_is_ordered_in_its_second_burst,

@@ -347,7 +347,8 @@ START_TEST(a_least_dial_keeps_all_in_the_last_level)
         bool is_short = i % 10 != 0;
         struct hb_prediction g = guess(p, is_short ? "short" : "long", NULL);
         double ms = is_short ? 5 : 200;
-        ck_assert_uint_eq(g.level, i < 10 ? 2 : g.level);
+        bool is_trusted = hb_workload_dial(hb_predictor_workload(p)) >= 0.5;
+        ck_assert(is_trusted ? i >= 4 : g.level == 2);
         hb_predictor_arrived(p, &g);
         if (g.has_estimate)
             hb_predictor_score(p, g.level, g.estimate_ms, ms);
@@ -361,6 +362,31 @@ START_TEST(a_least_dial_keeps_all_in_the_last_level)
     ck_assert_uint_eq(info.level, 2);
     ck_assert_ptr_null(hb_predictor_check(p));
     hb_predictor_free(p);
+}
+END_TEST
+
+/* In how many of 200 runs the dial is up after two dozen jobs. The rarer kind takes `factor` times as long, and a job's duration
+ * varies by up to `spread` times. */
+static unsigned n_trusted_early(double factor, double spread)
+{
+    unsigned n = 0;
+    for (uint64_t seed = 1; seed <= 200; seed++) {
+        struct hb_predictor *p = make(3, 1.5, 0.5);
+        struct rng rng = {seed};
+        for (int i = 0; i < 24; i++)
+            learn(p, i % 5 == 2 ? "rare" : "usual", NULL,
+                  100 * (i % 5 == 2 ? factor : 1) * pow(spread, rng_unit(&rng)));
+        n += hb_workload_dial(hb_predictor_workload(p)) >= 0.5;
+        hb_predictor_free(p);
+    }
+    return n;
+}
+
+START_TEST(only_clear_differences_earn_trust_early)
+{
+    ck_assert_uint_ge(n_trusted_early(17, 2), 195);
+    ck_assert_uint_eq(n_trusted_early(1, 3), 0);
+    ck_assert_uint_le(n_trusted_early(1, 1000), 30);
 }
 END_TEST
 
@@ -459,6 +485,7 @@ Suite *suite(void)
                                   the_dial_knows_skill,
                                   a_run_of_one_key_does_not_lower_the_dial,
                                   a_least_dial_keeps_all_in_the_last_level,
+                                  only_clear_differences_earn_trust_early,
                                   a_low_dial_is_no_drift,
                                   nonsense_spoils_no_account,
                                   forged_accounts_stay_numbers,

@@ -133,7 +133,8 @@ function showForwarding({ ready, mode, work }) {
   }
   const [text, tone, sentence] = !ready ? ["not ready", "bad", "Not ordering: see the warnings above."] :
     mode === "shadow" ? ["shadow", "muted", "Not ordering: in shadow mode all jobs get one priority. Set mode: predictive."] :
-      ["forwarding", "good", "Ordering: Harbinger gives each job a priority, and RabbitMQ sorts the work queue."];
+      work.learning ? ["learning", "muted", "Jobs keep their order until the estimates have proved right."] :
+        ["forwarding", "good", "Ordering: Harbinger gives each job a priority, and RabbitMQ sorts the work queue."];
   fill(byId("hold"), element("span", `pill ${tone}`, text), ` ${sentence}`);
 }
 
@@ -219,6 +220,7 @@ function showParked({ parked }) {
 function activityOf({ ready, mode, work, hold }, { policy }) {
   if (mode === "shadow") return "shadow mode";
   if (!ready || work?.obstacle || !["", "holding"].includes(hold.state)) return "not ordering";
+  if (work?.learning) return "learning";
   if (mode === "static") return "ordering by static levels";
   return policy === "paper" ? "ordering by policy paper" : "ordering";
 }

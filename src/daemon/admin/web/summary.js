@@ -9,6 +9,7 @@ import { numbers, Table } from "./table.js";
 /** @param {Queue} queue */
 function stateOf(queue) {
   if (queue.condition !== null) return { text: queue.condition, tone: queue.outage ? "bad" : "warn" };
+  if (queue.work?.learning) return { text: "learning", tone: "muted" };
   return queue.mode === "predictive" ? { text: "ordering", tone: "good" } : { text: queue.mode, tone: "muted" };
 }
 
