@@ -23,6 +23,7 @@
 #include "core/pipeline/key_name.h"
 #include "core/waits/prefetched.h"
 
+#include <inttypes.h>
 #include <math.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -262,6 +263,13 @@ void gain_notes(const struct gain *g, char out[GAIN_VERDICT_BYTES])
     out[0] = '\0';
     if (!gain_has_figures(g))
         return;
+    if (g->n_left_out >= GAIN_LEAST_JOBS)
+        add(out,
+            "The comparison leaves out the %" PRIu64
+            " jobs that were waiting when the mode changed%s.",
+            g->n_left_out,
+            g->is_sidecar && !is_forecast(g) ? ", which have kept their order and gained nothing"
+                                             : "");
     tell_tail(g, out);
     if (has_costly_prefetch(g) && (g->finding != GAIN_PREFETCHED || g->doubt != GAIN_NO_DOUBT))
         tell_prefetch(g, "Ordering gains less than it could", out);

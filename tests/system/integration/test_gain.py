@@ -57,13 +57,17 @@ def _teach(v: Vhost, daemon: Daemon) -> None:
     harness.wait_until(lambda: daemon.status()["predictor"]["learned"] == len(reports), 20, "the durations")
 
 
-def _clear_backlog(v: Vhost, daemon: Daemon, channel: Any, kinds: list[str]) -> None:
-    """Publishes the jobs, works them off, and waits until the daemon has counted them."""
-    before = sum(_counts(daemon, "latency").values())
+def _publish(v: Vhost, kinds: list[str]) -> None:
     for kind in kinds:
         v.channel.basic_publish("", INTAKE, b"", pika.BasicProperties(app_id="shop", type=kind))
+
+
+def _clear_backlog(v: Vhost, daemon: Daemon, channel: Any, kinds: list[str], n_earlier: int = 0) -> None:
+    """Publishes the jobs, works them off with those that wait already, and waits until the daemon has counted them."""
+    before = sum(_counts(daemon, "latency").values()) + n_earlier
+    _publish(v, kinds)
     jobs = channel.consume(INTAKE if "proxy.listen" in daemon.settings else WORK, inactivity_timeout=20)
-    for _ in kinds:
+    for _ in range(n_earlier + len(kinds)):
         method, properties, _ = next(jobs)
         time.sleep(SECONDS[properties.type])
         if "proxy.listen" not in daemon.settings:
@@ -120,6 +124,25 @@ def shadow_mode_foretells_and_predictive_mode_looks_back() -> None:
                 equal([(queue["jobs"], queue["fifo"]) for queue in _gain(daemon)], [(0, None)], "after the change of mode")
                 _clear_backlog(v, daemon, channel, backlog)
                 _check_gain(daemon, "harbinger", len(backlog))
+
+
+def the_jobs_that_waited_when_ordering_was_turned_on_are_named() -> None:
+    with Vhost() as v, tempfile.NamedTemporaryFile("w", suffix=".yaml", encoding="utf-8", buffering=1) as config:
+        config.write("mode: shadow\n")
+        with Daemon(BACKENDS[0], uri=v.uri(), config=config.name) as daemon, _worker(v, daemon) as channel:
+            _teach(v, daemon)
+            _clear_backlog(v, daemon, channel, ["short"])  # the worker stays subscribed, and will hold the next job
+            _publish(v, ["short"] * 40)
+            harness.wait_until(lambda: any(point["backlog"] >= 39 for point in json.loads(daemon.http("/waits")[1])["points"]), 20,
+                               "the backlog")
+            config.seek(0)
+            config.write("mode: predictive\n")
+            daemon.signal(signal.SIGHUP)
+            harness.wait_until(lambda: daemon.status()["mode"] == "predictive", 20, "the reload")
+            _clear_backlog(v, daemon, channel, [LONG] * 3 + ["short"] * 27, n_earlier=40)
+            [queue] = _gain(daemon)
+            equal(queue["jobs"], 30)
+            assert re.search(r"leaves out the (39|40) jobs that were waiting when the mode changed", queue["notes"]), queue
 
 
 def there_is_no_figure_while_a_worker_bypasses_the_proxy() -> None:
