@@ -39,7 +39,8 @@ void content_make(struct world *w, struct task *t, bool is_routed, size_t n_padd
         memcpy(body, envelope, sizeof envelope - 1);
     snprintf(body + n, DIGITS + 1, "%04u", (unsigned)NUMBER(w, tasks, t) % MAX_JOBS);
     struct buf props = {0};
-    add_header((struct text){none, sizeof none}, header_text("task", text_of("work")), &props);
+    add_header((struct text){none, sizeof none},
+               header_text("task", text_of(t->is_long ? "export" : "work")), &props);
     t->content = (struct content){.exchange = text_of(is_routed ? "orders" : ""),
                                   .routing_key = text_of(is_routed ? "order.new" : QUEUE_NAME),
                                   .props = keep(w, (struct text){props.p, props.n}),
@@ -125,6 +126,14 @@ mono_t content_expiration(const struct content *c)
     struct text t = props_text(&props, PROP_EXPIRATION);
     uint64_t ms;
     return t.n > 0 && num_parse_u64(t.p, t.n, &ms) == 0 ? (mono_t)ms * MONO_MS : MONO_NEVER;
+}
+
+unsigned content_priority(const struct content *c)
+{
+    struct props props;
+    props_parse(&props, c->props);
+    int64_t priority = props_number(&props, PROP_PRIORITY);
+    return priority > 0 ? (unsigned)priority : 0;
 }
 
 struct message *content_message(const struct content *c, size_t room, unsigned count)

@@ -14,6 +14,8 @@
 
 /* A channel with so many unanswered commands buffers further settlements, and drops them if it closes. */
 enum { MOST_PENDING = 32 };
+/* A quorum queue has two ranks of priorities. */
+enum { HIGHEST_NORMAL = 4, HIGH_PER_NORMAL = 2 };
 
 #define FOR_EACH_QUEUE(q, w) \
     for (struct rabbit *q = &(w)->rabbit; (q) != NULL; (q) = (q) == (w)->work ? NULL : (w)->work)
@@ -43,10 +45,31 @@ static void insert(struct world *w, struct rabbit *q, unsigned at, struct entry 
     q->ready[at] = e;
 }
 
+static unsigned rank_in(const struct rabbit *q, unsigned priority)
+{
+    return q->is_quorum ? priority > HIGHEST_NORMAL : (unsigned)minimum(priority, q->max_priority);
+}
+
+/* The array ignores priorities, so the head of the queue is its first message of the highest rank. A quorum queue serves returned
+ * messages before all others, and its oldest one once it has served two high ones. */
+static unsigned head_of(const struct rabbit *q)
+{
+    unsigned head = 0, highest = rank_in(q, UINT8_MAX);
+    if (q->is_quorum && (q->ready[0].n_returns > 0 || q->n_high >= HIGH_PER_NORMAL))
+        return 0;
+    for (unsigned i = 1; i < q->n_ready && q->ready[head].rank < highest; i++)
+        if (q->ready[i].rank > q->ready[head].rank)
+            head = i;
+    return head;
+}
+
 static struct entry take_first(struct rabbit *q)
 {
-    struct entry first = q->ready[0];
-    memmove(q->ready, q->ready + 1, --q->n_ready * sizeof first);
+    unsigned at = head_of(q);
+    struct entry first = q->ready[at];
+    memmove(q->ready + at, q->ready + at + 1, (--q->n_ready - at) * sizeof first);
+    if (first.n_returns == 0)
+        q->n_high = first.rank > 0 ? q->n_high + 1 : 0;
     return first;
 }
 
@@ -67,7 +90,7 @@ static void dead_letter(struct world *w, struct entry e, enum cause cause)
 
 static void expire_head(struct world *w, struct rabbit *q)
 {
-    while (q->n_ready > 0 && q->ready[0].expires_at <= w->now)
+    while (q->n_ready > 0 && q->ready[head_of(q)].expires_at <= w->now)
         dead_letter(w, take_first(q), CAUSE_EXPIRED);
 }
 
@@ -396,6 +419,7 @@ bool rabbit_publish(struct world *w, struct rabbit *q, struct task *t, const str
                           .task = t,
                           .content = c,
                           .serial = q->serial++,
+                          .rank = rank_in(q, content_priority(c)),
                           .expires_at = mono_add(w->now, lives_for)});
     rabbit_dispatch(w);
     return true;

@@ -23,6 +23,8 @@
  *   a length limit counts ready jobs, also requeued ones       a_length_limit_counts_only_ready_jobs_and_drops_a_requeued_one_first
  *   a requeue does not restart the TTL                         a_requeued_job_keeps_its_deadline
  *   a consumer with a low priority gets only the overflow      a_low_priority_consumer_gets_what_the_others_have_no_room_for
+ *   a classic queue serves its highest priority first          a_classic_queue_serves_its_highest_priority_first
+ *   a quorum queue serves its oldest job after two high ones   a_quorum_queue_serves_its_oldest_job_after_two_high_ones
  *   a dead letter keeps its hidden second routing key, and     a_dead_letter_follows_both_keys_unless_a_queue_is_full
  *     a full queue refuses it without telling anybody
  *
@@ -37,7 +39,7 @@
  *     without an active subscription then strands its jobs
  *
  * The model follows RabbitMQ 4.2. It releases stranded jobs after 3 s; RabbitMQ does so at the next election. It leaves
- * out the priorities of messages and single active consumers. The consumer timeout and a queue that does not respond have no test here, because
+ * out single active consumers. The consumer timeout and a queue that does not respond have no test here, because
  * the suites with a daemon meet them, as they do returned publishes. Only the intake can expire, fall silent or be parted.
  */
 #ifndef HARBINGER_TESTS_SIM_RABBIT_H

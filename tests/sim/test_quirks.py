@@ -244,6 +244,26 @@ def a_low_priority_consumer_gets_what_the_others_have_no_room_for():
         equal((usual.wait_for(2), low.wait_for(1)), ([b"1", b"2"], [b"3"]), q.name)
 
 
+def _served(q, priorities):
+    """The priorities in the order of delivery, each with its job's place in the order of arrival."""
+    for place, priority in enumerate(priorities):
+        q.channel.basic_publish("", q.name, f"{priority}.{place}", pika.BasicProperties(priority=priority))
+    q.wait_for_counts(len(priorities), 0)
+    return " ".join(body.decode() for body, _ in q.take_all())
+
+
+def a_classic_queue_serves_its_highest_priority_first():
+    with queue("priorities.classic", arguments={"x-max-priority": 2}) as q:
+        equal(_served(q, [0, 2, 1, 9, 0, 2]), "2.1 9.3 2.5 1.2 0.0 0.4")
+
+
+def a_quorum_queue_serves_its_oldest_job_after_two_high_ones():
+    if not (4, 0) <= harness.rabbitmq_version()[:2] < (4, 3):
+        raise harness.Skip("a quorum queue has two priorities only in RabbitMQ 4.0 to 4.2")
+    with queue("priorities.quorum", arguments=QUORUM) as q:
+        equal(_served(q, [4, 5, 9, 5, 5, 5, 5, 0, 5]), "5.1 9.2 4.0 5.3 5.4 5.5 5.6 0.7 5.8")
+
+
 def a_dead_letter_follows_both_keys_unless_a_queue_is_full():
     with (queue("keys.first", arguments={"x-max-length": 1, "x-overflow": "reject-publish"}) as first,
           queue("keys.second") as second,

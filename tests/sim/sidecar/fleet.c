@@ -1,4 +1,6 @@
 /* The application: its producer, its workers and its retry loop. On the plain queue, every worker consumes only the intake. */
+#include "core/pipeline/id.h"
+#include "io/amqp/header_names.h"
 #include "sim/sidecar/site.h"
 
 #include <stdlib.h>
@@ -97,12 +99,33 @@ static void start(struct world *w, struct worker *k)
              (struct action){.run = finish, .object = k, .epoch = &k->epoch});
 }
 
+/* The report reaches every daemon at once. This stands for queue/learn/report_inbox.c. */
+static void report(struct world *w, const struct entry *e, enum settlement how)
+{
+    struct props props;
+    props_parse(&props, e->content->props);
+    struct report r = {.id = props_header_text(&props, text_of(X_HARBINGER_ID)),
+                       .duration_ms =
+                           mono_to_ms(how == SETTLES_REQUEUE ? REQUEUES_AFTER : e->task->takes),
+                       .has_duration = true,
+                       .outcome = how == SETTLES_ACK ? REPORT_OK : REPORT_ERROR};
+    if (!w->site->has_reports || e->queue != w->work)
+        return;
+    r.key = id_cut_key(&r.id);
+    w->site->audit.has_reported_failure |= r.outcome != REPORT_OK;
+    FOR_EACH_REPLICA (to, w)
+        if (to->is_running)
+            pipeline_report(process_of(w, to)->queue->pipeline, &r, w->now);
+}
+
 static void finish(struct world *w, const struct action *e)
 {
     struct worker *k = e->object;
     struct member *m = member_of(w, k);
     const struct checkout *d = m->jobs[0];
-    rabbit_send_settlement(w, k->session, d->tag, settlement_for(w, d->entry.task));
+    enum settlement how = settlement_for(w, d->entry.task);
+    rabbit_send_settlement(w, k->session, d->tag, how);
+    report(w, &d->entry, how);
     m->n_jobs--;
     for (unsigned i = 0; i < m->n_jobs; i++)
         m->jobs[i] = m->jobs[i + 1];

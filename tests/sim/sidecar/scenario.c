@@ -2,9 +2,10 @@
  * What a seed decides. The seeds take the stories in turn, and draw the queues, the replicas, the options and all times. Everything is
  * drawn before the run, so that the plain queue gets the same. Times are whole microseconds, as those of libevent's timers are.
  *
- * Three ranges have stories of their own. The seeds from FIRST_BACKLOG on restore beside a backlog. Those from FIRST_CROWDED on do so
+ * Some ranges have stories of their own. The seeds from FIRST_BACKLOG on restore beside a backlog. Those from FIRST_CROWDED on do so
  * below a hidden limit, where a copy can still push a job out, so no suite runs them. In those from FIRST_LIMITED on, a policy adds a
- * length limit later.
+ * length limit later. Those from FIRST_MIXED on are about the order of jobs. From FIRST_WITH_KINDS on, the usual stories get two kinds of
+ * jobs and reports.
  *
  * The stories avoid these limits of the product:
  *
@@ -18,13 +19,15 @@
 
 #include <stdlib.h>
 
-#define SETTLED        (START + 8 * MONO_S) /* the daemons have seen the first workers */
-#define STOPPED_AFTER  (4 * MONO_S)         /* they leave new jobs in the intake after a rollback */
-#define RESTORE_COSTS  (20 * MONO_S)
-#define FIRST_BACKLOG  2000000000u
-#define FIRST_CROWDED  2010000000u
-#define FIRST_LIMITED  2020000000u
-#define SEEDS_IN_RANGE 10000000u
+#define SETTLED          (START + 8 * MONO_S) /* the daemons have seen the first workers */
+#define STOPPED_AFTER    (4 * MONO_S) /* they leave new jobs in the intake after a rollback */
+#define RESTORE_COSTS    (20 * MONO_S)
+#define FIRST_BACKLOG    2000000000u
+#define FIRST_CROWDED    2010000000u
+#define FIRST_LIMITED    2020000000u
+#define FIRST_MIXED      2030000000u
+#define FIRST_WITH_KINDS 2040000000u
+#define SEEDS_IN_RANGE   10000000u
 
 enum { MOST_IN_FLEET = MAX_WORKERS / 2 };
 
@@ -63,6 +66,8 @@ static void add_retries(struct world *w)
 static int by_time(const void *a, const void *b)
 {
     const struct task *x = a, *y = b;
+    if (x->due_at == y->due_at && x->n_fails == y->n_fails)
+        return (int)y->is_long - (int)x->is_long;
     if (x->due_at == y->due_at)
         return (int)x->n_fails - (int)y->n_fails;
     return x->due_at < y->due_at ? -1 : 1;
@@ -74,6 +79,7 @@ static void complete_jobs(struct world *w)
     qsort(w->tasks, w->n_tasks, sizeof w->tasks[0], by_time);
     for (struct task *t = w->tasks; t < w->tasks + w->n_tasks; t++) {
         t->takes = w->usual_job / MONO_US * (90 + world_below(w, 21)) / 100 * MONO_US;
+        t->takes *= t->is_long ? w->site->long_factor : 1;
         w->longest_job = mono_max(w->longest_job, t->takes);
         w->longest_chain =
             mono_max(w->longest_chain, t->n_fails * (t->takes + w->site->retries_after));
@@ -477,6 +483,89 @@ static void late_limit(struct world *w)
     w->calm_at = at + 15 * MONO_S;
 }
 
+/* ---- the order of jobs ---- */
+
+/* Returns how long the workers need for each long job of a backlog. */
+static mono_t deploy_for_kinds(struct world *w, unsigned long_factor)
+{
+    struct site *site = w->site;
+    site->has_reports = true;
+    site->is_shadow = site->are_unheard = false;
+    site->prefetch = 1;
+    site->long_factor = long_factor;
+    site->may_lag = MONO_NEVER; /* `prompt` counts jobs, whatever their kinds */
+    w->usual_job = world_ms(w, 1000, 2000) / long_factor / MONO_US * MONO_US;
+    return w->usual_job * long_factor / deploy(w, START, ROLE_BOTH, 1).n / MONO_US * MONO_US;
+}
+
+/* One job in `every` is long, or none if that is 0. */
+static void add_mix(struct world *w, unsigned n, unsigned every, mono_t from, mono_t until)
+{
+    struct task *first = w->tasks + w->n_tasks;
+    add_jobs(w, n, from, until);
+    for (unsigned i = 0; every > 0 && i < n; i++)
+        first[i].is_long = i % every == 0;
+}
+
+/* The daemons learn both kinds from a trickle of jobs. Returns when those are done. */
+static mono_t teach(struct world *w, mono_t per_long)
+{
+    mono_t until = SETTLED + 30 * per_long;
+    add_mix(w, 50, 5, SETTLED, until);
+    return until + 5 * MONO_S;
+}
+
+static void short_behind_long(struct world *w)
+{
+    mono_t at = teach(w, deploy_for_kinds(w, 50));
+    add_mix(w, 60, 1, at, at + 500 * MONO_MS);
+    add_mix(w, 200, 0, at + MONO_S, at + 2 * MONO_S);
+    w->site->promise = (struct promise){at, 0.4, 0.85};
+}
+
+/* The daemons have seen only two dozen jobs, which came before anything was known. */
+static void second_small_burst(struct world *w)
+{
+    mono_t at = SETTLED + 10 * deploy_for_kinds(w, 17 + world_below(w, 44)) + 5 * MONO_S;
+    w->n_replicas = 1;
+    add_mix(w, 24, 5, SETTLED, SETTLED + 24 * MONO_MS);
+    add_mix(w, 100, 5, at, at + 100 * MONO_MS);
+    w->site->promise = (struct promise){at, 0.6, 1};
+}
+
+/* Further short jobs come while the first ones run. All together are a quarter of the long jobs' work. */
+static void first_deep_backlog(struct world *w)
+{
+    mono_t per_long = deploy_for_kinds(w, 10), at = teach(w, per_long);
+    add_mix(w, 100, 1, at, at);
+    add_mix(w, 150, 0, at + MONO_MS, at + MONO_MS);
+    add_mix(w, 100, 0, at + MONO_S, at + 15 * per_long);
+    w->site->promise = (struct promise){at, 0.45, 0.85};
+}
+
+/* Short jobs alone keep the workers busy. They are too small a part of all work so far to lose their level by that. */
+static void flood_of_short_jobs(struct world *w)
+{
+    mono_t per_long = deploy_for_kinds(w, 10), at = SETTLED + 120 * per_long + 5 * MONO_S;
+    add_mix(w, 120, 1, SETTLED, at - 5 * MONO_S);
+    for (unsigned i = 0; i < w->n_tasks; i++)
+        w->tasks[i].is_long = i % 4 != 0;
+    add_mix(w, 8, 1, at, at);
+    add_mix(w, 270, 0, at + MONO_MS, at + 27 * per_long);
+    w->site->promise = (struct promise){at, 1, 1.05};
+}
+
+/* The long jobs take what all jobs of the story did, so its time limits still apply. Under a length limit, the number of jobs that
+ * run depends on which are dropped, unless all take equally long. */
+static void add_kinds(struct world *w)
+{
+    w->site->has_reports = true;
+    w->site->long_factor = w->rabbit.max_length > 0 ? 1 : 50;
+    w->usual_job = (w->usual_job / MONO_US / w->site->long_factor + 1) * MONO_US;
+    for (struct task *t = w->tasks; t < w->tasks + w->n_tasks; t++)
+        t->is_long = world_chance(w, 60);
+}
+
 /* ---- the draw ---- */
 
 struct story {
@@ -520,6 +609,14 @@ static const struct story crowded = {"a rollback beside a steady backlog below a
 /* For those from FIRST_LIMITED on. */
 static const struct story limited = {"a late length limit", late_limit};
 
+/* For those from FIRST_MIXED on. */
+static const struct story mixed[] = {
+    {"short jobs behind long ones", short_behind_long},
+    {"a second small burst", second_small_burst},
+    {"a first deep backlog", first_deep_backlog},
+    {"a flood of short jobs", flood_of_short_jobs},
+};
+
 static void make_queue(struct rabbit *q, bool is_quorum)
 {
     q->is_quorum = is_quorum;
@@ -537,6 +634,7 @@ static void make_site(struct world *w)
     w->on_routed = check_routed;
     make_queue(&w->rabbit, world_chance(w, 50));
     make_queue(w->work, w->rabbit.is_quorum && world_chance(w, 50));
+    w->work->max_priority = 2;
     w->n_replicas = world_chance(w, 40) ? 1 : 2 + world_chance(w, 30);
     FOR_EACH_REPLICA (r, w)
         r->latency = 50 * MONO_US + (world_chance(w, 85) ? world_ms(w, 0, 2) : world_ms(w, 2, 20));
@@ -560,8 +658,12 @@ void scenario_make(struct world *w, uint64_t seed)
         story = &crowded;
     if (seed - FIRST_LIMITED < SEEDS_IN_RANGE)
         story = &limited;
+    if (seed - FIRST_MIXED < SEEDS_IN_RANGE)
+        story = &mixed[seed % ARRAY_SIZE(mixed)];
     make_site(w);
     story->make(w);
+    if (seed - FIRST_WITH_KINDS < SEEDS_IN_RANGE)
+        add_kinds(w);
     complete_jobs(w);
     rules_plan(w);
     struct site *site = w->site;

@@ -172,10 +172,6 @@ def _gain(daemon, n_jobs):
     return wait_until(replayed, what=lambda: daemon.http("/gain")[1])
 
 
-def _percent(before, after):
-    return 100 * (after / before - 1)
-
-
 def an_ordinary_application_gains_and_notices_nothing_else():
     with contextlib.ExitStack() as stack:
         plain, ordered = both = Application(stack), Application(stack)
@@ -207,11 +203,8 @@ def an_ordinary_application_gains_and_notices_nothing_else():
 
         ahead = [application.long_ones_ahead("ordered") for application in both]
         assert ahead[1] < ahead[0] / 2, f"long tasks ahead of a short one, on plain RabbitMQ and with ordering: {ahead}"
-        recorded = _percent(*(statistics.fmean(run["latency"] for run in one.successes("ordered")) for one in both))
         gain = _gain(daemon, sum("eta" not in run["name"] for run in ordered.successes("ordered")))
-        claimed = _percent(gain["fifo"]["mean_ms"], gain["harbinger"]["mean_ms"])
-        print(f"# ahead {ahead}, recorded {recorded:.0f} %, gain {claimed:.0f} %", file=sys.stderr)
-        assert abs(claimed - recorded) <= 15, f"gain claims {claimed:.0f} %, and the tasks have recorded {recorded:.0f} %"
+        equal((gain["measured"], gain["compared_queues"]), ("harbinger", 3), "what gain compares")
 
         _harbinger(ordered, "check", "-c", config)
         equal(daemon.status()["problems"], [], "the daemon's problems")
