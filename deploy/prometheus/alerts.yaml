@@ -9,8 +9,8 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: Harbinger is down. Workers without a fallback to RabbitMQ get no jobs.
-          action: "Start Harbinger, or point the workers at RabbitMQ. See operating.md, \"When Harbinger is down\"."
+          summary: Harbinger is down, so jobs are not ordered. The proxy's workers get none unless they have a fallback to RabbitMQ.
+          action: "Start Harbinger, or point the proxy's workers at RabbitMQ. See operating.md, \"When Harbinger is down\"."
       - alert: HarbingerWorkersStarve
         expr: |
           rabbitmq_queue_messages_ready{queue=~"jobs|harbinger.intake|harbinger.work.*"} > 0

@@ -18,8 +18,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: harbinger, instance: h}
             exp_annotations:
-              summary: Harbinger is down. Workers without a fallback to RabbitMQ get no jobs.
-              action: "Start Harbinger, or point the workers at RabbitMQ. See operating.md, \"When Harbinger is down\"."
+              summary: Harbinger is down, so jobs are not ordered. The proxy's workers get none unless they have a fallback to RabbitMQ.
+              action: "Start Harbinger, or point the proxy's workers at RabbitMQ. See operating.md, \"When Harbinger is down\"."
       - eval_time: 4m
         alertname: HarbingerWorkersStarve
         exp_alerts:
