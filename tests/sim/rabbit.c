@@ -69,7 +69,7 @@ static struct entry take_first(struct rabbit *q)
     struct entry first = q->ready[at];
     memmove(q->ready + at, q->ready + at + 1, (--q->n_ready - at) * sizeof first);
     if (first.n_returns == 0)
-        q->n_high = first.rank > 0 ? q->n_high + 1 : 0;
+        q->n_high = first.rank > 0 && q->n_high < HIGH_PER_NORMAL ? q->n_high + 1 : 0;
     return first;
 }
 

@@ -261,7 +261,7 @@ def a_quorum_queue_serves_its_oldest_job_after_two_high_ones():
     if not (4, 0) <= harness.rabbitmq_version()[:2] < (4, 3):
         raise harness.Skip("a quorum queue has two priorities only in RabbitMQ 4.0 to 4.2")
     with queue("priorities.quorum", arguments=QUORUM) as q:
-        equal(_served(q, [4, 5, 9, 5, 5, 5, 5, 0, 5]), "5.1 9.2 4.0 5.3 5.4 5.5 5.6 0.7 5.8")
+        equal(_served(q, [4, 5, 9, 5, 5, 5, 5, 0, 5]), "5.1 9.2 4.0 5.3 5.4 5.5 5.6 5.8 0.7")
 
 
 def a_dead_letter_follows_both_keys_unless_a_queue_is_full():

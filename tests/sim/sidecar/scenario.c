@@ -495,7 +495,8 @@ static mono_t deploy_for_kinds(struct world *w, unsigned long_factor)
     site->long_factor = long_factor;
     site->may_lag = MONO_NEVER; /* `prompt` counts jobs, whatever their kinds */
     w->usual_job = world_ms(w, 1000, 2000) / long_factor / MONO_US * MONO_US;
-    return w->usual_job * long_factor / deploy(w, START, ROLE_BOTH, 1).n / MONO_US * MONO_US;
+    struct deployment d = deploy(w, START, ROLE_BOTH, 1);
+    return w->usual_job * long_factor / (d.n > 0 ? d.n : 1) / MONO_US * MONO_US;
 }
 
 /* One job in `every` is long, or none if that is 0. */
