@@ -1,4 +1,4 @@
-"""Every relative link and anchor in the Markdown files resolves, as does each page that a program names, or that a release has named."""
+"""Every relative link and anchor in the Markdown files resolves, as does each page that a program or a release names."""
 import collections
 import pathlib
 import re

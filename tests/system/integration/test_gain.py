@@ -133,8 +133,8 @@ def the_jobs_that_waited_when_ordering_was_turned_on_are_named() -> None:
             _teach(v, daemon)
             _clear_backlog(v, daemon, channel, ["short"])  # the worker stays subscribed, and will hold the next job
             _publish(v, ["short"] * 40)
-            harness.wait_until(lambda: any(point["backlog"] >= 39 for point in json.loads(daemon.http("/waits")[1])["points"]), 20,
-                               "the backlog")
+            harness.wait_until(lambda: any(point["backlog"] >= 39 for point in json.loads(daemon.http("/waits")[1])["points"]),
+                               20, "the backlog")
             config.seek(0)
             config.write("mode: predictive\n")
             daemon.signal(signal.SIGHUP)

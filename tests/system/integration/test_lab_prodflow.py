@@ -159,7 +159,7 @@ def _of_script(script, name):
 
 
 def the_advised_rates_suit_both_phases():
-    correction = _of_script("lab-prodflow", "correction")
+    correction = _of_script("lab_prodflow.py", "correction")
     for steady, flash in ((0.65, 1.6), (0.65, 1.1), (0.8, 1.4), (0.3, 0.6)):
         factor = correction({"steady": steady, "flash": flash})
         assert 0.55 < factor * steady < 0.75 and 1.2 < factor * flash < 1.5, f"{factor} for {steady} and {flash}"
@@ -167,7 +167,7 @@ def the_advised_rates_suit_both_phases():
 
 
 def a_longer_flow_has_longer_for_its_backlog():
-    prodflow = _of_script("lab-prodflow", "Prodflow")
+    prodflow = _of_script("lab_prodflow.py", "Prodflow")
     for seconds, drain in ((1, 180), (300, 180), (1800, 1080)):
         equal(prodflow(types.SimpleNamespace(uri=harness.AMQP, seconds=seconds)).words(SEED), {"drain": drain}, f"{seconds} s")
 

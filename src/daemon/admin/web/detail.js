@@ -133,7 +133,7 @@ function showForwarding({ ready, mode, work }) {
   }
   const [text, tone, sentence] = !ready ? ["not ready", "bad", "Not ordering: see the warnings above."] :
     mode === "shadow" ? ["shadow", "muted", "Not ordering: in shadow mode all jobs get one priority. Set mode: predictive."] :
-      work.learning ? ["learning", "muted", "Jobs keep their order until the estimates have proved right."] :
+      work?.learning ? ["learning", "muted", "Jobs keep their order until the estimates have proved right."] :
         ["forwarding", "good", "Ordering: Harbinger gives each job a priority, and RabbitMQ sorts the work queue."];
   fill(byId("hold"), element("span", `pill ${tone}`, text), ` ${sentence}`);
 }

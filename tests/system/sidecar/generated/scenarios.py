@@ -1,8 +1,8 @@
 """The scenarios about the queue's rules. A scenario has one value from each row. The module is pure.
 
-The rows vary the queue, two rules, where each rule stands, when the first rule's policy comes, the library, what the handler does,
-what happens meanwhile, and the mode. For each job, the comparison covers how often it ran, where it ended and with which routing
-key, and the properties that the handler saw.
+The rows vary the queue, two rules, where each rule stands, when the first rule's policy comes, the library, what the handler
+does, what happens meanwhile, and the mode. For each job, the comparison covers how often it ran, where it ended and with which
+routing key, and the properties that the handler saw.
 
 The whole set has about 120 scenarios. It covers every pair of values, each rule in each place at each time, and the ways in which
 dead letters meet a length limit. It leaves out hidden policies, replicas and retry loops, which the simulation has.
