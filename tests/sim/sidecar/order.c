@@ -5,7 +5,8 @@
 #include <stdlib.h>
 
 #define GAIN_ERRS_BY 0.15
-#define DELIVERIES_DIFFER_BY (50 * MONO_MS) /* workers can start jobs that are so close in either order */
+#define DELIVERIES_DIFFER_BY \
+    (50 * MONO_MS) /* workers can start jobs that are so close in either order */
 
 struct latencies {
     double mean_ms, longest_ms;
@@ -62,7 +63,8 @@ static void check_bounded(struct world *w, const struct world *plain, double bac
         double plain_ms = mono_to_ms(plain->site->audit.latencies[t - w->tasks]);
         double most_ms = (plain_ms + 1000 + 0.45 * backlog_ms) / (1 - 0.35);
         if (t->is_long && overtaken_for_ms(w, t) > most_ms + mono_to_ms(w->longest_job))
-            world_fail(w, INVARIANT_BOUNDED, "job %d is overtaken for %.1f s, and ends after %.1f s on the plain queue",
+            world_fail(w, INVARIANT_BOUNDED,
+                       "job %d is overtaken for %.1f s, and ends after %.1f s on the plain queue",
                        NUMBER(w, tasks, t), overtaken_for_ms(w, t) / 1000, plain_ms / 1000);
     }
 }
@@ -86,7 +88,8 @@ void order_ask_gain(struct world *w)
     struct waits_record record = {0};
     struct gain_options options;
     struct gain g;
-    if (order->describe(order->ctx, &record, &options) < 0 || gain_compute(&record, &options, &g) < 0)
+    if (order->describe(order->ctx, &record, &options) < 0 ||
+        gain_compute(&record, &options, &g) < 0)
         abort();
     if (gain_has_figures(&g))
         w->site->audit.claimed_ratio = g.by[GAIN_HARBINGER].mean_ms / g.by[GAIN_FIFO].mean_ms;
