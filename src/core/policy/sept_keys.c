@@ -4,8 +4,9 @@
  * is expected of it now, the one whose first message came first in front.
  *
  * The lowest class goes first, and the classes from the cap on count as one. The cap is applied when a worker pulls, so a new cap
- * affects all keys at once. It is never below a quarter of the mean job, because a cold burst may have been taken for short jobs only.
- * For the first 100 durations, the mean of the waiting jobs counts if it is higher.
+ * affects all keys at once. It is never below a quarter of the mean job, because a burst may have been taken for short jobs only.
+ * For the first 100 durations, the mean of the waiting jobs counts if it is higher. If a job arrives with a guess in that time, there
+ * is no cap until every job up to that one has started.
  *
  * What is expected of a key can exceed its estimate:
  *
@@ -44,6 +45,7 @@ struct by_keys {
     uint64_t n_tried;  /* untried keys whose first job has ended */
     double tried_ms;   /* the mean of those jobs */
     uint64_t occupied; /* classes with a queued key */
+    mono_t guessed_at; /* the latest arrival of a job with a guess during the cold start */
 };
 
 static struct by_keys *by_keys_of(struct policy *p)
@@ -156,10 +158,18 @@ static unsigned cap_of(const struct by_keys *s)
     return cap > least ? cap : least;
 }
 
+/* At a cold start the long kinds borrow the estimate of the short jobs, which end first. The accounts never correct that, so
+ * their cap covers the short jobs too. Later guesses must not lift the cap: new keys keep coming in real logs, and the
+ * longest wait would grow to twice FIFO's. */
+static bool has_cold_backlog(const struct by_keys *s)
+{
+    return s->sept.budget.oldest->arrived_at <= s->guessed_at;
+}
+
 /* The first of the least class; the classes from the cap on are one. */
 static struct group *first_group(const struct by_keys *s)
 {
-    unsigned cap = cap_of(s);
+    unsigned cap = has_cold_backlog(s) ? HB_SIZE_CLASSES : cap_of(s);
     uint64_t below = cap < HB_SIZE_CLASSES ? s->occupied & ((UINT64_C(1) << cap) - 1) : s->occupied;
     uint64_t rest = below != 0 ? below & -below : s->occupied;
     const struct key_entry *first = s->by_class[__builtin_ctzll(rest)].entries;
@@ -238,6 +248,8 @@ static void by_keys_place(struct policy *p, struct policy_msg *m, mono_t now)
     g->estimated_at = s->n_ended;
     g->is_untried = m->is_guess;
     g->is_learned = m->is_learned;
+    if (m->is_guess && s->sept.n_durations < COLD_START_DURATIONS && m->arrived_at > s->guessed_at)
+        s->guessed_at = m->arrived_at;
     reconsider(s, g, s->sept.now);
 }
 
@@ -504,6 +516,7 @@ struct policy *sept_by_keys_new(const struct policy_sept_options *o)
     if (s == NULL)
         return NULL;
     sept_init(&s->sept, &by_keys_ops, o);
+    s->guessed_at = INT64_MIN;
     if (groups_init(&s->groups, o->seed))
         return &s->sept.policy;
     free(s);

@@ -3,6 +3,7 @@
 #include "lib/broker_check.h"
 #include "lib/testmain.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 static struct text no_header(const void *message, const char *name, char scratch[JOB_SCRATCH_BYTES])
@@ -38,7 +39,8 @@ struct fixture {
     struct subscriber subscriber;
 };
 
-static void setup_by(struct fixture *x, enum pipeline_mode mode, enum hb_rule rule)
+static void setup_ordered(struct fixture *x, enum pipeline_mode mode, enum hb_rule rule,
+                          enum hb_order order)
 {
     struct pipeline_options pipeline = {
         .rules = {.mode = mode,
@@ -56,9 +58,15 @@ static void setup_by(struct fixture *x, enum pipeline_mode mode, enum hb_rule ru
     *x = (struct fixture){.pipeline = pipeline_new(&pipeline, NULL)};
     struct scheduler_options o = {.pipeline = x->pipeline, .ended = on_ended, .ctx = &x->told};
     hb_broker_options_init(&o.broker);
+    o.broker.order = order;
     x->scheduler = scheduler_new(&o, NULL);
     ck_assert_ptr_nonnull(x->scheduler);
     notifier_subscribe(scheduler_available(x->scheduler), &x->subscriber, on_available, &x->told);
+}
+
+static void setup_by(struct fixture *x, enum pipeline_mode mode, enum hb_rule rule)
+{
+    setup_ordered(x, mode, rule, HB_ORDER_PAPER);
 }
 
 static void setup(struct fixture *x, enum pipeline_mode mode)
@@ -295,16 +303,92 @@ START_TEST(only_a_stated_duration_makes_a_long_kind_short_at_once)
 }
 END_TEST
 
+/* ---- a cold start ---- */
+
+/* A job's type is its duration in ms. Runs the next job, advances the clock, and returns that duration. */
+static int run_next(struct fixture *x, mono_t *now)
+{
+    struct hb_delivery d;
+    char type[8] = "";
+    ck_assert_int_eq(hb_broker_pull(scheduler_broker(x->scheduler), 1, *now, &d), HB_BROKER_OK);
+    ck_assert_uint_lt(d.payload.n, sizeof type);
+    memcpy(type, d.payload.p, d.payload.n);
+    int ms = (int)strtol(type, NULL, 10);
+    *now += ms * MONO_MS;
+    struct hb_settlement s = {.consumer = 1, .id = d.id, .token = d.token, .duration_ms = ms};
+    ck_assert_int_eq(hb_broker_ack(scheduler_broker(x->scheduler), &s, *now), HB_BROKER_OK);
+    return ms;
+}
+
+/* The sum of the latencies of a burst whose long jobs borrow the estimate of the short ones that have ended before. */
+static double burst_latency_ms(enum hb_order order, int n_ended_before)
+{
+    enum { N = 540 };
+    struct fixture x;
+    mono_t now = MONO_S;
+    setup_ordered(&x, PIPELINE_PREDICTIVE, HB_RULE_SEPT, order);
+    for (int i = 0; i < n_ended_before; i++) {
+        submit(&x, "40", NULL, now);
+        run_next(&x, &now);
+    }
+    mono_t sent_at = now;
+    for (int i = 0; i < N; i++)
+        submit(&x, i % 7 == 3 ? "900" : "40", NULL, sent_at);
+    double sum_ms = 0;
+    for (int i = 0; i < N; i++) {
+        run_next(&x, &now);
+        sum_ms += mono_to_ms(now - sent_at);
+    }
+    teardown(&x);
+    return sum_ms;
+}
+
+START_TEST(a_cold_burst_is_ordered_although_short_jobs_ended_before_it)
+{
+    static const int n_ended_before[] = {0, 1, 30, 99};
+    double fifo_ms = burst_latency_ms(HB_ORDER_FIFO, 0);
+    for (size_t i = 0; i < sizeof n_ended_before / sizeof n_ended_before[0]; i++) {
+        double ratio = burst_latency_ms(HB_ORDER_SEPT, n_ended_before[i]) / fifo_ms;
+        ck_assert_msg(ratio < 0.55, "%.2f after %d jobs", ratio, n_ended_before[i]);
+    }
+}
+END_TEST
+
+START_TEST(after_the_cold_start_large_jobs_keep_their_order_beside_a_new_kind)
+{
+    static const char *const mix[] = {"2", "2", "2", "2", "2", "300", "300", "300", "300", "900"};
+    struct fixture x;
+    mono_t now = MONO_S;
+    setup_ordered(&x, PIPELINE_PREDICTIVE, HB_RULE_SEPT, HB_ORDER_SEPT);
+    for (int i = 0; i < 300; i++) {
+        submit(&x, mix[i % 10], NULL, now);
+        run_next(&x, &now);
+    }
+    submit(&x, "900", NULL, now);
+    submit(&x, "300", NULL, now);
+    submit(&x, "1", NULL, now);
+    int first_large;
+    do
+        first_large = run_next(&x, &now);
+    while (first_large == 1);
+    ck_assert_int_eq(first_large, 900);
+    teardown(&x);
+}
+END_TEST
+
 Suite *suite(void)
 {
-    const TTest *const tests[] = {acks_teach_the_next_decision,
-                                  long_failures_teach_by_the_rule_sept,
-                                  only_a_stated_duration_makes_a_long_kind_short_at_once,
-                                  owners_hear_of_the_end,
-                                  a_passed_job_teaches_and_shares_the_numbers,
-                                  a_producers_priority_is_a_level,
-                                  a_full_broker_is_passed_on,
-                                  bad_options_are_refused_with_words,
-                                  NULL};
+    const TTest *const tests[] = {
+        acks_teach_the_next_decision,
+        long_failures_teach_by_the_rule_sept,
+        only_a_stated_duration_makes_a_long_kind_short_at_once,
+        owners_hear_of_the_end,
+        a_passed_job_teaches_and_shares_the_numbers,
+        a_producers_priority_is_a_level,
+        a_full_broker_is_passed_on,
+        bad_options_are_refused_with_words,
+        a_cold_burst_is_ordered_although_short_jobs_ended_before_it,
+        after_the_cold_start_large_jobs_keep_their_order_beside_a_new_kind,
+        NULL};
     return suite_of("station", tests);
 }
