@@ -10,10 +10,19 @@ sixth and two thirds of the timetable, while tasks wait in both arms.
 
 Behind the sidecar, the worker's package chooses the prefetch, and the plain worker keeps Celery's fixed one. So a change
 includes the effect of that prefetch, which --shadow measures by itself.
+
+A backlog has 540 tasks of 0.16 to 4 s, which arrive at once, before the sidecar knows how to order them. In most backlogs, some
+more tasks follow. A third arm shows the gain with known durations: the same tasks are named after their durations, and its
+sidecar has learned those names in the warm-up. The sidecar should reach three quarters of that gain, or 60 % where it starts
+with no knowledge. No task should wait more than 1.25 times as long as the longest wait on plain RabbitMQ. In `first-start`, the
+worker already has Harbinger's package and the work queue exists, but the daemon starts a second after the backlog.
+
+The shapes take 13 minutes and the backlogs 10, one after the other. `scripts/bench apps backlogs --seeds 1` takes 3 minutes.
 """
 import argparse
 import contextlib
 import dataclasses
+import functools
 import json
 import os
 import pathlib
@@ -23,19 +32,18 @@ import subprocess
 import sys
 import tempfile
 import time
-from typing import Any, Optional
+from typing import Any, Callable, Optional
 
 from measure import say  # first: it finds what the tests share
 import harness
-from bench_apps_shapes import PROCESSES, SHAPES, Flow, plan
+from bench_apps_shapes import APPLICATIONS, BACKLOGS, PROCESSES, SHAPES, Flow, plan
+from bench_apps_tables import tables, targets
 from proxy import Proxy
 
 HERE = pathlib.Path(__file__).resolve().parent
 MODULE = "harbinger_celery.use_work_queue(application.app, queue={queues!r})"
-MOST_LATENCY, HALF, MOST_ERROR = 0.0, -50.0, 15.0
-HEADER = f"""\
-{'':<42}{'tasks':^26}{'workflows':^26}{'through-':>9}{'gain says':^20}
-{'shape':<42}{'plain, s':>9}{'change':>17}{'plain, s':>9}{'change':>17}{'put':>9}{'tasks':>10}{'workflows':>10}"""
+INSTALLED_AFTER_S = 1.0  # the producer needs about that long for a backlog
+STAGGER_S = 3.0  # between the backlogs, so that their producers do not compete for the processors
 
 
 @dataclasses.dataclass(frozen=True)
@@ -51,25 +59,28 @@ class Figures:
     workflow_s: Optional[float]
     busy: float  # processes
     kinds_s: dict[str, float]
+    longest_wait_s: float
 
 
 class Site:
-    """One application in one arm."""
+    """One application in one arm: "plain", "sidecar", or "known" for a sidecar that knows a backlog's durations."""
 
-    def __init__(self, stack: contextlib.ExitStack, shape: str, seed: int, has_sidecar: bool,
-                 options: argparse.Namespace) -> None:
-        self.stack, self.seconds, self.queues = stack, options.seconds, SHAPES[shape].queues()
-        self.warm_up, self.timetable = plan(shape, seed, options.seconds)
+    def __init__(self, stack: contextlib.ExitStack, shape: str, seed: int, arm: str, options: argparse.Namespace) -> None:
+        application = APPLICATIONS[shape]
+        self.stack, self.seconds, self.queues, self.arm = stack, options.seconds, application.queues(), arm
+        self.backlog = BACKLOGS.get(shape) if arm == "sidecar" else None  # it can delay the start of ordering
+        self.warm_up, self.timetable = plan(shape, seed, options.seconds, is_known=arm == "known")
+        self.start = 0.0  # of the timetable
         self.folder = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="harbinger-apps.")))
-        uri = f"{harness.AMQP.rsplit('/', 1)[0]}/{vhost_of(shape, seed, has_sidecar)}"
-        self.env = {**os.environ, "APPS_BROKER": uri, "APPS_SHAPE": shape, "APPS_SEED": str(seed),
+        uri = f"{harness.AMQP.rsplit('/', 1)[0]}/{vhost_of(shape, seed, arm)}"
+        self.env = {**os.environ, "APPS_BROKER": uri, "APPS_SHAPE": shape, "APPS_ARM": arm, "APPS_SEED": str(seed),
                     "APPS_SECONDS": str(options.seconds), "PYTHONPATH": f"{HERE}:{harness.ROOT}/deploy/clients/python"}
-        line = f"import harbinger_celery; {MODULE.format(queues=self.queues)}" if has_sidecar else ""
+        line = f"import harbinger_celery; {MODULE.format(queues=self.queues)}" if arm != "plain" else ""
         (self.folder / "shop.py").write_text(f"import bench_apps_celery as application\napp = application.app\n{line}\n")
-        self.round_trip_ms = SHAPES[shape].round_trip_ms
+        self.round_trip_ms = application.round_trip_ms
         self.link = stack.enter_context(Proxy(harness.amqp_port())) if self.round_trip_ms else None
         workers_uri = uri.replace(f":{harness.amqp_port()}/", f":{self.link.port}/") if self.link else uri
-        self.spawn(options.python, "-m", "celery", "-A", "shop", "-b", workers_uri, "worker", "-P", SHAPES[shape].pool,
+        self.spawn(options.python, "-m", "celery", "-A", "shop", "-b", workers_uri, "worker", "-P", application.pool,
                    "-c", str(PROCESSES), "-Q", ",".join(self.queues))
         self.producer = self.spawn(options.python, str(HERE / "bench_apps_celery.py"))
         self.uri = uri
@@ -90,11 +101,14 @@ class Site:
         path = self.folder / "harbinger.yaml"
         work = {"wait_for_workers": True, "routing_key": "original"}  # as `harbinger init` writes them
         queues = [{"name": name} for name in self.queues]
-        path.write_text(json.dumps({"backend": "sidecar", "mode": mode, "work": work, "queues": queues}))
+        management = {"uri": f"http://127.0.0.1:{harness.management_port()}"}  # without it, the sidecar makes no pass
+        path.write_text(json.dumps({"backend": "sidecar", "mode": mode, "work": work, "queues": queues,
+                                    "management": management}))
         return path
 
     def start_sidecar(self) -> None:
-        self.daemon = self.stack.enter_context(harness.Daemon(uri=self.uri, config=self.configure("shadow")))
+        if self.arm != "plain":
+            self.daemon = self.stack.enter_context(harness.Daemon(uri=self.uri, config=self.configure("shadow")))
 
     def is_forwarding(self) -> bool:
         return not self.daemon or not any(queue["work"]["obstacle"] for queue in self.daemon.status()["queues"])
@@ -104,6 +118,22 @@ class Site:
             self.configure("predictive")
             self.daemon.signal(signal.SIGHUP)
             self.daemon.wait_log("event=reloaded")
+
+    def prepare_ordering(self) -> list[tuple[float, Callable[[], None]]]:
+        """Turns ordering on, or returns the step that will, with its time in the timetable."""
+        if self.backlog and self.backlog.is_installed_late:
+            assert self.daemon
+            self.daemon.stop()
+            self.configure("predictive")
+            return [(INSTALLED_AFTER_S, functools.partial(self.daemon.start, wait=False))]
+        if self.backlog and self.backlog.shadow_share:
+            return [(self.backlog.shadow_share * self.backlog.duration(self.seconds), self.start_ordering)]
+        self.start_ordering()
+        return []
+
+    def passes(self) -> int:
+        assert self.daemon
+        return int(self.daemon.log().count("event=work.sorting "))
 
     def slow_down(self) -> None:
         if self.link:
@@ -120,26 +150,30 @@ class Site:
         return runs
 
     def wait_for(self, flows: list[Flow]) -> None:
-        n_runs = 1 + max(step.number for flow in flows for step in flow.all_steps())
+        n_runs = 1 + max((step.number for flow in flows for step in flow.all_steps()), default=-1)
 
         def has_all() -> bool:
+            if len(self.runs()) >= n_runs:
+                return True
             time.sleep(0.5)  # reading the runs more often would take the workers' CPU time
-            return len(self.runs()) >= n_runs
+            return False
         self.wait(has_all, 2 * self.seconds + 120, "the end of all tasks")
 
-    def figures(self, start: float) -> Figures:
-        runs, since, until = self.runs(), start + self.seconds / 6, start + self.seconds * 2 / 3
+    def figures(self) -> Figures:
+        runs, since, until = self.runs(), self.start + self.seconds / 6, self.start + self.seconds * 2 / 3
         by_kind: dict[str, list[float]] = {}
-        workflows = []
+        workflows, waits = [], []
         for flow in self.timetable:
             own = [(step.kind, runs[step.number]) for step in flow.all_steps()]
             for kind, run in own:
                 by_kind.setdefault(kind, []).append(run.ended - run.sent - flow.countdown)
+                waits.append(run.began - run.sent - flow.countdown)
             if len(own) > 1:
                 workflows.append(max(run.ended for _, run in own) - min(run.sent for _, run in own))
         work = sum(max(min(run.ended, until) - max(run.began, since), 0) for run in runs.values())
         return Figures(statistics.fmean(sum(by_kind.values(), [])), statistics.fmean(workflows) if workflows else None,
-                       work / (until - since), {kind: round(statistics.fmean(times), 2) for kind, times in by_kind.items()})
+                       work / (until - since), {kind: round(statistics.fmean(times), 2) for kind, times in by_kind.items()},
+                       max(waits))
 
     def gain(self) -> dict[str, Any]:
         assert self.daemon
@@ -156,8 +190,12 @@ def end_group(leader: int) -> None:
         os.killpg(leader, signal.SIGKILL)
 
 
-def vhost_of(shape: str, seed: int, has_sidecar: bool) -> str:
-    return f"{shape}-{seed}-{'sidecar' if has_sidecar else 'plain'}"
+def arms_of(shape: str) -> tuple[str, ...]:
+    return ("plain", "sidecar", "known") if shape in BACKLOGS else ("plain", "sidecar")
+
+
+def vhost_of(shape: str, seed: int, arm: str) -> str:
+    return f"{shape}-{seed}-{arm}"
 
 
 def add_vhosts(names: list[str]) -> None:
@@ -175,25 +213,34 @@ def claimed(part: Optional[dict[str, Any]]) -> Optional[float]:
     return percent(part["fifo"]["mean_ms"], part["harbinger"]["mean_ms"]) if part and part["fifo"] else None
 
 
-def compare(plain: Site, ordered: Site, start: float) -> dict[str, Any]:
-    before, after, gain = plain.figures(start), ordered.figures(start), ordered.gain()
+def compare(plain: Site, ordered: Site, known: Optional[Site] = None) -> dict[str, Any]:
+    before, after, gain = plain.figures(), ordered.figures(), ordered.gain()
     is_doubted = "Do not rely" in gain["verdict"]
-    return {"plain": dataclasses.asdict(before), "sidecar": dataclasses.asdict(after),
-            "tasks": percent(before.task_s, after.task_s), "workflows": percent(before.workflow_s, after.workflow_s),
-            "throughput": round(after.busy / before.busy, 3), "gain": gain,
-            "gain_tasks": None if is_doubted else claimed(gain),
-            "gain_workflows": None if is_doubted else claimed(gain["workflows"])}
+    result = {"plain": dataclasses.asdict(before), "sidecar": dataclasses.asdict(after),
+              "tasks": percent(before.task_s, after.task_s), "workflows": percent(before.workflow_s, after.workflow_s),
+              "longest_wait": round(after.longest_wait_s / before.longest_wait_s, 3), "passes": ordered.passes(), "gain": gain,
+              "gain_tasks": None if is_doubted else claimed(gain),
+              "gain_workflows": None if is_doubted else claimed(gain["workflows"])}
+    if known is None:
+        return {**result, "throughput": round(after.busy / before.busy, 3)}
+    best = known.figures()
+    return {**result, "known": dataclasses.asdict(best), "tasks_known": percent(before.task_s, best.task_s),
+            "passes_known": known.passes()}
 
 
-def play(seed: int, options: argparse.Namespace) -> dict[str, dict[str, Any]]:
-    add_vhosts([vhost_of(shape, seed, arm) for shape in options.shapes for arm in (False, True)])
+def sleep_until(moment: float) -> None:
+    time.sleep(max(moment - time.monotonic(), 0))
+
+
+def play(shapes: list[str], seed: int, options: argparse.Namespace) -> dict[str, dict[str, Any]]:
+    add_vhosts([vhost_of(shape, seed, arm) for shape in shapes for arm in arms_of(shape)])
     with contextlib.ExitStack() as stack:
-        pairs = {shape: [Site(stack, shape, seed, arm, options) for arm in (False, True)] for shape in options.shapes}
-        sites = [site for pair in pairs.values() for site in pair]
+        arms = {shape: [Site(stack, shape, seed, arm, options) for arm in arms_of(shape)] for shape in shapes}
+        sites = [site for each in arms.values() for site in each]
         for site in sites:
             site.wait((site.folder / "runs").exists, 300, "a worker")
-        for _, ordered in pairs.values():
-            ordered.start_sidecar()
+        for site in sites:
+            site.start_sidecar()
         for site in sites:
             site.wait(site.is_forwarding, 30, "forwarding")
         say(f"seed {seed}: warming up")
@@ -202,67 +249,49 @@ def play(seed: int, options: argparse.Namespace) -> dict[str, dict[str, Any]]:
         for site in sites:
             site.wait_for(site.warm_up)
         time.sleep(1)  # for the last events
+        steps = [(site, *step) for site in sites if not options.shadow for step in site.prepare_ordering()]
         for site in sites:
-            if not options.shadow:
-                site.start_ordering()
             site.slow_down()
-        say(f"seed {seed}: playing for {options.seconds:.0f} s")
+        say(f"seed {seed}: playing")
         start = time.monotonic() + 1
-        for site in sites:
-            site.tell_producer(start)
-        time.sleep(options.seconds)
+        for place, shape in enumerate(shapes):
+            for site in arms[shape]:
+                site.start = start + (place * STAGGER_S if shape in BACKLOGS else 0)
+                site.tell_producer(site.start)
+        for moment, step in sorted(((site.start + at, step) for site, at, step in steps), key=lambda pair: pair[0]):
+            sleep_until(moment)
+            step()
+        sleep_until(max(site.start + site.timetable[-1].at for site in sites))
         for site in sites:
             site.wait_for(site.timetable)
         time.sleep(2)
-        results = {shape: compare(plain, ordered, start) for shape, (plain, ordered) in pairs.items()}
+        results = {shape: compare(*arms[shape]) for shape in shapes}
     return results
-
-
-def mean_of(results: list[dict[str, Any]], figure: str) -> Optional[float]:
-    values = [result[figure] for result in results]
-    return None if None in values else round(float(statistics.fmean(values)), 3)
-
-
-def targets(shape: str, results: list[dict[str, Any]]) -> list[dict[str, Any]]:
-    most, least = HALF if SHAPES[shape].must_halve else MOST_LATENCY, SHAPES[shape].least_throughput
-    tasks, throughput = mean_of(results, "tasks"), mean_of(results, "throughput")
-    error = max((abs(each[f"gain_{what}"] - each[what]) for each in results for what in ("tasks", "workflows")
-                 if None not in (each[f"gain_{what}"], each[what])), default=0.0)
-    assert tasks is not None and throughput is not None
-    return [{"what": f"{shape}, {what}", "value": value, "wanted": wanted, "met": met} for what, value, wanted, met in (
-        ("change of the tasks' mean latency, %", tasks, f"<= {most}", tasks <= most),
-        ("throughput", throughput, f">= {least}", throughput >= least),
-        ("largest error of gain, points", round(error, 1), f"<= {MOST_ERROR}", error <= MOST_ERROR))]
-
-
-def row(shape: str, results: list[dict[str, Any]]) -> str:
-    def measured(figure: str, mean: str) -> str:
-        changes = [result[figure] for result in results]
-        if None in changes:
-            return " " * 26
-        plain = statistics.fmean(result["plain"][mean] for result in results)
-        return f"{plain:>9.1f}{f'{statistics.fmean(changes):+.0f} ({min(changes):+.0f}..{max(changes):+.0f})':>17}"
-
-    def said(figure: str) -> str:
-        change = mean_of(results, f"gain_{figure}")
-        return f"{'' if change is None else f'{change:+.0f}':>10}"
-    return (f"{SHAPES[shape].title:<42}{measured('tasks', 'task_s')}{measured('workflows', 'workflow_s')}"
-            f"{mean_of(results, 'throughput'):>9.3f}{said('tasks')}{said('workflows')}")
 
 
 def parse() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="scripts/bench apps", description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("shapes", nargs="*", metavar="SHAPE", help=f"{', '.join(SHAPES)} [all]")
+    parser.add_argument("shapes", nargs="*", metavar="NAME",
+                        help=f"`shapes`, or any of {', '.join(SHAPES)}; `backlogs`, or any of {', '.join(BACKLOGS)} [all]")
     parser.add_argument("--seeds", type=int, nargs="+", default=[1, 2, 3], metavar="SEED", help="[1 2 3]")
-    parser.add_argument("--seconds", type=float, default=180, help="the length of a timetable [180]")
+    parser.add_argument("--seconds", type=float, default=180,
+                        help="the length of a shape's timetable; a backlog has three tasks for each second [180]")
     parser.add_argument("--shadow", action="store_true",
-                        help="stay in shadow mode, which shows what the package's prefetch changes by itself; no target applies")
+                        help="stay in shadow mode, which shows what the package's prefetch changes by itself; "
+                             "only for shapes, and no target applies")
     parser.add_argument("--json", action="store_true", help="print one object with the numbers; the table goes to stderr")
     options = parser.parse_args()
-    for shape in set(options.shapes) - set(SHAPES):
-        parser.error(f"'{shape}' is not one of {', '.join(SHAPES)}")
-    options.shapes = options.shapes or list(SHAPES)
+    groups = {"shapes": list(SHAPES), "backlogs": list(BACKLOGS)}
+    names = options.shapes or (["shapes"] if options.shadow else list(groups))
+    options.shapes = list(dict.fromkeys(shape for name in names for shape in groups.get(name, [name])))
+    for shape in options.shapes:
+        if shape not in APPLICATIONS:
+            parser.error(f"'{shape}' is not one of {', '.join([*groups, *APPLICATIONS])}")
+        if shape in BACKLOGS and options.shadow:
+            parser.error(f"--shadow is only for shapes, and '{shape}' is a backlog")
+        if shape in BACKLOGS and not plan(shape, 0, options.seconds)[1]:
+            parser.error(f"--seconds {options.seconds:g} leaves '{shape}' without tasks")
     newest = subprocess.run([HERE / "conda-celery"], capture_output=True, text=True, check=False)
     options.python = newest.stdout.strip() or sys.executable
     return options
@@ -272,12 +301,14 @@ def main() -> None:
     options = parse()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # by an exception, so that no worker is left behind
     say(f"the workers run {options.python}")
-    played = [play(seed, options) for seed in dict.fromkeys(options.seeds)]
-    results = {shape: [each[shape] for each in played] for shape in options.shapes}
-    judged = [target for shape in options.shapes for target in targets(shape, results[shape]) if not options.shadow]
-    print("", HEADER, *(row(*each) for each in results.items()), "",
-          "Changes are in per cent, as the mean of the seeds and their range.",
-          "`gain` is left out where it says not to rely on it.",
+    results: dict[str, list[dict[str, Any]]] = {shape: [] for shape in options.shapes}
+    for group in list(SHAPES), list(BACKLOGS):  # together they would need more than two cores
+        shapes = [shape for shape in options.shapes if shape in group]
+        for seed in dict.fromkeys(options.seeds if shapes else []):
+            for shape, result in play(shapes, seed, options).items():
+                results[shape].append(result)
+    judged = [] if options.shadow else targets(results)
+    print(*tables(results),
           *(f"NOT MET: {each['what']}: {each['value']}, wanted {each['wanted']}" for each in judged if not each["met"]),
           sep="\n", file=sys.stderr if options.json else sys.stdout)
     if options.json:

@@ -1,6 +1,7 @@
 """The Celery application of `scripts/bench apps`, with Celery's defaults. Run as a script, it is the producer.
 
-The environment names the broker, the shape, the seed and the timetable's length. Each task adds a line to the file `runs`.
+The environment names the broker, the shape or backlog, the arm, the seed and the timetable's length. Each task adds a line to the
+file `runs`.
 """
 # mypy: allow-untyped-decorators, allow-subclassing-any
 import fcntl
@@ -12,10 +13,11 @@ from typing import Any
 import celery
 import celery.backends.filesystem
 
-from bench_apps_shapes import SECONDS, SHAPES, Flow, Step, plan
+from bench_apps_shapes import APPLICATIONS, Flow, Step, plan
 
 SHAPE = os.environ["APPS_SHAPE"]
-WARM_UP, TIMETABLE = plan(SHAPE, int(os.environ["APPS_SEED"]), float(os.environ["APPS_SECONDS"]))
+WARM_UP, TIMETABLE = plan(SHAPE, int(os.environ["APPS_SEED"]), float(os.environ["APPS_SECONDS"]),
+                          is_known=os.environ["APPS_ARM"] == "known")
 STEPS = {step.number: step for flow in WARM_UP + TIMETABLE for step in flow.all_steps()}
 
 
@@ -31,7 +33,7 @@ class CountingFiles(celery.backends.filesystem.FilesystemBackend):
 
 
 app = celery.Celery(broker=os.environ["APPS_BROKER"])
-app.conf.update(task_routes={kind: {"queue": queue} for kind, queue in SHAPES[SHAPE].routes.items()},
+app.conf.update(task_routes={kind: {"queue": queue} for kind, queue in APPLICATIONS[SHAPE].routes.items()},
                 broker_connection_timeout=60)
 if any(flow.canvas == "chord" for flow in TIMETABLE):
     os.makedirs("results", exist_ok=True)
@@ -49,10 +51,10 @@ def say_ready(**_: Any) -> None:
 
 
 def signature(step: Step) -> Any:
-    return app.tasks[step.kind].si(step.number)
+    return app.tasks[step.kind].si(step.number, **({} if step.customer is None else {"customer": step.customer}))
 
 
-def work(task: Any, number: int) -> None:
+def work(task: Any, number: int, **_: Any) -> None:
     step, began = STEPS[number], time.monotonic()
     time.sleep(step.seconds)
     for further in step.sends:
@@ -63,7 +65,7 @@ def work(task: Any, number: int) -> None:
         raise TimeoutError("the service does not answer")
 
 
-for name in SECONDS:
+for name in {step.kind for step in STEPS.values()}:
     app.task(work, bind=True, name=name)
 
 
@@ -86,6 +88,7 @@ def produce() -> None:
     for flow in TIMETABLE:
         time.sleep(max(start + flow.at - time.monotonic(), 0))
         send(flow)
+    sys.stdin.read()  # Celery uses no confirms, so the end of a burst can be lost if its connection ends with it
 
 
 if __name__ == "__main__":
