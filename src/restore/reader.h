@@ -21,9 +21,10 @@ struct restore_reader_view {
     bool was_empty; /* the work queue, at the latest count */
     bool awaits_reply;
     bool awaits_jobs;
-    uint16_t prefetch;        /* 0 without a subscription */
-    uint64_t n_left;          /* jobs that are still to be moved, as far as they exist */
-    size_t n_uncopied;        /* delivered jobs without a confirmed copy */
+    uint16_t prefetch; /* 0 without a subscription */
+    uint64_t n_left;   /* jobs that are still to be moved, as far as they exist */
+    size_t n_uncopied; /* delivered jobs that still need a confirmed copy */
+    bool met_unmovable;
     const char *shared_queue; /* a queue that has another consumer, or NULL */
     bool is_counted;          /* RabbitMQ seems to count a cancelled subscription still */
     mono_t heard_at;          /* the latest delivery */
@@ -37,6 +38,9 @@ struct restore_reader *restore_reader_new(const struct restore_options *o, const
 void restore_reader_free(struct restore_reader *s);
 
 struct restore_reader_view restore_reader_view(const struct restore_reader *s);
+
+/* From now on, a pass takes the jobs that need the way back for unmovable. */
+void restore_reader_close_way_back(struct restore_reader *s);
 
 /* Counts jobs and consumers. */
 void restore_reader_count(struct restore_reader *s);
@@ -54,7 +58,7 @@ void restore_reader_allow_again(struct restore_reader *s);
 /* The work queue's unsettled delivery number `i`, taken or not; NULL after the last. */
 struct restore_job *restore_reader_job(struct restore_reader *s, size_t i);
 
-/* Acknowledges the copied jobs. While it is subscribed, as many others follow. */
+/* Acknowledges the copied jobs, and requeues those that stay. While it is subscribed, as many others follow. */
 void restore_reader_acknowledge(struct restore_reader *s);
 /* Cancels the subscriptions, and keeps their jobs. */
 void restore_reader_cancel(struct restore_reader *s);

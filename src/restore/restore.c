@@ -71,6 +71,7 @@ struct restore {
     struct restore_reader *reader;
     struct copier *copier; /* NULL until it is needed */
     struct canary *canary;
+    struct canary *way_back; /* NULL unless a pass has yet to try that exchange */
     struct event *timer;
 
     enum restore_phase phase;
@@ -312,6 +313,9 @@ static void publish_job(struct restore *r, struct restore_job *job)
                                .queue_ttl_ms = r->o.intake->message_ttl_ms,
                                .is_bare = job->is_plain,
                                .cookie = job};
+    if (job->is_moved)
+        item.to = (struct message_address){message_exchange(job->message),
+                                           message_routing_key(job->message)};
     item.history.generation = copy_next_generation(job->history.generation);
     restore_gauge_publish(&r->gauge, job->message->n_body);
     r->largest_bytes = maximum(r->largest_bytes, job->message->n_body);
@@ -326,6 +330,10 @@ static void publish_batch(struct restore *r)
         struct restore_job *job = restore_reader_peek(r->reader);
         if (job == NULL)
             break;
+        if (job->stays) {
+            restore_reader_take(r->reader);
+            continue;
+        }
         if (job->message->n_body > room.bytes) {
             if (n == 0)
                 fail_at_bytes(r);
@@ -438,11 +446,27 @@ static void plan_batch(struct restore *r, const struct restore_reader_view *v)
         enter(r, PROBING);
 }
 
+/* A refused publish would leave the rest of its batch in doubt. Returns whether the answer is there. */
+static bool has_tried_way_back(struct restore *r)
+{
+    struct loss refusal;
+    if (r->way_back == NULL)
+        return true;
+    if (!canary_is_clear(r->way_back, text_of(r->o.way_back), text_of(r->o.conf->intake.queue)))
+        return false;
+    if (canary_take_refusal(r->way_back, &refusal))
+        restore_reader_close_way_back(r->reader);
+    canary_free(r->way_back);
+    r->way_back = NULL;
+    return true;
+}
+
 /* A command waits for a short alarm to end. */
 static void probe(struct restore *r, const struct restore_reader_view *v)
 {
     struct loss refusal;
-    bool is_clear = canary_is_clear(r->canary, text_of(""), text_of(r->o.conf->intake.queue));
+    bool is_clear = has_tried_way_back(r) &&
+                    canary_is_clear(r->canary, text_of(""), text_of(r->o.conf->intake.queue));
     if (is_clear && canary_take_refusal(r->canary, &refusal))
         fail(r, ERR_REFUSED, refusal.text);
     else if (!is_clear && (clock_now() >= r->due_at || (!can_publish(r) && !r->o.is_command)))
@@ -486,7 +510,8 @@ static void take_batch(struct restore *r, const struct restore_reader_view *v)
         return;
     }
     restore_reader_expect_no_more(r->reader);
-    r->is_finishing = r->is_finishing || v->n_uncopied == 0;
+    r->outcome.met_unmovable = v->met_unmovable;
+    r->is_finishing = r->is_finishing || v->n_uncopied == 0 || v->met_unmovable;
     if (clock_now() >= r->fresh_until)
         count_intake(r);
     enter(r, RECOUNTING);
@@ -568,6 +593,7 @@ static void release(struct restore *r)
 {
     copier_free(r->copier, NULL);
     canary_free(r->canary);
+    canary_free(r->way_back);
     restore_reader_free(r->reader);
     channel_free(r->channel);
     timer_free(r->timer);
@@ -608,7 +634,8 @@ int restore_start(const struct restore_options *o, struct restore **out)
     r->timer = timer_new(link_base(o->consume), on_timer, r);
     if (r->timer != NULL)
         r->reader = restore_reader_new(&r->o, r->login, r->timer, &r->outcome.why);
-    if (r->reader == NULL || canary_new(o->publish, wake, r, &r->canary) < 0) {
+    if (r->reader == NULL || canary_new(o->publish, wake, r, &r->canary) < 0 ||
+        (o->way_back != NULL && canary_new(o->publish, wake, r, &r->way_back) < 0)) {
         restore_free(r);
         return ERR_NOMEM;
     }

@@ -10,11 +10,16 @@
 static struct forward_announcement announce(void *queue)
 {
     struct sidecar *s = sidecar_of(queue);
+    const struct forward_pass_decision *pass = &s->decision.pass;
     uint32_t live = s->queue.intake != NULL ? intake_counted_consumers(s->queue.intake) : 0;
     return (struct forward_announcement){
         .consumers = live + stale_consumers_claimed(&s->state.consumers.stale_consumers),
         .is_restoring = s->restoring.run != NULL,
-        .was_nacked = headroom_has_nacked(s->headroom)};
+        .was_nacked = headroom_has_nacked(s->headroom),
+        .phase = pass->phase,
+        .objects = pass->objects,
+        .knows_backlog =
+            s->conf->mode == CONF_MODE_PREDICTIVE && pass->has_counted && pass->n_inherited == 0};
 }
 
 void sidecar_hear_worker(void *queue, struct text status)
@@ -27,6 +32,14 @@ void sidecar_hear_worker(void *queue, struct text status)
 static void on_relayed_worker(void *queue, struct text status)
 {
     (void)crew_hear(sidecar_of(queue)->crew, status, CREW_FROM_REPLICA, clock_now());
+}
+
+/* Other news can wait for the next count. */
+static void on_news(void *queue)
+{
+    struct sidecar *s = sidecar_of(queue);
+    if (replica_queue_sidecars(s->queue.replicas).phase != s->sorting.others_phase)
+        queue_review_soon(queue);
 }
 
 static void tell_decision(const struct sidecar *s, struct roll_answer *a)
@@ -70,6 +83,7 @@ int sidecar_join_replicas(struct sidecar *s, struct err *err)
 {
     struct replica_queue_options o = {
         .work_queue = s->conf->work.exchange[0] == '\0' ? s->conf->work.queue : NULL,
+        .on_news = on_news,
         .announce = announce,
         .answer = answer,
         .on_worker = on_relayed_worker};

@@ -12,6 +12,8 @@ static void describe_decision(const struct sidecar *s, struct work_stats *work)
     work->intake_workers = s->decision.intake_workers;
     work->is_restoring = s->restoring.run != NULL;
     work->restored = sidecar_n_restored(s);
+    work->is_sorting = s->decision.pass.phase != FORWARD_NO_PASS || s->decision.pass.pauses;
+    work->unsorted = forward_hindrance_words(s->decision.pass.hindrance);
     work->holds_back = obstacle > FORWARD_UNCOUNTED;
     work->held_back = work->holds_back ? work->why : "";
 }
@@ -70,7 +72,8 @@ struct queue_view sidecar_view(const struct queue *q)
     return (struct queue_view){
         .ends_with_workers = s->is_auto_delete,
         .may_lack_topology = sidecar_failure(s)[0] != '\0',
-        .is_busy = s->restoring.run != NULL || leftovers_are_moving(s->leftovers),
+        .is_busy = s->restoring.run != NULL || s->sorting.run != NULL ||
+                   leftovers_are_moving(s->leftovers),
         .n_waiting = in_work_queue + sidecar_leftovers(s).ready,
     };
 }
@@ -131,6 +134,7 @@ void sidecar_measure(const struct queue *q, struct meter_facts *out, mono_t now)
     out->fleet = crew_fleet(s->crew, q->meter.fleet);
     out->shares_time = crew_shares_time(s->crew, q->meter.shares_time);
     out->held_per_slot = crew_held_per_slot(s->crew, q->meter.held_per_slot);
+    out->hindrance = work.unsorted;
     out->has_tiers = work.has_tiers;
     out->is_fifo = work.is_fifo;
     out->has_two_priorities = work.has_two_priorities;

@@ -41,7 +41,10 @@ struct work_stats {
     bool is_unordered;       /* the operator should hear of the obstacle */
     uint32_t intake_workers; /* the intake's consumers besides the replicas */
     bool is_restoring;
-    uint64_t restored; /* jobs that the daemon has moved back to the intake */
+    uint64_t restored;       /* jobs that the daemon has moved back to the intake */
+    bool is_sorting;         /* some replica makes a pass */
+    const char *unsorted;    /* why no pass is made although it would pay, or "" */
+    uint64_t passes, sorted; /* of this replica, and the jobs that they have moved */
 };
 
 /* Jobs that a proxy has left in the spill queues. */

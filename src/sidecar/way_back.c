@@ -83,6 +83,9 @@ void sidecar_keep_way_back(struct sidecar *s)
     if (way->run != NULL || clock_now() < way->due_at || v->way_back == NULL ||
         s->conf->amqp.topology != CONF_TOPOLOGY_DECLARE || v->intake->missing || v->intake->away)
         return;
+    /* The detour would take the jobs of a pass for dead ones. The length limit ends that pass. */
+    if (takes_detour && s->decision.pass.pauses)
+        return;
     struct reroute_job job = {.exchange = v->way_back,
                               .queue = s->conf->intake.queue,
                               .takes_detour = takes_detour,

@@ -159,6 +159,8 @@ static const char *state_of(const json_t *queue)
         return condition_of(queue);
     if (json_is_true(at(queue, "work.learning")))
         return "learning";
+    if (json_is_true(at(queue, "work.sorting")))
+        return "sorting";
     return strcmp(word(queue, "mode"), "predictive") == 0 ? "ordering" : word(queue, "mode");
 }
 
@@ -293,6 +295,8 @@ static const char *activity_of(const json_t *status)
         return "not ordering";
     if (json_is_true(at(status, "work.learning")))
         return "learning";
+    if (json_is_true(at(status, "work.sorting")))
+        return "sorting";
     if (strcmp(mode, "static") == 0)
         return "ordering by static levels";
     return strcmp(word(status, "policy.name"), "paper") == 0 ? "ordering by policy paper"

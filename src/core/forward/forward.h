@@ -5,7 +5,8 @@
  *
  * Two things must hold for a job to be forwarded: publishing works (forward.c), and every worker of the intake can get
  * the job from the work queue (consumers.c). Otherwise the job stays in the intake, as on plain RabbitMQ. Jobs in a work
- * queue that has lost its workers are restored to the intake (restoring.c). An idle queue is counted rarely (rest.c).
+ * queue that has lost its workers are restored to the intake (restoring.c). A backlog is sorted again when that
+ * pays (pass.c), and an idle queue is counted rarely (rest.c).
  *
  * When publishing fails, the sidecar returns the jobs that it has not published and cancels its consumer, so that
  * workers which also consume the intake get the jobs there. The queue logs `intake.limited`, and /readyz fails.
@@ -59,6 +60,21 @@ enum forward_obstacle {
 
 enum { FORWARD_N_OBSTACLES = FORWARD_WORK_DROPS + 1 };
 
+/* Of a pass; see pass.c. */
+enum forward_phase { FORWARD_NO_PASS, FORWARD_PAUSING, FORWARD_MOVING, FORWARD_FORWARDING };
+
+/* What rules a pass out. It is no fault, because the jobs keep an order that plain RabbitMQ could have given them. */
+enum forward_hindrance {
+    FORWARD_NO_HINDRANCE,
+    FORWARD_HIDDEN_POLICIES,
+    FORWARD_QUEUE_RULES,
+    FORWARD_TENANTS,
+    FORWARD_UNMOVABLE_JOBS,
+    FORWARD_OTHER_REPLICAS,
+    FORWARD_WORK_QUEUE_WORKERS,
+    FORWARD_MOVE_FAILED,
+};
+
 /* ---- facts ---- */
 
 struct forward_options {
@@ -111,12 +127,28 @@ struct forward_publishing {
     uint32_t n_stuck;    /* jobs that cannot be parked */
 };
 
+/* The jobs in the work queue, for a pass. */
+struct forward_backlog {
+    double n_jobs, now_ms, sorted_ms; /* as in struct misplaced_forecast */
+    uint32_t slots;                   /* of the workers that have told theirs */
+    bool sees_policies;
+    bool has_limits;    /* the intake has a length limit, or either queue has a TTL */
+    bool has_tiers;     /* for tenants */
+    bool has_unmovable; /* such a job may wait (restore/moved.h) */
+    bool is_moving;
+    bool has_failed;  /* the latest pass's mover */
+    uint64_t n_moved; /* by that mover, once it has ended */
+};
+
 /* What a sidecar tells the other replicas. */
 struct forward_announcement {
     uint32_t consumers; /* the most that RabbitMQ counts for it at the intake */
     bool is_restoring;
     bool
         was_nacked; /* lately, so the work queue may have a limit that only its publishers notice */
+    enum forward_phase phase;
+    bool objects;       /* to any pass */
+    bool knows_backlog; /* it orders jobs, and has inherited none */
 };
 
 /* The other sidecars of the same intake. All zero means that there is none. */
@@ -128,7 +160,9 @@ struct forward_replicas {
     uint32_t rank;       /* how many of them have a lower id than this replica */
     bool is_restoring;   /* one of them */
     bool was_nacked;     /* one of them */
-    bool has_untold;     /* a replica of release 0.4.0 or earlier does not announce its consumers */
+    enum forward_phase phase;    /* the latest of theirs */
+    bool objects, knows_backlog; /* one of them */
+    bool has_untold; /* a replica of release 0.4.0 or earlier does not announce its consumers */
     bool shares_work_queue; /* the daemon of another intake feeds it too */
     bool are_unheard;       /* replicas cannot exchange messages, so any may exist */
 };
@@ -139,6 +173,7 @@ struct forward_facts {
     struct forward_work work;
     struct forward_publishing publishing;
     struct forward_replicas replicas;
+    struct forward_backlog backlog;
     uint32_t n_queues;         /* of the daemon */
     uint32_t n_listed_workers; /* that have told of themselves */
     bool has_new_count;        /* RabbitMQ has just answered about both queues */
@@ -150,13 +185,23 @@ struct forward_facts {
 
 /* ---- the decision ---- */
 
+struct forward_pass_decision {
+    enum forward_phase phase; /* of this replica's pass */
+    bool pauses;              /* it takes no further job, for its own pass or for another's */
+    bool moves;               /* otherwise the mover is to finish */
+    bool objects;             /* as in struct forward_announcement */
+    enum forward_hindrance hindrance; /* of a pass that would pay */
+    bool has_counted;                 /* otherwise the next is not known */
+    uint32_t n_inherited;             /* at most so many jobs of an earlier process wait */
+};
+
 struct forward_decision {
     enum forward_obstacle obstacle;
     uint32_t intake_workers; /* the intake's consumers besides the replicas */
 
     /* As in struct intake_order. */
     uint32_t limit, lean;
-    bool stays_lean, is_exact, is_frozen;
+    bool stays_lean, is_exact, is_frozen, finishes;
 
     uint32_t depth_limit; /* the most jobs that the work queue may have; 0 for any number */
     bool
@@ -169,6 +214,7 @@ struct forward_decision {
     bool recounts;     /* the next count is due after FORWARD_RECOUNT_AFTER, not a second */
     mono_t rests_for;  /* it is due only this long after the latest one; else 0 */
     bool awaits_count; /* no job is published before the next one */
+    struct forward_pass_decision pass;
 };
 
 /* ---- state; a time of 0 means never ---- */
@@ -212,6 +258,19 @@ struct forward_restoring {
     bool is_running;
 };
 
+struct forward_pass {
+    enum forward_phase phase;
+    mono_t entered_at;              /* that phase */
+    bool yields;                    /* to another replica's pass */
+    unsigned n_passes;              /* of all replicas, since the work queue was last empty */
+    mono_t due_at;                  /* no pass begins earlier */
+    enum forward_hindrance setback; /* of the latest pass */
+    mono_t wanted_since;
+    mono_t uneven_since; /* the work queue has had more workers than the intake since then */
+    bool has_counted;
+    uint32_t n_inherited;
+};
+
 struct forward_deliveries {
     bool delivery_limit_is_low;
     uint32_t limit; /* UINT32_MAX for none */
@@ -236,6 +295,7 @@ struct forward {
     struct rng rng;
     struct forward_consumers consumers;
     struct forward_restoring restoring;
+    struct forward_pass pass;
     struct forward_deliveries deliveries;
     struct forward_rest rest;
     mono_t down_since;   /* the publishing connection */
@@ -248,6 +308,9 @@ void forward_init(struct forward *state, uint64_t seed);
 /* Call it whenever a fact has changed, and at least once a second. `now` is positive. */
 struct forward_decision forward_step(struct forward *state, const struct forward_facts *facts,
                                      mono_t now);
+
+/* Adds another replica to `all`. The caller sets what an announcement does not tell. */
+void forward_add_replica(struct forward_replicas *all, struct forward_announcement a);
 
 /* Whether the sidecar takes no job while neither queue has a worker. */
 bool forward_waits_for_workers(const struct forward_facts *facts);

@@ -22,6 +22,12 @@ bool forward_verdict_allows(enum forward_obstacle verdict, const struct forward_
 void forward_follow_deliveries(struct forward_deliveries *d, const struct forward_facts *f,
                                mono_t now);
 
+/* pass.c */
+
+/* Call it once the obstacle is known, and whether the sidecar publishes. It sets d->pass, and may set d->recounts. */
+void forward_decide_pass(struct forward *state, const struct forward_facts *f, mono_t now,
+                         struct forward_decision *d);
+
 /* rest.c */
 
 /* Call it when the rest of the decision is made. */

@@ -88,3 +88,25 @@ void forward_words(enum forward_obstacle obstacle, const struct forward_subject 
     if (obstacle == FORWARD_INTAKE_WORKERS)
         name_the_line(subject, out);
 }
+
+const char *forward_hindrance_words(enum forward_hindrance hindrance)
+{
+    switch (hindrance) {
+    case FORWARD_NO_HINDRANCE: break;
+    case FORWARD_HIDDEN_POLICIES:
+        return "Harbinger cannot see the queue's policies without management.uri";
+    case FORWARD_QUEUE_RULES:
+        return "the queue has a TTL, a length limit or a low delivery limit, or can be deleted "
+               "when "
+               "it is unused";
+    case FORWARD_TENANTS: return "fair.tenant orders the jobs";
+    case FORWARD_UNMOVABLE_JOBS:
+        return "some jobs would not stay as they are, such as those with an expiration";
+    case FORWARD_OTHER_REPLICAS:
+        return "another replica is too old, objects to it, or cannot be heard";
+    case FORWARD_WORK_QUEUE_WORKERS:
+        return "some workers consume only the work queue, and would idle meanwhile";
+    case FORWARD_MOVE_FAILED: return "the latest attempt has failed (see work.sorted in the log)";
+    }
+    return "";
+}

@@ -296,6 +296,7 @@ struct crew_totals crew_totals(const struct crew *c)
         sum.workers++;
         sum.may_have_more = sum.may_have_more || !w->has_status || w->counts.slots == 0;
         sum.consumers += consumers_of(w);
+        sum.packaged += w->has_status ? consumers_of(w) : 0;
         sum.slots += slots;
         sum.running += w->n_running;
         sum.hidden_slots += w->counts.has_busy ? 0 : slots - w->n_running;

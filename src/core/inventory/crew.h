@@ -82,6 +82,7 @@ double crew_held_per_slot(const struct crew *c, double previous);
 struct crew_totals {
     uint32_t workers;
     uint32_t consumers, slots; /* at least one of each for a worker */
+    uint32_t packaged;         /* the consumers of those that have sent a status */
     uint32_t running;
     uint32_t hidden_slots; /* of which their workers do not tell whether they are busy */
     bool may_have_more;    /* slots, because a worker has not told its own */

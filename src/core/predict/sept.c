@@ -20,6 +20,7 @@
  *   - A failed attempt is learned only if it took longer than its key's estimate (core/pipeline/pipeline_learn.c).
  *   - Few acks are learned that come at once although the key is long, because the worker may have skipped the job (instant_acks.h).
  */
+#include "core/predict/hindsight.h"
 #include "core/predict/predictor_internal.h"
 
 #include <math.h>
@@ -73,10 +74,7 @@ double predictor_growth(const struct hb_predictor *p, const struct histogram *h)
 
 unsigned predictor_sept_level(const struct hb_predictor *p, double estimate_ms)
 {
-    const struct hb_predictor_options *o = &p->options;
-    if (o->min_dial > 0 && hb_workload_dial(&p->workload) < o->min_dial)
-        return o->levels - 1;
-    return predictor_level_by_size(p, estimate_ms);
+    return hindsight_doubts(p) ? p->options.levels - 1 : predictor_level_by_size(p, estimate_ms);
 }
 
 /* 200 pairs before half of what estimates at ingress say is believed; of the others, which are soon

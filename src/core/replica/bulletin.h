@@ -17,6 +17,7 @@
  *   4 demand    from 0.3.0 on: f64 running, waiting, work_ms, slots
  *   5 fields    from 0.4.0 on: the bytes of fields_encode, with the choices only beside a summary
  *   6 sidecar   from 0.5.0 on: u32 consumers at the intake  u8 flags (1 restoring, 2 nacked)
+ *               from 0.7.0 on, further flags: 4 objects to a pass, 8 knows the backlog, 16 times the phase of its pass
  *   7 worker    from 0.5.0 on: a worker's status, as it came through the reports queue
  *
  * The other records belong to the queue record before them. A reader skips records of unknown types,

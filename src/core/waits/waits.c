@@ -300,9 +300,7 @@ static void finish(struct waits *w, struct recorded_job *j, double duration_ms, 
 /* Leaving such a job out would hide exactly the longest waits. Its kind is no longer known. */
 static void finish_forgotten(struct waits *w, uint64_t job, double duration_ms, mono_t now)
 {
-    struct recorded_job j = {.arrived_at = now, .kind = KINDS_NONE};
-    if (!marks_find(&w->tables->arrivals, job, &j.arrived_at))
-        j.arrived_at = mono_min(job_at(w, w->first)->arrived_at, now);
+    struct recorded_job j = {.arrived_at = waits_arrived_at(w, job, now), .kind = KINDS_NONE};
     finish(w, &j, duration_ms, now);
 }
 
@@ -354,6 +352,12 @@ void waits_withdrawn(struct waits *w, uint64_t job)
         return;
     j->state = RECORDED_DROPPED;
     w->version++;
+}
+
+void waits_withdraw_all(struct waits *w)
+{
+    for (uint64_t job = w->first; job <= w->last; job++)
+        waits_withdrawn(w, job);
 }
 
 void waits_dropped(struct waits *w, uint64_t job)
@@ -498,6 +502,16 @@ uint64_t waits_last(const struct waits *w)
 const struct recorded_job *waits_job(const struct waits *w, uint64_t job)
 {
     return job_at(w, job);
+}
+
+mono_t waits_arrived_at(const struct waits *w, uint64_t job, mono_t now)
+{
+    mono_t at = now;
+    if (job_at(w, job) != NULL)
+        return job_at(w, job)->arrived_at;
+    if (w->room > 0 && job < w->first && !marks_find(&w->tables->arrivals, job, &at))
+        at = mono_min(job_at(w, w->first)->arrived_at, now);
+    return at;
 }
 
 struct hb_key waits_key(const struct waits *w, const struct recorded_job *j)

@@ -67,6 +67,8 @@ void waits_polled(struct waits *w, uint64_t job);
 void waits_dropped(struct waits *w, uint64_t job);
 /* The job has gone back to RabbitMQ. The call does nothing if a worker has run it. */
 void waits_withdrawn(struct waits *w, uint64_t job);
+/* The same for all jobs. The outcome of one that was running still counts. */
+void waits_withdraw_all(struct waits *w);
 /* A job may arrive before its kind has a field. A forecast replays it with the key that it would get now. */
 void waits_set_value(struct waits *w, uint64_t job, uint32_t value_hash);
 
@@ -144,6 +146,8 @@ struct recorded_job {
 uint64_t waits_last(const struct waits *w);
 /* Returns NULL if the record does not have the job. Both results are valid until the next event. */
 const struct recorded_job *waits_job(const struct waits *w, uint64_t job);
+/* When the job arrived. That is only a guess if the record does not have it. */
+mono_t waits_arrived_at(const struct waits *w, uint64_t job, mono_t now);
 /* The job must have a kind. */
 struct hb_key waits_key(const struct waits *w, const struct recorded_job *j);
 

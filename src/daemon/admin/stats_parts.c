@@ -206,10 +206,11 @@ json_t *stats_work(const struct work_stats *work)
 {
     if (!work->present)
         return json_null();
-    return json_pack("{s:s, s:o, s:o, s:b, s:b, s:b}", "obstacle",
+    return json_pack("{s:s, s:o, s:o, s:b, s:b, s:b, s:b}", "obstacle",
                      forward_obstacle_name(work->obstacle), "why", text_json(work->why), "fix",
                      text_json(work->fix), "unordered", (int)work->is_unordered, "restoring",
-                     (int)work->is_restoring, "learning", (int)work->is_learning);
+                     (int)work->is_restoring, "learning", (int)work->is_learning, "sorting",
+                     (int)work->is_sorting);
 }
 
 static json_t *queue_summary(const struct stats *s)

@@ -260,7 +260,7 @@ int props_edit(const struct props *p, const struct props_edit *edit, struct buf 
     if (edit->delivery_mode.p != NULL)
         keep[PROP_DELIVERY_MODE] = edit->delivery_mode.n > 0;
     keep[PROP_DELIVERY_MODE] = keep[PROP_DELIVERY_MODE] || edit->persist;
-    keep[PROP_PRIORITY] = keep[PROP_PRIORITY] || edit->priority >= 0;
+    keep[PROP_PRIORITY] = edit->priority >= 0 || (keep[PROP_PRIORITY] && !edit->drop_priority);
     keep[PROP_REPLY_TO] = keep[PROP_REPLY_TO] && !edit->drop_reply_to;
     keep[PROP_USER_ID] = edit->user_id.p != NULL || (keep[PROP_USER_ID] && !edit->drop_user_id);
     keep[PROP_EXPIRATION] =

@@ -76,6 +76,7 @@ bool props_header_next(const struct props *p, size_t *at, struct header *out) MU
 
 struct props_edit {
     int priority;              /* 0..255 sets it; -1 keeps what is there */
+    bool drop_priority;        /* unless that sets it */
     bool persist;              /* sets the delivery mode 2 */
     struct text delivery_mode; /* otherwise one byte sets it, and an empty text removes it */
     bool drop_reply_to;

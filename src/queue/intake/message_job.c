@@ -1,5 +1,6 @@
 #include "queue/intake/message_job.h"
 
+#include "io/amqp/header_names.h"
 #include "io/amqp/submitted.h"
 
 #include <assert.h>
@@ -35,11 +36,18 @@ struct job message_job(const struct message *m, const char *queue, const char *w
     struct props props = message_props(m);
     int64_t priority = props_number(&props, PROP_PRIORITY);
     struct text type = props_text(&props, PROP_TYPE);
+    struct text user_id = props_text(&props, PROP_USER_ID), exchange = message_exchange(m);
+    /* A job that has been forwarded before must get the same key again. */
+    if (is_back_exchange(exchange)) {
+        exchange = props_header_text(&props, text_of(X_HARBINGER_EXCHANGE));
+        user_id =
+            user_id.p != NULL ? user_id : props_header_text(&props, text_of(X_HARBINGER_USER_ID));
+    }
     return (struct job){
-        .user_id = props_text(&props, PROP_USER_ID),
+        .user_id = user_id,
         .app_id = props_text(&props, PROP_APP_ID),
         .type = text_is(type, ENCODED_BODY) ? (struct text){NULL, 0} : type,
-        .exchange = message_exchange(m),
+        .exchange = exchange.p != NULL ? exchange : text_of(""),
         .routing_key = submitted_is(&props) ? (struct text){NULL, 0} : message_routing_key(m),
         .queue = text_of(queue),
         .work_queue = text_of(work_queue),

@@ -134,7 +134,8 @@ function showForwarding({ ready, mode, work }) {
   const [text, tone, sentence] = !ready ? ["not ready", "bad", "Not ordering: see the warnings above."] :
     mode === "shadow" ? ["shadow", "muted", "Not ordering: in shadow mode all jobs get one priority. Set mode: predictive."] :
       work?.learning ? ["learning", "muted", "Jobs keep their order until the estimates have proved right."] :
-        ["forwarding", "good", "Ordering: Harbinger gives each job a priority, and RabbitMQ sorts the work queue."];
+        work?.sorting ? ["sorting", "good", "Sorting the backlog again by what Harbinger has learned. The workers go on meanwhile."] :
+          ["forwarding", "good", "Ordering: Harbinger gives each job a priority, and RabbitMQ sorts the work queue."];
   fill(byId("hold"), element("span", `pill ${tone}`, text), ` ${sentence}`);
 }
 
@@ -221,6 +222,7 @@ function activityOf({ ready, mode, work, hold }, { policy }) {
   if (mode === "shadow") return "shadow mode";
   if (!ready || work?.obstacle || !["", "holding"].includes(hold.state)) return "not ordering";
   if (work?.learning) return "learning";
+  if (work?.sorting) return "sorting";
   if (mode === "static") return "ordering by static levels";
   return policy === "paper" ? "ordering by policy paper" : "ordering";
 }

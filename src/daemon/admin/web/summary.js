@@ -10,6 +10,7 @@ import { numbers, Table } from "./table.js";
 function stateOf(queue) {
   if (queue.condition !== null) return { text: queue.condition, tone: queue.outage ? "bad" : "warn" };
   if (queue.work?.learning) return { text: "learning", tone: "muted" };
+  if (queue.work?.sorting) return { text: "sorting", tone: "good" };
   return queue.mode === "predictive" ? { text: "ordering", tone: "good" } : { text: queue.mode, tone: "muted" };
 }
 

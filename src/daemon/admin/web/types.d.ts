@@ -41,7 +41,7 @@ interface Queue extends QueueName {
 interface Hold { state: string; obstacle: string; reason: string; unordered: boolean }
 
 /** The sidecar's decision. The texts are "" while it forwards. */
-interface Work { obstacle: string; why: string; fix: string; unordered: boolean; restoring: boolean; learning: boolean }
+interface Work { obstacle: string; why: string; fix: string; unordered: boolean; restoring: boolean; learning: boolean; sorting: boolean }
 
 /** `vhost` and `queue` name the first of the `queues` that have the warning. They are null for the daemon's own. */
 interface Warning { what: string; fix: string; command: string; vhost: string | null; queue: string | null; queues: number }

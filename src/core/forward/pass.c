@@ -1,0 +1,239 @@
+/*
+ * Decides when to sort the work queue again. A job keeps the priority that it was forwarded with, so a backlog gains nothing from what
+ * is learned later. In a *pass*, one replica moves the waiting jobs back to the intake, and forwards them again:
+ *
+ *   pausing      All replicas cancel their subscriptions, and forward the jobs that they have. A count must then show as many
+ *                consumers on the intake as on the work queue.
+ *   moving       The mover empties the work queue. The workers take jobs from both queues, so none idles.
+ *   forwarding   The replica empties the intake. The others still wait, because only this one has counted the jobs' sizes again.
+ *
+ * The jobs cannot go straight back into the work queue, because RabbitMQ would give the mover each promoted job again before the rest.
+ * A pass may end at any point, and leaves every job in one of the two queues.
+ *
+ * A pass begins if it saves a fifth of the waiting jobs' mean latency, and twice its own duration. It restarts the overdue rule, so the
+ * pause after it doubles from 10 s up to 43 minutes, until the work queue has been empty.
+ *
+ * The jobs that a new process finds in the work queue are *inherited*. They may have been forwarded in shadow mode, and nothing tells.
+ * So a restart during a long backlog causes one pass, unless a replica that orders jobs has known that backlog.
+ */
+#include "base/num.h"
+#include "core/forward/forward_internal.h"
+
+#include <math.h>
+
+#define MOST_SHARE_LEFT 0.8
+#define COSTS_MS        1000.0
+#define JOB_COSTS_MS    0.8
+
+#define FIRST_PAUSE   (10 * MONO_S)
+#define PAUSES_WITHIN (3 * MONO_S)
+/* The other replicas must hear that their jobs were moved, however quickly that went. */
+#define TOLD_WITHIN (750 * MONO_MS)
+/* Replicas come to the same conclusion at the same time, so they act in the order of their ranks. */
+#define TURN_PER_RANK (1500 * MONO_MS)
+/* A worker subscribes to its queues one after the other. */
+#define UNEVEN_FOR (1500 * MONO_MS)
+
+enum { MOST_DOUBLINGS = 8 };
+
+static double cost_ms(uint32_t n_jobs)
+{
+    return COSTS_MS + JOB_COSTS_MS * n_jobs;
+}
+
+/* The forecast covers this replica's jobs, which stand for the others' too. */
+static bool pays(const struct forward_facts *f)
+{
+    const struct forward_backlog *b = &f->backlog;
+    if (b->n_jobs == 0 || f->work.consumers == 0 || b->sorted_ms >= MOST_SHARE_LEFT * b->now_ms)
+        return false;
+    double scale = fmin(f->work.ready / b->n_jobs, f->replicas.n + 1);
+    double slots = (double)maximum(b->slots, f->work.consumers);
+    return (b->now_ms - b->sorted_ms) * scale / slots > 2 * cost_ms(f->work.ready);
+}
+
+/* ---- what rules a pass out ---- */
+
+/* The intake must take the whole backlog, and neither queue may treat a moved job differently. */
+static enum forward_hindrance hindrance_of_queues(const struct forward *state,
+                                                  const struct forward_facts *f)
+{
+    if (!f->backlog.sees_policies)
+        return FORWARD_HIDDEN_POLICIES;
+    if (f->backlog.has_limits || f->intake.single_active || !f->intake.outlives_consumers ||
+        state->deliveries.delivery_limit_is_low)
+        return FORWARD_QUEUE_RULES;
+    if (f->backlog.has_tiers)
+        return FORWARD_TENANTS;
+    return f->backlog.has_unmovable ? FORWARD_UNMOVABLE_JOBS : FORWARD_NO_HINDRANCE;
+}
+
+static enum forward_hindrance hindrance_of_others(const struct forward_pass *p,
+                                                  const struct forward_facts *f, mono_t now)
+{
+    const struct forward_replicas *r = &f->replicas;
+    if (r->are_unheard || r->has_untold || r->shares_work_queue || r->objects)
+        return FORWARD_OTHER_REPLICAS;
+    bool is_uneven = p->uneven_since != 0 &&
+                     (p->phase == FORWARD_NO_PASS || now - p->uneven_since >= UNEVEN_FOR);
+    return is_uneven ? FORWARD_WORK_QUEUE_WORKERS : FORWARD_NO_HINDRANCE;
+}
+
+/* A worker of only the work queue would idle. The mover is a consumer of that queue too. */
+static void note_workers(struct forward *state, const struct forward_facts *f, mono_t now)
+{
+    struct forward_pass *p = &state->pass;
+    if (state->consumers.intake_workers + f->backlog.is_moving >= f->work.consumers)
+        p->uneven_since = 0;
+    else if (p->uneven_since == 0)
+        p->uneven_since = now;
+}
+
+/* ---- between passes ---- */
+
+static void rest(struct forward_pass *p, const struct forward_facts *f, mono_t now)
+{
+    p->due_at = now + FIRST_PAUSE * (1 << minimum(without(p->n_passes, 1), MOST_DOUBLINGS)) +
+                f->replicas.rank * TURN_PER_RANK;
+}
+
+/* A new process first hears from the workers and the other replicas, which a rollout may be replacing too. */
+static void inherit(struct forward_pass *p, const struct forward_facts *f, mono_t now)
+{
+    p->has_counted = true;
+    p->n_inherited = f->work.ready;
+    if (p->n_inherited > 0)
+        rest(p, f, now);
+}
+
+/* A busy quorum queue answers with zeros, also for its consumers. */
+static void note_count(struct forward_pass *p, const struct forward_facts *f, mono_t now)
+{
+    bool is_empty = f->work.ready == 0 && f->work.consumers > 0;
+    if (!p->has_counted)
+        inherit(p, f, now);
+    if (f->work.consumers > 0)
+        p->n_inherited = (uint32_t)minimum(p->n_inherited, f->work.ready);
+    if (is_empty && f->intake.ready == 0 && p->phase == FORWARD_NO_PASS && !p->yields) {
+        p->n_passes = 0;
+        p->due_at = 0;
+    }
+}
+
+static void follow_replicas(struct forward_pass *p, const struct forward_facts *f, mono_t now)
+{
+    bool yields = f->replicas.phase != FORWARD_NO_PASS;
+    p->n_passes += yields && !p->yields && p->phase == FORWARD_NO_PASS;
+    if (yields || p->yields)
+        rest(p, f, now);
+    p->yields = yields;
+    if (f->replicas.knows_backlog || f->replicas.phase >= FORWARD_MOVING)
+        p->n_inherited = 0;
+}
+
+/* ---- the phases ---- */
+
+static void enter(struct forward_pass *p, enum forward_phase phase, mono_t now)
+{
+    p->phase = phase;
+    p->entered_at = now;
+}
+
+/* `setback` is told as the hindrance until the next pass is due. */
+static void end(struct forward_pass *p, const struct forward_facts *f,
+                enum forward_hindrance setback, mono_t now)
+{
+    enter(p, FORWARD_NO_PASS, now);
+    p->setback = setback;
+    rest(p, f, now);
+}
+
+/* Jobs that are still in the intake would get ahead of the older ones. */
+static void await_turn(struct forward_pass *p, const struct forward_facts *f, bool is_wanted,
+                       mono_t now)
+{
+    if (!is_wanted || now < p->due_at)
+        p->wanted_since = 0;
+    else if (p->wanted_since == 0)
+        p->wanted_since = now;
+    if (p->wanted_since == 0 || now - p->wanted_since < f->replicas.rank * TURN_PER_RANK ||
+        f->intake.ready > 0)
+        return;
+    p->wanted_since = 0;
+    p->n_passes++;
+    enter(p, FORWARD_PAUSING, now);
+}
+
+/* Two replicas that have begun at once both give up. A replica of release 0.6.0 does not pause. */
+static void await_quiet(struct forward_pass *p, const struct forward_facts *f, bool is_safe,
+                        mono_t now)
+{
+    bool is_quiet =
+        !f->intake.is_subscribed && !f->intake.has_unacked && f->replicas.consumers == 0;
+    if (!is_safe || p->yields)
+        end(p, f, FORWARD_NO_HINDRANCE, now);
+    else if (is_quiet && f->has_new_count && f->intake.consumers == f->work.consumers)
+        enter(p, FORWARD_MOVING, now);
+    else if (now - p->entered_at >= PAUSES_WITHIN)
+        end(p, f, f->replicas.consumers > 0 ? FORWARD_OTHER_REPLICAS : FORWARD_NO_HINDRANCE, now);
+}
+
+/* One replica may be too slow for all new jobs, so it does not wait for an empty intake for ever. */
+static bool has_forwarded(const struct forward_pass *p, const struct forward_facts *f, mono_t now)
+{
+    mono_t lasts = now - p->entered_at;
+    return (f->has_new_count && f->intake.ready == 0 && lasts >= TOLD_WITHIN) ||
+           mono_to_ms(lasts) >= cost_ms(clamped(f->backlog.n_moved));
+}
+
+static void step(struct forward_pass *p, const struct forward_facts *f, bool is_safe,
+                 bool is_wanted, mono_t now)
+{
+    switch (p->phase) {
+    case FORWARD_NO_PASS: await_turn(p, f, is_safe && is_wanted, now); break;
+    case FORWARD_PAUSING: await_quiet(p, f, is_safe, now); break;
+    case FORWARD_MOVING:
+        if (f->backlog.is_moving)
+            break;
+        p->n_inherited = (uint32_t)without(p->n_inherited, f->backlog.n_moved);
+        enter(p, FORWARD_FORWARDING, now);
+        break;
+    case FORWARD_FORWARDING:
+        if (!is_safe || has_forwarded(p, f, now))
+            end(p, f, f->backlog.has_failed ? FORWARD_MOVE_FAILED : FORWARD_NO_HINDRANCE, now);
+        break;
+    }
+}
+
+void forward_decide_pass(struct forward *state, const struct forward_facts *f, mono_t now,
+                         struct forward_decision *d)
+{
+    struct forward_pass *p = &state->pass;
+    if (f->has_new_count && f->work.is_known)
+        note_count(p, f, now);
+    follow_replicas(p, f, now);
+    note_workers(state, f, now);
+
+    enum forward_hindrance own = hindrance_of_queues(state, f);
+    enum forward_hindrance hindrance =
+        own != FORWARD_NO_HINDRANCE ? own : hindrance_of_others(p, f, now);
+    bool forwards = d->obstacle == FORWARD_NO_OBSTACLE && d->publishes &&
+                    state->consumers.verdict == FORWARD_NO_OBSTACLE && !f->work.drops_jobs;
+    bool is_safe = forwards && hindrance == FORWARD_NO_HINDRANCE, is_wanted = forwards && pays(f);
+    step(p, f, is_safe, is_wanted, now);
+
+    if (hindrance == FORWARD_NO_HINDRANCE && now < p->due_at)
+        hindrance = p->setback;
+    d->pass = (struct forward_pass_decision){
+        .phase = p->phase,
+        .pauses = p->phase == FORWARD_PAUSING || p->phase == FORWARD_MOVING ||
+                  (p->yields && p->phase == FORWARD_NO_PASS),
+        .moves = p->phase == FORWARD_MOVING && is_safe,
+        .objects = own != FORWARD_NO_HINDRANCE,
+        .hindrance = is_wanted && p->phase == FORWARD_NO_PASS && !p->yields ? hindrance
+                                                                            : FORWARD_NO_HINDRANCE,
+        .has_counted = p->has_counted,
+        .n_inherited = p->n_inherited,
+    };
+    d->recounts = d->recounts || p->phase == FORWARD_PAUSING || p->phase == FORWARD_FORWARDING;
+}

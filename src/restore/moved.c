@@ -1,0 +1,77 @@
+#include "restore/moved.h"
+
+#include "config/work_priority.h"
+#include "io/amqp/deaths.h"
+#include "io/amqp/header_names.h"
+#include "io/amqp/wire.h"
+#include "restore/unforward.h"
+
+static bool has(const struct props *props, const char *name)
+{
+    struct header h;
+    return props_header(props, text_of(name), &h);
+}
+
+/* Releases up to 0.4.0 wrote no header for a priority that they kept. */
+static bool has_producer_priority(const struct props *props)
+{
+    return has(props, X_HARBINGER_PRIORITY) ||
+           text_is(props_header_text(props, text_of(X_HARBINGER_REASON)), "producer_priority");
+}
+
+enum moved_way moved_way_of(const struct conf *conf, const struct props *props,
+                            struct text routing_key)
+{
+    bool has_address = has(props, X_HARBINGER_EXCHANGE);
+    bool knows_key = has_address || text_is(routing_key, conf->intake.queue) ||
+                     text_is(routing_key, conf->work.queue);
+    if (!knows_key || !has(props, X_HARBINGER_ID) || has(props, X_HARBINGER_PROPERTIES) ||
+        props_text(props, PROP_EXPIRATION).p != NULL)
+        return MOVED_NEVER;
+    if (!has_address && !has(props, X_HARBINGER_USER_ID) && !has(props, X_HARBINGER_CC))
+        return MOVED_DIRECTLY;
+    return has(props, X_DEATH) ? MOVED_NEVER : MOVED_BY_WAY_BACK;
+}
+
+/* The routing key becomes that of the job's dead letter. */
+static struct message_address address_of(const struct conf *conf, const struct props *props,
+                                         const char *way_back)
+{
+    struct text key = props_header_text(props, text_of(X_HARBINGER_ROUTING_KEY));
+    bool has_key = way_back != NULL && key.p != NULL && key.n <= UINT8_MAX;
+    return (struct message_address){text_of(way_back != NULL ? way_back : ""),
+                                    has_key ? key : text_of(conf->intake.queue)};
+}
+
+struct message *moved_message(const struct conf *conf, const struct message *m,
+                              const char *way_back, int64_t arrived_us)
+{
+    struct props props = message_props(m);
+    char big_endian[8];
+    wire_put64(big_endian, (uint64_t)arrived_us);
+    struct header arrived = {text_of(X_HARBINGER_ARRIVED), 'l', {big_endian, 8}};
+    bool has_priority = has_producer_priority(&props);
+    struct props_edit edit = {.priority = has_priority ? (int)work_producer_priority(&props) : -1,
+                              .drop_priority = !has_priority,
+                              .strip = unforward_stripped,
+                              .n_strip = UNFORWARD_N_STRIPPED,
+                              .add = &arrived,
+                              .n_add = 1};
+    struct message_address address = address_of(conf, &props, way_back);
+    struct buf raw = {0};
+    struct message *out = NULL;
+    if (props_edit(&props, &edit, &raw) == 0)
+        out = message_with_body(0, &address, buf_text(&raw), message_body(m));
+    buf_fini(&raw);
+    return out;
+}
+
+int64_t moved_arrival_us(const struct message *m)
+{
+    struct props props = message_props(m);
+    struct header h;
+    double us;
+    bool is_told = props_header(&props, text_of(X_HARBINGER_ARRIVED), &h) &&
+                   header_number(&h, &us) && us > 0 && us < (double)(INT64_MAX / MONO_US);
+    return is_told ? (int64_t)us : 0;
+}

@@ -1,0 +1,39 @@
+/*
+ * A job that a pass (core/forward/pass.c) moves from the work queue to the intake.
+ *
+ * A worker may get such a job before the daemon does, and it must then look as its producer sent it. So the job keeps the headers
+ * that it was forwarded with, gets its producer's priority back, and takes a way on which the worker packages know what to undo:
+ *
+ *   the job                                            its way
+ *   came through the default exchange                  the default exchange
+ *   has an address, a user_id or a CC in our headers   harbinger.back.QUEUE, from which the packages of 0.6.0 on restore these
+ *   has one of those, and an x-death                   none, because a package would reject it there as a dead job
+ *   has an expiration                                  none, because that would start again
+ *   has lost a property, or our headers                none
+ *
+ * The header x-harbinger-arrived has its time of arrival, in microseconds of Unix time. It only serves to measure waits.
+ *
+ * The module is pure.
+ */
+#ifndef HARBINGER_RESTORE_MOVED_H
+#define HARBINGER_RESTORE_MOVED_H
+
+#include "base/compiler.h"
+#include "config/conf.h"
+#include "io/amqp/message.h"
+
+enum moved_way { MOVED_DIRECTLY, MOVED_BY_WAY_BACK, MOVED_NEVER, MOVED_N_WAYS };
+
+/* The arguments describe the job in the work queue. */
+enum moved_way moved_way_of(const struct conf *conf, const struct props *props,
+                            struct text routing_key);
+
+/* Returns the message to publish to its own address, or NULL if memory is short. `way_back` is the name of that exchange, or NULL
+ * for MOVED_DIRECTLY. */
+struct message *moved_message(const struct conf *conf, const struct message *m,
+                              const char *way_back, int64_t arrived_us) MUST_CHECK;
+
+/* The time of arrival of a delivery from the intake, or 0 if no pass has moved it. */
+int64_t moved_arrival_us(const struct message *m);
+
+#endif
