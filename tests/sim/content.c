@@ -40,7 +40,10 @@ void content_make(struct world *w, struct task *t, bool is_routed, size_t n_padd
     snprintf(body + n, DIGITS + 1, "%04u", (unsigned)NUMBER(w, tasks, t) % MAX_JOBS);
     struct buf props = {0};
     add_header((struct text){none, sizeof none},
-               header_text("task", text_of(t->is_long ? "export" : "work")), &props);
+               header_text("task", text_of(t->is_renamed ? "sync"
+                                           : t->is_long  ? "export"
+                                                         : "work")),
+               &props);
     t->content = (struct content){.exchange = text_of(is_routed ? "orders" : ""),
                                   .routing_key = text_of(is_routed ? "order.new" : QUEUE_NAME),
                                   .props = keep(w, (struct text){props.p, props.n}),

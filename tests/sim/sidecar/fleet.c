@@ -1,11 +1,14 @@
 /* The application: its producer, its workers and its retry loop. On the plain queue, every worker consumes only the intake. */
 #include "core/pipeline/id.h"
 #include "io/amqp/header_names.h"
+#include "queue/queue_impl.h"
 #include "sim/sidecar/site.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #define REQUEUES_AFTER (5 * MONO_MS)
+#define TELLS_EVERY    (2 * MONO_S)
 
 static struct member *member_of(const struct world *w, const struct worker *k)
 {
@@ -145,6 +148,7 @@ void worker_on_delivery(struct world *w, const struct action *e)
     TRACE(w, "worker %d gets job %d from the %s", NUMBER(w, workers, k),
           NUMBER(w, tasks, d->entry.task), d->entry.queue == w->work ? "work queue" : "intake");
     check_deadline(w, d);
+    check_moved(w, d);
     /* Only a worker with the line has a package. */
     if (d->taker->rejects_dead_jobs && deaths_is_dead(d->entry.content)) {
         rabbit_send_settlement(w, k->session, d->tag, SETTLES_DISCARD);
@@ -187,6 +191,20 @@ static void subscribe(struct world *w, const struct action *e)
     session_up(w, k->session, (struct action){rabbit_on_consume, s, .need = NEEDS_QUEUE});
 }
 
+static void tell_status(struct world *w, const struct action *e)
+{
+    char status[128];
+    snprintf(status, sizeof status,
+             "{\"name\": \"%d\", \"queues\": [{\"queue\": \"" QUEUE_NAME "\", \"slots\": 1}]}",
+             NUMBER(w, workers, (struct worker *)e->object));
+    FOR_EACH_REPLICA (r, w) {
+        struct queue *q = process_of(w, r)->queue;
+        if (r->is_running)
+            q->ops->hear_worker(q, text_of(status));
+    }
+    world_at(w, w->now + TELLS_EVERY, *e);
+}
+
 static void arrive(struct world *w, const struct action *e)
 {
     static const char *const words[] = {
@@ -205,6 +223,8 @@ static void arrive(struct world *w, const struct action *e)
     if (role == ROLE_BOTH)
         world_at(w, w->now + e->b * MONO_US,
                  (struct action){subscribe, k, .queue = w->work, .epoch = &k->epoch});
+    if (role == ROLE_BOTH && w->site->has_statuses)
+        tell_status(w, &(struct action){tell_status, k, .epoch = &k->epoch});
     check_staffing(w);
 }
 

@@ -35,6 +35,14 @@ static void check_faster(struct world *w, struct latencies own, struct latencies
         world_fail(w, INVARIANT_FASTER, "the mean latency is %.2f of the plain queue's", ratio);
 }
 
+/* prompt: no worker idles, so the last job ends as early as on the plain queue, apart from the jobs that the workers have taken. */
+static void check_busy(struct world *w, const struct world *plain)
+{
+    mono_t lag = w->site->audit.progress_at - plain->site->audit.progress_at;
+    if (lag > MONO_S + 2 * w->longest_job)
+        world_fail(w, INVARIANT_PROMPT, "the last job ends %d ms later", (int)(lag / MONO_MS));
+}
+
 static mono_t started_at(const struct world *w, const struct task *t)
 {
     return t->due_at + w->site->audit.latencies[t - w->tasks] - t->takes;
@@ -73,11 +81,12 @@ static void check_bounded(struct world *w, const struct world *plain, double bac
  * truthful: `harbinger gain` is within 15 points of the true change of the mean latency.
  *
  * - Each replica describes only its own jobs, so the invariant needs a single one.
- * - One of many queues has too little memory for the whole run.
+ * - One of many queues has too little memory for the whole run, and a new process has not seen it.
  */
 static bool sees_whole_run(const struct world *w)
 {
-    return w->site->promise.from != 0 && w->n_replicas == 1 && w->site->n_queues == 1;
+    return w->site->promise.from != 0 && w->n_replicas == 1 && w->site->n_queues == 1 &&
+           w->site->audit.troubled_until <= START;
 }
 
 void order_ask_gain(struct world *w)
@@ -100,7 +109,9 @@ void order_ask_gain(struct world *w)
 static void check_truthful(struct world *w, const struct world *plain)
 {
     double claimed = w->site->audit.claimed_ratio;
-    double real = latencies_from(w, 0).mean_ms / latencies_from(plain, 0).mean_ms;
+    mono_t from =
+        w->site->is_shadow ? w->site->promise.from : 0; /* a new mode begins a new record */
+    double real = latencies_from(w, from).mean_ms / latencies_from(plain, from).mean_ms;
     TRACE(w, "gain errs by %.2f", claimed - real);
     if (claimed == 0)
         world_fail(w, INVARIANT_TRUTHFUL, "gain has no figures");
@@ -116,6 +127,7 @@ void check_order(struct world *w, const struct world *plain)
         return;
     struct latencies own = latencies_from(w, from), control = latencies_from(plain, from);
     check_faster(w, own, control);
+    check_busy(w, plain);
     if (w->n_replicas == 1)
         check_bounded(w, plain, control.longest_ms);
     if (sees_whole_run(w))

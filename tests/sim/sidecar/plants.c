@@ -23,6 +23,9 @@ struct forward_decision __wrap_forward_step(struct forward *state,
         TRACE(the_world, "a count: intake=%u own=%u announced=%u work=%u ready=%u obstacle=%s",
               f.intake.consumers, f.intake.own_consumers, f.replicas.consumers, f.work.consumers,
               f.work.ready, forward_obstacle_name(d.obstacle));
+    if (f.has_new_count && f.backlog.n_jobs > 0)
+        TRACE(the_world, "a forecast for %.0f jobs: %.0f ms, and %.0f ms if they are sorted",
+              f.backlog.n_jobs, f.backlog.now_ms, f.backlog.sorted_ms);
     the_world->reached[d.restores] |= 1u << d.obstacle;
     return d;
 }
@@ -81,6 +84,23 @@ static void overlook_drops(struct forward_facts *f)
     f->work.drops_jobs = false;
 }
 
+/* Release 0.6.0 makes no pass. */
+static void never_sort(struct forward_facts *f)
+{
+    f->backlog.n_jobs = 0;
+}
+
+static void always_sort(struct forward_facts *f)
+{
+    f->backlog.sorted_ms = 0;
+}
+
+static void never_pause_for_others(const struct forward_facts *f, struct forward_decision *d)
+{
+    if (d->pass.pauses && d->pass.phase == FORWARD_NO_PASS)
+        d->limit = d->lean = UINT32_MAX;
+}
+
 /* Release 0.5.0 has no way back. */
 static void omit_the_way_back(const struct queue_facts *intake, struct shape *shape)
 {
@@ -126,6 +146,10 @@ const struct plant plants[] = {
      .judges_only_jobs = true},
     {"forward-restored-jobs", INVARIANT_CALM, 12, .in_forward_decision = forward_restored_jobs,
      .judges_only_jobs = true},
+    {"0.6.0-in-a-backlog", INVARIANT_FASTER, 2050000007, .in_forward_facts = never_sort},
+    {"always-sort", INVARIANT_RARE, 2050000000, .in_forward_facts = always_sort},
+    {"never-pause-for-others", INVARIANT_FASTER, 2050000000,
+     .in_forward_decision = never_pause_for_others},
     {"ack-without-confirm", INVARIANT_KEPT, 7, .ignores_refusals = true},
 };
 const size_t n_plants = ARRAY_SIZE(plants);

@@ -5,7 +5,7 @@
  * Some ranges have stories of their own. The seeds from FIRST_BACKLOG on restore beside a backlog. Those from FIRST_CROWDED on do so
  * below a hidden limit, where a copy can still push a job out, so no suite runs them. In those from FIRST_LIMITED on, a policy adds a
  * length limit later. Those from FIRST_MIXED on are about the order of jobs. From FIRST_WITH_KINDS on, the usual stories get two kinds of
- * jobs and reports.
+ * jobs and reports. From FIRST_LATE on, the daemons learn how to order a backlog only after they have forwarded it.
  *
  * The stories avoid these limits of the product:
  *
@@ -17,6 +17,7 @@
  */
 #include "sim/sidecar/site.h"
 
+#include <limits.h>
 #include <stdlib.h>
 
 #define SETTLED          (START + 8 * MONO_S) /* the daemons have seen the first workers */
@@ -27,6 +28,7 @@
 #define FIRST_LIMITED    2020000000u
 #define FIRST_MIXED      2030000000u
 #define FIRST_WITH_KINDS 2040000000u
+#define FIRST_LATE       2050000000u
 #define SEEDS_IN_RANGE   10000000u
 
 enum { MOST_IN_FLEET = MAX_WORKERS / 2 };
@@ -560,11 +562,128 @@ static void flood_of_short_jobs(struct world *w)
  * run depends on which are dropped, unless all take equally long. */
 static void add_kinds(struct world *w)
 {
-    w->site->has_reports = true;
+    w->site->has_reports = w->site->has_statuses = true;
+    w->site->most_passes = UINT_MAX;
     w->site->long_factor = w->rabbit.max_length > 0 ? 1 : 50;
     w->usual_job = (w->usual_job / MONO_US / w->site->long_factor + 1) * MONO_US;
     for (struct task *t = w->tasks; t < w->tasks + w->n_tasks; t++)
         t->is_long = world_chance(w, 60);
+}
+
+/* ---- what is learned too late ---- */
+
+enum { LATE_JOBS = 300 };
+
+static mono_t deploy_for_passes(struct world *w)
+{
+    w->site->sees_policies = w->site->has_statuses = true;
+    w->site->most_passes = 2;
+    return deploy_for_kinds(w, 50);
+}
+
+/* Returns the first of the jobs. About one in three is long, in no pattern that RabbitMQ could deal out to the replicas. */
+static struct task *add_backlog(struct world *w, mono_t at)
+{
+    struct task *first = w->tasks + w->n_tasks;
+    add_jobs(w, LATE_JOBS, at, at + LATE_JOBS * MONO_MS);
+    for (unsigned i = 0; i < LATE_JOBS; i++)
+        first[i].is_long = world_chance(w, 33);
+    return first;
+}
+
+static void backlog_at_first_start(struct world *w)
+{
+    deploy_for_passes(w);
+    add_backlog(w, SETTLED);
+    w->site->promise = (struct promise){SETTLED, 0.8, 1};
+}
+
+/* The daemons have learned both kinds in shadow mode. Returns when the backlog came. */
+static mono_t add_backlog_in_shadow(struct world *w, unsigned slower)
+{
+    mono_t at = teach(w, slower * deploy_for_passes(w));
+    w->usual_job *= slower;
+    add_backlog(w, at);
+    w->site->is_shadow = true;
+    w->site->orders_from = at + world_ms(w, 1000, 2000);
+    return at;
+}
+
+static void ordering_on_in_backlog(struct world *w)
+{
+    w->site->promise = (struct promise){add_backlog_in_shadow(w, 1), 0.8, 1};
+    daemons_plan_reload(w, w->site->orders_from);
+}
+
+/* The simulated daemons have no snapshot, so each new one learns the kinds from the backlog. It waits for 10 s, so the
+ * jobs are longer. */
+static void ordering_on_by_restart(struct world *w)
+{
+    w->site->promise = (struct promise){add_backlog_in_shadow(w, 5), 0.8, 1};
+    mono_t at = w->site->orders_from;
+    FOR_EACH_REPLICA (r, w) {
+        incident_plan(w, (struct incident){MISHAP_STOP, r, at, world_ms(w, 1, 500)});
+        at += world_ms(w, 0, 1000);
+    }
+}
+
+static void kind_turns_long(struct world *w)
+{
+    mono_t at = teach(w, deploy_for_passes(w));
+    for (unsigned i = 0; i < w->n_tasks; i++)
+        w->tasks[i].is_renamed = !w->tasks[i].is_long && i % 2 == 0;
+    for (struct task *t = add_backlog(w, at); t < w->tasks + w->n_tasks; t++)
+        t->is_renamed = t->is_long;
+    w->site->promise = (struct promise){at, 0.8, 1};
+}
+
+/* It makes no promise about the order. */
+static void sort_backlog(struct world *w)
+{
+    add_backlog_in_shadow(w, 1);
+    daemons_plan_reload(w, w->site->orders_from);
+    w->site->most_passes = UINT_MAX;
+    w->site->has_one_key = true;
+    add_mix(w, 40, 3, w->site->orders_from, w->site->orders_from + 4 * MONO_S);
+}
+
+static void fault_in_pass(struct world *w)
+{
+    sort_backlog(w);
+    struct incident *f = &w->site->ambush.incident;
+    f->kind = world_below(w, MISHAP_NACKS + 1);
+    f->replica = world_chance(w, 70) ? NULL : &w->replicas[world_below(w, w->n_replicas)];
+    f->from =
+        world_chance(w, 60) ? world_below(w, 4) * w->replicas[0].latency : world_ms(w, 0, 900);
+    f->lasts = f->kind >= MISHAP_LINKS ? world_ms(w, 1, world_chance(w, 50) ? 1000 : 10000) : 0;
+    w->site->ambush.after_jobs = 1 + world_below(w, LATE_JOBS - 20);
+    w->n_faults++;
+    if (world_chance(w, 30))
+        add_retries(w);
+}
+
+/* The workers also reject and requeue jobs. */
+static void rules_change_in_pass(struct world *w)
+{
+    sort_backlog(w);
+    rules_draw_changes(w, w->site->orders_from - 3 * MONO_S, w->site->orders_from + 3 * MONO_S);
+    w->site->sees_policies = true;
+}
+
+static void workers_change_in_pass(struct world *w)
+{
+    sort_backlog(w);
+    for (uint32_t n = 1 + world_below(w, 3); n > 0; n--)
+        add_worker(w, w->site->orders_from + world_ms(w, 0, 3000), world_below(w, MOST_IN_FLEET),
+                   world_chance(w, 50) ? ROLE_BOTH : ROLE_WORK);
+}
+
+/* The estimates are right, and more work comes than the workers can do. */
+static void steady_overload(struct world *w)
+{
+    mono_t per_long = deploy_for_kinds(w, 10), at = teach(w, per_long);
+    w->site->sees_policies = w->site->has_statuses = true;
+    add_mix(w, 350, 10, at, at + (30 + world_below(w, 20)) * per_long);
 }
 
 /* ---- the draw ---- */
@@ -618,6 +737,21 @@ static const struct story mixed[] = {
     {"a flood of short jobs", flood_of_short_jobs},
 };
 
+/* For those from FIRST_LATE on. */
+static const struct story late[] = {
+    {"a backlog at the first start", backlog_at_first_start},
+    {"ordering is turned on in a backlog", ordering_on_in_backlog},
+    {"a restart turns ordering on", ordering_on_by_restart},
+    {"a kind turns long", kind_turns_long},
+    {"a steady overload", steady_overload},
+    {"the workers change during a pass", workers_change_in_pass},
+    {"the rules change during a pass", rules_change_in_pass},
+    {"the rules change during a pass", rules_change_in_pass},
+    {"a fault during a pass", fault_in_pass},
+    {"a fault during a pass", fault_in_pass},
+    {"a fault during a pass", fault_in_pass},
+};
+
 static void make_queue(struct rabbit *q, bool is_quorum)
 {
     q->is_quorum = is_quorum;
@@ -661,6 +795,8 @@ void scenario_make(struct world *w, uint64_t seed)
         story = &limited;
     if (seed - FIRST_MIXED < SEEDS_IN_RANGE)
         story = &mixed[seed % ARRAY_SIZE(mixed)];
+    if (seed - FIRST_LATE < SEEDS_IN_RANGE)
+        story = &late[seed % ARRAY_SIZE(late)];
     make_site(w);
     story->make(w);
     if (seed - FIRST_WITH_KINDS < SEEDS_IN_RANGE)
