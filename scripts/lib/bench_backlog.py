@@ -132,14 +132,13 @@ def time_pass(daemon: Any, channel: Any) -> dict[str, Any]:
     deadline = time.monotonic() + PASS_BEGINS_WITHIN_S
     while "event=work.sorting " not in daemon.log():
         if time.monotonic() > deadline:
-            return {"moved": None, "move_s": None, "pass_s": None}
+            return {"moved": None, "pass_s": None}
         time.sleep(0.02)
     began = time.monotonic()
     daemon.wait_log("event=work.sorted ", 1800)
-    move_s = time.monotonic() - began
     harness.wait_until(lambda: has_taken_in(daemon, "rabbitmq", channel), 1800, "the end of the pass")
     moved = int(re.findall(r"event=work\.sorted .*\bjobs=(\d+)", daemon.log())[0])
-    return {"moved": moved, "move_s": round(move_s, 2), "pass_s": round(time.monotonic() - began, 2)}
+    return {"moved": moved, "pass_s": round(time.monotonic() - began, 2)}
 
 
 def sort_again(depth: int) -> dict[str, Any]:
@@ -211,8 +210,8 @@ def show_pass() -> dict[str, Any]:
     say(f"a pass of {DEPTHS[0]:,}")
     result = sort_again(DEPTHS[0])
     targets = pass_targets(result)
-    columns = {"jobs": "backlog", "moved": "jobs moved", "forward_s": "forwarding s", "pass_s": "pass s", "move_s": "moving s",
-               "ratio": "ratio", "peak_mib": "peak MiB"}
+    columns = {"jobs": "backlog", "moved": "jobs moved", "forward_s": "forwarding s", "pass_s": "pass s", "ratio": "ratio",
+               "peak_mib": "peak MiB"}
     print("", "".join(f"{title:>14}" for title in columns.values()), "".join(f"{cell(result[name]):>14}" for name in columns),
           f"A pass moves the jobs to the intake and forwards them again. It should take at most {MOST_PASS_RATIO:g} times "
           f"as long as forwarding, within {MOST_PASS_MIB:g} MiB.",
