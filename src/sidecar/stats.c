@@ -134,7 +134,6 @@ void sidecar_measure(const struct queue *q, struct meter_facts *out, mono_t now)
     out->fleet = crew_fleet(s->crew, q->meter.fleet);
     out->shares_time = crew_shares_time(s->crew, q->meter.shares_time);
     out->held_per_slot = crew_held_per_slot(s->crew, q->meter.held_per_slot);
-    out->hindrance = work.unsorted;
     out->has_tiers = work.has_tiers;
     out->is_fifo = work.is_fifo;
     out->has_two_priorities = work.has_two_priorities;

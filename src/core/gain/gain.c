@@ -407,7 +407,6 @@ int gain_compute(const struct waits_record *record, const struct gain_options *o
                          .has_two_priorities = o->high_per_normal > 0,
                          .held_per_slot = o->held_per_slot,
                          .n_left_out = record->whole_since == 0 ? o->n_left_out : 0,
-                         .hindrance = o->hindrance,
                          .n_queues = record->n_queues,
                          .n_jobs = t.n_finished};
     if (o->is_bypassed)

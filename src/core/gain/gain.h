@@ -70,9 +70,7 @@ struct gain_options {
     /* The jobs that can wait inside the sidecar's workers, for each slot. They start in the order of their delivery. */
     double held_per_slot;
     uint64_t n_left_out; /* jobs that were waiting when a change of the mode began the record */
-    /* Why the sidecar does not sort a backlog again although that would pay. It is a static text, and may be NULL or "". */
-    const char *hindrance;
-    uint64_t draw; /* gain.c sets this seed to make the queues' turns random */
+    uint64_t draw;       /* gain.c sets this seed to make the queues' turns random */
 };
 
 /* Whether the queues of one worker get equal turns in Harbinger's order too. */
@@ -150,9 +148,8 @@ struct gain {
     /* In the sidecar's forecast for several queues: the largest share by which a frequent kind's mean latency has grown in a few
      * replays with random turns. Otherwise 0. */
     double unlucky_rise;
-    uint64_t n_left_out; /* as in gain_options, or 0 once the record has forgotten its beginning */
-    const char *hindrance; /* as in gain_options */
-    double held_per_slot;  /* the same */
+    uint64_t n_left_out;  /* as in gain_options, or 0 once the record has forgotten its beginning */
+    double held_per_slot; /* as in gain_options */
     /* What those jobs add to the mean latency of Harbinger's order. It is 0 unless gain_may_blame_prefetch. */
     double prefetch_cost_ms;
     struct gain_workflows workflows;

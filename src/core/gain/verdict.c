@@ -261,9 +261,6 @@ void gain_notes(const struct gain *g, char out[GAIN_VERDICT_BYTES])
 {
     const struct gain_kind *payer = who_pays(g);
     out[0] = '\0';
-    if (g->hindrance != NULL && g->hindrance[0] != '\0')
-        add(out, "Sorting the backlog again would pay, but it stays as it is, because %s.",
-            g->hindrance);
     if (!gain_has_figures(g))
         return;
     if (g->n_left_out >= GAIN_LEAST_JOBS)

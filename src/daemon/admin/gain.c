@@ -93,6 +93,20 @@ static json_t *sentence_json(const struct meter *meter, const struct work_stats 
     return text_json(text);
 }
 
+/* `g` is NULL if there are no figures. */
+static json_t *notes_json(const struct gain *g, const struct work_stats *work)
+{
+    char own[GAIN_VERDICT_BYTES] = "", notes[2 * GAIN_VERDICT_BYTES];
+    if (g != NULL)
+        gain_notes(g, own);
+    if (!work->present || work->unsorted[0] == '\0')
+        return text_json(own);
+    (void)snprintf(notes, sizeof notes,
+                   "Sorting the backlog again would pay, but it stays as it is, because %s.%s%s",
+                   work->unsorted, own[0] != '\0' ? " " : "", own);
+    return text_json(notes);
+}
+
 static json_t *queue_json(struct member *m, struct replays *replays, mono_t max_age)
 {
     struct meter *meter = &m->queue->meter;
@@ -101,9 +115,6 @@ static json_t *queue_json(struct member *m, struct replays *replays, mono_t max_
     const struct gain *g = &o->gain;
     struct work_stats work = stats_work_of(m);
     bool has_figures = meter_gain(meter) != NULL && !forward_is_bypassed(work.obstacle);
-    char notes[GAIN_VERDICT_BYTES] = "";
-    if (has_figures)
-        gain_notes(g, notes);
     return json_pack("{s:o, s:o, s:s, s:b, s:o, s:I, s:I, s:o, s:I, s:s, s:o, s:o, s:o, s:o, s:f, "
                      "s:o, s:I, s:o, s:o, s:f}",
                      "vhost", text_json(m->conf.vhost), "queue", text_json(m->conf.intake.queue),
@@ -119,7 +130,8 @@ static json_t *queue_json(struct member *m, struct replays *replays, mono_t max_
                      has_figures ? reserve_json(&g->reserve) : json_null(), "compared_queues",
                      (json_int_t)maximum(g->n_queues, 1), "workflows",
                      has_figures ? workflows_json(&g->workflows) : json_null(), "notes",
-                     text_json(notes), "held_per_slot", round(g->held_per_slot * 100) / 100);
+                     notes_json(has_figures ? g : NULL, &work), "held_per_slot",
+                     round(g->held_per_slot * 100) / 100);
 }
 
 struct replays *gain_replays(struct daemon *d)
