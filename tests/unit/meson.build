@@ -42,6 +42,7 @@ unit_tests = {
     'value_keys': [pipeline_dep, broker_check_dep],
     'census': pipeline_dep,
     'overdue': pipeline_dep,
+    'misplaced': pipeline_dep,
     'tiers': gain_dep,
     'id': pipeline_dep,
     'journal': pipeline_dep,
@@ -55,6 +56,7 @@ unit_tests = {
     'roll_call': replica_dep,
     'headcount': hold_dep,
     'forward': forward_dep,
+    'pass': forward_dep,
     'hold': hold_dep,
     'batch': intake_dep,
     'exit': intake_dep,
@@ -133,6 +135,7 @@ unit_tests = {
   },
   'restore': {
     'restore_room': restore_dep,
+    'moved': restore_dep,
     'unforward': restore_dep,
   },
   'queue': {

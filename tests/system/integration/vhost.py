@@ -59,10 +59,11 @@ class Vhost:
     def uri(self, user="guest", password="guest", port=None):
         return f"amqp://{user}:{password}@127.0.0.1:{port or harness.amqp_port()}/{self.name}"
 
-    def user(self, *permissions, password="guest"):
+    def user(self, *permissions, password="guest", tags=""):
         """Creates a user with configure, write and read permissions, and returns its name."""
         name = f"t-{uuid.uuid4().hex[:8]}"
         self._eval(f"rabbit_auth_backend_internal:add_user({erlang(name)}, {erlang(password)}, <<\"test\">>)",
+                   f"rabbit_auth_backend_internal:set_tags({erlang(name)}, [{tags}], <<\"test\">>)",
                    self._permit(name, *permissions))
         return name
 

@@ -410,6 +410,11 @@ class Application(contextlib.ExitStack):
                        what=lambda: f"the daemon's acks for {self.v.unsettled(self.intake)} jobs")
             self._await(self._has_prefetch, "the daemons' prefetch")
 
+    def teach(self, durations):
+        """Reports each key's duration in ms so often that the daemons trust it."""
+        reports = [{"key": key, "duration_ms": ms, "queue": self.intake} for key, ms in durations.items()] * 20
+        self.v.channel.basic_publish("harbinger.reports", "", json.dumps(reports))
+
     def dead_letters(self, count, worker, queue="dead"):
         """Takes the dead letters from `queue` once it has so many, and sorts them. No job may be left for `worker`."""
         worker.until(lambda: self.v.depth(queue) >= count, lambda: f"{count} dead letters, not {self.v.depth(queue)}")

@@ -116,6 +116,21 @@ START_TEST(a_sidecars_announcement_keeps_its_bytes)
 }
 END_TEST
 
+START_TEST(an_announcement_tells_of_a_pass_in_further_flags)
+{
+    struct forward_announcement a = {
+        .phase = FORWARD_MOVING, .objects = true, .knows_backlog = true};
+    struct heard heard = {0};
+    struct buf b = begin();
+    ck_assert_int_eq(bulletin_put_sidecar(&b, a), 0);
+    ck_assert_int_eq(b.p[b.n - 1], 2 * 16 + 4 + 8);
+    ck_assert_int_eq(hear(&b, b.n, &heard), 0);
+    ck_assert(heard.sidecar.phase == FORWARD_MOVING && heard.sidecar.objects &&
+              heard.sidecar.knows_backlog && !heard.sidecar.is_restoring);
+    buf_fini(&b);
+}
+END_TEST
+
 START_TEST(samples_reach_another_pipeline_and_go_no_further)
 {
     static const char report[] = "{\"key\": \"b\", \"duration_ms\": 900}";
@@ -209,6 +224,7 @@ Suite *suite(void)
 {
     const TTest *const tests[] = {each_flag_of_a_stance_arrives,
                                   a_sidecars_announcement_keeps_its_bytes,
+                                  an_announcement_tells_of_a_pass_in_further_flags,
                                   samples_reach_another_pipeline_and_go_no_further,
                                   an_id_is_learned_once,
                                   a_damaged_bulletin_is_not_visited,

@@ -24,27 +24,27 @@ class Driver:
     no_priority: int | None = None  # what the handler sees if a job has none
 
 
-def _python(folder, puppet, python=sys.executable, **abilities):
-    source = shutil.copytree(CLIENTS / "python", folder / "source")  # pip builds in the source's folder
+def python(folder, puppet, interpreter=sys.executable, clients=CLIENTS, **abilities):
+    source = shutil.copytree(clients / "python", folder / "source")  # pip builds in the source's folder
     subprocess.run([sys.executable, "-m", "pip", "install", "--quiet", "--no-index", "--no-build-isolation", "--no-deps",
                     "--root-user-action=ignore", "--target", folder / "site", source], stdout=sys.stderr, check=True)
-    plain = [python, PUPPETS / puppet]
+    plain = [interpreter, PUPPETS / puppet]
     return Driver(plain, ["env", f"PYTHONPATH={folder}/site", folder / "site/bin/harbinger-worker", *plain], **abilities)
 
 
 def _pika(folder):
-    return _python(folder, "pika_puppet.py")
+    return python(folder, "pika_puppet.py")
 
 
 def _aio_pika(folder):
     harness.need("aio_pika")
-    return _python(folder, "aio_pika_puppet.py", recovers=True, tells_of_cancels=False, no_priority=0,
-                   has_synchronous_handlers=False)
+    return python(folder, "aio_pika_puppet.py", recovers=True, tells_of_cancels=False, no_priority=0,
+                  has_synchronous_handlers=False)
 
 
 def celery(folder):
     """Its puppet cannot play the contract, so it is not among the INSTALLERS. Quorum queues need Celery 5.5 or later."""
-    return _python(folder, "celery_puppet.py", harness.from_conda("Celery 5.6", "conda-celery"))
+    return python(folder, "celery_puppet.py", harness.from_conda("Celery 5.6", "conda-celery"))
 
 
 def _amqplib(folder):

@@ -7,6 +7,7 @@ from .rules import LONG_TTL_MS
 
 INTAKE = "jobs"
 JOBS_IN_BACKLOG = 24
+LONG_JOB = 2  # a pass is to put it behind the others
 MOST_ATTEMPTS = 45  # of a job that always fails; two rounds at RabbitMQ's default delivery limit have 42
 
 PROPERTIES = ("content_type", "delivery_mode", "priority", "correlation_id", "reply_to", "expiration", "message_id", "type",
@@ -64,7 +65,10 @@ def _properties(scenario, name, number, conduct):
     own = {"content_type": "application/json", "delivery_mode": 1 if number % 5 == 0 else 2, "correlation_id": name,
            "reply_to": "answers", "message_id": name, "type": conduct, "user_id": "guest", "app_id": "shop",
            "headers": {"customer": f"c{number}"}}
-    if number % 2:
+    if scenario.meanwhile == "pass":  # an expiration would prevent it, and a user_id decides a job's way
+        own["headers"]["size"] = "long" if number == LONG_JOB else "short"
+        own["user_id"] = own["user_id"] if number % 2 else None
+    elif number % 2:
         own["expiration"] = str(2 * LONG_TTL_MS)
     if scenario.priorities == "priorities" and number % 7:
         own["priority"] = (0, 1, 3, 9)[number % 7 % 4]

@@ -141,7 +141,9 @@ class Run(Application):
 
     def start_sidecar(self):
         if not self.is_plain:
-            self.all_daemons.append(self.start_daemon({"mode": self.scenario.mode}, config=self.folder / "harbinger.yaml"))
+            keys = {"key.producer": "[app_id]", "key.label": "[header:size]"} if self.scenario.meanwhile == "pass" else {}
+            daemon = self.start_daemon({"mode": self.scenario.mode, **keys}, config=self.folder / "harbinger.yaml")
+            self.all_daemons.append(daemon)
 
     def log(self):
         return "".join(daemon.log() for daemon in self.all_daemons)
@@ -302,6 +304,20 @@ class Run(Application):
 
     # ---- the story
 
+    def sort_backlog(self):
+        """The daemon learns that one job is long. It must then make a pass, unless a rule or an obstacle prevents that."""
+        def work():
+            return self.statuses()[0]["work"]
+
+        self.teach({"shop/short": 10, "shop/long": 600_000})
+        has_priorities = self.scenario.queue == "classic" or harness.rabbitmq_major() >= 4
+        if self.rules_in_force() or work()["obstacle"] or not has_priorities:
+            self.let_pass(2)
+            equal(work()["passes"], 0, "the passes")
+        elif work()["waiting"] > jobs.JOBS_IN_BACKLOG - jobs.LONG_JOB:  # an earlier rule may have ended jobs
+            wait_until(lambda: work()["sorted"] and not work()["sorting"] or "has a TTL" in work()["unsorted"], what=work)
+            self.await_backlog()
+
     def strike(self):
         meanwhile = self.scenario.meanwhile
         if meanwhile == "stop":
@@ -309,6 +325,8 @@ class Run(Application):
         elif meanwhile == "kill":
             self.kill_daemon()
             self.start_sidecar()
+        elif meanwhile == "pass" and self.daemon:
+            self.sort_backlog()
         elif meanwhile == "rollback":
             self.is_packaged = False
             self.replace_worker()

@@ -49,7 +49,7 @@ ROWS = dict(
     second_place=PLACES,
     library=("pika", "aio-pika", "amqplib", "java", "celery"),
     handler=("ack", "reject", "requeue", "republish", "crash"),
-    meanwhile=("nothing", "stop", "kill", "rollback", "full-dead-letters"),
+    meanwhile=("nothing", "stop", "kill", "rollback", "full-dead-letters", "pass"),
     mode=("shadow", "predictive"))
 
 _ONLY_FOR = {"at-least-once": "quorum", "delivery-limit": "quorum", "reject-publish-dlx": "classic"}
@@ -68,6 +68,8 @@ def objection(values):
         return "no type of queue has both rules"
     if values.get("time", "before") != "before" and (values.get("place") == "argument" or values.get("rule") == "none"):
         return "only a policy can change"
+    if values.get("meanwhile") == "pass" and values.get("mode") == "shadow":
+        return "shadow mode makes no pass"
     return ""
 
 
@@ -83,6 +85,10 @@ WHOLE = (*TABLE.pairs(), _group("rule", "place", "time"),
          _group("rule", "place", "second_rule", rule=DEAD_LETTER_RULES, place=["argument"], second_rule=LENGTH_RULES),
          _group("queue", "rule", "place", "time", "second_rule", "second_place", "meanwhile", rule=LENGTH_RULES,
                 place=["all-policy"], time=["added"], second_rule=["exchange"], second_place=["all-policy"],
-                meanwhile=["nothing"]))
-# The sample has every value, and each rule both from the start and added later.
-SAMPLE = (_group("rule", "time", time=["before", "added"]), *TABLE.singles())
+                meanwhile=["nothing"]),
+         # Most rules prevent a pass, so each library gets one under a rule that does not.
+         _group("meanwhile", "library", "exchange", "rule", "second_rule", meanwhile=["pass"], rule=["exchange"],
+                second_rule=["none"]))
+# The sample has every value, and each rule both from the start and added later, and a pass that takes place.
+SAMPLE = (_group("rule", "time", time=["before", "added"]), *TABLE.singles(),
+          _group("meanwhile", "rule", "second_rule", meanwhile=["pass"], rule=["exchange"], second_rule=["none"]))

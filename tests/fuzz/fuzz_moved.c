@@ -1,0 +1,33 @@
+/* Exercises src/restore/moved.c on any properties. A job that may be moved needs the same way afterwards. */
+#include "restore/moved.h"
+#include "fuzz/target.h"
+
+#include <stdlib.h>
+
+static const struct conf conf = {.intake.queue = "jobs", .work.queue = "work"};
+
+static enum moved_way way_of(const struct message *m)
+{
+    struct props props = message_props(m);
+    return moved_way_of(&conf, &props, message_routing_key(m));
+}
+
+static void survives_a_move(const struct message *m)
+{
+    struct message *moved = moved_message(&conf, m, NULL, 1);
+    if (moved == NULL || way_of(moved) != way_of(m))
+        abort();
+    message_free(moved);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    struct message_address address = {text_of(""), text_of("work")};
+    struct message *m = message_new(0, &address, (struct text){(const char *)data, size}, 0);
+    if (m == NULL || moved_arrival_us(m) < 0)
+        abort();
+    if (way_of(m) != MOVED_NEVER)
+        survives_a_move(m);
+    message_free(m);
+    return 0;
+}

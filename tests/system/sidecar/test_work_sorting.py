@@ -1,0 +1,167 @@
+"""The sidecar sorts a backlog again once it has learned the kinds. The simulation covers faults during such a pass.
+
+A worker holds its first job while the backlog waits, and reports teach the daemon, so no duration decides.
+"""
+import json
+import pathlib
+import subprocess
+import tempfile
+
+from rig import CLASSIC, INTAKE, QUORUM, WORK, Application, Puppet, drivers, equal, harness, side_by_side, wait_until
+
+N_JOBS = 240
+DURATIONS = {"-/short": 10, "-/long": 60_000}
+PREVIOUS_RELEASE = "2a478cdd"
+MOVED = "x-harbinger-arrived"
+
+
+def _kind_of(number):
+    return "long" if number % 3 == 0 else "short"
+
+
+def _send_backlog(app, exchange="", key=None, **properties):
+    for number in range(N_JOBS):
+        app.enqueue([str(number)], exchange, key, type=_kind_of(number), **properties)
+    app.await_forwarded()
+
+
+def _await_pass(app):
+    wait_until(lambda: any("event=work.sorted" in daemon.log() for daemon in app.daemons), what=app.statuses)
+    wait_until(lambda: not any(status["work"]["sorting"] for status in app.statuses()), what=app.statuses)
+    app.v.wait_depth(app.intake, 0)
+    wait_until(lambda: not any(status["intake"]["held"] for status in app.statuses()), what=app.statuses)
+
+
+def _work_off(worker):
+    """Returns the jobs in the order of their delivery."""
+    while len(worker.done) < N_JOBS:
+        worker.finish(worker.take())
+    equal(sorted(int(job.body) for job in worker.done), list(range(N_JOBS)))
+    return worker.done
+
+
+def _assert_sorted(kinds, n_taken):
+    """The first few jobs were at the worker before the pass had ended."""
+    equal(kinds[n_taken:], sorted(kinds[n_taken:], reverse=True), "the order of the kinds")
+
+
+def _sorts(kind, n_replicas):
+    with Application(kind=kind) as app:
+        app.declare_intake()
+        for number in range(n_replicas):
+            app.start_daemon({"instance": f"r{number}", "work.type": "classic"}, is_managed=True)
+        app.await_replicas()
+        worker = app.start_worker(WORK)  # on a quorum intake, it would take jobs while the daemon's prefetch grows
+        _send_backlog(app)
+        app.consume(worker, INTAKE)
+        app.teach(DURATIONS)
+        _await_pass(app)
+        statuses = app.statuses()
+        equal(sum(status["work"]["passes"] for status in statuses), 1)
+        equal(sum(status["work"]["sorted"] for status in statuses), N_JOBS - 1)
+        equal([problem for status in statuses for problem in status["problems"] if kind == CLASSIC], [])
+        jobs = _work_off(worker)
+        _assert_sorted([job.properties.type for job in jobs], 3)
+        equal([job.body for job in jobs if job.method.redelivered], [])
+        moved, = [job for job in jobs if MOVED in (job.properties.headers or {})]
+        equal((moved.queue, moved.method.exchange, moved.method.routing_key, moved.properties.priority),
+              (INTAKE, "", INTAKE, None))
+
+
+def a_backlog_is_sorted_when_its_kinds_become_known():
+    side_by_side([(_sorts, CLASSIC, 1), (_sorts, QUORUM, 1), (_sorts, CLASSIC, 2)])
+
+
+def _keeps_jobs(driver):
+    """The daemon and the worker have the permissions that `harbinger init` prints."""
+    with Application(intake="jobs", work="harbinger.work.jobs") as app:
+        app.v.channel.queue_bind(app.declare_intake(), "amq.topic", "order.*")
+        own = r"^(harbinger\.|jobs$)"
+        daemon_user = app.v.user(own, r"^(harbinger\.|jobs$|amq\.default$)", own, tags="monitoring")
+        app.start_daemon({"key.producer": "[app_id]"}, user=daemon_user, is_managed=True)
+        with Puppet(driver.packaged, queues="jobs") as worker:
+            worker.connect(app.v.uri(app.v.user(r"^(jobs$|harbinger\.work\.)", r"^harbinger\.reports$", own)))
+            worker.do("qos", 1)
+            worker.do("consume", "jobs")
+            wait_until(lambda: app.consumers().n_work_workers, what="the package's consumer")
+            app.await_decision()
+            _send_backlog(app, "amq.topic", "order.new", user_id="guest", headers={"CC": ["audit"]})
+            app.teach(DURATIONS)
+            _await_pass(app)
+            for number in range(N_JOBS):
+                worker.do("ack", worker.next_job(number, 60)["body"])
+            jobs = worker.events("job")
+    equal(sorted(int(job["body"]) for job in jobs), list(range(N_JOBS)))
+    _assert_sorted([job["type"] for job in jobs], 3)
+    equal({(job["exchange"], job["routing_key"], job["user_id"], job["priority"], job["redelivered"], *job["headers"]["CC"])
+           for job in jobs}, {("amq.topic", "order.new", "guest", None, False, "audit")})
+    return [job for job in jobs if MOVED in job["headers"]]
+
+
+def a_sorted_job_looks_as_its_producer_sent_it():
+    with tempfile.TemporaryDirectory() as folder:
+        _keeps_jobs(drivers.INSTALLERS["pika"](pathlib.Path(folder)))
+
+
+def a_worker_of_the_previous_release_restores_a_job_that_it_takes_during_the_pass():
+    archive = subprocess.run(["git", "-C", harness.ROOT, "archive", PREVIOUS_RELEASE, "deploy/clients/python"],
+                             capture_output=True, check=False)
+    if archive.returncode != 0:
+        raise harness.Skip("the checkout lacks the previous release")
+    with tempfile.TemporaryDirectory() as folder:
+        subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
+        driver = drivers.python(pathlib.Path(folder), "pika_puppet.py", clients=pathlib.Path(folder, "deploy/clients"))
+        assert _keeps_jobs(driver), "the worker took no job from the intake"
+
+
+def _stays(reason, arguments=None, is_managed=True, queues=(), **properties):
+    with Application() as app:
+        app.declare_intake(arguments)
+        daemon = app.start_daemon(is_managed=is_managed)
+        worker = app.start_worker(*queues)
+        _send_backlog(app, **properties)
+        app.teach(DURATIONS)
+        wait_until(lambda: reason in daemon.status()["work"]["unsorted"], what=daemon.status)
+        assert reason in json.loads(daemon.http("/gain")[1])["queues"][0]["notes"], daemon.http("/gain")
+        equal(daemon.status()["work"]["passes"], 0)
+        equal([int(job.body) for job in _work_off(worker)], list(range(N_JOBS)))
+
+
+def gain_says_why_a_backlog_stays_as_it_is():
+    side_by_side([(lambda: _stays("expiration", expiration="3600000"),),
+                  (lambda: _stays("TTL", {"x-message-ttl": 3_600_000}),),
+                  (lambda: _stays("management.uri", is_managed=False),),
+                  (lambda: _stays("only the work queue", queues=[WORK]),)])
+
+
+def _restart(app, **properties):
+    app.declare_intake()
+    with app.running_daemon({"mode": "shadow"}, is_managed=True):
+        worker = app.start_worker()
+        _send_backlog(app, **properties)
+    app.start_daemon(is_managed=True)
+    app.await_decision()
+    app.teach(DURATIONS)
+    _await_pass(app)
+    return _work_off(worker)
+
+
+def _inherits():
+    with Application() as app:
+        _assert_sorted([job.properties.type for job in _restart(app)], 3)
+
+
+def _inherits_expiring_jobs():
+    with Application() as app:
+        jobs = _restart(app, expiration="3600000")
+        equal([int(job.body) for job in jobs], list(range(N_JOBS)))
+        equal([int(job.body) for job in jobs if job.method.redelivered], [1])
+        assert 'jobs=0 reason="some jobs would not stay' in app.daemon.log(), app.daemon.log()
+
+
+def a_restart_that_turns_ordering_on_sorts_the_backlog():
+    side_by_side([(_inherits,), (_inherits_expiring_jobs,)])
+
+
+if __name__ == "__main__":
+    harness.main(globals())

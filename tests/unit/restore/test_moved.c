@@ -1,0 +1,94 @@
+/* The way on which a pass moves a forwarded job, and what the job looks like there. */
+#include "restore/moved.h"
+
+#include "io/amqp/header_names.h"
+#include "lib/testmain.h"
+
+#include <stdarg.h>
+
+#define BACK "harbinger.back.jobs"
+
+static const struct conf conf = {.intake.queue = "jobs", .work.queue = "work"};
+
+/* The job has the priority 2 and an id. The further headers are pairs of a name and a value, up to a NULL. */
+static struct message *forwarded(const char *key, const char *expiration, ...)
+{
+    struct header headers[8] = {header_text(X_HARBINGER_ID, text_of("1-1-0-x"))};
+    struct props_edit edit = {.priority = 2, .add = headers, .n_add = 1};
+    va_list pairs;
+    va_start(pairs, expiration);
+    for (const char *name; (name = va_arg(pairs, const char *)) != NULL;)
+        headers[edit.n_add++] = header_text(name, text_of(va_arg(pairs, const char *)));
+    va_end(pairs);
+    if (expiration != NULL)
+        edit.expiration = text_of(expiration);
+    struct buf raw = {0};
+    ck_assert_int_eq(props_edit(&(struct props){0}, &edit, &raw), 0);
+    struct message_address address = {text_of("harbinger.to.work"), text_of(key)};
+    struct message *m = message_new(0, &address, buf_text(&raw), 0);
+    buf_fini(&raw);
+    return m;
+}
+
+static enum moved_way way_of(struct message *m)
+{
+    struct props props = message_props(m);
+    enum moved_way way = moved_way_of(&conf, &props, message_routing_key(m));
+    message_free(m);
+    return way;
+}
+
+START_TEST(a_job_takes_the_way_back_only_for_what_a_package_must_restore)
+{
+    ck_assert_int_eq(way_of(forwarded("jobs", NULL, NULL)), MOVED_DIRECTLY);
+    ck_assert_int_eq(way_of(forwarded("work", NULL, "x-death", "", NULL)), MOVED_DIRECTLY);
+    ck_assert_int_eq(way_of(forwarded("a.b", NULL, X_HARBINGER_EXCHANGE, "orders", NULL)),
+                     MOVED_BY_WAY_BACK);
+    ck_assert_int_eq(way_of(forwarded("jobs", NULL, X_HARBINGER_USER_ID, "shop", NULL)),
+                     MOVED_BY_WAY_BACK);
+    ck_assert_int_eq(way_of(forwarded("jobs", NULL, X_HARBINGER_CC, "", NULL)), MOVED_BY_WAY_BACK);
+}
+END_TEST
+
+START_TEST(a_job_that_would_change_or_count_as_dead_is_not_moved)
+{
+    ck_assert_int_eq(way_of(forwarded("jobs", "60000", NULL)), MOVED_NEVER);
+    ck_assert_int_eq(way_of(forwarded("other", NULL, NULL)), MOVED_NEVER);
+    ck_assert_int_eq(way_of(forwarded("jobs", NULL, X_HARBINGER_PROPERTIES, "", NULL)),
+                     MOVED_NEVER);
+    ck_assert_int_eq(
+        way_of(forwarded("a.b", NULL, X_HARBINGER_EXCHANGE, "orders", "x-death", "", NULL)),
+        MOVED_NEVER);
+}
+END_TEST
+
+static void assert_moved(struct message *m, const char *exchange, const char *key, int priority)
+{
+    struct message *moved = moved_message(&conf, m, exchange[0] != '\0' ? exchange : NULL, 1234567);
+    struct props props = message_props(moved);
+    ck_assert(text_is(message_exchange(moved), exchange));
+    ck_assert(text_is(message_routing_key(moved), key));
+    ck_assert_int_eq(props_number(&props, PROP_PRIORITY), priority);
+    ck_assert_int_eq(moved_arrival_us(moved), 1234567);
+    ck_assert_int_eq(moved_arrival_us(m), 0);
+    message_free(moved);
+    message_free(m);
+}
+
+START_TEST(a_moved_job_has_its_producers_priority_and_key)
+{
+    assert_moved(forwarded("work", NULL, NULL), "", "jobs", -1);
+    assert_moved(forwarded("jobs", NULL, X_HARBINGER_PRIORITY, "0/2", NULL), "", "jobs", 0);
+    assert_moved(forwarded("work", NULL, X_HARBINGER_EXCHANGE, "orders", X_HARBINGER_ROUTING_KEY,
+                           "a.b", X_HARBINGER_PRIORITY, "7/2", NULL),
+                 BACK, "a.b", 7);
+}
+END_TEST
+
+Suite *suite(void)
+{
+    const TTest *const tests[] = {a_job_takes_the_way_back_only_for_what_a_package_must_restore,
+                                  a_job_that_would_change_or_count_as_dead_is_not_moved,
+                                  a_moved_job_has_its_producers_priority_and_key, NULL};
+    return suite_of("moved", tests);
+}
