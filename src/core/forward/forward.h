@@ -71,7 +71,7 @@ enum forward_hindrance {
     FORWARD_TENANTS,
     FORWARD_UNMOVABLE_JOBS,
     FORWARD_OTHER_REPLICAS,
-    FORWARD_WORK_QUEUE_WORKERS,
+    FORWARD_UNFIT_WORKERS,
     FORWARD_MOVE_FAILED,
 };
 
@@ -131,6 +131,7 @@ struct forward_publishing {
 struct forward_backlog {
     double n_jobs, now_ms, sorted_ms; /* as in struct misplaced_forecast */
     uint32_t slots;                   /* of the workers that have told theirs */
+    uint32_t packaged;                /* the consumers of the workers that have sent a status */
     bool sees_policies;
     bool has_limits;    /* the intake has a length limit, or either queue has a TTL */
     bool has_tiers;     /* for tenants */

@@ -68,15 +68,19 @@ static enum forward_hindrance hindrance_of_queues(const struct forward *state,
     return f->backlog.has_unmovable ? FORWARD_UNMOVABLE_JOBS : FORWARD_NO_HINDRANCE;
 }
 
-static enum forward_hindrance hindrance_of_others(const struct forward_pass *p,
+/* The workers get all that reaches the intake during a pass. Only a package restores such jobs, and rejects the dead ones. */
+static enum forward_hindrance hindrance_of_others(const struct forward *state,
                                                   const struct forward_facts *f, mono_t now)
 {
+    const struct forward_pass *p = &state->pass;
     const struct forward_replicas *r = &f->replicas;
     if (r->are_unheard || r->has_untold || r->shares_work_queue || r->objects)
         return FORWARD_OTHER_REPLICAS;
     bool is_uneven = p->uneven_since != 0 &&
                      (p->phase == FORWARD_NO_PASS || now - p->uneven_since >= UNEVEN_FOR);
-    return is_uneven ? FORWARD_WORK_QUEUE_WORKERS : FORWARD_NO_HINDRANCE;
+    return is_uneven || f->backlog.packaged < state->consumers.intake_workers
+               ? FORWARD_UNFIT_WORKERS
+               : FORWARD_NO_HINDRANCE;
 }
 
 /* A worker of only the work queue would idle. The mover is a consumer of that queue too. */
@@ -216,7 +220,7 @@ void forward_decide_pass(struct forward *state, const struct forward_facts *f, m
 
     enum forward_hindrance own = hindrance_of_queues(state, f);
     enum forward_hindrance hindrance =
-        own != FORWARD_NO_HINDRANCE ? own : hindrance_of_others(p, f, now);
+        own != FORWARD_NO_HINDRANCE ? own : hindrance_of_others(state, f, now);
     bool forwards = d->obstacle == FORWARD_NO_OBSTACLE && d->publishes &&
                     state->consumers.verdict == FORWARD_NO_OBSTACLE && !f->work.drops_jobs;
     bool is_safe = forwards && hindrance == FORWARD_NO_HINDRANCE, is_wanted = forwards && pays(f);

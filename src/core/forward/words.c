@@ -104,8 +104,8 @@ const char *forward_hindrance_words(enum forward_hindrance hindrance)
         return "some jobs would not stay as they are, such as those with an expiration";
     case FORWARD_OTHER_REPLICAS:
         return "another replica is too old, objects to it, or cannot be heard";
-    case FORWARD_WORK_QUEUE_WORKERS:
-        return "some workers consume only the work queue, and would idle meanwhile";
+    case FORWARD_UNFIT_WORKERS:
+        return "some workers consume only the work queue, or lack Harbinger's package";
     case FORWARD_MOVE_FAILED: return "the latest attempt has failed (see work.sorted in the log)";
     }
     return "";

@@ -25,6 +25,13 @@ def _send_backlog(app, exchange="", key=None, **properties):
     app.await_forwarded()
 
 
+def _teach(app):
+    """The rig's worker has no package, so this also sends a status for it."""
+    status = {"name": "worker", "rests": True, "queues": [{"queue": app.intake, "slots": 1}]}
+    app.enqueue(["[]"], "harbinger.reports", "", expiration="5000", headers={"x-harbinger-worker": json.dumps(status)})
+    app.teach(DURATIONS)
+
+
 def _await_pass(app):
     wait_until(lambda: any("event=work.sorted" in daemon.log() for daemon in app.daemons), what=app.statuses)
     wait_until(lambda: not any(status["work"]["sorting"] for status in app.statuses()), what=app.statuses)
@@ -54,7 +61,7 @@ def _sorts(kind, n_replicas):
         worker = app.start_worker(WORK)  # on a quorum intake, it would take jobs while the daemon's prefetch grows
         _send_backlog(app)
         app.consume(worker, INTAKE)
-        app.teach(DURATIONS)
+        _teach(app)
         _await_pass(app)
         statuses = app.statuses()
         equal(sum(status["work"]["passes"] for status in statuses), 1)
@@ -120,7 +127,7 @@ def _stays(reason, arguments=None, is_managed=True, queues=(), **properties):
         daemon = app.start_daemon(is_managed=is_managed)
         worker = app.start_worker(*queues)
         _send_backlog(app, **properties)
-        app.teach(DURATIONS)
+        _teach(app)
         wait_until(lambda: reason in daemon.status()["work"]["unsorted"], what=daemon.status)
         assert reason in json.loads(daemon.http("/gain")[1])["queues"][0]["notes"], daemon.http("/gain")
         equal(daemon.status()["work"]["passes"], 0)
@@ -141,7 +148,7 @@ def _restart(app, **properties):
         _send_backlog(app, **properties)
     app.start_daemon(is_managed=True)
     app.await_decision()
-    app.teach(DURATIONS)
+    _teach(app)
     _await_pass(app)
     return _work_off(worker)
 

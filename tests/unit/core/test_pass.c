@@ -47,7 +47,7 @@ static struct replica starting_with(uint32_t n_jobs)
              .intake = {.link_is_up = true, .outlives_consumers = true, .is_classic = true},
              .work = {.is_known = true, .limit = UINT64_MAX, .consumers = WORKERS, .ready = n_jobs},
              .publishing = {.link_is_up = true, .is_proven = true},
-             .backlog = {.sees_policies = true},
+             .backlog = {.sees_policies = true, .packaged = WORKERS},
              .has_new_count = true},
         .intake_workers = WORKERS};
     forward_init(&r.state, 1);
@@ -144,8 +144,10 @@ START_TEST(a_hindrance_is_told_only_while_a_pass_would_pay)
     assert_hindered(&r, FORWARD_OTHER_REPLICAS);
     r.facts.replicas.objects = true;
     assert_hindered(&r, FORWARD_OTHER_REPLICAS);
+    r.facts.backlog.packaged = WORKERS - 1;
+    assert_hindered(&r, FORWARD_UNFIT_WORKERS);
     r.intake_workers = WORKERS - 1;
-    assert_hindered(&r, FORWARD_WORK_QUEUE_WORKERS);
+    assert_hindered(&r, FORWARD_UNFIT_WORKERS);
 }
 END_TEST
 
