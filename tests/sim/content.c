@@ -32,18 +32,18 @@ static void add_header(struct text raw, struct header h, struct buf *out)
 
 void content_make(struct world *w, struct task *t, bool is_routed, size_t n_padding)
 {
-    static const char none[2];
     size_t n = (w->is_symfony ? sizeof envelope - 1 : 0) + n_padding;
     char *body = memset(world_alloc(w, n + DIGITS + 1), ' ', n);
     if (w->is_symfony)
         memcpy(body, envelope, sizeof envelope - 1);
     snprintf(body + n, DIGITS + 1, "%04u", (unsigned)NUMBER(w, tasks, t) % MAX_JOBS);
     struct buf props = {0};
-    add_header((struct text){none, sizeof none},
-               header_text("task", text_of(t->is_renamed ? "sync"
-                                           : t->is_long  ? "export"
-                                                         : "work")),
-               &props);
+    const char *kind = t->is_renamed ? "sync" : t->is_long ? "export" : "work";
+    struct header headers[] = {header_text("task", text_of(t->customer != 0 ? "bill" : kind)),
+                               header_text("customer", (struct text){&t->customer, 1})};
+    struct props_edit edit = {.priority = -1, .add = headers, .n_add = 1 + (t->customer != 0)};
+    if (props_edit(&(struct props){0}, &edit, &props) < 0)
+        abort();
     t->content = (struct content){.exchange = text_of(is_routed ? "orders" : ""),
                                   .routing_key = text_of(is_routed ? "order.new" : QUEUE_NAME),
                                   .props = keep(w, (struct text){props.p, props.n}),

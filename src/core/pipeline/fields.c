@@ -157,6 +157,22 @@ size_t fields_best(const struct fields *f, struct text kind, struct field_info *
     return n;
 }
 
+void fields_each_waiting_value(const struct fields *f, struct text kind,
+                               void (*each)(void *ctx, uint32_t hash, double typical_ms), void *ctx)
+{
+    const struct field_kind *k = find(f, hash_of(f, kind));
+    const struct field_candidate *c = chosen_of(k);
+    for (size_t i = 0; c != NULL && i < FIELDS_SAMPLES; i++) {
+        const struct field_sample *s = f->samples[i];
+        if (s == NULL || s->kind_hash != k->hash || (size_t)k->chosen >= s->n ||
+            s->readings[k->chosen].id != c->id)
+            continue;
+        struct field_cell cell = field_cells_get(&f->cells, s->readings[k->chosen].cell);
+        if (cell.n > 0)
+            each(ctx, cell.hash, exp2((double)cell.mean));
+    }
+}
+
 /* ---- a job's key ---- */
 
 /* Each kind has a secret of its own, so that keys do not show that two kinds have the same value. */

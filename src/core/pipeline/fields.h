@@ -69,6 +69,11 @@ uint32_t fields_ended(struct fields *f, uint64_t number, double duration_ms);
 /* Both at once, for a job of a log. */
 void fields_teach(struct fields *f, struct text kind, const struct job *job, double duration_ms);
 
+/* Calls `each` for every sampled job of the kind that has not ended, if its value of the chosen field has a duration. */
+void fields_each_waiting_value(const struct fields *f, struct text kind,
+                               void (*each)(void *ctx, uint32_t hash, double typical_ms),
+                               void *ctx);
+
 struct fields_stats fields_stats(const struct fields *f);
 /* Returns false if the kind has no field. */
 bool fields_choice(const struct fields *f, struct text kind, struct field_info *out);

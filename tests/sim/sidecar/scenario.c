@@ -637,6 +637,21 @@ static void kind_turns_long(struct world *w)
     w->site->promise = (struct promise){at, 0.8, 1};
 }
 
+/* Three of twenty customers have long jobs. */
+static void late_field(struct world *w)
+{
+    deploy_for_passes(w);
+    w->n_replicas = 1;
+    w->usual_job *= 3;
+    w->site->long_factor = 25;
+    add_jobs(w, MAX_JOBS, SETTLED, SETTLED + MAX_JOBS * MONO_MS);
+    for (struct task *t = w->tasks; t < w->tasks + w->n_tasks; t++) {
+        t->customer = (char)('a' + world_below(w, 20));
+        t->is_long = t->customer < 'd';
+    }
+    w->site->promise = (struct promise){SETTLED, 0.9, 1};
+}
+
 /* It makes no promise about the order. */
 static void sort_backlog(struct world *w)
 {
@@ -745,7 +760,7 @@ static const struct story late[] = {
     {"a kind turns long", kind_turns_long},
     {"a steady overload", steady_overload},
     {"the workers change during a pass", workers_change_in_pass},
-    {"the rules change during a pass", rules_change_in_pass},
+    {"the field is found late", late_field},
     {"the rules change during a pass", rules_change_in_pass},
     {"a fault during a pass", fault_in_pass},
     {"a fault during a pass", fault_in_pass},
