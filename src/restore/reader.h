@@ -39,7 +39,7 @@ void restore_reader_free(struct restore_reader *s);
 
 struct restore_reader_view restore_reader_view(const struct restore_reader *s);
 
-/* From now on, a pass takes the jobs that need the way back for unmovable. */
+/* From now on, a pass treats the jobs that need the way back as unmovable. */
 void restore_reader_close_way_back(struct restore_reader *s);
 
 /* Counts jobs and consumers. */

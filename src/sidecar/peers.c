@@ -17,7 +17,7 @@ static struct forward_announcement announce(void *queue)
         .is_restoring = s->restoring.run != NULL,
         .was_nacked = headroom_has_nacked(s->headroom),
         .phase = pass->phase,
-        .objects = pass->objects,
+        .has_objection = pass->has_objection,
         .knows_backlog =
             s->conf->mode == CONF_MODE_PREDICTIVE && pass->has_counted && pass->n_inherited == 0};
 }

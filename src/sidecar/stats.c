@@ -12,7 +12,7 @@ static void describe_decision(const struct sidecar *s, struct work_stats *work)
     work->intake_workers = s->decision.intake_workers;
     work->is_restoring = s->restoring.run != NULL;
     work->restored = sidecar_n_restored(s);
-    work->is_sorting = s->decision.pass.phase != FORWARD_NO_PASS || s->decision.pass.pauses;
+    work->is_sorting = sidecar_is_sorting(s);
     work->unsorted = forward_hindrance_words(s->decision.pass.hindrance);
     work->holds_back = obstacle > FORWARD_UNCOUNTED;
     work->held_back = work->holds_back ? work->why : "";
@@ -33,6 +33,8 @@ struct work_stats sidecar_stats(const struct sidecar *s)
     work.n_suspects = list_length(&s->suspects) + parking.n_waiting;
     work.unconfirmed = sidecar_n_unconfirmed(s);
     work.depth_known = headroom_depth(s->headroom, &work.depth);
+    bool has_mover = s->sorting.run != NULL || s->sorting.others_phase == FORWARD_MOVING;
+    work.depth.consumers -= has_mover && work.depth.consumers > s->decision.intake_workers;
     work.full = headroom_is_full(s->headroom);
     work.is_away = headroom_is_away(s->headroom);
     work.limit = headroom_limit(s->headroom);

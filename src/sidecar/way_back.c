@@ -52,6 +52,7 @@ static void on_rerouted(void *ctx, const struct loss *why)
     struct sidecar *s = ctx;
     struct sidecar_way_back *way = &s->way_back;
     bool is_refused = why != NULL && why->kind == LOSS_CHANNEL;
+    way->leads_to_intake = why == NULL && !way->takes_detour;
     if (why != NULL && !is_refused)
         way->due_at = 0;
     else if (way->takes_detour || (is_refused && why->code == AMQP_NOT_FOUND))
@@ -96,6 +97,7 @@ void sidecar_keep_way_back(struct sidecar *s)
     if (reroute_run(s->queue.options.consume, &job, &way->run) < 0)
         return; /* the next review tries again */
     way->takes_detour = takes_detour;
+    way->leads_to_intake = way->leads_to_intake && !takes_detour;
     way->policy_digest = v->intake->policy_digest;
     way->due_at = MONO_NEVER;
 }

@@ -148,7 +148,7 @@ struct forward_announcement {
     bool
         was_nacked; /* lately, so the work queue may have a limit that only its publishers notice */
     enum forward_phase phase;
-    bool objects;       /* to any pass */
+    bool has_objection; /* to any pass */
     bool knows_backlog; /* it orders jobs, and has inherited none */
 };
 
@@ -161,8 +161,8 @@ struct forward_replicas {
     uint32_t rank;       /* how many of them have a lower id than this replica */
     bool is_restoring;   /* one of them */
     bool was_nacked;     /* one of them */
-    enum forward_phase phase;    /* the latest of theirs */
-    bool objects, knows_backlog; /* one of them */
+    enum forward_phase phase;          /* the furthest of theirs */
+    bool has_objection, knows_backlog; /* one of them */
     bool has_untold; /* a replica of release 0.4.0 or earlier does not announce its consumers */
     bool shares_work_queue; /* the daemon of another intake feeds it too */
     bool are_unheard;       /* replicas cannot exchange messages, so any may exist */
@@ -190,9 +190,9 @@ struct forward_pass_decision {
     enum forward_phase phase; /* of this replica's pass */
     bool pauses;              /* it takes no further job, for its own pass or for another's */
     bool moves;               /* otherwise the mover is to finish */
-    bool objects;             /* as in struct forward_announcement */
+    bool has_objection;       /* as in struct forward_announcement */
     enum forward_hindrance hindrance; /* of a pass that would pay */
-    bool has_counted;                 /* otherwise the next is not known */
+    bool has_counted;                 /* the work queue, for n_inherited */
     uint32_t n_inherited;             /* at most so many jobs of an earlier process wait */
 };
 
@@ -267,7 +267,8 @@ struct forward_pass {
     mono_t due_at;                  /* no pass begins earlier */
     enum forward_hindrance setback; /* of the latest pass */
     mono_t wanted_since;
-    mono_t uneven_since; /* the work queue has had more workers than the intake since then */
+    mono_t uneven_since;   /* the two queues have had different numbers of workers since then */
+    mono_t unlisted_since; /* some worker has sent no status since then */
     bool has_counted;
     uint32_t n_inherited;
 };

@@ -31,8 +31,9 @@
 #define TOLD_WITHIN (750 * MONO_MS)
 /* Replicas come to the same conclusion at the same time, so they act in the order of their ranks. */
 #define TURN_PER_RANK (1500 * MONO_MS)
-/* A worker subscribes to its queues one after the other. */
-#define UNEVEN_FOR (1500 * MONO_MS)
+/* A new worker subscribes to its queues one after the other, and sends its status later. It must not end a pass halfway. */
+#define UNEVEN_FOR   (2500 * MONO_MS)
+#define UNLISTED_FOR (7 * MONO_S)
 
 enum { MOST_DOUBLINGS = 8 };
 
@@ -68,29 +69,37 @@ static enum forward_hindrance hindrance_of_queues(const struct forward *state,
     return f->backlog.has_unmovable ? FORWARD_UNMOVABLE_JOBS : FORWARD_NO_HINDRANCE;
 }
 
-/* The workers get all that reaches the intake during a pass. Only a package restores such jobs, and rejects the dead ones. */
-static enum forward_hindrance hindrance_of_others(const struct forward *state,
+static bool has_lasted(const struct forward_pass *p, mono_t since, mono_t patience, mono_t now)
+{
+    return since != 0 && (p->phase == FORWARD_NO_PASS || now - since >= patience);
+}
+
+static enum forward_hindrance hindrance_of_others(const struct forward_pass *p,
                                                   const struct forward_facts *f, mono_t now)
 {
-    const struct forward_pass *p = &state->pass;
     const struct forward_replicas *r = &f->replicas;
-    if (r->are_unheard || r->has_untold || r->shares_work_queue || r->objects)
+    if (r->are_unheard || r->has_untold || r->shares_work_queue || r->has_objection)
         return FORWARD_OTHER_REPLICAS;
-    bool is_uneven = p->uneven_since != 0 &&
-                     (p->phase == FORWARD_NO_PASS || now - p->uneven_since >= UNEVEN_FOR);
-    return is_uneven || f->backlog.packaged < state->consumers.intake_workers
+    return has_lasted(p, p->uneven_since, UNEVEN_FOR, now) ||
+                   has_lasted(p, p->unlisted_since, UNLISTED_FOR, now)
                ? FORWARD_UNFIT_WORKERS
                : FORWARD_NO_HINDRANCE;
 }
 
-/* A worker of only the work queue would idle. The mover is a consumer of that queue too. */
+static void note_since(mono_t *since, bool is_so, mono_t now)
+{
+    if (!is_so || *since == 0)
+        *since = is_so ? now : 0;
+}
+
+/* A worker of only the work queue would idle; the mover consumes that queue too. And the workers get all that reaches the intake during
+ * a pass, but only a package restores such jobs, and rejects the dead ones. */
 static void note_workers(struct forward *state, const struct forward_facts *f, mono_t now)
 {
-    struct forward_pass *p = &state->pass;
-    if (state->consumers.intake_workers + f->backlog.is_moving >= f->work.consumers)
-        p->uneven_since = 0;
-    else if (p->uneven_since == 0)
-        p->uneven_since = now;
+    uint32_t n_workers = state->consumers.intake_workers;
+    note_since(&state->pass.uneven_since, n_workers + f->backlog.is_moving != f->work.consumers,
+               now);
+    note_since(&state->pass.unlisted_since, n_workers > f->backlog.packaged, now);
 }
 
 /* ---- between passes ---- */
@@ -116,7 +125,7 @@ static void note_count(struct forward_pass *p, const struct forward_facts *f, mo
     bool is_empty = f->work.ready == 0 && f->work.consumers > 0;
     if (!p->has_counted)
         inherit(p, f, now);
-    if (f->work.consumers > 0)
+    if (f->work.consumers > 0 && p->phase != FORWARD_MOVING)
         p->n_inherited = (uint32_t)minimum(p->n_inherited, f->work.ready);
     if (is_empty && f->intake.ready == 0 && p->phase == FORWARD_NO_PASS && !p->yields) {
         p->n_passes = 0;
@@ -156,10 +165,7 @@ static void end(struct forward_pass *p, const struct forward_facts *f,
 static void await_turn(struct forward_pass *p, const struct forward_facts *f, bool is_wanted,
                        mono_t now)
 {
-    if (!is_wanted || now < p->due_at)
-        p->wanted_since = 0;
-    else if (p->wanted_since == 0)
-        p->wanted_since = now;
+    note_since(&p->wanted_since, is_wanted && now >= p->due_at, now);
     if (p->wanted_since == 0 || now - p->wanted_since < f->replicas.rank * TURN_PER_RANK ||
         f->intake.ready > 0)
         return;
@@ -179,7 +185,7 @@ static void await_quiet(struct forward_pass *p, const struct forward_facts *f, b
     else if (is_quiet && f->has_new_count && f->intake.consumers == f->work.consumers)
         enter(p, FORWARD_MOVING, now);
     else if (now - p->entered_at >= PAUSES_WITHIN)
-        end(p, f, f->replicas.consumers > 0 ? FORWARD_OTHER_REPLICAS : FORWARD_NO_HINDRANCE, now);
+        end(p, f, f->replicas.consumers > 0 ? FORWARD_OTHER_REPLICAS : FORWARD_MOVE_FAILED, now);
 }
 
 /* One replica may be too slow for all new jobs, so it does not wait for an empty intake for ever. */
@@ -220,7 +226,7 @@ void forward_decide_pass(struct forward *state, const struct forward_facts *f, m
 
     enum forward_hindrance own = hindrance_of_queues(state, f);
     enum forward_hindrance hindrance =
-        own != FORWARD_NO_HINDRANCE ? own : hindrance_of_others(state, f, now);
+        own != FORWARD_NO_HINDRANCE ? own : hindrance_of_others(p, f, now);
     bool forwards = d->obstacle == FORWARD_NO_OBSTACLE && d->publishes &&
                     state->consumers.verdict == FORWARD_NO_OBSTACLE && !f->work.drops_jobs;
     bool is_safe = forwards && hindrance == FORWARD_NO_HINDRANCE, is_wanted = forwards && pays(f);
@@ -233,7 +239,7 @@ void forward_decide_pass(struct forward *state, const struct forward_facts *f, m
         .pauses = p->phase == FORWARD_PAUSING || p->phase == FORWARD_MOVING ||
                   (p->yields && p->phase == FORWARD_NO_PASS),
         .moves = p->phase == FORWARD_MOVING && is_safe,
-        .objects = own != FORWARD_NO_HINDRANCE,
+        .has_objection = own != FORWARD_NO_HINDRANCE,
         .hindrance = is_wanted && p->phase == FORWARD_NO_PASS && !p->yields ? hindrance
                                                                             : FORWARD_NO_HINDRANCE,
         .has_counted = p->has_counted,

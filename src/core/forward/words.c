@@ -96,12 +96,11 @@ const char *forward_hindrance_words(enum forward_hindrance hindrance)
     case FORWARD_HIDDEN_POLICIES:
         return "Harbinger cannot see the queue's policies without management.uri";
     case FORWARD_QUEUE_RULES:
-        return "the queue has a TTL, a length limit or a low delivery limit, or can be deleted "
-               "when "
-               "it is unused";
+        return "the queue has a TTL, a length limit, a low delivery limit, or a rule about its "
+               "consumers";
     case FORWARD_TENANTS: return "fair.tenant orders the jobs";
     case FORWARD_UNMOVABLE_JOBS:
-        return "some jobs would not stay as they are, such as those with an expiration";
+        return "some jobs would not stay as they are, for example because of an expiration";
     case FORWARD_OTHER_REPLICAS:
         return "another replica is too old, objects to it, or cannot be heard";
     case FORWARD_UNFIT_WORKERS:

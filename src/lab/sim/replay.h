@@ -1,6 +1,6 @@
 /*
  * The decisions that a daemon has written into its journal (core/pipeline/journal.h), taken again by the same
- * pipeline: with the daemon's options they are the same, with others one sees how many are not.
+ * pipeline: with the daemon's options they are the same up to the first pass, with others one sees how many are not.
  *
  * A line of the journal may have 64 KiB.
  */

@@ -67,6 +67,7 @@ def _sorts(kind, n_replicas):
         equal(sum(status["work"]["passes"] for status in statuses), 1)
         equal(sum(status["work"]["sorted"] for status in statuses), N_JOBS - 1)
         equal([problem for status in statuses for problem in status["problems"] if kind == CLASSIC], [])
+        equal(sum(status["arrived"] for status in statuses), N_JOBS)
         jobs = _work_off(worker)
         _assert_sorted([job.properties.type for job in jobs], 3)
         equal([job.body for job in jobs if job.method.redelivered], [])
@@ -77,6 +78,21 @@ def _sorts(kind, n_replicas):
 
 def a_backlog_is_sorted_when_its_kinds_become_known():
     side_by_side([(_sorts, CLASSIC, 1), (_sorts, QUORUM, 1), (_sorts, CLASSIC, 2)])
+
+
+def a_redelivered_job_keeps_its_mark_and_does_not_end_the_pass():
+    with Application() as app:
+        app.declare_intake()
+        app.start_daemon(is_managed=True)
+        worker = app.start_worker()
+        _send_backlog(app)
+        with app.v.connection.channel() as channel:
+            marked = [channel.basic_get(WORK)[2] for _ in range(3)]
+        app.v.wait_depth(WORK, N_JOBS - 1)
+        _teach(app)
+        _await_pass(app)
+        equal(app.daemon.status()["work"]["sorted"], N_JOBS - 1 - len(marked))
+        equal([job.body for job in _work_off(worker) if job.method.redelivered], marked)
 
 
 def _keeps_jobs(driver):

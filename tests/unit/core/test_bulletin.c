@@ -119,13 +119,13 @@ END_TEST
 START_TEST(an_announcement_tells_of_a_pass_in_further_flags)
 {
     struct forward_announcement a = {
-        .phase = FORWARD_MOVING, .objects = true, .knows_backlog = true};
+        .phase = FORWARD_MOVING, .has_objection = true, .knows_backlog = true};
     struct heard heard = {0};
     struct buf b = begin();
     ck_assert_int_eq(bulletin_put_sidecar(&b, a), 0);
     ck_assert_int_eq(b.p[b.n - 1], 2 * 16 + 4 + 8);
     ck_assert_int_eq(hear(&b, b.n, &heard), 0);
-    ck_assert(heard.sidecar.phase == FORWARD_MOVING && heard.sidecar.objects &&
+    ck_assert(heard.sidecar.phase == FORWARD_MOVING && heard.sidecar.has_objection &&
               heard.sidecar.knows_backlog && !heard.sidecar.is_restoring);
     buf_fini(&b);
 }

@@ -142,7 +142,7 @@ START_TEST(a_hindrance_is_told_only_while_a_pass_would_pay)
     assert_hindered(&r, FORWARD_UNMOVABLE_JOBS);
     r.facts.replicas.are_unheard = true;
     assert_hindered(&r, FORWARD_OTHER_REPLICAS);
-    r.facts.replicas.objects = true;
+    r.facts.replicas.has_objection = true;
     assert_hindered(&r, FORWARD_OTHER_REPLICAS);
     r.facts.backlog.packaged = WORKERS - 1;
     assert_hindered(&r, FORWARD_UNFIT_WORKERS);
@@ -170,8 +170,36 @@ START_TEST(a_new_limit_or_a_worker_of_only_the_work_queue_stops_the_mover)
     ck_assert(!r.d.pass.moves && r.d.limit == 0);
     r = moving();
     r.facts.work.consumers++;
+    run(&r, 3);
+    ck_assert(!r.d.pass.moves);
+}
+END_TEST
+
+START_TEST(a_new_worker_has_time_for_its_status)
+{
+    struct replica r = moving();
+    r.facts.work.consumers++;
+    r.intake_workers++;
+    run(&r, 6);
+    ck_assert(r.d.pass.moves);
     run(&r, 2);
     ck_assert(!r.d.pass.moves);
+}
+END_TEST
+
+START_TEST(half_a_pass_leaves_half_of_the_inherited_jobs)
+{
+    struct replica r = starting_with(JOBS);
+    forecast(&r, 400000, 200000);
+    run(&r, 9);
+    run_until(&r, FORWARD_MOVING);
+    r.facts.backlog.is_moving = true;
+    r.facts.work.ready = JOBS / 2;
+    count(&r);
+    r.facts.backlog.is_moving = false;
+    r.facts.backlog.n_moved = JOBS / 2;
+    count(&r);
+    ck_assert_uint_eq(r.d.pass.n_inherited, JOBS / 2);
 }
 END_TEST
 
@@ -222,6 +250,8 @@ Suite *suite(void)
         the_pause_doubles_until_the_work_queue_has_been_empty,
         a_hindrance_is_told_only_while_a_pass_would_pay,
         a_new_limit_or_a_worker_of_only_the_work_queue_stops_the_mover,
+        a_new_worker_has_time_for_its_status,
+        half_a_pass_leaves_half_of_the_inherited_jobs,
         a_replica_that_does_not_pause_prevents_the_move,
         another_replicas_pass_pauses_this_one_and_postpones_its_own,
         inherited_jobs_wait_for_ten_seconds_and_for_a_replica_that_knows_them,
