@@ -15,6 +15,7 @@ enum { KINDS_NONE = UINT16_MAX, KINDS_BUCKETS = 1024 };
 struct kind {
     struct spread waits, latencies;
     uint64_t n_failures, n_retries;      /* failed attempts, and those that were not a job's last */
+    uint64_t n_ended, n_failed;          /* jobs with an outcome, and those with a failure */
     double recent_jobs, recent_failures; /* ended jobs and failed attempts; both fade in minutes */
     mono_t failed_at;                    /* the latest attempt that has failed */
     uint32_t n_recorded;                 /* the recorded jobs that refer to it */

@@ -278,8 +278,10 @@ static void count_end(struct waits *w, const struct recorded_job *j)
     if (j->state != RECORDED_OPEN)
         return;
     w->totals.n_ended++;
-    if (j->kind != KINDS_NONE)
-        kind_at(w, j->kind)->recent_jobs++;
+    if (j->kind == KINDS_NONE)
+        return;
+    kind_at(w, j->kind)->n_ended++;
+    kind_at(w, j->kind)->recent_jobs++;
 }
 
 static void finish(struct waits *w, struct recorded_job *j, double duration_ms, mono_t now)
@@ -322,6 +324,7 @@ void waits_failed(struct waits *w, uint64_t job, double duration_ms, mono_t now)
     struct kind *kind = kind_at(w, j->kind);
     count_end(w, j);
     if (kind != NULL) {
+        kind->n_failed += j->state != RECORDED_FAILED;
         kind->n_failures++;
         kind->n_retries++; /* until waits_dropped says otherwise */
         kind->recent_failures++;
@@ -342,6 +345,7 @@ void waits_polled(struct waits *w, uint64_t job)
     if (kind == NULL)
         return;
     kind->n_retries++;
+    kind->n_ended -= kind->n_ended > 0;
     kind->recent_jobs = kind->recent_jobs > 1 ? kind->recent_jobs - 1 : 0;
 }
 

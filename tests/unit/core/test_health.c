@@ -148,6 +148,8 @@ START_TEST(a_kind_fails_while_half_of_its_recent_jobs_do)
     ck_assert(!h.has[HEALTH_FAILING]);
     ck_assert_uint_eq(charge->n_failures, 23);
     ck_assert_uint_eq(charge->n_retries, 22);
+    ck_assert_uint_eq(charge->n_failed, 23);
+    ck_assert_uint_eq(charge->n_ended, 40);
     ck_assert_uint_eq(waits_totals(w)->n_ended, 1050);
     waits_free(w);
     hb_predictor_free(predictor);
@@ -169,6 +171,7 @@ START_TEST(polls_are_neither_failures_nor_successes)
     ck_assert_ptr_null(health_judge(&h, &f, now));
     ck_assert_uint_eq(export->n_failures, 0);
     ck_assert_uint_eq(export->n_retries, 100);
+    ck_assert_uint_eq(export->n_ended, 3);
     run(w, "export", 6, 6);
     ck_assert_ptr_eq(health_judge(&h, &f, now), export);
     waits_free(w);
