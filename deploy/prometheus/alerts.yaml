@@ -186,4 +186,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ with $labels.queue }}{{ . }}: {{ end }}The estimates do not match the actual durations. Look at \"harbinger keys\"."
-          action: "If a key's p99 is far above its median, it covers several kinds of job. Separate them with key.label or key.size."
+          action: "If \"harbinger why KEY\" shows a p99 far above the median, the key covers several kinds of job. Separate them with key.label or key.size."
