@@ -49,7 +49,7 @@ static unsigned count_unordered(const struct health *h)
     return n;
 }
 
-/* A kind is failing if it has at least one failed attempt for every two jobs. Both counts fade alike, so after a long
+/* A kind is failing if it has at least one failed attempt for every five jobs. Both counts fade alike, so after a long
  * spell their ratio would keep the alarm up for half an hour. */
 static const struct kind *most_failing(const struct kinds *kinds, mono_t now)
 {
@@ -57,7 +57,7 @@ static const struct kind *most_failing(const struct kinds *kinds, mono_t now)
     double most = LEAST_FAILURES;
     for (size_t i = 0; kinds != NULL && i < kinds->n; i++) {
         const struct kind *k = kinds->v[i];
-        if (k->recent_failures >= fmax(most, k->recent_jobs / 2) &&
+        if (k->recent_failures >= fmax(most, k->recent_jobs / 5) &&
             now - k->failed_at < 2 * PERIOD) {
             worst = k;
             most = k->recent_failures;

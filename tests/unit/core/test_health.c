@@ -125,7 +125,7 @@ static const struct kind *run(struct waits *w, const char *name, unsigned n, uns
     return waits_of_kind(w, key);
 }
 
-START_TEST(a_kind_fails_while_half_of_its_recent_jobs_do)
+START_TEST(a_kind_fails_while_a_fifth_of_its_recent_jobs_do)
 {
     struct hb_predictor_options o;
     hb_predictor_options_init(&o);
@@ -135,6 +135,10 @@ START_TEST(a_kind_fails_while_half_of_its_recent_jobs_do)
     run(w, "mail", 1000, 100);
     run(w, "rare", 4, 4);
     ck_assert_ptr_null(health_judge(&h, &f, now));
+    run(w, "upload", 97, 19);
+    ck_assert_ptr_null(health_judge(&h, &f, now));
+    const struct kind *resize = run(w, "resize", 70, 20);
+    ck_assert_ptr_eq(health_judge(&h, &f, now), resize);
     run(w, "small", 6, 6);
     const struct kind *charge = run(w, "charge", 40, 23);
     ck_assert_ptr_eq(health_judge(&h, &f, now), charge);
@@ -150,7 +154,7 @@ START_TEST(a_kind_fails_while_half_of_its_recent_jobs_do)
     ck_assert_uint_eq(charge->n_retries, 22);
     ck_assert_uint_eq(charge->n_failed, 23);
     ck_assert_uint_eq(charge->n_ended, 40);
-    ck_assert_uint_eq(waits_totals(w)->n_ended, 1050);
+    ck_assert_uint_eq(waits_totals(w)->n_ended, 1217);
     waits_free(w);
     hb_predictor_free(predictor);
 }
@@ -208,7 +212,7 @@ Suite *suite(void)
         a_slow_job_does_not_hang_yet,
         polls_are_neither_failures_nor_successes,
         a_long_spell_of_failures_is_over_within_minutes,
-        a_kind_fails_while_half_of_its_recent_jobs_do,
+        a_kind_fails_while_a_fifth_of_its_recent_jobs_do,
         NULL};
     return suite_of("health", tests);
 }
