@@ -85,7 +85,8 @@ static size_t guess_inherited(const struct pipeline *pl, double n_jobs, uint8_t 
 }
 
 struct misplaced_forecast pipeline_forecast_sort(struct pipeline *pl, uint64_t n_waiting,
-                                                 uint64_t most_inherited)
+                                                 uint64_t most_inherited,
+                                                 const uint8_t priorities[])
 {
     const struct misplaced *m = pl->misplaced;
     struct misplaced_group groups[INHERITED_GROUPS + MISPLACED_JOBS];
@@ -98,6 +99,10 @@ struct misplaced_forecast pipeline_forecast_sort(struct pipeline *pl, uint64_t n
     size_t n = n_inherited > 0 ? guess_inherited(pl, n_inherited, m->jobs[0].rank, groups) : 0;
     for (size_t i = 0; i < m->n; i++)
         groups[n++] = judge_again(pl, i);
+    for (struct misplaced_group *g = groups; g < groups + n; g++) {
+        g->level = (uint8_t)(UINT8_MAX - priorities[g->level]);
+        g->new_level = (uint8_t)(UINT8_MAX - priorities[g->new_level]);
+    }
     return misplaced_forecast(groups, n);
 }
 

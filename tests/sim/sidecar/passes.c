@@ -56,6 +56,8 @@ void passes_on_log(struct world *w, struct replica *r, const char *event)
         begin(w, r);
     else if (strcmp(event, "work.sorted") == 0)
         passes_end(w, r);
+    else if (strcmp(event, "work.restoring") == 0)
+        w->site->audit.passes.follow_restore = true;
 }
 
 /* ordered: the replicas pause for a pass, but that lasts at most 8 s unless a fault strikes. */
@@ -94,6 +96,7 @@ void passes_on_routed(struct world *w, struct replica *r, const struct content *
  * intact: a worker that gets a moved job from the intake sees its producer's address, and no priority. A package restores the address
  * of a job that has come through the way back.
  *
+ * - A retry or a restore has given the job another address before the pass.
  * - A job that was forwarded with x-harbinger-priority has the intake's default priority, as it has from the work queue.
  *
  * unmarked: no pass marks a job as redelivered.
@@ -111,7 +114,8 @@ void check_moved(struct world *w, const struct checkout *d)
     if (d->entry.n_returns > 0 && w->site->promise.from != 0 && a->troubled_until <= START &&
         w->window_bytes > SMALL_WINDOW)
         world_fail(w, INVARIANT_UNMARKED, "job %d comes as a redelivery", job);
-    if (d->entry.queue == w->work || !passes_have_moved(&props) || d->entry.task->n_failed > 0)
+    if (d->entry.queue == w->work || !passes_have_moved(&props) || d->entry.task->n_failed > 0 ||
+        a->passes.follow_restore)
         return;
     bool is_restored = is_back_exchange(c->exchange) && d->taker->rejects_dead_jobs;
     struct text exchange =
