@@ -45,17 +45,12 @@ static mono_t duration_of(const struct builder *b, const struct recorded_job *j)
     return j->state == RECORDED_OPEN ? duration : mono_min(duration, j->ended_at - j->arrived_at);
 }
 
-static int place_of(const struct recorded_job *j)
-{
-    return 1 + ((UINT8_MAX - j->rank) << 16 | (UINT8_MAX - j->tier) << 8 | j->level);
-}
-
 /* Not every job gets an outcome: a report can be lost, or go to another replica. Jobs of one kind and priority start
  * in the order of their arrival. So a job no longer waits if such a newer one has ended, or if nothing waits at all. */
 static bool is_lost(const struct builder *b, const struct recorded_job *j)
 {
     return j->state == RECORDED_OPEN &&
-           (!b->record->has_backlog || facts_of(b, j)->last_place >= place_of(j));
+           (!b->record->has_backlog || facts_of(b, j)->last_place >= recorded_place(j));
 }
 
 /* A passed job has kept a worker busy, but says nothing about Harbinger's order: it may have overtaken all held jobs. */
@@ -93,8 +88,8 @@ static void add(struct timeline *t, const struct builder *b, const struct record
     t->ends_at = mono_max(t->ends_at, j->ended_at);
     if (j->is_scheduled)
         to->arrived_at = due_at(j, to->started_at[t->measured]);
-    else if (is_in_measured_order(t, j) && place_of(j) > facts_of(b, j)->last_place)
-        facts_of(b, j)->last_place = place_of(j);
+    else if (is_in_measured_order(t, j) && recorded_place(j) > facts_of(b, j)->last_place)
+        facts_of(b, j)->last_place = recorded_place(j);
     to->paused_for = mono_min((mono_t)((double)j->paused_ms * (double)MONO_MS),
                               to->started_at[t->measured] - to->arrived_at);
     t->n_finished += to->is_compared;

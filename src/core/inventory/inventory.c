@@ -45,6 +45,7 @@ static struct inventory_kind new_kind(const struct inventory *inv, struct hb_key
 {
     struct inventory_kind kind = {.key = key,
                                   .oldest_at = MONO_NEVER,
+                                  .unreported_since = MONO_NEVER,
                                   .estimate_ms = -1,
                                   .own_ms = -1,
                                   .overdue_ms = HUGE_VAL,
@@ -187,8 +188,33 @@ static bool ran_at(const struct recorded_job *j, mono_t at)
            mono_to_ms(j->ended_at - at) <= (double)j->duration_ms;
 }
 
-/* The job has started by the end of the latest backlog, or at its arrival if that came later. */
-static void add_open(struct inventory *inv, const struct recorded_job *j)
+/* Of the jobs that have ended, the one with the last place. The walk goes back in time, so it is newer than the current job. */
+struct follower {
+    int place;
+    mono_t ended_at;
+};
+
+static void note_end(struct follower *f, const struct recorded_job *j)
+{
+    int place = recorded_place(j);
+    bool has_run = j->state == RECORDED_FINISHED || j->state == RECORDED_FAILED;
+    if (has_run && (place > f->place || (place == f->place && j->ended_at < f->ended_at)))
+        *f = (struct follower){place, j->ended_at};
+}
+
+/* A report can be lost, as in a purge. But a job has left the work queue once that has been empty, or has served a job from behind it.
+ * Returns MONO_NEVER if it may still be there. */
+static mono_t left_by(const struct recorded_job *j, struct follower f)
+{
+    mono_t drained_at = j->left_after_ms > 0
+                            ? j->arrived_at + (mono_t)((double)j->left_after_ms * (double)MONO_MS)
+                            : MONO_NEVER;
+    return f.place >= recorded_place(j) ? mono_min(drained_at, f.ended_at) : drained_at;
+}
+
+/* A job that has left may be running, so it counts for a while, but not as an old one. Any other has started by the end of the latest
+ * backlog, or at its arrival if that came later. */
+static void add_open(struct inventory *inv, const struct recorded_job *j, mono_t left_at)
 {
     char raw[HB_KEY_MAX];
     struct hb_key key = waits_key(inv->waits, j);
@@ -198,19 +224,24 @@ static void add_open(struct inventory *inv, const struct recorded_job *j)
         value_ms(inv, (struct hb_key){raw, value_key_append(raw, key.n, j->value_hash)});
     double ms = kind != NULL ? fmax(kind->own_ms, its_value_ms) : -1;
     double patience_ms = ms >= 0 ? REPORT_WITHIN_MS + 10 * ms : FIRST_REPORT_WITHIN_MS;
-    mono_t started_by = mono_max(j->arrived_at, waits_backlog_at(inv->waits));
-    if (mono_to_ms(inv->now - started_by) <= patience_ms)
-        count_waiting(inv, kind, its_value_ms, j->arrived_at);
+    mono_t started_by = mono_min(left_at, mono_max(j->arrived_at, waits_backlog_at(inv->waits)));
+    if (mono_to_ms(inv->now - started_by) > patience_ms)
+        return;
+    count_waiting(inv, kind, its_value_ms, left_at == MONO_NEVER ? j->arrived_at : inv->now);
+    if (kind != NULL)
+        kind->unreported_since = mono_min(kind->unreported_since, j->arrived_at);
 }
 
 void inventory_add_unreported(struct inventory *inv)
 {
     const struct recorded_job *j;
+    struct follower follower = {0};
     inv->n_running = 0;
     for (uint64_t n = waits_last(inv->waits); (j = waits_job(inv->waits, n)) != NULL; n--) {
         inv->n_running += ran_at(j, inv->now - REPORTS_LAG);
         if (is_open(j) && !runs(inv, n))
-            add_open(inv, j);
+            add_open(inv, j, left_by(j, follower));
+        note_end(&follower, j);
     }
 }
 

@@ -25,7 +25,9 @@ struct inventory_kind {
     double estimate_ms;
     uint32_t n_split;
     /* These stand in while its duration is not known. */
-    double least_ms;    /* the age of its oldest running job */
+    double least_ms; /* the age of its oldest running job */
+    mono_t
+        unreported_since; /* the arrival of its oldest forwarded job without a report, or MONO_NEVER */
     uint32_t n_may_run; /* waiting jobs that workers have had for a while */
     double overdue_ms;  /* a job is far over its estimate after this; infinite without evidence */
 

@@ -52,7 +52,8 @@ struct waits {
     struct recorded_job *ring; /* has the jobs from `first` to `last` */
     size_t room, limit;        /* powers of two */
     uint64_t first, last;
-    uint64_t n_before; /* the jobs before the latest start of the record */
+    uint64_t n_before;  /* the jobs before the latest start of the record */
+    uint64_t n_drained; /* see waits_drained */
     struct checkpoint older, newer;
     uint64_t version;
     bool has_backlog;
@@ -402,6 +403,15 @@ void waits_tick(struct waits *w, uint64_t backlog, uint64_t n_upstream, mono_t n
     if (n_upstream == 0)
         w->tables->upstream.n = 0;
     marks_add(&w->tables->upstream, w->last + w->n_gone + n_upstream, now);
+}
+
+void waits_drained(struct waits *w, uint64_t n_left, mono_t now)
+{
+    w->n_drained = maximum(w->n_drained, w->first - 1);
+    while (w->n_drained < without(w->last, n_left)) {
+        struct recorded_job *j = job_at(w, ++w->n_drained);
+        j->left_after_ms = (float)fmax(mono_to_ms(now - j->arrived_at), 1);
+    }
 }
 
 void waits_staffed(struct waits *w, uint32_t slots, uint32_t idle, mono_t now)

@@ -76,6 +76,9 @@ void waits_set_value(struct waits *w, uint64_t job, uint32_t value_hash);
  * will arrive in their order; their waits then count from the time at which the queue grew to include them. */
 void waits_tick(struct waits *w, uint64_t backlog, uint64_t n_upstream, mono_t now);
 
+/* A count has found the work queue empty, so all but the latest `n_left` jobs have left it, with or without a report. */
+void waits_drained(struct waits *w, uint64_t n_left, mono_t now);
+
 /* Call it once a second. See staffing.h. */
 void waits_staffed(struct waits *w, uint32_t slots, uint32_t idle, mono_t now);
 
@@ -130,6 +133,7 @@ struct recorded_job {
     float failed_ms;     /* the durations of the attempts before the latest one */
     float due_in_ms;     /* after its arrival; 0 unless it is scheduled and that is known */
     float paused_ms;     /* the time between its attempts */
+    float left_after_ms; /* its arrival, at the latest; 0 unless waits_drained has told of it */
     uint32_t value_hash; /* of a value key, whose kind is `kind`; else 0 */
     struct lineage lineage;
     uint16_t kind; /* or KINDS_NONE */
@@ -141,6 +145,12 @@ struct recorded_job {
     bool is_scheduled : 1, is_passed : 1, is_sent_by_root : 1, continues_loop : 1;
     bool is_counted : 1; /* it is in the histograms */
 };
+
+/* A priority queue serves lower places first, and the jobs of one place in their order. It is at least 1. */
+static inline int recorded_place(const struct recorded_job *j)
+{
+    return 1 + ((UINT8_MAX - j->rank) << 16 | (UINT8_MAX - j->tier) << 8 | j->level);
+}
 
 /* The number of the latest job. */
 uint64_t waits_last(const struct waits *w);

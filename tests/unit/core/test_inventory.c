@@ -171,6 +171,54 @@ START_TEST(a_work_queue_is_counted_by_rabbitmq_and_lost_reports_do_not_keep_work
 }
 END_TEST
 
+static mono_t oldest_at(mono_t now)
+{
+    waits_tick(w, 1, 0, now);
+    (void)behind_work_queue(1, 1, now);
+    return inventory_oldest_at(&inv);
+}
+
+START_TEST(purged_jobs_are_not_the_oldest_of_the_next_backlog)
+{
+    for (int is_known = 0; is_known <= 1; is_known++) {
+        begin();
+        teach("job", 200, 5 * (unsigned)is_known);
+        forward("job", 100, AT(0));
+        forward("job", 1, AT(1));
+        waits_drained(w, 1, AT(1));
+        ck_assert_int_eq(oldest_at(AT(2)), AT(1));
+        waits_drained(w, 0, AT(3));
+        forward("job", 10, AT(20));
+        ck_assert_int_eq(oldest_at(AT(25)), AT(20));
+        end();
+    }
+}
+END_TEST
+
+static void forward_at_level(const char *name, unsigned level, mono_t now)
+{
+    waits_arrived(w, &(struct waits_arrival){.key = key_for(name), .at = now, .level = level}, now);
+}
+
+START_TEST(in_a_queue_that_never_empties_a_lost_job_goes_with_the_one_behind_it)
+{
+    begin();
+    teach("rare", 200, 5);
+    teach("job", 200, 5);
+    forward_at_level("rare", 2, AT(0));
+    forward_at_level("job", 0, AT(10));
+    forward_at_level("job", 2, AT(20));
+    forward_at_level("job", 2, AT(30));
+    waits_finished(w, 2, 200, AT(40));
+    ck_assert_int_eq(oldest_at(AT(41)), AT(0));
+    waits_finished(w, 3, 200, AT(50));
+    ck_assert_int_eq(oldest_at(AT(51)), AT(30));
+    ck_assert_int_eq(oldest_at(AT(200)), AT(30));
+    ck_assert_double_eq(forecast_own_demand(&inv).waiting, 1);
+    end();
+}
+END_TEST
+
 START_TEST(unreported_jobs_of_a_new_kind_run_unless_they_are_too_many_for_the_consumers)
 {
     begin();
@@ -336,6 +384,8 @@ Suite *suite(void)
         a_short_kind_is_done_first_only_if_it_goes_first,
         jobs_beyond_the_tables_are_still_counted_and_overdue_ones_stay_listed,
         a_work_queue_is_counted_by_rabbitmq_and_lost_reports_do_not_keep_workers,
+        purged_jobs_are_not_the_oldest_of_the_next_backlog,
+        in_a_queue_that_never_empties_a_lost_job_goes_with_the_one_behind_it,
         overtaken_jobs_count_as_the_workers_time,
         jobs_without_a_duration_show_the_pace_too,
         the_backlog_begins_with_its_oldest_job_wherever_that_waits,
