@@ -35,6 +35,7 @@ static const struct problem_kind kinds[PROBLEM_IDS] = {
     [PROBLEM_STRANDED] = {"stranded", .is_advice = true, .is_only_logged_here = true},
     [PROBLEM_FINDING] = {"finding"},
     [PROBLEM_STUCK] = {"stuck"},
+    [PROBLEM_NOT_SAVED] = {"not_saved"},
     [PROBLEM_RELOAD_REFUSED] = {"reload_refused"},
     [PROBLEM_RESTART_NEEDED] = {"restart_needed"},
 };

@@ -36,6 +36,7 @@ enum problem_id {
     PROBLEM_STRANDED,
     PROBLEM_FINDING,
     PROBLEM_STUCK,
+    PROBLEM_NOT_SAVED,
     PROBLEM_RELOAD_REFUSED, /* the last two are the daemon's, and no queue's */
     PROBLEM_RESTART_NEEDED,
 };

@@ -35,6 +35,8 @@ void queue_list_problems(const struct queue *q, struct problems *out)
     advice_add_problems(&q->advice, out);
     survey_add_problems(&q->survey, out);
     parking_add_problems(q->parking, out);
+    if (snapshots_are_failing(q->snapshots))
+        problems_add(out, problem_usual(PROBLEM_NOT_SAVED));
     if (q->limited[0] != '\0')
         problems_add(out, &(struct problem){PROBLEM_LIMITED, q->limited, q->limited_fix,
                                             .remedy = REMEDY_CHECK});

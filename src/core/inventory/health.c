@@ -5,12 +5,15 @@
 /* An autoscaler has this long to start a worker, and an overdue job to end. */
 #define PATIENCE (45 * MONO_S)
 #define PERIOD   (180 * MONO_S)
+/* A cause that keeps coming back is taken for gone after this long. */
+#define RECURS_WITHIN (3 * PERIOD)
 
 enum {
     GROWING_PERIODS = 3,
     PERIODS_PER_HOUR = 20,
     UNORDERED_PERIODS = 5, /* of the last hour */
-    LEAST_FAILURES = 5,    /* of the recent ones; see struct kind */
+    RECURRING_SPELLS = 3,
+    LEAST_FAILURES = 5, /* of the recent ones; see struct kind */
 };
 
 /* A worker that polls is no consumer. It shows only in the jobs that end, or in a backlog that shrinks. */
@@ -41,12 +44,22 @@ static void follow_periods(struct health *h, const struct health_facts *f, mono_
     h->period_ends_at = now + PERIOD;
 }
 
-static unsigned count_unordered(const struct health *h)
+static unsigned count_periods(uint32_t bits)
 {
     unsigned n = 0;
     for (unsigned period = 0; period < PERIODS_PER_HOUR; period++)
-        n += h->unordered >> period & 1;
+        n += bits >> period & 1;
     return n;
+}
+
+/* The problem ends with its cause, unless that has come several times. */
+static bool is_often_unordered(struct health *h, const struct health_facts *f, mono_t now)
+{
+    if (f->is_unordered)
+        h->unordered_at = now;
+    bool recurs = count_periods(h->unordered & ~(h->unordered >> 1)) >= RECURRING_SPELLS &&
+                  now - h->unordered_at < RECURS_WITHIN;
+    return count_periods(h->unordered) >= UNORDERED_PERIODS && (f->is_unordered || recurs);
 }
 
 /* A kind is failing if it has at least one failed attempt for every five jobs. Both counts fade alike, so after a long
@@ -75,7 +88,7 @@ const struct kind *health_judge(struct health *h, const struct health_facts *f, 
     h->has[HEALTH_FAILING] = failing != NULL;
     h->has[HEALTH_GROWING] =
         h->n_rises >= GROWING_PERIODS && f->waiting > h->earlier_low && !h->has[HEALTH_NO_WORKERS];
-    h->has[HEALTH_UNORDERED] = count_unordered(h) >= UNORDERED_PERIODS;
+    h->has[HEALTH_UNORDERED] = is_often_unordered(h, f, now);
     h->has[HEALTH_HUNG] = f->overdue_for_ms > mono_to_ms(PATIENCE);
     return failing;
 }

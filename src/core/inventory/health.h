@@ -42,6 +42,7 @@ struct health {
     double low, earlier_low; /* the smallest backlog of this period, and of the one before */
     unsigned n_rises;        /* periods in a row whose low was above the one before */
     uint32_t unordered;      /* a bit for each period, the latest one lowest */
+    mono_t unordered_at;     /* the latest call that found it so */
 };
 
 /* Call it every few seconds. It updates h->has, and returns the kind that fails most, or NULL if none is failing. */

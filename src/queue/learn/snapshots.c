@@ -26,7 +26,8 @@ struct snapshots {
     struct pipeline *pipeline;
     struct event *timer, *saved;
     struct saver *saver;
-    bool again;         /* asked for while a save ran */
+    bool again; /* asked for while a save ran */
+    bool is_failing;
     bool stopped;       /* another process writes the file now */
     char *path;         /* "" = off */
     struct buf context; /* what a snapshot must agree on */
@@ -98,6 +99,7 @@ static void load(struct snapshots *s)
 static void failed(struct snapshots *s, const struct err *err)
 {
     s->stats.failures++;
+    s->is_failing = true;
     log_event(s->log, LOG_ERROR, "snapshot.save", "reason=" LOG_Q, err->msg);
 }
 
@@ -128,6 +130,11 @@ bool snapshots_is_saving(const struct snapshots *s)
     return s->saver != NULL && saver_runs(s->saver);
 }
 
+bool snapshots_are_failing(const struct snapshots *s)
+{
+    return s->is_failing;
+}
+
 void snapshots_stop(struct snapshots *s)
 {
     s->stopped = true;
@@ -137,6 +144,7 @@ void snapshots_stop(struct snapshots *s)
 static void end_save(struct snapshots *s)
 {
     struct err err = {0};
+    s->is_failing = false;
     if (saver_end(s->saver, &err) == 0)
         s->stats.saves++;
     else

@@ -1,7 +1,7 @@
 /*
  * What the predictor learned, kept over restarts (paper 3.9): loaded once at the start, saved every
  * snapshot.interval and once at the end, beside the loop, which no slow disk may stop. A failure is
- * logged and counted and changes nothing else.
+ * logged and counted, and is a problem until a save succeeds.
  * Off, with a log line, where the path is `auto` and systemd gave no state directory.
  */
 #ifndef HARBINGER_QUEUE_LEARN_SNAPSHOTS_H
@@ -31,6 +31,8 @@ void snapshots_free(struct snapshots *s);
 /* Saves what is known now, or, while an earlier save runs, what is known when that ends. */
 void snapshots_save(struct snapshots *s);
 bool snapshots_is_saving(const struct snapshots *s);
+/* Whether the latest save has failed. */
+bool snapshots_are_failing(const struct snapshots *s);
 /* Begins no more saves, because another process has taken over the file. */
 void snapshots_stop(struct snapshots *s);
 

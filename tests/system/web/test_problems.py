@@ -78,4 +78,14 @@ def all_views_of_a_proxy_agree():
     _play("harbinger", "passed_on", "passed on")
 
 
+def a_snapshot_that_cannot_be_saved_is_a_problem_until_one_is():
+    with Group() as group:
+        folder = group.folder / "state"
+        daemon = group.daemon({"snapshot.path": folder / "snapshot", "snapshot.interval": "1s"}, "harbinger")
+        for wanted in ["not_saved"], []:
+            wait_until(lambda: [one["problem"] for one in daemon.status()["problems"]] == wanted, what=daemon.status)
+            folder.mkdir(exist_ok=True)
+        wait_until(lambda: _logged(daemon, JOBS) == ([], 0), what=daemon.log)
+
+
 harness.main(globals())

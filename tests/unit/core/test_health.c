@@ -87,7 +87,18 @@ START_TEST(a_lasting_overload_is_growth_but_bursts_and_a_steady_backlog_are_not)
 }
 END_TEST
 
-START_TEST(spells_without_order_add_up_and_are_forgotten_within_an_hour)
+START_TEST(one_long_spell_without_order_ends_with_its_cause)
+{
+    begin();
+    f.is_unordered = true;
+    shown_for(HEALTH_UNORDERED, 20 * MINUTE, 0);
+    ck_assert(h.has[HEALTH_UNORDERED]);
+    f.is_unordered = false;
+    ck_assert_int_eq(shown_for(HEALTH_UNORDERED, 60 * MINUTE, 0), 0);
+}
+END_TEST
+
+START_TEST(spells_without_order_add_up_until_none_has_come_for_nine_minutes)
 {
     begin();
     for (int spell = 1; spell <= 5; spell++) {
@@ -97,7 +108,7 @@ START_TEST(spells_without_order_add_up_and_are_forgotten_within_an_hour)
         f.is_unordered = false;
         shown_for(HEALTH_UNORDERED, 6 * MINUTE, 0);
     }
-    ck_assert_int_eq(shown_for(HEALTH_UNORDERED, 60 * MINUTE, 0), 15 * MINUTE);
+    ck_assert_int_eq(shown_for(HEALTH_UNORDERED, 60 * MINUTE, 0), 3 * MINUTE - STEP_S);
 }
 END_TEST
 
@@ -208,7 +219,8 @@ Suite *suite(void)
         an_autoscaler_gets_time_to_start_a_worker,
         a_worker_that_polls_shows_in_its_progress,
         a_lasting_overload_is_growth_but_bursts_and_a_steady_backlog_are_not,
-        spells_without_order_add_up_and_are_forgotten_within_an_hour,
+        one_long_spell_without_order_ends_with_its_cause,
+        spells_without_order_add_up_until_none_has_come_for_nine_minutes,
         a_slow_job_does_not_hang_yet,
         polls_are_neither_failures_nor_successes,
         a_long_spell_of_failures_is_over_within_minutes,
