@@ -98,7 +98,7 @@ const struct command commands[] = {
      "(all)     a producer's kinds together, or all kinds that have no producer\n"
      "samples   durations learned\n"
      "wait      the median of its recent jobs' waits\n"
-     "p99       the duration at the quantile predictor.spread_quantile\n"
+     "p99       a bound on the duration at the quantile predictor.spread_quantile\n"
      "level     the level that the key's next job would get in mode: predictive, and why\n"
      "--export static prints the levels as the section static of the configuration, for mode: "
      "static.\n",

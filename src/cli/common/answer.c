@@ -62,11 +62,57 @@ void answer_print_time(const json_t *key, const char *member)
     printf(" %7s", text);
 }
 
+void answer_format_quantile(const json_t *key, const char *quantile, char out[32])
+{
+    char bound[32], guess[32];
+    snprintf(bound, sizeof bound, "%s_below_ms", quantile);
+    snprintf(guess, sizeof guess, "%s_ms", quantile);
+    if (json_is_number(json_object_get(key, bound)))
+        cli_format_below(answer_number(key, bound), out);
+    else
+        cli_format_ms(answer_number(key, guess), out);
+}
+
 void answer_print_durations(const json_t *key)
 {
     const json_t *learned = answer_number(key, "samples") > 0 ? key : NULL;
-    answer_print_time(learned, "median_ms");
-    answer_print_time(learned, "tail_ms");
+    char tail[32] = "-";
+    if (learned != NULL)
+        answer_format_quantile(key, "tail", tail);
+    answer_print_time(learned, "mean_ms");
+    printf(" %7s", tail);
+}
+
+bool answer_format_failed_share(const json_t *kind, char out[32])
+{
+    double failed = answer_number(kind, "failed_jobs"), ended = answer_number(kind, "ended_jobs");
+    if (failed <= 0 || ended < failed)
+        return false;
+    if (100 * failed < ended)
+        snprintf(out, 32, "<1 %%");
+    else
+        snprintf(out, 32, "%.0f %%", 100 * failed / ended);
+    return true;
+}
+
+bool answer_format_last_failure(const json_t *kind, char out[32])
+{
+    char age[32];
+    if (!json_is_number(json_object_get(kind, "last_failure_ms")))
+        return false;
+    cli_format_ms(answer_number(kind, "last_failure_ms"), age);
+    snprintf(out, 32, "%.27s ago", age);
+    return true;
+}
+
+bool answer_format_failures(const json_t *kind, char out[ANSWER_FAILURES_BYTES])
+{
+    char share[32], last[32];
+    if (!answer_format_failed_share(kind, share) || !answer_format_last_failure(kind, last))
+        return false;
+    snprintf(out, ANSWER_FAILURES_BYTES, "%.0f of %.0f jobs failed (%s), last %s",
+             answer_number(kind, "failed_jobs"), answer_number(kind, "ended_jobs"), share, last);
+    return true;
 }
 
 void answer_print_field(const char *before, const json_t *field)

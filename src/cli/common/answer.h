@@ -27,8 +27,18 @@ void answer_print_name(const json_t *queue);
 
 /* Prints a time of an element of /keys in 8 columns, or "-" if it is null or `key` is NULL. */
 void answer_print_time(const json_t *key, const char *member);
-/* The same for its median and p99 duration. Without samples they are 0 in the answer, and are printed as "-". */
+/* The same for its mean and p99 duration. Without samples they are 0 in the answer, and are printed as "-". */
 void answer_print_durations(const json_t *key);
+/* Writes a key's `quantile`, "median" or "tail", as a bound. If the daemon knows no bound, it writes the daemon's guess. */
+void answer_format_quantile(const json_t *key, const char *quantile, char out[32]);
+
+/* These describe a kind of /keys or of failed_kinds. They return false if none of its jobs has failed, or the daemon does not tell. */
+bool answer_format_failed_share(const json_t *kind, char out[32]); /* "29 %" */
+bool answer_format_last_failure(const json_t *kind, char out[32]); /* "12.0 s ago" */
+
+enum { ANSWER_FAILURES_BYTES = 160 };
+/* "28 of 97 jobs failed (29 %), last 12.0 s ago" */
+bool answer_format_failures(const json_t *kind, char out[ANSWER_FAILURES_BYTES]);
 
 /* Prints `before`, and then a field as "json:pages: 0.040 s to 95.0 s, explains 81 %". It prints nothing for null. */
 void answer_print_field(const char *before, const json_t *field);

@@ -24,6 +24,8 @@ size_t cli_write_text(FILE *f, const char *text, size_t n, size_t max);
 void cli_format_age(int64_t ms, char out[32]);
 /* The same for a time that may be a fraction of a millisecond. */
 void cli_format_ms(double ms, char out[32]);
+/* "<4.4 s": an upper bound, which is rounded up. */
+void cli_format_below(double ms, char out[32]);
 
 /* These print as cli_print_text does, in at most `width` columns, which must be 4 or more. */
 

@@ -3,6 +3,7 @@
 #include "cli/common/cli.h"
 
 #include <inttypes.h>
+#include <math.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -62,6 +63,20 @@ void cli_format_ms(double ms, char out[32])
         snprintf(out, 32, "%.*f ms", ms < 9.95, ms);
     else
         cli_format_age(ms < 1e15 ? (int64_t)(ms + 0.5) : INT64_MAX, out);
+}
+
+void cli_format_below(double ms, char out[32])
+{
+    if (ms <= 999)
+        snprintf(out, 32, "<%.0f ms", ceil(ms));
+    else if (ms <= 9900)
+        snprintf(out, 32, "<%.1f s", ceil(ms / 100) / 10);
+    else if (ms <= 120000)
+        snprintf(out, 32, "<%.0f s", ceil(ms / 1000));
+    else if (ms <= 99 * 60000)
+        snprintf(out, 32, "<%.0f min", ceil(ms / 60000));
+    else
+        snprintf(out, 32, "<%.0f h", ceil(ms / 3600000));
 }
 
 /* The bytes of the longest start of `text` that cli_print_text prints in at most `width` columns. */

@@ -135,17 +135,31 @@ static void print_workers(const json_t *q, size_t limit)
 static void print_failures(const json_t *q, size_t limit)
 {
     const json_t *kinds = json_object_get(q, "failed_kinds");
+    bool has_retries = has(json_array_get(kinds, 0), "retries");
     if (json_array_size(kinds) > 0)
-        printf("\n%-*s %8s %9s\n", KIND_WIDTH, "kind, since the start", "failures", "retries");
+        printf("\n%-*s %8s%s %12s %13s\n", KIND_WIDTH, "kind, since the start", "failures",
+               has_retries ? "   retries" : "", "failed jobs", "last failure");
     for (size_t i = 0; i < json_array_size(kinds) && i < limit; i++) {
         const json_t *kind = json_array_get(kinds, i);
+        char share[32], last[32];
         cli_print_column(http_key_name(kind), KIND_WIDTH);
         printf(" %8.0f", answer_number(kind, "failures"));
-        if (has(kind, "retries"))
-            printf(" %9.0f", answer_number(kind, "retries"));
-        puts("");
+        if (has_retries)
+            print_count(kind, "retries");
+        printf(" %12s %13s\n", answer_format_failed_share(kind, share) ? share : "-",
+               answer_format_last_failure(kind, last) ? last : "-");
     }
     print_rest((double)json_array_size(kinds), limit);
+}
+
+static void print_slots(const json_t *q)
+{
+    if (answer_number(q, "slots") > 0)
+        printf("\nWorker slots: %.0f of %.0f busy", answer_number(q, "running_jobs"),
+               answer_number(q, "slots"));
+    else
+        fputs("\nWorker slots: 0 known", stdout);
+    printf(", %.0f wanted.\n", ceil(answer_number(q, "wanted_slots")));
 }
 
 static void print_totals(const json_t *q)
@@ -160,8 +174,7 @@ static void print_totals(const json_t *q)
     if (answer_number(q, "done_in_ms") > 0)
         printf(", done in about %s", time_of(q, "done_in_ms", text));
     if (has(q, "wanted_slots"))
-        printf("\nWorker slots: %.0f wanted, %.0f running.\n",
-               ceil(answer_number(q, "wanted_slots")), answer_number(q, "slots"));
+        print_slots(q);
     else
         puts("\nRabbitMQ has not counted its jobs, so these figures may be too low.");
     if (answer_number(q, "replicas") > 1)

@@ -12,7 +12,7 @@
 #include <event2/http.h>
 #include <jansson.h>
 
-#define SORT_FIELDS "key, samples, median, p99, wait, level, class, reason or age"
+#define SORT_FIELDS "key, samples, mean, median, p99, wait, level, class, reason or age"
 
 const struct command_option cli_keys_options[] = {
     HTTP_GET_OPTIONS,
@@ -34,6 +34,7 @@ static const struct keys_field {
     {"age", "age_s", false},       {"key", "key", false},    {"samples", "samples", true},
     {"median", "median_ms", true}, {"p99", "tail_ms", true}, {"level", "level", true},
     {"reason", "reason", false},   {"class", "class", true}, {"wait", "wait_median_ms", true},
+    {"mean", "mean_ms", true},
 };
 
 static const struct keys_field *sorted_by;
@@ -93,6 +94,7 @@ static size_t print_name(const json_t *k)
  * because other commands take it as an argument. */
 static void print_key(const json_t *k, const char *rank)
 {
+    char failures[ANSWER_FAILURES_BYTES];
     size_t columns = print_name(k);
     if (columns > KEY_WIDTH) {
         puts("");
@@ -104,6 +106,8 @@ static void print_key(const json_t *k, const char *rank)
     printf(" %5.0f", answer_number(k, rank));
     answer_print_text(" ", k, "reason");
     answer_print_field("\n  split by ", json_object_get(k, "field"));
+    if (answer_format_failures(k, failures))
+        printf("\n  %s", failures);
     puts("");
 }
 
@@ -196,7 +200,7 @@ static int export_static(const json_t *keys)
 static void print_table(const json_t *all, const json_t *keys)
 {
     const char *rank = http_says_by_keys(all) ? "class" : "level";
-    printf("%-*s  samples  median     p99    wait %s why\n", KEY_WIDTH, "key", rank);
+    printf("%-*s  samples    mean     p99    wait %s why\n", KEY_WIDTH, "key", rank);
     for (size_t i = 0; i < json_array_size(keys); i++)
         print_key(json_array_get(keys, i), rank);
     size_t there = (size_t)json_integer_value(json_object_get(all, "total"));

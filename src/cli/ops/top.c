@@ -11,11 +11,13 @@
 #include <string.h>
 #include <math.h>
 
-#define CLIENTS_MAX   8  /* AMQP workers that are listed */
-#define QUEUES_MAX    12 /* the longest ones are listed */
-#define FAIRNESS_ROWS 5  /* of tenants, and of limited kinds */
-#define CONSUMERS_MAX 4  /* of each one */
-#define RUNNING_MAX   5  /* of the sidecar's running jobs */
+#define CLIENTS_MAX   8    /* AMQP workers that are listed */
+#define QUEUES_MAX    12   /* the longest ones are listed */
+#define FAIRNESS_ROWS 5    /* of tenants, and of limited kinds */
+#define CONSUMERS_MAX 4    /* of each one */
+#define RUNNING_MAX   5    /* of the sidecar's running jobs */
+#define FAILED_MAX    3    /* kinds; those that have failed last are listed */
+#define FIRST_RATE_MS 1000 /* the time over which the first rates are measured */
 
 /* No line is wider than WIDTH. Most lines begin with a label. */
 enum { WIDTH = 80, LABEL_WIDTH = 12, KEY_WIDTH = 24 };
@@ -85,9 +87,7 @@ static bool draw_text(struct top *t, const char *label, const char *text)
 static double rate(const struct top *t, double now, double before)
 {
     double seconds = (double)(t->now.at - t->before.at) / (double)MONO_S;
-    if (t->before.status == NULL || seconds <= 0)
-        return 0;
-    return now > before ? (now - before) / seconds : 0;
+    return now > before && seconds > 0 ? (now - before) / seconds : 0;
 }
 
 static double rate_of(const struct top *t, const char *path)
@@ -178,6 +178,14 @@ static double urgency(const json_t *queue)
     return condition_of(queue)[0] == '\0' ? waiting(queue) : (double)INFINITY;
 }
 
+static bool is_among(const json_t *one, const json_t *const *all, size_t n)
+{
+    for (size_t i = 0; i < n; i++)
+        if (all[i] == one)
+            return true;
+    return false;
+}
+
 /* The most urgent queue that is not among the first `n` of `shown`. */
 static const json_t *next_queue(const json_t *queues, const json_t *const *shown, size_t n)
 {
@@ -185,10 +193,7 @@ static const json_t *next_queue(const json_t *queues, const json_t *const *shown
     size_t i;
     json_array_foreach(queues, i, one)
     {
-        size_t k = 0;
-        while (k < n && shown[k] != one)
-            k++;
-        if (k == n && (best == NULL || urgency(one) > urgency(best)))
+        if (!is_among(one, shown, n) && (best == NULL || urgency(one) > urgency(best)))
             best = one;
     }
     return best;
@@ -327,14 +332,15 @@ static bool draw_head(struct top *t)
     draw_hold(t);
     draw_forwarding(t);
     draw_backlog(t);
-    printf("jobs/s      in %.1f, out %.1f, learned %.1f",
+    printf("jobs/s      in %.1f, %s %.1f, learned %.1f",
            rate_of(t, at(s, "arrived") != NULL ? "arrived" : "intake.received"),
-           rate_of(t, ours ? "broker.acked" : "work.confirmed"), rate_of(t, "predictor.learned"));
-    screen_line(&t->screen);
-    printf("held        %.0f jobs, %.0f KiB; %.0f %s", value(s, "intake.held"),
-           value(s, "intake.held_bytes") / 1024,
-           value(s, ours ? "broker.in_flight" : "work.unconfirmed"),
-           ours ? "at workers" : "on their way to the work queue");
+           ours ? "out" : "forwarded", rate_of(t, ours ? "broker.acked" : "work.confirmed"),
+           rate_of(t, "predictor.learned"));
+    if (ours) {
+        screen_line(&t->screen);
+        printf("held        %.0f jobs, %.0f KiB; %.0f at workers", value(s, "intake.held"),
+               value(s, "intake.held_bytes") / 1024, value(s, "broker.in_flight"));
+    }
     return screen_line(&t->screen);
 }
 
@@ -357,6 +363,35 @@ static bool draw_problems(struct top *t)
         draw_problem_list(t, at(s, "daemon_problems")) && draw_problem_list(t, at(s, "problems"));
     for (size_t i = 0; i < json_array_size(advice) && room; i++)
         room = draw_text(t, "problem", word(json_array_get(advice, i), ""));
+    return room;
+}
+
+/* The kind that has failed last, among those that are not the first `n` of `shown`. */
+static const json_t *next_failed(const json_t *keys, const json_t *const *shown, size_t n)
+{
+    const json_t *best = NULL, *one;
+    size_t i;
+    json_array_foreach(keys, i, one)
+    {
+        if (value(one, "failed_jobs") > 0 && !is_among(one, shown, n) &&
+            (best == NULL || value(one, "last_failure_ms") < value(best, "last_failure_ms")))
+            best = one;
+    }
+    return best;
+}
+
+static bool draw_failures(struct top *t)
+{
+    const json_t *keys = at(t->now.keys, "keys"), *shown[FAILED_MAX];
+    char failures[ANSWER_FAILURES_BYTES], text[1024];
+    bool room = true;
+    for (size_t i = 0; i < FAILED_MAX && room; i++) {
+        shown[i] = next_failed(keys, shown, i);
+        if (!answer_format_failures(shown[i], failures))
+            break;
+        snprintf(text, sizeof text, "%.800s: %s", http_key_name(shown[i]), failures);
+        room = draw_text(t, "failures", text);
+    }
     return room;
 }
 
@@ -621,8 +656,8 @@ static void draw_keys(struct top *t)
     screen_line(&t->screen);
     printf("%*s %15s %15s", KEY_WIDTH + 17, "", "-- duration --", "---- wait ----");
     screen_line(&t->screen);
-    printf("%-*s %7s %8s %7s %7s %7s %7s %5s", KEY_WIDTH, "key, by work", "share", "jobs/s",
-           "median", "p99", "median", "p99", rank);
+    printf("%-*s %7s %8s %7s %7s %7s %7s %5s", KEY_WIDTH, "key, by work", "share", "jobs/s", "mean",
+           "p99", "median", "p99", rank);
     bool room = screen_line(&t->screen);
     json_array_foreach(keys, i, one)
     {
@@ -639,8 +674,8 @@ static bool draw(struct top *t)
     if (t->now.status == NULL) {
         for (const char *rest = t->trouble.msg; *rest != '\0'; screen_line(&t->screen))
             rest = cli_print_words(rest, WIDTH);
-    } else if (draw_queues(t) && draw_head(t) && draw_problems(t) && draw_limits(t) &&
-               draw_tenants(t) && draw_levels(t) && draw_workers(t)) {
+    } else if (draw_queues(t) && draw_head(t) && draw_problems(t) && draw_failures(t) &&
+               draw_limits(t) && draw_tenants(t) && draw_levels(t) && draw_workers(t)) {
         draw_keys(t);
     }
     return screen_end(&t->screen);
@@ -684,11 +719,25 @@ static int look(struct top *t)
     return code;
 }
 
+/* A rate needs two looks at one process, so the first look at a daemon is followed by another before anything is drawn. Returns false
+ * if the user has quit meanwhile. */
+static bool look_for_rates(struct top *t)
+{
+    while (t->now.status != NULL &&
+           (t->before.status == NULL ||
+            value(t->now.status, "uptime_s") < value(t->before.status, "uptime_s"))) {
+        if (!screen_wait(&t->screen, FIRST_RATE_MS))
+            return false;
+        (void)look(t);
+    }
+    return true;
+}
+
 int top_once(const struct args *w, struct err *e)
 {
     struct top t = {.words = w};
     int code = look(&t);
-    if (code == CLI_OK && screen_wait(&t.screen, 1000)) /* rates are between two looks */
+    if (code == CLI_OK && screen_wait(&t.screen, FIRST_RATE_MS)) /* rates are between two looks */
         code = look(&t);
     if (code == CLI_OK)
         (void)draw(&t);
@@ -711,7 +760,7 @@ int cli_top(struct args *w)
     }
     /* From here on a daemon that does not answer may come back. */
     screen_open(&t.screen);
-    while (draw(&t) && screen_wait(&t.screen, (int64_t)interval * 1000))
+    while (look_for_rates(&t) && draw(&t) && screen_wait(&t.screen, (int64_t)interval * 1000))
         (void)look(&t);
     screen_close(&t.screen);
     forget(&t.before);

@@ -174,7 +174,7 @@ static void print_waits(const json_t *o)
     cli_format_ms(answer_number(o, "wait_median_ms"), median);
     cli_format_ms(answer_number(o, "wait_p99_ms"), p99);
     cli_format_ms(answer_number(o, "latency_median_ms"), latency);
-    printf("waits       median %s, p99 %s; the median latency is %s\n", median, p99, latency);
+    printf("waits       median %s, p99 %s; the median latency is about %s\n", median, p99, latency);
 }
 
 static void print_fields(const json_t *o)
@@ -190,8 +190,22 @@ static void print_fields(const json_t *o)
     puts("");
 }
 
+static void print_durations(const json_t *o)
+{
+    char median[32], tail[32];
+    answer_format_quantile(o, "median", median);
+    answer_format_quantile(o, "tail", tail);
+    printf("durations   %.0f, mean %.4g ms, median %s, p99 %s", answer_number(o, "samples"),
+           answer_number(o, "mean_ms"), median, tail);
+    if (strcmp(answer_text(o, "reason"), "high_spread") == 0)
+        printf(" (%.3g medians)", answer_number(o, "spread_ratio"));
+    printf("\ncensored    %.1f %% of its deliveries ended without a duration\n",
+           100 * answer_number(o, "censored_share"));
+}
+
 static void print(const json_t *o)
 {
+    char failures[ANSWER_FAILURES_BYTES];
     print_head(o);
     const char *source = answer_text(o, "source");
     if (source[0] != '\0') {
@@ -203,17 +217,17 @@ static void print(const json_t *o)
     if (answer_number(o, "estimate_ms") > 0)
         printf("%.4g ms, ", answer_number(o, "estimate_ms"));
     printf("%s (%s)\n", explain_estimate(o), answer_text(o, "reason"));
+    if (answer_number(o, "estimate_ms") > 0)
+        puts("            This is a rough figure, which serves to order the jobs.");
     print_chain(json_object_get(o, "chain"));
     if (json_is_true(json_object_get(o, "known")))
-        printf("durations   %.0f, median %.4g ms, mean %.4g ms, p99 %.4g ms (%.3g medians)\n"
-               "censored    %.1f %% of its deliveries ended without a duration\n",
-               answer_number(o, "samples"), answer_number(o, "median_ms"),
-               answer_number(o, "mean_ms"), answer_number(o, "tail_ms"),
-               answer_number(o, "spread_ratio"), 100 * answer_number(o, "censored_share"));
+        print_durations(o);
     else if (answer_number(o, "jobs") > 0)
         printf("durations   none yet, although %.0f jobs have arrived\n", answer_number(o, "jobs"));
     else
         puts("durations   none: no such key was seen; harbinger keys lists those that were");
+    if (answer_format_failures(o, failures))
+        printf("failures    %s\n", failures);
     print_fields(o);
     print_waits(o);
     if (!http_says_by_keys(o))

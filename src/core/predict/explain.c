@@ -1,5 +1,6 @@
 /* The predictor seen from outside: counters, one key, all keys, invariants. Changes nothing. */
 #include "base/num.h"
+#include "core/predict/bin_end.h"
 #include "core/predict/mean_job.h"
 #include "core/predict/predictor_internal.h"
 
@@ -46,6 +47,14 @@ double predictor_mean_job_ms(const struct hb_predictor *p, double most_ms)
         beyond += ms > most_ms ? weight : 0;
     }
     return p->pooled->total <= 0 ? -1 : beyond > 0 ? cut_sum / p->pooled->total : mean_ms;
+}
+
+double predictor_bin_end_ms(const struct hb_predictor *p, double quantile_ms)
+{
+    for (unsigned i = 1; i < p->layout->bins; i++)
+        if (quantile_ms <= p->layout->edge[i])
+            return p->layout->edge[i];
+    return -1;
 }
 
 static void describe_history(const struct hb_predictor *p, const struct histogram *h,

@@ -1,5 +1,6 @@
 #include "daemon/admin/json_parts.h"
 
+#include "base/num.h"
 #include "io/http/json.h"
 
 #include <math.h>
@@ -33,6 +34,19 @@ json_t *bytes_json(const char *p, size_t n)
     char name[KEY_PART_BYTES + 1];
     (void)snprintf(name, sizeof name, "%.*s", (int)n, p);
     return text_json(name);
+}
+
+json_t *with_failures(json_t *row, const struct kind *k, mono_t now)
+{
+    json_t *more = json_pack("{s:I, s:I, s:o}", "ended_jobs", (json_int_t)k->n_ended, "failed_jobs",
+                             (json_int_t)minimum(k->n_failed, k->n_ended), "last_failure_ms",
+                             ms_json(k->n_failures > 0 ? mono_to_ms(now - k->failed_at) : -1));
+    if (json_object_update(row, more) < 0) {
+        json_decref(row);
+        row = NULL;
+    }
+    json_decref(more);
+    return row;
 }
 
 json_t *field_json(const struct field_info *field)

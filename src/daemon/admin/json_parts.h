@@ -4,6 +4,7 @@
 
 #include "core/pipeline/key_name.h"
 #include "core/pipeline/pipeline.h"
+#include "core/waits/kinds.h"
 
 #include <harbinger/predictor.h>
 
@@ -23,6 +24,9 @@ json_t *key_json(struct hb_key key, key_printer *print);
 
 /* A name from outside, which need not be terminated or UTF-8. It is cut to KEY_PART_BYTES. */
 json_t *bytes_json(const char *p, size_t n);
+
+/* Adds ended_jobs, failed_jobs and last_failure_ms, which is an age, to a kind's row. It takes the reference, and returns the row. */
+json_t *with_failures(json_t *row, const struct kind *k, mono_t now);
 
 json_t *field_json(const struct field_info *field);
 /* The field by which the kind is split, or null. */

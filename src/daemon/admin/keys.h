@@ -3,7 +3,8 @@
  *
  * `key` is the encoded key and `name` the readable one. `source` is the label's source and `jobs` counts the arrivals since the start,
  * both for up to 2,048 keys. `ignored_labels` counts the jobs whose labels were taken for ids. A kind's waits are the median and p99 of
- * its latest 1,000 to 2,000 jobs, to within 13 %.
+ * its latest 1,000 to 2,000 jobs, to within 13 %. `mean_ms` is exact, but `median_ms` and `tail_ms` are guesses inside a wide bin, so the
+ * page and the commands show the bins' ends, `median_below_ms` and `tail_below_ms`.
  *
  * The page and the commands show a kind without a producer as `export`, where JSON, the metrics and the log have `-/export`. The prefix
  * stays before a name with a `/` or a `%`, which a command would otherwise misread.

@@ -71,17 +71,34 @@ static json_t *detail_json(const struct member *m, const struct stats *s)
 
 /* ---- all queues ---- */
 
+struct failures {
+    uint64_t n;
+    mono_t latest_at;
+};
+
+static struct failures failures_of(const struct member *m)
+{
+    const struct kinds *kinds = waits_kinds(m->queue->meter.waits);
+    struct failures all = {0};
+    for (size_t i = 0; kinds != NULL && i < kinds->n; i++) {
+        all.n += kinds->v[i]->n_failures;
+        all.latest_at = mono_max(all.latest_at, kinds->v[i]->failed_at);
+    }
+    return all;
+}
+
 static json_t *row_json(const struct member *m, const struct stats *s)
 {
     const struct backend_stats *b = &s->backend;
     uint64_t workers =
         b->broker.present ? s->served.consumers + s->hold.passed_workers : s->sidecar_workers;
     struct problem_kind state = stats_condition(s);
+    struct failures failures = failures_of(m);
     mono_t age = s->backlog > 0 ? clock_now() - m->queue->checkup.oldest_at
                                 : -1; /* negative if it is not known */
     return json_pack(
         "{s:o, s:o, s:s, s:s, s:b, s:b, s:I, s:I, s:I, s:I, s:I, s:o, s:s?, s:o, s:o?, s:o, s:s?, "
-        "s:b}",
+        "s:b, s:I, s:o}",
         "vhost", text_json(s->vhost), "queue", text_json(s->conf.intake.queue), "backend",
         s->backend_name, "mode", s->mode, "ready", (int)s->queue_ready, "passed_through",
         (int)s->intake.passes, "received", (json_int_t)s->arrived, "backlog",
@@ -89,7 +106,9 @@ static json_t *row_json(const struct member *m, const struct stats *s)
         (json_int_t)b->parking.parked, "warnings", (json_int_t)s->n_problems, "hold", stats_hold(s),
         "problem", s->health.most_urgent, "oldest_ms", ms_json(mono_to_ms(age)), "ended",
         s->waits->n_ended > 0 ? json_integer((json_int_t)s->waits->n_ended) : NULL, "work",
-        stats_work(&b->work), "condition", state.condition, "outage", (int)state.is_outage);
+        stats_work(&b->work), "condition", state.condition, "outage", (int)state.is_outage,
+        "failures", (json_int_t)failures.n, "last_failure_ms",
+        ms_json(failures.n > 0 ? mono_to_ms(clock_now() - failures.latest_at) : -1));
 }
 
 static json_t *rows_json(const struct daemon *d, const struct member *chosen,

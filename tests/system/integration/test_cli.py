@@ -607,7 +607,7 @@ def top_draws_and_leaves_the_terminal_as_it_was():
                 while status.poll() is None:
                     channel.basic_publish("", "harbinger.intake", b"x")
                     time.sleep(0.01)
-                return float(re.search(r"^jobs/s      in (\S+), out", status.stdout.read(), re.M)[1])
+                return float(re.search(r"^jobs/s      in (\S+), forwarded", status.stdout.read(), re.M)[1])
         wait_until(rate, 30, "jobs that come in")
         equal(json.loads(_ask(None, "status", "--json", "--http", address))["backend"], "rabbitmq")
         assert "\nbackend     sidecar, " in _ask(None, "status", "--http", address)

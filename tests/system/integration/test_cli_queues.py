@@ -204,8 +204,8 @@ def the_queue_is_sent_over_http():
 
 
 def a_key_without_samples_shows_its_wait_but_no_duration():
-    keys = [{"key": "p/new", "samples": 0, "median_ms": 0, "tail_ms": 0, "wait_median_ms": 30},
-            {"key": "p/old", "samples": 7, "median_ms": 10, "tail_ms": 20, "wait_median_ms": None}]
+    keys = [{"key": "p/new", "samples": 0, "mean_ms": 0, "tail_ms": 0, "wait_median_ms": 30},
+            {"key": "p/old", "samples": 7, "mean_ms": 10, "tail_ms": 20, "wait_median_ms": None}]
 
     class Handler(http.server.BaseHTTPRequestHandler):
         def do_GET(self):

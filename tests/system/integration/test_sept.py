@@ -208,7 +208,7 @@ def keys_and_why_say_what_is_known_under_policy_paper():
               f'static:\n  "quick": {levels["shop/quick"]}\n  "slow": {levels["shop/slow"]}\n')
         said = _cli(daemon, "why", "shop/slow")
         assert said.startswith("shop/slow: level ") and "from its own durations (predicted)" in said, said
-        assert "durations   60, median" in said and "dial" not in said, said
+        assert "durations   60, mean" in said and "dial" not in said, said
         said = _cli(daemon, "why", "shop/never")
         assert "too few durations of this key are known (cold_key)" in said, said
         assert "this is not a valid key" in _cli(daemon, "why", "a/b%00", code=1)

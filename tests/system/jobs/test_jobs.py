@@ -29,7 +29,7 @@ def it_lists_the_waiting_work_by_kind_and_says_when_it_is_done():
         assert now["kinds"][0]["oldest_ms"] >= now["kinds"][1]["oldest_ms"] > 0, now
         text = printed(daemon)
         for line in (r"9 waiting, 1 running; 2 min of work, done in about 2 min",
-                     r"Worker slots: 4 wanted, 1 running\.",
+                     r"Worker slots: 1 of 1 busy, 4 wanted\.",
                      r"p/short +5 .* 30\.0 s +30\.0 s +0", r"p/long +127\.0\.0\.1:\d+ .* 30\.0 s"):
             assert re.search(f"^{line}$", text, re.MULTILINE), f"{line} in {text}"
         assert "secret" not in text + printed(daemon, "--json")

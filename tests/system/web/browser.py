@@ -74,6 +74,16 @@ class Page:
     def wait_column(self, table, wanted, index=0):
         harness.wait_until(lambda: self.column(table, index) == wanted, what=lambda: f"{wanted}, not {self.column(table, index)}")
 
+    def wait_row(self, table: str, name: str, *titles: str) -> list[str]:
+        """Waits until the row that begins with `name` has a value in each of these columns, and returns the values."""
+        def values() -> list[str]:
+            head, *rows = self.run("return [...document.querySelectorAll(arguments[0])].map(row => [...row.cells]"
+                                   ".filter(cell => !cell.hidden).map(cell => cell.textContent))", f"{table} tr") or [[]]
+            row = next((dict(zip(head, cells)) for cells in rows if cells[0] == name), {})
+            found = [row.get(title, "–") for title in titles]
+            return [] if "–" in found else found
+        return list(harness.wait_until(values, what=lambda: f"{titles} of {name} in {self.text(table)!r}"))
+
     def sort(self, table, title):
         self.driver.find_element("xpath", f"//*[@id='{table[1:]}']//th/button[.='{title}']").click()
 

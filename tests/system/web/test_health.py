@@ -194,7 +194,7 @@ def a_kind_that_workers_reject_is_named() -> None:
             worker.until(lambda: scene.failures().get("p/charge") == (42, 2), "42 failures, of which two were retried")
             equal(scene.failures()["p/mail"], (0, 0))
             scene.wait_problem("failing")
-            assert ["p/charge", "42", "2"] in [line.split() for line in scene.cli("jobs").splitlines()]
+            assert ["p/charge", "42", "2", "100", "%"] in [line.split()[:5] for line in scene.cli("jobs").splitlines()]
             if settings:
                 continue
             with Page(daemon) as page:

@@ -38,7 +38,7 @@ def a_queue_without_jobs_says_so_with_both_backends():
                 page.wait_text("#workers", "No AMQP worker")
             else:
                 equal((page.text("#workers-card"), page.text("#running-card")), ("", ""), "panels that cannot be filled")
-            page.wait_text("#parked-depth", "harbinger.parked holds 0 jobs")
+            equal(page.text("#parked-card"), "")
             page.check_looks(f"idle-{backend}")
 
 
@@ -53,7 +53,7 @@ def it_shows_the_backlog_the_workers_sortable_kinds_and_a_bypass():
             page.wait_column("#queues", ["7"], 3)
             page.wait_column("#workers", ["1"], 5)
             page.wait_column("#kinds", ["p/c", "p/a", "p/b"])
-            for title, wanted in ("Kind", "abc"), ("Kind", "cba"), ("Duration", "cab"), ("Duration", "bac"):
+            for title, wanted in ("Kind", "abc"), ("Kind", "cba"), ("Mean duration", "cab"), ("Mean duration", "bac"):
                 page.sort("#kinds", title)
                 equal(page.column("#kinds"), [f"p/{kind}" for kind in wanted], title)
             page.find("#kinds-filter").send_keys("/A")
@@ -88,7 +88,7 @@ def it_shows_what_waits_what_is_overdue_and_how_many_slots_are_wanted():
             page.wait_text("#running-count", "2, 1 overdue")
             equal((page.column("#running", 1), page.column("#workers")),
                   (["<b>worker-1", "<b>worker-0"], ["<b>worker-0", "<b>worker-1"]))
-            assert "11 wanted, 2 running" in page.text("#tiles") and "5.6 min" in page.text("#tiles"), page.text("#tiles")
+            assert "2 of 2 busy, 11 wanted" in page.text("#tiles") and "5.6 min" in page.text("#tiles"), page.text("#tiles")
             assert "Ordering:" in page.text("#hold")
             assert page.text("#queue-facts").endswith(" · proxy · ordering"), page.text("#queue-facts")
             page.check_looks("jobs")

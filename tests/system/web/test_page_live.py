@@ -33,7 +33,7 @@ def it_draws_the_waits_and_the_gain_of_jobs_that_ran():
             assert "predicted:" in page.text("#queues"), page.text("#queues")
             assert page.text("#queue-facts").endswith(" · shadow mode"), page.text("#queue-facts")
             assert "Short" in page.text("#waits-chart") and "Waiting jobs" in page.text("#backlog-chart")
-            assert "–" not in page.column("#kinds", 7) + page.column("#kinds", 9), page.text("#kinds")
+            assert "–" not in page.column("#kinds", 9) + page.column("#kinds", 11), page.text("#kinds")
             page.check_looks("shadow")
 
 

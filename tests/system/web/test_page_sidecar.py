@@ -51,7 +51,7 @@ def it_lists_a_celery_worker_and_its_tasks() -> None:
         for column, wanted in enumerate(("shop@host", "2", "2")):
             page.wait_column("#crew", [wanted], column)
         equal(page.text("#running .name"), "sleep")
-        page.wait_text("#tiles", " wanted, 2 running")
+        page.wait_text("#tiles", "2 of 2 busy, ")
         page.wait_column("#kinds", ["sleep"])
         jobs, top = _commands(daemon)
         assert re.search(r"^sleep +shop@host ", jobs, re.M) and re.search(r"^shop@host +2 +2 +\d+$", jobs, re.M), jobs

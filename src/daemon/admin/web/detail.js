@@ -2,7 +2,7 @@
 import { showCharts } from "./charts.js";
 import { byId, element, fill, kindName, name, prose, shownKind, visible } from "./dom.js";
 import { showFairness } from "./fairness.js";
-import { change, changeOf, count, counted, duration, durationBeside, NONE, rate } from "./format.js";
+import { ago, below, change, changeOf, count, counted, duration, durationBeside, NONE, percent, rate } from "./format.js";
 import { jobTiles, showJobs } from "./jobs.js";
 import { alarming } from "./summary.js";
 import { numbers, Table } from "./table.js";
@@ -43,17 +43,26 @@ function kindCell({ key, name: text, field }) {
   return element("div", "", kindName(key, text), element("small", "muted", name(`split by ${field.name}`), name(range)));
 }
 
+/** @param {KindRow} row */
+function tailOf({ samples, tail_ms: guess, tail_below_ms: bound }) {
+  return samples === 0 ? NONE : bound === null ? duration(guess) : below(bound);
+}
+
 /** @type {import("./table.js").Column<KindRow>[]} */
 const kindColumns = [
   { title: "Kind", sortBy: row => shownKind(row.name), show: kindCell },
   numbers("Jobs", row => row.jobs, count, { minor: true, help: "Arrivals since the daemon started" }),
   numbers("Failures", row => row.failures, alarming, { help: "Failed attempts since the daemon started" }),
   numbers("Retries", row => row.retries, count, { minor: true, optional: true, help: "Attempts that were not a job's last" }),
+  numbers("Failed jobs", row => row.failures && row.ended_jobs > 0 ? row.failed_jobs / row.ended_jobs : null, percent,
+    { minor: true, optional: true, help: "Share of the jobs with a failed attempt, among those that have run since the daemon started" }),
+  numbers("Last failure", row => row.last_failure_ms, ago, { minor: true, optional: true }),
   numbers("Work", row => row.share, share => share === null ? NONE : `${rate(100 * share)} %`,
     { minor: true, help: "Share of the workers' time" }),
-  numbers("Duration", row => row.samples > 0 ? row.median_ms : null, duration, { help: "Median" }),
-  numbers("p99 duration", row => row.samples > 0 ? row.tail_ms : null, duration, { minor: true }),
-  numbers("Wait", row => row.wait_median_ms, duration, { help: "Median wait for a worker" }),
+  numbers("Mean duration", row => row.samples > 0 ? row.mean_ms : null, duration, { help: "Recent jobs count most" }),
+  { title: "p99 duration", sortBy: row => row.samples > 0 ? row.tail_ms : null, show: tailOf, style: "number minor",
+    help: "Durations are counted in wide bins, so only a bound is known" },
+  numbers("Wait", row => row.wait_median_ms, duration, { help: "Median wait for a worker, to within 13 %" }),
   numbers("p99 wait", row => row.wait_p99_ms, duration, { minor: true }),
   numbers("vs FIFO", row => row.change, change, { minor: true, help: "How Harbinger changes the mean latency; negative is faster" }),
 ];
@@ -204,14 +213,14 @@ function showWorkers(queue, detail) {
 /** @param {Detail} detail */
 function showParked({ parked }) {
   const queue = element("code", "", visible(parked.queue));
+  byId("parked-card").hidden = !parked.depth && parked.jobs === 0;
   if (parked.queue === "") fill(byId("parked-depth"), "Parking is off.");
   else if (parked.depth === null) fill(byId("parked-depth"), "The length of ", queue, " is not known yet.");
   else fill(byId("parked-depth"), queue, " holds ", element("b", parked.depth > 0 ? "warn" : "", counted(parked.depth, "job")), ".");
   const others = parked.jobs - parked.reasons.reduce((sum, one) => sum + one.jobs, 0);
   reasons.show(others > 0 ? [...parked.reasons, { reason: "other reasons", jobs: others }] : parked.reasons,
     "This daemon has parked no job of this queue since it started.");
-  fill(byId("parked-note"), ...prose(parked.depth || parked.jobs ?
-    "`harbinger parked list` shows the jobs, and `harbinger parked redrive` sends them back." : ""));
+  fill(byId("parked-note"), ...prose("`harbinger parked list` shows the jobs, and `harbinger parked redrive` sends them back."));
 }
 
 /**

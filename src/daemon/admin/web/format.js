@@ -55,6 +55,30 @@ export function durationBeside(ms, other) {
   return `${length === 1 ? Number(ms.toFixed(2)) : fraction.format(ms / length)} ${unit}`;
 }
 
+/**
+ * An upper bound. It is rounded up, so that it stays true.
+ * @param {number} ms
+ */
+export function below(ms) {
+  const [length, unit] = unitFor(ms);
+  const step = 10 ** (Math.floor(Math.log10(ms / length)) - 1);
+  return `< ${short.format(Math.ceil(ms / length / step) * step)} ${unit}`;
+}
+
+/** @param {number | null} ms */
+export function ago(ms) {
+  return ms === null ? NONE : `${uptime(ms / 1000)} ago`;
+}
+
+/**
+ * A share that is not 0 never looks like it.
+ * @param {number | null} share
+ */
+export function percent(share) {
+  if (share === null) return NONE;
+  return share > 0 && share < 0.01 ? "< 1 %" : `${count(100 * share)} %`;
+}
+
 /** @param {number} seconds */
 export function uptime(seconds) {
   if (seconds < 120) return `${Math.floor(seconds)} s`;
@@ -78,7 +102,7 @@ export function changeOf(of, figure = "mean_ms") {
  */
 export function change(share) {
   if (share === null) return NONE;
-  const percent = Math.round(100 * share);
-  const sign = percent < 0 ? "−" : percent > 0 ? "+" : "";
-  return element("span", percent <= -5 ? "good" : percent >= 5 ? "warn" : "", `${sign}${count(Math.abs(percent))} %`);
+  const points = Math.round(100 * share);
+  const sign = points < 0 ? "−" : points > 0 ? "+" : "";
+  return element("span", points <= -5 ? "good" : points >= 5 ? "warn" : "", `${sign}${count(Math.abs(points))} %`);
 }

@@ -88,9 +88,10 @@ function runningNote(jobs, nListed) {
  */
 export function jobTiles(jobs) {
   const wanted = jobs.wanted_slots === null ? null : Math.ceil(jobs.wanted_slots);
-  const slots = element("span", wanted !== null && wanted > jobs.slots ? "warn" : "", count(wanted),
-    element("small", "muted", ` wanted, ${count(jobs.slots)} running`));
-  slots.title = "The running jobs, plus the slots that would start every waiting job within a minute";
+  const slots = element("span", "", jobs.slots > 0 ? `${count(jobs.running_jobs)} of ${count(jobs.slots)}` : "0",
+    element("small", "muted", jobs.slots > 0 ? " busy" : " known"),
+    wanted === null ? "" : element("small", wanted > jobs.slots ? "warn" : "muted", `, ${count(wanted)} wanted`));
+  slots.title = "A slot is room for one running job. Wanted are the running jobs, plus the slots that would start every waiting job within a minute";
   return [
     ["Waiting jobs", count(jobs.waiting_jobs)],
     ["Backlog done in", jobs.waiting_jobs > 0 && jobs.done_in_ms ? duration(jobs.done_in_ms) : NONE],

@@ -1,7 +1,7 @@
 // The upper part of the page: the daemon, the warnings and the table of queues.
 import { queryOf } from "./api.js";
 import { byId, element, fill, name, prose, visible } from "./dom.js";
-import { change, changeOf, count, counted, duration, rate, uptime } from "./format.js";
+import { ago, change, changeOf, count, counted, duration, rate, uptime } from "./format.js";
 import { numbers, Table } from "./table.js";
 
 /** @typedef {Queue & {rate: number | null, endRate: number | null, gain: Gain | undefined, isChosen: boolean}} QueueRow */
@@ -38,7 +38,10 @@ const columns = [
   numbers("Done/s", row => row.endRate, rate, { minor: true, help: "Jobs that end, with or without success" }),
   { title: "vs FIFO", sortBy: row => changeOf(row.gain), show: gainOf, style: "number minor",
     help: "How Harbinger changes the mean latency; negative is faster" },
-  numbers("Parked", row => row.parked, alarming, { minor: true, help: "Since the daemon started" }),
+  numbers("Failures", row => row.failures || null, alarming,
+    { minor: true, optional: true, help: "Failed attempts since the daemon started; the kinds below have the rates" }),
+  numbers("Last failure", row => row.last_failure_ms, ago, { minor: true, optional: true }),
+  numbers("Parked", row => row.parked || null, alarming, { minor: true, optional: true, help: "Since the daemon started" }),
   numbers("Warnings", row => row.warnings, alarming, { minor: true }),
 ];
 

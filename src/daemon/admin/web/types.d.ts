@@ -33,6 +33,9 @@ interface Queue extends QueueName {
   oldest_ms: number | null;
   backlog: number;
   workers: number;
+  failures: number;
+  /** The age of the latest one. */
+  last_failure_ms: number | null;
   parked: number;
   warnings: number;
 }
@@ -132,10 +135,14 @@ interface Kind {
   jobs: number;
   failures: number | null;
   retries: number | null;
+  ended_jobs: number;
+  failed_jobs: number;
+  last_failure_ms: number | null;
   samples: number;
   mean_ms: number | null;
-  median_ms: number | null;
   tail_ms: number | null;
+  /** The end of the p99's bin, or null if that has none. */
+  tail_below_ms: number | null;
   wait_median_ms: number | null;
   wait_p99_ms: number | null;
   field: Field | null;
