@@ -3,6 +3,7 @@
 #include "base/num.h"
 #include "io/http/json.h"
 #include "io/os/clock.h"
+#include "io/os/systemd.h"
 
 #include <inttypes.h>
 #include <jansson.h>
@@ -128,17 +129,23 @@ static size_t print_json(const struct logfile *f, enum log_level level, const ch
     return n < LINE_BYTES ? n : 0;
 }
 
+/* The journal takes a line's priority from this prefix, and removes it. See sd-daemon(3). */
+static const char priorities[][sizeof "<0>"] = {
+    [LOG_ERROR] = "<3>", [LOG_WARN] = "<4>", [LOG_INFO] = "<6>", [LOG_DEBUG] = "<7>"};
+
 static void write_event(void *ctx, enum log_level level, const char *event, const char *fields)
 {
     struct logfile *f = ctx;
-    char line[LINE_BYTES];
+    char line[sizeof *priorities + LINE_BYTES];
     if (!within_rate(f, event)) {
         f->n_dropped++;
         return;
     }
-    size_t n = (f->json ? print_json : print_text)(f, level, event, fields, line);
-    line[n] = '\n';
-    if (n == 0 || !put(f, line, n + 1)) {
+    size_t at = f->is_journal ? sizeof *priorities - 1 : 0;
+    memcpy(line, priorities[level], at);
+    size_t n = (f->json ? print_json : print_text)(f, level, event, fields, line + at);
+    line[at + n] = '\n';
+    if (n == 0 || !put(f, line, at + n + 1)) {
         f->n_dropped++;
         return;
     }
@@ -148,6 +155,6 @@ static void write_event(void *ctx, enum log_level level, const char *event, cons
 
 void logfile_init(struct logfile *f, int fd)
 {
-    *f = (struct logfile){.fd = fd};
+    *f = (struct logfile){.fd = fd, .is_journal = sd_is_journal(fd)};
     f->sink = (struct log_sink){.write = write_event, .ctx = f, .level = LOG_INFO};
 }

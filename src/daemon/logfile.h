@@ -19,6 +19,7 @@ struct logfile {
     struct log_sink sink; /* what the others get */
     int fd;
     bool json;
+    bool is_journal;               /* each line begins with its syslog priority */
     uint64_t n_written, n_dropped; /* lines */
     size_t
         extra_burst; /* raises LOGFILE_BURST, so that each of many queues can log the same event */

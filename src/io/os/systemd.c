@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/un.h>
 #include <unistd.h>
 
@@ -55,4 +56,15 @@ mono_t sd_watchdog_for(void)
         every > (uint64_t)(MONO_NEVER / MONO_US))
         return 0;
     return (mono_t)every * MONO_US / 2;
+}
+
+bool sd_is_journal(int fd)
+{
+    const char *journal = getenv("JOURNAL_STREAM");
+    struct stat stream;
+    char name[48];
+    if (journal == NULL || fstat(fd, &stream) < 0)
+        return false;
+    snprintf(name, sizeof name, "%ju:%ju", (uintmax_t)stream.st_dev, (uintmax_t)stream.st_ino);
+    return strcmp(name, journal) == 0;
 }

@@ -8,6 +8,8 @@
 
 #include "base/mono.h"
 
+#include <stdbool.h>
+
 /* Lines of VARIABLE=VALUE: "READY=1", "STOPPING=1", "STATUS=words", "WATCHDOG=1". */
 void sd_notify_state(const char *state);
 
@@ -20,5 +22,8 @@ void sd_hand_over_to(uint64_t pid);
 
 /* How often WATCHDOG=1 is to be sent: half of what systemd allows. 0 = there is no watchdog. */
 mono_t sd_watchdog_for(void);
+
+/* Whether `fd` is the stream that systemd has connected to the journal. */
+bool sd_is_journal(int fd);
 
 #endif

@@ -5,7 +5,9 @@
 #include <fcntl.h>
 #include <jansson.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 /* One event is one line with a time, a level and its name. */
@@ -73,6 +75,47 @@ START_TEST(one_event_is_one_object)
 }
 END_TEST
 
+/* Logs each level to a pipe. JOURNAL_STREAM names that pipe, or another file if `inode_offset` is not 0. */
+static void log_each_level(unsigned inode_offset, bool json, char text[512])
+{
+    int fd[2];
+    struct stat stream;
+    struct logfile f;
+    ck_assert_int_eq(pipe(fd), 0);
+    ck_assert_int_eq(fstat(fd[1], &stream), 0);
+    snprintf(text, 512, "%llu:%llu", (unsigned long long)stream.st_dev,
+             (unsigned long long)stream.st_ino + inode_offset);
+    ck_assert_int_eq(setenv("JOURNAL_STREAM", text, 1), 0);
+    logfile_init(&f, fd[1]);
+    ck_assert_int_eq(unsetenv("JOURNAL_STREAM"), 0);
+    f.sink.level = LOG_DEBUG;
+    f.json = json;
+    for (enum log_level level = LOG_ERROR; level <= LOG_DEBUG; level++)
+        log_event(&f.sink, level, "x", "%s", "");
+    ssize_t n = read(fd[0], text, 511);
+    ck_assert_int_gt(n, 0);
+    text[n] = '\0';
+    close(fd[0]);
+    close(fd[1]);
+}
+
+/* A process inherits JOURNAL_STREAM also if its output is redirected, so the variable alone means nothing. */
+START_TEST(only_the_journal_gets_priorities)
+{
+    static const char *const starts[][4] = {{"<3>2", "<4>2", "<6>2", "<7>2"},
+                                            {"<3>{", "<4>{", "<6>{", "<7>{"}};
+    char text[512];
+    for (int json = 0; json < 2; json++) {
+        log_each_level(0, json, text);
+        const char *line = text;
+        for (size_t i = 0; i < 4; i++, line = strchr(line, '\n') + 1)
+            ck_assert_msg(strncmp(line, starts[json][i], 4) == 0, "%s", text);
+        log_each_level(1, json, text);
+        ck_assert_msg(strchr(text, '<') == NULL, "%s", text);
+    }
+}
+END_TEST
+
 /* A reader that does not read costs lines, never time: all calls return, and the losses are
  * counted. */
 START_TEST(never_blocks_and_counts_what_it_drops)
@@ -113,8 +156,11 @@ END_TEST
 
 Suite *suite(void)
 {
-    const TTest *const tests[] = {one_event_is_one_line, one_event_is_one_object,
+    const TTest *const tests[] = {one_event_is_one_line,
+                                  one_event_is_one_object,
+                                  only_the_journal_gets_priorities,
                                   never_blocks_and_counts_what_it_drops,
-                                  a_flood_of_one_event_spares_the_others, NULL};
+                                  a_flood_of_one_event_spares_the_others,
+                                  NULL};
     return suite_of("logfile", tests);
 }
