@@ -229,7 +229,8 @@ def the_unit_starts_reloads_and_stops():
         with open(folder / "log", "wb") as log, subprocess.Popen(shlex.split(command), env=env, stderr=log) as process:
             try:
                 wait_until(lambda: told("READY=1"), what=lambda: (folder / "log").read_text(encoding="utf-8"))
-                _run("sh", "-c", options["ExecReload"], env={**os.environ, "MAINPID": str(process.pid)})
+                for reload in (value for option, value in unit if option == "ExecReload"):
+                    _run(*shlex.split(reload.replace("/etc/harbinger", name)), env={**os.environ, "MAINPID": str(process.pid)})
                 wait_until(lambda: told("RELOADING=1"), what="RELOADING=1")
                 wait_until(lambda: told("WATCHDOG=1"), what="WATCHDOG=1")
                 process.send_signal(signal.SIGTERM)
