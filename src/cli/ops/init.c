@@ -10,6 +10,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -222,6 +223,28 @@ static int name_password_file(struct init *in)
                                                                              : cli_no_memory();
 }
 
+/* Like realpath, for a file that need not exist yet. */
+static bool resolve(const char *path, char out[PATH_MAX])
+{
+    const char *slash = strrchr(path, '/'), *name = slash != NULL ? slash + 1 : path;
+    char folder[PATH_MAX];
+    if (snprintf(folder, sizeof folder, "%.*s.", (int)(name - path), path) >= PATH_MAX ||
+        realpath(folder, out) == NULL)
+        return false;
+    size_t n = strlen(out);
+    return (size_t)snprintf(out + n, PATH_MAX - n, "/%s", name) < PATH_MAX - n;
+}
+
+static enum init_place place_of(const char *path)
+{
+    char file[PATH_MAX], usual[PATH_MAX];
+    if (path == NULL || !resolve(path, file))
+        return INIT_ELSEWHERE;
+    if (resolve(CONF_USUAL_PATH, usual) && strcmp(file, usual) == 0)
+        return INIT_FOR_SERVICE;
+    return strncmp(file, "/etc/", strlen("/etc/")) == 0 ? INIT_IN_ETC : INIT_ELSEWHERE;
+}
+
 static int check_free(const struct init *in, const char *path)
 {
     struct stat st;
@@ -342,6 +365,7 @@ static int publish(struct init *in, const struct init_request *request)
     struct init_plan plan = {.request = request,
                              .found = &in->found,
                              .path = in->path != NULL ? in->path : USUAL_OUT,
+                             .place = place_of(in->path),
                              .is_printed = in->path == NULL,
                              .password_file = given[0] != '\0' ? given : in->password_path.p,
                              .needs_password = has_secret(in) && in->password_path.n == 0};

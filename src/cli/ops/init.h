@@ -64,10 +64,14 @@ size_t found_queues_listed(const struct found_queues *found);
 const struct found_queue *init_sole_intake(const struct init_request *request,
                                            const struct found_queues *found);
 
+/* Where the file is written. The systemd service reads CONF_USUAL_PATH, and no other file in /etc. */
+enum init_place { INIT_ELSEWHERE, INIT_IN_ETC, INIT_FOR_SERVICE };
+
 struct init_plan {
     const struct init_request *request;
     const struct found_queues *found;
-    const char *path;          /* of the configuration, for the commands in the next steps */
+    const char *path; /* of the configuration, for the commands in the next steps */
+    enum init_place place;
     bool is_printed;           /* the configuration goes to standard output */
     const char *password_file; /* NULL: there is none */
     bool needs_password;       /* the login has a password, which is stored nowhere */

@@ -9,13 +9,34 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Writes `text`, which ends with a command, and the option that makes the command read the new file. */
+/* Writes `text`, which ends with a command, and the option that makes the command read the new file. Every command finds the
+ * service's file by itself. */
 static void put_command(struct init_writer *w, const struct init_plan *plan, const char *prefix,
                         const char *text)
 {
-    init_put(w, "%s  %s -c ", prefix, text);
-    init_put_shell_word(w, plan->path);
+    init_put(w, "%s  %s", prefix, text);
+    if (plan->place != INIT_FOR_SERVICE) {
+        init_put(w, " -c ");
+        init_put_shell_word(w, plan->path);
+    }
     init_put(w, "\n");
+}
+
+static void put_start(struct init_writer *w, const struct init_plan *plan, const char *prefix)
+{
+    if (plan->place == INIT_FOR_SERVICE) {
+        init_put(w, "%s  2. Start the service: sudo systemctl enable --now harbingerd\n", prefix);
+        if (plan->request->old != NULL)
+            init_put(w, "%s     If it is running already: sudo systemctl restart harbingerd\n",
+                     prefix);
+        return;
+    }
+    put_command(w, plan, prefix, "2. Start the daemon: harbingerd");
+    if (plan->place == INIT_IN_ETC)
+        init_put(w,
+                 "%s     The systemd service reads only " CONF_USUAL_PATH
+                 ". To use it, give --out that path.\n",
+                 prefix);
 }
 
 static void put_proxy_steps(struct init_writer *w, const struct init_plan *plan, const char *prefix)
@@ -239,12 +260,15 @@ static void put_quorum_choices(struct init_writer *w, const struct init_plan *pl
 int init_next_steps(const struct init_plan *plan, const char *prefix, struct buf *out)
 {
     struct init_writer w = {.out = out};
+    bool is_service = plan->place == INIT_FOR_SERVICE;
     init_put(&w, "%sNext steps:\n", prefix);
     put_command(&w, plan, prefix,
-                "1. Review the list of queues, and check the setup: harbinger check");
+                is_service
+                    ? "1. Review the list of queues, and check the setup: sudo harbinger check"
+                    : "1. Review the list of queues, and check the setup: harbinger check");
     if (plan->request->conf->backend == CONF_BACKEND_SIDECAR)
         put_quorum_choices(&w, plan, prefix);
-    put_command(&w, plan, prefix, "2. Start the daemon: harbingerd");
+    put_start(&w, plan, prefix);
     if (plan->request->conf->backend == CONF_BACKEND_SIDECAR)
         put_sidecar_steps(&w, plan, prefix);
     else
@@ -258,7 +282,9 @@ int init_next_steps(const struct init_plan *plan, const char *prefix, struct buf
     put_command(&w, plan, prefix, "   and the forecast: harbinger gain");
     init_put(&w, "%s     The page at http://%.100s/ shows the forecast, and what waits.\n", prefix,
              plan->request->conf->http.listen);
-    init_put(&w, "%s  5. Set mode: predictive and send SIGHUP, so that short jobs go first.\n",
-             prefix);
+    init_put(&w, "%s  5. Set mode: predictive%s\n", prefix,
+             is_service
+                 ? ", so that short jobs go first, and reload: sudo systemctl reload harbingerd"
+                 : " and send SIGHUP, so that short jobs go first.");
     return w.result;
 }
