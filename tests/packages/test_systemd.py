@@ -9,13 +9,13 @@ import re
 import signal
 import subprocess
 import sys
-import tempfile
 import time
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "system/replicas"))
 from group import JOBS, Group, harness, workers  # noqa: E402
 
+import cgroup  # noqa: E402
 import frozen  # noqa: E402
 
 equal, wait_until = harness.equal, harness.wait_until
@@ -25,31 +25,15 @@ CREDENTIALS = "".join(re.findall(r"^\w+Credential=.*\n", UNIT, re.M))
 DROP_IN = (harness.ROOT / "deploy/systemd/password.conf").read_text(encoding="utf-8")
 
 
-@contextlib.contextmanager
-def _empty_cgroup():
-    """A child of this process's cgroup."""
-    top = re.search(r"^\S+ (\S+) cgroup2 ", pathlib.Path("/proc/mounts").read_text(encoding="utf-8"), re.M)[1]
-    own = re.search(r"^0::(.*)", pathlib.Path("/proc/self/cgroup").read_text(encoding="utf-8"), re.M)[1]
-    cgroup = pathlib.Path(tempfile.mkdtemp(prefix="harbinger-test.", dir=top + own))
-    try:
-        yield cgroup
-    finally:
-        (cgroup / "cgroup.kill").write_text("1", encoding="ascii")
-        wait_until(lambda: "populated 0" in (cgroup / "cgroup.events").read_text(encoding="ascii"), what="an empty cgroup")
-        for folder, _, _ in os.walk(cgroup, topdown=False):
-            os.rmdir(folder)
-
-
 class Service:
     """harbingerd.service with the shipped values, in a systemd that ends with `group`. `prefix` wraps the daemon."""
 
     def __init__(self, group, prefix=""):
         self.folder, self.address = group.folder, workers.free_address()
         self._write_units(group, prefix)
-        cgroup = group.enter_context(_empty_cgroup())
-        manager = subprocess.Popen([HERE / "private-systemd", cgroup, self.folder], stdin=subprocess.DEVNULL, stdout=sys.stderr)
-        group.callback(manager.wait)
-        group.callback(manager.kill)
+        manager = group.enter_context(cgroup.private_systemd(
+            "env", "-i", f"HOME={self.folder}", f"XDG_RUNTIME_DIR={self.folder}", f"SYSTEMD_UNIT_PATH={self.folder}/units",
+            "/lib/systemd/systemd", "--user"))
         wait_until(lambda: manager.poll() is not None or (self.folder / "systemd/private").exists(), what="systemd")
         equal(manager.poll(), None, "systemd's exit code")
 
