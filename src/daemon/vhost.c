@@ -90,11 +90,11 @@ void vhost_tick(struct vhost *v, mono_t now)
 /* ---- the connections ---- */
 
 /* The file is read at every login, so that a rotated password needs no restart. */
-static int read_password(void *ctx, struct buf *out)
+static int read_password(void *ctx, struct buf *out, const char **doubt)
 {
     const struct vhost *v = ctx;
     struct err err = {0};
-    int r = secret_read(v->conf.amqp.password_file, out, &err);
+    int r = secret_read_doubting(v->conf.amqp.password_file, out, doubt, &err);
     if (r < 0)
         log_event(&v->log.sink, LOG_ERROR, "password_file", "reason=" LOG_Q, err.msg);
     return r;

@@ -45,11 +45,11 @@ bool rabbit_load(const struct args *w, bool files, struct conf *out)
     return false;
 }
 
-static int read_password(void *ctx, struct buf *out)
+static int read_password(void *ctx, struct buf *out, const char **doubt)
 {
     struct rabbit *r = ctx;
     struct err e = {0};
-    int code = secret_read(r->conf->amqp.password_file, out, &e);
+    int code = secret_read_doubting(r->conf->amqp.password_file, out, doubt, &e);
     if (code < 0)
         fprintf(stderr, "harbinger: amqp.password_file: %s\n", e.msg);
     return code;

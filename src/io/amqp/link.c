@@ -58,6 +58,7 @@ struct link {
     bool was_refused;       /* by the loss that down_reason is about */
     uint64_t password_hash; /* of what RabbitMQ was given last */
     mono_t password_given_at;
+    const char *password_doubt; /* of the latest attempt; a static text, or NULL */
     struct server_version version;
     uint64_t consumer_quota;
     struct link_stats stats;
@@ -199,9 +200,20 @@ static void note_consumer_quota(struct link *l, uint64_t quota)
               "until the daemon restarts, each of its channels keeps a single subscription");
 }
 
-static void on_conn_closed(void *ctx, const struct loss *why)
+/* RabbitMQ does not say why it refuses a login. It refuses a vhost with another code, after it has accepted the password. */
+static struct loss with_password_doubt(const struct link *l, const struct loss *why)
+{
+    struct loss out = *why;
+    if (why->kind == LOSS_ACCESS && why->code == 403 && l->password_doubt != NULL)
+        snprintf(out.text, sizeof out.text, "%.120s The first line of amqp.password_file %.90s.",
+                 why->text, l->password_doubt);
+    return out;
+}
+
+static void on_conn_closed(void *ctx, const struct loss *reported)
 {
     struct link *l = ctx;
+    const struct loss explained = with_password_doubt(l, reported), *why = &explained;
     life_enter(&l->life);
     bool was_up = l->sm.state == UP;
     l->stats.bytes_in += conn_bytes_in(l->conn);
@@ -306,7 +318,7 @@ static void attempt(struct link *l)
     struct buf password = {0};
     int r = 0;
     uri_print(&l->uris[l->at_uri], l->peer, sizeof l->peer);
-    if (l->o.password != NULL && l->o.password(l->o.ctx, &password) < 0) {
+    if (l->o.password != NULL && l->o.password(l->o.ctx, &password, &l->password_doubt) < 0) {
         l->password_hash = 0;
         fail_attempt(l, LOSS_ACCESS, "the password cannot be read");
     } else if ((r = make_conn(l, password.p)) == ERR_INVALID) {

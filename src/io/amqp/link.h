@@ -61,8 +61,9 @@ struct link_options {
 
     /* Called at each attempt to log in; writes the password, terminated, to `out` (which is wiped
      * after use) and returns 0, or negative: the attempt counts as refused, as it does with more
-     * than CONN_PASSWORD_MAX bytes. NULL: the URI's password. */
-    int (*password)(void *ctx, struct buf *out);
+     * than CONN_PASSWORD_MAX bytes. It may set *doubt as secret_read_doubting does, and a refusal of the login
+     * then says that too. NULL: the URI's password. */
+    int (*password)(void *ctx, struct buf *out, const char **doubt);
 
     void (*on_up)(void *ctx);
     /* After the objects on the link heard of it. Also called for an attempt that never came up. */

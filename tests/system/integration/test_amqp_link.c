@@ -59,7 +59,7 @@ START_TEST(refusals_say_why_and_wait)
 }
 END_TEST
 
-static int fixed_password(void *ctx, struct buf *out)
+static int fixed_password(void *ctx, struct buf *out, const char **doubt)
 {
     struct rig *r = ctx;
     for (int i = 0; i < r->password_bytes; i++)
@@ -104,7 +104,7 @@ static uint64_t bytes_after_renewal(struct rig *r, const char *password)
     return link_pending_bytes(r->link) - before;
 }
 
-static int guests_password(void *ctx, struct buf *out)
+static int guests_password(void *ctx, struct buf *out, const char **doubt)
 {
     return buf_append(out, "guest", strlen("guest"));
 }
