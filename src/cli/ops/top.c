@@ -11,13 +11,16 @@
 #include <string.h>
 #include <math.h>
 
-#define CLIENTS_MAX   8    /* AMQP workers that are listed */
-#define QUEUES_MAX    12   /* the longest ones are listed */
-#define FAIRNESS_ROWS 5    /* of tenants, and of limited kinds */
-#define CONSUMERS_MAX 4    /* of each one */
-#define RUNNING_MAX   5    /* of the sidecar's running jobs */
-#define FAILED_MAX    3    /* kinds; those that have failed last are listed */
-#define FIRST_RATE_MS 1000 /* the time over which the first rates are measured */
+#define CLIENTS_MAX   8  /* AMQP workers that are listed */
+#define QUEUES_MAX    12 /* the longest ones are listed */
+#define FAIRNESS_ROWS 5  /* of tenants, and of limited kinds */
+#define CONSUMERS_MAX 4  /* of each one */
+#define RUNNING_MAX   5  /* of the sidecar's running jobs */
+#define FAILED_MAX    3  /* kinds; those that have failed last are listed */
+
+/* Jobs of a few seconds end in bursts, so rates are taken over RATE_S seconds. The first screen waits only for FIRST_RATE_MS, and a
+ * counter must stand still for ZERO_RATE_S before its rate is called 0. */
+enum { RATE_S = 10, FIRST_RATE_MS = 1000, ZERO_RATE_S = 5 };
 
 /* No line is wider than WIDTH. Most lines begin with a label. */
 enum { WIDTH = 80, LABEL_WIDTH = 12, KEY_WIDTH = 24 };
@@ -28,7 +31,6 @@ const struct command_option cli_top_options[] = {
     {0},
 };
 
-/* One look, and the one before, for rates. */
 struct top_look {
     json_t *status, *keys; /* NULL: there was no answer */
     json_t *jobs;          /* only with the sidecar */
@@ -38,7 +40,9 @@ struct top_look {
 struct top {
     const struct args *words;
     struct screen screen;
-    struct top_look now, before;
+    struct top_look now, earlier[RATE_S]; /* the oldest first; rates are taken since that one */
+    size_t n_earlier, most_earlier;
+    bool is_once; /* no later screen will tell more */
     struct err trouble;
 };
 
@@ -83,16 +87,27 @@ static bool draw_text(struct top *t, const char *label, const char *text)
     return room;
 }
 
-/* How fast a counter grows; a restart or a purge can make it fall. */
-static double rate(const struct top *t, double now, double before)
+static double measured_s(const struct top *t)
 {
-    double seconds = (double)(t->now.at - t->before.at) / (double)MONO_S;
-    return now > before && seconds > 0 ? (now - before) / seconds : 0;
+    return (double)(t->now.at - t->earlier[0].at) / (double)MONO_S;
 }
 
-static double rate_of(const struct top *t, const char *path)
+struct rate {
+    char text[32];
+};
+
+/* How fast a counter grows; a purge can make it fall. */
+static struct rate rate(const struct top *t, double now, double before)
 {
-    return rate(t, value(t->now.status, path), value(t->before.status, path));
+    struct rate r = {"-"};
+    if (now > before || t->is_once || measured_s(t) >= ZERO_RATE_S)
+        snprintf(r.text, sizeof r.text, "%.1f", fmax(now - before, 0) / measured_s(t));
+    return r;
+}
+
+static struct rate rate_of(const struct top *t, const char *path)
+{
+    return rate(t, value(t->now.status, path), value(t->earlier[0].status, path));
 }
 
 /* ---- the picture ---- */
@@ -127,7 +142,7 @@ static double received_before(const struct top *t, const json_t *queue)
 {
     size_t i;
     const json_t *one;
-    json_array_foreach(at(t->before.status, "queues"), i, one)
+    json_array_foreach(at(t->earlier[0].status, "queues"), i, one)
     {
         if (json_equal(at(one, "name"), at(queue, "name")) &&
             json_equal(at(one, "vhost"), at(queue, "vhost")))
@@ -213,8 +228,9 @@ static bool draw_queues(struct top *t)
         const json_t *q = shown[i] = next_queue(queues, shown, i);
         print_column(q, "name", 24);
         print_column(q, "vhost", 12);
-        printf("%-10s %9.1f %8.0f %7.0f", state_of(q), rate(t, received(q), received_before(t, q)),
-               waiting(q), value(q, "consumers") + value(q, "hold.passed_workers"));
+        printf("%-10s %9s %8.0f %7.0f", state_of(q),
+               rate(t, received(q), received_before(t, q)).text, waiting(q),
+               value(q, "consumers") + value(q, "hold.passed_workers"));
         room = screen_line(&t->screen);
     }
     if (n == 0)
@@ -253,9 +269,9 @@ static void draw_hold(struct top *t)
         draw_text(t, "because", word(hold, "reason"));
     if (strcmp(word(hold, "state"), "passing") != 0)
         return;
-    printf("at RabbitMQ %.0f jobs wait; %.0f workers of the proxy get %.1f jobs/s",
+    printf("at RabbitMQ %.0f jobs wait; %.0f workers of the proxy get %s jobs/s",
            value(t->now.status, "backlog"), value(hold, "passed_workers"),
-           rate_of(t, "hold.passed_deliveries"));
+           rate_of(t, "hold.passed_deliveries").text);
     screen_line(&t->screen);
 }
 
@@ -332,10 +348,10 @@ static bool draw_head(struct top *t)
     draw_hold(t);
     draw_forwarding(t);
     draw_backlog(t);
-    printf("jobs/s      in %.1f, %s %.1f, learned %.1f",
-           rate_of(t, at(s, "arrived") != NULL ? "arrived" : "intake.received"),
-           ours ? "out" : "forwarded", rate_of(t, ours ? "broker.acked" : "work.confirmed"),
-           rate_of(t, "predictor.learned"));
+    printf("jobs/s      in %s, %s %s, learned %s, over the last %.0f s",
+           rate_of(t, at(s, "arrived") != NULL ? "arrived" : "intake.received").text,
+           ours ? "out" : "forwarded", rate_of(t, ours ? "broker.acked" : "work.confirmed").text,
+           rate_of(t, "predictor.learned").text, floor(measured_s(t)));
     if (ours) {
         screen_line(&t->screen);
         printf("held        %.0f jobs, %.0f KiB; %.0f at workers", value(s, "intake.held"),
@@ -442,17 +458,18 @@ static bool draw_tenants(struct top *t)
 static void draw_level(struct top *t, size_t level)
 {
     const json_t *ours = json_array_get(at(t->now.status, "broker.levels"), level);
-    const json_t *past = json_array_get(at(t->before.status, "broker.levels"), level);
+    const json_t *past = json_array_get(at(t->earlier[0].status, "broker.levels"), level);
     char age[32] = "-";
     if (ours == NULL) {
-        printf("%5zu %10.1f", level,
+        printf("%5zu %10s", level,
                rate(t, json_number_value(json_array_get(at(t->now.status, "levels"), level)),
-                    json_number_value(json_array_get(at(t->before.status, "levels"), level))));
+                    json_number_value(json_array_get(at(t->earlier[0].status, "levels"), level)))
+                   .text);
         return;
     }
     if (value(ours, "waiting") > 0)
         cli_format_age((int64_t)(value(ours, "oldest_wait_s") * 1000), age);
-    printf("%5zu %10.1f %10.0f %10s", level, rate(t, value(ours, "pulls"), value(past, "pulls")),
+    printf("%5zu %10s %10.0f %10s", level, rate(t, value(ours, "pulls"), value(past, "pulls")).text,
            value(ours, "waiting"), age);
 }
 
@@ -625,7 +642,7 @@ static double samples_before(const struct top *t, const char *key)
 {
     size_t i;
     const json_t *one;
-    json_array_foreach(at(t->before.keys, "keys"), i, one)
+    json_array_foreach(at(t->earlier[0].keys, "keys"), i, one)
     {
         if (strcmp(word(one, "key"), key) == 0)
             return value(one, "samples");
@@ -636,9 +653,9 @@ static double samples_before(const struct top *t, const char *key)
 /* `rank`: the member that says who goes first, level or class. */
 static void draw_key(const struct top *t, const json_t *k, double all, const char *rank)
 {
-    double per_second = rate(t, value(k, "samples"), samples_before(t, word(k, "key")));
+    struct rate per_second = rate(t, value(k, "samples"), samples_before(t, word(k, "key")));
     cli_print_column(http_key_name(k), KEY_WIDTH);
-    printf(" %5.1f %% %8.1f", all > 0 ? 100 * work(k) / all : 0, per_second);
+    printf(" %5.1f %% %8s", all > 0 ? 100 * work(k) / all : 0, per_second.text);
     answer_print_durations(k);
     answer_print_time(k, "wait_median_ms");
     answer_print_time(k, "wait_p99_ms");
@@ -691,6 +708,21 @@ static void forget(struct top_look *look)
     *look = (struct top_look){0};
 }
 
+static void keep_latest(struct top *t, size_t n)
+{
+    for (; t->n_earlier > n; t->n_earlier--) {
+        forget(&t->earlier[0]);
+        memmove(t->earlier, t->earlier + 1, (t->n_earlier - 1) * sizeof *t->earlier);
+    }
+}
+
+/* Counters can be compared only within one process. */
+static bool is_same_process(const struct top_look *before, const struct top_look *now)
+{
+    return before->status != NULL && now->status != NULL &&
+           value(now->status, "uptime_s") >= value(before->status, "uptime_s");
+}
+
 /* Without a name, /jobs would walk the jobs of every queue. An old daemon has no such route, which is no error. */
 static json_t *ask_for_jobs(const struct top *t)
 {
@@ -708,40 +740,38 @@ static json_t *ask_for_jobs(const struct top *t)
 static int look(struct top *t)
 {
     int code;
-    forget(&t->before);
-    t->before = t->now;
+    keep_latest(t, t->most_earlier - 1);
+    t->earlier[t->n_earlier++] = t->now;
     t->now = (struct top_look){.at = clock_now()};
     t->now.status = http_try_queue(t->words, "/status", &code, &t->trouble);
     if (at(t->now.status, "intake") != NULL)
         t->now.keys = http_try_queue(t->words, "/keys?limit=200", &code, &t->trouble);
     if (t->now.keys != NULL && !json_is_object(at(t->now.status, "broker")))
         t->now.jobs = ask_for_jobs(t);
+    if (!is_same_process(&t->earlier[t->n_earlier - 1], &t->now))
+        keep_latest(t, 0);
     return code;
 }
 
-/* A rate needs two looks at one process, so the first look at a daemon is followed by another before anything is drawn. Returns false
- * if the user has quit meanwhile. */
-static bool look_for_rates(struct top *t)
+/* A rate needs two looks, so the first look at a daemon is followed by another before anything is drawn. Returns false if the user
+ * has quit meanwhile. */
+static bool look_for_rates(struct top *t, int *code)
 {
-    while (t->now.status != NULL &&
-           (t->before.status == NULL ||
-            value(t->now.status, "uptime_s") < value(t->before.status, "uptime_s"))) {
+    while (t->now.status != NULL && t->n_earlier == 0) {
         if (!screen_wait(&t->screen, FIRST_RATE_MS))
             return false;
-        (void)look(t);
+        *code = look(t);
     }
     return true;
 }
 
 int top_once(const struct args *w, struct err *e)
 {
-    struct top t = {.words = w};
+    struct top t = {.words = w, .most_earlier = 1, .is_once = true};
     int code = look(&t);
-    if (code == CLI_OK && screen_wait(&t.screen, FIRST_RATE_MS)) /* rates are between two looks */
-        code = look(&t);
-    if (code == CLI_OK)
+    if (code == CLI_OK && look_for_rates(&t, &code) && code == CLI_OK)
         (void)draw(&t);
-    forget(&t.before);
+    keep_latest(&t, 0);
     forget(&t.now);
     *e = t.trouble;
     return code;
@@ -753,6 +783,7 @@ int cli_top(struct args *w)
     uint64_t interval = 1;
     if (!args_number(w, "interval", 1, 3600, &interval) || queue_options_check(w) != CLI_OK)
         return CLI_USAGE;
+    t.most_earlier = (size_t)((RATE_S + interval - 1) / interval);
     int code = look(&t);
     if (code != CLI_OK) {
         cli_failed(&t.trouble);
@@ -760,10 +791,11 @@ int cli_top(struct args *w)
     }
     /* From here on a daemon that does not answer may come back. */
     screen_open(&t.screen);
-    while (look_for_rates(&t) && draw(&t) && screen_wait(&t.screen, (int64_t)interval * 1000))
+    while (look_for_rates(&t, &code) && draw(&t) &&
+           screen_wait(&t.screen, (int64_t)interval * 1000))
         (void)look(&t);
     screen_close(&t.screen);
-    forget(&t.before);
+    keep_latest(&t, 0);
     forget(&t.now);
     return CLI_OK;
 }

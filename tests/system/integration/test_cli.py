@@ -596,7 +596,7 @@ def top_draws_and_leaves_the_terminal_as_it_was():
         equal((top.wait(60), termios.tcgetattr(theirs)), (0, before))
         os.close(ours)
         os.close(theirs)
-        assert re.search(rb"shop/slow +100.0 % +0.0 +\d", seen), seen
+        assert re.search(rb"shop/slow +100.0 % +(-|0.0) +\d", seen), seen
         picture = _ask(None, "status", "--http", address)
         assert picture.startswith(f"{address}: harbingerd"), "the same picture"
         assert "\nwaiting     30 in harbinger.work, consumers 0\n" in picture, picture

@@ -94,17 +94,35 @@ def the_first_screen_of_top_has_rates() -> None:
         daemon = group.daemon(backend="rabbitmq")
 
         def first_rate() -> float:
-            """Jobs arrive until the screen is there. It has 0 only if RabbitMQ pauses for the whole measurement."""
+            """Jobs arrive until the screen is there. It has no rate only if RabbitMQ pauses for the whole measurement."""
             screen = group.folder / "screen"
             with screen.open("w") as out, subprocess.Popen(_words(daemon, "top", "--interval", "3600"), stdout=out) as top:
                 try:
                     def find_rate() -> re.Match[str] | None:
                         group.publish(1, "mail")
                         return re.search(r"^jobs/s +in (\S+),", screen.read_text(), re.M)
-                    return float(wait_until(find_rate, what="a screen")[1])
+                    return float(wait_until(find_rate, what="a screen")[1].replace("-", "0"))
                 finally:
                     top.terminate()
         wait_until(first_rate, what="a rate above 0")
+
+
+def a_second_without_a_job_is_no_rate_of_zero() -> None:
+    """Tasks of a few seconds leave such gaps although all workers are busy. The screens say how long they have measured."""
+    with harness.without_workers(), Group() as group:
+        daemon = group.daemon(backend="rabbitmq")
+        with subprocess.Popen(_words(daemon, "top"), stdout=subprocess.PIPE, text=True) as top:
+            assert top.stdout is not None
+            try:
+                for line in (line for line in top.stdout if line.startswith("jobs/s")):
+                    found = re.fullmatch(r"jobs/s +in (\S+), forwarded \1, learned \1, over the last (\d+) s\n", line)
+                    assert found, line
+                    equal(found[1], "-" if int(found[2]) < 5 else "0.0", line)
+                    if found[1] == "0.0":
+                        return
+            finally:
+                top.terminate()
+        raise AssertionError("top has ended")
 
 
 def a_sidecar_holds_nothing_and_shows_parked_jobs_only_if_there_are_some() -> None:

@@ -10,6 +10,8 @@ const OVERVIEW_OF_MANY_EVERY_MS = 5000;
 const HISTORY_EVERY_MS = 10000; // the daemon adds a point to the charts this often
 const ALL_GAINS_EVERY_MS = 60000; // the daemon replays the jobs of every queue for this
 const MAX_KINDS = 200;
+const RATE_S = 10; // jobs of a few seconds end in bursts, so rates are taken over this long
+const ZERO_RATE_S = 5; // a counter must stand still for this long before its rate is called 0
 
 /** The query that names the chosen queue, or "". */
 let chosen = "";
@@ -19,7 +21,9 @@ let timer = 0;
 
 /** @type {{overview: Overview, time: Date} | undefined} */
 let latest;
-/** @type {Map<string, {rate: number, endRate: number | null}>} */
+/** @type {Overview[]} The oldest first. Rates are taken since that one. */
+let earlier = [];
+/** @type {Map<string, {rate: number | null, endRate: number | null}>} */
 let rates = new Map();
 /** @type {Map<string, Gain>} */
 let gains = new Map();
@@ -30,19 +34,22 @@ let past;
 const refused = new Map();
 
 /**
- * Arrivals and ended jobs per second since the previous overview. A restart of the daemon resets its counters.
+ * Arrivals and ended jobs per second in the last seconds. A restart of the daemon resets its counters.
  * @param {Overview} now
  */
 function updateRates(now) {
-  const seconds = latest ? now.uptime_s - latest.overview.uptime_s : 0;
-  const before = new Map((latest && seconds > 0 ? latest.overview.queues : []).map(queue => [queryOf(queue), queue]));
-  if (seconds > 0 && seconds < 1) return;
+  if (latest && now.uptime_s < latest.overview.uptime_s) earlier = [];
+  earlier.push(now);
+  while (earlier.length > 1 && now.uptime_s - earlier[1].uptime_s >= RATE_S) earlier.shift();
+  const seconds = now.uptime_s - earlier[0].uptime_s;
+  const before = new Map((seconds >= 1 ? earlier[0].queues : []).map(queue => [queryOf(queue), queue]));
+  const perSecond = (/** @type {number} */ n) => n > 0 ? n / seconds : seconds >= ZERO_RATE_S ? 0 : null;
   rates = new Map();
   for (const queue of now.queues) {
     const then = before.get(queryOf(queue));
     if (then === undefined) continue;
-    const endRate = queue.ended === null ? null : Math.max(queue.ended - (then.ended || 0), 0) / seconds;
-    rates.set(queryOf(queue), { rate: Math.max(queue.received - then.received, 0) / seconds, endRate });
+    const endRate = queue.ended === null ? null : perSecond(queue.ended - (then.ended || 0));
+    rates.set(queryOf(queue), { rate: perSecond(queue.received - then.received), endRate });
   }
 }
 

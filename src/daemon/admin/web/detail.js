@@ -175,9 +175,10 @@ function showGain(gain) {
 
 /**
  * @param {Keys} keys
+ * @param {number} ageMs of `keys`
  * @param {Gain | undefined} gain
  */
-function showKinds(keys, gain) {
+function showKinds(keys, ageMs, gain) {
   const own = keys.keys.filter(kind => kind.key !== "" && !kind.key.endsWith("/")); // the others sum up a producer's kinds
   const workOf = (/** @type {Kind} */ kind) => kind.samples * (kind.mean_ms || 0);
   const work = own.reduce((sum, kind) => sum + workOf(kind), 0);
@@ -185,7 +186,9 @@ function showKinds(keys, gain) {
   const gains = new Map((gain ? gain.kinds : []).map(kind => [kind.key, kind]));
   const changeFor = (/** @type {Kind} */ kind) => // a gain on the few jobs that succeed would mislead
     2 * (kind.failures || 0) >= kind.jobs ? null : changeOf(gains.get(kind.key));
-  kinds.show(own.map(kind => ({ ...kind, share: shareOf(kind), change: changeFor(kind) })), "No job has arrived yet.");
+  const lastFailureOf = (/** @type {Kind} */ kind) => kind.last_failure_ms === null ? null : kind.last_failure_ms + ageMs;
+  kinds.show(own.map(kind => ({ ...kind, share: shareOf(kind), change: changeFor(kind), last_failure_ms: lastFailureOf(kind) })),
+    "No job has arrived yet.");
   const isCut = keys.total > keys.keys.length;
   fill(byId("kinds-count"), isCut ? `the ${count(own.length)} with the most work` : own.length > 0 ? count(own.length) : "");
 }
@@ -239,9 +242,9 @@ function activityOf({ ready, mode, work, hold }, { policy }) {
 /**
  * @param {QueueRow} queue
  * @param {Detail} detail
- * @param {{keys: Keys, waits: Waits}} history
+ * @param {{at: number, keys: Keys, waits: Waits}} history
  */
-export function showDetail(queue, detail, { keys, waits }) {
+export function showDetail(queue, detail, { at, keys, waits }) {
   fill(byId("queue-name"), visible(queue.queue));
   const backend = BACKEND_NAMES.get(queue.backend) ?? queue.backend;
   fill(byId("queue-facts"), `vhost ${visible(queue.vhost)} · ${backend} · ${activityOf(queue, detail)}`);
@@ -251,7 +254,7 @@ export function showDetail(queue, detail, { keys, waits }) {
   showJobs(detail.jobs);
   showGain(queue.gain);
   showCharts(waits);
-  showKinds(keys, queue.gain);
+  showKinds(keys, performance.now() - at, queue.gain);
   showFairness(detail);
   showWorkers(queue, detail);
   showParked(detail);
