@@ -205,7 +205,7 @@ static struct loss with_password_doubt(const struct link *l, const struct loss *
 {
     struct loss out = *why;
     if (why->kind == LOSS_ACCESS && why->code == 403 && l->password_doubt != NULL)
-        snprintf(out.text, sizeof out.text, "%.120s The first line of amqp.password_file %.90s.",
+        snprintf(out.text, sizeof out.text, "%.120s The first line of amqp.password_file %.90s",
                  why->text, l->password_doubt);
     return out;
 }
