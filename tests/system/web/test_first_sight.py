@@ -86,7 +86,8 @@ def failures_have_a_rate_and_a_time_and_many_are_a_warning() -> None:
         _expect(daemon, "keys", f"p/charge .*\n  {sentence}")
         _expect(daemon, "why p/charge", f"failures    {sentence}")
         _expect(daemon, "status", f"failures    p/charge: {sentence}\nfailures    p/mail: 2 of 50 .*")
-        _expect(daemon, "jobs", f"kind, since the start +failures +failed jobs +last failure\np/charge +28 +29 % +{ago}\np/mail +2 +4 % .*")
+        _expect(daemon, "jobs", "kind, since the start +failures +failed jobs +last failure\n"
+                                f"p/charge +28 +29 % +{ago}\np/mail +2 +4 % .*")
 
 
 def the_first_screen_of_top_has_rates() -> None:

@@ -91,7 +91,8 @@ export function jobTiles(jobs) {
   const slots = element("span", "", jobs.slots > 0 ? `${count(jobs.running_jobs)} of ${count(jobs.slots)}` : "0",
     element("small", "muted", jobs.slots > 0 ? " busy" : " known"),
     wanted === null ? "" : element("small", wanted > jobs.slots ? "warn" : "muted", `, ${count(wanted)} wanted`));
-  slots.title = "A slot is room for one running job. Wanted are the running jobs, plus the slots that would start every waiting job within a minute";
+  slots.title = "A slot is room for one running job. Wanted are the running jobs, " +
+    "plus the slots that would start every waiting job within a minute";
   return [
     ["Waiting jobs", count(jobs.waiting_jobs)],
     ["Backlog done in", jobs.waiting_jobs > 0 && jobs.done_in_ms ? duration(jobs.done_in_ms) : NONE],
