@@ -4,7 +4,8 @@
 
 #include <stdlib.h>
 
-static const struct conf conf = {.intake.queue = "jobs", .work.queue = "work"};
+static char intake[] = "jobs", work[] = "work";
+static const struct conf conf = {.intake.queue = intake, .work.queue = work};
 
 static enum moved_way way_of(const struct message *m)
 {

@@ -8,7 +8,8 @@
 
 #define BACK "harbinger.back.jobs"
 
-static const struct conf conf = {.intake.queue = "jobs", .work.queue = "work"};
+static char intake[] = "jobs", work[] = "work";
+static const struct conf conf = {.intake.queue = intake, .work.queue = work};
 
 /* The job has the priority 2 and an id. The further headers are pairs of a name and a value, up to a NULL. */
 static struct message *forwarded(const char *key, const char *expiration, ...)
