@@ -104,6 +104,7 @@ def jobs_that_fall_due_during_an_alarm_reach_the_intakes_workers_once():
             channel = app.enter_context(harness.connect(app.v.uri())).channel()
             tags = [channel.basic_get("delayed")[0].delivery_tag for _ in bodies]
             direct = app.subscribe(INTAKE, auto_ack=True)
+            app.let_pass(0.1)  # for so long after a confirm, the daemon publishes without looking for an alarm
             with _alarm():
                 channel.basic_nack(tags[-1], multiple=True, requeue=False)
                 wait_until(lambda: len(direct.bodies()) == 100, what=lambda: f"{len(direct.bodies())} jobs; {daemon.status()}")
