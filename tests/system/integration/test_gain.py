@@ -101,7 +101,7 @@ def _check_waits(daemon: Daemon, n_jobs: int) -> None:
     median = re.search(r"\nwaits +median (.*?),", _cli(daemon, "why", "shop/short"))[1]
     assert re.search(rf"^shop/short .* {median} +\d+ \w+$", _cli(daemon, "keys", "--sort", "wait"), re.M)
     picture = _cli(daemon, "status")
-    assert re.search(r"^shop/short .* %( +[\d.]+)( +[\d.]+ m?s){4} +\d+$", picture, re.M), picture
+    assert re.search(r"^shop/short .* %( +[\d.]+)( +<?[\d.]+ m?s){4} +\d+$", picture, re.M), picture
     assert "\nshop/Billing::VeryLon... " in picture and max(map(len, picture.splitlines())) <= 80, picture
 
 
