@@ -31,6 +31,12 @@ static inline bool text_is(struct text t, const char *word)
     return text_equal(t, text_of(word));
 }
 
+static inline bool text_begins_with(struct text t, const char *prefix)
+{
+    struct text start = text_of(prefix);
+    return t.n >= start.n && text_equal((struct text){t.p, start.n}, start);
+}
+
 /* Whether it is an ASCII letter or digit, in any locale. */
 static inline bool text_is_alnum(char c)
 {

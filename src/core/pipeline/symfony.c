@@ -12,20 +12,16 @@
 static const char envelope[] = "O:36:\\\"Symfony\\\\Component\\\\Messenger\\\\Envelope\\\"";
 static const char property[] = "Envelope\\0message\\\";O:";
 
-static bool begins_with(struct text t, const char *prefix)
-{
-    return t.n >= strlen(prefix) && memcmp(t.p, prefix, strlen(prefix)) == 0;
-}
-
 /* The PHP serializer encodes a body that is not UTF-8 in Base64. The JSON serializer puts the stamps into headers. */
 bool symfony_is_sender(const struct job *job)
 {
     struct text name, value;
     for (size_t at = 0;
          job->next_header != NULL && job->next_header(job->message, &at, &name, &value);)
-        if (begins_with(name, "X-Message-Stamp-"))
+        if (text_begins_with(name, "X-Message-Stamp-"))
             return true;
-    return begins_with(job->body, envelope) || begins_with(job->body, "TzozNjpcIlN5bWZvbnlcXENv");
+    return text_begins_with(job->body, envelope) ||
+           text_begins_with(job->body, "TzozNjpcIlN5bWZvbnlcXENv");
 }
 
 /* Returns the position after the property's name, or body.n if there is none. */
@@ -46,7 +42,7 @@ static size_t find_message(struct text body)
 struct text symfony_message_class(struct text body, char out[SYMFONY_CLASS_BYTES])
 {
     const struct text absent = {NULL, 0};
-    if (!begins_with(body, envelope))
+    if (!text_begins_with(body, envelope))
         return absent;
     body.n = minimum(body.n, SYMFONY_BODY_BYTES);
 

@@ -262,17 +262,11 @@ void rpc_call_answer(struct rpc_call *c, const ProtobufCMessage *m)
 
 /* ---- in ---- */
 
-static bool begins(struct text t, const char *word)
-{
-    size_t n = strlen(word);
-    return t.n >= n && memcmp(t.p, word, n) == 0;
-}
-
 /* "application/grpc", "application/grpc+proto", "application/grpc; ...". */
 static bool is_grpc(struct text type)
 {
     size_t n = sizeof CONTENT_TYPE - 1;
-    if (!begins(type, CONTENT_TYPE))
+    if (!text_begins_with(type, CONTENT_TYPE))
         return false;
     return type.n == n || type.p[n] == ';' ||
            text_is((struct text){type.p + n, type.n - n}, "+proto");
@@ -282,7 +276,7 @@ static bool is_token(const char *token, struct text value)
 {
     static const char scheme[] = "Bearer ";
     size_t n = strlen(token);
-    return n > 0 && begins(value, scheme) && value.n - (sizeof scheme - 1) == n &&
+    return n > 0 && text_begins_with(value, scheme) && value.n - (sizeof scheme - 1) == n &&
            CRYPTO_memcmp(value.p + sizeof scheme - 1, token, n) == 0;
 }
 

@@ -26,12 +26,6 @@ static ssize_t read_line(int fd, char *text, size_t size)
     return (ssize_t)n;
 }
 
-static bool begins_with(struct text t, const char *part)
-{
-    size_t n = strlen(part);
-    return t.n >= n && memcmp(t.p, part, n) == 0;
-}
-
 static bool ends_with(struct text t, const char *part)
 {
     size_t n = strlen(part);
@@ -54,7 +48,7 @@ static const char *blank_at_an_end(struct text line)
         BLANK("\xe2\x80\x8b", "a zero-width space"),
     };
     for (size_t i = 0; i < ARRAY_SIZE(blanks); i++) {
-        if (begins_with(line, blanks[i].bytes))
+        if (text_begins_with(line, blanks[i].bytes))
             return blanks[i].at_start;
         if (ends_with(line, blanks[i].bytes))
             return blanks[i].at_end;
@@ -66,9 +60,9 @@ static const char *blank_at_an_end(struct text line)
 static int take_line(struct text line, const char *path, struct buf *out, const char **doubt,
                      struct err *err)
 {
-    if (begins_with(line, "\xff\xfe") || begins_with(line, "\xfe\xff"))
+    if (text_begins_with(line, "\xff\xfe") || text_begins_with(line, "\xfe\xff"))
         return err_set(err, ERR_INVALID, "'%s' is UTF-16; save it as UTF-8", path);
-    bool has_mark = begins_with(line, BYTE_ORDER_MARK);
+    bool has_mark = text_begins_with(line, BYTE_ORDER_MARK);
     if (has_mark)
         line = (struct text){line.p + strlen(BYTE_ORDER_MARK), line.n - strlen(BYTE_ORDER_MARK)};
     while (ends_with(line, "\r"))
