@@ -205,6 +205,16 @@ static void tell_status(struct world *w, const struct action *e)
     world_at(w, w->now + TELLS_EVERY, *e);
 }
 
+/* A worker has the same link in both runs. At a full queue, a difference of microseconds decides which job is dropped. */
+static void connect_worker(struct world *w, struct worker *k)
+{
+    k->connection.worker = k;
+    connection_open(w, &k->connection);
+    const struct worker *twin = is_plain(w) ? &w->rival->workers[k - w->workers] : k;
+    if (twin->connection.worker != NULL)
+        k->connection.latency = twin->connection.latency;
+}
+
 static void arrive(struct world *w, const struct action *e)
 {
     static const char *const words[] = {
@@ -214,9 +224,8 @@ static void arrive(struct world *w, const struct action *e)
     TRACE(w, "WORKER %d comes for %s", NUMBER(w, workers, k), words[role]);
     close_channel(w, k);
     check_staffing(w);
-    k->connection.worker = k;
     if (!k->connection.is_open)
-        connection_open(w, &k->connection);
+        connect_worker(w, k);
     k->session = session_new(w, &k->connection);
     member_of(w, k)->role = role;
     subscribe(w, &(struct action){.object = k, .queue = role == ROLE_WORK ? w->work : &w->rabbit});
