@@ -149,6 +149,33 @@ def a_narrower_consumer_adds_one_task_to_those_that_wait():
         _wait_for_length(WORK, 20 - 2 - 8 - 1)
 
 
+def a_wider_consumer_adds_one_task_to_those_that_the_worker_has_not_read():
+    """The event loop stands still while a burst fills the old consumer. It then widens the window before it reads anything."""
+    stalling = """
+app.conf.task_acks_late = True
+def resize(window, least, slots, most, now):
+    if os.path.exists("stall"):
+        os.rename("stall", "stalled")
+    while os.path.exists("stalled"):
+        time.sleep(0.02)
+    window.size = most if os.path.exists("wide") else 2
+harbinger_celery.Window.resize = resize
+"""
+    for pool in "solo", "prefork":
+        with Shop(SETTINGS + stalling + GATED, celery_5_6()) as shop:
+            _work(shop, QUORUM, "--pool", pool, "-c", "1")
+            _send(WORK, "note", 1)
+            wait_until(shop.notes, what="a consumer of the work queue")
+            (shop.dir / "stall").touch()
+            wait_until((shop.dir / "stalled").exists, what="the stall")
+            _send(WORK, "gated", 20)
+            _wait_for_length(WORK, 20 - 2)
+            (shop.dir / "stalled").rename(shop.dir / "wide")
+            _wait_for_length(WORK, 20 - 2 - 1)
+            (shop.dir / "open").touch()
+            wait_until(lambda: len(shop.notes()) == 21, what=shop.notes)
+
+
 def one_task_with_a_late_ack_gives_every_process_a_place():
     with Shop(SETTINGS + STEERED + GATED.replace("bind=True", "bind=True, acks_late=True")) as shop:
         _work(shop, None)

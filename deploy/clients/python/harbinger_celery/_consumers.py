@@ -10,8 +10,7 @@ Celery's prefetch too, because consumers share the slots in proportion to their 
 x-single-active-consumer or no_declare.
 
 Each consumer has its own prefetch with quorum queues, with the chooser, and from RabbitMQ 4.3 on. During a replacement the worker
-can hold one task more than Celery's prefetch, and those that were on their way. A task that a quorum queue sends at that moment
-can be marked as redelivered.
+can hold one task more than Celery's prefetch. A task that a quorum queue sends at that moment can be marked as redelivered.
 
 Tasks that wait for their ETA would fill such a consumer. So it is replaced as soon as none of its other tasks waits, and the
 tasks behind them keep coming. That stops at worker_eta_task_limit. A consumer that keeps Celery's prefetch is not replaced, and
@@ -141,7 +140,8 @@ class Consumers:
 
     def renew(self, limited: LimitedTasks, is_held_up: bool, has_idle_slot: bool) -> bool:
         """A new consumer gets its whole prefetch beside the tasks of the old one. So it starts when those no longer wait, or it
-        gets a prefetch of 1 until then. It also leaves room in Celery's prefetch for the tasks that run with a late ack.
+        gets a prefetch of 1 until then. The old one's free places may have been filled unseen, until RabbitMQ has answered the
+        cancel. The new one also leaves room in Celery's prefetch for the tasks that run with a late ack.
         Returns whether any consumer was replaced."""
         active = set(self.consumer._active_tags.values())
         self.subscriptions = {tag: one for tag, one in self.subscriptions.items() if tag in active}
@@ -160,13 +160,15 @@ class Consumers:
         def is_due(tag: str, one: Subscription) -> bool:
             is_filled = 0 < one.limit <= self.ledger.held[tag]
             is_too_narrow = one.limit < (self.size if is_filled and has_idle_slot else size)
-            return (one.limit > self.size or (is_too_narrow and one.predecessor not in waiting)
+            follows_closely = one.predecessor in waiting or one.predecessor in self.channel.callbacks
+            return (one.limit > self.size or (is_too_narrow and not follows_closely)
                     or (one.blocked_until > time.time() and may_hold_etas and tag not in waiting)
                     or (is_held_up and is_filled and tag not in runnable))
 
         due = {tag: one for tag, one in self.subscriptions.items() if one.is_replaceable and is_due(tag, one)}
         for tag, one in due.items():
-            self.replace(tag, 1 if tag in runnable and one.limit > 1 else size)
+            may_overflow = tag in runnable or one.limit - self.ledger.held[tag] + size > max(room, 1) + 1
+            self.replace(tag, 1 if may_overflow and one.limit > 1 else size)
         return bool(due)
 
     def replace(self, tag: str, limit: int) -> None:

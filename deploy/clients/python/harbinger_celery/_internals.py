@@ -22,7 +22,7 @@ POLL_S = 0.1
 PURGE_INTERNALS = {"celery.app.control:Control": "purge", "kombu.transport.pyamqp:Channel": "queue_purge"}
 WORKER_INTERNALS = {
     "amqp.abstract_channel:AbstractChannel": "_callbacks send_method",
-    "amqp.channel:Channel": "no_ack_consumers",
+    "amqp.channel:Channel": "callbacks no_ack_consumers",
     "celery.concurrency.base:BasePool": "num_processes is_green",
     "celery.events.dispatcher:EventDispatcher": "publish",
     "celery.worker.consumer.consumer:Consumer": "_limit_task call_soon connection_for_write controller hub "
