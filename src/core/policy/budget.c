@@ -216,9 +216,10 @@ void budget_end(struct budget *b, struct policy_msg *m, double duration_ms, mono
         return;
     }
     uint64_t work = duration_ms >= 0 ? budget_us(duration_ms) : m->charge;
-    b->ended = ENDED_DECAY * b->ended + 1;
+    double occupied = (double)budget_us(mono_to_ms(now - m->started_at));
     b->worked = ENDED_DECAY * b->worked + (double)work;
-    b->occupied = ENDED_DECAY * b->occupied + (double)budget_us(mono_to_ms(now - m->started_at));
+    b->occupied = ENDED_DECAY * b->occupied + occupied;
+    b->longest_wait = fmax(ENDED_DECAY * b->longest_wait, occupied - (double)work);
     uint64_t cost = occupied_by(b, work);
     if (is_later(b, m))
         b->later += cost - m->charge;
@@ -265,9 +266,7 @@ void budget_release(struct budget *b, struct policy_msg *m)
 
 mono_t budget_lies_for(const struct budget *b)
 {
-    if (b->occupied <= b->worked)
-        return 0;
-    return (mono_t)((b->occupied - b->worked) / b->ended / 1000) * MONO_MS;
+    return (mono_t)(b->longest_wait / 1000) * MONO_MS;
 }
 
 double budget_workers(const struct budget *b)

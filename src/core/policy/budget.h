@@ -61,8 +61,8 @@ struct budget {
     size_t in_hand, peak, peak_before;
     mono_t period_ends_at;
 
-    /* Of messages that ended lately: how many, their work, and how long they were in hand; us. */
-    double ended, worked, occupied;
+    /* Of messages that ended lately: their work, how long they were in hand, and the most that one was in hand beyond its work; us. */
+    double worked, occupied, longest_wait;
 };
 
 void budget_init(struct budget *b, double patience, double own_share, mono_t grace);
@@ -102,7 +102,7 @@ void budget_remove(struct budget *b, struct policy_msg *m);
 void budget_hold(struct budget *b, struct policy_msg *m);
 void budget_release(struct budget *b, struct policy_msg *m);
 
-/* How long a message lies at its worker beside the time that it is worked on: the mean, in whole ms. */
+/* How long a message may wait inside its worker, in whole ms. The mean would be too short for one that follows long jobs. */
 mono_t budget_lies_for(const struct budget *b);
 
 /* The workers that are counted with: at least 1. */

@@ -15,7 +15,7 @@
  *   - Before such a key has started a job, it counts as at least that mean divided by its number of waiting jobs, because one job
  *     reveals what all of them take. This rule ends after 256 keys have been tried.
  *   - A key counts as at least the median of its last seven started jobs, finished or not. So a key that turns slow is noticed before
- *     its first slow job ends. A prefetched job is assumed to wait inside its worker for as long as recent jobs did.
+ *     its first slow job ends. A prefetched job is assumed to wait inside its worker for as long as any recent job did.
  *
  * A Celery task that is delivered before its `eta` counts neither as running late nor towards the budget.
  */

@@ -436,6 +436,33 @@ static void place(struct policy *p, struct message *to, double estimate_ms, doub
     policy_place(p, &to->m, ns(at_ms));
 }
 
+/* The worker takes eight at a time. In its first burst most jobs are short, so the mean wait inside it is far below that behind
+ * long jobs. In the second, five short jobs come while it has only long ones. */
+START_TEST(a_wait_behind_long_jobs_makes_no_key_slow)
+{
+    enum { AHEAD = 8, FIRST_SHORT = 40, FIRST = 52, LONG = 40, SHORT = 5 };
+    static struct message all[FIRST + LONG + SHORT];
+    struct policy_msg *taken[AHEAD];
+    struct policy *p = sept(false, NULL);
+    double now = 0;
+    for (int i = 0; i < FIRST + LONG; i++)
+        place(p, &all[i], i < FIRST_SHORT ? 2 : 50, now);
+    for (int i = 0; i < AHEAD; i++)
+        taken[i] = policy_next(p, 0);
+    for (int i = 0; i < FIRST + SHORT; i++) {
+        double takes_ms = taken[i % AHEAD]->estimate_ms;
+        for (int k = 0; i == FIRST && k < SHORT; k++)
+            place(p, &all[FIRST + LONG + k], 2, now);
+        now += takes_ms;
+        policy_done(p, taken[i % AHEAD], takes_ms, ns(now));
+        taken[i % AHEAD] = policy_next(p, ns(now));
+        if (i >= FIRST)
+            ck_assert_ptr_eq(taken[i % AHEAD], &all[LONG + i].m);
+    }
+    policy_free(p);
+}
+END_TEST
+
 /* One worker, which has tasks for later of a kind that it also has to do now. */
 static void keep_until_later(bool by_levels)
 {
@@ -589,6 +616,7 @@ Suite *suite(void)
                                   an_attempt_that_hung_makes_no_other_dearer,
                                   what_lies_at_a_worker_is_not_overdue,
                                   what_is_kept_until_later_is_not_worked_on,
+                                  a_wait_behind_long_jobs_makes_no_key_slow,
                                   NULL};
     return suite_of("sept", tests);
 }

@@ -57,7 +57,7 @@ struct world {
 
     size_t in_hand, peak, peak_before;
     mono_t period_ends_at;
-    double lately, worked_us, occupied_us; /* of those that ended lately; how many */
+    double worked_us, occupied_us, longest_wait_us; /* of those that ended lately */
     int overtakings, budget_pulls;
 };
 
@@ -113,8 +113,7 @@ static double stretch(const struct world *w)
 /* ... and lie at their worker for so long. */
 static mono_t lies_for(const struct world *w)
 {
-    double us = w->occupied_us - w->worked_us;
-    return us > 0 ? (mono_t)(us / w->lately / 1000) * MONO_MS : 0;
+    return (mono_t)(w->longest_wait_us / 1000) * MONO_MS;
 }
 
 static double expects(struct world *w, unsigned key)
@@ -291,9 +290,10 @@ static void end(struct world *w, struct item *it)
         w->estimate_ms[it->key] = 1 + draw(w, 1 << draw(w, 14));
     policy_done(w->policy, &it->m, ms, w->now);
     double work_us = ms >= 0 ? whole_us(ms) : it->cost_us;
-    w->lately = 0.995 * w->lately + 1;
+    double occupied_us = whole_us(mono_to_ms(w->now - it->started_at));
+    w->longest_wait_us = fmax(0.995 * w->longest_wait_us, occupied_us - work_us);
     w->worked_us = 0.995 * w->worked_us + work_us;
-    w->occupied_us = 0.995 * w->occupied_us + whole_us(mono_to_ms(w->now - it->started_at));
+    w->occupied_us = 0.995 * w->occupied_us + occupied_us;
     leave(w, it, ms, floor(work_us * stretch(w)));
 }
 
