@@ -14,7 +14,7 @@ from collections.abc import Iterable
 from . import _libraries, _settings
 
 __all__ = ["instrument"]
-__version__ = "0.6.0"
+__version__ = "0.7.0"
 
 
 def instrument(queues: str | Iterable[str] | None = None, prefetch: int | str | None = None,
