@@ -1,7 +1,8 @@
 """A sidecar is upgraded, while its worker keeps the module of release 0.4.0 or the package of 0.5.0 or 0.6.0.
 
 The old `harbinger init` writes the configuration, and the old daemon creates the work queue. Every job must run exactly once, and
-the new daemon must learn from the old worker and order the jobs. tests/packages/run prepares the root.
+the new daemon must learn from the old worker and order the jobs. The same holds for the return to 0.6.0 that follows its upgrade.
+tests/packages/run prepares the root.
 """
 import contextlib
 import json
@@ -45,7 +46,7 @@ def _short_jobs_went_first(order):
 class Sidecar(contextlib.ExitStack):
     """The installed daemon, a producer, and one worker that runs one job at a time."""
 
-    release, work, init_words = "0.4.0", WORK, []
+    release, work, init_words, goes_back = "0.4.0", WORK, [], False
 
     def set_up(self, module, queue_type):
         http, self.published = workers.free_address(), []
@@ -179,11 +180,11 @@ class SidecarWithPolicy(Sidecar):
 
 
 class SidecarWithWayBack(SidecarWithPolicy):
-    """The policy is hidden and covers only the intake. In release 0.6.0, the rejected jobs return there from the work queue."""
-    release = "0.6.0"
+    """The policy covers only the intake. In release 0.6.0, the rejected jobs return there from the work queue."""
+    release, goes_back = "0.6.0", True
 
-    def __init__(self):
-        super().__init__(has_api=False)
+    def __init__(self, has_api=False):
+        super().__init__(has_api)
 
     def _covered_by_policy(self):
         return QUEUE
@@ -196,25 +197,30 @@ class SidecarWithWayBack(SidecarWithPolicy):
         return ["env", f"HARBINGER_WORKER_QUEUES={QUEUE}", "/usr/bin/node", "--require", "harbinger-worker/register", module]
 
 
+def _replace_in_a_backlog(sidecar, package, replace_daemon):
+    backlog, n_samples = sidecar.build_backlog(), sidecar.samples()
+
+    installation.install(package)
+    replace_daemon(sidecar)
+    equal(sidecar.service.wait_first(), 0, "the first daemon's exit status")
+    assert sidecar.service.runs_the_installed_program(), f"another program than that of {package} runs"
+    assert sidecar.samples() >= n_samples, f"the estimates are lost with {package}"
+    order = sidecar.run(backlog)
+    assert _short_jobs_went_first(order), f"the old backlog has lost its order with {package}: {order}"
+
+    n_samples = sidecar.samples()
+    order = sidecar.run(sidecar.build_backlog())
+    assert _short_jobs_went_first(order), f"the daemon of {package} does not order: {order}"
+    _wait_until(lambda: sidecar.samples() >= n_samples + N_SHORT, "durations from the old worker")
+
+
 def _upgrade(module, queue_type, replace_daemon, set_up=Sidecar):
     with set_up() as sidecar:
         sidecar.set_up(module, queue_type)
         _wait_until(lambda: _short_jobs_went_first(sidecar.run(sidecar.build_backlog())), "the old daemon to order the jobs")
-        backlog, n_samples = sidecar.build_backlog(), sidecar.samples()
-
-        installation.install("current")
-        replace_daemon(sidecar)
-        equal(sidecar.service.wait_first(), 0, "the old daemon's exit status")
-        assert sidecar.service.runs_the_installed_program(), "the old program still runs"
-        assert sidecar.samples() >= n_samples, "the estimates are lost"
-        order = sidecar.run(backlog)
-        assert _short_jobs_went_first(order), f"the old backlog has lost its order: {order}"
-
-        n_samples = sidecar.samples()
-        order = sidecar.run(sidecar.build_backlog())
-        assert _short_jobs_went_first(order), f"the new daemon does not order: {order}"
-        _wait_until(lambda: sidecar.samples() >= n_samples + N_SHORT, "durations from the old worker")
-
+        _replace_in_a_backlog(sidecar, "current", replace_daemon)
+        if sidecar.goes_back:
+            _replace_in_a_backlog(sidecar, sidecar.release, Sidecar.restart)
         sidecar.service.stop()
         sidecar.check_the_jobs()
 
@@ -250,6 +256,10 @@ def the_package_of_0_6_with_pika_keeps_the_way_back_after_a_restart():
 
 def the_package_of_0_6_with_amqplib_keeps_the_way_back_after_a_restart():
     _upgrade("plain_worker.mjs", "classic", Sidecar.restart, SidecarWithWayBack)
+
+
+def the_package_of_0_6_with_celery_keeps_a_visible_policys_dead_letters_after_a_restart():
+    _upgrade("plain_celery_worker.py", "classic", Sidecar.restart, lambda: SidecarWithWayBack(has_api=True))
 
 
 harness.main(globals())
