@@ -212,6 +212,7 @@ struct forward_decision {
     bool may_leave;    /* no worker needs its subscription to keep an auto-delete intake alive */
     bool probes;       /* a probe must pass before the intake subscribes */
     bool restores;     /* the work queue's jobs are to be moved to the intake */
+    bool restores_all; /* including those that have come since the latest count */
     bool recounts;     /* the next count is due after FORWARD_RECOUNT_AFTER, not a second */
     mono_t rests_for;  /* it is due only this long after the latest one; else 0 */
     bool awaits_count; /* no job is published before the next one */
