@@ -89,6 +89,11 @@ class Run(Application):
         return self._ask(f"""maps:from_list(lists:append([rabbit_data_coercion:to_proplist(Definition)
             || Q <- Find({erlang(queue)}), Definition <- [rabbit_policy:effective_definition(Q)], Definition =/= undefined]))""")
 
+    def has_way_back(self):
+        exchanges = self._ask(f"""[Exchange || Q <- Find({erlang(WORK)}),
+            {{<<"x-dead-letter-exchange">>, _, Exchange}} <- amqqueue:get_arguments(Q)]""")
+        return exchanges == [f"harbinger.back.{INTAKE}"]
+
     def rules_in_force(self):
         """The intake's numbers. The lower one of an argument and a policy applies."""
         sources = self.policy_of(INTAKE), rules.settings(self.scenario, False)["argument"]
@@ -305,16 +310,17 @@ class Run(Application):
     # ---- the story
 
     def sort_backlog(self):
-        """The daemon learns that one job is long. It must then make a pass, unless a rule or an obstacle prevents that."""
+        """The daemon learns that one job is long. It must then make a pass, unless a rule or an obstacle prevents that. Jobs
+        with a user_id also need the way back, which a work queue lacks if it has copied the intake's exchange."""
         def work():
             return self.statuses()[0]["work"]
 
         self.teach({"shop/short": 10, "shop/long": 600_000})
         has_priorities = self.scenario.queue == "classic" or harness.rabbitmq_major() >= 4
-        if self.rules_in_force() or work()["obstacle"] or not has_priorities:
+        if self.rules_in_force() or work()["obstacle"] or not has_priorities or not self.has_way_back():
             self.let_pass(2)
             equal(work()["passes"], 0, "the passes")
-        elif work()["waiting"] > jobs.JOBS_IN_BACKLOG - jobs.LONG_JOB:  # an earlier rule may have ended jobs
+        elif self.counts()[1].ready > jobs.JOBS_IN_BACKLOG - jobs.LONG_JOB:  # an earlier rule may have ended jobs
             wait_until(lambda: work()["sorted"] and not work()["sorting"] or "has a TTL" in work()["unsorted"], what=work)
             self.await_backlog()
 
