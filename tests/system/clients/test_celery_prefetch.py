@@ -310,8 +310,8 @@ def tasks_whose_eta_has_passed_count_against_the_prefetch():
 def a_warm_shutdown_acks_the_task_that_was_running():
     """That late ack is sent after the pool has gone."""
     line = "import harbinger_celery\nharbinger_celery.use_work_queue(app, queue='warm')\napp.conf.task_acks_late = True"
-    with (tempfile.TemporaryDirectory() as folder, Fleet(pathlib.Path(folder), harness.AMQP) as fleet,
-          harness.connect() as connection):
+    with (harness.permitted("transient_nonexcl_queues"), tempfile.TemporaryDirectory() as folder,
+          Fleet(pathlib.Path(folder), harness.AMQP) as fleet, harness.connect() as connection):
         channel = connection.channel()
         fleet.start("a", line, queues="warm", held=True)
         fleet.finish(fleet.send(["mail"], "warm"))

@@ -25,6 +25,8 @@ class Week:
         self.config = folder / "harbinger.yaml"
         self.fleet = stack.enter_context(Fleet(folder, harness.AMQP))
         self.daemon, self.line = None, ""
+        # What a held worker takes from the intake. From RabbitMQ 4.3 on, that consumer keeps Celery's own prefetch.
+        self.n_reserved = 4 if harness.rabbitmq_version() >= (4, 3) else 1
 
     def init(self):
         said = subprocess.run([harness.BUILD / "src/cli/harbinger", "init", "--backend", "sidecar", "--uri", harness.AMQP,
@@ -64,7 +66,8 @@ class Week:
         wait_until(lambda: harness.prefetches(WORK, "."), what="the canary at the work queue")
         self.fleet.hold("canary")
         tasks = self.fleet.send(["mail"] * 30)
-        wait_until(lambda: sum(run[0] in tasks for run in self.fleet.runs()) >= 28, what="the tasks at the old worker")
+        wait_until(lambda: sum(run[0] in tasks for run in self.fleet.runs()) >= 29 - self.n_reserved,
+                   what="the tasks at the old worker")
         self.fleet.release("canary")
         equal(self.daemon.status()["work"]["published"], 0, "forwarded tasks")
 
@@ -102,7 +105,7 @@ class Week:
         long_ones, short_ones = self.fleet.send(["export"] * 20), self.fleet.send(["mail"] * 10)
         assert harness.message_count("celery") >= 30, "the autoscaler does not see the tasks"
         self.fleet.start("woken", self.line, BOTH, held=True)
-        self.expect_order("woken", long_ones, short_ones, n_reserved=1)
+        self.expect_order("woken", long_ones, short_ones, self.n_reserved)
         self.fleet.set_load("celery", "media")
 
     def a_rollback_with_a_backlog(self):

@@ -72,8 +72,10 @@ def _sorts(kind, n_replicas):
         _assert_sorted([job.properties.type for job in jobs], 3)
         equal([job.body for job in jobs if job.method.redelivered], [])
         moved, = [job for job in jobs if MOVED in (job.properties.headers or {})]
+        # With strict priorities, x-harbinger-priority names the intake's default (docs/protocol.md).
+        priority = 4 if kind == QUORUM and harness.rabbitmq_version() >= (4, 3) else None
         equal((moved.queue, moved.method.exchange, moved.method.routing_key, moved.properties.priority),
-              (INTAKE, "", INTAKE, None))
+              (INTAKE, "", INTAKE, priority))
 
 
 def a_backlog_is_sorted_when_its_kinds_become_known():
