@@ -146,6 +146,7 @@ def an_exchange_that_appears_later_or_again_is_followed():
         wait_until(lambda: "404" in _events(daemon)["problem"])
         wait_until(lambda: not _event_queues(), what="the end of the unbound queue")
         for _ in range(2):
+            channel.exchange_delete("celeryev")
             channel.exchange_declare("celeryev", "topic", durable=True)
             daemon.signal(signal.SIGHUP)
             before = _learned(daemon)
@@ -155,8 +156,8 @@ def an_exchange_that_appears_later_or_again_is_followed():
                 _succeed(channel, "t1")
                 return _learned(daemon) > before
             wait_until(learns)
-            channel.exchange_delete("celeryev")
-        equal((_events(daemon)["problem"], daemon.log().count("event=celery.no_events")), ("", 1))
+            wait_until(lambda: _events(daemon)["problem"] == "", what="the last binding, which can follow the first event")
+        equal(daemon.log().count("event=celery.no_events"), 1)
 
 
 def the_permissions_of_the_manual_keep_working():
