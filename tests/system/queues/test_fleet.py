@@ -142,6 +142,7 @@ def a_reports_queue_that_is_named_keeps_reports_while_the_daemon_is_down():
                              {"name": site.home.declare("other")}], SIDECAR)
         _wait_bound(site, f"{REPORTS}.inbox", "mine")
         equal(daemon.stop(), 0, "the exit code")
+        _wait_bound(site, "mine")  # RabbitMQ nacks a message for an inbox that it is still deleting
         _report(site, "jobs")
         site.home.wait_depth("mine", 1)
         daemon.start()
