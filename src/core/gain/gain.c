@@ -282,7 +282,7 @@ static int replay_mean(const struct replay_input *in, const struct gain_options 
 static int forecast_reorders(const struct replay_input *in, struct gain_options o, double mean_ms,
                              bool *out)
 {
-    double unordered_ms = INFINITY;
+    double unordered_ms = HUGE_VAL;
     bool is_wide = o.held_per_slot > PREFETCHED_USUAL_PER_SLOT;
     o.held_per_slot = (double)in->timeline->n;
     int r = is_wide ? replay_mean(in, &o, &unordered_ms) : 0;

@@ -113,7 +113,7 @@ START_TEST(a_copy_tells_the_producers_expiration_until_it_is_restored)
     struct message *copy = copy_at("", "jobs", COPY_USER_VOUCH, 1500);
     ck_assert(has_header(copy, "x-harbinger-ttl", "5000/3500"));
     struct message *m = restored_from(copy).message;
-    ck_assert(has_header(m, "x-harbinger-ttl", NULL));
+    ck_assert(has_header(m, "x-harbinger-ttl", ""));
     message_free(m);
 
     struct message_address address = {text_of(""), text_of("jobs")};
