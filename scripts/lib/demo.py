@@ -282,7 +282,7 @@ def report(results, points, started):
           f"The daemon's log:       {BUILD / 'demo-harbingerd.log'}\n"
           f"Its configuration:      {ROOT / 'config/harbinger.yaml'}\n"
           f"The web page:           {'see below' if STAYS else 'scripts/demo --stay'}\n"
-          f"Your own queue:         README.md, section \"The sidecar\"\n"
+          f"Your own queue:         docs/getting-started.md\n"
           f"({time.monotonic() - started:.0f} s)", file=out)
     if AS_JSON:
         print(json.dumps(results))
