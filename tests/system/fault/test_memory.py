@@ -28,6 +28,8 @@ def _fill_tables(daemon):
     with harness.connect() as connection:
         channel = connection.channel()
         for start in range(0, IDS, 1000):
+            if start % 100000 == 0:  # the inbox drops its oldest messages beyond 32 MiB
+                wait_until(lambda: daemon.status()["reports"]["remembered_ids"] == start, 120, f"{start} remembered")
             events = (f'{{"id":"f-{n + 1:x}-1-x","key":"-/k{n % KEYS}","duration_ms":{1 + n % 500}}}'
                       for n in range(start, start + 1000))
             channel.basic_publish(REPORTS, "", f"[{','.join(events)}]".encode(), pika.BasicProperties())
