@@ -46,7 +46,7 @@ static bool may_have_unheard_forwarder(const struct forward_facts *f)
 }
 
 /* A run moves only as many jobs as it has found at its start, so that it ends even if they go round in a circle. If more have come
- * and that has stopped, it goes on with those. */
+ * and that has stopped, it goes on with those. The decision `restores_all` lifts that bound for a daemon that stops. */
 static bool goes_on(const struct forward_restoring *r, const struct forward_facts *f, mono_t now)
 {
     return f->restore_was_complete && f->work.ready > 0 && r->refilled_at != 0 &&

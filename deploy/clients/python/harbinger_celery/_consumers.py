@@ -152,8 +152,8 @@ class Consumers:
         except RuntimeError:  # a pool's threads have changed the set of tasks meanwhile
             return False
         runnable = set(map(_consumer_of, reserved - running))
-        room = self.c.initial_prefetch_count - sum(not request.acknowledged for request in running)
-        size = min(self.size, max(room, 1))
+        room = max(self.c.initial_prefetch_count - sum(not request.acknowledged for request in running), 1)
+        size = min(self.size, room)
         waiting = runnable | set(map(_consumer_of, limited.requests))
         may_hold_etas = self.c.qos.value < (getattr(self.c.qos, "max_prefetch", None) or float("inf"))  # worker_eta_task_limit
 
@@ -167,7 +167,8 @@ class Consumers:
 
         due = {tag: one for tag, one in self.subscriptions.items() if one.is_replaceable and is_due(tag, one)}
         for tag, one in due.items():
-            may_overflow = tag in runnable or one.limit - self.ledger.held[tag] + size > max(room, 1) + 1
+            n_unseen = one.limit - self.ledger.held[tag]
+            may_overflow = tag in runnable or n_unseen + size > room + 1
             self.replace(tag, 1 if may_overflow and one.limit > 1 else size)
         return bool(due)
 
