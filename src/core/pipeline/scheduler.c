@@ -12,6 +12,7 @@ struct scheduler {
     struct notifier available;
     struct instant_acks instant_acks;
     const struct hb_settlement *timed; /* the ack that scheduler_ack_timed is handling, or NULL */
+    uint32_t value_hash; /* of the job whose fate the broker told last; its lesson comes next */
 };
 
 static unsigned level_of(const struct scheduler *s, const struct decision *decision)
@@ -120,9 +121,11 @@ void scheduler_end_passed(struct scheduler *s, uint64_t id, enum witness_outcome
                           const struct hb_lesson *lesson, mono_t now)
 {
     struct pipeline *pipeline = s->options.pipeline;
-    pipeline_witness_outcome(pipeline, id, outcome, lesson->duration_ms, now);
+    struct key key;
+    uint32_t hash = pipeline_witness_outcome(pipeline, id, outcome, lesson->duration_ms, now);
+    struct hb_lesson valued = pipeline_lesson_of_value(pipeline, lesson, hash, &key);
     if (lesson->duration_ms >= 0 && outcome == WITNESS_OK)
-        learn_timed(s, lesson, now);
+        learn_timed(s, &valued, now);
     else if (lesson->duration_ms >= 0 && outcome == WITNESS_ERROR)
         pipeline_learn_failure(pipeline, lesson, now);
 }
@@ -172,10 +175,13 @@ void scheduler_pause(struct scheduler *s, bool is_paused)
 static void learn(void *ctx, const struct hb_lesson *lesson, int64_t now)
 {
     struct scheduler *s = ctx;
+    struct key key;
+    struct hb_lesson valued =
+        pipeline_lesson_of_value(s->options.pipeline, lesson, s->value_hash, &key);
     if (s->timed != NULL)
-        learn_timed(s, lesson, now);
+        learn_timed(s, &valued, now);
     else
-        pipeline_learn(s->options.pipeline, lesson, now);
+        pipeline_learn(s->options.pipeline, &valued, now);
 }
 
 static void failed(void *ctx, const struct hb_lesson *lesson, int64_t now)
@@ -205,8 +211,9 @@ static void tell_fate(void *ctx, uint64_t id, enum broker_fate fate, double dura
                                                     [BROKER_OVERRAN] = WITNESS_TIMEOUT,
                                                     [BROKER_DIED] = WITNESS_DEAD,
                                                     [BROKER_WITHDRAWN] = WITNESS_WITHDRAWN};
-    const struct scheduler *s = ctx;
-    pipeline_witness_outcome(s->options.pipeline, id, outcomes[fate], duration_ms, now);
+    struct scheduler *s = ctx;
+    s->value_hash =
+        pipeline_witness_outcome(s->options.pipeline, id, outcomes[fate], duration_ms, now);
 }
 
 static double estimate(void *ctx, struct hb_key key, struct hb_key parent)

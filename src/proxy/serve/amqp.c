@@ -360,8 +360,11 @@ static void learn(void *ctx, struct text packed, double duration_ms)
     lesson.duration_ms = duration_ms;
     struct pipeline *pipeline = scheduler_pipeline(w->source->scheduler);
     mono_t now = clock_now();
-    pipeline_witness_outcome(pipeline, sample_job_id(packed), WITNESS_OK, duration_ms, now);
-    pipeline_learn(pipeline, &lesson, now);
+    struct key key;
+    uint32_t hash =
+        pipeline_witness_outcome(pipeline, sample_job_id(packed), WITNESS_OK, duration_ms, now);
+    struct hb_lesson valued = pipeline_lesson_of_value(pipeline, &lesson, hash, &key);
+    pipeline_learn(pipeline, &valued, now);
 }
 
 static void failed(void *ctx, struct text packed, bool is_final, double duration_ms)

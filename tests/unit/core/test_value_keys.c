@@ -96,6 +96,29 @@ START_TEST(a_value_key_names_its_kind)
 }
 END_TEST
 
+START_TEST(a_lesson_gets_the_key_and_the_estimate_of_its_value_once)
+{
+    struct key room, other;
+    struct pipeline *pl = pipeline_with(1);
+    teach(pl, 200);
+    struct decision d = decide(pl, true);
+    struct hb_lesson of_kind = {.key = KIND,
+                                .parent = {KIND.p, 1},
+                                .predicted = true,
+                                .estimate_ms = SHORT_MS,
+                                .duration_ms = 7};
+    struct hb_lesson valued = pipeline_lesson_of_value(pl, &of_kind, hash_in(&d), &room);
+    ck_assert_uint_eq(value_key_hash(valued.key), hash_in(&d));
+    ck_assert_uint_eq(valued.parent.n, KIND.n);
+    ck_assert(valued.predicted);
+    ck_assert_double_eq(valued.estimate_ms, d.estimate_ms);
+    ck_assert_double_eq(valued.duration_ms, 7);
+    ck_assert_ptr_eq(pipeline_lesson_of_value(pl, &valued, 0xabc, &other).key.p, valued.key.p);
+    ck_assert_double_eq(pipeline_lesson_of_value(pl, &of_kind, 0, &other).estimate_ms, SHORT_MS);
+    pipeline_free(pl);
+}
+END_TEST
+
 START_TEST(a_split_kind_keeps_its_own_estimate_and_off_returns_to_it)
 {
     struct pipeline *pl = pipeline_with(1);
@@ -148,6 +171,65 @@ START_TEST(the_reports_of_a_first_burst_teach_the_values)
 }
 END_TEST
 
+static struct scheduler *scheduler_with(struct pipeline *pl)
+{
+    struct scheduler_options o = {.pipeline = pl};
+    hb_broker_options_init(&o.broker);
+    o.broker.order = HB_ORDER_SEPT;
+    struct scheduler *s = scheduler_new(&o, NULL);
+    ck_assert_ptr_nonnull(s);
+    return s;
+}
+
+/* A worker has prefetched the whole burst before the first ack, so none of its keys can change any more. */
+START_TEST(the_acks_of_prefetched_jobs_teach_the_values)
+{
+    enum { JOBS = 200 };
+    struct rng rng = {1};
+    struct hb_settlement acks[JOBS];
+    struct pipeline *pl = pipeline_with(1);
+    struct scheduler *s = scheduler_with(pl);
+    for (unsigned i = 0; i < JOBS; i++) {
+        bool is_long = rng_next(&rng) % 4 == 0;
+        struct job job = export_of(is_long);
+        struct scheduler_message m = {.job = &job, .ttl_ns = HB_TTL_DEFAULT};
+        struct hb_delivery d;
+        ck_assert_int_eq(scheduler_submit(s, &m, 1), HB_BROKER_OK);
+        ck_assert_int_eq(hb_broker_pull(scheduler_broker(s), 1, 1, &d), HB_BROKER_OK);
+        acks[i] = (struct hb_settlement){.consumer = 1,
+                                         .id = d.id,
+                                         .token = d.token,
+                                         .duration_ms = is_long ? LONG_MS : SHORT_MS};
+    }
+    for (unsigned i = 0; i < JOBS; i++)
+        ck_assert_int_eq(hb_broker_ack(scheduler_broker(s), &acks[i], 2), HB_BROKER_OK);
+    assert_values_are_known(pl);
+    scheduler_free(s);
+    pipeline_free(pl);
+}
+END_TEST
+
+START_TEST(the_acks_of_passed_jobs_teach_the_values)
+{
+    enum { JOBS = 200 };
+    static struct scheduler_passed passed[JOBS];
+    struct rng rng = {1};
+    struct pipeline *pl = pipeline_with(1);
+    struct scheduler *s = scheduler_with(pl);
+    for (unsigned i = 0; i < JOBS; i++) {
+        bool is_long = rng_next(&rng) % 4 == 0;
+        struct job job = export_of(is_long);
+        scheduler_pass(s, &job, 0, 1, &passed[i]);
+        passed[i].lesson.duration_ms = is_long ? LONG_MS : SHORT_MS;
+    }
+    for (unsigned i = 0; i < JOBS; i++)
+        scheduler_end_passed(s, passed[i].id, WITNESS_OK, &passed[i].lesson, 2);
+    assert_values_are_known(pl);
+    scheduler_free(s);
+    pipeline_free(pl);
+}
+END_TEST
+
 START_TEST(value_keys_never_evict_a_kind)
 {
     enum { KEYS = 64 };
@@ -172,10 +254,7 @@ END_TEST
 static void renew_three_jobs(bool is_limited)
 {
     struct pipeline *pl = pipeline_with(1);
-    struct scheduler_options o = {.pipeline = pl};
-    hb_broker_options_init(&o.broker);
-    o.broker.order = HB_ORDER_SEPT;
-    struct scheduler *s = scheduler_new(&o, NULL);
+    struct scheduler *s = scheduler_with(pl);
     struct kind_limit limit = {.kind = text_of("export"), .most = 3};
     ck_assert_int_eq(scheduler_set_limits(s, &limit, is_limited), 0);
     struct job jobs[] = {export_of(true), export_of(true), export_of(false)};
@@ -249,8 +328,11 @@ END_TEST
 Suite *suite(void)
 {
     const TTest *const tests[] = {a_value_key_names_its_kind,
+                                  a_lesson_gets_the_key_and_the_estimate_of_its_value_once,
                                   a_split_kind_keeps_its_own_estimate_and_off_returns_to_it,
                                   the_reports_of_a_first_burst_teach_the_values,
+                                  the_acks_of_prefetched_jobs_teach_the_values,
+                                  the_acks_of_passed_jobs_teach_the_values,
                                   value_keys_never_evict_a_kind,
                                   a_waiting_job_gets_its_new_key_unless_it_has_a_limit,
                                   a_snapshot_has_version_2_only_with_a_field,
