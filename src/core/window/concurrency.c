@@ -140,17 +140,24 @@ static struct kind_times *kind_of(struct concurrency *c, uint64_t kind)
     return k;
 }
 
-void concurrency_delivered(struct concurrency *c, struct flight *job, mono_t now)
+/* An idle worker that acks early does so at once, however long the job is. So until a job of the kind has had to wait for it,
+ * its acks cannot make the kind shorter than its estimate. */
+static mono_t expected_cost(const struct concurrency *c, const struct flight *job, bool acks_early)
 {
     const struct kind_times *k = find_kind(c, job->kind);
+    if (k == NULL || k->cost < 0)
+        return job->estimate >= 0 ? job->estimate : c->mean_cost;
+    return acks_early && k->longest_fed == 0 ? mono_max(k->cost, job->estimate) : k->cost;
+}
+
+void concurrency_delivered(struct concurrency *c, struct flight *job, bool acks_early, mono_t now)
+{
     *job = (struct flight){
         .kind = job->kind,
         .estimate = job->estimate,
         .sent_at = now,
         .started_at = DURATION_UNKNOWN,
-        .cost = k != NULL && k->cost >= 0 ? k->cost
-                : job->estimate >= 0      ? job->estimate
-                                          : c->mean_cost,
+        .cost = expected_cost(c, job, acks_early),
         .ahead = c->n_unacked++,
     };
     if (job->ahead > 0 && now - flight_at(c->jobs.prev)->sent_at < CLUMP_GAP)

@@ -133,7 +133,8 @@ void concurrency_start_over(struct concurrency *c, uint32_t slots);
 /* Lowers the belief, and withdraws the proof of more slots. */
 void concurrency_take_back(struct concurrency *c, uint32_t slots);
 
-void concurrency_delivered(struct concurrency *c, struct flight *job, mono_t now);
+/* `acks_early` says that the worker acks a job when it starts it. */
+void concurrency_delivered(struct concurrency *c, struct flight *job, bool acks_early, mono_t now);
 
 /* The job's position among the unacked ones, from 1. It counts no further than 1,025. */
 uint32_t concurrency_rank(const struct concurrency *c, const struct flight *job);

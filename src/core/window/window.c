@@ -345,7 +345,7 @@ void window_delivered(struct window *w, struct flight *job, mono_t now)
         w->baseline_since += now - mono_max(w->stall.progress_at, w->baseline_since);
         w->stall.progress_at = now;
     }
-    concurrency_delivered(&w->worker, job, now);
+    concurrency_delivered(&w->worker, job, w->acks_early, now);
     job->is_short = is_short(w, job);
     w->n_short += job->is_short;
     w->skip_lead = skips_lead(&w->skips, &w->worker, now);

@@ -426,10 +426,10 @@ START_TEST(a_clump_that_arrives_in_two_parts_shows_no_second_handler)
         struct concurrency c;
         struct flight jobs[32] = {0};
         concurrency_init(&c, 1, 0);
-        concurrency_delivered(&c, &jobs[0], 0);
+        concurrency_delivered(&c, &jobs[0], false, 0);
         ack_together(&c, jobs, 0, 1, 50 * MONO_MS);
         for (int i = 1; i < 32; i++)
-            concurrency_delivered(&c, &jobs[i], 50 * MONO_MS);
+            concurrency_delivered(&c, &jobs[i], false, 50 * MONO_MS);
         ack_together(&c, jobs, 1, split, 1550 * MONO_MS);
         ack_together(&c, jobs, split, 31, 1553 * MONO_MS);
         ack_together(&c, jobs, 31, 32, 1603 * MONO_MS);
@@ -452,7 +452,7 @@ static uint32_t slots_after(const struct scripted_job *script, size_t n)
     for (size_t sent = 0, acked = 0; acked < n;) {
         if (sent < n && script[sent].sent_ms < script[acked].acked_ms) {
             jobs[sent] = (struct flight){.kind = (uint64_t)script[sent].is_long};
-            concurrency_delivered(&c, &jobs[sent], script[sent].sent_ms * MONO_MS);
+            concurrency_delivered(&c, &jobs[sent], false, script[sent].sent_ms * MONO_MS);
             sent++;
         } else {
             ack_together(&c, &jobs[acked], 0, 1, script[acked].acked_ms * MONO_MS);
@@ -513,6 +513,36 @@ START_TEST(the_belief_follows_a_pool_that_changes)
 }
 END_TEST
 
+/* Returns how many jobs a Celery worker gets while it is busy. It has been idle so far, and has acked each job of that kind at once. */
+static uint32_t sent_to_busy_celery(mono_t estimate)
+{
+    enum { PREFETCH = 16 };
+    struct window w;
+    struct flight jobs[PREFETCH];
+    struct window_bounds bounds = {.prefetch = PREFETCH};
+    mono_t now = 0;
+    window_init(&w, 1, 100 * MONO_US);
+    window_assume_early_acks(&w);
+    for (int i = 0; i < 3; i++, now += MONO_S) {
+        jobs[0] = (struct flight){.kind = 1, .estimate = estimate};
+        window_delivered(&w, &jobs[0], now);
+        (void)window_acked(&w, &jobs[0], bounds, now + 100 * MONO_US);
+    }
+    uint32_t n = 0;
+    for (; window_has_room(&w, bounds); n++) {
+        jobs[n] = (struct flight){.kind = 1, .estimate = estimate};
+        window_delivered(&w, &jobs[n], now);
+    }
+    return n;
+}
+
+START_TEST(an_early_ack_does_not_make_a_long_job_short)
+{
+    ck_assert_uint_le(sent_to_busy_celery(500 * MONO_MS), 3);
+    ck_assert_uint_eq(sent_to_busy_celery(100 * MONO_US), 16);
+}
+END_TEST
+
 START_TEST(acks_that_say_nothing_give_no_durations)
 {
     const struct model_worker celery = {
@@ -535,7 +565,7 @@ START_TEST(a_job_starts_when_it_comes_among_the_oldest)
     struct flight jobs[3] = {{.kind = 1}, {.kind = 2}, {.kind = 2}};
     concurrency_init(&c, 1, 0);
     for (int i = 0; i < 3; i++)
-        concurrency_delivered(&c, &jobs[i], 0);
+        concurrency_delivered(&c, &jobs[i], false, 0);
     ck_assert_int_eq(concurrency_acked(&c, &jobs[1], 1, 5 * MONO_MS), VERDICT_MORE);
     ck_assert_uint_eq(c.slots, 2);
     ck_assert_int_eq(concurrency_duration(&c, &jobs[1], 5 * MONO_MS), 5 * MONO_MS);
@@ -822,6 +852,7 @@ Suite *suite(void)
         a_wide_window_still_gives_durations,
         equal_jobs_show_the_concurrency_by_their_timing,
         the_belief_follows_a_pool_that_changes,
+        an_early_ack_does_not_make_a_long_job_short,
         acks_that_say_nothing_give_no_durations,
         a_job_starts_when_it_comes_among_the_oldest,
         a_full_window_widens_by_the_clock,
