@@ -160,10 +160,11 @@ def the_broker_orders_the_jobs_that_already_wait():
         served += _serve(client, 99)
         daemon.wait_log("event=key.field_chosen")
 
-        def has_learned_a_value():
+        def has_one_overtaken():
+            """The waiting jobs get their new keys at the daemon's next tick, and keep their order until then."""
             served.extend(_serve(client, 1))
-            return daemon.status()["predictor"]["keys"] > 2
-        harness.wait_until(has_learned_a_value, what=daemon.status)
+            return served != _customers(len(served))
+        harness.wait_until(has_one_overtaken, what=daemon.status)
         equal(set(_serve(client, 400 - len(served))[-30:]), {"walrus"})
 
 
