@@ -18,7 +18,7 @@ import workers as fleet
 NAME = os.environ.get("HARBINGER_TEST_ARM", "direct")
 DEAD = "clients.dead"
 # As RabbitMQ does: in order of arrival, as often as it takes.
-SETTINGS = {"backend": "harbinger", "rpc.listen": "", "broker.order": "fifo", "broker.max_attempts": 1000,
+SETTINGS = {"backend": "proxy", "rpc.listen": "", "broker.order": "fifo", "broker.max_attempts": 1000,
             "broker.lease": "0", "intake.idle_after": "0"}
 
 

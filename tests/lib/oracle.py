@@ -15,7 +15,7 @@ import pika.data
 
 import harness
 
-INTAKE, WORK, PARKED, REPORTS = "harbinger.intake", "harbinger.work", "harbinger.parked", "harbinger.reports"
+INTAKE, WORK, PARKED, REPORTS = harness.INTAKE, harness.WORK, harness.PARKED, harness.REPORTS
 PREFIX = "x-harbinger-"
 PLAIN_PROPERTIES = ("content_type", "content_encoding", "delivery_mode", "correlation_id", "reply_to",
                     "expiration", "message_id", "timestamp", "type", "user_id", "app_id", "cluster_id")
@@ -214,7 +214,7 @@ def reports_inbox():
     names = []
 
     def has_one():  # that of an earlier daemon may be on its way out
-        names[:] = [name for name in harness.ctl("list_queues", "name").split() if name.startswith(f"{REPORTS}.inbox.")]
+        names[:] = [name for name in harness.ctl("list_queues", "name").split() if name.startswith(f"{harness.REPORTS_EXCHANGE}.inbox.")]
         return len(names) == 1
     harness.wait_until(has_one, what=lambda: f"one inbox instead of {names}")
     return names[0]

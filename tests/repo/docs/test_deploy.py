@@ -24,7 +24,7 @@ import workers  # noqa: E402
 from harness import Daemon, equal, wait_until  # noqa: E402
 
 DEPLOY = harness.ROOT / "deploy"
-PROXY = {"backend": "harbinger", "proxy.listen": "127.0.0.1:0", "rpc.listen": "127.0.0.1:0"}
+PROXY = {"backend": "proxy", "proxy.listen": "127.0.0.1:0", "rpc.listen": "127.0.0.1:0"}
 
 
 def _run(*command, code=0, **options):
@@ -301,7 +301,7 @@ def workers_that_hold_too_much_are_told():
                 daemon.wait_log("raise intake.worker_bytes")
 
 
-@harness.without_workers()
+@harness.idle_workers()
 def jobs_that_are_all_alike_and_workers_that_report_nothing_are_told():
     """After a whole minute, too."""
     harness.delete_topology()
@@ -321,7 +321,7 @@ def jobs_that_are_all_alike_and_workers_that_report_nothing_are_told():
             equal([daemon.metrics()[f"harbinger_useless_{what}"] for what in ("no_reports", "one_key")], [1, 1], "metrics")
 
 
-@harness.without_workers()
+@harness.idle_workers()
 def levels_by_hand_need_no_reports():
     """Nobody is told for a minute without any."""
     harness.delete_topology()

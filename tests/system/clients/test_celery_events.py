@@ -76,7 +76,7 @@ def broken():
 def tasks_that_poll_fail_only_when_they_give_up():
     """Chords poll with self.retry(). Without `exc`, that is neither a failure nor a success, until the retries run out."""
     address = workers.free_address()
-    proxy = {"backend": "harbinger", "proxy.listen": address, "rpc.listen": ""}
+    proxy = {"backend": "proxy", "proxy.listen": address, "rpc.listen": ""}
     for module, settings, uri in (SETTINGS, {}, harness.AMQP), ("", proxy, f"amqp://guest:guest@{address}//"):
         with Shop(module + POLLING) as shop, Daemon({"intake.queue": "celery", **settings}) as daemon:
             def failures():
@@ -193,7 +193,7 @@ def events_are_turned_on_for_a_later_worker_on_renamed_exchanges():
 
 def the_proxy_learns_from_events_that_it_turned_on_at_a_renamed_exchange():
     address = workers.free_address()
-    settings = {"backend": "harbinger", "intake.queue": "celery", "proxy.listen": address, "rpc.listen": "",
+    settings = {"backend": "proxy", "intake.queue": "celery", "proxy.listen": address, "rpc.listen": "",
                 "celery.enable_events": "true", "celery.control_exchange": "shop"}
     with Shop(RENAMED) as shop, Daemon(settings) as daemon:
         shop.work(f"amqp://guest:guest@{address}//")

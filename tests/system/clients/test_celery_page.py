@@ -71,7 +71,7 @@ def the_pages_code_reports_and_chain_retry_and_countdown_do_what_it_says():
 
 def nothing_but_the_address():
     address = workers.free_address()
-    with Shop() as shop, Daemon({"backend": "harbinger", "intake.queue": "celery", "proxy.listen": address,
+    with Shop() as shop, Daemon({"backend": "proxy", "intake.queue": "celery", "proxy.listen": address,
                                  "rpc.listen": ""}) as daemon:
         shop.work(f"amqp://guest:guest@{address}//;{harness.AMQP}", "-E")
         # One at a time: of two tasks whose ids fall on one of 8192 places, one teaches nothing.
@@ -102,7 +102,7 @@ def gated(name):
 def a_limit_counts_a_task_until_its_end():
     """A task that raises Ignore sends no event at its end, so it counts until the worker's heartbeats say otherwise."""
     address = workers.free_address()
-    with Shop(GATED) as shop, Daemon({"backend": "harbinger", "intake.queue": "celery", "proxy.listen": address, "rpc.listen": "",
+    with Shop(GATED) as shop, Daemon({"backend": "proxy", "intake.queue": "celery", "proxy.listen": address, "rpc.listen": "",
                                       "max_running.gated": 2}) as daemon:
         def expect(begun, running, waiting):
             def seen():
@@ -129,7 +129,7 @@ def a_limit_counts_a_task_until_its_end():
 def a_worker_without_events_is_warned_of_and_blocks_no_limit():
     address = workers.free_address()
     with Shop(), harness.connect() as producer, \
-            Daemon({"backend": "harbinger", "intake.queue": "celery", "proxy.listen": address, "rpc.listen": "",
+            Daemon({"backend": "proxy", "intake.queue": "celery", "proxy.listen": address, "rpc.listen": "",
                     "max_running.export": 1}) as daemon, \
             harness.connect(f"amqp://guest:guest@{address}/%2f", client_properties={"product": "py-amqp"}) as worker:
         acked, channel = [], worker.channel()
@@ -147,7 +147,7 @@ def the_time_until_a_task_is_due_is_not_its_duration():
     """Where acks teach."""
     address = workers.free_address()
     with Shop("app.conf.update(task_acks_late=True, worker_prefetch_multiplier=1)\n") as shop, \
-            Daemon({"backend": "harbinger", "intake.queue": "celery", "proxy.listen": address, "rpc.listen": "",
+            Daemon({"backend": "proxy", "intake.queue": "celery", "proxy.listen": address, "rpc.listen": "",
                     "proxy.celery_acks_late": "true"}) as daemon:
         shop.work(f"amqp://guest:guest@{address}//")
         shop.run("sleep.apply_async([0.01], countdown=2).get(timeout=50)")

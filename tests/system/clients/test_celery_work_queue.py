@@ -87,7 +87,7 @@ def after_a_rollback_a_worker_without_permissions_on_harbinger_retries_restored_
             stack.callback(harness.delete_queues, exchanges=["shop"])
             shop.run(f"[note.apply_async([name, 0], exchange='shop', routing_key='task.mail', ignore_result=True).id"
                      f" for name in {names}]")
-            with harness.without_workers(), Daemon(INTAKE) as daemon:
+            with harness.idle_workers(), Daemon(INTAKE) as daemon:
                 wait_until(lambda: harness.message_count(WORK) == len(names), what="the tasks in the work queue")
                 equal(daemon.stop(), 0, "the daemon's exit code")
             subprocess.run([harness.BUILD / "src/cli/harbinger", "work", "restore", "--config=/dev/null",

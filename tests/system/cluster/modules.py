@@ -52,7 +52,7 @@ class Application(contextlib.ExitStack):
                 connection.channel().queue_declare(queue, durable=True, arguments=arguments)
         own = {option: f"{self.name}-{option.split('.')[0]}"
                for option in ("intake.queue", "work.queue", "parked.queue", "reports.queue")}
-        self.daemon = self.enter_context(harness.Daemon({"backend": "rabbitmq", "work.type": "classic", **own},
+        self.daemon = self.enter_context(harness.Daemon({"backend": "sidecar", "work.type": "classic", **own},
                                                         uri=f"[{', '.join(node.uri for node in daemon_nodes)}]"))
         self.start_worker()
 

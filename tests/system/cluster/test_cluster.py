@@ -277,7 +277,7 @@ def workers_of_a_quorum_intake_are_served_while_the_work_queues_node_is_down():
     for node, queue, kind in (HOME, intake, "quorum"), (FOLLOWER, work, "classic"):
         with harness.connect(node.uri) as connection:
             connection.channel().queue_declare(queue, durable=True, arguments={"x-queue-type": kind})
-    settings = {"backend": "harbinger", "rpc.listen": "", "proxy.listen": address, "intake.queue": intake, "work.queue": work,
+    settings = {"backend": "proxy", "rpc.listen": "", "proxy.listen": address, "intake.queue": intake, "work.queue": work,
                 "parked.queue": "away-parked", "reports.exchange": "away-reports", "reports.queue": "away-reports"}
     producer = Producer(HOME.uri, intake)
     with harness.Daemon(settings, uri=HOME.uri) as daemon, contextlib.ExitStack() as stack:
@@ -339,7 +339,7 @@ def _daemon_at_follower(name, settings, uri=FOLLOWER.uri, config=None):
         connection.channel().queue_declare(name, durable=True, arguments={"x-queue-type": "quorum"})
     own = {option: f"{name}-{option.split('.')[0]}"
            for option in ("work.queue", "parked.queue", "reports.exchange", "reports.queue")}
-    settings = {"backend": "harbinger", "rpc.listen": "", "proxy.listen": address, "intake.queue": name, **own, **settings}
+    settings = {"backend": "proxy", "rpc.listen": "", "proxy.listen": address, "intake.queue": name, **own, **settings}
     return harness.Daemon(settings, uri=uri, config=config), f"amqp://guest:guest@{address}/%2f"
 
 

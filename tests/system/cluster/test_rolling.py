@@ -83,7 +83,7 @@ class System:
 
     def _start_replica(self, number, config, stack):
         uris, address = [node.uri for node in NODES[number:] + NODES[:number]], workers.free_address()
-        settings = {"backend": "harbinger", "instance": f"replica{number}", "rpc.listen": "", "proxy.listen": address,
+        settings = {"backend": "proxy", "instance": f"replica{number}", "rpc.listen": "", "proxy.listen": address,
                     "shutdown.timeout": f"{cluster.LIMIT_S}s"}
         replica = stack.enter_context(harness.Daemon(settings, uri=f"[{', '.join(uris)}]", config=config))
         for queue in self.queues:

@@ -35,7 +35,7 @@ QUEUES = [*3 * [("classic", "harbinger")], *5 * [("quorum", "harbinger")], *3 * 
 # These queues have a worker with a shipped module on each node. The sidecar's other workers consume only the work queue.
 MODULES = {"jobs10": "pika", "jobs11": "celery", "jobs12": "node"}
 # The tables are small enough to fill in the first quarter. At their default sizes they would look like a leak.
-SETTINGS = {"backend": "harbinger", "rpc.listen": "", "shutdown.timeout": "5s",
+SETTINGS = {"backend": "proxy", "rpc.listen": "", "shutdown.timeout": "5s",
             "broker.history_entries": 64, "reports.remembered_ids": 256, "memory.gain_jobs": 512 * len(QUEUES)}
 # The tables that grow with a queue's jobs: the metrics of their size and their limit, and the backends that fill them.
 TABLES = [("harbinger_gain_jobs", "harbinger_gain_max_jobs", {"harbinger", "rabbitmq"}),

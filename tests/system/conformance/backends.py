@@ -124,7 +124,7 @@ class RabbitWorker:
 
 class RabbitMQ(Backend):
     name = "rabbitmq"
-    base = {"backend": "rabbitmq"}
+    base = {"backend": "sidecar"}
 
     def new_worker(self):
         return RabbitWorker()
@@ -211,7 +211,7 @@ class Harbinger(Backend):
     def __init__(self, **settings):
         rpc.need()
         # Jobs are looked at before the first worker asks.
-        self.base = {"backend": "harbinger", "rpc.listen": fleet.free_address(), "intake.idle_after": "0"}
+        self.base = {"backend": "proxy", "rpc.listen": fleet.free_address(), "intake.idle_after": "0"}
         super().__init__(**settings)
 
     def new_worker(self):

@@ -283,5 +283,5 @@ def _all():
 
 
 if __name__ == "__main__":
-    with harness.without_workers():
+    with harness.idle_workers():
         harness.main(_all())

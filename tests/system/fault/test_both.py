@@ -57,7 +57,7 @@ class _Harbinger(_RabbitMQ):
 
     def __init__(self, settings=None, **options):
         address = fleet.free_address()
-        super().__init__({"backend": "harbinger", "rpc.listen": address, "intake.channels": 1, "broker.lease": "60s",
+        super().__init__({"backend": "proxy", "rpc.listen": address, "intake.channels": 1, "broker.lease": "60s",
                           **(settings or {})}, **options)
         self.workers = fleet.Workers(address, handle_ms=1, credit=4)
 
@@ -418,5 +418,5 @@ def without_descriptors_a_lost_link_comes_back_when_there_are_some():
             side.judge([producer.done()], at_most_duplicated=WINDOW)
 
 
-with harness.without_workers():
+with harness.idle_workers():
     harness.main(globals())

@@ -330,5 +330,5 @@ def _cpu_s(daemon):
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
-with harness.without_workers():
+with harness.idle_workers():
     harness.main(globals())

@@ -488,5 +488,5 @@ def _fresh(settings=None):
     return Daemon(settings)
 
 
-with harness.without_workers():
+with harness.idle_workers():
     harness.main(globals())

@@ -87,7 +87,7 @@ def _one_round(daemon, failer, one_in, first):
 
 def failed_allocations_lose_nothing():
     harness.delete_topology()
-    settings = {"backend": "harbinger", "rpc.listen": fleet.free_address(), "intake.channels": CHANNELS,
+    settings = {"backend": "proxy", "rpc.listen": fleet.free_address(), "intake.channels": CHANNELS,
                 "intake.window": EACH, "broker.lease": "2s", "broker.max_attempts": 1000}
     with _Failer() as failer, Daemon(settings, env=failer.env) as daemon, \
             Workers(settings["rpc.listen"], count=4, handle_ms=1, credit=4) as workers:
@@ -122,5 +122,5 @@ def failed_allocations_lose_nothing_on_the_way_to_the_work_queue():
     equal(queue_ready(PARKED), 0, "parked")
 
 
-with harness.without_workers():
+with harness.idle_workers():
     harness.main(globals())

@@ -32,7 +32,7 @@ DEATHS = int(os.environ.get("HARBINGER_FAULT_COUNT", "50" if harness.LONG else "
 def _daemon(settings=None, fresh=True, **options):
     if fresh:
         harness.delete_topology()
-    return Daemon({"backend": "harbinger", "rpc.listen": fleet.free_address(), "intake.channels": CHANNELS,
+    return Daemon({"backend": "proxy", "rpc.listen": fleet.free_address(), "intake.channels": CHANNELS,
                    "intake.window": EACH, "intake.idle_after": "0", "broker.lease": "20s", **(settings or {})}, **options)
 
 

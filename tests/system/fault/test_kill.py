@@ -166,5 +166,5 @@ def a_second_sigterm_exits_at_once_and_loses_nothing():
             oracle.settle(daemon, [producer], at_most_duplicated=WINDOW)
 
 
-with harness.without_workers():
+with harness.idle_workers():
     harness.main(globals())

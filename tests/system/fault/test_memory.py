@@ -100,7 +100,7 @@ def the_memory_of_a_backlog_is_returned_to_the_system():
     """The last job stays, and with it the top of the heap, which is all that glibc would return by itself."""
     harness.delete_topology()
     address = workers.free_address()
-    settings = {"backend": "harbinger", "rpc.listen": "", "proxy.listen": address, "intake.idle_after": "0"}
+    settings = {"backend": "proxy", "rpc.listen": "", "proxy.listen": address, "intake.idle_after": "0"}
     with Daemon(settings) as daemon, harness.connect() as producer, \
             harness.connect(f"amqp://guest:guest@{address}/%2f") as worker:
         at_start, channel = daemon.memory_kib(), producer.channel()
@@ -116,5 +116,5 @@ def the_memory_of_a_backlog_is_returned_to_the_system():
                    lambda: f"memory returned: {daemon.memory_kib() - at_start} of {taken} KiB are left")
 
 
-with harness.without_workers():
+with harness.idle_workers():
     harness.main(globals())

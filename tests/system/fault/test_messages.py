@@ -286,5 +286,5 @@ def missing_configure_permission_is_reported():
         assert "event=ready" not in daemon.log(), "it says it is ready"
 
 
-with harness.without_workers():
+with harness.idle_workers():
     harness.main(globals())

@@ -216,5 +216,5 @@ def a_named_reports_queue_gives_a_policy_no_dead_letters():
             channel.exchange_delete("users.dlx")
 
 
-with harness.without_workers():
+with harness.idle_workers():
     harness.main(globals())

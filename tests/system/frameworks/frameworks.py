@@ -204,7 +204,7 @@ class Deployment:
         return f"amqp://guest:guest@{address}/%2f"
 
     def _daemon(self, stack, address):
-        settings = {"backend": "harbinger", "proxy.listen": address, "rpc.listen": "", **self.settings}
+        settings = {"backend": "proxy", "proxy.listen": address, "rpc.listen": "", **self.settings}
         if not self.framework.more_queues:
             return harness.Daemon({**settings, "intake.queue": self.framework.queue})
         return harness.Daemon(settings, config=self._queue_list(stack))

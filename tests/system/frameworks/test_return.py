@@ -56,7 +56,7 @@ class BehindHaproxy(frameworks.Deployment):
         self._http = free_address()
 
     def _daemon(self, stack, address):
-        return harness.Daemon({"backend": "harbinger", "proxy.listen": address, "rpc.listen": "", "http.listen": self._http,
+        return harness.Daemon({"backend": "proxy", "proxy.listen": address, "rpc.listen": "", "http.listen": self._http,
                                "intake.queue": self.framework.queue, **self.settings})
 
     def _worker_uri(self, stack, address):

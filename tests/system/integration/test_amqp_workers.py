@@ -15,7 +15,7 @@ from harness import Daemon, equal, wait_until  # noqa: E402
 from oracle import INTAKE, PARKED, WORK, queue_ready  # noqa: E402
 from scripted import Worker  # noqa: E402
 
-SETTINGS = {"backend": "harbinger", "rpc.listen": "127.0.0.1:0", "proxy.listen": "127.0.0.1:0"}
+SETTINGS = {"backend": "proxy", "rpc.listen": "127.0.0.1:0", "proxy.listen": "127.0.0.1:0"}
 DEAD = "amqp-workers.dead"
 
 

@@ -9,7 +9,7 @@ from vhost import INTAKE, PARKED, QUORUM, RELEASED_PERMISSIONS, REPORTS, WORK, D
 
 equal, wait_until = harness.equal, harness.wait_until
 
-PROXY = {"backend": "harbinger", "proxy.listen": "127.0.0.1:0", "rpc.listen": ""}
+PROXY = {"backend": "proxy", "proxy.listen": "127.0.0.1:0", "rpc.listen": ""}
 
 
 def _managed(settings=None):

@@ -299,7 +299,7 @@ def check_names_what_goes_wrong_and_the_fix():
 
 
 def check_knows_the_traps_of_each_queue():
-    serving = {"backend": "harbinger", "proxy__listen": "127.0.0.1:5673"}
+    serving = {"backend": "proxy", "proxy__listen": "127.0.0.1:5673"}
     quorum = {"x-queue-type": "quorum"}
     traps = (  # the queue's role, its arguments, other options, what is said
         ("intake", {"x-queue-type": "stream"}, {}, "is a stream"),
@@ -573,7 +573,7 @@ def what_rabbitmq_does_not_confirm_is_not_redriven():
     harness.delete_topology()
 
 
-@harness.without_workers()
+@harness.idle_workers()
 def top_draws_and_leaves_the_terminal_as_it_was():
     harness.delete_topology()
     with harness.Daemon() as daemon, harness.connect() as connection:

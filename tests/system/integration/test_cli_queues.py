@@ -17,7 +17,7 @@ from vhost import PARKED, Daemon, Vhost, harness
 equal = harness.equal
 
 CLI = harness.BUILD / "src/cli/harbinger"
-PROXY = {"backend": "harbinger", "proxy": {"listen": "127.0.0.1:0"}, "rpc": {"listen": ""}}
+PROXY = {"backend": "proxy", "proxy": {"listen": "127.0.0.1:0"}, "rpc": {"listen": ""}}
 
 
 def _run(*words, code=0):
@@ -101,7 +101,7 @@ def check_prints_what_queues_have_in_common_once():
 def a_parked_job_goes_back_to_where_it_came_from():
     with Vhost() as v:
         v.declare("orders")
-        settings = {"intake.queue": v.declare("media"), "broker.max_attempts": 1, "backend": "harbinger",
+        settings = {"intake.queue": v.declare("media"), "broker.max_attempts": 1, "backend": "proxy",
                     "rpc.listen": "", "proxy.listen": "127.0.0.1:0", "broker.ttl": "1ms", "intake.idle_after": "0"}
         with Daemon(settings, uri=v.uri()):
             v.channel.basic_publish("", "media", b"expired", pika.BasicProperties(headers={"x-harbinger-origin": "forged"}))
@@ -138,7 +138,7 @@ def two_queues_can_be_redriven_at_once():
 
 
 def a_running_daemon_answers_for_the_named_queue():
-    options = {"backend": "harbinger", "rpc": {"listen": "127.0.0.1:0"}, "intake": {"idle_after": 0}}
+    options = {"backend": "proxy", "rpc": {"listen": "127.0.0.1:0"}, "intake": {"idle_after": 0}}
     with Vhost() as v, _configuration(v, {"name": v.declare("a")}, {"name": v.declare("b c")}, **options) as config:
         v.channel.basic_publish("", "b c", b"job", pika.BasicProperties(type="resize"))
         with Daemon(uri=v.uri(), config=config.removeprefix("--config=")) as daemon:

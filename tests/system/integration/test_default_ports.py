@@ -49,7 +49,7 @@ def _private_run_folder():
 
 def _daemon(folder, http, grpc, **settings):
     pathlib.Path(folder, "token").write_text("sesame\n", encoding="ascii")
-    daemon = harness.Daemon({"backend": "harbinger", "http.listen": f"127.0.0.1:{http}", "rpc.listen": f"127.0.0.1:{grpc}",
+    daemon = harness.Daemon({"backend": "proxy", "http.listen": f"127.0.0.1:{http}", "rpc.listen": f"127.0.0.1:{grpc}",
                              "admin.token_file": f"{folder}/token", **settings}, uri="amqp://127.0.0.1:1/", wait=False)
     daemon.wait_log("event=rpc.up")
     daemon.wait_log("event=http.up")

@@ -134,7 +134,7 @@ def off_reads_no_field_until_a_reload_turns_it_on():
 
 def _broker(v, settings):
     rpc.need_grpc()
-    daemon = Daemon({"backend": "harbinger", "intake.hold": "always", **settings}, uri=v.uri())
+    daemon = Daemon({"backend": "proxy", "intake.hold": "always", **settings}, uri=v.uri())
     daemon.wait_log("event=rpc.up")
     return daemon
 
@@ -181,5 +181,5 @@ def a_limit_counts_all_values_of_its_kind():
         _serve(client, 2)
 
 
-with harness.without_workers():
+with harness.idle_workers():
     harness.main(globals())

@@ -14,7 +14,7 @@ import pika
 from vhost import INTAKE, REPORTS, WORK, Daemon, Vhost, harness
 
 equal = harness.equal
-BACKENDS = ({"backend": "rabbitmq"}, {"backend": "harbinger", "proxy.listen": "127.0.0.1:0"})
+BACKENDS = ({"backend": "sidecar"}, {"backend": "proxy", "proxy.listen": "127.0.0.1:0"})
 LONG = "Billing::" + "VeryLong" * 10 + "<b>"
 SECONDS = {"short": 0.005, LONG: 0.11}
 FIGURES = ["longest_wait_ms", "mean_ms", "median_ms", "p99_ms"]

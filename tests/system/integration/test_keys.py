@@ -8,7 +8,7 @@ import pika
 from vhost import INTAKE, WORK, Daemon, Vhost, harness
 
 equal = harness.equal
-BACKENDS = ({"backend": "rabbitmq"}, {"backend": "harbinger", "proxy.listen": "127.0.0.1:0"})
+BACKENDS = ({"backend": "sidecar"}, {"backend": "proxy", "proxy.listen": "127.0.0.1:0"})
 SYMFONY = (r'O:36:\"Symfony\\Component\\Messenger\\Envelope\":2:{'
            r's:44:\"\0Symfony\\Component\\Messenger\\Envelope\0stamps\";a:0:{}'
            r's:45:\"\0Symfony\\Component\\Messenger\\Envelope\0message\";O:8:\"App\\Ping\":0:{}}')
@@ -128,7 +128,7 @@ def _finish_one_job(v, daemon):
         channel.basic_ack(method.delivery_tag)
 
 
-@harness.without_workers()
+@harness.idle_workers()
 def a_source_full_of_ids_is_reported():
     with Vhost() as v:
         v.channel.queue_bind(v.declare(INTAKE), "amq.topic", "#")

@@ -11,7 +11,7 @@ import workers
 equal, wait_until = harness.equal, harness.wait_until
 
 MANAGED = {"management.uri": f"http://127.0.0.1:{harness.fact('http')}/"}
-PROXY = {"backend": "harbinger", "proxy.listen": "127.0.0.1:0", "rpc.listen": ""}
+PROXY = {"backend": "proxy", "proxy.listen": "127.0.0.1:0", "rpc.listen": ""}
 
 
 def _reason(daemon):

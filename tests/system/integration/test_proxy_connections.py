@@ -84,7 +84,7 @@ class Client:
 def _proxy(**options):
     harness.delete_topology()
     address = workers.free_address()
-    with Daemon({"backend": "harbinger", "rpc.listen": "", "proxy.listen": address,
+    with Daemon({"backend": "proxy", "rpc.listen": "", "proxy.listen": address,
                  **{f"proxy.{name}": value for name, value in options.items()}}) as daemon:
         yield daemon, address
 

@@ -43,7 +43,7 @@ def nothing_is_dropped_by_a_wrong_command_line():
     _queues(3, 2)
     assert "--yes" in _purge({}, code=2)
     _purge({}, "--yes", "another.queue", code=2)
-    _purge({"backend": "harbinger"}, "--yes", "--timeout", "soon", code=2)
+    _purge({"backend": "proxy"}, "--yes", "--timeout", "soon", code=2)
     equal((queue_ready(INTAKE), queue_ready(WORK)), (3, 2), "jobs")
 
 
@@ -58,9 +58,9 @@ def what_is_out_of_reach_is_named():
     _queues(3, 2)
     said = _purge({"work.exchange": "amq.topic"}, "--yes", code=1)
     assert f"purged: 3 from the queue '{INTAKE}'\nnot covered: the queues behind work.exchange" in said, said
-    assert "rpc.listen is off" in _purge({"backend": "harbinger", "rpc.listen": "", "reports.share": "false"}, "--yes", code=3)
+    assert "rpc.listen is off" in _purge({"backend": "proxy", "rpc.listen": "", "reports.share": "false"}, "--yes", code=3)
     with tempfile.TemporaryDirectory() as folder:
-        said = _purge({"backend": "harbinger"}, "--yes", "--json", "--connect", f"unix:{folder}/none", code=3)
+        said = _purge({"backend": "proxy"}, "--yes", "--json", "--connect", f"unix:{folder}/none", code=3)
     equal((said["intake"], said["held"], said["complete"]), (0, None, False), "without a daemon")
     equal(said["not_covered"][0]["what"], "the jobs that harbingerd holds")
     assert "NOT_FOUND" in _purge({"intake.queue": "missing"}, "--yes", code=1)
@@ -74,10 +74,10 @@ def the_harbinger_backend_drops_what_waits_and_keeps_what_runs():
     with tempfile.TemporaryDirectory() as folder:
         pathlib.Path(folder, "token").write_text("sesame\n", encoding="ascii")
         token, socket = {"admin.token_file": f"{folder}/token"}, {"admin.socket": f"{folder}/admin.sock"}
-        with Daemon({"backend": "harbinger", "rpc.listen": "127.0.0.1:0", "intake.channels": 1, "intake.window": 10,
+        with Daemon({"backend": "proxy", "rpc.listen": "127.0.0.1:0", "intake.channels": 1, "intake.window": 10,
                      "intake.idle_after": "1h", **token, **socket}) as daemon:
             address = re.findall(r"event=rpc.up address=(\S+)", daemon.log())[-1]
-            settings = {"backend": "harbinger", "rpc.listen": address}
+            settings = {"backend": "proxy", "rpc.listen": address}
             with rpc.Client(address).register() as worker:
                 _fill(INTAKE, 30)
                 running = worker.pull()

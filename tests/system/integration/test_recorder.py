@@ -12,7 +12,7 @@ import pika
 from vhost import INTAKE, WORK, Daemon, Vhost, harness
 
 equal = harness.equal
-PROXY = {"backend": "harbinger", "proxy.listen": "127.0.0.1:0", "rpc.listen": ""}
+PROXY = {"backend": "proxy", "proxy.listen": "127.0.0.1:0", "rpc.listen": ""}
 FIELDS = {"recorder.fields": "[header:tenant, json:job.pages, user_id]"}
 TENANT = 'größe "a\\b"'
 
@@ -98,7 +98,7 @@ def _scene(settings):
 
 
 def each_job_is_recorded_with_the_listed_fields_and_nothing_else():
-    for backend in (PROXY, {"backend": "rabbitmq"}):
+    for backend in (PROXY, {"backend": "sidecar"}):
         with _scene({**backend, **FIELDS, "intake.channels": 1}) as s:  # each channel has its own order
             s.run(20)
             s.wait(lambda state: state["lines"] == 40)

@@ -14,7 +14,7 @@ import rpc  # noqa: E402
 from harness import Daemon, ctl, equal, wait_until  # noqa: E402
 from oracle import INTAKE, PARKED, queue_ready  # noqa: E402
 
-SETTINGS = {"backend": "harbinger", "rpc.listen": "127.0.0.1:0", "rpc.max_pull_wait": "20s", "rpc.durable": "true"}
+SETTINGS = {"backend": "proxy", "rpc.listen": "127.0.0.1:0", "rpc.max_pull_wait": "20s", "rpc.durable": "true"}
 AWKWARD = {"job_type": "mail", "CC": "boss", "BCC": "", "x-death": "no", "x-delivery-count": "7", "": "nameless",
            "n" * 300: "long", "x-harbinger-copy": "1", "__submission": "mine", "app-id": "shop", "tëxt": "smørrebrød"}
 
@@ -291,7 +291,7 @@ def each_listed_queue_has_its_own_setting() -> None:
     with tempfile.NamedTemporaryFile("w", suffix=".yaml") as config:
         config.write("queues:\n  - name: fleeting\n  - name: kept\n    rpc: {durable: true}\n")
         config.flush()
-        with Daemon({"backend": "harbinger", "rpc.listen": "127.0.0.1:0"}, config=config.name) as daemon:
+        with Daemon({"backend": "proxy", "rpc.listen": "127.0.0.1:0"}, config=config.name) as daemon:
             for name in ("kept", "fleeting"):
                 with _client(daemon, metadata=[("harbinger-queue", name)]) as client:
                     client.submit(name.encode())

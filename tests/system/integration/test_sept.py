@@ -36,7 +36,7 @@ def _priorities(channel, count):
     return harness.get_all(channel, WORK)
 
 
-@harness.without_workers()
+@harness.idle_workers()
 def rabbitmq_gets_priorities_once_estimates_order_the_work():
     harness.delete_topology()
     with Daemon({"policy": "sept"}) as daemon, harness.connect() as connection:
@@ -76,7 +76,7 @@ def the_harbinger_backend_serves_the_short_ones_within_the_budget():
     if rpc.grpc is None:
         raise harness.Missing("python3-grpcio is not installed")
     harness.delete_topology()
-    settings = {"policy": "sept", "backend": "harbinger", "rpc.listen": "127.0.0.1:0", "sept.grace": "200ms",
+    settings = {"policy": "sept", "backend": "proxy", "rpc.listen": "127.0.0.1:0", "sept.grace": "200ms",
                 "sept.own_share": "0", "intake.per_worker": "65535", "rpc.max_pull_wait": "60s", "intake.idle_after": "0"}
     with Daemon(settings) as daemon, harness.connect() as connection:
         channel = connection.channel()
@@ -140,7 +140,7 @@ def _serve_through(port, count, prefetch):
 def amqp_workers_get_the_short_ones_first():
     """Reports teach, and the worker takes all at once: so no pause of the machine makes a quick job a slow one."""
     harness.delete_topology()
-    settings = {"policy": "sept", "backend": "harbinger", "rpc.listen": "", "proxy.listen": "127.0.0.1:0",
+    settings = {"policy": "sept", "backend": "proxy", "rpc.listen": "", "proxy.listen": "127.0.0.1:0",
                 "intake.idle_after": "0", "sept.grace": "1h"}
     with Daemon(settings) as daemon, harness.connect() as connection:
         channel = connection.channel()
@@ -163,7 +163,7 @@ def shadow_mode_keeps_the_order_of_arrival():
     if rpc.grpc is None:
         raise harness.Missing("python3-grpcio is not installed")
     harness.delete_topology()
-    settings = {"policy": "sept", "backend": "harbinger", "rpc.listen": "127.0.0.1:0", "mode": "shadow",
+    settings = {"policy": "sept", "backend": "proxy", "rpc.listen": "127.0.0.1:0", "mode": "shadow",
                 "intake.channels": "1", "intake.idle_after": "0", "intake.hold": "always"}
     with Daemon(settings) as daemon, harness.connect() as connection:
         channel = connection.channel()
@@ -233,8 +233,8 @@ def why_says_what_the_mode_makes_of_it():
 def options_that_would_be_ignored_are_refused():
     for settings, text in (({"predictor.min_samples": "5"}, "predictor.min_samples: has no meaning with policy: sept"),
                            ({"broker.aging_threshold": "1s"}, "broker.aging_threshold: has no meaning"),
-                           ({"backend": "harbinger", "mode": "static"}, "mode: static gives no estimates"),
-                           ({"backend": "harbinger", "work.respect_priority": "always"}, "priorities set levels"),
+                           ({"backend": "proxy", "mode": "static"}, "mode: static gives no estimates"),
+                           ({"backend": "proxy", "work.respect_priority": "always"}, "priorities set levels"),
                            ({"sept.work_ratio": "0.5"}, "work_ratio must be 1..1000")):
         sets = [word for name, value in {"policy": "sept", **settings}.items() for word in ("--set", f"{name}={value}")]
         done = subprocess.run([str(harness.BUILD / "src/daemon/harbingerd"), "--check", *sets], text=True, check=False,

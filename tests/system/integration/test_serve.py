@@ -15,7 +15,7 @@ from harness import Daemon, equal, wait_until  # noqa: E402
 from oracle import INTAKE, PARKED, queue_ready  # noqa: E402
 from proxy import Proxy  # noqa: E402
 
-SETTINGS = {"backend": "harbinger", "rpc.listen": "127.0.0.1:0", "rpc.max_pull_wait": "20s"}
+SETTINGS = {"backend": "proxy", "rpc.listen": "127.0.0.1:0", "rpc.max_pull_wait": "20s"}
 
 
 def _daemon(settings=None, **how):

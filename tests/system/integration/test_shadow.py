@@ -11,7 +11,7 @@ import pika
 from vhost import INTAKE, QUORUM, Daemon, Vhost, harness
 
 equal = harness.equal
-SHADOW = {"backend": "harbinger", "proxy.listen": "127.0.0.1:0", "mode": "shadow"}
+SHADOW = {"backend": "proxy", "proxy.listen": "127.0.0.1:0", "mode": "shadow"}
 
 
 @contextlib.contextmanager

@@ -17,7 +17,7 @@ from vhost import INTAKE, QUORUM, RELEASED_PERMISSIONS, Vhost  # noqa: E402
 
 LANES = harness.spill_queues(INTAKE)
 COPY = "x-harbinger-copy"
-SPILLS = {"backend": "harbinger", "spill.enabled": "true"}
+SPILLS = {"backend": "proxy", "spill.enabled": "true"}
 
 
 def _queues(v: Vhost, intake: Optional[dict[str, Any]] = None, lanes: Optional[dict[str, Any]] = None) -> None:

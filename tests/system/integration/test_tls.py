@@ -121,7 +121,7 @@ def _daemon(wait=True, host="127.0.0.1", uri=None, env=None, more=None, **settin
 
 # --- the tests ------------------------------------------------------------------------------------
 
-@harness.without_workers()
+@harness.idle_workers()
 def verified_both_ways_it_works_and_systemd_hears_of_it():
     path = str(FOLDER / "notify")
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as notify:
@@ -163,7 +163,7 @@ def whoever_has_no_certificate_is_told_so():
 
 
 def workers_do_not_come_in_with_the_certificate_of_the_sidecar():
-    with _daemon(more={"backend": "harbinger", "proxy.listen": "127.0.0.1:0", "rpc.listen": ""}) as daemon:
+    with _daemon(more={"backend": "proxy", "proxy.listen": "127.0.0.1:0", "rpc.listen": ""}) as daemon:
         port = re.findall(r"event=proxy.up address=\S*:(\d+)", daemon.log())[-1]
 
         def refused_with_the_reason():

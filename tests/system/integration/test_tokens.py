@@ -71,7 +71,7 @@ def a_new_token_takes_effect_without_a_new_connection():
 
 def an_empty_file_changes_nothing_and_a_refused_token_is_replaced_at_once():
     """The usual wait after a refused login is 30 s, and the test gives up before that."""
-    with Vhost() as v, _daemon(v, _token(), {"backend": "harbinger"}) as (daemon, replace):
+    with Vhost() as v, _daemon(v, _token(), {"backend": "proxy"}) as (daemon, replace):
         replace("")
         since = daemon.status()["uptime_s"]
         wait_until(lambda: daemon.status()["uptime_s"] > since + 1.5)

@@ -94,7 +94,7 @@ def check_warns_that_a_restart_deletes_an_auto_delete_intake():
     with Vhost() as v:
         v.declare(INTAKE, auto_delete=True)
         assert "do not survive a restart of the daemon" in v.findings(INTAKE)
-        assert "restart of the daemon" not in v.findings(INTAKE, settings={"backend": "harbinger"})
+        assert "restart of the daemon" not in v.findings(INTAKE, settings={"backend": "proxy"})
 
 
 def the_released_permissions_serve_where_a_passive_declare_needs_more():
@@ -127,7 +127,7 @@ def a_frame_max_of_4096_works_on_every_version():
             with Daemon(settings, uri=uri):
                 _forwards(v)
             assert "not checked: RabbitMQ" not in v.cli("check", code=3, uri=uri, settings=settings)
-        proxy = {"amqp.frame_max": "4KiB", "backend": "harbinger", "proxy.listen": "127.0.0.1:0", "rpc.listen": ""}
+        proxy = {"amqp.frame_max": "4KiB", "backend": "proxy", "proxy.listen": "127.0.0.1:0", "rpc.listen": ""}
         with Daemon(proxy, uri=v.uri()) as daemon:
             port = daemon.log().split("event=proxy.up")[1].split("127.0.0.1:")[1].split()[0].strip('"')
             v.channel.basic_publish("", INTAKE, body)

@@ -26,7 +26,7 @@ OTHER = "windows.other"
 def _daemon(**settings):
     harness.delete_topology()
     harness.delete_queues(OTHER)
-    with Daemon({"backend": "harbinger", "rpc.listen": "", "proxy.listen": "127.0.0.1:0", **settings}) as daemon:
+    with Daemon({"backend": "proxy", "rpc.listen": "", "proxy.listen": "127.0.0.1:0", **settings}) as daemon:
         daemon.uri = "amqp://guest:guest@" + re.findall(r"event=proxy.up address=(\S+)", daemon.log())[-1] + "/%2f"
         yield daemon
 

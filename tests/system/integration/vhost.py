@@ -9,7 +9,7 @@ import uuid
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
 
-INTAKE, WORK, PARKED, REPORTS = (f"harbinger.{role}" for role in ("intake", "work", "parked", "reports"))
+INTAKE, WORK, PARKED, REPORTS = harness.INTAKE, harness.WORK, harness.PARKED, harness.REPORTS
 QUORUM = {"x-queue-type": "quorum"}
 
 # configure, write and read, as the manual of release 0.1.0 has them
@@ -106,9 +106,9 @@ class Vhost:
         return harness.prefetches(queue, "^(ctag|amq.harbinger)", self.name)
 
     def command(self, *words, settings=None, uri=None):
-        options = {"amqp.uri": uri or self.uri(), **(settings or {})}
+        options = {"amqp.uri": uri or self.uri(), **harness.listing(), **(settings or {})}
         return [str(harness.BUILD / "src/cli/harbinger"), *words, "--config=/dev/null",
-                *(f"--set={name}={value}" for name, value in options.items())]
+                *(f"--set={name}={value}" for name, value in options.items() if value is not None)]
 
     def cli(self, *words, code=0, **options):
         """Runs `harbinger`; returns standard output followed by standard error. `code` None accepts any exit code."""

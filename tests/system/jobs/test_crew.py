@@ -73,7 +73,7 @@ def a_prefetch_that_holds_the_backlog_is_named_until_it_is_lowered():
         return [one["problem"] for one in daemon.status()["problems"]]
 
     def warnings():
-        said = json.loads(group.vhost.cli("check", "--json", settings={"backend": "rabbitmq", "intake.queue": JOBS}, code=None))
+        said = json.loads(group.vhost.cli("check", "--json", settings={"backend": "sidecar", "intake.queue": JOBS}, code=None))
         return [one["fix"] for one in said["warnings"] if "large prefetch" in one["what"]]
 
     def says(words):

@@ -62,7 +62,7 @@ def jobs_without_a_worker_have_an_age_and_no_end():
         equal((jobs(daemon)["done_in_ms"], jobs(daemon)["slots"]), (None, 0))
 
 
-@harness.without_workers()
+@harness.idle_workers()
 def metrics_have_the_waits_of_twenty_kinds_and_the_gain():
     with Group() as group:
         daemon = group.daemon(backend="rabbitmq")

@@ -104,7 +104,7 @@ def paused_limited_and_scheduled_jobs_call_for_no_more_than_they_can_use():
         wait_slots(daemon, 3)
 
 
-@harness.without_workers()
+@harness.idle_workers()
 def the_work_queue_is_counted_by_rabbitmq():
     with Group() as group:
         daemon = group.daemon(backend="rabbitmq")
@@ -140,7 +140,7 @@ def it_sums_up_the_queues_or_answers_for_one():
 
 def a_missing_queue_counts_as_empty_and_one_that_cannot_be_counted_gives_no_figure():
     with Site() as site:
-        daemon = site.start([{"name": site.home.declare("a")}, {"name": "missing"}, {"name": "gone", "backend": "rabbitmq"}])
+        daemon = site.start([{"name": site.home.declare("a")}, {"name": "missing"}, {"name": "gone", "backend": "sidecar"}])
         wait_until(lambda: daemon.http("/scale")[0] == 200, what=lambda: daemon.http("/scale"))
         site.reload([{"name": site.home.declare("expiring", {"x-expires": 600000})}])
         wait_until(lambda: daemon.http("/readyz?queue=expiring")[0] == 200, what="the expiring queue")

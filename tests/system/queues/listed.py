@@ -55,7 +55,7 @@ class Site(contextlib.ExitStack):
 
     def start(self, entries, settings=None, uri=None, env=None):
         self.write(entries)
-        settings = {"backend": "harbinger", "proxy.listen": "127.0.0.1:0", "rpc.listen": "", **(settings or {})}
+        settings = {"backend": "proxy", "proxy.listen": "127.0.0.1:0", "rpc.listen": "", **(settings or {})}
         self.daemon = self.enter_context(
             harness.Daemon(settings, uri=uri or self.home.uri(), env=env, config=self.folder / "harbinger.yaml"))
         self.push(self._stop)

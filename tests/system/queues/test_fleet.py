@@ -8,7 +8,7 @@ import pika
 from listed import Site, harness, publish
 from harness import equal, wait_until
 
-SIDECAR = {"backend": "rabbitmq", "proxy.listen": ""}
+SIDECAR = {"backend": "sidecar", "proxy.listen": ""}
 REPORTS = "harbinger.reports"
 
 

@@ -9,7 +9,7 @@ equal = harness.equal
 
 
 def _cli(group, *words):
-    return group.vhost.cli(*words, settings={"backend": "harbinger", "intake.queue": JOBS})
+    return group.vhost.cli(*words, settings={"backend": "proxy", "intake.queue": JOBS})
 
 
 def _export(group, vhost):

@@ -11,8 +11,8 @@ from listed import QueuesWorker, Site, publish
 
 equal = harness.equal
 
-SETTINGS = {"backend": "harbinger", "intake.queue": JOBS}
-PROXY = {"backend": "harbinger", "proxy.listen": "127.0.0.1:0"}
+SETTINGS = {"backend": "proxy", "intake.queue": JOBS}
+PROXY = {"backend": "proxy", "proxy.listen": "127.0.0.1:0"}
 NO_MARKERS = r"^(jobs|amq\.default|harbinger\.(?!bypass).*)$"
 
 
@@ -167,7 +167,7 @@ def a_refusal_names_its_fix_and_changes_nothing():
         for permissions in (NO_MARKERS, ".*", ".*"), (".*", NO_MARKERS, ".*"), (".*", ".*", NO_MARKERS):
             uri = group.vhost.uri(group.vhost.user(*permissions))
             assert "names that begin with harbinger.bypass" in _cli(group, "bypass", JOBS, uri=uri, code=1)
-        assert "cannot be bypassed" in _cli(group, "bypass", JOBS, settings={"backend": "rabbitmq"}, code=1)
+        assert "cannot be bypassed" in _cli(group, "bypass", JOBS, settings={"backend": "sidecar"}, code=1)
         for words in ["other"], ["--off"], [JOBS, "more"], [JOBS, "--timeout=0"]:
             _cli(group, "bypass", *words, code=2)
         equal([_exists(group, name) for name in ("harbinger.bypass", "harbinger.bypass.jobs")], [False, False])

@@ -145,7 +145,7 @@ def listed_queues_share_one_mailbox_and_keep_their_samples_apart():
             group.channel.queue_declare(name, durable=True)
         config = group.folder / "harbinger.yaml"
         config.write_text(f"queues: {json.dumps([{'name': name} for name in names])}\n", encoding="utf-8")
-        settings = {"backend": "harbinger", "rpc.listen": "", "proxy.listen": "127.0.0.1:0"}
+        settings = {"backend": "proxy", "rpc.listen": "", "proxy.listen": "127.0.0.1:0"}
 
         def start():
             return group.enter_context(harness.Daemon(settings, uri=group.vhost.uri(), config=config))

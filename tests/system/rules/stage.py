@@ -68,7 +68,7 @@ class Stage(contextlib.ExitStack):
         address = fleet.free_address()
         self.uri = f"amqp://guest:guest@{address}/%2f"
         self.daemon = self.enter_context(harness.Daemon({
-            "backend": "harbinger", "proxy.listen": address, "rpc.listen": "", "intake.queue": self.intake,
+            "backend": "proxy", "proxy.listen": address, "rpc.listen": "", "intake.queue": self.intake,
             "work.queue": self.work, "parked.queue": self.parked, "reports.exchange": self.reports,
             "reports.queue": self.reports, **(settings or {})}, **options))
 

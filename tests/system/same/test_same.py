@@ -99,7 +99,7 @@ def _replay_settlements(rng, policy):
         folder = pathlib.Path(name)
         harness.delete_topology()
         # One lease runs out on purpose, and none because the machine pauses.
-        settings = {"backend": "harbinger", "rpc.listen": "127.0.0.1:0", "broker.lease": "6s", "rpc.max_pull_wait": "30s",
+        settings = {"backend": "proxy", "rpc.listen": "127.0.0.1:0", "broker.lease": "6s", "rpc.max_pull_wait": "30s",
                     **policy}
         with Daemon(_journal(folder, settings)) as daemon, harness.connect() as connection:
             address = wait_until(lambda: re.findall(r"event=rpc.up address=(\S+)", daemon.log()), what="rpc.up")[-1]
@@ -152,5 +152,5 @@ def a_journal_is_opened_again():
         _replay(folder, {}, code=1)
 
 
-with harness.without_workers():
+with harness.idle_workers():
     harness.main(globals())

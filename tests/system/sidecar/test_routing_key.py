@@ -74,7 +74,7 @@ def a_policy_parks_the_dead_jobs_of_an_older_work_queue_and_a_redrive_keeps_the_
 
 def _redriven_through_the_proxy(app, user="guest"):
     """Parks a job and redrives it as `user`. Returns the route and the properties with which a worker then gets it."""
-    backend = {"backend": "harbinger"}
+    backend = {"backend": "proxy"}
     app.v.channel.queue_bind(app.v.declare(INTAKE), "amq.topic", "order.*")
     with app.running_daemon({**backend, "proxy.listen": "127.0.0.1:0", "broker.max_attempts": 1}) as daemon:
         port = int(re.search(r"event=proxy.up address=\S*:(\d+)", daemon.log())[1])

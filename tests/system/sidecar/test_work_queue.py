@@ -172,7 +172,7 @@ def shadow_mode_keeps_priorities_with_a_work_queue_of_the_first_release():
         equal(_mixed_priorities(app, {"mode": "shadow"}), ["long.9", "short.9", "long.1", "short.1"])
 
 
-@harness.without_workers()
+@harness.idle_workers()
 def a_single_active_consumer_gets_jobs_in_the_order_of_arrival():
     for kind in KINDS:
         with Application() as app:

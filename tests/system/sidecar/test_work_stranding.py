@@ -126,7 +126,7 @@ def looking_for_an_alarm_leaves_no_message_and_no_count():
         equal(_unroutable(), before)
 
 
-@harness.without_workers()
+@harness.idle_workers()
 def work_restore_returns_the_jobs_as_they_were_published():
     for kind, priority in ({"x-max-priority": 5}, {"priority": 3}), (QUORUM, {}):
         sent = {"type": "mail", "user_id": "guest", "delivery_mode": 2, "headers": {"attempt": 7}, **priority}

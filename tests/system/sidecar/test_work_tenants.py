@@ -107,5 +107,5 @@ def shadow_mode_prepares_the_queue_and_reloads_turn_the_tiers_on_and_off():
 
 
 if __name__ == "__main__":
-    with harness.without_workers():
+    with harness.idle_workers():
         harness.main(globals())

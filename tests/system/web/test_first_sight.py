@@ -68,7 +68,7 @@ def idle_slots_do_not_run() -> None:
 
 def failures_have_a_rate_and_a_time_and_many_are_a_warning() -> None:
     ago = r"[\d.]+ (ms|s|min) ago"
-    with harness.without_workers(), Group() as group:
+    with harness.idle_workers(), Group() as group:
         daemon = group.daemon(backend="rabbitmq")
         with Page(daemon) as page:
             page.wait_text("#queues", JOBS)
@@ -91,7 +91,7 @@ def failures_have_a_rate_and_a_time_and_many_are_a_warning() -> None:
 
 
 def the_first_screen_of_top_has_rates() -> None:
-    with harness.without_workers(), Group() as group:
+    with harness.idle_workers(), Group() as group:
         daemon = group.daemon(backend="rabbitmq")
 
         def first_rate() -> float:
@@ -110,7 +110,7 @@ def the_first_screen_of_top_has_rates() -> None:
 
 def a_second_without_a_job_is_no_rate_of_zero() -> None:
     """Tasks of a few seconds leave such gaps although all workers are busy. The screens say how long they have measured."""
-    with harness.without_workers(), Group() as group:
+    with harness.idle_workers(), Group() as group:
         daemon = group.daemon(backend="rabbitmq")
         with subprocess.Popen(_words(daemon, "top"), stdout=subprocess.PIPE, text=True) as top:
             assert top.stdout is not None

@@ -49,7 +49,7 @@ class Scene(Group):  # type: ignore[misc]
     def start_with_glob(self, glob: str) -> Any:
         config = self.folder / "harbinger.yaml"
         config.write_text(f"queues: [{{match: '{glob}'}}]", encoding="ascii")
-        settings = {"backend": "harbinger", "proxy.listen": free_address(), "amqp.heartbeat": "1h"}
+        settings = {"backend": "proxy", "proxy.listen": free_address(), "amqp.heartbeat": "1h"}
         self.harbinger = self.enter_context(harness.Daemon(settings, uri=self.vhost.uri(), env=self.clock(), config=config))
         return self.harbinger
 
@@ -149,7 +149,7 @@ def paused_jobs_need_no_worker() -> None:
         daemon = scene.start({})
         worker = scene.worker(daemon)
         wait_for(daemon, "hold.state", "holding")
-        scene.vhost.cli("pause", "export", settings={"backend": "harbinger", "intake.queue": JOBS})
+        scene.vhost.cli("pause", "export", settings={"backend": "proxy", "intake.queue": JOBS})
         wait_until(lambda: daemon.metrics().get("harbinger_paused_kinds") == 1)
         scene.publish(20, "export")
         wait_until(lambda: daemon.metrics().get("harbinger_paused_jobs") == 20, what=lambda: value(daemon, "spill"))
@@ -206,7 +206,7 @@ def a_kind_that_workers_reject_is_named() -> None:
 
 
 def behind_a_work_queue_only_reports_tell_of_failures() -> None:
-    with harness.without_workers(), Scene() as scene:
+    with harness.idle_workers(), Scene() as scene:
         scene.start({}, "rabbitmq")
         scene.publish(40, "charge")
         wait_until(lambda: scene.ready("harbinger.work") == 40)

@@ -61,7 +61,7 @@ def it_shows_the_backlog_the_workers_sortable_kinds_and_a_bypass():
             asked = page.run("return performance.getEntriesByType('resource').map(e => new URL(e.name).origin + '/')")
             equal(set(asked), {page.url}, "the servers that the page has asked")
             assert page.text("#hold").startswith("holding")
-            group.vhost.cli("bypass", JOBS, settings={"backend": "harbinger", "intake.queue": JOBS})
+            group.vhost.cli("bypass", JOBS, settings={"backend": "proxy", "intake.queue": JOBS})
             page.wait_text("#hold", "passing")
             page.wait_text("#hold", "Obstacle: bypass")
             page.wait_text("#warnings", "harbinger bypass QUEUE --off")

@@ -101,7 +101,7 @@ class Scene(contextlib.ExitStack):
         parked = f"{self.name}.parked"
         self.callback(harness.delete_queues, self.work, self.reports, parked, exchanges=[self.reports])
         return self.enter_context(harness.Daemon({
-            "backend": "rabbitmq", "intake.queue": self.intake, "work.queue": self.work, "work.routing_key": "original",
+            "backend": "sidecar", "intake.queue": self.intake, "work.queue": self.work, "work.routing_key": "original",
             "parked.queue": parked, "reports.exchange": self.reports, "reports.queue": self.reports}))
 
     # --- workers ---
