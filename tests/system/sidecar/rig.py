@@ -126,14 +126,6 @@ class Worker(scripted.Worker):
         self.channel.basic_qos(prefetch_count=self.prefetch)  # RabbitMQ answers when it has read the rejections
 
 
-class _Daemon(harness.Daemon):
-    """Leaves the settings whose value is None to the configuration file."""
-
-    def arguments(self):
-        self.settings = {name: value for name, value in self.settings.items() if value is not None}
-        return super().arguments()
-
-
 class Application(contextlib.ExitStack):
     """A vhost with its producer, workers and daemons. Use `with`. It declares nothing by itself.
 
@@ -141,9 +133,9 @@ class Application(contextlib.ExitStack):
     intake its type. `daemons` lists the running replicas, and each of them must stop cleanly in the end.
     """
 
-    def __init__(self, is_plain=False, intake=INTAKE, work=WORK, kind=CLASSIC):
+    def __init__(self, is_plain=False, intake=INTAKE, kind=CLASSIC):
         super().__init__()
-        self.is_plain, self.intake, self.work, self.kind = is_plain, intake, work, kind
+        self.is_plain, self.intake, self.kind = is_plain, intake, kind
         self.daemons = []
         self.v = self.enter_context(Vhost())
 
@@ -152,10 +144,14 @@ class Application(contextlib.ExitStack):
         """The replica that has run longest, or None."""
         return self.daemons[0] if self.daemons else None
 
-    def with_queue(self, intake, work):
+    @property
+    def work(self):
+        return f"harbinger.work.{self.intake}"
+
+    def with_queue(self, intake):
         """The same vhost and daemons, with questions and waits that are about another queue. Do not use `with` on it."""
         other = copy.copy(self)
-        other.intake, other.work = intake, work
+        other.intake = intake
         return other
 
     def declare_intake(self, arguments=None, **flags):
@@ -201,15 +197,16 @@ class Application(contextlib.ExitStack):
     def start_daemon(self, settings=None, user="guest", is_managed=False, config=None, until="event=ready"):
         """Starts a further replica, and returns it when it has logged `until`. With `is_managed` it sees policies.
 
-        `config` is the path of a file, whose URI and queues then apply. `settings` override everything else.
+        `config` is the path of a file, whose URI and queues then apply. `settings` override everything else, and None
+        removes one.
         """
         if self.is_plain:
             return None
-        own = {"amqp.uri": None} if config else {"amqp.uri": self.v.uri(user), "intake.queue": self.intake,
-                                                 "work.queue": self.work}
+        own = {"amqp.uri": None if config else self.v.uri(user)}
         if is_managed:
             own["management.uri"] = f"http://127.0.0.1:{harness.management_port()}/"
-        daemon = self.enter_context(_Daemon({**own, **(settings or {})}, wait=False, config=config))
+        daemon = self.enter_context(harness.Daemon({**own, **(settings or {})}, wait=False, config=config, queue=self.intake,
+                                                   declare=False))
         self.daemons.append(daemon)
         self.push(functools.partial(self._stop_unless_failed, daemon))
         daemon.wait_log(until)
@@ -413,7 +410,7 @@ class Application(contextlib.ExitStack):
     def teach(self, durations):
         """Reports each key's duration in ms so often that the daemons trust it."""
         reports = [{"key": key, "duration_ms": ms, "queue": self.intake} for key, ms in durations.items()] * 20
-        self.v.channel.basic_publish("harbinger.reports", "", json.dumps(reports))
+        self.v.channel.basic_publish(harness.REPORTS_EXCHANGE, "", json.dumps(reports))
 
     def dead_letters(self, count, worker, queue="dead"):
         """Takes the dead letters from `queue` once it has so many, and sorts them. No job may be left for `worker`."""
