@@ -1,13 +1,11 @@
 """Where unmodified clients are tried: on RabbitMQ alone ("direct"), or through harbingerd's AMQP proxy ("proxy").
 
-A test says nothing about the arm that it runs in: it publishes to `arm.intake`, its workers connect to
-`arm.workers` and take from `arm.work`. What holds on RabbitMQ alone must hold through the proxy. The arm is
-chosen by HARBINGER_TEST_ARM. `arm.py COMMAND...` runs a program that is not in Python: it finds
-HARBINGER_TEST_WORKERS (a URI for workers), HARBINGER_TEST_AMQP (RabbitMQ's), HARBINGER_TEST_INTAKE and
-HARBINGER_TEST_WORK (names of queues), and its exit code is ours.
+A test says nothing about the arm that it runs in: it publishes to `arm.intake`, and its workers connect to `arm.workers` and
+consume that queue. What holds on RabbitMQ alone must hold through the proxy. The arm is chosen by HARBINGER_TEST_ARM.
+`arm.py COMMAND...` runs a program that is not in Python: it finds HARBINGER_TEST_WORKERS (a URI for workers),
+HARBINGER_TEST_AMQP (RabbitMQ's) and HARBINGER_TEST_INTAKE (the queue's name), and its exit code is ours.
 """
 import os
-import re
 import socket
 import subprocess
 import sys
@@ -22,13 +20,6 @@ SETTINGS = {"backend": "proxy", "rpc.listen": "", "broker.order": "fifo", "broke
             "broker.lease": "0", "intake.idle_after": "0"}
 
 
-def proxy_is_built():
-    if not harness.DAEMON.exists():
-        return False
-    done = subprocess.run([str(harness.DAEMON), "--print-defaults"], stdout=subprocess.PIPE, text=True, check=False)
-    return re.search(r"^proxy:", done.stdout, re.M) is not None
-
-
 class Arm:
     """An arm with empty queues. Leaves no process behind (use `with`)."""
 
@@ -36,11 +27,7 @@ class Arm:
         """`settings` of the daemon and the URI of its RabbitMQ; `arguments` of the queue that is published to, instead of
         a dead-letter queue's."""
         self.name, self.daemon = NAME, None
-        self.intake = "clients.jobs" if NAME == "direct" else "harbinger.intake"
-        self.work = "clients.jobs" if NAME == "direct" else "harbinger.work"
-        self.workers = harness.AMQP
-        if NAME == "proxy" and not proxy_is_built():
-            raise harness.Missing("this harbingerd has no proxy")
+        self.intake, self.workers = harness.INTAKE, harness.AMQP
         self._declare(arguments)
         if NAME == "proxy":
             self.address = fleet.free_address()
@@ -51,15 +38,13 @@ class Arm:
 
     def _declare(self, arguments):
         harness.delete_topology()
-        harness.delete_queues(self.intake, self.work, DEAD)
+        harness.delete_queues(DEAD)
         with harness.connect() as connection:
             channel = connection.channel()
             channel.queue_declare(DEAD, durable=True)
             if arguments is None:
                 arguments = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": DEAD}
             channel.queue_declare(self.intake, durable=True, arguments=arguments)
-            if self.work != self.intake:
-                channel.queue_declare(self.work, durable=True)
 
     def wait_ready(self):
         """Until workers can connect."""
@@ -75,7 +60,7 @@ class Arm:
         """How many messages are not settled. Direct: of those that no worker has (`channel` is any to RabbitMQ)."""
         count = harness.ready_count(channel, self.intake)
         if self.daemon is not None:
-            count += self.daemon.status()["intake"].get("held", 0) + harness.ready_count(channel, self.work)
+            count += self.daemon.status()["intake"].get("held", 0)
         return count
 
     def could_deliver(self, channel):
@@ -100,8 +85,7 @@ def main():
     try:
         # What comes over several channels may overtake.
         with harness.permitted("global_qos"), Arm({"intake.channels": 1}) as arm:
-            env = {**os.environ, "HARBINGER_TEST_WORKERS": arm.workers, "HARBINGER_TEST_INTAKE": arm.intake,
-                   "HARBINGER_TEST_WORK": arm.work}
+            env = {**os.environ, "HARBINGER_TEST_WORKERS": arm.workers, "HARBINGER_TEST_INTAKE": arm.intake}
             sys.exit(subprocess.run(sys.argv[1:], env=env, check=False).returncode)
     except harness.Skip as reason:
         print(f"1..0 # SKIP {reason}")

@@ -1,4 +1,4 @@
-"""Workers of the harbinger backend (tests/lib/worker.c), and what they have handled."""
+"""Workers of the proxy over gRPC (tests/lib/worker.c), and what they have handled."""
 import collections
 import os
 import pathlib
@@ -117,7 +117,7 @@ class AmqpWorkers(Workers):
     """The same on AMQP (tests/lib/amqp_worker.py): `address` is a URI."""
 
     @staticmethod
-    def command_for(address, queue=oracle.WORK, prefetch=1, handle_ms=0):  # pylint: disable=arguments-differ
+    def command_for(address, queue=oracle.INTAKE, prefetch=1, handle_ms=0):  # pylint: disable=arguments-differ
         script = pathlib.Path(__file__).with_name("amqp_worker.py")
         return ["/usr/bin/python3", str(script), address, queue, str(prefetch), str(handle_ms)]
 
