@@ -12,8 +12,9 @@ import harness  # noqa: E402
 INTAKE, WORK, PARKED, REPORTS = harness.INTAKE, harness.WORK, harness.PARKED, harness.REPORTS
 QUORUM = {"x-queue-type": "quorum"}
 
-# configure, write and read, as the manual of release 0.1.0 has them
-RELEASED_PERMISSIONS = (r"^harbinger\.", r"^(harbinger\.reports|amq\.default)$", r"^harbinger\.(intake|parked|reports)$")
+# configure, write and read: enough to forward through the default exchange and to learn, but not to read the work queue
+RELEASED_PERMISSIONS = (rf"^(harbinger\.|{INTAKE}$)", rf"^({REPORTS}|harbinger\.reports|amq\.default)$",
+                        rf"^({INTAKE}|{PARKED}|{REPORTS}|harbinger\.reports)$")
 
 
 def erlang(text):
@@ -105,8 +106,12 @@ class Vhost:
         """The prefetch of each pika consumer that RabbitMQ has on a queue, under its own tag or the proxy's alias."""
         return harness.prefetches(queue, "^(ctag|amq.harbinger)", self.name)
 
-    def command(self, *words, settings=None, uri=None):
-        options = {"amqp.uri": uri or self.uri(), **harness.listing(), **(settings or {})}
+    def command(self, *words, settings=None, uri=None, queue=INTAKE):
+        """`settings` and `queue` are as for harness.Daemon."""
+        listed = harness.listing(queue)
+        if "management.uri" in (settings or {}):
+            del listed["intake.ignore_rules"]
+        options = {"amqp.uri": uri or self.uri(), **listed, **(settings or {})}
         return [str(harness.BUILD / "src/cli/harbinger"), *words, "--config=/dev/null",
                 *(f"--set={name}={value}" for name, value in options.items() if value is not None)]
 
@@ -116,7 +121,7 @@ class Vhost:
         assert code in (None, done.returncode), f"{words}: exit code {done.returncode}: {done.stdout} {done.stderr}"
         return done.stdout + done.stderr
 
-    def findings(self, queue, **options):
-        """What `harbinger check` finds about a queue, each finding with its fix, as one text."""
+    def findings(self, name, **options):
+        """What `harbinger check` finds about the queue `name`, each finding with its fix, as one text."""
         found = json.loads(self.cli("check", "--json", code=None, **options))["findings"]
-        return "\n".join(f"{one['what']}; fix: {one['fix']}" for one in found if one["where"] == f"queue '{queue}'")
+        return "\n".join(f"{one['what']}; fix: {one['fix']}" for one in found if one["where"] == f"queue '{name}'")
