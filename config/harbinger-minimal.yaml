@@ -1,4 +1,4 @@
-# The sidecar for the queue "jobs", as `harbinger init --backend sidecar` sets it up. harbinger.yaml(5) describes all options.
+# The sidecar for the queue "jobs", as `harbinger init` sets it up. harbinger.yaml(5) describes all options.
 backend: sidecar
 
 # In shadow mode Harbinger learns how long jobs take, but keeps their order. With predictive, short jobs go first.
@@ -11,12 +11,6 @@ amqp:
 # The management API shows the policies of your queues. Harbinger's user needs the tag monitoring.
 management:
   uri: http://127.0.0.1:15672
-
-work:
-  # While no worker runs, every job stays in your queue, where an autoscaler sees it.
-  wait_for_workers: true
-  # A rejected job is dead-lettered with its own routing key, as without Harbinger.
-  routing_key: original
 
 # Without systemd, also set snapshot.path, or a restart forgets what Harbinger has learned.
 
