@@ -94,6 +94,15 @@ class Vhost:
         harness.wait_until(lambda: not harness.is_unneeded(self.channel, queue), what=f"the queue {queue}")
         return harness.wait_until(lambda: (got := self.channel.basic_get(queue))[0] and got, what=f"a message in {queue}")
 
+    def consume_one(self, queue):
+        """Subscribes until a message comes, and returns its body. Unlike get(), this is a worker for which a sidecar forwards."""
+        with self.connection.channel() as channel:
+            channel.basic_qos(prefetch_count=1)
+            method, _, body = next(channel.consume(queue, inactivity_timeout=60))
+            assert method is not None, f"no message in {queue}"
+            channel.basic_ack(method.delivery_tag)
+        return body
+
     def queues(self):
         """{name: (type, arguments)}"""
         with tempfile.NamedTemporaryFile("r", encoding="utf-8") as file:
