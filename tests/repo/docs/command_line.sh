@@ -5,10 +5,12 @@ daemon=$1 gen=$2
 # shellcheck source=tests/lib/tap.sh
 . "$(dirname "$0")/../../lib/tap.sh"
 
+queues='queues=[{name: jobs}]'
+
 refused() { # NAME LINE ARGUMENT...: exit code 2 and exactly this line
     name=$1 line=$2
     shift 2
-    said=$("$daemon" --check "$@" 2>&1)
+    said=$("$daemon" --check --set "$queues" "$@" 2>&1)
     code=$?
     result "$name" "$([ "$code:$said" = "2:$line" ] || echo "exit code $code: $said")"
 }
@@ -28,7 +30,7 @@ refused "a URI where a host belongs, without its password" \
 refused "names where we listen, all at once" \
     "--set: http.listen: 'web' is not an IP address in 'web:9690' (put an IPv6 address in brackets); use 0.0.0.0 for all interfaces
 --set: proxy.listen: '*' is not an IP address in '*:5673' (put an IPv6 address in brackets); use 0.0.0.0 for all interfaces" \
-    --set backend=harbinger --set http.listen=web:9690 --set "proxy.listen=*:5673"
+    --set backend=proxy --set http.listen=web:9690 --set "proxy.listen=*:5673"
 printf 'mode: static\namqp:\n  uri: amqp://h:0\n' > "$work/wrong.yaml"
 refused "the place in the file" "$work/wrong.yaml:3:3: amqp.uri: the port is not a number from 1 to 65535" \
     -c "$work/wrong.yaml"
@@ -49,7 +51,7 @@ refused "all files that are not there, at once" \
 --set: rpc.certificate: certificate '$work/none': No such file or directory
 --set: rpc.token_file: '$work/none' cannot be read: No such file or directory
 --set: admin.token_file: '$work/none' cannot be read: No such file or directory" \
-    --set backend=harbinger --set proxy.listen=127.0.0.1:5673 --set amqp.uri=amqps://h \
+    --set backend=proxy --set proxy.listen=127.0.0.1:5673 --set rpc.listen=127.0.0.1:50051 --set amqp.uri=amqps://h \
     --set "amqp.ca_file=$work/none" --set "amqp.certificate=$work/none" --set "proxy.certificate=$work/none" \
     --set "rpc.certificate=$work/none" --set "rpc.key=$work/none" --set "rpc.token_file=$work/none" \
     --set "admin.token_file=$work/none"
@@ -59,16 +61,17 @@ refused "a section as an option" \
 
 openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -passout pass:secret -subj /CN=harbinger \
     -keyout "$work/locked.key" -out "$work/locked.pem" 2> /dev/null
-said=$("$daemon" --check --set amqp.uri=amqps://h --set "amqp.certificate=$work/locked.pem" \
+said=$("$daemon" --check --set "$queues" --set amqp.uri=amqps://h --set "amqp.certificate=$work/locked.pem" \
     --set "amqp.key=$work/locked.key" 2>&1 < /dev/null)
 result "a key with a passphrase, which nobody is asked for" \
     "$(echo "$said" | grep -q "private key with a passphrase '$work/locked.key'" || echo "it said: $said")"
 
 echo secret > "$work/password"
-said=$("$daemon" --check --set "amqp.password_file=$work/password" --set "amqp.uri=amqp://u:p%40@h/v?heartbeat=5" 2>&1) ||
+said=$("$daemon" --check --set "$queues" --set "amqp.password_file=$work/password" \
+    --set "amqp.uri=amqp://u:p%40@h/v?heartbeat=5" 2>&1) ||
     said="exit code $?: $said"
 result "a right configuration is right" "$([ "$said" = "built-in defaults: ok" ] || echo "$said")"
-said=$("$daemon" --print-config --set "amqp.password_file=$work/none" 2>&1 > /dev/null) || said="exit code $?: $said"
+said=$("$daemon" --print-config --set "$queues" --set "amqp.password_file=$work/none" 2>&1 > /dev/null) || said="exit code $?: $said"
 result "printing needs no password" "$said"
 said=$("$daemon" --help 2>&1 > "$work/help") || said="exit code $?: $said"
 result "--help is output" "$said$([ -s "$work/help" ] || echo "nothing on standard output")"
@@ -82,7 +85,8 @@ result "a wrong argument is 2, on standard error" \
 
 : > "$work/log"
 # Nobody listens there: it tries to connect until it is told to stop.
-"$daemon" --set http.listen= --set amqp.uri=amqp://user:sesame@127.0.0.1:1/ --set log.format=json 2> "$work/log" &
+"$daemon" --set "$queues" --set http.listen= --set amqp.uri=amqp://user:sesame@127.0.0.1:1/ \
+    --set log.format=json 2> "$work/log" &
 pid=$!
 i=0
 until [ "$(grep -c link.down "$work/log")" -ge 4 ] || [ $i = 100 ]; do

@@ -49,7 +49,7 @@ def _teach(daemon, count):
         channel = connection.channel()
         for number in range(count):
             channel.basic_publish("", oracle.INTAKE, b"", pika.BasicProperties(app_id=f"app{number}", type=f"t{number}"))
-            channel.basic_publish(oracle.REPORTS, "", json.dumps(
+            channel.basic_publish(harness.REPORTS_EXCHANGE, "", json.dumps(
                 {"key": f"app{number}/t{number}", "duration_ms": number, "outcome": "ok"}).encode())
     wait_until(lambda: daemon.status()["predictor"]["learned"] == count, what=f"{count} reports")
     oracle.wait_forwarded(daemon)
@@ -60,11 +60,13 @@ def _finish_one_job(daemon):
     with harness.connect() as connection:
         channel = connection.channel()
         properties = wait_until(lambda: channel.basic_get(oracle.WORK, auto_ack=True)[1], what="a job")
-        channel.basic_publish(oracle.REPORTS, "", json.dumps({"id": properties.headers["x-harbinger-id"], "duration_ms": 0}))
+        report = {"id": properties.headers["x-harbinger-id"], "duration_ms": 0}
+        channel.basic_publish(harness.REPORTS_EXCHANGE, "", json.dumps(report))
     wait_until(lambda: 'harbinger_job_wait_seconds_count{size="0-100ms"}' in daemon.metrics(), what="its wait")
 
 
 @functools.cache
+@harness.idle_workers()
 def _all_metrics():
     out = {"up": {"job"}}
     for settings in ({"policy": "paper", "predictor.global_min_samples": 1, "predictor.boundary_refresh_every": 1},
@@ -78,16 +80,10 @@ def _all_metrics():
             equal(_run("promtool", "check", "metrics", input=text), "", "what promtool says of the metrics")
             out.update(_labels(text))
     harness.delete_queues(*harness.spill_queues(oracle.INTAKE))  # a later daemon would find them and add their metrics
-    with tempfile.NamedTemporaryFile("w", suffix=".yaml", encoding="utf-8") as listed:
-        listed.write("queues: [{name: harbinger.intake}, {name: other, backend: rabbitmq}]\n")
-        listed.flush()
-        with Daemon(PROXY, config=listed.name) as daemon:
-            text = daemon.http("/metrics")[1]
-            equal(_run("promtool", "check", "metrics", input=text), "", "what promtool says of the metrics of a list")
-            of_list = _labels(text)
-    for name in out.keys() | of_list.keys():
-        # The boundaries of the levels are a queue's too, but only the first daemon has learned any.
-        out[name] = out.get(name, set()) | of_list.get(name, {"vhost", "queue"})
+    with Daemon({**PROXY, "queues": "[{name: jobs}, {name: other, backend: sidecar}]"}) as daemon:
+        text = daemon.http("/metrics")[1]
+        equal(_run("promtool", "check", "metrics", input=text), "", "what promtool says of the metrics of both backends")
+        out.update(_labels(text))
     url = f"http://127.0.0.1:{harness.fact('prom')}/metrics/per-object"
     out.update(_labels(_run("curl", "-fsS", url)))
     return {name: labels | {"job", "instance"} for name, labels in out.items()}
@@ -130,6 +126,7 @@ def promtool_takes_rules_and_expressions_and_the_alerts_fire():
         _run("promtool", "check", "rules", rules.name)
 
 
+@harness.idle_workers()
 def no_metric_grows_with_what_producers_send():
     """Two hundred keys add no series but the levels' boundaries and those of at most 20 kinds."""
     harness.delete_topology()
@@ -170,20 +167,32 @@ def definitions_are_what_the_daemon_needs():
         channel = connection.channel()
         channel.queue_declare("jobs", durable=True)
         with Daemon(settings, uri=f"amqp://harbinger:secret@{address}", config=minimal) as daemon:
-            jobs = channel.consume("harbinger.work.jobs", auto_ack=True, inactivity_timeout=60)
+            jobs = []
+            channel.basic_consume("harbinger.work.jobs", lambda *delivery: jobs.append(delivery[3]), auto_ack=True)
             channel.basic_publish("", "jobs", b"job")
-            equal(next(jobs)[2], b"job", "the job")
+            wait_until(lambda: connection.process_data_events(0.1) or jobs, what="the job")
+            equal(jobs, [b"job"], "the jobs")
             equal(re.findall(r"level=(?:warning|error).*", daemon.log()), [], "complaints")
     harness.delete_queues("jobs", "harbinger.work.jobs", "harbinger.reports.jobs")
 
 
-def _unit(folder, *names):
-    """[(option, value)] of the unit and its drop-ins, as they are installed; writes the unit with the path of this daemon."""
+def _drop_in():
+    """The drop-in for a password file, as harbingerd(8) shows it."""
+    page = (DEPLOY / "man/harbingerd.8").read_text(encoding="utf-8").replace("\\e", "\\")
+    return re.search(r"^(\[Service\]\n.*?)^\.Ed", page, re.M | re.S)[1]
+
+
+def _unit(folder, with_drop_in=False):
+    """[(option, value)] of the unit and the drop-in, as they are installed; writes both with the path of this daemon."""
     lines, program = [], folder / "harbingerd"  # a folder of the build's may have a space
     program.symlink_to(harness.DAEMON)
-    for name in names:
-        text = (DEPLOY / "systemd" / name).read_text(encoding="utf-8").replace("/usr/bin/harbingerd", str(program))
-        lines += re.findall(r"^(\w+)=(.*)$", text, re.M)
+    files = {"harbingerd.service": (DEPLOY / "systemd/harbingerd.service").read_text(encoding="utf-8")}
+    if with_drop_in:
+        (folder / "harbingerd.service.d").mkdir()
+        files["harbingerd.service.d/password.conf"] = _drop_in()
+    for name, installed in files.items():
+        text = installed.replace("/usr/bin/harbingerd", str(program))
+        lines += re.findall(r"^(\w+)=(.*)$", text.replace("\\\n", " "), re.M)
         (folder / name).write_text(text.replace("Documentation=", "#"), encoding="utf-8")
     return lines
 
@@ -191,9 +200,7 @@ def _unit(folder, *names):
 def systemd_takes_the_unit_and_finds_it_closed():
     with tempfile.TemporaryDirectory() as name:
         folder = pathlib.Path(name)
-        _unit(folder, "harbingerd.service", "password.conf")
-        (folder / "harbingerd.service.d").mkdir()
-        (folder / "password.conf").rename(folder / "harbingerd.service.d/password.conf")
+        _unit(folder, with_drop_in=True)
         equal(_run("systemd-analyze", "verify", folder / "harbingerd.service"), "", "complaints of systemd-analyze")
         _run("systemd-analyze", "security", "--offline=true", "--threshold=15", folder / "harbingerd.service")  # 1.5 of 10
 
@@ -201,7 +208,7 @@ def systemd_takes_the_unit_and_finds_it_closed():
 def the_unit_replaces_a_frozen_daemon_within_15_s():
     """Two seconds are left for the new daemon's start. tests/packages/test_systemd.py freezes one under a real systemd."""
     with tempfile.TemporaryDirectory() as name:
-        options = dict(_unit(pathlib.Path(name), "harbingerd.service"))
+        options = dict(_unit(pathlib.Path(name)))
     assert sum(int(options[name]) for name in ("WatchdogSec", "TimeoutAbortSec", "RestartSec")) + 2 <= 15, options
 
 
@@ -209,11 +216,13 @@ def the_unit_starts_reloads_and_stops():
     """As systemd would: with its folders, a credential, and a socket that is told the state."""
     with tempfile.TemporaryDirectory() as name, socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as notify:
         folder, heard = pathlib.Path(name), []
-        unit = _unit(folder, "harbingerd.service", "password.conf")
+        unit = _unit(folder, with_drop_in=True)
+        harness.declare_if_missing("jobs")
         options = dict(unit)
         (folder / "password").write_text("guest\n", encoding="ascii")
         (folder / "harbinger.yaml").write_text(f"amqp:\n  uri: {harness.AMQP.replace(':guest@', ':wrong@')}\n"
-                                               "http:\n  listen: 127.0.0.1:0\n", encoding="ascii")
+                                               "http:\n  listen: 127.0.0.1:0\nintake:\n  ignore_rules: [policies]\n"
+                                               "queues:\n  - name: jobs\n", encoding="ascii")
         notify.bind(str(folder / "notify"))
         notify.setblocking(False)
 
@@ -238,7 +247,7 @@ def the_unit_starts_reloads_and_stops():
             finally:
                 process.kill()
         wait_until(lambda: told("STOPPING=1"), what="STOPPING=1")
-        assert (folder / "predictor.snapshot").exists(), "nothing was kept in the state folder"
+        assert (folder / "predictor.%2F.jobs.snapshot").exists(), "nothing was kept in the state folder"
 
 
 def the_composed_daemon_accepts_its_arguments():
@@ -267,7 +276,7 @@ def _false_clock(folder):
 def _advice_on_the_order(daemon):
     """Without the problems of health, such as that these jobs have no worker."""
     status = daemon.status()
-    return status["advice"][status["health"]["problems"]:]
+    return status["problems"][status["health"]["problems"]:]
 
 
 def workers_that_hold_too_much_are_told():
@@ -282,26 +291,25 @@ def workers_that_hold_too_much_are_told():
             with pika.BlockingConnection(pika.URLParameters(f"amqp://guest:guest@{address}/%2f?heartbeat=0")) as batcher:
                 channel = batcher.channel()
                 channel.basic_qos(prefetch_count=20)
-                for method, _, _ in channel.consume(oracle.WORK):
+                for method, _, _ in channel.consume(oracle.INTAKE):
                     if method.delivery_tag % 10 == 0:
                         channel.basic_ack(method.delivery_tag, multiple=True)
                     if method.delivery_tag == 200:
                         break
                 wait_until(lambda: daemon.status()["intake"]["acked"] == 200, what="200 acks")
                 wait_until(lambda: daemon.status()["uptime_s"] > 2, what="a minute that has begun")
-                equal(daemon.status()["advice"], [], "advice before the minute is over")
+                equal(daemon.status()["problems"], [], "problems before the minute is over")
                 clock.write_text("+61", encoding="ascii")
                 daemon.wait_log("event=useless.large_prefetch")
                 equal(daemon.metrics()["harbinger_useless_large_prefetch"], 1, "the metric")
             oracle.publish(40, first=200)
             with pika.BlockingConnection(pika.URLParameters(f"amqp://guest:guest@{address}/%2f?heartbeat=0")) as connection:
-                connection.channel().basic_consume(oracle.WORK, lambda *_: None)
+                connection.channel().basic_consume(oracle.INTAKE, lambda *_: None)
                 wait_until(lambda: daemon.status()["broker"]["in_flight"] == 30, what="a worker with all of the window")
                 clock.write_text("+122", encoding="ascii")
                 daemon.wait_log("raise intake.worker_bytes")
 
 
-@harness.idle_workers()
 def jobs_that_are_all_alike_and_workers_that_report_nothing_are_told():
     """After a whole minute, too."""
     harness.delete_topology()
@@ -337,9 +345,9 @@ def levels_by_hand_need_no_reports():
 
 
 def _replace_reports_exchange(kind):
-    harness.delete_queues(exchanges=[oracle.REPORTS])
+    harness.delete_queues(exchanges=[harness.REPORTS_EXCHANGE])
     with harness.connect() as connection:
-        connection.channel().exchange_declare(oracle.REPORTS, kind, durable=True)
+        connection.channel().exchange_declare(harness.REPORTS_EXCHANGE, kind, durable=True)
 
 
 def a_difference_that_was_mended_is_told_no_longer():
@@ -354,7 +362,7 @@ def a_difference_that_was_mended_is_told_no_longer():
             _replace_reports_exchange("fanout")
             clock.write_text("+61", encoding="ascii")
             wait_until(lambda: daemon.metrics()["harbinger_topology_problem"] == 0, what="that it is over")
-            equal(daemon.status()["advice"], [], "advice")
+            equal(daemon.status()["problems"], [], "problems")
 
 
 harness.main(globals())
