@@ -2,11 +2,10 @@
  *
  *     worker [AMQP-URI [QUEUE [WORK-QUEUE]]]
  *
- * Given both queues, it takes jobs from QUEUE only while Harbinger does not. A lost connection or a
- * missing QUEUE ends it, and its supervisor starts it again. While WORK-QUEUE is missing or its node
- * is down, it goes on with QUEUE: it asks on a separate channel without waiting for the answer, and
- * asks again 2 s after each refusal. With the file that `harbinger init` writes, WORK-QUEUE is
- * harbinger.work.QUEUE. */
+ * By default, QUEUE is `jobs` and WORK-QUEUE is harbinger.work.QUEUE. It takes jobs from QUEUE only
+ * while Harbinger does not. A lost connection or a missing QUEUE ends it, and its supervisor starts
+ * it again. While WORK-QUEUE is missing or its node is down, it goes on with QUEUE: it asks on a
+ * separate channel without waiting for the answer, and asks again 2 s after each refusal. */
 #include "harbinger_prefetch.h"
 #include "harbinger_report.h"
 
@@ -134,7 +133,7 @@ static bool read_notice(amqp_connection_state_t c, const char *queue,
     if (frame.channel == 0 || (frame.channel == 1 && id == AMQP_BASIC_CANCEL_METHOD))
         errx(1, "RabbitMQ has ended the subscription or the connection");
     if (frame.channel == 1 && id == AMQP_CHANNEL_CLOSE_METHOD)
-        errx(1, "queue '%s' cannot be consumed: has harbingerd made it?", queue);
+        errx(1, "queue '%s' cannot be consumed: has your application declared it?", queue);
     if (id == AMQP_BASIC_CANCEL_METHOD && !is_of_extra(frame.payload.method.decoded))
         subscribe(c, of_work_queue);
     if (id != AMQP_CHANNEL_CLOSE_METHOD)
@@ -149,16 +148,19 @@ static bool read_notice(amqp_connection_state_t c, const char *queue,
 int main(int argc, char **argv)
 {
     const char *uri = argc > 1 ? argv[1] : "amqp://guest:guest@127.0.0.1:5672/%2f";
-    const char *queue = argc > 2 ? argv[2] : "harbinger.work";
+    const char *queue = argc > 2 ? argv[2] : "jobs";
+    char usual_work_queue[256];
+    MUST(argc > 3 || snprintf(usual_work_queue, sizeof usual_work_queue, "harbinger.work.%s",
+                              queue) < (int)sizeof usual_work_queue);
     struct consumer of_queue = {queue, 1};
-    struct consumer of_work_queue = {argc > 3 ? argv[3] : "", WORK_CHANNEL};
+    struct consumer of_work_queue = {argc > 3 ? argv[3] : usual_work_queue, WORK_CHANNEL};
     amqp_connection_state_t work = open_link(uri), reports = open_link(uri);
     static struct harbinger_reporter reporter;
     MUST(!harbinger_reporter_start(&reporter, reports));
     signal(SIGTERM, on_term);
     time_round_trips(work);
     subscribe(work, &of_queue);
-    double ask_at = argc > 3 ? 0 : HUGE_VAL;
+    double ask_at = 0;
     while (!stop) {
         if (harbinger_now_ms() >= ask_at) {
             MUST(!amqp_send_method(work, WORK_CHANNEL, AMQP_CHANNEL_OPEN_METHOD,
@@ -184,7 +186,7 @@ int main(int argc, char **argv)
                                      end));
         if (harbinger_prefetch_job(&prefetch, ended - started, ended)) {
             replace_extra(work, &of_queue);
-            if (argc > 3 && ask_at == HUGE_VAL)
+            if (ask_at == HUGE_VAL)
                 replace_extra(work, &of_work_queue);
         }
         /* A rejected job is dead-lettered. */

@@ -3,6 +3,8 @@
 
     send.py AMQP-URI QUEUE [WORK-QUEUE]
 
+WORK-QUEUE is harbinger.work.QUEUE by default.
+
 One worker needs about ten seconds. A producer needs no code for Harbinger: this one looks at the work queue only to know when
 the backlog is gone.
 """
@@ -26,13 +28,8 @@ def length(connection: Any, queue: str) -> Optional[int]:
         return None
 
 
-def find_work_queue(connection: Any, queue: str) -> str:
-    """Chooses as harbinger_pika does. Returns "" if there is none yet."""
-    names = f"harbinger.work.{queue}", "harbinger.work"
-    return next((name for name in names if len(name.encode()) <= 255 and length(connection, name) is not None), "")
-
-
 def main(uri: str, queue: str, work: str = "") -> None:
+    work = work or f"harbinger.work.{queue}"
     with pika.BlockingConnection(pika.URLParameters(uri)) as connection:
         if length(connection, queue) is None:
             print(f"Waiting for queue '{queue}', which worker.py declares.", flush=True)
@@ -47,8 +44,7 @@ def main(uri: str, queue: str, work: str = "") -> None:
         n_empty = 0
         while n_empty < 3:  # a queue's length omits the jobs that are running
             connection.sleep(LONGEST_MS / 1000)
-            work = work or find_work_queue(connection, queue)
-            n_empty = 0 if length(connection, queue) or (work and length(connection, work)) else n_empty + 1
+            n_empty = 0 if length(connection, queue) or length(connection, work) else n_empty + 1
     print("No job is waiting any more.")
 
 

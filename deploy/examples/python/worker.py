@@ -1,17 +1,20 @@
 #!/usr/bin/python3
-"""A pika worker for Harbinger's sidecar. It runs the jobs that send.py sends.
+"""An ordinary pika worker, which runs the jobs that send.py sends. It has no code for Harbinger.
 
-    worker.py [AMQP-URI [QUEUE [WORK-QUEUE]]]
+    HARBINGER_WORKER_QUEUES=jobs worker.py [AMQP-URI [QUEUE]]
 
-It needs harbinger_pika.py in the same folder. SIGTERM stops it after the current job.
+The variable connects it to the sidecar, if the wheel harbinger-worker is installed. QUEUE is `jobs` by default.
+SIGTERM stops it after the current job. A lost connection or queue ends it, and its supervisor starts it again.
 """
 import json
+import signal
 import sys
+import threading
 import time
+import traceback
+from typing import Any
 
 import pika
-
-import harbinger_pika
 
 
 def handle(body: bytes) -> None:
@@ -19,23 +22,40 @@ def handle(body: bytes) -> None:
     time.sleep(json.loads(body)["ms"] / 1000)
 
 
-def declare(uri: str, queue: str) -> None:
+def declare(connection: Any, queue: str) -> None:
     """Creates the application's queue, unless it exists, perhaps with other arguments."""
-    with pika.BlockingConnection(pika.URLParameters(uri)) as connection:
+    try:
+        with connection.channel() as channel:
+            channel.queue_declare(queue, passive=True)
+    except pika.exceptions.ChannelClosedByBroker:
+        with connection.channel() as channel:
+            channel.queue_declare(queue, durable=True)
+
+
+def main(uri: str = "amqp://guest:guest@127.0.0.1:5672/%2f", queue: str = "jobs") -> None:
+    stopping = threading.Event()
+
+    def on_job(channel: Any, method: Any, _properties: Any, body: bytes) -> None:
+        if stopping.is_set():
+            return  # RabbitMQ requeues the job when the connection closes
         try:
-            connection.channel().queue_declare(queue, passive=True)
-        except pika.exceptions.ChannelClosedByBroker:
-            connection.channel().queue_declare(queue, durable=True)
+            handle(body)
+        except Exception:
+            traceback.print_exc()
+            channel.basic_reject(method.delivery_tag, requeue=False)  # without a dead-letter exchange, RabbitMQ drops the job
+        else:
+            channel.basic_ack(method.delivery_tag)
 
-
-def main(uri: str = "amqp://guest:guest@127.0.0.1:5672/%2f", queue: str = "harbinger.intake",
-         work: str = "") -> None:
-    if not queue.startswith("harbinger."):  # the daemon declares its own queues
-        declare(uri, queue)
-    if work:
-        harbinger_pika.consume(uri, queue, handle, work=work)
-    else:
-        harbinger_pika.consume(uri, queue, handle)
+    signal.signal(signal.SIGTERM, lambda *_: stopping.set())
+    with pika.BlockingConnection(pika.URLParameters(uri)) as connection:
+        declare(connection, queue)
+        channel = connection.channel()
+        channel.basic_qos(prefetch_count=1)
+        channel.basic_consume(queue, on_job)
+        while not stopping.is_set():
+            connection.process_data_events(0.2)
+            if not (channel.is_open and channel.consumer_tags):
+                sys.exit(f"RabbitMQ has ended the subscription to '{queue}'.")
 
 
 if __name__ == "__main__":

@@ -1,27 +1,23 @@
-"""The example workers and their modules, beside plain queues that stand in for the daemon's."""
+"""The example workers, beside plain queues that stand in for the daemon's."""
 import contextlib
-import functools
 import json
 import os
 import pathlib
-import runpy
 import shlex
 import signal
 import subprocess
 import sys
 import tempfile
-import threading
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
 from harness import equal, wait_until  # noqa: E402
+import packaged  # noqa: E402
 import pika  # noqa: E402
-from restricted import user_without  # noqa: E402
 
 EXAMPLES = harness.ROOT / "deploy/examples"
-QUEUE, WORK, REPORTS, DEAD = "jobs", "harbinger.work", "harbinger.reports", "dead"
-OWN = f"{WORK}.{QUEUE}"
+QUEUE, WORK, REPORTS, DEAD = harness.INTAKE, harness.WORK, harness.REPORTS_EXCHANGE, "dead"
 
 
 def _python():
@@ -42,7 +38,7 @@ def _c():
 def _gated_python(_folder):
     python, script = _python()
     return [python, "-c", """
-import os, runpy, signal, sys, time
+import runpy, signal, sys, time
 def gate(seconds, sleep=time.sleep):
     if seconds < 1:
         return sleep(seconds)
@@ -53,7 +49,6 @@ def gate(seconds, sleep=time.sleep):
     signal.raise_signal(signal.SIGTERM)
     print("finished", flush=True)
 time.sleep = gate
-sys.path.insert(0, os.path.dirname(sys.argv[1]))
 runpy.run_path(sys.argv.pop(1), run_name="__main__")
 """, script], {}
 
@@ -107,34 +102,6 @@ int nanosleep(const struct timespec *wanted, struct timespec *left)
     return _c(), harness.preload(folder / "gate.so")
 
 
-def _node_script(source):
-    module = harness.node_modules("deploy/examples/node", "node") / "harbinger.mjs"
-    return ["/usr/bin/node", "--input-type=module", "-e", f"import {{ consume }} from '{module.as_uri()}';{source}"]
-
-
-def _holding_workers(python_setup=""):
-    """One for each module. The job "hold" prints "begun", and lasts until the worker's input is closed."""
-    yield ["/usr/bin/python3", "-c", f"""
-import sys
-sys.path.insert(0, {str(EXAMPLES / "python")!r})
-import harbinger_pika
-{python_setup}
-def handle(body):
-    if body == b"hold":
-        print("begun", flush=True)
-        sys.stdin.read()
-harbinger_pika.consume(sys.argv[1], sys.argv[2], handle, work=sys.argv[3])
-"""]
-    yield _node_script("""
-const [url, queue, work] = process.argv.slice(1);
-await consume(url, queue, async (body) => {
-  if (String(body) !== 'hold') return;
-  console.log('begun');
-  await new Promise((resolve) => process.stdin.on('end', resolve).resume());
-}, { work });
-""")
-
-
 class _Case:
     """A fresh queue with a dead-letter queue, the reports exchange, and one worker process."""
 
@@ -142,21 +109,18 @@ class _Case:
         self.connection = harness.connect()
         self.channel = self.connection.channel()
         self.channel.confirm_delivery()  # what is published is in its queue
-        for queue in (QUEUE, WORK, OWN, REPORTS, DEAD):
+        for queue in (QUEUE, WORK, REPORTS, DEAD):
             self.channel.queue_delete(queue)
         self.channel.queue_declare(DEAD, durable=True)
         self.channel.queue_declare(QUEUE, durable=True, arguments={
             "x-dead-letter-exchange": "", "x-dead-letter-routing-key": DEAD})
-        self.declare_daemons_objects()
-        self.command = command
-        self.process = None
-        self.batch_bytes, self.batches, self.statuses = [], [], []
-
-    def declare_daemons_objects(self):
         self.channel.exchange_declare(REPORTS, "fanout", durable=True)
         self.channel.queue_declare(REPORTS, durable=True)
         self.channel.queue_bind(REPORTS, REPORTS)
         self.channel.queue_declare(WORK, durable=True)
+        self.command = command
+        self.process = None
+        self.batch_bytes, self.batches = [], []
 
     def consumers(self, queue):
         return self.channel.queue_declare(queue, passive=True).method.consumer_count
@@ -176,8 +140,10 @@ class _Case:
             headers["x-harbinger-id"] = f"t-{number:x}/-/t"
         self.channel.basic_publish("", queue, body, pika.BasicProperties(headers=headers, delivery_mode=2))
 
-    def start(self, queues=(QUEUE, WORK), uri=None, **options):
-        self.process = subprocess.Popen([*self.command, uri or harness.AMQP, *queues], **{"stdin": subprocess.DEVNULL, **options})
+    def start(self, env=None, **options):
+        """The worker gets no queue, because QUEUE is its default."""
+        self.process = subprocess.Popen([*self.command, harness.AMQP], stdin=subprocess.DEVNULL,
+                                        env={**os.environ, **packaged.variables(QUEUE), **(env or {})}, **options)
 
     def ready(self, queue):
         return harness.ready_count(self.channel, queue)
@@ -187,19 +153,9 @@ class _Case:
         for method, properties, body in harness.get_all(self.channel, REPORTS):
             assert properties.delivery_mode != 2, "reports are transient"
             equal((method.exchange, method.routing_key), (REPORTS, ""), "published to")
-            if body == b"[]":
-                self.statuses.append(json.loads(properties.headers["x-harbinger-worker"]))
-            else:
+            if body != b"[]":  # a status has no reports
                 self.batches.append(body)
         return len(self.batches)
-
-    def wait_status(self, condition):
-        """Waits until the queues of the latest status meet the condition, and returns them."""
-        def is_met():
-            self.n_batches()
-            return self.statuses and condition(self.statuses[-1]["queues"])
-        wait_until(is_met, what=lambda: f"another status than {self.statuses[-1:]}")
-        return self.statuses[-1]["queues"]
 
     def reports(self, count):
         """Waits for so many reports, in batches of any size, and returns them."""
@@ -286,8 +242,8 @@ def _holds_one_job_on_two_connections_and_finishes_it_at_sigterm(gated):
         command, env = gated(pathlib.Path(folder))
         log = pathlib.Path(folder, "log")
         with _Case(command) as case, log.open("wb") as output:
-            case.start(stdout=output, env={**os.environ, **env})
-            case.run_job(WORK, 9)  # the modules connect for their first report
+            case.start(stdout=output, env=env)
+            case.run_job(WORK, 9)  # the packages connect for their first report
             for number in range(3):
                 case.publish(b'{"ms": 1500}', number)
             wait_until(log.read_bytes, what="a job that has begun")
@@ -328,207 +284,6 @@ def _sends_batches_that_the_daemon_accepts(command, may_drop=False):
         assert ids[0] in {report["id"] for report in reports} <= {*ids, "bad\"id\\"}, reports
 
 
-def _outlives_missing_objects_and_lost_connections(command):
-    with _Case(command) as case:
-        case.channel.queue_delete(WORK)
-        case.channel.exchange_delete(REPORTS)
-        case.start()
-        case.publish(b'{"ms": 0}')
-        wait_until(lambda: harness.message_count(QUEUE) == 0, what="a job from the intake alone")
-        case.declare_daemons_objects()
-        case.run_job(WORK, 1)
-        case.channel.queue_delete(WORK)  # RabbitMQ cancels the consumer
-        case.channel.queue_declare(WORK, durable=True)
-        case.run_job(WORK, 2)
-        harness.evaluate("""Workers = [P || [{connection, P}, {confirm, false}] <- rabbit_channel:info_all([connection, confirm])],
-                            [rabbit_networking:close_connection(P, "test") || P <- lists:usort(Workers)], ok.""")
-        wait_until(lambda: case.publish(b'{"ms": 0}', 3, WORK) or case.n_batches(), what="a report on a new connection")
-        case.wait_for_consumer(QUEUE)
-
-        # Harbinger's consumer has a high priority, and gets every job for which it has room.
-        taken = []
-        case.channel.basic_consume(QUEUE, lambda *delivery: taken.append(delivery), auto_ack=True,
-                                   arguments={"x-priority": 1_000_000})
-        for _ in range(4):
-            case.publish(b'{"ms": 0}')
-        wait_until(lambda: case.connection.process_data_events(0) or len(taken) == 4, what="all jobs at the higher priority")
-
-
-def modules_choose_the_work_queue():
-    long = "x" * 250
-    for command in _python(), _node():
-        for queues, wanted in ((QUEUE,), (1, 0)), ((QUEUE, WORK), (0, 1)), ((long,), (0, 1)):
-            with _Case(command) as case:
-                case.channel.queue_declare(OWN, durable=True)
-                case.channel.queue_declare(long, durable=True)
-                case.start(queues)
-                case.wait_for_consumer(queues[0])
-                case.wait_for_consumer(OWN if wanted[0] else WORK)
-                equal((case.consumers(OWN), case.consumers(WORK)), wanted, f"consumers of {command} with {queues}")
-                case.channel.queue_delete(long)
-
-
-def modules_empty_the_shared_work_queue_when_they_move_to_their_own():
-    for command in _python(), _node():
-        with _Case(command) as case:
-            for number in range(8):
-                case.publish(b'{"ms": 250}', number, WORK)
-            case.start([QUEUE])
-            case.wait_for_consumer(WORK)
-            case.channel.queue_declare(OWN, durable=True)
-            case.publish(b'{"ms": 0}', 8, OWN)
-            equal(sorted(report["id"] for report in case.reports(9)), [f"t-{number}/-/t" for number in range(9)], "runs")
-            wait_until(lambda: [case.consumers(queue) for queue in (QUEUE, OWN, WORK)] == [1, 1, 0], what="the move")
-            case.process.terminate()
-            equal((case.process.wait(60), case.ready(WORK), case.n_batches()), (0, 0, 0), "exit code, and what is left")
-
-
-def modules_subscribe_while_a_long_job_runs():
-    for command in _python(), _node():
-        with _Case(command) as case:
-            case.channel.queue_delete(WORK)
-            case.publish(b'{"ms": 3600000}')
-            case.start([QUEUE])
-            wait_until(lambda: case.ready(QUEUE) == 0, what="the job's delivery")
-            case.channel.queue_declare(OWN, durable=True)
-            case.wait_for_consumer(OWN)
-            equal((case.consumers(QUEUE), case.ready(QUEUE)), (1, 0), "the intake's consumers and jobs")
-
-
-def modules_stay_on_the_shared_work_queue_if_their_own_is_forbidden():
-    with user_without(OWN) as uri:
-        for command in _python(), _node():
-            with _Case(command) as case:
-                case.channel.queue_declare(OWN, durable=True)
-                case.start([QUEUE], uri)
-                case.run_job(WORK, 1)
-
-
-def modules_give_up_their_other_jobs_at_sigterm():
-    for command in _holding_workers():
-        for busy, other in (WORK, QUEUE), (QUEUE, WORK):
-            with _Case(command) as case:
-                case.publish(b"hold", 1, busy)
-                case.start(stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-                equal(case.process.stdout.readline(), b"begun\n")
-                case.publish(b"prefetched", 2, other)
-                wait_until(lambda: case.ready(other) == 0, what="the second job's delivery")
-                case.process.terminate()
-                wait_until(lambda: (case.consumers(busy), case.consumers(other), case.ready(other)) == (0, 0, 1),
-                           what="no consumers, and the second job back in its queue")
-                equal((case.ready(busy), harness.message_count(busy)), (0, 1), "the running job stays with the worker")
-                case.process.stdin.close()
-                equal(case.process.wait(60), 0, "exit code")
-                wait_until(lambda: harness.message_count(busy) == 0, what="the ack")
-                equal([report["id"] for report in case.reports(1)], ["t-1/-/t"], "the finished job")
-                equal((case.ready(other), case.ready(DEAD)), (1, 0), "left over")
-
-
-def _bytes_received(heartbeat):
-    """What RabbitMQ has read from each connection with that heartbeat timeout, by the client's port."""
-    return dict(json.loads(harness.evaluate(f"""lists:flatten(io_lib:format("~w", [[[Port, Bytes]
-        || [{{timeout, {heartbeat}}}, {{peer_port, Port}}, {{recv_oct, Bytes}}]
-           <- rabbit_networking:connection_info_all([timeout, peer_port, recv_oct])]])).""").strip('"')))
-
-
-def modules_send_the_urls_heartbeats_on_both_connections_during_a_job():
-    timeout_s, frame_bytes = 3, 8
-    for command in _holding_workers("harbinger_pika._Status.take = lambda *_: None"):  # as in the pause after a refused status
-        with _Case(command) as case:
-            case.start(uri=f"{harness.AMQP}?heartbeat={timeout_s}", stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-            case.run_job(QUEUE, 1)  # the modules connect for their first report
-            case.publish(b"hold", 2, WORK)
-            equal(case.process.stdout.readline(), b"begun\n")
-            wait_until(lambda: len(_bytes_received(timeout_s)) == 2, what="two connections with the URL's heartbeat")
-            for port, before in _bytes_received(timeout_s).items():
-                wait_until(lambda: _bytes_received(timeout_s)[port] >= before + 3 * frame_bytes, what="three heartbeats")
-            case.process.stdin.close()
-            wait_until(lambda: harness.message_count(WORK) == 0, what="the ack")
-            equal([report["id"] for report in case.reports(1)], ["t-2/-/t"], "reports")
-            equal(case.statuses, [], "statuses, whose bytes would pass for heartbeats")
-
-
-def python_module_sends_its_status_while_idle_during_a_job_and_at_its_end():
-    with _Case(next(_holding_workers())) as case:
-        case.start(stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-        equal(case.wait_status(bool), [{"queue": QUEUE, "consumers": 1, "slots": 1, "busy": 0, "running": []}])
-        case.publish(b"hold", 2, WORK)
-        entry, = case.wait_status(lambda queues: queues[0]["running"])
-        equal((entry["busy"], entry["running"][0]["id"]), (1, "t-2/-/t"))
-        case.process.terminate()
-        case.process.stdin.close()
-        case.wait_status(lambda queues: not queues)
-
-
-def modules_close_their_second_connection_while_they_are_idle():
-    for command in _python(), _node():
-        with _Case(command) as case:
-            case.start()
-            case.run_job(WORK, 1)
-            wait_until(lambda: _n_connections() == 2, what="the worker's one connection and ours")
-            if command == _python():
-                wait_until(lambda: case.wait_status(bool) and case.statuses[-1].get("rests"), what="a status that rests")
-            case.run_job(WORK, 2)
-
-
-def python_module_has_no_heartbeats_by_default():
-    with _Case(_python()) as case:
-        case.start()
-        case.run_job(WORK, 1)
-        wait_until(lambda: len(_bytes_received(0)) == 3, what="the worker's two connections and ours without heartbeats")
-
-
-def python_module_refuses_only_handlers_that_cannot_run_a_job():
-    consume, stop = runpy.run_path(str(EXAMPLES / "python/harbinger_pika.py"))["consume"], threading.Event()
-    stop.set()  # so the call ends before it connects
-
-    def is_refused(handle):
-        try:
-            consume(harness.AMQP, QUEUE, handle, stop=stop)
-        except TypeError as error:
-            assert str(error).startswith("handle must"), error
-            return True
-        return False
-
-    def callback(channel, method, properties, body):
-        pass
-
-    async def coroutine(*arguments):
-        pass
-
-    async def stream(body):
-        yield
-
-    def instance(call):
-        return type("Handler", (), {"__call__": call})()
-
-    def with_session(body, session):
-        pass
-
-    wrong = [None, callback, coroutine, stream, with_session, lambda: None, lambda body: (yield), lambda properties, body: None,
-             lambda *, body: None, functools.partial(coroutine), instance(coroutine), instance(callback),
-             instance(callback).__call__]
-    right = [print, bytes, [].append, json.loads, lambda body: None, lambda body, properties: None, lambda *arguments: None,
-             lambda body, *, properties: None, lambda body, retries=3: None, functools.partial(with_session, session=1),
-             instance(lambda self, body: None), instance(lambda self, body: None).__call__,
-             functools.wraps(with_session)(lambda body: None), functools.wraps(coroutine)(lambda body: None),
-             functools.wraps(with_session)(instance(lambda self, body: None))]
-    equal([handle for handle in wrong + right if is_refused(handle)], wrong, "refused handlers")
-
-
-def node_module_refuses_only_handlers_that_cannot_run_a_job():
-    done = subprocess.run([*_node_script("""
-const wrong = [null, class {}, function* (body) {}, async function* (body) {}];
-const right = [() => {}, async (body, message) => {}, { class(body) {} }.class, console.log, (body, message, optional) => {}];
-for (const handle of [...wrong, ...right]) {
-  const ended = consume(process.argv[1], 'jobs', handle, { signal: AbortSignal.abort() });
-  console.log(await ended.then(() => 'ok', ({ name }) => name));
-}
-"""), harness.AMQP], capture_output=True, text=True, timeout=60, check=True)
-    equal(done.stdout.split(), 4 * ["TypeError"] + 5 * ["ok"], "outcomes")
-    equal(done.stderr.count("gets only (body, message)"), 1, "warnings")
-
-
 def python_worker_sends_batches():
     _sends_batches_that_the_daemon_accepts(_python())
 
@@ -541,16 +296,8 @@ def c_worker_sends_batches():
     _sends_batches_that_the_daemon_accepts(_c(), may_drop=True)  # its buffer holds fewer
 
 
-def python_worker_outlives_missing_objects_and_lost_connections():
-    _outlives_missing_objects_and_lost_connections(_python())
-
-
-def node_worker_outlives_missing_objects_and_lost_connections():
-    _outlives_missing_objects_and_lost_connections(_node())
-
-
 def workers_go_on_and_stop_during_an_alarm():
-    """All three at once, because each waits five seconds for its last reports. Each has its own queue."""
+    """All three at once, because each waits for its last reports. Each has its own queue."""
     commands = {"jobs.python": _python(), "jobs.node": _node(), "jobs.c": _c()}
     with _Case(None) as case, contextlib.ExitStack() as stack:
         for queue in commands:
@@ -562,7 +309,8 @@ def workers_go_on_and_stop_during_an_alarm():
         stack.callback(harness.evaluate, "rabbit_alarm:clear_alarm({resource_limit, memory, node()}).")
         workers = []
         for queue, command in commands.items():
-            workers.append(stack.enter_context(subprocess.Popen([*command, harness.AMQP, queue], stdin=subprocess.DEVNULL)))
+            workers.append(stack.enter_context(subprocess.Popen([*command, harness.AMQP, queue], stdin=subprocess.DEVNULL,
+                                                                env={**os.environ, **packaged.variables(queue)})))
             stack.callback(workers[-1].kill)
         wait_until(lambda: not any(map(harness.message_count, commands)), what="all acks")
         for worker in workers:
@@ -570,7 +318,7 @@ def workers_go_on_and_stop_during_an_alarm():
         equal([worker.wait(60) for worker in workers], [0, 0, 0], "exit codes")
 
 
-def modules_fail_when_the_first_login_is_refused():
+def workers_fail_when_the_first_login_is_refused():
     for command in _python(), _node():
         done = subprocess.run([*command, harness.AMQP.replace(":guest@", ":wrong@")], stderr=subprocess.PIPE, text=True, timeout=60,
                               check=False)
@@ -613,8 +361,18 @@ def c_worker_finishes_its_job_at_sigterm():
     _holds_one_job_on_two_connections_and_finishes_it_at_sigterm(_gated_c)
 
 
-def c_worker_fails_when_its_queue_is_gone():
-    _fails_when_its_queue_is_gone(_c())
+def workers_fail_when_their_queue_is_gone():
+    for command in _python(), _node(), _c():
+        _fails_when_its_queue_is_gone(command)
+
+
+def python_and_node_workers_declare_their_queue():
+    for command in _python(), _node():
+        with _Case(command) as case:
+            case.channel.queue_delete(QUEUE)
+            case.start()
+            case.wait_for_consumer(WORK)
+            case.run_job(QUEUE, 1)
 
 
 def c_worker_goes_on_without_its_work_queue():
@@ -655,63 +413,6 @@ def c_worker_does_not_wait_for_a_silent_work_queue():
         finally:
             harness.evaluate(f"sys:resume({process}).")
         case.run_job(WORK, 2)
-
-
-def _workers_with_a_virtual_clock():
-    """Each prints a job's body, and moves its clock on by that many seconds. Calls to RabbitMQ take no time on that clock."""
-    yield ["/usr/bin/python3", "-c", f"""
-import sys, time, types
-sys.path.insert(0, {str(EXAMPLES / "python")!r})
-import harbinger_pika
-now = [1.0]
-harbinger_pika.time = types.SimpleNamespace(monotonic=lambda: now[0], sleep=time.sleep)
-def handle(body):
-    now[0] += float(body)
-    print(body.decode(), flush=True)
-harbinger_pika.consume(sys.argv[1], sys.argv[2], handle, work=sys.argv[3])
-"""]
-    yield _node_script("""
-const [url, queue, work] = process.argv.slice(1);
-let now = 1000;
-performance.now = () => now;
-await consume(url, queue, (body) => {
-  now += 1000 * Number(body);
-  console.log(String(body));
-}, { work });
-""")
-
-
-def _run_in_order(case, queue, seconds):
-    bodies = [f"{each:.3f}000{number:03}" for number, each in enumerate(seconds)]
-    for body in bodies:
-        case.publish(body, queue=queue)
-    equal([case.process.stdout.readline().strip() for _ in bodies], bodies, "the jobs")
-
-
-def the_modules_prefetch_follows_the_jobs_on_both_queues():
-    for command in _workers_with_a_virtual_clock():
-        with _Case(command) as case:
-            case.start(stdout=subprocess.PIPE, text=True)
-            for queue, seconds, prefetches in ((WORK, 15 * [0.02], [1]), (QUEUE, 60 * [0.02], [1, 1]),
-                                               (WORK, 256 * [0], [1, 1, 14]), (WORK, [0.06] + 30 * [0], [1, 1]),
-                                               (QUEUE, [10, 0, 0], [1])):
-                _run_in_order(case, queue, seconds)
-                wait_until(lambda: case.consumers(QUEUE) == case.consumers(WORK) == len(prefetches), what=f"{prefetches}")
-                if len(prefetches) == 3:
-                    equal(sorted(harness.prefetches(queue, "")), prefetches, "the consumers' prefetches")
-
-
-def a_single_active_consumer_keeps_its_place_when_the_prefetch_changes():
-    for command in _workers_with_a_virtual_clock():
-        with _Case(command) as case:
-            case.channel.queue_delete(QUEUE)
-            case.channel.queue_declare(QUEUE, durable=True, auto_delete=True, arguments={"x-single-active-consumer": True})
-            case.start(stdout=subprocess.PIPE, text=True)
-            case.wait_for_consumer(QUEUE)
-            case.channel.basic_consume(QUEUE, lambda *_: None)
-            for seconds, n_consumers in (20 * [0.02], 3), ([10], 2), ([0], 2):
-                _run_in_order(case, QUEUE, seconds)
-                wait_until(lambda: case.consumers(QUEUE) == n_consumers, what=f"{n_consumers} consumers")
 
 
 def c_worker_names_what_is_not_there():

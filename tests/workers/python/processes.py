@@ -4,9 +4,9 @@ import re
 import subprocess
 import sys
 
-import user_site
+import packaged
 from harness import equal
-from user_site import PACKAGE
+from packaged import PACKAGE
 
 
 def run(*command, queues="jobs", path="", **more):
@@ -16,7 +16,7 @@ def run(*command, queues="jobs", path="", **more):
 
 
 def run_installed(source, *launcher, **options):
-    with user_site.installed() as (base, _):
+    with packaged.installed() as (base, _):
         return run(*launcher, sys.executable, "-c", source, PYTHONUSERBASE=base, **options)
 
 

@@ -10,7 +10,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
 from harness import equal  # noqa: E402
 from processes import check_unlisted, run, run_installed  # noqa: E402
-from user_site import PACKAGE  # noqa: E402
+from packaged import PACKAGE  # noqa: E402
 
 # The package is on the launcher's path only, as if the worker had another virtual environment.
 LAUNCHER = [sys.executable, "-c", f"import sys; sys.path.append({str(PACKAGE)!r}); import harbinger_worker.__main__"]

@@ -9,7 +9,7 @@ import sys
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
 import pika  # noqa: E402
-import user_site  # noqa: E402
+import packaged  # noqa: E402
 from harness import equal  # noqa: E402
 
 STYLES = pathlib.Path(__file__).with_name("styles.py")
@@ -95,7 +95,7 @@ def _trace(first_line="", launcher=(), has_pth=False):
     """Each library runs a job from the intake and a held one, and replies to both."""
     conda = pathlib.Path(harness.from_conda("OpenTelemetry", "conda-opentelemetry"))
     agents, = conda.parents[1].glob("lib/python3.12/site-packages")  # they also run without their compiled parts
-    with user_site.installed() as (base, site):
+    with packaged.installed() as (base, site):
         if not has_pth:
             (site / "harbinger_worker.pth").unlink()
         metadata = site / "tracing_agent-1.dist-info"
