@@ -13,12 +13,7 @@ foreach package : ['harbinger_celery', 'harbinger_worker']
 endforeach
 install_data('clients/python/LICENSE', 'clients/python/README.md', 'clients/python/pyproject.toml',
   'clients/python/harbinger_worker.pth', 'clients/python/harbinger_worker.start', 'clients/python/harbinger_worker_start.py',
-  'clients/python/harbinger_celery_turns.py', install_dir: clients_dir / 'python')
-# The examples get Celery's package as one file. That file needs no other, but users' scripts still copy the rule for turns too.
-celery_module = custom_target('harbinger_celery.py', output: 'harbinger_celery.py', depfile: 'harbinger_celery.d',
-  command: [find_program('bundle-celery'), '@OUTPUT@', '@DEPFILE@'], install: true, install_dir: doc_dir / 'examples' / 'celery')
-celery_turns = import('fs').copyfile('clients/python/harbinger_celery_turns.py', install: true,
-  install_dir: doc_dir / 'examples' / 'celery')
+  install_dir: clients_dir / 'python')
 install_subdir('clients/node', exclude_directories: 'node_modules', install_dir: clients_dir)
 install_subdir('clients/java', exclude_directories: 'target', install_dir: clients_dir)
 

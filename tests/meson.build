@@ -34,5 +34,5 @@ subdir('bench')
 # Everything that is installed, and the few programs that the suite `release` needs besides.
 if plain
   alias_target('release-suite', harbingerd, harbinger_cli, prodflow, libharbinger, libharbinger_client, completions,
-    celery_module, celery_turns, example_worker, example_grpc, planted, fewmalloc, load, worker)
+    example_worker, example_grpc, planted, fewmalloc, load, worker)
 endif

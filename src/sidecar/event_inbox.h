@@ -29,7 +29,7 @@ struct event_message {
     struct text body;
     char worker[WORKER_NAME_BYTES]; /* the sender; "" if it is unknown */
     uint32_t pid;
-    struct text status; /* that harbinger_celery.py has added to a heartbeat; may be empty */
+    struct text status; /* that harbinger_celery has added to a heartbeat; may be empty */
 };
 
 struct event_reader {

@@ -5,7 +5,7 @@ test('manual pages', find_program('man.sh'), args: docs_args, suite: 'docs', pro
 test('command line', find_program('command_line.sh'), args: [harbingerd, conf_gen], suite: 'docs', protocol: 'tap')
 test('usage', find_program('usage.sh'), args: meson.project_source_root(), suite: 'docs', protocol: 'tap')
 test('installation', find_program('install.sh'), args: meson.project_build_root(),
-  depends: [harbingerd, harbinger_cli, libharbinger, libharbinger_client, celery_module, celery_turns],
+  depends: [harbingerd, harbinger_cli, libharbinger, libharbinger_client],
   suite: ['docs', 'release'], protocol: 'tap', env: plain_env)
 test('README', find_program('commands.sh'), args: meson.project_source_root(), suite: 'docs', protocol: 'tap')
 

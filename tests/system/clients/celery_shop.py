@@ -10,6 +10,7 @@ import sys
 import tempfile
 
 import harness
+import packaged
 from harness import equal, wait_until
 
 LIMIT = 60
@@ -53,8 +54,8 @@ class Shop:
         self.dir = pathlib.Path(tempfile.mkdtemp(prefix="harbinger-shop."))
         (self.dir / "shop.py").write_text(APPLICATION + changes, encoding="ascii")
         (self.dir / "reports.py").write_text(HANDLER, encoding="ascii")
-        # In the file that users copy, a test can reach every name of the package as harbinger_celery.NAME.
-        subprocess.run([sys.executable, harness.ROOT / "deploy/bundle-celery", self.dir / "harbinger_celery.py"], check=True)
+        for package in "harbinger_celery", "harbinger_worker":
+            (self.dir / package).symlink_to(packaged.PACKAGE / package)
         self.python = python
         self.process = None
         self._stack = contextlib.ExitStack()

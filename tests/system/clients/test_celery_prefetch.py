@@ -24,7 +24,7 @@ QUORUM = {"x-queue-type": "quorum"}
 STEERED = """
 def resize(window, least, slots, most, now):
     window.size = most if os.path.exists("wide") else min(least, most)
-harbinger_celery.Window.resize = resize
+harbinger_celery._window.Window.resize = resize
 """
 GATED = """
 @app.task(name="gated", bind=True)
@@ -122,10 +122,10 @@ def _widen_and_narrow(shop, narrow, wide, statuses, n_early_acks=0):
 def with_early_acks_the_window_ranges_from_one_task_to_celerys_own_prefetch():
     counting = """
 import itertools
-def note_ack(*arguments, original=harbinger_celery.Ledger.note_ack, numbers=itertools.count(1)):
+def note_ack(*arguments, original=harbinger_celery._window.Ledger.note_ack, numbers=itertools.count(1)):
     original(*arguments)
     open(f"ack_{next(numbers)}", "w").close()
-harbinger_celery.Ledger.note_ack = note_ack
+harbinger_celery._window.Ledger.note_ack = note_ack
 """
     for pool in "prefork", "threads", "gevent":
         with Shop(SETTINGS + STEERED + GATED + counting) as shop:
@@ -159,7 +159,7 @@ def resize(window, least, slots, most, now):
     while os.path.exists("stalled"):
         time.sleep(0.02)
     window.size = most if os.path.exists("wide") else 2
-harbinger_celery.Window.resize = resize
+harbinger_celery._window.Window.resize = resize
 """
     for pool in "solo", "prefork":
         with Shop(SETTINGS + stalling + GATED, celery_5_6()) as shop:

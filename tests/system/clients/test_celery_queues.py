@@ -20,7 +20,7 @@ APPLICATION = """
 import harbinger_celery; harbinger_celery.use_work_queue(app, queue=["celery", "bulk"])
 def resize(window, least, slots, most, now):
     window.size = min(3 if os.path.exists("wide") else least, most)
-harbinger_celery.Window.resize = resize
+harbinger_celery._window.Window.resize = resize
 
 @app.task(name="gated")
 def gated(name):
@@ -139,7 +139,7 @@ def _keeps_the_turns_of_rabbitmq(shop):
 
 
 def an_overdue_task_is_not_overtaken():
-    with _worker("harbinger_celery.is_overdue = lambda *_: True\n") as shop:
+    with _worker("harbinger_celery._chooser.is_overdue = lambda *_: True\n") as shop:
         equal(_export_and_mail(shop), ["export", "mail"], "the order")
 
 
@@ -211,12 +211,12 @@ def a_changing_prefetch_does_not_collect_long_tasks():
     changes = """
 os.environ["HARBINGER_WORKER_PREFETCH"] = "auto"
 app.conf.worker_prefetch_multiplier = 16
-def renew(consumers, *arguments, original=harbinger_celery.Consumers.renew):
+def renew(consumers, *arguments, original=harbinger_celery._consumers.Consumers.renew):
     has_replaced = original(consumers, *arguments)
     if has_replaced:
         open(f"size_{consumers.size}", "w").close()
     return has_replaced
-harbinger_celery.Consumers.renew = renew
+harbinger_celery._consumers.Consumers.renew = renew
 """
     with _worker(changes) as shop:
         _send(EXPORTS, *[f"export{number}" for number in range(20)])
@@ -243,15 +243,15 @@ harbinger_celery.Consumers.renew = renew
 
 def the_budget_follows_this_workers_share_of_the_backlog():
     spy = """
-def backlogs(census, original=harbinger_celery.Census.backlogs):
+def backlogs(census, original=harbinger_celery._scout.Census.backlogs):
     with open("backlogs", "w") as file:
         print(sorted(original(census).items()), file=file)
     return original(census)
-harbinger_celery.Census.backlogs = backlogs
-def count(chooser, queues, original=harbinger_celery.Chooser.count_backlogs):
+harbinger_celery._scout.Census.backlogs = backlogs
+def count(chooser, queues, original=harbinger_celery._chooser.Chooser.count_backlogs):
     original(chooser, queues)
     chooser.census.backlogs()
-harbinger_celery.Chooser.count_backlogs = count
+harbinger_celery._chooser.Chooser.count_backlogs = count
 """
     with _worker(spy) as shop, harness.connect() as connection:
         _send(EXPORTS, *["export"] * 13)
@@ -268,7 +268,7 @@ def the_rule_outlives_a_reconnect():
 from celery.worker.control import control_command
 @control_command()
 def reconnect(state):
-    harbinger_celery.end_socket(state.consumer)
+    harbinger_celery._internals.end_socket(state.consumer)
 """
     with _worker(command, celery_5_6()) as shop:
         shop.run("app.control.broadcast('reconnect')")

@@ -152,14 +152,14 @@ def only_an_answer_about_the_work_queue_can_cause_a_warning():
     slow = """
 import itertools, threading, harbinger_celery as h
 rounds, may_ask = itertools.count(), threading.Event()
-def run(*arguments, original=h._Scout.run):
+def run(*arguments, original=h._scout._Scout.run):
     may_ask.wait()
     original(*arguments)
-def follow_intakes(*arguments, original=h.WorkQueues.follow_intakes):
+def follow_intakes(*arguments, original=h._work_queues.WorkQueues.follow_intakes):
     original(*arguments)
     if next(rounds) == 2:
         may_ask.set()
-h._Scout.run, h.WorkQueues.follow_intakes, h.ANSWER_S = run, follow_intakes, 0
+h._scout._Scout.run, h._work_queues.WorkQueues.follow_intakes, h._scout.ANSWER_S = run, follow_intakes, 0
 """
     warning = "is missing, forbidden or down"
     with Shop(SETTINGS + slow) as shop:

@@ -63,8 +63,7 @@ def _pip_install(folder, what):
     _run(folder, "python3", "-m", "venv", "--system-site-packages", "--without-pip", "venv")
     _run(folder, "venv/bin/python3", "-m", "pip", "install", "--no-index", "--no-build-isolation", "--ignore-installed", what)
     site, = folder.glob("venv/lib/*/site-packages")
-    for name in ("harbinger_celery/__init__.py", "harbinger_celery_turns.py", "harbinger_worker/py.typed", "harbinger_worker.pth",
-                 "harbinger_worker.start"):
+    for name in ("harbinger_celery/__init__.py", "harbinger_worker/py.typed", "harbinger_worker.pth", "harbinger_worker.start"):
         assert (site / name).is_file(), f"{name} is not installed"
     assert (CLIENTS / "python/README.md").read_text() in (site / f"harbinger_worker-{VERSION}.dist-info/METADATA").read_text()
 

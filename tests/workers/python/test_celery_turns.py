@@ -4,9 +4,10 @@ import random
 import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
-sys.path[:0] = [str(ROOT / "tests/lib"), str(ROOT / "deploy/clients/python")]
+# The module is loaded without its package, which needs Celery.
+sys.path[:0] = [str(ROOT / "tests/lib"), str(ROOT / "deploy/clients/python/harbinger_celery")]
 import harness  # noqa: E402
-from harbinger_celery_turns import Turns, estimate, is_overdue  # noqa: E402
+from _turns import Turns, estimate, is_overdue  # noqa: E402
 from harness import equal  # noqa: E402
 
 

@@ -1,7 +1,7 @@
 """Sets a Celery worker up for Harbinger, with either backend. It comes with the package harbinger-worker.
 
-With the sidecar, install the wheel and set HARBINGER_WORKER_QUEUES=celery. Without the variable, or with a copy of this package
-as one file, add one line to the application:
+With the sidecar, install the wheel and set HARBINGER_WORKER_QUEUES=celery. Without the variable, add one line to the
+application:
 
     import harbinger_celery; harbinger_celery.use_work_queue(app, queue=["celery"])
 
@@ -18,7 +18,7 @@ The package keeps the four promises of the worker contract (docs/protocol.md). E
     _consumers.py              changing the prefetch, and tasks with an ETA
     _rate_limits.py            tasks that wait for a rate limit
     _requeued.py               tasks that are requeued again and again
-    _chooser.py                sharing a worker's time between its queues, by the rule in harbinger_celery_turns.py
+    _chooser.py, _turns.py     sharing a worker's time between its queues
     _events.py                 the worker's status
     _purge.py                  purges
     _return.py                 the return to the proxy

@@ -1,4 +1,4 @@
-"""Gives a free process of the prefork pool the task that harbinger_celery_turns.py chooses.
+"""Gives a free process of the prefork pool the task that _turns.py chooses.
 
 Reserved tasks wait in a semaphore, which has no public way to change their order. If its internals are not as expected, the tasks
 start in the order of delivery, as they do without this module, and the worker logs one warning.
@@ -25,11 +25,10 @@ from typing import Any, Collection
 
 from celery import signals
 
-from harbinger_celery_turns import Turns, estimate, is_overdue
-
 from ._consumers import has_global_prefetch, may_have_single_consumer
 from ._internals import has_late_acks, logger
 from ._scout import Census
+from ._turns import Turns, estimate, is_overdue
 
 MAX_COMPARED_TASKS = 256  # of those that wait for a process; thousands can, when their ETA has come
 

@@ -81,7 +81,6 @@ def _wrap_celery() -> None:
         return
     try:
         if not importlib.util.find_spec("harbinger_celery"):
-            _load_sibling("harbinger_celery_turns")
             _load_sibling("harbinger_celery")
         module = importlib.import_module("harbinger_celery")
         for queue in _given_to_celery:  # instrument() has replaced the variable since
