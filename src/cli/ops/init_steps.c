@@ -104,8 +104,6 @@ static const struct found_queue *next_queue(const struct init_plan *plan, size_t
     return NULL;
 }
 
-/* Even one queue is passed as a list. The module then never falls back to harbinger.work, which may
- * belong to another application. */
 static void put_celery_calls(struct init_writer *w, const struct init_plan *plan,
                              const char *prefix)
 {

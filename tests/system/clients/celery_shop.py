@@ -14,6 +14,8 @@ import packaged
 from harness import equal, wait_until
 
 LIMIT = 60
+QUEUE = "celery"
+WORK, PARKED, REPORTS = (f"harbinger.{role}.{QUEUE}" for role in ("work", "parked", "reports"))
 PAGE = harness.ROOT / "deploy/examples/celery/README.md"
 SETTINGS, HANDLER = re.findall(r"^```python\n(.*?)^```$", PAGE.read_text(encoding="utf-8"), re.M | re.S)
 APPLICATION = '''
@@ -50,7 +52,7 @@ class Shop:
 
     def __init__(self, changes="", python="/usr/bin/python3"):
         harness.delete_topology()
-        harness.delete_queues("celery")
+        harness.delete_queues(QUEUE, WORK, PARKED, REPORTS)
         self.dir = pathlib.Path(tempfile.mkdtemp(prefix="harbinger-shop."))
         (self.dir / "shop.py").write_text(APPLICATION + changes, encoding="ascii")
         (self.dir / "reports.py").write_text(HANDLER, encoding="ascii")

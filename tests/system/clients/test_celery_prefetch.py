@@ -8,7 +8,7 @@ import types
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
 from celery_fleet import Fleet  # noqa: E402
-from celery_shop import SETTINGS, Shop, celery_5_6  # noqa: E402
+from celery_shop import SETTINGS, WORK, Shop, celery_5_6  # noqa: E402
 from harness import equal, wait_until  # noqa: E402
 
 sys.path.insert(0, str(harness.ROOT / "deploy/clients/python"))
@@ -16,7 +16,6 @@ import celery  # noqa: E402
 import kombu  # noqa: E402
 from harbinger_celery._rate_limits import is_reached, room_for_limited  # noqa: E402
 
-WORK = "harbinger.work"
 ALONE = ("--without-mingle", "--without-gossip")
 QUORUM = {"x-queue-type": "quorum"}
 

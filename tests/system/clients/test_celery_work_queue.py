@@ -7,12 +7,10 @@ import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
-from celery_shop import LIMIT, SETTINGS, Shop, celery_5_6  # noqa: E402
+from celery_shop import LIMIT, SETTINGS, WORK, Shop, celery_5_6  # noqa: E402
 from harness import Daemon, equal, wait_until  # noqa: E402
 from restricted import application_user, user_without  # noqa: E402
 
-WORK = "harbinger.work"
-INTAKE = {"intake.queue": "celery", "intake.create": "false"}
 QUORUM = {"x-queue-type": "quorum"}
 ALONE = ("--without-mingle", "--without-gossip")
 
@@ -38,7 +36,7 @@ def _wait_for_notes(shop, notes):
 def a_worker_follows_the_daemon_and_the_commands_for_its_queue():
     with Shop(SETTINGS) as shop:
         shop.work(harness.AMQP, "-Q", "celery", *ALONE)
-        with Daemon(INTAKE) as daemon:
+        with Daemon(queue="celery") as daemon:
             _wait_for_consumers({"celery": 1, WORK: 1})
             daemon.wait_room(1)
             shop.run("note.delay('first').id")
@@ -66,7 +64,7 @@ def delayed_and_retried_tasks_run_once_on_a_quorum_queue():
     settings += " task_default_exchange_type='topic', broker_native_delayed_delivery_queue_type='classic')\n"
     with Shop(SETTINGS + settings, celery_5_6()) as shop:
         _declare("celery", QUORUM)
-        with Daemon(INTAKE) as daemon:
+        with Daemon(queue="celery") as daemon:
             shop.work(harness.AMQP, *ALONE)
             _wait_for_consumers({"celery": 1, WORK: 1})
             daemon.wait_room(1)
@@ -87,11 +85,13 @@ def after_a_rollback_a_worker_without_permissions_on_harbinger_retries_restored_
             stack.callback(harness.delete_queues, exchanges=["shop"])
             shop.run(f"[note.apply_async([name, 0], exchange='shop', routing_key='task.mail', ignore_result=True).id"
                      f" for name in {names}]")
-            with harness.idle_workers(), Daemon(INTAKE) as daemon:
+            with harness.idle_workers(), Daemon(queue="celery") as daemon:
                 wait_until(lambda: harness.message_count(WORK) == len(names), what="the tasks in the work queue")
                 equal(daemon.stop(), 0, "the daemon's exit code")
             subprocess.run([harness.BUILD / "src/cli/harbinger", "work", "restore", "--config=/dev/null",
-                            f"--set=amqp.uri={harness.AMQP}", "--set=intake.queue=celery"], stdout=sys.stderr, check=True)
+                            f"--set=amqp.uri={harness.AMQP}",
+                            *(f"--set={key}={value}" for key, value in harness.listing("celery").items())],
+                           stdout=sys.stderr, check=True)
             shop.work(uri, *ALONE)
             wait_until(lambda: len(shop.notes()) >= 2 * len(names), what=lambda: f"each task twice, not {shop.notes()}")
             equal(sorted(shop.notes()), sorted(f"{name} plain" for name in 2 * names), "runs")
@@ -101,8 +101,8 @@ def a_task_with_an_eta_does_not_block_a_quorum_work_queue():
     """Celery 5.2 knows no quorum queues, and asks for a global prefetch."""
     with Shop(SETTINGS) as shop:
         _declare(WORK, QUORUM)
-        shop.run("[note.apply_async([name], exchange='', routing_key='harbinger.work', declare=[], countdown=countdown,"
-                 " queue=kombu.Queue('harbinger.work', no_declare=True)).id"
+        shop.run(f"[note.apply_async([name], exchange='', routing_key={WORK!r}, declare=[], countdown=countdown,"
+                 f" queue=kombu.Queue({WORK!r}, no_declare=True)).id"
                  " for name, countdown in [('never', 3600), ('now', None)]]")
         shop.work(harness.AMQP, *ALONE)
         wait_until(lambda: shop.notes() == ["now plain"], what="the task behind the one that waits")
@@ -113,38 +113,28 @@ def _send(shop, queue, *names):
              f" queue=kombu.Queue({queue!r}, no_declare=True)).id for name in {names!r}]")
 
 
-def with_the_default_a_worker_moves_to_the_own_work_queue_of_each_intake():
-    calls = "import harbinger_celery\nfor name in 'celery', 'media':\n    harbinger_celery.use_work_queue(app, name)\n"
-    first, second = f"{WORK}.celery", f"{WORK}.media"
-    with contextlib.ExitStack() as stack, Shop(calls) as shop:
-        stack.callback(harness.delete_queues, "media", first, second)
+def a_worker_takes_nothing_from_harbinger_work_and_its_warning_says_how_to_name_that():
+    """That queue may have another application's tasks."""
+    other = "harbinger.work"
+    with contextlib.ExitStack() as stack, Shop(SETTINGS) as shop:
+        stack.callback(harness.delete_queues, other)
+        _declare(other)
+        _send(shop, other, "foreign")
+        shop.work(harness.AMQP, *ALONE)
+        wait_until(lambda: "use_work_queue as work=" in (shop.dir / "log").read_text(errors="replace"), what="the warning")
         _declare(WORK)
-        _send(shop, WORK, "old")
-        shop.work(harness.AMQP, "-Q", "celery,media", *ALONE)
-        _wait_for_consumers({"celery": 1, "media": 1, WORK: 1})
-        _declare(first)
-        _wait_for_consumers({first: 1, WORK: 1})
-        _declare(second)
-        _wait_for_consumers({"celery": 1, "media": 1, first: 1, second: 1, WORK: 0})
-        _send(shop, second, "new")
-        _wait_for_notes(shop, ["old plain", "new plain"])
-        assert "Connection to broker lost" not in (shop.dir / "log").read_text(errors="replace")
+        _send(shop, WORK, "own")
+        _wait_for_notes(shop, ["own plain"])
+        equal(harness.message_count(other), 1, f"tasks in {other}")
 
 
-def a_worker_keeps_its_connection_if_its_own_work_queue_is_forbidden():
-    own = f"{WORK}.celery"
-    line = "import harbinger_celery; harbinger_celery.use_work_queue(app)\n"
-    with user_without(own) as uri, contextlib.ExitStack() as stack, Shop(line) as shop:
-        stack.callback(harness.delete_queues, own)
-        _declare(WORK)
+def a_worker_goes_on_with_its_intake_if_its_work_queue_is_forbidden():
+    with user_without(WORK) as uri, Shop(SETTINGS) as shop:
         shop.work(uri, *ALONE)
-        _wait_for_consumers({WORK: 1})
-        _declare(own)
-        log = shop.dir / "log"
-        wait_until(lambda: "read permission" in log.read_text(errors="replace"), what="the refusal")
-        _send(shop, WORK, "still")
+        _declare(WORK)
+        wait_until(lambda: "read permission" in (shop.dir / "log").read_text(errors="replace"), what="the refusal")
+        _send(shop, "celery", "still")
         _wait_for_notes(shop, ["still plain"])
-        assert "Connection to broker lost" not in log.read_text(errors="replace")
 
 
 def only_an_answer_about_the_work_queue_can_cause_a_warning():
@@ -275,7 +265,7 @@ def children_and_retries_inherit_the_producers_priority():
     for python in _pythons():
         with Shop(SETTINGS + FAMILY, python) as shop:
             _declare("celery", {"x-max-priority": 10})
-            with Daemon(INTAKE) as daemon:
+            with Daemon(queue="celery") as daemon:
                 shop.work(harness.AMQP, *ALONE)
                 _wait_for_consumers({"celery": 1, WORK: 1})
                 daemon.wait_room(4)
@@ -345,15 +335,15 @@ def each_way_to_purge_covers_the_work_queue():
 
 def a_purge_spares_the_work_queues_of_other_intakes():
     calls = SETTINGS + "harbinger_celery.use_work_queue(app, 'media')\n"
-    own = f"{WORK}.celery"
-    with user_without(own) as uri, contextlib.ExitStack() as stack, Shop(calls) as shop:
-        stack.callback(harness.delete_queues, "media", own)
-        _fill({"celery": 2, "media": 3, WORK: 10})
+    of_media = "harbinger.work.media"
+    with user_without(WORK) as uri, contextlib.ExitStack() as stack, Shop(calls) as shop:
+        stack.callback(harness.delete_queues, "media", of_media)
+        _fill({"celery": 2, "media": 3, WORK: 4})
         _expect_purge(shop, harness.AMQP, ["-Q", "celery,media", "-X", "celery"], "Purged 3 messages")
-        _fill({own: 4})
-        _expect_purge(shop, uri, [], "Purged 2 messages", f"'{own}' were not purged")
+        _fill({of_media: 10})
+        _expect_purge(shop, uri, [], "Purged 2 messages", f"'{WORK}' were not purged")
         _expect_purge(shop, harness.AMQP, [], "Purged 4 messages")
-        equal(harness.message_count(WORK), 10, "tasks in the shared work queue")
+        equal(harness.message_count(of_media), 10, "tasks in the other work queue")
 
 
 def work_queues_for_the_whole_process_yield_to_an_applications_own_line():
@@ -375,13 +365,16 @@ def each_queue_needs_a_work_queue_of_its_own():
     import celery
     from harbinger_celery import use_work_queue
     app = celery.Celery()
-    use_work_queue(app, work=WORK)
+    use_work_queue(app)
     use_work_queue(app, "orders")
     use_work_queue(app, "media")
     use_work_queue(app, ["orders", "media"])
-    wanted = {"celery": WORK, "orders": f"{WORK}.orders", "media": f"{WORK}.media"}
+    use_work_queue(app, "old", "harbinger.work")
+    use_work_queue(app, ["bulk"], "sorted")
+    wanted = {"celery": WORK, "orders": "harbinger.work.orders", "media": "harbinger.work.media", "old": "harbinger.work",
+              "bulk": "sorted.bulk"}
     for queue, work in [("mail", WORK), ("celery", "other"), ("mail", "mail"), ("mail", "orders"), (WORK, "other"), ([], WORK),
-                        ("", WORK), (["x" * 250], WORK)]:
+                        ("", WORK), ("mail", ""), (["x" * 250], WORK), ("x" * 250, None)]:
         try:
             use_work_queue(app, queue, work)
         except ValueError:

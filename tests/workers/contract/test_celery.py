@@ -15,7 +15,7 @@ import way_back  # noqa: E402
 from celery_shop import Shop  # noqa: E402
 from harness import equal, wait_until  # noqa: E402
 
-INTAKE, WORK, OTHER = "celery", "harbinger.work", "celery.other"
+INTAKE, WORK, OTHER = "celery", "harbinger.work.celery", "celery.other"
 LINE = f"import harbinger_celery; harbinger_celery.use_work_queue(app, work={WORK!r})\n"
 TASK = """
 import collections

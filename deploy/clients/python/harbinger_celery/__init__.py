@@ -32,7 +32,7 @@ from typing import Any, Iterable
 from celery import signals
 
 from ._internals import WORKER_INTERNALS, missing_internals, uses_amqp
-from ._pairs import MAX_NAME_BYTES, SHARED_WORK, add_pair, _everywhere, sharers_of, work_queues_of
+from ._pairs import add_pair, _everywhere, work_queues_of
 from ._purge import extend_purges
 from ._return import ReturnToFirstAddress
 from ._worker import ConsumeWorkQueues, prepare_for_work_queues
@@ -40,34 +40,23 @@ from ._worker import ConsumeWorkQueues, prepare_for_work_queues
 __all__ = ["use_work_queue", "use_work_queues_everywhere"]
 
 
-def use_work_queue(app: Any, queue: str | Iterable[str] = "celery", work: str = "harbinger.work") -> None:
+def use_work_queue(app: Any, queue: str | Iterable[str] = "celery", work: str | None = None) -> None:
     """Makes each worker that consumes `queue` consume Harbinger's work queue too, and Celery's purges empty both.
 
     Producers are not affected, and neither is a worker whose broker is not RabbitMQ.
 
-    Call it with a list of queues, or once for each. The work queues of a list are named `work`.QUEUE, as the daemon names those
-    of its own list. For a single name, `work` is the full name. Without `work`, the worker then uses harbinger.work.QUEUE, and
-    harbinger.work for as long as that does not exist.
+    Call it with a list of queues, or once for each. A work queue is named harbinger.work.QUEUE, as the daemon names it. For a
+    list, `work` replaces the prefix harbinger.work. For a single name, `work` is the work queue's full name.
     """
     names = [queue] if isinstance(queue, str) else list(queue)
-    if not names or not all(isinstance(name, str) and name for name in (*names, work)):
+    prefix = "harbinger.work" if work is None else work
+    if not names or not all(isinstance(name, str) and name for name in (*names, prefix)):
         raise ValueError(f"use_work_queue: queue and work must be names of queues, not {queue!r} and {work!r}")
-    may_share = (isinstance(queue, str) and isinstance(work, _Default) and queue != work
-                 and len(f"{work}.{queue}".encode()) <= MAX_NAME_BYTES)
     pairs = dict(getattr(app, "harbinger_work_queues", {}))
     for name in names:
-        add_pair(pairs, name, str(work) if isinstance(queue, str) and not may_share else f"{work}.{name}")
+        add_pair(pairs, name, work if work and isinstance(queue, str) else f"{prefix}.{name}")
     app.harbinger_work_queues = pairs
-    if may_share:
-        app.harbinger_sharers = [*sharers_of(app), queue]
     extend_purges()
-
-
-class _Default(str):
-    """Tells an omitted `work` from an explicit "harbinger.work", which means that queue and no other."""
-
-
-use_work_queue.__defaults__ = ("celery", _Default(SHARED_WORK))
 
 
 def use_work_queues_everywhere(pairs: dict[str, str]) -> None:

@@ -3,7 +3,6 @@ from __future__ import annotations
 
 from typing import Any
 
-SHARED_WORK = "harbinger.work"  # the work queue of a configuration that has intake.queue instead of a list
 MAX_NAME_BYTES = 255
 
 _everywhere: dict[str, str] = {}  # from use_work_queues_everywhere(); harbinger_worker knows it by this name
@@ -17,11 +16,6 @@ def add_pair(pairs: dict[str, str], queue: str, work: str) -> None:
     if work in pairs or queue in pairs.values() or list(pairs.values()).count(work) > 1:
         raise ValueError(f"use_work_queue: '{work}' cannot be the work queue of '{queue}', because each queue needs its "
                          "own. Name the application's queue in `queue`, and the daemon's work.queue for it in `work`.")
-
-
-def sharers_of(app: Any) -> list[str]:
-    """The intakes that may fall back to SHARED_WORK, in the order of the calls."""
-    return [] if SHARED_WORK in work_queues_of(app).values() else getattr(app, "harbinger_sharers", [])
 
 
 def work_queues_of(app: Any) -> dict[str, str]:

@@ -18,7 +18,7 @@ import kombu.transport.pyamqp
 from celery.app.control import Control
 
 from ._internals import POLL_S, PURGE_INTERNALS, missing_internals
-from ._pairs import SHARED_WORK, sharers_of, work_queues_of
+from ._pairs import work_queues_of
 from ._scout import says_missing
 
 MAX_PURGE_ROUNDS = 10  # a busy producer never lets the work queue stay empty
@@ -49,7 +49,7 @@ def extend_purges() -> None:
         app = _purging_app.get() or _app_of_purge_command()
         if app is None or queue not in work_queues_of(app):
             return count
-        return (count or 0) + _purge_work_queue(app, channel.connection, queue)
+        return (count or 0) + _purge_work_queue(channel.connection, work_queues_of(app)[queue])
 
     Control.purge = Control.discard_all = purge
     kombu.transport.pyamqp.Channel.queue_purge = queue_purge
@@ -60,13 +60,9 @@ def _app_of_purge_command() -> Any:
     return context.obj.app if context and getattr(context.command.callback, "__module__", None) == "celery.bin.purge" else None
 
 
-def _purge_work_queue(app: Any, connection: Any, intake: str) -> int:
+def _purge_work_queue(connection: Any, work: str) -> int:
     """The tasks that the daemon is forwarding are in neither queue, so the purge is repeated until it finds no more."""
-    pairs, total = work_queues_of(app), 0
-    work = pairs[intake]
-    sharers = sharers_of(app)
-    if intake in sharers and intake == next((name for name in sharers if _is_missing(connection, pairs[name])), None):
-        work = SHARED_WORK
+    total = 0
     with connection.channel() as channel:  # a refusal closes the channel
         try:
             total = channel.queue_purge(work)
@@ -80,12 +76,3 @@ def _purge_work_queue(app: Any, connection: Any, intake: str) -> int:
             if not says_missing(error):  # `celery purge` does not set logging up
                 warnings.warn(f"The tasks in Harbinger's work queue '{work}' were not purged: {error}", RuntimeWarning)
     return total
-
-
-def _is_missing(connection: Any, queue: str) -> bool:
-    with connection.channel() as channel:
-        try:
-            channel.queue_declare(queue, passive=True)
-            return False
-        except amqp.exceptions.ChannelError as error:
-            return says_missing(error)

@@ -33,19 +33,17 @@ class _Scout:
         self.connection: Any = None
         self.answer: int | None = None
         self.has_answer = self.is_missing = self.is_down = False
-        self.asked_at = 0.0
 
     def is_asking(self) -> bool:
         return self.thread is not None
 
-    def length(self, c: Any, will_repeat: bool = False) -> int | None:
+    def length(self, c: Any) -> int | None:
         """Returns the number of waiting tasks, or None after a refusal and while the answer is outstanding."""
-        self.asked_at = time.monotonic()
         if self.thread is None:
             if self.is_missing:
                 return self.ask(c.connection)
             wait_s, self.has_answer = 0 if self.is_down else ANSWER_S, False
-            self.thread = threading.Thread(target=self.run, args=(c.connection, will_repeat), name="harbinger-scout", daemon=True)
+            self.thread = threading.Thread(target=self.run, args=(c.connection, False), name="harbinger-scout", daemon=True)
             self.thread.start()
             self.thread.join(wait_s)
         if self.thread.is_alive():
@@ -69,12 +67,6 @@ class _Scout:
     def disconnect(self) -> None:
         connection, self.connection = self.connection, None
         _release(connection)
-
-    def rest(self) -> None:
-        """Closes a connection that was kept for further questions, if none has come. Its node may be dead, so a thread waits."""
-        if self.connection and time.monotonic() > self.asked_at + REST_S and not (self.thread and self.thread.is_alive()):
-            connection, self.connection = self.connection, None
-            threading.Thread(target=_release, args=(connection,), name="harbinger-scout", daemon=True).start()
 
     def ask(self, connection: Any) -> int | None:
         """A refusal closes the channel, so each question has its own."""
@@ -100,6 +92,7 @@ class Census(_Scout):
         super().__init__("each work queue")
         self.queues: dict[str, str] = {}  # the work queue of each intake
         self.counted: tuple[float, dict[str, float]] = (-math.inf, {})
+        self.asked_at = 0.0
 
     def backlogs(self) -> dict[str, float]:
         """For each intake, the waiting tasks for each consumer of its work queue. Outdated numbers are left out."""
@@ -113,6 +106,12 @@ class Census(_Scout):
         self.queues, self.asked_at, self.has_answer = queues, time.monotonic(), False
         self.thread = threading.Thread(target=self.run, args=(c.connection, True), name="harbinger-scout", daemon=True)
         self.thread.start()
+
+    def rest(self) -> None:
+        """Closes the connection if no further question has come. Its node may be dead, so a thread waits."""
+        if self.connection and time.monotonic() > self.asked_at + REST_S and not (self.thread and self.thread.is_alive()):
+            connection, self.connection = self.connection, None
+            threading.Thread(target=_release, args=(connection,), name="harbinger-scout", daemon=True).start()
 
     def ask(self, connection: Any) -> None:
         backlogs = {}
@@ -128,20 +127,15 @@ class Search:
 
     def __init__(self, queue: str) -> None:
         self.scout = _Scout(queue)
-        self.has_existed = False
         self.exists = False  # until the worker subscribes; from then on its consumer tells
         self.misses = 0
         self.missed_at = 0.0
 
-    def finds(self, c: Any, is_urgent: bool) -> bool:
-        if is_urgent:
-            pause_s = 0.5 if self.misses < 60 else 10.0
-        else:
-            pause_s = min(0.5 * 1.5 ** min(self.misses, 20), 300.0)
+    def finds(self, c: Any) -> bool:
+        pause_s = 0.5 if self.misses < 60 else 10.0
         if not self.exists and (self.misses == 0 or time.monotonic() >= self.missed_at + pause_s):
             self.exists = self.scout.length(c) is not None
             if self.scout.is_asking():
                 return False
-            self.has_existed |= self.exists
             self.misses, self.missed_at = 0 if self.exists else self.misses + 1, time.monotonic()
         return self.exists

@@ -13,7 +13,6 @@ subscriptions. When a task outlasts the consumer timeout on RabbitMQ 4.3, the wo
 from __future__ import annotations
 
 import functools
-import time
 from typing import Any, Callable
 
 import amqp.exceptions
@@ -22,7 +21,7 @@ import kombu
 from ._chooser import Chooser
 from ._deliveries import has_come_back, is_dead_task, restore_task, restore_unordered_task
 from ._internals import is_4_3_or_later, logger
-from ._pairs import SHARED_WORK, sharers_of, work_queues_of
+from ._pairs import work_queues_of
 from ._prefetch import Prefetch
 from ._requeued import RequeuedTasks
 from ._scout import Search
@@ -35,10 +34,7 @@ class WorkQueues:
         self.timer: Any = None
         self.forbidden: set[str] = set()
         self.cancelled: dict[str, str] = {}  # by work queue, the consumer that RabbitMQ may have ended for a timeout
-        self.searches = {work: Search(work) for work in (*self.pairs.values(), SHARED_WORK)}
-        self.sharers = sharers_of(c.app)
-        self.sharer: str | None = None  # the intake whose tasks are expected in SHARED_WORK
-        self.unordered_at = 0.0  # when a task last came straight from an intake
+        self.searches = {work: Search(work) for work in self.pairs.values()}
         self.warned: set[str] = set()  # the intakes whose missing work queue has been logged
 
     def start(self, c: Any) -> None:
@@ -63,15 +59,11 @@ class WorkQueues:
         c.task_consumer.consume = consume
         for search in self.searches.values():
             search.exists, search.missed_at, search.scout.is_missing = False, 0.0, False
-        intakes = [queue.name for queue in c.task_consumer.queues if queue.name in self.pairs]
-        found = [(intake, self.pairs[intake]) for intake in intakes if self.finds(c, self.pairs[intake])]
-        if any(intake in self.sharers for intake in intakes):
-            self.choose_sharer(c)
-            if self.sharer in intakes and self.finds(c, SHARED_WORK):
-                found.append((self.sharer, SHARED_WORK))
+        found = [queue.name for queue in c.task_consumer.queues
+                 if queue.name in self.pairs and self.searches[self.pairs[queue.name]].finds(c)]
         consume()
-        for intake, work in found:
-            self.follow(c, intake, work)
+        for intake in found:
+            self.follow(c, intake)
 
     def screen_intake(self, queue: Any) -> None:
         """The worker gets the tasks that Harbinger does not take, among them those that come back from the work queue."""
@@ -80,9 +72,8 @@ class WorkQueues:
 
     def consume_intake(self, queue: Any, tag: str, callback: Callable[[Any], None], **options: Any) -> Any:
         def deliver(message: Any) -> None:
-            work = SHARED_WORK if queue.name == self.sharer else self.pairs[queue.name]
+            work = self.pairs[queue.name]
             if not has_come_back(message):
-                self.unordered_at = time.monotonic()
                 restore_unordered_task(message, queue.name, work)
             elif no_ack or not is_dead_task(message, queue.name):  # without acks it cannot be rejected
                 restore_task(message, queue.name, work)
@@ -108,45 +99,36 @@ class WorkQueues:
         cancel(name)
         if name in self.pairs:
             cancel(self.pairs[name])
-        if name == self.sharer:
-            cancel(SHARED_WORK)
 
     def follow_intakes(self, c: Any) -> None:
         consumer = c.task_consumer
         if self.timer is None:
             return
-        for search in self.searches.values():
-            search.scout.rest()
         intakes = [intake for intake in self.pairs if consumer.consuming_from(intake)]
-        served = {intake for intake in intakes if self.follow(c, intake, self.pairs[intake])}
-        if self.timer is not None and any(intake in self.sharers for intake in intakes):
-            self.choose_sharer(c)
-            if self.sharer is not None and self.sharer in intakes and self.follow(c, self.sharer, SHARED_WORK):
-                served.add(self.sharer)
+        served = {intake for intake in intakes if self.follow(c, intake)}
         if self.timer is None:  # the worker is about to reconnect
             return
         unserved = {intake for intake in set(intakes) - served if intake in self.warned or not self.awaits_answer(intake)}
         for intake in unserved - self.warned:
-            logger.warning("The work queue '%s' is missing, forbidden or down. Tasks are not ordered until it is there.",
-                           self.pairs[intake])
+            logger.warning("The work queue '%s' is missing, forbidden or down. Tasks are not ordered until it is there. If the "
+                           "daemon's work queue has another name, pass that to use_work_queue as work=, or write %s=WORK in "
+                           "HARBINGER_WORKER_QUEUES.", self.pairs[intake], intake)
         self.warned = unserved
         if self.chooser:
-            self.chooser.count_backlogs({intake: SHARED_WORK if intake == self.sharer else self.pairs[intake]
-                                         for intake in served})
+            self.chooser.count_backlogs({intake: self.pairs[intake] for intake in served})
 
     def awaits_answer(self, intake: str) -> bool:
         """A slow answer about a work queue does not show that anything is wrong with it."""
-        works = (self.pairs[intake], SHARED_WORK) if intake == self.sharer else (self.pairs[intake],)
-        return any(self.searches[work].scout.is_asking() for work in works)
+        return self.searches[self.pairs[intake]].scout.is_asking()
 
-    def follow(self, c: Any, intake: str, work: str) -> bool:
-        """Returns whether the worker now consumes `work`."""
-        consumer = c.task_consumer
+    def follow(self, c: Any, intake: str) -> bool:
+        """Returns whether the worker now consumes the intake's work queue."""
+        consumer, work = c.task_consumer, self.pairs[intake]
         if self.timer is None or work in self.forbidden:
             return False
         if consumer.consuming_from(work):
             return True
-        if not self.finds(c, work):
+        if not self.searches[work].finds(c):
             self.cancelled.pop(work, None)
         elif work in self.cancelled and self.prefetch.ledger.held[self.cancelled.pop(work)]:
             # The queue is still there, so it has taken an overdue task back. Plain Celery reconnects then, and forgets the tasks
@@ -155,51 +137,8 @@ class WorkQueues:
             self.reconnect()
         else:
             self.searches[work].exists = False
-            if intake != self.sharer or not consumer.consuming_from(SHARED_WORK) or self.may_move_to(c, work):
-                self.subscribe(c, intake, work)
+            self.subscribe(c, intake, work)
         return bool(consumer.consuming_from(work))
-
-    def finds(self, c: Any, work: str) -> bool:
-        """A queue that SHARED_WORK stands in for may never appear. There is no hurry unless tasks bypass Harbinger."""
-        search = self.searches[work]
-        has_stand_in = (self.sharer is not None and self.pairs[self.sharer] == work
-                        and (c.task_consumer.consuming_from(SHARED_WORK) or not c.task_consumer.consuming_from(self.sharer)))
-        return search.finds(c, is_urgent=not has_stand_in or self.unordered_at > search.missed_at)
-
-    def choose_sharer(self, c: Any) -> None:
-        """Only one intake can feed SHARED_WORK: the first that has never had a work queue of its own. A worker does not go back
-        when its own queue disappears, because SHARED_WORK may belong to another application."""
-        def has_own(intake: str) -> bool:
-            work = self.pairs[intake]
-            search = self.searches[work]
-            return work not in self.forbidden and (search.has_existed or self.finds(c, work) or search.scout.is_down
-                                                   or (search.scout.is_asking() and intake != self.sharer))
-
-        sharer = next((intake for intake in self.sharers if not has_own(intake)), None)
-        if sharer == self.sharer:
-            return
-        # The daemon no longer looks after the queue that the worker leaves, so the worker empties it first.
-        shared = self.searches[SHARED_WORK]
-        if sharer is None and shared.has_existed and (shared.scout.length(c, will_repeat=True) or shared.scout.is_asking()):
-            return
-        c.task_consumer.cancel_by_queue(SHARED_WORK)
-        self.sharer = sharer
-
-    def may_move_to(self, c: Any, work: str) -> bool:
-        """Tries the permission on a spare channel. A refusal on the main one would repeat the unacknowledged tasks."""
-        with c.connection.channel() as channel:
-            try:
-                channel.basic_qos(0, 1, False)
-                channel.basic_consume(work, callback=lambda _: None, arguments={"x-priority": -1})
-                return True
-            except amqp.exceptions.ChannelError as error:
-                self.note_refusal(work, error)
-                return False
-
-    def note_refusal(self, work: str, error: Exception) -> None:
-        if isinstance(error, amqp.exceptions.AccessRefused):
-            logger.error("Give the worker's user read permission on '%s', and restart the worker: %s", work, error)
-            self.forbidden.add(work)
 
     def subscribe(self, c: Any, intake: str, work: str) -> None:
         queue = c.task_consumer.add_queue(kombu.Queue(work, no_declare=True))
@@ -211,7 +150,9 @@ class WorkQueues:
             self.prefetch.has_quorum_work = True
             raise  # RabbitMQ has closed the connection, and Celery reconnects
         except (amqp.exceptions.AccessRefused, amqp.exceptions.NotFound) as error:
-            self.note_refusal(work, error)
+            if isinstance(error, amqp.exceptions.AccessRefused):
+                logger.error("Give the worker's user read permission on '%s', and restart the worker: %s", work, error)
+                self.forbidden.add(work)
             self.reconnect()  # RabbitMQ has closed the channel, and with it the other consumers
 
 

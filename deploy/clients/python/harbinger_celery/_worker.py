@@ -22,7 +22,7 @@ from celery import bootsteps
 from ._chooser import create_chooser
 from ._events import add_status, start_events
 from ._internals import defer_shutdown, end_socket, is_4_3_or_later, logger, reconnect_after_timeouts, uses_amqp
-from ._pairs import SHARED_WORK, _everywhere, sharers_of, work_queues_of
+from ._pairs import _everywhere, work_queues_of
 from ._prefetch import Prefetch
 from ._work_queues import WorkQueues
 
@@ -33,13 +33,12 @@ MAX_PREFETCH_MULTIPLIER = 16
 def prepare_for_work_queues(worker: Any) -> None:
     """Changes the worker and not app.conf, so it does not matter how and when the application loads its settings."""
     queues, multiplier = worker.app.amqp.queues, worker.prefetch_multiplier
-    pairs = {intake: work for intake, work in work_queues_of(worker.app).items() if intake in queues.consume_from}
-    if not pairs:
+    works = [work for intake, work in work_queues_of(worker.app).items() if intake in queues.consume_from]
+    if not works:
         return
-    for intake, work in pairs.items():
-        for name in (work, SHARED_WORK) if intake in sharers_of(worker.app) else (work,):
-            queues.consume_from.pop(name, None)  # if task_queues or -Q name it too
-            queues.pop(name, None)
+    for work in works:
+        queues.consume_from.pop(work, None)  # if task_queues or -Q name it too
+        queues.pop(work, None)
     worker.task_events = True  # Harbinger learns the durations from them
     if 0 < multiplier <= DEFAULT_PREFETCH_MULTIPLIER or os.environ.get("HARBINGER_WORKER_PREFETCH", "").strip() == "auto":
         worker.harbinger_may_narrow = True
