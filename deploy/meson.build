@@ -8,7 +8,7 @@ install_data('../src/io/grpc/harbinger.proto', install_dir: get_option('datadir'
 # The sources of the worker packages, without what their tools leave in a checkout.
 clients_dir = get_option('datadir') / 'harbinger' / 'clients'
 foreach package : ['harbinger_celery', 'harbinger_worker']
-  install_subdir('clients/python' / package, exclude_directories: ['__pycache__', '_boot/__pycache__', '.mypy_cache'],
+  install_subdir('clients/python' / package, exclude_directories: ['__pycache__', '.mypy_cache'],
     install_dir: clients_dir / 'python')
 endforeach
 install_data('clients/python/LICENSE', 'clients/python/README.md', 'clients/python/pyproject.toml',

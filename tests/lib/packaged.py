@@ -1,7 +1,10 @@
-"""Gives a worker in Python or Node its package from the checkout, without pip or npm."""
+"""Gives a worker in Python or Node its package from the checkout."""
 import contextlib
 import functools
 import pathlib
+import shutil
+import subprocess
+import sys
 import sysconfig
 import tempfile
 
@@ -36,3 +39,12 @@ def variables(queues):
     """The environment variables with which an ordinary worker joins the sidecar for `queues`, which commas separate."""
     return {"HARBINGER_WORKER_QUEUES": queues, "PYTHONUSERBASE": _shared_base().name,
             "NODE_OPTIONS": f'--require "{CLIENTS}/node/register.js"'}
+
+
+def pip_install(base, interpreter, source=PACKAGE):
+    """Builds and installs the package with pip, so that `interpreter` loads it when PYTHONUSERBASE is `base`."""
+    site = subprocess.check_output([interpreter, "-c", "import site; print(site.USER_SITE)"], env={"PYTHONUSERBASE": str(base)},
+                                   text=True).strip()
+    copy = shutil.copytree(source, base / "source")  # pip builds in the source's folder
+    subprocess.run([sys.executable, "-m", "pip", "install", "--quiet", "--no-index", "--no-build-isolation", "--no-deps",
+                    "--root-user-action=ignore", "--target", site, copy], stdout=sys.stderr, check=True)

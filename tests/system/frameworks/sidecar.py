@@ -10,8 +10,9 @@ import shutil
 import subprocess
 import tempfile
 
-from frameworks import HERE, JARS, PYTHON, Deployment, java_command
+from frameworks import HERE, JARS, Deployment, java_command
 import harness
+import packaged
 
 CLIENTS = harness.ROOT / "deploy/clients"
 _INSTALLED = tempfile.TemporaryDirectory(prefix="harbinger-packages.")  # removed at exit
@@ -29,11 +30,10 @@ def _call(*command):
 
 
 @functools.cache
-def _python_site():
-    source = _copy_of("python")
-    site = source.with_name("site")
-    _call(PYTHON, "-m", "pip", "install", "--no-index", "--no-build-isolation", "--no-deps", "--target", site, source)
-    return site
+def _user_base(interpreter):
+    base = pathlib.Path(tempfile.mkdtemp(dir=_INSTALLED.name))
+    packaged.pip_install(base, interpreter)
+    return base
 
 
 @functools.cache
@@ -59,7 +59,7 @@ def _java_classes():
 # Each takes the worker's command, and returns the arguments of env(1) that run it with the package.
 
 def _with_python(worker):
-    return [f"PYTHONPATH={_python_site()}", f"{_python_site()}/bin/harbinger-worker", *worker]
+    return [f"PYTHONUSERBASE={_user_base(worker[0])}", *worker]
 
 
 def _with_node(worker):

@@ -6,6 +6,7 @@ import subprocess
 import sys
 
 import harness
+import packaged
 
 PUPPETS = pathlib.Path(__file__).resolve().parent / "puppets"
 CLIENTS = harness.ROOT / "deploy/clients"
@@ -25,11 +26,9 @@ class Driver:
 
 
 def python(folder, puppet, interpreter=sys.executable, clients=CLIENTS, **abilities):
-    source = shutil.copytree(clients / "python", folder / "source")  # pip builds in the source's folder
-    subprocess.run([sys.executable, "-m", "pip", "install", "--quiet", "--no-index", "--no-build-isolation", "--no-deps",
-                    "--root-user-action=ignore", "--target", folder / "site", source], stdout=sys.stderr, check=True)
+    packaged.pip_install(folder, interpreter, clients / "python")
     plain = [interpreter, PUPPETS / puppet]
-    return Driver(plain, ["env", f"PYTHONPATH={folder}/site", folder / "site/bin/harbinger-worker", *plain], **abilities)
+    return Driver(plain, ["env", f"PYTHONUSERBASE={folder}", *plain], **abilities)
 
 
 def _pika(folder):

@@ -137,7 +137,7 @@ def the_python_package_installs_from_a_git_url():
             _run(repository, "git", "-c", "user.name=Test", "-c", "user.email=test@harbinger.example", *words)
         _pip_install(folder, f"git+{repository.as_uri()}#subdirectory=deploy/clients/python")
         shutil.rmtree(repository)
-        _orders_a_backlog(folder, "venv/bin/harbinger-worker", "venv/bin/python3", "worker.py")
+        _orders_a_backlog(folder, "venv/bin/python3", "worker.py")
 
 
 def the_npm_tarball_serves_amqplib():

@@ -1,9 +1,9 @@
-foreach name : ['logic', 'command', 'celery_turns', 'celery_window']
+foreach name : ['logic', 'start', 'celery_turns', 'celery_window']
   test('worker-python-' + name, python, args: files('test_@0@.py'.format(name)), suite: 'script', protocol: 'tap',
     env: {'PYTHONDONTWRITEBYTECODE': '1'})
 endforeach
 
-test('worker-python-command-frameworks', python, args: files('test_command_frameworks.py'), suite: 'clients', protocol: 'tap',
+test('worker-python-start-frameworks', python, args: files('test_start_frameworks.py'), suite: 'clients', protocol: 'tap',
   env: {'PYTHONDONTWRITEBYTECODE': '1'})
 
 test('worker-python-libraries', with_rabbit, args: ['--needs', 'aio_pika celery', python.full_path(), files('test_libraries.py')],

@@ -1,4 +1,4 @@
-"""Runs Python processes with the package, for test_command.py and test_command_frameworks.py."""
+"""Runs Python processes with the package, for test_start.py and test_start_frameworks.py."""
 import os
 import re
 import subprocess
@@ -15,9 +15,9 @@ def run(*command, queues="jobs", path="", **more):
     return done.returncode, done.stdout.strip(), done.stderr.strip()
 
 
-def run_installed(source, *launcher, **options):
+def run_installed(source, **options):
     with packaged.installed() as (base, _):
-        return run(*launcher, sys.executable, "-c", source, PYTHONUSERBASE=base, **options)
+        return run(sys.executable, "-c", source, PYTHONUSERBASE=base, **options)
 
 
 def _consume_unlisted(steps, first_line=""):

@@ -8,8 +8,8 @@ import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
-import pika  # noqa: E402
 import packaged  # noqa: E402
+import pika  # noqa: E402
 from harness import equal  # noqa: E402
 
 STYLES = pathlib.Path(__file__).with_name("styles.py")
@@ -17,9 +17,8 @@ INTAKE, WORK, REPORTS = "styles", "harbinger.work.styles", "styles.reports"
 IMPATIENT = {"x-queue-type": "quorum", "x-consumer-timeout": 1000}
 
 
-def _launch(*arguments, limit="", launcher=(sys.executable, "-m", "harbinger_worker"), **more):
-    variables = {"PYTHONPATH": str(harness.ROOT / "deploy/clients/python"), "HARBINGER_WORKER_QUEUES": INTAKE,
-                 "HARBINGER_WORKER_REPORTS": REPORTS, "HARBINGER_WORKER_PREFETCH": limit, **more}
+def _launch(*arguments, limit="", launcher=(), **more):
+    variables = {**packaged.variables(INTAKE), "HARBINGER_WORKER_REPORTS": REPORTS, "HARBINGER_WORKER_PREFETCH": limit, **more}
     done = subprocess.run([*launcher, sys.executable, *arguments],
                           env={**os.environ, **variables}, capture_output=True, text=True, timeout=60)
     equal(done.returncode, 0, done.stderr)

@@ -1,7 +1,6 @@
 """Connects an unchanged pika, aio-pika or Celery worker to Harbinger's sidecar. Use one of these:
 
     HARBINGER_WORKER_QUEUES=jobs python worker.py
-    HARBINGER_WORKER_QUEUES=jobs harbinger-worker python worker.py
     import harbinger_worker; harbinger_worker.instrument(["jobs"])
 
 The application's consumer stays on its queue, the intake. A hidden twin consumes Harbinger's work queue on the same channel.

@@ -6,7 +6,6 @@ from __future__ import annotations
 
 import functools
 import importlib
-import importlib.machinery
 import os
 import sys
 
@@ -76,12 +75,9 @@ def _wrap_celery_worker() -> None:
 
 
 def _wrap_celery() -> None:
-    import importlib.util  # some versions of it import threading
     if not _settings.work_queues and "harbinger_celery" not in sys.modules:
         return
     try:
-        if not importlib.util.find_spec("harbinger_celery"):
-            _load_sibling("harbinger_celery")
         module = importlib.import_module("harbinger_celery")
         for queue in _given_to_celery:  # instrument() has replaced the variable since
             module._everywhere.pop(queue, None)
@@ -89,15 +85,6 @@ def _wrap_celery() -> None:
         module.use_work_queues_everywhere(dict(_settings.work_queues))
     except Exception as error:
         _give_up("celery", error)
-
-
-def _load_sibling(name: str) -> None:
-    """Imports another module of this wheel, for a worker that runs in another virtual environment than the command."""
-    import importlib.util
-    spec = importlib.machinery.PathFinder.find_spec(name, [os.path.dirname(os.path.dirname(__file__))])
-    if spec and spec.loader:
-        module = sys.modules[name] = importlib.util.module_from_spec(spec)
-        spec.loader.exec_module(module)
 
 
 def _give_up(library: str, error: Exception) -> None:

@@ -1,19 +1,14 @@
-"""The command harbinger-worker and instrument(), without a broker."""
-import os
+"""How the package starts, by its .pth file or by instrument(). These tests need no broker."""
 import pathlib
 import re
-import signal
 import sys
-import tempfile
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
 from harness import equal  # noqa: E402
-from processes import check_unlisted, run, run_installed  # noqa: E402
 from packaged import PACKAGE  # noqa: E402
+from processes import check_unlisted, run, run_installed  # noqa: E402
 
-# The package is on the launcher's path only, as if the worker had another virtual environment.
-LAUNCHER = [sys.executable, "-c", f"import sys; sys.path.append({str(PACKAGE)!r}); import harbinger_worker.__main__"]
 COUNT_WRAPPERS = """
 import pika
 method, depth = pika.channel.Channel.basic_ack, 0
@@ -23,44 +18,13 @@ print(depth)
 """
 
 
-def _launch_python(source, **options):
-    return run(*LAUNCHER, sys.executable, "-c", source, **options)
-
-
-def it_has_help_and_the_projects_version():
+def it_has_the_projects_version():
     version = re.search(r"\bversion: '(.+?)'", (harness.ROOT / "meson.build").read_text())[1]
-    equal(run(*LAUNCHER, "--version"), (0, f"harbinger-worker {version}", ""))
-    assert "HARBINGER_WORKER_QUEUES" in run(*LAUNCHER, "--help")[1]
-
-
-def mistakes_get_a_message_and_a_shells_status():
-    for words, queues, status, text in [
-            ([], "a", 2, "usage:"), (["--queues"], "a", 2, "unknown option"), (["true"], "a=", 2, "QUEUES is 'a='"),
-            (["absent.py"], "a", 127, "python absent.py"), (["/"], "a", 126, "cannot run"), (["true"], ",", 0, "names no queue"),
-            (["env", "HARBINGER_WORKER_PREFETCH=x", sys.executable, "-c", ""], "a", 2, "PREFETCH is 'x'")]:
-        code, _, said = run(*LAUNCHER, *words, queues=queues)
-        assert code == status and text in said and "Traceback" not in said, (words, code, said)
-
-
-def the_command_replaces_the_launcher_and_has_default_signals():
-    equal(run(*LAUNCHER, "--", "sh", "-c", "echo $PPID $0; kill -PIPE $$", "--help"),
-          (-signal.SIGPIPE, f"{os.getpid()} --help", ""))
+    equal(run_installed("import harbinger_worker; print(harbinger_worker.__version__)"), (0, version, ""))
 
 
 def child_processes_are_wrapped():
-    equal(_launch_python(f"import subprocess, sys; subprocess.run([sys.executable, '-c', {COUNT_WRAPPERS!r}])"), (0, "1", ""))
-
-
-def no_library_is_imported_before_the_application_does():
-    source = "import sys; print(sorted({'pika', 'aiormq', 'celery', 'logging', 'socket', 'threading'} & set(sys.modules)))"
-    equal(_launch_python(source), run(sys.executable, "-c", source))
-
-
-def another_sitecustomize_runs_once_even_under_two_launchers():
-    with tempfile.TemporaryDirectory() as folder:
-        pathlib.Path(folder, "sitecustomize.py").write_text("import builtins, pika; builtins.n = getattr(builtins, 'n', 0) + 1")
-        source = f"import sitecustomize; print(n, sitecustomize.__file__){COUNT_WRAPPERS}"
-        equal(run(*LAUNCHER, *LAUNCHER, sys.executable, "-c", source, path=folder), (0, f"1 {folder}/sitecustomize.py\n1", ""))
+    equal(run_installed(f"import subprocess, sys; subprocess.run([sys.executable, '-c', {COUNT_WRAPPERS!r}])"), (0, "1", ""))
 
 
 def instrument_wraps_once_in_any_order_and_only_with_queues():
@@ -78,9 +42,8 @@ def an_unrecognised_library_is_left_alone_with_one_warning():
         assert re.fullmatch("harbinger-worker: .*pika is not recognised.*'jobs'.*", said), said
 
 
-def the_variable_suffices_and_the_launcher_does_not_wrap_again():
+def the_variable_suffices():
     equal(run_installed(COUNT_WRAPPERS), (0, "1", ""))
-    equal(run_installed(COUNT_WRAPPERS, *LAUNCHER), (0, "1", ""))
 
 
 def the_pth_file_imports_nothing_without_the_variable_and_no_library_with_it():
