@@ -2,7 +2,7 @@
 require "bunny"
 
 WORKERS, RABBIT = ENV.fetch("HARBINGER_TEST_WORKERS"), ENV.fetch("HARBINGER_TEST_AMQP")
-INTAKE, WORK = ENV.fetch("HARBINGER_TEST_INTAKE"), ENV.fetch("HARBINGER_TEST_WORK")
+INTAKE = ENV.fetch("HARBINGER_TEST_INTAKE")
 LIMIT_S = 60
 
 def wait_until(what)
@@ -40,7 +40,7 @@ end
 # Consumes into an array of [delivery, properties, body].
 def consume(channel, **options)
   got = Queue.new
-  channel.queue(WORK, passive: true).subscribe(manual_ack: true, **options) { |*delivery| got << delivery }
+  channel.queue(INTAKE, passive: true).subscribe(manual_ack: true, **options) { |*delivery| got << delivery }
   got
 end
 
@@ -57,7 +57,7 @@ end
 
 # A round trip: what was acked before it is.
 def sync(channel)
-  channel.queue(WORK, passive: true)
+  channel.queue(INTAKE, passive: true)
 end
 
 TESTS = {
@@ -94,7 +94,7 @@ TESTS = {
   "get" => lambda {
     publish 2
     channel = worker 0
-    queue = channel.queue(WORK, passive: true)
+    queue = channel.queue(INTAKE, passive: true)
     one = wait_until("a message") { got = queue.pop(manual_ack: true); got if got[0] }
     two = wait_until("a message") { got = queue.pop(manual_ack: true); got if got[0] }
     equal numbers([one, two]), [0, 1], "messages"
@@ -116,7 +116,7 @@ TESTS = {
   "a cancelled consumer gets nothing more" => lambda {
     channel = worker 5
     got = Queue.new
-    consumer = channel.queue(WORK, passive: true).subscribe(manual_ack: true) { |*delivery| got << delivery }
+    consumer = channel.queue(INTAKE, passive: true).subscribe(manual_ack: true) { |*delivery| got << delivery }
     consumer.cancel
     publish 2
     again = consume channel
@@ -175,7 +175,7 @@ end
 
 # Takes what a test has left, which would fail the next.
 def drain
-  queue = connect.create_channel.queue(WORK, passive: true)
+  queue = connect.create_channel.queue(INTAKE, passive: true)
   count = 0
   count += 1 while queue.pop[0]
   count

@@ -8,12 +8,12 @@ import celery
 import celery.signals
 import kombu
 
-INTAKE, WORK = os.environ["HARBINGER_TEST_INTAKE"], os.environ["HARBINGER_TEST_WORK"]
+INTAKE = os.environ["HARBINGER_TEST_INTAKE"]
 NOTES = os.environ["HARBINGER_TEST_NOTES"]
 
 app = celery.Celery("jobs", broker=os.environ["HARBINGER_TEST_BROKER"], backend="rpc://")
 app.conf.update(
-    task_queues=[kombu.Queue(WORK, kombu.Exchange(""), routing_key=WORK)], task_default_queue=INTAKE,
+    task_queues=[kombu.Queue(INTAKE, kombu.Exchange(""), routing_key=INTAKE)], task_default_queue=INTAKE,
     result_expires=600, broker_heartbeat=20, broker_connection_max_retries=3, worker_pool_restarts=False,
     **json.loads(os.environ.get("HARBINGER_TEST_CELERY", "{}")))
 

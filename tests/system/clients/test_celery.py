@@ -39,7 +39,7 @@ class _Case(arms.Arm):
         self.app.set_current()
 
     def _environment(self, broker):
-        return {"HARBINGER_TEST_BROKER": broker, "HARBINGER_TEST_INTAKE": self.intake, "HARBINGER_TEST_WORK": self.work,
+        return {"HARBINGER_TEST_BROKER": broker, "HARBINGER_TEST_INTAKE": self.intake,
                 "HARBINGER_TEST_NOTES": str(self.dir / "notes"), "HARBINGER_TEST_CELERY": json.dumps(self.settings)}
 
     def worker(self, *arguments):
@@ -130,7 +130,7 @@ def _runs_tasks_returns_results_and_answers(arguments, count=40, **settings):
         stats = inspect.stats()["w0@here"]
         equal(stats["total"], {"double": count}, "tasks in the stats")
         equal(stats["prefetch_count"], 2 * settings["worker_prefetch_multiplier"], "prefetch")
-        equal([one["name"] for one in inspect.active_queues()["w0@here"]], [case.work], "active queues")
+        equal([one["name"] for one in inspect.active_queues()["w0@here"]], [case.intake], "active queues")
         case.wait_acked()
         case.stop(process)
         equal(case.notes("done"), collections.Counter(range(count)), "each task once")

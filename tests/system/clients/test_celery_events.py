@@ -11,11 +11,11 @@ import pika
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
 import workers  # noqa: E402
-from celery_shop import SETTINGS, Shop  # noqa: E402
+from celery_shop import SETTINGS, WORK, Shop  # noqa: E402
 from harness import Daemon, equal, wait_until  # noqa: E402
 
 RENAMED = "app.conf.update(event_exchange='shop.events', control_exchange='shop')\n"
-WITHOUT_MODULE = "app.conf.task_queues = [kombu.Queue('harbinger.work', no_declare=True)]\n"  # which would turn events on
+WITHOUT_MODULE = f"app.conf.task_queues = [kombu.Queue({WORK!r}, no_declare=True)]\n"  # which would turn events on
 TASK = "sleep.delay(0.05).get(timeout=50)"
 
 
@@ -35,10 +35,10 @@ def _run_tasks_until_one_is_learned(shop, daemon):
 
 @contextlib.contextmanager
 def _channel():
-    """A channel to a RabbitMQ that has never seen Celery."""
+    """A channel to a RabbitMQ that has never seen Celery. Meanwhile a sidecar forwards jobs, and they stay in the work queue."""
     harness.delete_topology()
     harness.delete_queues(exchanges=["celeryev", "celery.pidbox"])
-    with harness.connect() as connection:
+    with harness.idle_workers(), harness.connect() as connection:
         channel = connection.channel()
         channel.confirm_delivery()
         yield channel
@@ -46,8 +46,8 @@ def _channel():
 
 def _forward(channel, task_id, header="task"):
     """Sends a job through Harbinger and returns the id to report it by."""
-    channel.basic_publish("", "harbinger.intake", b"", pika.BasicProperties(correlation_id=task_id, headers={header: "t"}))
-    got, = wait_until(lambda: harness.get_all(channel, "harbinger.work"), what="the job")
+    channel.basic_publish("", harness.INTAKE, b"", pika.BasicProperties(correlation_id=task_id, headers={header: "t"}))
+    got, = wait_until(lambda: harness.get_all(channel, harness.WORK), what="the job")
     return got[1].headers["x-harbinger-id"]
 
 
@@ -78,7 +78,7 @@ def tasks_that_poll_fail_only_when_they_give_up():
     address = workers.free_address()
     proxy = {"backend": "proxy", "proxy.listen": address, "rpc.listen": ""}
     for module, settings, uri in (SETTINGS, {}, harness.AMQP), ("", proxy, f"amqp://guest:guest@{address}//"):
-        with Shop(module + POLLING) as shop, Daemon({"intake.queue": "celery", **settings}) as daemon:
+        with Shop(module + POLLING) as shop, Daemon(settings, queue="celery") as daemon:
             def failures():
                 return {row["name"]: row["failures"] for row in json.loads(daemon.http("/jobs")[1])["queues"][0]["failed_kinds"]}
             shop.work(uri, "-E", "--without-mingle")
@@ -87,11 +87,11 @@ def tasks_that_poll_fail_only_when_they_give_up():
             wait_until(lambda: failures() == {"-/broken": 3}, what=failures)
             equal(daemon.status()["health"]["problems"], 0)
             shop.run("[poll.delay(True).id for _ in range(8)]")
-            wait_until(lambda: "the kind poll keeps failing" in str(daemon.status()["advice"]), what=failures)
+            wait_until(lambda: "the kind poll keeps failing" in str(daemon.status()["problems"]), what=failures)
 
 
 def durations_come_from_events_with_nothing_configured():
-    with Shop(SETTINGS) as shop, Daemon({"intake.queue": "celery"}) as daemon:
+    with Shop(SETTINGS) as shop, Daemon(queue="celery") as daemon:
         shop.work(harness.AMQP)
         _run_tasks_until_one_is_learned(shop, daemon)
         equal(daemon.status()["reports"]["messages"], 0, "reports")
@@ -162,7 +162,8 @@ def an_exchange_that_appears_later_or_again_is_followed():
 
 def the_permissions_of_the_manual_keep_working():
     harness.ctl("add_user", "least", "least", check=False)
-    harness.ctl("set_permissions", "-p", "/", "least", r"^harbinger\.", r"^(harbinger\.|amq\.default$)", r"^harbinger\.")
+    harness.ctl("set_permissions", "-p", "/", "least", r"^harbinger\.", r"^(harbinger\.|amq\.default$)",
+                r"^(harbinger\.|jobs$)")
     uri = harness.AMQP.replace("guest:guest", "least:least")
     try:
         with _channel() as channel, Daemon({"celery.enable_events": "true"}, uri=uri) as daemon:
@@ -181,21 +182,20 @@ def the_permissions_of_the_manual_keep_working():
 
 
 def events_are_turned_on_for_a_later_worker_on_renamed_exchanges():
-    settings = {"intake.queue": "celery", "celery.enable_events": "true", "celery.event_exchange": "shop.events",
-                "celery.control_exchange": "shop"}
+    settings = {"celery.enable_events": "true", "celery.event_exchange": "shop.events", "celery.control_exchange": "shop"}
     harness.delete_queues(exchanges=["shop.events", "shop.pidbox"])
-    with Shop(WITHOUT_MODULE + RENAMED) as shop, Daemon(settings) as daemon:
+    with Shop(WITHOUT_MODULE + RENAMED) as shop, Daemon(settings, queue="celery") as daemon:
         daemon.wait_log("start a Celery worker")
-        shop.work(harness.AMQP, "-Q", "harbinger.work")
+        shop.work(harness.AMQP, "-Q", WORK)
         _run_tasks_until_one_is_learned(shop, daemon)
         wait_until(lambda: daemon.status()["celery"]["control"]["problem"] == "")
 
 
 def the_proxy_learns_from_events_that_it_turned_on_at_a_renamed_exchange():
     address = workers.free_address()
-    settings = {"backend": "proxy", "intake.queue": "celery", "proxy.listen": address, "rpc.listen": "",
+    settings = {"backend": "proxy", "proxy.listen": address, "rpc.listen": "",
                 "celery.enable_events": "true", "celery.control_exchange": "shop"}
-    with Shop(RENAMED) as shop, Daemon(settings) as daemon:
+    with Shop(RENAMED) as shop, Daemon(settings, queue="celery") as daemon:
         shop.work(f"amqp://guest:guest@{address}//")
         _run_tasks_until_one_is_learned(shop, daemon)
         assert daemon.metrics()['harbinger_proxy_durations_total{known="from_event"}'] > 0

@@ -9,8 +9,12 @@ import pika
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
 import workers  # noqa: E402
-from celery_shop import SETTINGS, Shop  # noqa: E402
+from celery_shop import SETTINGS, WORK, Shop  # noqa: E402
 from harness import Daemon, equal, wait_until  # noqa: E402
+
+
+def _proxy(address, settings=None):
+    return Daemon({"backend": "proxy", "proxy.listen": address, "rpc.listen": "", **(settings or {})}, queue="celery")
 
 
 def _keys(daemon):
@@ -32,9 +36,9 @@ def headers_and_properties_arrive_as_they_were_sent():
         channel.basic_nack(method.delivery_tag, requeue=True)
         assert sent.headers["task"] == "sleep" and sent.headers["eta"] and sent.headers["expires"], sent.headers
         assert "group" in sent.headers and sent.headers["group"] is None, sent.headers
-        with Daemon({"intake.queue": "celery"}):
-            _, got, got_body = wait_until(lambda: [one for one in [channel.basic_get("harbinger.work", auto_ack=True)]
-                                                   if one[0]], what="the task")[0]
+        with harness.idle_workers(), Daemon(queue="celery"):
+            wait_until(lambda: harness.message_count(WORK), what="the task")
+            _, got, got_body = channel.basic_get(WORK, auto_ack=True)
         equal(got_body, body, "the body")
         equal({name: value for name, value in got.headers.items() if not name.startswith("x-harbinger-")}, sent.headers,
               "headers")
@@ -46,7 +50,7 @@ def the_pages_code_reports_and_chain_retry_and_countdown_do_what_it_says():
     # With its policy new tasks have the middle level, whose priority is not that of a task without one.
     # The worker's events go where Harbinger does not read them.
     settings = SETTINGS + "app.conf.event_exchange = 'unread'\nimport reports\n"
-    with Shop(settings) as shop, Daemon({"intake.queue": "celery", "policy": "paper"}) as daemon:
+    with Shop(settings) as shop, Daemon({"policy": "paper"}, queue="celery") as daemon:
         def came():
             return daemon.status()["intake"]["received"]
         shop.work(harness.AMQP)
@@ -71,8 +75,7 @@ def the_pages_code_reports_and_chain_retry_and_countdown_do_what_it_says():
 
 def nothing_but_the_address():
     address = workers.free_address()
-    with Shop() as shop, Daemon({"backend": "proxy", "intake.queue": "celery", "proxy.listen": address,
-                                 "rpc.listen": ""}) as daemon:
+    with Shop() as shop, _proxy(address) as daemon:
         shop.work(f"amqp://guest:guest@{address}//;{harness.AMQP}", "-E")
         # One at a time: of two tasks whose ids fall on one of 8192 places, one teaches nothing.
         equal(shop.run("[(sleep.delay(0.05).get(timeout=50), time.sleep(0.2))[0] for _ in range(5)]"), [0.05] * 5, "results")
@@ -102,8 +105,7 @@ def gated(name):
 def a_limit_counts_a_task_until_its_end():
     """A task that raises Ignore sends no event at its end, so it counts until the worker's heartbeats say otherwise."""
     address = workers.free_address()
-    with Shop(GATED) as shop, Daemon({"backend": "proxy", "intake.queue": "celery", "proxy.listen": address, "rpc.listen": "",
-                                      "max_running.gated": 2}) as daemon:
+    with Shop(GATED) as shop, _proxy(address, {"max_running.gated": 2}) as daemon:
         def expect(begun, running, waiting):
             def seen():
                 limit, = daemon.status()["fairness"]["limits"]
@@ -129,8 +131,7 @@ def a_limit_counts_a_task_until_its_end():
 def a_worker_without_events_is_warned_of_and_blocks_no_limit():
     address = workers.free_address()
     with Shop(), harness.connect() as producer, \
-            Daemon({"backend": "proxy", "intake.queue": "celery", "proxy.listen": address, "rpc.listen": "",
-                    "max_running.export": 1}) as daemon, \
+            _proxy(address, {"max_running.export": 1}) as daemon, \
             harness.connect(f"amqp://guest:guest@{address}/%2f", client_properties={"product": "py-amqp"}) as worker:
         acked, channel = [], worker.channel()
         channel.queue_declare("celery", durable=True)
@@ -147,8 +148,7 @@ def the_time_until_a_task_is_due_is_not_its_duration():
     """Where acks teach."""
     address = workers.free_address()
     with Shop("app.conf.update(task_acks_late=True, worker_prefetch_multiplier=1)\n") as shop, \
-            Daemon({"backend": "proxy", "intake.queue": "celery", "proxy.listen": address, "rpc.listen": "",
-                    "proxy.celery_acks_late": "true"}) as daemon:
+            _proxy(address, {"proxy.celery_acks_late": "true"}) as daemon:
         shop.work(f"amqp://guest:guest@{address}//")
         shop.run("sleep.apply_async([0.01], countdown=2).get(timeout=50)")
         sent_at, _ = shop.run("[time.monotonic(), sleep.delay(0.01).get(timeout=50)]")

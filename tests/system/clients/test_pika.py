@@ -1,4 +1,4 @@
-"""pika, unmodified: what its BlockingConnection sees of a work queue, on RabbitMQ and through the proxy."""
+"""pika, unmodified: what its BlockingConnection sees of a queue, on RabbitMQ and through the proxy."""
 import pathlib
 import socket
 import sys
@@ -57,7 +57,7 @@ class _Case(arms.Arm):
 
         def take(*delivery):
             into.append(_Got(*delivery))
-        tag = channel.basic_consume(queue or self.work, take, **options)
+        tag = channel.basic_consume(queue or self.intake, take, **options)
         return into, tag
 
     def gather(self, into, count, channel=None):
@@ -75,7 +75,7 @@ class _Case(arms.Arm):
         self.gather(into, count, channel)
         wait_until(lambda: self.could_deliver(self.producer), what="messages that could be delivered")
         for _ in range(3):
-            channel.queue_declare(self.work, passive=True)
+            channel.queue_declare(self.intake, passive=True)
             channel.connection.process_data_events(0.01)
         equal(len(into), count, "deliveries")
         return into
@@ -85,7 +85,7 @@ class _Case(arms.Arm):
         got = []
 
         def one():
-            got[:] = channel.basic_get(queue or self.work, **options)
+            got[:] = channel.basic_get(queue or self.intake, **options)
             return got[0] is not None
         wait_until(one, what="a message to get")
         return _Got(channel, *got)
@@ -251,7 +251,7 @@ def a_worker_that_stops_in_order_has_failed_at_nothing():
             connection = case.connect()
             channel = connection.channel()
             channel.basic_qos(prefetch_count=20)
-            method, _, body = next(channel.consume(case.work, inactivity_timeout=60))
+            method, _, body = next(channel.consume(case.intake, inactivity_timeout=60))
             assert method is not None, "nothing comes any more"
             seen.append(int(body))
             channel.basic_ack(method.delivery_tag)
@@ -297,7 +297,7 @@ def an_unknown_tag_closes_the_channel_alone():
 
         def bad_ack():
             channel.basic_ack(77)
-            channel.queue_declare(case.work, passive=True)
+            channel.queue_declare(case.intake, passive=True)
         text = _refused(406, bad_ack)
         assert "PRECONDITION_FAILED" in text and "unknown delivery tag" in text, text
         again, _ = case.consume(other)
@@ -318,7 +318,7 @@ def a_second_ack_closes_the_channel():
             def twice(channel=channel, got=got, settle=settle, case=case):
                 channel.basic_ack(got[0].tag)
                 getattr(channel, "basic_" + settle)(got[0].tag)
-                channel.queue_declare(case.work, passive=True)
+                channel.queue_declare(case.intake, passive=True)
             _refused(406, twice)
             case.expect_left(1)
 
@@ -363,7 +363,7 @@ def get_takes_one():
             equal((int(one.body), one.redelivered), (number, False), "got")
             equal((one.method.exchange, one.method.routing_key), ("", case.intake), "published to")
             tags.append(one.tag)
-        equal(channel.basic_get(case.work), (None, None, None), "an empty queue")
+        equal(channel.basic_get(case.intake), (None, None, None), "an empty queue")
         channel.basic_nack(tags[0], requeue=True)
         again = case.get(channel)
         equal((int(again.body), again.redelivered), (0, True), "got again")
@@ -463,7 +463,7 @@ def a_deleted_queue_cancels_its_consumers():
         cancelled = []
         channel.add_on_cancel_callback(lambda frame: cancelled.append(frame.method.consumer_tag))
         _, tag = case.consume(channel)
-        case.producer.queue_delete(case.work)
+        case.producer.queue_delete(case.intake)
         wait_until(lambda: channel.connection.process_data_events(0.02) or cancelled, what="a cancel")
         equal(cancelled, [tag], "cancelled")
         case.producer.queue_declare("clients.deleted", exclusive=True)
@@ -554,11 +554,11 @@ def a_channel_wide_prefetch_is_shared_and_changes_at_once():
             return len(got) + len(later) >= 5
         wait_until(five, what="two more")
         both = len(got) + len(later)
-        channel.queue_declare(case.work, passive=True)
+        channel.queue_declare(case.intake, passive=True)
         equal(both, 5, "deliveries")
         channel.basic_qos(prefetch_count=2, global_qos=True)  # less than is out: nothing until four are acked
         channel.basic_ack(got[0].tag)
-        channel.queue_declare(case.work, passive=True)
+        channel.queue_declare(case.intake, passive=True)
         channel.connection.process_data_events(0.02)
         equal(len(got) + len(later), 5, "deliveries at the lower limit")
         channel.basic_qos(prefetch_count=0, global_qos=True)  # no limit
@@ -765,7 +765,7 @@ def a_wrong_password_and_host_are_refused():
                     pika.exceptions.ProbableAccessDeniedError):
                 continue
             raise AssertionError(f"{uri} was taken")
-        case.channel().queue_declare(case.work, passive=True)
+        case.channel().queue_declare(case.intake, passive=True)
 
 
 def another_protocol_is_answered_with_the_brokers():
@@ -783,7 +783,7 @@ def another_protocol_is_answered_with_the_brokers():
                 equal(raw.recv(1), b"", "then the end")
             except ConnectionResetError:
                 pass
-        case.channel().queue_declare(case.work, passive=True)
+        case.channel().queue_declare(case.intake, passive=True)
 
 
 def heartbeats_keep_a_connection_with_acks_alone_and_one_with_a_long_job():

@@ -13,7 +13,7 @@ from load import Load  # noqa: E402
 def _each_once(count, publish_through=False, **options):
     with arms.Arm() as arm, harness.connect() as connection:
         publish = arm.workers if publish_through else harness.AMQP
-        result = flood(publish, arm.intake, arm.workers, arm.work, count, **options)
+        result = flood(publish, arm.intake, arm.workers, arm.intake, count, **options)
         equal((result["messages"], result["again"]), (count, 0), "messages, and those that came again")
         channel = connection.channel()
         wait_until(lambda: arm.left(channel) == 0, what="nothing left")
@@ -37,15 +37,15 @@ def publisher_and_workers_on_the_same_port():
 
 def a_backlog_is_drained():
     with arms.Arm() as arm, harness.connect() as connection:
-        flood(harness.AMQP, arm.intake, arm.workers, arm.work, 15000, only=1)
-        result = flood(harness.AMQP, arm.intake, arm.workers, arm.work, 15000, publish=0, prefetch=10)
+        flood(harness.AMQP, arm.intake, arm.workers, arm.intake, 15000, only=1)
+        result = flood(harness.AMQP, arm.intake, arm.workers, arm.intake, 15000, publish=0, prefetch=10)
         equal(result["again"], 0, "again")
         wait_until(lambda: arm.left(connection.channel()) == 0, what="nothing left")
 
 
 def acks_of_many_at_once_and_no_limit():
     with arms.Arm() as arm, harness.connect() as connection:
-        with Load("consume", arm.work, 8000, uri=arm.workers, prefetch=2000) as worker:
+        with Load("consume", arm.intake, 8000, uri=arm.workers, prefetch=2000) as worker:
             Load("publish", arm.intake, 8000, keys=3).result()
             equal(worker.result()["received"], 8000, "received")
         wait_until(lambda: arm.left(connection.channel()) == 0, what="nothing left")

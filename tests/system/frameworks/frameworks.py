@@ -17,7 +17,6 @@ import re
 import signal
 import subprocess
 import sys
-import tempfile
 import threading
 import time
 from typing import Callable
@@ -197,23 +196,18 @@ class Deployment:
         if not self.proxied:
             return harness.AMQP
         address = free_address()
-        self.daemon = stack.enter_context(self._daemon(stack, address))
+        self.daemon = stack.enter_context(self._daemon(address))
         return self._worker_uri(stack, address)
 
     def _worker_uri(self, _stack, address):
         return f"amqp://guest:guest@{address}/%2f"
 
-    def _daemon(self, stack, address):
+    def _daemon(self, address):
         settings = {"backend": "proxy", "proxy.listen": address, "rpc.listen": "", **self.settings}
-        if not self.framework.more_queues:
-            return harness.Daemon({**settings, "intake.queue": self.framework.queue})
-        return harness.Daemon(settings, config=self._queue_list(stack))
+        return harness.Daemon({**settings, "queues": self._queue_list()})
 
-    def _queue_list(self, stack):
-        """A configuration file that only lists the queues."""
-        config = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory())) / "harbinger.yaml"
-        config.write_text(f"queues: {json.dumps([{'name': name} for name in self.framework.queues])}\n", encoding="utf-8")
-        return config
+    def _queue_list(self):
+        return json.dumps([{"name": name} for name in self.framework.queues])
 
     def _start(self, command, env):
         process = subprocess.Popen(command, cwd=HERE, env={**os.environ, "PYTHONDONTWRITEBYTECODE": "1", **env}, text=True,
@@ -281,7 +275,7 @@ class Deployment:
         return sorted(number for number, runs in collections.Counter(n for n, _ in self.done).items() if runs > 1)
 
     def _ask(self, route, queue):
-        return json.loads(self.daemon.http(f"{route}?queue={queue}" if self.framework.more_queues else route)[1])
+        return json.loads(self.daemon.http(f"{route}?queue={queue}")[1])
 
     def keys(self, queue=None):
         return self._ask("/keys", queue or self.framework.queue)["keys"]

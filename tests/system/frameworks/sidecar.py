@@ -99,7 +99,7 @@ class WithSidecar(Deployment):
     def _start_harbinger(self, stack):
         stack.callback(harness.delete_topology)
         stack.callback(harness.delete_queues, *self.work_queues)
-        self.daemon = stack.enter_context(harness.Daemon({"backend": "sidecar"}, config=self._queue_list(stack)))
+        self.daemon = stack.enter_context(harness.Daemon({"queues": self._queue_list()}))
         return harness.AMQP
 
     def wait_joined(self):

@@ -35,7 +35,7 @@ def _go_closes_cleanly():
     with harness.connect() as connection:
         connection.channel().queue_declare(queue, durable=True)
     try:
-        with harness.Daemon({"backend": "proxy", "intake.queue": queue, "proxy.listen": address, "rpc.listen": ""}):
+        with harness.Daemon({"backend": "proxy", "proxy.listen": address, "rpc.listen": ""}, queue=queue):
             subprocess.run([program, "close"], env={**os.environ, "JOBS_BROKER": f"amqp://guest:guest@{address}/%2f"},
                            timeout=frameworks.LIMIT_S, check=True)
     finally:

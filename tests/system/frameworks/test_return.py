@@ -55,9 +55,9 @@ class BehindHaproxy(frameworks.Deployment):
         super().__init__(framework, proxied=True, settings={"proxy.max_window": 1} if framework.name == "nestjs" else {})
         self._http = free_address()
 
-    def _daemon(self, stack, address):
+    def _daemon(self, address):
         return harness.Daemon({"backend": "proxy", "proxy.listen": address, "rpc.listen": "", "http.listen": self._http,
-                               "intake.queue": self.framework.queue, **self.settings})
+                               **self.settings}, queue=self.framework.queue)
 
     def _worker_uri(self, stack, address):
         front, text = free_address(), (EXAMPLES / "haproxy/haproxy.cfg").read_text(encoding="ascii")
@@ -163,7 +163,8 @@ def _fall_back(deployment):
 
 
 def _assert_stays_on_rabbitmq(deployment):
-    deployment.wait(lambda: deployment.daemon.metrics()["harbinger_intake_foreign_consumers"] == 1, "a foreign consumer")
+    foreign = f'harbinger_intake_foreign_consumers{{vhost="/",queue="{deployment.framework.queue}"}}'
+    deployment.wait(lambda: deployment.daemon.metrics()[foreign] == 1, "a foreign consumer")
     _run_jobs(deployment)
     equal((_hold(deployment)["state"], deployment.received()), ("passing", 0), "the state, and the jobs that the daemon took")
 

@@ -320,8 +320,8 @@ def workers_go_on_and_stop_during_an_alarm():
 
 def workers_fail_when_the_first_login_is_refused():
     for command in _python(), _node():
-        done = subprocess.run([*command, harness.AMQP.replace(":guest@", ":wrong@")], stderr=subprocess.PIPE, text=True, timeout=60,
-                              check=False)
+        done = subprocess.run([*command, harness.AMQP.replace(":guest@", ":wrong@")], stderr=subprocess.PIPE, text=True,
+                              timeout=60, check=False)
         assert done.returncode > 0 and "ACCESS_REFUSED" in done.stderr, done.stderr
 
 

@@ -100,9 +100,9 @@ class Scene(contextlib.ExitStack):
             return None
         parked = f"{self.name}.parked"
         self.callback(harness.delete_queues, self.work, self.reports, parked, exchanges=[self.reports])
-        return self.enter_context(harness.Daemon({
-            "backend": "sidecar", "intake.queue": self.intake, "work.queue": self.work, "work.routing_key": "original",
-            "parked.queue": parked, "reports.exchange": self.reports, "reports.queue": self.reports}))
+        entry = {"name": self.intake, "work": {"queue": self.work, "routing_key": "original"}, "parked": {"queue": parked},
+                 "reports": {"queue": self.reports}}
+        return self.enter_context(harness.Daemon({"reports.exchange": self.reports}, queue=entry))
 
     # --- workers ---
 
