@@ -72,9 +72,10 @@ static void on_probed(void *ctx)
 }
 
 /* Whether the management API can change which probe this need calls for. */
-static bool depends_on_policies(enum need need)
+static bool depends_on_api(enum need need)
 {
-    return need == NEED_WRITE_COPIES || need == NEED_READ_NEW_WORK;
+    return need == NEED_WRITE_COPIES || need == NEED_READ_NEW_WORK ||
+           (need >= NEED_COUNT_UNLISTED && need < NEED_CREATE_SPILL);
 }
 
 /* A probe that is repeated keeps its old result until the new one arrives. */
@@ -84,8 +85,7 @@ static void send_next_probe(struct inquiry *i)
     const char *readable = e->is_quiet ? e->conf->intake.queue : NULL;
     for (enum need need = 0; need < N_NEEDS && i->probe == NULL; need++) {
         struct probe next, *slot = &i->job.evidence->probes[need];
-        if ((i->untried & UINT64_C(1) << need) == 0 ||
-            (i->call != NULL && depends_on_policies(need)))
+        if ((i->untried & UINT64_C(1) << need) == 0 || (i->call != NULL && depends_on_api(need)))
             continue;
         i->untried &= ~(UINT64_C(1) << need);
         bool needed = evidence_probe_for(i->job.evidence, need, &next);

@@ -4,6 +4,7 @@
 
 #include "base/err.h"
 #include "config/queues.h"
+#include "config/retired.h"
 #include "io/net/hostport.h"
 
 #include <harbinger/broker.h>
@@ -25,7 +26,8 @@ int conf_refuse(const struct conf *c, const char *key, const char *text, struct 
     conf_variable(key, variable);
     switch (at->by) {
     case CONF_BY_FILE:
-        return conf_errors_add(errors, ERR_CONFIG, "%s:%u:%u: %s", c->name, at->line, at->column,
+        return conf_errors_add(errors, ERR_CONFIG, "%s:%u:%u: %s",
+                               at->in_entry ? conf_list_source(c) : c->name, at->line, at->column,
                                text);
     case CONF_BY_ENVIRONMENT: return conf_errors_add(errors, ERR_CONFIG, "%s: %s", variable, text);
     case CONF_BY_SET: return conf_errors_add(errors, ERR_CONFIG, "--set: %s", text);
@@ -293,7 +295,7 @@ static void check_queues(struct conf_checker *k)
     const struct {
         const char *key, *queue;
     } queues[] = {
-        {"intake.queue", c->intake.queue},
+        {"intake.queue", c->is_listed ? c->intake.queue : ""},
         {"work.queue", c->work.queue},
         {"parked.queue", c->parked.queue},
         {"reports.queue", c->reports.queue},
@@ -352,7 +354,8 @@ int conf_check(const struct conf *c, struct conf_errors *errors)
     check_needs(&k, "amqp.key", c->amqp.key, "amqp.certificate", c->amqp.certificate);
     int list = conf_has_queues(c) ? conf_check_list(c, &presets, top_level_agrees, errors) : 0;
     conf_fini(&presets);
-    if (list < 0)
-        return list;
+    int retired = c->is_listed ? 0 : retired_check_options(c, errors);
+    if (list < 0 || retired < 0)
+        return list < 0 ? list : retired;
     return k.n_failures > 0 ? ERR_CONFIG : 0;
 }

@@ -13,6 +13,8 @@ int conf_doc_help(const struct conf *defaults, struct buf *out)
     struct writer w = {.out = out};
     put_format(&w, "  (R): SIGHUP applies a change; other changes need a restart.\n\n");
     for (const struct conf_option *o = conf_options; o < conf_options + conf_n_options; o++) {
+        if (conf_is_retired(o))
+            continue;
         if (o->type == CONF_T_LABELS) {
             put_format(&w, "  %s.LABEL=LEVEL", o->key);
         } else {
@@ -113,6 +115,8 @@ int conf_doc_man(const struct conf *defaults, struct buf *out)
     struct writer w = {.out = out};
     const struct conf_option *before = NULL;
     for (size_t i = 0; i < conf_n_options; i++) {
+        if (conf_is_retired(&conf_options[i]))
+            continue;
         man_section(&w, &conf_options[i], before);
         man_option(&w, &conf_options[i], defaults);
         before = &conf_options[i];

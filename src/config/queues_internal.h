@@ -11,6 +11,7 @@ enum { N_OWN_QUEUES = OWN_SNAPSHOT, N_OWN = OWN_JOURNAL + 1 };
 
 /* The option's key. */
 const char *own_key(enum own which);
+const char *own_of(const struct conf *c, enum own which);
 
 /* The option's value as the entry sets it, or NULL. */
 const char *own_override(const struct conf_entry *e, enum own which);

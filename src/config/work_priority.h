@@ -52,7 +52,7 @@
 struct work_view {
     const struct conf *conf;
     const struct queue_facts *intake;
-    const struct queue_facts *work; /* all zero if it cannot be seen, as behind work.exchange */
+    const struct queue_facts *work; /* all zero if it cannot be seen */
     struct server_version version;
     const char *way_back; /* as topology_way_back */
     bool was_full;        /* the work queue has been at its length limit, which may be hidden */

@@ -260,7 +260,7 @@ static int with_configuration(struct arguments *a)
     tell_ignored(a); /* a running daemon logs these instead */
     int status = a->action == PRINT_CONFIG ? print_made(conf_print_origins, &c) : EXIT_SUCCESS;
     if (a->action == CHECK) {
-        printf("%s: ok\n", a->from.path != NULL ? a->from.path : "built-in defaults");
+        printf("%s: ok\n", a->from.path != NULL ? a->from.path : "the settings");
         print_entries(&c);
     }
     conf_fini(&c);

@@ -29,7 +29,7 @@ struct work_stats sidecar_stats(const struct sidecar *s)
     work.failing = work.reason[0] != '\0';
     work.pauses = s->breaker.n_pauses;
     work.without_headers += parking.without_headers;
-    work.n_resend = sidecar_n_resend(s);
+    work.n_resend = list_length(&s->resend);
     work.n_suspects = list_length(&s->suspects) + parking.n_waiting;
     work.unconfirmed = sidecar_n_unconfirmed(s);
     work.depth_known = headroom_depth(s->headroom, &work.depth);

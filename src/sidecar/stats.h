@@ -7,7 +7,7 @@
 
 #include <stddef.h>
 
-/* Publishing into work.queue or work.exchange. */
+/* Publishing into work.queue. */
 struct work_stats {
     bool present;
     const char *queue;

@@ -19,8 +19,8 @@ static const char *local_obstacle(const struct args *w)
         return "it belongs to another user";
     if (w->n_repeated > 0)
         return "--set is given";
-    if (getenv("HARBINGER_AMQP_URI") != NULL || getenv("HARBINGER_INTAKE_QUEUE") != NULL)
-        return "the environment sets amqp.uri or intake.queue";
+    if (getenv("HARBINGER_AMQP_URI") != NULL)
+        return "the environment sets amqp.uri";
     return NULL;
 }
 
@@ -29,14 +29,10 @@ static const char *named_or_usual(const struct args *w)
     return conf_find(args_text(w, "config", NULL), CONF_USUAL_PATH);
 }
 
-bool config_file_is_guessed(const struct args *w)
-{
-    return named_or_usual(w) == NULL && local_obstacle(w) == NULL;
-}
-
 const char *config_file(const struct args *w)
 {
-    return config_file_is_guessed(w) ? CONFIG_LOCAL_PATH : named_or_usual(w);
+    const char *path = named_or_usual(w);
+    return path == NULL && local_obstacle(w) == NULL ? CONFIG_LOCAL_PATH : path;
 }
 
 bool config_file_is_chosen(const struct args *w)

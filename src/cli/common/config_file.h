@@ -22,8 +22,6 @@
 
 /* The file's path, or NULL for the built-in defaults. */
 const char *config_file(const struct args *w);
-/* Whether that is the file in the working directory, and -c has not named it. */
-bool config_file_is_guessed(const struct args *w);
 /* Whether -c or --set says which daemon is meant. No default address may then stand in for the configuration's. */
 bool config_file_is_chosen(const struct args *w);
 /* Whether it is the service's file, under any name, or the built-in defaults. */

@@ -14,7 +14,7 @@
 
 /* The arguments for conf_for_queue. They borrow from the configuration and the command line. */
 struct chosen_queue {
-    const struct conf_entry *entry; /* NULL in a configuration without a list */
+    const struct conf_entry *entry;
     const char *vhost, *name;
 };
 
@@ -41,7 +41,8 @@ int queue_conf(const struct conf *c, const struct chosen_queue *q, struct conf *
 /* For a command that needs exactly one queue: writes its configuration into raw memory. On failure *out is all zero. */
 int queue_choose_one(const struct args *w, const struct conf *c, struct conf *out) MUST_CHECK;
 
-/* The same, but it first loads the configuration as rabbit_conf does. */
+/* The same, but it first loads the configuration as rabbit_conf does. Without `files` the command does not log in, and
+ * also takes a configuration without a list, such as the one beside an old journal. */
 int queue_load_one(const struct args *w, bool files, struct conf *out) MUST_CHECK;
 
 /* Prints "queue 'NAME' in vhost 'VHOST'" on standard output. */

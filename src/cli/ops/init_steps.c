@@ -68,7 +68,7 @@ static struct worker_names worker_names_of(struct init_writer *w, const struct i
     struct worker_names names = {0};
     struct kept top = {0}, own = {0};
     struct buf derived = {0};
-    init_writer_check(w, kept_at_top(old, true, &top));
+    init_writer_check(w, kept_at_top(old, &top));
     init_writer_check(w, kept_for_queue(old, q->vhost, q->name, &own));
     const char *base = top.value[KEPT_WORK_QUEUE], *work = own.value[KEPT_WORK_QUEUE];
     const char *reports = own.value[KEPT_REPORTS_EXCHANGE];

@@ -252,8 +252,8 @@ static int report(const struct pause *p)
 
 /* ---- the command ---- */
 
-/* A replica that holds the queue takes the jobs from their lanes itself, so they need no room in the intake. But one of release
- * 0.3.0 does not, nor one that may not read the lanes or the record. */
+/* A replica that holds the queue takes the jobs from their lanes itself, so they need no room in the intake. But one
+ * does not if it may not read the lanes or the record. */
 static int bring_back(struct pause *p)
 {
     struct rabbit *r = p->caller->rabbit;

@@ -75,7 +75,9 @@ void forward_words(enum forward_obstacle obstacle, const struct forward_subject 
 {
     const char *fix = "";
     if (obstacle == FORWARD_NO_WORKERS)
-        fix = "start workers that consume the work queue";
+        fix =
+            "start workers that consume the work queue. Until then the jobs stay in your queue, so "
+            "workers that poll, and autoscalers, must read that one";
     else if (obstacle == FORWARD_SINGLE_ACTIVE)
         fix = "remove the queue from Harbinger's configuration, because its jobs must keep their "
               "order";
@@ -101,8 +103,7 @@ const char *forward_hindrance_words(enum forward_hindrance hindrance)
     case FORWARD_TENANTS: return "fair.tenant orders the jobs";
     case FORWARD_UNMOVABLE_JOBS:
         return "some jobs would not stay as they are, for example because of an expiration";
-    case FORWARD_OTHER_REPLICAS:
-        return "another replica is too old, objects to it, or cannot be heard";
+    case FORWARD_OTHER_REPLICAS: return "another replica objects to it, or cannot be heard";
     case FORWARD_UNFIT_WORKERS:
         return "some workers consume only the work queue, or lack Harbinger's package";
     case FORWARD_MOVE_FAILED: return "the latest attempt has failed (see work.sorted in the log)";

@@ -5,8 +5,8 @@
  * RabbitMQ's answer and the replicas' figures are of different ages. An excess therefore counts only if every answer of a
  * whole second exceeds the highest figure of that second.
  *
- * The daemon polls the count once a second, so it misses a tool that consumes for less than 2 s or uses basic.get. With a list of
- * queues, an idle one is polled every 15 s, and a stall can be noticed that much later. No consumer counts as foreign during an
+ * The daemon polls the count once a second, so it misses a tool that consumes for less than 2 s or uses basic.get. An idle
+ * queue is polled every 15 s, and a stall can be noticed that much later. No consumer counts as foreign during an
  * alarm. A poll counts as a use of a classic queue, so one that is known to expire is not polled while it has no workers, and its
  * backlog then comes from the management API. An `expires` in a policy that Harbinger cannot see never takes effect.
  *

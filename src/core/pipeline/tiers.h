@@ -24,7 +24,7 @@
  * with too few priorities keeps its levels and ignores tenants, which the daemon logs as work.differs with the rule `tenants`.
  * config/work_priority.h computes the numbers.
  *
- * The sidecar must choose the priorities itself. So it refuses fair.tenant together with work.priorities, work.exchange, or
+ * The sidecar must choose the priorities itself. So it refuses fair.tenant together with work.priorities or
  * work.respect_priority `always` or `nonzero`. It reports the rule `tenants` instead if the queue only inherits the option, or has a
  * single active consumer.
  *

@@ -6,23 +6,22 @@
  *
  * Records follow, each as u8 type, u32 length and that many bytes:
  *
- *   1 queue     text8 name  text8 work queue  u8 flags (1 asks, 2 gone, 4 has reports, 8 capped,
- *               from 0.6.0 on 16 hears all)
+ *   1 queue     text8 name  text8 work queue  u8 flags (1 asks, 2 gone, 4 has reports, 8 capped, 16 hears all)
  *               u64 keys hash  u64 reports hash  u64 samples known  u64 summary wanted from
  *               u32 slots, held, waiting, room  f64 done, busy_s
- *               from 0.3.0 on, if it holds jobs at all: u8 state  u8 flags (1 insists, 2 going)  u32 consumers
+ *               if it holds jobs at all: u8 state  u8 flags (1 insists, 2 going)  u32 consumers
  *   2 sample    u8 flags (1 timed out, 2 reported, 4 predicted)  u8 level  f64 duration_ms, estimate_ms
  *               text16 key  u16 length of the parent  text8 id
  *   3 summary   u8 count, and for each u64 sender and u64 sequence  text32 snapshot
- *   4 demand    from 0.3.0 on: f64 running, waiting, work_ms, slots
- *   5 fields    from 0.4.0 on: the bytes of fields_encode, with the choices only beside a summary
- *   6 sidecar   from 0.5.0 on: u32 consumers at the intake  u8 flags (1 restoring, 2 nacked)
- *               from 0.7.0 on, further flags: 4 objects to a pass, 8 knows the backlog, 16 times the phase of its pass
- *   7 worker    from 0.5.0 on: a worker's status, as it came through the reports queue
+ *   4 demand    f64 running, waiting, work_ms, slots
+ *   5 fields    the bytes of fields_encode, with the choices only beside a summary
+ *   6 sidecar   u32 consumers at the intake  u8 flags (1 restoring, 2 reserved, 4 objects to a pass,
+ *               8 knows the backlog, 16 times the phase of its pass)
+ *   7 worker    a worker's status, as it came through the reports queue
  *
  * The other records belong to the queue record before them. A reader skips records of unknown types,
  * unknown flags, and bytes after the fields that it knows. So a release can add to the format, and the
- * version changes only if older replicas must ignore the whole bulletin. Version 1 is from release 0.2.0,
+ * version changes only if older replicas must ignore the whole bulletin. This is version 1,
  * and a reader ignores a bulletin of a version that it does not know.
  *
  * The module is pure.

@@ -11,10 +11,7 @@
  *            [u64 clock]  [text16 conflict  [text16 advice]]
  *
  * A reader skips unknown flags, and bytes after the fields that it knows.
- * It ignores a call or an answer of a version that it does not know. Version 1 is from release 0.3.0, and has two
- * additions. Release 0.4.0 added the look-up of a kind, which an older replica answers without saying whether it knows
- * the kind. Release 0.5.0 added ROLL_ASKS_SIDECARS, which an older sidecar does not answer, so that its state is
- * unknown.
+ * It ignores a call or an answer of a version that it does not know. This is version 1.
  *
  * Answers alone cannot show that nobody is missing: a frozen replica holds jobs and says nothing. So the caller has two
  * witnesses. A daemon consumes the queue's reports queue before it holds a job, and RabbitMQ counts those consumers. And each
@@ -55,7 +52,7 @@ enum roll_order {
     ROLL_ASKS_SIDECARS
 };
 
-/* Whether a replica has had a job of the call's kind. Release 0.3.0 does not say. */
+/* Whether a replica has had a job of the call's kind. */
 enum roll_acquaintance { ROLL_KIND_MAY_EXIST, ROLL_KIND_IS_STRANGE };
 
 #define ROLL_OBEY_WITHIN (2 * MONO_S)
@@ -75,7 +72,7 @@ struct roll_call {
     struct roll_addressee to[REPLICA_MAX_PEERS + 1];
     size_t n_to;
     struct text user; /* the message's user_id, which RabbitMQ has checked; the receiver sets it */
-    char work_queue[ROLL_NAME_BYTES]; /* with ROLL_ASKS_SIDECARS; "" behind work.exchange */
+    char work_queue[ROLL_NAME_BYTES]; /* with ROLL_ASKS_SIDECARS */
 };
 
 /* A reader cuts the texts that are too long. */

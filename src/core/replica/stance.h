@@ -6,7 +6,7 @@
 #include <stdint.h>
 
 struct replica_stance {
-    bool is_told;       /* false for a replica of version 0.2.0, whose other fields are zero */
+    bool is_told; /* false for a sidecar, and for a proxy that is starting; the rest is then zero */
     uint8_t state;      /* enum hold_state */
     bool insists;       /* its workers need their jobs from RabbitMQ for a reason of its own */
     bool is_going;      /* it stops, or gives the queue up */

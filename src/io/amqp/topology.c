@@ -493,7 +493,7 @@ static void on_missing(struct topology *t)
     next_object(t);
 }
 
-/* A dead-letter exchange needs permissions that release 0.1.0 did not ask for. Returns true if the queue
+/* A dead-letter exchange needs permissions that the user may lack. Returns true if the queue
  * can be tried with other arguments. */
 static bool give_up_dead_letters(struct topology *t)
 {

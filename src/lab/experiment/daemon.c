@@ -153,8 +153,7 @@ struct conf *daemon_arm_apply(struct sim_options *o, const struct conf *conf, co
     struct conf *c = calloc(1, sizeof *c);
     int code = ERR_NOMEM;
     if (c != NULL)
-        code = conf != NULL ? conf_for_queue(conf, NULL, NULL, NULL, c, &errors)
-                            : conf_init_defaults(c);
+        code = conf != NULL ? conf_copy(conf, c) : conf_init_defaults(c);
     code = code < 0 ? first_error(&errors, code, e) : apply(o, c, settings, spec, e);
     if (code == 0)
         return c;
