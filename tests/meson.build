@@ -7,8 +7,8 @@ needs = find_program('lib/needs')
 # RabbitMQ would bind the first scheduler of every node to the same processor.
 node_env = {'RABBITMQ_SCHEDULER_BIND_TYPE': 'u'}
 add_test_setup('short', is_default: true, timeout_multiplier: 4, env: node_env + {'RABBIT_NODE_ERL_ARGS': '+S 1:1 +SDio 2'},
-  exclude_suites: ['allocations', 'clients', 'cluster', 'compat', 'conformance', 'docs', 'fault', 'golden', 'integration', 'layer',
-    'memory', 'peer', 'quorum'])
+  exclude_suites: ['allocations', 'clients', 'cluster', 'conformance', 'docs', 'fault', 'golden', 'integration', 'layer',
+    'memory', 'peer', 'quorum', 'stored'])
 add_test_setup('all', timeout_multiplier: 4, env: node_env, exclude_suites: 'short')
 
 subdir('lib')
@@ -24,7 +24,7 @@ subdir('workers/node')
 subdir('workers/python')
 subdir('workers/install')
 subdir('sim')
-subdir('compat')
+subdir('stored')
 subdir('repo/lint')
 subdir('repo/needs')
 subdir('repo/docs')

@@ -184,7 +184,7 @@ class Celery(DefaultProxy):
         self.is_split, self.folder = is_split, tempfile.TemporaryDirectory()
         self.settings["key.fields"] = fields
         if is_split:
-            frozen = pathlib.Path(harness.ROOT, "tests/compat/snapshot-2/fields.snapshot")
+            frozen = pathlib.Path(harness.ROOT, "tests/stored/snapshots/version-2.snapshot")
             self.settings["snapshot.path"] = shutil.copy(frozen, self.folder.name)
 
     def options(self) -> dict[str, int]:

@@ -1,7 +1,7 @@
 #!/bin/bash
 # fields.sh HARBINGER: a table's columns become the jobs' fields in a trace, and `harbinger simulate` learns from them.
 harbinger=$(readlink -f "$1")
-frozen=$(dirname "$(readlink -f "$0")")/../compat/trace-3/fields.hbt
+frozen=$(dirname "$(readlink -f "$0")")/../stored/traces/version-3.hbt
 # shellcheck source=tests/golden/golden.sh disable=SC1091
 . "$(dirname "$0")/golden.sh"
 

@@ -15,7 +15,7 @@ import recordings  # noqa: E402
 
 equal = harness.equal
 HARBINGER = sys.argv.pop(1)
-FROZEN = harness.ROOT / "tests/compat/recording-1"
+FROZEN = harness.ROOT / "tests/stored/recordings/version-1"
 EDGES = FROZEN / "edges"
 _TEMPORARY = tempfile.TemporaryDirectory()
 WORK = pathlib.Path(_TEMPORARY.name)

@@ -36,12 +36,12 @@ says() {
 }
 
 echo "1..26"
-frozen=$here/../compat/trace-2/tenants.hbt
+frozen=$here/../stored/traces/version-2.hbt
 golden tenants_export 0 "$harbinger" trace export "$frozen"
 "$harbinger" trace export "$frozen" | "$harbinger" trace convert --producer producer --size size --tenant tenant --out again.hbt 2> err
 same "version 2 is written as it was frozen" "$frozen" again.hbt
-"$harbinger" trace convert "$here/../compat/0.2.0/trace.hbt" --out plain.hbt 2> err
-same "a trace without tenants keeps its bytes" "$here/../compat/0.2.0/trace.hbt" plain.hbt
+"$harbinger" trace convert "$here/../stored/traces/0.2.0.hbt" --out plain.hbt 2> err
+same "a trace without tenants keeps its bytes" "$here/../stored/traces/0.2.0.hbt" plain.hbt
 says "info counts the tenants" "20006 jobs, 1 keys, 7 tenants" "$harbinger" trace info deep.hbt
 echo '{"key": "a", "arrival": 0, "duration": 1, "org": {"id": 7}}' > one.json
 says "a member of JSON is a tenant" '"tenants":1' "$harbinger" trace info one.json --tenant org.id --json

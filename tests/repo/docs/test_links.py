@@ -66,10 +66,10 @@ def _is_missing(page: str, heading: str) -> bool:
 
 
 def the_pages_and_headings_that_code_messages_and_alerts_name_exist() -> None:
-    """The releases' own files in tests/compat never change."""
+    """The releases' own files in tests/stored never change."""
     files = [path for name in FOLDERS for path in (harness.ROOT / name).rglob("*")
              if path.is_file() and path.suffix != ".md" and path.name != "test_links.py"
-             and not {"node_modules", "__pycache__"} & set(path.parts) and not re.search(r"tests/compat/\d", path.as_posix())]
+             and not {"node_modules", "__pycache__"} & set(path.parts) and not re.search(r"tests/stored/\w+/", path.as_posix())]
     named = {(path.relative_to(harness.ROOT).as_posix(), *place) for path in files
              for place in _named_pages(path.read_text(encoding="utf-8", errors="replace"))}
     assert ("deploy/prometheus/alerts.yaml", "operating.md", "When Harbinger is down") in named

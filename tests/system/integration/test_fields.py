@@ -103,7 +103,7 @@ def a_restart_keeps_the_field_and_no_value_is_written():
 def the_frozen_snapshot_still_gives_each_value_its_estimate():
     """A change of the hash would keep the field, but lose what was learned about its values."""
     with Vhost() as v, tempfile.TemporaryDirectory() as folder:
-        path = shutil.copy(harness.ROOT / "tests/compat/snapshot-2/fields.snapshot", folder)
+        path = shutil.copy(harness.ROOT / "tests/stored/snapshots/version-2.snapshot", folder)
         with Daemon({"snapshot.path": path}, uri=v.uri()):
             equal(_order_of_a_burst(v)[0], "shrimp")
 

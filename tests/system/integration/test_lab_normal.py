@@ -53,7 +53,7 @@ def a_longer_gap_stays_a_loss_but_is_not_blamed_on_the_order():
 
 
 def a_table_of_an_earlier_release_is_left_out():
-    equal(lab_normal.read(harness.ROOT / "tests/compat/0.1.0/lab/measured/seed-11/harbinger-fifo", {}), None)
+    equal(lab_normal.read(harness.ROOT / "tests/stored/lab/0.1.0-measured/seed-11/harbinger-fifo", {}), None)
 
 
 def _paper(*folders):

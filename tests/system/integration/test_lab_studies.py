@@ -186,7 +186,7 @@ def a_recording_yields_the_successful_jobs_of_one_queue():
 
 
 def the_daemons_own_recording_is_read():
-    [segment] = (harness.ROOT / "tests/compat/recording-1/daemon").glob("*.jsonl")
+    [segment] = (harness.ROOT / "tests/stored/recordings/version-1/daemon").glob("*.jsonl")
     events = [json.loads(line) for line in segment.read_bytes().splitlines()]
     durations = [event["duration_ms"] for event in events if event.get("outcome") == "ok" and event["duration_ms"] is not None]
     assert durations
