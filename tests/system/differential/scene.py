@@ -26,8 +26,7 @@ QUEUE, DEAD = "jobs", "jobs.dead"
 EXCHANGE, DEAD_EXCHANGE = "jobs.topic", "jobs.dlx"
 CLASSIC = {"x-queue-type": "classic", "x-dead-letter-exchange": DEAD_EXCHANGE}
 QUORUM = {"x-queue-type": "quorum", "x-dead-letter-exchange": DEAD_EXCHANGE}
-SETTINGS = {"backend": "proxy", "mode": "shadow", "intake.hold": "always", "intake.queue": QUEUE, "intake.create": "false",
-            "proxy.listen": "127.0.0.1:0", "rpc.listen": "127.0.0.1:0",
+SETTINGS = {"backend": "proxy", "mode": "shadow", "intake.hold": "always", "proxy.listen": "127.0.0.1:0", "rpc.listen": "127.0.0.1:0",
             "intake.idle_after": "1h"}  # a slow run must not make Harbinger return its jobs
 
 
@@ -209,7 +208,7 @@ def compare(scenario, arguments, declared=True, settings=None, **flags):
     _prepare(arguments, declare)
     if os.environ.get("HARBINGER_TEST_PLAIN_TWICE"):  # shows whether a scenario is deterministic
         return _play(scenario, Scene(arguments, harness.amqp_port(), expected))
-    with harness.Daemon({**SETTINGS, **(settings or {})}, wait=False) as daemon:
+    with harness.Daemon({**SETTINGS, **(settings or {})}, queue=QUEUE, declare=False, wait=False) as daemon:
         daemon.wait_log("event=proxy.up")
         if declared:
             harness.wait_until(lambda: daemon.http("/readyz")[0] == 200, what="the daemon to be ready")

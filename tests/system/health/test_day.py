@@ -282,7 +282,7 @@ def _warnings(site, metrics):
     row, = overview["queues"]
     signs = {
         "/readyz": site.daemon.http("/readyz")[0] != 200,
-        "/status advice": status["advice"],
+        "/status problems": status["problems"],
         "/status warnings": status["warnings"],
         "/status health": [name for name, value in status["health"].items() if value],
         "/status findings": status["check"]["findings"],

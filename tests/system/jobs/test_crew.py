@@ -6,7 +6,7 @@ import time
 import pika
 from stock import JOBS, Group, counts, equal, harness, jobs, meet, printed, teach, wait_for, wait_slots, wait_until
 
-WORK = "harbinger.work"
+WORK = harness.WORK
 
 
 def _workers(daemon):
@@ -38,7 +38,7 @@ def _tell(group, name, queues, expiration="60000", body="[]"):
 
 def a_status_gives_the_slots_the_running_jobs_and_the_verdict():
     with Group() as group:
-        daemon = group.daemon(backend="rabbitmq")
+        daemon = group.daemon(backend="sidecar")
         teach(group, daemon)
         group.publish(12, "short")
         wait_until(lambda: jobs(daemon)["waiting_jobs"] == sum(_waiting(daemon)) == 12, what=lambda: jobs(daemon))
@@ -73,14 +73,14 @@ def a_prefetch_that_holds_the_backlog_is_named_until_it_is_lowered():
         return [one["problem"] for one in daemon.status()["problems"]]
 
     def warnings():
-        said = json.loads(group.vhost.cli("check", "--json", settings={"backend": "sidecar", "intake.queue": JOBS}, code=None))
+        said = json.loads(group.vhost.cli("check", "--json", settings={"backend": "sidecar"}, code=None))
         return [one["fix"] for one in said["warnings"] if "large prefetch" in one["what"]]
 
     def says(words):
         [gain] = json.loads(daemon.http("/gain?max_age_ms=0")[1])["queues"]
         return gain["jobs"] == 24 and words in gain["verdict"]
     with Group() as group:
-        daemon = group.daemon({"mode": "shadow"}, "rabbitmq")
+        daemon = group.daemon({"mode": "shadow"}, "sidecar")
         teach(group, daemon, {kind: 1000 * s for kind, s in seconds.items()})
         channel = group.enter_context(harness.connect(group.vhost.uri())).channel()
         channel.basic_qos(prefetch_count=24)
@@ -112,7 +112,7 @@ def a_prefetch_that_holds_the_backlog_is_named_until_it_is_lowered():
 def short_jobs_are_done_first_only_with_strict_priorities():
     for work_type, is_strict in ("classic", True), ("quorum", harness.rabbitmq_version() >= (4, 3)):
         with Group() as group:
-            daemon = group.daemon({"work.type": work_type}, backend="rabbitmq")
+            daemon = group.daemon({"work.type": work_type}, backend="sidecar")
             teach(group, daemon)
             _consume(group, 1)
             group.publish(4, "short")
@@ -124,7 +124,7 @@ def short_jobs_are_done_first_only_with_strict_priorities():
 
 def replicas_pass_statuses_on_and_ignore_those_that_may_be_stale():
     with Group() as group:
-        daemons = [group.daemon({"reports.queue": "harbinger.reports.shared"}, "rabbitmq") for _ in range(2)]
+        daemons = [group.daemon(backend="sidecar", reports="harbinger.reports.shared") for _ in range(2)]
         meet(*daemons)
         for one in daemons:
             wait_for(one, "reports.consuming", True)
@@ -153,7 +153,7 @@ def a_celery_worker_without_a_status_is_known_by_its_events():
             wait_until(lambda: (_workers(daemon), [job["id"] for job in jobs(daemon)["running"] or []]) == (workers, tasks),
                        what=lambda: (_workers(daemon), jobs(daemon)))
         group.channel.exchange_declare("celeryev", "topic")
-        daemon = group.daemon(backend="rabbitmq")
+        daemon = group.daemon(backend="sidecar")
         taken = _consume(group, 2)
         for task in "t1", "t2":
             group.channel.basic_publish("", JOBS, "", pika.BasicProperties(correlation_id=task, headers={"task": "mail"}))

@@ -65,13 +65,13 @@ def jobs_without_a_worker_have_an_age_and_no_end():
 @harness.idle_workers()
 def metrics_have_the_waits_of_twenty_kinds_and_the_gain():
     with Group() as group:
-        daemon = group.daemon(backend="rabbitmq")
+        daemon = group.daemon(backend="sidecar")
         for number in range(30):
             group.publish(3 if number < 20 else 1, f'k"{number}')
         wait_until(lambda: len(counts(daemon)) == 30, what=lambda: jobs(daemon))
-        wait_until(lambda: group.ready("harbinger.work") == 70, what="the work queue")
+        wait_until(lambda: group.ready(harness.WORK) == 70, what="the work queue")
         for _ in range(70):
-            headers = group.channel.basic_get("harbinger.work", auto_ack=True)[1].headers
+            headers = group.channel.basic_get(harness.WORK, auto_ack=True)[1].headers
             group.channel.basic_publish("harbinger.reports", "", f'{{"id": "{headers["x-harbinger-id"]}", "duration_ms": 1}}')
         wait_for(daemon, "predictor.learned", 70)
         wait_until(lambda: "harbinger_gain_forecast" in daemon.metrics(), what="the gain")

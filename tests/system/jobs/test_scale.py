@@ -107,23 +107,23 @@ def paused_limited_and_scheduled_jobs_call_for_no_more_than_they_can_use():
 @harness.idle_workers()
 def the_work_queue_is_counted_by_rabbitmq():
     with Group() as group:
-        daemon = group.daemon(backend="rabbitmq")
+        daemon = group.daemon(backend="sidecar")
         teach(group, daemon)
         group.publish(10, "short")
         group.publish(10, "long")
         wait_counts(daemon, {"p/short": (10, None), "p/long": (10, None)})
         wait_slots(daemon, 1 + 5)
-        group.channel.queue_purge("harbinger.work")
+        group.channel.queue_purge(harness.WORK)
         wait_slots(daemon, 0)
 
 
 def jobs_that_stay_in_the_intake_for_lack_of_workers_count_too():
     with Group() as group:
-        daemon = group.daemon(backend="rabbitmq")
+        daemon = group.daemon(backend="sidecar")
         wait_for(daemon, "reports.consuming", True)
         group.publish(600)
         wait_slots(daemon, 600 / 60)
-        equal(group.ready("harbinger.work"), 10)
+        equal((group.ready(), group.ready(harness.WORK)), (600, 0))
 
 
 def it_sums_up_the_queues_or_answers_for_one():

@@ -14,6 +14,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE.parents[1] / "lib"), str(HERE.parent / "integration")]
 import harness  # noqa: E402
 import scripted  # noqa: E402
+from idle_worker import IdleWorker  # noqa: E402
 from vhost import Vhost  # noqa: E402
 
 
@@ -78,6 +79,13 @@ class Site(contextlib.ExitStack):
         worker = QueuesWorker((vhost or self.home).uri(port=self.port("proxy")), queues, **options)
         self.callback(worker.close)
         return worker
+
+    def idle_workers(self, *names):
+        """A sidecar then forwards the jobs of these queues, and they stay ready in its work queues."""
+        for name in names:
+            worker = IdleWorker(lambda: harness.connect(self.home.uri()), f"harbinger.work.{name}",
+                                lambda: harness.permitted("global_qos"))
+            self.callback(worker.stop)
 
     def queues(self):
         """{(vhost, name): summary}"""

@@ -99,7 +99,7 @@ def further_connections_are_opened_if_rabbitmq_allows_few_channels():
         for name in names:
             publish(site.home, name, ["job"])
         for name in names:
-            site.home.wait_depth(f"harbinger.work.{name}", 1)
+            equal(site.home.consume_one(f"harbinger.work.{name}"), b"job")
         _wait_bound(site, f"{REPORTS}.inbox")
         assert "no channel number left" not in daemon.log()
 
@@ -188,6 +188,7 @@ def replicas_each_learn_a_report_once_and_only_its_forwarder_counts_it():
         _wait_bound(site, f"{REPORTS}.inbox", f"{REPORTS}.inbox")
         for one in both:
             wait_until(lambda one=one: one.status("jobs")["replicas"]["peers"] == 1, what="the peer")
+        site.idle_workers("jobs")
         publish(site.home, "jobs", range(10), type="kind")
         site.home.wait_depth("harbinger.work.jobs", 10)
         for one in both:  # once a second, a replica looks at its peers and tells them how it hears the reports
@@ -222,6 +223,7 @@ def the_events_of_all_queues_come_through_one_queue():
         site.home.channel.exchange_declare("celeryev", "topic", durable=True)
         names = ["mail", "media", "orders"]
         _start(site, names)
+        site.idle_workers(*names)
         for name in names:
             publish(site.home, name, ["[]"], correlation_id=f"task-of-{name}", headers={"task": "shop.job"})
             wait_until(lambda name=name: site.status(name)["celery"]["events"]["consuming"], what="the events")

@@ -161,11 +161,12 @@ def the_c_client_selects_a_queue():
         equal([site.status(name)["broker"]["acked"] for name in ("first", odd)], [0, 2])
 
 
-def each_queue_of_the_rabbitmq_backend_has_its_own_work_queue_and_reports():
+def each_queue_of_the_sidecar_has_its_own_work_queue_and_reports():
     with Site() as site:
         for name in "orders", "media":
             publish(site.home, site.home.declare(name), [name], type="job")
         site.start(_names("orders", "media"), {"backend": "sidecar", "proxy.listen": ""})
+        site.idle_workers("orders", "media")
         jobs = {name: site.home.get(f"harbinger.work.{name}") for name in ("orders", "media")}
         equal({name: body.decode() for name, (_, _, body) in jobs.items()}, {"orders": "orders", "media": "media"})
         for report in ({"id": jobs["orders"][1].headers["x-harbinger-id"]}, {"key": "/job", "queue": "media"}):
@@ -181,7 +182,11 @@ def _has_connection_in_flow_control(vhost):
         f'V =:= <<"{vhost}">>].')
 
 
-@harness.idle_workers()
+def _wait_forwarding(site, *names):
+    site.idle_workers(*names)
+    wait_until(lambda: all(site.status(name)["work"]["taking"] for name in names), what="that the sidecar takes jobs")
+
+
 def a_work_queue_that_does_not_confirm_holds_up_no_other():
     with Site() as site:
         for name in "stuck", "good":
@@ -189,6 +194,7 @@ def a_work_queue_that_does_not_confirm_holds_up_no_other():
         # The default window is too small to bring the connection into flow control.
         site.start(_names("stuck", "good"),
                    {"backend": "sidecar", "proxy.listen": "", "amqp.confirm_timeout": "1h", "intake.window": 2000})
+        _wait_forwarding(site, "stuck", "good")
         with harness.suspended_queue("harbinger.work.stuck", site.home.name):
             publish(site.home, "stuck", range(1500))
             wait_until(lambda: _has_connection_in_flow_control(site.home.name), what="a blocked connection")
@@ -199,12 +205,12 @@ def a_work_queue_that_does_not_confirm_holds_up_no_other():
         wait_until(lambda: len(site.queues()) == 1, what="the end of the removed queue")
 
 
-@harness.idle_workers()
 def the_default_window_does_not_block_the_connection_that_the_queues_share():
     with Site() as site:
         for name in "stuck", "good":
             site.home.declare(name)
         site.start(_names("stuck", "good"), {"backend": "sidecar", "proxy.listen": "", "amqp.confirm_timeout": "1h"})
+        _wait_forwarding(site, "stuck", "good")
         publish(site.home, "stuck", range(199))  # these leave the channel with the least credit
         site.home.wait_depth("harbinger.work.stuck", 199)
         with harness.suspended_queue("harbinger.work.stuck", site.home.name):

@@ -92,11 +92,11 @@ def a_worker_is_not_closed_over_a_timeout_that_has_been_raised():
         equal((worker.take()[2], worker.cancelled), ("1", 0))
 
 
-@harness.idle_workers()
 def a_policys_ttl_is_read_again_while_jobs_flow():
-    """The rabbitmq backend reads all else only once a minute."""
+    """The sidecar reads all else only once a minute."""
     with Site() as site:
         daemon = _start_with_policy(site, {"message-ttl": 1000}, {"backend": "sidecar", "proxy.listen": ""})
+        site.idle_workers("jobs")
         site.home.policy("jobs", {"message-ttl": 600000})
         wait_until(lambda: publish(site.home, "jobs", ["job"]) or '\\"message-ttl\\":600000' in daemon.log(), 40, daemon.log)
 

@@ -24,7 +24,7 @@ def the_reports_queue_comes_with_a_worker_and_goes_with_the_intake():
     with Site() as site:
         site.start([{"name": site.home.declare("jobs")}])
         equal(_own(site), [])
-        equal(site.home.cli("parked", "redrive", "all", settings={"parked.queue": "harbinger.parked.jobs"}), "redriven: 0\n")
+        equal(site.home.cli("parked", "redrive", "all"), "redriven: 0\n")
         for _ in range(2):
             publish(site.home, site.home.declare("jobs"), range(3))
             worker = site.worker("jobs")

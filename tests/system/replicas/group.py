@@ -13,7 +13,8 @@ import workers  # noqa: E402
 from listed import QueuesWorker  # noqa: E402
 from vhost import Vhost  # noqa: E402
 
-JOBS = "jobs"
+JOBS = harness.INTAKE
+REPORTS_ARGUMENTS = {"x-max-length": 100000, "x-message-ttl": 600000, "x-overflow": "drop-head"}
 
 
 class Group(contextlib.ExitStack):
@@ -25,10 +26,14 @@ class Group(contextlib.ExitStack):
         self.channel.queue_declare(JOBS, durable=True, arguments=arguments)
         self.published = 0
 
-    def daemon(self, settings=None, backend="harbinger", kind=harness.Daemon, uri=None, **options):
-        own = {"proxy.listen": workers.free_address(), "rpc.listen": ""} if backend == "harbinger" else {}
-        settings = {"backend": backend, "intake.queue": JOBS, "shutdown.timeout": "120s", **own, **(settings or {})}
-        return self.enter_context(kind(settings, uri=uri or self.vhost.uri(), **options))
+    def daemon(self, settings=None, backend="proxy", kind=harness.Daemon, uri=None, queue=JOBS, reports=None, **options):
+        """`reports` names the reports queue. A proxy finds that queue, as after its first worker, so it reads reports at once."""
+        own = {"proxy.listen": workers.free_address(), "rpc.listen": ""} if backend == "proxy" else {}
+        if backend == "proxy":
+            self.vhost.declare(reports or f"harbinger.reports.{queue}", REPORTS_ARGUMENTS)
+        entry = {"name": queue, **({"reports": {"queue": reports}} if reports else {})}
+        settings = {"backend": backend, "shutdown.timeout": "120s", **own, **(settings or {})}
+        return self.enter_context(kind(settings, uri=uri or self.vhost.uri(), queue=entry, **options))
 
     def worker(self, daemon, queue=JOBS, **options):
         worker = QueuesWorker(self.vhost.uri(port=int(daemon.settings["proxy.listen"].split(":")[1])), [queue], **options)

@@ -9,7 +9,7 @@ equal = harness.equal
 
 
 def _cli(group, *words):
-    return group.vhost.cli(*words, settings={"backend": "proxy", "intake.queue": JOBS})
+    return group.vhost.cli(*words, settings={"backend": "proxy"})
 
 
 def _export(group, vhost):
@@ -37,7 +37,7 @@ def restored_inboxes_are_bounded_and_expire_whatever_the_defaults_and_policies()
         vhost, restored = (group.enter_context(Vhost("quorum")) for _ in range(2))
         vhost.channel.exchange_declare("celeryev", "topic", durable=True)
         vhost.declare(JOBS)
-        daemon = group.daemon(backend="rabbitmq", uri=vhost.uri())
+        daemon = group.daemon(backend="sidecar", uri=vhost.uri())
         vhost.channel.basic_publish("", JOBS, b"", pika.BasicProperties(correlation_id="1", headers={"task": "t"}))
         daemon.wait_log("event=celery.events")
         wait_for(daemon, "replicas.connected", True)

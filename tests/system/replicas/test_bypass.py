@@ -11,7 +11,7 @@ from listed import QueuesWorker, Site, publish
 
 equal = harness.equal
 
-SETTINGS = {"backend": "proxy", "intake.queue": JOBS}
+SETTINGS = {"backend": "proxy"}
 PROXY = {"backend": "proxy", "proxy.listen": "127.0.0.1:0"}
 NO_MARKERS = r"^(jobs|amq\.default|harbinger\.(?!bypass).*)$"
 
@@ -106,15 +106,16 @@ def a_bypass_covers_all_replicas_and_a_restart_until_it_is_ended():
         equal((_cli(group, "bypass"), _exists(group, "harbinger.bypass")), ("", False))
 
 
-def a_bypass_needs_no_daemon_and_keeps_a_deleted_intake_deleted():
+def a_bypass_needs_no_daemon_and_can_be_ended_while_the_queue_is_missing():
     with Group() as group:
         assert "no daemon serves it now" in _cli(group, "bypass", JOBS)
         equal(_warnings(group), ["a bypass is recorded for it"])
         group.channel.queue_delete(JOBS)
-        daemon = group.daemon({"intake.create": "true"}, wait=False)
+        daemon = group.daemon(declare=False, wait=False)
         daemon.wait_log("event=intake.missing")
         assert JOBS not in group.vhost.queues()
         _cli(group, "bypass", JOBS, "--off")
+        group.vhost.declare(JOBS)
         daemon.wait_log("event=intake.found")
 
 
@@ -122,7 +123,7 @@ def a_glob_that_takes_a_bypassed_queue_on_does_not_hold_it():
     with Site() as site:
         names = [site.home.declare(name) for name in ("jobs.a", "jobs." + "b" * 200, "jobs.c")]
         site.start([{"name": names[2]}, {"match": "jobs.*"}])
-        command = [*site.home.command("bypass", names[1], settings=PROXY),
+        command = [*site.home.command("bypass", names[1], settings={**PROXY, "queues": None}),
                    f"--config={site.folder}/harbinger.yaml"]
         subprocess.check_output(command)
         for name in names:
@@ -153,11 +154,11 @@ def a_daemon_that_cannot_be_called_reads_the_marker_on_sighup():
     with Group() as group:
         alone = {"reports.share": "false"}
         daemon = group.daemon(alone)
-        harness.wait_until(lambda: group.channel.queue_declare("harbinger.reports", passive=True).method.consumer_count,
+        harness.wait_until(lambda: group.channel.queue_declare(harness.REPORTS, passive=True).method.consumer_count,
                            what="the daemon's consumer")
         assert "use reports.share: true" in _cli(group, "bypass", JOBS, settings=alone, code=1)
-        elsewhere = {**alone, "reports.queue": "another-replicas-reports"}
-        assert "use reports.share: true" in _cli(group, "bypass", JOBS, settings=elsewhere, code=1)
+        elsewhere = {"name": JOBS, "reports": {"queue": "another-replicas-reports"}}
+        assert "use reports.share: true" in _cli(group, "bypass", JOBS, settings=alone, queue=elsewhere, code=1)
         daemon.signal(signal.SIGHUP)
         wait_for(daemon, "hold.obstacle", "bypass")
 

@@ -19,14 +19,14 @@ FILE = ("-c", "harbinger.yaml")
 class Setup(Group):
     """The first steps of the README, in a folder of their own and with free ports."""
 
-    def __init__(self, *, arguments=None, listed=tuple(KINDS), **changes):
+    def __init__(self, *, arguments=None, listed=tuple(KINDS), backend="proxy", **changes):
         super().__init__()
         for name in KINDS:
             self.vhost.declare(name, arguments)
         self.file, self.http = self.folder / "harbinger.yaml", workers.free_address()
         uri = self.vhost.uri(self.vhost.user(".*", ".*", ".*", password="secret"), "secret")
-        self.run("init", "--uri", uri, "--listen", workers.free_address(), "--http", self.http,
-                 *(f"--queue={name}" for name in listed))
+        listen = ["--listen", workers.free_address()] if backend == "proxy" else []
+        self.run("init", "--backend", backend, "--uri", uri, *listen, "--http", self.http, *(f"--queue={name}" for name in listed))
         for key, value in changes.items():
             self.edit(re.search(rf"^{key}: .*", self.file.read_text(), re.M)[0], f"{key}: {value}")
 
@@ -165,13 +165,14 @@ def every_command_works_with_quorum_queues():
     _tour(QUORUM, mode="predictive")
 
 
-def every_command_works_or_says_why_not_with_backend_rabbitmq():
-    with Setup(backend="rabbitmq", mode="predictive") as s:
-        s.file.write_text(re.sub(r"(?m)^proxy:\n.*\n", "", s.file.read_text()))
+def every_command_works_or_says_why_not_with_the_sidecar():
+    with Setup(backend="sidecar", mode="predictive") as s:
         daemon = s.start()
-        for name, kind in KINDS.items():
-            s.publish(3, kind, name)
-            s.vhost.wait_depth(f"harbinger.work.{name}", 3)
+        with s.vhost.connection.channel() as channel:  # its workers leave without an ack
+            for name, kind in KINDS.items():
+                channel.basic_consume(f"harbinger.work.{name}", lambda *_: None)
+                s.publish(3, kind, name)
+                wait_until(lambda: s.vhost.unsettled(f"harbinger.work.{name}") == 3, what="the forwarded jobs")
         for c in _ways_to_name_the_file():
             _both_queues_are_shown(s, c)
             equal({one["queue"] for one in s.json("check", *c, code=1)["findings"]}, set(KINDS), "queues without workers")

@@ -33,16 +33,16 @@ def _all_know(daemons, key, count):
 
 def replicas_with_inboxes_learn_each_report_once():
     with Group() as group:
-        daemons = [group.daemon(backend="rabbitmq") for _ in range(3)]
+        daemons = [group.daemon(backend="sidecar") for _ in range(3)]
         meet(*daemons)
         _report(group, 90)
         _all_know(daemons, "p/job", 90)
 
 
 def replicas_with_one_reports_queue_learn_each_report_once():
-    for backend in ("rabbitmq", "harbinger"):
+    for backend in ("sidecar", "proxy"):
         with Group() as group:
-            daemons = [group.daemon({"reports.queue": "harbinger.reports.shared"}, backend) for _ in range(3)]
+            daemons = [group.daemon(backend=backend, reports="harbinger.reports.shared") for _ in range(3)]
             meet(*daemons)
             _report(group, 90)
             wait_for(daemons[0], "replicas.samples.learned", lambda count: count > 0)
@@ -51,7 +51,7 @@ def replicas_with_one_reports_queue_learn_each_report_once():
 
 def replicas_with_their_own_reports_queues_learn_each_report_once():
     with Group() as group:
-        daemons = [group.daemon({"reports.queue": f"harbinger.reports.{name}"}, "rabbitmq") for name in "ab"]
+        daemons = [group.daemon(backend="sidecar", reports=f"harbinger.reports.{name}") for name in "ab"]
         meet(*daemons)
         _report(group, 40)
         wait_for(daemons[0], "replicas.samples.sent", 40)
@@ -61,7 +61,7 @@ def replicas_with_their_own_reports_queues_learn_each_report_once():
 def the_duration_of_an_acked_job_reaches_the_other_replica():
     rpc.need_grpc()
     with Group() as group:
-        first = group.daemon({"rpc.listen": "127.0.0.1:0", "reports.queue": "harbinger.reports.a"})
+        first = group.daemon({"rpc.listen": "127.0.0.1:0"}, reports="harbinger.reports.a")
         second = group.daemon()
         meet(first, second)
         group.publish(20)
@@ -99,10 +99,10 @@ def every_link_of_the_chain_reaches_the_other_replicas():
     """The second replica gets five durations in a summary, and the next five as samples."""
     settings = {"key.chain": "true", "key.size": "body"}
     with Group() as group:
-        first = group.daemon(settings, "rabbitmq")
+        first = group.daemon(settings, "sidecar")
         _report(group, 5, "job/s3")
         wait_for(first, "predictor.learned", 5)
-        second = group.daemon(settings, "rabbitmq")
+        second = group.daemon(settings, "sidecar")
         wait_for(second, "replicas.summaries.learned", 1)
         meet(first, second)
         _report(group, 5, "job/s9")
@@ -113,10 +113,10 @@ def every_link_of_the_chain_reaches_the_other_replicas():
 
 def replicas_with_other_keys_ignore_each_other():
     with Group() as group:
-        first = group.daemon(backend="rabbitmq")
+        first = group.daemon(backend="sidecar")
         _report(group, 20)
         wait_for(first, "predictor.learned", 20)
-        second = group.daemon({"key.label": "[header:kind]"}, "rabbitmq")
+        second = group.daemon({"key.label": "[header:kind]"}, "sidecar")
         second.wait_log("event=replicas.keys_differ")
         equal(first.stop(), 0, "exit code")
         wait_for(second, "replicas.peers", 0)
@@ -125,14 +125,15 @@ def replicas_with_other_keys_ignore_each_other():
 
 def a_work_queue_that_two_intakes_share_is_reported():
     with Group() as group:
-        first, replica = group.daemon(backend="rabbitmq"), group.daemon(backend="rabbitmq")
+        first, replica = group.daemon(backend="sidecar"), group.daemon(backend="sidecar")
         meet(first, replica)
         equal(value(first, "replicas.conflict"), "", "the conflict between replicas")
-        copy = group.daemon({"intake.queue": "media", "instance": "copy"}, "rabbitmq")
+        entry = {"name": group.vhost.declare("media"), "work": {"queue": harness.WORK, "routing_key": "original"}}
+        copy = group.enter_context(harness.Daemon({"instance": "copy"}, uri=group.vhost.uri(), queue=entry))
         for daemon, other in ((first, "media"), (copy, JOBS)):
             daemon.wait_log("event=work.shared")
             assert f"'{other}'" in value(daemon, "replicas.conflict")
-            assert value(daemon, "replicas.conflict") in value(daemon, "advice")
+            assert value(daemon, "replicas.conflict") in str(value(daemon, "problems")), value(daemon, "problems")
             equal(daemon.metrics()["harbinger_work_queue_conflict"], 1, "the metric")
         copy.stop()
         wait_for(first, "replicas.conflict", "")
@@ -186,10 +187,10 @@ def _serves_alone(group, daemon, reason):
 def a_daemon_that_may_not_share_serves_and_says_why():
     with Group() as group:
         _serves_alone(group, group.daemon({"reports.share": "false"}), "reports.share")
-        group.channel.queue_declare("harbinger.parked", durable=True)  # a daemon that only checks cannot create it later
+        group.channel.queue_declare(harness.PARKED, durable=True)  # a daemon that only checks cannot create it later
         _serves_alone(group, group.daemon({"amqp.topology": "check"}), "amqp.topology")
         name = f"user-{group.vhost.name}"
-        known = r"^(jobs|amq\.default|harbinger\.(work|parked|reports))$"
+        known = r"^(jobs|amq\.default|harbinger\.reports|harbinger\.(work|parked|reports)\.jobs)$"
         harness.ctl("add_user", name, "secret")
         group.callback(harness.ctl, "delete_user", name)
         for configure in (known, ".*"):  # without the queue, and without the right to bind or publish

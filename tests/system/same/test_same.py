@@ -22,8 +22,8 @@ OTHERS = {**PAPER, "predictor.min_samples": "7", "predictor.boundary_refresh_eve
 SEPT = {"policy": "sept"}
 
 
-def _journal(folder, settings):
-    return {**settings, "journal.path": str(folder / "journal.tsv")}
+def _daemon(journal, settings):
+    return Daemon(settings, queue={"name": INTAKE, "journal": {"path": str(journal)}})
 
 
 def _replay(folder, settings, *arguments, code=0):
@@ -57,7 +57,7 @@ def _publish(channel, rng, count):
 def _run_with_reports(folder, settings, rng):
     """Jobs to the work queue and reports back, in batches; how many jobs, and how many taught a duration."""
     harness.delete_topology()
-    with Daemon(_journal(folder, settings)) as daemon, harness.connect() as connection:
+    with _daemon(folder / "journal.tsv", settings) as daemon, harness.connect() as connection:
         channel = connection.channel()
         reported = 0
         for batch in range(12):
@@ -101,7 +101,7 @@ def _replay_settlements(rng, policy):
         # One lease runs out on purpose, and none because the machine pauses.
         settings = {"backend": "proxy", "rpc.listen": "127.0.0.1:0", "broker.lease": "6s", "rpc.max_pull_wait": "30s",
                     **policy}
-        with Daemon(_journal(folder, settings)) as daemon, harness.connect() as connection:
+        with _daemon(folder / "journal.tsv", settings) as daemon, harness.connect() as connection:
             address = wait_until(lambda: re.findall(r"event=rpc.up address=(\S+)", daemon.log()), what="rpc.up")[-1]
             with rpc.Client(address).register() as worker:
                 for batch in range(8):
@@ -121,7 +121,7 @@ def _replay_settlements(rng, policy):
 
 def a_journal_that_cannot_be_written_holds_up_nothing():
     harness.delete_topology()
-    with Daemon({"journal.path": "/dev/full"}) as daemon, harness.connect() as connection:
+    with _daemon("/dev/full", {}) as daemon, harness.connect() as connection:
         channel = connection.channel()
         _publish(channel, random.Random(1), 20)
         wait_until(lambda: harness.ready_count(channel, WORK) == 20, what="all forwarded")
@@ -135,7 +135,7 @@ def a_journal_is_opened_again():
     with tempfile.TemporaryDirectory() as name:
         folder = pathlib.Path(name)
         harness.delete_topology()
-        with Daemon(_journal(folder, {})) as daemon, harness.connect() as connection:
+        with _daemon(folder / "journal.tsv", {}) as daemon, harness.connect() as connection:
             channel = connection.channel()
             for part in (1, 2):
                 _publish(channel, random.Random(part), 10)
