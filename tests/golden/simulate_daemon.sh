@@ -35,9 +35,9 @@ run = doc['runs'][:2][-1]
 assert ($expression), doc" 2>&1)"
 }
 
-echo 'backend: harbinger' > held.yaml
-printf 'backend: harbinger\nspill: {enabled: true}\n' > spill.yaml
-printf 'queues:\n  - name: a\n  - name: b\n    backend: harbinger\n    intake: {channels: 1, window: 100}\n' > list.yaml
+echo 'backend: proxy' > held.yaml
+printf 'backend: proxy\nspill: {enabled: true}\n' > spill.yaml
+printf 'queues:\n  - name: a\n  - name: b\n    backend: proxy\n    intake: {channels: 1, window: 100}\n' > list.yaml
 
 echo "1..34"
 overtakes "by default RabbitMQ's priorities reach the short job" 8 8
@@ -81,7 +81,7 @@ has "the arm queues takes more keys than there are levels" "run['all']['n'] == 3
 
 "$harbinger" simulate "${deep[@]}" -c held.yaml --queue-type quorum > out
 result "the table says what is out of reach" "$(grep -q 'Up to 1993 jobs waited beyond the window' out || cat out)"
-"$harbinger" simulate "${deep[@]}" --arms daemon,daemon:backend=harbinger > out
+"$harbinger" simulate "${deep[@]}" --arms daemon,daemon:backend=proxy > out
 result "the table calls the backends sidecar and proxy" \
     "$({ grep -q '^daemon: sidecar,' out && grep -q ': proxy,' out; } || cat out)"
 
@@ -89,7 +89,7 @@ refuses "a list needs --queue" 2 "which queue? Add --queue NAME" "$harbinger" si
 refuses "--queue needs a file" 2 "--queue and --vhost choose a queue of --config FILE or of a recording" \
     "$harbinger" simulate "${deep[@]}" --queue a
 refuses "an option of the daemon needs its arm" 2 "--set: backend applies only to the arm daemon; add that to --arms" \
-    "$harbinger" simulate "${deep[@]}" --arms sept --set backend=harbinger
+    "$harbinger" simulate "${deep[@]}" --arms sept --set backend=proxy
 refuses "an unknown type of queue" 2 "--queue-type: 'stream' is not classic or quorum" \
     "$harbinger" simulate "${deep[@]}" --queue-type stream
 refuses "a lease with a prefetch" 1 "broker.lease can be simulated only with a prefetch of 1" \

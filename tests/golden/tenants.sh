@@ -16,7 +16,7 @@ flood 100 > small.csv
 flood 20000 | "$harbinger" trace convert --tenant customer --out deep.hbt 2> err || exit 1
 small=(small.csv --tenant customer --workers 2 --history 0)
 deep=(deep.hbt --workers 8 --history 0 --arms daemon -c fair.yaml --queue-type quorum)
-printf 'backend: harbinger\nfair: {tenant: ["header:tenant"]}\n' > fair.yaml
+printf 'backend: proxy\nfair: {tenant: ["header:tenant"]}\n' > fair.yaml
 
 # has NAME EXPRESSION ARGUMENT...: the Python expression holds for the JSON's `runs`. `others` has their mean waits of "all others".
 has() {
@@ -56,16 +56,17 @@ has "fair share serves the quiet tenants at once" "others == [42500, 42500, 500]
 has "the tenant with the most work comes first" \
     "runs[0]['top_tenants'][0] == {'name': 'noisy', 'n': 100, 'mean_wait_ms': 24500, 'p99_wait_ms': 49000}" "${small[@]}" --arms fifo
 has "the default arms show fair share" "runs[-1]['arm'] == 'daemon:fair=true' and others[1] == 42500 and others[-1] == 500" \
-    "${small[@]}" --set backend=harbinger
+    "${small[@]}" --set backend=proxy
 has "fair.tenant applies to the daemon" "runs[-1]['arm'] == 'daemon:fair=false' and others[1] == 500 and others[-1] == 42500" \
     "${small[@]}" -c fair.yaml
-has "also from --set" "others == [500]" "${small[@]}" --arms daemon --set 'backend=harbinger,fair.tenant=[header:tenant]'
+has "also from --set" "others == [500]" "${small[@]}" --arms daemon --set 'backend=proxy,fair.tenant=[header:tenant]'
 has "the sidecar's tiers reach past any backlog" "runs[-1]['arm'] == 'daemon:fair=true' and others[1] > 1900000 and others[-1] == 500 and
 runs[-1]['ended_s'] == 2501" deep.hbt --workers 8 --history 0
 # The first quiet job waits for the flood's 16 jobs in the top tier.
 has "and let the start of a flood go first" "[run['top_tenants'][1]['mean_wait_ms'] for run in runs] == [7500, 7500, 500]" "${small[@]}" \
     --arms daemon:fair=true,sept-priorities:fair=true,sept-fair
-says "an option that rules them out is named" "no fair share with work.exchange" "$harbinger" simulate "${small[@]}" --set work.exchange=x
+says "an option that rules them out is named" "no fair share with work.respect_priority" "$harbinger" simulate "${small[@]}" \
+    --set work.respect_priority=always
 says "a trace without tenants gets a note" "trace convert --tenant" "$harbinger" simulate small.csv --history 0 -c fair.yaml
 says "so does static mode" "fair share is simulated only in predictive mode" \
     "$harbinger" simulate "${small[@]}" -c fair.yaml --set mode=static,policy=paper
@@ -76,7 +77,7 @@ seq 10000 | sed 's/.*/k,0,1,t&/; 1i key,arrival,duration,who' | "$harbinger" tra
 has "10,000 tenants share pools, which are spilled like floods" "runs[0]['other_tenants']['n'] == 9995 and runs[0]['ended_s'] == 1250 and
 runs[0]['daemon']['max_beyond_window'] == 0" many.hbt "${deep[@]:1}" --set spill.enabled=true
 
-printf 'backend: harbinger\nmax_running: {mail: 1}\n' > limit.yaml
+printf 'backend: proxy\nmax_running: {mail: 1}\n' > limit.yaml
 has "max_running leaves a worker idle" "all(run['ended_s'] == 106 for run in runs[1:])" "${small[@]}" -c limit.yaml
 # These jobs take an eighth of a second, because the simulator judges the waiting jobs again in each simulated second.
 { flood 20000 0.125 && echo "other,20,1,late"; } > kinds.csv

@@ -211,7 +211,6 @@ static int serve(struct proxy_world *w, bool is_second)
     w->sources[is_second] = (struct proxy_source){w, is_second};
     struct proxy_service service = {.ctx = &w->sources[is_second],
                                     .vhost = "/",
-                                    .work = is_second ? "second.work" : "work",
                                     .intake = is_second ? "second" : "intake",
                                     .pull = pull,
                                     .settle = settle,

@@ -81,7 +81,7 @@ struct proxy_world {
     char body[32], props[32], lesson[16];
 };
 
-/* `o` may be NULL. The work queue is "work", the intake "intake", the virtual host "/". The session
+/* `o` may be NULL. The intake is "intake", and the virtual host "/". The session
  * is open, its frame_max 4096 and no heartbeat. */
 void proxy_world_init(struct proxy_world *w, const struct proxy_options *o);
 /* Ends the session as a broken client does, which must not have failed at what it had only prefetched, and
@@ -94,7 +94,7 @@ void proxy_world_put(struct proxy_world *w, unsigned count);
 /* The same for the second service. The two share the numbers. */
 void proxy_world_put_second(struct proxy_world *w, unsigned count);
 
-/* Starts a second service, with the intake "second" and the work queue "second.work", and lets it take over the
+/* Starts a second service, with the intake "second", and lets it take over the
  * consumers. Returns what proxy_context_serve does. */
 int proxy_world_serve_second(struct proxy_world *w);
 /* Ends it. None of its messages may be at a worker. */

@@ -83,21 +83,6 @@ struct content *content_edit(struct world *w, const struct content *c,
     return out;
 }
 
-const struct content *content_hide_bcc(struct world *w, const struct content *c)
-{
-    struct props props;
-    struct header bcc, key;
-    size_t at = 0;
-    props_parse(&props, c->props);
-    if (!props_header(&props, text_of("BCC"), &bcc) ||
-        header_next(bcc.value, false, &at, &key) != 0)
-        return c;
-    struct content *out =
-        content_edit(w, c, &(struct props_edit){.priority = -1, .strip = &bcc.name, .n_strip = 1});
-    out->second_key = key.value;
-    return out;
-}
-
 struct content *content_dead_letter(struct world *w, const struct content *c)
 {
     static const char entry[] = "F\0\0\0\62"

@@ -455,7 +455,7 @@ void rabbit_on_publish(struct world *w, const struct action *e)
     bool is_returned = c->exchange.n > 0 && q->unbound_until > w->now;
     trace_session(w, s, q == w->work ? "forwards job" : "copies job", NUMBER(w, tasks, t));
     check_copy(w, t);
-    bool is_taken = !is_returned && rabbit_publish(w, q, t, content_hide_bcc(w, c));
+    bool is_taken = !is_returned && rabbit_publish(w, q, t, c);
     if (w->on_routed != NULL)
         w->on_routed(w, s, c, is_taken);
     if (is_returned)

@@ -25,8 +25,7 @@
  *   a consumer with a low priority gets only the overflow      a_low_priority_consumer_gets_what_the_others_have_no_room_for
  *   a classic queue serves its highest priority first          a_classic_queue_serves_its_highest_priority_first
  *   a quorum queue serves its oldest job after two high ones   a_quorum_queue_serves_its_oldest_job_after_two_high_ones
- *   a dead letter keeps its hidden second routing key, and     a_dead_letter_follows_both_keys_unless_a_queue_is_full
- *     a full queue refuses it without telling anybody
+ *   a full queue refuses a dead letter without telling anybody a_full_queue_refuses_a_dead_letter_silently
  *
  *   quirk                                                      test in test_cluster_quirks.py
  *   a quorum queue counts the consumers of a dead node         a_dead_nodes_consumers_count_until_it_is_back

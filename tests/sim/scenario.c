@@ -115,13 +115,12 @@ static void make_options(struct world *w)
     o->per_worker = world_chance(w, 30) ? 4 : 32;
     o->idle_after = world_chance(w, 95) ? 5 * MONO_S : 0;
     o->always = world_chance(w, 3);
-    o->asks_rarely = world_chance(w, 15);
+    world_skip_draw(w);
     w->window_bytes = world_chance(w, 10) ? SMALL_WINDOW : 1 << 20;
     TRACE(w,
-          "OPTIONS replicas=%u window=%u deep=%u per_worker=%u bytes=%u idle_after=%ds always=%d "
-          "asks_rarely=%d",
+          "OPTIONS replicas=%u window=%u deep=%u per_worker=%u bytes=%u idle_after=%ds always=%d",
           w->n_replicas, o->window, o->deep_window, o->per_worker, (unsigned)w->window_bytes,
-          (int)(o->idle_after / MONO_S), o->always, o->asks_rarely);
+          (int)(o->idle_after / MONO_S), o->always);
 }
 
 /* ---- workers ---- */

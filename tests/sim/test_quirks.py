@@ -264,14 +264,14 @@ def a_quorum_queue_serves_its_oldest_job_after_two_high_ones():
         equal(_served(q, [4, 5, 9, 5, 5, 5, 5, 0, 5]), "5.1 9.2 4.0 5.3 5.4 5.5 5.6 5.8 0.7")
 
 
-def a_dead_letter_follows_both_keys_unless_a_queue_is_full():
+def a_full_queue_refuses_a_dead_letter_silently():
     with (queue("keys.first", arguments={"x-max-length": 1, "x-overflow": "reject-publish"}) as first,
           queue("keys.second") as second,
           queue("keys.retry", arguments={"x-dead-letter-exchange": "", "x-message-ttl": 0}) as retry):
         retry.channel.queue_bind(retry.name, "amq.fanout")
-        for body in b"1", b"2":
-            retry.channel.basic_publish("amq.fanout", first.name, body, pika.BasicProperties(headers={"BCC": [second.name]}))
-        second.wait_for_counts(2, 0)
+        for key, body in (first.name, b"1"), (first.name, b"2"), (second.name, b"last"):
+            retry.channel.basic_publish("amq.fanout", key, body)
+        second.wait_for_counts(1, 0)
         retry.wait_for_counts(0, 0)
         equal(first.take_all(), [(b"1", False)])
 

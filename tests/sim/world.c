@@ -60,6 +60,11 @@ bool world_chance(struct world *w, uint32_t percent)
     return world_below(w, 100) < percent;
 }
 
+void world_skip_draw(struct world *w)
+{
+    (void)world_below(w, 1);
+}
+
 mono_t world_ms(struct world *w, uint32_t least, uint32_t most)
 {
     return least * MONO_MS + world_below(w, (most - least) * 1000 + 1) * MONO_US;

@@ -53,8 +53,7 @@ void check_death(struct world *w, const struct entry *e, enum cause cause)
  * kept: a daemon rejects only jobs that have died in the work queue. RabbitMQ drops a dead job only while the intake has no
  * dead-letter exchange.
  *
- * intact: otherwise the job goes to the exchange that the intake has at that moment, with its own routing key. With
- * `work.routing_key: both`, that may be the second of its keys.
+ * intact: otherwise the job goes to the exchange that the intake has at that moment, with its own routing key.
  */
 void check_rejection(struct world *w, const struct checkout *d)
 {
@@ -82,7 +81,7 @@ static void check_destination(struct world *w, const struct entry *e, const char
         world_fail(w, INVARIANT_KEPT, "job %d is dropped, and the intake would keep it", job);
     else if (strcmp(exchange, wanted) != 0)
         world_fail(w, INVARIANT_INTACT, "job %d goes to `%s`, not to `%s`", job, exchange, wanted);
-    else if (!text_equal(key, own) && !text_equal(e->content->second_key, own))
+    else if (!text_equal(key, own))
         world_fail(w, INVARIANT_INTACT, "job %d ends with the routing key `%.*s`", job, (int)key.n,
                    key.p);
 }

@@ -42,16 +42,11 @@ static void retry(struct world *w, const struct action *e)
 {
     struct task *t = e->object;
     struct content *c = content_dead_letter(w, e->content);
-    if (w->site->retry_loop == RETRY_TO_INTAKE) {
+    if (w->site->retry_loop == RETRY_TO_INTAKE)
         c->routing_key = text_of(QUEUE_NAME);
-        c->second_key = (struct text){0};
-    }
     TRACE(w, "job %d is retried", NUMBER(w, tasks, t));
-    unsigned n_queues = rabbit_publish(w, rabbit_named(w, c->routing_key), t, c);
-    if (c->second_key.n > 0)
-        n_queues += rabbit_publish(w, rabbit_named(w, c->second_key), t, c);
+    (void)rabbit_publish(w, rabbit_named(w, c->routing_key), t, c);
     t->n_messages--;
-    check_retry(w, t, n_queues);
 }
 
 void fleet_retry(struct world *w, struct entry e)

@@ -44,17 +44,7 @@ static void overlook_replicas(struct forward_facts *f)
 
 static void never_wait(struct forward_facts *f)
 {
-    f->options.waits_for_workers = false;
-}
-
-static void always_wait(struct forward_facts *f)
-{
-    f->options.waits_for_workers = true;
-}
-
-static void forget_the_depth_limit(struct forward_facts *f)
-{
-    f->options.depth_limit = 0;
+    f->work.is_uncountable = true;
 }
 
 static void stop_at_one_count(const struct forward_facts *f, struct forward_decision *d)
@@ -137,9 +127,6 @@ const struct plant plants[] = {
      .judges_only_jobs = true},
     {"overlook-replicas", INVARIANT_ORDERED, 1, .in_forward_facts = overlook_replicas},
     {"never-wait", INVARIANT_ASIDE, 3, .in_forward_facts = never_wait},
-    {"always-wait", INVARIANT_DEPTH_LIMIT, 3, .in_forward_facts = always_wait},
-    {"forget-the-depth-limit", INVARIANT_DEPTH_LIMIT, 3,
-     .in_forward_facts = forget_the_depth_limit},
     {"stop-at-one-count", INVARIANT_ORDERED, 2, .in_forward_decision = stop_at_one_count},
     {"never-restore", INVARIANT_EMPTY, 12, .in_forward_decision = never_restore},
     {"stop-without-restoring", INVARIANT_RECOVERS, 6, .in_forward_decision = stop_without_restoring,

@@ -208,7 +208,7 @@ static struct rule_set *add_policy(struct world *w, mono_t from)
 static void draw_failures(struct world *w)
 {
     w->work->is_quorum = w->rabbit.is_quorum;
-    w->site->has_one_key = world_chance(w, 50);
+    world_skip_draw(w);
     w->site->rules.percent_rejected = 5 + world_below(w, 40);
     w->site->rules.percent_requeued = world_chance(w, 60) ? 1 + world_below(w, 6) : 0;
 }

@@ -296,13 +296,7 @@ static void rollouts_behind_full_queue(struct world *w)
     add_jobs(w, 20, SETTLED, at);
 }
 
-static void add_echoes(struct world *w)
-{
-    w->site->retry_loop = RETRY_BY_KEYS;
-    add_retries(w);
-}
-
-static void echoes(struct world *w)
+static void retries_by_key(struct world *w)
 {
     deploy(w, START, ROLE_WORK, 1);
     if (world_chance(w, 40)) {
@@ -311,11 +305,11 @@ static void echoes(struct world *w)
     } else {
         add_faults_in_bursts(w, MISHAP_STOP);
     }
-    add_echoes(w);
+    w->site->retry_loop = RETRY_BY_KEYS;
+    add_retries(w);
 }
 
-/* The work queue refuses the retry of the first job, so only the echo is left. The second job has shown the refusal to the daemon,
- * and a lost link has sent that job to a worker. */
+/* The first job is retried while the work queue refuses jobs, and a lost link has sent the second one to a worker. */
 static void refused_retry(struct world *w)
 {
     w->n_replicas = 1;
@@ -377,7 +371,6 @@ static mono_t roll_back_beside(struct world *w, unsigned n_left, unsigned n_back
     struct deployment d = deploy(w, START, moved_role(w), 1);
     w->usual_job = period * d.n;
     w->site->sees_policies = false;
-    w->site->waits_for_workers = true;
     add_jobs(w, n_left, SETTLED, SETTLED);
     retire(w, d, SETTLED + MONO_S);
     mono_t at = SETTLED + MONO_S + STOPPED_AFTER;
@@ -658,7 +651,6 @@ static void sort_backlog(struct world *w)
     add_backlog_in_shadow(w, 1);
     daemons_plan_reload(w, w->site->orders_from);
     w->site->most_passes = UINT_MAX;
-    w->site->has_one_key = true;
     add_mix(w, 40, 3, w->site->orders_from, w->site->orders_from + 4 * MONO_S);
 }
 
@@ -718,7 +710,7 @@ static const struct story stories[] = {
     {"a rollback, and Harbinger's removal", removal},
     {"faults", faults},
     {"a full work queue", full_work_queue},
-    {"echoes", echoes},
+    {"retries by the job's key", retries_by_key},
     {"a refused retry", refused_retry},
     {"churn", churn},
     {"rollouts behind a full work queue", rollouts_behind_full_queue},
@@ -792,7 +784,7 @@ static void make_site(struct world *w)
     w->usual_job = world_ms(w, 20, 500);
     site->are_unheard = w->n_replicas > 1 && world_chance(w, 25);
     site->window = world_chance(w, 30) ? 16 : 256;
-    site->waits_for_workers = world_chance(w, 50);
+    world_skip_draw(w);
     site->sees_policies = world_chance(w, 40);
     site->is_shadow = world_chance(w, 20);
     site->prefetch = world_chance(w, 70) ? 1 : MOST_PREFETCH;
@@ -822,12 +814,11 @@ void scenario_make(struct world *w, uint64_t seed)
     site->lasts_until = seed % LONG_RUN_EVERY == 0 ? LONG_RUN : 0;
     site->n_queues = seed % FLEET_EVERY == 0 ? QUEUES_IN_FLEET : 1;
     TRACE(w,
-          "STORY %s: replicas=%u unheard=%d wait_for_workers=%d quorum=%d,%d max_length=%u,%u "
+          "STORY %s: replicas=%u unheard=%d quorum=%d,%d max_length=%u,%u "
           "window=%u bytes=%u prefetch=%u jobs=%u usual=%dms",
-          story->name, w->n_replicas, site->are_unheard, site->waits_for_workers,
-          w->rabbit.is_quorum, w->work->is_quorum, w->rabbit.max_length, w->work->max_length,
-          site->window, (unsigned)w->window_bytes, site->prefetch, w->n_tasks,
-          (int)(w->usual_job / MONO_MS));
+          story->name, w->n_replicas, site->are_unheard, w->rabbit.is_quorum, w->work->is_quorum,
+          w->rabbit.max_length, w->work->max_length, site->window, (unsigned)w->window_bytes,
+          site->prefetch, w->n_tasks, (int)(w->usual_job / MONO_MS));
     FOR_EACH_REPLICA (r, w)
         if (!is_plain(w))
             replica_start(w, r);

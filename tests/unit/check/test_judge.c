@@ -9,7 +9,7 @@
 #include <string.h>
 
 #define MANAGED   "management:\n  uri: http://rabbit.example\n"
-#define HARBINGER "backend: harbinger\n"
+#define HARBINGER "backend: proxy\n"
 
 static const struct server_version v3_13 = {3, 13, 0}, v4_2 = {4, 2, 0}, v4_3 = {4, 3, 0};
 

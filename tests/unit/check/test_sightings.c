@@ -34,7 +34,7 @@ static void set(const char *assignment)
 static void begin(void)
 {
     ck_assert_int_eq(conf_init_defaults(&conf), 0);
-    set("backend=harbinger");
+    set("backend=proxy");
     set("management.uri=http://rabbit.example");
     evidence_init(&evidence, &conf);
 }

@@ -165,9 +165,9 @@ START_TEST(options_go_together)
         const char *sets[3], *message;
     } cases[] = {
         {{"proxy.listen=127.0.0.1:1", "levels=3", "levels=3"}, "proxy.listen: needs backend"},
-        {{"backend=harbinger", "proxy.listen=127.0.0.1:5", "rpc.listen=127.0.0.1:5"},
+        {{"backend=proxy", "proxy.listen=127.0.0.1:5", "rpc.listen=127.0.0.1:5"},
          "proxy.listen: is the same as rpc.listen"},
-        {{"backend=harbinger", "proxy.listen=127.0.0.1:0", "rpc.listen=127.0.0.1:0"}, NULL},
+        {{"backend=proxy", "proxy.listen=127.0.0.1:0", "rpc.listen=127.0.0.1:0"}, NULL},
         {{"proxy.key=/k", "levels=3", "levels=3"}, "proxy.key: needs proxy.certificate"},
         {{"proxy.certificate=/c", "levels=3", "levels=3"}, NULL},
         {{"amqp.ca_file=/c", "levels=3", "levels=3"}, "amqp.ca_file: there is no TLS without"},
@@ -368,7 +368,7 @@ static void expect_sept(const char *text, double work_ratio, double min_dial, en
 START_TEST(sept_is_what_its_backend_needs)
 {
     expect_sept("", 1.5, 0.5, HB_ORDER_SEPT);
-#define HERE "backend: harbinger\n"
+#define HERE "backend: proxy\n"
     expect_sept(HERE "policy: sept", 2, 0, HB_ORDER_SEPT);
     expect_sept(HERE "policy: sept\nbroker:\n  order: levels\nsept:\n  work_ratio: 3", 3, 0,
                 HB_ORDER_SEPT_LEVELS);
@@ -410,7 +410,7 @@ START_TEST(what_sept_would_ignore_is_refused)
         {"policy: paper\nkey:\n  chain: true\n",
          "t:3:3: key.chain: has no meaning with policy: paper; set policy: sept"},
         {"sept:\n  reserve: auto\n", "t:2:3: sept.reserve: needs backend: proxy"},
-        {HERE "queues:\n  - {name: a, backend: rabbitmq, sept: {reserve: 1}}\n",
+        {HERE "queues:\n  - {name: a, backend: sidecar, sept: {reserve: 1}}\n",
          "sept.reserve: needs backend: proxy"},
         {HERE "policy: paper\nsept:\n  reserve: 1\n",
          "sept.reserve: has no meaning with policy: paper"},
@@ -432,7 +432,7 @@ START_TEST(what_sept_would_ignore_is_refused)
     conf_fini(&c);
     c = load(HERE "policy: sept\nbroker:\n  order: levels\nwork:\n  respect_priority: always\n");
     conf_fini(&c);
-    c = load(HERE "sept:\n  reserve: auto\nqueues:\n  - {name: a, backend: rabbitmq}\n");
+    c = load(HERE "sept:\n  reserve: auto\nqueues:\n  - {name: a, backend: sidecar}\n");
     ck_assert_int_eq(c.sept.reserve, CONF_RESERVE_AUTO);
     conf_fini(&c);
     c = load("mode: static\n");

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#define PROXY "backend: harbinger\nproxy: {listen: \"127.0.0.1:5673\"}\n"
+#define PROXY "backend: proxy\nproxy: {listen: \"127.0.0.1:5673\"}\n"
 
 static void load(const char *text, struct conf *c)
 {
@@ -223,13 +223,13 @@ static const char *const bad[][2] = {
     {"queues:\n- {name: a, snapshot: {path: s}}\n- {name: a, vhost: v, snapshot: {path: s}}\n",
      "t:3:34: snapshot.path: 's' is also the snapshot.path of the entry 'a' on line 2"},
     {"queues:\n- match: a\n", "t:2:3: match: needs backend: proxy and proxy.listen"},
-    {"backend: harbinger\nqueues:\n- match: a\n", "t:3:3: match: needs backend: proxy"},
-    {PROXY "queues:\n- {match: a, backend: rabbitmq}\n", "t:4:3: match: needs backend: proxy"},
+    {"backend: proxy\nqueues:\n- match: a\n", "t:3:3: match: needs backend: proxy"},
+    {PROXY "queues:\n- {match: a, backend: sidecar}\n", "t:4:3: match: needs backend: proxy"},
     {"proxy: {listen: \"127.0.0.1:1\"}\nqueues:\n- name: a\n",
      "t:1:9: proxy.listen: needs backend"},
     {"default_level: 2\nqueues:\n- {name: a, levels: 2}\n",
      "t:3:13: default_level: '2' is not below"},
-    {"mode: static\nqueues:\n- {name: a, backend: harbinger}\n", "t:3:13: mode: static gives no"},
+    {"mode: static\nqueues:\n- {name: a, backend: proxy}\n", "t:3:13: mode: static gives no"},
     {"queues:\n- {name: a, predictor: {summary: p75}}\n",
      "t:2:25: predictor.summary: has no meaning"},
     {"default_level: 5\nqueues: [{name: a}, {name: b}]\n",
@@ -253,7 +253,7 @@ START_TEST(backends_and_policies_can_be_mixed)
 {
     struct conf c, a, b;
     load("proxy: {listen: \"127.0.0.1:1\"}\npolicy: paper\npredictor: {summary: p75}\n"
-         "queues: [{name: a}, {name: b, backend: harbinger, policy: sept}]\n",
+         "queues: [{name: a}, {name: b, backend: proxy, policy: sept}]\n",
          &c);
     resolve(&c, "/", "a", &a);
     resolve(&c, "/", "b", &b);

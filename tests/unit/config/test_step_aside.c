@@ -1,4 +1,4 @@
-/* The rules of a queue for which `backend: harbinger` steps aside. */
+/* The rules of a queue for which `backend: proxy` steps aside. */
 #include "config/step_aside.h"
 
 #include "base/compiler.h"

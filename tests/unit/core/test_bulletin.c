@@ -103,14 +103,14 @@ END_TEST
 
 START_TEST(a_sidecars_announcement_keeps_its_bytes)
 {
-    static const char record[] = {6, 5, 0, 0, 0, 2, 1, 0, 0, 3};
+    static const char record[] = {6, 5, 0, 0, 0, 2, 1, 0, 0, 1};
     struct heard heard = {0};
     struct buf b = begin();
-    ck_assert_int_eq(bulletin_put_sidecar(&b, (struct forward_announcement){258, true, true}), 0);
+    ck_assert_int_eq(bulletin_put_sidecar(&b, (struct forward_announcement){258, true}), 0);
     ck_assert_mem_eq(b.p + b.n - sizeof record, record, sizeof record);
+    b.p[b.n - 1] |= 2; /* the reserved flag */
     ck_assert_int_eq(hear(&b, b.n, &heard), 0);
-    ck_assert(heard.sidecar.consumers == 258 && heard.sidecar.is_restoring &&
-              heard.sidecar.was_nacked);
+    ck_assert(heard.sidecar.consumers == 258 && heard.sidecar.is_restoring);
     ck_assert_int_eq(hear(&b, b.n - 1, &heard), ERR_CORRUPT);
     buf_fini(&b);
 }

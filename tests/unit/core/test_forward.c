@@ -5,7 +5,7 @@
 
 #include <string.h>
 
-enum { SUBSCRIPTIONS = 4, DEPTH_LIMIT = 10 };
+enum { SUBSCRIPTIONS = 4 };
 
 /* One replica, whose intake and restore do at once what it decides. */
 struct replica {
@@ -46,11 +46,10 @@ static void set_consumers(struct replica *r, uint32_t of_intake, uint32_t of_wor
 
 static struct replica replica_with(uint32_t of_intake, uint32_t of_work_queue)
 {
-    struct replica r = {
-        .facts = {.options = {.depth_limit = DEPTH_LIMIT, .stop_timeout = 10 * MONO_S},
-                  .intake = {.link_is_up = true, .outlives_consumers = true},
-                  .work = {.is_known = true, .limit = UINT64_MAX},
-                  .publishing = {.link_is_up = true, .is_proven = true}}};
+    struct replica r = {.facts = {.options = {.stop_timeout = 10 * MONO_S},
+                                  .intake = {.link_is_up = true, .outlives_consumers = true},
+                                  .work = {.is_known = true, .limit = UINT64_MAX},
+                                  .publishing = {.link_is_up = true, .is_proven = true}}};
     forward_init(&r.state, 1);
     set_consumers(&r, of_intake, of_work_queue);
     return r;
@@ -223,7 +222,7 @@ START_TEST(an_idle_subscription_does_not_hide_the_workers_behind_a_single_active
     r.facts.intake.ready = 50;
     count(&r);
     ck_assert(r.facts.intake.is_subscribed);
-    r.facts.work.ready = DEPTH_LIMIT;
+    r.facts.work.ready = 10;
     count(&r);
     set_consumers(&r, 0, 1);
     count(&r);
@@ -235,44 +234,9 @@ START_TEST(an_idle_subscription_does_not_hide_the_workers_behind_a_single_active
 }
 END_TEST
 
-START_TEST(the_depth_limit_lasts_until_a_worker_is_seen_and_returns_after_a_rollback)
-{
-    struct replica r = replica_with(0, 0);
-    r.facts.work.ready = DEPTH_LIMIT;
-    pass(&r, 60);
-    ck_assert(r.d.obstacle == FORWARD_NO_WORKERS && r.d.limit == 1 && r.d.is_exact);
-    ck_assert_uint_eq(r.d.depth_limit, DEPTH_LIMIT);
-    r.facts.work.ready--; /* a worker polls */
-    pass(&r, 60);
-    ck_assert(forwards_all(&r));
-    ck_assert_uint_eq(r.n_restores, 0);
-    set_consumers(&r, 1, 0);
-    pass(&r, 2);
-    set_consumers(&r, 0, 0);
-    pass(&r, 4);
-    ck_assert(r.d.publishes && r.d.depth_limit == DEPTH_LIMIT);
-}
-END_TEST
-
-START_TEST(a_canary_does_not_end_the_depth_limit)
-{
-    struct replica r = replica_with(0, 0);
-    r.facts.work.ready = DEPTH_LIMIT;
-    count(&r);
-    set_consumers(&r, 6, 1);
-    for (int i = 0; i < DEPTH_LIMIT; i++) {
-        r.facts.work.ready--;
-        r.facts.work.n_reports++;
-        count(&r);
-        ck_assert_uint_eq(r.d.depth_limit, DEPTH_LIMIT);
-    }
-}
-END_TEST
-
 START_TEST(waiting_for_workers_takes_no_job_and_ends_at_the_first_count)
 {
     struct replica r = replica_with(0, 0);
-    r.facts.options.waits_for_workers = true;
     for (int round = 0; round < 2; round++) {
         set_consumers(&r, 0, 0);
         pass(&r, 1);
@@ -284,10 +248,9 @@ START_TEST(waiting_for_workers_takes_no_job_and_ends_at_the_first_count)
 }
 END_TEST
 
-static struct replica auto_delete_with(uint32_t of_intake, uint32_t of_work_queue, bool waits)
+static struct replica auto_delete_with(uint32_t of_intake, uint32_t of_work_queue)
 {
     struct replica r = replica_with(of_intake, of_work_queue);
-    r.facts.options.waits_for_workers = waits;
     r.facts.intake.auto_delete = true;
     r.facts.intake.outlives_consumers = false;
     pass(&r, 5);
@@ -296,9 +259,9 @@ static struct replica auto_delete_with(uint32_t of_intake, uint32_t of_work_queu
 
 START_TEST(an_auto_delete_intake_is_left_with_its_last_worker)
 {
-    for (unsigned i = 0; i < 8; i++) {
-        uint32_t of_replicas = i & 4 ? SUBSCRIPTIONS : 0;
-        struct replica r = auto_delete_with(i & 1, 1, (i & 2) != 0);
+    for (unsigned i = 0; i < 4; i++) {
+        uint32_t of_replicas = i & 2 ? SUBSCRIPTIONS : 0;
+        struct replica r = auto_delete_with(i & 1, 1);
         ck_assert(forwards_all(&r));
         r.facts.replicas.consumers = of_replicas;
         set_consumers(&r, of_replicas, 0);
@@ -312,7 +275,7 @@ END_TEST
 
 START_TEST(an_auto_delete_intake_is_not_consumed_before_its_first_worker)
 {
-    struct replica r = auto_delete_with(0, 0, false);
+    struct replica r = auto_delete_with(0, 0);
     for (int round = 0; round < 2; round++) {
         r.facts.intake.ready = 5;
         pass(&r, 60);
@@ -333,7 +296,7 @@ END_TEST
 
 START_TEST(an_auto_delete_intake_is_kept_while_the_work_queue_may_have_workers)
 {
-    struct replica r = auto_delete_with(0, 1, true);
+    struct replica r = auto_delete_with(0, 1);
     r.facts.publishing.is_refused = true;
     pass(&r, 10);
     ck_assert(r.n_stops == 0 && !r.d.requeues && !r.d.may_leave);
@@ -346,7 +309,7 @@ START_TEST(an_auto_delete_intake_is_kept_while_the_work_queue_may_have_workers)
         ck_assert(!r.d.may_leave);
     }
 
-    r = auto_delete_with(0, 1, true);
+    r = auto_delete_with(0, 1);
     r.facts.work = (struct forward_work){.is_uncountable = true, .limit = UINT64_MAX};
     pass(&r, 10);
     ck_assert(forwards_all(&r) && !r.d.may_leave);
@@ -391,9 +354,9 @@ START_TEST(an_overdue_replica_hides_no_worker_while_the_work_queue_has_none)
     ck_assert(forwards_all(&r));
     set_consumers(&r, 0, 0);
     pass(&r, 2);
-    ck_assert(r.d.publishes);
+    ck_assert(is_stopped_by(&r, FORWARD_NO_WORKERS));
     set_consumers(&r, 1, 0);
-    pass(&r, 1);
+    pass(&r, 3);
     ck_assert(is_stopped_by(&r, FORWARD_INTAKE_WORKERS));
 }
 END_TEST
@@ -409,19 +372,6 @@ START_TEST(a_late_announcement_does_not_restart_the_wait)
     r.facts.replicas.consumers = 0;
     pass(&r, 1);
     ck_assert(is_stopped_by(&r, FORWARD_INTAKE_WORKERS));
-}
-END_TEST
-
-START_TEST(beside_an_older_release_jobs_are_forwarded_and_never_restored)
-{
-    struct replica r = replica_with(1 + SUBSCRIPTIONS, 1);
-    r.facts.replicas.has_untold = true;
-    r.facts.work.ready = 50;
-    pass(&r, 10);
-    ck_assert(forwards_all(&r));
-    r.facts.work.consumers = 0;
-    pass(&r, 60);
-    ck_assert(is_stopped_by(&r, FORWARD_INTAKE_WORKERS) && r.n_restores == 0);
 }
 END_TEST
 
@@ -464,7 +414,7 @@ END_TEST
 START_TEST(jobs_are_restored_for_an_autoscaler_of_the_intake)
 {
     struct replica r = rolled_back();
-    r.facts.options.waits_for_workers = r.facts.work.is_classic = true;
+    r.facts.work.is_classic = true;
     set_consumers(&r, 0, 0);
     struct replica exceptions[] = {r, r, r};
     exceptions[0].facts.intake.ready = 1;
@@ -483,7 +433,7 @@ START_TEST(jobs_that_have_just_reached_an_empty_work_queue_are_not_restored_at_o
 {
     struct replica r = replica_with(1, 0);
     pass(&r, 60);
-    r.facts.work.ready = DEPTH_LIMIT;
+    r.facts.work.ready = 10;
     pass(&r, 4);
     ck_assert_uint_eq(r.n_restores, 0);
     pass(&r, 2);
@@ -496,16 +446,6 @@ START_TEST(a_work_queue_that_another_intake_feeds_is_not_restored)
     struct replica r = rolled_back();
     r.facts.replicas.shares_work_queue = true;
     pass(&r, 60);
-    ck_assert_uint_eq(r.n_restores, 0);
-}
-END_TEST
-
-START_TEST(jobs_that_an_unheard_replica_forwards_to_polling_workers_are_not_restored)
-{
-    struct replica r = rolled_back();
-    r.facts.replicas.are_unheard = true;
-    for (; r.facts.work.ready > 0; r.facts.work.ready--)
-        pass(&r, 5);
     ck_assert_uint_eq(r.n_restores, 0);
 }
 END_TEST
@@ -523,26 +463,6 @@ START_TEST(an_announced_restore_is_no_worker_and_postpones_the_next_rank)
     r.facts.replicas.is_restoring = false; /* so the consumer is a worker */
     pass(&r, 4);
     ck_assert(forwards_all(&r));
-}
-END_TEST
-
-START_TEST(the_depth_limit_of_an_unheard_replica_is_not_restored)
-{
-    struct replica r = replica_with(1, 0);
-    r.facts.replicas.are_unheard = true;
-    r.facts.work.ready = DEPTH_LIMIT;
-    r.facts.intake.ready = 30;
-    pass(&r, 60);
-    ck_assert_uint_eq(r.n_restores, 0);
-
-    struct replica others[] = {r, r, r};
-    others[0].facts.intake.ready--; /* so its consumer is a worker */
-    others[1].facts.intake.ready = 0;
-    others[2].facts.is_stopping = true;
-    for (size_t i = 0; i < 3; i++) {
-        count(&others[i]);
-        ck_assert(others[i].d.restores);
-    }
 }
 END_TEST
 
@@ -565,7 +485,7 @@ START_TEST(a_replica_that_forwards_without_workers_takes_no_restore_for_one)
     struct replica r = replica_with(0, 0);
     r.facts.replicas.are_unheard = true;
     count(&r);
-    r.facts.work.ready = DEPTH_LIMIT;
+    r.facts.work.ready = 10;
     set_consumers(&r, 1, 1);
     pass(&r, 1);
     ck_assert(is_stopped_by(&r, FORWARD_INTAKE_WORKERS));
@@ -972,8 +892,6 @@ Suite *suite(void)
         a_deploy_in_which_some_worker_is_always_subscribing_stops_nothing,
         a_single_active_consumer_allows_only_workers_of_the_work_queue,
         an_idle_subscription_does_not_hide_the_workers_behind_a_single_active_consumer,
-        the_depth_limit_lasts_until_a_worker_is_seen_and_returns_after_a_rollback,
-        a_canary_does_not_end_the_depth_limit,
         waiting_for_workers_takes_no_job_and_ends_at_the_first_count,
         an_auto_delete_intake_is_left_with_its_last_worker,
         an_auto_delete_intake_is_not_consumed_before_its_first_worker,
@@ -982,15 +900,12 @@ Suite *suite(void)
         a_frozen_replica_is_no_worker_and_a_dead_one_hides_none,
         an_overdue_replica_hides_no_worker_while_the_work_queue_has_none,
         a_late_announcement_does_not_restart_the_wait,
-        beside_an_older_release_jobs_are_forwarded_and_never_restored,
         of_two_replicas_that_cannot_hear_each_other_one_forwards_in_the_end,
         jobs_are_restored_after_15_seconds_without_a_worker,
         jobs_are_restored_for_an_autoscaler_of_the_intake,
         jobs_that_have_just_reached_an_empty_work_queue_are_not_restored_at_once,
         a_work_queue_that_another_intake_feeds_is_not_restored,
-        jobs_that_an_unheard_replica_forwards_to_polling_workers_are_not_restored,
         an_announced_restore_is_no_worker_and_postpones_the_next_rank,
-        the_depth_limit_of_an_unheard_replica_is_not_restored,
         the_restore_of_an_unheard_replica_is_no_worker,
         a_replica_that_forwards_without_workers_takes_no_restore_for_one,
         two_restores_that_overlap_are_no_workers,

@@ -144,7 +144,6 @@ END_TEST
 START_TEST(jobs_that_go_back_after_the_last_worker_are_counted_soon)
 {
     begin();
-    options.asks_rarely = true;
     limit_for(2);
     limit_for(0);
     ck_assert_int_eq(after_ms(5100)->obstacle, HOLD_IDLE);

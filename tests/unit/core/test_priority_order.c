@@ -1,4 +1,4 @@
-/* The order of `backend: rabbitmq`, and its forecast. A real pipeline decides and gets reports. The priority queue and the
+/* The order of `backend: sidecar`, and its forecast. A real pipeline decides and gets reports. The priority queue and the
  * workers are a model that shares no code with the replay of `harbinger gain`. */
 #include "base/rng.h"
 #include "core/gain/gain.h"

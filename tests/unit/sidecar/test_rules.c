@@ -4,11 +4,10 @@
 
 #include <stdio.h>
 
-static struct conf conf = {.levels = 3,
-                           .intake.queue = (char[]){"jobs"},
-                           .work = {.queue = (char[]){"work"},
-                                    .exchange = (char[]){""},
-                                    .respect_priority = CONF_RESPECT_AUTO}};
+static struct conf conf = {
+    .levels = 3,
+    .intake.queue = (char[]){"jobs"},
+    .work = {.queue = (char[]){"work"}, .respect_priority = CONF_RESPECT_AUTO}};
 static struct queue_facts intake, work;
 static bool keeps_priority;
 static const char *exchange = "";
@@ -207,11 +206,9 @@ END_TEST
 
 START_TEST(a_tiers_priority_is_not_taken_for_the_producers)
 {
-    static char no_exchange[] = "";
     intake = (struct queue_facts){.type = TOPOLOGY_CLASSIC};
     work = (struct queue_facts){.type = TOPOLOGY_CLASSIC, .max_priority = 8};
     conf.fair.tenant.n = 1;
-    conf.work.exchange = no_exchange;
     ck_assert_str_eq(told(8, ""), "");
     ck_assert_str_eq(told(9, ""), "9/0");
     conf.fair.tenant.n = 0;
