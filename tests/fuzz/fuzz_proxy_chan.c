@@ -37,7 +37,7 @@ static const uint32_t methods[] = {
     AMQP_CONNECTION_OPEN_OK_METHOD,
 };
 
-static const char *const queues[] = {"intake", "second", "second.work", "unserved"};
+static const char *const queues[] = {"intake", "second", "other", "unserved"};
 
 enum { METHOD, CONTENT, BYTES, OTHER };
 

@@ -153,18 +153,25 @@ void talk_consume(const char *queue, const char *tag, unsigned bits)
     talk_feed(SIDE_UPSTREAM);
 }
 
+void talk_consume_locally(const char *queue, const char *tag)
+{
+    proxy_world_permit_queue(&talk, 1, queue);
+    put_method(&talk_bytes, 1, AMQP_BASIC_CONSUME_METHOD, "wssbt", 0U, queue, tag, 0U);
+    talk_feed(SIDE_CLIENT);
+    talk_sync_ok();
+}
+
 void talk_qos(unsigned count)
 {
     put_method(&talk_bytes, 1, AMQP_BASIC_QOS_METHOD, "lwb", 0U, count, 0U);
     talk_feed(SIDE_CLIENT);
 }
 
-/* A channel with a consumer "c" of the work queue under a prefetch, and nothing said of it. */
 void talk_worker(unsigned prefetch)
 {
     talk_open_channel();
     talk_qos(prefetch);
-    talk_consume("work", "c", 0);
+    talk_consume_locally("intake", "c");
     (void)talk_said(SIDE_CLIENT);
     (void)talk_said(SIDE_UPSTREAM);
 }

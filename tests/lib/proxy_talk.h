@@ -30,10 +30,11 @@ const char *talk_said(enum side to);
 void talk_open_channel(void);
 void talk_qos(unsigned count);
 void talk_consume(const char *queue, const char *tag, unsigned bits); /* and RabbitMQ answers */
+void talk_consume_locally(const char *queue, const char *tag);        /* of a served queue */
 void talk_settle(uint32_t method, uint64_t tag, unsigned bits);
 void talk_ack(uint64_t tag, unsigned multiple);
 void talk_publish(const char *body);
-/* A channel with a consumer "c" of the work queue under a prefetch, and nothing said of it. */
+/* A channel with a local consumer "c" of the intake under a prefetch, and nothing said of it. */
 void talk_worker(unsigned prefetch);
 
 /* RabbitMQ says. */

@@ -352,12 +352,17 @@ void put_copy_props(struct buf *out, struct copy_history history)
     message_free(m);
 }
 
-void proxy_world_permit(struct proxy_world *w, uint16_t channel)
+void proxy_world_permit_queue(struct proxy_world *w, uint16_t channel, const char *queue)
 {
     struct named_queue named;
     struct chan *ch = chan_of(&w->session, channel);
-    MUST(chan_find_queue(ch, text_of("intake"), true, &named) == 0);
+    MUST(chan_find_queue(ch, text_of(queue), true, &named) == 0);
     permission_granted(ch, named.use->queue);
+}
+
+void proxy_world_permit(struct proxy_world *w, uint16_t channel)
+{
+    proxy_world_permit_queue(w, channel, "intake");
 }
 
 const char *proxy_world_trial(const struct proxy_world *w, uint16_t channel)

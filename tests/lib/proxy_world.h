@@ -122,6 +122,7 @@ void put_copy_props(struct buf *out, struct copy_history history);
 
 /* RabbitMQ has just let the channel read the intake, so its requests need no trial for a second. */
 void proxy_world_permit(struct proxy_world *w, uint16_t channel);
+void proxy_world_permit_queue(struct proxy_world *w, uint16_t channel, const char *queue);
 /* The tag of a trial on that channel (io/proxy/trial.h), or "". */
 const char *proxy_world_trial(const struct proxy_world *w, uint16_t channel);
 /* Its answer to a sync (io/proxy/local.h). */

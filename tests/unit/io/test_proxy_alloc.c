@@ -55,7 +55,7 @@ static bool opened(void)
     put_method(&b, 1, AMQP_CHANNEL_OPEN_METHOD, "s", "");
     put_method(&b, 1, AMQP_BASIC_CONSUME_METHOD, "wssbp", 0U, "intake", "c", 0U, 1U);
     put_method(&b, 1, AMQP_BASIC_CONSUME_METHOD, "wssbt", 0U, "other", "d", 0U);
-    put_method(&b, 1, AMQP_BASIC_GET_METHOD, "wsb", 0U, "work", 0U);
+    put_method(&b, 1, AMQP_BASIC_GET_METHOD, "wsb", 0U, "intake", 0U);
     if (!say(SIDE_CLIENT))
         return false;
     put_method(&b, 1, AMQP_BASIC_CONSUME_OK_METHOD, "s", proxy_world_trial(&w, 1));
@@ -159,10 +159,23 @@ static bool consume(uint16_t channel, const char *queue)
     return say(SIDE_UPSTREAM);
 }
 
+static bool consume_intake(uint16_t channel)
+{
+    put_method(&b, channel, AMQP_CHANNEL_OPEN_METHOD, "s", "");
+    if (!say(SIDE_CLIENT))
+        return false;
+    proxy_world_permit(&w, channel);
+    put_method(&b, channel, AMQP_BASIC_CONSUME_METHOD, "wssbt", 0U, "intake", "c", 0U);
+    if (!say(SIDE_CLIENT))
+        return false;
+    put_sync_ok(&b, channel);
+    return say(SIDE_UPSTREAM);
+}
+
 /* A service takes over a consumer beside two others, so that all three get into groups. False when it ended. */
 static bool lived_with_two_queues(void)
 {
-    if (!consume(1, "work") || !consume(2, "work") || !consume(3, "second") || !consume(4, "other"))
+    if (!consume_intake(1) || !consume_intake(2) || !consume(3, "second") || !consume(4, "other"))
         return false;
     pump();
     if (!serve_second())

@@ -30,15 +30,15 @@ START_TEST(a_get_may_be_answered_before_a_consume)
     talk_fresh();
     proxy_world_put(&talk, 2);
     talk_open_channel();
-    consume("work", "c", 0);
+    consume("other", "c", 0);
     put_method(&talk_bytes, 1, AMQP_BASIC_GET_METHOD, "wsb", 0U, "other", 0U);
-    put_method(&talk_bytes, 1, AMQP_BASIC_GET_METHOD, "wsb", 0U, "work", 0U);
+    put_method(&talk_bytes, 1, AMQP_BASIC_GET_METHOD, "wsb", 0U, "intake", 0U);
     talk_feed(SIDE_CLIENT);
     get_empty();
     get_empty();
     consume_ok("c");
     talk_pump();
-    CLIENT_GETS("get-empty get-ok 1 o1 consume-ok deliver c 2/0 o2");
+    CLIENT_GETS("get-empty get-ok 1 o1 consume-ok");
     talk_finish();
 }
 END_TEST
@@ -83,7 +83,7 @@ START_TEST(gets_are_bounded_by_bytes)
     proxy_world_put(&talk, GETS);
     talk_open_channel();
     for (int i = 0; i < GETS; i++)
-        put_method(&talk_bytes, 1, AMQP_BASIC_GET_METHOD, "wsb", 0U, "work", 1U);
+        put_method(&talk_bytes, 1, AMQP_BASIC_GET_METHOD, "wsb", 0U, "intake", 1U);
     talk_feed(SIDE_CLIENT);
     for (int i = 0; i < GETS; i++)
         get_empty();
@@ -111,21 +111,21 @@ START_TEST(a_get_waits_for_a_station_that_wakes)
     talk_fresh();
     talk_open_channel();
     talk.wakes = true;
-    get("work");
+    get("intake");
     get_empty();
     after(100 * MONO_MS);
     CLIENT_GETS("");
     proxy_world_put(&talk, 1);
     ck_assert_int_eq(after(MONO_MS), MONO_NEVER);
     CLIENT_GETS("get-ok 1 o1");
-    get("work");
+    get("intake");
     get_empty();
     talk.wakes = false;
     ck_assert_int_lt(after(40 * MONO_MS), MONO_NEVER);
     CLIENT_GETS("");
     ck_assert_int_eq(after(20 * MONO_MS), MONO_NEVER);
     CLIENT_GETS("get-empty");
-    get("work");
+    get("intake");
     get_empty();
     CLIENT_GETS("get-empty");
     talk_finish();
@@ -138,17 +138,17 @@ START_TEST(a_get_that_waits_keeps_its_place)
     talk_fresh();
     talk_open_channel();
     talk.wakes = true;
-    get("work");
+    get("intake");
     get_empty();
     get("other");
     get_empty();
     CLIENT_GETS("get-empty get-empty");
-    get("work");
+    get("intake");
     get_empty();
     for (int i = 0; i < 60; i++)
         after(50 * MONO_MS);
     CLIENT_GETS("get-empty");
-    get("work");
+    get("intake");
     get_empty();
     put_method(&talk_bytes, 1, AMQP_BASIC_RETURN_METHOD, "wsss", 312U, "NO_ROUTE", "", "none");
     talk_feed(SIDE_UPSTREAM);
@@ -159,7 +159,7 @@ START_TEST(a_get_that_waits_keeps_its_place)
     talk_feed(SIDE_UPSTREAM);
     after(MONO_MS);
     CLIENT_GETS("back get-ok 1 o1");
-    get("work");
+    get("intake");
     get_empty();
     put_method(&talk_bytes, 1, AMQP_CHANNEL_CLOSE_METHOD, "wsww", 200U, "", 0U, 0U);
     talk_feed(SIDE_CLIENT);
@@ -175,7 +175,7 @@ START_TEST(nothing_is_delivered_before_rabbitmq_agrees)
     talk_fresh();
     proxy_world_put(&talk, 3);
     talk_open_channel();
-    consume("work", "thief", NOWAIT | NO_ACK);
+    consume("intake", "thief", NOWAIT | NO_ACK);
     talk_pump();
     CLIENT_GETS("");
     put_method(&talk_bytes, 1, AMQP_CHANNEL_CLOSE_METHOD, "wsww", 403U, "ACCESS_REFUSED", 0U, 0U);
@@ -207,11 +207,11 @@ static void consume_twice(const char *first, uint32_t end, const char *second)
 /* Which one its answer is about could not be told. */
 START_TEST(no_answer_counts_for_another_channel)
 {
-    consume_twice("work", AMQP_CHANNEL_CLOSE_OK_METHOD, "other");
+    consume_twice("intake", AMQP_CHANNEL_CLOSE_OK_METHOD, "other");
     CLIENT_GETS("close 504");
     ck_assert_int_eq(talk.message[1].state, AT_REST);
     talk_finish();
-    consume_twice("other", AMQP_CHANNEL_CLOSE_METHOD, "work");
+    consume_twice("other", AMQP_CHANNEL_CLOSE_METHOD, "intake");
     CLIENT_GETS("close 504");
     ck_assert_int_eq(talk.message[1].state, AT_REST);
     talk_finish();
@@ -224,8 +224,9 @@ START_TEST(an_answer_that_nobody_asked_for_is_not_passed_on)
     talk_fresh();
     proxy_world_put(&talk, 1);
     talk_open_channel();
-    consume("work", "c", NOWAIT);
-    consume_ok("c");
+    proxy_world_permit(&talk, 1);
+    consume("intake", "c", NOWAIT);
+    talk_sync_ok();
     talk_pump();
     CLIENT_GETS("deliver c 1/0 o1");
     put_method(&talk_bytes, 1, AMQP_BASIC_CANCEL_METHOD, "sb", "c", 1U);
@@ -246,8 +247,9 @@ START_TEST(what_comes_after_a_cancel_without_answer_needs_no_ack_still)
     talk_fresh();
     talk_worker(10);
     talk_consume("other", "events", NO_ACK);
+    talk_consume("other", "u", 0);
     (void)talk_said(SIDE_UPSTREAM);
-    talk_upstream_delivers("c", 1, "u1");
+    talk_upstream_delivers("u", 1, "u1");
     put_method(&talk_bytes, 1, AMQP_BASIC_CANCEL_METHOD, "sb", "events", 1U);
     talk_feed(SIDE_CLIENT);
     talk_upstream_delivers("events", 2, "u2");
@@ -290,7 +292,9 @@ END_TEST
 START_TEST(a_queue_may_go_while_its_consumer_leaves)
 {
     talk_fresh();
-    talk_worker(10);
+    talk_open_channel();
+    talk_consume("other", "c", 0);
+    (void)talk_said(SIDE_CLIENT);
     put_method(&talk_bytes, 1, AMQP_BASIC_CANCEL_METHOD, "sb", "c", 1U);
     talk_feed(SIDE_CLIENT);
     put_method(&talk_bytes, 1, AMQP_BASIC_CANCEL_METHOD, "sb", "c", 1U);

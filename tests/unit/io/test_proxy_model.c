@@ -427,7 +427,7 @@ static void client_settles_some(struct all *a)
         put_method(&c->out, 1, AMQP_TX_COMMIT_METHOD, "");
 }
 
-static const char *const queues[] = {"work", "intake", "other"};
+static const char *const queues[] = {"intake", "intake", "other"}; /* most use the service */
 
 /* Between two consumers the channel has another prefetch, which a consumer that moves must not get. */
 static void client_sets_prefetch(struct client *c, unsigned count)

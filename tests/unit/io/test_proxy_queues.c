@@ -27,8 +27,8 @@ static void two_consumers(const struct proxy_options *o, unsigned prefetch, bool
     talk_open_channel();
     put_method(&talk_bytes, 1, AMQP_BASIC_QOS_METHOD, "lwb", 0U, prefetch, (unsigned)of_all);
     talk_feed(SIDE_CLIENT);
-    talk_consume("work", "a", 0);
-    talk_consume("second.work", "b", 0);
+    talk_consume_locally("intake", "a");
+    talk_consume_locally("second", "b");
     forget_what_was_said();
 }
 
@@ -204,7 +204,7 @@ END_TEST
 START_TEST(consumers_of_one_queue_get_no_groups)
 {
     two_consumers(&inferring, 10, false);
-    talk_consume("work", "c", 0);
+    talk_consume_locally("intake", "c");
     proxy_world_put(&talk, 100);
     talk_pump();
     run_in_order(20);

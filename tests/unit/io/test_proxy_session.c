@@ -7,21 +7,30 @@
 
 /* ---- numbering ---- */
 
+/* The consumer "c" gets the service's jobs, and "u" those of a queue at RabbitMQ. */
+static void work_on_two_queues(void)
+{
+    talk_fresh();
+    talk_worker(100);
+    talk_consume("other", "u", 0);
+    (void)talk_said(SIDE_CLIENT);
+    (void)talk_said(SIDE_UPSTREAM);
+}
+
 /* `multiple` up to one of ours acks RabbitMQ's newest below it, and never what the client has not
  * acked. */
 START_TEST(multiple_is_split_between_both)
 {
-    talk_fresh();
-    talk_worker(100);
+    work_on_two_queues();
     proxy_world_put(&talk, 1);
     talk_pump();
-    talk_upstream_delivers("c", 71, "u71");
-    talk_upstream_delivers("c", 72, "u72");
+    talk_upstream_delivers("u", 71, "u71");
+    talk_upstream_delivers("u", 72, "u72");
     proxy_world_put(&talk, 1);
     talk_pump();
-    talk_upstream_delivers("c", 73, "u73");
-    CLIENT_GETS("deliver c 1/0 o1 deliver c 2/0 u71 deliver c 3/0 u72 deliver c 4/0 o2 "
-                "deliver c 5/0 u73");
+    talk_upstream_delivers("u", 73, "u73");
+    CLIENT_GETS("deliver c 1/0 o1 deliver u 2/0 u71 deliver u 3/0 u72 deliver c 4/0 o2 "
+                "deliver u 5/0 u73");
     talk_ack(4, 1);
     UPSTREAM_GETS("ack 72/1");
     ck_assert_int_eq(talk.message[1].state, PROXY_ACK);
@@ -35,13 +44,12 @@ END_TEST
 /* Tag 0 means what the client has seen: RabbitMQ may have sent more meanwhile, so it is told a tag. */
 START_TEST(tag_0_is_never_passed_on)
 {
-    talk_fresh();
-    talk_worker(100);
+    work_on_two_queues();
     proxy_world_put(&talk, 2);
     talk_pump();
     talk_ack(0, 1);
     UPSTREAM_GETS("");
-    talk_upstream_delivers("c", 1, "u1");
+    talk_upstream_delivers("u", 1, "u1");
     talk_settle(AMQP_BASIC_NACK_METHOD, 0, 3);
     UPSTREAM_GETS("nack 1/3");
     talk_ack(0, 0);
@@ -54,16 +62,15 @@ END_TEST
  * that is unsettled there. */
 START_TEST(what_needs_no_ack_is_never_acked)
 {
-    talk_fresh();
-    talk_worker(100);
+    work_on_two_queues();
     talk_consume("other", "events", 2);
     (void)talk_said(SIDE_CLIENT);
     (void)talk_said(SIDE_UPSTREAM);
-    talk_upstream_delivers("c", 1, "u1");
+    talk_upstream_delivers("u", 1, "u1");
     talk_upstream_delivers("events", 2, "u2");
     proxy_world_put(&talk, 1);
     talk_pump();
-    CLIENT_GETS("deliver c 1/0 u1 deliver events 2/0 u2 deliver c 3/0 o1");
+    CLIENT_GETS("deliver u 1/0 u1 deliver events 2/0 u2 deliver c 3/0 o1");
     talk_ack(3, 1);
     UPSTREAM_GETS("ack 1/1");
     talk_ack(2, 0);
@@ -147,25 +154,24 @@ START_TEST(answers_go_to_their_questions)
     talk_fresh();
     proxy_world_put(&talk, 1);
     talk_open_channel();
+    proxy_world_permit(&talk, 1);
     put_method(&talk_bytes, 1, AMQP_BASIC_CONSUME_METHOD, "wssbt", 0U, "other", "a", 0U);
-    put_method(&talk_bytes, 1, AMQP_BASIC_CONSUME_METHOD, "wssbt", 0U, "work", "", 0U);
+    put_method(&talk_bytes, 1, AMQP_BASIC_CONSUME_METHOD, "wssbt", 0U, "intake", "b", 0U);
     put_method(&talk_bytes, 1, AMQP_BASIC_GET_METHOD, "wsb", 0U, "other", 0U);
-    put_method(&talk_bytes, 1, AMQP_BASIC_GET_METHOD, "wsb", 0U, "work", 0U);
+    put_method(&talk_bytes, 1, AMQP_BASIC_GET_METHOD, "wsb", 0U, "intake", 0U);
     talk_feed(SIDE_CLIENT);
     put_method(&talk_bytes, 1, AMQP_BASIC_CONSUME_OK_METHOD, "s", "a");
     talk_feed(SIDE_UPSTREAM);
     talk_pump();
     CLIENT_GETS("consume-ok");
-    put_method(&talk_bytes, 1, AMQP_BASIC_CONSUME_OK_METHOD, "s", "amq.ctag-1");
-    talk_feed(SIDE_UPSTREAM);
+    talk_sync_ok();
     talk_pump();
-    CLIENT_GETS("consume-ok deliver amq.ctag-1 1/0 o1");
+    CLIENT_GETS("consume-ok deliver b 1/0 o1");
     put_method(&talk_bytes, 1, AMQP_BASIC_GET_EMPTY_METHOD, "s", "");
     talk_feed(SIDE_UPSTREAM);
     CLIENT_GETS("get-empty");
     proxy_world_put(&talk, 1);
-    put_method(&talk_bytes, 1, AMQP_BASIC_GET_EMPTY_METHOD, "s", "");
-    talk_feed(SIDE_UPSTREAM);
+    talk_sync_ok();
     CLIENT_GETS("get-ok 2 o2");
     talk_finish();
 }
@@ -195,10 +201,10 @@ END_TEST
 
 static void consume_by_priority(const char *tag, unsigned priority)
 {
-    put_method(&talk_bytes, 1, AMQP_BASIC_CONSUME_METHOD, "wssbp", 0U, "work", tag, 0U, priority);
+    proxy_world_permit(&talk, 1);
+    put_method(&talk_bytes, 1, AMQP_BASIC_CONSUME_METHOD, "wssbp", 0U, "intake", tag, 0U, priority);
     talk_feed(SIDE_CLIENT);
-    put_method(&talk_bytes, 1, AMQP_BASIC_CONSUME_OK_METHOD, "s", tag);
-    talk_feed(SIDE_UPSTREAM);
+    talk_sync_ok();
 }
 
 /* Higher ones first as long as they have room, equal ones by turns. */
@@ -463,7 +469,7 @@ static void refuse_a_worker(void)
 START_TEST(a_held_ack_outlives_a_refusal)
 {
     refuse_a_worker();
-    talk_upstream_delivers("c", 1, "u1");
+    talk_upstream_delivers("u", 1, "u1");
     feed_close_ok(SIDE_CLIENT);
     ck_assert(session_outlives_client(&talk.session));
     feed_close_ok(SIDE_UPSTREAM);

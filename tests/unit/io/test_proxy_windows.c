@@ -20,7 +20,7 @@ START_TEST(only_what_is_kept_lifts_the_clamp)
     proxy_world_put(&talk, 9);
     talk_open_channel();
     qos_of_all(4);
-    talk_consume("work", "c", 0);
+    talk_consume_locally("intake", "c");
     talk_pump();
     CLIENT_GETS("consume-ok deliver c 1/0 o1 deliver c 2/0 o2 deliver c 3/0 o3 deliver c 4/0 o4");
     qos_of_all(50);
@@ -47,7 +47,7 @@ START_TEST(what_is_kept_lifts_the_clamp_of_its_consumer)
     talk_open_channel();
     talk_qos(1);
     talk_qos(50);
-    talk_consume("work", "c", 0);
+    talk_consume_locally("intake", "c");
     talk_pump();
     CLIENT_GETS("consume-ok deliver c 1/0 o1 deliver c 2/0 o2 deliver c 3/0 o3");
     talk_ack(1, 0);
@@ -57,15 +57,15 @@ START_TEST(what_is_kept_lifts_the_clamp_of_its_consumer)
 }
 END_TEST
 
-/* RabbitMQ fills the channel's prefetch from another queue again after each ack: the work queue has a
+/* RabbitMQ fills the channel's prefetch from another queue again after each ack: the intake has a
  * prefetch beside that. What waits at the worker behind others' messages does not tell its duration. */
-START_TEST(another_queue_takes_no_room_from_the_work_queue)
+START_TEST(another_queue_takes_no_room_from_the_intake)
 {
     talk_fresh();
     proxy_world_put(&talk, 3);
     talk_open_channel();
     qos_of_all(1);
-    talk_consume("work", "c", 0);
+    talk_consume_locally("intake", "c");
     talk_consume("other", "d", 0);
     talk_upstream_delivers("d", 1, "u1");
     talk_pump();
@@ -94,8 +94,8 @@ START_TEST(a_turn_is_not_lost_with_its_consumer)
     proxy_world_put(&talk, 1);
     talk_open_channel();
     qos_of_all(1);
-    talk_consume("work", "a", 0);
-    talk_consume("work", "b", 0);
+    talk_consume_locally("intake", "a");
+    talk_consume_locally("intake", "b");
     talk_pump();
     CLIENT_GETS("consume-ok consume-ok deliver a 1/0 o1");
     talk_ack(1, 0);
@@ -125,7 +125,7 @@ static void start_inferring(mono_t estimate)
 static void add_consumer(const char *tag, unsigned prefetch)
 {
     talk_qos(prefetch);
-    talk_consume("work", tag, 0);
+    talk_consume_locally("intake", tag);
 }
 
 static void pass_time(mono_t time)
@@ -194,7 +194,7 @@ Suite *suite(void)
 {
     const TTest *const tests[] = {only_what_is_kept_lifts_the_clamp,
                                   what_is_kept_lifts_the_clamp_of_its_consumer,
-                                  another_queue_takes_no_room_from_the_work_queue,
+                                  another_queue_takes_no_room_from_the_intake,
                                   a_turn_is_not_lost_with_its_consumer,
                                   a_job_goes_to_the_consumer_with_a_free_slot,
                                   a_new_consumer_at_a_long_job_takes_only_its_share_of_the_backlog,

@@ -152,12 +152,10 @@ START_TEST(a_quorum_queue_counts_a_get_until_it_is_settled)
     put_content(&talk_bytes, 1, "u1");
     put_method(&talk_bytes, 1, AMQP_BASIC_GET_EMPTY_METHOD, "s", "");
     talk_feed(SIDE_UPSTREAM);
-    get("work");
     COUNTS(0, 0, 1);
     talk_ack(1, 0);
     COUNTS(0, 0, 0);
     ck_assert_uint_eq(workers().n_gets, 2);
-    ck_assert_uint_eq(workers().n_bound_gets, 1);
     talk_finish();
 }
 END_TEST
@@ -178,10 +176,6 @@ END_TEST
 START_TEST(a_local_consumer_is_told_at_once_and_has_room_by_its_window)
 {
     begin(false);
-    talk_consume("work", "w", 0);
-    ck_assert(workers().bound == 1 && !workers().has_room);
-    says(SIDE_CLIENT, AMQP_BASIC_CANCEL_METHOD, "w");
-    ck_assert_uint_eq(workers().bound, 0);
     proxy_world_permit(&talk, 1);
     (void)was_touched();
     put_method(&talk_bytes, 1, AMQP_BASIC_CONSUME_METHOD, "wssbt", 0U, "intake", "c", 0U);
