@@ -19,12 +19,6 @@ install_subdir('clients/java', exclude_directories: 'target', install_dir: clien
 
 # The manual's pages lie beside the README. link-docs adjusts the links.
 install_subdir('../docs', strip_directory: true, install_dir: doc_dir)
-# Release 0.1.0 installed these pages, and the alerts of 0.2.0 name the last two.
-foreach old, page : {'amqp': 'protocol', 'backends': 'proxy', 'broker': 'proxy', 'celery': 'workers', 'drop-in': 'proxy',
-    'experiments': 'results', 'faults': 'CONTRIBUTING', 'sept': 'ordering', 'simulate': 'job-logs', 'trace': 'job-logs',
-    'quorum-queues': 'what-changes', 'runbook': 'production'}
-  install_symlink(old + '.md', pointing_to: page + '.md', install_dir: doc_dir)
-endforeach
 install_data('../README.md', '../CHANGELOG.md', '../CONTRIBUTING.md', '../DESIGN.md', '../LICENSE', install_dir: doc_dir)
 install_data('../src/daemon/admin/web/vendor/uplot/LICENSE', rename: 'LICENSE.uplot', install_dir: doc_dir)
 install_subdir('examples', exclude_directories: 'node/node_modules', install_dir: doc_dir,
@@ -56,10 +50,7 @@ foreach shell, place : {'bash': ['harbinger.bash', 'bash-completion/completions'
     capture: true, install: true, install_dir: get_option('datadir') / place[1])
 endforeach
 
-# The unit and its drop-in in the tree are for /usr; these call what was installed.
-unit_dirs = {'harbingerd.service': prefix / 'lib' / 'systemd' / 'system', 'password.conf': doc_dir / 'examples'}
-foreach name, dir : unit_dirs
-  configure_file(
-    input: 'systemd' / name, output: name, capture: true,
-    command: ['sed', 's|/usr/bin/|@0@/|'.format(prefix / get_option('bindir')), '@INPUT@'], install_dir: dir)
-endforeach
+# The unit in the tree is for /usr; this one calls what was installed.
+configure_file(input: 'systemd/harbingerd.service', output: 'harbingerd.service', capture: true,
+  command: ['sed', 's|/usr/bin/|@0@/|'.format(prefix / get_option('bindir')), '@INPUT@'],
+  install_dir: prefix / 'lib' / 'systemd' / 'system')

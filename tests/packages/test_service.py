@@ -15,6 +15,7 @@ import urllib.request
 from typing import Any
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+import drop_in  # noqa: E402
 import harness  # noqa: E402
 import workers  # noqa: E402
 from harness import equal, wait_until  # noqa: E402
@@ -140,9 +141,10 @@ def init_knows_the_services_file_by_any_name_and_no_other() -> None:
 
 def a_reload_needs_no_kill_program_and_no_access_to_the_password() -> None:
     """The second round has the drop-in, which replaces the unit's command."""
-    for drop_in in "/dev/null", "/usr/share/doc/harbinger/examples/password.conf":
+    for text in "", drop_in.text("/etc/harbinger/password"):
         with Machine() as machine:
-            machine.run(f"test ! -e /bin/kill && cp {drop_in} {DROP_INS}/password.conf && systemctl daemon-reload")
+            _outside(f"{DROP_INS}/password.conf").write_text(text, encoding="utf-8")
+            machine.run("test ! -e /bin/kill && systemctl daemon-reload")
             machine.start()
             machine.set_mode("predictive")
             machine.run("systemctl reload harbingerd")

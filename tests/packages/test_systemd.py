@@ -16,13 +16,14 @@ sys.path.insert(0, str(HERE.parent / "system/replicas"))
 from group import JOBS, Group, harness, workers  # noqa: E402
 
 import cgroup  # noqa: E402
+import drop_in  # noqa: E402
 import frozen  # noqa: E402
 
 equal, wait_until = harness.equal, harness.wait_until
 UNIT = (harness.ROOT / "deploy/systemd/harbingerd.service").read_text(encoding="utf-8")
 OPTIONS = dict(re.findall(r"^((?:Type|Notify|Restart|Timeout|Watchdog|Kill|Send|Final)\w*)=(.*)", UNIT, re.M))
 CREDENTIALS = "".join(re.findall(r"^\w+Credential=.*\n", UNIT, re.M))
-DROP_IN = (harness.ROOT / "deploy/systemd/password.conf").read_text(encoding="utf-8")
+DROP_IN = drop_in.text("/etc/harbinger/password")
 
 
 class Service:
@@ -40,8 +41,8 @@ class Service:
     def _write_units(self, group, prefix):
         (self.folder / "harbingerd").symlink_to(harness.DAEMON)  # the build's path may have a space
         (self.folder / "harbinger.yaml").write_text(
-            f"backend: harbinger\namqp: {{uri: '{group.vhost.uri()}', reconnect_max: 1s}}\nintake: {{queue: {JOBS}}}\n"
-            f"proxy: {{listen: '{self.address}'}}\nrpc: {{listen: ''}}\nhttp: {{listen: ''}}\n", encoding="utf-8")
+            f"backend: proxy\namqp: {{uri: '{group.vhost.uri()}', reconnect_max: 1s}}\nqueues: [{{name: {JOBS}}}]\n"
+            f"intake: {{ignore_rules: [policies]}}\nproxy: {{listen: '{self.address}'}}\nhttp: {{listen: ''}}\n", encoding="utf-8")
         options = {**OPTIONS, "ExecStart": f"{prefix} {self.folder}/harbingerd -c {self.folder}/harbinger.yaml",
                    "StandardOutput": f"append:{self.folder}/log", "LimitCORE": "0"}
         units = self.folder / "units"
@@ -112,7 +113,7 @@ def a_password_in_the_uri_works_with_and_without_a_password_file():
         _assert_starts(service)
 
 
-def the_drop_in_still_passes_the_password():
+def the_drop_in_passes_the_password():
     with Group() as group:
         service = Service(group)
         (group.folder / "password").write_text("guest\n", encoding="ascii")

@@ -11,9 +11,6 @@ import harness  # noqa: E402
 from harness import equal  # noqa: E402
 
 FOLDERS = ("config", "deploy", "docs", "include", "scripts", "src", "tests")
-# What the alerts and the problems of earlier releases name: a page of docs/, and perhaps a heading.
-RELEASED = {"production.md": "When Harbinger is down", "reference/quorum-queues.md": "", "reference/backends.md": "",
-            "workers.md": "", "proxy.md": ""}
 
 
 def _prose(page: pathlib.Path) -> str:
@@ -74,10 +71,6 @@ def the_pages_and_headings_that_code_messages_and_alerts_name_exist() -> None:
              for place in _named_pages(path.read_text(encoding="utf-8", errors="replace"))}
     assert ("deploy/prometheus/alerts.yaml", "operating.md", "When Harbinger is down") in named
     equal(sorted(place for place in named if _is_missing(*place[1:])), [], "missing pages and headings")
-
-
-def the_pages_that_releases_name_still_exist() -> None:
-    equal([place for place in RELEASED.items() if _is_missing(*place)], [])
 
 
 def a_page_is_found_however_it_is_named() -> None:
