@@ -21,7 +21,6 @@ def _marked(queue, markers):
     with topology.declared(objects) as channel, product.daemon(product.PROXY, product.listing(queue)) as daemon:
         with topology.worker(queue, port=product.proxy_port(daemon)):
             yield channel, daemon
-    harness.delete_queues(*harness.pause_queues(queue))
 
 
 def _has_a_binding(exchange):
@@ -67,6 +66,7 @@ def pause_markers_are_obeyed_removed_and_written_alike():
         for order, kind in ("resume", markers["kind"]), ("pause", "first"), ("pause", markers["kind"]), ("resume", "first"):
             product.harbinger(order, kind, *daemon.arguments()[1:])
         _assert_exchanges_exist(channel, markers["exchanges"])
+    harness.delete_queues(*harness.pause_queues(markers["queue"]))
 
 
 def a_pause_without_a_daemon_writes_the_markers_of_0_4():

@@ -27,6 +27,7 @@ class Setup(Group):
         uri = self.vhost.uri(self.vhost.user(".*", ".*", ".*", password="secret"), "secret")
         listen = ["--listen", workers.free_address()] if backend == "proxy" else []
         self.run("init", "--backend", backend, "--uri", uri, *listen, "--http", self.http, *(f"--queue={name}" for name in listed))
+        self.edit("\nqueues:", "\nintake:\n  ignore_rules: [policies]\nqueues:")
         for key, value in changes.items():
             self.edit(re.search(rf"^{key}: .*", self.file.read_text(), re.M)[0], f"{key}: {value}")
 
@@ -228,7 +229,7 @@ def purge_reaches_all_replicas():
 
 def purge_covers_the_jobs_that_replicas_have_spilled():
     with Setup(mode="predictive") as s:
-        s.file.write_text(s.file.read_text() + "spill: {enabled: true}\nintake: {channels: 1, window: 20}\n")
+        s.edit("\nintake:", "\nspill: {enabled: true}\nintake:\n  channels: 1\n  window: 20")
         _, consumers = _two_that_hold(s)
         s.publish(300, queue="media")
         wait_until(lambda: s.json("spill", "status", "--queue=media", *FILE)["ready"] > 100, what="spilled jobs")
@@ -377,10 +378,10 @@ def the_file_in_the_working_directory_never_redirects_a_purge():
         s.publish(3, queue="orders")
         for command in ["purge", "--yes"], ["parked", "redrive", "all"], ["spill", "restore"], ["work", "restore"]:
             assert "To act on 'media', add -c" in s.run(*command, code=2)
-        s.vhost.declare("harbinger.work")
-        said = s.run("purge", "--yes", f"--set=amqp.uri={s.vhost.uri()}", "--set=intake.queue=orders")
+        s.vhost.declare("harbinger.work.orders")
+        said = s.run("purge", "--yes", f"--set=amqp.uri={s.vhost.uri()}", "--set=queues=[{name: orders}]")
         assert "purged: 3 from the queue 'orders'" in said and "not read, because --set" in said, said
-        assert "the environment" in s.run("purge", "--yes", HARBINGER_AMQP_URI=s.vhost.uri(), HARBINGER_INTAKE_QUEUE="orders")
+        assert "the environment" in s.run("purge", "--yes", HARBINGER_AMQP_URI=s.vhost.uri(), HARBINGER_QUEUES="[{name: orders}]")
         if os.geteuid() == 0:
             os.chown(s.file, 1, 1)
             assert "belongs to another user" in s.run("purge", "--yes", "--queue=media", code=2)
