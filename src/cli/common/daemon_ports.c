@@ -56,20 +56,13 @@ static void describe_port(const char *listen, const char *token_file, const char
         read_server_name(out);
 }
 
-static bool sets_grpc_address(const struct args *w)
-{
-    for (size_t i = 0; i < w->n_repeated; i++)
-        if (strncmp(w->repeated[i], "rpc.listen=", strlen("rpc.listen=")) == 0)
-            return true;
-    return false;
-}
-
-/* `auto` depends on the daemon's environment, which is known only for the service. Returns "" for another daemon. */
+/* `auto` depends on the daemon's environment, which is known only for the service. Returns "" for another daemon, such as
+ * one that --set describes. */
 static const char *socket_of(const struct args *w, const struct conf *c)
 {
     if (strcmp(c->admin.socket, CONF_PATH_AUTO) != 0)
         return c->admin.socket;
-    return config_file_is_usual(w) && !sets_grpc_address(w) ? DAEMON_USUAL_SOCKET : "";
+    return config_file_is_usual(w) && w->n_repeated == 0 ? DAEMON_USUAL_SOCKET : "";
 }
 
 /* The Unix socket comes first, because it needs no token. The administrator's token is good for every call. */
@@ -80,7 +73,7 @@ void daemon_grpc_port(const struct args *w, const struct conf *c, struct daemon_
                         : access(c->rpc.token_file, R_OK) == 0 ? c->rpc.token_file
                                                                : "";
     *out = (struct daemon_port){0};
-    if (!conf_uses_backend(c, CONF_BACKEND_PROXY) || c->rpc.listen[0] == '\0')
+    if (!conf_uses_backend(c, CONF_BACKEND_PROXY))
         return;
     if (access(socket, W_OK) == 0)
         snprintf(out->address, sizeof out->address, "unix:%s", socket);

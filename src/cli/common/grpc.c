@@ -5,16 +5,8 @@
 #include "client/admin.h"
 
 #include <string.h>
-#include <unistd.h>
-
-#define DEFAULT_ADDRESS "127.0.0.1:50051"
 
 const struct command_option server_options[] = {CONFIG_OPTION, SERVER_OPTIONS, {0}};
-
-static const char *usual_address(void)
-{
-    return access(DAEMON_USUAL_SOCKET, W_OK) == 0 ? "unix:" DAEMON_USUAL_SOCKET : DEFAULT_ADDRESS;
-}
 
 /* False when it is none, which has been said. */
 static bool take_timeout(const struct args *w, int64_t *out_ms)
@@ -41,27 +33,19 @@ bool server_is_named(const struct args *w)
     return args_said(w, "connect", "HARBINGER_CONNECT") != NULL;
 }
 
-bool server_is_default(const struct daemon_port *port)
-{
-    return strcmp(port->address, usual_address()) == 0;
-}
-
 int server_open(struct server *s, const struct daemon_port *port)
 {
     static const struct daemon_port none;
     const struct args *w = s->words;
-    bool has_port = port != NULL && !server_is_named(w);
-    if (!has_port)
+    if (server_is_named(w))
         port = &none;
     const char *name = port->server_name[0] != '\0' ? port->server_name : NULL;
     s->client = (struct hb_client_options){
-        .address =
-            said_or(w, "connect", "HARBINGER_CONNECT", has_port ? port->address : usual_address()),
+        .address = said_or(w, "connect", "HARBINGER_CONNECT", port->address),
         .ca_file = said_or(w, "ca-file", "HARBINGER_CA_FILE", port->certificate),
         .server_name = args_text(w, "server-name", name),
         .token_file = said_or(w, "token-file", "HARBINGER_TOKEN_FILE", port->token_file),
     };
-    s->usual = !has_port && !server_is_named(w);
     if (!take_timeout(w, &s->client.timeout_ms))
         return CLI_USAGE;
     s->peer = peer_new(&s->client);
@@ -102,7 +86,7 @@ json_t *server_queues(const HarbingerRpc__StatsResponse *stats)
     return all;
 }
 
-int server_open_for_queue(struct server *s, const struct daemon_port *port)
+static int open_for_queue(struct server *s, const struct daemon_port *port)
 {
     const struct args *w = s->words;
     int code = server_open(s, port);
@@ -111,42 +95,19 @@ int server_open_for_queue(struct server *s, const struct daemon_port *port)
                : server_set_queue(s, args_text(w, "vhost", NULL), args_text(w, "queue", NULL));
 }
 
-static bool answers(struct server *s)
-{
-    HarbingerRpc__StatsResponse *stats;
-    struct hb_rpc_error e = {0};
-    if (admin_stats(s->peer, &stats, &e) != HB_RPC_OK)
-        return e.status != HB_RPC_UNAVAILABLE;
-    harbinger_rpc__stats_response__free_unpacked(stats, NULL);
-    return true;
-}
-
-int server_try_default(struct server *s, const struct daemon_ports *d)
-{
-    if (config_file_is_chosen(s->words) || server_is_default(&d->grpc))
-        return CLI_OK;
-    int code = server_open_for_queue(s, NULL);
-    if (code == CLI_OK && !answers(s))
-        server_close(s);
-    return code;
-}
-
 int server_find(struct server *s)
 {
     struct err e = {0};
     if (server_is_named(s->words))
-        return server_open_for_queue(s, NULL);
+        return open_for_queue(s, NULL);
     const struct daemon_ports *d = daemon_find(s->words, &e);
     if (d == NULL)
         return cli_failed(&e);
-    int code = server_try_default(s, d);
-    if (code != CLI_OK || s->peer != NULL)
-        return code;
     if (d->problem.code != 0) {
         (void)cli_failed(&d->problem);
         return CLI_UNREACHABLE;
     }
-    return d->grpc.address[0] != '\0' ? server_open_for_queue(s, &d->grpc) : CLI_OK;
+    return d->grpc.address[0] != '\0' ? open_for_queue(s, &d->grpc) : CLI_OK;
 }
 
 int server_ask(const struct args *w)
@@ -162,10 +123,6 @@ int server_ask(const struct args *w)
 int server_failed(const struct server *s, const struct hb_rpc_error *e)
 {
     fprintf(stderr, "harbinger: %s\n", e->text);
-    if (s->usual && e->status == HB_RPC_UNAVAILABLE)
-        fputs("harbinger: this command needs a running harbingerd with backend: proxy and "
-              "rpc.listen set; give its address with --connect\n",
-              stderr);
     return server_exit_code(e);
 }
 

@@ -27,22 +27,16 @@ struct server {
     const struct args *words; /* of the command line */
     struct hb_client_options client;
     struct peer *peer; /* NULL until server_open; connects with the first call */
-    bool usual;        /* it is the default address, and nobody has named it */
 };
 
 /* The functions that open a server return CLI_OK, or an exit code after printing the reason. `s` begins as zero, with its
  * `words` set. Call server_close in either case. */
 
 /* Prepares the connection. `port` applies where neither the command line nor the environment says otherwise, and must
- * outlive `s`. With NULL, the default address applies. */
+ * outlive `s`. It may be NULL if server_is_named. */
 int server_open(struct server *s, const struct daemon_port *port) MUST_CHECK;
-/* The same, for the queue of --queue and --vhost. */
-int server_open_for_queue(struct server *s, const struct daemon_port *port) MUST_CHECK;
-/* Without -c and --set, a daemon that answers at the default address comes before that of the default file, because
- * scripts rely on reaching it. Opens that daemon, or leaves s->peer NULL if the configuration decides. */
-int server_try_default(struct server *s, const struct daemon_ports *d) MUST_CHECK;
-/* Finds the daemon, beginning with server_try_default, and does server_open_for_queue. s->peer stays NULL if the
- * configuration has no gRPC port. */
+/* Opens the daemon that --connect names, or else the configuration's, for the queue of --queue and --vhost. s->peer stays
+ * NULL if the configuration has neither a socket that this user can open nor a gRPC port. */
 int server_find(struct server *s) MUST_CHECK;
 void server_close(struct server *s);
 
@@ -51,12 +45,11 @@ void server_close(struct server *s);
 int server_set_queue(struct server *s, const char *vhost, const char *queue) MUST_CHECK;
 
 /* Returns a new array of the daemon's queues, with `name`, `vhost`, `waiting` and `in_flight`. The first is the one that
- * answers the calls. It is empty for a daemon of an older release. */
+ * answers the calls. */
 json_t *server_queues(const HarbingerRpc__StatsResponse *stats);
 
 /* Whether --connect or HARBINGER_CONNECT gives the address. */
 bool server_is_named(const struct args *w);
-bool server_is_default(const struct daemon_port *port);
 
 /* Runs the command, w->command->over_grpc, with a server that is not open yet. An exit code. */
 int server_ask(const struct args *w);

@@ -52,7 +52,8 @@ static int find_daemon(struct server *s)
         return code;
     fprintf(
         stderr,
-        "harbinger: dead letters are jobs that were submitted over gRPC, and %s has no gRPC port. "
+        "harbinger: dead letters are jobs that were submitted over gRPC, and %s has no rpc.listen, "
+        "and no admin.socket that you can open. "
         "For jobs from RabbitMQ, use 'harbinger parked list'. For another daemon, use -c or "
         "--connect\n",
         daemon_conf_name(s->words));

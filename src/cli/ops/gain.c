@@ -154,8 +154,8 @@ static void print_queue(const json_t *q, size_t limit)
             print_reserve(json_object_get(q, "reserve"));
         puts("");
     }
-    const char *notes = json_string_value(json_object_get(q, "notes")); /* from 0.6.0 on */
-    if (notes != NULL && notes[0] != '\0') {
+    const char *notes = answer_text(q, "notes");
+    if (notes[0] != '\0') {
         print_paragraph(notes);
         puts("");
     }

@@ -21,7 +21,7 @@ const struct command_option cli_status_options[] = {
     QUEUE_OPTIONS,
     {"json", NULL, "print one JSON object instead of text"},
     {"watch", "[=SECONDS]", "refresh every 2 seconds, or every SECONDS"},
-    {"http", "HOST:PORT", "ask this http.listen, and not the gRPC port"},
+    {"http", "HOST:PORT", "the daemon's http.listen [that of the configuration]"},
     {0},
 };
 
@@ -66,10 +66,9 @@ static int print_json(const HarbingerRpc__StatsResponse *s)
                   (int)s->draining, "levels", levels, "totals", totals, "amqp_connections",
                   (json_int_t)s->amqp_connections, "amqp_clients", clients);
     json_object_set_new(all, "queues", server_queues(s));
-    if (s->hold_state[0] != '\0')
-        json_object_set_new(all, "hold",
-                            json_pack("{s:s, s:s, s:s}", "state", s->hold_state, "obstacle",
-                                      s->hold_obstacle, "reason", s->hold_reason));
+    json_object_set_new(all, "hold",
+                        json_pack("{s:s, s:s, s:s}", "state", s->hold_state, "obstacle",
+                                  s->hold_obstacle, "reason", s->hold_reason));
     int code = answer_dump(all, JSON_COMPACT);
     json_decref(all);
     return code;
@@ -116,7 +115,6 @@ static void print_clients(const HarbingerRpc__StatsResponse *s)
         printf("and %" PRIu64 " more\n", s->amqp_connections - s->n_amqp_clients);
 }
 
-/* An older daemon leaves these texts empty. */
 static void print_line(const char *label, const char *text, const char *obstacle)
 {
     if (text[0] == '\0')
@@ -177,14 +175,7 @@ static int over_http(const struct args *w)
     return code;
 }
 
-/* --token-file is for the gRPC port if the daemon is known to have one, and must not reach the HTTP port then. */
-static bool may_turn_to_http(const struct args *w, bool has_answered)
-{
-    bool has_grpc = has_answered || w->daemon->grpc.address[0] != '\0';
-    return !server_is_named(w) && !(has_grpc && args_given(w, "token-file"));
-}
-
-static int print_once(struct server *server, bool has_answered)
+static int print_once(struct server *server)
 {
     const struct args *w = server->words;
     bool json = args_given(w, "json");
@@ -192,10 +183,8 @@ static int print_once(struct server *server, bool has_answered)
     struct hb_rpc_error e;
     if (server->peer == NULL)
         return over_http(w);
-    if (admin_stats(server->peer, &s, &e) != HB_RPC_OK) {
-        bool elsewhere = e.status == HB_RPC_UNAVAILABLE && may_turn_to_http(w, has_answered);
-        return elsewhere ? over_http(w) : server_failed(server, &e);
-    }
+    if (admin_stats(server->peer, &s, &e) != HB_RPC_OK)
+        return server_failed(server, &e);
     if (args_given(w, "watch") && !json && isatty(STDOUT_FILENO))
         fputs("\033[H\033[2J", stdout);
     int code = json ? print_json(s) : print_table(server, s);
@@ -216,43 +205,18 @@ static bool take_watch(const struct args *w, mono_t *out)
     return false;
 }
 
-/* The two forms have different JSON, so scripts depend on the choice: gRPC at its default address, and HTTP otherwise.
- * Another gRPC port is asked only with --token-file, or if the daemon has no HTTP port. Leaves s->peer NULL for HTTP. */
-static int choose_port(struct server *s)
-{
-    const struct args *w = s->words;
-    struct err e = {0};
-    bool has_http = args_said(w, "http", "HARBINGER_HTTP") != NULL;
-    bool has_token = args_given(w, "token-file");
-    if (args_given(w, "http"))
-        return CLI_OK;
-    if (server_is_named(w))
-        return server_open_for_queue(s, NULL);
-    if (has_http && args_given(w, "config") && !has_token)
-        return CLI_OK;
-    const struct daemon_ports *d = daemon_find(w, &e);
-    if (d == NULL)
-        return cli_failed(&e);
-    int code = server_try_default(s, d);
-    if (code != CLI_OK || s->peer != NULL || d->grpc.address[0] == '\0')
-        return code;
-    if (server_is_default(&d->grpc) || has_token || (d->http.address[0] == '\0' && !has_http))
-        return server_open_for_queue(s, &d->grpc);
-    return CLI_OK;
-}
-
 int cli_status(struct server *s)
 {
     const struct args *w = s->words;
     mono_t every;
     if (!take_watch(w, &every))
         return CLI_USAGE;
-    int code = choose_port(s);
+    int code = server_is_named(w) && !args_given(w, "http") ? server_find(s) : CLI_OK;
     if (code == CLI_OK)
-        code = print_once(s, false);
+        code = print_once(s);
     while (every > 0 && code == CLI_OK && fflush(stdout) == 0) {
         clock_sleep_until(clock_now() + every);
-        code = print_once(s, true);
+        code = print_once(s);
     }
     return code;
 }
