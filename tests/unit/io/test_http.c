@@ -175,7 +175,7 @@ static const char *body(const struct client *c)
 START_TEST(routes_are_answered)
 {
     start((struct http_options){0});
-    struct client c = ask("GET /metrics HTTP/1.1\r\nHost: x\r\nUser-Agent: y\r\n\r\n");
+    struct client c = ask("GET /metrics HTTP/1.1\r\nHost: localhost\r\nUser-Agent: y\r\n\r\n");
     static const char *const headers[] = {
         "\r\nContent-Type: text/plain; version=0.0.4\r\n", "\r\nContent-Length: 6\r\n",
         "\r\nCache-Control: no-store\r\n", "\r\nConnection: close\r\n"};
@@ -329,7 +329,7 @@ END_TEST
 /* A request may come in pieces of any size. */
 START_TEST(requests_may_come_byte_by_byte)
 {
-    static const char request[] = "GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n";
+    static const char request[] = "GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n";
     struct client c;
     start((struct http_options){0});
     client_open(&c, request, 1);
