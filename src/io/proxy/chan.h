@@ -378,7 +378,7 @@ struct handlers {
 
 extern const struct handlers client_handlers, upstream_handlers;
 
-/* login.c: what start-ok says. Refuses guest from elsewhere. */
+/* login.c: what start-ok says. Refuses RabbitMQ's loopback users from elsewhere. */
 int login_start_ok(struct proxy_call *c);
 /* Takes a Celery worker's name from the name of a queue that it consumes. */
 void login_note_queue(struct session *s, struct text queue);

@@ -230,6 +230,9 @@ static void on_upstream_io(evutil_socket_t fd, short what, void *ctx)
 int proxy_conn_join(struct proxy_conn *c, int fd, SSL *ssl)
 {
     struct stream_events events = {c->server->base, on_upstream_io, on_upstream_io, c};
+    union address at;
+    socklen_t n = sizeof at;
+    c->session.looks_remote = getpeername(fd, &at.any, &n) == 0 && !address_is_loopback(&at);
     return stream_open(&c->stream[SIDE_UPSTREAM], fd, ssl, &events);
 }
 

@@ -67,13 +67,26 @@ static struct text user_of(struct text mechanism, struct text response)
     return (struct text){NULL, 0};
 }
 
-/* RabbitMQ lets guest in from its own machine only; it would take every client for one of there,
- * for it sees the proxy's address. */
+static int refuse(struct session *s, const char *text)
+{
+    s->context->stats.refused_guest++;
+    int r = session_refuse(s, ACCESS_REFUSED, text, AMQP_CONNECTION_START_OK_METHOD);
+    return r < 0 ? r : SWALLOW;
+}
+
+/* RabbitMQ admits its loopback_users only over loopback, but it sees the proxy's connection and not the client's. It tells
+ * nobody who those users are. So a client from elsewhere may log in only once that connection is known to look remote too.
+ * Even then guest is refused, because a tunnel or a forwarded port can end on RabbitMQ's loopback address. */
 int login_start_ok(struct proxy_call *c)
 {
     struct session *s = c->s;
     struct text properties = args_long(&c->a), mechanism = args_short(&c->a);
     struct text response = args_long(&c->a);
+    bool is_trusted = s->local || s->context->options.guest_anyone;
+    if (!is_trusted && !s->looks_remote)
+        return refuse(s, "ACCESS_REFUSED - the proxy reaches RabbitMQ over loopback, so it admits "
+                         "only clients from its own machine; set proxy.upstream to RabbitMQ's "
+                         "network address");
     if (c->a.cut)
         return FORWARD;
     struct text user = user_of(mechanism, response);
@@ -83,13 +96,9 @@ int login_start_ok(struct proxy_call *c)
     keep(s->name, sizeof s->name, find(properties, "connection_name"));
     s->hears_cancel = has_capability(properties, "consumer_cancel_notify");
     s->acks_early = text_is(product, CELERY) && !s->context->options.celery_acks_late;
-    if (s->local || s->context->options.guest_anyone || !text_is(user, "guest"))
+    if (is_trusted || !text_is(user, "guest"))
         return FORWARD;
-    s->context->stats.refused_guest++;
-    int r = session_refuse(s, ACCESS_REFUSED,
-                           "ACCESS_REFUSED - user guest may connect only from this machine",
-                           AMQP_CONNECTION_START_OK_METHOD);
-    return r < 0 ? r : SWALLOW;
+    return refuse(s, "ACCESS_REFUSED - user guest may connect only from this machine");
 }
 
 /* Celery gives its connections no name, but a worker takes its commands from the queue NAME@HOST.celery.pidbox. The

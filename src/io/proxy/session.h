@@ -63,7 +63,8 @@ struct deferral {
 struct session {
     struct proxy_context *context;
     struct sm sm;
-    bool local; /* the client is on this machine */
+    bool local;        /* the client is on this machine */
+    bool looks_remote; /* RabbitMQ is connected, and not over loopback */
 
     struct split in[2];   /* by the side that it comes from */
     struct outbox out[2]; /* by the side that it goes to */

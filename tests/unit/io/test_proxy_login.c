@@ -19,11 +19,13 @@ static void login(const char *mechanism, const char *response, size_t n)
     wire_put32(talk_bytes.p + 3, (uint32_t)(talk_bytes.n - 8));
 }
 
-static bool lets_in(bool local, const char *mechanism, const char *response, size_t n)
+static bool lets_in_over(bool is_loopback, bool local, const char *mechanism, const char *response,
+                         size_t n)
 {
     struct session s;
     talk_fresh();
     session_init(&s, &talk.context, local);
+    s.looks_remote = !is_loopback;
     char hello[] = "AMQP\0\0\x09\x01";
     ck_assert_int_eq(session_input(&s, SIDE_CLIENT, hello, 8), 0);
     login(mechanism, response, n);
@@ -34,6 +36,11 @@ static bool lets_in(bool local, const char *mechanism, const char *response, siz
     session_fini(&s);
     talk_finish();
     return in;
+}
+
+static bool lets_in(bool local, const char *mechanism, const char *response, size_t n)
+{
+    return lets_in_over(false, local, mechanism, response, n);
 }
 
 #define PLAIN(text) "PLAIN", text, sizeof(text) - 1
@@ -51,6 +58,15 @@ START_TEST(guest_from_elsewhere_is_refused)
     ck_assert(!lets_in(false, "ANONYMOUS", "", 0));
     ck_assert(!lets_in(false, "AMQPLAIN", "\5LOGINS\0\0\0\5guest\x8PASSWORDS\0\0\0\1x", 30));
     ck_assert(lets_in(false, "AMQPLAIN", "\5LOGINS\0\0\0\4user\x8PASSWORDS\0\0\0\1x", 29));
+}
+END_TEST
+
+/* Any user can be among RabbitMQ's loopback_users, with any mechanism. */
+START_TEST(over_loopback_nobody_from_elsewhere_is_let_in)
+{
+    ck_assert(lets_in_over(true, true, PLAIN("\0admin\0secret")));
+    ck_assert(!lets_in_over(true, false, PLAIN("\0admin\0secret")));
+    ck_assert(!lets_in_over(true, false, "RABBIT-CR-DEMO", "admin", 5));
 }
 END_TEST
 
@@ -162,8 +178,12 @@ END_TEST
 
 Suite *suite(void)
 {
-    const TTest *const tests[] = {guest_from_elsewhere_is_refused,   a_stranger_has_the_same_bounds,
-                                  a_stranger_teaches_nothing,        amqp_1_0_is_a_tunnel,
-                                  from_elsewhere_there_is_no_tunnel, NULL};
+    const TTest *const tests[] = {guest_from_elsewhere_is_refused,
+                                  over_loopback_nobody_from_elsewhere_is_let_in,
+                                  a_stranger_has_the_same_bounds,
+                                  a_stranger_teaches_nothing,
+                                  amqp_1_0_is_a_tunnel,
+                                  from_elsewhere_there_is_no_tunnel,
+                                  NULL};
     return suite_of("proxy_login", tests);
 }
