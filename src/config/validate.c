@@ -138,6 +138,11 @@ static int check_shown(const struct conf *c, const char *option, const char *cer
 static int check_entrances(const struct conf *c, struct conf_errors *errors)
 {
     int r = 0;
+    if (c->proxy.listen[0] == '\0' && c->rpc.listen[0] == '\0')
+        return conf_refuse(c, "backend",
+                           "backend: no worker could reach the proxy; set proxy.listen for AMQP "
+                           "workers, such as 127.0.0.1:5673, or rpc.listen for gRPC workers",
+                           errors);
     if (c->proxy.listen[0] != '\0')
         r = check_shown(c, "proxy.certificate", c->proxy.certificate, c->proxy.key, errors);
     if (c->rpc.listen[0] == '\0')

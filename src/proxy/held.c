@@ -100,7 +100,7 @@ static void on_room(evutil_socket_t fd, short what, void *ctx)
 static bool is_too_large(const struct proxy *p, const struct delivery *d)
 {
     const struct conf *c = p->conf;
-    return c->rpc.listen[0] != '\0' && c->proxy.listen[0] == '\0' &&
+    return c->proxy.listen[0] == '\0' &&
            message_bytes(&d->message) + UNSENT_BYTES > c->rpc.max_connection_bytes;
 }
 

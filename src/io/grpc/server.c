@@ -152,6 +152,11 @@ static void on_accept_error(struct evconnlistener *l, void *ctx)
     pause_accepting(s, l);
 }
 
+static bool has_port(const struct rpc_server *s)
+{
+    return s->options.listen[0] != '\0';
+}
+
 static int start_listening(struct rpc_server *s, struct err *e)
 {
     struct port_events events = {s->base, on_accept, on_accept_error, s, s->options.ports};
@@ -217,6 +222,8 @@ int rpc_server_reload(struct rpc_server *s, struct err *e)
 {
     char token[RPC_TOKEN_BYTES], admin_token[RPC_TOKEN_BYTES];
     SSL_CTX *tls = NULL;
+    if (!has_port(s)) /* the Unix socket has neither tokens nor TLS */
+        return 0;
     int r = read_token(s->options.token_file, token, e);
     if (r == 0)
         r = read_token(s->options.admin_token_file, admin_token, e);
@@ -275,7 +282,7 @@ int rpc_server_new(struct event_base *base, const struct rpc_options *o,
         err_plain(e, r);
     else
         r = rpc_server_reload(s, e);
-    if (r == 0)
+    if (r == 0 && has_port(s))
         r = start_listening(s, e);
     if (r == 0)
         r = start_local(s, e);

@@ -31,7 +31,7 @@ struct rpc_queue;
 struct rpc_server;
 
 struct rpc_options {
-    const char *listen;      /* ADDRESS:PORT; numbers only */
+    const char *listen;      /* ADDRESS:PORT, in numbers; "" = only `socket` */
     struct ports *ports;     /* borrowed; may be NULL */
     const char *certificate; /* PEM; NULL or "" = in the clear */
     const char *key;         /* PEM */
@@ -77,7 +77,7 @@ void rpc_queue_leave(struct rpc_queue *q);
 /* Only parked_pulls, credit and pulls are set. */
 const struct rpc_stats *rpc_queue_stats(const struct rpc_queue *q);
 
-/* "127.0.0.1:50051", with the port that the system chose. */
+/* "127.0.0.1:50051", with the port that the system chose; "" without a port. */
 const char *rpc_server_address(const struct rpc_server *s);
 
 /* What rpc_host.draining says has changed: tells those who watch the server's health. */

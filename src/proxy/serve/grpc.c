@@ -200,22 +200,18 @@ static size_t amqp_clients(void *ctx, size_t limit,
     return listeners_proxy_clients(ctx, limit, visit_client, &visitor);
 }
 
-static bool is_loopback(const char *address)
-{
-    return strncmp(address, "127.", 4) == 0 || strncmp(address, "[::1]", 5) == 0;
-}
-
 static void log_up(const struct listeners *l)
 {
     const struct conf *c = l->conf;
     const char *address = rpc_server_address(l->grpc);
-    log_event(l->log, LOG_INFO, "rpc.up", "address=%s tls=%s token=%s admin_token=%s socket=" LOG_Q,
-              address, c->rpc.certificate[0] != '\0' ? "yes" : "no",
-              c->rpc.token_file[0] != '\0' ? "yes" : "no",
-              c->admin.token_file[0] != '\0' ? "yes" : "no", l->socket);
-    if (!is_loopback(address) && c->rpc.token_file[0] == '\0')
-        log_event(l->log, LOG_WARN, "rpc.open", "address=%s fix=" LOG_Q, address,
-                  "anyone who can reach this address can take and submit jobs: set rpc.token_file");
+    if (address[0] == '\0')
+        log_event(l->log, LOG_INFO, "admin.up", "socket=" LOG_Q, l->socket);
+    else
+        log_event(l->log, LOG_INFO, "rpc.up",
+                  "address=%s tls=%s token=%s admin_token=%s socket=" LOG_Q, address,
+                  c->rpc.certificate[0] != '\0' ? "yes" : "no",
+                  c->rpc.token_file[0] != '\0' ? "yes" : "no",
+                  c->admin.token_file[0] != '\0' ? "yes" : "no", l->socket);
 }
 
 static void find_socket(struct listeners *l)
@@ -231,6 +227,8 @@ int serve_grpc_listen(struct listeners *l, struct err *err)
 {
     const struct conf *c = l->conf;
     find_socket(l);
+    if (c->rpc.listen[0] == '\0' && l->socket[0] == '\0')
+        return 0;
     struct rpc_options options = {
         .listen = c->rpc.listen,
         .ports = l->ports,

@@ -33,7 +33,7 @@
 
 struct serve_grpc;
 
-/* Listens at rpc.listen. Returns 0, or a negative code with `err` set. */
+/* Listens at rpc.listen and at admin.socket. With neither, l->grpc stays NULL. Returns 0, or a negative code with `err` set. */
 int serve_grpc_listen(struct listeners *l, struct err *err) MUST_CHECK;
 
 /* Serves a source's jobs there. Returns 0 or a negative code. */
