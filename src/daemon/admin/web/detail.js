@@ -15,9 +15,6 @@ import { numbers, Table } from "./table.js";
 const FIGURES = [["Mean latency", "mean_ms"], ["Median latency", "median_ms"], ["p99 latency", "p99_ms"],
   ["Longest wait", "longest_wait_ms"]];
 
-// The JSON has the backends' old values.
-const BACKEND_NAMES = new Map([["rabbitmq", "sidecar"], ["harbinger", "proxy"]]);
-
 /**
  * @param {Figures | null} own
  * @param {Figures | null} other
@@ -199,7 +196,7 @@ function showKinds(keys, ageMs, gain) {
  */
 function showWorkers(queue, detail) {
   const { workers: listed, unlisted_consumers: others } = detail.jobs;
-  const areOutOfSight = queue.backend === "rabbitmq" || (queue.passed_through && queue.workers > 0);
+  const areOutOfSight = queue.backend === "sidecar" || (queue.passed_through && queue.workers > 0);
   byId("workers-card").hidden = areOutOfSight && (listed || detail.workers).length === 0;
   byId("workers").hidden = listed !== null;
   byId("crew").hidden = listed === null;
@@ -246,8 +243,7 @@ function activityOf({ ready, mode, work, hold }, { policy }) {
  */
 export function showDetail(queue, detail, { at, keys, waits }) {
   fill(byId("queue-name"), visible(queue.queue));
-  const backend = BACKEND_NAMES.get(queue.backend) ?? queue.backend;
-  fill(byId("queue-facts"), `vhost ${visible(queue.vhost)} · ${backend} · ${activityOf(queue, detail)}`);
+  fill(byId("queue-facts"), `vhost ${visible(queue.vhost)} · ${queue.backend} · ${activityOf(queue, detail)}`);
   if (queue.hold.state === "") showForwarding(queue);
   else showHold(queue.hold);
   showTiles(queue, detail);
