@@ -1,14 +1,17 @@
-# RabbitMQ, the proxy and Prometheus, to try them together. compose-sidecar.yaml runs the sidecar instead.
-#   HARBINGER_PASSWORD=... podman-compose -f deploy/container/compose.yaml up
-# Use only letters and digits in the password, because it becomes part of a URI. Anyone who can inspect the containers sees it.
-# This file is not tested with a container engine. `scripts/ci kubernetes` tests the image's files.
+# RabbitMQ, the sidecar and a Celery worker, to try them together. Run this in the source tree:
+#   export HARBINGER_PASSWORD=$(openssl rand -hex 24) COMPOSE_FILE=deploy/container/compose.yaml
+#   docker compose up --build --detach
+#   docker compose exec worker python photos.py
+#   docker compose exec harbinger harbinger gain
+# To let short jobs go first, set `mode: predictive` in harbinger.yaml, and run `docker compose restart harbinger`.
+# RabbitMQ keeps the password of its first start until you run `docker compose down --volumes`. Use only letters and digits in it,
+# because it becomes part of a URI. Anyone who can inspect the containers sees it.
 # Every port is published on the host's loopback address only. Harbinger cannot see that, so it logs port.exposed.
-# Read "Security" in docs/operating.md before you publish a port to a network.
-# Workers connect to port 5673 and consume the queue `jobs`; producers publish to port 5672. Harbinger waits
-# until one of them has declared the queue.
+# This file is not tested with a container engine. The tests run its sidecar and its worker without one.
+name: harbinger-sidecar
 services:
   rabbitmq:
-    image: docker.io/library/rabbitmq:3.13-management
+    image: rabbitmq:4.2-management
     hostname: rabbitmq # RabbitMQ stores its data under this name
     environment:
       RABBITMQ_DEFAULT_USER: harbinger
@@ -27,19 +30,23 @@ services:
     security_opt: [no-new-privileges]
     environment:
       HARBINGER_AMQP_URI: "amqp://harbinger:${HARBINGER_PASSWORD}@rabbitmq/"
-    command:
-      - --set=backend=proxy
-      - --set=mode=shadow
-      - --set=intake.queue=jobs
-      - --set=intake.create=false
-      - --set=proxy.listen=0.0.0.0:5673
-      - --set=http.listen=0.0.0.0:9690
-      - --set=rpc.listen=
-    ports: ["127.0.0.1:5673:5673", "127.0.0.1:9690:9690"]
-    volumes: [learned:/var/lib/harbinger]
+    ports: ["127.0.0.1:9690:9690"]
+    volumes: ["./harbinger.yaml:/etc/harbinger/harbinger.yaml:ro", learned:/var/lib/harbinger]
 
+  # The worker connects to RabbitMQ, and keeps working while Harbinger is down.
+  worker:
+    build: {context: ../.., dockerfile: deploy/container/worker.Dockerfile}
+    depends_on: {rabbitmq: {condition: service_healthy}}
+    restart: on-failure
+    cap_drop: [ALL]
+    security_opt: [no-new-privileges]
+    environment:
+      CELERY_BROKER_URL: "amqp://harbinger:${HARBINGER_PASSWORD}@rabbitmq/"
+
+  # This service starts only with `docker compose --profile prometheus up`.
   prometheus:
-    image: docker.io/prom/prometheus:v2.55.1
+    profiles: [prometheus]
+    image: prom/prometheus:v2.55.1
     command: [--config.file=/etc/prometheus/prometheus.yaml]
     ports: ["127.0.0.1:9090:9090"]
     volumes: ["../prometheus:/etc/prometheus:ro"]

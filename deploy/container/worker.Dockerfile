@@ -1,4 +1,4 @@
-# A Celery worker for the sidecar. compose-sidecar.yaml uses it. To build it alone, run this in the source tree:
+# A Celery worker for the sidecar. compose.yaml uses it. To build it alone, run this in the source tree:
 #   docker build -f deploy/container/worker.Dockerfile -t photos-worker .
 # Your own image needs only the wheel and HARBINGER_WORKER_QUEUES. `scripts/package` builds the same wheel as the first stage.
 FROM python:3.12-slim AS wheel

@@ -1,6 +1,7 @@
-# Two Harbinger replicas between AMQP workers and the RabbitMQ service "rabbitmq". Workers connect to harbinger:5673.
-# scripts/lib/manifest renders this file from the Helm chart; see containers.md. In your copy, set the image and amqp.uri. Then run:
-#   kubectl create secret generic harbinger --from-literal=password=...
+# Two replicas of the sidecar for the queue "jobs", beside the RabbitMQ service "rabbitmq". Workers need the package.
+# scripts/lib/manifest renders this file from the Helm chart; see containers.md. In your copy, set the image, amqp.uri,
+# management.uri and the queues. Then run:
+#   kubectl create secret generic harbinger --from-literal=password=... --from-literal=token=$(openssl rand -hex 32)
 #   kubectl apply -f harbinger.yaml
 # After a change to the ConfigMap, run `kubectl rollout restart deployment/harbinger`.
 ---
@@ -16,18 +17,17 @@ data:
     amqp:
       password_file: /run/secrets/harbinger/password
       uri: amqp://harbinger@rabbitmq/
-    backend: proxy
+    backend: sidecar
     http:
       listen: 0.0.0.0:9690
+      token_file: /run/secrets/harbinger/token
     log:
       format: json
+    management:
+      uri: http://rabbitmq:15672
     mode: shadow
-    proxy:
-      listen: 0.0.0.0:5673
     queues:
-    - match: '*'
-    rpc:
-      listen: ""
+    - name: jobs
     shutdown:
       timeout: 30s
 ---
@@ -44,9 +44,8 @@ spec:
     app.kubernetes.io/instance: "harbinger"
   ports:
     - {name: http, port: 9690, targetPort: harbinger-http}
-    - {name: amqp, port: 5673, targetPort: amqp}
-  # A Celery worker sends its events on a second connection, which must reach the same pod.
-  sessionAffinity: ClientIP
+  # While the sidecar cannot forward jobs, the workers take them from the intake, and the autoscaler still needs /scale.
+  publishNotReadyAddresses: true
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -69,7 +68,7 @@ spec:
         app.kubernetes.io/name: harbinger
         app.kubernetes.io/instance: "harbinger"
       annotations:
-        checksum/config: "5cf4dfc98f93e8af15b3a8d6e7b508c6959efd2ecd171e4d21bc01d3582ff787"
+        checksum/config: "007eab86cb41aac6a1f63f2ff01c8b4e1a953cceb099d3b4ad79d981a344a699"
     spec:
       # This covers the preStop pause, shutdown.timeout and the last snapshot.
       terminationGracePeriodSeconds: 45
@@ -89,10 +88,8 @@ spec:
           imagePullPolicy: IfNotPresent
           ports:
             - {name: harbinger-http, containerPort: 9690}
-            - {name: amqp, containerPort: 5673}
-          # The Service needs a moment to stop sending workers here. The pod serves as usual meanwhile.
-          lifecycle: {preStop: {sleep: {seconds: 5}}}
-          # Loading the snapshots may take a while. /livez does not depend on RabbitMQ, so an outage restarts no pod.
+          # The probes need no token. Loading the snapshots may take a while.
+          # /livez does not depend on RabbitMQ, so an outage restarts no pod.
           startupProbe:
             httpGet: {path: /livez, port: harbinger-http, scheme: HTTP}
             periodSeconds: 1
@@ -133,6 +130,7 @@ spec:
           projected:
             sources:
               - secret: {name: "harbinger", items: [{key: "password", path: password}]}
+              - secret: {name: "harbinger", items: [{key: "token", path: token}]}
         - name: harbinger-state
           emptyDir: {}
 ---

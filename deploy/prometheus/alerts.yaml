@@ -1,6 +1,6 @@
 # Alert rules for Prometheus. The job is called "harbinger" (prometheus.yaml); the rules on rabbitmq_* need RabbitMQ's plugin
-# rabbitmq_prometheus, scraped at /metrics/per-object. Replace "jobs" with the name of your intake queue.
-# With `queues:` in Harbinger's configuration, the alerts about a queue carry the labels vhost and queue.
+# rabbitmq_prometheus, scraped at /metrics/per-object. Replace "jobs" with the name of your queue.
+# The alerts about a queue carry the labels vhost and queue.
 groups:
   - name: harbinger
     rules:
@@ -13,8 +13,8 @@ groups:
           action: "Start Harbinger, or point the proxy's workers at RabbitMQ. See operating.md, \"When Harbinger is down\"."
       - alert: HarbingerWorkersStarve
         expr: |
-          rabbitmq_queue_messages_ready{queue=~"jobs|harbinger.intake|harbinger.work.*"} > 0
-            and rabbitmq_queue_consumers{queue=~"jobs|harbinger.intake|harbinger.work.*"} == 0
+          rabbitmq_queue_messages_ready{queue=~"jobs|harbinger.work.*"} > 0
+            and rabbitmq_queue_consumers{queue=~"jobs|harbinger.work.*"} == 0
             or harbinger_health_problem{problem="no_workers"} == 1
         for: 1m
         labels: {severity: critical}
@@ -90,7 +90,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ with $labels.queue }}{{ . }}: {{ end }}No worker reports durations, so Harbinger cannot learn or reorder jobs."
-          action: "The member advice of /status names the fix."
+          action: "The member problems of /status names the fix."
       - alert: HarbingerOneKey
         expr: harbinger_useless_one_key == 1
         for: 15m
@@ -108,9 +108,6 @@ groups:
       # With the proxy: a worker that fell back to RabbitMQ while Harbinger restarted does not return by itself.
       - alert: HarbingerPassedBy
         expr: |
-          sum(rabbitmq_queue_consumers{queue=~"jobs|harbinger.intake"})
-            > sum(harbinger_intake_consumers{queue=""} and harbinger_proxy_consumers unless harbinger_intake_passed_through == 1)
-          or
           sum by (vhost, queue) (rabbitmq_queue_consumers)
             > sum by (vhost, queue) (harbinger_intake_consumers and harbinger_proxy_consumers unless harbinger_intake_passed_through == 1)
         for: 15m

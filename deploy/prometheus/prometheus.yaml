@@ -1,5 +1,6 @@
 # Use this Prometheus configuration as it is, or copy its parts into yours. Harbinger listens on 127.0.0.1 by default.
 # To scrape it from another machine, set http.listen to 0.0.0.0:9690, and protect the port as operating.md shows.
+# Without a token, Harbinger answers only if the target is an IP address or a name without a dot.
 global:
   scrape_interval: 15s
 rule_files: [alerts.yaml]

@@ -1,4 +1,5 @@
 """Renders the Helm chart, and runs the daemon of a rendered pod."""
+import base64
 import functools
 import os
 import pathlib
@@ -15,8 +16,8 @@ import harness  # noqa: E402
 import workers  # noqa: E402
 
 CHART = harness.ROOT / "deploy/helm/harbinger"
-LAYOUTS = ("deployment", "sidecar")
-SIDECAR = "backend-rabbitmq"  # the example with backend: rabbitmq; the example "sidecar" is the in-pod layout
+EXAMPLES = SIDECAR, IN_POD, PROXY, PROXY_IN_POD = "keda", "in-pod", "proxy", "proxy-in-pod"
+PROXIES = PROXY, PROXY_IN_POD
 TOKEN = "0123456789abcdef0123456789abcdef"
 SECRETS = {("harbinger", "password"): "guest", ("http", "token"): TOKEN}
 WITH_TOKEN = {"tokenSecret": {"name": "http"}}
@@ -37,13 +38,13 @@ def run(*command, succeeds=True, **options):
 
 
 def helm(*words, example=None, values=None, kubeconfig=os.devnull, succeeds=True):
-    """`values` override those of the example, which is SIDECAR or one of LAYOUTS."""
+    """`values` override those of the example, which is one of EXAMPLES."""
     files = ["--values", CHART / f"examples/{example}.yaml"] if example else []
     return run(program("helm"), *words, *files, "--values=-", f"--kubeconfig={kubeconfig}", input=yaml.safe_dump(values or {}),
                succeeds=succeeds)
 
 
-def render(example="deployment", values=None):
+def render(example=PROXY, values=None):
     """Returns {kind: object} of the release "harbinger" in the namespace "shop"."""
     text = helm("template", "harbinger", CHART, "--namespace=shop", example=example, values=values)
     return {part["kind"]: part for part in yaml.safe_load_all(text) if part}
@@ -72,6 +73,13 @@ def config_of(parts):
     return yaml.safe_load(parts["ConfigMap"]["data"]["harbinger.yaml"])
 
 
+def secret(parts, name, key):
+    """The value in the chart's own Secret, or in one that the user has created."""
+    if parts.get("Secret", {}).get("metadata", {}).get("name") == name:
+        return base64.b64decode(parts["Secret"]["data"][key]).decode()
+    return SECRETS[name, key]
+
+
 def mount_volumes(parts, root):
     """Fills the mount points of Harbinger's container below `root`, as the kubelet would."""
     volumes = {volume["name"]: volume for volume in pod_of(parts)["volumes"]}
@@ -81,7 +89,7 @@ def mount_volumes(parts, root):
             harness.equal(volume["configMap"]["name"], parts["ConfigMap"]["metadata"]["name"], "the ConfigMap")
             files = parts["ConfigMap"]["data"]
         elif "projected" in volume:
-            files = {item["path"]: SECRETS[source["secret"]["name"], item["key"]]
+            files = {item["path"]: secret(parts, source["secret"]["name"], item["key"])
                      for source in volume["projected"]["sources"] for item in source["secret"]["items"]}
         folder = root / mount["mountPath"].lstrip("/")
         folder.mkdir(parents=True, exist_ok=True)
@@ -100,7 +108,6 @@ def config_file(parts, root):
 def start_daemon(group, parts, uri=None, **options):
     """The pod's daemon, in the vhost of `group`. Only its addresses and its log format differ from the chart's."""
     settings = {f"{section}.listen": workers.free_address() for section in ("proxy", "http") if section in config_of(parts)}
-    settings.update({"log.format": "text", "management.uri": ""})
+    settings.update({"log.format": "text", "management.uri": f"http://127.0.0.1:{harness.management_port()}"})
     uri = (uri or group.vhost.uri()).replace(":guest@", "@")
-    return group.enter_context(harness.Daemon(settings, uri=uri, config=config_file(parts, group.folder),
-                                              env={"HARBINGER_WORK_LIMIT_WITHOUT_WORKERS": "10"}, **options))
+    return group.enter_context(harness.Daemon(settings, uri=uri, config=config_file(parts, group.folder), **options))

@@ -38,7 +38,7 @@ class Scene(Group):
         self.config.write_text(f"queues: [{{name: {JOBS}}}]\n", encoding="ascii")
         http = workers.free_address()
         self.harbinger = self.enter_context(harness.Daemon(
-            {"backend": "harbinger", "proxy.listen": workers.free_address(), "rpc.listen": "", "http.listen": http,
+            {"backend": "proxy", "proxy.listen": workers.free_address(), "rpc.listen": "", "http.listen": http,
              **(settings or {})}, config=self.config, **{"uri": self.vhost.uri(), **options}))
         rabbitmq = job("rabbitmq", [f"127.0.0.1:{harness.fact('prom')}"], metrics_path="/metrics/per-object")
         self.prometheus = self.enter_context(Prometheus([job("harbinger", [http]), rabbitmq], _groups()))
@@ -46,7 +46,7 @@ class Scene(Group):
         self.prometheus.wait_for(f'rabbitmq_queue_consumers{{queue="{JOBS}"}}')
 
     def start_with_clock(self, settings):
-        """The daemon gives some advice only after a minute, which `skip_a_minute` lets pass."""
+        """The daemon reports some problems only after a minute, which `skip_a_minute` lets pass."""
         library, = pathlib.Path("/usr/lib").glob("*/faketime/libfaketime.so.1")
         clock = self.folder / "clock"
         clock.write_text("+0", encoding="ascii")
@@ -185,7 +185,7 @@ def a_pause_and_a_worker_that_it_does_not_reach():
 def jobs_of_one_kind_without_reports():
     """Without a worker, the daemon would report that instead of the missing reports."""
     with Scene() as scene:
-        scene.start_with_clock({"backend": "rabbitmq", "proxy.listen": ""})
+        scene.start_with_clock({"backend": "sidecar", "proxy.listen": ""})
         scene.vhost.connection.channel().basic_consume(WORK, lambda *_: None, auto_ack=True)
         with scene.fires("HarbingerNoReports", "HarbingerOneKey"):
             scene.publish(100)
@@ -208,7 +208,7 @@ def a_worker_with_a_large_prefetch():
 
 def a_sidecar_whose_worker_runs_many_jobs_raises_no_alert():
     with Scene() as scene:
-        scene.start({"backend": "rabbitmq", "proxy.listen": ""})
+        scene.start({"backend": "sidecar", "proxy.listen": ""})
         channel = scene.vhost.connection.channel()
         channel.basic_qos(prefetch_count=24)
         channel.basic_consume(WORK, lambda *_: None)
@@ -219,7 +219,9 @@ def a_sidecar_whose_worker_runs_many_jobs_raises_no_alert():
 
 def durations_that_change():
     with Scene() as scene:
-        scene.start({"backend": "rabbitmq", "proxy.listen": "", "policy": "paper"})
+        scene.start({"backend": "sidecar", "proxy.listen": "", "policy": "paper"})
+        idle = harness.IdleWorker(lambda: harness.connect(scene.vhost.uri()), WORK, lambda: harness.permitted("global_qos"))
+        scene.callback(idle.stop)
 
         def finish(durations_ms):
             """All jobs get their estimates before the first one is reported."""
@@ -264,7 +266,7 @@ def a_small_delivery_limit():
 def a_sidecar_that_may_not_publish():
     with Scene() as scene:
         user = scene.vhost.user(".*", ".*", ".*")
-        scene.start({"backend": "rabbitmq", "proxy.listen": ""}, uri=scene.vhost.uri(user))
+        scene.start({"backend": "sidecar", "proxy.listen": ""}, uri=scene.vhost.uri(user))
         scene.vhost.connection.channel().basic_consume(f"harbinger.work.{JOBS}", lambda *_: None)
         with scene.fires("HarbingerIntakeLimited"):
             scene.vhost.permit(user, ".*", "^$", ".*")
@@ -294,5 +296,4 @@ def every_alert_has_a_test_here():
     equal(tested, {rule["alert"] for group in _groups() for rule in group["rules"]}, "alerts")
 
 
-with harness.without_workers():
-    harness.main(globals())
+harness.main(globals())

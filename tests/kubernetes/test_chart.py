@@ -1,4 +1,5 @@
 """What the Helm chart renders, and which values it refuses. Needs neither RabbitMQ nor a cluster."""
+import hashlib
 import pathlib
 import re
 import tempfile
@@ -6,7 +7,8 @@ import tempfile
 import yaml
 
 import chart
-from chart import CHART, LAYOUTS, SIDECAR, WITH_TOKEN, config_of, container_of, harness, helm, pod_of, render, run
+from chart import (CHART, EXAMPLES, IN_POD, PROXY, PROXY_IN_POD, SIDECAR, WITH_TOKEN, config_of, container_of, harness, helm,
+                   pod_of, render, run)
 
 import frozen
 import kubelet
@@ -15,7 +17,7 @@ equal = harness.equal
 
 
 def helm_lint_accepts_the_examples():
-    for example in *LAYOUTS, SIDECAR:
+    for example in EXAMPLES:
         said = helm("lint", "--strict", CHART, example=example, values=WITH_TOKEN)
         assert "1 chart(s) linted, 0 chart(s) failed" in said, said
 
@@ -29,7 +31,7 @@ def the_chart_has_the_daemons_version():
 def the_daemon_accepts_the_configuration_and_finds_its_secrets():
     values = {**WITH_TOKEN, "shutdownSeconds": 600, "config": {
         "broker": {"max_messages": 2000000}, "management": {"uri": "http://rabbitmq:15672"}}}
-    for example in *LAYOUTS, SIDECAR:
+    for example in EXAMPLES:
         with tempfile.TemporaryDirectory() as root:
             file = chart.config_file(render(example, values), pathlib.Path(root))
             assert run(harness.DAEMON, "--check", "--config", file).startswith(f"{file}: ok\n")
@@ -40,7 +42,7 @@ def the_daemon_accepts_the_configuration_and_finds_its_secrets():
 
 def the_service_and_the_probes_lead_to_the_daemons_ports():
     only_http = {"http": "http"}
-    for example, open_sections in ("deployment", {"amqp": "proxy", **only_http}), ("sidecar", only_http), (SIDECAR, only_http):
+    for example, open_sections in (PROXY, {"amqp": "proxy", **only_http}), (PROXY_IN_POD, only_http), (SIDECAR, only_http):
         parts = render(example)
         container, service, config = container_of(parts), parts["Service"]["spec"], config_of(parts)
         addresses = {port["name"]: f"0.0.0.0:{port['containerPort']}" for port in container["ports"]}
@@ -62,7 +64,7 @@ def a_rollout_waits_for_the_running_jobs():
 
 def in_a_workers_pod_harbinger_starts_first_and_listens_on_loopback():
     own = {"initContainers": [{"name": "migrate", "image": "shop"}], "volumes": [{"name": "tmp", "emptyDir": {}}]}
-    parts = render("sidecar", {"podSpec": own})
+    parts = render(PROXY_IN_POD, {"podSpec": own})
     pod = pod_of(parts)
     equal([(one["name"], one.get("restartPolicy")) for one in pod["initContainers"] + pod["containers"]],
           [("harbinger", "Always"), ("migrate", None), ("worker", None)], "containers")
@@ -72,7 +74,7 @@ def in_a_workers_pod_harbinger_starts_first_and_listens_on_loopback():
 
 
 def the_sidecar_has_no_proxy_in_either_layout():
-    for parts in render(SIDECAR), render("sidecar", {"config": {"backend": "sidecar"}}):
+    for parts in render(SIDECAR), render(IN_POD):
         container, service, config = container_of(parts), parts["Service"]["spec"], config_of(parts)
         equal((config["backend"], config["mode"]), ("sidecar", "shadow"))
         said = yaml.safe_dump([container, service, config])
@@ -80,20 +82,36 @@ def the_sidecar_has_no_proxy_in_either_layout():
         assert service["publishNotReadyAddresses"], "the autoscaler would be blind while the sidecar cannot forward"
 
 
-def the_users_values_override_the_defaults_for_a_new_sidecar():
-    for work, wanted in (({}, {"wait_for_workers": True, "routing_key": "original"}),
-                         ({"wait_for_workers": False}, {"wait_for_workers": False, "routing_key": "original"}),
-                         ({"routing_key": "both", "exchange": "out"},
-                          {"wait_for_workers": True, "routing_key": "both", "exchange": "out"})):
-        parts = render(SIDECAR, {"config": {"work": work}, "autoscaling": {"kind": "none"}})
-        equal(config_of(parts)["work"], wanted)
-        with tempfile.TemporaryDirectory() as root:
-            run(harness.DAEMON, "--check", "--config", chart.config_file(parts, pathlib.Path(root)))
-    assert "work" not in config_of(render()), "the proxy has the sidecar's options"
+def the_chart_adds_no_option_for_the_work_queue_or_grpc():
+    for example in EXAMPLES:
+        equal({"work", "rpc"} & set(config_of(render(example))), set(), example)
+
+
+def without_a_secret_of_the_user_all_parts_share_a_new_token():
+    parts, again = render(SIDECAR), render(SIDECAR)
+    wanted = {"name": "harbinger-http", "key": "token"}
+    token = chart.secret(parts, **wanted)
+    assert re.fullmatch(r"\w{48}", token) and token != chart.secret(again, **wanted), token
+    with tempfile.TemporaryDirectory() as root:
+        config = yaml.safe_load(chart.config_file(parts, pathlib.Path(root)).read_text(encoding="utf-8"))
+        equal(pathlib.Path(config["http"]["token_file"]).read_text(encoding="ascii"), token, "the daemon's token")
+    equal(parts["ServiceMonitor"]["spec"]["endpoints"][0]["authorization"], {"credentials": wanted})
+    equal(parts["TriggerAuthentication"]["spec"]["secretTargetRef"], [{"parameter": "token", **wanted}])
+    equal(parts["Deployment"]["spec"]["template"]["metadata"]["annotations"]["checksum/token"],
+          hashlib.sha256(parts["Secret"]["data"]["token"].encode()).hexdigest(), "what replaces the pods with the token")
+    notes = chart.notes(SIDECAR)
+    assert "get secret harbinger-http" in notes and token not in notes, notes
+    assert render(SIDECAR, WITH_TOKEN) == render(SIDECAR, WITH_TOKEN) and "Secret" not in render(SIDECAR, WITH_TOKEN)
+
+
+def the_notes_explain_policies_until_the_values_settle_them():
+    for config, is_explained in (({}, False), ({"management": None}, True),
+                                 ({"management": None, "intake": {"ignore_rules": ["policies"]}}, False)):
+        equal("config.intake.ignore_rules" in chart.notes(SIDECAR, {"config": config}), is_explained, str(config))
 
 
 def one_entry_with_the_proxy_brings_its_port_back():
-    values = {"config": {"queues": [{"name": "jobs"}, {"match": "mail.*", "backend": "harbinger"}]}}
+    values = {"config": {"queues": [{"name": "jobs"}, {"match": "mail.*", "backend": "proxy"}]}}
     parts, notes = render(SIDECAR, values), chart.notes(SIDECAR, values)
     equal([port["port"] for port in parts["Service"]["spec"]["ports"]], [9690, 5673])
     assert "harbinger.shop.svc:5673" in notes and notes.count("use_work_queue") == 1, notes
@@ -102,12 +120,12 @@ def one_entry_with_the_proxy_brings_its_port_back():
 
 
 def the_notes_tell_the_workers_what_to_do():
-    notes = chart.notes("deployment", {"config": {"backend": None}})
+    notes = chart.notes(PROXY)
     assert notes.startswith("Give your workers the broker address harbinger.shop.svc:5673,") and "work queue" not in notes, notes
-    notes = chart.notes(SIDECAR, {"config": {"work": {"queue": "sorted"}, "queues": [
+    notes = chart.notes(SIDECAR, {"config": {"work": {"queue": "sorted", "routing_key": "original"}, "queues": [
         {"name": "jobs"}, {"name": "mail", "work": {"queue": "post"}, "reports": {"exchange": "times"}},
-        {"name": "routed", "work": {"exchange": "out"}}, {"name": "x" * 250}]}})
-    for words in ('use_work_queue(app, queue="jobs", work="sorted.jobs")', 'exchange "out"', "Set work.queue in its entry",
+        {"name": "x" * 250}]}})
+    for words in ('use_work_queue(app, queue="jobs", work="sorted.jobs")', "Set work.queue in its entry",
                   '{name: HARBINGER_WORKER_QUEUES, value: "mail=post"}', '{name: HARBINGER_WORKER_REPORTS, value: "times"}'):
         assert words in notes, (words, notes)
     assert "5673" not in notes and notes.count("use_work_queue") == 2, notes
@@ -115,18 +133,11 @@ def the_notes_tell_the_workers_what_to_do():
 
 def the_notes_give_the_proxys_workers_their_way_to_rabbitmq():
     for example, uri, addresses in (
-            ("deployment", "amqp://harbinger@rabbitmq/", "@harbinger.shop.svc:5673/;amqp://USER:PASSWORD@rabbitmq/'"),
-            ("sidecar", ["amqps://harbinger@one:5671/shop?heartbeat=5", "amqps://harbinger@two:5671/shop"],
+            (PROXY, "amqp://harbinger@rabbitmq/", "@harbinger.shop.svc:5673/;amqp://USER:PASSWORD@rabbitmq/'"),
+            (PROXY_IN_POD, ["amqps://harbinger@one:5671/shop?heartbeat=5", "amqps://harbinger@two:5671/shop"],
              "@127.0.0.1:5673/shop;amqps://USER:PASSWORD@one:5671/shop'")):
         notes = chart.notes(example, {"config": {"amqp": {"uri": uri}}})
         assert f"{addresses} worker -E -I harbinger_celery" in notes, notes
-
-
-def each_backend_has_two_names():
-    for new, old in ("sidecar", "rabbitmq"), ("proxy", "harbinger"):
-        for config in (lambda word: {"backend": word, "queues": [{"name": "jobs"}]},
-                       lambda word: {"backend": "rabbitmq", "queues": [{"name": "jobs", "backend": word}]}):
-            equal(*(chart.notes("deployment", {"config": config(word)}) for word in (new, old)), f"the notes for {new}")
 
 
 def keda_keeps_the_workers_running_while_harbinger_is_down():
@@ -135,7 +146,6 @@ def keda_keeps_the_workers_running_while_harbinger_is_down():
     default = {"failureThreshold": 3, "replicas": 1, "behavior": "currentReplicasIfHigher"}
     equal(spec()["fallback"], default, "the fallback")
     equal(spec()["triggers"][0]["metricType"], "AverageValue", "the only type with which the fallback works without a ready pod")
-    equal(spec(fallback=None, scaledObject=None)["fallback"], default, "with values that are reused from release 0.3")
     equal(spec(fallback={"replicas": 5, "failureThreshold": 0})["fallback"], {**default, "replicas": 5, "failureThreshold": 0})
     assert "fallback" not in spec(fallback={"enabled": False})
 
@@ -155,7 +165,7 @@ def values_pass_through_to_the_scaled_object_and_the_pod():
 
 
 def the_probes_replace_a_frozen_daemon_in_time():
-    for example in *LAYOUTS, SIDECAR:
+    for example in EXAMPLES:
         container = container_of(render(example))
         assert kubelet.longest_freeze_s(container) + frozen.RESTART_S <= frozen.LIMIT_S, container
 
@@ -193,35 +203,39 @@ def wrong_values_are_refused_with_the_fix():
     for example, values, words in [
             (None, {}, "Set image.repository"),
             (None, {"image": {"repository": "r"}}, "Set config.amqp.uri"),
-            ("deployment", {"config": {"amqp": {"uri": "amqp://user:secret@rabbitmq/"}}}, "has a password"),
-            ("deployment", {"config": {"management": {"uri": "http://me@shop:secret@rabbitmq"}}}, "HARBINGER_MANAGEMENT_URI"),
-            ("deployment", {"config": {"mode": "predictve"}}, "predictive"),
-            ("deployment", {"config": {"queues": [{"name": "jobs", "mode": "shaddow"}]}}, "predictive"),
-            ("deployment", {"podLabels": {"app.kubernetes.io/name": "shop"}}, "from podLabels"),
-            ("deployment", {"autoscaling": {"scaledObject": {"minReplicaCount": 2}}}, "Set autoscaling.minReplicas"),
-            ("deployment", {"autoscaling": {"fallback": {"replicas": 51}}}, "fallback.replicas must not exceed"),
-            ("sidecar", {"autoscaling": {"scaledObject": {"cooldownPeriod": 60}}}, "Only KEDA"),
-            ("deployment", {"config": {"shutdown": {"timeout": "1h"}}}, "Set shutdownSeconds"),
-            ("deployment", {"config": {"intake": {"queue": "jobs"}}}, "List the queue in config.queues"),
-            ("deployment", {"config": {"backend": "redis"}}, "backend"),
+            (PROXY, {"config": {"amqp": {"uri": "amqp://user:secret@rabbitmq/"}}}, "has a password"),
+            (PROXY, {"config": {"management": {"uri": "http://me@shop:secret@rabbitmq"}}}, "HARBINGER_MANAGEMENT_URI"),
+            (PROXY, {"config": {"mode": "predictve"}}, "predictive"),
+            (PROXY, {"config": {"queues": [{"name": "jobs", "mode": "shaddow"}]}}, "predictive"),
+            (PROXY, {"podLabels": {"app.kubernetes.io/name": "shop"}}, "from podLabels"),
+            (PROXY, {"autoscaling": {"scaledObject": {"minReplicaCount": 2}}}, "Set autoscaling.minReplicas"),
+            (PROXY, {"autoscaling": {"fallback": {"replicas": 51}}}, "fallback.replicas must not exceed"),
+            (PROXY_IN_POD, {"autoscaling": {"scaledObject": {"cooldownPeriod": 60}}}, "Only KEDA"),
+            (PROXY, {"config": {"shutdown": {"timeout": "1h"}}}, "Set shutdownSeconds"),
+            (PROXY, {"config": {"intake": {"queue": "jobs"}}}, "List the queue in config.queues"),
+            (None, {"image": {"repository": "r"}, "config": {"amqp": {"uri": "amqp://r/"}}}, "Set config.backend to sidecar or"),
+            (PROXY, {"config": {"backend": None}}, "Set config.backend to sidecar or proxy"),
+            (PROXY, {"config": {"backend": "redis"}}, "Set config.backend to sidecar or proxy"),
+            (PROXY, {"config": {"backend": "harbinger"}}, "Set config.backend to proxy,"),
+            (PROXY, {"config": {"queues": [{"name": "jobs", "backend": "rabbitmq"}]}}, "Set config.queues[0].backend to sidecar,"),
             (SIDECAR, {"config": {"queues": [{"name": "jobs"}, {"match": "*"}]}}, "list each queue by name"),
-            (SIDECAR, {"config": {"work": {"exchange": "out"}}}, "behind work.exchange"),
-            ("deployment", {"layout": "daemonset"}, "layout"),
-            ("deployment", {"replicaCount": 3}, "replicaCount"),
-            ("deployment", {"layout": "sidecar"}, "Set worker.image"),
-            ("deployment", {"worker": {"image": "shop"}}, "Set layout to sidecar"),
-            ("deployment", {"autoscaling": {"target": ""}}, "Set autoscaling.target"),
-            ("deployment", {"autoscaling": {"slotsPerPod": 0}}, "slotsPerPod"),
-            ("deployment", {"autoscaling": {"minReplicas": 51}}, "must not exceed"),
-            ("deployment", {"autoscaling": {"queue": "", "vhost": "shop"}}, "needs autoscaling.queue"),
-            ("deployment", {"autoscaling": {"kind": "hpa"}}, "An HPA cannot scale to zero"),
-            ("deployment", {"autoscaling": {**hpa, "vhost": "/"}}, "Remove autoscaling.vhost"),
-            ("deployment", {"autoscaling": hpa, "serviceMonitor": {"enabled": False}}, "Set serviceMonitor.enabled"),
-            ("deployment", {"config": {"queues": [{"match": "*"}]}}, "list the queue by name"),
-            ("deployment", {"config": {"queues": [{"match": "*"}]}, "autoscaling": {"queue": ""}}, "list the queue by name"),
-            ("sidecar", {"autoscaling": {"kind": "keda", "minReplicas": 0}}, "cannot scale from zero"),
-            ("sidecar", {"autoscaling": {"target": "worker"}}, "Remove autoscaling.target"),
-            ("sidecar", {"autoscaling": {"maxReplicas": 65}}, "At most 64")]:
+            (SIDECAR, {"config": {"queues": [{"name": "jobs", "work": {"queue": "w"}}]}}, "set config.work.routing_key"),
+            (PROXY, {"layout": "daemonset"}, "layout"),
+            (PROXY, {"replicaCount": 3}, "replicaCount"),
+            (PROXY, {"layout": "sidecar"}, "Set worker.image"),
+            (PROXY, {"worker": {"image": "shop"}}, "Set layout to sidecar"),
+            (PROXY, {"autoscaling": {"target": ""}}, "Set autoscaling.target"),
+            (PROXY, {"autoscaling": {"slotsPerPod": 0}}, "slotsPerPod"),
+            (PROXY, {"autoscaling": {"minReplicas": 51}}, "must not exceed"),
+            (PROXY, {"autoscaling": {"queue": "", "vhost": "shop"}}, "needs autoscaling.queue"),
+            (PROXY, {"autoscaling": {"kind": "hpa"}}, "An HPA cannot scale to zero"),
+            (PROXY, {"autoscaling": {**hpa, "vhost": "/"}}, "Remove autoscaling.vhost"),
+            (PROXY, {"autoscaling": hpa, "serviceMonitor": {"enabled": False}}, "Set serviceMonitor.enabled"),
+            (PROXY, {"config": {"queues": [{"match": "*"}]}}, "list the queue by name"),
+            (PROXY, {"config": {"queues": [{"match": "*"}]}, "autoscaling": {"queue": ""}}, "list the queue by name"),
+            (PROXY_IN_POD, {"autoscaling": {"kind": "keda", "minReplicas": 0}}, "cannot scale from zero"),
+            (PROXY_IN_POD, {"autoscaling": {"target": "worker"}}, "Remove autoscaling.target"),
+            (PROXY_IN_POD, {"autoscaling": {"maxReplicas": 65}}, "At most 64")]:
         said = helm("template", "harbinger", CHART, example=example, values=values, succeeds=False)
         assert words in said and "secret@" not in said, f"{values}: {said}"
 

@@ -1,16 +1,12 @@
 """Applies and installs the chart in a real kube-apiserver. The custom resources are the stand-ins of crds.py."""
-import pathlib
-import shutil
-import tempfile
-
 import yaml
 
 import crds
 from apiserver import Apiserver
-from chart import CHART, LAYOUTS, SIDECAR, WITH_TOKEN, config_of, container_of, harness, helm, program, render, run
+from chart import CHART, PROXIES, PROXY, PROXY_IN_POD, SIDECAR, container_of, harness, helm, program, render, run
 
 equal = harness.equal
-KINDS = "configmaps,services,deployments,pdb,hpa,servicemonitors,prometheusrules,scaledobjects,triggerauthentications"
+KINDS = "secrets,configmaps,services,deployments,pdb,hpa,servicemonitors,prometheusrules,scaledobjects,triggerauthentications"
 COMMON = {"ConfigMap", "Service", "Deployment", "PodDisruptionBudget"}
 
 
@@ -27,13 +23,13 @@ def _kinds(namespace):
 
 
 def both_layouts_pass_strict_validation_and_their_pods_are_admitted():
-    for layout, further in (("deployment", {"ServiceMonitor", "PrometheusRule", "ScaledObject", "TriggerAuthentication"}),
-                            ("sidecar", {"ServiceMonitor", "HorizontalPodAutoscaler"})):
-        namespace, parts = _namespace(layout), render(layout, WITH_TOKEN)
+    for layout, further in ((PROXY, {"ServiceMonitor", "PrometheusRule", "ScaledObject", "TriggerAuthentication"}),
+                            (PROXY_IN_POD, {"ServiceMonitor", "HorizontalPodAutoscaler"})):
+        namespace, parts = _namespace(layout), render(layout)
         template = parts["Deployment"]["spec"]["template"]
         pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "one"}, "spec": template["spec"]}
         cluster.apply(namespace, [*parts.values(), pod])
-        equal(_kinds(namespace), COMMON | further, "objects")
+        equal(_kinds(namespace), COMMON | further | {"Secret"}, "objects")
         # A server silently drops the fields of a feature that is switched off.
         stored, sent = container_of({"Deployment": cluster.get(namespace, "deployment/harbinger")}), container_of(parts)
         equal([stored.get(name) for name in ("lifecycle", "restartPolicy")],
@@ -57,8 +53,8 @@ def the_server_refuses_a_misspelled_field_and_a_privileged_pod():
 
 
 def helm_installs_upgrades_and_uninstalls():
-    addresses = "shop-harbinger.helm-deployment.svc:5673", "127.0.0.1:5673", "harbinger.work.jobs"
-    for layout, address in zip((*LAYOUTS, SIDECAR), addresses):
+    addresses = "shop-harbinger.helm-proxy.svc:5673", "127.0.0.1:5673", "harbinger.work.jobs"
+    for layout, address in zip((*PROXIES, SIDECAR), addresses):
         namespace = _namespace(f"helm-{layout}")
 
         def deploy(values):
@@ -73,25 +69,19 @@ def helm_installs_upgrades_and_uninstalls():
         equal(_kinds(namespace), set(), "objects that are left")
 
 
-def an_upgrade_gives_the_new_defaults_only_to_a_new_sidecar():
-    recommended = {"wait_for_workers": True, "routing_key": "original"}
+def an_upgrade_keeps_the_generated_token():
+    namespace = _namespace("token")
 
-    def deploy(namespace, folder, example=SIDECAR, **work):
-        helm("upgrade", "--install", "shop", folder, f"--namespace={namespace}", example=example,
-             values={"config": {"work": work}} if work else {}, kubeconfig=cluster.kubeconfig)
-        return config_of({"ConfigMap": cluster.get(namespace, "configmap/shop-harbinger")}).get("work")
-    with tempfile.TemporaryDirectory() as name:
-        # Up to release 0.5.0 the chart had no defaults for the section `work`.
-        old = shutil.copytree(CHART, pathlib.Path(name, "harbinger"))
-        template = old / "templates/_config.tpl"
-        template.write_text(template.read_text(encoding="utf-8").replace("toJson $defaults", "toJson dict"), encoding="utf-8")
-        namespace = _namespace("old-sidecar")
-        equal([deploy(namespace, folder) for folder in (old, CHART, CHART)], [None] * 3, "an existing sidecar")
-        equal(deploy(namespace, CHART, routing_key="original"), {"routing_key": "original"}, "one that opts in")
-    namespace = _namespace("new-sidecar")
-    equal([deploy(namespace, CHART) for _ in range(2)], [recommended] * 2, "a new sidecar, and its upgrade")
-    namespace = _namespace("old-proxy")
-    equal([deploy(namespace, CHART, example) for example in ("deployment", SIDECAR)], [None, recommended], "a change of backend")
+    def deploy(*words, **config):
+        helm("upgrade", "--install", "shop", CHART, f"--namespace={namespace}", *words, example=SIDECAR,
+             values={"config": config}, kubeconfig=cluster.kubeconfig)
+        return cluster.get(namespace, "secret/shop-harbinger-http")["data"]["token"]
+    first = deploy()
+    equal([deploy(mode="predictive"), deploy("--reuse-values"), deploy("--reset-then-reuse-values")], [first] * 3, "the token")
+    assert "oken" not in run(program("helm"), "get", "values", "shop", f"--namespace={namespace}",
+                             f"--kubeconfig={cluster.kubeconfig}")
+    cluster.kubectl("delete", f"--namespace={namespace}", "secret/shop-harbinger-http")
+    assert deploy() != first, "a deleted token has come back"
 
 
 with Apiserver() as cluster:

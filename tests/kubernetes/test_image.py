@@ -62,7 +62,8 @@ class Image(contextlib.ExitStack):
 
 @functools.cache
 def _parts():
-    return render(values={"config": {"mode": "predictive", "amqp": {"uri": f"amqp://guest@rabbitmq:{harness.amqp_port()}/"}}})
+    return render(values={"config": {"mode": "predictive", "amqp": {"uri": f"amqp://guest@rabbitmq:{harness.amqp_port()}/"},
+                                     "management": {"uri": f"http://rabbitmq:{harness.management_port()}"}}})
 
 
 def _port(address):
@@ -79,11 +80,10 @@ def short_jobs_go_first_with_the_charts_configuration():
         with image.daemon({"proxy.listen": proxy, "http.listen": http, "log.level": "warning"}):
             wait_until(lambda: main_job.get(_port(http), "/readyz"), what="/readyz")
             print("#", main_job.serve_until_short_jobs_go_first(channel, _port(proxy)))
-            keys = image.run("harbinger", "keys", "--http", http)
+            keys = image.run("harbinger", "keys", f"--set=http.listen={http}")
             assert all(kind in keys for kind in main_job.SECONDS), keys
-            # Without management.uri the check is incomplete, which has an exit code of its own.
-            checked = image.run("harbinger", "check", f"--set=http.listen={http}", succeeds=False)
-            assert "no finding so far" in checked, checked
+            checked = image.run("harbinger", "check", f"--set=http.listen={http}")
+            assert "nothing wrong found" in checked, checked
         equal(harness.message_count(main_job.QUEUE), 0, "jobs that have returned to the queue")
         assert list((image.root / "var/lib/harbinger").rglob("*.snapshot")), "the daemon has not saved what it learned"
 
@@ -100,7 +100,8 @@ def tls_trusts_the_images_authorities():
               len(list(pathlib.Path("/usr/share/ca-certificates/mozilla").iterdir())), "authorities")
         with image.daemon({"proxy.listen": workers.free_address(), "http.listen": http, "http.certificate": "/cert.pem",
                            "http.key": "/key.pem", "log.level": "error"}):
-            ask = ("harbinger", "keys", "--http", f"https://harbinger:{_port(http)}")
+            ask = ("harbinger", "keys", "--http", f"https://harbinger:{_port(http)}",
+                   "--token-file=/run/secrets/harbinger/token")
             wait_until(lambda: "certificate" in image.run(*ask, succeeds=False), what="a refusal of the certificate")
             bundle.write_bytes(bundle.read_bytes() + (image.root / "cert.pem").read_bytes())
             image.run(*ask)
@@ -125,7 +126,7 @@ def the_image_is_small_and_has_the_licence_of_each_package():
 
 def the_chart_runs_only_the_images_own_command():
     """The image has no shell and no `sleep`."""
-    for layout in chart.LAYOUTS:
+    for layout in chart.EXAMPLES:
         container = container_of(render(layout))
         assert not {"command", "args"} & set(container) and '"exec"' not in json.dumps(container), container
 

@@ -2,7 +2,7 @@
 import re
 import signal
 
-from chart import LAYOUTS, SIDECAR, WITH_TOKEN, container_of, harness, notes, render, start_daemon, workers
+from chart import PROXIES, SIDECAR, WITH_TOKEN, container_of, harness, notes, render, start_daemon, workers
 
 import frozen
 import kubelet
@@ -21,7 +21,7 @@ def _wait_for_probes(parts, daemon, ready):
 
 
 def a_frozen_daemon_is_replaced_and_its_jobs_run():
-    for layout in LAYOUTS:
+    for layout in PROXIES:
         with Group() as group:
             parts = render(layout, ORDERING)
             daemon = start_daemon(group, parts)

@@ -6,6 +6,7 @@ import urllib.request
 
 import yaml
 
+import chart
 from chart import CHART, SECRETS, SIDECAR, WITH_TOKEN, harness, render, start_daemon
 from prometheus import Prometheus, job
 
@@ -21,7 +22,7 @@ def _ask_as_keda(parts, daemon):
     url = urllib.parse.urlsplit(metadata["url"])
     equal((url.netloc, metadata["authMode"], secret["parameter"]), ("harbinger.shop.svc:9690", "bearer", "token"))
     request = urllib.request.Request(url._replace(netloc=daemon.settings["http.listen"]).geturl(),
-                                     headers={"Authorization": f"Bearer {SECRETS[secret['name'], secret['key']]}"})
+                                     headers={"Authorization": f"Bearer {chart.secret(parts, secret['name'], secret['key'])}"})
     try:
         with urllib.request.urlopen(request, timeout=60) as answer:
             return json.load(answer)[metadata["valueLocation"]]
@@ -57,7 +58,7 @@ def keda_sees_work_without_any_worker_at_each_replica():
 
 def keda_scales_the_workers_of_the_sidecar_from_zero_and_back():
     with Group() as group:
-        parts = render(SIDECAR, WITH_TOKEN)
+        parts = render(SIDECAR)
         daemons = [start_daemon(group, parts) for _ in range(2)]
 
         def answers():

@@ -15,21 +15,24 @@ image:
 
 # The daemon's configuration; see harbinger.yaml(5). A change replaces the pods.
 # The chart sets proxy.listen, http.listen, http.token_file, amqp.password_file and shutdown.timeout.
-# For a new sidecar it also sets work.wait_for_workers: true and work.routing_key: original, unless you set them here.
 config:
-  # sidecar: Workers stay connected to RabbitMQ, and also consume a work queue. List the queues by name;
-  #          see examples/backend-rabbitmq.yaml.
-  # proxy:   Workers connect to Harbinger instead of to RabbitMQ.
-  backend: proxy
+  # Required. Choose sidecar unless you need what only the proxy does.
+  # sidecar: Workers stay connected to RabbitMQ, and also consume a work queue. See examples/keda.yaml.
+  # proxy:   Workers connect to Harbinger instead of to RabbitMQ. See examples/proxy.yaml.
+  backend: ""
   # Harbinger learns, but does not reorder jobs until you set `predictive`.
   mode: shadow
   amqp:
     # Required, without the password. For example: amqp://harbinger@rabbitmq/
     uri: ""
+  # Harbinger orders a queue only while it knows the queue's policies. It reads them from RabbitMQ's management API, for which
+  # its user needs the tag monitoring. Give the API's address if it is not the usual port on the host of amqp.uri:
+  #   management: {uri: "http://rabbitmq:15672"}
+  # Without the API, you can state that no policy applies to the queues:
+  #   intake: {ignore_rules: [policies]}
+  # The sidecar needs each queue by name, as in [{name: jobs}]. Only the proxy can find the queues for a match.
   queues:
     - match: "*"
-  rpc:
-    listen: ""
   log:
     format: json
 
@@ -38,7 +41,8 @@ passwordSecret:
   name: harbinger
   key: password
 
-# An existing Secret with a token for the HTTP port. Without one, any pod can read the names of queues, jobs and users.
+# An existing Secret with the token for the HTTP port. Without a name, the chart generates a token and keeps it on upgrades.
+# Set the name if you use `helm template` or Argo CD. They cannot read the old token, so each rendering would replace the pods.
 tokenSecret:
   name: ""
   key: token
@@ -47,7 +51,7 @@ tokenSecret:
 # The sidecar waits for no running job, so with it this matters only in the in-pod layout.
 shutdownSeconds: 30
 
-# Only for the in-pod layout: the worker's container, as in a pod's spec. See examples/sidecar.yaml.
+# Only for the in-pod layout: the worker's container, as in a pod's spec. See examples/in-pod.yaml.
 worker: {}
 
 # For Harbinger's container. Do not limit its CPU: a throttled daemon delays every worker and can fail its liveness probe.

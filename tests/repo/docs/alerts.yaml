@@ -67,22 +67,22 @@ tests:
   - name: workers that stayed with RabbitMQ after a restart
     interval: 1m
     input_series:
-      - {series: 'harbinger_proxy_consumers{instance="h"}', values: '4x5 1x30'}
-      - {series: 'harbinger_intake_consumers{instance="h"}', values: '8x5 2x30'}
-      - {series: 'rabbitmq_queue_consumers{queue="jobs"}', values: '8x5 5x30'}
+      - {series: 'harbinger_proxy_consumers{instance="h", vhost="/", queue="jobs"}', values: '4x5 1x30'}
+      - {series: 'harbinger_intake_consumers{instance="h", vhost="/", queue="jobs"}', values: '8x5 2x30'}
+      - {series: 'rabbitmq_queue_consumers{vhost="/", queue="jobs"}', values: '8x5 5x30'}
     alert_rule_test:
       - {eval_time: 5m, alertname: HarbingerPassedBy}
       - eval_time: 25m
         alertname: HarbingerPassedBy
         exp_alerts:
-          - exp_labels: {severity: warning}
+          - exp_labels: {severity: warning, vhost: /, queue: jobs}
             exp_annotations:
               summary: Workers bypass Harbinger, so their jobs are not reordered. Connect them to the proxy.
   - name: workers that take from the queue while Harbinger is down, as those of the sidecar may
     interval: 1m
     input_series:
-      - {series: 'harbinger_intake_consumers{instance="h"}', values: '1x30'}
-      - {series: 'rabbitmq_queue_consumers{queue="jobs"}', values: '5x30'}
+      - {series: 'harbinger_intake_consumers{instance="h", vhost="/", queue="jobs"}', values: '1x30'}
+      - {series: 'rabbitmq_queue_consumers{vhost="/", queue="jobs"}', values: '5x30'}
     alert_rule_test:
       - {eval_time: 25m, alertname: HarbingerPassedBy}
   - name: obstacles that last, and those that are normal

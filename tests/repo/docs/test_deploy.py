@@ -250,13 +250,13 @@ def the_unit_starts_reloads_and_stops():
         assert (folder / "predictor.%2F.jobs.snapshot").exists(), "nothing was kept in the state folder"
 
 
-def the_composed_daemon_accepts_its_arguments():
+def the_composed_daemon_accepts_its_configuration():
     text = (DEPLOY / "container/compose.yaml").read_text(encoding="utf-8").replace("${HARBINGER_PASSWORD}", "sesame")
     # podman-compose knows no secrets from the environment, and Docker puts none into a read-only container.
     assert "secrets" not in text, "secrets"
     services = yaml.safe_load(text)["services"]
-    arguments, env = services["harbinger"]["command"], {**os.environ, **services["harbinger"]["environment"]}
-    equal(_run(harness.DAEMON, "--check", *arguments, env=env), "built-in defaults: ok\n", "what --check says")
+    arguments, env = ["--config", str(DEPLOY / "container/harbinger.yaml")], {**os.environ, **services["harbinger"]["environment"]}
+    equal(_run(harness.DAEMON, "--check", *arguments, env=env).splitlines()[0], f"{arguments[1]}: ok", "what --check says")
     printed = _run(harness.DAEMON, "--print-config", *arguments, env=env)
     assert "uri: amqp://harbinger:***@rabbitmq/ # HARBINGER_AMQP_URI\n" in printed, printed
     scraped = yaml.safe_load((DEPLOY / "prometheus/prometheus.yaml").read_text(encoding="utf-8"))["scrape_configs"]

@@ -23,8 +23,8 @@ equal, wait_until = harness.equal, harness.wait_until
 CLI = harness.BUILD / "src/cli/harbinger"
 CONTAINER = harness.ROOT / "deploy/container"
 MANAGEMENT = f"http://127.0.0.1:{harness.fact('http')}"
-# These options depend on where the daemon runs. The sidecar ignores rpc.listen.
-LOCAL = (("amqp", "uri"), ("amqp", "password_file"), ("http", "listen"), ("rpc", "listen"),
+# These options depend on where the daemon runs.
+LOCAL = (("amqp", "uri"), ("amqp", "password_file"), ("http", "listen"), ("http", "token_file"),
          ("log", "format"), ("snapshot", "path"))
 
 
@@ -56,22 +56,20 @@ def the_minimal_file_has_the_settings_of_init() -> None:
 
 
 def the_compose_example_has_the_settings_of_init() -> None:
-    service = _load(CONTAINER / "compose-sidecar.yaml")["services"]["harbinger"]
+    service = _load(CONTAINER / "compose.yaml")["services"]["harbinger"]
     equal((list(service["environment"]), service.get("command")), (["HARBINGER_AMQP_URI"], None), "overrides of the file")
-    equal(service["volumes"], ["./sidecar.yaml:/etc/harbinger/harbinger.yaml:ro", "learned:/var/lib/harbinger"])
-    _assert_like_init((CONTAINER / "sidecar.yaml").read_text(encoding="utf-8"))
+    equal(service["volumes"], ["./harbinger.yaml:/etc/harbinger/harbinger.yaml:ro", "learned:/var/lib/harbinger"])
+    _assert_like_init((CONTAINER / "harbinger.yaml").read_text(encoding="utf-8"))
 
 
 def the_chart_has_the_settings_of_init() -> None:
-    _assert_like_init(chart.render(chart.SIDECAR)["ConfigMap"]["data"]["harbinger.yaml"])
+    for example in chart.SIDECAR, chart.IN_POD:
+        _assert_like_init(chart.render(example)["ConfigMap"]["data"]["harbinger.yaml"])
 
 
-def the_other_examples_name_their_backend() -> None:
-    for layout in chart.LAYOUTS:
-        equal(_load(chart.CHART / f"examples/{layout}.yaml")["config"]["backend"], "proxy", layout)
+def the_plain_manifest_has_the_settings_of_init() -> None:
     config_map = next(yaml.safe_load_all((harness.ROOT / "deploy/kubernetes/harbinger.yaml").read_text(encoding="utf-8")))
-    equal(yaml.safe_load(config_map["data"]["harbinger.yaml"])["backend"], "proxy", "the plain manifest")
-    assert "--set=backend=proxy" in _load(CONTAINER / "compose.yaml")["services"]["harbinger"]["command"]
+    _assert_like_init(config_map["data"]["harbinger.yaml"])
 
 
 def the_definitions_and_the_manual_page_grant_what_init_prints() -> None:
@@ -126,7 +124,7 @@ def _build(dockerfile: pathlib.Path, folder: pathlib.Path) -> tuple[list[str], d
 
 
 def the_composed_worker_runs_its_tasks_through_the_sidecar() -> None:
-    worker = _load(CONTAINER / "compose-sidecar.yaml")["services"]["worker"]
+    worker = _load(CONTAINER / "compose.yaml")["services"]["worker"]
     equal((CONTAINER / worker["build"]["context"]).resolve(), harness.ROOT, "the build's context")
     with contextlib.ExitStack() as stack:
         folder = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory()))
@@ -136,7 +134,7 @@ def the_composed_worker_runs_its_tasks_through_the_sidecar() -> None:
         variable, = worker["environment"]
         options["env"][variable] = v.uri()
         daemon = stack.enter_context(harness.Daemon({"management.uri": MANAGEMENT}, uri=v.uri(), wait=False,
-                                                    config=CONTAINER / "sidecar.yaml"))
+                                                    config=CONTAINER / "harbinger.yaml"))
         process = stack.enter_context(subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=sys.stderr, **options))
         stack.callback(process.terminate)
         daemon.wait_log("event=ready")

@@ -7,6 +7,17 @@
 {{- if not $config.amqp.uri -}}
   {{- fail "Set config.amqp.uri to RabbitMQ's address, such as amqp://harbinger@rabbitmq/." -}}
 {{- end -}}
+{{- $backends := dict "config.backend" ($config.backend | default "") -}}
+{{- range $i, $entry := $config.queues }}{{ with .backend }}{{ $_ := set $backends (printf "config.queues[%d].backend" $i) . }}{{ end }}{{ end -}}
+{{- range $value, $backend := $backends -}}
+  {{- with get (dict "rabbitmq" "sidecar" "harbinger" "proxy") $backend -}}
+    {{- fail (printf "Set %s to %s, which is the new name of %s." $value . $backend) -}}
+  {{- else -}}
+    {{- if not (has $backend (list "sidecar" "proxy")) -}}
+      {{- fail (printf "Set %s to sidecar or proxy. If you upgrade a release that did not set config.backend, it runs the proxy." $value) -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
 {{- range $section, $advice := dict
   "amqp" "Put it into the Secret that passwordSecret names."
   "management" "Remove the login to use that of config.amqp.uri, or set HARBINGER_MANAGEMENT_URI from a Secret in env." -}}
@@ -36,6 +47,12 @@
     {{- fail "With backend: sidecar, list each queue by name in config.queues, as in [{name: jobs}]. Only the proxy can find the queues for a match." -}}
   {{- end -}}
 {{- end -}}
+{{- range $config.queues -}}
+  {{- $hasKey := dig "work" "routing_key" (dig "work" "routing_key" "" $config) . -}}
+  {{- if and (eq (.backend | default $config.backend) "sidecar") (dig "work" "queue" "" .) (not $hasKey) -}}
+    {{- fail (printf "The entry %q sets work.queue. Make sure that your dead-letter queue is bound with the jobs' own routing key, and not only with the work queue's name. Then set config.work.routing_key to original." .name) -}}
+  {{- end -}}
+{{- end -}}
 {{- if eq .Values.layout "sidecar" -}}
   {{- if not .Values.worker.image }}{{ fail "With layout: sidecar, Harbinger runs in your worker's pod. Set worker.image." }}{{ end -}}
 {{- else if .Values.worker -}}
@@ -49,11 +66,6 @@
 {{- $named := include "harbinger.namedQueues" . | fromJsonArray -}}
 {{- if gt (int $scaling.minReplicas) (int $scaling.maxReplicas) -}}
   {{- fail "autoscaling.minReplicas must not exceed autoscaling.maxReplicas." -}}
-{{- end -}}
-{{- range include "harbinger.sidecarQueues" . | fromJsonArray -}}
-  {{- if and .exchange (or (eq .name $scaling.queue) (and (not $scaling.queue) (not (include "harbinger.hasProxy" $)))) -}}
-    {{- fail (printf "Harbinger cannot count the jobs of %q behind work.exchange. Remove that option, or set autoscaling.kind to none." .name) -}}
-  {{- end -}}
 {{- end -}}
 {{- if and $scaling.vhost (not $scaling.queue) }}{{ fail "autoscaling.vhost needs autoscaling.queue." }}{{ end -}}
 {{- if eq .Values.layout "sidecar" -}}

@@ -20,7 +20,8 @@ restartPolicy: Always
 # The Service needs a moment to stop sending workers here. The pod serves as usual meanwhile.
 lifecycle: {preStop: {sleep: {seconds: 5}}}
 {{- end }}
-# Loading the snapshots may take a while. /livez does not depend on RabbitMQ, so an outage restarts no pod.
+# The probes need no token. Loading the snapshots may take a while.
+# /livez does not depend on RabbitMQ, so an outage restarts no pod.
 startupProbe:
   {{ include "harbinger.probe" (list . "/livez") }}
   periodSeconds: 1

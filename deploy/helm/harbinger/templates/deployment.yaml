@@ -1,4 +1,5 @@
 {{- $inPod := eq .Values.layout "sidecar" -}}
+{{- $token := include "harbinger.tokenSecret" . | fromJson -}}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -21,6 +22,9 @@ spec:
         {{- end }}
       annotations:
         checksum/config: {{ include "harbinger.config" . | sha256sum | quote }}
+        {{- if not .Values.tokenSecret.name }}
+        checksum/token: {{ include "harbinger.generatedToken" . | sha256sum | quote }}
+        {{- end }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -58,9 +62,7 @@ spec:
           projected:
             sources:
               - secret: {name: {{ quote .Values.passwordSecret.name }}, items: [{key: {{ quote .Values.passwordSecret.key }}, path: password}]}
-              {{- if .Values.tokenSecret.name }}
-              - secret: {name: {{ quote .Values.tokenSecret.name }}, items: [{key: {{ quote .Values.tokenSecret.key }}, path: token}]}
-              {{- end }}
+              - secret: {name: {{ quote $token.name }}, items: [{key: {{ quote $token.key }}, path: token}]}
         - name: harbinger-state
           emptyDir: {}
         {{- with .Values.podSpec.volumes }}

@@ -6,13 +6,8 @@
 {{- with $scaling.vhost }}{{ $url = print $url "&vhost=" (urlquery . | replace "+" "%20") }}{{ end -}}
 {{- /* While there are no workers, the first job waits for the next poll. */ -}}
 {{- $spec := mergeOverwrite (dict "pollingInterval" 5) (omit ($scaling.scaledObject | default dict) "triggers") -}}
-{{- /* The defaults are repeated here, because values that are reused from release 0.3 lack them. KEDA's own default behavior,
-       static, would take a busy Deployment down to `replicas`. */ -}}
-{{- $fallback := $scaling.fallback | default dict -}}
-{{- if dig "enabled" true $fallback -}}
-  {{- $defaults := dict "failureThreshold" 3 "replicas" 1 "behavior" "currentReplicasIfHigher" -}}
-  {{- $_ := set $spec "fallback" (mergeOverwrite $defaults (omit $fallback "enabled")) -}}
-{{- end -}}
+{{- if dig "fallback" "enabled" false $scaling }}{{ $_ := set $spec "fallback" (omit $scaling.fallback "enabled") }}{{ end -}}
+{{- $token := include "harbinger.tokenSecret" . | fromJson -}}
 apiVersion: keda.sh/v1alpha1
 kind: ScaledObject
 metadata:
@@ -30,15 +25,12 @@ spec:
         url: {{ quote $url }}
         valueLocation: wanted_slots
         targetValue: {{ quote $scaling.slotsPerPod }}
-      {{- if .Values.tokenSecret.name }}
         authMode: bearer
       authenticationRef:
         name: {{ include "harbinger.name" . }}
-      {{- end }}
     {{- with dig "scaledObject" "triggers" list $scaling }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
-{{- if .Values.tokenSecret.name }}
 ---
 apiVersion: keda.sh/v1alpha1
 kind: TriggerAuthentication
@@ -46,6 +38,5 @@ metadata:
   {{- include "harbinger.metadata" . | nindent 2 }}
 spec:
   secretTargetRef:
-    - {parameter: token, name: {{ quote .Values.tokenSecret.name }}, key: {{ quote .Values.tokenSecret.key }}}
-{{- end }}
+    - {parameter: token, name: {{ quote $token.name }}, key: {{ quote $token.key }}}
 {{- end }}

@@ -14,8 +14,6 @@ spec:
       {{- include "harbinger.selector" . | nindent 6 }}
   endpoints:
     {{- $endpoint := dict "port" "http" "path" "/metrics" "scheme" (include "harbinger.scheme" .) }}
-    {{- if .Values.tokenSecret.name }}
-    {{- $_ := set $endpoint "authorization" (dict "credentials" .Values.tokenSecret) }}
-    {{- end }}
+    {{- $_ := set $endpoint "authorization" (dict "credentials" (include "harbinger.tokenSecret" . | fromJson)) }}
     {{- mergeOverwrite $endpoint .Values.serviceMonitor.endpoint | list | toYaml | nindent 4 }}
 {{- end }}

@@ -5,6 +5,9 @@ config:
   backend: proxy
   amqp:
     uri: amqp://harbinger@rabbitmq/
+  # The management API shows the policies of your queues. Harbinger's user needs the tag monitoring.
+  management:
+    uri: http://rabbitmq:15672
   queues:
     - name: jobs
 serviceMonitor:
