@@ -210,14 +210,15 @@ def a_key_names_its_kind_and_a_name_that_no_job_has_had_gets_a_warning(stage):
 def a_label_may_be_in_both_tables_but_only_once_in_each():
     for limits, is_valid in ("{export: 2}", True), ("{mail: 1, mail: 2}", False):
         with tempfile.NamedTemporaryFile("w", suffix=".yaml", encoding="utf-8") as file:
-            print(f"backend: harbinger\nstatic: {{export: 0}}\nmax_running: {limits}", file=file, flush=True)
+            print(f"backend: proxy\nproxy: {{listen: '127.0.0.1:0'}}\nqueues: [{{name: jobs}}]\n"
+                  f"static: {{export: 0}}\nmax_running: {limits}", file=file, flush=True)
             done = subprocess.run([str(harness.BUILD / "src/daemon/harbingerd"), "-c", file.name, "--check"], text=True,
                                   check=False, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=30)
         equal((done.returncode == 0, "duplicate key" in done.stdout), (is_valid, not is_valid), done.stdout)
 
 
-def the_rabbitmq_backend_refuses_limits():
-    done = subprocess.run([str(harness.DAEMON), "--set", "backend=rabbitmq", "--set", "max_running.export=2",
+def the_sidecar_refuses_limits():
+    done = subprocess.run([str(harness.DAEMON), "--set", "queues=[{name: jobs}]", "--set", "max_running.export=2",
                            "--set", f"amqp.uri={harness.AMQP}"], text=True, check=False, stderr=subprocess.PIPE, timeout=30)
     assert done.returncode != 0 and "needs backend: proxy" in done.stderr, done.stderr
 

@@ -95,7 +95,7 @@ def the_depth_counts_spilled_jobs_and_a_purge_drops_them(stage):
 
 def _expect_end_at_delete(stage, uri):
     stage.declare()
-    deep.start(stage, {"intake.create": "false"})
+    deep.start(stage)
     worker, _ = deep.backlog(stage, DEPTH)
     stage.channel(uri).queue_delete(stage.intake)
     worker.wait_cancelled()

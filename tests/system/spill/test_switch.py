@@ -17,7 +17,6 @@ def _leave_spilled_jobs(stage, paused=()):
         flood(stage, paused, type="export")
         wait_until(lambda: stage.daemon.status()["fairness"]["paused_jobs"] == len(paused), what=stage.daemon.status)
     assert deep.crash(stage, N_JOBS + 1) < N_JOBS / 2, "most jobs are spilled"
-    harness.delete_queues(stage.work)  # the proxy's stand-in is a classic queue, whatever the intake is
     return sorted([job.body, *numbers(N_JOBS)])
 
 

@@ -60,7 +60,7 @@ def a_backlog_beyond_the_window_gets_the_advice_to_spill(stage):
     flood(stage, range(5000))
     stage.daemon.wait_log("event=useless.deep_backlog")
     assert stage.held() <= 4000, "the window of a quorum queue has grown"
-    assert any("spill.enabled" in text for text in stage.daemon.status()["advice"])
+    assert any("spill.enabled" in problem["fix"] for problem in stage.daemon.status()["problems"])
     wait_until(lambda: stage.daemon.metrics()["harbinger_backlog_jobs"] == 5000, what="the whole backlog in the metric")
 
 

@@ -12,7 +12,7 @@ from group import JOBS, Group, wait_for
 
 equal, wait_until = harness.equal, harness.wait_until
 
-WORK = "harbinger.work"
+WORK = harness.WORK
 
 
 def _words(daemon: Any, *command: str) -> list[str]:
@@ -41,7 +41,7 @@ def _run(group: Group, kind: str, n_jobs: int, n_failing: int) -> None:
 
 def a_task_of_three_seconds_takes_three_seconds() -> None:
     with Group() as group:
-        daemon = group.daemon(backend="rabbitmq")
+        daemon = group.daemon(backend="sidecar")
         group.channel.basic_publish("harbinger.reports", "", json.dumps([{"key": "p/export", "duration_ms": 3000}] * 20))
         wait_for(daemon, "predictor.learned", 20)
         _expect(daemon, "keys", r"p/export +20 +3\.0 s +<4\.4 s .*")
@@ -55,7 +55,7 @@ def idle_slots_do_not_run() -> None:
     status = json.dumps({"name": "w", "queues": [{"queue": JOBS, "slots": 4, "busy": 1, "running": []}]})
     properties = pika.BasicProperties(headers={"x-harbinger-worker": status}, expiration="5000")
     with Group() as group:
-        daemon = group.daemon(backend="rabbitmq")
+        daemon = group.daemon(backend="sidecar")
         group.channel.basic_consume(WORK, lambda *_: None)
 
         def is_told(text: str) -> bool:
@@ -69,7 +69,7 @@ def idle_slots_do_not_run() -> None:
 def failures_have_a_rate_and_a_time_and_many_are_a_warning() -> None:
     ago = r"[\d.]+ (ms|s|min) ago"
     with harness.idle_workers(), Group() as group:
-        daemon = group.daemon(backend="rabbitmq")
+        daemon = group.daemon(backend="sidecar")
         with Page(daemon) as page:
             page.wait_text("#queues", JOBS)
             assert "Failures" not in page.text("#queues")
@@ -92,7 +92,7 @@ def failures_have_a_rate_and_a_time_and_many_are_a_warning() -> None:
 
 def the_first_screen_of_top_has_rates() -> None:
     with harness.idle_workers(), Group() as group:
-        daemon = group.daemon(backend="rabbitmq")
+        daemon = group.daemon(backend="sidecar")
 
         def first_rate() -> float:
             """Jobs arrive until the screen is there. It has no rate only if RabbitMQ pauses for the whole measurement."""
@@ -111,7 +111,7 @@ def the_first_screen_of_top_has_rates() -> None:
 def a_second_without_a_job_is_no_rate_of_zero() -> None:
     """Tasks of a few seconds leave such gaps although all workers are busy. The screens say how long they have measured."""
     with harness.idle_workers(), Group() as group:
-        daemon = group.daemon(backend="rabbitmq")
+        daemon = group.daemon(backend="sidecar")
         with subprocess.Popen(_words(daemon, "top"), stdout=subprocess.PIPE, text=True) as top:
             assert top.stdout is not None
             try:
@@ -128,13 +128,13 @@ def a_second_without_a_job_is_no_rate_of_zero() -> None:
 
 def a_sidecar_holds_nothing_and_shows_parked_jobs_only_if_there_are_some() -> None:
     with Group() as group:
-        daemon = group.daemon(backend="rabbitmq")
+        daemon = group.daemon(backend="sidecar")
         assert "held" not in _cli(daemon, "status")
         with Page(daemon) as page:
             page.wait_text("#kinds", "No job has arrived yet")
             assert not re.search("parked|held", page.text("main"), re.I), page.text("main")
-            group.channel.queue_declare("harbinger.parked", durable=True)
-            group.channel.basic_publish("", "harbinger.parked", "left by an earlier daemon")
+            group.channel.queue_declare(harness.PARKED, durable=True)
+            group.channel.basic_publish("", harness.PARKED, "left by an earlier daemon")
             page.wait_text("#parked-depth", "holds 1 job.")
 
 

@@ -42,7 +42,7 @@ class Scene(Group):  # type: ignore[misc]
         (self.folder / "clock").write_text("+0", encoding="ascii")
         return {**harness.preload(library), "FAKETIME_TIMESTAMP_FILE": str(self.folder / "clock"), "FAKETIME_NO_CACHE": "1"}
 
-    def start(self, settings: dict[str, Any], backend: str = "harbinger") -> Any:
+    def start(self, settings: dict[str, Any], backend: str = "proxy") -> Any:
         self.harbinger = self.daemon({"amqp.heartbeat": "1h", **settings}, backend, env=self.clock())
         return self.harbinger
 
@@ -65,7 +65,7 @@ class Scene(Group):  # type: ignore[misc]
         def is_seen() -> bool:
             self.skip_a_little()
             return bool(value(self.harbinger, f"health.{problem}") == is_there)
-        wait_until(is_seen, what=lambda: f"{problem} = {is_there}: {self.harbinger.status()['advice']}")
+        wait_until(is_seen, what=lambda: f"{problem} = {is_there}: {self.harbinger.status()['problems']}")
         equal(self.harbinger.metrics()[f'harbinger_health_problem{{problem="{problem}"}}'], int(is_there), "the metric")
 
     def cli(self, *command: str) -> str:
@@ -77,7 +77,7 @@ class Scene(Group):  # type: ignore[misc]
 
 
 def jobs_without_a_worker_are_an_outage_until_one_comes() -> None:
-    for backend, settings in ("harbinger", SHADOW), ("rabbitmq", {}), ("harbinger", {}):
+    for backend, settings in ("proxy", SHADOW), ("sidecar", {}), ("proxy", {}):
         with Scene() as scene:
             daemon = scene.start(settings, backend)
             equal(value(daemon, "health.problems"), 0)
@@ -87,10 +87,10 @@ def jobs_without_a_worker_are_an_outage_until_one_comes() -> None:
             scene.wait_problem("no_workers")
             assert "problem     jobs wait, and there is no worker" in scene.cli("status")
             assert "problem: no_workers" in scene.cli("jobs")
-            if backend == "rabbitmq":
+            if backend == "sidecar":
                 _see_one_warning(scene)
                 scene.channel.basic_qos(prefetch_count=1)
-                scene.channel.basic_consume("harbinger.work", lambda *_: None)
+                scene.channel.basic_consume(harness.WORK, lambda *_: None)
             elif settings:
                 scene.worker(daemon)
             else:
@@ -100,7 +100,7 @@ def jobs_without_a_worker_are_an_outage_until_one_comes() -> None:
 
 
 def _see_one_warning(scene: Scene) -> None:
-    """The advice and the check are renewed once a minute."""
+    """The problems and the check are renewed once a minute."""
     def is_renewed() -> bool:
         scene.skip_a_little()
         return scene.skipped_s > 70 and "has jobs and no consumer" in scene.harbinger.log()
@@ -134,7 +134,7 @@ def a_worker_that_only_sends_its_status_does_not_hide_an_outage() -> None:
     status = json.dumps({"name": "stuck", "queues": [{"queue": JOBS, "slots": 1, "busy": 1}]})
     properties = pika.BasicProperties(headers={"x-harbinger-worker": status}, expiration="60000")
     with Scene() as scene:
-        daemon = scene.start({}, "rabbitmq")
+        daemon = scene.start({}, "sidecar")
         scene.publish(20)
 
         def is_listed_in_an_outage() -> bool:
@@ -149,14 +149,14 @@ def paused_jobs_need_no_worker() -> None:
         daemon = scene.start({})
         worker = scene.worker(daemon)
         wait_for(daemon, "hold.state", "holding")
-        scene.vhost.cli("pause", "export", settings={"backend": "proxy", "intake.queue": JOBS})
+        scene.vhost.cli("pause", "export", settings={"backend": "proxy", **harness.listing(JOBS)})
         wait_until(lambda: daemon.metrics().get("harbinger_paused_kinds") == 1)
         scene.publish(20, "export")
         wait_until(lambda: daemon.metrics().get("harbinger_paused_jobs") == 20, what=lambda: value(daemon, "spill"))
         worker.close()
         for _ in range(90 // STEP_S):
             scene.skip_a_little()
-            equal(value(daemon, "health.problems"), 0, str(value(daemon, "advice")))
+            equal(value(daemon, "health.problems"), 0, str(value(daemon, "problems")))
 
 
 def a_matched_queue_stays_while_its_jobs_lack_a_worker() -> None:
@@ -207,12 +207,12 @@ def a_kind_that_workers_reject_is_named() -> None:
 
 def behind_a_work_queue_only_reports_tell_of_failures() -> None:
     with harness.idle_workers(), Scene() as scene:
-        scene.start({}, "rabbitmq")
+        scene.start({}, "sidecar")
         scene.publish(40, "charge")
-        wait_until(lambda: scene.ready("harbinger.work") == 40)
+        wait_until(lambda: scene.ready(harness.WORK) == 40)
         equal(scene.failures()["p/charge"], (None, None))
         for _ in range(40):
-            job_id, _, key = scene.channel.basic_get("harbinger.work", auto_ack=True)[1].headers["x-harbinger-id"].partition("/")
+            job_id, _, key = scene.channel.basic_get(harness.WORK, auto_ack=True)[1].headers["x-harbinger-id"].partition("/")
             report = {"id": job_id, "key": key, "duration_ms": 1, "outcome": "error"}
             scene.channel.basic_publish("harbinger.reports", "", json.dumps(report))
         wait_until(lambda: scene.failures()["p/charge"] == (40, None), what=scene.failures)

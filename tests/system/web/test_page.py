@@ -29,12 +29,12 @@ def a_daemon_without_queues_says_so():
 
 
 def a_queue_without_jobs_says_so_with_both_backends():
-    for backend, name in ("harbinger", "proxy"), ("rabbitmq", "sidecar"):
+    for backend in "proxy", "sidecar":
         with Group() as group, Page(group.daemon(backend=backend)) as page:
-            page.wait_text("#queue-facts", f" · {name} · ")
+            page.wait_text("#queue-facts", f" · {backend} · ")
             page.wait_text("#kinds", "No job has arrived yet")
             page.wait_text("#waits-chart", "Nothing has been measured yet")
-            if backend == "harbinger":
+            if backend == "proxy":
                 page.wait_text("#workers", "No AMQP worker")
             else:
                 equal((page.text("#workers-card"), page.text("#running-card")), ("", ""), "panels that cannot be filled")
@@ -61,7 +61,7 @@ def it_shows_the_backlog_the_workers_sortable_kinds_and_a_bypass():
             asked = page.run("return performance.getEntriesByType('resource').map(e => new URL(e.name).origin + '/')")
             equal(set(asked), {page.url}, "the servers that the page has asked")
             assert page.text("#hold").startswith("holding")
-            group.vhost.cli("bypass", JOBS, settings={"backend": "proxy", "intake.queue": JOBS})
+            group.vhost.cli("bypass", JOBS, settings={"backend": "proxy", **harness.listing(JOBS)})
             page.wait_text("#hold", "passing")
             page.wait_text("#hold", "Obstacle: bypass")
             page.wait_text("#warnings", "harbinger bypass QUEUE --off")
@@ -99,7 +99,7 @@ def the_command_beside_a_warning_works_in_a_shell_whatever_the_queue_is_called()
     with Site() as site:
         daemon = site.start([{"name": site.home.declare(name)}])
         environment = {"PATH": str(harness.BUILD / "src/cli"), "HARBINGER_AMQP_URI": site.home.uri(),
-                       "HARBINGER_BACKEND": "harbinger"}
+                       "HARBINGER_BACKEND": "proxy"}
         subprocess.run(["harbinger", "bypass", "-c", site.folder / "harbinger.yaml", "--", name], env=environment, check=True,
                        stdout=subprocess.DEVNULL)
         with Page(daemon) as page:
@@ -149,12 +149,12 @@ def parked_jobs_are_counted_but_neither_consumed_nor_shown():
         for _ in range(3):
             group.channel.basic_publish("", JOBS, "a secret body")
             worker.channel.basic_nack(worker.take()[1])
-        worker.until(lambda: group.ready("harbinger.parked") == 3, "three parked jobs")
+        worker.until(lambda: group.ready(harness.PARKED) == 3, "three parked jobs")
         with Page(daemon) as page:
             page.wait_text("#parked-depth", "holds 3 jobs")
             equal((page.column("#parked"), page.column("#parked", 1)), (["max_retries"], ["3"]))
             assert "secret" not in page.driver.page_source + get(daemon, f"/overview?queue={JOBS}")[2]
-            equal([group.channel.basic_get("harbinger.parked", auto_ack=True)[0].redelivered for _ in range(2)], [False] * 2)
+            equal([group.channel.basic_get(harness.PARKED, auto_ack=True)[0].redelivered for _ in range(2)], [False] * 2)
             page.wait_text("#parked-depth", "holds 1 job.")
 
 

@@ -17,12 +17,12 @@ from celery_shop import SETTINGS, Shop  # noqa: E402
 
 equal, wait_until = harness.equal, harness.wait_until
 
-WORK = "harbinger.work"
+WORK = harness.WORK
 ODD_NAME = "<img src=x>\x1b[2J\u202e" + "W" * 100
 # Each job runs until a line comes.
 WORKER = """
 import sys, harbinger_worker, pika
-harbinger_worker.instrument(["jobs=harbinger.work"])
+harbinger_worker.instrument(["jobs"])
 channel = pika.BlockingConnection(pika.URLParameters(sys.argv[1])).channel()
 channel.basic_qos(prefetch_count=1)
 channel.basic_consume("jobs", lambda _, method, *__: (input(), channel.basic_ack(method.delivery_tag)))
@@ -40,7 +40,7 @@ def _commands(daemon: Any) -> list[str]:
 
 
 def it_lists_a_celery_worker_and_its_tasks() -> None:
-    with Shop(SETTINGS) as shop, harness.Daemon({"intake.queue": "celery"}) as daemon, Page(daemon) as page:
+    with Shop(SETTINGS) as shop, harness.Daemon(queue="celery") as daemon, Page(daemon) as page:
         shop.work(harness.AMQP, "-c", "2", "-n", "shop@host", "--without-mingle")
         wait_until(lambda: shop.run("sleep.delay(0.05).get(timeout=50)") and daemon.status()["predictor"]["learned"] > 0,
                    what="a duration from an event")
@@ -61,7 +61,7 @@ def it_lists_a_celery_worker_and_its_tasks() -> None:
 
 def it_lists_a_worker_with_the_package_and_its_long_job() -> None:
     with Group() as group:
-        daemon = group.daemon(backend="rabbitmq")
+        daemon = group.daemon(backend="sidecar")
         group.channel.basic_publish("harbinger.reports", "", json.dumps([{"key": "p/export", "duration_ms": 90000}] * 20))
         wait_for(daemon, "predictor.learned", 20)
         group.publish(6, "export")
@@ -85,7 +85,7 @@ def a_workers_name_stays_text_and_its_panels_leave_with_it() -> None:
             headers = {"x-harbinger-worker": json.dumps({"name": ODD_NAME, "queues": queues})}
             group.channel.basic_publish("harbinger.reports", "", "[]", pika.BasicProperties(headers=headers, expiration="5000"))
             return bool(page.text("#workers-card"))
-        daemon = group.daemon(backend="rabbitmq")
+        daemon = group.daemon(backend="sidecar")
         group.channel.basic_consume(WORK, lambda *_: None)
         with Page(daemon) as page:
             wait_until(lambda: is_shown_after([{"queue": JOBS, "slots": 4, "busy": 3, "running": []}]), what="the worker")

@@ -52,8 +52,8 @@ def _play(backend, obstacle, condition):
     with Group({"x-message-ttl": 3_600_000}) as group:
         config = group.folder / "harbinger.yaml"
         config.write_text("{}", encoding="ascii")
-        daemon = group.daemon({"work.wait_for_workers": "true"}, backend, config=config)
-        if backend == "harbinger":
+        daemon = group.daemon(harness.listing(JOBS), backend, config=config)
+        if backend == "proxy":
             group.worker(daemon)
         wait_until(lambda: daemon.status()["check"] is not None, what="the check")
         findings = ["finding"] * len(daemon.status()["check"]["findings"])
@@ -71,17 +71,17 @@ def _play(backend, obstacle, condition):
 
 
 def all_views_of_a_sidecar_agree():
-    _play("rabbitmq", "not_forwarding", "unordered")
+    _play("sidecar", "not_forwarding", "unordered")
 
 
 def all_views_of_a_proxy_agree():
-    _play("harbinger", "passed_on", "passed on")
+    _play("proxy", "passed_on", "passed on")
 
 
 def a_snapshot_that_cannot_be_saved_is_a_problem_until_one_is():
     with Group() as group:
         folder = group.folder / "state"
-        daemon = group.daemon({"snapshot.path": folder / "snapshot", "snapshot.interval": "1s"}, "harbinger")
+        daemon = group.daemon({"snapshot.path": folder / "snapshot", "snapshot.interval": "1s"}, "proxy")
         for wanted in ["not_saved"], []:
             wait_until(lambda: [one["problem"] for one in daemon.status()["problems"]] == wanted, what=daemon.status)
             folder.mkdir(exist_ok=True)

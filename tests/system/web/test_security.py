@@ -1,8 +1,11 @@
 """What docs/proxy.md says about the ports: their defaults, what they expose, and the warnings."""
+import itertools
 import json
 import os
 import pathlib
 import re
+import socket as sockets
+import struct
 import subprocess
 from typing import Any
 
@@ -56,7 +59,7 @@ def _warnings(daemon: Any) -> list[tuple[str, str]]:
 
 def the_page_states_the_defaults() -> None:
     defaults = yaml.safe_load(_run(harness.DAEMON, "--print-defaults").stdout)
-    equal([defaults[name]["listen"] for name in PORTS], ["127.0.0.1:9690", "127.0.0.1:50051", ""])
+    equal([defaults[name]["listen"] for name in PORTS], ["127.0.0.1:9690", "", ""])
     page = (harness.ROOT / "docs/proxy.md").read_text("utf-8")
     for name in PORTS:
         address = defaults[name]["listen"]
@@ -64,15 +67,23 @@ def the_page_states_the_defaults() -> None:
         assert not defaults[name]["certificate"] and not defaults[name].get("token_file"), defaults[name]
 
 
-def init_and_the_examples_turn_grpc_off() -> None:
+def init_and_the_examples_leave_grpc_off() -> None:
     with Group() as group:
-        written = yaml.safe_load(_run(CLI, "init", f"--uri={group.vhost.uri()}", "--out=-").stdout)
-    equal([written[name]["listen"] for name in PORTS], ["127.0.0.1:9690", "", "127.0.0.1:5673"])
+        written = yaml.safe_load(_run(CLI, "init", "--backend=proxy", f"--uri={group.vhost.uri()}", "--out=-",
+                                      f"--management=http://127.0.0.1:{harness.management_port()}").stdout)
+    equal([written.get(name, {}).get("listen") for name in PORTS], ["127.0.0.1:9690", None, "127.0.0.1:5673"])
     config_map = next(yaml.safe_load_all((harness.ROOT / "deploy/kubernetes/harbinger.yaml").read_text("utf-8")))
-    equal(yaml.safe_load(config_map["data"]["harbinger.yaml"])["rpc"]["listen"], "")
+    assert "rpc" not in yaml.safe_load(config_map["data"]["harbinger.yaml"])
     services = yaml.safe_load((harness.ROOT / "deploy/container/compose.yaml").read_text("utf-8"))["services"]
-    assert "--set=rpc.listen=" in services["harbinger"]["command"]
-    equal([port for one in services.values() for port in one["ports"] if not port.startswith("127.0.0.1:")], [])
+    equal([port for one in services.values() for port in one.get("ports", []) if not port.startswith("127.0.0.1:")], [])
+
+
+def a_proxy_without_a_port_for_workers_is_refused() -> None:
+    for lines in ["backend=proxy", "queues=[{name: jobs}]"], ["queues=[{name: jobs, backend: proxy}]"]:
+        check = [harness.DAEMON, "--check", "--config=/dev/null", *(f"--set={line}" for line in lines)]
+        refused = _run(*check)
+        assert refused.returncode == 2 and "set proxy.listen" in refused.stderr and "rpc.listen" in refused.stderr, refused
+        equal([_run(*check, f"--set={name}.listen=127.0.0.1:0").returncode for name in ("proxy", "rpc")], [0, 0])
 
 
 def an_empty_address_closes_its_port() -> None:
@@ -82,12 +93,39 @@ def an_empty_address_closes_its_port() -> None:
             daemon = group.daemon({"admin.socket": socket,
                                    **{f"{name}.listen": "" if name == closed else "127.0.0.1:0" for name in PORTS}})
             equal(_listening_ports(daemon), {_port(daemon, name) for name in PORTS if name != closed})
-            equal(socket.exists(), closed != "rpc", "whether the admin socket exists")
+            assert socket.is_socket()
 
 
-def the_rabbitmq_backend_has_no_grpc_port() -> None:
+def the_commands_use_the_admin_socket_while_grpc_is_off() -> None:
     with Group() as group:
-        daemon = group.daemon({"rpc.listen": "0.0.0.0:0"}, backend="rabbitmq")
+        socket = group.folder / "admin.sock"
+        daemon = group.daemon({"admin.socket": socket, "rpc.listen": "", "rpc.token_file": group.folder / "unused"})
+        listed = _run(CLI, "dlq", "list", *daemon.arguments()[1:])
+        equal(listed.returncode, 0, listed.stderr)
+        equal(_run(CLI, "drain", "--connect", f"unix:{socket}").returncode, 0)
+        daemon.wait_log("event=rpc.drain")
+
+
+def without_a_token_only_probes_answer_to_a_foreign_host() -> None:
+    own = ["127.0.0.1", "192.0.2.7:9690", "[::1]:9690", "localhost", "LocalHost:80"]
+    foreign = ["rebound.example", "rebound.example:9690", "127.0.0.1.rebound.example", "localhost.rebound.example", "example."]
+    for listen, accepted, refused in (("127.0.0.1:0", own, [*foreign, "harbinger:9690", "local"]),
+                                      ("0.0.0.0:0", [*own, "harbinger:9690"], foreign)):
+        with Group() as group:
+            daemon = group.daemon({"http.listen": listen})
+            equal([get(daemon, "/status", Host=host)[0] for host in accepted], [200] * len(accepted))
+            for host, path in itertools.product(refused, ("/", "/web/app.js", "/status", "/metrics", "/overview")):
+                status, _, text = get(daemon, path, Host=host)
+                assert status == 403 and "set http.token_file" in text, (host, path, status, text)
+            equal([get(daemon, path, Host=foreign[0])[::2] for path in ("/livez", "/readyz")], [(200, "ok\n")] * 2)
+    with Group() as group:
+        daemon = group.daemon({"http.token_file": _token_file(group)})
+        equal([get(daemon, "/status", token, Host=foreign[0])[0] for token in (TOKEN, None)], [200, 401])
+
+
+def the_sidecar_has_no_grpc_port() -> None:
+    with Group() as group:
+        daemon = group.daemon({"rpc.listen": "0.0.0.0:0"}, backend="sidecar")
         equal((_listening_ports(daemon), _warnings(daemon)), ({_port(daemon, "http")}, []))
 
 
@@ -142,6 +180,44 @@ def the_proxy_needs_a_rabbitmq_login() -> None:
             raise AssertionError("a wrong password was accepted")
 
 
+def _answer_to_login(daemon: Any, client: str, user: str, is_hasty: bool = False) -> bytes:
+    """Logs in as a load balancer's client. A hasty one does not wait for the server's first method."""
+    response = f"\0{user}\0{user}".encode()
+    start_ok = struct.pack(">HHI", 10, 11, 0) + b"\x05PLAIN" + struct.pack(">I", len(response)) + response + b"\x05en_US"
+    login = struct.pack(">BHI", 1, 0, len(start_ok)) + start_ok + b"\xce"
+    greeting = f"PROXY TCP4 {client} 127.0.0.1 1234 5673\r\n".encode() + b"AMQP\0\0\x09\x01"
+    with sockets.create_connection(("127.0.0.1", _port(daemon, "proxy")), 60) as link, link.makefile("rb") as stream:
+        def method() -> bytes:
+            return stream.read(struct.unpack(">BHI", stream.read(7))[2] + 1)
+        link.sendall(greeting + login if is_hasty else greeting)
+        if not is_hasty:
+            method()
+            link.sendall(login)
+        return method()
+
+
+def a_loopback_user_cannot_come_from_elsewhere() -> None:
+    tune, user = struct.pack(">HH", 10, 30), "operator"
+    with Group() as group:
+        harness.ctl("add_user", user, user)
+        group.callback(harness.ctl, "delete_user", user)
+        harness.evaluate(f'application:set_env(rabbit, loopback_users, [<<"guest">>, <<"{user}">>]).')
+        daemon = group.daemon({"proxy.proxy_protocol": "true"})
+        assert _answer_to_login(daemon, "127.0.0.1", user).startswith(tune)
+        for is_hasty in False, True:
+            answer = _answer_to_login(daemon, "192.0.2.7", user, is_hasty)
+            assert b"ACCESS_REFUSED" in answer and b"set proxy.upstream" in answer, answer
+        daemon = group.daemon({"proxy.proxy_protocol": "true", "proxy.allow_guest": "true"})
+        assert _answer_to_login(daemon, "192.0.2.7", user).startswith(tune)
+
+
+def a_public_proxy_that_must_refuse_other_machines_says_so() -> None:
+    for allows, wanted in ("false", 1), ("true", 0):
+        with Group() as group:
+            daemon = group.daemon({"proxy.listen": "0.0.0.0:0", "proxy.allow_guest": allows})
+            equal(_warnings(daemon).count(("proxy.listen", "proxy.upstream")), wanted)
+
+
 def each_missing_protection_of_a_public_port_is_a_warning() -> None:
     tokens = [("http.listen", "http.token_file"), ("rpc.listen", "rpc.token_file")]
     certificates = [(f"{name}.listen", f"{name}.certificate") for name in PORTS]
@@ -149,7 +225,7 @@ def each_missing_protection_of_a_public_port_is_a_warning() -> None:
     for host, has_token, has_tls in [("127.0.0.1", False, False), ("0.0.0.0", False, False), ("0.0.0.0", True, False),
                                      ("0.0.0.0", False, True), ("0.0.0.0", True, True)]:
         with Group() as group:
-            settings = {f"{name}.listen": f"{host}:0" for name in PORTS}
+            settings = {"proxy.allow_guest": "true", **{f"{name}.listen": f"{host}:0" for name in PORTS}}
             certificate, key = make_certificate(group.folder)
             if has_token:
                 settings |= {option: _token_file(group) for _, option in tokens}
@@ -158,9 +234,8 @@ def each_missing_protection_of_a_public_port_is_a_warning() -> None:
             daemon = group.daemon(settings)
             missing = [] if host == "127.0.0.1" else ([] if has_token else tokens) + ([] if has_tls else certificates)
             equal(sorted(_warnings(daemon)), sorted(missing))
-            equal("event=rpc.open" in daemon.log(), tokens[1] in missing, "whether rpc.open is logged")
             exit_codes.add(_check(daemon).returncode)
-    equal(exit_codes, {3}, "the exit status of check, which is 3 without management.uri")
+    equal(exit_codes, {0}, "the exit status of check")
 
 
 harness.main(globals())
