@@ -56,7 +56,7 @@ refused "all files that are not there, at once" \
     --set "rpc.certificate=$work/none" --set "rpc.key=$work/none" --set "rpc.token_file=$work/none" \
     --set "admin.token_file=$work/none"
 refused "a section as an option" \
-    "--set: 'intake' is a section; expected one of its options; example: --set intake.queue=harbinger.intake" \
+    "--set: 'intake' is a section; expected one of its options; example: --set intake.channels=0" \
     --set intake=5
 
 openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -passout pass:secret -subj /CN=harbinger \
@@ -70,7 +70,8 @@ echo secret > "$work/password"
 said=$("$daemon" --check --set "$queues" --set "amqp.password_file=$work/password" \
     --set "amqp.uri=amqp://u:p%40@h/v?heartbeat=5" 2>&1) ||
     said="exit code $?: $said"
-result "a right configuration is right" "$([ "$said" = "built-in defaults: ok" ] || echo "$said")"
+result "a right configuration is right" "$([ "$said" = "the settings: ok
+  queue 'jobs' in vhost 'v'" ] || echo "$said")"
 said=$("$daemon" --print-config --set "$queues" --set "amqp.password_file=$work/none" 2>&1 > /dev/null) || said="exit code $?: $said"
 result "printing needs no password" "$said"
 said=$("$daemon" --help 2>&1 > "$work/help") || said="exit code $?: $said"

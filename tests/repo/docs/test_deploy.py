@@ -162,7 +162,9 @@ def definitions_are_what_the_daemon_needs():
         except pika.exceptions.AMQPError:
             pass
     harness.ctl("change_password", "harbinger", "secret")
-    minimal, settings = harness.ROOT / "config/harbinger-minimal.yaml", {"amqp.password_file": "", "management.uri": ""}
+    harness.delete_topology()
+    minimal = harness.ROOT / "config/harbinger-minimal.yaml"
+    settings = {"amqp.password_file": "", "management.uri": "", "intake.ignore_rules": "[policies]"}
     with harness.connect() as connection:
         channel = connection.channel()
         channel.queue_declare("jobs", durable=True)
@@ -279,6 +281,13 @@ def _advice_on_the_order(daemon):
     return status["problems"][status["health"]["problems"]:]
 
 
+def _ack_ten_at_once(channel, method, *_):
+    if method.delivery_tag % 10 == 0:
+        channel.basic_ack(method.delivery_tag, multiple=True)
+    if method.delivery_tag == 200:
+        channel.stop_consuming()
+
+
 def workers_that_hold_too_much_are_told():
     """After a whole minute. The second time one worker holds all that workers may have, and the whole window besides."""
     harness.delete_topology()
@@ -287,24 +296,23 @@ def workers_that_hold_too_much_are_told():
         env, clock = _false_clock(name)
         with Daemon({**PROXY, "proxy.listen": address, "amqp.heartbeat": "1h", "intake.channels": 1, "intake.window": 30,
                      "intake.worker_bytes": 0}, env=env) as daemon:
-            oracle.publish(200)
             with pika.BlockingConnection(pika.URLParameters(f"amqp://guest:guest@{address}/%2f?heartbeat=0")) as batcher:
                 channel = batcher.channel()
                 channel.basic_qos(prefetch_count=20)
-                for method, _, _ in channel.consume(oracle.INTAKE):
-                    if method.delivery_tag % 10 == 0:
-                        channel.basic_ack(method.delivery_tag, multiple=True)
-                    if method.delivery_tag == 200:
-                        break
+                channel.basic_consume(oracle.INTAKE, _ack_ten_at_once)
+                daemon.wait_serving()
+                oracle.publish(200)
+                channel.start_consuming()
                 wait_until(lambda: daemon.status()["intake"]["acked"] == 200, what="200 acks")
                 wait_until(lambda: daemon.status()["uptime_s"] > 2, what="a minute that has begun")
                 equal(daemon.status()["problems"], [], "problems before the minute is over")
                 clock.write_text("+61", encoding="ascii")
                 daemon.wait_log("event=useless.large_prefetch")
                 equal(daemon.metrics()["harbinger_useless_large_prefetch"], 1, "the metric")
-            oracle.publish(40, first=200)
             with pika.BlockingConnection(pika.URLParameters(f"amqp://guest:guest@{address}/%2f?heartbeat=0")) as connection:
                 connection.channel().basic_consume(oracle.INTAKE, lambda *_: None)
+                daemon.wait_serving()
+                oracle.publish(40, first=200)
                 wait_until(lambda: daemon.status()["broker"]["in_flight"] == 30, what="a worker with all of the window")
                 clock.write_text("+122", encoding="ascii")
                 daemon.wait_log("raise intake.worker_bytes")
