@@ -69,8 +69,7 @@ def the_page_states_the_defaults() -> None:
 
 def init_and_the_examples_leave_grpc_off() -> None:
     with Group() as group:
-        written = yaml.safe_load(_run(CLI, "init", "--backend=proxy", f"--uri={group.vhost.uri()}", "--out=-",
-                                      f"--management=http://127.0.0.1:{harness.management_port()}").stdout)
+        written = yaml.safe_load(_run(CLI, "init", "--backend=proxy", f"--uri={group.vhost.uri()}", "--out=-").stdout)
     equal([written.get(name, {}).get("listen") for name in PORTS], ["127.0.0.1:9690", None, "127.0.0.1:5673"])
     config_map = next(yaml.safe_load_all((harness.ROOT / "deploy/kubernetes/harbinger.yaml").read_text("utf-8")))
     assert "rpc" not in yaml.safe_load(config_map["data"]["harbinger.yaml"])
@@ -100,7 +99,9 @@ def the_commands_use_the_admin_socket_while_grpc_is_off() -> None:
     with Group() as group:
         socket = group.folder / "admin.sock"
         daemon = group.daemon({"admin.socket": socket, "rpc.listen": "", "rpc.token_file": group.folder / "unused"})
-        listed = _run(CLI, "dlq", "list", *daemon.arguments()[1:])
+        config = group.folder / "harbinger.yaml"
+        config.write_text(f"backend: proxy\nqueues: [{{name: {JOBS}}}]\nadmin: {{socket: {socket}}}\n", encoding="ascii")
+        listed = _run(CLI, "dlq", "list", "--config", config)
         equal(listed.returncode, 0, listed.stderr)
         equal(_run(CLI, "drain", "--connect", f"unix:{socket}").returncode, 0)
         daemon.wait_log("event=rpc.drain")
@@ -235,7 +236,7 @@ def each_missing_protection_of_a_public_port_is_a_warning() -> None:
             missing = [] if host == "127.0.0.1" else ([] if has_token else tokens) + ([] if has_tls else certificates)
             equal(sorted(_warnings(daemon)), sorted(missing))
             exit_codes.add(_check(daemon).returncode)
-    equal(exit_codes, {0}, "the exit status of check")
+    equal(exit_codes, {3}, "the exit status of check, which is 3 without management.uri")
 
 
 harness.main(globals())
