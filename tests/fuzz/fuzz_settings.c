@@ -33,7 +33,7 @@ static void check_verdict(json_t *body, const char *yaml, struct server_version 
     e.version = v;
     for (int n = 0; evidence_next_question(&e, false, &question); n++) {
         evidence_take_answer(&e, &question, &(struct management_answer){.body = body});
-        if (n > 3 * (EVIDENCE_MAX_BEHIND + PARTITION_MAX_EXCHANGES))
+        if (n > 3 * (TOPOLOGY_OF_MAX + PARTITION_MAX_EXCHANGES))
             abort();
     }
     verdict_init(&verdict);

@@ -125,6 +125,7 @@ unit_tests = {
     'known_rules': config_dep,
     'step_aside': config_dep,
     'queues': config_dep,
+    'retired': config_dep,
     'to_pipeline': config_dep,
     'work_queue': config_dep,
   },

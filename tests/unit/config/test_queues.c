@@ -33,7 +33,7 @@ START_TEST(names_derive_from_the_queue)
 {
     struct conf q;
     load_queue("journal: {path: /j/journal.tsv}\nqueues:\n  - name: orders\n", "/", "orders", &q);
-    ck_assert(q.is_listed && !conf_has_queues(&q) && !q.intake.create && !q.proxy.serve_work_queue);
+    ck_assert(q.is_listed && !conf_has_queues(&q));
     ck_assert_str_eq(q.vhost, "/");
     ck_assert_str_eq(q.intake.queue, "orders");
     ck_assert_str_eq(q.work.queue, "harbinger.work.orders");
@@ -48,19 +48,17 @@ START_TEST(names_derive_from_the_queue)
 }
 END_TEST
 
-START_TEST(a_file_without_a_list_keeps_its_names)
+START_TEST(a_copy_has_the_same_options)
 {
     struct conf c, q;
     struct conf_change changes[CONF_MAX_OPTIONS];
     load("amqp: {uri: \"amqp://h/shop\"}\nstatic: {a: 0}\nkey: {label: [\"header:x\"]}\n", &c);
-    ck_assert_int_eq(conf_for_queue(&c, NULL, NULL, NULL, &q, NULL), 0);
+    ck_assert_int_eq(conf_copy(&c, &q), 0);
     ck_assert_uint_eq(conf_diff(&c, &q, changes), 0);
     conf_fini(&c);
-    ck_assert(!q.is_listed && q.intake.create && q.proxy.serve_work_queue);
+    ck_assert(!q.is_listed);
     ck_assert_str_eq(q.vhost, "shop");
     ck_assert_str_eq(q.work.queue, "harbinger.work");
-    ck_assert_uint_eq(q.proxy.max_connections, 1024);
-    ck_assert_uint_eq(q.reports.remembered_ids, 1000000);
     conf_fini(&q);
 }
 END_TEST
@@ -206,9 +204,8 @@ static const char *const bad[][2] = {
     {"queues:\n- {name: a, amqp: {verify: no}}\n", "t:2:20: amqp.verify: applies to every vhost"},
     {"queues:\n- {name: a, intake: {queue: b}}\n",
      "t:2:22: intake.queue: an entry of queues names"},
-    {"intake: {queue: b}\nqueues: []\n",
-     "t:1:10: intake.queue: cannot be used together with queues"},
-    {"intake: {create: true}\nqueues: []\n", "t:1:10: intake.create: Harbinger never creates"},
+    {"intake: {queue: b}\nqueues: []\n", "t:1:10: intake.queue: was removed in 0.8.0"},
+    {"intake: {create: true}\nqueues: []\n", "t:1:10: intake.create: was removed in 0.8.0"},
     {"queues:\n- name: a\n- {name: a, vhost: /}\n",
      "t:3:3: queues: 'a' in vhost '/' is listed twice (first on line 2)"},
     {PROXY "queues:\n- match: a\n- match: a\n", "t:5:3: queues: 'a' in vhost '*' is listed twice"},
@@ -366,7 +363,7 @@ END_TEST
 Suite *suite(void)
 {
     const TTest *const tests[] = {names_derive_from_the_queue,
-                                  a_file_without_a_list_keeps_its_names,
+                                  a_copy_has_the_same_options,
                                   an_entry_overrides_only_its_own_queue,
                                   what_a_glob_sets_is_a_prefix,
                                   long_names_are_shortened_and_stay_distinct,

@@ -5,14 +5,12 @@
 
 #include <string.h>
 
-static struct queue_facts work;
 static struct proxy proxy;
 static struct stock stock;
 
 static void begin(void)
 {
-    work = (struct queue_facts){0};
-    proxy = (struct proxy){.queue.topology.work_facts = &work};
+    proxy = (struct proxy){0};
 }
 
 static const struct stock *described(enum hold_obstacle obstacle)
@@ -35,22 +33,10 @@ START_TEST(the_order_is_not_missed_if_the_operator_has_asked_for_that)
 }
 END_TEST
 
-START_TEST(a_work_queue_whose_node_is_down_counts_only_if_workers_name_it)
-{
-    begin();
-    work.away = true;
-    ck_assert(!described(HOLD_NO_OBSTACLE)->is_work_away);
-    proxy.stand_in_losses = 1;
-    ck_assert(described(HOLD_NO_OBSTACLE)->is_work_away);
-    work.away = false;
-    ck_assert(!described(HOLD_NO_OBSTACLE)->is_work_away);
-}
-END_TEST
-
 Suite *suite(void)
 {
     const TTest *const tests[] = {the_order_is_not_missed_if_the_operator_has_asked_for_that,
-                                  a_work_queue_whose_node_is_down_counts_only_if_workers_name_it,
+
                                   NULL};
     return suite_of("stock", tests);
 }
