@@ -8,7 +8,7 @@ import harness
 
 
 class Proxied:
-    """with Proxied(work="w", window=1) as p: options are the program's own."""
+    """with Proxied(intake="jobs", window=1) as p: options are the program's own."""
 
     def __init__(self, **options):
         options.setdefault("upstream", harness.AMQP)

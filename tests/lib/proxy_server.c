@@ -3,7 +3,7 @@
  * tests and benchmarks. It obeys lines on standard input and answers each with one line; end of
  * input ends it. Prints "Ready port=N" first.
  *
- *   upstream=URI[,URI...] listen=ADDRESS:PORT work=QUEUE intake=QUEUE vhost=NAME
+ *   upstream=URI[,URI...] listen=ADDRESS:PORT intake=QUEUE vhost=NAME
  *   certificate=FILE key=FILE upstream_ca=FILE max_connections=N max_channels=N max_consumers=N
  *   max_bytes=N window=N unlimited=N handshake_ms=MS connect_ms=MS goodbye_ms=MS early_ms=MS acks_late=1
  *   barrier=0 guest=1
@@ -34,6 +34,7 @@ struct program {
     struct event_base *base;
     struct hb_broker *broker;
     struct proxy_server *server;
+    struct proxy_queue *queue;
     struct event *in;
     uint64_t n_put;
     double taught_ms[8]; /* the latest durations */
@@ -97,6 +98,11 @@ static void touched(void *ctx)
 {
     struct program *p = ctx;
     (void)hb_broker_tick(p->broker, now_of(NULL));
+}
+
+static void deleted(void *ctx)
+{
+    proxy_queue_cancel_consumers(((struct program *)ctx)->queue);
 }
 
 static bool draining(void *ctx)
@@ -291,20 +297,17 @@ static int make(struct program *p, int argc, char **argv, struct err *e)
     struct proxy_service service = {
         .ctx = p,
         .vhost = vhost != NULL ? vhost : "/",
-        .work = option(argc, argv, "work"),
         .intake = option(argc, argv, "intake"),
         .describe = describe,
+        .deleted = deleted,
         .pull = pull,
         .settle = settle,
         .touched = touched,
         .waiting = waiting,
     };
-    if (service.work == NULL)
-        service.work = "work";
     struct proxy_host host = {.ctx = p, .now = now_of, .draining = draining};
-    struct proxy_queue *queue;
     int r = proxy_server_new(p->base, &o, &host, &p->server, e);
-    if (r == 0 && (r = proxy_server_serve(p->server, &service, &queue)) < 0)
+    if (r == 0 && (r = proxy_server_serve(p->server, &service, &p->queue)) < 0)
         err_set(e, r, "%s", err_name(r));
     return r;
 }

@@ -42,10 +42,8 @@ int main(int argc, char **argv)
     struct conf conf = {
         .backend = CONF_BACKEND_SIDECAR,
         .amqp = {.topology = CONF_TOPOLOGY_DECLARE, .confirm_timeout = 30 * MONO_S},
-        .intake = {.queue = (char[]){"harbinger.intake"}, .window_bytes = 1 << 20},
-        .work = {.queue = (char[]){"harbinger.work"},
-                 .exchange = (char[]){""},
-                 .routing_key = CONF_KEY_BOTH},
+        .intake = {.queue = (char[]){"jobs"}, .window_bytes = 1 << 20},
+        .work = {.queue = (char[]){"harbinger.work.jobs"}},
     };
     struct restore_options o = {.conf = &conf,
                                 .consume = open_link(base, argv[1]),

@@ -1,4 +1,4 @@
-"""What an AMQP 1.0 worker gets of an AMQP 1.0 producer's message that backend rabbitmq has forwarded (docs/protocol.md)."""
+"""What an AMQP 1.0 worker gets of an AMQP 1.0 producer's message that the sidecar has forwarded (docs/protocol.md)."""
 import json
 import subprocess
 

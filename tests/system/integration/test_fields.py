@@ -104,7 +104,7 @@ def the_frozen_snapshot_still_gives_each_value_its_estimate():
     """A change of the hash would keep the field, but lose what was learned about its values."""
     with Vhost() as v, tempfile.TemporaryDirectory() as folder:
         path = shutil.copy(harness.ROOT / "tests/stored/snapshots/version-2.snapshot", folder)
-        with Daemon({"snapshot.path": path}, uri=v.uri()):
+        with Daemon(uri=v.uri(), queue={"name": INTAKE, "snapshot": {"path": path}}):
             equal(_order_of_a_burst(v)[0], "shrimp")
 
 
@@ -122,7 +122,7 @@ def a_new_replica_takes_the_field_and_the_secret():
 def off_reads_no_field_until_a_reload_turns_it_on():
     with Vhost() as v, tempfile.NamedTemporaryFile("w", suffix=".yaml") as config:
         pathlib.Path(config.name).write_text("key: {fields: off}\n", encoding="ascii")
-        with Daemon(uri=v.uri(), config=config.name) as daemon:
+        with Daemon(uri=v.uri(), config=config.name, queue=INTAKE) as daemon:
             _teach(v, daemon)
             equal(_order_of_a_burst(v)[0], "walrus")
             equal(json.loads(daemon.http(f"/why?key={KIND}")[1])["candidates"], None)

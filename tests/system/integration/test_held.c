@@ -1,5 +1,6 @@
 /* The jobs that the proxy holds, against a live RabbitMQ. They are pulled and settled without a network between, and the tests
  * show what their deliveries become at the intake. */
+#include "config/queues.h"
 #include "config/to_pipeline.h"
 #include "io/os/clock.h"
 #include "live.h"
@@ -99,23 +100,22 @@ static void stop(struct rig *r)
     r->pipeline = NULL;
 }
 
-/* `sets`: options as --set takes them. */
-static struct rig *rig_new(const char *const *sets, size_t n_sets)
+/* `option` is as --set takes it, or NULL. */
+static struct rig *rig_with(const char *option)
 {
+    const char *sets[] = {"backend=proxy", "proxy.listen=127.0.0.1:0",
+                          "queues=[{name: " INTAKE ", parked: {queue: " PARKED "}}]", option};
+    struct conf_from from = {.sets = sets, .n_sets = option != NULL ? 4 : 3};
     struct conf_errors errors = {0};
+    struct conf all;
     struct rig *r = calloc(1, sizeof *r);
-    ck_assert_int_eq(
-        conf_load(&(struct conf_from){.sets = sets, .n_sets = n_sets}, &r->conf, &errors), 0);
+    ck_assert_int_eq(conf_load(&from, &all, &errors), 0);
+    ck_assert_int_eq(conf_for_queue(&all, &all.queues.v[0], "/", INTAKE, &r->conf, &errors), 0);
+    conf_fini(&all);
     live_init(&r->live);
     live_queue(&r->live, INTAKE);
     live_queue(&r->live, PARKED);
     return r;
-}
-
-static struct rig *rig_with(const char *option)
-{
-    const char *sets[] = {"backend=proxy", "parked.queue=" PARKED, "intake.queue=" INTAKE, option};
-    return rig_new(sets, option != NULL ? 4 : 3);
 }
 
 static void rig_free(struct rig *r)

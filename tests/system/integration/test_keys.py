@@ -35,12 +35,12 @@ def _wait_for_keys(daemon, jobs):
 
 @contextlib.contextmanager
 def _worker(v, daemon):
-    """The harbinger backend takes no job until a worker consumes."""
+    """The daemon takes no job until a worker consumes."""
     if "proxy.listen" in daemon.settings:
         daemon.wait_log("event=proxy.up")
     ports = re.findall(r"event=proxy.up address=\S*:(\d+)", daemon.log())
     with harness.connect(v.uri(port=ports[-1] if ports else None)) as connection:
-        connection.channel().basic_consume(WORK, lambda *_: None)
+        connection.channel().basic_consume(INTAKE if ports else WORK, lambda *_: None)
         yield
 
 
@@ -84,6 +84,7 @@ def users_name_their_own_sources():
                               "key.size": "json:job.pages.0"})
 
 
+@harness.idle_workers()
 def a_report_teaches_the_kind_that_was_found():
     with Vhost() as v:
         v.channel.queue_bind(v.declare(INTAKE), "amq.topic", "#")
@@ -97,6 +98,7 @@ def a_report_teaches_the_kind_that_was_found():
                   [("-/", 1, None), ("-/Billing%3A%3AInvoiceJob", 1, "json:job_class")])
 
 
+@harness.idle_workers()
 def the_chain_estimates_a_new_size_from_its_kind():
     """Each backend learns one duration: from a report, or from an ack at the proxy."""
     for backend in BACKENDS:
@@ -123,7 +125,7 @@ def _finish_one_job(v, daemon):
     with harness.connect(v.uri(port=re.findall(r"event=proxy.up address=\S*:(\d+)", daemon.log())[-1])) as connection:
         channel = connection.channel()
         channel.basic_qos(prefetch_count=1)
-        method, _, _ = next(channel.consume(WORK, inactivity_timeout=60))
+        method, _, _ = next(channel.consume(INTAKE, inactivity_timeout=60))
         connection.sleep(0.05)
         channel.basic_ack(method.delivery_tag)
 

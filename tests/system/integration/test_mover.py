@@ -21,7 +21,7 @@ def _queues(v, intake, work, count):
     bodies = [b"%04d" % number for number in range(count)]
     with v.connection.channel() as channel:
         for body in bodies:
-            channel.basic_publish(FANOUT, WORK, body, pika.BasicProperties(delivery_mode=2, headers={"BCC": [INTAKE]}))
+            channel.basic_publish(FANOUT, INTAKE, body, pika.BasicProperties(delivery_mode=2))
         v.wait_depth(WORK, count)
     return bodies
 
@@ -138,7 +138,7 @@ def repeated_failures_do_not_use_up_the_delivery_limit():
             v.wait_depth(WORK, 1)
         v.channel.queue_bind(v.declare("dead"), "amq.direct", INTAKE)
         v.channel.basic_reject(v.get(WORK)[0].delivery_tag, requeue=False)
-        equal(v.get("dead")[2], bodies[0], "the job, dead-lettered by its second key")
+        equal(v.get("dead")[2], bodies[0], "the job, dead-lettered by its own key")
 
 
 def nothing_is_consumed_unless_publishing_works():
@@ -169,7 +169,7 @@ def a_lost_connection_ends_the_run():
         wait_until(lambda: sorted({*received(), *left()}) == bodies)
 
 
-def a_retry_in_the_work_queue_keeps_its_key_and_nothing_looks_like_an_echo():
+def a_retry_in_the_work_queue_keeps_its_key_unless_that_names_the_work_queue():
     with Vhost() as v:
         _queues(v, {}, {}, 0)
         for sent, restored in ((FANOUT, "task.mail"), (f"harbinger.copies.{INTAKE}", "task.mail")), (("", WORK), ("", INTAKE)):

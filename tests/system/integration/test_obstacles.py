@@ -44,7 +44,7 @@ def an_unknown_argument_counts_until_a_reload_ignores_it():
     with Vhost() as v, tempfile.NamedTemporaryFile("w", suffix=".yaml") as file:
         v.declare(INTAKE, {"x-team": "blue", "x-ha-policy": "all"})
         assert "'x-team', which Harbinger does not know; fix: if" in v.findings(INTAKE, settings={**PROXY, **MANAGED})
-        with _proxied(v, MANAGED, config=file.name) as (daemon, channel):
+        with _proxied(v, MANAGED, config=file.name, queue=INTAKE) as (daemon, channel):
             assert "'x-team'" in _reason(daemon), _reason(daemon)
             _consume(channel)
             equal(v.worker_prefetches(INTAKE), [1], "the workers at RabbitMQ")
@@ -57,7 +57,7 @@ def an_unknown_argument_counts_until_a_reload_ignores_it():
 def a_relayed_declaration_shows_an_unknown_argument_until_the_queue_is_replaced():
     with Vhost() as v:
         v.declare(INTAKE)
-        with _proxied(v, {"intake.create": "false"}) as (daemon, channel):
+        with _proxied(v) as (daemon, channel):
             channel.queue_declare(INTAKE, durable=True, arguments={"x-team": "blue"})
             _consume(channel)
             _wait_aside(daemon, "'x-team'")
@@ -83,11 +83,10 @@ def a_relayed_declaration_shows_known_rules_to_a_daemon_that_may_not_configure_t
 def a_cut_answer_counts_unless_the_management_api_shows_the_arguments():
     with Vhost() as v:
         queue = v.declare("jobs".ljust(150, "s"), {"x-message-ttl": 2500})
-        settings = {**PROXY, "intake.queue": queue}
-        assert "cut or cannot be read; fix: set management.uri" in v.findings(queue, settings=settings)
-        with Daemon(settings, uri=v.uri()) as daemon:
+        assert "cut or cannot be read; fix: set management.uri" in v.findings(queue, settings=PROXY, queue=queue)
+        with Daemon(PROXY, uri=v.uri(), queue=queue) as daemon:
             assert "cut or cannot be read" in _reason(daemon), _reason(daemon)
-        with Daemon({**settings, **MANAGED}, uri=v.uri()) as daemon:
+        with Daemon({**PROXY, **MANAGED}, uri=v.uri(), queue=queue) as daemon:
             _wait_no_reason(daemon)
 
 

@@ -85,7 +85,7 @@ def an_intake_that_confirms_nothing_costs_no_parked_message():
         _park(v, 40)
         find = f"{{ok, Q}} = rabbit_amqqueue:lookup(rabbit_misc:r({erlang(v.name)}, queue, {erlang(INTAKE)}))"
         harness.ctl("eval", f"{find}, sys:suspend(amqqueue:get_pid(Q)).")
-        said = v.cli("parked", "redrive", "all", code=1, settings={"amqp.confirm_timeout": "8s", "work.routing_key": "queue"})
+        said = v.cli("parked", "redrive", "all", code=1, settings={"amqp.confirm_timeout": "8s"})
         harness.ctl("eval", f"{find}, sys:resume(amqqueue:get_pid(Q)).")
         assert "has not confirmed in time" in said, said
         _all_are_there(v, range(1, 41))
@@ -100,7 +100,8 @@ def nothing_is_taken_while_copies_cannot_be_published():
         reader = v.uri(v.user("^$", "^$", ".*"))
         assert "may be a quorum queue" in v.cli("parked", "list", code=1, uri=reader)
         assert "is a quorum queue" in v.cli("parked", "list", "--yes", code=1, uri=reader)
-        assert "1 messages in" in v.cli("parked", "list", "--yes", uri=reader, settings={"parked.queue": "classic"})
+        classic = {"name": INTAKE, "parked": {"queue": "classic"}}
+        assert "1 messages in" in v.cli("parked", "list", "--yes", uri=reader, queue=classic)
         harness.ctl("set_vm_memory_high_watermark", "0.00001")
         try:
             said = v.cli("parked", "redrive", "all", code=1, settings={"amqp.confirm_timeout": "8s"})

@@ -17,7 +17,7 @@ from harness import equal, wait_until  # noqa: E402
 from proxied import Proxied, number  # noqa: E402
 from scripted import Worker, as_delivered  # noqa: E402
 
-QUEUE = "proxy.work"
+QUEUE = "proxy.jobs"
 
 
 def _numbered(_queue, _channel, method, _properties, body):
@@ -29,6 +29,13 @@ def _worker(proxied, prefetch=1, auto_ack=False, read=_numbered, **options):
     channel = proxied.connect(**options).channel()
     channel.queue_declare(QUEUE, durable=True)
     return Worker(channel, [QUEUE], prefetch, read=read, auto_ack=auto_ack)
+
+
+def _consume_another(worker):
+    """Adds a queue that RabbitMQ itself serves, and returns its name."""
+    other = worker.channel.queue_declare("", exclusive=True).method.queue
+    worker.consume(other)
+    return other
 
 
 def _numbers(worker):
@@ -51,7 +58,7 @@ def _stays(worker, count):
 # --- deliveries and windows ---------------------------------------------------------------------
 
 def a_worker_gets_messages_in_order_and_its_acks_settle_them():
-    with Proxied(work=QUEUE) as p:
+    with Proxied(intake=QUEUE) as p:
         p.put(5)
         w = _worker(p)
         for i in range(1, 6):
@@ -64,7 +71,7 @@ def a_worker_gets_messages_in_order_and_its_acks_settle_them():
 
 
 def messages_that_come_later_go_to_who_waits():
-    with Proxied(work=QUEUE) as p:
+    with Proxied(intake=QUEUE) as p:
         a, b = _worker(p), _worker(p)
         p.put(1)
         a.gather(1)
@@ -74,7 +81,7 @@ def messages_that_come_later_go_to_who_waits():
 
 
 def prefetch_of_each_consumer_is_its_own():
-    with Proxied(work=QUEUE) as p:
+    with Proxied(intake=QUEUE) as p:
         p.put(20)
         w = _worker(p, prefetch=3)
         w.gather(3)
@@ -90,7 +97,7 @@ def prefetch_of_each_consumer_is_its_own():
 
 
 def a_global_prefetch_is_shared_by_the_channel():
-    with Proxied(work=QUEUE) as p:
+    with Proxied(intake=QUEUE) as p:
         p.put(20)
         c = p.connect()
         ch = c.channel()
@@ -108,7 +115,7 @@ def a_global_prefetch_is_shared_by_the_channel():
 
 
 def the_clamp_bounds_a_prefetch_however_it_is_raised():
-    with Proxied(work=QUEUE, window=2) as p:
+    with Proxied(intake=QUEUE, window=2) as p:
         p.put(20)
         c = p.connect()
         ch = c.channel()
@@ -131,7 +138,7 @@ def the_clamp_bounds_a_prefetch_however_it_is_raised():
 
 
 def without_a_limit_the_proxy_has_one():
-    with Proxied(work=QUEUE, unlimited=7) as p:
+    with Proxied(intake=QUEUE, unlimited=7) as p:
         p.put(20)
         w = _worker(p, prefetch=0)
         w.gather(7)
@@ -139,7 +146,7 @@ def without_a_limit_the_proxy_has_one():
 
 
 def messages_without_acks_are_settled_when_they_are_sent():
-    with Proxied(work=QUEUE) as p:
+    with Proxied(intake=QUEUE) as p:
         p.put(20)
         w = _worker(p, prefetch=1, auto_ack=True)
         equal([n for n, _, _ in w.gather(20)], list(range(1, 21)))
@@ -147,7 +154,7 @@ def messages_without_acks_are_settled_when_they_are_sent():
 
 
 def large_bodies_are_cut_to_the_frame_size():
-    with Proxied(work=QUEUE) as p:
+    with Proxied(intake=QUEUE) as p:
         p.put(1, 400_000)
         p.put(1, 3_000_000)
         for frame_max in (harness.smallest_frame_max(), 131072):
@@ -162,7 +169,7 @@ def large_bodies_are_cut_to_the_frame_size():
 # --- settlement ---------------------------------------------------------------------------------
 
 def nack_and_reject_with_requeue_fail_an_attempt():
-    with Proxied(work=QUEUE) as p:
+    with Proxied(intake=QUEUE) as p:
         p.put(1)
         w = _worker(p)
         w.gather(1)
@@ -175,7 +182,7 @@ def nack_and_reject_with_requeue_fail_an_attempt():
 
 
 def nack_and_reject_without_requeue_discard():
-    with Proxied(work=QUEUE) as p:
+    with Proxied(intake=QUEUE) as p:
         p.put(2)
         w = _worker(p)
         w.gather(1)
@@ -186,7 +193,7 @@ def nack_and_reject_without_requeue_discard():
 
 
 def multiple_settles_all_up_to_the_tag():
-    with Proxied(work=QUEUE) as p:
+    with Proxied(intake=QUEUE) as p:
         p.put(10)
         w = _worker(p, prefetch=10)
         w.gather(10)
@@ -199,7 +206,7 @@ def multiple_settles_all_up_to_the_tag():
 
 
 def an_unknown_tag_is_refused_by_rabbitmq_in_its_own_words():
-    with Proxied(work=QUEUE) as p:
+    with Proxied(intake=QUEUE) as p:
         p.put(3)
         w = _worker(p, prefetch=2)
         w.gather(2)
@@ -215,7 +222,7 @@ def an_unknown_tag_is_refused_by_rabbitmq_in_its_own_words():
 
 
 def recover_puts_back_without_counting_an_attempt():
-    with Proxied(work=QUEUE) as p:
+    with Proxied(intake=QUEUE) as p:
         p.put(2)
         w = _worker(p, prefetch=2)
         w.gather(2)
@@ -229,28 +236,27 @@ def recover_puts_back_without_counting_an_attempt():
 
 # --- RabbitMQ's own messages between ours -------------------------------------------------------
 
-def messages_in_the_work_queue_come_too_under_one_numbering():
-    with Proxied(work=QUEUE) as p:
+def messages_of_another_queue_come_too_under_one_numbering():
+    with Proxied(intake=QUEUE) as p:
         p.put(2)
         w = _worker(p, prefetch=10)
         w.gather(2)
-        w.channel.basic_publish("", QUEUE, b"100:left over")
+        other = _consume_another(w)
+        w.channel.basic_publish("", other, b"100:other")
         w.gather(3)
         p.put(1)
         equal([(n, t) for n, t, _ in w.gather(4)], [(1, 1), (2, 2), (100, 3), (3, 4)])
         w.channel.basic_ack(4, multiple=True)
         _settled(p, acked=3, in_flight=0)
-        w.connection.close()
-        check = _worker(p)
-        _stays(check, 0)  # RabbitMQ has its own ack
+        wait_until(lambda: harness.message_count(other, must_be_up=True) == 0, what="RabbitMQ's own ack")
 
 
 def a_tag_of_rabbitmq_is_given_back_to_it():
-    with Proxied(work=QUEUE) as p:
+    with Proxied(intake=QUEUE) as p:
         p.put(1)
         w = _worker(p, prefetch=10)
         w.gather(1)
-        w.channel.basic_publish("", QUEUE, b"100:left over")
+        w.channel.basic_publish("", _consume_another(w), b"100:other")
         w.gather(2)
         w.channel.basic_nack(2, requeue=True)
         equal(w.gather(3)[-1], (100, 3, True))
@@ -261,7 +267,7 @@ def a_tag_of_rabbitmq_is_given_back_to_it():
 
 
 def another_queue_on_the_same_channel_is_untouched():
-    with Proxied(work=QUEUE) as p:
+    with Proxied(intake=QUEUE) as p:
         w = _worker(p, prefetch=10)
         other = w.channel.queue_declare("", exclusive=True).method.queue
         events = []
@@ -281,7 +287,7 @@ def another_queue_on_the_same_channel_is_untouched():
 # --- get ----------------------------------------------------------------------------------------
 
 def get_takes_a_message_or_says_there_is_none():
-    with Proxied(work=QUEUE) as p:
+    with Proxied(intake=QUEUE) as p:
         p.put(3)
         c = p.connect()
         ch = c.channel()
@@ -299,7 +305,7 @@ def get_takes_a_message_or_says_there_is_none():
 
 
 def the_length_of_the_queue_counts_what_waits_here():
-    with Proxied(work=QUEUE) as p:
+    with Proxied(intake=QUEUE) as p:
         p.put(12)
         ch = p.connect().channel()
         equal(ch.queue_declare(QUEUE, durable=True).method.message_count, 12)
@@ -310,7 +316,7 @@ def the_length_of_the_queue_counts_what_waits_here():
 # --- consumers come and go ----------------------------------------------------------------------
 
 def a_cancelled_consumer_gets_no_more_and_may_still_ack():
-    with Proxied(work=QUEUE) as p:
+    with Proxied(intake=QUEUE) as p:
         p.put(5)
         w = _worker(p, prefetch=2)
         w.gather(2)
@@ -324,8 +330,8 @@ def a_cancelled_consumer_gets_no_more_and_may_still_ack():
         w.gather(4)
 
 
-def when_the_queue_goes_rabbitmq_cancels_the_consumer():
-    with Proxied(work=QUEUE) as p:
+def when_the_queue_goes_the_consumer_is_cancelled():
+    with Proxied(intake=QUEUE) as p:
         w = _worker(p)
         cancelled = []
         w.channel.add_on_cancel_callback(cancelled.append)
@@ -339,7 +345,7 @@ def when_the_queue_goes_rabbitmq_cancels_the_consumer():
 
 
 def closing_the_channel_puts_back_in_order():
-    with Proxied(work=QUEUE) as p:
+    with Proxied(intake=QUEUE) as p:
         p.put(6)
         w = _worker(p, prefetch=4)
         w.gather(4)
@@ -354,7 +360,7 @@ def closing_the_channel_puts_back_in_order():
 
 
 def closing_the_connection_puts_back_and_breaking_it_fails_the_oldest():
-    with Proxied(work=QUEUE) as p:
+    with Proxied(intake=QUEUE) as p:
         p.put(3)
         w = _worker(p, prefetch=2)
         w.gather(2)
@@ -370,7 +376,7 @@ def closing_the_connection_puts_back_and_breaking_it_fails_the_oldest():
 
 
 def a_channel_closed_by_rabbitmq_fails_its_oldest():
-    with Proxied(work=QUEUE) as p:
+    with Proxied(intake=QUEUE) as p:
         p.put(3)
         w = _worker(p, prefetch=2)
         w.gather(2)
@@ -388,30 +394,28 @@ def a_channel_closed_by_rabbitmq_fails_its_oldest():
 
 # --- the queue that workers name ----------------------------------------------------------------
 
-def the_intake_may_be_the_workers_own_queue():
-    with Proxied(work=QUEUE, intake="proxy.intake") as p:
+def an_empty_name_means_the_queue_that_was_declared_last():
+    with Proxied(intake=QUEUE) as p:
         p.put(3)
         c = p.connect()
         ch = c.channel()
+        ch.queue_declare("", exclusive=True)
         ch.queue_declare(QUEUE, durable=True)
-        ch.queue_declare("proxy.intake", durable=True)
         got = []
         ch.basic_qos(prefetch_count=1)
-        tag = ch.basic_consume("proxy.intake", lambda *a: got.append(number(a[3])))
+        tag = ch.basic_consume(QUEUE, lambda *a: got.append(number(a[3])))
         wait_until(lambda: (c.process_data_events(0.01), got)[1])
         ch.basic_cancel(tag)
-        equal(number(ch.basic_get("proxy.intake")[2]), 2)
+        equal(number(ch.basic_get(QUEUE)[2]), 2)
         ch.basic_qos(prefetch_count=2)
         ch.basic_consume("", lambda *a: got.append(number(a[3])))  # the last declared
         wait_until(lambda: (c.process_data_events(0.01), len(got) == 2)[1])
         equal(got, [1, 3])
-        equal(ch.queue_declare("proxy.intake", passive=True).method.consumer_count, 1)
-        wait_until(lambda: ch.queue_declare(QUEUE, passive=True).method.consumer_count == 0)  # those of other tests go
-        ch.queue_delete("proxy.intake")
+        equal(ch.queue_declare(QUEUE, passive=True).method.consumer_count, 1)
 
 
 def another_virtual_host_is_not_served():
-    with Proxied(work=QUEUE, vhost="elsewhere") as p:
+    with Proxied(intake=QUEUE, vhost="elsewhere") as p:
         p.put(3)
         w = _worker(p)
         _stays(w, 0)
@@ -421,7 +425,7 @@ def another_virtual_host_is_not_served():
 # --- publishing ---------------------------------------------------------------------------------
 
 def an_ack_waits_for_what_its_channel_published():
-    with Proxied(work=QUEUE) as p:
+    with Proxied(intake=QUEUE) as p:
         p.put(30)
         w = _worker(p, prefetch=2)
         results = w.channel.queue_declare("", exclusive=True).method.queue
@@ -434,7 +438,7 @@ def an_ack_waits_for_what_its_channel_published():
 
 
 def without_the_barrier_acks_do_not_wait():
-    with Proxied(work=QUEUE, barrier=0) as p:
+    with Proxied(intake=QUEUE, barrier=0) as p:
         p.put(5)
         w = _worker(p)
         for i in range(1, 6):
@@ -445,13 +449,14 @@ def without_the_barrier_acks_do_not_wait():
 
 
 def confirms_and_returns_are_as_ever():
-    with Proxied(work=QUEUE) as p:
+    with Proxied(intake=QUEUE) as p:
         p.put(1)
         w = _worker(p)
         w.gather(1)
+        other = _consume_another(w)
         w.channel.confirm_delivery()
         for _ in range(3):
-            w.channel.basic_publish("", QUEUE, b"5:x", mandatory=True)
+            w.channel.basic_publish("", other, b"5:x", mandatory=True)
         try:
             w.channel.basic_publish("", "proxy.none", b"x", mandatory=True)
             raise AssertionError("not returned")
@@ -465,7 +470,7 @@ def confirms_and_returns_are_as_ever():
 
 
 def an_ack_in_a_transaction_settles_at_the_commit():
-    with Proxied(work=QUEUE) as p:
+    with Proxied(intake=QUEUE) as p:
         p.put(1)
         w = _worker(p)
         tag = w.gather(1)[0][1]
@@ -484,17 +489,19 @@ def an_ack_in_a_transaction_settles_at_the_commit():
 # --- another client -----------------------------------------------------------------------------
 
 def librabbitmq_works_through_it_as_it_is():
-    with Proxied(work=QUEUE) as p:
+    with Proxied(intake=QUEUE) as p:
         uri = harness.AMQP.replace(str(harness.amqp_port()), str(p.port))
         with harness.connect() as c:
-            c.channel().queue_declare(QUEUE, durable=True)
+            for queue in QUEUE, "proxy.other":
+                c.channel().queue_declare(queue, durable=True)
         program = harness.BUILD / "tests/lib/load"
         for ours in (True, False):  # the last ones are RabbitMQ's own, published with confirms
+            queue = QUEUE if ours else "proxy.other"
             if ours:
                 p.put(2000, 256)
             else:
-                subprocess.run([program, "publish", uri, QUEUE, "2000"], stdout=subprocess.DEVNULL, check=True, timeout=120)
-            done = subprocess.run([program, "consume", uri, QUEUE, "2000", f"prefetch={1 if ours else 100}"],
+                subprocess.run([program, "publish", uri, queue, "2000"], stdout=subprocess.DEVNULL, check=True, timeout=120)
+            done = subprocess.run([program, "consume", uri, queue, "2000", f"prefetch={1 if ours else 100}"],
                                   stdout=subprocess.PIPE, check=True, timeout=120)
             equal(json.loads(done.stdout)["received"], 2000)
             _settled(p, waiting=0, in_flight=0, connections=0)
@@ -503,7 +510,7 @@ def librabbitmq_works_through_it_as_it_is():
 # --- durations ----------------------------------------------------------------------------------
 
 def a_late_ack_under_a_window_of_one_teaches_its_duration():
-    with Proxied(work=QUEUE) as p:
+    with Proxied(intake=QUEUE) as p:
         before = time.monotonic()
         p.put(3)
         w = _worker(p)
@@ -517,7 +524,7 @@ def a_late_ack_under_a_window_of_one_teaches_its_duration():
 
 
 def a_wide_window_teaches_nothing_unless_it_is_clamped():
-    with Proxied(work=QUEUE, early_ms=1) as p:
+    with Proxied(intake=QUEUE, early_ms=1) as p:
         p.put(2)
         w = _worker(p, prefetch=2)
         w.gather(2)
@@ -526,7 +533,7 @@ def a_wide_window_teaches_nothing_unless_it_is_clamped():
 
 
 def an_early_ack_teaches_nothing():
-    with Proxied(work=QUEUE, early_ms=60000) as p:
+    with Proxied(intake=QUEUE, early_ms=60000) as p:
         p.put(1)
         w = _worker(p)
         w.gather(1)
@@ -536,7 +543,7 @@ def an_early_ack_teaches_nothing():
 
 def acks_of_celery_teach_when_they_are_said_to_be_late():
     for late in (0, 1):
-        with Proxied(work=QUEUE, acks_late=late) as p:
+        with Proxied(intake=QUEUE, acks_late=late) as p:
             p.put(1)
             with p.connect(client_properties={"product": "py-amqp"}) as connection:
                 channel = connection.channel()

@@ -131,7 +131,7 @@ def _fds(process):
 # --- garbage ------------------------------------------------------------------------------------
 
 def who_does_not_speak_amqp_is_told_what_we_speak():
-    with Proxied(work=QUEUE) as p:
+    with Proxied(intake=QUEUE) as p:
         for words in (b"GET / HTTP/1.1\r\n\r\n", b"\x16\x03\x01\x02\x00\x01", b"AMQX", b"\0" * 5000):
             raw = Raw(p, login=False)
             raw.send(words)
@@ -142,7 +142,7 @@ def who_does_not_speak_amqp_is_told_what_we_speak():
 
 
 def a_broken_frame_ends_its_connection_only():
-    with Proxied(work=QUEUE) as p:
+    with Proxied(intake=QUEUE) as p:
         p.put(1)
         raw = Raw(p)
         raw.consume(1)
@@ -157,7 +157,7 @@ def a_broken_frame_ends_its_connection_only():
 
 def random_bytes_do_no_harm():
     rng = random.Random(7)
-    with Proxied(work=QUEUE) as p:
+    with Proxied(intake=QUEUE) as p:
         before = _fds(p.process)
         for i in range(150):
             raw = Raw(p, login=i % 3 == 0)
@@ -176,7 +176,7 @@ def random_bytes_do_no_harm():
 
 
 def half_a_frame_and_then_nothing_is_kept_within_bounds():
-    with Proxied(work=QUEUE, max_bytes=100000) as p:
+    with Proxied(intake=QUEUE, max_bytes=100000) as p:
         raws = [Raw(p) for _ in range(5)]
         for raw in raws:
             raw.send(struct.pack(">BHI", 3, 1, 131000) + b"x" * 100000)
@@ -190,7 +190,7 @@ def half_a_frame_and_then_nothing_is_kept_within_bounds():
 # --- limits and the handshake -------------------------------------------------------------------
 
 def who_stays_in_the_handshake_is_dropped():
-    with Proxied(work=QUEUE, handshake_ms=6000) as p:  # less than RabbitMQ's own 10 s
+    with Proxied(intake=QUEUE, handshake_ms=6000) as p:  # less than RabbitMQ's own 10 s
         silent, greeted, leaving = Raw(p, login=False), Raw(p, login=False), Raw(p, login=False)
         greeted.send(GREETING)
         greeted.wait_for((10, 10))
@@ -203,7 +203,7 @@ def who_stays_in_the_handshake_is_dropped():
 
 
 def too_many_clients_are_refused():
-    with Proxied(work=QUEUE, max_connections=2) as p:
+    with Proxied(intake=QUEUE, max_connections=2) as p:
         a, b, c = Raw(p), Raw(p), Raw(p, login=False)
         c.send(GREETING)
         c.wait_for((10, 10))
@@ -215,7 +215,7 @@ def too_many_clients_are_refused():
 
 
 def wrong_credentials_are_rabbitmqs_to_refuse():
-    with Proxied(work=QUEUE) as p:
+    with Proxied(intake=QUEUE) as p:
         try:
             p.connect(credentials=pika.PlainCredentials("nobody", "x"))
             raise AssertionError("let in")
@@ -225,7 +225,7 @@ def wrong_credentials_are_rabbitmqs_to_refuse():
 
 
 def amqp_1_0_is_answered_by_rabbitmq():
-    with Proxied(work=QUEUE) as p:
+    with Proxied(intake=QUEUE) as p:
         raw = Raw(p, login=False)
         raw.send(b"AMQP\x00\x01\x00\x00")
         equal(raw.read(), harness.broker_greeting())  # it does not speak 1.0 without SASL
@@ -246,12 +246,12 @@ def without_rabbitmq_clients_are_closed():
     with socket.socket() as nobody:
         nobody.bind(("127.0.0.1", 0))
         away = f"amqp://127.0.0.1:{nobody.getsockname()[1]}"
-        with Proxied(work=QUEUE, upstream=away) as p:
+        with Proxied(intake=QUEUE, upstream=away) as p:
             raw = Raw(p, login=False)
             raw.send(GREETING)
             equal(raw.read(), b"")
             _wait_stats(p, connections=0, upstream_failed=1)
-        with Proxied(work=QUEUE, upstream=f"{away},amqp://no.such.host.invalid,{harness.AMQP}".replace(
+        with Proxied(intake=QUEUE, upstream=f"{away},amqp://no.such.host.invalid,{harness.AMQP}".replace(
                 "127.0.0.1:" + str(harness.amqp_port()), f"localhost:{harness.amqp_port()}")) as p:
             _works(p)
             nobody.listen()  # would take a client, and say nothing
@@ -263,7 +263,7 @@ def a_host_that_takes_connections_and_says_nothing_is_passed_over():
     """Such a one is a load balancer with nobody behind it, or a RabbitMQ that hangs."""
     for how in ("refuse on", "hold all down"):
         with Proxy(harness.amqp_port()) as fault, \
-                Proxied(work=QUEUE, upstream=f"{fault.uri()},{harness.AMQP}", handshake_ms=15000) as p:
+                Proxied(intake=QUEUE, upstream=f"{fault.uri()},{harness.AMQP}", handshake_ms=15000) as p:
             fault(how)
             raw = Raw(p, login=False)
             raw.send(GREETING)
@@ -286,7 +286,7 @@ def a_host_that_failed_is_passed_over_though_its_client_has_left():
         deaf.listen(0)
         filler.connect(deaf.getsockname())  # nobody else is let in
         hosts = [s.getsockname()[1] for s in (away, deaf)]
-        with Proxied(work=QUEUE, upstream=",".join(f"amqp://127.0.0.1:{port}" for port in hosts), connect_ms=60000,
+        with Proxied(intake=QUEUE, upstream=",".join(f"amqp://127.0.0.1:{port}" for port in hosts), connect_ms=60000,
                      handshake_ms=60000) as p:
             for _ in range(2):
                 raw = Raw(p, login=False)
@@ -300,7 +300,7 @@ def a_host_that_failed_is_passed_over_though_its_client_has_left():
 def a_host_is_not_blamed_for_its_clients():
     """The second host says nothing: who is sent there gets no answer."""
     with socket.create_server(("127.0.0.1", 0)) as mute, \
-            Proxied(work=QUEUE, upstream=f"{harness.AMQP},amqp://127.0.0.1:{mute.getsockname()[1]}") as p:
+            Proxied(intake=QUEUE, upstream=f"{harness.AMQP},amqp://127.0.0.1:{mute.getsockname()[1]}") as p:
         hasty = Raw(p, login=False)
         hasty.send(GREETING)
         hasty.socket.close()
@@ -315,7 +315,7 @@ def a_host_is_not_blamed_for_its_clients():
 
 
 def when_rabbitmq_goes_messages_are_put_back():
-    with Proxy(harness.amqp_port()) as fault, Proxied(work=QUEUE, upstream=fault.uri()) as p:
+    with Proxy(harness.amqp_port()) as fault, Proxied(intake=QUEUE, upstream=fault.uri()) as p:
         p.put(1)
         raw = Raw(p)
         raw.consume(1)
@@ -330,7 +330,7 @@ def when_rabbitmq_goes_messages_are_put_back():
 
 def a_busy_client_without_heartbeats_lives():
     """Its acks are swallowed: RabbitMQ would hear nothing of it."""
-    with Proxied(work=QUEUE) as p:
+    with Proxied(intake=QUEUE) as p:
         raw = Raw(p, heartbeat=4)  # each end gives the other up after two of them, so less is too little for a busy machine
         raw.consume(1)
         count = 0
@@ -367,7 +367,7 @@ def an_ack_counts_though_its_client_awaits_no_goodbye():
     """aiormq says connection.close and is gone, a killed worker not even that, a broken one nonsense, before RabbitMQ can
     have told that what it had published is there."""
     for last_words in LAST_WORDS:
-        with Proxied(work=QUEUE) as p:
+        with Proxied(intake=QUEUE) as p:
             p.put(1)
             raw = Raw(p)
             raw.consume(1)
@@ -380,7 +380,7 @@ def a_job_whose_result_cannot_arrive_does_not_run_for_ever():
     """During an alarm RabbitMQ does not read who publishes, and each worker that acks and goes would leave the same job
     to the next one."""
     for last_words in LAST_WORDS:
-        with Proxy(harness.amqp_port()) as fault, Proxied(work=QUEUE, upstream=fault.uri(), goodbye_ms=1) as p:
+        with Proxy(harness.amqp_port()) as fault, Proxied(intake=QUEUE, upstream=fault.uri(), goodbye_ms=1) as p:
             p.put(1)
             raw = Raw(p)
             raw.consume(1)
@@ -392,7 +392,7 @@ def a_job_whose_result_cannot_arrive_does_not_run_for_ever():
 
 def a_client_that_fell_silent_is_given_up():
     """RabbitMQ hears our heartbeats in its place, so it is the proxy that must notice."""
-    with Proxied(work=QUEUE) as p:
+    with Proxied(intake=QUEUE) as p:
         p.put(1)
         raw = Raw(p, heartbeat=4)
         raw.consume(1)
@@ -400,7 +400,7 @@ def a_client_that_fell_silent_is_given_up():
 
 
 def a_rabbitmq_that_fell_silent_is_given_up():
-    with Proxy(harness.amqp_port()) as fault, Proxied(work=QUEUE, upstream=fault.uri()) as p:
+    with Proxy(harness.amqp_port()) as fault, Proxied(intake=QUEUE, upstream=fault.uri()) as p:
         raw = Raw(p, heartbeat=4)
         raw.consume(1)
         fault("hole all")
@@ -426,7 +426,7 @@ def a_rabbitmq_that_fell_silent_is_given_up():
 # --- who does not read --------------------------------------------------------------------------
 
 def a_deaf_client_is_bounded_and_alone():
-    with Proxied(work=QUEUE, max_bytes=200_000) as p:
+    with Proxied(intake=QUEUE, max_bytes=200_000) as p:
         raw = Raw(p, size=4096)
         raw.consume(0, bits=2)  # no acks: nothing else bounds it
         p.put(1000, 50_000)
@@ -460,7 +460,7 @@ def _works_beside(p):
 
 def a_blocked_rabbitmq_stops_the_publisher_alone():
     """During a memory alarm RabbitMQ does not read who publishes."""
-    with Proxied(work=QUEUE, max_bytes=200_000, barrier=0) as p:
+    with Proxied(intake=QUEUE, max_bytes=200_000, barrier=0) as p:
         raw = Raw(p)
         raw.consume(1)
         try:
@@ -505,9 +505,9 @@ def tls_ends_at_the_proxy_and_may_begin_again_behind_it():
     with tempfile.TemporaryDirectory() as folder:
         certificate, key = _certificate(folder)
         context = ssl.create_default_context(cafile=certificate)
-        with Proxied(work="none", certificate=certificate, key=key) as behind:
+        with Proxied(intake="none", certificate=certificate, key=key) as behind:
             upstream = f"amqps://localhost:{behind.port}"
-            with Proxied(work=QUEUE, certificate=certificate, key=key, upstream=upstream, upstream_ca=certificate) as p:
+            with Proxied(intake=QUEUE, certificate=certificate, key=key, upstream=upstream, upstream_ca=certificate) as p:
                 p.put(20, 300_000)
                 c = p.connect(ssl_options=pika.SSLOptions(context, "localhost"))
                 ch = c.channel()
@@ -528,7 +528,7 @@ def tls_ends_at_the_proxy_and_may_begin_again_behind_it():
             other, _ = _certificate(folder + "/")
             os.rename(other, folder + "/other.pem")
             _certificate(folder)
-            with Proxied(work=QUEUE, upstream=upstream, upstream_ca=certificate) as p:
+            with Proxied(intake=QUEUE, upstream=upstream, upstream_ca=certificate) as p:
                 raw = Raw(p, login=False)
                 raw.send(GREETING)
                 equal(raw.read(), b"")  # whom it does not trust it tells nothing
@@ -537,7 +537,7 @@ def tls_ends_at_the_proxy_and_may_begin_again_behind_it():
 def a_new_certificate_is_taken_and_a_broken_one_is_not():
     with tempfile.TemporaryDirectory() as folder:
         certificate, key = _certificate(folder)
-        with Proxied(work=QUEUE, certificate=certificate, key=key) as p:
+        with Proxied(intake=QUEUE, certificate=certificate, key=key) as p:
             def connects(cafile):
                 context = ssl.create_default_context(cafile=cafile)
                 try:
@@ -566,7 +566,7 @@ def _is_sent_away(raw):
 
 def shut_lets_workers_finish():
     """They may publish what they have done on a connection of its own, so that one goes last."""
-    with Proxied(work=QUEUE) as p:
+    with Proxied(intake=QUEUE) as p:
         p.put(2)
         results, busy, unable, idle = Raw(p), Raw(p), Raw(p), Raw(p)
         for raw in (busy, unable):
@@ -591,7 +591,7 @@ def shut_lets_workers_finish():
 
 
 def many_consumers_share_fairly():
-    with Proxied(work=QUEUE) as p:
+    with Proxied(intake=QUEUE) as p:
         connections = [Raw(p) for _ in range(20)]
         for raw in connections:
             raw.consume(1)

@@ -32,7 +32,8 @@ class _Scene:
         self.worker = harness.connect(self.v.uri(port=port)).channel()
         self.worker.basic_qos(prefetch_count=1)
         self.deliveries = []
-        self.worker.basic_consume(WORK, lambda _, method, properties, __: self.deliveries.append((method, properties)))
+        self.worker.basic_consume(INTAKE if port else WORK,
+                                  lambda _, method, properties, __: self.deliveries.append((method, properties)))
 
     def take(self):
         end = time.monotonic() + 30
@@ -51,7 +52,7 @@ class _Scene:
             method, properties = self.take()
             if i < 20:
                 time.sleep(0.005)  # the proxy takes no duration from an ack that comes at once
-            if self.daemon.settings["backend"] == "rabbitmq":
+            if self.daemon.settings["backend"] == "sidecar":
                 report = {"id": properties.headers["x-harbinger-id"], "duration_ms": 12.5, "outcome": "ok"}
                 self.worker.basic_publish("harbinger.reports", "", json.dumps(report))
             self.worker.basic_ack(method.delivery_tag)

@@ -1,8 +1,8 @@
-"""When backend rabbitmq cannot forward, its workers get the jobs from the intake."""
+"""When the sidecar cannot forward, its workers get the jobs from the intake."""
 import contextlib
 import signal
 
-from vhost import INTAKE, QUORUM, WORK, Daemon, Vhost, harness
+from vhost import INTAKE, PARKED, QUORUM, WORK, Daemon, Vhost, harness
 
 from proxy import Proxy  # after vhost, which finds it
 
@@ -69,7 +69,7 @@ def a_lost_permission_leaves_the_jobs_to_the_workers_until_a_probe_succeeds():
 def a_missing_work_queue_leaves_the_jobs_to_the_workers():
     with Vhost() as v:
         with Daemon(uri=v.uri()):
-            pass
+            v.declare(PARKED)
         with Daemon({"amqp.topology": "check"}, uri=v.uri()) as daemon, _both_queues(v, daemon) as received:
             v.channel.queue_delete(WORK)
             _expect_all_from_the_intake(daemon, received, _publish(v, 50))
@@ -83,20 +83,6 @@ def a_new_work_queue_gets_no_jobs_until_a_worker_has_subscribed_again():
         wait_until(lambda: daemon.log().count(f"queue '{WORK}' was created") == 2, what=daemon.log)
         wait_until(lambda: daemon.status()["work"]["held_back"], what=daemon.status)
         _expect_all_from_the_intake(daemon, received, _publish(v, 50))
-
-
-def a_forbidden_exchange_leaves_the_jobs_in_the_intake():
-    with Vhost() as v:
-        v.declare(INTAKE)
-        v.channel.queue_bind(v.declare("behind"), "amq.fanout")
-        user = v.user(ALL, ALL, ALL)
-        with Daemon({"work.exchange": "amq.fanout"}, uri=v.uri(user)) as daemon:
-            v.permit(user, ALL, "^$", ALL)
-            _publish(v, 50)
-            daemon.wait_log("event=intake.limited")
-            v.wait_depth(INTAKE, 50)
-            v.permit(user, ALL, ALL, ALL)
-            v.wait_depth("behind", 50)
 
 
 def an_auto_delete_intake_keeps_its_consumer():
@@ -120,6 +106,7 @@ def a_stop_waits_until_rabbitmq_has_confirmed_the_cancel():
     with Vhost() as v, Proxy(harness.amqp_port()) as link:
         v.declare(INTAKE, QUORUM)
         with harness.Daemon(uri=v.uri(port=link.port)) as daemon:
+            v.channel.basic_consume(WORK, lambda *_: None)
             _wait_subscribed(daemon)
             consume = link.links(daemon)["consume"]
             link(f"hold {consume} down")

@@ -13,7 +13,7 @@ import pika
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
 from harness import equal, wait_until  # noqa: E402
-from vhost import INTAKE, QUORUM, RELEASED_PERMISSIONS, Vhost  # noqa: E402
+from vhost import INTAKE, QUORUM, RELEASED_PERMISSIONS, WORK, Vhost  # noqa: E402
 
 LANES = harness.spill_queues(INTAKE)
 COPY = "x-harbinger-copy"
@@ -80,13 +80,13 @@ def status_counts_each_lane() -> None:
 
 def a_listed_queue_is_chosen_by_name() -> None:
     with Vhost() as v, tempfile.NamedTemporaryFile("w", suffix=".yaml") as config:
-        config.write(f"backend: harbinger\nqueues:\n  - name: other\n  - name: {INTAKE}\n")
+        config.write(f"backend: proxy\nqueues:\n  - name: other\n  - name: {INTAKE}\n")
         config.flush()
         _queues(v)
         bodies = _spill(v, 5)
 
         def run(*words: str) -> Any:
-            command = [word.replace("/dev/null", config.name) for word in v.command("spill", *words)]
+            command = [word.replace("/dev/null", config.name) for word in v.command("spill", *words, settings={"queues": None})]
             return subprocess.run(command, text=True, capture_output=True, timeout=60, check=False)
         equal([(one["queue"], one["ready"]) for one in json.loads(run("status", "--json").stdout)["queues"]],
               [("other", 0), (INTAKE, 5)])
@@ -219,12 +219,12 @@ def an_interruption_or_a_kill_loses_nothing() -> None:
 def purge_covers_the_spill_queues() -> None:
     with Vhost() as v:
         v.declare(INTAKE)
-        v.declare("harbinger.work")
-        narrow = v.uri(v.user(*[r"^harbinger\.(intake|work)$"] * 3))
+        v.declare(WORK)
+        narrow = v.uri(v.user(*[f"^({INTAKE}|{WORK})$"] * 3))
         equal(json.loads(v.cli("purge", "--yes", "--json", uri=narrow))["spilled"], None, "without spill queues")
         _queues(v)
         _spill(v, 7)
-        blind = v.uri(v.user(".*", ".*", r"^harbinger\.(intake|work)$"))
+        blind = v.uri(v.user(".*", ".*", f"^({INTAKE}|{WORK})$"))
         assert "not covered: the spill queues" in v.cli("purge", "--yes", uri=blind, code=1)
         said = json.loads(v.cli("purge", "--yes", "--json"))
         equal((said["spilled"], said["complete"], _left(v)), (7, True, 0), "the result")

@@ -19,7 +19,7 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
 import pika  # noqa: E402
-from harness import Daemon, equal, wait_until  # noqa: E402
+from harness import INTAKE, WORK, Daemon, equal, wait_until  # noqa: E402
 from proxy import Proxy  # noqa: E402
 
 FOLDER = pathlib.Path(os.environ.get("HARBINGER_TEST_TLS", "."))
@@ -135,14 +135,15 @@ def verified_both_ways_it_works_and_systemd_hears_of_it():
                 channel = connection.channel()
                 body = os.urandom(3_000_000)  # many records, more than a frame
                 for _ in range(20):
-                    channel.basic_publish("", "harbinger.intake", b"small")
-                channel.basic_publish("", "harbinger.intake", body)
-                wait_until(lambda: harness.ready_count(channel, "harbinger.work") == 21, what="all in the work queue")
-                equal(max((got[2] for got in harness.get_all(channel, "harbinger.work")), key=len), body, "the body")
+                    channel.basic_publish("", INTAKE, b"small")
+                channel.basic_publish("", INTAKE, body)
+                wait_until(lambda: harness.ready_count(channel, WORK) == 21, what="all in the work queue")
+                equal(max((got[2] for got in harness.get_all(channel, WORK)), key=len), body, "the body")
             equal(daemon.stop(), 0, "exit code")
             assert "event=link.stopped" in daemon.log(), daemon.log()
 
 
+@harness.idle_workers()
 def its_certificate_logs_it_in_without_a_password():
     harness.need_plugin(LOGIN_PLUGIN)
     uri = f"amqps://127.0.0.1:{PORT}/?auth_mechanism=external"
@@ -151,9 +152,9 @@ def its_certificate_logs_it_in_without_a_password():
         harness.ctl("add_user", "client", "never used")
         harness.ctl("set_permissions", "client", ".*", ".*", ".*")
     with _daemon(uri=uri) as daemon, harness.connect() as connection:
-        connection.channel().basic_publish("", "harbinger.intake", b"mine")
-        wait_until(lambda: harness.ready_count(connection.channel(), "harbinger.work") == 1, what="it in the work queue")
-        harness.get_all(connection.channel(), "harbinger.work")
+        connection.channel().basic_publish("", INTAKE, b"mine")
+        wait_until(lambda: harness.ready_count(connection.channel(), WORK) == 1, what="it in the work queue")
+        harness.get_all(connection.channel(), WORK)
         assert "client" in harness.ctl("list_connections", "user"), "logged in as somebody else"
 
 

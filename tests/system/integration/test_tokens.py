@@ -58,6 +58,7 @@ def _wait_updates(daemon, count):
     wait_until(lambda: daemon.log().count("event=link.secret_updated") == count, what=daemon.log)
 
 
+@harness.idle_workers()
 def a_new_token_takes_effect_without_a_new_connection():
     with Vhost() as v, _daemon(v, _token()) as (daemon, replace):
         replace(_token(("configure", "read")))

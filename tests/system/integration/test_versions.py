@@ -6,13 +6,12 @@ from vhost import INTAKE, PARKED, QUORUM, RELEASED_PERMISSIONS, REPORTS, WORK, D
 from later_rabbit import LaterRabbit
 
 equal = harness.equal
+PARKS_ALL = {"backend": "proxy", "broker.ttl": "1ms", "intake.idle_after": "0"}
 
 
-def _forwards(v, intake=INTAKE):
-    v.channel.basic_publish("", intake, b"job")
-    method, _, body = v.get(WORK)
-    v.channel.basic_ack(method.delivery_tag)
-    equal(body, b"job")
+def _forwards(v):
+    v.channel.basic_publish("", INTAKE, b"job")
+    equal(v.consume_one(WORK), b"job")
 
 
 def own_queues_get_a_type_and_no_delivery_limit():
@@ -22,7 +21,12 @@ def own_queues_get_a_type_and_no_delivery_limit():
         with Vhost("quorum") as v:
             v.declare(INTAKE, {"x-queue-type": intake})
             with Daemon(uri=v.uri()):
-                queues = v.queues()
+                pass
+            with Daemon(PARKS_ALL, uri=v.uri()):
+                v.channel.basic_publish("", INTAKE, b"job")
+                v.wait_depth(PARKED, 1)
+            queues = v.queues()
+            harness.get_all(v.channel, PARKED)
             equal((queues[PARKED], queues[WORK][0], queues[REPORTS][0]), (parked, intake, "classic"))
             equal(v.findings(PARKED), "")
 
@@ -98,20 +102,21 @@ def check_warns_that_a_restart_deletes_an_auto_delete_intake():
 
 
 def the_released_permissions_serve_where_a_passive_declare_needs_more():
-    configure, write, read = RELEASED_PERMISSIONS[0], RELEASED_PERMISSIONS[1], r"^(jobs|harbinger\.(parked|reports))$"
+    configure, write, read = r"^harbinger\.", *RELEASED_PERMISSIONS[1:]
     cases = (  # the version, the names that it shows, the configure permission, amqp.topology, what is not seen
-        ("4.3.0", configure, configure, "declare", "jobs"),
+        ("4.3.0", configure, configure, "declare", INTAKE),
         ("4.2.6", "^$", "^$", "check", PARKED),
         ("4.3.1", f"{write}|{read}", "^$", "check", WORK),
     )
     with Vhost() as v:
-        v.declare("jobs")
+        v.declare(INTAKE)
+        v.declare(PARKED)
         for version, shown, may_configure, mode, unseen in cases:
-            settings, user = {"intake.queue": "jobs", "amqp.topology": mode}, v.user(may_configure, write, read)
+            settings, user = {"amqp.topology": mode}, v.user(may_configure, write, read)
             with LaterRabbit(harness.amqp_port(), version, shown) as rabbit:
                 uri = v.uri(user, port=rabbit.port)
                 with Daemon(settings, uri=uri) as daemon:
-                    _forwards(v, "jobs")
+                    _forwards(v)
                     equal(daemon.http("/readyz")[0], 200)
                     assert f"queue '{unseen}' is assumed to exist" in daemon.log(), daemon.log()
                 assert f"not checked: queue '{unseen}'" in v.cli("check", code=None, uri=uri, settings=settings)
