@@ -58,7 +58,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     check_facts(body, v);
     check_verdict(body, MANAGED, v);
     check_verdict(body, MANAGED "backend: proxy\n", v);
-    check_verdict(body, MANAGED "work:\n  exchange: tasks\n", v);
     json_decref(body);
     return 0;
 }

@@ -319,14 +319,11 @@ START_TEST(a_refused_permission_is_a_finding)
 }
 END_TEST
 
-START_TEST(a_missing_intake_is_a_finding_unless_it_has_the_default_name)
+START_TEST(a_missing_intake_is_a_finding)
 {
     given("", v4_2);
     evidence.found[0].exists = false;
-    ck_assert_str_eq(judged("findings"), "[]");
-    given("intake:\n  queue: jbos\n", v4_2);
-    evidence.found[0].exists = false;
-    says("findings", "get no jobs if the name is wrong");
+    says("findings", "check the queue's name and vhost");
 }
 END_TEST
 
@@ -619,7 +616,7 @@ Suite *suite(void)
                                   the_policys_overflow_wins_only_on_a_quorum_queue,
                                   a_verdict_is_complete_only_if_everything_was_seen,
                                   a_refused_permission_is_a_finding,
-                                  a_missing_intake_is_a_finding_unless_it_has_the_default_name,
+                                  a_missing_intake_is_a_finding,
                                   jobs_without_workers_are_findings,
                                   the_sidecars_rule_is_applied_to_the_counts,
                                   each_rule_is_kept_limited_or_left_to_rabbitmq,

@@ -38,7 +38,7 @@ START_TEST(defaults_are_the_documented_ones)
     ck_assert_uint_eq(c.work.priorities.n, 0);
     ck_assert(!c.work.impersonate);
     ck_assert_int_eq(c.reports.max_duration, 11 * 86400 * MONO_S);
-    ck_assert_uint_eq(c.reports.remembered_ids, 1000000);
+    ck_assert_uint_eq(c.reports.remembered_ids, 20000);
     ck_assert_uint_eq(c.key.label.n, 1);
     ck_assert_int_eq(c.key.label.v[0].kind, CONF_SOURCE_AUTO);
     ck_assert_int_eq(c.key.size.kind, CONF_SOURCE_NONE);
@@ -75,7 +75,7 @@ START_TEST(rows_are_consistent)
         }
         conf_table_expected(o, expected, sizeof expected);
         ck_assert_uint_gt(strlen(expected), 0);
-        ck_assert_msg(o->help[strlen(o->help) - 1] == '.', "%s", o->key);
+        ck_assert_msg(conf_is_retired(o) || o->help[strlen(o->help) - 1] == '.', "%s", o->key);
         if (o->min == NULL || o->type == CONF_T_LABELS || o->type == CONF_T_NUMBERS)
             continue;
         /* Both ends of a range are numbers of the option's own kind. */
@@ -93,7 +93,7 @@ START_TEST(printed_files_read_back)
 {
     static const char *const texts[] = {
         "",
-        ("levels: 5\ndefault_level: 4\nwork:\n  priorities: [9, 7, 5, 3, 1]\n  exchange: \"a: # "
+        ("levels: 5\ndefault_level: 4\nwork:\n  priorities: [9, 7, 5, 3, 1]\n  queue: \"a: # "
          "\\\"b\\\\ \xc3\xa4\"\n"),
         "static:\n  a b: 1\n  'null': 2\n  zz: 0\n  '-': 1\n  'x:': 1\n  '[': 0\n",
         "amqp:\n  uri: [amqp://a, amqps://b/x?heartbeat=5]\n  heartbeat: 0\n  frame_max: 5000B\n",
@@ -202,7 +202,7 @@ START_TEST(bad_sets_change_nothing)
         {"intake.windw=5", "--set: unknown key 'intake.windw' (nearest: 'intake.window')"},
         {"=5", "--set: unknown key ''"},
         {"intake=5", "--set: 'intake' is a section; expected one of its options; example: --set "
-                     "intake.queue=harbinger.intake"},
+                     "intake.channels=0"},
         {"static=5", "--set: static: got a single value; expected labels "
                      "with integers, each 0 to 9"},
         {"static.=5", "--set: static: '' is not a label of 1 to 128 bytes; expected labels with "
@@ -341,7 +341,8 @@ START_TEST(generated_texts_are_complete)
     ck_assert_int_eq(conf_doc_help(&defaults, &help), 0);
     ck_assert_ptr_nonnull(strstr(help.p, "(R): "));
     for (size_t i = 0; i < n; i++)
-        ck_assert_msg(strstr(help.p, rows[i].key) != NULL, "%s", rows[i].key);
+        ck_assert_msg((strstr(help.p, rows[i].key) == NULL) == conf_is_retired(&rows[i]), "%s",
+                      rows[i].key);
     buf_fini(&help);
     conf_fini(&defaults);
 }

@@ -15,7 +15,7 @@ struct bad {
 
 static const struct bad bad[] = {
     /* unknown and misplaced keys */
-    {"intake:\n  queu: a\n", "t:2:3: unknown key 'intake.queu' (nearest: 'intake.queue')"},
+    {"parked:\n  queu: a\n", "t:2:3: unknown key 'parked.queu' (nearest: 'parked.queue')"},
     {"intak:\n  queue: a\n", "t:1:1: unknown key 'intak' (nearest: 'intake')"},
     {"window: 5\n", "t:1:1: unknown key 'window' (nearest: 'intake.window')"},
     {"predictor:\n  window: 5\n",
@@ -159,8 +159,8 @@ static const struct bad bad[] = {
     {"levels: 2\nwork:\n  priorities: [9, 5, 1]\n",
      "t:3:3: work.priorities: 3 priorities for 2 levels; expected one for each, or []"},
     {"static:\n  slow: 3\n", "t:1:1: static.slow: level 3 is not below levels (3)"},
-    {"work:\n  queue: harbinger.intake\n",
-     "t:2:3: work.queue: 'harbinger.intake' is also intake.queue; give each its own queue"},
+    {"parked:\n  queue: harbinger.work\n",
+     "t:2:3: parked.queue: 'harbinger.work' is also work.queue; give each its own queue"},
     {"amqp:\n  reconnect_max: 100ms\n",
      "t:2:3: amqp.reconnect_min: must not be above amqp.reconnect_max"},
     {"amqp:\n  heartbeat: 1500ms\n",

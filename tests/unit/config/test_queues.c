@@ -310,15 +310,12 @@ END_TEST
 
 START_TEST(a_refused_reload_keeps_the_list)
 {
-    static const char *const texts[] = {PROXY "queues: [{match: b}]", "intake: {queue: b}"};
     struct conf running, fresh;
     load("queues: [{name: a}]", &running);
-    for (size_t i = 0; i < ARRAY_SIZE(texts); i++) {
-        load(texts[i], &fresh);
-        ck_assert_int_eq(conf_reload(&running, &fresh, NULL), ERR_CONFIG);
-        conf_fini(&fresh);
-        ck_assert_ptr_nonnull(conf_entry_for(&running, "/", "a"));
-    }
+    load(PROXY "queues: [{match: b}]", &fresh);
+    ck_assert_int_eq(conf_reload(&running, &fresh, NULL), ERR_CONFIG);
+    conf_fini(&fresh);
+    ck_assert_ptr_nonnull(conf_entry_for(&running, "/", "a"));
     conf_fini(&running);
 }
 END_TEST

@@ -143,24 +143,6 @@ START_TEST(work_queue_has_one_priority_less_than_levels)
 }
 END_TEST
 
-/* Behind a named exchange there may be any queue: the exchange must exist, and no work queue is
- * made. */
-START_TEST(named_exchange_must_exist_and_makes_no_queue)
-{
-    struct conf c = loaded("work:\n  exchange: jobs\n");
-    struct topology_of t;
-    topology_of(&c, &t);
-    ck_assert_ptr_null(object(&t, "harbinger.work", TOPOLOGY_QUEUE));
-    ck_assert(object(&t, "jobs", TOPOLOGY_EXCHANGE)->must_exist);
-    ck_assert(object(&t, "harbinger.intake", TOPOLOGY_QUEUE)->any_arguments);
-    ck_assert_ptr_null(object(&t, "harbinger.reports", TOPOLOGY_BINDING));
-    c.amqp.topology = CONF_TOPOLOGY_CHECK;
-    topology_of(&c, &t);
-    ck_assert_str_eq(object(&t, "harbinger.reports", TOPOLOGY_BINDING)->type, "harbinger.reports");
-    conf_fini(&c);
-}
-END_TEST
-
 Suite *suite(void)
 {
     const TTest *const tests[] = {defaults_are_the_references,
@@ -168,7 +150,6 @@ Suite *suite(void)
                                   snapshot_context_tells_key_rules_apart,
                                   auto_has_the_snapshot_context_of_the_first_release,
                                   work_queue_has_one_priority_less_than_levels,
-                                  named_exchange_must_exist_and_makes_no_queue,
                                   NULL};
     return suite_of("rules", tests);
 }

@@ -730,9 +730,9 @@ END_TEST
 
 START_TEST(fixed_priorities_rule_tenants_out)
 {
-    static const char *const refused[] = {
-        FAIR "work: {priorities: [9, 5, 1]}", FAIR "work: {exchange: x}",
-        FAIR "work: {respect_priority: always}", FAIR "work: {respect_priority: nonzero}"};
+    static const char *const refused[] = {FAIR "work: {priorities: [9, 5, 1]}",
+                                          FAIR "work: {respect_priority: always}",
+                                          FAIR "work: {respect_priority: nonzero}"};
     for (size_t i = 0; i < ARRAY_SIZE(refused); i++) {
         struct conf c;
         struct conf_errors errors = {0};

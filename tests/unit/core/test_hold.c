@@ -24,6 +24,13 @@ static void begin(void)
     hold_init(&hold, now);
 }
 
+/* The consumers of a queue with a backlog are counted once a second, and those of an idle one only every 15 s. */
+static void begin_busy(void)
+{
+    begin();
+    n_ready = 1;
+}
+
 /* Steps until nothing changes, with an intake and a proxy that obey at once and a RabbitMQ that answers at once. */
 static const struct hold_decision *settle(void)
 {
@@ -291,7 +298,7 @@ END_TEST
 START_TEST(a_foreign_consumer_doubles_the_pause_before_holding_only_if_jobs_had_to_go_back)
 {
     for (uint32_t waiting = 0; waiting < 2; waiting++) {
-        begin();
+        begin_busy();
         limit_for(1);
         for (int visit = 0; visit < 3; visit++) {
             facts.intake.unacked = facts.intake.waiting = waiting;
@@ -326,7 +333,7 @@ START_TEST(a_quorum_queue_that_stops_delivering_gets_a_new_channel)
 {
     for (int is_classic = 0; is_classic < 2; is_classic++) {
         unsigned n_closes = 0;
-        begin();
+        begin_busy();
         facts.queue.is_classic = is_classic;
         limit_for(1);
         facts.intake.n_received = facts.intake.unacked = 1;
@@ -1009,6 +1016,7 @@ START_TEST(the_intake_of_another_replica_is_no_worker)
     options.idle_after = 0;
     add_peer((struct replica_load){0});
     ck_assert_int_eq(after_ms(5000)->state, HOLD_HOLDING);
+    after_ms(15000); /* the next count of an idle queue */
     ck_assert_uint_eq(hold.count.consumers, 2);
     ck_assert_int_eq(hold.any_worker_at, 0);
 
@@ -1098,7 +1106,7 @@ END_TEST
 
 static void hold_a_quorum_queue(void)
 {
-    begin();
+    begin_busy();
     facts.queue.is_classic = false;
     limit_for(1);
     ck_assert_int_eq(after_ms(2000)->state, HOLD_HOLDING);

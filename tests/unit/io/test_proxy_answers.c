@@ -99,6 +99,13 @@ static void get(const char *queue)
     talk_feed(SIDE_CLIENT);
 }
 
+static void get_locally(void)
+{
+    proxy_world_permit(&talk, 1);
+    get("intake");
+    talk_sync_ok();
+}
+
 static mono_t after(mono_t wait)
 {
     talk.context.now += wait;
@@ -111,22 +118,19 @@ START_TEST(a_get_waits_for_a_station_that_wakes)
     talk_fresh();
     talk_open_channel();
     talk.wakes = true;
-    get("intake");
-    get_empty();
+    get_locally();
     after(100 * MONO_MS);
     CLIENT_GETS("");
     proxy_world_put(&talk, 1);
     ck_assert_int_eq(after(MONO_MS), MONO_NEVER);
     CLIENT_GETS("get-ok 1 o1");
-    get("intake");
-    get_empty();
+    get_locally();
     talk.wakes = false;
     ck_assert_int_lt(after(40 * MONO_MS), MONO_NEVER);
     CLIENT_GETS("");
     ck_assert_int_eq(after(20 * MONO_MS), MONO_NEVER);
     CLIENT_GETS("get-empty");
-    get("intake");
-    get_empty();
+    get_locally();
     CLIENT_GETS("get-empty");
     talk_finish();
 }
@@ -138,18 +142,15 @@ START_TEST(a_get_that_waits_keeps_its_place)
     talk_fresh();
     talk_open_channel();
     talk.wakes = true;
-    get("intake");
-    get_empty();
+    get_locally();
     get("other");
     get_empty();
     CLIENT_GETS("get-empty get-empty");
-    get("intake");
-    get_empty();
+    get_locally();
     for (int i = 0; i < 60; i++)
         after(50 * MONO_MS);
     CLIENT_GETS("get-empty");
-    get("intake");
-    get_empty();
+    get_locally();
     put_method(&talk_bytes, 1, AMQP_BASIC_RETURN_METHOD, "wsss", 312U, "NO_ROUTE", "", "none");
     talk_feed(SIDE_UPSTREAM);
     proxy_world_put(&talk, 1);
@@ -159,8 +160,7 @@ START_TEST(a_get_that_waits_keeps_its_place)
     talk_feed(SIDE_UPSTREAM);
     after(MONO_MS);
     CLIENT_GETS("back get-ok 1 o1");
-    get("intake");
-    get_empty();
+    get_locally();
     put_method(&talk_bytes, 1, AMQP_CHANNEL_CLOSE_METHOD, "wsww", 200U, "", 0U, 0U);
     talk_feed(SIDE_CLIENT);
     ck_assert_int_eq(after(MONO_MS), MONO_NEVER);
