@@ -11,6 +11,8 @@ test('dead_jobs', with_rabbit, args: ['--plugins', 'rabbitmq_management', '--con
 test('work_sorting', with_rabbit, args: ['--needs', 'pip', '--plugins', 'rabbitmq_management', '--conf',
     'collect_statistics_interval = 300', python.full_path(), files('test_work_sorting.py')],
   suite: ['integration', 'sidecar'], protocol: 'tap', env: live_env, timeout: 600, priority: 1, depends: harbingerd)
+test('removed_ways', with_rabbit, args: ['--plugins', 'rabbitmq_management', python.full_path(), files('test_removed_ways.py')],
+  suite: ['integration', 'sidecar'], protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])
 test('work_restore', with_rabbit, args: [python.full_path(), files('test_work_restore.py')],
   suite: ['integration', 'sidecar'], protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])
 
