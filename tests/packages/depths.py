@@ -1,4 +1,4 @@
-"""Counts the messages of the upgrade tests at RabbitMQ."""
+"""Counts the messages of the upgrade test at RabbitMQ."""
 import harness
 from vhost import erlang
 

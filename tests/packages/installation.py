@@ -54,22 +54,21 @@ def install_afresh(name):
         run("install", "-d", "-o", "nobody", folder)
 
 
-def configure(init_words, replacements, added=""):
-    """Runs the installed `harbinger init`, turns ordering on, and edits the file as an operator would."""
+def configure(init_words):
+    """Runs the installed `harbinger init`, and turns ordering on."""
     run("harbinger", "init", *init_words, "--out", CONFIG)
     text = outside(CONFIG).read_text(encoding="utf-8")
-    for old, new in {"\nmode: shadow": "\nmode: predictive", **replacements}.items():
-        assert old in text, f"{old!r} is not in the file of harbinger init"
-        text = text.replace(old, new)
-    outside(CONFIG).write_text(text + added, encoding="utf-8")
+    assert "\nmode: shadow" in text, text
+    outside(CONFIG).write_text(text.replace("\nmode: shadow", "\nmode: predictive"), encoding="utf-8")
     run("chown", "-R", "nobody", "/etc/harbinger")
 
 
 class Service:
-    """`pid` is the main process. Use `with`."""
+    """`pid` is the main process. A replica has `replica_options`, and none of the unit's folders. Use `with`."""
 
-    def __init__(self, http_address):
-        self.http_address, self.log_path = http_address, outside("/tmp/harbingerd.log")
+    def __init__(self, http_address, replica_options=()):
+        self.http_address, self.log_path = http_address, outside(f"/tmp/harbingerd-{http_address}.log")
+        self.options, self.folders = replica_options, {} if replica_options else FOLDERS
         self.log_path.write_bytes(b"")
         self.children, self.pid, self.mark = [], 0, 0
 
@@ -85,17 +84,17 @@ class Service:
             print(f"# the daemons' log:\n{self.log_path.read_text(encoding='utf-8')[-12000:]}", file=sys.stderr)
 
     def wait_log(self, pattern):
-        """Returns the first match since the latest start or takeover."""
+        """Returns the first match since the latest start, stop or takeover."""
         def match():
             return re.search(pattern, self.log_path.read_bytes()[self.mark:].decode())
         return harness.wait_until(match, PATIENCE_S, pattern)
 
     def start(self):
         unit = outside("/usr/lib/systemd/system/harbingerd.service").read_text(encoding="utf-8")
-        command = shlex.split(re.findall(r"^ExecStart=(.*)", unit, re.M)[0])
+        command = [*shlex.split(re.findall(r"^ExecStart=(.*)", unit, re.M)[0]), *self.options]
         self.mark = self.log_path.stat().st_size
         with open(self.log_path, "ab") as log:
-            self.children.append(subprocess.Popen([*_entering("nobody"), "env", *map("=".join, FOLDERS.items()), *command],
+            self.children.append(subprocess.Popen([*_entering("nobody"), "env", *map("=".join, self.folders.items()), *command],
                                                   stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True))
         self.pid = self.children[-1].pid
         self.wait_log("event=ready")
@@ -109,9 +108,12 @@ class Service:
         """The exit status of the process that was started first."""
         return self.children[0].wait(PATIENCE_S)
 
-    def stop(self):
+    def stop(self, meanwhile=lambda: None):
         with open(os.pidfd_open(self.pid), "rb") as process:
+            self.mark = self.log_path.stat().st_size
             os.kill(self.pid, signal.SIGTERM)
+            self.wait_log("event=stopping")
+            meanwhile()
             assert select.select([process], [], [], PATIENCE_S)[0], "the daemon does not stop"
 
     def runs_the_installed_program(self):

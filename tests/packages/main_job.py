@@ -115,9 +115,9 @@ def main(root: pathlib.Path, enter: list[str]) -> None:
 
     proxy_port, http_port = free_ports()
     config = root / "etc/harbinger/harbinger.yaml"
-    config.write_text(f"backend: harbinger\namqp:\n  uri: {URI}\nintake:\n  queue: {QUEUE}\n  create: false\n"
+    config.write_text(f"backend: proxy\namqp:\n  uri: {URI}\nqueues:\n  - name: {QUEUE}\nintake:\n  ignore_rules: [policies]\n"
                       f"proxy:\n  listen: 127.0.0.1:{proxy_port}\nhttp:\n  listen: 127.0.0.1:{http_port}\n"
-                      "rpc:\n  listen: ''\nlog:\n  level: warning\n", encoding="utf-8")
+                      "log:\n  level: warning\n", encoding="utf-8")
     config.chmod(0o644)
     with connect() as connection:
         channel = connection.channel()
@@ -136,7 +136,7 @@ def main(root: pathlib.Path, enter: list[str]) -> None:
             finally:
                 daemon.kill()
         assert ready_jobs(channel) == 0, "finished jobs have returned to the queue"
-    assert (state / "predictor.snapshot").exists(), "the daemon has not saved what it learned"
+    assert (state / f"predictor.%2F.{QUEUE}.snapshot").exists(), "the daemon has not saved what it learned"
     print(summary)
 
 

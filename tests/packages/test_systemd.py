@@ -42,7 +42,8 @@ class Service:
         (self.folder / "harbingerd").symlink_to(harness.DAEMON)  # the build's path may have a space
         (self.folder / "harbinger.yaml").write_text(
             f"backend: proxy\namqp: {{uri: '{group.vhost.uri()}', reconnect_max: 1s}}\nqueues: [{{name: {JOBS}}}]\n"
-            f"intake: {{ignore_rules: [policies]}}\nproxy: {{listen: '{self.address}'}}\nhttp: {{listen: ''}}\n", encoding="utf-8")
+            f"intake: {{ignore_rules: [policies]}}\nproxy: {{listen: '{self.address}'}}\nhttp: {{listen: ''}}\n",
+            encoding="utf-8")
         options = {**OPTIONS, "ExecStart": f"{prefix} {self.folder}/harbingerd -c {self.folder}/harbinger.yaml",
                    "StandardOutput": f"append:{self.folder}/log", "LimitCORE": "0"}
         units = self.folder / "units"

@@ -116,7 +116,8 @@ def each_recording_is_read():
         folder = FOLDER / "recordings" / name
         assert_read_as_before(f"recordings/{name}", {
             "info": product.harbinger_json("trace", "info", folder),
-            "by fields": product.harbinger_json("trace", "info", folder, "--key", "kind,header:tenant", "--size", "json:job.pages")})
+            "by fields": product.harbinger_json("trace", "info", folder, "--key", "kind,header:tenant",
+                                                "--size", "json:job.pages")})
 
 
 def _assert_report(results, *words):

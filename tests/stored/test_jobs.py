@@ -64,7 +64,8 @@ def a_copy_in_the_default_exchange_keeps_its_route_only_if_it_is_signed():
     queue = signed["routing_key"]
     headers = {name: value for name, value in signed["properties"]["headers"].items() if name != "x-harbinger-copy-version"}
     unsigned = {**signed, "properties": {"headers": headers}}
-    with topology.declared(topology.plain_queues(queue)) as channel, product.daemon(product.PROXY, product.listing(queue)) as daemon:
+    text = product.listing(queue)
+    with topology.declared(topology.plain_queues(queue)) as channel, product.daemon(product.PROXY, text) as daemon:
         for message, route in (signed, ("harbinger.jobs", "mail.send")), (unsigned, ("", queue)):
             topology.publish(channel, message)
             with topology.worker(queue, port=product.proxy_port(daemon)) as take:

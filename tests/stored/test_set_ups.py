@@ -23,9 +23,9 @@ def _assert_file_of_init(name, backend):
                 "proxy.listen": "127.0.0.1:0" if backend == "proxy" else None}
     own = [f"harbinger.{role}.{queue}" for role in ("work", "reports") for queue in queues]
     with topology.declared(topology.plain_queues(*queues)) as channel, product.daemon(settings, text) as daemon:
+        port = product.proxy_port(daemon) if backend == "proxy" else harness.amqp_port()
         for queue in queues:
-            source, where = (queue, {"port": product.proxy_port(daemon)}) if backend == "proxy" else (f"harbinger.work.{queue}", {})
-            with topology.worker(source, **where) as take:
+            with topology.worker(queue if backend == "proxy" else f"harbinger.work.{queue}", port=port) as take:
                 channel.basic_publish("", queue, b"job", pika.BasicProperties(type="mail"))
                 equal(take()["body"], "job", f"the job of {queue}")
             status = product.http_json(daemon, f"/status?queue={queue}")

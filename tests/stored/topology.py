@@ -97,5 +97,6 @@ def only_job(channel, queue):
 def as_copy(job):
     """In the form of expected.json. What is left of a copy's expiration depends on the clock."""
     properties = job["properties"]
-    return {**job, "properties": {**properties, "expiration": "expiration" in properties}, "has a user_id": "user_id" in properties,
+    return {**job, "properties": {**properties, "expiration": "expiration" in properties},
+            "has a user_id": "user_id" in properties,
             "left_over": [name for name in properties["headers"] if name.startswith("x-harbinger-copy")]}

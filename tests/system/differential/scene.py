@@ -26,7 +26,8 @@ QUEUE, DEAD = "jobs", "jobs.dead"
 EXCHANGE, DEAD_EXCHANGE = "jobs.topic", "jobs.dlx"
 CLASSIC = {"x-queue-type": "classic", "x-dead-letter-exchange": DEAD_EXCHANGE}
 QUORUM = {"x-queue-type": "quorum", "x-dead-letter-exchange": DEAD_EXCHANGE}
-SETTINGS = {"backend": "proxy", "mode": "shadow", "intake.hold": "always", "proxy.listen": "127.0.0.1:0", "rpc.listen": "127.0.0.1:0",
+SETTINGS = {"backend": "proxy", "mode": "shadow", "intake.hold": "always",
+            "proxy.listen": "127.0.0.1:0", "rpc.listen": "127.0.0.1:0",
             "intake.idle_after": "1h"}  # a slow run must not make Harbinger return its jobs
 
 

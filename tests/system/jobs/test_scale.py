@@ -112,7 +112,7 @@ def the_work_queue_is_counted_by_rabbitmq():
         group.publish(10, "short")
         group.publish(10, "long")
         wait_counts(daemon, {"p/short": (10, None), "p/long": (10, None)})
-        wait_slots(daemon, 1 + 5)
+        wait_slots(daemon, 1 + 1 + 5)  # a consumer that leaves jobs waiting counts as busy
         group.channel.queue_purge(harness.WORK)
         wait_slots(daemon, 0)
 

@@ -2,7 +2,7 @@
 foreach name, tags : {'fleet': ['sidecar', 'rabbitmq3'], 'list': ['sidecar'], 'quotas': [], 'reload': [], 'scale': ['sidecar'], 'sharing': []}
   test('queues-' + name, with_rabbit, args: [python.full_path(), files('test_@0@.py'.format(name))],
     suite: ['queues', 'integration'] + tags, protocol: 'tap', env: live_env, timeout: 300,
-    depends: [harbingerd, rpc_server, rpc_client, crowd])
+    depends: [harbingerd, rpc_server, rpc_client, crowd, faultproxy])
 endforeach
 
 test('queues-moves', with_rabbit, args: [python.full_path(), files('test_moves.py')],

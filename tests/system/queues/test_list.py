@@ -184,7 +184,7 @@ def _has_connection_in_flow_control(vhost):
 
 def _wait_forwarding(site, *names):
     site.idle_workers(*names)
-    wait_until(lambda: all(site.status(name)["work"]["taking"] for name in names), what="that the sidecar takes jobs")
+    wait_until(lambda: all(site.status(name)["work"]["obstacle"] == "" for name in names), what="that the sidecar takes jobs")
 
 
 def a_work_queue_that_does_not_confirm_holds_up_no_other():

@@ -9,7 +9,7 @@ import sys
 import threading
 
 import pika
-from group import Group, harness, value, wait_for
+from group import JOBS, Group, harness, value, wait_for
 
 import rpc
 import workers
@@ -67,17 +67,18 @@ def the_new_process_serves_while_the_old_one_finishes():
         equal(sorted(int(body) for _, body in group.worker(new).run(10)), list(range(1, 11)), "jobs at the new process")
         equal(old.process.poll(), None, "the old process's exit code")
 
-        saved = settings["snapshot.path"].stat().st_ino, settings["snapshot.path"].stat().st_mtime_ns
+        snapshot, journal = (group.folder / f"{name}.{group.vhost.name}.{JOBS}" for name in ("snapshot", "journal"))
+        saved = snapshot.stat().st_ino, snapshot.stat().st_mtime_ns
         busy.channel.basic_ack(tag)
         _wait_sent_away(busy)
         equal(old.process.wait(60), 0, "the old process's exit code")
-        equal((settings["snapshot.path"].stat().st_ino, settings["snapshot.path"].stat().st_mtime_ns), saved, "the snapshot")
+        equal((snapshot.stat().st_ino, snapshot.stat().st_mtime_ns), saved, "the snapshot")
         with socket.socket(socket.AF_UNIX) as admin:
             admin.connect(str(settings["admin.socket"]))
         wait_for(new, "intake.held", 0)
         equal((new.stop(), group.ready()), (0, 0), "exit code and jobs left")
-        equal(sorted(path.name for path in group.folder.iterdir()), ["journal", "snapshot", "snapshot.prev"], "files")
-        lines = [line.split("\t") for line in settings["journal.path"].read_text(encoding="utf-8").splitlines()[1:]]
+        equal(sorted(path.name for path in group.folder.iterdir()), [journal.name, snapshot.name, f"{snapshot.name}.prev"])
+        lines = [line.split("\t") for line in journal.read_text(encoding="utf-8").splitlines()[1:]]
         assert all(len(line) == 6 for line in lines) and sum(line[1] == "job" for line in lines) == 21, lines
         assert all(int(a[0]) <= int(b[0]) for a, b in zip(lines, lines[1:])), "the journal's times go back"
 

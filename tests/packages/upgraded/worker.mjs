@@ -1,4 +1,4 @@
-// plain_worker.mjs URI QUEUE: a worker that knows nothing of Harbinger. It does the same as plain_pika_worker.py.
+// worker.mjs URI QUEUE: a worker that knows nothing of Harbinger. It does the same as pika_worker.py.
 import { appendFileSync, existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import amqp from 'amqplib';

@@ -1,4 +1,4 @@
-"""plain_celery_worker.py URI QUEUE: a worker that knows nothing of Harbinger. It rejects the tasks of the kind `bad`."""
+"""celery_worker.py URI QUEUE: a worker that knows nothing of Harbinger. It rejects the tasks of the kind `bad`."""
 import sys
 
 import celery
