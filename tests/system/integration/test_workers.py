@@ -103,7 +103,7 @@ int nanosleep(const struct timespec *wanted, struct timespec *left)
 
 
 class _Case:
-    """A fresh queue with a dead-letter queue, the reports exchange, and one worker process."""
+    """A fresh queue and work queue with a dead-letter queue, the reports exchange, and one worker process."""
 
     def __init__(self, command):
         self.connection = harness.connect()
@@ -112,12 +112,12 @@ class _Case:
         for queue in (QUEUE, WORK, REPORTS, DEAD):
             self.channel.queue_delete(queue)
         self.channel.queue_declare(DEAD, durable=True)
-        self.channel.queue_declare(QUEUE, durable=True, arguments={
-            "x-dead-letter-exchange": "", "x-dead-letter-routing-key": DEAD})
+        for queue in QUEUE, WORK:
+            self.channel.queue_declare(queue, durable=True, arguments={
+                "x-dead-letter-exchange": "", "x-dead-letter-routing-key": DEAD})
         self.channel.exchange_declare(REPORTS, "fanout", durable=True)
         self.channel.queue_declare(REPORTS, durable=True)
         self.channel.queue_bind(REPORTS, REPORTS)
-        self.channel.queue_declare(WORK, durable=True)
         self.command = command
         self.process = None
         self.batch_bytes, self.batches = [], []
@@ -134,7 +134,7 @@ class _Case:
         equal([report["id"] for report in self.reports(1)], [f"t-{number:x}/-/t"], "reports")
         wait_until(lambda: harness.message_count(queue) == 0, what="the ack")
 
-    def publish(self, body, number=None, queue=QUEUE):
+    def publish(self, body, number=None, queue=WORK):
         headers = {"job_type": "t"}
         if number is not None:
             headers["x-harbinger-id"] = f"t-{number:x}/-/t"
@@ -202,10 +202,10 @@ def _reports_each_job_once_and_only_those_that_passed_the_sidecar(command):
             equal(fields["outcome"], "ok", "outcome")
             # Node's timers drop the fraction and count from a clock that is up to a millisecond old.
             assert times[number] - 2 <= fields["duration_ms"], fields
-        wait_until(lambda: case.ready(QUEUE) == 0, what="an empty queue")
+        wait_until(lambda: case.ready(WORK) == 0, what="an empty queue")
         case.process.send_signal(signal.SIGTERM)
         equal(case.process.wait(60), 0, "exit code")
-        equal((case.ready(QUEUE), case.n_batches(), case.ready(DEAD)), (0, 0, 0), "left over")
+        equal((case.ready(WORK), case.n_batches(), case.ready(DEAD)), (0, 0, 0), "left over")
 
 
 def _dead_letters_what_fails_and_reports_an_error(command):
@@ -248,13 +248,13 @@ def _holds_one_job_on_two_connections_and_finishes_it_at_sigterm(gated):
                 case.publish(b'{"ms": 1500}', number)
             wait_until(log.read_bytes, what="a job that has begun")
             wait_until(lambda: _n_connections() == 3, 60, "the worker's two connections and ours")
-            equal(case.ready(QUEUE), 2, "jobs that a prefetch of 1 leaves in the queue")
+            equal(case.ready(WORK), 2, "jobs that a prefetch of 1 leaves in the queue")
             _stall_reports()
             case.process.send_signal(signal.SIGTERM)
             equal(case.process.wait(60), 0, "exit code")
             equal(log.read_text(encoding="ascii").split(), ["begun", "finished"], "one whole job, and none after SIGTERM")
-            wait_until(lambda: (case.n_batches(), case.ready(QUEUE)) == (1, 2),
-                       what=lambda: f"one job done and two in the queue: {case.n_batches()}, {case.ready(QUEUE)}")
+            wait_until(lambda: (case.n_batches(), case.ready(WORK)) == (1, 2),
+                       what=lambda: f"one job done and two in the queue: {case.n_batches()}, {case.ready(WORK)}")
             equal([report["id"] for report in case.reports(1)], ["t-0/-/t"], "the finished job")
             equal(case.ready(DEAD), 0, "dead letters")
 
@@ -371,8 +371,8 @@ def python_and_node_workers_declare_their_queue():
         with _Case(command) as case:
             case.channel.queue_delete(QUEUE)
             case.start()
-            case.wait_for_consumer(WORK)
-            case.run_job(QUEUE, 1)
+            case.run_job(WORK, 1)
+            equal(case.consumers(QUEUE), 1, "consumers of the new queue")
 
 
 def c_worker_goes_on_without_its_work_queue():
