@@ -67,7 +67,7 @@ has "the deepest backlog includes spilled jobs" \
 has "and jobs beyond the window" "run['max_waiting'] == 5993 and run['daemon']['max_beyond_window'] == 1993" \
     "${deep[@]}" -c held.yaml --queue-type quorum
 has "the default is the daemon's backend" "[r['arm'] for r in doc['runs']] == ['fifo', 'daemon'] and
-run['daemon']['backend'] == 'rabbitmq'" "${deep[@]}"
+run['daemon']['backend'] == 'sidecar'" "${deep[@]}"
 has "a daemon that can have a reserve is shown with one" "doc['runs'][2]['arm'] == 'daemon:sept.reserve=auto'" \
     "${deep[@]}" -c held.yaml
 has "but not if it has one" "len(doc['runs']) == 2" "${deep[@]}" -c held.yaml --set sept.reserve=1

@@ -205,8 +205,8 @@ class Application(contextlib.ExitStack):
         own = {"amqp.uri": None if config else self.v.uri(user)}
         if is_managed:
             own["management.uri"] = f"http://127.0.0.1:{harness.management_port()}/"
-        daemon = self.enter_context(harness.Daemon({**own, **(settings or {})}, wait=False, config=config, queue=self.intake,
-                                                   declare=False))
+        daemon = self.enter_context(harness.Daemon({**own, **(settings or {})}, wait=False, config=config,
+                                                   queue=None if config else self.intake, declare=False))
         self.daemons.append(daemon)
         self.push(functools.partial(self._stop_unless_failed, daemon))
         daemon.wait_log(until)

@@ -76,7 +76,7 @@ def the_printed_list_keeps_waiting_jobs_parked_jobs_and_durations():
         assert json.loads(daemon.http("/keys")[1])["keys"], "the old durations"
         worker = app.start_worker()
         equal(app.run(worker, 2), ["forwarded", "waiting"])
-        equal(app.command("parked", "redrive", "-c", app.file).returncode, 0)
+        equal(app.command("parked", "redrive", "all", "--yes", "-c", app.file).returncode, 0)
         equal(app.run(worker, 1), ["parked"])
         equal(app.findings(), {})
 
