@@ -56,7 +56,7 @@ void named_log_init(struct named_log *l, const struct log_sink *parent, const ch
                     const char *queue)
 {
     l->parent = parent;
-    l->sink = vhost != NULL ? (struct log_sink){write_named, l, parent->level} : *parent;
+    l->sink = (struct log_sink){write_named, l, parent->level};
     quote(vhost, l->vhost);
     quote(queue, l->queue);
 }

@@ -12,7 +12,7 @@ struct named_log {
     char vhost[NAMED_LOG_FIELD_BYTES], queue[NAMED_LOG_FIELD_BYTES]; /* quoted, or "" */
 };
 
-/* `vhost` and `queue` may be NULL. The log must not be moved. */
+/* `queue` may be NULL. The log must not be moved. */
 void named_log_init(struct named_log *l, const struct log_sink *parent, const char *vhost,
                     const char *queue);
 

@@ -11,7 +11,7 @@
  * So a crash loses no job from the intake: RabbitMQ still has every one that has not ended. The scheduler
  * stores no payload for these jobs. Their owner is the struct delivery, which has the message.
  *
- * A rejected job is rejected at the intake even if its worker consumes work.queue, and a purged one is acked. A job that exceeds
+ * A rejected job is rejected at the intake, and a purged one is acked. A job that exceeds
  * rpc.max_connection_bytes is parked if there is no proxy.listen, because no worker could get it.
  *
  * A length limit counts only ready jobs, so the proxy holds at most that limit, plus the jobs that its workers can have at once.

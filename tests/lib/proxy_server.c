@@ -167,7 +167,7 @@ static void print_stats(struct program *p)
     NUMBER(refused_guest), NUMBER(timed_out), NUMBER(upstream_failed), NUMBER(broken_clients);
     NUMBER(paused), NUMBER(delivered), NUMBER(stale), NUMBER(timed);
     NUMBER(early_acks), NUMBER(no_acks), NUMBER(wide_acks), NUMBER(unknown_tags);
-    NUMBER(refused_tx), NUMBER(barriers), NUMBER(heartbeats), NUMBER(bytes_in), NUMBER(bytes_out);
+    NUMBER(barriers), NUMBER(heartbeats), NUMBER(bytes_in), NUMBER(bytes_out);
 #undef NUMBER
     printf(",\"acked\":%llu,\"failed\":%llu,\"discarded\":%llu,\"put_back\":%llu",
            (unsigned long long)s.settled[PROXY_ACK], (unsigned long long)s.settled[PROXY_FAIL],

@@ -7,7 +7,7 @@
  * still closed if there is no consumer to cancel, or if the client would not understand a cancel.
  *
  * The channel of an overrunning worker is closed with code 406, and other workers get its jobs. On 4.3 that remains for basic.get,
- * for consumers of work.queue, and for clients without consumer_cancel_notify. A consumer's x-consumer-timeout overrides the queue's
+ * and for clients without consumer_cancel_notify. A consumer's x-consumer-timeout overrides the queue's
  * there, and RabbitMQ refuses it on a classic queue. For classic queues of 4.3 the proxy enforces no timeout, and
  * intake.delivery_timeout has no effect.
  */

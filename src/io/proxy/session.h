@@ -99,7 +99,7 @@ struct session {
     unsigned n_channels;    /* room in it */
     unsigned n_open;        /* channels there are */
     unsigned n_consumers;   /* of any queue; those that are cancelled and have unsettled ones too */
-    unsigned n_takers;      /* of the work queue */
+    unsigned n_takers;      /* of served queues */
     uint32_t in_flight;     /* ours */
     uint32_t n_watched;     /* passed.c */
     uint64_t delivered;

@@ -1,5 +1,5 @@
 /*
- * Connects the AMQP proxy (io/proxy) to a scheduler. A worker that consumes the intake or the work queue
+ * Connects the AMQP proxy (io/proxy) to a scheduler. A worker that consumes the intake
  * through the proxy gets the scheduler's jobs. Its settlements mean:
  *
  *   ack                              The job is done.

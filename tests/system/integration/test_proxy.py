@@ -482,7 +482,7 @@ def an_ack_in_a_transaction_settles_at_the_commit():
         _stays(w, 1)
         _settled(p, acked=0, in_flight=1)
         w.channel.tx_commit()
-        _settled(p, acked=1, in_flight=0, refused_tx=0)
+        _settled(p, acked=1, in_flight=0)
         w.channel.queue_delete(QUEUE)
 
 

@@ -35,12 +35,12 @@ START_TEST(a_line_about_another_queue_names_the_intake)
 }
 END_TEST
 
-START_TEST(without_a_vhost_nothing_is_added)
+START_TEST(without_a_queue_only_the_vhost_is_added)
 {
     struct named_log l;
-    named_log_init(&l, &parent, NULL, NULL);
+    named_log_init(&l, &parent, "/", NULL);
     log_event(&l.sink, LOG_INFO, "e", "n=%d", 1);
-    ck_assert_str_eq(line, "n=1");
+    ck_assert_str_eq(line, "vhost=\"/\" n=1");
 }
 END_TEST
 
@@ -48,6 +48,6 @@ Suite *suite(void)
 {
     const TTest *const tests[] = {each_line_names_the_queue_once,
                                   a_line_about_another_queue_names_the_intake,
-                                  without_a_vhost_nothing_is_added, NULL};
+                                  without_a_queue_only_the_vhost_is_added, NULL};
     return suite_of("named_log", tests);
 }
