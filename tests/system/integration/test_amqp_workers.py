@@ -1,4 +1,4 @@
-"""AMQP workers of the harbinger backend, connected to the daemon's proxy with pika, as they would be to RabbitMQ."""
+"""AMQP workers of the proxy, connected to it with pika, as they would be to RabbitMQ."""
 import json
 import pathlib
 import re
@@ -12,7 +12,7 @@ import oracle  # noqa: E402
 import pika  # noqa: E402
 import rpc  # noqa: E402
 from harness import Daemon, equal, wait_until  # noqa: E402
-from oracle import INTAKE, PARKED, WORK, queue_ready  # noqa: E402
+from oracle import INTAKE, PARKED, queue_ready  # noqa: E402
 from scripted import Worker  # noqa: E402
 
 SETTINGS = {"backend": "proxy", "rpc.listen": "127.0.0.1:0", "proxy.listen": "127.0.0.1:0"}
@@ -29,7 +29,7 @@ def _daemon(settings=None, arguments=None):
     return Daemon({**SETTINGS, **(settings or {})})
 
 
-def _worker(daemon, queue=WORK, prefetch=1):
+def _worker(daemon, queue=INTAKE, prefetch=1):
     address = wait_until(lambda: re.findall(r"event=proxy.up address=(\S+)", daemon.log()), what="proxy.up")[-1]
     connection = pika.BlockingConnection(pika.URLParameters(f"amqp://guest:guest@{address}/%2f"))
     return Worker(connection.channel(), [] if queue is None else [queue], prefetch)
@@ -96,15 +96,13 @@ def what_fails_too_often_is_parked():
         wait_until(lambda: _intake(daemon)["held"] == 0, what="nothing held")
 
 
-def workers_of_the_intake_itself_get_what_it_holds():
-    with _daemon() as daemon, _worker(daemon, queue=INTAKE, prefetch=3) as worker:
+def a_worker_gets_what_is_held_as_it_has_room():
+    with _daemon() as daemon, _worker(daemon, prefetch=3) as worker:
         _publish(b"1", b"2", b"3", b"4")
         first = worker.take_many(3)
         wait_until(lambda: _intake(daemon)["held"] == 4, what="all held, one of them waiting")
         worker.finish(first[0])
         equal(len(worker.take_many(1)), 1, "the fourth")
-        with harness.connect() as connection:
-            equal(connection.channel().queue_declare(WORK, passive=True).method.message_count, 0, "in the work queue")
 
 
 def a_get_now_and_then_is_enough():
@@ -114,7 +112,7 @@ def a_get_now_and_then_is_enough():
 
         def got():
             wait_until(lambda: _intake(daemon)["state"] == "sleeping", what="sleep")
-            method, _, body = worker.channel.basic_get(WORK)
+            method, _, body = worker.channel.basic_get(INTAKE)
             if method is not None:
                 worker.channel.basic_ack(method.delivery_tag)
             return body
@@ -164,7 +162,7 @@ def what_clients_submit_reaches_amqp_workers_too():
         with rpc.Client(address).register() as client:
             client.submit(b"from a client", {"job_type": "mail", "key": "välue"})
             method, properties, body = worker.take()
-            equal((body, method.exchange, method.routing_key), (b"from a client", "", WORK), "the message")
+            equal((body, method.exchange, method.routing_key), (b"from a client", "", INTAKE), "the message")
             equal((properties.headers["job_type"], properties.headers["key"]), ("mail", "välue"), "headers")
             worker.channel.basic_reject(method.delivery_tag, requeue=False)
             worker.connection.process_data_events(0)
