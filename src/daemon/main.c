@@ -253,11 +253,12 @@ static void print_entries(const struct conf *c)
 static int with_configuration(struct arguments *a)
 {
     struct conf c;
-    if (load(a, &c) < 0)
-        return EXIT_USAGE;
-    if (a->action == RUN)
+    int r = load(a, &c);
+    if (r == 0 && a->action == RUN)
         return run(a, &c);
-    tell_ignored(a); /* a running daemon logs these instead */
+    tell_ignored(a); /* it may explain an error; a running daemon logs these instead */
+    if (r < 0)
+        return EXIT_USAGE;
     int status = a->action == PRINT_CONFIG ? print_made(conf_print_origins, &c) : EXIT_SUCCESS;
     if (a->action == CHECK) {
         printf("%s: ok\n", a->from.path != NULL ? a->from.path : "the settings");
