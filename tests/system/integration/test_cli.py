@@ -15,7 +15,7 @@ import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
-from harness import equal, wait_until  # noqa: E402
+from harness import INTAKE, PARKED, REPORTS, WORK, equal, wait_until  # noqa: E402
 import grpc  # noqa: E402
 import pika  # noqa: E402
 import rpc  # noqa: E402
@@ -222,15 +222,24 @@ def a_wrong_command_line_is_2_and_help_is_output():
 
 # --- beside a RabbitMQ ---------------------------------------------------------------------------
 
-def _sets(settings):
-    """intake__queue="q" is --set=intake.queue=q, over nothing that this machine may have installed"""
+def _sets(queue=INTAKE, **settings):
+    """work__type="quorum" is --set=work.type=quorum, over nothing that this machine may have installed"""
+    listed = harness.listing(queue)
+    if "management__uri" in settings:
+        del listed["intake.ignore_rules"]
     return ["--config=/dev/null", *(f"--set={name.replace('__', '.')}={value}"
-                                    for name, value in {"amqp__uri": harness.AMQP, **settings}.items())]
+                                    for name, value in {"amqp__uri": harness.AMQP, **listed, **settings}.items())]
+
+
+def _start_afresh():
+    """Only the application's queue exists."""
+    harness.delete_topology()
+    harness.declare_if_missing(INTAKE)
 
 
 def _beside(*words, code=0, **settings):
     """A command that reads the daemon's configuration."""
-    return _ask(None, *words, *_sets(settings), code=code)
+    return _ask(None, *words, *_sets(**settings), code=code)
 
 
 def _management():
@@ -247,13 +256,13 @@ def _found(result):
 
 def _check(**settings):
     """Exit code and the whole result."""
-    done = subprocess.run([str(PROGRAM), "check", "--json", *_sets(settings)], text=True, check=False,
+    done = subprocess.run([str(PROGRAM), "check", "--json", *_sets(**settings)], text=True, check=False,
                           stdout=subprocess.PIPE, timeout=60)
     return done.returncode, json.loads(done.stdout)
 
 
 def check_finds_nothing_where_nothing_is_wrong():
-    harness.delete_topology()
+    _start_afresh()
     code, result = _check()
     equal((code, result["findings"]), (3, []), "what was not looked at is not well")
     equal({one["why"] for one in result["not_checked"]}, {"management.uri is not set"})
@@ -265,35 +274,35 @@ def check_finds_nothing_where_nothing_is_wrong():
 
 def check_names_what_goes_wrong_and_the_fix():
     harness.delete_topology()
-    harness.ctl("set_policy", "t", "^harbinger.parked$", '{"expires": 10000000}', "--apply-to", "queues")
+    harness.ctl("set_policy", "t", f"^{PARKED}$", '{"expires": 10000000}', "--apply-to", "queues")
     with harness.connect() as connection:
         channel = connection.channel()
-        channel.queue_declare("harbinger.intake", durable=True,
+        channel.queue_declare(INTAKE, durable=True,
                               arguments={"x-queue-type": "quorum", "x-delivery-limit": 2})
-        channel.queue_declare("harbinger.work", durable=True, arguments={"x-max-priority": 9, "x-max-length": 100})
-        channel.queue_declare("harbinger.parked", durable=True, arguments={"x-overflow": "reject-publish", "x-max-length": 9})
+        channel.queue_declare(WORK, durable=True, arguments={"x-max-priority": 9, "x-max-length": 100})
+        channel.queue_declare(PARKED, durable=True, arguments={"x-overflow": "reject-publish", "x-max-length": 9})
         channel.basic_qos(prefetch_count=250)
-        channel.basic_consume("harbinger.work", lambda *_: None)
+        channel.basic_consume(WORK, lambda *_: None)
         code, result = _check()
         equal(code, 1)
         found = _found(result)
-        equal(set(found), {"queue 'harbinger.intake'", "queue 'harbinger.work'"}, "policies and consumers are not seen")
-        assert "a delivery limit of 2" in found["queue 'harbinger.intake'"][0], found
-        full, classic, *more = found["queue 'harbinger.work'"]
+        equal(set(found), {f"queue '{INTAKE}'", f"queue '{WORK}'"}, "policies and consumers are not seen")
+        assert "a delivery limit of 2" in found[f"queue '{INTAKE}'"][0], found
+        full, classic, *more = found[f"queue '{WORK}'"]
         lacks = ["no consumer timeout", "too few priorities"] if harness.rabbitmq_version() >= (4, 3) else []
         assert len(more) == len(lacks) and all(map(str.__contains__, more, lacks)), more
         equal(full, "when it is full, x-max-length 100 with drop-head throws away the highest priorities first")
         assert "a job that always fails is delivered for ever" in classic, classic
         assert all(one["fix"] for one in result["findings"])
-        lines = _ask_any("check", *_sets({}), code=1).splitlines()
-        assert any(line.startswith(f"queue 'harbinger.work': {full}; fix: ") for line in lines), lines
+        lines = _ask_any("check", *_sets(), code=1).splitlines()
+        assert any(line.startswith(f"queue '{WORK}': {full}; fix: ") for line in lines), lines
 
         def all_is_seen():  # a quorum queue tells its policies after 10 s
             found = _found(_check(management__uri=_management())[1])
-            return "queue 'harbinger.parked'" in found and len(found["queue 'harbinger.work'"]) > 2 + len(more) and found
+            return f"queue '{PARKED}'" in found and len(found[f"queue '{WORK}'"]) > 2 + len(more) and found
         found = wait_until(all_is_seen, 60, "policies and consumers")
-        assert "1 of 1 consumers have a large prefetch (up to 250)" in found["queue 'harbinger.work'"][1], found
-        assert found["queue 'harbinger.parked'"][0].startswith("expires 10000000 by a policy: "), found
+        assert "1 of 1 consumers have a large prefetch (up to 250)" in found[f"queue '{WORK}'"][1], found
+        assert found[f"queue '{PARKED}'"][0].startswith("expires 10000000 by a policy: "), found
     harness.ctl("clear_policy", "t")
     harness.delete_topology()
 
@@ -301,43 +310,40 @@ def check_names_what_goes_wrong_and_the_fix():
 def check_knows_the_traps_of_each_queue():
     serving = {"backend": "proxy", "proxy__listen": "127.0.0.1:5673"}
     quorum = {"x-queue-type": "quorum"}
-    traps = (  # the queue's role, its arguments, other options, what is said
-        ("intake", {"x-queue-type": "stream"}, {}, "is a stream"),
-        ("intake", {"x-max-length-bytes": 9}, {}, "x-max-length-bytes 9 with drop-head throws away the oldest messages"),
-        ("intake", {"x-message-ttl": 9000}, {}, "x-message-ttl 9000: messages that wait longer"),
-        ("intake", {"x-expires": 900000}, {}, "x-expires 900000: the queue is deleted"),
-        ("parked", {**quorum, "x-delivery-limit": 9}, {}, "drops a message after 9 deliveries"),
-        ("intake", {**quorum, "x-delivery-limit": 2, "x-dead-letter-exchange": "x"}, serving, "Harbinger steps aside"),
-        ("parked", {"x-max-length": 9}, {}, "throws away the oldest parked messages"),
-        ("work", quorum, {}, *(["too few priorities"] if harness.rabbitmq_version() < (4, 3) else [])),
-        ("reports", {}, {}, "exists with x-max-length none, configured 100000"),
-        ("work", {"x-dead-letter-exchange": "x"}, serving, "what workers reject goes to that of the intake, none"),
-        ("work", {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "x"}, serving, "goes to that of the intake, none"),
+    traps = (  # the queue, its arguments, other options, what is said
+        (INTAKE, {"x-queue-type": "stream"}, {}, "is a stream"),
+        (INTAKE, {"x-max-length-bytes": 9}, {}, "x-max-length-bytes 9 with drop-head throws away the oldest messages"),
+        (INTAKE, {"x-message-ttl": 9000}, {}, "x-message-ttl 9000: messages that wait longer"),
+        (INTAKE, {"x-expires": 900000}, {}, "x-expires 900000: the queue is deleted"),
+        (PARKED, {**quorum, "x-delivery-limit": 9}, {}, "drops a message after 9 deliveries"),
+        (INTAKE, {**quorum, "x-delivery-limit": 2, "x-dead-letter-exchange": "x"}, serving, "Harbinger steps aside"),
+        (PARKED, {"x-max-length": 9}, {}, "throws away the oldest parked messages"),
+        (WORK, quorum, {}, *(["too few priorities"] if harness.rabbitmq_version() < (4, 3) else [])),
+        (REPORTS, {}, {}, "exists with x-max-length none, configured 100000"),
     )
     harmless = (
-        ("intake", {"x-max-length": 9, "x-overflow": "reject-publish"}, {}),
-        ("intake", {"x-message-ttl": 9000, "x-dead-letter-exchange": "x"}, {}),
-        ("intake", {"x-message-ttl": 9000, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "x"}, {}),
-        ("intake", {**quorum, "x-delivery-limit": 9, "x-dead-letter-exchange": "x"}, {"work__type": "quorum", "levels": 1}),
-        ("work", {"x-max-priority": 2, "x-max-length": 9, "x-overflow": "reject-publish-dlx"}, {}),
-        ("intake", {**quorum, "x-delivery-limit": 9}, serving),
-        ("work", {}, serving),
+        (INTAKE, {"x-max-length": 9, "x-overflow": "reject-publish"}, {}),
+        (INTAKE, {"x-message-ttl": 9000, "x-dead-letter-exchange": "x"}, {}),
+        (INTAKE, {"x-message-ttl": 9000, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "x"}, {}),
+        (INTAKE, {**quorum, "x-delivery-limit": 9, "x-dead-letter-exchange": "x"}, {"work__type": "quorum", "levels": 1}),
+        (WORK, {"x-max-priority": 2, "x-max-length": 9, "x-overflow": "reject-publish-dlx"}, {}),
+        (INTAKE, {**quorum, "x-delivery-limit": 9}, serving),
     )
     harness.delete_topology()
     with harness.connect() as connection:
         channel = connection.channel()
-        channel.queue_declare("harbinger.intake", durable=True)
-        for role, arguments, more, *said in (*traps, *harmless):
-            channel.queue_declare("t.queue", durable=True, arguments=arguments)
-            found = _found(_check(**{f"{role}__queue": "t.queue"}, **more)[1])
-            channel.queue_delete("t.queue")
+        for queue, arguments, more, *said in (*traps, *harmless):
+            channel.queue_declare(queue, durable=True, arguments=arguments)
+            harness.declare_if_missing(INTAKE)
+            found = _found(_check(**more)[1])
+            harness.delete_queues(queue, INTAKE)
             if said:
-                assert any(said[0] in what for what in found["queue 't.queue'"]), (role, arguments, found)
+                assert any(said[0] in what for what in found[f"queue '{queue}'"]), (queue, arguments, found)
             else:
-                equal(found, {}, f"{role} {arguments}")
+                equal(found, {}, f"{queue} {arguments}")
         durable = harness.rabbitmq_version() >= (4, 3)  # it refuses a transient queue that is not exclusive
         channel.queue_declare("t.queue", durable=durable, auto_delete=True)
-        found = _found(_check(intake__queue="t.queue")[1])
+        found = _found(_check(queue="t.queue")[1])
         equal([what.split(":")[0] for what in found["queue 't.queue'"]],
               ([] if durable else ["is not durable"]) + ["is deleted when its last consumer leaves"])
     harness.delete_topology()
@@ -347,13 +353,13 @@ def check_tells_when_rejected_jobs_are_kept_no_longer():
     harness.delete_topology()
     with harness.connect() as connection:
         channel = connection.channel()
-        channel.queue_declare("harbinger.intake", durable=True, arguments={"x-dead-letter-exchange": "x"})
-        channel.queue_declare("harbinger.work", durable=True, arguments={"x-max-priority": 2})
-        work = "queue 'harbinger.work'"
+        channel.queue_declare(INTAKE, durable=True, arguments={"x-dead-letter-exchange": "x"})
+        channel.queue_declare(WORK, durable=True, arguments={"x-max-priority": 2})
+        work = f"queue '{WORK}'"
         found = wait_until(lambda: _found(_check(management__uri=_management())[1]).get(work), 60, "what is missing")
         assert len(found) == 1 and "the intake has a dead-letter exchange" in found[0], found
         equal(_found(_check()[1]), {work: found}, "a policy may have one, but the daemon steps aside")
-        harness.ctl("set_policy", "t", "^harbinger.work$", '{"dead-letter-exchange": "x"}', "--apply-to", "queues")
+        harness.ctl("set_policy", "t", f"^{WORK}$", '{"dead-letter-exchange": "x"}', "--apply-to", "queues")
         wait_until(lambda: not _found(_check(management__uri=_management())[1]), 60, "the policy")
     harness.ctl("clear_policy", "t")
     harness.delete_topology()
@@ -363,31 +369,20 @@ def check_tells_a_queue_that_is_down_from_one_that_is_missing():
     with harness.connect() as connection:
         connection.channel().queue_declare("t.down", durable=True)
         harness.set_queue_state("t.down", "crashed")
-        code, result = _check(intake__queue="t.down")
+        code, result = _check(queue="t.down")
         harness.set_queue_state("t.down", "live")
     equal(code, 1)
     assert "cannot be reached" in _found(result)["queue 't.down'"][0], result
     harness.delete_queues("t.down")
 
 
-def check_follows_a_named_exchange():
+def check_says_that_it_cannot_see_who_gets_the_reports():
+    _start_afresh()
     with harness.connect() as connection:
-        channel = connection.channel()
-        channel.exchange_declare("t.tasks", "topic", durable=True, arguments={"alternate-exchange": "amq.fanout"})
-        channel.queue_declare("t.behind", durable=True)
-        channel.queue_bind("t.behind", "t.tasks", "#")
-        code, result = _check(work__exchange="t.tasks", management__uri=_management())
-        found = _found(result)
-        equal((code, set(found)), (1, {"exchange 't.tasks'", "queue 't.behind'"}))
-        assert "alternate exchange" in found["exchange 't.tasks'"][0]
-        equal(found["queue 't.behind'"], ["has x-max-priority 0, and the levels need 2"])
-        equal(_found(_check(work__exchange="t.none")[1]), {"exchange 't.none'": ["does not exist"]})
-        channel.exchange_declare("harbinger.reports", "fanout", durable=True)
-        unseen = _check(work__exchange="t.tasks", management__uri="http://127.0.0.1:1")[1]["not_checked"]
-        why = {one["what"]: one["why"] for one in unseen}
-        for exchange in ("t.tasks", "harbinger.reports"):
-            assert "no answer from the management API" in why[f"the queues behind exchange '{exchange}'"], why
-    harness.delete_queues("t.behind", exchanges=["t.tasks", "harbinger.reports"])
+        connection.channel().exchange_declare("harbinger.reports", "fanout", durable=True)
+    why = {one["what"]: one["why"] for one in _check(management__uri="http://127.0.0.1:1")[1]["not_checked"]}
+    assert "no answer from the management API" in why["the queues behind exchange 'harbinger.reports'"], why
+    harness.delete_topology()
 
 
 class _Secure:
@@ -416,7 +411,7 @@ class _Secure:
 
 
 def check_asks_the_management_api_over_tls():
-    harness.delete_topology()
+    _start_afresh()
     with tempfile.TemporaryDirectory() as folder:
         secure = _Secure(folder)
         code, result = _check(management__uri=secure.uri, amqp__ca_file=secure.certificate)
@@ -432,27 +427,28 @@ def check_says_what_its_user_may_not_see():
     harness.manage("permissions/%2F/t.blind", {"configure": "^$", "write": "^$", "read": "^$"})
     with harness.connect() as connection:
         channel = connection.channel()
-        channel.queue_declare("harbinger.intake", durable=True, arguments={"x-expires": 9000000})
-        channel.queue_declare("harbinger.work", durable=True, arguments={"x-max-priority": 2})
+        channel.queue_declare(INTAKE, durable=True, arguments={"x-expires": 9000000})
+        channel.queue_declare(WORK, durable=True, arguments={"x-max-priority": 2})
         channel.exchange_declare("harbinger.reports", "fanout", durable=True)
         code, result = _check(amqp__uri=f"amqp://t.blind:b@127.0.0.1:{harness.amqp_port()}/", management__uri=_management())
         assert code == 1 and all("the user has no" in one["what"] for one in result["findings"]), result
         why = {one["what"]: one["why"] for one in result["not_checked"]}
-        for what in ("queue 'harbinger.intake'", "queue 'harbinger.work'", "exchange 'harbinger.reports'"):
+        for what in (f"queue '{INTAKE}'", f"queue '{WORK}'", "exchange 'harbinger.reports'"):
             assert "has no configure permission on it" in why[what], why
         assert "the management API refuses the user" in why["the consumers' prefetch"], why
         with tempfile.NamedTemporaryFile("w") as secret:
             print("guest", file=secret, flush=True)
             uri = f"amqp://guest:wrong@127.0.0.1:{harness.amqp_port()}/"
             code, result = _check(amqp__uri=uri, amqp__password_file=secret.name, management__uri=_management())
-        equal((code, list(_found(result))), (1, ["queue 'harbinger.intake'"]))
+        equal((code, list(_found(result))), (1, [f"queue '{INTAKE}'"]))
     harness.delete_topology()
 
 
 def check_tells_a_wrong_configuration_and_a_silent_rabbitmq():
-    found = _found(json.loads(_ask_any("check", "--json", "--set=levels=11", code=1)))
+    _start_afresh()
+    found = _found(json.loads(_ask_any("check", "--json", *_sets(levels=11), code=1)))
     assert "levels: '11' is out of range" in found["configuration"][0], found
-    said = _ask_any("check", "--set=amqp.uri=amqp://127.0.0.1:1/", code=3)
+    said = _ask_any("check", *_sets(amqp__uri="amqp://127.0.0.1:1/"), code=3)
     assert said.startswith("not checked: RabbitMQ: amqp://guest@127.0.0.1:1/"), said
     code, result = _check(amqp__uri=harness.AMQP.replace(":guest@", ":wrong@"))
     equal((code, list(_found(result)), result["not_checked"]), (1, ["RabbitMQ"], []), "a wrong password")
@@ -466,7 +462,7 @@ def check_tells_a_wrong_configuration_and_a_silent_rabbitmq():
 
 
 def _park(channel, number, **headers):
-    channel.basic_publish("", "harbinger.parked", f"body {number}", pika.BasicProperties(
+    channel.basic_publish("", PARKED, f"body {number}", pika.BasicProperties(
         delivery_mode=2, priority=7, type="t", headers={
             "x-harbinger-id": f"a-{number}", "x-harbinger-key": "shop/slow", "x-harbinger-parked-reason": "refused",
             "x-harbinger-user-id": "guest", "x-harbinger-expiration": "600000", "x-harbinger-routing-key": "a.b",
@@ -477,15 +473,15 @@ def parked_messages_are_looked_at_and_stay():
     harness.delete_topology()
     with harness.connect() as connection:
         channel = connection.channel()
-        channel.queue_declare("harbinger.parked", durable=True)
+        channel.queue_declare(PARKED, durable=True)
         channel.confirm_delivery()
         for number in range(1, 30):
             _park(channel, number)
-        channel.basic_publish("", "harbinger.parked", b"body 30", pika.BasicProperties(
+        channel.basic_publish("", PARKED, b"body 30", pika.BasicProperties(
             delivery_mode=2, headers={"x-harbinger-id": "a-30/shop/slow"}))  # as a worker has rejected it
         text = _beside("parked", "list")
         equal(re.findall(r"^ +(\d+)  (\S+) +shop/slow +refused$", text, re.M), [(str(n), f"a-{n}") for n in range(1, 21)])
-        assert "30 messages in 'harbinger.parked'" in text
+        assert f"30 messages in '{PARKED}'" in text
         listed = json.loads(_beside("parked", "list", "--json", "--limit", "65535"))
         equal((listed["total"], [m["number"] for m in listed["messages"]]), (30, list(range(1, 31))))
         shown = _beside("parked", "show", "25")
@@ -495,8 +491,8 @@ def parked_messages_are_looked_at_and_stay():
         for name in ("a-30", "a-30/shop/slow"):
             equal(json.loads(_beside("parked", "show", name, "--json"))["payload"], "body 30")
         assert "there is no message '31'" in _beside("parked", "show", "31", code=4)
-        wait_until(lambda: harness.ready_count(channel, "harbinger.parked") == 30, what="all 30 back in the queue")
-        equal([m[2] for m in harness.get_all(channel, "harbinger.parked")], [b"body %d" % n for n in range(1, 31)])
+        wait_until(lambda: harness.ready_count(channel, PARKED) == 30, what="all 30 back in the queue")
+        equal([m[2] for m in harness.get_all(channel, PARKED)], [b"body %d" % n for n in range(1, 31)])
 
 
 def a_user_who_may_not_read_the_parked_queue_is_told():
@@ -506,7 +502,8 @@ def a_user_who_may_not_read_the_parked_queue_is_told():
         channel.basic_publish("", "t.parked", b"x")
         wait_until(lambda: harness.ready_count(channel, "t.parked") == 1)
         harness.manage("users/t.reader", {"password": "r", "tags": ""})
-        reader = {"amqp__uri": f"amqp://t.reader:r@127.0.0.1:{harness.amqp_port()}/", "parked__queue": "t.parked"}
+        reader = {"amqp__uri": f"amqp://t.reader:r@127.0.0.1:{harness.amqp_port()}/",
+                  "queue": {"name": INTAKE, "parked": {"queue": "t.parked"}}}
         for write in ("^$", ".*"):
             harness.manage("permissions/%2F/t.reader", {"configure": "^$", "write": write, "read": "^$"})
             assert "access to queue 't.parked'" in _beside("parked", "list", "--yes", code=1, **reader)
@@ -516,19 +513,19 @@ def a_user_who_may_not_read_the_parked_queue_is_told():
 def parked_messages_go_back_as_they_came():
     with harness.connect() as connection:
         channel = connection.channel()
-        for queue in ("harbinger.parked", "harbinger.intake"):
+        for queue in (PARKED, INTAKE):
             channel.queue_declare(queue, durable=True)
         channel.confirm_delivery()
         for number in range(1, 41):
             _park(channel, number)
-        said = _beside("parked", "redrive", "all", code=1, intake__queue="t.none")
+        said = _beside("parked", "redrive", "all", code=1, queue={"name": "t.none", "parked": {"queue": PARKED}})
         assert "the intake is not there: no queue 't.none'" in said, said
-        wait_until(lambda: harness.ready_count(channel, "harbinger.parked") == 40, what="all 40 back in the queue")
+        wait_until(lambda: harness.ready_count(channel, PARKED) == 40, what="all 40 back in the queue")
         equal(_beside("parked", "redrive", "30"), "redriven: 1\n")
         equal(_beside("parked", "redrive", "a-2"), "redriven: 1\n")
         assert "there is no message 'a-2'" in _beside("parked", "redrive", "a-2", code=4)
         equal(_beside("parked", "redrive", "all"), "redriven: 38\n")
-        back = harness.get_all(channel, "harbinger.intake")
+        back = harness.get_all(channel, INTAKE)
         equal([m[2] for m in back[:3]], [b"body 30", b"body 2", b"body 1"])
         equal((len(back), len({m[2] for m in back})), (40, 40))
         p = back[0][1]
@@ -538,19 +535,20 @@ def parked_messages_go_back_as_they_came():
         _park(channel, 2)
         _park(channel, 3, **{"x-harbinger-properties": b"\x10\0\2"})  # they are readable, so Harbinger has not put them there
         said = _beside("parked", "redrive", "all", code=1)
-        assert "the rest stays in 'harbinger.parked': 1 without their headers" in said, said
-        equal([(m[2], m[1].delivery_mode, m[1].headers) for m in harness.get_all(channel, "harbinger.intake")],
+        assert f"the rest stays in '{PARKED}': 1 without their headers" in said, said
+        equal([(m[2], m[1].delivery_mode, m[1].headers) for m in harness.get_all(channel, INTAKE)],
               [(b"body 2", 2, {"job_type": "slow"}), (b"body 3", 2, {"job_type": "slow"})])
-        wait_until(lambda: harness.ready_count(channel, "harbinger.parked") == 1, what="the one that was kept")
-        equal([m[2] for m in harness.get_all(channel, "harbinger.parked")], [b"body 1"])
+        wait_until(lambda: harness.ready_count(channel, PARKED) == 1, what="the one that was kept")
+        equal([m[2] for m in harness.get_all(channel, PARKED)], [b"body 1"])
         _park(channel, 1)
-        channel.exchange_declare("harbinger.redrive", "fanout")  # of one that was interrupted
+        detour = back[0][0].exchange
+        channel.exchange_declare(detour, "fanout")  # of one that was interrupted
         other = channel.queue_declare("", exclusive=True).method.queue
-        channel.queue_bind(other, "harbinger.redrive")
-        equal(_beside("parked", "redrive", "all", work__exchange="amq.topic"), "redriven: 1\n")
+        channel.queue_bind(other, detour)
+        equal(_beside("parked", "redrive", "all"), "redriven: 1\n")
         equal(harness.ready_count(channel, other), 0, "messages in another intake")
-        equal(harness.get_all(channel, "harbinger.intake")[0][0].routing_key, "a.b")
-        equal(harness.ready_count(channel, "harbinger.parked"), 0)
+        equal(harness.get_all(channel, INTAKE)[0][0].routing_key, "a.b")
+        equal(harness.ready_count(channel, PARKED), 0)
     assert "harbinger.redrive" not in harness.ctl("list_exchanges", "name")
     harness.delete_topology()
 
@@ -559,17 +557,17 @@ def what_rabbitmq_does_not_confirm_is_not_redriven():
     harness.delete_topology()
     with harness.connect() as connection:
         channel = connection.channel()
-        for queue in ("harbinger.parked", "harbinger.intake"):
+        for queue in (PARKED, INTAKE):
             channel.queue_declare(queue, durable=True)
         channel.confirm_delivery()
         _park(channel, 1)
         harness.ctl("set_vm_memory_high_watermark", "0.00001")
         try:
             said = _beside("parked", "redrive", "all", code=1, amqp__confirm_timeout="3s")
-            assert "the rest stays in 'harbinger.parked': RabbitMQ has not confirmed in time, because it has a memory" in said, said
+            assert f"the rest stays in '{PARKED}': RabbitMQ has not confirmed in time, because it has a memory" in said, said
         finally:
             harness.ctl("set_vm_memory_high_watermark", "0.4")
-        wait_until(lambda: harness.ready_count(channel, "harbinger.parked") == 1, what="the message in its old place")
+        wait_until(lambda: harness.ready_count(channel, PARKED) == 1, what="the message in its old place")
     harness.delete_topology()
 
 
@@ -580,10 +578,10 @@ def top_draws_and_leaves_the_terminal_as_it_was():
         address = wait_until(lambda: re.findall(r"event=http.up address=(\S+)", daemon.log()))[-1]
         for _ in range(30):
             connection.channel().basic_publish("harbinger.reports", "", b'{"key": "shop/slow", "duration_ms": 70}')
-            connection.channel().basic_publish("", "harbinger.intake", b"x")
+            connection.channel().basic_publish("", INTAKE, b"x")
         wait_until(lambda: daemon.status()["predictor"]["learned"] == 30, what="the durations")
         wait_until(lambda: daemon.status()["work"]["waiting"] == 30, what="what RabbitMQ says of the work queue")
-        equal([daemon.metrics()[f"harbinger_work_{what}"] for what in ("waiting", "consumers")], [30, 0])
+        equal([daemon.metrics()[f"harbinger_work_{what}"] for what in ("waiting", "consumers")], [30, 1])
         ours, theirs = pty.openpty()
         before = termios.tcgetattr(theirs)
         top = subprocess.Popen([str(PROGRAM), "top", "--http", address], stdin=theirs, stdout=theirs, stderr=theirs)
@@ -598,18 +596,18 @@ def top_draws_and_leaves_the_terminal_as_it_was():
         os.close(theirs)
         assert re.search(rb"shop/slow +100.0 % +(-|0.0) +\d", seen), seen
         picture = _ask(None, "status", "--http", address)
-        assert picture.startswith(f"{address}: harbingerd"), "the same picture"
-        assert "\nwaiting     30 in harbinger.work, consumers 0\n" in picture, picture
+        assert f"\n{address}: harbingerd" in picture, picture
+        assert f"\nwaiting     30 in {WORK}, consumers 1\n" in picture, picture
         channel = connection.channel()
 
         def rate():  # 0 when RabbitMQ or we pause for the second that it looks at
             with subprocess.Popen([str(PROGRAM), "status", "--http", address], text=True, stdout=subprocess.PIPE) as status:
                 while status.poll() is None:
-                    channel.basic_publish("", "harbinger.intake", b"x")
+                    channel.basic_publish("", INTAKE, b"x")
                     time.sleep(0.01)
                 return float(re.search(r"^jobs/s      in (\S+), forwarded", status.stdout.read(), re.M)[1])
         wait_until(rate, 30, "jobs that come in")
-        equal(json.loads(_ask(None, "status", "--json", "--http", address))["backend"], "rabbitmq")
+        equal(json.loads(_ask(None, "status", "--json", "--http", address))["backend"], "sidecar")
         assert "\nbackend     sidecar, " in _ask(None, "status", "--http", address)
         with subprocess.Popen([str(PROGRAM), "top", "--http", address], text=True, stdout=subprocess.PIPE) as plain:
             next(line for line in plain.stdout if line.startswith(address) and "ready" in line)

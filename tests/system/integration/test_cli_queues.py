@@ -12,12 +12,14 @@ import threading
 import grpc
 import pika
 
-from vhost import PARKED, Daemon, Vhost, harness
+from vhost import Daemon, Vhost, harness
 
 equal = harness.equal
 
 CLI = harness.BUILD / "src/cli/harbinger"
-PROXY = {"backend": "proxy", "proxy": {"listen": "127.0.0.1:0"}, "rpc": {"listen": ""}}
+PROXY = {"backend": "proxy", "proxy": {"listen": "127.0.0.1:0"}}
+PARKED = "harbinger.parked"  # the base of each queue's own parked queue
+SHARED = "shared.parked"
 
 
 def _run(*words, code=0):
@@ -30,7 +32,8 @@ def _run(*words, code=0):
 def _configuration(v, *entries, **options):
     with tempfile.TemporaryDirectory() as folder:
         path = pathlib.Path(folder) / "harbinger.yaml"
-        path.write_text(json.dumps({"amqp": {"uri": v.uri()}, **options, "queues": entries}))
+        intake = {"ignore_rules": ["policies"], **options.get("intake", {})}
+        path.write_text(json.dumps({"amqp": {"uri": v.uri()}, **options, "intake": intake, "queues": entries}))
         yield f"--config={path}"
 
 
@@ -38,6 +41,11 @@ def _park(v, parked, body, origin=None, key=None):
     headers = {"x-harbinger-parked-reason": "refused", "x-harbinger-origin": origin, "x-harbinger-routing-key": key}
     v.channel.basic_publish("", v.declare(parked), body,
                             pika.BasicProperties(headers={name: value for name, value in headers.items() if value}))
+
+
+def _sharing(name):
+    """The entry of a queue that parks where others do."""
+    return {"name": name, "parked": {"queue": SHARED}}
 
 
 def a_command_for_one_queue_never_guesses():
@@ -55,7 +63,6 @@ def a_command_for_one_queue_never_guesses():
             equal((v.depth("a"), v.depth("b"), w.depth("a")), (1, 1, 0))
         with _configuration(v, {"name": "b"}, {"match": "*"}, **PROXY) as config:
             assert "match '*'" in _run("purge", "--yes", config, code=2)
-        assert "has only the queue" in v.cli("purge", "--yes", "--queue=b", settings={"intake.queue": "a"}, code=2)
         with _configuration(v, {"name": "b"}) as config:
             equal(_run("purge", "--yes", "--json", config)["intake"], 1)
         equal((v.depth("a"), v.depth("b")), (1, 0))
@@ -101,13 +108,13 @@ def check_prints_what_queues_have_in_common_once():
 def a_parked_job_goes_back_to_where_it_came_from():
     with Vhost() as v:
         v.declare("orders")
-        settings = {"intake.queue": v.declare("media"), "broker.max_attempts": 1, "backend": "proxy",
-                    "rpc.listen": "", "proxy.listen": "127.0.0.1:0", "broker.ttl": "1ms", "intake.idle_after": "0"}
-        with Daemon(settings, uri=v.uri()):
+        settings = {"broker.max_attempts": 1, "backend": "proxy", "rpc.listen": "", "proxy.listen": "127.0.0.1:0",
+                    "broker.ttl": "1ms", "intake.idle_after": "0"}
+        with Daemon(settings, uri=v.uri(), queue=_sharing("media")):
             v.channel.basic_publish("", "media", b"expired", pika.BasicProperties(headers={"x-harbinger-origin": "forged"}))
-            v.wait_depth(PARKED, 1)
-        _park(v, PARKED, b"without an origin")
-        said = v.cli("parked", "redrive", "all", settings={"intake.queue": "orders"})
+            v.wait_depth(SHARED, 1)
+        _park(v, SHARED, b"without an origin")
+        said = v.cli("parked", "redrive", "all", queue=_sharing("orders"))
         assert "redriven: 2\n1 of them came from another queue" in said, said
         equal(v.get("orders")[2], b"without an origin")
         _, properties, body = v.get("media")
@@ -116,13 +123,11 @@ def a_parked_job_goes_back_to_where_it_came_from():
 
 def a_job_stays_parked_if_its_origin_cannot_take_it():
     with Vhost() as v:
-        orders = {"intake.queue": v.declare("orders")}
-        _park(v, PARKED, b"job", origin="gone", key="k")
-        assert "no queue 'gone'" in v.cli("parked", "redrive", "all", settings=orders, code=1)
-        v.wait_depth(PARKED, 1)
-        assert "such as 'gone'" in v.cli("parked", "redrive", "all", settings={**orders, "work.exchange": "amq.topic"}, code=1)
-        v.wait_depth(PARKED, 1)
-        v.cli("parked", "redrive", "all", "--ignore-origin", settings=orders)
+        orders = _sharing(v.declare("orders"))
+        _park(v, SHARED, b"job", origin="gone", key="k")
+        assert "no queue 'gone'" in v.cli("parked", "redrive", "all", queue=orders, code=1)
+        v.wait_depth(SHARED, 1)
+        v.cli("parked", "redrive", "all", "--ignore-origin", queue=orders)
         equal(v.get("orders")[0].routing_key, "k")
 
 
@@ -204,8 +209,8 @@ def the_queue_is_sent_over_http():
 
 
 def a_key_without_samples_shows_its_wait_but_no_duration():
-    keys = [{"key": "p/new", "samples": 0, "mean_ms": 0, "tail_ms": 0, "wait_median_ms": 30},
-            {"key": "p/old", "samples": 7, "mean_ms": 10, "tail_ms": 20, "wait_median_ms": None}]
+    keys = [{"key": "p/new", "name": "p/new", "samples": 0, "mean_ms": 0, "tail_ms": 0, "wait_median_ms": 30},
+            {"key": "p/old", "name": "p/old", "samples": 7, "mean_ms": 10, "tail_ms": 20, "wait_median_ms": None}]
 
     class Handler(http.server.BaseHTTPRequestHandler):
         def do_GET(self):

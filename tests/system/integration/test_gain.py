@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from typing import Any
 
 import pika
-from vhost import INTAKE, REPORTS, WORK, Daemon, Vhost, harness
+from vhost import INTAKE, WORK, Daemon, Vhost, harness
 
 equal = harness.equal
 BACKENDS = ({"backend": "sidecar"}, {"backend": "proxy", "proxy.listen": "127.0.0.1:0"})
@@ -50,11 +50,18 @@ def _worker(v: Vhost, daemon: Daemon) -> Iterator[Any]:
         yield channel
 
 
+def _report(v: Vhost, daemon: Daemon, reports: list[Any]) -> None:
+    if "proxy.listen" in daemon.settings:  # the proxy reads reports once it has seen a worker
+        with _worker(v, daemon) as channel:
+            channel.basic_consume(INTAKE, lambda *_: None)
+            harness.wait_until(lambda: daemon.status()["reports"]["consuming"], what=daemon.status)
+    v.channel.basic_publish(harness.REPORTS_EXCHANGE, "", json.dumps(reports))
+    harness.wait_until(lambda: daemon.status()["predictor"]["learned"] == len(reports), 20, "the durations")
+
+
 def _teach(v: Vhost, daemon: Daemon) -> None:
     """Enough durations for the daemon to trust its estimates."""
-    reports = [{"key": f"shop/{urllib.parse.quote(kind)}", "duration_ms": 1000 * SECONDS[kind]} for kind in SECONDS] * 200
-    v.channel.basic_publish(REPORTS, "", json.dumps(reports))
-    harness.wait_until(lambda: daemon.status()["predictor"]["learned"] == len(reports), 20, "the durations")
+    _report(v, daemon, [{"key": f"shop/{urllib.parse.quote(kind)}", "duration_ms": 1000 * SECONDS[kind]} for kind in SECONDS] * 200)
 
 
 def _publish(v: Vhost, kinds: list[str]) -> None:
@@ -72,7 +79,7 @@ def _clear_backlog(v: Vhost, daemon: Daemon, channel: Any, kinds: list[str], n_e
         time.sleep(SECONDS[properties.type])
         if "proxy.listen" not in daemon.settings:
             report = {"id": properties.headers["x-harbinger-id"], "duration_ms": 1000 * SECONDS[properties.type]}
-            channel.basic_publish(REPORTS, "", json.dumps(report))
+            channel.basic_publish(harness.REPORTS_EXCHANGE, "", json.dumps(report))
         channel.basic_ack(method.delivery_tag)
     harness.wait_until(lambda: sum(_counts(daemon, "latency").values()) == before + len(kinds), 20, daemon.metrics)
 
@@ -110,7 +117,7 @@ def shadow_mode_foretells_and_predictive_mode_looks_back() -> None:
     for backend in BACKENDS:
         with Vhost() as v, tempfile.NamedTemporaryFile("w", suffix=".yaml", encoding="utf-8", buffering=1) as config:
             config.write("mode: shadow\n")
-            with Daemon(backend, uri=v.uri(), config=config.name) as daemon, _worker(v, daemon) as channel:
+            with Daemon(backend, uri=v.uri(), config=config.name, queue=INTAKE) as daemon, _worker(v, daemon) as channel:
                 _teach(v, daemon)
                 _clear_backlog(v, daemon, channel, backlog)
                 _check_gain(daemon, "fifo", len(backlog))
@@ -129,7 +136,7 @@ def shadow_mode_foretells_and_predictive_mode_looks_back() -> None:
 def the_jobs_that_waited_when_ordering_was_turned_on_are_named() -> None:
     with Vhost() as v, tempfile.NamedTemporaryFile("w", suffix=".yaml", encoding="utf-8", buffering=1) as config:
         config.write("mode: shadow\n")
-        with Daemon(BACKENDS[0], uri=v.uri(), config=config.name) as daemon, _worker(v, daemon) as channel:
+        with Daemon(BACKENDS[0], uri=v.uri(), config=config.name, queue=INTAKE) as daemon, _worker(v, daemon) as channel:
             _teach(v, daemon)
             _clear_backlog(v, daemon, channel, ["short"])  # the worker stays subscribed, and will hold the next job
             _publish(v, ["short"] * 40)
@@ -174,11 +181,9 @@ def a_reserved_slot_takes_only_short_jobs_and_counts_as_idle() -> None:
 
     with Vhost() as v, tempfile.NamedTemporaryFile("w", suffix=".yaml", encoding="utf-8", buffering=1) as config:
         config.write("sept: {reserve: 1}\n")
-        with (Daemon(BACKENDS[1], uri=v.uri(), config=config.name) as daemon, _worker(v, daemon) as busy,
+        with (Daemon(BACKENDS[1], uri=v.uri(), config=config.name, queue=INTAKE) as daemon, _worker(v, daemon) as busy,
               _worker(v, daemon) as free):
-            reports = [{"key": "shop/short", "duration_ms": 5}, {"key": "shop/hour", "duration_ms": 3_600_000}] * 200
-            v.channel.basic_publish(REPORTS, "", json.dumps(reports))
-            harness.wait_until(lambda: daemon.status()["predictor"]["learned"] == len(reports), 20, "the durations")
+            _report(v, daemon, [{"key": "shop/short", "duration_ms": 5}, {"key": "shop/hour", "duration_ms": 3_600_000}] * 200)
             busy.basic_consume(INTAKE, lambda *_: None)
             harness.wait_until(lambda: daemon.status()["policy"]["reserve"]["state"] == "few_slots", what=daemon.status)
             publish("hour")

@@ -22,9 +22,9 @@ def _file(text: str, encoding: str = "utf-8") -> Iterator[str]:
 def _init(uri: str, text: str, code: int, encoding: str = "utf-8") -> str:
     """Logs in over AMQP, and then asks the management API for the queues."""
     with _file(text, encoding) as file:
-        done = subprocess.run([harness.BUILD / "src/cli/harbinger", "init", "--out=-", f"--uri={uri}", f"--password-file={file}",
-                               f"--management=http://127.0.0.1:{harness.fact('http')}"], text=True, capture_output=True,
-                              timeout=120, check=False)
+        done = subprocess.run([harness.BUILD / "src/cli/harbinger", "init", "--backend=proxy", "--out=-", f"--uri={uri}",
+                               f"--password-file={file}", f"--management=http://127.0.0.1:{harness.fact('http')}"],
+                              text=True, capture_output=True, timeout=120, check=False)
     equal(done.returncode, code, f"{text!r}: {done.stderr}\nexit code")
     return done.stdout + done.stderr
 

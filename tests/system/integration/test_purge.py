@@ -16,7 +16,8 @@ CLI = harness.BUILD / "src/cli/harbinger"
 
 
 def _purge(settings, *words, code=0):
-    sets = [f"--set={name}={value}" for name, value in {"amqp.uri": harness.AMQP, "admin.socket": "", **settings}.items()]
+    chosen = {"amqp.uri": harness.AMQP, "admin.socket": "", **harness.listing(), **settings}
+    sets = [f"--set={name}={value}" for name, value in chosen.items()]
     done = subprocess.run([str(CLI), "purge", "-c", "/dev/null", *sets, *words], capture_output=True, text=True, check=False)
     equal(done.returncode, code, f"exit code ({done.stdout}{done.stderr})")
     return json.loads(done.stdout) if "--json" in words else done.stdout + done.stderr
@@ -43,11 +44,11 @@ def nothing_is_dropped_by_a_wrong_command_line():
     _queues(3, 2)
     assert "--yes" in _purge({}, code=2)
     _purge({}, "--yes", "another.queue", code=2)
-    _purge({"backend": "proxy"}, "--yes", "--timeout", "soon", code=2)
+    _purge({"backend": "proxy", "rpc.listen": "127.0.0.1:1"}, "--yes", "--timeout", "soon", code=2)
     equal((queue_ready(INTAKE), queue_ready(WORK)), (3, 2), "jobs")
 
 
-def the_rabbitmq_backend_loses_intake_and_work_queue():
+def the_sidecar_loses_intake_and_work_queue():
     _queues(3, 2)
     said = _purge({}, "--yes", "--json")
     equal([said[name] for name in ("intake", "work", "held", "complete")], [3, 2, None, True], "the result")
@@ -56,18 +57,16 @@ def the_rabbitmq_backend_loses_intake_and_work_queue():
 
 def what_is_out_of_reach_is_named():
     _queues(3, 2)
-    said = _purge({"work.exchange": "amq.topic"}, "--yes", code=1)
-    assert f"purged: 3 from the queue '{INTAKE}'\nnot covered: the queues behind work.exchange" in said, said
     assert "rpc.listen is off" in _purge({"backend": "proxy", "rpc.listen": "", "reports.share": "false"}, "--yes", code=3)
     with tempfile.TemporaryDirectory() as folder:
         said = _purge({"backend": "proxy"}, "--yes", "--json", "--connect", f"unix:{folder}/none", code=3)
     equal((said["intake"], said["held"], said["complete"]), (0, None, False), "without a daemon")
     equal(said["not_covered"][0]["what"], "the jobs that harbingerd holds")
-    assert "NOT_FOUND" in _purge({"intake.queue": "missing"}, "--yes", code=1)
+    assert "NOT_FOUND" in _purge(harness.listing("missing"), "--yes", code=1)
     equal(queue_ready(WORK), 2, "jobs in the work queue")
 
 
-def the_harbinger_backend_drops_what_waits_and_keeps_what_runs():
+def the_proxy_drops_what_waits_and_keeps_what_runs():
     if rpc.grpc is None:
         raise harness.Missing("python3-grpcio is not installed")
     harness.delete_topology()
@@ -89,7 +88,7 @@ def the_harbinger_backend_drops_what_waits_and_keeps_what_runs():
                 assert "PERMISSION_DENIED" in said["not_covered"][0]["why"], said
                 with harness.connect() as connection:
                     connection.channel().queue_declare("another", durable=True)
-                _purge({**settings, **token, "intake.queue": "another"}, "--yes", code=4)
+                _purge({**settings, **token, **harness.listing("another")}, "--yes", code=4)
                 harness.delete_queues("another")
 
                 said = _purge({**settings, **token}, "--yes", "--json")

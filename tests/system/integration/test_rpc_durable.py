@@ -24,7 +24,7 @@ def _daemon(settings: Optional[dict[str, str]] = None, arguments: Optional[dict[
     harness.delete_topology()
     with harness.connect() as connection:
         connection.channel().queue_declare(INTAKE, durable=True, arguments=arguments)
-    return Daemon({**SETTINGS, "intake.create": "false", **(settings or {})})
+    return Daemon({**SETTINGS, **(settings or {})})
 
 
 def _client(daemon: Daemon, **options: Any) -> Any:
@@ -187,7 +187,8 @@ def what_rabbitmq_cannot_carry_is_an_invalid_argument() -> None:
         with _daemon() as daemon, _client(daemon) as client:
             _refusal(client, "INVALID_ARGUMENT", "amqp.frame_max", b"", {"big": "x" * 200000})
             _refusal(client, "INVALID_ARGUMENT", "max_message_size", b"x" * 200000)
-            wait_until(lambda: daemon.log().count("event=publisher.up publisher=submissions") == 2, what="a new channel")
+            wait_until(lambda: len(re.findall("event=publisher.up .*publisher=submissions", daemon.log())) == 2,
+                       what="a new channel")
             client.submit(b"small")
             equal([job[2] for job in _take_all()], [b"small"], "stored")
     finally:

@@ -72,7 +72,7 @@ def rabbitmq_gets_priorities_once_estimates_order_the_work():
         equal(daemon.stop(), 0, "exit code")
 
 
-def the_harbinger_backend_serves_the_short_ones_within_the_budget():
+def the_proxy_serves_the_short_ones_within_the_budget():
     if rpc.grpc is None:
         raise harness.Missing("python3-grpcio is not installed")
     harness.delete_topology()
@@ -130,7 +130,7 @@ def _serve_through(port, count, prefetch):
     with harness.connect(f"amqp://guest:guest@127.0.0.1:{port}/%2f") as worker:
         consumer = worker.channel()
         consumer.basic_qos(prefetch_count=prefetch)
-        for method, _, body in itertools.islice(consumer.consume(WORK, inactivity_timeout=60), count):
+        for method, _, body in itertools.islice(consumer.consume(INTAKE, inactivity_timeout=60), count):
             time.sleep(0.003)  # below 1 ms it would be taken for an early ack
             served.append(body.decode())
             consumer.basic_ack(method.delivery_tag)
@@ -145,6 +145,7 @@ def amqp_workers_get_the_short_ones_first():
     with Daemon(settings) as daemon, harness.connect() as connection:
         channel = connection.channel()
         port = wait_until(lambda: re.findall(r"event=proxy.up address=\S*:(\d+)", daemon.log()), what="proxy.up")[-1]
+        wait_until(lambda: daemon.status()["reports"]["consuming"], what="the reports queue")
         reports = [{"key": f"shop/{kind}", "duration_ms": MS[kind]} for kind in (["quick"] * 4 + ["slow"]) * 40]
         channel.basic_publish("harbinger.reports", "", json.dumps(reports).encode())
         wait_until(lambda: daemon.status()["predictor"]["learned"] == len(reports), what="the durations")
@@ -236,7 +237,7 @@ def options_that_would_be_ignored_are_refused():
                            ({"backend": "proxy", "mode": "static"}, "mode: static gives no estimates"),
                            ({"backend": "proxy", "work.respect_priority": "always"}, "priorities set levels"),
                            ({"sept.work_ratio": "0.5"}, "work_ratio must be 1..1000")):
-        sets = [word for name, value in {"policy": "sept", **settings}.items() for word in ("--set", f"{name}={value}")]
+        sets = [f"--set={name}={value}" for name, value in {"policy": "sept", **harness.listing(), **settings}.items()]
         done = subprocess.run([str(harness.BUILD / "src/daemon/harbingerd"), "--check", *sets], text=True, check=False,
                               stdout=subprocess.PIPE, stderr=subprocess.PIPE, timeout=60)
         assert done.returncode != 0 and text in done.stderr, (settings, done.stderr)

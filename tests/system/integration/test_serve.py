@@ -1,4 +1,4 @@
-"""The harbinger backend of the daemon, seen by workers and clients in Python's gRPC."""
+"""The proxy, seen by workers and clients in Python's gRPC."""
 import decimal
 import pathlib
 import re
@@ -51,7 +51,7 @@ def a_worker_sees_body_headers_and_properties():
         equal(daemon.status()["intake"]["acked"], 0, "acked before the worker's ack")
         worker.ack(message)
         wait_until(lambda: daemon.status()["intake"]["acked"] == 1, what="the intake's ack")
-        equal(daemon.status()["reports"]["queue"], "harbinger.reports", "the reports queue is still read")
+        equal(daemon.status()["reports"]["queue"], harness.REPORTS, "the reports queue is still read")
 
 
 def durations_of_settlements_order_what_comes_next():
@@ -86,7 +86,7 @@ def a_clients_message_is_in_memory_alone():
             client.submit(b"three")
             equal(queue_ready(PARKED), 0, "parked")
         equal(daemon.stop(), 0, "exit code")
-        assert "event=memory.lost messages=1 dead=1 " in daemon.log(), daemon.log()[-2000:]
+        assert re.search("event=memory.lost .* messages=1 dead=1 ", daemon.log()), daemon.log()[-2000:]
         daemon.start()
         with _client(daemon) as client:
             equal(client.pull(200), None, "after a restart")
@@ -108,7 +108,7 @@ def who_watches_its_health_is_told_of_a_stop_at_once():
 
 
 def clients_are_served_without_rabbitmq():
-    with _daemon({"amqp.uri": "amqp://127.0.0.1:1/"}, wait=False) as daemon, _client(daemon) as client:
+    with _daemon({"amqp.uri": "amqp://127.0.0.1:1/"}, wait=False, declare=False) as daemon, _client(daemon) as client:
         client.submit(b"x")
         client.ack(client.pull())
         equal(daemon.http("/readyz")[0], 503, "/readyz")
@@ -272,7 +272,7 @@ def a_refused_reload_changes_nothing_and_is_told():
     with tempfile.TemporaryDirectory() as folder:
         file = pathlib.Path(folder, "harbinger.yaml")
         file.write_text("levels: 2\n", encoding="utf-8")
-        with Daemon(config=file) as daemon:
+        with Daemon(config=file, queue=INTAKE) as daemon:
             for refused, text in enumerate(("levels: 4\nmode: static\nstatic:\n  slow: 3\n", f"mode: x{'ä' * 40}\n"), 1):
                 file.write_text(text, encoding="utf-8")
                 daemon.signal(signal.SIGHUP)
@@ -291,7 +291,7 @@ def a_port_that_is_taken_stops_the_start():
             assert f"rpc.listen: cannot listen on {address}: " in second.log(), second.log()
 
 
-def the_rabbitmq_backend_does_not_listen():
+def the_sidecar_does_not_listen():
     harness.delete_topology()
     with Daemon() as daemon:
         assert "rpc.up" not in daemon.log(), daemon.log()

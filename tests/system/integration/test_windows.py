@@ -59,14 +59,14 @@ def the_rank_of_an_ack_shows_the_concurrency_in_status_and_top():
         worker.finish(worker.in_hand.pop(3))
         wait_until(lambda: _proxy(daemon)["acked"] == 1, what="the ack")
         equal(_consumer(daemon),
-              {"vhost": "/", "queue": "harbinger.intake", "channel": 1, "prefetch": 6, "concurrency": 4, "window": 6,
+              {"vhost": "/", "queue": INTAKE, "channel": 1, "prefetch": 6, "concurrency": 4, "window": 6,
                "in_flight": 5, "acks": "late"}, "row")
         address = re.findall(r"event=http.up address=(\S+)", daemon.log())[-1]
         with subprocess.Popen([harness.BUILD / "src/cli/harbinger", "top", "--http", address],
                               stdout=subprocess.PIPE, text=True) as top:
             shown = next((line for line in itertools.islice(top.stdout, 60) if "concurrency" in line), "")
             top.kill()
-        equal(shown.strip(), "prefetch 6, concurrency 4, window 6, acks late", "the line in top")
+        equal(shown.strip(), f"prefetch 6, concurrency 4, window 6, acks late, queue {INTAKE}", "the line in top")
 
 
 def a_sequential_worker_gets_a_narrow_window_and_teaches():
