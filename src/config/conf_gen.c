@@ -13,7 +13,21 @@ static int print_keys(const struct conf *c, struct buf *out)
     (void)c;
     int r = 0;
     for (size_t i = 0; r == 0 && i < conf_n_options; i++)
-        r = buf_printf(out, "%s\n", conf_options[i].key);
+        if (!conf_is_retired(&conf_options[i]))
+            r = buf_printf(out, "%s\n", conf_options[i].key);
+    return r;
+}
+
+/* The list of queues has no default, and the daemon would refuse a sample without one. */
+static int print_sample(const struct conf *defaults, struct buf *out)
+{
+    static const char text[] = "queues: [{name: jobs}]";
+    struct conf sample;
+    struct conf_errors errors = {0};
+    (void)defaults;
+    int r = conf_load_text("the sample", text, strlen(text), &sample, &errors);
+    r = r < 0 ? r : conf_print(&sample, out);
+    conf_fini(&sample);
     return r;
 }
 
@@ -23,7 +37,7 @@ int main(int argc, char **argv)
         const char *name;
         int (*print)(const struct conf *c, struct buf *out);
     } outputs[] = {
-        {"yaml", conf_print},
+        {"yaml", print_sample},
         {"man", conf_doc_man},
         {"help", conf_doc_help},
         {"keys", print_keys},

@@ -15,7 +15,7 @@ refused() { # NAME LINE ARGUMENT...: exit code 2 and exactly this line
     result "$name" "$([ "$code:$said" = "2:$line" ] || echo "exit code $code: $said")"
 }
 
-echo "1..22"
+echo "1..23"
 refused "a mistyped parameter of the URI" "--set: amqp.uri: unknown parameter 'heartbeet'" \
     --set "amqp.uri=amqp://user:secret@host/?heartbeet=5"
 refused "a virtual host with a slash" "--set: amqp.uri: a / in the virtual host's name is written %2f" \
@@ -72,6 +72,10 @@ said=$("$daemon" --check --set "$queues" --set "amqp.password_file=$work/passwor
     said="exit code $?: $said"
 result "a right configuration is right" "$([ "$said" = "the settings: ok
   queue 'jobs' in vhost 'v'" ] || echo "$said")"
+sample=$(dirname "$0")/../../../config/harbinger.yaml
+said=$("$daemon" --check -c "$sample" 2>&1) || said="exit code $?: $said"
+result "so is the sample file" "$([ "$said" = "$sample: ok
+  queue 'jobs' in vhost '/'" ] || echo "$said")"
 said=$("$daemon" --print-config --set "$queues" --set "amqp.password_file=$work/none" 2>&1 > /dev/null) || said="exit code $?: $said"
 result "printing needs no password" "$said"
 said=$("$daemon" --help 2>&1 > "$work/help") || said="exit code $?: $said"
