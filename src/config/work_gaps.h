@@ -17,13 +17,14 @@
  *   delivery-limit           if a job would end earlier, or never
  *   consumer-timeout         if Harbinger sees policies, and the work queue can have a timeout
  *   delayed-retry            if Harbinger sees policies, and the work queue is a quorum queue
+ *   user-id, exchange        always; the gap shows at the first job that would lose that
  *   single-active-consumer   never, but it has the obstacle `single_active`
  *   type, delivery-count, levels, max-priority, priorities and tenants are never losses.
  *
  * The obstacle does not apply while some workers consume only the work queue, because they would get no jobs. Nor does
  * it apply to the first jobs that look for such workers (core/forward/consumers.c).
  *
- * A gap has one of two remedies. If it lies in the work queue's arguments, the queue must be replaced. If it lies in a
+ * A gap in a rule has two remedies. If it lies in the work queue's arguments, the queue must be replaced. If it lies in a
  * policy, one policy must match both queues: RabbitMQ applies only one policy to a queue, so when the intake has its
  * own, a policy for all queues governs only the work queue. `harbinger init` predicts that case (check/policies.h).
  *
@@ -53,6 +54,8 @@ enum work_gap {
     WORK_GAP_NO_TIMEOUT,
     WORK_GAP_TIMEOUT,
     WORK_GAP_RETRY_DELAY,
+    WORK_GAP_USER_ID,
+    WORK_GAP_ADDRESS,
     WORK_GAP_LEVELS,
     WORK_GAP_RANKS,
     WORK_GAP_LISTED,

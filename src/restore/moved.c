@@ -20,17 +20,18 @@ static bool has_producer_priority(const struct props *props)
 }
 
 enum moved_way moved_way_of(const struct conf *conf, const struct props *props,
-                            struct text routing_key)
+                            struct message_address address)
 {
     bool has_address = has(props, X_HARBINGER_EXCHANGE);
-    bool knows_key = has_address || text_is(routing_key, conf->intake.queue) ||
-                     text_is(routing_key, conf->work.queue);
+    bool knows_key = has_address || text_is(address.routing_key, conf->intake.queue) ||
+                     text_is(address.routing_key, conf->work.queue);
     if (!knows_key || !has(props, X_HARBINGER_ID) || has(props, X_HARBINGER_PROPERTIES) ||
         props_text(props, PROP_EXPIRATION).p != NULL)
         return MOVED_NEVER;
     if (!has_address && !has(props, X_HARBINGER_USER_ID) && !has(props, X_HARBINGER_CC))
         return MOVED_DIRECTLY;
-    return has(props, X_DEATH) ? MOVED_NEVER : MOVED_BY_WAY_BACK;
+    return is_route_exchange(address.exchange) && !has(props, X_DEATH) ? MOVED_BY_WAY_BACK
+                                                                       : MOVED_NEVER;
 }
 
 /* The routing key becomes that of the job's dead letter. */

@@ -8,6 +8,7 @@
  *   came through the default exchange                  the default exchange
  *   has an address, a user_id or a CC in our headers   harbinger.back.QUEUE, from which the packages of 0.6.0 on restore these
  *   has one of those, and an x-death                   none, because a package would reject it there as a dead job
+ *   has one of those, and bypassed harbinger.to.WORK   none, because the way back would vouch for a producer's headers
  *   has an expiration                                  none, because that would start again
  *   has lost a property, or our headers                none
  *
@@ -26,7 +27,7 @@ enum moved_way { MOVED_DIRECTLY, MOVED_BY_WAY_BACK, MOVED_NEVER, MOVED_N_WAYS };
 
 /* The arguments describe the job in the work queue. */
 enum moved_way moved_way_of(const struct conf *conf, const struct props *props,
-                            struct text routing_key);
+                            struct message_address address);
 
 /* Returns the message to publish to its own address, or NULL if memory is short. `way_back` is the name of that exchange, or NULL
  * for MOVED_DIRECTLY. */

@@ -24,10 +24,11 @@ static bool is_opaque(struct text raw)
 }
 
 /* Appends the properties with which the job came to the intake. Returns as props_edit. */
-static int unforward_props(const struct message *m, const struct props *props, bool with_user,
-                           struct buf *out)
+static int unforward_props(const struct message *m, const struct props *props, const char *login,
+                           bool is_trusted, struct buf *out)
 {
     struct text user = props_header_text(props, text_of(X_HARBINGER_USER_ID));
+    bool with_user = is_trusted && (login == NULL || text_is(user, login));
     struct text parked_expiration = props_header_text(props, text_of(X_HARBINGER_EXPIRATION));
     struct props_edit edit = {
         .priority = (int)work_producer_priority(props),
@@ -39,7 +40,8 @@ static int unforward_props(const struct message *m, const struct props *props, b
         .expiration = parked_expiration.p != NULL ? parked_expiration : ttl_of_producer(m),
     };
     struct header whole;
-    if (props_header(props, text_of(X_HARBINGER_PROPERTIES), &whole) && is_opaque(whole.value))
+    if (is_trusted && props_header(props, text_of(X_HARBINGER_PROPERTIES), &whole) &&
+        is_opaque(whole.value))
         return buf_append(out, whole.value.p, whole.value.n);
     return props->opaque ? buf_append(out, props->raw, props->n_raw)
                          : props_edit(props, &edit, out);
@@ -55,15 +57,14 @@ static struct message_address address_of(const struct props *props, const char *
     return is_named ? named : (struct message_address){text_of(""), text_of(intake)};
 }
 
-struct message *unforward_message(const struct message *m, const char *intake, const char *login)
+struct message *unforward_message(const struct message *m, const char *intake, const char *login,
+                                  bool is_trusted)
 {
     struct props props = message_props(m);
     struct message_address address = address_of(&props, intake);
-
-    struct text user = props_header_text(&props, text_of(X_HARBINGER_USER_ID));
     struct buf raw = {0};
     struct message *out = NULL;
-    if (unforward_props(m, &props, login == NULL || text_is(user, login), &raw) == 0)
+    if (unforward_props(m, &props, login, is_trusted, &raw) == 0)
         out = message_with_body(0, &address, buf_text(&raw), message_body(m));
     buf_fini(&raw);
     return out;

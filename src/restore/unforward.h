@@ -10,8 +10,9 @@ enum { UNFORWARD_N_STRIPPED = 4 };
 extern const struct text unforward_stripped[UNFORWARD_N_STRIPPED];
 
 /* The job as it came to `intake`, or NULL if memory is short. RabbitMQ accepts a user_id only from that user or an
- * impersonator, so it is restored only if it is `login`, or if `login` is NULL. */
-struct message *unforward_message(const struct message *m, const char *intake,
-                                  const char *login) MUST_CHECK;
+ * impersonator, so it is restored only if it is `login`, or if `login` is NULL. Unless `m` is trusted, a producer may
+ * have written its headers, and nothing that could name a user is restored. */
+struct message *unforward_message(const struct message *m, const char *intake, const char *login,
+                                  bool is_trusted) MUST_CHECK;
 
 #endif

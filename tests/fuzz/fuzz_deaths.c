@@ -39,6 +39,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     props_parse(&props, (struct text){(const char *)data, size});
     must(deaths_of(&props, v, &history) == 0);
     must(deaths_latest(&props, &latest) || history.n == 0);
+    must(!deaths_show_forwarding(&props) || deaths_latest(&props, &latest));
     if (history.n > 0)
         is_stable((struct text){history.p, history.n}, v);
     buf_fini(&history);

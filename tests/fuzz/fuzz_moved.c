@@ -10,7 +10,9 @@ static const struct conf conf = {.intake.queue = intake, .work.queue = work};
 static enum moved_way way_of(const struct message *m)
 {
     struct props props = message_props(m);
-    return moved_way_of(&conf, &props, message_routing_key(m));
+    return moved_way_of(
+        &conf, &props,
+        (struct message_address){text_of("harbinger.to.work"), message_routing_key(m)});
 }
 
 static void survives_a_move(const struct message *m)

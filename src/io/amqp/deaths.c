@@ -27,7 +27,7 @@ const struct text deaths_headers[] = {
 
 /* One entry of x-death. RabbitMQ keeps one for each pair of queue and reason. */
 struct death {
-    struct text table, queue, reason;
+    struct text table, queue, reason, exchange;
     struct text
         expiration; /* what dead-lettering has removed from the job; absent if it had none */
     uint64_t count;
@@ -56,6 +56,8 @@ static bool read_death(struct text table, struct death *out)
             out->queue = h.value;
         else if (text_is(h.name, "reason") && h.type == 'S')
             out->reason = h.value;
+        else if (text_is(h.name, "exchange") && h.type == 'S')
+            out->exchange = h.value;
         else if (is_expiration(&h))
             out->expiration = h.value;
         else if (text_is(h.name, DEATHS_MARK))
@@ -248,6 +250,17 @@ bool deaths_latest(const struct props *props, struct latest_death *out)
     *out = (struct latest_death){whole.v[0].queue, whole.v[0].reason, whole.v[0].count,
                                  whole.v[0].expiration};
     return true;
+}
+
+bool deaths_show_forwarding(const struct props *props)
+{
+    struct death_history h;
+    if (!read_history(props, X_DEATH, &h))
+        return false;
+    for (size_t i = 0; i < h.n; i++)
+        if (is_route_exchange(h.v[i].exchange))
+            return true;
+    return false;
 }
 
 int deaths_joined(const struct props *props, const char *earlier, struct buf *out)

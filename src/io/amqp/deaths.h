@@ -55,6 +55,9 @@ bool deaths_is_by_limit(struct text reason);
 /* Returns false if the job has no usable x-death. */
 bool deaths_latest(const struct props *props, struct latest_death *out);
 
+/* Whether x-death has a death in a queue that the job had entered through an exchange for forwarded jobs. */
+bool deaths_show_forwarding(const struct props *props);
+
 /* How often the job has been dead-lettered according to its x-death. */
 uint64_t deaths_count(const struct props *props);
 

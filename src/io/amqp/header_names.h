@@ -7,6 +7,7 @@
 
 #include <stdbool.h>
 #include <stdio.h>
+#include <string.h>
 
 #define X_HARBINGER_PREFIX        "x-harbinger-"
 #define X_HARBINGER_ID            "x-harbinger-id"
@@ -45,10 +46,23 @@ static inline bool copies_exchange_name(const char *intake, char *out, size_t si
 /* With the intake's name, this is the exchange through which a job that has died in the work queue returns to the intake. */
 #define BACK_EXCHANGE_PREFIX "harbinger.back."
 
+/* With the work queue's name, this is the exchange through which the sidecar forwards jobs. */
+#define ROUTE_PREFIX "harbinger.to."
+
+static inline bool has_name_after(const char *prefix, struct text exchange)
+{
+    size_t n = strlen(prefix);
+    return exchange.n > n && text_is((struct text){exchange.p, n}, prefix);
+}
+
 static inline bool is_back_exchange(struct text exchange)
 {
-    size_t n = sizeof BACK_EXCHANGE_PREFIX - 1;
-    return exchange.n > n && text_is((struct text){exchange.p, n}, BACK_EXCHANGE_PREFIX);
+    return has_name_after(BACK_EXCHANGE_PREFIX, exchange);
+}
+
+static inline bool is_route_exchange(struct text exchange)
+{
+    return has_name_after(ROUTE_PREFIX, exchange);
 }
 
 /* RabbitMQ replaces this reply_to by a real address when an AMQP 0-9-1 client publishes it. An AMQP 1.0

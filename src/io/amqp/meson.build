@@ -5,7 +5,7 @@ amqp_lib = static_library('amqp',
   'declare.c', 'handshake.c', 'header.c', 'inbox.c', 'link.c', 'loss.c', 'message.c', 'probe.c', 'props.c',
   'publisher.c', 'queue_facts.c', 'server_version.c', 'settle.c', 'shape.c', 'socket.c', 'subscriptions.c',
   'removal.c', 'reroute.c', 'topology.c', 'ttl.c', 'uri.c',
-  'submitted.c',
+  'submitted.c', 'vouched.c',
   c_args: '-DHARBINGER_VERSION="@0@"'.format(meson.project_version()),
   dependencies: amqp_uses)
 amqp_dep = declare_dependency(link_with: amqp_lib, dependencies: amqp_uses)

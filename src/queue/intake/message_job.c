@@ -2,6 +2,7 @@
 
 #include "io/amqp/header_names.h"
 #include "io/amqp/submitted.h"
+#include "io/amqp/vouched.h"
 
 #include <assert.h>
 
@@ -39,9 +40,8 @@ struct job message_job(const struct message *m, const char *queue, const char *w
     struct text user_id = props_text(&props, PROP_USER_ID), exchange = message_exchange(m);
     /* A job that has been forwarded before must get the same key again. */
     if (is_back_exchange(exchange)) {
-        exchange = props_header_text(&props, text_of(X_HARBINGER_EXCHANGE));
-        user_id =
-            user_id.p != NULL ? user_id : props_header_text(&props, text_of(X_HARBINGER_USER_ID));
+        exchange = vouched_exchange(m);
+        user_id = user_id.p != NULL ? user_id : vouched_user_id(m);
     }
     return (struct job){
         .user_id = user_id,

@@ -1,5 +1,5 @@
 # The sidecar's own live tests, which play an application through rig.py.
-foreach name, tags : {'routing_key': [], 'work_auto_delete': [], 'work_queue': ['rabbitmq3'], 'work_stranding': [],
+foreach name, tags : {'work_auto_delete': [], 'work_queue': ['rabbitmq3'], 'work_stranding': [],
                       'work_tenants': []}
   test(name, with_rabbit, args: [python.full_path(), files('test_@0@.py'.format(name))],
     suite: ['integration'] + tags + ['sidecar'], protocol: 'tap', env: live_env, timeout: 300, priority: 1,
@@ -13,8 +13,11 @@ test('work_sorting', with_rabbit, args: ['--needs', 'pip', '--plugins', 'rabbitm
   suite: ['integration', 'sidecar'], protocol: 'tap', env: live_env, timeout: 600, priority: 1, depends: harbingerd)
 test('removed_ways', with_rabbit, args: ['--plugins', 'rabbitmq_management', python.full_path(), files('test_removed_ways.py')],
   suite: ['integration', 'sidecar'], protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])
-test('work_restore', with_rabbit, args: [python.full_path(), files('test_work_restore.py')],
-  suite: ['integration', 'sidecar'], protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])
+foreach name, tags : {'origin': ['rabbitmq3'], 'routing_key': [], 'work_restore': []}
+  test(name, with_rabbit, args: ['--plugins', 'rabbitmq_management', '--conf', 'collect_statistics_interval = 300',
+      python.full_path(), files('test_@0@.py'.format(name))],
+    suite: ['integration'] + tags + ['sidecar'], protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])
+endforeach
 
 # The fixed samples of the generated comparisons. `scripts/test --long generated` plays the whole sets.
 foreach name, options : {'generated': ['--only', 'rules', '--at-once', '4'],

@@ -185,7 +185,7 @@ START_TEST(user_id_moves_unless_impersonating)
                                                "a;x-harbinger-level=2;x-harbinger-reason=pooled;"
                                                "x-harbinger-user-id=alice;priority=7 user=");
     ck_assert_str_eq(shown(&o, REWRITE_BARE), "priority=7 user=");
-    o.impersonate = true;
+    o.keeps_user_id = true;
     ck_assert_str_eq(shown(&o, REWRITE_BARE), "priority=7 user=alice");
     message_free(m);
 }

@@ -31,13 +31,29 @@ static struct message *forwarded(const char *key, const char *expiration, ...)
     return m;
 }
 
-static enum moved_way way_of(struct message *m)
+static enum moved_way way_through(const char *exchange, struct message *m)
 {
     struct props props = message_props(m);
-    enum moved_way way = moved_way_of(&conf, &props, message_routing_key(m));
+    enum moved_way way = moved_way_of(
+        &conf, &props, (struct message_address){text_of(exchange), message_routing_key(m)});
     message_free(m);
     return way;
 }
+
+static enum moved_way way_of(struct message *m)
+{
+    return way_through("harbinger.to.work", m);
+}
+
+START_TEST(headers_that_a_producer_could_have_written_never_take_the_way_back)
+{
+    const char *const names[] = {X_HARBINGER_EXCHANGE, X_HARBINGER_USER_ID, X_HARBINGER_CC};
+    for (size_t i = 0; i < ARRAY_SIZE(names); i++)
+        ck_assert_int_eq(way_through("", forwarded("work", NULL, names[i], "a", NULL)),
+                         MOVED_NEVER);
+    ck_assert_int_eq(way_through("", forwarded("work", NULL, NULL)), MOVED_DIRECTLY);
+}
+END_TEST
 
 START_TEST(a_job_takes_the_way_back_only_for_what_a_package_must_restore)
 {
@@ -88,8 +104,10 @@ END_TEST
 
 Suite *suite(void)
 {
-    const TTest *const tests[] = {a_job_takes_the_way_back_only_for_what_a_package_must_restore,
-                                  a_job_that_would_change_or_count_as_dead_is_not_moved,
-                                  a_moved_job_has_its_producers_priority_and_key, NULL};
+    const TTest *const tests[] = {
+        a_job_takes_the_way_back_only_for_what_a_package_must_restore,
+        a_job_that_would_change_or_count_as_dead_is_not_moved,
+        headers_that_a_producer_could_have_written_never_take_the_way_back,
+        a_moved_job_has_its_producers_priority_and_key, NULL};
     return suite_of("moved", tests);
 }

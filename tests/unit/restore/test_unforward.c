@@ -1,4 +1,4 @@
-/* The expiration with which a forwarded or parked job returns to the intake. */
+/* The expiration and the user with which a forwarded or parked job returns to the intake. */
 #include "restore/unforward.h"
 
 #include "lib/testmain.h"
@@ -18,7 +18,7 @@ static const char *restored(const char *expiration, const char *name, const char
         edit.expiration = text_of(expiration);
     ck_assert_int_eq(props_edit(&props, &edit, &raw), 0);
     struct message *m = message_new(0, &address, buf_text(&raw), 0);
-    struct message *job = unforward_message(m, "jobs", NULL);
+    struct message *job = unforward_message(m, "jobs", NULL, true);
     ck_assert_ptr_nonnull(job);
     props = message_props(job);
     ck_assert(!props_header(&props, text_of(name), &h));
@@ -66,10 +66,35 @@ START_TEST(a_header_never_yields_an_expiration_that_rabbitmq_refuses)
 }
 END_TEST
 
+static bool gets_user(const char *login, bool is_trusted)
+{
+    struct header h = header_text("x-harbinger-user-id", text_of("admin"));
+    struct props_edit edit = {.priority = -1, .add = &h, .n_add = 1};
+    struct message_address address = {text_of(""), text_of("work")};
+    struct buf raw = {0};
+    ck_assert_int_eq(props_edit(&(struct props){0}, &edit, &raw), 0);
+    struct message *m = message_new(0, &address, buf_text(&raw), 0);
+    struct message *job = unforward_message(m, "jobs", login, is_trusted);
+    struct props props = message_props(job);
+    bool has_user = props_text(&props, PROP_USER_ID).p != NULL;
+    message_free(job);
+    message_free(m);
+    buf_fini(&raw);
+    return has_user;
+}
+
+START_TEST(only_a_trusted_header_becomes_a_user_id)
+{
+    ck_assert(gets_user(NULL, true) && gets_user("admin", true) && !gets_user("harbinger", true));
+    ck_assert(!gets_user(NULL, false) && !gets_user("admin", false));
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {a_job_returns_with_its_producers_expiration,
                                   a_stale_header_changes_nothing,
+                                  only_a_trusted_header_becomes_a_user_id,
                                   a_header_never_yields_an_expiration_that_rabbitmq_refuses, NULL};
     return suite_of("unforward", tests);
 }

@@ -142,8 +142,13 @@ class Scene(contextlib.ExitStack):
         for body in bodies:
             self.channel.basic_publish("", queue or self.intake, body, pika.BasicProperties(**properties))
 
+    def forward_by_exchange(self, body, headers, **properties):
+        """Publishes a job through the daemon's exchange, to which no producer may write."""
+        self.channel.basic_publish(way_back.route_to(self.channel, self.work), self.intake, body,
+                                   pika.BasicProperties(headers={"x-harbinger-id": body, **headers}, **properties))
+
     def forward(self, *bodies, headers=None, **properties):
-        """Publishes jobs as the daemon does. A job's id is its body."""
+        """Publishes jobs as the daemon does through the default exchange. A job's id is its body."""
         for body in bodies:
             self.send(body, queue=self.work if self.is_packaged else self.intake,
                       headers={"x-harbinger-id": body, **(headers or {})}, **properties)

@@ -76,10 +76,12 @@ def _play(is_packaged: bool) -> None:
             way_back.fail_rounds(channel, INTAKE, 2, WORK if is_packaged else None)
             _send(channel, "", first, "new", "reject", "reject")
             address = {"x-harbinger-exchange": "amq.direct", "x-harbinger-routing-key": "tasks"}
-            _send(channel, *(("", WORK) if is_packaged else ("amq.direct", "tasks")), "limit", "requeue", "requeue", "retry",
-                  headers=address if is_packaged else None)
+            _send(channel, way_back.route_to(channel, WORK) if is_packaged else "amq.direct", "tasks", "limit", "requeue",
+                  "requeue", "retry", headers=address if is_packaged else None)
+            _send(channel, "", first, "forged", "requeue", "requeue", "retry", headers=address)
             shop.work(harness.AMQP, "--without-mingle", "--without-gossip")
             _expect_runs(shop, "limit", ["amq.direct"] * 4)
+            _expect_runs(shop, "forged", ["default"] * 4)
             _expect_runs(shop, "new", ["default", *(f"default {OTHER}:{count} {INTAKE}:{count}" for count in (1, 2))])
             _expect_runs(shop, "old", [f"default {OTHER}:{count} {INTAKE}:{count}" for count in (2, 3, 4)])
 

@@ -510,17 +510,37 @@ def _expect(job, **fields):
 
 
 @_packaged
-def only_jobs_of_the_work_queue_get_their_address_and_user_from_headers(s):
+def only_jobs_from_the_daemons_exchange_get_their_address_and_user_from_headers(s):
     s.declare_all()
     worker = s.start("serve")
     headers = {"x-harbinger-exchange": "shop", "x-harbinger-routing-key": "paid", "x-harbinger-priority": "1/5",
                "x-harbinger-user-id": "alice"}
-    s.forward("a", priority=5, headers=headers)
+    s.forward_by_exchange("a", headers, priority=5)
     s.forward("b", priority=2)
     s.send("c", priority=7, headers=headers)
+    s.forward("forged", headers=headers)
+    _expect(worker.job("forged"), exchange="", routing_key=s.intake, user_id=None)
     _expect(worker.job("a"), consumer=worker.tag, exchange="shop", routing_key="paid", priority=1, user_id="alice")
     _expect(worker.job("b"), consumer=worker.tag, exchange="", routing_key=s.intake, priority=s.driver.no_priority, user_id=None)
     _expect(worker.job("c"), consumer=worker.tag, exchange="", routing_key=s.intake, priority=7, user_id=None)
+
+
+@_packaged
+def the_way_back_vouches_only_for_what_the_daemon_has_forwarded(s):
+    s.declare_way_back(is_quorum=True, delivery_limit=1)
+    worker = s.start()
+    headers = {"x-harbinger-exchange": "shop", "x-harbinger-routing-key": "paid", "x-harbinger-user-id": "alice"}
+    s.channel.basic_publish(s.back, s.intake, "moved", pika.BasicProperties(headers=headers))
+    _expect(worker.job("moved"), exchange="shop", routing_key="paid", user_id="alice")
+    s.forward("forged", headers=headers)
+    for delivery in 1, 2:
+        worker.job("forged", delivery)
+        worker.do("reject", "forged", "requeue")
+    _expect(worker.job("forged", 3), exchange="", routing_key=s.intake, user_id=None)
+    equal(s.count_sent_back(), 2, "the jobs that have taken the way back")
+    headers["x-death"] = [{"queue": s.work, "reason": "maxlen", "count": 1, "exchange": f"harbinger.to.{s.work}"}]
+    s.channel.basic_publish(s.back, s.intake, "pushed out", pika.BasicProperties(headers=headers))
+    _expect(worker.job("pushed out"), exchange="shop", routing_key="paid", user_id=None)
 
 
 @_packaged
@@ -547,7 +567,7 @@ def malformed_headers_do_not_stop_a_job(s):
     values = [None, 7, True, "", "/", "x/y", "-1/2", "999/2", "9" * 5000, [1, None, {"queue": 3}], {"queue": []}]
     for number, value in enumerate(values):
         s.forward(f"id{number}", headers={"x-harbinger-id": value})
-        s.forward(f"rest{number}", priority=2, headers=dict.fromkeys(names, value))
+        s.forward_by_exchange(f"rest{number}", dict.fromkeys(names, value), priority=2)
         job = worker.job(f"rest{number}")
         assert isinstance(job["exchange"], str) and isinstance(job["routing_key"], str) and not job["priority"], (value, job)
     s.send("bare", queue=s.work)
@@ -1318,7 +1338,7 @@ def a_job_outlives_the_work_queues_delivery_limit_and_is_dead_when_rejected(s):
     worker = s.start()
     s.channel.queue_bind(s.intake, "amq.direct", s.name)
     if s.is_packaged:
-        s.forward("a", priority=5, headers={"x-harbinger-exchange": "amq.direct", "x-harbinger-routing-key": s.name})
+        s.forward_by_exchange("a", {"x-harbinger-exchange": "amq.direct", "x-harbinger-routing-key": s.name}, priority=5)
     else:
         s.channel.basic_publish("amq.direct", s.name, "a")
     for delivery in range(1, 5):

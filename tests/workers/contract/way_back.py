@@ -24,6 +24,14 @@ def declared(channel: Any, intake: str, work: str, dead: str, arguments: dict[st
         channel.queue_delete(work)
 
 
+def route_to(channel: Any, work: str) -> str:
+    """Declares and returns the exchange through which the daemon forwards. It ends with the work queue."""
+    route = f"harbinger.to.{work}"
+    channel.exchange_declare(route, "fanout", durable=True, auto_delete=True)
+    channel.queue_bind(work, route)
+    return route
+
+
 def take(channel: Any, queue: str) -> tuple[Any, Any, bytes]:
     """Waits for a message, and leaves it unsettled."""
     return harness.wait_until(lambda: (got := channel.basic_get(queue))[0] and got, what=f"a message in {queue}")

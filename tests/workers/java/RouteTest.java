@@ -57,7 +57,7 @@ public class RouteTest {
                     "harbinger-exchange", "harbinger-routing-key", "harbinger-user-id")) {
                 headers.put("x-" + name, values[random.nextInt(values.length)]);
             }
-            Delivery job = restore("", headers);
+            Delivery job = restore(round % 2 == 0 ? "" : "harbinger.to.work", headers);
             assertNotNull(job.getEnvelope().getExchange());
             assertNotNull(job.getEnvelope().getRoutingKey());
             assertEquals("1/5".equals(headers.get("x-harbinger-priority")) ? 1 : null, job.getProperties().getPriority());

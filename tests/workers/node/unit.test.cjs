@@ -97,7 +97,8 @@ test('random headers yield a well-formed message', () => {
   const values = [undefined, null, 7, '', '3/4', '999/1', 'x'.repeat(2000), Buffer.from('1/2'), {}, [null, 1, { queue: 'work' }]];
   const names = ['x-death', ...['id', 'exchange', 'routing-key', 'priority', 'user-id', 'cc'].map((name) => `x-harbinger-${name}`)];
   for (let round = 0; round < 2000; round++) {
-    const [fields, properties] = [{}, { headers: Object.fromEntries(names.map((name) => [name, structuredClone(pick(values))])) }];
+    const fields = { exchange: pick(['', 'harbinger.to.work', 'harbinger.back.jobs']) };
+    const properties = { headers: Object.fromEntries(names.map((name) => [name, structuredClone(pick(values))])) };
     assert.ok([undefined, '3/4', '999/1'].includes(restoreForwarded({ fields, properties }, ROUTE)));
     assert.ok([undefined, 3].includes(properties.priority));
     assert.ok([fields.exchange, fields.routingKey, properties.userId ?? ''].every((value) => typeof value === 'string'));

@@ -8,6 +8,7 @@
 const VALID_ID = /^[ -~]{1,1024}$/;
 const MAX_EXPIRATION_MS = 315_360_000_000; // RabbitMQ refuses more than ten years
 const BACK_PREFIX = 'harbinger.back.'; // of the exchange through which a work queue dead-letters to its intake
+const ROUTE_PREFIX = 'harbinger.to.'; // of the exchange through which the sidecar forwards
 const LIMITS = ['delivery_limit', 'maxlen']; // as reasons in x-death
 const CARRIED = 'x-harbinger-deaths'; // on RabbitMQ 4, the x-death of a job's earlier rounds
 const DEATH_HEADERS = ['x-death', ...['exchange', 'queue', 'reason'].flatMap((part) => [`x-first-death-${part}`, `x-last-death-${part}`])];
@@ -26,6 +27,29 @@ function priorities(headers) {
 /** @param {Message} message */
 function isBack({ fields }) {
   return text(fields.exchange)?.startsWith(BACK_PREFIX) ?? false;
+}
+
+/** @param {unknown} exchange */
+function isRoute(exchange) {
+  return text(exchange)?.startsWith(ROUTE_PREFIX) ?? false;
+}
+
+/**
+ * What the headers say about the job's address and user, as far as no producer can have written them.
+ *
+ * Any producer reaches the work queue through the default exchange, and its job can go on to the way back. RabbitMQ 3 continues
+ * an x-death that a producer has written, so that is not proof enough for a user.
+ * @param {Message} message
+ * @returns {{ exchange?: string, routingKey?: string, userId?: string }}
+ */
+function vouchedOrigin(message) {
+  const headers = message.properties.headers ?? {};
+  const deaths = headers['x-death'];
+  const address = { exchange: text(headers['x-harbinger-exchange']), routingKey: text(headers['x-harbinger-routing-key']) };
+  if (isRoute(message.fields.exchange) || (isBack(message) && deaths === undefined)) {
+    return { ...address, userId: text(headers['x-harbinger-user-id']) };
+  }
+  return isBack(message) && Array.isArray(deaths) && deaths.some((death) => isRoute(death?.exchange)) ? address : {};
 }
 
 /** @param {Table} headers */
@@ -138,14 +162,15 @@ function restoreExpiration(message, { work }) {
  * @returns {string | undefined} the id for the job's report
  */
 function restoreForwarded(message, route) {
+  const origin = vouchedOrigin(message); // before x-death changes
   restoreExpiration(message, route);
   restoreDeaths(message, route);
   const { fields, properties } = message;
   const headers = properties.headers ?? {};
-  fields.exchange = text(headers['x-harbinger-exchange']) ?? '';
-  fields.routingKey = text(headers['x-harbinger-routing-key']) ?? route.queue;
+  fields.exchange = origin.exchange ?? '';
+  fields.routingKey = origin.routingKey ?? route.queue;
   properties.priority = priorities(headers)?.producer;
-  properties.userId ??= text(headers['x-harbinger-user-id']);
+  properties.userId ??= origin.userId;
   if (Array.isArray(headers['x-harbinger-cc'])) headers.CC = headers['x-harbinger-cc'];
   return text(headers['x-harbinger-id'])?.match(VALID_ID)?.[0];
 }

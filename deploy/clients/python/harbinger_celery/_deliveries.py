@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from typing import Any
 
-from harbinger_worker._deaths import has_died_in_work_queue, is_way_back, restore_deaths, undo_ttl
+from harbinger_worker._deaths import has_died_in_work_queue, is_way_back, restore_deaths, undo_ttl, vouched_origin
 
 MAX_PRIORITY = 255
 
@@ -31,9 +31,10 @@ def restore_unordered_task(message: Any, intake: str, work: str) -> None:
 def restore_task(message: Any, intake: str, work: str) -> None:
     """Celery sends a retry to the address that the task came from. With the original address, it passes Harbinger again."""
     headers = message.headers or {}
+    origin = vouched_origin(message.delivery_info.get("exchange"), headers)
     _restore_history(message, intake, work)
-    message.delivery_info.update(exchange=headers.get("x-harbinger-exchange", ""),
-                                 routing_key=headers.get("x-harbinger-routing-key", intake), harbinger_intake=intake)
+    message.delivery_info.update(exchange=origin.get("x-harbinger-exchange", ""),
+                                 routing_key=origin.get("x-harbinger-routing-key", intake), harbinger_intake=intake)
     if "x-harbinger-id" in headers:
         _restore_priority(message.properties, headers)
 

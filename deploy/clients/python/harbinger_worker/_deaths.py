@@ -1,4 +1,4 @@
-"""Reads and restores a job's x-death and its expiration, for every Python library and for Celery. Pure."""
+"""Reads and restores a job's x-death, expiration and origin, for every Python library and for Celery. Pure."""
 from __future__ import annotations
 
 import re
@@ -6,6 +6,8 @@ from typing import Any
 
 MAX_EXPIRATION_MS = 315_360_000_000  # RabbitMQ refuses more than ten years
 _BACK_PREFIX = "harbinger.back."  # of the exchange through which a work queue dead-letters to its intake
+_ROUTE_PREFIX = "harbinger.to."  # of the exchange through which the sidecar forwards
+_ADDRESS = ("x-harbinger-exchange", "x-harbinger-routing-key")
 _LIMITS = ("delivery_limit", "maxlen")  # as reasons in x-death
 _CARRIED = "x-harbinger-deaths"  # on RabbitMQ 4, the x-death of a job's earlier rounds
 _DEATH_HEADERS = ("x-death", *(f"x-{end}-death-{part}" for end in ("first", "last") for part in ("exchange", "queue", "reason")))
@@ -14,6 +16,21 @@ _TTLS = re.compile(r"([0-9]{0,12})/([0-9]{1,12})")  # the producer's expiration,
 
 def is_way_back(exchange: object) -> bool:
     return isinstance(exchange, str) and exchange.startswith(_BACK_PREFIX)
+
+
+def vouched_origin(exchange: object, headers: dict[str, Any]) -> dict[str, Any]:
+    """Returns those headers about the job's address and user that no producer can have written. Call it before restore_deaths.
+
+    Any producer reaches the work queue through the default exchange, and its job can go on to the way back. RabbitMQ 3 continues
+    an x-death that a producer has written, so that is not proof enough for a user.
+    """
+    deaths = headers.get("x-death")
+    names: tuple[str, ...] = ()
+    if _is_route(exchange) or (is_way_back(exchange) and "x-death" not in headers):
+        names = (*_ADDRESS, "x-harbinger-user-id")
+    elif is_way_back(exchange) and isinstance(deaths, list) and any(_is_route(_field(death, "exchange")) for death in deaths):
+        names = _ADDRESS
+    return {name: headers[name] for name in names if name in headers}
 
 
 def has_died_in_work_queue(headers: dict[str, Any], queue: str) -> bool:
@@ -63,6 +80,10 @@ def restore_deaths(headers: dict[str, Any], queue: str, work: str, is_back: bool
     for name in "x-first-death-queue", "x-last-death-queue":
         if headers.get(name) == work:
             headers[name] = queue
+
+
+def _is_route(exchange: object) -> bool:
+    return isinstance(exchange, str) and exchange.startswith(_ROUTE_PREFIX)
 
 
 def _field(death: object, name: str) -> Any:

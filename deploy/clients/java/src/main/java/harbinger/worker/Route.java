@@ -19,6 +19,8 @@ final class Route {
     private static final String ID = "x-harbinger-id";
     /** Begins the name of the exchange through which a work queue dead-letters to its intake. */
     private static final String BACK_PREFIX = "harbinger.back.";
+    /** Begins the name of the exchange through which the sidecar forwards. */
+    private static final String ROUTE_PREFIX = "harbinger.to.";
     /** On RabbitMQ 4, the x-death of a job's earlier rounds. */
     private static final String CARRIED = "x-harbinger-deaths";
     private static final Pattern DEATH_HEADERS = Pattern.compile("x-death|x-(first|last)-death-(exchange|queue|reason)");
@@ -61,20 +63,34 @@ final class Route {
         boolean back = isBack(envelope);
         AMQP.BasicProperties properties = withExpirationRestored(delivered, back && hasMetLimit(delivered));
         Map<String, Object> headers = properties.getHeaders() == null ? new HashMap<>() : withDeathsRestored(properties, back);
-        boolean forwarded = back || headers.containsKey(ID) || envelope.getExchange().equals("harbinger.to." + work);
+        boolean forwarded = back || headers.containsKey(ID) || envelope.getExchange().equals(ROUTE_PREFIX + work);
         // A policy can replace the routing key on the way back.
         String routingKey = back || work.equals(envelope.getRoutingKey()) ? queue : envelope.getRoutingKey();
+        Map<String, Object> address = hasVouchedAddress(envelope, delivered) ? headers : Collections.emptyMap();
+        Object user = comesFromSidecar(envelope, delivered) ? headers.get("x-harbinger-user-id") : null;
         Envelope original = new Envelope(envelope.getDeliveryTag(), envelope.isRedeliver(),
-            text(headers.get("x-harbinger-exchange"), forwarded ? "" : envelope.getExchange()),
-            text(headers.get("x-harbinger-routing-key"), routingKey));
+            text(address.get("x-harbinger-exchange"), forwarded ? "" : envelope.getExchange()),
+            text(address.get("x-harbinger-routing-key"), routingKey));
         if (headers.get("x-harbinger-cc") instanceof List) {
             headers.put("CC", headers.get("x-harbinger-cc"));
         }
         return new Delivery(original, properties.builder()
             .headers(properties.getHeaders() == null ? null : headers)
             .priority(forwarded ? priority(headers, 1) : properties.getPriority())
-            .userId(text(headers.get("x-harbinger-user-id"), properties.getUserId()))
+            .userId(text(user, properties.getUserId()))
             .build(), body);
+    }
+
+    /** Whether no producer can have written the headers. Any producer reaches the work queue through the default exchange. */
+    private static boolean comesFromSidecar(Envelope envelope, AMQP.BasicProperties properties) {
+        boolean hasDied = properties.getHeaders() != null && properties.getHeaders().containsKey("x-death");
+        return envelope.getExchange().startsWith(ROUTE_PREFIX) || isBack(envelope) && !hasDied;
+    }
+
+    /** RabbitMQ 3 continues an x-death that a producer has written, so that is not proof enough for a user. */
+    private static boolean hasVouchedAddress(Envelope envelope, AMQP.BasicProperties properties) {
+        return comesFromSidecar(envelope, properties) || isBack(envelope)
+            && deaths(properties).stream().anyMatch(death -> text(field(death, "exchange"), "").startsWith(ROUTE_PREFIX));
     }
 
     Delivery fromIntake(Envelope envelope, AMQP.BasicProperties properties, byte[] body) {
