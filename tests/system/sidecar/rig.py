@@ -137,6 +137,7 @@ class Application(contextlib.ExitStack):
         super().__init__()
         self.is_plain, self.intake, self.kind = is_plain, intake, kind
         self.daemons = []
+        self.busy_worker = None
         self.v = self.enter_context(Vhost())
 
     @property
@@ -224,6 +225,13 @@ class Application(contextlib.ExitStack):
         yield daemon
         if daemon in self.daemons:
             self.stop_daemon(daemon)
+
+    @contextlib.contextmanager
+    def forwarding_daemon(self, *arguments, **options):
+        """Does what running_daemon does, for a test that looks into the work queue. See occupy."""
+        with self.running_daemon(*arguments, **options) as daemon:
+            self.occupy()
+            yield daemon
 
     def stop_daemon(self, daemon=None):
         """Stops one replica cleanly, or else all. Returns when RabbitMQ no longer has their consumers."""
@@ -374,6 +382,23 @@ class Application(contextlib.ExitStack):
         worker = self.subscribe(*queues, **options)
         equal(self.await_decision(), obstacle if self.daemons else "", "the obstacle")
         return worker
+
+    def occupy(self):
+        """Gives the empty work queue a worker that is busy with a job of its own, unless it has one already.
+
+        The daemons then forward, and every job stays ready. Unlike an IdleWorker, it also serves a quorum queue.
+        """
+        if self.busy_worker is None:
+            self.enqueue(["busy"], key=self.work)
+            self.busy_worker = self.subscribe(self.work)
+            self.busy_worker.until(lambda: self.busy_worker.in_hand, "the busy worker's job")
+
+    def release(self):
+        """Ends the worker of occupy, which leaves no job behind and takes no other."""
+        worker, self.busy_worker = self.busy_worker, None
+        worker.channel.basic_cancel(worker.channel.consumer_tags[0])
+        worker.finish(worker.take())
+        self.stop_worker(worker)
 
     def stop_worker(self, worker):
         """Returns when RabbitMQ no longer has its consumers. Its unacked jobs go back to their queues."""

@@ -9,8 +9,7 @@ import pika
 from rig import CLASSIC, INTAKE, KINDS, QUORUM, WORK, Application, equal, harness, like_plain_rabbitmq
 
 TO_DLX = {"dead-letter-exchange": "dlx"}
-OWN_QUEUES = r"harbinger\.(intake|work)"
-WAITS = {"work.wait_for_workers": "true"}
+OWN_QUEUES = rf"(harbinger\.work\.)?{INTAKE}"
 ORDER = {"exchange": "shop", "key": "order"}
 BODIES = [str(number) for number in range(10)]
 
@@ -24,9 +23,9 @@ def _declare(app, arguments=None):
 
 
 @like_plain_rabbitmq
-def a_hidden_policy_gets_rejected_jobs_even_if_it_comes_while_they_wait(app):
+def a_new_policy_gets_rejected_jobs_even_if_it_comes_while_they_wait(app):
     _declare(app)
-    app.start_daemon(WAITS)
+    app.start_daemon(is_managed=True)
     worker = app.start_worker()
     app.publish(BODIES, **ORDER)
     app.v.policy(INTAKE, TO_DLX)
@@ -42,7 +41,7 @@ def a_hidden_policy_gets_rejected_jobs_even_if_it_comes_while_they_wait(app):
 def a_visible_policy_for_all_queues_is_followed_when_it_changes(app):
     _declare(app)
     app.v.policy(".*", {"dead-letter-exchange": "retired"})
-    app.start_daemon(WAITS, is_managed=True)
+    app.start_daemon(is_managed=True)
     worker = app.start_worker()
     app.publish(BODIES, **ORDER)
     app.v.policy(".*", TO_DLX)
@@ -53,7 +52,7 @@ def a_visible_policy_for_all_queues_is_followed_when_it_changes(app):
 @like_plain_rabbitmq
 def the_daemon_needs_no_permission_on_the_dead_letter_exchange(app):
     _declare(app, {"x-dead-letter-exchange": "dlx"})
-    app.start_daemon(WAITS, user=app.v.user(r"^harbinger\.", r"^(harbinger\.|amq\.default$)", r"^(harbinger\.|celeryev$)"))
+    app.start_daemon(user=app.v.user(r"^(harbinger\.|jobs$)", r"^(harbinger\.|jobs$|amq\.default$)", r"^(harbinger\.|jobs$|celeryev$)"))
     worker = app.start_worker()
     app.publish(BODIES, **ORDER)
     worker.reject(len(BODIES))
@@ -64,7 +63,7 @@ def _loop(app, n_rounds):
     """Returns the counts in x-death at each attempt of one job."""
     app.v.channel.queue_delete("dead")
     app.v.channel.queue_bind(app.v.declare("wait", {"x-message-ttl": 1, "x-dead-letter-exchange": "shop"}), "dlx", "order")
-    app.start_daemon(WAITS)
+    app.start_daemon(is_managed=True)
     worker = app.start_worker()
     app.publish(["job"], **ORDER)
     seen = []
@@ -93,7 +92,7 @@ def a_retry_loop_by_an_argument_counts_for_the_intake(app):
 def a_dead_letter_can_be_replayed_to_the_exchange_in_its_history(app):
     _declare(app)
     app.v.policy(INTAKE, TO_DLX)
-    app.start_daemon(WAITS)
+    app.start_daemon(is_managed=True)
     worker = app.start_worker()
     app.publish(["job"], **ORDER)
     worker.reject(1)
@@ -112,7 +111,7 @@ def an_operators_ttl_is_followed_when_it_is_raised(app):
     _declare(app)
     app.v.policy(INTAKE, TO_DLX)
     app.v.policy(INTAKE, {"message-ttl": 1000}, of_operator=True)
-    app.start_daemon(WAITS, is_managed=True)
+    app.start_daemon(is_managed=True)
     worker = app.start_worker()
     app.await_policy("1000")
     app.publish(["running"], **ORDER)
@@ -146,7 +145,7 @@ def _fail_until_dead(app, worker):
 def a_job_at_the_delivery_limit_ends_at_the_intakes_exchange(app):
     _declare(app, {"x-delivery-limit": 4})
     app.v.policy(INTAKE, TO_DLX)
-    app.start_daemon(WAITS)
+    app.start_daemon(is_managed=True)
     worker = app.start_worker()
     app.publish(["poison"], **ORDER)
     return _fail_until_dead(app, worker)
@@ -158,7 +157,7 @@ def a_hidden_delivery_limit_above_the_default_ends_no_job_early():
     with Application(kind=QUORUM) as app:
         _declare(app, {"x-dead-letter-exchange": "dlx"})
         app.v.policy(INTAKE, {"delivery-limit": 50})
-        app.start_daemon(WAITS)
+        app.start_daemon()
         worker = app.start_worker()
         app.publish(["poison"], **ORDER)
         equal(_fail_until_dead(app, worker), (3 * 21, [("poison", "order", INTAKE, "delivery_limit", 1)]))
@@ -170,7 +169,7 @@ def no_job_is_lost_while_both_queues_are_full():
             with Application(kind=kind) as app:
                 _declare(app)
                 app.v.policy(OWN_QUEUES, {**TO_DLX, "max-length": 5, "overflow": overflow})
-                app.start_daemon(WAITS, is_managed=True)
+                app.start_daemon(is_managed=True)
                 worker = app.start_worker()
                 accepted = []
                 for body in map(str, range(60)):
@@ -194,7 +193,7 @@ def a_forwarded_job_keeps_its_dead_letter_when_the_intake_gets_a_limit_and_is_fu
     _declare(app)
     app.v.channel.queue_bind("dead", "dlx", "moved")
     app.v.policy(INTAKE, unlimited)
-    app.start_daemon(WAITS, is_managed=True)
+    app.start_daemon(is_managed=True)
     worker = app.start_worker()
     app.publish(BODIES, **ORDER)
     keys = []
@@ -217,7 +216,7 @@ def a_forwarded_job_keeps_its_dead_letter_when_the_intake_gets_a_limit_and_is_fu
     reject_two()
     app.stop_daemon()
     reject_two()
-    app.start_daemon(WAITS, is_managed=True)
+    app.start_daemon(is_managed=True)
     reject_two()
     app.v.policy(INTAKE, {**limited, "dead-letter-routing-key": "moved"})
     app.await_way_back(detour="moved")
@@ -225,7 +224,7 @@ def a_forwarded_job_keeps_its_dead_letter_when_the_intake_gets_a_limit_and_is_fu
 
     app.stop_daemon()
     app.v.policy(INTAKE, unlimited)
-    app.start_daemon(WAITS, is_managed=True)
+    app.start_daemon(is_managed=True)
     app.await_way_back()
     return keys
 
@@ -234,7 +233,7 @@ def a_forwarded_job_keeps_its_dead_letter_when_the_intake_gets_a_limit_and_is_fu
 def the_way_back_returns_with_a_deleted_intake(app):
     _declare(app)
     app.v.policy(INTAKE, TO_DLX)
-    app.start_daemon({**WAITS, "intake.create": "false"})  # or else it may create a classic queue before the application can
+    app.start_daemon(is_managed=True)
     worker = app.start_worker()
     app.v.channel.queue_delete(INTAKE)
     worker.wait_cancelled()
@@ -247,7 +246,7 @@ def the_way_back_returns_with_a_deleted_intake(app):
 
 
 def a_restarted_daemon_knows_the_way_back_although_rabbitmq_cuts_its_name():
-    with Application(intake="i" * 90, work="w" * 90) as app:
+    with Application(intake="i" * 90) as app:
         app.declare_intake({"x-max-priority": 3})
         for _ in range(2):
             with app.running_daemon() as daemon:
@@ -263,7 +262,7 @@ def jobs_stay_in_the_intake_if_an_older_work_queue_would_drop_them():
         with Application() as app:
             _declare(app, of_intake)
             app.v.declare(WORK, {"x-max-priority": 2, **of_work})
-            app.start_daemon(WAITS)
+            app.start_daemon()
             worker = app.start_worker(obstacle="work_queue_drops")
             app.enqueue(BODIES, **ORDER)
             worker.reject(len(BODIES))

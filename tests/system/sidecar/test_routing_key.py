@@ -1,4 +1,4 @@
-"""A job keeps its routing key when a worker of backend rabbitmq rejects it, and when it is redriven."""
+"""A job keeps its routing key when a worker of the sidecar rejects it, and when it is redriven."""
 import json
 import re
 
@@ -37,33 +37,19 @@ def _dead_key(app, exchange="amq.topic", key="order.paid"):
 def a_binding_on_the_original_key_matches():
     with Application() as app:
         _queues(app, "order.*", INTAKE)
-        with app.running_daemon() as daemon:
+        with app.forwarding_daemon() as daemon:
             equal(_dead_key(app), "order.paid")
-            equal(_dead_key(app, "", INTAKE), WORK, "routed by its second key")
+            equal(_dead_key(app, "", INTAKE), INTAKE)
             assert WARNING not in daemon.log()
         equal(app.v.findings(WORK), "")
-        with app.running_daemon({"work.routing_key": "original"}):
-            equal((_dead_key(app), _dead_key(app, "", INTAKE)), ("order.paid", INTAKE))
-
-
-def a_binding_on_the_work_queues_name_still_matches():
-    with Application() as app:
-        _queues(app, WORK)
-        with app.running_daemon():
-            equal((_dead_key(app), _dead_key(app, "", INTAKE)), ("order.paid", WORK))
-            app.v.channel.queue_bind("dead", "graveyard", "order.*")
-            equal(_dead_key(app), "order.paid", "with both bindings")
-        with app.running_daemon({"work.routing_key": "queue"}) as daemon:
-            equal(_dead_key(app), WORK)
-            assert WARNING not in daemon.log()
 
 
 def a_policy_parks_the_dead_jobs_of_an_older_work_queue_and_a_redrive_keeps_the_key():
     with Application() as app:
         app.v.declare(WORK, {"x-max-priority": 2})
-        app.v.policy(WORK, {"dead-letter-exchange": "", "dead-letter-routing-key": PARKED})
+        app.v.policy(WORK, {"dead-letter-exchange": "", "dead-letter-routing-key": app.v.declare(PARKED)})
         app.v.channel.queue_bind(app.v.declare(INTAKE), "amq.topic", "order.*")
-        with app.running_daemon():
+        with app.forwarding_daemon(is_managed=True):
             app.publish([b"job"], "amq.topic", "order.paid")
             _reject_next(app)
             app.v.wait_depth(PARKED, 1)
@@ -106,7 +92,7 @@ def without_permission_for_copies_it_is_redriven_under_the_queues_name():
 def _retry(app, back_to, rounds=4):
     """One job fails again and again, and a queue with a TTL sends it to the exchange `back_to` each time."""
     app.v.channel.queue_bind(app.v.declare("wait", {"x-message-ttl": 1, "x-dead-letter-exchange": back_to}), "graveyard", INTAKE)
-    with app.running_daemon() as daemon:
+    with app.forwarding_daemon() as daemon:
         app.publish([b"job"])
         for _ in range(rounds):
             _reject_next(app)
@@ -131,6 +117,7 @@ def a_retry_loop_through_a_named_exchange_keeps_the_key_in_every_round():
         _retry(app, "amq.direct")
 
 
+@harness.idle_workers()
 def a_deleted_queue_or_exchange_is_made_again():
     """A daemon that has just recovered may still be binding, and RabbitMQ 4.2 spoils a binding that crosses a deletion."""
     with Application() as app:
@@ -145,7 +132,9 @@ def a_deleted_queue_or_exchange_is_made_again():
 
 def a_worker_may_declare_an_exchange_named_like_its_queue():
     """Celery does."""
-    with Application() as app, app.running_daemon():
+    with Application() as app:
+        app.declare_intake()
+        app.start_daemon()
         equal(app.v.channel.exchange_declare(WORK, "direct", durable=True).method, pika.spec.Exchange.DeclareOk())
 
 
@@ -155,7 +144,7 @@ def without_the_exchange_jobs_flow_and_both_programs_warn():
         released = app.v.user(*RELEASED_PERMISSIONS)
         for user, mode, reason in ((released, "declare", "ACCESS_REFUSED"), ("guest", "check", "does not exist"),
                                    ("guest", "off", "amqp.topology is off")):
-            with app.running_daemon({"amqp.topology": mode}, user) as daemon:
+            with app.forwarding_daemon({"amqp.topology": mode}, user) as daemon:
                 equal(_dead_key(app), WORK)
                 assert any(WARNING in line and reason in line for line in daemon.log().splitlines()), daemon.log()
             found = app.v.findings(WORK, uri=app.v.uri(user), settings={"amqp.topology": mode})
@@ -166,9 +155,11 @@ def without_the_exchange_jobs_flow_and_both_programs_warn():
 def an_exchange_that_is_not_bound_stops_no_job():
     with Application() as app:
         _queues(app, "#")
-        with app.running_daemon({"work.routing_key": "queue"}):
-            app.v.channel.exchange_declare(FANOUT, "fanout", durable=True, auto_delete=True)
-        with app.running_daemon({"amqp.topology": "check"}) as daemon:
+        with app.running_daemon():  # which declares the rest
+            app.await_count()
+        app.v.channel.exchange_delete(FANOUT)
+        app.v.channel.exchange_declare(FANOUT, "fanout", durable=True, auto_delete=True)
+        with app.forwarding_daemon({"amqp.topology": "check"}) as daemon:
             equal(_dead_key(app), WORK)
             daemon.wait_log("is not bound")
 
@@ -178,7 +169,7 @@ def the_permissions_of_the_definitions_suffice():
     granted = definitions["permissions"][0]
     with Application() as app:
         _queues(app, "order.*")
-        with app.running_daemon(user=app.v.user(granted["configure"], granted["write"], granted["read"])) as daemon:
+        with app.forwarding_daemon(user=app.v.user(granted["configure"], granted["write"], granted["read"])) as daemon:
             equal(_dead_key(app), "order.paid")
             assert "level=warn" not in daemon.log(), daemon.log()
 

@@ -8,7 +8,7 @@ import pika
 from rig import INTAKE, WORK, Application, equal, harness, side_by_side, wait_until
 
 BOTH = (INTAKE, WORK)
-RECREATES_WITHIN = 7  # seconds in which a daemon would create an ordinary intake again
+CALM_FOR = 7  # seconds, in which a daemon looks for the queue more than once
 
 
 def _is_refused(app, body):
@@ -46,7 +46,7 @@ def _serve(app, queues):
 
 def _expect_calm(app):
     """A service that is down is no fault of Harbinger's."""
-    app.let_pass(RECREATES_WITHIN)
+    app.let_pass(CALM_FOR)
     for daemon in app.daemons:
         daemon.wait_log("event=intake.missing")
         equal(daemon.http("/readyz")[0], 200, "the status of /readyz")
@@ -72,17 +72,17 @@ def an_auto_delete_queue_waits_for_its_first_worker_and_ends_with_its_last():
     stories = [
         ((INTAKE,), 0, {}),
         (BOTH, 1, {}),
-        (BOTH, 1, {"mode": "shadow", "work.wait_for_workers": "true", "intake.create": "false"}),
+        (BOTH, 1, {"mode": "shadow"}),
         (BOTH, 2, {}),
         ((WORK,), 1, {}),
-        ((WORK,), 2, {"work.wait_for_workers": "true"}),
+        ((WORK,), 2, {}),
     ]
     side_by_side([(_story, *story) for story in stories])
 
 
 def a_queue_that_is_declared_after_the_daemons_start_waits_for_its_first_worker():
     with Application() as app:
-        app.start_daemon({"intake.create": "false"}, until="event=intake.missing")
+        app.start_daemon(until="event=intake.missing")
         app.v.declare(INTAKE, auto_delete=True)
         _serve(app, BOTH)
 

@@ -1,4 +1,4 @@
-"""With backend rabbitmq, the work queue keeps the rules of the intake."""
+"""The sidecar's work queue keeps the rules of the intake."""
 from rig import INTAKE, KINDS, PARKED, QUORUM, RELEASED_PERMISSIONS, WORK, Application, LaterRabbit, equal, harness, wait_until
 
 TO_DEAD = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"}
@@ -42,7 +42,7 @@ def an_existing_work_queue_is_used_and_each_difference_is_logged_once():
     with Application() as app:
         app.v.declare(INTAKE, {**TO_DEAD, "x-max-length": 20, "x-single-active-consumer": True, "x-max-priority": 10})
         app.v.declare(WORK, {"x-max-priority": 2})
-        with app.running_daemon() as daemon:
+        with app.forwarding_daemon() as daemon:
             _enqueue(app, "job")
             equal(_order(app, 1), ["job"])
             app.let_pass(2)
@@ -60,11 +60,12 @@ def without_permission_for_the_dead_letter_exchange_the_rest_is_inherited():
 
 def the_work_queue_is_not_created_before_the_intake():
     with Application() as app:
-        daemon = app.start_daemon({"intake.create": "false"}, until=f"queue '{PARKED}' was created")
+        daemon = app.start_daemon(until="event=intake.missing")
         assert WORK not in app.v.queues()
         app.v.declare("dead")
         app.v.declare(INTAKE, TO_DEAD)
         daemon.wait_log(f"queue '{WORK}' was created")
+        app.occupy()
         _enqueue(app, "job")
         app.await_forwarded()
         equal(_work(daemon)["confirmed"], 1)
@@ -104,7 +105,7 @@ def stale_jobs_expire_in_a_work_queue_without_a_ttl():
             app.v.declare("dead")
             app.v.declare(INTAKE, {**kind, **TO_DEAD, "x-message-ttl": 300})
             app.v.declare(WORK, {"x-max-priority": 2, **TO_DEAD})
-            with app.running_daemon():
+            with app.forwarding_daemon():
                 _enqueue(app, *range(20))
                 app.v.wait_depth("dead", 20)
                 dead = harness.get_all(app.v.channel, "dead")
@@ -116,7 +117,7 @@ def a_bounded_work_queue_is_refilled_in_order_and_without_a_pause():
         with Application() as app:
             app.v.declare(INTAKE, kind)
             app.v.declare(WORK, {"x-max-priority": 2, "x-max-length": 5, "x-overflow": "reject-publish"})
-            with app.running_daemon({"mode": "shadow"}) as daemon:
+            with app.forwarding_daemon({"mode": "shadow"}) as daemon:
                 app.await_count()
                 _enqueue(app, *range(100))
                 wait_until(lambda: _work(daemon)["full"])
@@ -130,14 +131,14 @@ def a_job_above_the_limit_in_bytes_blocks_no_other():
     with Application() as app:
         app.v.declare(INTAKE)
         app.v.declare(WORK, {"x-max-priority": 2, "x-max-length-bytes": 100, "x-overflow": "reject-publish"})
-        with app.running_daemon():
+        with app.forwarding_daemon():
             _enqueue(app, "a." + "x" * 100, "small")
             equal(app.v.get(WORK)[2], b"small")
             assert "max-length-bytes" in app.v.get(PARKED)[1].headers["x-harbinger-parked-reason"]
 
 
 def _mixed_priorities(app, settings):
-    with app.running_daemon(settings) as daemon:
+    with app.forwarding_daemon(settings) as daemon:
         for priority in (1, 9):
             _enqueue(app, f"long.{priority}", f"short.{priority}", priority=priority)
             app.await_forwarded()
@@ -172,12 +173,11 @@ def shadow_mode_keeps_priorities_with_a_work_queue_of_the_first_release():
         equal(_mixed_priorities(app, {"mode": "shadow"}), ["long.9", "short.9", "long.1", "short.1"])
 
 
-@harness.idle_workers()
 def a_single_active_consumer_gets_jobs_in_the_order_of_arrival():
     for kind in KINDS:
         with Application() as app:
             app.v.declare(INTAKE, {**kind, "x-single-active-consumer": True})
-            with app.running_daemon({**BY_KIND, "work.type": "classic"}):  # such a quorum queue refuses basic.get
+            with app.forwarding_daemon({**BY_KIND, "work.type": "classic"}):  # such a quorum queue refuses basic.get
                 bodies = [f"{('long', 'short')[number % 2]}.{number}" for number in range(40)]
                 _enqueue(app, *bodies)
                 equal(_order(app, 40), bodies)
@@ -188,7 +188,7 @@ def a_retry_loop_keeps_its_counts_and_its_priority():
         with Application() as app:
             app.v.declare("dead", {"x-message-ttl": 1, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": INTAKE})
             app.v.declare(INTAKE, {**kind, **TO_DEAD})
-            with app.running_daemon(BY_KIND):
+            with app.forwarding_daemon(BY_KIND):
                 _enqueue(app, "short", priority=1)
                 priorities = set()
                 for rounds in range(4):
@@ -204,13 +204,13 @@ def a_retry_loop_keeps_its_counts_and_its_priority():
 
 def a_redriven_job_has_its_producers_priority_again():
     with Application() as app:
-        app.v.declare(INTAKE, {"x-max-priority": 10, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": PARKED})
-        with app.running_daemon(BY_KIND):
+        app.v.declare(INTAKE, {"x-max-priority": 10, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": app.v.declare(PARKED)})
+        with app.forwarding_daemon(BY_KIND):
             _enqueue(app, "short", priority=1)
             method, properties, _ = app.v.get(WORK)
             assert properties.priority != 1
             app.v.channel.basic_reject(method.delivery_tag, requeue=False)
-            app.v.wait_depth("harbinger.parked", 1)
+            app.v.wait_depth(PARKED, 1)
         app.v.cli("parked", "redrive", "all")
         equal(app.v.get(INTAKE)[1].priority, 1)
 
@@ -222,7 +222,7 @@ def a_quorum_work_queue_counts_deliveries_and_orders_levels():
         app.v.declare(INTAKE, {**QUORUM, **TO_DEAD, "x-delivery-limit": 3})
         _enqueue(app, "poison")
         app.v.channel.basic_reject(app.v.get(INTAKE)[0].delivery_tag, requeue=True)
-        with app.running_daemon({**BY_KIND, "work.type": "quorum"}):
+        with app.forwarding_daemon({**BY_KIND, "work.type": "quorum"}):
             for count in range(4):
                 method, properties, _ = app.v.get(WORK)
                 equal(properties.headers.get("x-delivery-count", 0), count)
@@ -235,8 +235,8 @@ def a_quorum_work_queue_counts_deliveries_and_orders_levels():
 def an_older_work_queue_that_parks_dead_jobs_keeps_working():
     with Application() as app:
         app.v.declare(INTAKE, {**QUORUM, **TO_DEAD, "x-delivery-limit": 3})
-        app.v.declare(WORK, {**QUORUM, **TO_DEAD, "x-dead-letter-routing-key": PARKED, "x-delivery-limit": 3})
-        with app.running_daemon() as daemon:
+        app.v.declare(WORK, {**QUORUM, **TO_DEAD, "x-dead-letter-routing-key": app.v.declare(PARKED), "x-delivery-limit": 3})
+        with app.forwarding_daemon() as daemon:
             _enqueue(app, "poison")
             for _ in range(4):
                 app.v.channel.basic_reject(app.v.get(WORK)[0].delivery_tag, requeue=True)
@@ -249,7 +249,7 @@ def an_older_work_queue_that_parks_dead_jobs_keeps_working():
 def a_quorum_work_queue_that_may_not_dead_letter_has_no_delivery_limit():
     with Application() as app:
         app.v.declare(INTAKE, {**QUORUM, **TO_DEAD, "x-delivery-limit": 3})
-        with app.running_daemon({"work.type": "quorum"}, app.v.user(*RELEASED_PERMISSIONS)) as daemon:
+        with app.forwarding_daemon({"work.type": "quorum"}, app.v.user(*RELEASED_PERMISSIONS)) as daemon:
             assert "dead-letter-exchange, delivery-limit" in _work(daemon)["differences"], _work(daemon)
             _enqueue(app, "poison")
             for _ in range(6):
@@ -260,7 +260,7 @@ def a_quorum_work_queue_has_bands_from_4_3_on():
     with Application() as app:
         app.v.declare(INTAKE, {**QUORUM, **TO_DEAD})
         relay = app.enter_context(LaterRabbit(harness.amqp_port(), "4.3.5"))
-        with app.running_daemon({**BY_KIND, "amqp.uri": app.v.uri(port=relay.port)}) as daemon:
+        with app.forwarding_daemon({**BY_KIND, "amqp.uri": app.v.uri(port=relay.port)}) as daemon:
             equal((app.v.queues()[WORK][0], _work(daemon)["differences"]), ("quorum", ""))
             for body, priority in (("long.none", None), ("long.low", 1), ("short.none", None), ("short.zero", 0)):
                 _enqueue(app, body, priority=priority)
@@ -288,7 +288,7 @@ def workers_that_have_not_moved_keep_their_jobs():
 
 def workers_that_declare_the_intake_after_the_daemon_keep_their_jobs():
     with Application() as app:
-        daemon = app.start_daemon({"intake.create": "false"}, until="event=intake.missing")
+        daemon = app.start_daemon(until="event=intake.missing")
         with app.frozen_daemon():  # so that the worker is there when the daemon finds the queue
             app.v.declare(INTAKE)
             worker = app.subscribe(INTAKE, auto_ack=True)
@@ -298,32 +298,17 @@ def workers_that_declare_the_intake_after_the_daemon_keep_their_jobs():
         equal(_work(daemon)["published"], 0)
 
 
-def a_worker_that_comes_after_the_daemon_gets_the_later_jobs():
+def a_worker_without_the_package_that_comes_after_the_daemon_gets_every_job():
     for kind in KINDS:
         with Application() as app:
             app.v.declare(INTAKE, kind)
             daemon = app.start_daemon()
             _enqueue(app, "early")
-            app.v.wait_depth(WORK, 1)
+            app.await_obstacle("no_workers")
             worker = app.start_worker(INTAKE, auto_ack=True, obstacle="intake_workers")
             assert _work(daemon)["held_back"]
             _enqueue(app, "late")
-            wait_until(lambda: worker.bodies() == [b"late"])
-            app.stop_daemon()
-            wait_until(lambda: worker.bodies() == [b"late", b"early"])
-
-
-def a_second_replica_takes_over_although_there_is_no_worker():
-    with Application() as app:
-        first = app.start_daemon()
-        app.await_subscriptions()
-        second = app.start_daemon({"reports.queue": "harbinger.reports.b"})
-        _enqueue(app, "one")
-        app.v.wait_depth(WORK, 1)
-        equal(second.http("/readyz")[0], 200)
-        app.stop_daemon(first)
-        _enqueue(app, "two")
-        app.v.wait_depth(WORK, 2)
+            wait_until(lambda: worker.bodies() == [b"early", b"late"])
 
 
 if __name__ == "__main__":

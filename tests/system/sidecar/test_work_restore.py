@@ -42,8 +42,9 @@ def _rollback(app, kind, n_replicas):
     for queue in app.v.declare(INTAKE, kind), app.v.declare("audit"):
         app.v.channel.queue_bind(queue, "amq.topic", "task.#")
     app.enqueue(JOBS, "amq.topic", "task.mail")
-    with app.running_daemon({"work.limit_without_workers": 0}):
+    with app.forwarding_daemon():
         app.v.wait_depth(WORK, len(JOBS))
+    app.release()
     assert f"restored: {len(JOBS)}\n" in app.v.cli("work", "restore")
     daemons = [app.start_daemon({"instance": f"r{number}"}) for number in range(n_replicas)]
     worker = _roll_back(app)
@@ -65,7 +66,7 @@ def _full_intake(app, kind, overflow, by_policy):
     worker = _subscribe(app, INTAKE)
     app.enqueue(JOBS[:7])
     app.enqueue(JOBS[7:], key=WORK)
-    with app.running_daemon() as daemon:
+    with app.running_daemon(is_managed=by_policy) as daemon:
         daemon.wait_log("event=work.restoring")
         equal(app.v.depth(INTAKE), 6)
         wait_until(lambda: _work(worker) == JOBS, what=lambda: worker.done)

@@ -11,7 +11,7 @@ from rig import CLASSIC, INTAKE, QUORUM, WORK, Application, Puppet, drivers, equ
 
 N_JOBS = 240
 DURATIONS = {"-/short": 10, "-/long": 60_000}
-PREVIOUS_RELEASE = "2a478cdd"
+PREVIOUS_RELEASE = "0f63aeec"
 MOVED = "x-harbinger-arrived"
 
 
@@ -28,7 +28,7 @@ def _send_backlog(app, exchange="", key=None, **properties):
 def _teach(app):
     """The rig's worker has no package, so this also sends a status for it."""
     status = {"name": "worker", "rests": True, "queues": [{"queue": app.intake, "slots": 1}]}
-    app.enqueue(["[]"], "harbinger.reports", "", expiration="5000", headers={"x-harbinger-worker": json.dumps(status)})
+    app.enqueue(["[]"], harness.REPORTS_EXCHANGE, "", expiration="5000", headers={"x-harbinger-worker": json.dumps(status)})
     app.teach(DURATIONS)
 
 
@@ -99,13 +99,13 @@ def a_redelivered_job_keeps_its_mark_and_does_not_end_the_pass():
 
 def _keeps_jobs(driver):
     """The daemon and the worker have the permissions that `harbinger init` prints."""
-    with Application(intake="jobs", work="harbinger.work.jobs") as app:
+    with Application() as app:
         app.v.channel.queue_bind(app.declare_intake(), "amq.topic", "order.*")
-        own = r"^(harbinger\.|jobs$)"
-        daemon_user = app.v.user(own, r"^(harbinger\.|jobs$|amq\.default$)", own, tags="monitoring")
-        app.start_daemon({"key.producer": "[app_id]"}, user=daemon_user, is_managed=True)
+        own, queues = r"^(harbinger\.|jobs$)", r"^jobs$|^harbinger\.work\.jobs$"
+        daemon_user = app.v.user(own, r"^(harbinger\.|jobs$|amq\.default$)", own, tags="monitoring, impersonator")
+        app.start_daemon({"key.producer": "[app_id]", "work.impersonate": "true"}, user=daemon_user, is_managed=True)
         with Puppet(driver.packaged, queues="jobs") as worker:
-            worker.connect(app.v.uri(app.v.user(r"^(jobs$|harbinger\.work\.)", r"^harbinger\.reports$", own)))
+            worker.connect(app.v.uri(app.v.user(queues, r"^harbinger\.reports$", queues)))
             worker.do("qos", 1)
             worker.do("consume", "jobs")
             wait_until(lambda: app.consumers().n_work_workers, what="the package's consumer")

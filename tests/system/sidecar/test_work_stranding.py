@@ -1,4 +1,4 @@
-"""With backend rabbitmq, no job is kept where no worker can reach it."""
+"""The sidecar keeps no job where no worker can reach it."""
 import contextlib
 
 from rig import INTAKE, KINDS, QUORUM, WORK, Application, equal, harness, wait_until
@@ -25,36 +25,25 @@ def _unroutable():
                             "|| Counters <- maps:values(rabbit_global_counters:overview())].")
 
 
-def ten_jobs_wait_for_the_first_worker_and_the_rest_follows_it():
+def jobs_wait_in_the_intake_while_there_is_no_worker():
     for kind in KINDS:
         with Application() as app:
             app.v.declare(INTAKE, kind)
             bodies = _enqueue(app, 200)
             with app.running_daemon() as daemon:
                 daemon.wait_log(f'event=work.no_workers queue="{WORK}"')
-                app.v.wait_depth(INTAKE, 189)  # the daemon has the next one
-                equal(app.v.depth(WORK), 10)
+                equal((app.v.depth(INTAKE), app.v.depth(WORK)), (200, 0))
                 assert "no worker" in daemon.status()["work"]["held_back"]
                 worker = app.start_worker(WORK, auto_ack=True)
                 wait_until(lambda: len(worker.bodies()) == 200, what=daemon.status)
                 equal(sorted(worker.bodies()), bodies)
-                app.stop_worker(worker)
                 equal(daemon.status()["work"]["held_back"], "")
-                _enqueue(app, 50)
-                app.v.wait_depth(WORK, 50)
-
-
-def workers_that_return_to_the_intake_get_all_but_ten_jobs():
-    for kind in KINDS:
-        with Application() as app:
-            app.v.declare(INTAKE, kind)
-            bodies = _enqueue(app, 200)
-            with app.running_daemon() as daemon:
-                daemon.wait_log("event=work.no_workers")
-                worker = app.subscribe(INTAKE, is_fallback=False, auto_ack=True)
-                wait_until(lambda: len(worker.bodies()) == 190, what=daemon.status)
-                equal(sorted(worker.bodies()), bodies[10:])
                 app.stop_worker(worker)
+                app.await_obstacle("no_workers")
+                wait_until(lambda: not app.consumers().daemons_prefetches, what=app.consumers)
+                _enqueue(app, 50)
+                app.v.wait_depth(INTAKE, 50)
+                equal(app.v.depth(WORK), 0)
 
 
 def workers_of_both_queues_keep_an_intake_with_a_single_active_consumer():
@@ -72,7 +61,8 @@ def workers_of_both_queues_keep_an_intake_with_a_single_active_consumer():
 
 def the_rules_of_an_intake_that_is_replaced_while_nobody_consumes_it_are_noticed():
     with Application() as app:
-        daemon = app.start_daemon({"work.wait_for_workers": "true"})
+        app.declare_intake()
+        daemon = app.start_daemon()
         app.await_obstacle("no_workers")
         app.let_pass(2)  # a tick without workers
         with app.frozen_daemon():
@@ -117,7 +107,10 @@ def jobs_that_fall_due_during_an_alarm_reach_the_intakes_workers_once():
 
 
 def looking_for_an_alarm_leaves_no_message_and_no_count():
-    with Application() as app, app.running_daemon() as daemon:
+    with Application() as app:
+        app.declare_intake()
+        daemon = app.start_daemon()
+        app.occupy()
         before = _unroutable()
         bodies = _enqueue(app, 3)
         app.await_forwarded()
@@ -126,22 +119,20 @@ def looking_for_an_alarm_leaves_no_message_and_no_count():
         equal(_unroutable(), before)
 
 
-@harness.idle_workers()
 def work_restore_returns_the_jobs_as_they_were_published():
     for kind, priority in ({"x-max-priority": 5}, {"priority": 3}), (QUORUM, {}):
         sent = {"type": "mail", "user_id": "guest", "delivery_mode": 2, "headers": {"attempt": 7}, **priority}
         with Application() as app:
             app.v.declare(INTAKE, kind)
             app.v.channel.queue_bind(INTAKE, "amq.direct", "mail.send")
-            with app.running_daemon() as daemon:
+            with app.forwarding_daemon() as daemon:
                 app.enqueue([b"routed"], "amq.direct", "mail.send", **sent)
                 bodies = _enqueue(app, 250)
                 app.await_forwarded()
                 equal(daemon.status()["intake"]["acked"], 251)
                 assert "Stop it first" in app.v.cli("work", "restore", code=1)
-            worker = app.subscribe(WORK)
             assert "has workers" in app.v.cli("work", "restore", code=1)
-            app.stop_worker(worker)
+            app.release()
             app.v.wait_depth(WORK, 251)
             assert "restored: 251\n" in app.v.cli("work", "restore")
             equal(app.v.depth(WORK), 0)
@@ -157,11 +148,6 @@ def work_restore_returns_the_jobs_as_they_were_published():
             equal((jobs[b"000"][0].routing_key, jobs[b"000"][1].headers or {}), (INTAKE, added))
             equal(jobs[b"000"][1].delivery_mode, 2 if kind == QUORUM else None, "a transient job's delivery mode")
             assert "restored: 0\n" in app.v.cli("work", "restore")
-
-
-def work_restore_refuses_an_exchange():
-    with Application() as app:
-        assert "work.exchange" in app.v.cli("work", "restore", settings={"work.exchange": "tasks"}, code=1)
 
 
 if __name__ == "__main__":

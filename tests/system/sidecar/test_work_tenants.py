@@ -9,6 +9,7 @@ from rig import INTAKE, QUORUM, WORK, Application, equal, harness, wait_until
 
 LEVELS = {"static.short": "0", "static.long": "2"}
 FAIR = {**LEVELS, "mode": "static", "fair.tenant": "[json:1.customer]"}
+LISTED = f"queues: [{{name: {INTAKE}}}]\n"
 TOP, MIDDLE, BOTTOM = 6, 3, 0  # the priorities of long jobs
 
 
@@ -35,11 +36,12 @@ def _drain(app):
 
 def a_flood_sinks_again_after_a_restart_and_is_forgotten_without_reports():
     with Application() as app:
-        with app.running_daemon(FAIR) as daemon:
+        app.declare_intake()
+        with app.forwarding_daemon(FAIR) as daemon:
             equal((app.v.queues()[WORK][1]["x-max-priority"], daemon.status()["work"]["differences"]), (8, ""))
             equal(app.v.findings(WORK, settings=FAIR).count("fair.tenant"), 0)
             _send(app, "noisy", 600)
-        with app.running_daemon(FAIR) as daemon:
+        with app.forwarding_daemon(FAIR) as daemon:
             _send(app, "noisy", 600)
             _send(app, "quiet")
             _send(app, "noisy", kind="short")
@@ -53,8 +55,10 @@ def a_flood_sinks_again_after_a_restart_and_is_forgotten_without_reports():
 
 def each_replica_lets_only_its_own_allowance_go_first():
     with Application() as app:
+        app.declare_intake()
         a, b = app.start_daemon(FAIR), app.start_daemon({**FAIR, "instance": "b"})
         app.await_replicas()
+        app.occupy()
         app.await_subscriptions()
         _send(app, "noisy", 1200)
         shares = [daemon.status()["work"]["published"] for daemon in (a, b)]
@@ -67,7 +71,7 @@ def each_replica_lets_only_its_own_allowance_go_first():
 def producers_priorities_come_before_tenants():
     with Application() as app:
         app.v.declare(INTAKE, {"x-max-priority": 1})
-        with app.running_daemon(FAIR):
+        with app.forwarding_daemon(FAIR):
             _send(app, "noisy", 600, priority=1)
             _send(app, "quiet", kind="short")
             _send(app, "noisy")
@@ -80,8 +84,9 @@ def producers_priorities_come_before_tenants():
 def a_queue_with_too_few_priorities_keeps_its_levels_and_is_reported():
     for arguments in [{"x-max-priority": 2}] + [QUORUM] * (harness.rabbitmq_version() < (4, 3)):
         with Application() as app:
+            app.declare_intake()
             app.v.declare(WORK, arguments)
-            with app.running_daemon(FAIR) as daemon:
+            with app.forwarding_daemon(FAIR) as daemon:
                 daemon.wait_log("rule=tenants")
                 assert "tenants" in daemon.status()["work"]["differences"]
                 assert "fair.tenant has no effect" in app.v.findings(WORK, settings=FAIR)
@@ -95,11 +100,12 @@ def shadow_mode_prepares_the_queue_and_reloads_turn_the_tiers_on_and_off():
     steps = [("shadow", fair, fifo), ("static", fair, tiers), ("static", "", fifo), ("predictive", fair, tiers),
              ("shadow", fair, fifo)]
     with Application() as app, tempfile.TemporaryDirectory() as folder:
+        app.declare_intake()
         config = pathlib.Path(folder, "harbinger.yaml")
-        config.write_text(f"mode: shadow\n{fair}\n", encoding="ascii")
-        with app.running_daemon({**LEVELS, "amqp.uri": app.v.uri()}, config=config) as daemon:
+        config.write_text(f"mode: shadow\n{fair}\n{LISTED}", encoding="ascii")
+        with app.forwarding_daemon({**LEVELS, "amqp.uri": app.v.uri()}, config=config) as daemon:
             for number, (mode, line, wanted) in enumerate(steps, 1):
-                config.write_text(f"mode: {mode}\n{line}\n", encoding="ascii")
+                config.write_text(f"mode: {mode}\n{line}\n{LISTED}", encoding="ascii")
                 app.reload_daemon()
                 _send(app, "noisy", 20)
                 equal(collections.Counter(priority for _, priority in _drain(app)), wanted, f"step {number}")
@@ -107,5 +113,4 @@ def shadow_mode_prepares_the_queue_and_reloads_turn_the_tiers_on_and_off():
 
 
 if __name__ == "__main__":
-    with harness.idle_workers():
-        harness.main(globals())
+    harness.main(globals())

@@ -133,7 +133,7 @@ _DEATH_HEADERS = ("header x-death", "header x-first-death-", "header x-last-deat
 
 
 def _dead_letters_values(c, d):
-    return d.place.startswith("kept.dead") and (d.field.startswith(_DEATH_HEADERS) or d.field in ("priority", "user_id"))
+    return d.place.startswith("kept.dead") and (d.field.startswith(_DEATH_HEADERS) or d.field == "priority")
 
 
 def _later_round(c, d):
@@ -145,8 +145,6 @@ def _later_round(c, d):
 def _message_properties(c, d):
     if d.field == "delivery_mode":
         return c.scenario.queue == "quorum" and d.sidecar == 2
-    if d.field == "user_id":
-        return c.scenario.library == "celery" and d.sidecar is None
     if d.field == "priority":  # the intake's default stands for none
         return d.plain in (None, 0) and d.sidecar == (4 if c.scenario.queue == "quorum" else 0)
     return d.field.startswith("header x-harbinger-")
@@ -161,7 +159,7 @@ def _restored_jobs(c, d):
         return False
     if d.field == "routing_key":
         return c.scenario.library == "celery"
-    return d.field in ("exchange", "user_id") or (d.field == "priority" and d.plain in (None, 0))
+    return d.field == "exchange" or (d.field == "priority" and d.plain in (None, 0))
 
 
 def _restored_tasks_key(c, d):

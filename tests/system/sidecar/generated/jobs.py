@@ -65,9 +65,8 @@ def _properties(scenario, name, number, conduct):
     own = {"content_type": "application/json", "delivery_mode": 1 if number % 5 == 0 else 2, "correlation_id": name,
            "reply_to": "answers", "message_id": name, "type": conduct, "user_id": "guest", "app_id": "shop",
            "headers": {"customer": f"c{number}"}}
-    if scenario.meanwhile == "pass":  # an expiration would prevent it, and a user_id decides a job's way
+    if scenario.meanwhile == "pass":  # an expiration would prevent it
         own["headers"]["size"] = "long" if number == LONG_JOB else "short"
-        own["user_id"] = own["user_id"] if number % 2 else None
     elif number % 2:
         own["expiration"] = str(2 * LONG_TTL_MS)
     if scenario.priorities == "priorities" and number % 7:

@@ -147,8 +147,8 @@ class Run(Application):
     def start_sidecar(self):
         if not self.is_plain:
             keys = {"key.producer": "[app_id]", "key.label": "[header:size]"} if self.scenario.meanwhile == "pass" else {}
-            daemon = self.start_daemon({"mode": self.scenario.mode, **keys}, config=self.folder / "harbinger.yaml")
-            self.all_daemons.append(daemon)
+            settings = {"mode": self.scenario.mode, "intake.ignore_rules": None, **keys}
+            self.all_daemons.append(self.start_daemon(settings, config=self.folder / "harbinger.yaml"))
 
     def log(self):
         return "".join(daemon.log() for daemon in self.all_daemons)
@@ -311,13 +311,14 @@ class Run(Application):
 
     def sort_backlog(self):
         """The daemon learns that one job is long. It must then make a pass, unless a rule or an obstacle prevents that. Jobs
-        with a user_id also need the way back, which a work queue lacks if it has copied the intake's exchange."""
+        from a named exchange also need the way back, which a work queue lacks if it has copied the intake's exchange."""
         def work():
             return self.statuses()[0]["work"]
 
         self.teach({"shop/short": 10, "shop/long": 600_000})
         has_priorities = self.scenario.queue == "classic" or harness.rabbitmq_major() >= 4
-        if self.rules_in_force() or work()["obstacle"] or not has_priorities or not self.has_way_back():
+        can_move = self.scenario.exchange == "default" or self.has_way_back()
+        if self.rules_in_force() or work()["obstacle"] or not has_priorities or not can_move:
             self.let_pass(2)
             equal(work()["passes"], 0, "the passes")
         elif self.counts()[1].ready > jobs.JOBS_IN_BACKLOG - jobs.LONG_JOB:  # an earlier rule may have ended jobs

@@ -37,7 +37,7 @@ class Run(Application):
     def __init__(self, scenario, driver, is_plain):
         super().__init__(is_plain)
         self.scenario, self.driver, self.plan = scenario, driver, jobs.plan(scenario)
-        self.queues = [self.with_queue(intake, f"harbinger.work.{intake}") for intake in scenario.intakes]
+        self.queues = [self.with_queue(intake) for intake in scenario.intakes]
         self.folder = pathlib.Path(self.enter_context(tempfile.TemporaryDirectory(prefix="harbinger-generated.")))
         self.floor, self.workers, self.taps, self.all_daemons = Floor(), [], [], []
         self.producer = None  # as the daemon's keys name it
@@ -63,7 +63,7 @@ class Run(Application):
 
     def start_sidecar(self):
         if not self.is_plain:
-            settings = {"mode": "predictive", "snapshot.path": self.folder / "snapshot"}
+            settings = {"mode": "predictive", "intake.ignore_rules": None, "snapshot.path": self.folder / "snapshot"}
             self.all_daemons.append(self.start_daemon(settings, config=self.folder / "harbinger.yaml"))
 
     def await_forwarding(self):
