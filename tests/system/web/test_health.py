@@ -100,8 +100,9 @@ def jobs_without_a_worker_are_an_outage_until_one_comes() -> None:
 
 
 def _see_one_warning(scene: Scene) -> None:
-    """The problems and the check are renewed once a minute."""
+    """The problems and the check are renewed once a minute. The check also finds jobs in the work queue, as workers leave them."""
     def is_renewed() -> bool:
+        scene.publish(1, queue=harness.WORK)
         scene.skip_a_little()
         return scene.skipped_s > 70 and "has jobs and no consumer" in scene.harbinger.log()
     wait_until(is_renewed, what="the check's finding")

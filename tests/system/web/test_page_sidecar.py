@@ -60,7 +60,7 @@ def it_lists_a_celery_worker_and_its_tasks() -> None:
 
 
 def it_lists_a_worker_with_the_package_and_its_long_job() -> None:
-    with Group() as group:
+    with harness.idle_workers(), Group() as group:
         daemon = group.daemon(backend="sidecar")
         group.channel.basic_publish("harbinger.reports", "", json.dumps([{"key": "p/export", "duration_ms": 90000}] * 20))
         wait_for(daemon, "predictor.learned", 20)

@@ -14,7 +14,7 @@ equal, wait_until = harness.equal, harness.wait_until
 def _logged(daemon, queue):
     """The names of the problems that the log has begun and not ended, and the number on its latest line."""
     names, number = [], 0
-    pattern = rf'event=problem\.(found|ended) queue="{queue}" problem=(\w+) problems=(\d+)'
+    pattern = rf'event=problem\.(found|ended) (?:vhost="[^"]*" )?queue="{queue}" problem=(\w+) problems=(\d+)'
     for event, name, number in re.findall(pattern, daemon.log()):
         (names.append if event == "found" else names.remove)(name)
     return sorted(names), int(number)
