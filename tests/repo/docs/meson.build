@@ -23,7 +23,7 @@ test('README as a script', with_rabbit, args: ['--needs', 'celery curl java jq n
 test('manual', with_rabbit, args: ['--needs', 'curl jq pip', '--plugins', 'rabbitmq_management rabbitmq_shovel',
     files('run-page', '../../../docs/getting-started.md', '../../../docs/operating.md')],
   suite: ['docs', 'broker', 'sidecar'], protocol: 'tap', env: live_env, timeout: 600, depends: [harbingerd, harbinger_cli])
-test('manual for the proxy', with_rabbit, args: ['--needs', 'celery curl jq pip',
+test('manual for the proxy', with_rabbit, args: ['--needs', 'celery curl jq pip', '--plugins', 'rabbitmq_management',
     files('run-page', '../../../docs/proxy.md')],
   suite: ['docs', 'broker', 'rabbitmq3'], protocol: 'tap', env: live_env, timeout: 600, depends: [harbingerd, harbinger_cli])
 test('deploy', with_rabbit, args: ['--needs', 'curl promtool systemd-analyze yaml', '--plugins', 'rabbitmq_prometheus',
