@@ -43,9 +43,9 @@ class Stage(contextlib.ExitStack):
         self.kind, self.plain, self.daemon, self.uri = kind, plain, None, harness.AMQP
         self.has_ttl = False
         prefix = f"rules{next(_numbers)}"
-        queues = [f"{prefix}.{word}" for word in ("jobs", "dead", "work", "parked", "reports")]
-        self.intake, self.dead, self.work, self.parked, self.reports = queues
-        self.callback(harness.delete_queues, *queues, exchanges=[self.reports])
+        self.intake, self.dead = f"{prefix}.jobs", f"{prefix}.dead"
+        self.work, self.parked, self.reports = (f"harbinger.{role}.{self.intake}" for role in ("work", "parked", "reports"))
+        self.callback(harness.delete_queues, self.intake, self.dead, self.work, self.parked, self.reports)
         self.direct = self.channel(harness.AMQP)
         self.direct.confirm_delivery()
         self.direct.queue_declare(self.dead, durable=True)
@@ -67,10 +67,8 @@ class Stage(contextlib.ExitStack):
             return
         address = fleet.free_address()
         self.uri = f"amqp://guest:guest@{address}/%2f"
-        self.daemon = self.enter_context(harness.Daemon({
-            "backend": "proxy", "proxy.listen": address, "rpc.listen": "", "intake.queue": self.intake,
-            "work.queue": self.work, "parked.queue": self.parked, "reports.exchange": self.reports,
-            "reports.queue": self.reports, **(settings or {})}, **options))
+        self.daemon = self.enter_context(harness.Daemon({"backend": "proxy", "proxy.listen": address, "rpc.listen": "",
+                                                         **(settings or {})}, queue=self.intake, declare=False, **options))
 
     def user(self, name, read):
         """Adds a user who may only read, and only this queue. Returns the URI for its workers."""

@@ -141,19 +141,9 @@ def a_worker_of_the_intake_does_not_need_the_work_queue(stage):
 
 
 @proxied(CLASSIC)
-def a_worker_that_names_the_work_queue_gets_the_intakes_jobs(stage):
+def the_work_queue_is_no_way_to_the_intakes_jobs(stage):
     stage.declare()
     stage.start()
-    worker = stage.worker(queue=stage.work, uri=stage.user("old", read=stage.work))
-    stage.publish(["job"])
-    equal(worker.work(1), ["job"], "the job")
-    stage.expect_empty()
-
-
-@proxied(CLASSIC)
-def serve_work_queue_false_closes_the_way_through_the_work_queue(stage):
-    stage.declare()
-    stage.start({"proxy.serve_work_queue": "false"})
     equal(refusal(lambda: stage.worker(queue=stage.work))[0], 404, "the reply code while the queue does not exist")
     stage.direct.queue_declare(stage.work, durable=True)
     outsider = stage.worker(prefetch=10, queue=stage.work)
@@ -174,24 +164,6 @@ def readyz_fails_while_the_proxy_cannot_reach_its_upstream(stage):
         stage.start({"proxy.upstream": f"127.0.0.1:{path.port}"})
         stage.wait_readyz(200)
     stage.wait_readyz(503, "the proxy cannot reach RabbitMQ")
-
-
-@proxied(CLASSIC)
-def readyz_fails_while_workers_name_a_work_queue_that_is_lost(stage):
-    stage.declare()
-    stage.direct.queue_declare(stage.parked, durable=True)
-    stage.start()  # it creates the other queues
-    stage.daemon.stop()
-    stage.start({"amqp.topology": "check"})
-    worker = stage.worker(queue=stage.work)
-    stage.wait_readyz(200)
-    stage.direct.queue_delete(stage.work)
-    worker.wait_cancelled()
-    stage.wait_readyz(503, "work.queue")
-    stage.direct.queue_declare(stage.work, durable=True)
-    stage.wait_readyz(200)
-    stage.publish(["job"])
-    equal(stage.worker(queue=stage.work).work(1), ["job"], "the job")
 
 
 harness.main(globals())

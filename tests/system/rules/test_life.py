@@ -9,7 +9,7 @@ NO_INTAKE = "the intake queue does not exist"
 
 def _expect_cancel_at_delete(stage, uri):
     stage.declare()
-    stage.start({"intake.create": "false"})
+    stage.start()
     worker, _ = stage.busy_worker()
     stage.publish(["doomed"] * 5)
     stage.wait_held(5)
@@ -41,7 +41,7 @@ def a_deletion_that_the_daemon_learns_from_a_refusal_cancels_its_workers(stage):
     """A basic.consume that crosses a deletion gets a 404 before any basic.cancel. Deleting only the queue's record makes that
     order certain, and a backlog makes the daemon add a consumer."""
     stage.declare()
-    stage.start({"intake.create": "false"})
+    stage.start()
     worker, _ = stage.busy_worker()
     stage.daemon.signal(signal.SIGSTOP)
     stage.publish(range(200))
@@ -58,7 +58,7 @@ def a_deletion_that_the_daemon_learns_from_a_refusal_cancels_its_workers(stage):
 
 @proxied()
 def without_intake_create_the_application_declares_the_queue(stage):
-    stage.start({"intake.create": "false"}, wait=False)
+    stage.start(wait=False)
     stage.daemon.wait_log("event=intake.missing")
     stage.wait_readyz(503, NO_INTAKE)
     stage.declare({"x-max-length": 1000}, stage.channel())
@@ -81,7 +81,7 @@ def a_learned_consumer_timeout_ends_with_a_queue_that_is_replaced_while_the_inta
         raise harness.Skip("a classic queue has no consumer timeout")
     stage.declare()
     with harness.delivery_timeout(1):
-        stage.start({"intake.create": "false", "intake.idle_after": "1s"})
+        stage.start({"intake.idle_after": "1s"})
         stuck = stage.worker()
         stage.daemon.wait_log("event=queue.holds")
         stage.publish(["slow"])
@@ -128,7 +128,7 @@ def a_single_active_consumer_gets_all_jobs_in_order(stage):
 @everywhere(CLASSIC)
 def an_auto_delete_queue_ends_with_its_last_worker(stage):
     stage.declare(auto_delete=True)
-    stage.start({"intake.create": "false"})
+    stage.start()
     first, last = stage.worker(), stage.worker()
     first.close()
     stage.publish(range(10))

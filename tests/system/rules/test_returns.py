@@ -80,10 +80,7 @@ def max_attempts_overrides_the_delivery_limit(stage):
 
 @everywhere()
 def all_jobs_run_after_an_outage_of_the_workers(stage):
-    """A policy, which the daemon cannot see, has raised the default delivery limit."""
-    stage.declare()
-    if stage.kind == QUORUM:
-        stage.set_policy({"delivery-limit": 1000})
+    stage.declare({"x-delivery-limit": 1000} if stage.kind == QUORUM else None)
     stage.start()
     worker = stage.worker()
     stage.publish(range(10))
