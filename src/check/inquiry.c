@@ -137,6 +137,7 @@ int inquiry_run(const struct inquiry_job *job, struct inquiry **out)
         return ERR_NOMEM;
     *i = (struct inquiry){.job = *job, .untried = job->needs};
     job->evidence->version = link_server_version(job->link);
+    job->evidence->cluster = link_cluster_name(job->link);
     job->evidence->skips_statistics = job->skips_statistics;
     if (job->is_poll)
         evidence_forget_queues(job->evidence);

@@ -38,6 +38,9 @@ void judge_rules(const struct judge *j, const struct judged_queue *intake,
 /* Returns false if Harbinger does not step aside for the intake. */
 bool judge_steps_aside(const struct evidence *e, struct step_aside *out);
 
+/* judge_policies.c */
+void judge_policies(const struct judge *j, const struct judged_queue *intake);
+
 /* judge_spill.c */
 void judge_spill(const struct judge *j, const struct judged_queue *intake);
 

@@ -2,6 +2,8 @@
 
 #include "base/buf.h"
 #include "base/list.h"
+#include "config/known_rules.h"
+#include "config/management_uri.h"
 #include "config/to_tls.h"
 #include "io/amqp/uri.h"
 #include "io/http/client.h"
@@ -15,7 +17,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define ANSWER_FOR   (10 * MONO_S)
+#define ANSWER_FOR (10 * MONO_S)
+/* Nothing depends on a guess while the operator says that no policy applies, so a firewall must not delay the start for long. */
+#define GUESS_FOR    (2 * MONO_S)
 #define POLL_SPACING (400 * MONO_MS)
 
 /* A queue's answer has about 600 bytes for each consumer. */
@@ -24,6 +28,8 @@ enum { MAX_RUNNING = 4, MAX_ANSWER_BYTES = 8 << 20 };
 struct management {
     struct event_base *base;
     const struct conf *conf;
+    struct management_uri place;
+    const char *uri;
     struct err unusable; /* what is wrong with the URI */
     struct tls_caller tls;
     bool is_secure;
@@ -42,19 +48,54 @@ struct management_call {
     struct management *management;
     struct list node; /* while it waits */
     struct buf path, authorization;
+    char address[300];
+    size_t node_index;            /* as in struct management_uri */
     struct http_request *request; /* while it runs */
-    mono_t started_at;
+    mono_t expires_at;
     void (*done)(void *ctx, const struct management_answer *a);
     void *ctx;
 };
 
+/* ---- the address ---- */
+
+static void take_uri(struct management *m, const struct evhttp_uri *u)
+{
+    struct uri amqp;
+    const char *host = u != NULL ? evhttp_uri_get_host(u) : NULL;
+    if (host == NULL || host[0] == '\0') {
+        err_set(&m->unusable, ERR_CONFIG, "management.uri is not a URI with a host");
+        return;
+    }
+    const char *path = evhttp_uri_get_path(u);
+    size_t n_path = strlen(path) - (path[0] != '\0' && path[strlen(path) - 1] == '/');
+    int port = evhttp_uri_get_port(u);
+    m->is_secure = strcmp(evhttp_uri_get_scheme(u), "https") == 0;
+    if (port <= 0)
+        port = m->is_secure ? 443 : 80;
+    snprintf(m->address, sizeof m->address, "%.255s:%d", host, port);
+    snprintf(m->prefix, sizeof m->prefix, "%.*s", (int)n_path, path);
+    if (uri_parse(m->conf->amqp.uri.v[m->place.node], &amqp, &m->unusable) == 0)
+        snprintf(m->vhost, sizeof m->vhost, "%s", amqp.vhost);
+    explicit_bzero(&amqp, sizeof amqp);
+}
+
+static void choose_uri(struct management *m, size_t from)
+{
+    m->uri = management_uri_of(m->conf, from, &m->place);
+    struct evhttp_uri *u = evhttp_uri_parse(m->uri);
+    take_uri(m, u);
+    if (u != NULL)
+        evhttp_uri_free(u);
+}
+
 /* ---- the login ---- */
 
 /* The file is read for every request, so that a rotated password needs no restart. */
-static int amqp_login(const struct conf *c, struct buf *out, struct err *e)
+static int amqp_login(const struct management *m, struct buf *out, struct err *e)
 {
+    const struct conf *c = m->conf;
     struct uri amqp;
-    int r = uri_parse(c->amqp.uri.v[0], &amqp, e);
+    int r = uri_parse(c->amqp.uri.v[m->place.node], &amqp, e);
     if (r == 0)
         r = buf_printf(out, "%s:", amqp.user);
     if (r == 0 && c->amqp.password_file[0] != '\0')
@@ -66,14 +107,14 @@ static int amqp_login(const struct conf *c, struct buf *out, struct err *e)
 }
 
 /* Writes "user:password": the URI's own, or what the daemon sends over AMQP. */
-static int login_of(const struct conf *c, struct buf *out, struct err *e)
+static int login_of(const struct management *m, struct buf *out, struct err *e)
 {
-    struct evhttp_uri *u = evhttp_uri_parse(c->management.uri);
+    struct evhttp_uri *u = evhttp_uri_parse(m->uri);
     if (u == NULL)
         return ERR_NOMEM;
     const char *own = evhttp_uri_get_userinfo(u);
     char *plain = own != NULL ? evhttp_uridecode(own, 0, NULL) : NULL;
-    int r = own == NULL     ? amqp_login(c, out, e)
+    int r = own == NULL     ? amqp_login(m, out, e)
             : plain != NULL ? buf_printf(out, "%s", plain)
                             : ERR_NOMEM;
     free(plain);
@@ -81,10 +122,10 @@ static int login_of(const struct conf *c, struct buf *out, struct err *e)
     return r;
 }
 
-static int authorize(const struct conf *c, struct buf *out, struct err *e)
+static int authorize(const struct management *m, struct buf *out, struct err *e)
 {
     struct buf login = {0};
-    int r = login_of(c, &login, e);
+    int r = login_of(m, &login, e);
     if (r == 0)
         r = buf_printf(out, "Basic ");
     size_t n = login.p != NULL ? strlen(login.p) : 0;
@@ -99,7 +140,7 @@ static int authorize(const struct conf *c, struct buf *out, struct err *e)
 
 static void explain(const struct management_call *call, const struct http_answer *a, struct err *e)
 {
-    const char *address = call->management->address;
+    const char *address = call->address;
     const char *reason = json_string_value(json_object_get(a->body, "reason"));
     if (a->status == 0)
         err_set(e, ERR_LOST, "no answer from the management API at %s%s%s", address,
@@ -119,12 +160,14 @@ static void on_answer(void *ctx, const struct http_answer *a)
     struct management_answer answer = {.body = a->status == 200 ? a->body : NULL,
                                        .not_found = a->status == 404};
     answer.not_json = a->status == 200 && a->body == NULL;
-    answer.broke_off = a->status == 0 && clock_now() - call->started_at < ANSWER_FOR - MONO_S;
+    answer.broke_off = a->status == 0 && clock_now() < call->expires_at - MONO_S;
     call->management->is_silent = a->status == 0;
     if (a->status != 0)
         call->management->answered_at = clock_now();
     if (answer.body == NULL)
         explain(call, a, &answer.why);
+    if (a->status == 0) /* a guess moves on to the next node of the cluster */
+        choose_uri(call->management, call->node_index + 1);
     call->done(call->ctx, &answer);
     json_decref(a->body);
 }
@@ -132,18 +175,23 @@ static void on_answer(void *ctx, const struct http_answer *a)
 static int start(struct management_call *call, struct err *e)
 {
     struct management *m = call->management;
-    call->started_at = clock_now();
+    bool is_optional =
+        management_is_guessed(m->conf) && policies_are_waived(m->conf) && m->answered_at == 0;
+    mono_t timeout = is_optional ? GUESS_FOR : ANSWER_FOR;
+    call->expires_at = clock_now() + timeout;
+    call->node_index = m->place.node;
+    memcpy(call->address, m->address, sizeof call->address);
     *e = m->unusable;
     int r = e->code;
     if (r == 0 && m->is_secure && m->tls.ctx == NULL)
         r = tls_caller_read(&m->tls, e);
     if (r == 0)
-        r = authorize(m->conf, &call->authorization, e);
-    struct http_question q = {.address = m->address,
+        r = authorize(m, &call->authorization, e);
+    struct http_question q = {.address = call->address,
                               .path = call->path.p,
                               .authorization = call->authorization.p,
                               .tls = m->is_secure ? &m->tls : NULL,
-                              .timeout = ANSWER_FOR,
+                              .timeout = timeout,
                               .max_bytes = MAX_ANSWER_BYTES};
     if (r == 0)
         r = http_request_new(m->base, &q, on_answer, call, &call->request);
@@ -229,33 +277,35 @@ mono_t management_reserve(struct management *m, mono_t earliest, unsigned n_queu
     return at;
 }
 
-/* ---- life cycle ---- */
+/* ---- whose API it is ---- */
 
-static void take_uri(struct management *m, const struct evhttp_uri *u)
+/* A node's name may have a domain that the cluster's default name lacks, or the other way round. */
+static bool is_named_after(const char *cluster, const char *node)
 {
-    struct uri amqp;
-    const char *host = u != NULL ? evhttp_uri_get_host(u) : NULL;
-    if (host == NULL || host[0] == '\0') {
-        err_set(&m->unusable, ERR_CONFIG, "management.uri is not a URI with a host");
-        return;
-    }
-    const char *path = evhttp_uri_get_path(u);
-    size_t n_path = strlen(path) - (path[0] != '\0' && path[strlen(path) - 1] == '/');
-    int port = evhttp_uri_get_port(u);
-    m->is_secure = strcmp(evhttp_uri_get_scheme(u), "https") == 0;
-    if (port <= 0)
-        port = m->is_secure ? 443 : 80;
-    snprintf(m->address, sizeof m->address, "%.255s:%d", host, port);
-    snprintf(m->prefix, sizeof m->prefix, "%.*s", (int)n_path, path);
-    if (uri_parse(m->conf->amqp.uri.v[0], &amqp, &m->unusable) == 0)
-        snprintf(m->vhost, sizeof m->vhost, "%s", amqp.vhost);
-    explicit_bzero(&amqp, sizeof amqp);
+    size_t n = strcspn(cluster, ".");
+    return node != NULL && strcspn(node, ".") == n && strncmp(cluster, node, n) == 0;
 }
+
+/* Without a configured name, each node may call the cluster by its own, and a load balancer may have chosen another node. */
+int management_check_cluster(const json_t *overview, const char *cluster, struct err *e)
+{
+    const char *own = json_string_value(json_object_get(overview, "cluster_name"));
+    const json_t *listeners = json_object_get(overview, "listeners");
+    bool is_same = own != NULL && strcmp(own, cluster) == 0;
+    for (size_t i = 0; i < json_array_size(listeners); i++)
+        is_same = is_same || is_named_after(cluster, json_string_value(json_object_get(
+                                                         json_array_get(listeners, i), "node")));
+    return is_same ? 0
+                   : err_set(e, ERR_REFUSED,
+                             "the management API at the usual port belongs to another RabbitMQ");
+}
+
+/* ---- life cycle ---- */
 
 int management_new(struct event_base *base, const struct conf *c, struct management **out)
 {
     *out = NULL;
-    if (c->management.uri[0] == '\0')
+    if (!management_has_uri(c))
         return 0;
     struct management *m = malloc(sizeof *m);
     if (m == NULL)
@@ -267,10 +317,7 @@ int management_new(struct event_base *base, const struct conf *c, struct managem
         free(m);
         return ERR_NOMEM;
     }
-    struct evhttp_uri *u = evhttp_uri_parse(c->management.uri);
-    take_uri(m, u);
-    if (u != NULL)
-        evhttp_uri_free(u);
+    choose_uri(m, 0);
     *out = m;
     return 0;
 }

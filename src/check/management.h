@@ -1,5 +1,5 @@
 /*
- * RabbitMQ's management API at management.uri, for what AMQP does not show. One client serves all queues of
+ * RabbitMQ's management API (config/management_uri.h), for what AMQP does not show. One client serves all queues of
  * a vhost. It never blocks, and it runs only a few requests at a time while the others wait.
  */
 #ifndef HARBINGER_CHECK_MANAGEMENT_H
@@ -30,7 +30,7 @@ struct management_answer {
     struct err why; /* why it has failed; ERR_LOST if there was no answer */
 };
 
-/* Borrows `c`. *out is NULL if management.uri is not set. Returns 0 or ERR_NOMEM: an unusable URI, password
+/* Borrows `c`. *out is NULL if there is no URI. Returns 0 or ERR_NOMEM: an unusable URI, password
  * or certificate makes the requests fail instead. */
 int management_new(struct event_base *base, const struct conf *c,
                    struct management **out) MUST_CHECK;
@@ -47,6 +47,11 @@ bool management_is_silent(const struct management *m);
 mono_t management_answered_at(const struct management *m);
 /* Reserves a time for a poll of so many queues, at `earliest` or later. The times are spaced, so that many queues take turns. */
 mono_t management_reserve(struct management *m, mono_t earliest, unsigned n_queues);
+
+/* A guessed API may be another RabbitMQ's, whose queues have the same names and other rules. Before any of its answers counts, ask
+ * it this, and pass the answer with link_cluster_name. Returns 0, or ERR_REFUSED with `e` set. */
+#define MANAGEMENT_OVERVIEW "overview?disable_stats=true"
+int management_check_cluster(const json_t *overview, const char *cluster, struct err *e) MUST_CHECK;
 
 /* Starts a request. `done` is called once, from the loop, and must free the call. Returns 0 or ERR_NOMEM. */
 int management_ask(struct management *m, const struct management_path *path,

@@ -24,4 +24,10 @@ static inline bool policy_key_federates(const char *key)
  * argument and the policy key with the same meaning. */
 bool known_by_option(const struct conf *conf, struct text name);
 
+/* Whether the operator says that no policy applies to the intake. A policy that Harbinger sees counts all the same. */
+static inline bool policies_are_waived(const struct conf *conf)
+{
+    return known_by_option(conf, text_of("policies"));
+}
+
 #endif

@@ -123,6 +123,7 @@ unit_tests = {
     'conf_yaml': config_dep,
     'pause': config_dep,
     'known_rules': config_dep,
+    'management_uri': config_dep,
     'step_aside': config_dep,
     'queues': config_dep,
     'retired': config_dep,
@@ -132,6 +133,7 @@ unit_tests = {
   'check': {
     'judge': checks_dep,
     'policies': checks_dep,
+    'policy_watch': checks_dep,
     'sightings': checks_dep,
   },
   'restore': {

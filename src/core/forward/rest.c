@@ -20,7 +20,7 @@ enum { MORE_OFTEN_UNSUBSCRIBED = 4 };
 static struct forward_census census_of(const struct forward_facts *f)
 {
     return (struct forward_census){f->intake.consumers, f->work.consumers, f->replicas.consumers,
-                                   f->n_listed_workers, f->work.drops_jobs};
+                                   f->n_listed_workers, forward_risk(f)};
 }
 
 static bool is_empty(const struct forward_facts *f)

@@ -26,7 +26,8 @@ static const char *why(enum forward_obstacle obstacle, const struct forward_subj
     case FORWARD_REFUSED:
     case FORWARD_FAILING: return failure_or(s, "RabbitMQ refuses the jobs");
     case FORWARD_FULL: return "the work queue is full";
-    case FORWARD_UNCOUNTED: return "the workers have not been counted yet";
+    case FORWARD_UNCOUNTED:
+        return "the workers have not been counted yet, or the policies not read";
     case FORWARD_NO_WORKERS: return "no worker consumes the work queue";
     case FORWARD_INTAKE_WORKERS:
         return s->may_be_replicas ? "some workers do not consume the work queue, or a replica "
@@ -37,6 +38,9 @@ static const char *why(enum forward_obstacle obstacle, const struct forward_subj
                "jobs out of order";
     case FORWARD_DELIVERY_LIMIT:
         return "the queue's delivery limit is so low that restarts of Harbinger could drop a job";
+    case FORWARD_UNSEEN_POLICIES:
+        return "the management API does not show the queue's policies, which may set a TTL or a "
+               "limit";
     case FORWARD_WORK_DROPS: return s->loss != NULL ? s->loss : "the work queue could drop jobs";
     }
     return "";
@@ -83,6 +87,8 @@ void forward_words(enum forward_obstacle obstacle, const struct forward_subject 
               "order";
     else if (obstacle == FORWARD_DELIVERY_LIMIT)
         fix = "raise the delivery limit to 3 or more, and above the number of replicas";
+    else if (obstacle == FORWARD_UNSEEN_POLICIES && subject->policy_fix != NULL)
+        fix = subject->policy_fix;
     else if (obstacle == FORWARD_WORK_DROPS && subject->loss_fix != NULL)
         fix = subject->loss_fix;
     (void)snprintf(out->why, sizeof out->why, "%s", why(obstacle, subject));

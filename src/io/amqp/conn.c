@@ -376,6 +376,11 @@ struct server_version conn_server_version(const struct conn *c)
     return c->version;
 }
 
+const char *conn_cluster_name(const struct conn *c)
+{
+    return c->cluster_name;
+}
+
 size_t conn_pending_bytes(const struct conn *c)
 {
     return c->tx.n + (c->bev != NULL ? evbuffer_get_length(bufferevent_get_output(c->bev)) : 0);

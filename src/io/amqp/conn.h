@@ -91,6 +91,9 @@ mono_t conn_refused_at(const struct conn *c);
 bool conn_is_up(const struct conn *c);
 /* All zero until connection.start has arrived, and for a server that is not RabbitMQ. */
 struct server_version conn_server_version(const struct conn *c);
+/* "" until then, and if the server announces none. A longer name is cut. */
+enum { CONN_CLUSTER_NAME_BYTES = 256 };
+const char *conn_cluster_name(const struct conn *c);
 size_t conn_pending_bytes(const struct conn *c);
 uint64_t conn_bytes_in(const struct conn *c);
 uint64_t conn_bytes_out(const struct conn *c);

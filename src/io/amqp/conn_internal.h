@@ -67,6 +67,7 @@ struct conn {
     uint64_t bytes_in, bytes_out;
 
     struct server_version version;
+    char cluster_name[CONN_CLUSTER_NAME_BYTES];
     uint32_t frame_max;
     bool frames_are_largest; /* RabbitMQ allows nobody more */
     uint16_t channel_max;

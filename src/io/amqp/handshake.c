@@ -117,6 +117,8 @@ static int on_start(struct conn *c, const amqp_connection_start_t *start)
         return 0;
     }
     c->version = version_of(&start->server_properties);
+    struct text cluster = property(&start->server_properties, "cluster_name");
+    (void)snprintf(c->cluster_name, sizeof c->cluster_name, "%.*s", (int)cluster.n, cluster.p);
     sm_move(&c->sm, CONN_TUNE);
     return say_start_ok(c, mechanism);
 }

@@ -60,6 +60,7 @@ struct link {
     mono_t password_given_at;
     const char *password_doubt; /* of the latest attempt; a static text, or NULL */
     struct server_version version;
+    char cluster_name[CONN_CLUSTER_NAME_BYTES];
     uint64_t consumer_quota;
     struct link_stats stats;
     uint64_t n_answers;
@@ -249,6 +250,7 @@ static void on_conn_up(void *ctx)
     l->stats.n_failovers += l->broke_at != NULL && l->broke_at != &l->uris[l->at_uri];
     l->broke_at = NULL;
     l->version = conn_server_version(l->conn);
+    memcpy(l->cluster_name, conn_cluster_name(l->conn), sizeof l->cluster_name);
     l->hurried = false;
     l->down_reason[0] = '\0';
     l->n_tried = 0;
@@ -509,6 +511,11 @@ uint64_t link_consumer_quota(const struct link *l)
 struct server_version link_server_version(const struct link *l)
 {
     return l->version;
+}
+
+const char *link_cluster_name(const struct link *l)
+{
+    return l->cluster_name;
 }
 
 const char *link_name(const struct link *l)

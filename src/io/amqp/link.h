@@ -128,6 +128,8 @@ const char *link_peer(const struct link *l);
 /* The version of the node that the link is connected to, or was connected to last. All zero before the
  * first connection and when the server announces no version of RabbitMQ. */
 struct server_version link_server_version(const struct link *l);
+/* The name that the same node gives its cluster, or "". */
+const char *link_cluster_name(const struct link *l);
 /* RabbitMQ's consumer_max_per_channel, once it has closed a connection of this link for that reason; otherwise 0. It is
  * never forgotten, because only another lost connection could tell whether it still applies. */
 uint64_t link_consumer_quota(const struct link *l);

@@ -123,6 +123,7 @@ bool queue_facts_equal(const struct queue_facts *a, const struct queue_facts *b)
            a->retry_delay.min_ms == b->retry_delay.min_ms &&
            a->retry_delay.max_ms == b->retry_delay.max_ms && a->max_priority == b->max_priority &&
            a->unreadable == b->unreadable && a->partition == b->partition &&
+           a->policy_sight == b->policy_sight &&
            a->delivery_limit_by_policy == b->delivery_limit_by_policy &&
            a->dead_letters_by_policy == b->dead_letters_by_policy &&
            a->drops_head == b->drops_head && a->keeps_dead_letters == b->keeps_dead_letters &&

@@ -55,6 +55,14 @@ enum queue_partition {
     PARTITION_MODULUS_HASH,
 };
 
+/* Whether the daemon knows the intake's policies (check/policy_watch.h). */
+enum policy_sight {
+    POLICIES_SEEN,    /* or the operator says that none applies */
+    POLICIES_FADING,  /* what it has seen last still counts, but the operator must act */
+    POLICIES_AWAITED, /* it leaves the queue alone, and has no cause for a warning yet */
+    POLICIES_UNSEEN,  /* it leaves the queue alone */
+};
+
 /* The rules that RabbitMQ applies to a queue. All zero when nothing could be seen. AMQP shows the arguments
  * to a user with configure permission, and policies to nobody. */
 struct queue_facts {
@@ -63,7 +71,7 @@ struct queue_facts {
     bool away;            /* its node or its process is down */
     bool exclusive;       /* it belongs to another connection */
     bool arguments_known; /* so a rule that is not set below is not an argument */
-    bool policies_known;  /* the values below include what policies set */
+    bool policies_known;  /* the values below include what policies set, or none applies */
 
     bool auto_delete;
     bool expires; /* RabbitMQ deletes it when it has been unused for a while */
@@ -92,6 +100,7 @@ struct queue_facts {
     bool unreadable; /* an answer about its arguments was cut or could not be read */
     /* Only the daemon's check and check/sightings.h set the rest, and only for the intake. */
     uint64_t consumer_quota; /* see link_consumer_quota */
+    enum policy_sight policy_sight;
     enum queue_partition partition;
     bool has_unknown_rule; /* intake.ignore_rules does not list it either */
     bool unknown_is_policy;

@@ -4,3 +4,6 @@ foreach name, tags : {'waiting': [], 'returns': [], 'life': [], 'access': [], 'l
     suite: ['rules', 'integration'] + tags, protocol: 'tap', env: live_env, timeout: 300,
     depends: [faultproxy, harbingerd])
 endforeach
+test('rules-policies', with_rabbit, args: ['--plugins', 'rabbitmq_management', python.full_path(), files('test_policies.py')],
+  suite: ['rules', 'integration', 'rabbitmq3', 'sidecar'], protocol: 'tap', env: live_env, timeout: 400, priority: 1,
+  depends: [harbinger_cli, harbingerd])
