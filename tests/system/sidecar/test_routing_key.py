@@ -16,6 +16,7 @@ def _queues(app, *bindings):
         app.v.channel.queue_bind(app.v.declare("dead"), "graveyard", key)
     app.v.channel.queue_bind(app.v.declare(INTAKE), "amq.topic", "order.*")
     app.v.declare(WORK, {"x-max-priority": 2, "x-dead-letter-exchange": "graveyard"})
+    app.v.declare(PARKED)  # which amqp.topology: check requires
 
 
 def _reject_next(app):

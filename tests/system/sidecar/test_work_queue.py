@@ -78,7 +78,7 @@ def the_work_queue_is_not_created_while_the_intake_is_away():
     with Application() as app:
         app.v.declare(INTAKE, {"x-max-length": 7})
         harness.set_queue_state(INTAKE, "crashed", app.v.name)
-        daemon = app.start_daemon()
+        daemon = app.start_daemon(until="problem=node_down")
         assert f"queue '{WORK}' was created" not in daemon.log(), daemon.log()
         harness.set_queue_state(INTAKE, "live", app.v.name)
         daemon.wait_log(f"queue '{WORK}' was created")
@@ -92,6 +92,7 @@ def a_deleted_work_queue_is_noticed_without_a_job():
             app.v.channel.queue_delete(WORK)
             wait_until(lambda: daemon.log().count(f"queue '{WORK}' was created") == 2, what=daemon.log)
             equal(app.v.queues()[WORK][1]["x-max-length"], 7)
+        app.v.declare(PARKED)
         with app.running_daemon({"amqp.topology": "check"}) as daemon:
             app.v.channel.queue_delete(WORK)
             wait_until(lambda: "the work queue is missing" in daemon.http("/readyz")[1])
@@ -215,7 +216,7 @@ def a_redriven_job_has_its_producers_priority_again():
         equal(app.v.get(INTAKE)[1].priority, 1)
 
 
-def a_quorum_work_queue_counts_deliveries_and_orders_levels():
+def a_quorum_work_queue_counts_deliveries():
     _needs_rabbitmq_4()
     with Application() as app:
         app.v.declare("dead")
@@ -228,6 +229,13 @@ def a_quorum_work_queue_counts_deliveries_and_orders_levels():
                 equal(properties.headers.get("x-delivery-count", 0), count)
                 app.v.channel.basic_reject(method.delivery_tag, requeue=True)
             app.v.wait_depth("dead", 1)
+
+
+def a_quorum_work_queue_orders_levels():
+    _needs_rabbitmq_4()
+    with Application(kind=QUORUM) as app:
+        app.declare_intake()
+        with app.forwarding_daemon({**BY_KIND, "work.type": "quorum"}):
             _enqueue(app, "long", "short")
             equal(_order(app, 2), ["short", "long"])
 

@@ -31,7 +31,7 @@ def jobs_wait_in_the_intake_while_there_is_no_worker():
             app.v.declare(INTAKE, kind)
             bodies = _enqueue(app, 200)
             with app.running_daemon() as daemon:
-                daemon.wait_log(f'event=work.no_workers queue="{WORK}"')
+                daemon.wait_log("obstacle=no_workers")
                 equal((app.v.depth(INTAKE), app.v.depth(WORK)), (200, 0))
                 assert "no worker" in daemon.status()["work"]["held_back"]
                 worker = app.start_worker(WORK, auto_ack=True)
