@@ -337,7 +337,7 @@ def a_stream_is_read_by_every_consumer():
         scene.call(scene.observer, spec.Queue.Declare(queue=QUEUE, durable=True, arguments=scene.arguments))
         scene.publish(3)
         if scene.daemon is not None:
-            scene.daemon.wait_log("event=queue.stepped_aside")
+            scene.daemon.wait_log("event=queue.not_taken")
         for name in "first", "second":
             scene.work(scene.worker(name, 10, arguments={"x-stream-offset": "first"}), 3)
         scene.call(scene.channel("get"), spec.Basic.Get(queue=QUEUE))

@@ -113,6 +113,8 @@ def the_work_queue_is_counted_by_rabbitmq():
         group.publish(10, "long")
         wait_counts(daemon, {"p/short": (10, None), "p/long": (10, None)})
         wait_slots(daemon, 1 + 1 + 5)  # a consumer that leaves jobs waiting counts as busy
+        daemon.idle_worker.stop()  # or it could have prefetched the purged jobs
+        wait_slots(daemon, 1 + 5)
         group.channel.queue_purge(harness.WORK)
         wait_slots(daemon, 0)
 

@@ -362,7 +362,8 @@ def a_named_address_comes_before_the_file():
 def the_file_leads_to_the_grpc_port():
     with Setup() as s:
         (s.folder / "token").write_text("sesame\n")
-        s.edit('  listen: ""', f"  listen: {workers.free_address()}\nadmin:\n  socket: ''\n  token_file: {s.folder}/token")
+        s.edit("\nqueues:", f"\nrpc:\n  listen: {workers.free_address()}\n"
+                            f"admin:\n  socket: ''\n  token_file: {s.folder}/token\nqueues:")
         daemon = s.start()
         said = s.run("dlq", "list", *FILE)
         assert "0 dead letters" in said and "only about queue 'media'" in said and "'orders'" in said, said
@@ -380,7 +381,7 @@ def the_file_in_the_working_directory_never_redirects_a_purge():
         s.vhost.declare("harbinger.work.orders")
         said = s.run("purge", "--yes", f"--set=amqp.uri={s.vhost.uri()}", "--set=queues=[{name: orders}]")
         assert "purged: 3 from the queue 'orders'" in said and "not read, because --set" in said, said
-        assert "the environment" in s.run("purge", "--yes", HARBINGER_AMQP_URI=s.vhost.uri(), code=2)
+        assert "the environment" in s.run("purge", "--yes", HARBINGER_AMQP_URI=s.vhost.uri(), code=1)
         if os.geteuid() == 0:
             os.chown(s.file, 1, 1)
             assert "belongs to another user" in s.run("purge", "--yes", "--queue=media", code=2)

@@ -134,7 +134,7 @@ def a_work_queue_that_two_intakes_share_is_reported():
             daemon.wait_log("event=work.shared")
             assert f"'{other}'" in value(daemon, "replicas.conflict")
             problem, = (one for one in value(daemon, "problems") if one["problem"] == "shared_work_queue")
-            equal(f"{problem['what']}; {problem['fix']}", value(daemon, "replicas.conflict"), "the problem")
+            equal(f"{problem['what']}: {problem['fix']}", value(daemon, "replicas.conflict"), "the problem")
             equal(daemon.metrics()["harbinger_work_queue_conflict"], 1, "the metric")
         copy.stop()
         wait_for(first, "replicas.conflict", "")
