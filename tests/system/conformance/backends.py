@@ -10,7 +10,7 @@ import harness  # noqa: E402
 import pika  # noqa: E402
 import rpc  # noqa: E402
 import workers as fleet  # noqa: E402
-from oracle import INTAKE, REPORTS, WORK, unsettled  # noqa: E402
+from oracle import INTAKE, WORK, unsettled  # noqa: E402
 
 LIMIT = 60  # seconds for what must come
 
@@ -32,7 +32,7 @@ class Intake:
     def report(self, label, ms, count=40):
         for _ in range(count):
             body = {"key": f"-/{label}", "duration_ms": ms, "outcome": "ok"}
-            self.channel.basic_publish(REPORTS, "", json.dumps(body).encode())
+            self.channel.basic_publish(harness.REPORTS_EXCHANGE, "", json.dumps(body).encode())
 
     def ready(self, name):
         return harness.ready_count(self.channel, name)
@@ -66,6 +66,12 @@ class Backend:
         worker = self.new_worker()
         self.open.append(worker)
         return worker
+
+    def hear_reports(self):
+        """The proxy's reports queue comes with its first worker."""
+        worker = self.worker()
+        harness.wait_until(lambda: self.daemon.status()["reports"]["consuming"], LIMIT, "a way for reports")
+        worker.vanish()
 
     def settle_down(self, count):
         """Until all of `count` messages have left the intake's ready ones, and are where they can be taken."""
@@ -122,8 +128,8 @@ class RabbitWorker:
             self.connection.close()
 
 
-class RabbitMQ(Backend):
-    name = "rabbitmq"
+class Sidecar(Backend):
+    name = "sidecar"
     base = {"backend": "sidecar"}
 
     def new_worker(self):
@@ -205,8 +211,8 @@ class StreamWorker:
         self.client.close()
 
 
-class Harbinger(Backend):
-    name = "harbinger"
+class Proxy(Backend):
+    name = "proxy"
 
     def __init__(self, **settings):
         rpc.need()
@@ -224,4 +230,4 @@ class Harbinger(Backend):
         return unsettled()
 
 
-BACKENDS = [RabbitMQ, Harbinger]
+BACKENDS = [Sidecar, Proxy]

@@ -50,6 +50,7 @@ def _happens(condition, expected):
 
 def _teach(b):
     """Three kinds of work whose durations are far apart."""
+    b.hear_reports()
     for label, ms in (("slow", 900), ("medium", 60), ("fast", 1.5)):
         b.intake.report(label, ms)
     b.learned(120)
@@ -111,7 +112,7 @@ def the_job_of_a_worker_that_is_gone_comes_again(backend):
 
 
 def the_job_of_a_worker_that_says_nothing_comes_again(backend):
-    settings = {"broker__lease": "300ms"} if backend.name == "harbinger" else {}
+    settings = {"broker__lease": "300ms"} if backend.name == "proxy" else {}
     with backend(**settings) as b:
         b.intake.publish(b"x")
         silent = b.worker()
@@ -137,12 +138,12 @@ def a_job_that_fails_three_times_is_parked_with_the_reason(backend):
 
 def work_that_has_waited_long_is_promoted(backend):
     settings = {"broker__aging_threshold": "200ms", "broker__aging_interval": "20ms"}
-    with backend(policy="paper", **(settings if backend.name == "harbinger" else {})) as b:
+    with backend(policy="paper", **(settings if backend.name == "proxy" else {})) as b:
         _teach(b)
         b.intake.publish(b"slow", "slow")
         b.settle_down(1)
         time.sleep(1)  # two thresholds and a half: it has climbed two levels
-        if backend.name == "harbinger":  # a daemon that was held up meanwhile has promoted it only once
+        if backend.name == "proxy":  # a daemon that was held up meanwhile has promoted it only once
             wait_until(lambda: b.daemon.status()["broker"]["levels"][0]["waiting"] == 1, what="the job at the first level")
         b.intake.publish(b"fast", "fast")
         b.settle_down(2)
@@ -150,8 +151,9 @@ def work_that_has_waited_long_is_promoted(backend):
 
 
 def levels_share_worker_time_by_weights(backend):
-    settings = {"broker__weights": "[8, 3, 1]", "broker__aging_threshold": "0"} if backend.name == "harbinger" else {}
+    settings = {"broker__weights": "[8, 3, 1]", "broker__aging_threshold": "0"} if backend.name == "proxy" else {}
     with backend(policy="paper", **settings) as b:
+        b.hear_reports()
         for label, ms in (("slow", 40), ("medium", 20), ("fast", 10)):
             b.intake.report(label, ms)
         b.learned(120)
@@ -210,7 +212,7 @@ def a_lost_connection_loses_nothing(backend):
 
 
 def what_is_not_held_waits_in_the_intake(backend):
-    settings = {"intake__channels": 1, "intake__window": 10} if backend.name == "harbinger" else {"intake__window": 10}
+    settings = {"intake__channels": 1, "intake__window": 10} if backend.name == "proxy" else {"intake__window": 10}
     with backend(**settings) as b:
         for number in range(50):
             b.intake.publish(b"%d" % number)
@@ -242,7 +244,7 @@ ROWS = {
         [the_job_of_a_worker_that_says_nothing_comes_again, a_repeated_settlement_does_no_harm],
     "By default, a job is parked after three failures.": [a_job_that_fails_three_times_is_parked_with_the_reason],
 }
-COLUMNS = {"rabbitmq": "sidecar", "harbinger": "gRPC"}  # the workers of backend harbinger use gRPC here
+COLUMNS = {"sidecar": "sidecar", "proxy": "gRPC"}  # the proxy's workers use gRPC here
 
 
 def _documented():

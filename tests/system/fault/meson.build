@@ -14,9 +14,9 @@
 #   10     one or both connections go silent without closing
 #   11     a slow network, late answers
 #   12-13  memory and disk alarms, also at the start
-#   14-15  the work queue or its binding is gone, or an alternate exchange takes every job
+#   14     the work queue is gone
 #   16     the intake queue is deleted and created again
-#   17     the work queue or the parked queue is full and rejects publishes; one of several queues behind an exchange rejects or never confirms
+#   17     the work queue or the parked queue is full and rejects publishes; the parked queue never confirms
 #   18     the work queue is full and drops jobs; RabbitMQ loses them, and the log, a metric and `harbinger check` warn of it
 #   19     a queue's process or the vhost crashes. This can repeat acknowledged jobs too, because RabbitMQ 3.10 forgets some acks from
 #          shortly before and after the crash of a classic queue's process.

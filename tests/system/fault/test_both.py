@@ -21,14 +21,19 @@ WINDOW, LOAD = 500, 1500
 QUICK = {"amqp.heartbeat": "4s", "amqp.reconnect_min": "10ms", "amqp.reconnect_max": "50ms"}
 
 
-class _RabbitMQ:
+class _Sidecar:
     """A daemon that forwards; what came out is in the work queue."""
-    name = "rabbitmq"
+    name = "sidecar"
     without = (".*", "^$", ".*")  # configure, write, read: without the right that it works with
 
     def __init__(self, settings=None, **options):
         harness.delete_topology()
         self.daemon = Daemon({**QUICK, "intake.window": WINDOW, **(settings or {})}, **options)
+        self.tally = oracle.Tally()
+
+    def take_out(self):
+        """Empties the work queue. Its jobs count in the verdict."""
+        self.tally.drain()
 
     def handled(self):
         """How many messages it is done with."""
@@ -37,7 +42,8 @@ class _RabbitMQ:
     def judge(self, producers, **bounds):
         """When nothing is left at the intake, unacked deliveries included."""
         wait_until(lambda: oracle.unsettled() == 0, 60, lambda: f"an empty intake: {self.daemon.status()}")
-        oracle.settle(self.daemon, producers, **bounds)
+        oracle.wait_forwarded(self.daemon)
+        oracle.Verdict(producers, self.tally.drain()).expect(**bounds)
 
     def came_out(self):
         with harness.connect(self.daemon.settings["amqp.uri"]) as connection:
@@ -50,9 +56,9 @@ class _RabbitMQ:
         self.daemon.__exit__(*details)
 
 
-class _Harbinger(_RabbitMQ):
+class _Proxy(_Sidecar):
     """A daemon that holds; what came out was begun with by one of its workers."""
-    name = "harbinger"
+    name = "proxy"
     without = (".*", ".*", "^$")
 
     def __init__(self, settings=None, **options):
@@ -60,6 +66,9 @@ class _Harbinger(_RabbitMQ):
         super().__init__({"backend": "proxy", "rpc.listen": address, "intake.channels": 1, "broker.lease": "60s",
                           **(settings or {})}, **options)
         self.workers = fleet.Workers(address, handle_ms=1, credit=4)
+
+    def take_out(self):
+        """The workers have taken them."""
 
     def came_out(self):
         return len(self.workers.lines())
@@ -74,7 +83,7 @@ class _Harbinger(_RabbitMQ):
         super().__exit__(*details)
 
 
-BACKENDS = (_RabbitMQ, _Harbinger)
+BACKENDS = (_Sidecar, _Proxy)
 
 
 def _usually(backend):
@@ -94,8 +103,9 @@ def _wait_lost(daemon, before, role):
 
 def sigstop_beyond_the_heartbeat_acks_nothing_with_an_old_tag():
     """On waking it reads confirms, and that their deliveries' connection has ended. (test_hold.py has the other backend)"""
-    with Proxy(harness.amqp_port()) as proxy, _RabbitMQ({"amqp.heartbeat": "6s"}, uri=proxy.uri()) as side:
+    with Proxy(harness.amqp_port()) as proxy, _Sidecar({"amqp.heartbeat": "6s"}, uri=proxy.uri()) as side:
         daemon = side.daemon
+        daemon.wait_room(1)
         publish = proxy.links(daemon)["publish"]
         published = WINDOW - WINDOW // 4
         with harness.suspended_queue(WORK):
@@ -173,8 +183,8 @@ class _Equals:
         self.confirmed.add(number)
 
 
-def _quiet(proxy, daemon):
-    """The bytes of each connection, once both are up, all is forwarded, and there is nothing left to say."""
+def _quiet(proxy, daemon, n_links):
+    """The bytes of each connection, once all are up, all is forwarded, and there is nothing left to say."""
     last = [None]
 
     def same():
@@ -182,18 +192,20 @@ def _quiet(proxy, daemon):
         if not (status["ready"] and status["reports"]["consuming"] and oracle.is_forwarded(daemon)):
             return False
         before, last[0] = last[0], proxy.connections()
-        return len(last[0]) == 2 and before == last[0]
-    wait_until(same, what=lambda: f"two quiet links: {last[0]} {daemon.status()['links']}")
+        return len(last[0]) == n_links and before == last[0]
+    wait_until(same, what=lambda: f"{n_links} quiet links: {last[0]} {daemon.status()['links']}")
     return last[0]
 
 
 def _sweep(proxy, side, sent, number, direction):
     """Cuts the link after n bytes of what one message makes go over it, for all n or some: the new link, how many times."""
+    n_links = len(proxy.connections())
+
     def let_one_through():
         handled = side.handled()
         sent.publish()
         wait_until(lambda: side.handled() > handled, what="a message without a fault")
-        return _quiet(proxy, side.daemon)[number][1 if direction == "up" else 2]
+        return _quiet(proxy, side.daemon, n_links)[number][1 if direction == "up" else 2]
     before = let_one_through()  # the intake may have had to be consumed first, which is more than a message makes
     size = let_one_through() - before
     points = range(1, size + 1, 1 if harness.LONG else max(1, size // 6))
@@ -201,14 +213,14 @@ def _sweep(proxy, side, sent, number, direction):
         proxy(f"cut {number} {direction} {n} {'rst' if n % 2 else 'fin'}")
         sent.publish()
         wait_until(lambda: number not in proxy.connections(), what=f"a cut after {n} of {size} bytes")
-        number = max(_quiet(proxy, side.daemon))  # the new one
+        number = max(_quiet(proxy, side.daemon, n_links))  # the new one
     print(f"# {side.name}, {direction}: cut at {len(points)} of {size} bytes", flush=True)
     return number, len(points)
 
 
 def a_link_cut_anywhere_in_a_frame_truncates_no_message():
-    plan = {_RabbitMQ: (("publish", "up"), ("consume", "up"), ("consume", "down")),
-            _Harbinger: (("consume", "up"), ("consume", "down"))}
+    plan = {_Sidecar: (("publish", "up"), ("consume", "up"), ("consume", "down")),
+            _Proxy: (("consume", "up"), ("consume", "down"))}
     for backend, links in plan.items():
         with Proxy(harness.amqp_port()) as proxy, backend({"amqp.heartbeat": "30s"}, uri=proxy.uri()) as side:
             sent, cuts, now = _Equals(), 0, proxy.links(side.daemon)
@@ -223,6 +235,7 @@ def a_link_cut_anywhere_in_a_frame_truncates_no_message():
 # --- refused ------------------------------------------------------------------------------------
 
 SIDE_URI = harness.AMQP.replace("guest:guest", "side:first")
+IMPERSONATES = {"work.impersonate": "true"}  # some of the oracle's jobs have guest's user_id
 
 
 def _permit(*rights, user="side", vhost="/"):
@@ -232,6 +245,7 @@ def _permit(*rights, user="side", vhost="/"):
 def _add_user(password):
     ctl("delete_user", "side", check=False)
     ctl("add_user", "side", password)
+    ctl("set_user_tags", "side", "impersonator")
     _permit(".*", ".*", ".*")
 
 
@@ -253,7 +267,7 @@ def _wait_back(daemon):
 
 
 def a_rotated_password_and_a_deleted_user_are_waited_for():
-    for backend in _usually(_Harbinger):
+    for backend in _usually(_Proxy):
         with tempfile.NamedTemporaryFile("w+") as secret:
             def write(text, secret=secret):
                 secret.seek(0)
@@ -265,7 +279,7 @@ def a_rotated_password_and_a_deleted_user_are_waited_for():
                 ctl("close_all_connections", "rotated")
             _add_user("first")
             write("first\nonly the first line counts\n")
-            with backend({"amqp.password_file": secret.name}, uri=SIDE_URI) as side:
+            with backend({**IMPERSONATES, "amqp.password_file": secret.name}, uri=SIDE_URI) as side:
                 producers = [oracle.publish(300)]
                 _wait_refused(side.daemon, rotate)
                 producers.append(oracle.publish(300, 300))
@@ -285,7 +299,7 @@ def _add_vhost():
 
 def a_deleted_vhost_is_waited_for_and_made_use_of_again():
     uri = harness.AMQP.replace("%2f", "side")
-    for backend in _usually(_RabbitMQ):
+    for backend in _usually(_Sidecar):
         _add_vhost()
         with backend(uri=uri) as side:
             oracle.publish(100, uri=uri)
@@ -293,6 +307,7 @@ def a_deleted_vhost_is_waited_for_and_made_use_of_again():
             _wait_refused(side.daemon, lambda: ctl("delete_vhost", "side"))
             before = len(side.daemon.log())
             _add_vhost()
+            harness.declare_if_missing(INTAKE, uri)
             _wait_back(side.daemon)
             wait_until(lambda: "was created" in side.daemon.log()[before:], what="the queues, made again")
             handled = side.handled()
@@ -303,10 +318,11 @@ def a_deleted_vhost_is_waited_for_and_made_use_of_again():
 
 def a_revoked_permission_is_waited_for():
     _add_user("first")
-    for backend in _usually(_RabbitMQ):
-        with backend(uri=SIDE_URI) as side:
+    for backend in _usually(_Sidecar):
+        with backend(IMPERSONATES, uri=SIDE_URI) as side:
             producers = [oracle.publish(300)]
             wait_until(lambda: side.handled() == 300, what="300 messages handled")
+            side.take_out()  # a sidecar that cannot hear its replicas would take the idle worker of a backlog for their restore
             _permit(*backend.without)
             ctl("close_all_connections", "revoked")
             before = len(side.daemon.log())
@@ -346,7 +362,7 @@ def crashed_queues_lose_nothing_and_what_was_nacked_is_published_again():
 
             def publish(producers=producers):
                 producers.append(oracle.Producer(LOAD, LOAD * len(producers)))
-            for queue in (WORK, INTAKE) if backend is _RabbitMQ else (INTAKE,):
+            for queue in (WORK, INTAKE) if backend is _Sidecar else (INTAKE,):
                 handled = side.handled()
                 publish()
                 wait_until(lambda h=handled: side.handled() >= h + 300, what="a flow")
@@ -361,7 +377,7 @@ def crashed_queues_lose_nothing_and_what_was_nacked_is_published_again():
 
 
 def a_virtual_host_that_crashes_is_waited_for():
-    for backend in _usually(_RabbitMQ):
+    for backend in _usually(_Sidecar):
         with backend() as side:
             producer = oracle.Producer(2 * LOAD)
             wait_until(lambda: side.handled() > 0, what="a flow")
@@ -380,7 +396,8 @@ def a_wall_clock_that_jumps_expires_nothing():
     """Held for a moment, in which the wall clock says that hours went by. (test_hold.py has the other backend)"""
     with tempfile.TemporaryDirectory() as folder, Proxy(harness.amqp_port()) as proxy, harness.connect() as connection:
         env, offset = harness.fake_wall_clock(folder)
-        with _RabbitMQ({"amqp.heartbeat": "30s"}, uri=proxy.uri(), env=env) as side:
+        with _Sidecar({"amqp.heartbeat": "30s"}, uri=proxy.uri(), env=env) as side:
+            side.daemon.wait_room(1)
             publish = proxy.links(side.daemon)["publish"]
             with harness.suspended_queue(WORK):
                 channel = connection.channel()
@@ -406,7 +423,7 @@ def it_takes_as_many_descriptors_as_it_may():
 
 
 def without_descriptors_a_lost_link_comes_back_when_there_are_some():
-    for backend in _usually(_RabbitMQ):
+    for backend in _usually(_Sidecar):
         with Proxy(harness.amqp_port()) as proxy, backend(uri=proxy.uri()) as side:
             producer, pid = oracle.Producer(LOAD), side.daemon.process.pid
             wait_until(lambda: side.handled() > 0, what="a flow")

@@ -1,4 +1,4 @@
-"""The broker dies, blocks, closes connections or loses queues. (Faults 6, 8, 12 to 18)
+"""The broker dies, blocks, closes connections or loses queues. (Faults 6, 8, 12 to 14 and 16 to 18)
 
 A death of the broker counts only if at least 100 messages were held, and at least one came again.
 """
@@ -13,7 +13,7 @@ import harness  # noqa: E402
 import oracle  # noqa: E402
 import proxy  # noqa: E402
 from harness import Daemon, ctl, equal, wait_until  # noqa: E402
-from oracle import INTAKE, PARKED, WORK, queue_ready  # noqa: E402
+from oracle import INTAKE, PARKED, REPORTS, WORK, queue_ready  # noqa: E402
 
 WINDOW = 500  # how many messages a test publishes, and what it allows, follows from it
 KILLS, STOPS = (int(os.environ.get("HARBINGER_FAULT_COUNT", many if harness.LONG else "1")) for many in ("50", "3"))
@@ -86,11 +86,11 @@ def broker_stop_app_and_start_app_lose_nothing():
 
 
 def _close_link(role):
-    """RabbitMQ closes the daemon's connection for "consume" or "publish"."""
-    closed = harness.evaluate(f"""length([rabbit_networking:close_connection(P, "test") || P <- rabbit_networking:connections(),
-        [{{client_properties, L}}] <- [catch rabbit_networking:connection_info(P, [client_properties])],
-        {{<<"connection_name">>, _, Name}} <- L, binary:match(Name, <<"{role}">>) =/= nomatch]).""")
-    equal(closed, "1", f"connections for {role}")
+    """RabbitMQ closes the daemon's connection for "consume" or "publish". Of those that publish, the jobs' has sent most."""
+    harness.evaluate(f"""{{_, Busiest}} = lists:max([{{Bytes, P}} || P <- rabbit_networking:connections(),
+        [{{client_properties, L}}, {{recv_oct, Bytes}}] <- [catch rabbit_networking:connection_info(P, [client_properties, recv_oct])],
+        {{<<"connection_name">>, _, Name}} <- L, binary:match(Name, <<"{role}">>) =/= nomatch]),
+        rabbit_networking:close_connection(Busiest, "test").""")
 
 
 def closing_one_link_stops_the_other_and_loses_nothing():
@@ -143,13 +143,13 @@ def disk_alarm_that_is_on_at_the_start_is_reported_and_waited_for():
         ctl("set_disk_free_limit", "999GB")
         try:
             daemon.start(wait=False)
-            daemon.wait_log("event=link.blocked link=publish")
+            daemon.wait_log(f'event=link.blocked vhost="/" queue="{INTAKE}" link=publish')
             wait_until(lambda: daemon.status()["links"]["publish"]["blocked"], what="blocked in the status")
             equal(daemon.http("/livez")[0], 200, "livez")
             assert daemon.status()["intake"]["held"] <= WINDOW, daemon.status()
         finally:
             ctl("set_disk_free_limit", "50MB")
-        daemon.wait_log("event=link.unblocked link=publish")
+        daemon.wait_log(f'event=link.unblocked vhost="/" queue="{INTAKE}" link=publish')
         oracle.settle(daemon, [producer], at_most_duplicated=WINDOW)
 
 
@@ -176,94 +176,28 @@ def deleted_work_queue_pauses_and_nothing_is_parked_or_acked():
         oracle.Verdict([first, second], tally.drain()).expect()
 
 
-def unbound_work_exchange_is_waited_for_and_a_lone_wrong_key_is_parked():
-    harness.delete_topology()
-    with harness.connect() as connection:
-        channel = connection.channel()
-        channel.exchange_declare("jobs.in", "fanout", durable=True)
-        channel.exchange_declare("jobs.out", "direct", durable=True)
-        channel.queue_declare(WORK, durable=True, arguments={"x-max-priority": 2})  # as it is bound
-        with Daemon({"work.exchange": "jobs.out", "intake.window": WINDOW}, wait=False) as daemon:
-            daemon.wait_log("event=ready")
-            channel.queue_bind(INTAKE, "jobs.in")
-            channel.queue_bind(WORK, "jobs.out", "good")
-            first = oracle.publish(300, exchange="jobs.in", key="good")
-            oracle.wait_forwarded(daemon)
-            # All are returned: the destination's fault.
-            channel.queue_unbind(WORK, "jobs.out", "good")
-            second = oracle.publish(300, 300, exchange="jobs.in", key="good")
-            wait_until(lambda: _work(daemon)["returned"] >= 600, what=lambda: f"two trials: {_work(daemon)}")
-            time.sleep(2)
-            assert _work(daemon)["returned"] < 600 + 5 * 300, "it spins"
-            equal(daemon.status()["intake"]["held"], 300, "held")
-            equal(queue_ready(PARKED), 0, "parked")
-            channel.queue_bind(WORK, "jobs.out", "good")
-            oracle.wait_forwarded(daemon)
-            # One is returned while others get through: its own fault.
-            lone = oracle.publish(1, 600, exchange="jobs.in", key="nowhere")
-
-            def parked():
-                others.append(oracle.publish(5, 700 + 5 * len(others), exchange="jobs.in", key="good"))
-                return queue_ready(PARKED) == 1
-            others = []
-            wait_until(parked, 60, lambda: f"one parked: {_work(daemon)}")
-            oracle.wait_forwarded(daemon)
-            tally = oracle.Tally().drain()
-            equal(tally.seen[600], 0, "the lone message at work")
-            tally.drain(PARKED)
-            assert None not in {r for r, n in tally.reasons.items() if n == 1}, tally.reasons
-            oracle.Verdict([first, second, lone, *others], tally).expect()
-        channel.exchange_delete("jobs.in")
-        channel.exchange_delete("jobs.out")
-
-
-def messages_that_an_alternate_exchange_takes_are_not_lost():
-    harness.delete_topology()
-    with harness.connect() as connection:
-        channel = connection.channel()
-        channel.exchange_declare("jobs.rest", "fanout", durable=True)
-        channel.exchange_declare("jobs.out", "direct", durable=True, arguments={"alternate-exchange": "jobs.rest"})
-        channel.exchange_declare("jobs.in", "fanout", durable=True)
-        channel.queue_declare("rest", durable=True)
-        channel.queue_bind("rest", "jobs.rest")
-        channel.queue_declare(WORK, durable=True, arguments={"x-max-priority": 2})
-        channel.queue_bind(WORK, "jobs.out", "good")
-        with Daemon({"work.exchange": "jobs.out"}) as daemon:
-            channel.queue_bind(INTAKE, "jobs.in")
-            good = oracle.publish(200, exchange="jobs.in", key="good")
-            stray = oracle.publish(200, 200, exchange="jobs.in", key="nowhere")
-            oracle.wait_forwarded(daemon)
-            equal(_work(daemon)["returned"], 0, "returned")
-            equal(queue_ready("rest"), 200, "taken by the alternate exchange")
-            oracle.Verdict([good, stray], oracle.Tally().drain().drain("rest")).expect()
-        harness.delete_queues("rest", exchanges=["jobs.in", "jobs.out", "jobs.rest"])
-
-
 def deleted_and_recreated_intake_is_consumed_again():
     with _by_hand() as daemon:
         first = oracle.publish(300)
         oracle.wait_forwarded(daemon)
         ctl("delete_queue", INTAKE)
-        daemon.wait_log("event=consumer.down queue=harbinger.intake")
-        with harness.connect() as connection:
-            connection.channel().queue_declare(INTAKE, durable=True)
+        daemon.wait_log(f'event=consumer.down vhost="/" queue={INTAKE} ')
+        harness.declare_if_missing(INTAKE)
         wait_until(lambda: daemon.status()["intake"]["state"] == "consuming", 40,
                    lambda: f"consuming: {daemon.status()['intake']}")
         second = oracle.publish(300, 300)
         oracle.settle(daemon, [first, second])
 
 
-def deleted_queues_are_made_again_under_declare():
+def the_daemons_own_queues_are_made_again_under_declare():
     with _fresh() as daemon:
-        for queue in (WORK, PARKED, INTAKE):
+        for queue in (WORK, REPORTS, INTAKE):
             ctl("delete_queue", queue)
-        # Without its work queue the daemon stops consuming, so the intake may go without a cancel.
-        wait_until(lambda: INTAKE in ctl("list_queues", "name"), what="a new intake")
+        harness.declare_if_missing(INTAKE)
+        wait_until(lambda: {WORK, REPORTS} <= set(ctl("list_queues", "name").split()), what="new queues for work and reports")
         wait_until(lambda: daemon.status()["intake"]["state"] == "consuming", 40,
                    lambda: f"consuming: {daemon.status()['intake']}")
-        producer = oracle.publish(300)
-        wait_until(lambda: PARKED in ctl("list_queues", "name"), what="a queue for parking")
-        oracle.settle(daemon, [producer])
+        oracle.settle(daemon, [oracle.publish(300)])
 
 
 def full_work_queue_that_rejects_is_waited_for_without_spinning():

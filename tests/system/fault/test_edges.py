@@ -12,20 +12,18 @@ import harness  # noqa: E402
 import oracle  # noqa: E402
 import pika  # noqa: E402
 import proxy  # noqa: E402
-from harness import Daemon, ctl, equal, wait_until  # noqa: E402
+from harness import REPORTS_EXCHANGE, Daemon, ctl, equal, wait_until  # noqa: E402
 from oracle import INTAKE, PARKED, WORK, is_forwarded, queue_ready, unsettled  # noqa: E402
 
-REPORTS = "harbinger.reports"
 WINDOW = 500
 
 # The daemon does not cancel an intake that could expire, so it keeps its jobs while the work queue is missing.
 STAYS_CONSUMED = {"x-expires": 3600_000}
 
 
-def _publish(channel, count, body=b"", routing_key=INTAKE, exchange="", **properties):
+def _publish(channel, count, body=b"", **properties):
     for number in range(count):
-        channel.basic_publish(exchange, routing_key, b"%06d" % number + body,
-                              pika.BasicProperties(delivery_mode=2, **properties))
+        channel.basic_publish("", INTAKE, b"%06d" % number + body, pika.BasicProperties(delivery_mode=2, **properties))
     channel.queue_declare(INTAKE, passive=True)  # answered when all of them are in it
 
 
@@ -40,7 +38,7 @@ def large_messages_do_not_use_up_a_quorum_intakes_delivery_limit():
         channel.confirm_delivery()
         _publish(channel, count, b"q" * 4000)
         between("delay all both 10")
-        with Daemon({"intake.window_bytes": "64KiB"}, uri=between.uri()) as daemon:
+        with Daemon({"intake.window_bytes": "64KiB", "work.type": "classic"}, uri=between.uri()) as daemon:
             wait_until(lambda: is_forwarded(daemon), 90, lambda: f"an empty intake: {daemon.status()['intake']}")
             wait_until(lambda: queue_ready(WORK) == count, 20, lambda: f"all in the work queue: {queue_ready(WORK)}")
             got = harness.get_all(channel, WORK)
@@ -54,9 +52,9 @@ def slow_answer_about_the_topology_does_not_stop_the_start():
     with proxy.Proxy(harness.amqp_port()) as between:
         between("delay all down 600")  # so that no answer has come before they are held
         with Daemon(uri=between.uri(), wait=False) as daemon:
-            daemon.wait_log("event=link.up link=consume")
+            daemon.wait_log('event=link.up vhost="/" link=consume')
             between("hold all down")
-            daemon.wait_log("event=link.down link=consume", 40)
+            daemon.wait_log("no answer in time", 40)  # about the publishers; the time for the topology is shorter
             between("delay all down 0")
             between("resume all down")
             daemon.wait_log("event=ready", 40)
@@ -71,9 +69,11 @@ def messages_that_expire_while_held_go_to_the_dead_letter_exchange():
         channel.queue_declare("dead", durable=True)
         channel.queue_declare(INTAKE, durable=True, arguments={**STAYS_CONSUMED, "x-dead-letter-exchange": "",
                                                                "x-dead-letter-routing-key": "dead"})
+        channel.queue_declare(PARKED, durable=True)
         with Daemon():
             pass  # it has made the queues; the next would make them again after 5 s
-        with Daemon({"amqp.topology": "off"}) as daemon:
+        with Daemon({"amqp.topology": "check"}) as daemon:
+            daemon.wait_room(count)
             channel.queue_delete(WORK)
             _publish(channel, count, expiration="10000")
             wait_until(lambda: daemon.status()["intake"]["held"] == count, what="all held")
@@ -84,7 +84,7 @@ def messages_that_expire_while_held_go_to_the_dead_letter_exchange():
             wait_until(lambda: queue_ready("dead") == count, what=lambda: f"dead letters: {queue_ready('dead')}")
 
 
-def a_missing_work_queue_is_tried_with_one_message_also_when_no_old_one_is_left():
+def a_missing_work_queue_gets_no_backlog_also_when_no_old_message_is_left():
     count = 100
     harness.delete_topology()
     with harness.connect() as connection:
@@ -93,6 +93,7 @@ def a_missing_work_queue_is_tried_with_one_message_also_when_no_old_one_is_left(
         pass
     with Daemon({"amqp.topology": "off"}) as daemon, harness.connect() as connection:
         channel = connection.channel()
+        daemon.wait_room(1)
         channel.queue_delete(WORK)
 
         def one_is_returned():  # what comes before the links are open expires untried
@@ -102,8 +103,8 @@ def a_missing_work_queue_is_tried_with_one_message_also_when_no_old_one_is_left(
         wait_until(lambda: daemon.status()["intake"]["held"] == 0, what="all expired")
         returned = daemon.status()["work"]["returned"]
         _publish(channel, count)
-        tried = wait_until(lambda: daemon.status()["work"]["returned"] - returned, what="another try")
-        assert tried <= 3, daemon.status()["work"]
+        time.sleep(2.5)  # a few trials
+        assert daemon.status()["work"]["returned"] - returned <= 3, daemon.status()["work"]
         assert "event=work.resumed" not in daemon.log(), daemon.log()
         channel.queue_declare(WORK, durable=True, arguments={"x-max-priority": 2})
         wait_until(lambda: is_forwarded(daemon), what=lambda: f"all forwarded: {daemon.status()}")
@@ -117,6 +118,7 @@ def several_channels_hold_a_window_each():
         channel = connection.channel()
         channel.queue_declare(INTAKE, durable=True, arguments=STAYS_CONSUMED)
         with Daemon({"intake.channels": channels, "intake.window": window}) as daemon:
+            daemon.wait_room(1)
             channel.queue_delete(WORK)
             _publish(channel, count)
             wait_until(lambda: daemon.status()["intake"]["held"] == channels * window, what="full windows")
@@ -132,6 +134,7 @@ def stop_ends_soon_when_the_publishing_link_is_lost_meanwhile():
     with harness.connect() as connection, proxy.Proxy(harness.amqp_port()) as between:
         channel = connection.channel()
         with Daemon(uri=between.uri()) as daemon:
+            daemon.wait_room(1)
             number = between.links(daemon)["publish"]
             with harness.suspended_queue(WORK):
                 _publish(channel, 50)
@@ -146,154 +149,6 @@ def stop_ends_soon_when_the_publishing_link_is_lost_meanwhile():
             equal(len({m[2] for m in harness.get_all(channel, INTAKE) + harness.get_all(channel, WORK)}), 50, "kept")
 
 
-def one_forbidden_routing_key_is_parked_and_stops_nobody():
-    """Nor does the message fill the window while it is not known whose fault it is."""
-    count = 3000
-    harness.delete_topology()
-    harness.delete_queues("jobs", exchanges=["jobs", "in"])
-    with harness.connect() as connection:
-        channel = connection.channel()
-        channel.exchange_declare("jobs", exchange_type="topic", durable=True)
-        channel.exchange_declare("in", exchange_type="topic", durable=True)
-        channel.queue_declare("jobs", durable=True)
-        channel.queue_bind("jobs", "jobs", "#")
-        with Daemon({"work.exchange": "jobs", "intake.window": WINDOW, "intake.window_bytes": "64KiB"}) as daemon:
-            channel.queue_bind(INTAKE, "in", "#")
-            ctl("set_topic_permissions", "guest", "jobs", "^ok", ".*")
-            try:
-                _publish(channel, 1, b"x" * 100000, routing_key="bad.key", exchange="in")
-                _publish(channel, count, routing_key="ok.key", exchange="in")
-                wait_until(lambda: queue_ready(PARKED) == 1, 40, lambda: f"one parked: {daemon.status()['work']}")
-                wait_until(lambda: is_forwarded(daemon), 40, lambda: f"all forwarded: {daemon.status()}")
-            finally:
-                ctl("clear_topic_permissions", "guest")
-            got = [body for _, _, body in harness.get_all(channel, "jobs")]
-            equal(len(set(got)), count, "forwarded")
-            assert len(got) <= count + 3 * WINDOW, f"{len(got)} copies of {count}"
-            _, properties, _ = channel.basic_get(PARKED, auto_ack=True)
-            assert "403" in properties.headers["x-harbinger-parked-reason"], properties.headers
-    harness.delete_queues("jobs", exchanges=["jobs", "in"])
-
-
-@contextlib.contextmanager
-def _a_full_queue_and_a_free_one():
-    """Behind the work exchange, each with its name as the routing key; the first has room for 50."""
-    harness.delete_topology()
-    harness.delete_queues("full", "free", exchanges=["jobs", "in"])
-    with harness.connect() as connection:
-        channel = connection.channel()
-        channel.exchange_declare("jobs", exchange_type="direct", durable=True)
-        channel.exchange_declare("in", exchange_type="fanout", durable=True)
-        channel.queue_declare("full", durable=True, arguments={"x-max-length": 50, "x-overflow": "reject-publish"})
-        channel.queue_declare("free", durable=True)
-        with Daemon({"work.exchange": "jobs", "intake.window": WINDOW}) as daemon:
-            channel.queue_bind(INTAKE, "in")
-            for queue in ("full", "free"):
-                channel.queue_bind(queue, "jobs", queue)
-            yield channel, daemon
-    harness.delete_queues("full", "free", exchanges=["jobs", "in"])
-
-
-def _empty_the_full_queue(channel, count):
-    got = set()
-
-    def all_came():
-        got.update(body for _, _, body in harness.get_all(channel, "full"))
-        return len(got) == count
-    wait_until(all_came, 90, lambda: f"the rest, as there is room: {len(got)}")
-
-
-def a_full_queue_behind_the_exchange_stops_no_other():
-    count = 200
-    with _a_full_queue_and_a_free_one() as (channel, daemon):
-        _publish(channel, count, routing_key="full", exchange="in")
-        wait_until(lambda: daemon.status()["work"]["nacked"] > 0, what="a full queue")
-        _publish(channel, count, routing_key="free", exchange="in")
-        wait_until(lambda: queue_ready("free") == count, what=lambda: f"work for the other: {daemon.status()['work']}")
-        equal(queue_ready(PARKED), 0, "parked")
-        _empty_the_full_queue(channel, count)
-
-
-def a_full_queue_does_not_flood_another_of_the_same_routing_key():
-    """RabbitMQ nacks a message that one queue rejects, and the other has it all the same."""
-    count = 200
-    with _a_full_queue_and_a_free_one() as (channel, daemon):
-        def rounds():
-            return daemon.log().count("event=work.refused")
-        channel.queue_bind("free", "jobs", "full")
-        _publish(channel, count, routing_key="full", exchange="in")
-        wait_until(lambda: rounds() >= 3, what="two more tries")
-        copies = queue_ready("free") - count
-        assert copies <= rounds(), f"{copies} copies in {rounds()} rounds"
-        _empty_the_full_queue(channel, count)
-        copies = queue_ready("free") - count
-        assert copies <= 2 * count + rounds(), f"{copies} copies in the end"
-
-
-def a_queue_that_does_not_confirm_stops_no_other():
-    """Nor is the connection taken for dead, which would bring copies of all that is under way."""
-    harness.delete_topology()
-    harness.delete_queues("frozen", "free", exchanges=["jobs", "in"])
-    with harness.connect() as connection:
-        channel = connection.channel()
-        channel.exchange_declare("jobs", exchange_type="direct", durable=True)
-        channel.exchange_declare("in", exchange_type="fanout", durable=True)
-        with Daemon({"work.exchange": "jobs", "intake.window": 100, "amqp.confirm_timeout": "10s"}) as daemon:
-            channel.queue_bind(INTAKE, "in")
-            for queue in ("frozen", "free"):
-                channel.queue_declare(queue, durable=True)
-                channel.queue_bind(queue, "jobs", queue)
-            harness.suspend_queue("frozen")
-            try:
-                _publish(channel, 1, routing_key="frozen", exchange="in")
-                count = 0
-                while "event=publisher.waits publisher=work" not in daemon.log():
-                    _publish(channel, 100, routing_key="free", exchange="in")
-                    count += 100
-                    time.sleep(0.1)
-                equal(daemon.status()["links"]["publish"]["losses"], 0, "losses")
-                wait_until(lambda: queue_ready("free") == count, what=lambda: f"{count} for the other: {daemon.status()}")
-            finally:
-                harness.suspend_queue("frozen", "resume")
-            wait_until(lambda: is_forwarded(daemon), what=lambda: f"all forwarded: {daemon.status()}")
-            equal(len({body for _, _, body in harness.get_all(channel, "frozen")}), 1, "for the slow one")
-    harness.delete_queues("frozen", "free", exchanges=["jobs", "in"])
-
-
-def a_queue_that_does_not_confirm_holds_up_no_suspect():
-    """RabbitMQ has taken what it confirms later ones of: that cannot be what it refuses now."""
-    count, frozen = 100, 30
-    ctl("delete_user", "side", check=False)
-    ctl("add_user", "side", "side")
-    ctl("set_permissions", "-p", "/", "side", ".*", ".*", ".*")
-    harness.delete_topology()
-    harness.delete_queues("frozen", "free", exchanges=["jobs", "in"])
-    with harness.connect() as connection:
-        channel = connection.channel()
-        channel.exchange_declare("jobs", exchange_type="direct", durable=True)
-        channel.exchange_declare("in", exchange_type="fanout", durable=True)
-        uri = harness.AMQP.replace("guest:guest", "side:side")
-        with Daemon({"work.exchange": "jobs", "work.impersonate": "true"}, uri=uri) as daemon:
-            channel.queue_bind(INTAKE, "in")
-            for queue in ("frozen", "free"):
-                channel.queue_declare(queue, durable=True)
-                channel.queue_bind(queue, "jobs", queue)
-            harness.suspend_queue("frozen")
-            try:
-                _publish(channel, frozen, routing_key="frozen", exchange="in")
-                _publish(channel, count, routing_key="free", exchange="in")
-                wait_until(lambda: queue_ready("free") == count and daemon.status()["intake"]["held"] == frozen,
-                           what=lambda: f"the others confirmed: {daemon.status()}")
-                _publish(channel, 1, routing_key="free", exchange="in", user_id="guest")  # "side" may not say so
-                wait_until(lambda: queue_ready(PARKED) == 1, what=lambda: f"one parked: {daemon.status()['work']}")
-                wait_until(lambda: daemon.status()["intake"]["held"] == frozen, what="the slow ones held")
-            finally:
-                harness.suspend_queue("frozen", "resume")
-            wait_until(lambda: is_forwarded(daemon), what=lambda: f"all forwarded: {daemon.status()}")
-            equal(len({body for _, _, body in harness.get_all(channel, "frozen")}), frozen, "for the slow one")
-    harness.delete_queues("frozen", "free", exchanges=["jobs", "in"])
-
-
 def a_parked_queue_that_does_not_confirm_is_told_and_gets_no_copies():
     with harness.connect() as connection, _small_frames(), _fresh({"amqp.confirm_timeout": "8s"}) as daemon:
         channel = connection.channel()
@@ -301,7 +156,7 @@ def a_parked_queue_that_does_not_confirm_is_told_and_gets_no_copies():
         harness.suspend_queue(PARKED)
         try:
             _publish(channel, 2, headers={"large": "x" * 9000})
-            daemon.wait_log("event=publisher.waits publisher=parking")
+            daemon.wait_log('event=publisher.waits vhost="/" publisher=parking')
             wait_until(lambda: daemon.status()["work"]["stuck"] == 2, what="two that are stuck")
             time.sleep(5)  # a cut would come now: nothing else moves on the link
             equal(daemon.status()["links"]["publish"]["losses"], 0, "losses")
@@ -409,11 +264,15 @@ def headers_larger_than_all_frames_are_left_out():
 def oversized_report_is_counted_and_stops_no_other():
     with _fresh() as daemon, harness.connect() as connection:
         channel = connection.channel()
-        channel.basic_publish(REPORTS, "", b"[%s]" % (b" " * (256 << 10)))
+        channel.basic_publish(REPORTS_EXCHANGE, "", b"[%s]" % (b" " * (256 << 10)))
         for _ in range(5):
-            channel.basic_publish(REPORTS, "", b'{"key":"a/b","duration_ms":3}')
+            channel.basic_publish(REPORTS_EXCHANGE, "", b'{"key":"a/b","duration_ms":3}')
         wait_until(lambda: daemon.status()["reports"]["learned"] == 5, what=lambda: f"learned: {daemon.status()}")
         equal(daemon.status()["reports"]["malformed"], 1, "malformed")
+
+
+def _with_snapshot(file):
+    return {"name": INTAKE, "snapshot": {"path": str(file)}}
 
 
 def _keys_after_restart(daemon, *damaged):
@@ -430,9 +289,9 @@ def what_was_learned_outlives_a_restart_and_a_damaged_file():
     harness.delete_topology()
     with tempfile.TemporaryDirectory() as folder, harness.connect() as connection:
         file, before = pathlib.Path(folder, "snapshot"), pathlib.Path(folder, "snapshot.prev")
-        with Daemon({"snapshot.path": file}) as daemon:
+        with Daemon(queue=_with_snapshot(file)) as daemon:
             for _ in range(5):
-                connection.channel().basic_publish(REPORTS, "", b'{"key":"a/b","duration_ms":3}')
+                connection.channel().basic_publish(REPORTS_EXCHANGE, "", b'{"key":"a/b","duration_ms":3}')
             wait_until(lambda: daemon.status()["predictor"]["learned"] == 5, what="five reports")
             keys = daemon.status()["predictor"]["keys"]
             equal(_keys_after_restart(daemon), keys, "keys after a restart")
@@ -450,7 +309,7 @@ def a_disk_that_does_not_sync_stops_no_message():
     harness.delete_topology()
     with tempfile.TemporaryDirectory() as folder:
         stuck, file = pathlib.Path(folder, "stuck"), pathlib.Path(folder, "snapshot")
-        with Daemon({"snapshot.path": file, "snapshot.interval": "1s"}, env=_no_sync_while(stuck)) as daemon:
+        with Daemon({"snapshot.interval": "1s"}, queue=_with_snapshot(file), env=_no_sync_while(stuck)) as daemon:
             wait_until(file.exists, what="a snapshot")
             stuck.touch()
             wait_until(lambda: stuck.stat().st_size > 0, what="a save that waits for the disk")
@@ -471,7 +330,7 @@ def a_late_sighup_does_not_cost_the_last_snapshot():
     harness.delete_topology()
     with tempfile.TemporaryDirectory() as folder:
         stuck, file = pathlib.Path(folder, "stuck"), pathlib.Path(folder, "snapshot")
-        with Daemon({"snapshot.path": file}, env=_no_sync_while(stuck)) as daemon:
+        with Daemon(queue=_with_snapshot(file), env=_no_sync_while(stuck)) as daemon:
             stuck.touch()
             daemon.signal(signal.SIGTERM)
             wait_until(lambda: "event=stopped" in daemon.log(), what="the end of the loop")

@@ -1,4 +1,4 @@
-"""The harbinger backend: it holds messages for long, and everything around it dies. (Faults 1 to 6, 11, 16, 25, 28, 29)
+"""The proxy with gRPC workers: it holds messages for long, and everything around it dies. (Faults 1 to 6, 11, 16, 25, 28, 29)
 
 A kill at a random moment counts only if at least 100 messages were held, and at least one comes again. A duplicate is a
 message that a worker has begun with more than once.
@@ -18,8 +18,8 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
 import oracle  # noqa: E402
 import workers as fleet  # noqa: E402
-from harness import Daemon, equal, wait_until  # noqa: E402
-from oracle import INTAKE, PARKED, REPORTS, queue_ready  # noqa: E402
+from harness import REPORTS_EXCHANGE, Daemon, equal, wait_until  # noqa: E402
+from oracle import INTAKE, PARKED, queue_ready  # noqa: E402
 from proxy import Proxy  # noqa: E402
 from workers import Workers, judge, wait_handled  # noqa: E402
 
@@ -347,22 +347,22 @@ def what_a_full_parked_queue_refuses_stays_until_there_is_room():
 
 
 def garbage_among_the_reports_stops_no_worker():
-    bad = [b"{", b"[1]", b"null", b'{"id":"1-1-0-x","key":"-/k","duration_ms":-1,"outcome":"ok"}',
-           b'{"id":"1-2-0-x","key":"-/k","duration_ms":1e308,"outcome":"ok"}', b"\xff\xfe", b"[" * 5000]
-    with _daemon() as daemon, harness.connect() as connection:
+    bad = [b"{", b"[1]", b"null", b'{"id":"1-1-0-x","queue":"jobs","key":"-/k","duration_ms":-1,"outcome":"ok"}',
+           b'{"id":"1-2-0-x","queue":"jobs","key":"-/k","duration_ms":1e308,"outcome":"ok"}', b"\xff\xfe", b"[" * 5000]
+    with _daemon() as daemon, harness.connect() as connection, Workers(_address(daemon), credit=8) as workers:
         channel = connection.channel()
+        wait_until(lambda: daemon.status()["reports"]["consuming"], what="the reports queue, which comes with the first worker")
         daemon.signal(signal.SIGSTOP)  # let it pile up
         for number in range(20000):
-            channel.basic_publish(REPORTS, "", bad[number % len(bad)])
+            channel.basic_publish(REPORTS_EXCHANGE, "", bad[number % len(bad)])
         for start in range(1, 10001, 1000):
-            good = [{"id": f"f-{n:x}-1-x", "key": "-/k", "duration_ms": 5} for n in range(start, start + 1000)]
-            channel.basic_publish(REPORTS, "", json.dumps(good).encode())
+            good = [{"id": f"f-{n:x}-1-x", "queue": INTAKE, "key": "-/k", "duration_ms": 5} for n in range(start, start + 1000)]
+            channel.basic_publish(REPORTS_EXCHANGE, "", json.dumps(good).encode())
         daemon.signal(signal.SIGCONT)
         producer = oracle.publish(1000)
-        with Workers(_address(daemon), credit=8) as workers:
-            wait_handled(daemon)
-            workers.stop()
-            judge([producer], workers)
+        wait_handled(daemon)
+        workers.stop()
+        judge([producer], workers)
 
         def counted():
             reports = daemon.status()["reports"]

@@ -86,13 +86,11 @@ def sigkill_at_random_loses_nothing():
 
 
 def _link_that_sends_most(proxy):
-    """The publish link among the daemon's two, told by the bytes towards the broker."""
-    def both():
-        rows = proxy.connections()
-        return len(rows) == 2 and max(up for _, up, _ in rows.values()) > 20000 and rows
-    rows = wait_until(both, what=lambda: f"two links under load: {proxy.connections()}")
-    publish = max(rows, key=lambda number: rows[number][1])
-    return publish, next(number for number in rows if number != publish)
+    """The link that publishes the jobs, told by the bytes towards the broker."""
+    def sent():
+        return {number: up for number, (_, up, _) in proxy.connections().items() if up > 20000}
+    busy = wait_until(sent, what=lambda: f"a link under load: {proxy.connections()}")
+    return max(busy, key=busy.get)
 
 
 def _links_at_rest(daemon, proxy):
@@ -153,7 +151,7 @@ def a_second_sigterm_exits_at_once_and_loses_nothing():
     with Proxy(harness.amqp_port()) as proxy:
         proxy(SLOWLY)
         with Daemon(SETTINGS, uri=proxy.uri()) as daemon:
-            publish, _ = _link_that_sends_most(proxy)
+            publish = _link_that_sends_most(proxy)
             proxy(f"hold {publish} down")  # no confirms: the first SIGTERM has to wait
             daemon.signal(signal.SIGTERM)
             daemon.wait_log("event=stopping")

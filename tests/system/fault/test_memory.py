@@ -10,9 +10,9 @@ import harness  # noqa: E402
 import oracle  # noqa: E402
 import pika  # noqa: E402
 import workers  # noqa: E402
-from harness import Daemon, equal, wait_until  # noqa: E402
+from harness import REPORTS_EXCHANGE, Daemon, equal, wait_until  # noqa: E402
 from load import Load  # noqa: E402
-from oracle import INTAKE, REPORTS, WORK, queue_ready  # noqa: E402
+from oracle import INTAKE, WORK, queue_ready  # noqa: E402
 
 COUNT = 1000000 if harness.LONG else 50000
 IDS = 1000000 if harness.LONG else 50000
@@ -30,9 +30,9 @@ def _fill_tables(daemon):
         for start in range(0, IDS, 1000):
             if start % 100000 == 0:  # the inbox drops its oldest messages beyond 32 MiB
                 wait_until(lambda: daemon.status()["reports"]["remembered_ids"] == start, 120, f"{start} remembered")
-            events = (f'{{"id":"f-{n + 1:x}-1-x","key":"-/k{n % KEYS}","duration_ms":{1 + n % 500}}}'
+            events = (f'{{"id":"f-{n + 1:x}-1-x","queue":"{INTAKE}","key":"-/k{n % KEYS}","duration_ms":{1 + n % 500}}}'
                       for n in range(start, start + 1000))
-            channel.basic_publish(REPORTS, "", f"[{','.join(events)}]".encode(), pika.BasicProperties())
+            channel.basic_publish(REPORTS_EXCHANGE, "", f"[{','.join(events)}]".encode(), pika.BasicProperties())
 
     inbox = oracle.reports_inbox()
 
@@ -70,6 +70,7 @@ def _replay(daemon):
     wait_until(lambda: not json.loads(daemon.http("/gain?max_age_ms=600000")[1])["queues"][0]["pending"], what="its end")
 
 
+@harness.idle_workers()
 def memory_is_flat_when_the_tables_are_full():
     harness.delete_topology()
     # What a large window holds comes and goes, and would hide what stays.
@@ -100,7 +101,7 @@ def the_memory_of_a_backlog_is_returned_to_the_system():
     """The last job stays, and with it the top of the heap, which is all that glibc would return by itself."""
     harness.delete_topology()
     address = workers.free_address()
-    settings = {"backend": "proxy", "rpc.listen": "", "proxy.listen": address, "intake.idle_after": "0"}
+    settings = {"backend": "proxy", "proxy.listen": address, "intake.idle_after": "0"}
     with Daemon(settings) as daemon, harness.connect() as producer, \
             harness.connect(f"amqp://guest:guest@{address}/%2f") as worker:
         at_start, channel = daemon.memory_kib(), producer.channel()
@@ -116,5 +117,4 @@ def the_memory_of_a_backlog_is_returned_to_the_system():
                    lambda: f"memory returned: {daemon.memory_kib() - at_start} of {taken} KiB are left")
 
 
-with harness.idle_workers():
-    harness.main(globals())
+harness.main(globals())

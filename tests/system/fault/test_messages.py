@@ -126,7 +126,7 @@ def texts_that_are_no_utf8_go_through():
         equal(headers["x-harbinger-routing-key"], b"\xff\xc0\x80key", "routing key")
         print(f"# id {headers['x-harbinger-id']!r}", flush=True)
         # A worker can only report such a key as JSON has it: it must not hurt.
-        channel.basic_publish(oracle.REPORTS, "", b'{"key":"app/\xff\xc0\x80type","duration_ms":1}')
+        channel.basic_publish(harness.REPORTS_EXCHANGE, "", b'{"key":"app/\xff\xc0\x80type","duration_ms":1}')
         wait_until(lambda: daemon.status()["reports"]["malformed"] == 1, what="the report counted as malformed")
         channel.exchange_delete("jobs.in")
 
@@ -239,15 +239,15 @@ def missing_queues_with_topology_check_are_reported_and_not_made():
     harness.delete_topology()
     with Daemon({"amqp.topology": "check"}, wait=False) as daemon:
         wait_until(lambda: "topology.problem" in daemon.log(), what="the problem in the log")
-        assert INTAKE in daemon.log(), daemon.log()
-        assert "event=ready" not in daemon.log(), "it says it is ready"
+        assert WORK in daemon.log(), daemon.log()
+        equal((daemon.status()["ready"], daemon.http("/readyz")[0]), (False, 503), "ready")
     with harness.connect() as connection:
         try:
-            connection.channel().queue_declare(INTAKE, passive=True)
+            connection.channel().queue_declare(WORK, passive=True)
         except pika.exceptions.ChannelClosedByBroker as error:
             equal(error.reply_code, 404, "reply code")
             return
-    raise AssertionError("it has made the intake")
+    raise AssertionError("it has made the work queue")
 
 
 def a_queue_that_is_down_at_the_start_is_waited_for():
@@ -255,7 +255,7 @@ def a_queue_that_is_down_at_the_start_is_waited_for():
     with harness.connect() as connection:
         connection.channel().queue_declare(INTAKE, durable=True)
     harness.set_queue_state(INTAKE, "crashed")
-    with Daemon() as daemon:
+    with Daemon(declare=False) as daemon:
         equal(daemon.status()["ready"], False, "ready")
         harness.set_queue_state(INTAKE, "live")
         wait_until(lambda: daemon.status()["ready"], 40, "a daemon that is ready")
@@ -268,8 +268,8 @@ def a_queue_that_does_not_answer_at_the_start_keeps_nobody_else_waiting():
         connection.channel().queue_declare(INTAKE, durable=True)
     harness.suspend_queue(INTAKE)  # the first that is asked about
     try:
-        with Daemon() as daemon:
-            assert "does not answer" in daemon.log(), daemon.log()
+        with Daemon(declare=False) as daemon:
+            daemon.wait_log("does not answer", 10)
             equal(daemon.status()["ready"], False, "ready")
             harness.suspend_queue(INTAKE, "resume")
             wait_until(lambda: daemon.status()["ready"], 40, "a daemon that is ready")
@@ -283,7 +283,7 @@ def missing_configure_permission_is_reported():
     with Daemon(uri=SIDE_URI, wait=False) as daemon:
         wait_until(lambda: "topology.problem" in daemon.log(), what=lambda: f"a problem in\n{daemon.log()}")
         assert "403" in daemon.log() or "access" in daemon.log(), daemon.log()
-        assert "event=ready" not in daemon.log(), "it says it is ready"
+        equal((daemon.status()["ready"], daemon.http("/readyz")[0]), (False, 503), "ready")
 
 
 with harness.idle_workers():

@@ -25,7 +25,7 @@ FORGOTTEN = 1000 if harness.LONG else 0  # acks that a killed RabbitMQ had not w
 
 
 def _workers(arm, uri=None, **options):
-    return AmqpWorkers(uri or arm.workers, queue=arm.work, **options)
+    return AmqpWorkers(uri or arm.workers, queue=arm.intake, **options)
 
 
 def _producer(arm, count, first=0, **options):
@@ -41,7 +41,7 @@ def _consumer(arm, prefetch, uri=None):
     connection, got = harness.connect(uri or arm.workers), []
     channel = connection.channel()
     channel.basic_qos(prefetch_count=prefetch)
-    channel.basic_consume(arm.work, lambda _c, method, _p, body: got.append((method, oracle.number_of(body))))
+    channel.basic_consume(arm.intake, lambda _c, method, _p, body: got.append((method, oracle.number_of(body))))
     return connection, got
 
 
@@ -175,7 +175,7 @@ def a_worker_that_has_gone_silent_loses_its_messages():
         silent = pika.BlockingConnection(pika.URLParameters(link.uri() + "?heartbeat=2"))
         channel, got = silent.channel(), []
         channel.basic_qos(prefetch_count=7)
-        channel.basic_consume(arm.work, lambda *delivery: got.append(delivery))
+        channel.basic_consume(arm.intake, lambda *delivery: got.append(delivery))
         wait_until(lambda: silent.process_data_events(0.02) or len(got) == 7, what="7 deliveries")
         link("hole all")
         with _workers(arm) as workers:
@@ -302,7 +302,7 @@ def _after_login(arm):
     connection = harness.connect(arm.workers)
     channel = connection.channel()
     channel.basic_qos(prefetch_count=2)
-    channel.basic_consume(arm.work, lambda *_: None)
+    channel.basic_consume(arm.intake, lambda *_: None)
     return connection, connection._impl._transport._sock  # pylint: disable=protected-access
 
 

@@ -8,18 +8,18 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
 import oracle  # noqa: E402
 import pika  # noqa: E402
-from harness import Daemon, ctl, equal, wait_until  # noqa: E402
-from oracle import REPORTS, queue_ready  # noqa: E402
+from harness import REPORTS_EXCHANGE, Daemon, ctl, equal, wait_until  # noqa: E402
+from oracle import INTAKE, REPORTS, queue_ready  # noqa: E402
 from proxy import Proxy  # noqa: E402
 
 BAD = {
-    "malformed": [b"{", b"[1]", b"null", b'{"id":"1-1-0-x","key":"-/k","outcome":"ok"}',
-                  b'{"id":"1-1-0-x","key":"-/k","duration_ms":null,"outcome":"ok"}',
-                  b'{"id":"1-1-0-x","key":"-/k","duration_ms":NaN,"outcome":"ok"}',
-                  b'{"id":"1-1-0-x","key":"-/k","duration_ms":"5","outcome":"ok"}', b"\xff\xfe", b"[" * 5000],
-    "negative": [b'{"id":"1-1-0-x","key":"-/k","duration_ms":-1,"outcome":"ok"}'],
-    "too_long": [b'{"id":"1-2-0-x","key":"-/k","duration_ms":1e308,"outcome":"ok"}'],
-    "no_key": [b"", b'{"id":"1-1-0-x","duration_ms":1,"outcome":"ok"}'],
+    "malformed": [b"{", b"[1]", b"null", b'{"id":"1-1-0-x","queue":"jobs","key":"-/k","outcome":"ok"}',
+                  b'{"id":"1-1-0-x","queue":"jobs","key":"-/k","duration_ms":null,"outcome":"ok"}',
+                  b'{"id":"1-1-0-x","queue":"jobs","key":"-/k","duration_ms":NaN,"outcome":"ok"}',
+                  b'{"id":"1-1-0-x","queue":"jobs","key":"-/k","duration_ms":"5","outcome":"ok"}', b"\xff\xfe", b"[" * 5000],
+    "negative": [b'{"id":"1-1-0-x","queue":"jobs","key":"-/k","duration_ms":-1,"outcome":"ok"}'],
+    "too_long": [b'{"id":"1-2-0-x","queue":"jobs","key":"-/k","duration_ms":1e308,"outcome":"ok"}'],
+    "no_key": [b"", b'{"id":"1-1-0-x","queue":"jobs","duration_ms":1,"outcome":"ok"}'],
 }
 
 
@@ -39,12 +39,13 @@ def _results(daemon):
 
 
 def _report(channel, body, **properties):
-    channel.basic_publish(REPORTS, "", body, pika.BasicProperties(**properties))
+    channel.basic_publish(REPORTS_EXCHANGE, "", body, pika.BasicProperties(**properties))
 
 
 def _event(key, duration=5, number=1):
-    """`number` makes the id, in the form that the daemon gives: instance-sequence-level-estimate."""
-    return {"id": f"f-{number + 1:x}-1-x", "key": key, "duration_ms": duration, "outcome": "ok"}
+    """`number` makes the id, in the form that the daemon gives: instance-sequence-level-estimate. It lacks the queue's hash, so
+    the report names the queue."""
+    return {"id": f"f-{number + 1:x}-1-x", "queue": INTAKE, "key": key, "duration_ms": duration, "outcome": "ok"}
 
 
 def _wait_read(daemon, limit=30):
@@ -142,7 +143,7 @@ def loss_of_the_reports_queue_stops_learning_only_and_not_for_good():
         first = oracle.publish(200)
         oracle.wait_forwarded(daemon)
         ctl("delete_queue", REPORTS)
-        daemon.wait_log("event=consumer.down queue=harbinger.reports")
+        daemon.wait_log(f'event=consumer.down vhost="/" queue={REPORTS} ')
         second = oracle.publish(500, 200)
         oracle.settle(daemon, [first, second])
         wait_until(lambda: daemon.status()["reports"]["consuming"], 40, "a new queue for reports")
@@ -202,7 +203,7 @@ def a_named_reports_queue_gives_a_policy_no_dead_letters():
         ctl("set_policy", "dead", "^(named|control)[.]reports$", '{"dead-letter-exchange": "users.dlx"}', "--apply-to", "queues")
         try:
             for _ in range(2):  # the second start meets the queue that the first has created
-                with Daemon({"reports.queue": "named.reports"}) as daemon:
+                with Daemon(queue={"name": INTAKE, "reports": {"queue": "named.reports"}}) as daemon:
                     equal(daemon.stop(), 0, "exit status")
             channel.queue_declare("control.reports", durable=True)
             for name in "named.reports", "control.reports":
