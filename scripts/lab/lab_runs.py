@@ -97,18 +97,24 @@ def call(command):
     return done.stdout
 
 
+def require_running(server):
+    """A sidecar has no client that would notice its end."""
+    if server and server.process.poll() is not None:
+        raise Failed(f"{type(server).__name__} has ended with code {server.process.returncode}")
+
+
 def serve(words, folder, server, progress):
     """Producers and workers, until all is done; what they have measured."""
     process = start([find("prodflow"), *as_words(words)], folder / "prodflow.log", stdout=subprocess.PIPE)
     last = {}
     try:
         for line in process.stdout:
-            if server and server.process.poll() is not None:  # a sidecar has no client that would notice
-                raise Failed(f"{type(server).__name__} has ended with code {server.process.returncode}")
+            require_running(server)
             last = json.loads(line)
             if "at_s" in last:
                 progress.show(last)
         if process.wait() != 0 or "completed" not in last:
+            require_running(server)
             raise Failed((folder / "prodflow.log").read_text(encoding="utf-8", errors="replace").strip() or "prodflow ended")
     finally:
         stop(process)
@@ -362,7 +368,7 @@ def parser_of(name, doc, arms, usual=None):
     parser = argparse.ArgumentParser(prog=f"harbinger lab {name}", description=doc,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--uri", default=os.environ.get("HARBINGER_TEST_AMQP"),
-                        help="the RabbitMQ to use; its queues lab.prodflow* are deleted and created [a private node]")
+                        help="the RabbitMQ to use; its queues *lab.prodflow* are deleted and created [a private node]")
     parser.add_argument("--out", type=pathlib.Path, default=pathlib.Path(f"{name}-results"), help=f"folder [{name}-results]")
     parser.add_argument("--arms", type=chosen_from(arms), default=[arms[arm] for arm in usual or arms],
                         help=f"the arms to run; 'help' lists them [{','.join(usual) if usual else 'all'}]")

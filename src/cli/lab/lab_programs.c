@@ -82,7 +82,7 @@ int cli_lab_program(struct args *w)
 
 const struct command_option cli_lab_cost_options[] = {
     {"uri", "URI",
-     "the RabbitMQ to use; its queues lab.prodflow* are deleted and created [a private node]"},
+     "the RabbitMQ to use; its queues *lab.prodflow* are deleted and created [a private node]"},
     {"out", "DIR", "where results go; finished runs there are kept [cost-results]"},
     {"arms", "ARM[,ARM]...", "the arms to run; 'help' lists them [all]"},
     {"rates", "N[,N]...", "offered rates, in messages per second [500,2000,5000,20000]"},
@@ -94,7 +94,7 @@ const struct command_option cli_lab_cost_options[] = {
 
 const struct command_option cli_lab_hol_options[] = {
     {"uri", "URI",
-     "the RabbitMQ to use; its queues lab.hol.* are deleted and created [a private node]"},
+     "the RabbitMQ to use; its queues *lab.hol* are deleted and created [a private node]"},
     {"out", "FOLDER", "where the files go [hol-results]"},
     {"arms", "ARM[,ARM]...",
      "the arms to run: A, B, C, D-static, D-learned, D-equal, D-proxy, B-mixed, C-mixed [all]"},
@@ -108,7 +108,7 @@ const struct command_option cli_lab_hol_options[] = {
 
 const struct command_option cli_lab_prodflow_options[] = {
     {"uri", "URI",
-     "the RabbitMQ to use; its queues lab.prodflow* are deleted and created [a private node]"},
+     "the RabbitMQ to use; its queues *lab.prodflow* are deleted and created [a private node]"},
     {"out", "DIR", "where results go; finished runs there are kept [prodflow-results]"},
     {"arms", "ARM[,ARM]...", "the arms to run; 'help' lists them [all]"},
     {"seeds", "N[,N]...", "the seeds to run [11,22,33,44,55]"},
@@ -121,7 +121,7 @@ const struct command_option cli_lab_prodflow_options[] = {
 
 const struct command_option cli_lab_replay_options[] = {
     {"uri", "URI",
-     "the RabbitMQ to use; its queues lab.prodflow* are deleted and created [a private node]"},
+     "the RabbitMQ to use; its queues *lab.prodflow* are deleted and created [a private node]"},
     {"out", "DIR", "where results go; finished runs there are kept [replay-results]"},
     {"arms", "ARM[,ARM]...", "the arms to run; 'help' lists them [the first five]"},
     {"workers", "N", "number of jobs that run at once [64]"},

@@ -29,8 +29,7 @@ const struct command_option cli_lab_signal_options[] = {
 
 const struct command_option cli_lab_simcheck_options[] = {
     {"uri", "URI",
-     "the RabbitMQ; queues lab.prodflow* and their spill queues are deleted there [a private "
-     "node]"},
+     "the RabbitMQ to use; its queues *lab.prodflow* are deleted and created [a private node]"},
     {"out", "DIR", "where results go; finished runs there are kept [simcheck-results]"},
     {"arms", "ARM[,ARM]...", "compare only these with FIFO; 'help' lists them [all]"},
     {"workers", "N", "jobs that run at once [12]"},

@@ -22,7 +22,8 @@ struct face_options {
     unsigned prefetch; /* AMQP: a number or FACE_PREFETCH_AUTO; 1 if there are several channels */
     bool reports;      /* AMQP: a report of each attempt goes to lab.prodflow.reports */
     bool transient;    /* AMQP: messages are not persistent, and not confirmed */
-    bool streams;      /* gRPC: one call for many messages */
+    bool awaits_consumer; /* AMQP: a producer is ready only when its queue has a consumer */
+    bool streams;         /* gRPC: one call for many messages */
     /* AMQP: a failed message is rejected, for Harbinger to count and order it; else it is published again,
      * behind all others, for a rejected one would be in front again. */
     bool requeues;

@@ -44,9 +44,11 @@ def otps_overtake_what_they_should():
         equal((folder / "summary.txt").read_text(encoding="utf-8"), said, "summary")
         assert "D-learned" in said and "backlog / drain" in said and "limit of learning" in said, said
         with harness.connect() as connection:
-            queues = [("queue", f"lab.hol{part}") for part in ("", ".intake", ".work", ".reports", ".parked")]
+            queues = [("queue", name) for name in ("lab.hol", "lab.hol.intake")]
+            queues += [("queue", f"harbinger.{role}.lab.hol.intake") for role in ("work", "reports", "parked")]
+            exchanges = [("exchange", f"harbinger.{role}") for role in ("back.lab.hol.intake", "to.harbinger.work.lab.hol.intake")]
             # Through the last one would come the reports of a Harbinger that is in use.
-            for kind, which in [*queues, ("exchange", "lab.hol.reports"), ("exchange", "harbinger.reports")]:
+            for kind, which in [*queues, *exchanges, ("exchange", "lab.hol.reports"), ("exchange", "harbinger.reports")]:
                 try:
                     getattr(connection.channel(), f"{kind}_declare")(which, passive=True)
                     raise AssertionError(f"{kind} {which} was left behind")

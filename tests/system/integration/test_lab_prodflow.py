@@ -88,7 +88,9 @@ def a_run_ends_with_its_sidecar():
     with tempfile.TemporaryDirectory() as name:
         words = ("--uri", harness.AMQP, "--out", name, "--arms", "sidecar-sept", "--seeds", str(SEED), "--seconds", "30")
         with subprocess.Popen([CLI, "lab", "prodflow", *words], text=True, stderr=subprocess.PIPE) as lab:
-            harness.wait_until(pathlib.Path(name, f"seed-{SEED}/sidecar-sept/prodflow.log").exists, what="the run")
+            log = pathlib.Path(name, f"seed-{SEED}/sidecar-sept/harbingerd.log")
+            harness.wait_until(lambda: log.exists() and "queue=lab.prodflow.intake prefetch" in log.read_text(encoding="utf-8"),
+                               what="a sidecar that forwards")
             subprocess.run(["pkill", "-KILL", "--parent", str(lab.pid), "harbingerd"], check=True)
             said = lab.stderr.read()
         assert lab.returncode == 1 and "does not count: Harbinger has ended with code -9" in said, said

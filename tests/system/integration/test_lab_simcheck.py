@@ -47,6 +47,8 @@ def a_recording_deeper_than_the_window_runs_on_both_sides():
         real_run = json.loads((out / "seed-1/proxy-sept-spill/run.json").read_text(encoding="utf-8"))
         equal(spill["real"]["spilled"], real_run["harbinger"]["spill"]["published"])
 
+        real_run["settings"]["backend"] = "harbinger"  # as releases up to 0.7.0 have stored it
+        (out / "seed-1/proxy-sept-spill/run.json").write_text(json.dumps(real_run), encoding="utf-8")
         said = _simcheck(*words)
         assert "1,800 jobs" in said and "window of proxy-sept-window" not in said, said
         equal(json.loads(_simcheck(*words, "--json"))["arms"], rows, "the figures from the kept runs")
