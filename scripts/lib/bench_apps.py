@@ -99,11 +99,9 @@ class Site:
 
     def configure(self, mode: str) -> pathlib.Path:
         path = self.folder / "harbinger.yaml"
-        work = {"wait_for_workers": True, "routing_key": "original"}  # as `harbinger init` writes them
         queues = [{"name": name} for name in self.queues]
-        management = {"uri": f"http://127.0.0.1:{harness.management_port()}"}  # without it, the sidecar makes no pass
-        path.write_text(json.dumps({"backend": "sidecar", "mode": mode, "work": work, "queues": queues,
-                                    "management": management}))
+        management = {"uri": f"http://127.0.0.1:{harness.management_port()}"}
+        path.write_text(json.dumps({"backend": "sidecar", "mode": mode, "queues": queues, "management": management}))
         return path
 
     def start_sidecar(self) -> None:

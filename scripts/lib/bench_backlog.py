@@ -28,7 +28,7 @@ import bench_backlog_sim
 import harness
 import pika
 from load import Load
-from oracle import INTAKE, REPORTS, WORK
+from oracle import INTAKE, WORK
 from workers import free_address
 
 AS_JSON, QUICK, ONLY_PASS = (flag in sys.argv[1:] for flag in ("--json", "--quick", "--pass"))
@@ -50,13 +50,17 @@ def daemon_of(backend: str, spills: bool, durations_ms: dict[str, int] = DURATIO
     address = free_address()
     with tempfile.TemporaryDirectory() as folder:
         settings = {"backend": backend, "snapshot.path": f"{folder}/snapshot"}
-        if backend == "harbinger":
-            settings.update({"proxy.listen": address, "rpc.listen": "", "spill.enabled": str(spills).lower()})
-        with harness.Daemon(settings, config=config) as daemon, harness.connect() as connection:
+        if backend == "proxy":
+            settings.update({"proxy.listen": address, "spill.enabled": str(spills).lower()})
+        with harness.Daemon(settings, config=config, queue=INTAKE) as daemon, harness.connect() as connection:
+            uri = f"amqp://guest:guest@{address}/%2f" if backend == "proxy" else harness.AMQP
+            with harness.connect(uri) as worker:  # the proxy hears reports from its first worker on
+                worker.channel().basic_consume(INTAKE if backend == "proxy" else WORK, lambda *_: None)
+                harness.wait_until(lambda: daemon.status()["reports"]["consuming"], what="a way for reports")
             reports = [{"key": f"-/{kind}", "duration_ms": ms} for _ in range(200) for kind, ms in durations_ms.items()]
-            connection.channel().basic_publish(REPORTS, "", json.dumps(reports).encode())
+            connection.channel().basic_publish(harness.REPORTS_EXCHANGE, "", json.dumps(reports).encode())
             harness.wait_until(lambda: daemon.status()["predictor"]["learned"] >= len(reports), what="the durations")
-            yield daemon, f"amqp://guest:guest@{address}/%2f" if backend == "harbinger" else harness.AMQP
+            yield daemon, uri
     harness.delete_topology()
     harness.delete_queues(*harness.spill_queues(INTAKE))
 
@@ -102,7 +106,7 @@ def has_taken_in(daemon: Any, backend: str, channel: Any) -> bool:
     if harness.ready_count(channel, INTAKE) > 0:
         return False
     status = daemon.status()
-    return bool((status["spill"]["unconfirmed"] if backend == "harbinger" else status["intake"]["held"]) == 0)
+    return bool((status["spill"]["unconfirmed"] if backend == "proxy" else status["intake"]["held"]) == 0)
 
 
 def behind_daemon(backend: str, depth: int) -> dict[str, float | None]:
@@ -110,14 +114,14 @@ def behind_daemon(backend: str, depth: int) -> dict[str, float | None]:
         daemon.stop()
         Load("publish", INTAKE, depth, keys=1, ids=1).result(1800)
         daemon.start()
-        result = short_job_behind(uri, INTAKE if backend == "harbinger" else WORK,
+        result = short_job_behind(uri, INTAKE if backend == "proxy" else WORK,
                                   lambda channel: has_taken_in(daemon, backend, channel))
         return {**result, "peak_mib": peak_mib(daemon.process.pid)}
 
 
 @contextlib.contextmanager
 def pass_workers(ledger: pathlib.Path) -> Iterator[None]:
-    env = {**os.environ, "PYTHONPATH": f"{harness.ROOT}/deploy/clients/python", "HARBINGER_WORKER_QUEUES": f"{INTAKE}={WORK}"}
+    env = {**os.environ, "PYTHONPATH": f"{harness.ROOT}/deploy/clients/python", "HARBINGER_WORKER_QUEUES": INTAKE}
     command = [sys.executable, str(pathlib.Path(__file__).with_name("bench_backlog_worker.py")), harness.AMQP, INTAKE,
                str(PASS_SLOTS), json.dumps(PASS_DURATIONS_MS)]
     with ledger.open("wb") as out, subprocess.Popen(command, env=env, stdout=out) as process:
@@ -136,7 +140,7 @@ def time_pass(daemon: Any, channel: Any) -> dict[str, Any]:
         time.sleep(0.02)
     began = time.monotonic()
     daemon.wait_log("event=work.sorted ", 1800)
-    harness.wait_until(lambda: has_taken_in(daemon, "rabbitmq", channel), 1800, "the end of the pass")
+    harness.wait_until(lambda: has_taken_in(daemon, "sidecar", channel), 1800, "the end of the pass")
     moved = int(re.findall(r"event=work\.sorted .*\bjobs=(\d+)", daemon.log())[0])
     return {"moved": moved, "pass_s": round(time.monotonic() - began, 2)}
 
@@ -147,7 +151,7 @@ def sort_again(depth: int) -> dict[str, Any]:
         config, ledger = folder / "harbinger.yaml", folder / "ledger"
         management = {"uri": f"http://127.0.0.1:{harness.management_port()}"}
         config.write_text(json.dumps({"mode": "shadow", "management": management}))
-        daemon, _ = stack.enter_context(daemon_of("rabbitmq", False, PASS_DURATIONS_MS, config))
+        daemon, _ = stack.enter_context(daemon_of("sidecar", False, PASS_DURATIONS_MS, config))
         channel = stack.enter_context(harness.connect()).channel()
         with pass_workers(ledger):
             harness.wait_until(lambda: channel.queue_declare(WORK, passive=True).method.consumer_count == PASS_SLOTS,
@@ -157,7 +161,7 @@ def sort_again(depth: int) -> dict[str, Any]:
             daemon.start()
             harness.wait_until(lambda: harness.ready_count(channel, WORK), what="the first forwarded jobs")
             began = time.monotonic()
-            harness.wait_until(lambda: has_taken_in(daemon, "rabbitmq", channel), 1800, "an empty intake")
+            harness.wait_until(lambda: has_taken_in(daemon, "sidecar", channel), 1800, "an empty intake")
             forward_s = time.monotonic() - began
             config.write_text(json.dumps({"mode": "predictive", "management": management}))
             daemon.signal(signal.SIGHUP)
@@ -180,7 +184,7 @@ def pass_targets(result: dict[str, Any]) -> list[dict[str, Any]]:
 
 
 def rate(spills: bool) -> float:
-    with daemon_of("harbinger", spills) as (daemon, uri):
+    with daemon_of("proxy", spills) as (daemon, uri):
         out = subprocess.run([harness.BUILD / "tests/lib/flood", harness.AMQP, INTAKE, uri, INTAKE, str(RATE_JOBS), "workers=2",
                               "prefetch=100"], check=True, stdout=subprocess.PIPE).stdout
         assert not spills or daemon.status()["spill"]["published"] == 0, "jobs were spilled without a deep backlog"
@@ -196,8 +200,8 @@ def show_depths() -> dict[str, Any]:
     print(f"{'backlog':>10}  {'':<18}{'take-in s':>10}{'peak MiB':>10}{'long jobs first':>17}{'start ms':>10}", file=OUT)
     for depth in DEPTHS:
         say(f"a backlog of {depth:,}")
-        arms = {"plain": behind_plain(depth), "rabbitmq": behind_daemon("rabbitmq", depth),
-                "spill": behind_daemon("harbinger", depth)}
+        arms = {"plain": behind_plain(depth), "sidecar": behind_daemon("sidecar", depth),
+                "spill": behind_daemon("proxy", depth)}
         results[str(depth)] = arms
         for name, arm in zip(("plain RabbitMQ", "the sidecar", "spilling"), arms.values()):
             first = f"over {GIVE_UP_AFTER:,}" if arm["long_jobs_before"] is None else cell(arm["long_jobs_before"])
@@ -240,5 +244,4 @@ def main() -> None:
         print(json.dumps(results))
 
 
-with harness.without_workers():
-    main()
+main()

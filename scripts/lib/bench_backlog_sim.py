@@ -17,11 +17,11 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 HARBINGER = pathlib.Path(os.environ.get("HARBINGER_BUILD", ROOT / "build")) / "src/cli/harbinger"
 TRACES = pathlib.Path(os.environ.get("HARBINGER_TRACES") or ROOT.parent / "shared/traces")
 
-SIDECAR = "backend rabbitmq"  # its member in the JSON
+SIDECAR = "sidecar"  # its member in the JSON
 ARMS = {
-    "window of 4,000": "daemon:backend=harbinger:queue_type=quorum",
-    "default window": "daemon:backend=harbinger",
-    "spilling": "daemon:backend=harbinger:spill.enabled=true",
+    "window of 4,000": "daemon:backend=proxy:queue_type=quorum",
+    "default window": "daemon:backend=proxy",
+    "spilling": "daemon:backend=proxy:spill.enabled=true",
     "no window": "sept",
     SIDECAR: "daemon",
 }

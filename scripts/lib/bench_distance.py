@@ -60,13 +60,10 @@ def start_arm(arm: str, uri: str, queue: str, stack: contextlib.ExitStack) -> di
     """Starts the arm's daemon, and returns the load generator's words for its workers."""
     if arm == PLAIN:
         return {"from": uri, "from_queue": queue, "prefetch": ORDINARY_PREFETCH}
-    work, reports = f"{queue}.work", "lab.prodflow.reports" if arm == "sidecar" else f"{queue}.reports"
-    settings = {"intake.queue": queue, "work.queue": work, "parked.queue": f"{queue}.parked",
-                "reports.exchange": reports, "reports.queue": reports}
     if arm == "sidecar":
-        stack.enter_context(harness.Daemon(settings, uri))
-        return {"from": uri, "from_queue": work, "prefetch": "auto", "reports": 1}
-    daemon = stack.enter_context(harness.Daemon({**settings, "backend": "harbinger", "proxy.listen": "127.0.0.1:0"}, uri))
+        daemon = stack.enter_context(harness.Daemon({"reports.exchange": "lab.prodflow.reports"}, uri, queue=queue))
+        return {"from": uri, "from_queue": daemon.work, "prefetch": "auto", "reports": 1, "await_consumer": 1}
+    daemon = stack.enter_context(harness.Daemon({"backend": "proxy", "proxy.listen": "127.0.0.1:0"}, uri, queue=queue))
     [address] = re.findall(r"event=proxy\.up address=(\S+)", daemon.log())
     return {"from": f"amqp://guest:guest@{address}/%2f", "from_queue": queue, "prefetch": ORDINARY_PREFETCH}
 

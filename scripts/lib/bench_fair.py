@@ -30,8 +30,8 @@ WORKERS, QUIET_TENANTS, QUIET_PER_S = 8, 5, 2
 SECONDS = {"webhook": 0.02, "invoice": 0.05}
 MIN_THROUGHPUT_RATIO, MAX_FLOOD_PROCESSES = 0.95, 6
 FAIR = {"fair.tenant": "[header:tenant]", "spill.enabled": "true"}
-WORK_QUEUE, SIDECAR_EXTRA_MS = f"{QUEUE}.work", 50
-SIDECAR = {"backend": "sidecar", "fair.tenant": FAIR["fair.tenant"], "intake.queue": QUEUE, "work.queue": WORK_QUEUE}
+WORK_QUEUE, SIDECAR_EXTRA_MS = f"harbinger.work.{QUEUE}", 50
+SIDECAR = {"backend": "sidecar", "fair.tenant": FAIR["fair.tenant"]}
 
 
 @dataclasses.dataclass(frozen=True)
@@ -45,7 +45,7 @@ class ReportingWorker(Worker):
     def finish(self, tag: int, properties: Any, run: Run) -> None:
         super().finish(tag, properties, run)
         report = {"id": properties.headers["x-harbinger-id"], "duration_ms": 1000 * (run.ended - run.began)}
-        self.channel.basic_publish("harbinger.reports", "", json.dumps(report).encode())
+        self.channel.basic_publish(harness.REPORTS_EXCHANGE, "", json.dumps(report).encode())
 
 
 def publish(channel: Any, kind: str, tenant: str) -> None:
@@ -68,6 +68,7 @@ def play(arm: Arm, uri: str, daemon: Any, n_flood: int, seconds: float) -> dict[
             if arm.settings == FAIR and arm.flood_tenants == 1:
                 harness.wait_until(lambda: harness.ready_count(channel, QUEUE) == 0, 300, "the flood to be spilled")
             if is_sidecar:
+                daemon.wait_room(1)
                 harness.wait_until(lambda: (work := daemon.status()["work"]).get("consumers") == WORKERS
                                    and work["confirmed"] >= n_flood * arm.flood_tenants, 300, "the flood to be forwarded")
             start = time.monotonic()
@@ -95,10 +96,9 @@ def measure(arm: Arm, n_flood: int, seconds: float) -> dict[str, float]:
         if arm.settings is None:
             return play(arm, harness.AMQP, None, n_flood, seconds)
         if arm.settings == SIDECAR:
-            with harness.Daemon(SIDECAR) as daemon:
+            with harness.Daemon(SIDECAR, queue=QUEUE) as daemon:
                 return play(arm, harness.AMQP, daemon, n_flood, seconds)
-        with harness.Daemon({"backend": "harbinger", "proxy.listen": address, "rpc.listen": "", "intake.queue": QUEUE,
-                             **arm.settings}) as daemon:
+        with harness.Daemon({"backend": "proxy", "proxy.listen": address, **arm.settings}, queue=QUEUE) as daemon:
             try:
                 return play(arm, f"amqp://guest:guest@{address}/%2f", daemon, n_flood, seconds)
             finally:
@@ -113,8 +113,7 @@ def measure_celery(seconds: float) -> dict[str, float]:
     with harness.connect() as connection:
         connection.channel().queue_declare(QUEUE, durable=True)
     try:
-        with harness.Daemon({"backend": "harbinger", "proxy.listen": address, "rpc.listen": "", "intake.queue": QUEUE,
-                             "fair.tenant": FAIR["fair.tenant"]}):
+        with harness.Daemon({"backend": "proxy", "proxy.listen": address, "fair.tenant": FAIR["fair.tenant"]}, queue=QUEUE):
             return bench_fair_celery.measure(harness.AMQP, f"amqp://guest:guest@{address}//", QUEUE, seconds)
     finally:
         harness.delete_queues(QUEUE)

@@ -95,8 +95,7 @@ def started_daemon(names: list[str]) -> Iterator[harness.Daemon]:
     with tempfile.TemporaryDirectory() as folder:
         config = pathlib.Path(folder, "harbinger.yaml")
         config.write_text(f"queues: {json.dumps([{'name': name} for name in names])}\n", encoding="utf-8")
-        settings = {"backend": "rabbitmq", "snapshot.path": "auto", "work.wait_for_workers": "true",
-                    "work.routing_key": "original"}
+        settings = {"backend": "sidecar", "snapshot.path": "auto"}
         with harness.Daemon(settings, config=config, env={"STATE_DIRECTORY": folder}) as daemon:
             harness.wait_until(lambda: all(queue["ready"] for queue in daemon.status()["queues"]), LIMIT_S, "all queues")
             yield daemon

@@ -31,7 +31,6 @@ import sys
 import tempfile
 
 from measure import broker_pid, cpu_us, median_ratio, say, spread  # first: it finds what the tests share
-import arm as arms
 import harness
 import workers as fleet
 from flood import Flood, flood
@@ -41,8 +40,8 @@ ROUNDS = 1 if QUICK else 25 if PASSING_ONLY or FIELDS_ONLY else 5
 LIVE, DRAIN, RATE, STEADY_S, HELD = (10000, 10000, 500, 3, 20000) if QUICK else (60000, 30000, 500, 8, 100000)
 if (PASSING_ONLY or FIELDS_ONLY) and not QUICK:
     LIVE = 20000  # one round's ratio varies by more than the target's margin, so there are many short rounds
-STATIC = {"mode": "static", "policy": "paper", "rpc.listen": "", **{f"static.k{level}": level for level in range(3)}}
-INTAKE, WORK, ALONE = "harbinger.intake", "harbinger.work", "bench.alone"
+STATIC = {"mode": "static", "policy": "paper", **{f"static.k{level}": level for level in range(3)}}
+ALONE = "bench.alone"
 ROW = ("per_s", "p50_us", "p99_us", "broker_us", "sidecar_us", "workers_us", "publisher_us")
 
 
@@ -110,15 +109,18 @@ class Relay(Alone):
 
 class Hop(Alone):
     """harbingerd publishes again, into a priority queue."""
-    intake, work = INTAKE, WORK
+    intake, work = harness.INTAKE, harness.WORK
 
     def __init__(self):
         super().__init__()
-        self.settings = {**STATIC, "backend": "rabbitmq"}
+        self.settings, self.entry = {**STATIC, "backend": "sidecar"}, {"name": self.intake}
 
     def __enter__(self):
         harness.delete_topology()
-        self.daemon = harness.Daemon(self.settings)
+        with harness.idle_workers():  # so that it forwards from a measurement's first message on
+            self.daemon = harness.Daemon(self.settings, queue=self.entry)
+        if self.work != self.intake:
+            self.daemon.wait_room(1)
         return self
 
     def stop(self):
@@ -136,19 +138,13 @@ class Hop(Alone):
 
 class Proxy(Hop):
     """The workers connect to harbingerd, which delivers from the intake that it holds."""
+    work = harness.INTAKE
 
     def __init__(self, **settings):
         super().__init__()
         address = fleet.free_address()
         self.workers = f"amqp://guest:guest@{address}/%2f"
-        self.settings = {**STATIC, "backend": "harbinger", "proxy.listen": address, **settings}
-
-    def __enter__(self):
-        harness.delete_topology()
-        with harness.connect() as connection:
-            connection.channel().queue_declare(WORK, durable=True)
-        self.daemon = harness.Daemon(self.settings)
-        return self
+        self.settings = {**STATIC, "backend": "proxy", "proxy.listen": address, **settings}
 
 
 class DefaultProxy(Proxy):
@@ -156,7 +152,7 @@ class DefaultProxy(Proxy):
 
     def __init__(self):
         super().__init__()
-        self.settings = {name: self.settings[name] for name in ("backend", "proxy.listen", "rpc.listen")}
+        self.settings = {name: self.settings[name] for name in ("backend", "proxy.listen")}
 
 
 class Shadow(DefaultProxy):
@@ -165,7 +161,7 @@ class Shadow(DefaultProxy):
 
     def __enter__(self):
         Alone.__enter__(self)
-        self.settings.update({"mode": "shadow", "intake.queue": ALONE})
+        self.settings["mode"] = "shadow"
         return super().__enter__()
 
     def __exit__(self, kind, *details):
@@ -185,7 +181,7 @@ class Celery(DefaultProxy):
         self.settings["key.fields"] = fields
         if is_split:
             frozen = pathlib.Path(harness.ROOT, "tests/stored/snapshots/version-2.snapshot")
-            self.settings["snapshot.path"] = shutil.copy(frozen, self.folder.name)
+            self.entry["snapshot"] = {"path": shutil.copy(frozen, self.folder.name)}
 
     def options(self) -> dict[str, int]:
         return {"celery": 1}
@@ -264,30 +260,18 @@ if FIELDS_ONLY:
 
 
 def memory():
-    """Bytes for each held message; with a proxy one worker has the first of them, for nothing is held for nobody."""
-    settings = {**STATIC, "backend": "harbinger", "intake.channels": 32, "intake.window": HELD // 32 + 1,
-                "intake.window_bytes": "1GiB", "broker.lease": "0"}
-    through = arms.proxy_is_built()
-    if through:
-        settings["intake.per_worker"] = 65535
-    with Proxy(**settings) if through else Bare(settings) as arm, harness.connect(arm.workers) as connection:
+    """Bytes for each held message. One worker has the first of them, for nothing is held for nobody."""
+    settings = {"intake.channels": 32, "intake.window": HELD // 32 + 1, "intake.window_bytes": "1GiB", "broker.lease": "0",
+                "intake.per_worker": 65535}
+    with Proxy(**settings) as arm, harness.connect(arm.workers) as connection:
         channel = connection.channel()
-        if through:
-            channel.basic_qos(prefetch_count=2)  # so that twice per_worker may be held
-            channel.basic_consume(arm.work, lambda *_: None)
+        channel.basic_qos(prefetch_count=2)  # so that twice per_worker may be held
+        channel.basic_consume(arm.work, lambda *_: None)
         before = arm.daemon.memory_kib()
         flood(harness.AMQP, arm.intake, harness.AMQP, arm.work, HELD, only=1, types=3)
         harness.wait_until(lambda: arm.daemon.status()["intake"]["held"] == HELD, 120,
                            lambda: f"{HELD} held: {arm.daemon.status()['intake']}")
         return 1024 * (arm.daemon.memory_kib() - before) / HELD
-
-
-class Bare(Hop):
-    """The broker inside, and nobody who takes anything."""
-
-    def __init__(self, settings):
-        super().__init__()
-        self.settings = settings
 
 
 def with_spread(numbers):
@@ -319,25 +303,23 @@ def targets(rounds, bytes_per_message):
         out.append((f"{TITLES[arm]}, daemon's CPU time to off", round(cpu, 2), "<= 1.15", cpu <= 1.15))
     if PASSING_ONLY or FIELDS_ONLY:
         return out
-    if "proxy" in rounds["live"]:
-        for arm, wanted in (("alone_3", 1.5), ("hop", 2.5)):
-            ratio = median_ratio(column("live", "proxy", "per_s"), column("live", arm, "per_s"))
-            out.append((f"live, proxy to {TITLES[arm]}", round(ratio, 2), f">= {wanted}", ratio >= wanted))
-        ratio = median_ratio(column("live", "hop", "per_s"), column("live", "alone_3", "per_s"))
-        out.append((f"live, republishing to {TITLES['alone_3']}", round(ratio, 2), ">= 0.9", ratio >= 0.9))
-        for arm, wanted in (("alone", 1.2), ("alone_3", 1.25)):
-            ratio = median_ratio(column("steady", "proxy", "p50_us"), column("steady", arm, "p50_us"))
-            out.append((f"steady p50, proxy to {TITLES[arm]}", round(ratio, 2), f"<= {wanted}", ratio <= wanted))
-        for subject, prefetch, wanted in (("live", 1, 2), ("prefetch_250", 250, 1)):
-            ratio = median_ratio(column(subject, "proxy_default", "per_s"), column(subject, "alone", "per_s"))
-            what = f"prefetch {prefetch}, default proxy to RabbitMQ alone"
-            out.append((what, round(ratio, 2), f">= {wanted}", ratio >= wanted))
-            cpu = median_ratio(column(subject, "proxy_default", "sidecar_us"), column(subject, "relay", "sidecar_us"))
-            out.append((f"prefetch {prefetch}, daemon's CPU time to HAProxy's", round(cpu, 2), "<= 0.5", cpu <= 0.5))
-        ratio = median_ratio(column("live", "proxy_default", "per_s"), column("prefetch_250", "alone", "per_s"))
-        out.append(("default proxy at prefetch 1 to RabbitMQ at 250", round(ratio, 2), ">= 1", ratio >= 1))
-    what = "bytes for each held message" + ("" if "proxy" in rounds["live"] else ", no proxy")
-    return out + [(what, round(bytes_per_message), "<= 500", bytes_per_message <= 500)]
+    for arm, wanted in (("alone_3", 1.5), ("hop", 2.5)):
+        ratio = median_ratio(column("live", "proxy", "per_s"), column("live", arm, "per_s"))
+        out.append((f"live, proxy to {TITLES[arm]}", round(ratio, 2), f">= {wanted}", ratio >= wanted))
+    ratio = median_ratio(column("live", "hop", "per_s"), column("live", "alone_3", "per_s"))
+    out.append((f"live, republishing to {TITLES['alone_3']}", round(ratio, 2), ">= 0.9", ratio >= 0.9))
+    for arm, wanted in (("alone", 1.2), ("alone_3", 1.25)):
+        ratio = median_ratio(column("steady", "proxy", "p50_us"), column("steady", arm, "p50_us"))
+        out.append((f"steady p50, proxy to {TITLES[arm]}", round(ratio, 2), f"<= {wanted}", ratio <= wanted))
+    for subject, prefetch, wanted in (("live", 1, 2), ("prefetch_250", 250, 1)):
+        ratio = median_ratio(column(subject, "proxy_default", "per_s"), column(subject, "alone", "per_s"))
+        what = f"prefetch {prefetch}, default proxy to RabbitMQ alone"
+        out.append((what, round(ratio, 2), f">= {wanted}", ratio >= wanted))
+        cpu = median_ratio(column(subject, "proxy_default", "sidecar_us"), column(subject, "relay", "sidecar_us"))
+        out.append((f"prefetch {prefetch}, daemon's CPU time to HAProxy's", round(cpu, 2), "<= 0.5", cpu <= 0.5))
+    ratio = median_ratio(column("live", "proxy_default", "per_s"), column("prefetch_250", "alone", "per_s"))
+    out.append(("default proxy at prefetch 1 to RabbitMQ at 250", round(ratio, 2), ">= 1", ratio >= 1))
+    return out + [("bytes for each held message", round(bytes_per_message), "<= 500", bytes_per_message <= 500)]
 
 
 def report(rounds, held):
@@ -353,7 +335,7 @@ def report(rounds, held):
             print(text, file=out)
     middle, low, high = spread(held or [0], 0)
     if held:
-        results["bytes_per_message"] = {"median": middle, "low": low, "high": high, "through_proxy": "proxy" in rounds["live"]}
+        results["bytes_per_message"] = {"median": middle, "low": low, "high": high}
         print(f"\nheld messages of 256 bytes: {middle:,.0f} [{low:,.0f}-{high:,.0f}] bytes each", file=out)
     print("\ntargets", file=out)
     results["targets"] = []
@@ -365,9 +347,7 @@ def report(rounds, held):
 
 
 def main():
-    names = [name for name in ARMS if not name.startswith("proxy") or arms.proxy_is_built()]
-    if not arms.proxy_is_built():
-        say("this harbingerd has no proxy: the other arms alone")
+    names = list(ARMS)
     rounds = {subject: {name: [] for name in names if name in runs_on} for subject, (_, _, runs_on) in SUBJECTS.items()}
     held = []
     for number in range(ROUNDS):

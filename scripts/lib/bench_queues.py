@@ -179,9 +179,9 @@ def started_daemon(plan: Plan, size: int, figures: Figures, variant: str = PROXY
         config = pathlib.Path(folder, "harbinger.yaml")
         entries = [{"name": f"{variant}-{number}", "vhost": vhost_of(plan, number)} for number in range(size)]
         config.write_text(f"queues: {json.dumps(entries)}\n", encoding="utf-8")
-        settings = {"backend": "rabbitmq", "snapshot.path": "auto"}
+        settings = {"backend": variant, "snapshot.path": "auto"}
         if variant == PROXY:
-            settings |= {"backend": "harbinger", "proxy.listen": workers.free_address(), "rpc.listen": ""}
+            settings |= {"proxy.listen": workers.free_address(), "rpc.listen": ""}  # the other build may be 0.7.0, which opens it
         started = time.monotonic()
         with Daemon(program, settings, config=config, env={"STATE_DIRECTORY": folder}) as daemon:
             wait_for_all(daemon, ready=True)

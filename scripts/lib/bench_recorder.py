@@ -19,10 +19,10 @@ from measure import median_ratio, say, spread  # first: it finds what the tests 
 import harness
 import workers as fleet
 from flood import flood
+from harness import INTAKE
 
 AS_JSON, QUICK = "--json" in sys.argv[1:], "--quick" in sys.argv[1:]
 ROUNDS, COUNT, WARM_UP = (6, 20000, 2000) if QUICK else (20, 100000, 5000)
-INTAKE, WORK = "harbinger.intake", "harbinger.work"
 TARGET = 0.05
 TITLES = {"off": "recorder off, no page", "on": "recorder on, page open"}
 
@@ -58,14 +58,12 @@ def open_page(daemon: Any, missing: set[str]) -> Iterator[None]:
 def measure(is_on: bool, missing: set[str]) -> Run:
     address = fleet.free_address()
     harness.delete_topology()
-    with harness.connect() as connection:
-        connection.channel().queue_declare(WORK, durable=True)
     with tempfile.TemporaryDirectory(dir=harness.BUILD) as folder:  # /tmp may be in memory
-        settings = {"backend": "harbinger", "proxy.listen": address, "rpc.listen": ""}
+        settings = {"backend": "proxy", "proxy.listen": address}
         if is_on:
             settings |= {"recorder.path": folder, "recorder.fields": "[header:job_type, routing_key, json:pages]"}
         with harness.Daemon(settings) as daemon:
-            route = harness.AMQP, INTAKE, f"amqp://guest:guest@{address}/%2f", WORK
+            route = harness.AMQP, INTAKE, f"amqp://guest:guest@{address}/%2f", INTAKE
             flood(*route, WARM_UP, types=3)
             with open_page(daemon, missing) if is_on else contextlib.nullcontext():
                 result = flood(*route, COUNT, cpu=[daemon.process.pid], types=3)

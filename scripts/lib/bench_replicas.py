@@ -26,7 +26,7 @@ import pika  # noqa: E402
 import reconnecting  # noqa: E402
 import workers  # noqa: E402
 
-QUEUE, LONG_S, SHORT_S, RETRY_S, ROUNDS = "harbinger.intake", 20, 0.05, 0.05, 3
+QUEUE, LONG_S, SHORT_S, RETRY_S, ROUNDS = harness.INTAKE, 20, 0.05, 0.05, 3
 
 
 class SleepingWorker(reconnecting.Worker):
@@ -64,8 +64,7 @@ class Site(contextlib.ExitStack):
         return False  # no callback swallows an exception
 
     def daemon(self, settings: Optional[dict[str, Any]] = None, kind: Any = harness.Daemon) -> Any:
-        return self.enter_context(kind({"backend": "harbinger", "proxy.listen": workers.free_address(), "rpc.listen": "",
-                                        **(settings or {})}))
+        return self.enter_context(kind({"backend": "proxy", "proxy.listen": workers.free_address(), **(settings or {})}))
 
     def workers(self, count: int, *ports: int) -> list[SleepingWorker]:
         team = [SleepingWorker(*ports) for _ in range(count)]
@@ -146,7 +145,9 @@ def learning_s() -> float:
     """From the start of a second replica until it knows the first one's 1,000 keys."""
     with Site() as site:
         first = site.daemon()
-        site.channel.basic_publish("harbinger.reports", "",
+        site.workers(1, port_of(first))  # the proxy hears reports from its first worker on
+        harness.wait_until(lambda: first.status()["reports"]["consuming"])
+        site.channel.basic_publish(harness.REPORTS_EXCHANGE, "",
                                    json.dumps([{"key": f"p/k{n}", "duration_ms": n + 1} for n in range(1000)]))
         harness.wait_until(lambda: first.status()["predictor"]["learned"] == 1000)
         began = time.monotonic()

@@ -18,7 +18,7 @@ import time
 from measure import broker_pid, cpu_us, median_ratio, say, spread  # first: it finds what the tests share
 import harness
 from load import Load
-from oracle import INTAKE, REPORTS, WORK
+from oracle import INTAKE, WORK
 
 AS_JSON = "--json" in sys.argv[1:]
 ROUNDS = 5
@@ -33,7 +33,7 @@ SHOVELLED = "bench.shovelled"
 def teach(channel):
     """So that the messages of the bench have a known key each."""
     events = [{"key": f"-/k{key}", "duration_ms": 1 + 3 * key} for key in range(KEYS) for _ in range(40)]
-    channel.basic_publish(REPORTS, "", json.dumps(events).encode())
+    channel.basic_publish(harness.REPORTS_EXCHANGE, "", json.dumps(events).encode())
 
 
 def wait_count(channel, queue, count, limit=120):
@@ -114,6 +114,7 @@ def main():
             harness.connect() as connection:
         channel = connection.channel()
         teach(channel)  # known from then on, also after a restart
+        daemon.wait_room(1)
         for number in range(1, ROUNDS + 1):
             say(f"round {number} of {ROUNDS}: {LIVE_RATE} messages a second, {FAST_RATE} a second, "
                 f"a backlog of {BACKLOG:,}")
@@ -136,5 +137,5 @@ def main():
         print(json.dumps(results))
 
 
-with harness.without_workers():
+with harness.idle_workers():
     main()

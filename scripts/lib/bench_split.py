@@ -162,7 +162,7 @@ def measure(scene: Scene) -> dict[str, dict[str, float]]:
         with tempfile.TemporaryDirectory() as folder:
             config = pathlib.Path(folder) / "harbinger.yaml"
             config.write_text(f"queues: {json.dumps(entries)}\n", encoding="utf-8")
-            with (harness.Daemon({"backend": "harbinger", "proxy.listen": address, "rpc.listen": ""}, config=config),
+            with (harness.Daemon({"backend": "proxy", "proxy.listen": address}, config=config),
                   concurrent.futures.ProcessPoolExecutor(len(arms)) as processes):
                 start = time.monotonic() + 3  # the workers connect meanwhile
                 played = [processes.submit(play, scene, arm, f"amqp://guest:guest@{address}/%2f", start) for arm in arms]

@@ -39,14 +39,12 @@ class Variant:
 
     def __init__(self, name: str, prefix: str, channel: Any, stack: contextlib.ExitStack) -> None:
         self.name, self.stopping = name, False
-        self.intake, work, parked, self.reports = (f"{prefix}.{name}.{role}" for role in ("intake", "work", "parked", "reports"))
+        self.intake, self.reports = f"{prefix}.{name}.intake", f"{prefix}.{name}.reports"
         self.done: list[tuple[int, float]] = []  # (duration, latency), both in ms
         channel.queue_declare(self.intake, durable=True, arguments={"x-queue-type": "quorum"})
+        queue = self.intake
         if name != PLAIN:
-            stack.enter_context(harness.Daemon({
-                "work.type": name, "intake.queue": self.intake, "work.queue": work, "parked.queue": parked,
-                "reports.exchange": self.reports, "reports.queue": self.reports}))
-        queue = self.intake if name == PLAIN else work
+            queue = stack.enter_context(harness.Daemon({"work.type": name, "reports.exchange": self.reports}, queue=self.intake)).work
         self.workers = [threading.Thread(target=self._work, args=[queue]) for _ in range(WORKERS)]
         stack.callback(self._stop)
         for worker in self.workers:
