@@ -24,7 +24,7 @@ QUORUM = {"x-queue-type": "quorum"}
 class Setup:
     """`backend` None is plain RabbitMQ. `delivery_limit` None is RabbitMQ's default, 20.
 
-    Backend rabbitmq holds a job only for the moment that it takes to forward it. With `full_work_queue` the work queue gets
+    The sidecar holds a job only for the moment that it takes to forward it. With `full_work_queue` the work queue gets
     enough jobs for the workers and then refuses all others until the end, so that the replicas hold jobs at every fault.
     """
     name: str
@@ -40,15 +40,15 @@ Result = collections.namedtuple("Result", "confirmed lost dead_lettered parked r
 class Deployment:
     """The first replica and its workers prefer the node LEADER, and the second replica and its workers the node FOLLOWER.
 
-    The work queue of backend rabbitmq is a classic priority queue, which lives on one node and is lost with it. It is placed on
+    The sidecar's work queue is a classic priority queue, which lives on one node and is lost with it. It is placed on
     HOME, which is drained but never killed or cut off, so a failure shows Harbinger's behaviour and not the classic queue's.
-    Backend harbinger gets a quorum work queue, so that workers which name it do not depend on one node.
     """
 
     def __init__(self, setup, prefix, stack):
         self.setup = setup
-        self.intake, self.work, self.dead, self.parked, self.reports = (
-            f"{prefix}-{setup.name}-{word}" for word in ("intake", "work", "dead", "parked", "reports"))
+        self.intake, self.dead = (f"{prefix}-{setup.name}-{word}" for word in ("intake", "dead"))
+        self.work, self.parked, self.reports = (f"harbinger.{role}.{self.intake}" for role in ("work", "parked", "reports"))
+        self.consumed = self.work if setup.backend == "sidecar" else self.intake
         self.at_workers = 0
         self.replicas, self.workers = [], []
         stack.callback(self._delete_queues)
@@ -58,10 +58,9 @@ class Deployment:
             uris = [node.uri for node in NODES[number:] + NODES[:number]]
             if setup.backend:
                 self.replicas.append(stack.enter_context(self._start_replica(number, uris)))
-            if setup.backend == "harbinger":
+            if setup.backend == "proxy":
                 uris = [f"amqp://guest:guest@{self.replicas[-1].settings['proxy.listen']}/%2f"]
-            self.workers += [Worker(uris, self.work if setup.backend == "rabbitmq" else self.intake)
-                             for _ in range(WORKERS_PER_REPLICA)]
+            self.workers += [Worker(uris, self.consumed) for _ in range(WORKERS_PER_REPLICA)]
         stack.callback(self._stop_workers)
 
     def _declare_queues(self):
@@ -74,18 +73,16 @@ class Deployment:
             channel = connection.channel()
             channel.queue_declare(self.dead, durable=True)
             channel.queue_declare(self.parked, durable=True)
-            channel.queue_declare(self.work, durable=True,
-                                  arguments={"x-max-priority": 2} if self.setup.backend == "rabbitmq" else QUORUM)
+            if self.setup.backend == "sidecar":
+                channel.queue_declare(self.work, durable=True, arguments={"x-max-priority": 2})
         if self.setup.full_work_queue:
             cluster.limit_length(self.work, 2 * BACKLOG)
 
     def _start_replica(self, number, uris):
-        settings = {"backend": self.setup.backend, "instance": f"replica{number}", "rpc.listen": "", "intake.queue": self.intake,
-                    "work.queue": self.work, "parked.queue": self.parked, "reports.exchange": self.reports,
-                    "reports.queue": f"{self.reports}{number}"}
-        if self.setup.backend == "harbinger":
+        settings = {"backend": self.setup.backend, "instance": f"replica{number}"}
+        if self.setup.backend == "proxy":
             settings["proxy.listen"] = workers.free_address()
-        return harness.Daemon(settings, uri=f"[{', '.join(uris)}]", wait=False)
+        return harness.Daemon(settings, uri=f"[{', '.join(uris)}]", wait=False, queue=self.intake, declare=False)
 
     def _stop_workers(self):
         for worker in self.workers:
@@ -94,7 +91,7 @@ class Deployment:
     def _delete_queues(self):
         with harness.connect(HOME.uri) as connection:
             channel = connection.channel()
-            for queue in self.intake, self.work, self.dead, self.parked, f"{self.reports}0", f"{self.reports}1":
+            for queue in self.intake, self.work, self.dead, self.parked, self.reports:
                 channel.queue_delete(queue)
 
     def held(self):
@@ -120,7 +117,7 @@ class Deployment:
                 and consumers == sum(state["intake"]["consumers"] for state in states))
 
     def publish_backlog(self):
-        if self.setup.backend == "harbinger":
+        if self.setup.backend == "proxy":
             wait_until(self._proxies_serve_all_workers, lambda: f"replicas that hold: {self.describe()}")
         self.producer.publish(BACKLOG)
         if self.setup.full_work_queue:
@@ -132,7 +129,7 @@ class Deployment:
         """Every worker holds a job, and more jobs wait: in each replica, or in RabbitMQ if they were returned."""
         if not all(worker.holds_a_job() for worker in self.workers):
             return False
-        if self.setup.backend == "harbinger":
+        if self.setup.backend == "proxy":
             states = [replica.status()["intake"] for replica in self.replicas]
             return all(s["held"] > WORKERS_PER_REPLICA or s["prefetch"] <= WORKERS_PER_REPLICA for s in states)
         return not self.setup.full_work_queue or cluster.message_count(self.intake) > 0
@@ -163,7 +160,7 @@ class Deployment:
         self.allow(math.inf)
 
     def _is_empty(self):
-        return cluster.message_count(self.intake) == 0 and cluster.message_count(self.work) == 0 and not any(self.held())
+        return cluster.message_count(self.intake) == 0 and cluster.message_count(self.consumed) == 0 and not any(self.held())
 
     def result(self):
         """Waits until no job is left anywhere, and counts."""

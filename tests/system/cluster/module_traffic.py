@@ -1,4 +1,4 @@
-"""Workers that use the shipped modules. Each is a process that prints the number of every job that it has run."""
+"""Workers that use the packages. Each is a process that prints the number of every job that it has run."""
 import contextlib
 import json
 import os
@@ -8,6 +8,7 @@ import threading
 import uuid
 
 import harness
+import packaged
 import pika
 import traffic
 
@@ -20,37 +21,61 @@ def run(text):
     os.write(1, f"{number}\\n".encode())
 """
 PIKA = PYTHON + """
-import harbinger_pika
-harbinger_pika.consume(uri, queue, lambda body: run(body.decode()))
+import contextlib, pika
+def handle(channel, method, _properties, body):
+    run(body.decode())
+    channel.basic_ack(method.delivery_tag)
+while True:
+    with contextlib.suppress(pika.exceptions.AMQPError, pika.adapters.utils.connection_workflow.AMQPConnectorException, OSError):
+        with pika.BlockingConnection(pika.URLParameters(uri)) as connection:
+            channel = connection.channel()
+            channel.basic_qos(prefetch_count=1)
+            channel.basic_consume(queue, handle)
+            channel.start_consuming()
+    time.sleep(0.3)
 """
 CELERY = PYTHON + """
-import celery, kombu, harbinger_celery
+import celery, kombu
 app = celery.Celery(broker=uri)
 app.conf.update(task_queues=[kombu.Queue(queue, no_declare=True)], task_acks_late=True, worker_enable_remote_control=False)
 for kind in json.loads(durations):
     app.task(name=kind)(run)
-harbinger_celery.use_work_queue(app, [queue])
 app.start(["-q", "worker", "-c", "2", "-n", f"{os.getpid()}@soak", "--without-mingle", "--without-gossip"])
 """
 NODE = """
-import { writeSync } from 'node:fs';
-import { setTimeout as sleep } from 'node:timers/promises';
-import { consume } from './harbinger.mjs';
+const { writeSync } = require('node:fs');
+const { setTimeout: sleep } = require('node:timers/promises');
 const [uri, queue, durations] = process.argv.slice(1);
-await consume(uri, queue, async (body) => {
-  const [number, kind] = String(body).split(' ');
+async function run(channel, job) {
+  const [number, kind] = String(job.content).split(' ');
   await sleep(1000 * JSON.parse(durations)[kind]);
   writeSync(1, `${number}\\n`);
-}, { concurrency: 2 });
+  channel.ack(job);
+}
+async function serve(connection) {
+  const channel = await connection.createChannel();
+  await new Promise((end, fail) => {
+    channel.on('error', fail).on('close', end).prefetch(2)
+      .then(() => channel.consume(queue, (job) => (job ? run(channel, job).catch(fail) : end()))).catch(fail);
+  });
+}
+(async () => {
+  const ignore = () => {};
+  for (;; await sleep(300)) {
+    const connection = await require('amqplib').connect(uri).catch(ignore);
+    if (!connection) continue;
+    await serve(connection.on('error', ignore)).catch(ignore);
+    connection.close().catch(ignore);
+  }
+})();
 """
 
 
 def _program(module):
-    """The command, and the folder in which it finds the module."""
+    """The command, and the folder in which it finds its libraries."""
     if module == "node":
-        return ["/usr/bin/node", "--input-type=module", "-e", NODE], harness.node_modules("deploy/examples/node", "node")
-    source, folder = {"pika": (PIKA, "examples/python"), "celery": (CELERY, "clients/python")}[module]
-    return ["/usr/bin/python3", "-B", "-W", "ignore", "-c", source], harness.ROOT / "deploy" / folder
+        return ["/usr/bin/node", "-e", NODE], harness.node_modules("deploy/examples/node", "node")
+    return ["/usr/bin/python3", "-B", "-W", "ignore", "-c", {"pika": PIKA, "celery": CELERY}[module]], None
 
 
 class CeleryProducer(traffic.BurstProducer):
@@ -67,6 +92,7 @@ class ModuleWorker(threading.Thread):
         super().__init__(daemon=True, name=f"the {module} worker at {uri}")
         program, self.folder = _program(module)
         self.command = [*program, uri, queue, json.dumps(traffic.DURATIONS_S)]
+        self.env = {**os.environ, **packaged.variables(queue)}
         self.ledger, self.process, self.is_stopping, self.lock = ledger, None, False, threading.Lock()
 
     def run(self):
@@ -80,8 +106,8 @@ class ModuleWorker(threading.Thread):
     def _spawn(self):
         with self.lock:
             if not self.is_stopping:
-                self.process = subprocess.Popen(self.command, cwd=self.folder, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                                                start_new_session=True)
+                self.process = subprocess.Popen(self.command, cwd=self.folder, env=self.env, stdin=subprocess.DEVNULL,
+                                                stdout=subprocess.PIPE, start_new_session=True)
             return not self.is_stopping
 
     def crash(self):

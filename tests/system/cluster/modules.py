@@ -1,4 +1,4 @@
-"""A sidecar, and a worker with one of the shipped modules or packages. Only the classic work queue is on FOLLOWER."""
+"""A sidecar, and a worker with one of the packages. Only the classic work queue is on FOLLOWER."""
 import contextlib
 import json
 import pathlib
@@ -16,33 +16,24 @@ sys.path.append(str(harness.ROOT / "tests/workers/contract"))
 import drivers  # noqa: E402
 from puppet import Puppet  # noqa: E402
 
-EXAMPLES = harness.ROOT / "deploy/examples"
 CELERY = """
 import sys, celery, harbinger_celery
-uri, queue, work = sys.argv[1:]
+uri, queue = sys.argv[1:]
 app = celery.Celery(broker=uri)
 app.conf.update(task_default_queue=queue, task_acks_late=True, worker_enable_remote_control=False)
 @app.task(name="job")
 def job():
     pass
-harbinger_celery.use_work_queue(app, queue, work)
+harbinger_celery.use_work_queue(app, queue)
 app.start(["-q", "worker", "-c", "1", "--without-mingle", "--without-gossip"])
 """
 
 
-def commands():
-    """Each takes a URI, the intake and the work queue."""
-    harness.need("celery")
-    return {"pika": ["/usr/bin/python3", "-B", EXAMPLES / "python/worker.py"],
-            "celery": ["/usr/bin/python3", "-B", "-c", CELERY],
-            "node": ["/usr/bin/node", harness.node_modules("deploy/examples/node", "node") / "worker.mjs"]}
-
-
 class Application(contextlib.ExitStack):
-    def __init__(self, name, command):
+    def __init__(self, name):
         super().__init__()
-        self.name, self.command = name, command
-        self.intake, self.work = f"{name}-intake", f"{name}-work"
+        self.name, self.intake = name, f"{name}-intake"
+        self.work = f"harbinger.work.{self.intake}"
         self.daemon = self.worker = None
 
     def start(self, intake_type, daemon_nodes):
@@ -50,21 +41,16 @@ class Application(contextlib.ExitStack):
             arguments = {"x-queue-type": kind, **({"x-max-priority": 9} if queue == self.work else {})}
             with harness.connect(node.uri) as connection:
                 connection.channel().queue_declare(queue, durable=True, arguments=arguments)
-        own = {option: f"{self.name}-{option.split('.')[0]}"
-               for option in ("intake.queue", "work.queue", "parked.queue", "reports.queue")}
-        self.daemon = self.enter_context(harness.Daemon({"backend": "sidecar", "work.type": "classic", **own},
-                                                        uri=f"[{', '.join(node.uri for node in daemon_nodes)}]"))
+        uris = f"[{', '.join(node.uri for node in daemon_nodes)}]"
+        self.daemon = self.enter_context(harness.Daemon({"work.type": "classic"}, uri=uris, queue=self.intake, declare=False))
         self.start_worker()
 
     def start_worker(self):
-        self.worker = self.enter_context(subprocess.Popen([*self.command, HOME.uri, self.intake, self.work],
-                                                          stdin=subprocess.DEVNULL, cwd=harness.ROOT / "deploy/clients/python"))
-        self.callback(self.worker.kill)
+        raise NotImplementedError
 
     def stop_worker(self):
         """Returns the exit code."""
-        self.worker.terminate()
-        return self.worker.wait(30)
+        raise NotImplementedError
 
     def wait_until_forwarding(self):
         def is_forwarding():
@@ -73,13 +59,13 @@ class Application(contextlib.ExitStack):
         wait_until(is_forwarding, self.describe)
 
     def send(self, count):
-        """The body suits the example workers, and is a task in version 1 of Celery's protocol."""
+        """The body is a task in version 1 of Celery's protocol."""
         properties = pika.BasicProperties(content_type="application/json", content_encoding="utf-8", delivery_mode=2)
         with harness.connect(HOME.uri) as connection:
             channel = connection.channel()
             channel.confirm_delivery()
             for _ in range(count):
-                body = json.dumps({"ms": 0, "task": "job", "id": str(uuid.uuid4()), "args": [], "kwargs": {}})
+                body = json.dumps({"task": "job", "id": str(uuid.uuid4()), "args": [], "kwargs": {}})
                 channel.basic_publish("", self.intake, body, properties)
 
     def is_done(self):
@@ -89,16 +75,31 @@ class Application(contextlib.ExitStack):
         return f"{self.name}: {self.daemon.status()['work']}"
 
 
-class PackagedApplication(Application):
+class CeleryApplication(Application):
+    def __init__(self):
+        super().__init__("celery")
+        harness.need("celery")
+
+    def start_worker(self):
+        self.worker = self.enter_context(subprocess.Popen(["/usr/bin/python3", "-B", "-c", CELERY, HOME.uri, self.intake],
+                                                          stdin=subprocess.DEVNULL, cwd=harness.ROOT / "deploy/clients/python"))
+        self.callback(self.worker.kill)
+
+    def stop_worker(self):
+        self.worker.terminate()
+        return self.worker.wait(30)
+
+
+class PuppetApplication(Application):
     """Its worker is a puppet of the packages' conformance suite."""
 
     def __init__(self, library):
-        super().__init__(f"packaged-{library}", None)
+        super().__init__(library)
         folder = self.enter_context(tempfile.TemporaryDirectory(prefix="harbinger-package."))
         self.command = drivers.INSTALLERS[library](pathlib.Path(folder)).packaged
 
     def start_worker(self):
-        self.worker = self.enter_context(Puppet(self.command, queues=f"{self.intake}={self.work}"))
+        self.worker = self.enter_context(Puppet(self.command, queues=self.intake))
         self.worker.connect(HOME.uri)
         self.worker.do("qos", 1)
         self.worker.do("consume", self.intake, "serve")
@@ -108,5 +109,5 @@ class PackagedApplication(Application):
 
 
 def applications():
-    yield from (Application(*item) for item in commands().items())
-    yield from map(PackagedApplication, drivers.INSTALLERS)
+    yield CeleryApplication()
+    yield from map(PuppetApplication, drivers.INSTALLERS)

@@ -23,14 +23,14 @@ from harness import equal  # noqa: E402
 from reconnecting import Worker  # noqa: E402
 
 SETUPS = [
-    Setup("harbinger", "harbinger"),
-    Setup("harbinger-limit4", "harbinger", delivery_limit=4),
-    Setup("rabbitmq-full", "rabbitmq", full_work_queue=True),
-    Setup("rabbitmq-full-limit3", "rabbitmq", delivery_limit=3, full_work_queue=True),
-    Setup("rabbitmq-limit3", "rabbitmq", delivery_limit=3),
+    Setup("proxy", "proxy"),
+    Setup("proxy-limit4", "proxy", delivery_limit=4),
+    Setup("sidecar-full", "sidecar", full_work_queue=True),
+    Setup("sidecar-full-limit3", "sidecar", delivery_limit=3, full_work_queue=True),
+    Setup("sidecar-limit3", "sidecar", delivery_limit=3),
 ]
 PLAIN = Setup("plain", None)
-ALONE = Setup("harbinger-alone", "harbinger", delivery_limit=3, replicas=(1,))
+ALONE = Setup("proxy-alone", "proxy", delivery_limit=3, replicas=(1,))
 
 KILLS = 24 if harness.LONG else 8  # more than the default delivery limit, or than a limit of 3 or 4
 
@@ -124,7 +124,7 @@ def _node_cut_off():
     ("term mismatch" in its log), and then delivers nothing to any consumer on its node.
     """
     with deployments("cut", SETUPS) as group:
-        holding = [deployment for deployment in group if deployment.setup.backend == "harbinger"]
+        holding = [deployment for deployment in group if deployment.setup.backend == "proxy"]
         # Further jobs would end at once, before the replica can notice the partition.
         with _traffic(group, 1), cluster.cut_off(FOLLOWER):
             _wait_for_confirms(group)
@@ -211,94 +211,64 @@ def draining_each_node_loses_nothing_on_plain_rabbitmq():
     _assert_nothing_lost(_nodes_drained(), None)
 
 
-def draining_each_node_loses_nothing_with_backend_harbinger():
-    _assert_nothing_lost(_nodes_drained(), "harbinger")
+def draining_each_node_loses_nothing_with_the_proxy():
+    _assert_nothing_lost(_nodes_drained(), "proxy")
 
 
-def draining_each_node_loses_nothing_with_backend_rabbitmq():
-    _assert_nothing_lost(_nodes_drained(), "rabbitmq")
+def draining_each_node_loses_nothing_with_the_sidecar():
+    _assert_nothing_lost(_nodes_drained(), "sidecar")
 
 
 def draining_repeats_no_more_jobs_than_were_at_workers_on_plain_rabbitmq():
     _assert_few_repeated(_nodes_drained(), None)
 
 
-def draining_repeats_no_more_jobs_than_were_at_workers_with_backend_harbinger():
-    _assert_few_repeated(_nodes_drained(), "harbinger")
+def draining_repeats_no_more_jobs_than_were_at_workers_with_the_proxy():
+    _assert_few_repeated(_nodes_drained(), "proxy")
 
 
-def draining_repeats_no_more_jobs_than_were_at_workers_with_backend_rabbitmq():
-    _assert_few_repeated(_nodes_drained(), "rabbitmq")
+def draining_repeats_no_more_jobs_than_were_at_workers_with_the_sidecar():
+    _assert_few_repeated(_nodes_drained(), "sidecar")
 
 
-def killing_replicas_loses_nothing_with_backend_harbinger():
-    _assert_nothing_lost(_replicas_killed(), "harbinger")
+def killing_replicas_loses_nothing_with_the_proxy():
+    _assert_nothing_lost(_replicas_killed(), "proxy")
 
 
-def killing_replicas_loses_nothing_with_backend_rabbitmq():
-    _assert_nothing_lost(_replicas_killed(), "rabbitmq")
+def killing_replicas_loses_nothing_with_the_sidecar():
+    _assert_nothing_lost(_replicas_killed(), "sidecar")
 
 
-def cutting_off_a_node_loses_nothing_with_backend_harbinger():
-    _assert_nothing_lost(_node_cut_off(), "harbinger")
+def cutting_off_a_node_loses_nothing_with_the_proxy():
+    _assert_nothing_lost(_node_cut_off(), "proxy")
 
 
-def cutting_off_a_node_repeats_no_more_jobs_than_were_at_workers_with_backend_harbinger():
-    _assert_few_repeated(_node_cut_off(), "harbinger")
+def cutting_off_a_node_repeats_no_more_jobs_than_were_at_workers_with_the_proxy():
+    _assert_few_repeated(_node_cut_off(), "proxy")
 
 
-def cutting_off_a_node_loses_nothing_with_backend_rabbitmq():
-    _assert_nothing_lost(_node_cut_off(), "rabbitmq")
+def cutting_off_a_node_loses_nothing_with_the_sidecar():
+    _assert_nothing_lost(_node_cut_off(), "sidecar")
 
 
 def a_partition_of_a_second_loses_nothing():
-    _assert_nothing_lost(_node_cut_off_for_a_second()[0], "harbinger")
+    _assert_nothing_lost(_node_cut_off_for_a_second()[0], "proxy")
 
 
 def a_partition_of_a_second_repeats_no_more_jobs_than_were_at_workers():
-    _assert_few_repeated(_node_cut_off_for_a_second()[0], "harbinger")
+    _assert_few_repeated(_node_cut_off_for_a_second()[0], "proxy")
 
 
 def a_partition_of_a_second_is_logged_once():
     equal(_node_cut_off_for_a_second()[1], [1, 1], "log events of the only replica, and of the second of two")
 
 
-def killing_the_leader_loses_nothing_with_backend_harbinger():
-    _assert_nothing_lost(_leader_killed(), "harbinger")
+def killing_the_leader_loses_nothing_with_the_proxy():
+    _assert_nothing_lost(_leader_killed(), "proxy")
 
 
-def killing_the_leader_loses_nothing_with_backend_rabbitmq():
-    _assert_nothing_lost(_leader_killed(), "rabbitmq")
-
-
-def workers_of_a_quorum_intake_are_served_while_the_work_queues_node_is_down():
-    """The replica and its workers are on HOME, like the intake's leader. Only the classic work.queue is on FOLLOWER."""
-    intake, work, address = "away-intake", "away-work", workers.free_address()
-    for node, queue, kind in (HOME, intake, "quorum"), (FOLLOWER, work, "classic"):
-        with harness.connect(node.uri) as connection:
-            connection.channel().queue_declare(queue, durable=True, arguments={"x-queue-type": kind})
-    settings = {"backend": "proxy", "rpc.listen": "", "proxy.listen": address, "intake.queue": intake, "work.queue": work,
-                "parked.queue": "away-parked", "reports.exchange": "away-reports", "reports.queue": "away-reports"}
-    producer = Producer(HOME.uri, intake)
-    with harness.Daemon(settings, uri=HOME.uri) as daemon, contextlib.ExitStack() as stack:
-        def start_worker():
-            worker = Worker([f"amqp://guest:guest@{address}/%2f"], intake)
-            stack.callback(setattr, worker, "stopping", True)
-            wait_until(worker.subscribed.is_set, "the worker's subscription")
-            return worker
-
-        old = start_worker()
-        producer.publish(30)
-        wait_until(lambda: old.holds_a_job() and daemon.status()["intake"]["held"] == 30, "all jobs in the daemon")
-        with cluster.killed(FOLLOWER):
-            new = start_worker()
-            wait_until(new.holds_a_job, "a job at the new worker")
-            for worker in old, new:
-                worker.allow(30)
-            wait_until(lambda: len(old.finished + new.finished) == 30, "all jobs finished")
-            equal(sorted(old.started + new.started), sorted(producer.confirmed), "the jobs that were started")
-            equal(daemon.status()["broker"]["proxy"]["delivered"], 30, "jobs that Harbinger delivered")
-            equal(daemon.http("/readyz")[0], 200, "the status of /readyz")
+def killing_the_leader_loses_nothing_with_the_sidecar():
+    _assert_nothing_lost(_leader_killed(), "sidecar")
 
 
 def _run_jobs_before_rabbitmq_refuses(applications):
@@ -314,8 +284,8 @@ def the_sidecars_workers_go_on_while_the_work_queues_node_is_down():
     with contextlib.ExitStack() as stack:
         applications = [stack.enter_context(application) for application in modules.applications()]
         for application in applications:
-            application.start("quorum" if application.name in ("pika", "packaged-pika") else "classic",
-                              [FOLLOWER, HOME] if application.name == "node" else [HOME])
+            application.start("quorum" if application.name == "pika" else "classic",
+                              [FOLLOWER, HOME] if application.name == "amqplib" else [HOME])
         for application in applications:
             application.wait_until_forwarding()
         with cluster.killed(FOLLOWER):
@@ -337,10 +307,8 @@ def _daemon_at_follower(name, settings, uri=FOLLOWER.uri, config=None):
     address = workers.free_address()
     with harness.connect(HOME.uri) as connection:
         connection.channel().queue_declare(name, durable=True, arguments={"x-queue-type": "quorum"})
-    own = {option: f"{name}-{option.split('.')[0]}"
-           for option in ("work.queue", "parked.queue", "reports.exchange", "reports.queue")}
-    settings = {"backend": "proxy", "rpc.listen": "", "proxy.listen": address, "intake.queue": name, **own, **settings}
-    return harness.Daemon(settings, uri=uri, config=config), f"amqp://guest:guest@{address}/%2f"
+    settings = {"backend": "proxy", "proxy.listen": address, **settings}
+    return harness.Daemon(settings, uri=uri, config=config, queue=name, declare=False), f"amqp://guest:guest@{address}/%2f"
 
 
 def _bodies_at_home(queue, count):

@@ -29,13 +29,13 @@ DEAD = "dead"
 @dataclasses.dataclass(frozen=True)
 class Spec:
     kind: str
-    backend: str = "harbinger"
+    backend: str = "proxy"
     delivery_limit: int | None = None
 
 
 # The queues are placed on the nodes in turn, so each node has a classic queue that is away while it restarts.
 SPECS = [*3 * [Spec("classic")], *3 * [Spec("quorum")], *2 * [Spec("quorum", delivery_limit=4)],
-         *2 * [Spec("quorum", "rabbitmq")]]
+         *2 * [Spec("quorum", "sidecar")]]
 
 
 class Queue:
@@ -43,7 +43,7 @@ class Queue:
 
     def __init__(self, number, spec):
         self.name, self.spec, self.workers = f"jobs{number}", spec, []
-        self.consumed = f"harbinger.work.{self.name}" if spec.backend == "rabbitmq" else self.name
+        self.consumed = f"harbinger.work.{self.name}" if spec.backend == "sidecar" else self.name
         self.producer = Producer(HOME.uri, self.name)
         limit = {"x-delivery-limit": spec.delivery_limit} if spec.delivery_limit else {}
         with harness.connect(NODES[number % len(NODES)].uri) as connection:
@@ -83,11 +83,11 @@ class System:
 
     def _start_replica(self, number, config, stack):
         uris, address = [node.uri for node in NODES[number:] + NODES[:number]], workers.free_address()
-        settings = {"backend": "proxy", "instance": f"replica{number}", "rpc.listen": "", "proxy.listen": address,
+        settings = {"backend": "proxy", "instance": f"replica{number}", "proxy.listen": address,
                     "shutdown.timeout": f"{cluster.LIMIT_S}s"}
         replica = stack.enter_context(harness.Daemon(settings, uri=f"[{', '.join(uris)}]", config=config))
         for queue in self.queues:
-            worker = Worker(uris if queue.spec.backend == "rabbitmq" else [f"amqp://guest:guest@{address}/%2f"], queue.consumed)
+            worker = Worker(uris if queue.spec.backend == "sidecar" else [f"amqp://guest:guest@{address}/%2f"], queue.consumed)
             stack.callback(setattr, worker, "stopping", True)
             queue.workers.append(worker)
         return replica
@@ -104,7 +104,7 @@ class System:
         def is_loaded(queue, summaries):
             if not all(worker.holds_a_job() for worker in queue.workers) or not all(one["ready"] for one in summaries):
                 return False
-            return queue.spec.backend == "rabbitmq" or (
+            return queue.spec.backend == "sidecar" or (
                 not any(one["passed_through"] for one in summaries) and any(one["waiting"] + one["backlog"] for one in summaries))
         summaries = self.summaries()
         return [queue for queue in self.queues if not is_loaded(queue, summaries[queue.name])]
@@ -136,7 +136,7 @@ class System:
         """The classic queues may be on that node. The proxy's quorum queues must go on meanwhile."""
         self.settle()
         with cluster.stopped(node):
-            self.work([queue for queue in self.quorum_queues if queue.spec.backend == "harbinger"], node.peers()[0])
+            self.work([queue for queue in self.quorum_queues if queue.spec.backend == "proxy"], node.peers()[0])
         self.work(self.queues)
 
     def restart_replica(self, number):

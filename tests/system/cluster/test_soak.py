@@ -30,20 +30,20 @@ from harness import equal  # noqa: E402
 MINUTES = float(os.environ.get("HARBINGER_SOAK_MINUTES", "45"))
 SEED = int(os.environ.get("HARBINGER_FAULT_SEED", "1"))
 DEAD = "dead"
-QUEUES = [*3 * [("classic", "harbinger")], *5 * [("quorum", "harbinger")], *3 * [("quorum", "rabbitmq")],
-          ("classic", "rabbitmq"), ("quorum", "rabbitmq")]
-# These queues have a worker with a shipped module on each node. The sidecar's other workers consume only the work queue.
+QUEUES = [*3 * [("classic", "proxy")], *5 * [("quorum", "proxy")], *3 * [("quorum", "sidecar")],
+          ("classic", "sidecar"), ("quorum", "sidecar")]
+# These queues have a worker with a package on each node. The sidecar's other workers consume only the work queue.
 MODULES = {"jobs10": "pika", "jobs11": "celery", "jobs12": "node"}
 # The tables are small enough to fill in the first quarter. At their default sizes they would look like a leak.
-SETTINGS = {"backend": "proxy", "rpc.listen": "", "shutdown.timeout": "5s",
+SETTINGS = {"backend": "proxy", "shutdown.timeout": "5s",
             "broker.history_entries": 64, "reports.remembered_ids": 256, "memory.gain_jobs": 512 * len(QUEUES)}
 # The tables that grow with a queue's jobs: the metrics of their size and their limit, and the backends that fill them.
-TABLES = [("harbinger_gain_jobs", "harbinger_gain_max_jobs", {"harbinger", "rabbitmq"}),
-          ("harbinger_broker_history", "harbinger_broker_max_history", {"harbinger"}),
-          ("harbinger_remembered_ids", "harbinger_max_remembered_ids", {"rabbitmq"})]
+TABLES = [("harbinger_gain_jobs", "harbinger_gain_max_jobs", {"proxy", "sidecar"}),
+          ("harbinger_broker_history", "harbinger_broker_max_history", {"proxy"}),
+          ("harbinger_remembered_ids", "harbinger_max_remembered_ids", {"sidecar"})]
 HELD = ["harbinger_intake_held", "harbinger_intake_unbacked", "harbinger_spill_jobs", "harbinger_proxy_in_flight"]
 # The window is much smaller than the producers' bursts, so that a burst spills if it outruns the workers.
-ENTRIES = {"harbinger": {"spill": {"enabled": True, "window": 10}, "intake": {"channels": 1, "window": 40}}, "rabbitmq": {}}
+ENTRIES = {"proxy": {"spill": {"enabled": True, "window": 10}, "intake": {"channels": 1, "window": 40}}, "sidecar": {}}
 # From the first half of the run to its last quarter. Memory is judged by its medians, because a peak only shows how many bursts
 # happened to coincide. Files are judged by their peaks, because the medians depend on which replica the workers have chosen.
 MOST_GROWTH = 1.1
@@ -98,7 +98,7 @@ class System:
         return harness.Daemon(settings, uri=f"[{', '.join(_rotated(self.nodes, number))}]", config=folder / "harbinger.yaml")
 
     def _add_clients(self, number):
-        name, is_proxied = self.names[number], QUEUES[number][1] == "harbinger"
+        name, is_proxied = self.names[number], QUEUES[number][1] == "proxy"
         uris = [f"amqp://guest:guest@{address}/%2f" for address in self.addresses] if is_proxied else self.nodes
         producer = module_traffic.CeleryProducer if MODULES.get(name) == "celery" else traffic.BurstProducer
         self.producers.append(producer(_rotated(self.nodes, number), name, self.ledgers[name], SEED + number))
@@ -170,7 +170,7 @@ class System:
         def all_have_spilled():
             time.sleep(1)
             spilled = self.spilled()
-            waiting = [name for name, (_, backend) in zip(self.names, QUEUES) if backend == "harbinger" and spilled[name] == 0]
+            waiting = [name for name, (_, backend) in zip(self.names, QUEUES) if backend == "proxy" and spilled[name] == 0]
             for name, producer in zip(self.names, self.producers):
                 producer.kinds = ["long"] if name in waiting else list(traffic.DURATIONS_S)
             return not waiting

@@ -121,9 +121,9 @@ class Worker(Client):
     def _finish(self, channel, tag, properties, number, kind):
         self.ledger.complete(number)
         job_id = (properties.headers or {}).get("x-harbinger-id")
-        if job_id is not None:  # only `backend: rabbitmq` sets it
+        if job_id is not None:  # only the sidecar sets it
             report = {"id": job_id, "duration_ms": 1000 * DURATIONS_S[kind], "outcome": "ok"}
-            channel.basic_publish("harbinger.reports", "", json.dumps(report))
+            channel.basic_publish(harness.REPORTS_EXCHANGE, "", json.dumps(report))
         channel.basic_ack(tag)
 
     def subscribe(self, channel, inbox):
