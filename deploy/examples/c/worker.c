@@ -73,11 +73,13 @@ static struct harbinger_prefetch prefetch = {.count = 1};
 struct consumer {
     const char *queue;
     amqp_channel_t channel;
-    unsigned n_extras; /* so far; each extra consumer has its number as its tag */
+    unsigned n_extras;     /* so far; each extra consumer has its number as its tag */
+    int prefetch;          /* of both consumers together, or 0 if that is unknown */
+    unsigned n_unanswered; /* requests to consume */
 };
 
 /* Does not wait for the answers, because RabbitMQ can take a minute to refuse a queue whose node is down. */
-static void consume(amqp_connection_state_t c, const struct consumer *k, const char *tag, int count,
+static void consume(amqp_connection_state_t c, struct consumer *k, const char *tag, int count,
                     int priority)
 {
     amqp_table_entry_t argument = {amqp_cstring_bytes("x-priority"),
@@ -88,12 +90,17 @@ static void consume(amqp_connection_state_t c, const struct consumer *k, const c
                                     .arguments = {priority != 0, &argument}};
     MUST(!amqp_send_method(c, k->channel, AMQP_BASIC_QOS_METHOD, &qos));
     MUST(!amqp_send_method(c, k->channel, AMQP_BASIC_CONSUME_METHOD, &request));
+    k->n_unanswered++;
 }
 
 /* A consumer's prefetch is fixed, and replacing a single active consumer would cost it its place.
- * So an extra consumer provides any prefetch above 1. RabbitMQ ignores the cancel of an unknown tag. */
-static void replace_extra(amqp_connection_state_t c, struct consumer *k)
+ * So an extra consumer provides any prefetch above 1. RabbitMQ ignores the cancel of an unknown
+ * tag, but its channel can crash at the cancel of a consumer that it has not yet confirmed. */
+static void follow_prefetch(amqp_connection_state_t c, struct consumer *k)
 {
+    if (k->prefetch == prefetch.count || k->n_unanswered > 0)
+        return;
+    k->prefetch = prefetch.count;
     char tag[16];
     snprintf(tag, sizeof tag, "%u", k->n_extras);
     amqp_basic_cancel_t cancel = {.consumer_tag = amqp_cstring_bytes(tag)};
@@ -106,7 +113,7 @@ static void replace_extra(amqp_connection_state_t c, struct consumer *k)
 static void subscribe(amqp_connection_state_t c, struct consumer *k)
 {
     consume(c, k, "worker", 1, 0);
-    replace_extra(c, k);
+    k->prefetch = 0;
 }
 
 static bool is_of_extra(const amqp_basic_cancel_t *cancel)
@@ -124,20 +131,29 @@ static void time_round_trips(amqp_connection_state_t c)
 }
 
 /* Handles a frame that is not a job. Returns whether RabbitMQ has closed the work queue's channel. */
-static bool read_notice(amqp_connection_state_t c, const char *queue,
+static bool read_notice(amqp_connection_state_t c, struct consumer *of_queue,
                         struct consumer *of_work_queue)
 {
     amqp_frame_t frame;
     MUST(!amqp_simple_wait_frame(c, &frame));
     amqp_method_number_t id = frame.payload.method.id;
-    if (frame.channel == 0 || (frame.channel == 1 && id == AMQP_BASIC_CANCEL_METHOD))
-        errx(1, "RabbitMQ has ended the subscription or the connection");
+    if (id == AMQP_CONNECTION_CLOSE_METHOD) {
+        const amqp_connection_close_t *why = frame.payload.method.decoded;
+        errx(1, "RabbitMQ has closed the connection: %.*s", (int)why->reply_text.len,
+             (const char *)why->reply_text.bytes);
+    }
+    if (frame.channel == 1 && id == AMQP_BASIC_CANCEL_METHOD)
+        errx(1, "RabbitMQ has ended the subscription to '%s'", of_queue->queue);
     if (frame.channel == 1 && id == AMQP_CHANNEL_CLOSE_METHOD)
-        errx(1, "queue '%s' cannot be consumed: has your application declared it?", queue);
+        errx(1, "queue '%s' cannot be consumed: has your application declared it?",
+             of_queue->queue);
+    if (id == AMQP_BASIC_CONSUME_OK_METHOD)
+        (frame.channel == 1 ? of_queue : of_work_queue)->n_unanswered--;
     if (id == AMQP_BASIC_CANCEL_METHOD && !is_of_extra(frame.payload.method.decoded))
         subscribe(c, of_work_queue);
     if (id != AMQP_CHANNEL_CLOSE_METHOD)
         return false;
+    of_work_queue->n_unanswered = 0;
     const amqp_channel_close_t *why = frame.payload.method.decoded;
     warnx("%.*s; trying again soon", (int)why->reply_text.len, (const char *)why->reply_text.bytes);
     MUST(!amqp_send_method(c, WORK_CHANNEL, AMQP_CHANNEL_CLOSE_OK_METHOD,
@@ -168,13 +184,16 @@ int main(int argc, char **argv)
             subscribe(work, &of_work_queue);
             ask_at = HUGE_VAL;
         }
+        follow_prefetch(work, &of_queue);
+        if (ask_at == HUGE_VAL)
+            follow_prefetch(work, &of_work_queue);
         amqp_envelope_t job;
         amqp_maybe_release_buffers(work);
         amqp_rpc_reply_t r = amqp_consume_message(work, &job, &(struct timeval){0, 500000}, 0);
         if (r.library_error == AMQP_STATUS_TIMEOUT)
             continue;
         if (r.library_error == AMQP_STATUS_UNEXPECTED_STATE) {
-            if (read_notice(work, queue, &of_work_queue))
+            if (read_notice(work, &of_queue, &of_work_queue))
                 ask_at = harbinger_now_ms() + RETRY_MS;
             continue;
         }
@@ -184,11 +203,7 @@ int main(int argc, char **argv)
         double ended = harbinger_now_ms();
         MUST(!harbinger_reporter_add(&reporter, &job.message.properties.headers, ended - started,
                                      end));
-        if (harbinger_prefetch_job(&prefetch, ended - started, ended)) {
-            replace_extra(work, &of_queue);
-            if (ask_at == HUGE_VAL)
-                replace_extra(work, &of_work_queue);
-        }
+        harbinger_prefetch_job(&prefetch, ended - started, ended);
         /* A rejected job is dead-lettered. */
         MUST(!(*end == 'o' ? amqp_basic_ack(work, job.channel, job.delivery_tag, 0)
                            : amqp_basic_reject(work, job.channel, job.delivery_tag, 0)));
