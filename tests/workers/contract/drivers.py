@@ -22,13 +22,14 @@ class Driver:
     has_transactions: bool = True
     tells_of_cancels: bool = True
     has_synchronous_handlers: bool = True
+    refuses_settings_at_start: bool = True  # or else at its first consumer
     no_priority: int | None = None  # what the handler sees if a job has none
 
 
 def python(folder, puppet, interpreter=sys.executable, clients=CLIENTS, **abilities):
     packaged.pip_install(folder, interpreter, clients / "python")
     plain = [interpreter, PUPPETS / puppet]
-    return Driver(plain, ["env", f"PYTHONUSERBASE={folder}", *plain], **abilities)
+    return Driver(plain, ["env", f"PYTHONUSERBASE={folder}", *plain], refuses_settings_at_start=False, **abilities)
 
 
 def _pika(folder):

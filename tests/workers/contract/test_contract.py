@@ -61,13 +61,15 @@ def _start_with_held_jobs(s):
 
 @_packaged
 def a_wrong_setting_is_an_error_at_the_start(s):
+    s.declare(s.intake)
+    commands = "" if s.driver.refuses_settings_at_start else f"connect {harness.AMQP}\nopen_channel\nconsume {s.intake}\n"
     wrong = [("QUEUES", "jobs=", "jobs="), ("QUEUES", "=work", "=work"), ("QUEUES", "q" * 256, "qqqq"),
              ("QUEUES", "twice=a,twice=b", "twice"), ("QUEUES", "a=shared,b=shared", "shared"), ("QUEUES", "a=both,both", "both"),
              ("REPORTS", "r" * 256, "rrrr"), *(("PREFETCH", value, value) for value in ("0", "65536", "1.5", "3x"))]
     for name, value, quoted in wrong:
         variable = f"HARBINGER_WORKER_{name}"
         done = subprocess.run(["env", "HARBINGER_WORKER_QUEUES=jobs", f"{variable}={value}", *s.driver.packaged],
-                              input="", capture_output=True, text=True, timeout=LIMIT)
+                              input=commands, capture_output=True, text=True, timeout=LIMIT)
         assert done.returncode and variable in done.stderr and quoted in done.stderr, f"{variable}={value}: {done}"
 
 
