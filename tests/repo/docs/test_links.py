@@ -1,4 +1,4 @@
-"""Every relative link and anchor in the Markdown files resolves, as does each page that a program or a release names."""
+"""Every relative link and anchor in the Markdown files resolves, as does each page that a program names."""
 import collections
 import pathlib
 import re
@@ -47,7 +47,7 @@ def relative_links_and_anchors_resolve() -> None:
 
 def the_readme_lists_every_page() -> None:
     pages = {page.relative_to(harness.ROOT).as_posix() for page in (harness.ROOT / "docs").rglob("*.md")}
-    unlisted = pages - set(_links(harness.ROOT / "README.md")) - {f"docs/{page}" for page in RELEASED}
+    unlisted = pages - set(_links(harness.ROOT / "README.md"))
     equal(unlisted, set(), "pages that the README lacks")
 
 
