@@ -55,14 +55,8 @@ static void put_proxy_steps(struct init_writer *w, const struct init_plan *plan,
              prefix);
 }
 
-/* What a queue's workers must know. */
-struct worker_names {
-    char work[256], reports[256];
-    bool is_usual; /* the work queue is harbinger.work.QUEUE, and that name was not shortened */
-};
-
-static struct worker_names worker_names_of(struct init_writer *w, const struct init_plan *plan,
-                                           const struct found_queue *q)
+struct worker_names worker_names_of(struct init_writer *w, const struct init_plan *plan,
+                                    const struct found_queue *q)
 {
     const struct conf *c = plan->request->conf, *old = plan->request->old;
     struct worker_names names = {0};

@@ -15,6 +15,7 @@ import tempfile
 import threading
 import urllib.parse
 
+import pika
 from vhost import QUORUM, Daemon, Vhost, harness
 
 equal, wait_until = harness.equal, harness.wait_until
@@ -186,31 +187,48 @@ def the_table_shows_what_exists_and_names_what_does_not():
         assert "without its management API" in said and "set_permissions" not in said, said
 
 
+def _is_allowed(connection, action, queue):
+    try:
+        with connection.channel() as channel:
+            getattr(channel, action)(queue)
+        return True
+    except pika.exceptions.ChannelClosedByBroker as refusal:
+        equal(refusal.reply_code, 403, refusal.reply_text)
+        return False
+
+
 def the_printed_command_grants_what_the_user_lacks():
     with Vhost() as v, _folder() as folder, contextlib.ExitStack() as stack:
         harness.ctl("add_user", v.name, "secret")
         stack.callback(harness.ctl, "delete_user", v.name)
         harness.ctl("set_permissions", "-p", v.name, v.name, "^$", "^$", "^$")
         uri = v.uri().replace("guest:guest", f"{v.name}:secret")
-        words = ["--backend=sidecar", f"--uri={uri}", "--force", *("--queue=" + v.declare(name) for name in ("a.b", "it's (1)"))]
+        words = [f"--uri={uri}", "--no-policies", "--force", *("--queue=" + v.declare(name) for name in ("a.b", "it's (1)"))]
         arguments = {"x-dead-letter-exchange": "dead.letters"}
         words.append("--queue=" + v.declare("bounded", arguments))
         harness.ctl("set_permissions", "-p", v.name, v.name, "^bounded$", "^$", "^$")  # so that init sees the arguments
-        grant, workers = re.findall(r"^  rabbitmqctl (.*)", _init(folder, *words), re.M)
+        grant, *workers = re.findall(r"^  rabbitmqctl (.*)", _init(folder, *words), re.M)
         equal([bool(re.search(pattern, "dead.letters")) for pattern in shlex.split(grant)[-3:]], [False, True, False], grant)
         harness.ctl(*shlex.split(grant))
-        equal(re.findall(r"^  rabbitmqctl (.*)", _init(folder, *words), re.M), [workers], "the commands after the first")
+        equal(re.findall(r"^  rabbitmqctl (.*)", _init(folder, *words), re.M), workers, "the commands after the first")
         done = subprocess.run([str(CLI), "check", "-c", "harbinger.yaml"], cwd=folder, text=True, capture_output=True,
                               check=False)
         assert done.returncode in (0, 3) and "permission" not in done.stdout, done
 
-        worker = v.user("^$", "^$", "^$")
-        harness.ctl(*shlex.split(re.sub("CONFIGURE|WRITE|READ", "^$", workers).replace("WORKER", worker)))
-        with harness.connect(v.uri(worker)) as connection:  # a refusal raises
-            channel = connection.channel()
-            channel.confirm_delivery()
-            channel.exchange_declare("celeryev", "topic", durable=True)
-            channel.basic_publish("celeryev", "task.multi", b"[]")
+        own = [v.declare(f"harbinger.work.{name}") for name in ("a.b", "bounded", "it's (1)")]
+        others = [v.declare(f"harbinger.work.{name}") for name in ("a.b.c", "a-b")]
+        equal(len(workers), len(own), "the workers' commands")
+        for work, command in zip(own, workers):
+            worker = v.user("^$", "^$", "^$")
+            harness.ctl(*shlex.split(re.sub("CONFIGURE|WRITE|READ", "^$", command).replace("WORKER", worker)))
+            with harness.connect(v.uri(worker)) as connection:  # a refusal raises
+                channel = connection.channel()
+                channel.confirm_delivery()
+                channel.exchange_declare("celeryev", "topic", durable=True)
+                channel.basic_publish("celeryev", "task.multi", b"[]")
+                for action in "basic_get", "queue_delete":
+                    equal([queue for queue in own + others if _is_allowed(connection, action, queue)], [work], action)
+            v.declare(work)
 
 
 def a_policy_that_would_govern_only_the_work_queue_is_named():
