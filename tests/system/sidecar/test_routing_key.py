@@ -10,11 +10,11 @@ WARNING = "event=work.routing_key"
 
 
 def _queues(app, *bindings):
-    """The intake takes order.* from amq.topic. The work queue dead-letters to an exchange with these keys bound to `dead`."""
+    """The intake takes order.* from amq.topic. Both queues dead-letter to an exchange with these keys bound to `dead`."""
     app.v.channel.exchange_declare("graveyard", "topic")
     for key in bindings:
         app.v.channel.queue_bind(app.v.declare("dead"), "graveyard", key)
-    app.v.channel.queue_bind(app.v.declare(INTAKE), "amq.topic", "order.*")
+    app.v.channel.queue_bind(app.v.declare(INTAKE, {"x-dead-letter-exchange": "graveyard"}), "amq.topic", "order.*")
     app.v.declare(WORK, {"x-max-priority": 2, "x-dead-letter-exchange": "graveyard"})
     app.v.declare(PARKED)  # which amqp.topology: check requires
 

@@ -3,9 +3,12 @@
 A daemon waits about 15 s before it does so. The scenarios therefore run side by side, each in its own vhost.
 integration/test_mover.py covers the failures of a run.
 """
+import subprocess
+
 from rig import CLASSIC, INTAKE, QUORUM, WORK, Application, equal, harness, side_by_side, wait_until
 
 JOBS = [b"%02d" % number for number in range(40)]
+ROOM_FOR_ONE = {"x-max-length": 1, "x-overflow": "reject-publish"}  # so that a restore lasts while the intake's worker is busy
 
 
 def _work(worker, retries=False):
@@ -73,16 +76,16 @@ def _full_intake(app, kind, overflow, by_policy):
     equal((app.v.depth(WORK), app.v.depth("dead")), (0, 0))
 
 
-def _stranded_jobs(app, kind):
+def _stranded_jobs(app, kind, rules=None):
     """Returns the intake's worker."""
-    app.v.declare(INTAKE, kind)
+    app.v.declare(INTAKE, {**kind, **(rules or {})})
     _declare_work(app, kind)
     app.enqueue(JOBS, key=WORK)
     return _subscribe(app, INTAKE)
 
 
 def _returning_worker(app, kind):
-    old = _stranded_jobs(app, kind)
+    old = _stranded_jobs(app, kind, ROOM_FOR_ONE)
     with app.running_daemon() as daemon:
         app.v.wait_depth(INTAKE, 1)
         new = _subscribe(app, WORK)
@@ -100,12 +103,13 @@ def _clean_stop(app, kind):
 
 
 def _stop_without_room(app):
-    worker = _stranded_jobs(app, CLASSIC)
+    worker = _stranded_jobs(app, CLASSIC, ROOM_FOR_ONE)
     with app.running_daemon() as daemon:
         daemon.wait_log("event=work.no_workers")
     assert "event=work.left" in daemon.log()
-    app.v.cli("work", "restore")
+    command = app.enter_context(subprocess.Popen(app.v.command("work", "restore"), stdout=subprocess.DEVNULL))
     wait_until(lambda: _work(worker) == JOBS, what=lambda: worker.done)
+    equal(command.wait(60), 0, "the command's exit code")
 
 
 def _play(scenario, *arguments):

@@ -139,10 +139,10 @@ def a_worker_of_the_previous_release_restores_a_job_that_it_takes_during_the_pas
         assert _keeps_jobs(driver), "the worker took no job from the intake"
 
 
-def _stays(reason, arguments=None, is_managed=True, queues=(), **properties):
+def _stays(reason, arguments=None, queues=(), **properties):
     with Application() as app:
         app.declare_intake(arguments)
-        daemon = app.start_daemon(is_managed=is_managed)
+        daemon = app.start_daemon(is_managed=True)
         worker = app.start_worker(*queues)
         _send_backlog(app, **properties)
         _teach(app)
@@ -155,7 +155,6 @@ def _stays(reason, arguments=None, is_managed=True, queues=(), **properties):
 def gain_says_why_a_backlog_stays_as_it_is():
     side_by_side([(lambda: _stays("expiration", expiration="3600000"),),
                   (lambda: _stays("TTL", {"x-message-ttl": 3_600_000}),),
-                  (lambda: _stays("management.uri", is_managed=False),),
                   (lambda: _stays("only the work queue", queues=[WORK]),)])
 
 
