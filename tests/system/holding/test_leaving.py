@@ -47,7 +47,7 @@ def jobs_are_requeued_if_the_daemon_may_not_publish_copies(stage):
     """That refusal must not keep the daemon from holding the queue again."""
     harness.ctl("add_user", "mute", "secret")
     stage.callback(harness.ctl, "delete_user", "mute")
-    harness.ctl("set_permissions", "-p", "/", "mute", ".*", "^rules", ".*")
+    harness.ctl("set_permissions", "-p", "/", "mute", ".*", r"^harbinger\.(reports|parked)", ".*")
     stage.declare()
     stage.start(QUICKLY_IDLE, uri=harness.AMQP.replace("guest:guest", "mute:secret"))
     worker, job = held.backlog(stage)

@@ -1,9 +1,12 @@
 """Each obstacle passes the workers to RabbitMQ on their old connections, and its end brings ordering back."""
+import re
 import signal
 import socket
 
 import held
 from held import ALL, CLASSIC, JOBS, QUORUM, equal, everywhere, harness, proxied, wait_state, wait_until
+
+import rpc
 
 
 def _own_user(stage):
@@ -23,7 +26,7 @@ def a_consumer_at_rabbitmq_gets_the_jobs_that_were_held(stage):
         # The count is uncertain, and so 0, for a second after the intake's subscriptions and the passed worker change.
         wait_until(lambda: wait_state(stage, "passing", "foreign")["foreign_consumers"] == 1, what="one foreign consumer")
         equal(stage.daemon.metrics()['harbinger_hold_obstacle{obstacle="foreign"}'], 1, "the metric")
-        assert f'event=queue.passes queue="{stage.intake}" obstacle=foreign' in stage.daemon.log()
+        assert f'event=queue.passes vhost="/" queue="{stage.intake}" obstacle=foreign' in stage.daemon.log()
     jobs = []
 
     def all_have_come():
@@ -101,14 +104,15 @@ def a_daemon_whose_login_is_refused_from_the_start_is_a_wire(stage):
 
 @proxied(CLASSIC)
 def a_worker_that_cannot_be_passed_gets_one_job_at_a_time_during_an_obstacle(stage):
+    rpc.need_grpc()
     stage.declare()
-    stage.start({"mode": "shadow"})
+    stage.start({"mode": "shadow", "rpc.listen": "127.0.0.1:0"})
     stage.publish(range(JOBS))
-    worker = stage.worker(queue=stage.work)
+    worker = stage.enter_context(rpc.Client(re.search(r"event=rpc.up address=(\S+)", stage.daemon.log())[1])).register()
     for number in range(JOBS):
-        job = worker.take()
-        equal((job.body, stage.ready()), (str(number), JOBS - number - 1), "the job, and those that are ready behind it")
-        job.ack()
+        job = worker.pull()
+        equal((int(job.payload), stage.ready()), (number, JOBS - number - 1), "the job, and those that are ready behind it")
+        worker.ack(job)
     wait_state(stage, "passing", "shadow")
 
 

@@ -4,8 +4,9 @@ import pathlib
 import subprocess
 import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "rules"))
+sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / folder) for folder in ("rules", "replicas")]
 from stage import CLASSIC, QUORUM, everywhere, harness, pika, proxied  # noqa: E402
+from group import REPORTS_ARGUMENTS  # noqa: E402
 from harness import equal, wait_until  # noqa: E402
 
 __all__ = ["CLASSIC", "QUORUM", "equal", "everywhere", "harness", "pika", "proxied", "wait_until"]
@@ -41,6 +42,8 @@ def persistent_jobs(queues):
 
 
 def start(stage, settings=None, taught=True):
+    """The proxy finds its reports queue, as after its first worker, so it can be taught at once."""
+    stage.direct.queue_declare(stage.reports, durable=True, arguments=REPORTS_ARGUMENTS)
     stage.callback(harness.delete_queues, *lanes(stage))
     stage.start({**SETTINGS, **(settings or {})})
     if stage.daemon:
@@ -55,7 +58,7 @@ def teach(stage):
         return
     learned = stage.daemon.status()["predictor"]["learned"]
     reports = [{"key": f"-/{kind}", "duration_ms": ms} for _ in range(200) for kind, ms in MILLISECONDS.items()]
-    stage.direct.basic_publish(stage.reports, "", json.dumps(reports).encode())
+    stage.direct.basic_publish(harness.REPORTS_EXCHANGE, "", json.dumps(reports).encode())
     wait_until(lambda: stage.daemon.status()["predictor"]["learned"] >= learned + len(reports), what="the durations")
 
 
