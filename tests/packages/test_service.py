@@ -78,7 +78,7 @@ class Machine(contextlib.ExitStack):
     def init(self, words: str = f"--out {CONFIG}", folder: str = "/") -> str:
         with harness.connect() as connection:
             connection.channel().queue_declare("jobs", durable=True)
-        return self.run(f"cd {folder} && harbinger init --backend sidecar --queue jobs --http {self.address} "
+        return self.run(f"cd {folder} && harbinger init --backend sidecar --queue jobs --no-policies --http {self.address} "
                         f"--uri amqp://guest@127.0.0.1:{harness.amqp_port()}/ --password-file /etc/harbinger/password {words}")
 
     def start(self) -> None:

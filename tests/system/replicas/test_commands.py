@@ -26,9 +26,8 @@ class Setup(Group):
         self.file, self.http = self.folder / "harbinger.yaml", workers.free_address()
         uri = self.vhost.uri(self.vhost.user(".*", ".*", ".*", password="secret"), "secret")
         listen = ["--listen", workers.free_address()] if backend == "proxy" else []
-        self.run("init", "--backend", backend, "--uri", uri, *listen, "--http", self.http,
+        self.run("init", "--backend", backend, "--uri", uri, *listen, "--http", self.http, "--no-policies",
                  *(f"--queue={name}" for name in listed))
-        self.edit("\nqueues:", "\nintake:\n  ignore_rules: [policies]\nqueues:")
         for key, value in changes.items():
             self.edit(re.search(rf"^{key}: .*", self.file.read_text(), re.M)[0], f"{key}: {value}")
 
