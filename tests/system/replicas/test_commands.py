@@ -383,7 +383,7 @@ def the_file_in_the_working_directory_never_redirects_a_purge():
         assert "the environment" in s.run("purge", "--yes", HARBINGER_AMQP_URI=s.vhost.uri(), code=1)
         if os.geteuid() == 0:
             os.chown(s.file, 1, 1)
-            assert "belongs to another user" in s.run("purge", "--yes", "--queue=media", code=2)
+            assert "belongs to another user" in s.run("purge", "--yes", "--queue=media", code=1)
             os.chown(s.file, 0, 0)
         equal(s.ready("media"), 2)
         said = s.json("purge", "--yes", "--queue=media")
