@@ -55,10 +55,10 @@ def each_missing_permission_is_named():
         for *permissions, refused in cases:
             v.permit(user, *permissions)
             equal(_refused(_check(v, uri=v.uri(user))), refused, permissions)
-        v.permit(user, but(f"({PARKED}|{REPORTS})"), ".*", ".*")
+        v.permit(user, but(f"({PARKED}|{REPORTS}|{harness.REPORTS_EXCHANGE})"), ".*", ".*")
         equal(_refused(_check(v, uri=v.uri(user))),
               {(f"queue '{PARKED}'", "configure"), (f"queue '{REPORTS}'", "configure"),
-               (f"exchange '{REPORTS}'", "configure")})
+               (f"exchange '{harness.REPORTS_EXCHANGE}'", "configure")})
 
 
 def a_check_creates_nothing_and_takes_no_message():
@@ -78,7 +78,8 @@ def check_reassures_only_when_it_has_seen_everything():
         v.declare(INTAKE, QUORUM)
         said = v.cli("check", code=3, settings=PROXY)
         assert "nothing wrong" not in said and "the check is incomplete" in said, said
-        assert f"not checked: the delivery limit of queue '{INTAKE}'" in said, said
+        assert "not checked: the consumers' prefetch" in said, said
+        assert "cannot see its policies" in v.findings(INTAKE, settings={**PROXY, "intake.ignore_rules": None})
         wait_until(lambda: "nothing wrong found" in v.cli("check", code=None, settings=_managed(PROXY)).splitlines()[0])
 
 
@@ -86,7 +87,7 @@ def jobs_without_a_consumer_are_a_warning():
     for settings in _managed(), _managed(PROXY):
         with Vhost() as v:
             with Daemon(settings, uri=v.uri()):  # before its first start, the sidecar expects no workers
-                v.declare(INTAKE)
+                pass
             wait_until(lambda: "nothing wrong found" in v.cli("check", code=None, settings=settings))
             v.channel.basic_publish("", INTAKE, b"job")
             v.wait_depth(INTAKE, 1)
@@ -100,7 +101,7 @@ def jobs_without_a_consumer_are_a_warning():
 
 def check_finds_a_mistyped_name_and_jobs_without_workers():
     with Vhost() as v:
-        assert "does not exist" in v.findings("jbos", settings={"intake.queue": "jbos"})
+        assert "does not exist" in v.findings("jbos", queue="jbos")
         v.declare(WORK, {"x-max-priority": 2})
         v.channel.basic_publish("", WORK, b"job")
         assert "has jobs and no consumer" in v.findings(WORK)
@@ -117,15 +118,15 @@ def _warnings(v, **options):
 
 
 def a_work_queue_that_two_intakes_feed_is_reported():
-    second = {"intake.queue": "media"}
+    second = {"name": "media", "work": {"queue": WORK, "routing_key": "original"}}
     with Vhost() as v, Daemon({}, uri=v.uri()):
         v.declare("media")
         equal(_warnings(v), [])
-        warning, = _warnings(v, settings=second)
+        warning, = _warnings(v, queue=second)
         assert f"'{INTAKE}' into the same work queue '{WORK}'" in warning, warning
-        with Daemon(second, uri=v.uri()) as daemon:
+        with Daemon(uri=v.uri(), queue=second) as daemon:
             daemon.wait_log("event=work.shared")
-            warning, = _warnings(v, settings=second)
+            warning, = _warnings(v, queue=second)
             assert f"'{INTAKE}' into the same work queue" in warning, warning
 
 
@@ -193,6 +194,8 @@ def the_daemon_reports_what_check_reports():
                 _reloaded_until(daemon, lambda: (check := daemon.status()["check"]) and not check["not_checked"])
                 result = _check(v, settings=settings)
                 del result["configuration"], result["hold"]
+                for one in (one for part in result.values() for one in part):
+                    equal((one.pop("vhost"), one.pop("queue")), (v.name, INTAKE))
                 equal(result.pop("warnings"), daemon.status()["warnings"])
                 equal(_verdict(daemon), result)
                 equal(daemon.log().count("level=warning event=check.finding"), 1, daemon.log())
@@ -236,6 +239,7 @@ def the_daemon_follows_a_policy_that_comes_and_goes():
 def the_daemon_serves_and_says_what_it_cannot_see():
     with Vhost() as v, socket.create_server(("127.0.0.1", 0)) as silent:
         released = v.uri(v.user(*RELEASED_PERMISSIONS))
+        v.declare(PARKED)
         cases = (
             (v.uri(), {"management.uri": f"http://127.0.0.1:{silent.getsockname()[1]}"}, "no answer from the management API"),
             (released, _managed(), "the management API refuses the user"),
@@ -245,7 +249,7 @@ def the_daemon_serves_and_says_what_it_cannot_see():
         for uri, settings, why in cases:
             with Daemon(settings, uri=uri) as daemon:
                 v.channel.basic_publish("", INTAKE, b"job")
-                v.channel.basic_ack(v.get(WORK)[0].delivery_tag)
+                v.consume_one(WORK)
                 assert why in json.dumps(_verdict(daemon)["not_checked"]) and why in daemon.log(), daemon.log()
                 equal(daemon.http("/readyz")[0], 200)
 

@@ -417,7 +417,8 @@ def check_asks_the_management_api_over_tls():
         code, result = _check(management__uri=secure.uri, amqp__ca_file=secure.certificate)
         equal((code, result["not_checked"]), (0, []))
         code, result = _check(management__uri=secure.uri)
-        equal(code, 3)
+        equal(code, 1)
+        assert "cannot see its policies" in _found(result)[f"queue '{INTAKE}'"][0], result
         assert "put that authority's certificate into amqp.ca_file" in result["not_checked"][0]["why"], result
 
 
@@ -431,7 +432,8 @@ def check_says_what_its_user_may_not_see():
         channel.queue_declare(WORK, durable=True, arguments={"x-max-priority": 2})
         channel.exchange_declare("harbinger.reports", "fanout", durable=True)
         code, result = _check(amqp__uri=f"amqp://t.blind:b@127.0.0.1:{harness.amqp_port()}/", management__uri=_management())
-        assert code == 1 and all("the user has no" in one["what"] for one in result["findings"]), result
+        other, = (one["what"] for one in result["findings"] if "the user has no" not in one["what"])
+        assert code == 1 and "cannot see its policies" in other, result
         why = {one["what"]: one["why"] for one in result["not_checked"]}
         for what in (f"queue '{INTAKE}'", f"queue '{WORK}'", "exchange 'harbinger.reports'"):
             assert "has no configure permission on it" in why[what], why

@@ -15,7 +15,7 @@ import harness  # noqa: E402
 
 CLI = str(harness.BUILD / "src/cli/harbinger")
 UNSHARE = ["unshare", "--map-root-user", "--net", "--mount"]
-ELSEWHERE = "backend: harbinger\nhttp: {listen: '127.0.0.1:9691'}\nrpc: {listen: '127.0.0.1:50052'}\nadmin: {token_file: token}\n"
+ELSEWHERE = "backend: proxy\nhttp: {listen: '127.0.0.1:9691'}\nrpc: {listen: '127.0.0.1:50052'}\nadmin: {token_file: token}\n"
 
 
 def _enter_private_network():
@@ -50,7 +50,8 @@ def _private_run_folder():
 def _daemon(folder, http, grpc, **settings):
     pathlib.Path(folder, "token").write_text("sesame\n", encoding="ascii")
     daemon = harness.Daemon({"backend": "proxy", "http.listen": f"127.0.0.1:{http}", "rpc.listen": f"127.0.0.1:{grpc}",
-                             "admin.token_file": f"{folder}/token", **settings}, uri="amqp://127.0.0.1:1/", wait=False)
+                             "admin.token_file": f"{folder}/token", **settings},
+                            uri="amqp://127.0.0.1:1/", wait=False, declare=False)
     daemon.wait_log("event=rpc.up")
     daemon.wait_log("event=http.up")
     return daemon
@@ -70,39 +71,35 @@ def the_default_address_stands_in_for_a_default_file_that_leads_nowhere():
         with _daemon(folder, 9690, 50053):
             for text in ELSEWHERE, "http: {listen: ''}", "nonsense: 1":
                 _run(folder, text, "keys")
-                assert _run(folder, text, "status").startswith("127.0.0.1:9690: "), text
+                assert "\n127.0.0.1:9690: " in _run(folder, text, "status"), text
             _run(folder, ELSEWHERE, "keys", "-c", "harbinger.yaml", code=3)
             with _daemon(folder, 9691, 50052):
-                assert _run(folder, ELSEWHERE, "status").startswith("127.0.0.1:9691: ")
-
-
-def a_default_file_does_not_turn_a_drain_away_from_the_default_address():
-    with _folder() as folder, _daemon(folder, 9691, 50052) as configured:
-        with _daemon(folder, 9690, 50051) as default:
-            _run(folder, ELSEWHERE, "drain", "--token-file=token")
-            default.wait_log("event=rpc.drain")
-            assert "event=rpc.drain" not in configured.log()
-        _run(folder, ELSEWHERE, "drain")
-        configured.wait_log("event=rpc.drain")
+                assert "\n127.0.0.1:9691: " in _run(folder, ELSEWHERE, "status")
 
 
 def _drained(*daemons):
     return ["event=rpc.drain" in daemon.log() for daemon in daemons]
 
 
+def a_drain_goes_where_the_default_file_says():
+    with _folder() as folder, _daemon(folder, 9691, 50052) as configured, _daemon(folder, 9690, 50051) as other:
+        _run(folder, ELSEWHERE, "drain")
+        harness.equal(_drained(configured, other), [True, False])
+
+
 def the_services_socket_is_not_that_of_another_file():
     with _folder() as folder, _private_run_folder(), _daemon(folder, 9691, 50052) as staging:
         with _daemon(folder, 9690, 50051, **{"admin.socket": "/run/harbinger/admin.sock"}) as service:
             _run(folder, ELSEWHERE, "drain", "-c", "harbinger.yaml")
-            _run(folder, "", "drain", "--set=backend=harbinger", "--set=rpc.listen=127.0.0.1:50052", "--token-file=token")
+            _run(folder, "", "drain", "--set=backend=proxy", "--set=rpc.listen=127.0.0.1:50052", "--token-file=token")
             harness.equal(_drained(staging, service), [True, False])
-            _run(folder, "", "drain", "--set=backend=harbinger")
+            _run(folder, "", "drain", "--set=backend=proxy", "--set=admin.socket=/run/harbinger/admin.sock")
             service.wait_log("event=rpc.drain")
 
 
 def set_names_a_daemon_as_a_file_does():
     with _folder() as folder, _daemon(folder, 9691, 50052) as named, _daemon(folder, 9690, 50051) as default:
-        _run(folder, "", "drain", "--set=backend=harbinger", "--set=rpc.listen=127.0.0.1:50052", "--token-file=token")
+        _run(folder, "", "drain", "--set=backend=proxy", "--set=rpc.listen=127.0.0.1:50052", "--token-file=token")
         harness.equal(_drained(named, default), [True, False])
 
 
@@ -111,19 +108,12 @@ def drain_does_not_turn_to_the_default_http_port():
         assert "127.0.0.1:9691: no answer" in _run(folder, ELSEWHERE.replace("127.0.0.1:50052", ""), "drain", code=3)
 
 
-def the_grpc_token_never_goes_to_the_http_port():
-    status = "status", "-c", "harbinger.yaml", "--token-file=token"
+def status_asks_only_the_port_that_it_is_told():
+    status = "status", "-c", "harbinger.yaml"
     with _folder() as folder, _daemon(folder, 9691, 50052):
-        assert _run(folder, ELSEWHERE, *status).startswith("127.0.0.1:50052: ")
-        assert _run(folder, ELSEWHERE, *status, "--http=127.0.0.1:9691").startswith("127.0.0.1:9691: ")
-        for closed in "50051", "50053":
-            assert "UNAVAILABLE" in _run(folder, ELSEWHERE.replace("50052", closed), *status, code=3)
-
-
-def status_keeps_its_json_at_the_default_address_whatever_the_file_says():
-    with _folder() as folder, _daemon(folder, 9690, 50051, **{"admin.socket": f"{folder}/own.sock"}):
-        for text in f"backend: harbinger\nadmin: {{socket: {folder}/own.sock}}\n", ELSEWHERE:
-            assert "totals" in json.loads(_run(folder, text, "status", "--json")), text
+        assert "\n127.0.0.1:9691: " in _run(folder, ELSEWHERE, *status)
+        assert _run(folder, ELSEWHERE, *status, "--connect=127.0.0.1:50052").startswith("127.0.0.1:50052: ")
+        assert "UNAVAILABLE" in _run(folder, ELSEWHERE, *status, "--token-file=token", "--connect=127.0.0.1:50053", code=3)
 
 
 _enter_private_network()

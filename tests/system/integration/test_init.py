@@ -4,15 +4,12 @@ import contextlib
 import json
 import os
 import pathlib
-import random
 import re
-import select
 import shlex
+import shutil
 import socket
-import socketserver
 import subprocess
 import tempfile
-import threading
 import urllib.parse
 
 import pika
@@ -39,6 +36,10 @@ def _init(folder, *words, code=0, env=None):
     return done.stdout if "--out=-" in words else done.stdout + done.stderr
 
 
+def _init_proxy(folder, *words, **options):
+    return _init(folder, "--backend=proxy", *words, **options)
+
+
 def _entries(path):
     """What harbingerd reads in the file: {(vhost, name or glob)}."""
     done = subprocess.run([str(harness.DAEMON), "--check", "-c", str(path)], text=True, capture_output=True, check=False)
@@ -55,10 +56,10 @@ def the_file_lists_what_can_be_reordered():
         v.declare("stream", {"x-queue-type": "stream"})
         v.channel.queue_declare("private", exclusive=True)
         before = v.queues()
-        said = _init(folder, f"--uri={v.uri()}", _management(), f"--vhost={v.name}")
+        said = _init_proxy(folder, f"--uri={v.uri()}", _management(), f"--vhost={v.name}")
         text = (folder / "harbinger.yaml").read_text()
         equal(_entries(folder / "harbinger.yaml"), {(v.name, name) for name in names}, text)
-        for words in "\nmode: shadow\n", 'rpc:\n  listen: ""', "\nmanagement:", "is a stream", "single active", "exclusive":
+        for words in "\nmode: shadow\n", '\n# rpc: ', "\nmanagement:", "is a stream", "single active", "exclusive":
             assert words in text, (words, text)
         assert f"with {len(names)} queues" in said and "Next steps" in said, said
         for words in "-I harbinger_celery", "HAProxy", " -E", "harbinger gain", "http://127.0.0.1:9690/", "celery.enable_events":
@@ -72,7 +73,7 @@ def only_vhosts_that_the_user_can_enter_are_listed():
         w.permit(user, ".*", ".*", ".*")
         for vhost in v, w, closed:
             vhost.declare("jobs")
-        _init(folder, f"--uri={v.uri(user)}", _management("guest:guest@"))
+        _init_proxy(folder, f"--uri={v.uri(user)}", _management("guest:guest@"))
         text = (folder / "harbinger.yaml").read_text()
         equal(_entries(folder / "harbinger.yaml"), {(v.name, "jobs"), (w.name, "jobs")}, text)
         assert f'"{closed.name}": this user could not log in' in text and "guest" not in text, text
@@ -82,14 +83,14 @@ def without_the_api_the_file_has_the_given_names_or_a_glob():
     with Vhost() as v, _folder() as folder:
         v.declare("jobs")
         v.channel.queue_declare("private", exclusive=True)
-        _init(folder, f"--uri={v.uri()}", "--queue=jobs", "--queue=jbos", "--queue=jobs", "--out=a.yaml")
+        _init_proxy(folder, f"--uri={v.uri()}", "--queue=jobs", "--queue=jbos", "--queue=jobs", "--out=a.yaml")
         equal(_entries(folder / "a.yaml"), {(v.name, "jobs"), (v.name, "jbos")})
         assert '"jbos" # does not exist yet' in (folder / "a.yaml").read_text()
-        _init(folder, "--out=b.yaml", env={"HARBINGER_AMQP_URI": v.uri(), "HARBINGER_INTAKE_QUEUE": "other"})
+        _init_proxy(folder, "--out=b.yaml", env={"HARBINGER_AMQP_URI": v.uri(), "HARBINGER_INTAKE_QUEUE": "other"})
         equal(_entries(folder / "b.yaml"), {("*", "*")})
-        _init(folder, f"--uri={harness.AMQP}", f"--vhost={v.name}", "--out=c.yaml")
+        _init_proxy(folder, f"--uri={harness.AMQP}", f"--vhost={v.name}", "--out=c.yaml")
         equal(_entries(folder / "c.yaml"), {(v.name, "*")})
-        assert "exclusive" in _init(folder, f"--uri={v.uri()}", "--queue=private", code=1)
+        assert "exclusive" in _init_proxy(folder, f"--uri={v.uri()}", "--queue=private", code=1)
         equal(sorted(os.listdir(folder)), ["a.yaml", "b.yaml", "c.yaml"])
 
 
@@ -112,9 +113,9 @@ def the_password_gets_a_file_of_its_own_and_the_daemon_runs():
     with Vhost() as v, _folder() as folder:
         user = v.user(".*", ".*", ".*", password=password)
         uri = v.uri(user, urllib.parse.quote(password, safe=""))
-        printed = _init(folder, f"--uri={uri}", "--out=-")
+        printed = _init_proxy(folder, f"--uri={uri}", "--out=-")
         assert "se%2F" not in printed and "# password_file" in printed and not os.listdir(folder), printed
-        said = _init(folder, f"--uri={uri}", f"--queue={v.declare('jobs')}", "--listen=127.0.0.1:0")
+        said = _init_proxy(folder, f"--uri={uri}", f"--queue={v.declare('jobs')}", "--listen=127.0.0.1:0")
         text = (folder / "harbinger.yaml").read_text()
         assert not any(secret in said + text for secret in (password, "se%2F")), said + text
         equal((folder / "harbinger.password").stat().st_mode & 0o777, 0o600)
@@ -124,7 +125,7 @@ def the_password_gets_a_file_of_its_own_and_the_daemon_runs():
             v.channel.basic_publish("", "jobs", b"job")
             with harness.connect(v.uri(port=int(port))) as worker:
                 equal(next(worker.channel().consume("jobs", auto_ack=True, inactivity_timeout=60))[2], b"job")
-        _init(folder, f"--uri={written}", "--password-file=harbinger.password", "--out=again.yaml")
+        _init_proxy(folder, f"--uri={written}", "--password-file=harbinger.password", "--out=again.yaml")
         assert f'password_file: "{folder.resolve()}/harbinger.password"' in (folder / "again.yaml").read_text()
 
 
@@ -152,8 +153,7 @@ def _follow_steps(v, folder, said, work_queues):
     equal(len(set(pairs.values())), work_queues, said)
     assert not re.search("systemctl|sudo|definitions|proxy", said), said
     path = folder / "my file.yaml"
-    with Daemon(uri=re.search(r'- "(amqp://.*)"', path.read_text())[1], config=path,
-                env={"HARBINGER_WORK_LIMIT_WITHOUT_WORKERS": "10"}) as daemon:
+    with Daemon({"intake.ignore_rules": None}, uri=re.search(r'- "(amqp://.*)"', path.read_text())[1], config=path) as daemon:
         for queue, work in pairs.items():
             wait_until(lambda name=work: name in v.queues(), what=daemon.log)
             v.channel.basic_publish("", queue, queue.encode())
@@ -165,16 +165,16 @@ def _follow_steps(v, folder, said, work_queues):
         equal([words[0] for words in commands], ["check", "keys", "gain"])
         for words in commands:
             done = subprocess.run([str(CLI), *words], cwd=folder, text=True, capture_output=True, timeout=120, check=False)
-            # Without the management API, check cannot see policies.
+            # Without the management API, the check is incomplete.
             assert done.returncode in ((0, 3) if words[0] == "check" else (0,)), (words, done)
     return pairs
 
 
 def the_steps_for_the_sidecar_work_with_one_queue():
     with Vhost() as v, _folder() as folder:
-        said = _init(folder, "--backend=sidecar", f"--uri={v.uri()}", f"--queue={v.declare('jobs')}", "--out=my file.yaml")
+        said = _init(folder, "--no-policies", f"--uri={v.uri()}", f"--queue={v.declare('jobs')}", "--out=my file.yaml")
         text = (folder / "my file.yaml").read_text()
-        assert "\nmode: shadow\n" in text and "  wait_for_workers: true\n" in text and "proxy" not in text, text
+        assert "\nmode: shadow\n" in text and "wait_for_workers" not in text and "proxy" not in text, text
         equal(_follow_steps(v, folder, said, 1), {"jobs": "harbinger.work.jobs"})
         assert "both queues" in said and f'path: "{folder}/harbinger.snapshot"' in text, said + text
 
@@ -184,7 +184,7 @@ def the_table_shows_what_exists_and_names_what_does_not():
         v.channel.basic_consume(v.declare("jobs", {"x-message-ttl": 60000, "x-dead-letter-exchange": "dead"}), print)
         said = _init(folder, "--backend=sidecar", f"--uri={v.uri()}", "--queue=jobs", "--queue=jbos")
         assert re.search(r"^jbos +does not exist yet.*\njobs +classic +1 +dead letters, TTL$", said, re.M), said
-        assert "without its management API" in said and "set_permissions" not in said, said
+        assert "cannot see its policies" in said and "set_permissions" not in said, said
 
 
 def _is_allowed(connection, action, queue):
@@ -247,37 +247,6 @@ def a_policy_that_would_govern_only_the_work_queue_is_named():
         equal(advice(pattern), [], f"the advice after the pattern {pattern}")
 
 
-@contextlib.contextmanager
-def _relay(host, port, to_port):
-    class Relay(socketserver.BaseRequestHandler):
-        def handle(self):
-            with socket.create_connection(("127.0.0.1", to_port)) as other, contextlib.suppress(OSError):
-                while data := (ready := select.select([self.request, other], [], [])[0][0]).recv(65536):
-                    (other if ready is self.request else self.request).sendall(data)
-    socketserver.TCPServer.allow_reuse_address = True
-    try:
-        server = socketserver.ThreadingTCPServer((host, port), Relay)
-    except OSError as error:
-        raise harness.Skip(f"another program has the port {port}") from error
-    with server:
-        server.daemon_threads = True
-        threading.Thread(target=server.serve_forever, args=(0.05,)).start()
-        try:
-            yield
-        finally:
-            server.shutdown()
-
-
-def the_api_is_found_beside_the_usual_port():
-    host = f"127.{random.randrange(1, 255)}.{random.randrange(255)}.{random.randrange(1, 255)}"
-    with Vhost() as v, _folder() as folder, _relay(host, 5672, harness.amqp_port()):
-        uri = v.uri().replace(f"127.0.0.1:{harness.amqp_port()}", host)
-        for to_port, is_found in (int(harness.fact("http")), True), (harness.amqp_port(), False):
-            with _relay(host, 15672, to_port):
-                text = _init(folder, "--backend=sidecar", f"--uri={uri}", f"--queue={v.declare('jobs')}", "--out=-")
-            equal(f'\nmanagement:\n  uri: "http://{host}:15672"' in text, is_found, text)
-
-
 def the_sidecar_names_the_choices_for_a_quorum_queue():
     with Vhost() as v, _folder() as folder:
         for name, kind, words in ("plain", None, []), ("probed", QUORUM, []), ("listed", QUORUM, [_management()]):
@@ -289,7 +258,7 @@ def the_steps_for_the_sidecar_name_each_work_queue():
     names = "jobs", 'say "\\n" é', "it's $HOME", "x" * 250
     with Vhost() as v, _folder() as folder:
         queues = [f"--queue={v.declare(name)}" for name in names]
-        said = _init(folder, "--backend=sidecar", f"--uri={v.uri()}", *queues, "--out=my file.yaml")
+        said = _init(folder, "--no-policies", f"--uri={v.uri()}", *queues, "--out=my file.yaml")
         equal(_follow_steps(v, folder, said, len(names))["jobs"], "harbinger.work.jobs")
         said = _init(folder, "--backend=sidecar", f"--uri={v.uri()}", *(f"--queue=q{i}" for i in range(6)))
         equal((said.count("use_work_queue"), _variables(said)), (1, [["q0,q1,q2,q3,q4,q5", ""]]), said)
@@ -327,9 +296,9 @@ def the_sidecar_gets_only_the_queues_that_have_a_consumer():
 
 
 def init_and_check_propose_events_when_they_see_celery():
-    def propose(*words):
+    def propose(*words, backend="proxy"):
         """Whether init does, and where check does."""
-        said = _init(folder, f"--uri={v.uri()}", "--force", *words)
+        said = _init(folder, f"--uri={v.uri()}", "--force", f"--backend={backend}", *words)
         equal("enable_events" in said, "enable_events" in path.read_text(), said)
         return "enable_events" in said, warnings()
 
@@ -346,7 +315,7 @@ def init_and_check_propose_events_when_they_see_celery():
         equal(propose(*queues), (True, once), "with its control exchange")
         path.write_text(path.read_text().replace("# celery:\n#   enable_events", "celery:\n  enable_events"))
         equal((len(_entries(path)), warnings()), (2, []), "with the option")
-        equal(propose("--backend=sidecar", queues[0]), (False, []), "for the sidecar, whose package turns them on")
+        equal(propose(queues[0], backend="sidecar"), (False, []), "for the sidecar, whose package turns them on")
 
 
 def check_after_init_leaves_the_workers_to_the_next_steps():
@@ -371,28 +340,30 @@ def words_that_do_not_fit_the_backend_are_refused():
     with Vhost() as v, _folder() as folder:
         for words, expected in ((["--backend=redis", "--queue=jobs"], "--backend: .*sidecar or proxy"),
                                 (["--backend=", "--queue=jobs"], "--backend"),
-                                (["--backend=sidecar", "--queue=jobs", "--listen=127.0.0.1:0"], "--listen: needs backend"),
-                                (["--backend=sidecar"], "--queue.*--management")):
+                                (["--backend=rabbitmq", "--queue=jobs"], "--backend: .*sidecar"),
+                                (["--backend=harbinger", "--queue=jobs"], "--backend: .*proxy"),
+                                (["--queue=jobs", "--listen=127.0.0.1:0"], "--listen: needs --backend proxy"),
+                                ([], "--queue.*--management")):
             said = _init(folder, f"--uri={v.uri()}", *words, code=2)
             assert re.search(expected, said), said
         equal(os.listdir(folder), [])
-        equal(_init(folder, f"--uri={v.uri()}", "--out=-", "--backend=harbinger"), _init(folder, f"--uri={v.uri()}", "--out=-"))
 
 
-def each_backend_has_two_names():
+def the_default_is_the_sidecar():
     with Vhost() as v, _folder() as folder:
-        for new, old in ("sidecar", "rabbitmq"), ("proxy", "harbinger"):
-            texts = [_init(folder, f"--uri={v.uri()}", "--queue=jobs", "--out=-", f"--backend={word}") for word in (new, old)]
-            assert texts[0] == texts[1] and f"\nbackend: {new}\n" in texts[0], texts
+        words = f"--uri={v.uri()}", "--queue=jobs", "--out=-"
+        text = _init(folder, *words)
+        assert "\nbackend: sidecar\n" in text, text
+        equal(_init(folder, *words, "--backend=sidecar"), text)
 
 
 def the_manual_shows_the_call_and_the_variable_that_init_prints():
     readme = (harness.ROOT / "README.md").read_text()
-    words = re.search(r"^harbinger init (--backend sidecar .*)", readme, re.M)[1]
+    words = re.search(r"^harbinger init (--uri .* --queue celery)$", readme, re.M)[1]
     with Vhost() as v, _folder() as folder:
         said = _init(folder, *re.sub(r"amqp://\S+", v.uri(), words).split())
         call = r"harbinger_celery\.use_work_queue\(.*?\)"
-        equal(re.findall(call, said), re.findall(call, (harness.ROOT / "docs/upgrading.md").read_text())[:1])
+        equal(re.findall(call, said), re.findall(call, (harness.ROOT / "docs/workers.md").read_text())[:1])
         assert f"`HARBINGER_WORKER_QUEUES={_variables(said)[0][0]}`" in readme, said
 
 
@@ -409,20 +380,19 @@ def _force(v, folder, *queues, backend="sidecar"):
 def force_keeps_the_names_and_the_snapshot_of_an_intake():
     with Vhost() as v, _folder() as folder:
         path = folder / "harbinger.yaml"
-        path.write_text(f"backend: rabbitmq\namqp: {{uri: '{v.uri()}'}}\nintake: {{queue: {v.declare('jobs')}, create: false}}\n")
+        path.write_text(f"amqp: {{uri: '{v.uri()}'}}\nintake: {{queue: {v.declare('jobs')}, create: false}}\n"
+                        "work: {routing_key: original}\n")
         said, text = _force(v, folder, "jobs")
         equal(_work_queues(said), {"jobs": "harbinger.work"})
         assert " HARBINGER_WORKER_QUEUES=jobs=harbinger.work\n" in said, said
-        assert text.endswith(":9690 intake: queue: jobs create: false"), text
+        kept = (":9690 work: routing_key: original queues: - name: jobs work: queue: harbinger.work "
+                "parked: queue: harbinger.parked reports: queue: harbinger.reports snapshot: path: auto")
+        assert text.endswith(kept), text
         options = {"uri": v.uri(), "config": path, "env": {"STATE_DIRECTORY": str(folder)}}
-        with Daemon({"snapshot.path": "auto"}, **options) as daemon:
-            daemon.stop()
+        shutil.copy(harness.ROOT / "tests/stored/snapshots/version-2.snapshot", folder / "predictor.snapshot")
         said, text = _force(v, folder, "jobs", v.declare("media"))
         equal(_work_queues(said), {"jobs": "harbinger.work", "media": "harbinger.work.media"})
-        assert text.endswith(":9690 queues: - name: jobs work: queue: harbinger.work parked: queue: harbinger.parked "
-                             "reports: queue: harbinger.reports snapshot: path: auto - name: media "
-                             "work: wait_for_workers: true routing_key: original"), text
-        assert (folder / "predictor.snapshot").exists()
+        assert text.endswith(f"{kept} - name: media"), text
         for n_inherited in 1, 0:
             with Daemon({"snapshot.path": "auto"}, **options) as daemon:
                 wait_until(lambda: daemon.log().count("event=snapshot.load") == 2, what=daemon.log)
@@ -432,18 +402,17 @@ def force_keeps_the_names_and_the_snapshot_of_an_intake():
 
 def force_keeps_the_names_of_a_list():
     proxy = "backend: proxy\nproxy: {listen: '127.0.0.1:0'}\nqueues: [{match: '*', parked: {queue: p}}]"
-    new = "work: wait_for_workers: true routing_key: original"
+    own = "work: {queue: w, routing_key: original}"
     with Vhost() as v, _folder() as folder:
         for old, work, end in (
                 ("queues: [{name: a}, {name: b}]", "harbinger.work.a", "queues: - name: a"),
                 ("work: {queue: w}\nqueues: [{name: a}]", "w.a", "work: queue: w queues: - name: a"),
-                ("work: {queue: w}\nintake: {queue: b}", "harbinger.work.a", f"queues: - name: a {new}"),
-                ("queues: [{name: a, vhost: other, work: {queue: w}}]", "harbinger.work.a", f"queues: - name: a {new}"),
-                ("work: {wait_for_workers: false}\nqueues: [{name: b}]", "harbinger.work.a",
-                 "work: wait_for_workers: false queues: - name: a work: routing_key: original"),
-                ("typo: 1\nqueues: [{}, {name: a, work: {queue: w}}]", "w", "queues: - name: a work: queue: w"),
-                ("typo: [", "harbinger.work.a", f"{new} snapshot: path: {folder}/harbinger.snapshot queues: - name: a"),
-                (proxy, "harbinger.work.a", f"{new} queues: - name: a parked: queue: p.a")):
+                ("work: {queue: w}\nintake: {queue: b}", "harbinger.work.a", "queues: - name: a"),
+                ("queues: [{name: a, vhost: other, work: {queue: w}}]", "harbinger.work.a", "queues: - name: a"),
+                ("work: {wait_for_workers: true}\nqueues: [{name: b}]", "harbinger.work.a", "queues: - name: a"),
+                (f"typo: 1\nqueues: [{{}}, {{name: a, {own}}}]", "w", "queues: - name: a work: queue: w routing_key: original"),
+                ("typo: [", "harbinger.work.a", f"snapshot: path: {folder}/harbinger.snapshot queues: - name: a"),
+                (proxy, "harbinger.work.a", "queues: - name: a parked: queue: p.a")):
             (folder / "harbinger.yaml").write_text(f"amqp: {{uri: '{v.uri()}'}}\n{old}\n")
             said, text = _force(v, folder, "a")
             equal((_work_queues(said), text.partition(":9690 ")[2], "warning" in said), ({"a": work}, end, "typo" in old), old)
@@ -452,9 +421,23 @@ def force_keeps_the_names_of_a_list():
         assert _force(v, folder, backend="proxy")[1].endswith("queues: - match: * vhost: * parked: queue: p")
 
 
+def force_leaves_a_file_that_needs_a_decision():
+    with Vhost() as v, _folder() as folder:
+        path = folder / "harbinger.yaml"
+        for old, code, fix in (
+                ("work: {wait_for_workers: false}\nqueues: [{name: a}]", 1, "work.wait_for_workers: was removed"),
+                ("intake: {queue: a}", 1, "add work.routing_key: original"),
+                ("backend: proxy\nproxy: {listen: '127.0.0.1:0'}\nqueues: [{name: a}]", 2, "add --backend proxy")):
+            text = f"amqp: {{uri: '{v.uri()}'}}\n{old}\n"
+            path.write_text(text)
+            said = _init(folder, f"--uri={v.uri()}", "--force", "--queue=a", code=code)
+            assert fix in said, said
+            equal(path.read_text(), text)
+
+
 def the_http_port_can_be_chosen():
     with Vhost() as v, _folder() as folder:
-        for backend in "harbinger", "rabbitmq":
+        for backend in "proxy", "sidecar":
             words = f"--uri={v.uri()}", f"--backend={backend}", f"--queue={v.declare('jobs')}", "--out=-"
             text = _init(folder, *words, "--http=127.0.0.1:9700")
             assert 'http:\n  listen: "127.0.0.1:9700"' in text and "http://127.0.0.1:9700/" in text and "9690" not in text, text
@@ -467,13 +450,13 @@ def no_file_is_replaced_unasked():
         uri = f"--uri={v.uri(v.user('.*', '.*', '.*', password='secret'), 'secret')}"
         for name in "harbinger.yaml", "harbinger.password":
             (folder / name).write_text("mine")
-            assert "--force" in _init(folder, uri, code=1)
+            assert "--force" in _init_proxy(folder, uri, code=1)
             equal({one.name: one.read_text() for one in folder.iterdir()}, {name: "mine"})
             (folder / name).unlink()
         (folder / "link.yaml").symlink_to("elsewhere")
-        _init(folder, uri, "--out=link.yaml", "--force", code=1)
+        _init_proxy(folder, uri, "--out=link.yaml", "--force", code=1)
         (folder / "harbinger.password").write_text("mine")
-        _init(folder, uri, "--force")
+        _init_proxy(folder, uri, "--force")
         equal(sorted(os.listdir(folder)), ["harbinger.password", "harbinger.yaml", "link.yaml"])
         equal((folder / "harbinger.password").stat().st_mode & 0o777, 0o600)
 
@@ -482,13 +465,13 @@ def nothing_is_written_after_a_failure():
     with Vhost() as v, _folder() as folder, socket.socket() as deaf:
         deaf.bind(("127.0.0.1", 0))
         port = deaf.getsockname()[1]
-        _init(folder, f"--uri={v.uri(port=port)}", code=3)
-        _init(folder, f"--uri={v.uri(password='wrong')}", code=1)
-        _init(folder, f"--uri={v.uri()}", f"--management=http://127.0.0.1:{port}", code=3)
-        assert "monitoring" in _init(folder, f"--uri={v.uri(v.user('.*', '.*', '.*'))}", _management(), code=1)
-        said = _init(folder, "--uri=http://user:secret@127.0.0.1", code=2)
+        _init_proxy(folder, f"--uri={v.uri(port=port)}", code=3)
+        _init_proxy(folder, f"--uri={v.uri(password='wrong')}", code=1)
+        _init_proxy(folder, f"--uri={v.uri()}", f"--management=http://127.0.0.1:{port}", code=3)
+        assert "monitoring" in _init_proxy(folder, f"--uri={v.uri(v.user('.*', '.*', '.*'))}", _management(), code=1)
+        said = _init_proxy(folder, "--uri=http://user:secret@127.0.0.1", code=2)
         assert "--uri" in said and "secret" not in said, said
-        _init(folder, f"--uri={v.uri()}", "--out=missing/harbinger.yaml", code=1)
+        _init_proxy(folder, f"--uri={v.uri()}", "--out=missing/harbinger.yaml", code=1)
         equal(os.listdir(folder), [])
 
 

@@ -18,6 +18,7 @@ from vhost import INTAKE, QUORUM, RELEASED_PERMISSIONS, WORK, Vhost  # noqa: E40
 LANES = harness.spill_queues(INTAKE)
 COPY = "x-harbinger-copy"
 SPILLS = {"backend": "proxy", "spill.enabled": "true"}
+UNSEEN = {"intake.ignore_rules": None}  # nobody has said that no policy applies
 
 
 def _queues(v: Vhost, intake: Optional[dict[str, Any]] = None, lanes: Optional[dict[str, Any]] = None) -> None:
@@ -100,7 +101,7 @@ def jobs_come_back_oldest_first_and_empty_queues_are_deleted() -> None:
         with Vhost() as v:
             _queues(v, kind, kind)
             bodies = _spill(v, 1000)
-            said = v.cli("spill", "restore", "--delete", "--batch", "32")
+            said = v.cli("spill", "restore", "--delete", "--batch", "32", settings=UNSEEN)
             assert "restored: 1000\n" in said and "deleted: 12 " in said and "management.uri" in said, said
             equal(_bodies(v), bodies, "the intake")
             equal(list(v.queues()), [INTAKE], "queues")
@@ -166,9 +167,9 @@ def an_unseen_limit_stops_it_after_one_batch() -> None:
         _queues(v)
         v.policy(INTAKE, {"max-length": 10})
         _spill(v, 50)
-        said = v.cli("spill", "restore", "--batch", "4", code=1)
+        said = v.cli("spill", "restore", "--batch", "4", settings=UNSEEN, code=1)
         assert "left: 38\n" in said and "2 jobs fewer" in said, said
-        assert "restored: 38\n" in v.cli("spill", "restore", "--ignore-limit")
+        assert "restored: 38\n" in v.cli("spill", "restore", "--ignore-limit", settings=UNSEEN)
 
 
 def the_management_api_shows_the_limit_and_the_ttl_of_a_policy() -> None:
@@ -234,7 +235,7 @@ def check_knows_the_spill_queues() -> None:
     with Vhost() as v:
         _queues(v)
         assert "spill" not in v.cli("check", code=None)
-        assert "cannot be carried over" in v.cli("check", settings=SPILLS, code=3)
+        assert "cannot see its policies" in v.cli("check", settings={**SPILLS, **UNSEEN}, code=1)
         equal(v.findings(LANES[0], settings=SPILLS), "", "findings")
         assert "no read permission" in v.findings(LANES[0], settings=SPILLS, uri=v.uri(v.user(*RELEASED_PERMISSIONS)))
         assert "no configure permission" in v.findings(LANES[0], settings=SPILLS, uri=v.uri(v.user("^$", ".*", ".*")))

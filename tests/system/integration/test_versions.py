@@ -56,7 +56,7 @@ def advice_follows_the_version():
         ("4.2.5", INTAKE, {"x-delivery-limit": 2}, "costs such a job one of its few deliveries"),
         ("3.13", PARKED, {}, ""),
         ("3.13", PARKED, {"x-delivery-limit": 5}, "fix: remove the delivery limit"),
-        ("4.0.5", PARKED, {}, "after 20 deliveries, unless a policy"),
+        ("4.0.5", PARKED, {}, "drops a message after 20 deliveries;"),
         ("4.3.5", PARKED, {}, "fix: set delivery-limit -1"),
         ("3.13", WORK, {}, "no priorities before RabbitMQ 4.0"),
         ("4.1.8", WORK, {}, "only two priorities"),
