@@ -106,8 +106,8 @@ def config_file(parts, root):
 
 
 def start_daemon(group, parts, uri=None, **options):
-    """The pod's daemon, in the vhost of `group`. Only its addresses and its log format differ from the chart's."""
+    """The pod's daemon, in the vhost of `group`. It has other addresses, logs text, and needs no management API."""
     settings = {f"{section}.listen": workers.free_address() for section in ("proxy", "http") if section in config_of(parts)}
-    settings.update({"log.format": "text", "management.uri": f"http://127.0.0.1:{harness.management_port()}"})
+    settings.update({"log.format": "text", "management.uri": "", "intake.ignore_rules": "[policies]"})
     uri = (uri or group.vhost.uri()).replace(":guest@", "@")
     return group.enter_context(harness.Daemon(settings, uri=uri, config=config_file(parts, group.folder), **options))

@@ -63,7 +63,7 @@ class Image(contextlib.ExitStack):
 @functools.cache
 def _parts():
     return render(values={"config": {"mode": "predictive", "amqp": {"uri": f"amqp://guest@rabbitmq:{harness.amqp_port()}/"},
-                                     "management": {"uri": f"http://rabbitmq:{harness.management_port()}"}}})
+                                     "management": {"uri": ""}, "intake": {"ignore_rules": ["policies"]}}})
 
 
 def _port(address):
@@ -82,8 +82,9 @@ def short_jobs_go_first_with_the_charts_configuration():
             print("#", main_job.serve_until_short_jobs_go_first(channel, _port(proxy)))
             keys = image.run("harbinger", "keys", f"--set=http.listen={http}")
             assert all(kind in keys for kind in main_job.SECONDS), keys
-            checked = image.run("harbinger", "check", f"--set=http.listen={http}")
-            assert "nothing wrong found" in checked, checked
+            # Without management.uri the check is incomplete, which has an exit code of its own.
+            checked = image.run("harbinger", "check", f"--set=http.listen={http}", succeeds=False)
+            assert "no finding so far" in checked, checked
         equal(harness.message_count(main_job.QUEUE), 0, "jobs that have returned to the queue")
         assert list((image.root / "var/lib/harbinger").rglob("*.snapshot")), "the daemon has not saved what it learned"
 

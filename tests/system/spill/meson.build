@@ -5,5 +5,5 @@ foreach name : ['window', 'spill', 'rules', 'fairness', 'pause', 'faults']
     depends: [faultproxy, harbinger_cli, harbingerd])
 endforeach
 
-test('spill-switch', with_rabbit, args: [python.full_path(), files('test_switch.py')],
+test('spill-switch', with_rabbit, args: ['--plugins', 'rabbitmq_management', python.full_path(), files('test_switch.py')],
   suite: ['spill', 'integration', 'sidecar'], protocol: 'tap', env: live_env, timeout: 400, depends: [harbinger_cli, harbingerd])

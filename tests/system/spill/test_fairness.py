@@ -125,7 +125,7 @@ def the_operator_is_told_while_a_worker_bypasses_the_limits(stage):
     equal(_fairness(stage)["suspended"], False)
     with contextlib.closing(stage.worker(uri=harness.AMQP)):
         stage.daemon.wait_log("event=fairness.suspended")
-        assert "\nharbinger_fairness_suspended 1" in stage.daemon.http("/metrics")[1]
+        equal(stage.daemon.metrics()["harbinger_fairness_suspended"], 1)
         assert "passes its workers to RabbitMQ" in cli(stage, "pause", "export", code=1)
     wait_until(lambda: stage.daemon.status()["hold"]["state"] == "holding" and not _fairness(stage)["suspended"])
     stage.publish(["export"], type="export")

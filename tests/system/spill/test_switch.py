@@ -21,7 +21,7 @@ def _leave_spilled_jobs(stage, paused=()):
 
 
 def _start_sidecar(stage):
-    stage.start({"backend": "sidecar", "proxy.listen": ""})
+    stage.start({"backend": "sidecar", "proxy.listen": "", "management.uri": f"http://127.0.0.1:{harness.management_port()}"})
     stage.uri = harness.AMQP
 
 
@@ -46,7 +46,7 @@ def spilled_jobs_run_once_and_paused_ones_wait_for_their_resume(stage):
 
 
 @proxied()
-def spilled_jobs_push_none_out_of_an_intake_with_a_hidden_limit_and_outlast_a_stop(stage):
+def spilled_jobs_push_none_out_of_an_intake_with_a_limit_and_outlast_a_stop(stage):
     bodies = _leave_spilled_jobs(stage)
     wait_until(lambda: stage.ready() == stage.unsettled(), what="the proxy's jobs to return")
     n_in_intake = stage.ready()

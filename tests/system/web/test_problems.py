@@ -52,7 +52,7 @@ def _play(backend, obstacle, condition):
     with Group({"x-message-ttl": 3_600_000}) as group:
         config = group.folder / "harbinger.yaml"
         config.write_text("{}", encoding="ascii")
-        daemon = group.daemon(harness.listing(JOBS), backend, config=config)
+        daemon = group.daemon({}, backend, config=config)
         if backend == "proxy":
             group.worker(daemon)
         wait_until(lambda: daemon.status()["check"] is not None, what="the check")

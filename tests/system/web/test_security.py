@@ -69,7 +69,8 @@ def the_page_states_the_defaults() -> None:
 
 def init_and_the_examples_leave_grpc_off() -> None:
     with Group() as group:
-        written = yaml.safe_load(_run(CLI, "init", "--backend=proxy", f"--uri={group.vhost.uri()}", "--out=-").stdout)
+        written = yaml.safe_load(_run(CLI, "init", "--backend=proxy", f"--uri={group.vhost.uri()}", "--no-policies",
+                                      "--out=-").stdout)
     equal([written.get(name, {}).get("listen") for name in PORTS], ["127.0.0.1:9690", None, "127.0.0.1:5673"])
     config_map = next(yaml.safe_load_all((harness.ROOT / "deploy/kubernetes/harbinger.yaml").read_text("utf-8")))
     assert "rpc" not in yaml.safe_load(config_map["data"]["harbinger.yaml"])
