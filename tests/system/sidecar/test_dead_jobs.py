@@ -52,7 +52,8 @@ def a_visible_policy_for_all_queues_is_followed_when_it_changes(app):
 @like_plain_rabbitmq
 def the_daemon_needs_no_permission_on_the_dead_letter_exchange(app):
     _declare(app, {"x-dead-letter-exchange": "dlx"})
-    app.start_daemon(user=app.v.user(r"^(harbinger\.|jobs$)", r"^(harbinger\.|jobs$|amq\.default$)", r"^(harbinger\.|jobs$|celeryev$)"))
+    own = rf"^harbinger\.|^{INTAKE}$"
+    app.start_daemon(user=app.v.user(own, rf"{own}|^amq\.default$", f"{own}|^celeryev$"))
     worker = app.start_worker()
     app.publish(BODIES, **ORDER)
     worker.reject(len(BODIES))

@@ -14,8 +14,9 @@ def _origin(method, properties):
 
 
 def _fix(app):
-    return wait_until(lambda: "".join(one["fix"] for one in app.daemon.status()["problems"] if one["problem"] == "not_forwarding"),
-                      what=app.daemon.status)
+    def fixes():
+        return "".join(one["fix"] for one in app.daemon.status()["problems"] if one["problem"] == "not_forwarding")
+    return wait_until(fixes, what=app.daemon.status)
 
 
 def _steps_aside(kind, permissions, fix, **job):

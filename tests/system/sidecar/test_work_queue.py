@@ -205,7 +205,7 @@ def a_retry_loop_keeps_its_counts_and_its_priority():
 
 def a_redriven_job_has_its_producers_priority_again():
     with Application() as app:
-        app.v.declare(INTAKE, {"x-max-priority": 10, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": app.v.declare(PARKED)})
+        app.v.declare(INTAKE, {**TO_DEAD, "x-max-priority": 10, "x-dead-letter-routing-key": app.v.declare(PARKED)})
         with app.forwarding_daemon(BY_KIND):
             _enqueue(app, "short", priority=1)
             method, properties, _ = app.v.get(WORK)
