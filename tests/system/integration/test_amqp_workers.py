@@ -8,7 +8,6 @@ import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
-import oracle  # noqa: E402
 import pika  # noqa: E402
 import rpc  # noqa: E402
 from harness import Daemon, equal, wait_until  # noqa: E402

@@ -1,7 +1,6 @@
 """Commands without -c and without an address. The tests have a private network, where the default ports are theirs."""
 import contextlib
 import fcntl
-import json
 import os
 import pathlib
 import socket

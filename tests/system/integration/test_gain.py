@@ -61,7 +61,8 @@ def _report(v: Vhost, daemon: Daemon, reports: list[Any]) -> None:
 
 def _teach(v: Vhost, daemon: Daemon) -> None:
     """Enough durations for the daemon to trust its estimates."""
-    _report(v, daemon, [{"key": f"shop/{urllib.parse.quote(kind)}", "duration_ms": 1000 * SECONDS[kind]} for kind in SECONDS] * 200)
+    reports = [{"key": f"shop/{urllib.parse.quote(kind)}", "duration_ms": 1000 * SECONDS[kind]} for kind in SECONDS]
+    _report(v, daemon, reports * 200)
 
 
 def _publish(v: Vhost, kinds: list[str]) -> None:
