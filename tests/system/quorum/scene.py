@@ -13,11 +13,12 @@ import scripted  # noqa: E402
 import workers as fleet  # noqa: E402
 from harness import equal, wait_until  # noqa: E402
 
-INTAKE, DEAD, WORK, PARKED = "jobs", "jobs.dead", "harbinger.work", "harbinger.parked"
+INTAKE, DEAD, WORK, PARKED = harness.INTAKE, "jobs.dead", harness.WORK, harness.PARKED
 QUORUM = {"x-queue-type": "quorum"}
 TO_DEAD = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": DEAD}
 OWN_COUNT = {"broker.max_attempts": 9}  # no worker's return reaches RabbitMQ, so even a single job's count is Harbinger's doing
 HOLD_ALL = {"intake.idle_after": "0"}  # even without workers
+# A daemon without the management API meets this policy as any daemon does before it has read it: by RabbitMQ's nacks.
 FULL_WORK_QUEUE = {"max-length": 1, "overflow": "reject-publish"}
 
 
@@ -58,7 +59,7 @@ class CountedWorker(scripted.Worker):
 
 
 class Scene(contextlib.ExitStack):
-    """An empty intake with these arguments. `limit` is set by a policy, so the daemon cannot see it."""
+    """An empty intake with these arguments. A quorum queue gets the delivery limit `limit`, which must be 2 above the number of proxies."""
 
     def __init__(self, arguments=None, limit=3, **flags):
         super().__init__()
@@ -68,10 +69,10 @@ class Scene(contextlib.ExitStack):
         self.channel = self.enter_context(harness.connect()).channel()
         self.channel.confirm_delivery()
         self.channel.queue_declare(DEAD, durable=True)
-        if limit is not None:
-            self.set_policy(INTAKE, {"delivery-limit": limit})
-        self.channel.queue_declare(INTAKE, durable=True, arguments={**QUORUM, **TO_DEAD} if arguments is None else arguments,
-                                   **flags)
+        arguments = {**QUORUM, **TO_DEAD} if arguments is None else arguments
+        if limit is not None and arguments.get("x-queue-type") == "quorum":
+            arguments = {**arguments, "x-delivery-limit": limit}
+        self.channel.queue_declare(INTAKE, durable=True, arguments=arguments, **flags)
 
     def set_policy(self, queue, definition):
         harness.evaluate(f'ok = rabbit_policy:parse_set(<<"/">>, <<"{queue}">>, <<"^{queue}$">>, '
@@ -104,22 +105,21 @@ class Scene(contextlib.ExitStack):
             worker.fill()
             worker.close()
 
-    def daemon(self, backend="harbinger", settings=None, **options):
+    def daemon(self, backend="proxy", settings=None, **options):
         own = {"proxy.listen": fleet.free_address(), "rpc.listen": "", "intake.idle_after": "100ms"}
-        return self.enter_context(harness.Daemon({"backend": backend, "intake.queue": INTAKE, "shutdown.timeout": "60s",
-                                                  **(own if backend == "harbinger" else {}), **(settings or {})}, **options))
+        return self.enter_context(harness.Daemon({"backend": backend, "shutdown.timeout": "60s",
+                                                  **(own if backend == "proxy" else {}), **(settings or {})}, **options))
 
     @staticmethod
     def address(daemon):
         """The URI and the queue for this daemon's workers."""
-        if daemon.settings["backend"] == "rabbitmq":
+        if daemon.settings["backend"] == "sidecar":
             return harness.AMQP, WORK
         return f"amqp://guest:guest@{daemon.settings['proxy.listen']}/%2f", INTAKE
 
-    def worker(self, daemon, prefetch=1, queue=None):
-        """Harbinger serves a worker that names the queue WORK even if it steps aside for the intake's own workers."""
-        uri, usual_queue = self.address(daemon)
-        worker = CountedWorker(self, uri, queue or usual_queue, prefetch)
+    def worker(self, daemon, prefetch=1):
+        """At the proxy, its trial of its permissions takes one job straight from RabbitMQ if any is ready there."""
+        worker = CountedWorker(self, *self.address(daemon), prefetch)
         self.callback(worker.close)
         return worker
 
@@ -139,9 +139,9 @@ class Scene(contextlib.ExitStack):
         wait_until(lambda: self.ready() == count, what=lambda: f"{count} jobs in the intake, not {self.ready()}")
         return harness.get_all(self.channel, INTAKE)
 
-    def finish_all(self, daemon, at_most_twice=0, queue=None):
+    def finish_all(self, daemon, at_most_twice=0):
         """Runs all that is left, and checks that every job has run and none was dead-lettered or parked."""
-        worker = self.worker(daemon, 50, queue)
+        worker = self.worker(daemon, 50)
 
         def all_ran():
             worker.work_off()
@@ -170,6 +170,17 @@ def only_failures_count():
 
 def count_of(delivery):
     return (delivery[1].headers or {}).get("x-delivery-count", 0)
+
+
+def managed():
+    return {"management.uri": f"http://127.0.0.1:{harness.management_port()}"}
+
+
+def worker_for_held(scene, daemon, count, prefetch=1):
+    """Adds a worker once the daemon holds all `count` jobs, so that it gets none straight from RabbitMQ."""
+    wait_for(daemon, f"{count} jobs held", lambda s: s["held"] == count and s["republishing"] == 0 and scene.ready() == 0)
+    wait_calm(daemon)
+    return scene.worker(daemon, prefetch)
 
 
 def hold_and_stop(scene, count, settings=None, **options):

@@ -3,11 +3,11 @@ import time
 
 import pika
 
-from scene import (DEAD, HOLD_ALL, INTAKE, PARKED, QUORUM, WORK, Scene, count_of, cut, equal, harness, hold_and_stop,
-                   only_failures_count, wait_asleep, wait_for, wait_until)
+from scene import (DEAD, HOLD_ALL, INTAKE, PARKED, QUORUM, Scene, count_of, cut, equal, harness, hold_and_stop,
+                   only_failures_count, wait_asleep, wait_for, wait_until, worker_for_held)
 from proxy import Proxy
 
-RELEASE_PERMISSIONS = ("^harbinger[.]", "^(harbinger[.]reports|amq[.]default)$", "^(jobs|harbinger[.](parked|reports))$")
+RELEASE_PERMISSIONS = ("^harbinger[.]", "^(harbinger[.]reports([.]jobs)?|amq[.]default)$", "^(jobs|harbinger[.](parked|reports)([.]jobs)?)$")
 COPY = {"intake.give_back": "copy"}
 HEADERS = {"job_type": "mail", "nested": {"a": [1, "b"]}, "CC": ["nowhere"]}
 
@@ -60,8 +60,8 @@ def a_job_that_crashes_have_spent_survives_the_loss_of_its_worker():
     with Scene() as scene:
         scene.publish(1)
         scene.wear(3)
-        daemon = scene.daemon()
-        worker = scene.worker(daemon, queue=WORK)  # it has no trial at RabbitMQ, which could bring it the job
+        daemon = scene.daemon(settings=HOLD_ALL)
+        worker = worker_for_held(scene, daemon, 1)
         worker.take()
         worker.close()
         scene.finish_all(daemon)
@@ -72,8 +72,8 @@ def a_job_that_was_copied_before_crashes_spent_it_survives_the_loss_of_its_worke
         scene.publish(1, expiration="600000")  # so its copy has Harbinger's headers
         hold_and_stop(scene, 1, COPY)
         scene.wear(3)
-        daemon = scene.daemon()
-        worker = scene.worker(daemon, queue=WORK)
+        daemon = scene.daemon(settings=HOLD_ALL)
+        worker = worker_for_held(scene, daemon, 1)
         equal(count_of(worker.take()), 0, "the count")
         worker.close()
         scene.finish_all(daemon)
@@ -84,8 +84,8 @@ def _job_that_is_spent_at_its_worker_survives(give_back):
     with Scene() as scene, Proxy(harness.amqp_port()) as proxy:
         scene.publish(1)
         scene.wear(2)
-        daemon = scene.daemon(settings={"proxy.upstream": f"127.0.0.1:{harness.amqp_port()}"}, uri=proxy.uri())
-        worker = scene.worker(daemon, queue=WORK)  # it has no trial at RabbitMQ, which could bring it the job
+        daemon = scene.daemon(settings={**HOLD_ALL, "proxy.upstream": f"127.0.0.1:{harness.amqp_port()}"}, uri=proxy.uri())
+        worker = worker_for_held(scene, daemon, 1)
         job = worker.take()
         cut(daemon, proxy)
         wait_for(daemon, "the redelivery", lambda s: s["recognised"] == 1)
@@ -195,19 +195,19 @@ def failed_attempts_outlive_idle_periods():
         daemon = scene.daemon(settings={"broker.max_attempts": 3})
         for attempt in (1, 2, 3):
             equal(scene.ready(PARKED), 0, f"parked before attempt {attempt}")
-            worker = scene.worker(daemon, queue=WORK)  # it has no trial at RabbitMQ, which Harbinger would not count
-            worker.channel.basic_nack(worker.take()[0].delivery_tag)
-            wait_until(lambda: daemon.status()["broker"]["nacked"] == attempt, what=f"the failure of attempt {attempt}")
-            worker.close()
+            with harness.connect(scene.address(daemon)[0]) as connection:  # a poll has no trial, which Harbinger would not count
+                channel = connection.channel()
+                channel.basic_nack(wait_until(lambda: channel.basic_get(INTAKE)[0], what="the job").delivery_tag)
+                wait_until(lambda: daemon.status()["broker"]["nacked"] == attempt, what=f"the failure of attempt {attempt}")
             wait_asleep(daemon)
         wait_until(lambda: scene.ready(PARKED) == 1, what="a parked job")
 
 
 def a_poison_job_ends_at_the_limit_although_it_moves_between_replicas():
-    with Scene() as scene:
+    with Scene(limit=5) as scene:
         workers = [scene.worker(scene.daemon(settings={"instance": name, "intake.hold": "always"})) for name in "abc"]
         scene.publish(1)
-        for count in range(4):
+        for count in range(6):
             worker = wait_until(lambda: next((worker for worker in workers if worker.poll()), None), what="a delivery")
             job = worker.take()
             equal(count_of(job), count, "the count")

@@ -2,7 +2,7 @@
 import signal
 import time
 
-from scene import (DEAD, HOLD_ALL, INTAKE, WORK, Scene, count_of, cut, equal, harness, intake, only_failures_count, wait_calm,
+from scene import (DEAD, HOLD_ALL, INTAKE, Scene, count_of, cut, equal, harness, intake, only_failures_count, wait_calm,
                    wait_for, wait_until)
 from proxy import Proxy
 
@@ -31,13 +31,26 @@ def _replica(scene, name):
     return scene.daemon(settings={"instance": name, "intake.idle_after": "60s"})
 
 
+def _serve_returned(scene, settings, *prefetches):
+    """Returns a daemon and its workers. The jobs return once while these start, so that no worker's trial gets one."""
+    wait_until(lambda: scene.ready() == scene.published, what="all jobs in the intake")
+    with harness.connect() as connection:
+        channel = connection.channel()
+        for _ in range(scene.published):
+            channel.basic_get(INTAKE)
+        daemon = scene.daemon(settings={**settings, "intake.hold": "always"})
+        workers = [scene.worker(daemon, prefetch) for prefetch in prefetches]
+        daemon.wait_serving()
+        wait_until(lambda: not harness.prefetches(INTAKE, "^(ctag|amq.harbinger)"), what="the end of the trials")
+    return daemon, workers
+
+
 def returned_jobs_are_taken_one_for_each_slot():
     """So a crash costs only the running jobs a delivery, as on plain RabbitMQ."""
     with Scene() as scene:
         scene.publish(20)
-        scene.wear(2)
-        daemon = scene.daemon()
-        workers = [scene.worker(daemon, prefetch, WORK) for prefetch in (1, 2)]  # they have no trial at RabbitMQ
+        scene.wear(1)
+        daemon, workers = _serve_returned(scene, {}, 1, 2)
         for worker in workers:
             worker.fill()
         wait_calm(daemon)
@@ -69,7 +82,7 @@ def returned_jobs_run_first_and_the_ordering_resumes_after_them():
 
 def returned_jobs_overtake_the_jobs_that_a_replica_holds():
     """The replica that dies has no worker. With one, it could give jobs away between the count and the kill."""
-    with Scene() as scene:
+    with Scene(limit=4) as scene:
         survivor = _replica(scene, "b")
         worker = scene.worker(survivor)
         scene.publish(50)  # its prefetch grows only with a backlog, and no longer once returned jobs come
@@ -77,7 +90,7 @@ def returned_jobs_overtake_the_jobs_that_a_replica_holds():
         worker.work(50)
         wait_for(survivor, "the acks", lambda s: s["held"] == 0)
         victim = scene.daemon(settings={**HOLD_ALL, "instance": "a"})
-        victim.wait_log("event=consumer.up queue=jobs")
+        victim.wait_log(f'event=consumer.up vhost="/" queue={INTAKE} ')
         scene.publish(40)
         wait_until(lambda: intake(victim)["held"] + intake(survivor)["held"] == 40, what="all jobs held")
         n_returned = intake(victim)["held"]
@@ -133,9 +146,7 @@ def a_limit_for_a_kind_applies_to_returned_jobs_and_blocks_no_others():
     with Scene() as scene:
         scene.publish(6, type="export")
         scene.publish(6, type="mail")
-        scene.wear(1)
-        daemon = scene.daemon(settings={**KINDS, "max_running.export": 1})
-        worker = scene.worker(daemon, 3, WORK)  # it has no trial at RabbitMQ, where no limit would apply
+        daemon, (worker,) = _serve_returned(scene, {**KINDS, "max_running.export": 1}, 3)
         export = worker.take()
         equal(export[1].type, "export", "the first job")
         equal(sorted(worker.work(6)), list(range(6, 12)), "the jobs beside it")
@@ -186,7 +197,7 @@ def retries_of_workers_neither_end_the_ordering_nor_replace_a_subscription():
 def two_replicas_lose_nothing_through_kills_and_stops():
     """New jobs widen the prefetch of a replica, which then receives what the other one returns. The jobs have a user_id, so
     that a stop requeues them."""
-    with Scene() as scene:
+    with Scene(limit=4) as scene:
         daemons = [_replica(scene, name) for name in "ab"]
         workers = [scene.worker(daemon) for daemon in daemons]
         for turn, end in enumerate(["kill", "kill", "stop", "stop", "kill", "stop"]):
@@ -216,7 +227,7 @@ def replicas_do_not_pass_returned_jobs_to_and_fro():
         for daemon in daemons:
             wait_calm(daemon)
 
-    with Scene() as scene:
+    with Scene(limit=4) as scene:
         daemons = [scene.daemon(settings={"instance": name, "intake.idle_after": 0}) for name in "ab"]
         wait_until(lambda: all(daemon.status()["hold"]["state"] == "holding" for daemon in daemons), what="two held queues")
         publish(40)
@@ -235,7 +246,7 @@ def replicas_do_not_pass_returned_jobs_to_and_fro():
 def a_replica_lets_go_for_an_idle_one():
     """Jobs of a named exchange are not copied, and a requeue would bring them straight back to a wide prefetch. Where that
     costs them nothing, the replica requeues them and keeps its prefetch."""
-    with Scene() as scene:
+    with Scene(limit=4) as scene:
         scene.channel.queue_bind(INTAKE, "amq.direct", "order")
         first = _replica(scene, "a")
         busy = scene.worker(first)

@@ -1,9 +1,9 @@
 """Jobs have one return to spare and Harbinger cannot publish: it takes no backlog, and still serves workers."""
-from scene import (DEAD, FULL_WORK_QUEUE, INTAKE, OWN_COUNT, QUORUM, TO_DEAD, WORK, Scene, alarm, cut, equal, harness, intake,
+from scene import (FULL_WORK_QUEUE, INTAKE, OWN_COUNT, QUORUM, TO_DEAD, WORK, Scene, alarm, cut, equal, harness, intake, managed,
                    only_failures_count, wait_calm, wait_until)
 from proxy import Proxy
 
-NO_WRITE = (".*", "^harbinger[.]reports$", ".*")
+NO_WRITE = (".*", "^harbinger[.]reports", ".*")
 
 
 def _serves_without_a_backlog(scene, daemon):
@@ -40,17 +40,6 @@ def a_job_that_cannot_be_parked_either_keeps_no_job_out():
         wait_until(lambda: daemon.status()["broker"]["parking"]["stuck"] == 1, what="one job that cannot be parked")
 
 
-def behind_an_exchange_an_unroutable_job_keeps_no_job_out():
-    with Scene() as scene:
-        for exchange, kind, queue in (("in", "fanout", INTAKE), ("out", "direct", DEAD)):
-            scene.channel.exchange_declare(exchange, kind, durable=True)
-            scene.channel.queue_bind(queue, exchange, "good")
-        scene.publish(1, exchange="in", key="nowhere")
-        scene.publish(5, exchange="in", key="good")
-        scene.daemon("rabbitmq", {"work.exchange": "out"}, uri=scene.user("sidecar", ".*", "^(out|harbinger[.].*)$", ".*"))
-        wait_until(lambda: scene.ready(DEAD) == 5, what="the routable jobs forwarded")
-
-
 def an_alarm():
     with Scene() as scene:
         scene.publish(60)
@@ -67,9 +56,9 @@ def a_spent_job_stays_until_it_can_be_copied():
         scene.wear(3)
         with alarm():
             daemon = scene.daemon(settings={"key.label": "[type]", "max_running.export": 0})
-            worker = scene.worker(daemon, queue=WORK)
-            wait_until(lambda: intake(daemon)["held"] == 1, what="the job in Harbinger")
-            worker.close()
+            with harness.connect(scene.address(daemon)[0]) as connection:  # a poll has no trial, which could bring it the job
+                channel = connection.channel()
+                wait_until(lambda: not channel.basic_get(INTAKE)[0] and intake(daemon)["held"] == 1, what="the job in Harbinger")
             if only_failures_count():
                 wait_until(lambda: intake(daemon)["held"] == 0, what="the job's return during the alarm")
             else:
@@ -84,33 +73,38 @@ def a_full_intake():
     with Scene({**QUORUM, **TO_DEAD, "x-overflow": "reject-publish"}) as scene:
         scene.publish(60)
         scene.wear(2)
-        scene.set_policy(INTAKE, {"delivery-limit": 3, "max-length": 5})
-        daemon = scene.daemon(settings=OWN_COUNT)
+        scene.set_policy(INTAKE, {"max-length": 5})
+        daemon = scene.daemon(settings={**OWN_COUNT, **managed()})
         _serves_without_a_backlog(scene, daemon)
 
 
-def backend_rabbitmq_takes_nothing_during_an_alarm():
+def the_sidecar_takes_nothing_during_an_alarm():
     with Scene() as scene:
         scene.publish(3)
         scene.wear(2)
         with alarm():
-            daemon = scene.daemon("rabbitmq")
+            daemon = scene.daemon("sidecar")
+            worker = scene.worker(daemon)
             for _ in range(4):
                 wait_until(lambda: "alarm" in daemon.http("/readyz")[1], what="the reason in /readyz")
                 equal(intake(daemon)["received"], 0, "deliveries")
                 daemon.kill()
                 daemon.start()
+        worker.close()
         scene.finish_all(daemon)
 
 
-def backend_rabbitmq_waits_while_both_queues_are_full():
+def the_sidecar_waits_while_both_queues_are_full():
     with Scene({**QUORUM, **TO_DEAD, "x-overflow": "reject-publish"}) as scene, Proxy(harness.amqp_port()) as proxy:
         scene.publish(100)
         scene.wear(2)
-        scene.set_policy(INTAKE, {"delivery-limit": 3, "max-length": 5})
+        scene.set_policy(INTAKE, {"max-length": 5})
         scene.set_policy(WORK, FULL_WORK_QUEUE)
-        with harness.delivery_timeout(2):
-            daemon = scene.daemon("rabbitmq", uri=proxy.uri())
+        daemon = scene.daemon("sidecar", uri=proxy.uri())  # it creates the work queue
+        equal(daemon.stop(), 0, "exit code")
+        busy = scene.worker(daemon)
+        with harness.delivery_timeout(2):  # a channel reads the setting when it opens
+            daemon.start()
             daemon.wait_log("event=consumer.down")
         if only_failures_count():  # the timeout has cost no delivery, so the daemon may take the job again
             cut(daemon, proxy)
@@ -119,17 +113,18 @@ def backend_rabbitmq_waits_while_both_queues_are_full():
         equal(intake(daemon)["received"], received, "deliveries")
         equal(daemon.http("/readyz")[0], 503, "/readyz")
         scene.clear_policy(WORK)
+        busy.close()
         scene.finish_all(daemon, at_most_twice=2)
 
 
-def backend_rabbitmq_takes_no_more_than_fits_into_the_work_queue():
+def the_sidecar_takes_no_more_than_fits_into_the_work_queue():
     with Scene({**QUORUM, **TO_DEAD, "x-overflow": "reject-publish"}) as scene:
         scene.channel.queue_declare(WORK, durable=True,
                                     arguments={"x-max-priority": 2, "x-max-length": 2, "x-overflow": "reject-publish"})
         scene.publish(100)
         scene.wear(2)
-        scene.set_policy(INTAKE, {"delivery-limit": 3, "max-length": 5})
-        daemon = scene.daemon("rabbitmq")
+        scene.set_policy(INTAKE, {"max-length": 5})
+        daemon = scene.daemon("sidecar", managed())
         worker = scene.worker(daemon)
         for _ in range(60):
             worker.work(1)

@@ -22,7 +22,7 @@ class _Run:
 
     def __init__(self, scene, proxy, backend):
         self.scene, self.proxy, self.rng = scene, proxy, random.Random(SEED)
-        self.holds = backend == "harbinger"
+        self.holds = backend == "proxy"
         self.may_run_twice = 0
         settings = {"intake.window_bytes": "512KiB", "intake.channels": 2, "intake.window": 60}
         if self.holds:
@@ -83,7 +83,8 @@ class _Run:
     def consumer_timeout(self):
         self.may_run_twice += 4
         self._work()
-        self.worker.close()
+        if self.holds:  # the sidecar takes no job without a worker
+            self.worker.close()
         with harness.delivery_timeout(1):  # a channel reads the setting when it opens
             equal(self.daemon.stop(), 0, "exit code")
             self.daemon.start()
@@ -138,12 +139,12 @@ def _mix(backend):
         print(f"# seed {SEED}: {EVENTS} events, {scene.published} jobs, {sum(scene.runs.values())} runs", flush=True)
 
 
-def backend_harbinger_loses_nothing():
-    _mix("harbinger")
+def the_proxy_loses_nothing():
+    _mix("proxy")
 
 
-def backend_rabbitmq_loses_nothing():
-    _mix("rabbitmq")
+def the_sidecar_loses_nothing():
+    _mix("sidecar")
 
 
 harness.main(globals())

@@ -1,6 +1,6 @@
 """Each way in which Harbinger returns jobs, repeated more often than the delivery limit allows: no job is lost."""
 from scene import (DEAD, FULL_WORK_QUEUE, HOLD_ALL, INTAKE, QUORUM, TO_DEAD, WORK, Scene, count_of, cut, equal, harness,
-                   intake, only_failures_count, wait_asleep, wait_calm, wait_for, wait_until)
+                   intake, only_failures_count, wait_asleep, wait_calm, wait_for, wait_until, worker_for_held)
 from proxy import Proxy
 
 ROUNDS = 5
@@ -56,19 +56,21 @@ def restarts_and_kills_do_not_wear_out_a_single_job():
 
 
 def kills_do_not_wear_out_the_jobs_of_a_paused_kind():
+    """The worker polls, because the trial of a consumer at RabbitMQ could bring it an export."""
     with Scene() as scene:
         daemon = scene.daemon(settings={"key.label": "[type]", "max_running.export": 0})
-        worker = scene.worker(daemon, queue=WORK)  # it has no trial at RabbitMQ, which could bring it an export
         scene.publish(3, type="export")
         for _ in range(4):
             scene.publish(1, type="mail")
-            worker.work(1)
+            channel = harness.connect(scene.address(daemon)[0]).channel()
+            method, _, body = wait_until(lambda channel=channel: (job := channel.basic_get(INTAKE))[0] and job, what="a job")
+            equal(int(body), scene.published - 1, "the job")
+            channel.basic_ack(method.delivery_tag)
+            scene.runs[int(body)] += 1
             scene.wait_unsettled(3)
             wait_calm(daemon)
             daemon.kill()
             daemon.start()
-            worker = scene.worker(daemon, queue=WORK)
-        worker.close()
         equal(daemon.stop(), 0, "exit code")
         scene.finish_all(scene.daemon())
 
@@ -101,13 +103,15 @@ def _restarts_before_a_full_work_queue_lose_nothing(count, settings=None):
     with Scene() as scene:
         scene.set_policy(WORK, FULL_WORK_QUEUE)
         scene.publish(count)
-        daemon = scene.daemon("rabbitmq", settings)
+        daemon = scene.daemon("sidecar", settings)
+        busy = scene.worker(daemon)
         _holds_some(daemon)
         for end in [daemon.stop, daemon.kill] * 3:
             end()
             daemon.start()
             _holds_some(daemon)
         scene.clear_policy(WORK)
+        busy.close()
         scene.finish_all(daemon, at_most_twice=3)
 
 
@@ -116,8 +120,8 @@ def restarts_before_a_full_work_queue_lose_nothing():
 
 
 def restarts_before_a_full_work_queue_do_not_wear_out_a_single_job():
-    """A quorum work queue refuses jobs only when it is over its limit, so both would fit."""
-    _restarts_before_a_full_work_queue_lose_nothing(2, {"work.type": "classic"})
+    """A quorum work queue refuses jobs only when it is over its limit, so all would fit."""
+    _restarts_before_a_full_work_queue_lose_nothing(3, {"work.type": "classic"})
 
 
 def consumer_timeouts_lose_nothing():
@@ -160,8 +164,9 @@ def bursts_of_large_jobs_after_small_ones_lose_nothing():
 
 
 def lost_connections_after_a_burst_of_large_jobs_leave_each_job_a_delivery():
-    """The daemon assumes a limit of 3, so the limit of 2 dead-letters a job that it would leave without a delivery to spare."""
-    with Scene(limit=2) as scene, Proxy(harness.amqp_port()) as proxy:
+    """The daemon knows only of the limit of 3, so the policy dead-letters a job that it would leave without a delivery to spare."""
+    with Scene() as scene, Proxy(harness.amqp_port()) as proxy:
+        scene.set_policy(INTAKE, {"delivery-limit": 2})
         daemon = scene.daemon(settings={"intake.window_bytes": "256KiB", "proxy.upstream": f"127.0.0.1:{harness.amqp_port()}",
                                         **HOLD_ALL}, uri=proxy.uri())
         scene.publish(120)
@@ -183,7 +188,7 @@ def lost_connections_after_a_burst_of_large_jobs_leave_each_job_a_delivery():
 
 def a_replica_that_is_full_after_a_lost_connection_returns_nothing_in_a_loop():
     settings = {"intake.window_bytes": "256KiB", **HOLD_ALL}
-    with Scene() as scene, Proxy(harness.amqp_port()) as proxy:
+    with Scene(limit=4) as scene, Proxy(harness.amqp_port()) as proxy:
         first = scene.daemon(settings={**settings, "proxy.upstream": f"127.0.0.1:{harness.amqp_port()}"}, uri=proxy.uri())
         busy = scene.worker(first)
         scene.publish(100, size=10_000)  # only now, or the trial of the worker would get a job from behind the window
@@ -211,8 +216,8 @@ def a_job_that_runs_through_three_lost_connections_runs_once():
     """The job's redelivery may come last, so its worker stays. An intake that sleeps forgets the acks that it could not apply."""
     with Scene() as scene, Proxy(harness.amqp_port()) as proxy:
         scene.publish(20)
-        daemon = scene.daemon(settings={"proxy.upstream": f"127.0.0.1:{harness.amqp_port()}"}, uri=proxy.uri())
-        busy = scene.worker(daemon, queue=WORK)  # it has no trial at RabbitMQ, which could bring it the job
+        daemon = scene.daemon(settings={**HOLD_ALL, "proxy.upstream": f"127.0.0.1:{harness.amqp_port()}"}, uri=proxy.uri())
+        busy = worker_for_held(scene, daemon, 20)
         long_job = busy.take()
         _holds_all(scene, daemon)
         for _ in range(3):
@@ -231,7 +236,7 @@ def with_a_known_limit_below_3_it_holds_only_what_workers_can_start():
             scene.publish(30)
             daemon = scene.daemon()
             for _ in range(4):
-                worker = scene.worker(daemon, queue=WORK)
+                worker = scene.worker(daemon)
                 worker.work(2)
                 wait_calm(daemon)
                 assert intake(daemon)["held"] <= 2, intake(daemon)
@@ -242,7 +247,7 @@ def with_a_known_limit_below_3_it_holds_only_what_workers_can_start():
                 wait_asleep(daemon)
             assert "set it to 3 or more" in intake(daemon)["limited"] and "event=intake.limited" in daemon.log()
             equal(scene.ready(DEAD), 0, f"dead-lettered from {INTAKE}")
-            scene.finish_all(daemon, queue=WORK)
+            scene.finish_all(daemon)
 
 
 harness.main(globals())

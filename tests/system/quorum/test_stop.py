@@ -1,8 +1,10 @@
 """Jobs that need not run twice, and queues that must not disappear with their jobs."""
+import re
 import signal
 
 import pika
-from scene import INTAKE, WORK, Scene, equal, harness, intake, wait_calm, wait_for, wait_until
+from scene import INTAKE, Scene, equal, harness, intake, wait_calm, wait_for, wait_until
+import rpc
 from proxy import Proxy
 
 
@@ -44,7 +46,7 @@ def _starts_nothing_while_cut_off(scene, other_consumers_seen):
 
 
 def a_replica_that_is_cut_off_from_a_quorum_queue_starts_nothing():
-    with Scene() as scene:
+    with Scene(limit=4) as scene:
         _starts_nothing_while_cut_off(scene, lambda s: True)
 
 
@@ -57,7 +59,8 @@ def an_auto_delete_intake_outlives_a_burst_of_large_jobs():
     """The daemon's user cannot see that the queue is auto-delete, or the daemon would step aside."""
     with Scene({}, limit=None, auto_delete=True) as scene:
         daemon = scene.daemon(settings={"intake.window_bytes": "256KiB"}, uri=scene.user("blind", "^harbinger", ".*", ".*"))
-        worker = scene.worker(daemon, queue=WORK)
+        worker = scene.worker(daemon)
+        daemon.wait_serving()
         scene.publish(100)
         wait_for(daemon, "a large prefetch", lambda s: s["held"] == 100)
         daemon.signal(signal.SIGSTOP)
@@ -65,21 +68,23 @@ def an_auto_delete_intake_outlives_a_burst_of_large_jobs():
         daemon.signal(signal.SIGCONT)
         wait_for(daemon, "a pause", lambda s: s["state"] == "paused")
         worker.work(140)
-        scene.finish_all(daemon, queue=WORK)
+        scene.finish_all(daemon)
 
 
-def an_auto_delete_intake_outlives_the_pause_between_two_gets():
+def an_auto_delete_intake_outlives_the_pause_between_two_pulls():
+    """The proxy passes AMQP workers of such a queue to RabbitMQ, but it has to serve those of gRPC."""
+    rpc.need_grpc()
     with Scene({}, limit=None, auto_delete=True) as scene:
         scene.publish(20)
-        daemon = scene.daemon()
-        with harness.connect(scene.address(daemon)[0]) as connection:
-            channel = connection.channel()
-            body = wait_until(lambda: channel.basic_get(WORK, auto_ack=True)[2], what="a job")
-        scene.runs[int(body)] += 1
+        daemon = scene.daemon(settings={"rpc.listen": "127.0.0.1:0"})
+        with rpc.Client(re.search(r"event=rpc.up address=(\S+)", daemon.log())[1]).register() as client:
+            job = client.pull()
+            client.ack(job)
+        scene.runs[int(job.payload)] += 1
         wait_for(daemon, "an intake that keeps one subscription", lambda s: s["limit"] == 1 and s["held"] <= 1)
         wait_calm(daemon)
         wait_until(lambda: scene.ready() >= 18, what="the jobs back in the intake")
-        scene.finish_all(daemon, queue=WORK)
+        scene.finish_all(daemon)
 
 
 def delete_if_empty_is_refused_while_jobs_are_held():

@@ -144,11 +144,14 @@ class Stage(contextlib.ExitStack):
         if self.daemon:
             equal(self.ready(self.parked), 0, "parked jobs")
 
-    def wait_readyz(self, status, text=""):
+    def wait_readyz(self, status, text="", of_queue=False):
+        """A proxy stays ready for the workers who will declare a missing queue, so only the queue's own answer tells of that."""
+        path = f"/readyz?queue={self.intake}" if of_queue else "/readyz"
+
         def answers():
-            code, body = self.daemon.http("/readyz")
+            code, body = self.daemon.http(path)
             return code == status and text in body
-        wait_until(answers, what=lambda: f"/readyz with {status} {text!r}: {self.daemon.http('/readyz')}")
+        wait_until(answers, what=lambda: f"/readyz with {status} {text!r}: {self.daemon.http(path)}")
 
 
 def _close(connection):

@@ -17,13 +17,13 @@ def _expect_cancel_at_delete(stage, uri):
     worker.wait_cancelled()
     equal(refusal(stage.worker)[0], 404, "the reply code for a new worker")
     if stage.daemon:
-        stage.wait_readyz(503, NO_INTAKE)
+        stage.wait_readyz(503, NO_INTAKE, of_queue=True)
     stage.declare()
     stage.publish(["new"])
     equal(stage.worker().work(1), ["new"], "the first job of the new queue")
     stage.expect_empty()
     if stage.daemon:
-        stage.wait_readyz(200)
+        stage.wait_readyz(200, of_queue=True)
 
 
 @everywhere()
@@ -52,18 +52,18 @@ def a_deletion_that_the_daemon_learns_from_a_refusal_cancels_its_workers(stage):
     stage.callback(harness.evaluate, f"gen_server2:cast(list_to_pid({process}), delete_immediately).")
     stage.daemon.signal(signal.SIGCONT)
     worker.wait_cancelled()
-    stage.wait_readyz(503, NO_INTAKE)
+    stage.wait_readyz(503, NO_INTAKE, of_queue=True)
     worker.channel.basic_qos(prefetch_count=2)  # fails on a closed channel
 
 
 @proxied()
-def without_intake_create_the_application_declares_the_queue(stage):
+def the_application_declares_the_queue(stage):
     stage.start(wait=False)
     stage.daemon.wait_log("event=intake.missing")
-    stage.wait_readyz(503, NO_INTAKE)
+    stage.wait_readyz(503, NO_INTAKE, of_queue=True)
     stage.declare({"x-max-length": 1000}, stage.channel())
     worker, job = stage.busy_worker()  # it may start at RabbitMQ, before the daemon has found the queue
-    stage.wait_readyz(200)
+    stage.wait_readyz(200, of_queue=True)
     wait_until(lambda: not stage.daemon.status()["intake"]["passed_through"], what="the end of the passing")
     job.ack()
 
@@ -107,7 +107,7 @@ def _expect_aside(stage, reason):
     assert len(warnings) == 1 and reason in warnings[0], warnings
     status = stage.daemon.status()["intake"]
     assert reason in status["stepped_aside"] and status["passed_through"] and status["received"] == 0, status
-    stage.wait_readyz(200)
+    stage.wait_readyz(200, of_queue=True)
 
 
 @everywhere()

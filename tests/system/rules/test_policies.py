@@ -5,7 +5,9 @@ import json
 import pathlib
 import signal
 import socket
+import subprocess
 import sys
+import tempfile
 import threading
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "sidecar"))
@@ -41,7 +43,6 @@ class Site(Application):
     def await_ordering(self):
         if self.is_proxy:
             self.daemon.wait_serving()
-            wait_until(lambda: self.daemon.status()["reports"]["consuming"], what="the queue for reports")
         else:
             self.await_obstacle("")
             equal(self.await_decision(), "")
@@ -242,6 +243,34 @@ def _failed_guess(backend, api):
 
 def a_failed_guess_causes_no_warning_if_no_policy_applies():
     side_by_side([(_failed_guess, backend, api) for backend in BACKENDS for api in (_foreign_api, _silent_api, _closed_api)])
+
+
+def _init(backend, uri, *words):
+    """Returns what the command prints, the file, and what `harbinger check` finds with that."""
+    def run(*command):
+        return subprocess.run([harness.BUILD / "src/cli/harbinger", *command], cwd=folder, text=True, capture_output=True, check=False)
+    with tempfile.TemporaryDirectory() as folder:
+        done = run("init", f"--backend={backend}", f"--uri={uri['amqp.uri']}", f"--queue={INTAKE}", *words)
+        equal(done.returncode, 0, done.stderr)
+        findings = json.loads(run("check", "--json", "-c", "harbinger.yaml").stdout)["findings"]
+        return done.stdout, (pathlib.Path(folder) / "harbinger.yaml").read_text(), json.dumps(findings)
+
+
+def _init_looks_for_the_api(backend):
+    with _at_usual_ports(backend, _own_api) as (_, uri):
+        said, text, findings = _init(backend, uri)
+        equal(("management API shows the policies" in said, "ignore_rules" in text, findings), (True, False, "[]"), said)
+    for api in _foreign_api, _closed_api:
+        with _at_usual_ports(backend, api) as (_, uri):
+            said, text, findings = _init(backend, uri)
+            assert "leaves every queue alone" in said and "--no-policies" in said, said
+            assert "#   ignore_rules: [policies]" in text and "cannot see its policies" in findings, (text, findings)
+            said, text, findings = _init(backend, uri, "--no-policies")
+            equal(("alone" in said, "\n  ignore_rules: [policies]" in text, findings), (False, True, "[]"), said)
+
+
+def init_finds_the_api_or_names_the_fix():
+    _on_both(_init_looks_for_the_api)
 
 
 harness.main(globals())
