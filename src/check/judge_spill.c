@@ -1,9 +1,9 @@
-/* The spill queues: jobs that wait in them, and the intake's rules that they cannot get. */
+/* The jobs that wait in the spill queues. */
 #include "check/judge_internal.h"
 
 #include <inttypes.h>
 
-static void judge_spilled_jobs(const struct judge *j, const struct judged_queue *intake)
+void judge_spill(const struct judge *j, const struct judged_queue *intake)
 {
     uint64_t ready = 0;
     struct probe needed;
@@ -23,13 +23,4 @@ static void judge_spilled_jobs(const struct judge *j, const struct judged_queue 
                       "has %" PRIu64 " jobs in its spill queues, which workers get only through "
                       "harbingerd",
                       ready);
-}
-
-void judge_spill(const struct judge *j, const struct judged_queue *intake)
-{
-    judge_spilled_jobs(j, intake);
-    if (evidence_spills(j->evidence) && !intake->facts.policies_known)
-        verdict_unseen(j->verdict, "the rules for spilled jobs",
-                       "a TTL or a length limit that a policy sets on the intake cannot be carried "
-                       "over to the spill queues unless management.uri shows it");
 }

@@ -5,19 +5,18 @@
  * lists the gaps in `work.differences` and names the first loss in `work.loss`.
  *
  * Every gap counts as a loss, for which the sidecar leaves the jobs in the intake with the obstacle `work_queue_drops`,
- * unless work_gaps.c lists it as harmless or a hidden policy may close it:
+ * unless work_gaps.c lists it as harmless:
  *
  *   rule                     counts as a loss
  *   dead-letter-exchange     always
- *   dead-letter-target       unless the work queue parks its dead letters and the intake's exchange is not visible
+ *   dead-letter-target       unless the work queue parks the dead letters that the intake would drop
  *   dead-letter-strategy     always
- *   dead-letter-room         if the intake's limit is visible; without policies the gap shows once the work queue was full
+ *   dead-letter-room         always
  *   overflow, message-ttl    always
- *   max-length               if Harbinger sees policies
+ *   max-length               always
  *   delivery-limit           if a job would end earlier, or never
- *   consumer-timeout         if Harbinger sees policies, and the work queue can have a timeout
- *   delayed-retry            if Harbinger sees policies, and the work queue is a quorum queue
- *   user-id, exchange        always; the gap shows at the first job that would lose that
+ *   consumer-timeout         if the work queue can have a timeout
+ *   delayed-retry            if the work queue is a quorum queue
  *   single-active-consumer   never, but it has the obstacle `single_active`
  *   type, delivery-count, levels, max-priority, priorities and tenants are never losses.
  *
@@ -73,9 +72,6 @@ struct work_gap_words {
 
 /* Returns the bit 1 << gap for each gap. `all_ranks` says that producers use more than the usual ranks. */
 unsigned work_queue_gaps(const struct work_view *v, bool all_ranks);
-
-/* The bits of the gaps that a policy may close without Harbinger seeing it. */
-unsigned work_queue_doubts(const struct work_view *v);
 
 /* The first gap through which a job can be lost, or end elsewhere than the intake would send it. WORK_N_GAPS if there is none. */
 enum work_gap work_queue_loss(const struct work_view *v);

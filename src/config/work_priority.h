@@ -55,7 +55,6 @@ struct work_view {
     const struct queue_facts *work; /* all zero if it cannot be seen */
     struct server_version version;
     const char *way_back;     /* as topology_way_back */
-    bool was_full;            /* the work queue has been at its length limit, which may be hidden */
     bool saw_foreign_user_id; /* a job has had the user_id of another user than Harbinger's */
     bool
         saw_unroutable_address; /* one has come through a named exchange while harbinger.to.WORK was unusable */

@@ -16,7 +16,7 @@ int64_t work_delivery_limit(const struct queue_facts *q, struct server_version v
  * ends with an accepted declaration, so the name counts only if one was accepted. */
 bool work_knows_exchange(const struct queue_facts *q)
 {
-    return q->has_dead_letters && (q->arguments_known || q->policies_known);
+    return q->has_dead_letters && q->arguments_known;
 }
 
 /* Replicated jobs stay replicated, although that costs gain before 4.3. */
@@ -42,12 +42,12 @@ static bool may_raise_limit(const struct work_view *v)
            (!v->intake->has_delivery_limit || v->intake->delivery_limit_by_policy);
 }
 
-/* The way back suits any policy, seen or not. The intake's own exchange is better in two cases: arguments cannot change, and a
+/* The way back suits any later policy. The intake's own exchange is better in two cases: arguments cannot change, and a
  * full intake would drop the job that returns, or another one. Each refusal for lack of a permission rules out one choice. */
 static enum ending ending_of(const struct work_view *v, unsigned n_refused)
 {
     const struct queue_facts *intake = v->intake;
-    bool is_known = work_knows_exchange(intake) || intake->policies_known;
+    bool is_known = intake->arguments_known;
     bool keeps_alike = !intake->keeps_dead_letters || work_queue_type(v) == TOPOLOGY_QUORUM;
     bool is_lasting = work_knows_exchange(intake) && !intake->dead_letters_by_policy &&
                       !may_raise_limit(v) && keeps_alike;

@@ -21,10 +21,10 @@
  * exchange instead, or none if the intake has none:
  *   - The exchange is an argument of the intake, as is a quorum queue's delivery limit if it has one, and Harbinger may
  *     write to the exchange. An argument cannot change, and this way is shorter.
- *   - The intake has a length limit, and its exchange is visible. A full intake would drop the returning job, or
+ *   - The intake has a length limit, and its arguments are visible. A full intake would drop the returning job, or
  *     another one. Harbinger's user needs write permission on the exchange.
- *   - Harbinger may not create harbinger.back.QUEUE, or bind the intake to it. If a policy may hide the exchange, the
- *     work queue then gets no exchange and no delivery limit, and `harbinger check` says what is at risk.
+ *   - Harbinger may not create harbinger.back.QUEUE, or bind the intake to it. If it cannot see the intake's arguments
+ *     either, the work queue gets no exchange and no delivery limit, and `harbinger check` says what is at risk.
  *
  * `work.type` chooses the type. By default it is the intake's type, and classic if that cannot be seen.
  *

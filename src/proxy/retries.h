@@ -8,15 +8,13 @@
  *
  *   - The jobs that have failed since the latest success are the *streak*.
  *   - Before a job of the streak gets its last attempt, it is *deferred*: the other waiting jobs go first.
- *     Under RabbitMQ's default delivery limit it is deferred just as early. It would otherwise use up all of its
- *     deliveries before another job is tried.
  *   - A streak of OUTAGE_JOBS jobs is an outage. Its failures are forgiven, and further ones do not count. Each
  *     failed job is deferred, so all jobs are tried in turn.
  *   - A failure always counts if another job has succeeded since this job's previous failure. So any number of
  *     poison jobs is parked in the end, as long as some jobs succeed.
  *
- * So an outage with fewer than OUTAGE_JOBS jobs parks them, and a window that holds only poison jobs is retried for ever. An outage
- * also suspends RabbitMQ 4's default delivery limit, unless Harbinger has read the policies and knows that it applies.
+ * So an outage with fewer than OUTAGE_JOBS jobs parks them, and a window that holds only poison jobs is retried for ever. A delivery
+ * limit and broker.max_attempts apply in an outage too.
  *
  * The attempts end in one of three ways. The counts are in memory, and start over when the daemon restarts.
  *

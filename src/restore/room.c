@@ -2,8 +2,8 @@
  * A command fills the intake up to the limits that it can see, and warns its operator about the
  * others. Nobody watches the daemon, so it assumes the worst about what it cannot see:
  *
- *   - AMQP does not show policies. Without the management API, the intake is only known to hold as
- *     many jobs as it has been seen to hold, or one.
+ *   - Jobs must leave a work queue without workers even while the management API is down. The intake
+ *     is then only known to hold as many jobs as it has been seen to hold, or one.
  *   - AMQP does not show a queue's bytes, nor a job's size before its delivery. With
  *     max-length-bytes, only one job in an empty queue is known to fit.
  *
@@ -75,7 +75,7 @@ static uint64_t known_capacity(const struct restore_gauge *g)
         limit = minimum(limit, g->ceiling);
     if (g->facts->max_length_bytes.is_set)
         return minimum(limit, 1);
-    return g->facts->policies_known ? limit : minimum(limit, maximum(g->deepest, 1));
+    return queue_rules_are_current(g->facts) ? limit : minimum(limit, maximum(g->deepest, 1));
 }
 
 struct restore_room restore_room(const struct restore_gauge *g, mono_t idle_for)
@@ -88,7 +88,8 @@ struct restore_room restore_room(const struct restore_gauge *g, mono_t idle_for)
     struct restore_room room = {.n_to_take = without(capacity - capacity / 2, g->ready),
                                 .n_fitting = without(capacity, g->ready),
                                 .bytes = limit_of(g->facts->max_length_bytes)};
-    bool is_assumed = !g->facts->policies_known && capacity < limit_of(g->facts->max_length) / 2;
+    bool is_assumed =
+        !queue_rules_are_current(g->facts) && capacity < limit_of(g->facts->max_length) / 2;
     bool may_fill = is_assumed && (g->credit > 0 || idle_for >= RESTORE_RETESTS_AFTER);
     if (room.n_to_take == 0 && g->has_shrunk && (may_fill || idle_for >= RESTORE_STARVED_AFTER))
         room.n_to_take = (room.n_fitting + may_fill) / 2;

@@ -6,12 +6,12 @@
  * workers take jobs. room.c has the reasons.
  *
  *   what the daemon knows                   the capacity
- *   the management API shows the policies   max-length, or any number
- *   a policy may hide a limit               the greatest length that the intake has had during the restore, or one job
+ *   the intake's policies                   max-length, or any number
+ *   not its policies                        the greatest length that the intake has had during the restore, or one job
  *   the intake has refused a copy           half of its length at that moment
  *   the intake has max-length-bytes         one job in an empty intake
  *
- * So with visible policies and no limit, a backlog returns at once. If a policy may hide a limit, restoring 200 jobs
+ * So with known policies and no limit, a backlog returns at once. Without them, restoring 200 jobs
  * beside a backlog takes at least as long as the workers need for 200 others. The daemon fills a freed place at once
  * while producers keep taking the intake beyond its greatest length. After four jobs without that sign, it fills half
  * of the free places every 3 s, and the last one only every 30 s. A restore that takes over a minute logs

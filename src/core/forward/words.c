@@ -101,11 +101,9 @@ const char *forward_hindrance_words(enum forward_hindrance hindrance)
 {
     switch (hindrance) {
     case FORWARD_NO_HINDRANCE: break;
-    case FORWARD_HIDDEN_POLICIES:
-        return "Harbinger cannot see the queue's policies without management.uri";
     case FORWARD_QUEUE_RULES:
-        return "the queue has a TTL, a length limit, a low delivery limit, or a rule about its "
-               "consumers";
+        return "the queue has a TTL, a length limit, a low delivery limit, a rule about its "
+               "consumers, or rules that Harbinger has not seen";
     case FORWARD_TENANTS: return "fair.tenant orders the jobs";
     case FORWARD_UNMOVABLE_JOBS:
         return "some jobs would not stay as they are, for example because of an expiration";

@@ -8,8 +8,8 @@
  *   - The job's framework would discard it if it were marked.
  *   - One more return could exceed the queue's delivery limit, so that RabbitMQ would drop the job.
  *
- * A job from a spill queue is another matter. That queue has no dead-letter exchange and no TTL, because the intake's may
- * come from policies that Harbinger cannot see. So unless such a job is done, it is *sent home*: its copy goes into the
+ * A job from a spill queue is another matter. That queue has no dead-letter exchange and no TTL, because a policy can
+ * change the intake's. So unless such a job is done, it is *sent home*: its copy goes into the
  * intake queue, which then applies its own rules.
  *
  * The conditions of the three cases are these:
@@ -17,7 +17,7 @@
  *   - For the first, no consumer has had the job, and no job is ready behind it. It came through the default exchange, and has no
  *     user_id, CC or x-death. Harbinger sees no TTL, expiration or length limit.
  *   - For the second, which is Symfony Messenger's, no consumer has had the job, and Harbinger sees none of those limits either.
- *   - For the third, the job's delivery count is 3 or has reached the limit. A policy can set a limit that AMQP does not show, so 3
+ *   - For the third, the job's delivery count is 3 or has reached the limit. A policy may have lowered the limit just now, so 3
  *     is assumed. Unless only this daemon's workers have returned the job, it is replaced when it arrives, or when its worker
  *     returns it. It is not copied under a length limit while jobs are ready.
  *

@@ -153,6 +153,12 @@ struct delivery_limit queue_delivery_limit(const struct queue_facts *facts, stru
                                    .returns = QUEUE_DEFAULT_DELIVERY_LIMIT};
 }
 
+bool queue_rules_are_current(const struct queue_facts *facts)
+{
+    return facts->policies_known &&
+           (facts->policy_sight == POLICIES_SEEN || facts->policy_sight == POLICIES_FADING);
+}
+
 bool queue_is_bounded(const struct queue_facts *facts)
 {
     return facts->max_length.is_set || facts->max_length_bytes.is_set;

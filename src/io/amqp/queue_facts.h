@@ -131,8 +131,7 @@ bool queue_facts_equal(const struct queue_facts *a, const struct queue_facts *b)
 /* Of a quorum queue, from RabbitMQ 4.0 on. */
 enum { QUEUE_DEFAULT_DELIVERY_LIMIT = 20 };
 
-/* How often a message can return to a queue. The next return dead-letters or drops it. A policy that nobody can see may set
- * another limit, unless the queue's `policies_known` is set. */
+/* How often a message can return to a queue. The next return dead-letters or drops it. */
 struct delivery_limit {
     enum {
         DELIVERY_LIMIT_NONE,
@@ -147,6 +146,9 @@ struct delivery_limit {
 
 struct delivery_limit queue_delivery_limit(const struct queue_facts *facts,
                                            struct server_version v);
+
+/* Whether the facts have the queue's policies, and those are recent enough to count. */
+bool queue_rules_are_current(const struct queue_facts *facts);
 
 /* Whether it has a length limit, in messages or in bytes. */
 bool queue_is_bounded(const struct queue_facts *facts);

@@ -18,7 +18,7 @@
  *
  * A spilled job keeps its time of arrival, so the bound on its wait still applies. A worker gets it as a first delivery, with its
  * original route, properties and headers. If it is rejected or requeued, or expires, it returns to the intake, whose rules then
- * apply. A policy that Harbinger cannot see does not cover it while it is spilled.
+ * apply.
  *
  * Only jobs of the default priority are spilled, and none in shadow or static mode, during an alarm, or while the workers are
  * passed. Spilling stops when the held and spilled jobs reach the intake's length limit. After a crash, it resumes only when a

@@ -21,7 +21,6 @@ static struct ending *ending_of(const struct world *w, const struct task *t)
  *
  * - A daemon gives a job the TTL that it knows when it forwards the job. That can be one that ended up to 5 s before the job was
  *   published, or one that began while the job waited in the intake.
- * - A hidden TTL does not apply in the work queue.
  * - The work queue's own TTL stands in for one that is at most 1% shorter.
  */
 static void check_expiry(struct world *w, const struct task *t)
@@ -35,7 +34,7 @@ static void check_expiry(struct world *w, const struct task *t)
 void check_deadline(struct world *w, const struct checkout *d)
 {
     const struct task *t = d->entry.task;
-    mono_t ttl = rules_longest_visible_ttl(w, t->due_at - LEARNS_WITHIN);
+    mono_t ttl = rules_longest_ttl(w, t->due_at - LEARNS_WITHIN);
     mono_t latest = mono_add(mono_add(w->now, ttl), ttl / 99 + MONO_MS);
     if (d->entry.queue == w->work && d->entry.expires_at > latest)
         world_fail(w, INVARIANT_LIFETIME, "job %d has lost its TTL", NUMBER(w, tasks, t));

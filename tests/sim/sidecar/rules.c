@@ -1,6 +1,6 @@
 /*
  * The dead-letter exchange, the TTL and the delivery limit of both queues. Each of the intake's is an argument or comes from a
- * policy, which can change and which a daemon may not see. The plain queue gets the same.
+ * policy, which can change. The plain queue gets the same.
  *
  * As in RabbitMQ, an argument overrides the policy's exchange, and the lower of two numbers applies. A message keeps the deadline
  * that it got when it entered the queue.
@@ -68,10 +68,10 @@ mono_t rules_shortest_ttl(const struct world *w, mono_t since)
     return ttl;
 }
 
-mono_t rules_longest_visible_ttl(const struct world *w, mono_t since)
+mono_t rules_longest_ttl(const struct world *w, mono_t since)
 {
     const struct rulebook *b = &w->site->rules;
-    mono_t ttl = w->site->sees_policies ? 0 : MONO_NEVER;
+    mono_t ttl = 0;
     for (unsigned i = policy_at(b, since); i <= b->current; i++)
         ttl = mono_max(ttl, or_never(b->policies[i].rules.ttl));
     return mono_min(ttl, or_never(b->arguments.ttl));
@@ -87,7 +87,10 @@ static struct queue_number in_ms(mono_t ttl)
 void rules_show(const struct world *w, const struct rabbit *q, struct queue_facts *facts)
 {
     struct rule_set arguments = q == w->work ? w->site->rules.work : w->site->rules.arguments;
-    struct rule_set seen = w->site->sees_policies ? rules_in_force(w, q) : arguments;
+    struct rule_set seen = rules_in_force(w, q);
+    mono_t unseen_from = w->site->rules.unseen_from;
+    facts->policy_sight =
+        unseen_from != 0 && w->now >= unseen_from ? POLICIES_UNSEEN : POLICIES_SEEN;
     facts->has_dead_letters = seen.exchange != NULL;
     facts->dead_letters_by_policy = seen.exchange != NULL && arguments.exchange == NULL;
     snprintf(facts->dead_letter_exchange, sizeof facts->dead_letter_exchange, "%s",
@@ -97,7 +100,7 @@ void rules_show(const struct world *w, const struct rabbit *q, struct queue_fact
     facts->has_delivery_limit = q->is_quorum && seen.delivery_limit > 0;
     facts->delivery_limit = facts->has_delivery_limit ? seen.delivery_limit : 0;
     facts->delivery_limit_by_policy = seen.delivery_limit != arguments.delivery_limit;
-    bool shows_length = q->max_length > 0 && (shows_limits(q) || w->site->sees_policies);
+    bool shows_length = q->max_length > 0 && (shows_limits(q) || unseen_from == 0);
     facts->max_length = (struct queue_number){shows_length, shows_length ? q->max_length : 0};
 }
 
@@ -105,7 +108,7 @@ bool rules_show_unkept_limit(const struct world *w)
 {
     const char *exchange = w->site->rules.work.exchange;
     bool sends_back = exchange != NULL && is_back_exchange(text_of(exchange));
-    return w->site->sees_policies && w->rabbit.max_length > 0 &&
+    return w->site->rules.unseen_from == 0 && w->rabbit.max_length > 0 &&
            (sends_back || w->work->max_length == 0);
 }
 
@@ -168,7 +171,17 @@ static void add_late_limit(struct world *w, const struct action *e)
     let_replicas_learn(w);
 }
 
+static void lose_api(struct world *w, const struct action *e)
+{
+    let_replicas_learn(w);
+}
+
 /* ---- the draw ---- */
+
+void rules_lose_api(struct world *w, mono_t at)
+{
+    w->site->rules.unseen_from = at;
+}
 
 static mono_t draw_ttl(struct world *w)
 {
@@ -216,7 +229,7 @@ static void draw_failures(struct world *w)
 void rules_draw_changes(struct world *w, mono_t from, mono_t until)
 {
     struct rulebook *b = &w->site->rules;
-    w->site->sees_policies = world_chance(w, 60);
+    world_skip_draw(w);
     b->arguments = draw_rules(w, 10);
     b->policies[0].rules = draw_rules(w, 35);
     for (uint32_t n = world_below(w, MOST_POLICIES); n > 0; n--) {
@@ -227,14 +240,14 @@ void rules_draw_changes(struct world *w, mono_t from, mono_t until)
     draw_failures(w);
 }
 
-/* The daemons see the length limit, and the exchange does not change. The product supports no more than that. */
+/* The exchange does not change. The product supports no more than that. */
 void rules_draw_bounded_intake(struct world *w)
 {
     struct rulebook *b = &w->site->rules;
     w->rabbit.max_length = 10 + world_below(w, 50);
     w->rabbit.overflow = world_chance(w, 50) ? DROP_HEAD : REJECT_PUBLISH;
-    w->rabbit.has_policy = w->site->sees_policies && world_chance(w, 50);
-    bool by_policy = w->site->sees_policies && world_chance(w, 70);
+    w->rabbit.has_policy = world_chance(w, 50);
+    bool by_policy = world_chance(w, 70);
     (by_policy ? &b->policies[0].rules : &b->arguments)->exchange = DEAD_EXCHANGE;
     b->inherits_length = true;
     draw_failures(w);
@@ -260,7 +273,6 @@ void rules_draw_older_work_queue(struct world *w, mono_t at)
     if (at == START && rule == 0 && world_chance(w, 50)) {
         b->arguments = later;
     } else {
-        w->site->sees_policies = true;
         b->policies[0].rules = b->work;
         *add_policy(w, at) = later;
     }
@@ -273,7 +285,6 @@ void rules_draw_older_work_queue(struct world *w, mono_t at)
 void rules_draw_late_limit(struct world *w, mono_t at)
 {
     struct rulebook *b = &w->site->rules;
-    w->site->sees_policies = true;
     w->rabbit.has_policy = w->work->has_policy = true;
     w->rabbit.overflow = world_chance(w, 50) ? DROP_HEAD : REJECT_PUBLISH;
     b->policies[0].rules.exchange = DEAD_EXCHANGE;
@@ -333,6 +344,8 @@ void rules_plan(struct world *w)
     draw_conducts(w);
     for (unsigned i = 1; i <= b->n_changes; i++)
         world_at(w, b->policies[i].from, (struct action){.run = change_policy});
+    if (b->unseen_from != 0)
+        world_at(w, b->unseen_from, (struct action){.run = lose_api});
     if (b->late_limit.at != 0)
         world_at(w, b->late_limit.at, (struct action){.run = add_late_limit});
     enforce(w, &w->rabbit);

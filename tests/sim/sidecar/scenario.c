@@ -9,11 +9,11 @@
  *
  * The stories avoid these limits of the product:
  *
- * - A dead job returns into a full intake, whose length limit is hidden or came after the job was forwarded.
+ * - A dead job returns into a full intake, whose length limit came after the job was forwarded.
  * - The policy changes the dead-letter exchange of an intake with a length limit, whose work queue has a copy of that exchange.
  * - A work queue that drops jobs holds some already, has workers of its own, or gets the jobs that are forwarded without any worker.
  * - A retry loop with both routing keys (config/route.h) meets a rollback, or a hidden limit of the work queue.
- * - The daemons stop after a rollback without management.uri, so the restore does not finish.
+ * - The daemons stop after a rollback without the management API, so the restore does not finish.
  */
 #include "sim/sidecar/site.h"
 
@@ -214,7 +214,6 @@ static void rollback_into_limit(struct world *w)
 /* A stop does not wait long for room, so the daemons must know that the intake has no limit. */
 static void removal(struct world *w)
 {
-    w->site->sees_policies = true;
     mono_t at = roll_back(w) + world_ms(w, 3000, 20000);
     add_jobs(w, 40, START, at + 5 * MONO_S);
     FOR_EACH_REPLICA (r, w) {
@@ -342,12 +341,14 @@ static void churn(struct world *w)
     w->site->may_lag = MONO_NEVER;
 }
 
-static void rollback_into_hidden_refusals(struct world *w)
+/* Jobs that were forwarded before still run, and the later ones stay in the intake. */
+static void lost_api(struct world *w)
 {
-    rollback_into_limit(w);
-    w->rabbit.overflow = REJECT_PUBLISH;
-    w->rabbit.has_policy = true;
-    w->site->sees_policies = false;
+    deploy(w, START, ROLE_BOTH, 1);
+    rules_lose_api(w, SETTLED + MONO_S);
+    w->site->rules.drops_from = SETTLED + MONO_S;
+    add_jobs(w, 20, SETTLED, SETTLED);
+    add_burst(w, SETTLED + MONO_S + 2 * LEARNS_WITHIN);
 }
 
 /* The outage is shorter than the minute after which RabbitMQ 4 refuses a count. */
@@ -364,16 +365,17 @@ static void work_node_down(struct world *w)
 
 /* ---- restores beside a backlog ---- */
 
-/* Leaves jobs in the work queue, and a backlog in an intake whose policies are hidden. Returns when that backlog is there.
+/* Leaves jobs in the work queue, and a backlog in an intake whose policies can no longer be seen.
+ * Returns when that backlog is there.
  * The workers finish a job in each `period`. */
 static mono_t roll_back_beside(struct world *w, unsigned n_left, unsigned n_backlog, mono_t period)
 {
     struct deployment d = deploy(w, START, moved_role(w), 1);
     w->usual_job = period * d.n;
-    w->site->sees_policies = false;
     add_jobs(w, n_left, SETTLED, SETTLED);
     retire(w, d, SETTLED + MONO_S);
     mono_t at = SETTLED + MONO_S + STOPPED_AFTER;
+    rules_lose_api(w, at);
     for (unsigned i = 0; i < d.n; i++)
         add_worker(w, at, MOST_IN_FLEET + i, ROLE_INTAKE);
     add_jobs(w, n_backlog, at, at);
@@ -569,7 +571,7 @@ enum { LATE_JOBS = 300 };
 
 static mono_t deploy_for_passes(struct world *w)
 {
-    w->site->sees_policies = w->site->has_statuses = true;
+    w->site->has_statuses = true;
     w->site->most_passes = 2;
     return deploy_for_kinds(w, 50);
 }
@@ -674,7 +676,6 @@ static void rules_change_in_pass(struct world *w)
 {
     sort_backlog(w);
     rules_draw_changes(w, w->site->orders_from - 3 * MONO_S, w->site->orders_from + 3 * MONO_S);
-    w->site->sees_policies = true;
 }
 
 static void workers_change_in_pass(struct world *w)
@@ -689,7 +690,7 @@ static void workers_change_in_pass(struct world *w)
 static void steady_overload(struct world *w)
 {
     mono_t per_long = deploy_for_kinds(w, 10), at = teach(w, per_long);
-    w->site->sees_policies = w->site->has_statuses = true;
+    w->site->has_statuses = true;
     add_mix(w, 350, 10, at, at + (30 + world_below(w, 20)) * per_long);
 }
 
@@ -714,7 +715,7 @@ static const struct story stories[] = {
     {"a refused retry", refused_retry},
     {"churn", churn},
     {"rollouts behind a full work queue", rollouts_behind_full_queue},
-    {"a rollback into a hidden limit that refuses jobs", rollback_into_hidden_refusals},
+    {"the management API fails", lost_api},
     {"the work queue's node is down", work_node_down},
     {"changing rules", changing_rules},
     {"deaths behind a full intake", deaths_behind_full_intake},
@@ -785,7 +786,7 @@ static void make_site(struct world *w)
     site->are_unheard = w->n_replicas > 1 && world_chance(w, 25);
     site->window = world_chance(w, 30) ? 16 : 256;
     world_skip_draw(w);
-    site->sees_policies = world_chance(w, 40);
+    world_skip_draw(w);
     site->is_shadow = world_chance(w, 20);
     site->prefetch = world_chance(w, 70) ? 1 : MOST_PREFETCH;
     site->retries_after = world_ms(w, 100, 3000);

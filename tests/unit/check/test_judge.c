@@ -9,6 +9,8 @@
 #include <string.h>
 
 #define MANAGED   "management:\n  uri: http://rabbit.example\n"
+#define NO_API    "management: {uri: ''}\n"
+#define TOLD      NO_API "intake: {ignore_rules: [policies]}\n"
 #define HARBINGER "backend: proxy\n"
 
 static const struct server_version v3_13 = {3, 13, 0}, v4_2 = {4, 2, 0}, v4_3 = {4, 3, 0};
@@ -219,7 +221,7 @@ START_TEST(each_obstacle_is_a_finding_with_its_fix)
     says("findings", "because it is a partition behind an x-modulus-hash exchange");
     says("rules", "stepped aside");
 
-    given(HARBINGER, v4_2);
+    given(TOLD HARBINGER, v4_2);
     evidence.found[0].whole = false;
     evidence.wanted.facts[0].unreadable = true;
     says("findings", "is cut or cannot be read\", \"fix\": \"set management.uri");
@@ -298,20 +300,19 @@ START_TEST(a_verdict_is_complete_only_if_everything_was_seen)
     says("not_checked", "the permissions on exchange 'amq.default'");
     ck_assert(!verdict_is_complete(&verdict));
 
-    given("", v4_2);
+    given(TOLD, v4_2);
     evidence.found[0].type = TOPOLOGY_QUORUM;
     says("not_checked", "management.uri is not set");
-    says("not_checked", "the delivery limit of queue 'harbinger.intake'");
     says("rules", "default delivery limit of 20");
 }
 END_TEST
 
 START_TEST(a_refused_permission_is_a_finding)
 {
-    given("", v4_2);
+    given(TOLD, v4_2);
     evidence.probes[NEED_READ_INTAKE].result = PROBE_DENIED;
     says("findings", "no read permission: harbingerd gets no jobs");
-    given("", v4_2);
+    given(TOLD, v4_2);
     evidence.probes[NEED_CREATE_PARKED].result = PROBE_DENIED;
     ck_assert_str_eq(judged("findings"), "[]");
     evidence.found[evidence_index(&evidence, TOPOLOGY_QUEUE, conf.parked.queue)].exists = false;
@@ -321,7 +322,7 @@ END_TEST
 
 START_TEST(a_missing_intake_is_a_finding)
 {
-    given("", v4_2);
+    given(TOLD, v4_2);
     evidence.found[0].exists = false;
     says("findings", "check the queue's name and vhost");
 }
@@ -373,15 +374,27 @@ START_TEST(each_rule_is_kept_limited_or_left_to_rabbitmq)
 }
 END_TEST
 
-START_TEST(a_gap_that_a_policy_may_close_is_not_checked)
+START_TEST(unseen_policies_are_one_finding_with_either_backend)
 {
-    given("", v4_2);
-    says("not_checked", "drops rejected and expired jobs unless that policy covers it too");
-    shape_add(&evidence.found[0].shape, "x-consumer-timeout", NULL, 9000);
+    const char *const files[] = {NO_API, NO_API HARBINGER};
+    for (size_t i = 0; i < ARRAY_SIZE(files); i++) {
+        given(files[i], v4_2);
+        shape_add(&evidence.found[0].shape, "x-consumer-timeout", NULL, 9000);
+        says("findings", "add policies to intake.ignore_rules");
+        ck_assert_uint_eq(json_array_size(verdict.findings), 1);
+    }
+    given(MANAGED, v4_2);
+    intake("classic", "{}", NULL);
     ck_assert_str_eq(judged("findings"), "[]");
-    says("not_checked", "the consumer-timeout of queue 'harbinger.work'");
-    shape_add(&evidence.found[0].shape, SHAPE_DEAD_LETTER_EXCHANGE, "x", 0);
-    says("findings", "if there is such a policy, set management.uri");
+}
+END_TEST
+
+START_TEST(a_gap_is_a_finding_once_the_policies_are_known)
+{
+    given(TOLD, v4_2);
+    ck_assert_str_eq(judged("findings"), "[]");
+    shape_add(&evidence.found[0].shape, "x-consumer-timeout", NULL, 9000);
+    says("findings", "the intake has a consumer timeout of its own");
 
     given(MANAGED, v4_2);
     intake("classic", "{}", "{'dead-letter-exchange': 'x'}");
@@ -408,7 +421,7 @@ END_TEST
 
 START_TEST(parking_is_a_finding_only_beside_a_visible_dead_letter_exchange)
 {
-    given("", v4_3);
+    given(TOLD, v4_3);
     evidence.found[0].type = TOPOLOGY_QUORUM;
     evidence.found[evidence_index(&evidence, TOPOLOGY_QUEUE, conf.work.queue)].exists = false;
     ck_assert_str_eq(judged("findings"), "[]");
@@ -620,7 +633,8 @@ Suite *suite(void)
                                   jobs_without_workers_are_findings,
                                   the_sidecars_rule_is_applied_to_the_counts,
                                   each_rule_is_kept_limited_or_left_to_rabbitmq,
-                                  a_gap_that_a_policy_may_close_is_not_checked,
+                                  unseen_policies_are_one_finding_with_either_backend,
+                                  a_gap_is_a_finding_once_the_policies_are_known,
                                   only_a_quorum_work_queue_keeps_the_timeout_from_4_3_on,
                                   parking_is_a_finding_only_beside_a_visible_dead_letter_exchange,
                                   either_type_of_work_queue_can_pass_and_its_price_is_listed,

@@ -182,8 +182,6 @@ START_TEST(dead_jobs_do_not_go_back_into_an_intake_that_can_be_full)
     given("", v4_2, classic(0), classic(0));
     view.way_back = BACK;
     (void)created();
-    view.was_full = true;
-    ck_assert_uint_eq(gaps(), GAP(WAY_BACK));
     ck_assert_int_eq(work_queue_loss(&view), WORK_N_GAPS);
     intake.max_length = (struct queue_number){true, 9};
     ck_assert_int_eq(work_queue_loss(&view), WORK_GAP_WAY_BACK);
@@ -250,8 +248,6 @@ START_TEST(only_a_difference_that_drops_jobs_is_a_loss)
     ck_assert_int_eq(work_queue_loss(&view), WORK_N_GAPS);
     intake.delivery_limit = 50;
     ck_assert_int_eq(work_queue_loss(&view), WORK_GAP_DELIVERY_LIMIT);
-    work.policies_known = false;
-    ck_assert_int_eq(work_queue_loss(&view), WORK_N_GAPS);
 
     send_dead_letters(&intake, "dlx");
     ck_assert_int_eq(work_queue_loss(&view), WORK_GAP_DEAD_LETTERS);
@@ -263,6 +259,7 @@ START_TEST(only_a_difference_that_drops_jobs_is_a_loss)
     ck_assert_int_eq(work_queue_loss(&view), WORK_GAP_TARGET);
 
     send_dead_letters(&work, "dlx");
+    intake.has_delivery_limit = false;
     work.message_ttl_ms = intake.message_ttl_ms = (struct queue_number){true, 500};
     ck_assert_int_eq(work_queue_loss(&view), WORK_N_GAPS);
     intake.message_ttl_ms.value++;
@@ -333,9 +330,6 @@ START_TEST(a_later_length_limit_is_a_loss)
     ck_assert(advises(WORK_GAP_BOUND, REPLACING));
     work.max_length_bytes = (struct queue_number){true, 3001};
     ck_assert(advises(WORK_GAP_BOUND, REPLACING));
-    work.policies_known = false;
-    ck_assert_uint_ne(gaps() & work_queue_doubts(&view), 0);
-    ck_assert_int_eq(work_queue_loss(&view), WORK_N_GAPS);
     work.max_length_bytes.value = 3000;
     ck_assert_uint_eq(gaps(), 0);
 }
@@ -412,9 +406,10 @@ START_TEST(a_delivery_limit_never_comes_without_a_known_end)
         const char *unlimited =
             i == 0 ? "queue-type=quorum;" : "queue-type=quorum;delivery-limit=-1;";
         given(QUORUM, versions[i], quorum(), classic(0));
-        intake.policies_known = false;
+        intake.arguments_known = false;
         ck_assert_str_eq(created(), unlimited);
 
+        intake.arguments_known = true;
         view.way_back = BACK;
         intake.has_delivery_limit = true;
         intake.delivery_limit = 5;

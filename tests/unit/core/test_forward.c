@@ -739,6 +739,31 @@ START_TEST(one_count_does_not_open_a_work_queue_that_drops_jobs)
 }
 END_TEST
 
+START_TEST(nothing_is_forwarded_until_the_policies_are_known)
+{
+    struct replica r = replica_with(2, 2);
+    r.facts.intake.awaits_policies = true;
+    pass(&r, 10);
+    ck_assert(r.d.limit == 0 && r.n_stops == 0 && !forward_is_unordered(r.d.obstacle));
+    r.facts.intake.awaits_policies = false;
+    count(&r);
+    count(&r);
+    ck_assert(forwards_all(&r));
+}
+END_TEST
+
+START_TEST(unseen_policies_stop_the_forwarding_unless_a_worker_would_starve)
+{
+    struct replica r = forwarding_to(2);
+    r.facts.intake.hides_policies = r.facts.work.drops_jobs = true;
+    pass(&r, 2);
+    ck_assert(is_stopped_by(&r, FORWARD_UNSEEN_POLICIES));
+    set_consumers(&r, 0, 2);
+    pass(&r, 5);
+    ck_assert(forwards_all(&r));
+}
+END_TEST
+
 /* ---- words ---- */
 
 START_TEST(the_line_names_the_work_queue_only_if_the_module_would_not_find_it)
@@ -896,6 +921,8 @@ Suite *suite(void)
         too_few_workers_do_not_keep_a_work_queue_that_drops_jobs_open,
         a_work_queue_that_drops_jobs_starves_no_worker_of_its_own,
         one_count_does_not_open_a_work_queue_that_drops_jobs,
+        nothing_is_forwarded_until_the_policies_are_known,
+        unseen_policies_stop_the_forwarding_unless_a_worker_would_starve,
         the_line_names_the_work_queue_only_if_the_module_would_not_find_it,
         the_fix_names_the_variable_if_that_can_hold_the_names,
         only_many_queues_without_jobs_and_changes_rest,

@@ -47,7 +47,7 @@ static struct replica starting_with(uint32_t n_jobs)
              .intake = {.link_is_up = true, .outlives_consumers = true, .is_classic = true},
              .work = {.is_known = true, .limit = UINT64_MAX, .consumers = WORKERS, .ready = n_jobs},
              .publishing = {.link_is_up = true, .is_proven = true},
-             .backlog = {.sees_policies = true, .packaged = WORKERS},
+             .backlog = {.packaged = WORKERS},
              .has_new_count = true},
         .intake_workers = WORKERS};
     forward_init(&r.state, 1);
@@ -130,8 +130,6 @@ static void assert_hindered(struct replica *r, enum forward_hindrance hindrance)
 START_TEST(a_hindrance_is_told_only_while_a_pass_would_pay)
 {
     struct replica r = with_misplaced_jobs();
-    r.facts.backlog.sees_policies = false;
-    assert_hindered(&r, FORWARD_HIDDEN_POLICIES);
     r.facts.backlog.has_limits = true;
     assert_hindered(&r, FORWARD_QUEUE_RULES);
     r.facts.intake.outlives_consumers = false;

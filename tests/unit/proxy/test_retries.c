@@ -65,9 +65,7 @@ START_TEST(the_rules_follow_the_queue_unless_max_attempts_is_set)
     ck_assert(r.max_attempts == 7 && !r.spares_outages && !r.is_delivery_limit);
     ck_assert(!rules_for(quorum, v3, on, 0).is_delivery_limit);
     r = rules_for(quorum, v4, on, 0);
-    ck_assert(r.is_delivery_limit && r.max_attempts == 21 && r.spares_outages);
-    quorum.policies_known = true;
-    ck_assert(!rules_for(quorum, v4, on, 0).spares_outages);
+    ck_assert(r.is_delivery_limit && r.max_attempts == 21 && !r.spares_outages);
     quorum.has_delivery_limit = true;
     quorum.delivery_limit = INT64_MAX;
     ck_assert_uint_eq(rules_for(quorum, v4, on, 0).max_attempts, 0);
@@ -174,17 +172,6 @@ START_TEST(a_delivery_limit_ends_a_job_at_the_next_failure)
 END_TEST
 
 /* A single worker would otherwise get the same job until the limit is used up. */
-START_TEST(under_the_default_limit_other_jobs_are_tried_early)
-{
-    struct retry_rules rules =
-        rules_for((struct queue_facts){.type = TOPOLOGY_QUORUM}, v4, CONF_MODE_PREDICTIVE, 0);
-    start();
-    ck_assert(!give_back(&rules, 0, true).held);
-    ck_assert(give_back(&rules, 0, true).held && job[0]->deferred);
-    finish();
-}
-END_TEST
-
 START_TEST(in_order_a_job_keeps_its_place)
 {
     struct retry_rules rules = {.in_order = true};
@@ -205,7 +192,6 @@ Suite *suite(void)
                                   many_poison_jobs_are_parked_while_some_jobs_succeed,
                                   configured_attempts_count_in_an_outage_too,
                                   a_delivery_limit_ends_a_job_at_the_next_failure,
-                                  under_the_default_limit_other_jobs_are_tried_early,
                                   in_order_a_job_keeps_its_place,
                                   NULL};
     return suite_of("retries", tests);

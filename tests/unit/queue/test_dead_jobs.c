@@ -101,11 +101,9 @@ static struct message *job(const char *exchange, const struct entry *history,
     return m;
 }
 
-static bool sees_policies;
-
 static enum job_fate fate(struct message *m, bool redelivered, uint64_t work_deliveries)
 {
-    enum job_fate result = job_fate_of(m, redelivered, "jobs", work_deliveries, sees_policies);
+    enum job_fate result = job_fate_of(m, redelivered, "jobs", work_deliveries);
     message_free(m);
     return result;
 }
@@ -116,10 +114,7 @@ START_TEST(only_a_job_that_has_just_died_in_the_work_queue_is_dead)
     ck_assert_int_eq(fate(job(BACK, rejected, NULL, 0), false, 21), FATE_DEAD);
     ck_assert_int_eq(fate(job(BACK, HISTORY({"work", "expired", 1}), NULL, 3), true, 0), FATE_DEAD);
     const struct entry *pushed_out = HISTORY({"work", "maxlen", 1});
-    ck_assert_int_eq(fate(job(BACK, pushed_out, NULL, 0), false, 21), FATE_DEAD);
-    sees_policies = true;
     ck_assert_int_eq(fate(job(BACK, pushed_out, NULL, 0), false, 21), FATE_ALIVE);
-    ck_assert_int_eq(fate(job(BACK, rejected, NULL, 0), false, 21), FATE_DEAD);
     ck_assert_int_eq(fate(job("shop", rejected, NULL, 0), false, 21), FATE_ALIVE);
     ck_assert_int_eq(fate(job(BACK, NULL, NULL, 0), false, 21), FATE_ALIVE);
 }

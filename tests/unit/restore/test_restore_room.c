@@ -37,6 +37,14 @@ START_TEST(an_unseen_policy_allows_only_a_depth_that_was_seen)
 }
 END_TEST
 
+START_TEST(policies_that_are_no_longer_seen_promise_no_room)
+{
+    struct queue_facts facts = {.policies_known = true, .policy_sight = POLICIES_UNSEEN};
+    struct restore_gauge g = {.facts = &facts};
+    ck_assert_uint_eq(room_at(&g, 0).n_to_take, 1);
+}
+END_TEST
+
 START_TEST(a_refusal_halves_the_capacity_unless_the_queue_is_empty)
 {
     struct restore_gauge g = {.facts = &(struct queue_facts){0}};
@@ -162,6 +170,7 @@ Suite *suite(void)
         a_queue_without_limits_takes_everything,
         producers_keep_half_of_a_known_limit,
         an_unseen_policy_allows_only_a_depth_that_was_seen,
+        policies_that_are_no_longer_seen_promise_no_room,
         a_refusal_halves_the_capacity_unless_the_queue_is_empty,
         a_starved_mover_uses_headroom_only_while_workers_take_jobs,
         no_limit_is_exceeded_and_an_empty_queue_gets_a_job,
