@@ -3,12 +3,14 @@ import collections
 import contextlib
 import json
 import pathlib
+import re
 import sys
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
 import pika  # noqa: E402
+import rpc  # noqa: E402
 import scripted  # noqa: E402
 import workers as fleet  # noqa: E402
 from harness import equal, wait_until  # noqa: E402
@@ -17,6 +19,7 @@ INTAKE, DEAD, WORK, PARKED = harness.INTAKE, "jobs.dead", harness.WORK, harness.
 QUORUM = {"x-queue-type": "quorum"}
 TO_DEAD = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": DEAD}
 OWN_COUNT = {"broker.max_attempts": 9}  # no worker's return reaches RabbitMQ, so even a single job's count is Harbinger's doing
+WITH_GRPC = {"rpc.listen": "127.0.0.1:0"}
 HOLD_ALL = {"intake.idle_after": "0"}  # even without workers
 # A daemon without the management API meets this policy as any daemon does before it has read it: by RabbitMQ's nacks.
 FULL_WORK_QUEUE = {"max-length": 1, "overflow": "reject-publish"}
@@ -122,6 +125,15 @@ class Scene(contextlib.ExitStack):
         worker = CountedWorker(self, *self.address(daemon), prefetch)
         self.callback(worker.close)
         return worker
+
+    def pull_one(self, daemon):
+        """Runs one job over gRPC, and returns its number."""
+        rpc.need_grpc()
+        with rpc.Client(re.search(r"event=rpc.up address=(\S+)", daemon.log())[1]).register() as client:
+            job = client.pull()
+            client.ack(job)
+        self.runs[int(job.payload)] += 1
+        return int(job.payload)
 
     def ready(self, queue=INTAKE):
         return harness.ready_count(self.channel, queue)

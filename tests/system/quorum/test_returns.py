@@ -1,6 +1,6 @@
 """Each way in which Harbinger returns jobs, repeated more often than the delivery limit allows: no job is lost."""
-from scene import (DEAD, FULL_WORK_QUEUE, HOLD_ALL, INTAKE, QUORUM, TO_DEAD, WORK, Scene, count_of, cut, equal, harness,
-                   intake, only_failures_count, wait_asleep, wait_calm, wait_for, wait_until, worker_for_held)
+from scene import (DEAD, FULL_WORK_QUEUE, HOLD_ALL, INTAKE, QUORUM, TO_DEAD, WITH_GRPC, WORK, Scene, count_of, cut, equal,
+                   harness, intake, only_failures_count, wait_asleep, wait_calm, wait_for, wait_until, worker_for_held)
 from proxy import Proxy
 
 ROUNDS = 5
@@ -56,17 +56,13 @@ def restarts_and_kills_do_not_wear_out_a_single_job():
 
 
 def kills_do_not_wear_out_the_jobs_of_a_paused_kind():
-    """The worker polls, because the trial of a consumer at RabbitMQ could bring it an export."""
+    """The worker uses gRPC, because the trial of an AMQP worker at RabbitMQ could bring it an export."""
     with Scene() as scene:
-        daemon = scene.daemon(settings={"key.label": "[type]", "max_running.export": 0})
+        daemon = scene.daemon(settings={**WITH_GRPC, "key.label": "[type]", "max_running.export": 0})
         scene.publish(3, type="export")
         for _ in range(4):
             scene.publish(1, type="mail")
-            channel = harness.connect(scene.address(daemon)[0]).channel()
-            method, _, body = wait_until(lambda channel=channel: (job := channel.basic_get(INTAKE))[0] and job, what="a job")
-            equal(int(body), scene.published - 1, "the job")
-            channel.basic_ack(method.delivery_tag)
-            scene.runs[int(body)] += 1
+            equal(scene.pull_one(daemon), scene.published - 1, "the job")
             scene.wait_unsettled(3)
             wait_calm(daemon)
             daemon.kill()

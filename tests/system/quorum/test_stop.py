@@ -1,10 +1,8 @@
 """Jobs that need not run twice, and queues that must not disappear with their jobs."""
-import re
 import signal
 
 import pika
-from scene import INTAKE, Scene, equal, harness, intake, wait_calm, wait_for, wait_until
-import rpc
+from scene import INTAKE, WITH_GRPC, Scene, equal, harness, intake, wait_calm, wait_for, wait_until
 from proxy import Proxy
 
 
@@ -73,14 +71,10 @@ def an_auto_delete_intake_outlives_a_burst_of_large_jobs():
 
 def an_auto_delete_intake_outlives_the_pause_between_two_pulls():
     """The proxy passes AMQP workers of such a queue to RabbitMQ, but it has to serve those of gRPC."""
-    rpc.need_grpc()
     with Scene({}, limit=None, auto_delete=True) as scene:
         scene.publish(20)
-        daemon = scene.daemon(settings={"rpc.listen": "127.0.0.1:0"})
-        with rpc.Client(re.search(r"event=rpc.up address=(\S+)", daemon.log())[1]).register() as client:
-            job = client.pull()
-            client.ack(job)
-        scene.runs[int(job.payload)] += 1
+        daemon = scene.daemon(settings=WITH_GRPC)
+        scene.pull_one(daemon)
         wait_for(daemon, "an intake that keeps one subscription", lambda s: s["limit"] == 1 and s["held"] <= 1)
         wait_calm(daemon)
         wait_until(lambda: scene.ready() >= 18, what="the jobs back in the intake")
