@@ -5,8 +5,10 @@ copy beyond the first), *unexpected* (never published), *changed* (another body,
 was published, after undoing what the sidecar is meant to change).
 """
 import collections
+import contextlib
 import hashlib
 import random
+import signal
 import threading
 import time
 
@@ -226,6 +228,17 @@ def unsettled(queue=INTAKE):
     if count != 0:
         time.sleep(0.1)  # callers poll for 0, and each question starts several processes
     return count
+
+
+@contextlib.contextmanager
+def work_queue_deleted_unnoticed(daemon):
+    """The sidecar gets the jobs that are published meanwhile before it can miss the queue. Afterwards it would take none."""
+    daemon.signal(signal.SIGSTOP)
+    try:
+        harness.delete_queues(WORK)
+        yield
+    finally:
+        daemon.signal(signal.SIGCONT)
 
 
 def kill_with_unacked(daemon, count):

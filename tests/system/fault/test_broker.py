@@ -158,9 +158,9 @@ def deleted_work_queue_pauses_and_nothing_is_parked_or_acked():
         first = oracle.publish(500)
         oracle.wait_forwarded(daemon)
         tally = oracle.Tally().drain()
-        ctl("delete_queue", WORK)
         acked = daemon.status()["intake"]["acked"]
-        second = oracle.publish(1500, 500)
+        with oracle.work_queue_deleted_unnoticed(daemon):
+            second = oracle.publish(1500, 500)
         wait_until(lambda: _work(daemon)["state"] == "paused", what=lambda: f"paused: {_work(daemon)}")
         returned = _work(daemon)["returned"]
         assert returned > 0, "nothing was returned"
@@ -225,7 +225,7 @@ def a_work_queue_with_a_bound_is_filled_again_as_soon_each_time():
         ctl("set_policy", "full", f"^{WORK}$", '{"max-length":10,"overflow":"reject-publish"}', "--apply-to", "queues")
 
         def is_full():  # and all answers are here, or what is still under way would fill it again at once
-            work = _work(daemon)  # once it has learned the limit from a nack, it waits without a pause
+            work = _work(daemon)
             return harness.ready_count(channel, WORK) >= 10 and (work["state"] == "paused" or work["full"]) and work["unconfirmed"] == 0
         try:
             oracle.publish(600)

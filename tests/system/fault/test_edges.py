@@ -74,8 +74,8 @@ def messages_that_expire_while_held_go_to_the_dead_letter_exchange():
             pass  # it has made the queues; the next would make them again after 5 s
         with Daemon({"amqp.topology": "check"}) as daemon:
             daemon.wait_room(count)
-            channel.queue_delete(WORK)
-            _publish(channel, count, expiration="10000")
+            with oracle.work_queue_deleted_unnoticed(daemon):
+                _publish(channel, count, expiration="10000")
             wait_until(lambda: daemon.status()["intake"]["held"] == count, what="all held")
             time.sleep(10.1)  # past every expiration
             channel.queue_declare(WORK, durable=True, arguments={"x-max-priority": 2})
@@ -94,12 +94,9 @@ def a_missing_work_queue_gets_no_backlog_also_when_no_old_message_is_left():
     with Daemon({"amqp.topology": "off"}) as daemon, harness.connect() as connection:
         channel = connection.channel()
         daemon.wait_room(1)
-        channel.queue_delete(WORK)
-
-        def one_is_returned():  # what comes before the links are open expires untried
-            _publish(channel, 1, expiration="100")
-            return daemon.status()["work"]["returned"]
-        wait_until(one_is_returned, what="a queue that is missed")
+        with oracle.work_queue_deleted_unnoticed(daemon):
+            _publish(channel, 1, expiration="2000")
+        wait_until(lambda: daemon.status()["work"]["returned"], what="a queue that is missed")
         wait_until(lambda: daemon.status()["intake"]["held"] == 0, what="all expired")
         returned = daemon.status()["work"]["returned"]
         _publish(channel, count)
@@ -118,9 +115,9 @@ def several_channels_hold_a_window_each():
         channel = connection.channel()
         channel.queue_declare(INTAKE, durable=True, arguments=STAYS_CONSUMED)
         with Daemon({"intake.channels": channels, "intake.window": window}) as daemon:
-            daemon.wait_room(1)
-            channel.queue_delete(WORK)
-            _publish(channel, count)
+            daemon.wait_room(channels * window)
+            with oracle.work_queue_deleted_unnoticed(daemon):
+                _publish(channel, count)
             wait_until(lambda: daemon.status()["intake"]["held"] == channels * window, what="full windows")
             equal(channel.queue_declare(INTAKE, passive=True).method.consumer_count, channels, "consumers")
             wait_until(lambda: queue_ready(INTAKE) == count - channels * window, what="the rest to be left with RabbitMQ")
