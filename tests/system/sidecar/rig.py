@@ -40,6 +40,7 @@ sys.path += [str(pathlib.Path(__file__).resolve().parents[2] / folder)
              for folder in ("lib", "system/integration", "workers/contract")]
 import drivers  # noqa: E402
 import harness  # noqa: E402
+import packaged  # noqa: E402
 import scripted  # noqa: E402
 from harness import equal, wait_until  # noqa: E402
 from later_rabbit import LaterRabbit  # noqa: E402
@@ -48,7 +49,7 @@ from vhost import INTAKE, PARKED, QUORUM, RELEASED_PERMISSIONS, WORK, Vhost, erl
 
 __all__ = ["CLASSIC", "INTAKE", "KINDS", "PARKED", "QUORUM", "RELEASED_PERMISSIONS", "WORK", "Application", "DeadLetter",
            "LaterRabbit", "Puppet", "Vhost", "Worker", "drivers", "equal", "erlang", "evaluate", "harness", "like_plain_rabbitmq",
-           "side_by_side", "wait_until"]
+           "packaged", "side_by_side", "wait_until"]
 
 CLASSIC: dict = {}
 KINDS = (CLASSIC, QUORUM)

@@ -15,7 +15,7 @@ import tempfile
 import threading
 import uuid
 
-from rig import Puppet, harness
+from rig import Puppet, harness, packaged
 
 from . import jobs
 
@@ -37,13 +37,14 @@ class CeleryWorker(contextlib.ExitStack):
         path = []
         if scenario.pool == "gevent":  # only Debian's Python has it, and Celery 5.6 is pure Python
             harness.need("gevent")
+            launcher = []  # the driver has installed the package for the other Python
             python, path = sys.executable, [str(next(pathlib.Path(python).parents[1].glob("lib/python3*/site-packages")))]
         setup = {"path": path, "floor": str(self._folder / "floor"), "broker": uri, "queues": scenario.intakes,
                  "arguments": queue_arguments(scenario), "acks_late": scenario.acks == "late", "multiplier": scenario.multiplier,
                  "rate_limits": {kind: jobs.RATE_LIMITS.get(kind) for kind in jobs.kinds_of(scenario)}}
         pool = _POOLS.get(scenario.pool, "--pool={pool} --concurrency={slots}").format(pool=scenario.pool, slots=scenario.slots)
         environment = {name: value for name, value in os.environ.items() if not name.startswith("HARBINGER_WORKER_")}
-        environment.update({} if is_plain else {"HARBINGER_WORKER_QUEUES": ",".join(scenario.intakes)}, C_FORCE_ROOT="1")
+        environment.update({} if is_plain else packaged.variables(",".join(scenario.intakes)), C_FORCE_ROOT="1")
         with open(self._folder / "log", "wb") as log:
             self.process = subprocess.Popen(
                 [*launcher, python, pathlib.Path(__file__).with_name("celery_app.py"), json.dumps(setup), *pool.split(),
