@@ -41,14 +41,15 @@ def a_quota_of_consumers_costs_one_connection_and_passes_the_workers(stage):
 
 
 @proxied(QUORUM)
-@harness.idle_workers()
 def forwarding_goes_on_within_a_quota_of_consumers(stage):
     _set_quota(stage, 1)
     stage.declare()
     stage.publish(range(100))
     stage.start({"backend": "sidecar", "proxy.listen": ""})
+    worker = stage.worker(queue=stage.work, uri=harness.AMQP)
+    worker.take()
     stage.daemon.wait_log("event=link.consumer_quota")
-    wait_until(lambda: stage.unsettled() == 0 and stage.ready(stage.work) >= 100, what=stage.daemon.log)
+    wait_until(lambda: stage.unsettled() == 0 and stage.unsettled(stage.work) >= 100, what=stage.daemon.log)
     equal(stage.daemon.log().count("event=link.down"), 1, "lost connections")
 
 
