@@ -44,7 +44,8 @@ class Variant:
         channel.queue_declare(self.intake, durable=True, arguments={"x-queue-type": "quorum"})
         queue = self.intake
         if name != PLAIN:
-            queue = stack.enter_context(harness.Daemon({"work.type": name, "reports.exchange": self.reports}, queue=self.intake)).work
+            settings = {"work.type": name, "reports.exchange": self.reports}
+            queue = stack.enter_context(harness.Daemon(settings, queue=self.intake)).work
         self.workers = [threading.Thread(target=self._work, args=[queue]) for _ in range(WORKERS)]
         stack.callback(self._stop)
         for worker in self.workers:

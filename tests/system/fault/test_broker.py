@@ -88,7 +88,8 @@ def broker_stop_app_and_start_app_lose_nothing():
 def _close_link(role):
     """RabbitMQ closes the daemon's connection for "consume" or "publish". Of those that publish, the jobs' has sent most."""
     harness.evaluate(f"""{{_, Busiest}} = lists:max([{{Bytes, P}} || P <- rabbit_networking:connections(),
-        [{{client_properties, L}}, {{recv_oct, Bytes}}] <- [catch rabbit_networking:connection_info(P, [client_properties, recv_oct])],
+        [{{client_properties, L}}, {{recv_oct, Bytes}}] <-
+            [catch rabbit_networking:connection_info(P, [client_properties, recv_oct])],
         {{<<"connection_name">>, _, Name}} <- L, binary:match(Name, <<"{role}">>) =/= nomatch]),
         rabbit_networking:close_connection(Busiest, "test").""")
 

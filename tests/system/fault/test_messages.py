@@ -1,7 +1,6 @@
 """Messages and topologies that RabbitMQ or the sidecar cannot take as they are. (Faults 20 to 22)"""
 import pathlib
 import sys
-import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
