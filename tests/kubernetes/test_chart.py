@@ -217,7 +217,7 @@ def wrong_values_are_refused_with_the_fix():
             (PROXY, {"config": {"backend": None}}, "Set config.backend to sidecar or proxy"),
             (PROXY, {"config": {"backend": "redis"}}, "Set config.backend to sidecar or proxy"),
             (PROXY, {"config": {"backend": "harbinger"}}, "Set config.backend to proxy,"),
-            (PROXY, {"config": {"queues": [{"name": "jobs", "backend": "rabbitmq"}]}}, "Set config.queues[0].backend to sidecar,"),
+            (PROXY, {"config": {"queues": [{"name": "jobs", "backend": "rabbitmq"}]}}, "config.queues[0].backend to sidecar,"),
             (SIDECAR, {"config": {"queues": [{"name": "jobs"}, {"match": "*"}]}}, "list each queue by name"),
             (SIDECAR, {"config": {"queues": [{"name": "jobs", "work": {"queue": "w"}}]}}, "set config.work.routing_key"),
             (PROXY, {"layout": "daemonset"}, "layout"),

@@ -100,7 +100,7 @@ def jobs_without_a_worker_are_an_outage_until_one_comes() -> None:
 
 
 def _see_one_warning(scene: Scene) -> None:
-    """The problems and the check are renewed once a minute. The check also finds jobs in the work queue, as workers leave them."""
+    """The problems and the check are renewed once a minute. The check also finds jobs in the work queue, which workers left."""
     def is_renewed() -> bool:
         scene.publish(1, queue=harness.WORK)
         scene.skip_a_little()
