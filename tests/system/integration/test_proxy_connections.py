@@ -55,12 +55,12 @@ class Client:
                 return struct.unpack(">HH", payload[:4])
         return None
 
-    def login(self, user="guest", heartbeat=0):
+    def login(self, heartbeat=0):
         """Returns the server's last word: OPEN_OK or CLOSE."""
         self.socket.sendall(GREETING)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 0)
         equal(self.receive(), START)
-        plain = f"\0{user}\0{user}".encode()
+        plain = b"\0guest\0guest"
         self.send((10, 11), b"\0\0\0\0\x05PLAIN" + struct.pack(">I", len(plain)) + plain + b"\x05en_US")
         if (answer := self.receive()) != TUNE:
             return answer
@@ -172,23 +172,26 @@ def silent_clients_beyond_the_limit_hold_a_bounded_number_of_sockets():
         equal(Client(address).login(), CLOSE)
 
 
-def the_reported_address_is_shown_and_decides_about_guest():
-    harness.ctl("add_user", "far", "far", check=False)
-    harness.ctl("set_permissions", "-p", "/", "far", ".*", ".*", ".*")
-    try:
-        with _proxy(proxy_protocol="true") as (daemon, address):
-            for header in (_v1("192.0.2.7"), _v2("192.0.2.7"), _v2("192.0.2.7", b"\x04\x01\x2c" + bytes(300))):
-                wait_until(lambda: not _peers(daemon))
-                client = Client(address, header)
-                equal(client.login("far"), OPEN_OK)
-                equal(_peers(daemon), ["192.0.2.7:1234"])
-                client.socket.close()
-                equal(Client(address, header).login(), CLOSE, "guest from afar")
-            equal(Client(address, b"PROXY UNKNOWN\r\n").login(), CLOSE, "guest from an unknown address")
-            for header in (_v1("127.0.0.1"), _v2("127.0.0.1"), V2 + b"\x20\0\0\0"):
-                equal(Client(address, header).login(), OPEN_OK, "guest from this machine")
-    finally:
-        harness.ctl("delete_user", "far")
+REMOTE_HEADERS = _v1("192.0.2.7"), _v2("192.0.2.7"), _v2("192.0.2.7", b"\x04\x01\x2c" + bytes(300))
+
+
+def the_reported_address_is_shown():
+    with _proxy(proxy_protocol="true", allow_guest="true") as (daemon, address):
+        for header in REMOTE_HEADERS:
+            wait_until(lambda: not _peers(daemon))
+            client = Client(address, header)
+            equal(client.login(), OPEN_OK)
+            equal(_peers(daemon), ["192.0.2.7:1234"])
+            client.socket.close()
+
+
+def the_reported_address_decides_about_guest():
+    with _proxy(proxy_protocol="true") as (_, address):
+        for header in REMOTE_HEADERS:
+            equal(Client(address, header).login(), CLOSE, "guest from afar")
+        equal(Client(address, b"PROXY UNKNOWN\r\n").login(), CLOSE, "guest from an unknown address")
+        for header in (_v1("127.0.0.1"), _v2("127.0.0.1"), V2 + b"\x20\0\0\0"):
+            equal(Client(address, header).login(), OPEN_OK, "guest from this machine")
 
 
 def the_header_comes_before_tls():
