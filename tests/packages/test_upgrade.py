@@ -211,8 +211,8 @@ def a_sidecar_with_a_celery_worker_is_taken_over():
     _upgrade_and_go_back("sidecar", "classic", "celery_worker.py", Site.take_over)
 
 
-def a_sidecar_of_a_quorum_queue_with_a_pika_worker_is_restarted():
-    _upgrade_and_go_back("sidecar", "quorum", "pika_worker.py", Site.restart)
+def a_sidecar_with_a_pika_worker_is_restarted():
+    _upgrade_and_go_back("sidecar", "classic", "pika_worker.py", Site.restart)
 
 
 def a_sidecar_with_an_amqplib_worker_is_restarted():
