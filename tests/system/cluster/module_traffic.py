@@ -35,11 +35,12 @@ while True:
     time.sleep(0.3)
 """
 CELERY = PYTHON + """
-import celery, kombu
+import celery, kombu, harbinger_celery
 app = celery.Celery(broker=uri)
 app.conf.update(task_queues=[kombu.Queue(queue, no_declare=True)], task_acks_late=True, worker_enable_remote_control=False)
 for kind in json.loads(durations):
     app.task(name=kind)(run)
+harbinger_celery.use_work_queue(app, [queue])
 app.start(["-q", "worker", "-c", "2", "-n", f"{os.getpid()}@soak", "--without-mingle", "--without-gossip"])
 """
 NODE = """

@@ -161,7 +161,8 @@ def deleted_work_queue_pauses_and_nothing_is_parked_or_acked():
         tally = oracle.Tally().drain()
         acked = daemon.status()["intake"]["acked"]
         with oracle.work_queue_deleted_unnoticed(daemon):
-            second = oracle.publish(1500, 500)
+            second = oracle.publish(10, 500)  # few, because after 5 s without a job the sidecar counts before it publishes
+        third = oracle.publish(1490, 510)
         wait_until(lambda: _work(daemon)["state"] == "paused", what=lambda: f"paused: {_work(daemon)}")
         returned = _work(daemon)["returned"]
         assert returned > 0, "nothing was returned"
@@ -174,7 +175,7 @@ def deleted_work_queue_pauses_and_nothing_is_parked_or_acked():
         _declare_work()
         wait_until(lambda: _work(daemon)["state"] == "flowing", 40, lambda: f"flowing: {_work(daemon)}")
         oracle.wait_forwarded(daemon)
-        oracle.Verdict([first, second], tally.drain()).expect()
+        oracle.Verdict([first, second, third], tally.drain()).expect()
 
 
 def deleted_and_recreated_intake_is_consumed_again():
