@@ -8,7 +8,7 @@ import pika
 class IdleWorker(threading.Thread):
     """Consumes a classic queue whenever that exists, also after a restart of the node, until stop().
 
-    `connect` returns a connection. Within the context of `permit_global_qos`, RabbitMQ must accept a prefetch for a whole channel.
+    `connect` returns a connection. Within `permit_global_qos()`, RabbitMQ must accept a prefetch for a whole channel.
     """
 
     def __init__(self, connect, queue, permit_global_qos):

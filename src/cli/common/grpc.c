@@ -28,6 +28,8 @@ static const char *said_or(const struct args *w, const char *option, const char 
     return said != NULL ? said : otherwise;
 }
 
+static const struct daemon_port no_port;
+
 bool server_is_named(const struct args *w)
 {
     return args_said(w, "connect", "HARBINGER_CONNECT") != NULL;
@@ -35,10 +37,9 @@ bool server_is_named(const struct args *w)
 
 int server_open(struct server *s, const struct daemon_port *port)
 {
-    static const struct daemon_port none;
     const struct args *w = s->words;
     if (server_is_named(w))
-        port = &none;
+        port = &no_port;
     const char *name = port->server_name[0] != '\0' ? port->server_name : NULL;
     s->client = (struct hb_client_options){
         .address = said_or(w, "connect", "HARBINGER_CONNECT", port->address),
@@ -99,7 +100,7 @@ int server_find(struct server *s)
 {
     struct err e = {0};
     if (server_is_named(s->words))
-        return open_for_queue(s, NULL);
+        return open_for_queue(s, &no_port);
     const struct daemon_ports *d = daemon_find(s->words, &e);
     if (d == NULL)
         return cli_failed(&e);

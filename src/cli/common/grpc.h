@@ -33,7 +33,7 @@ struct server {
  * `words` set. Call server_close in either case. */
 
 /* Prepares the connection. `port` applies where neither the command line nor the environment says otherwise, and must
- * outlive `s`. It may be NULL if server_is_named. */
+ * outlive `s`. */
 int server_open(struct server *s, const struct daemon_port *port) MUST_CHECK;
 /* Opens the daemon that --connect names, or else the configuration's, for the queue of --queue and --vhost. s->peer stays
  * NULL if the configuration has neither a socket that this user can open nor a gRPC port. */

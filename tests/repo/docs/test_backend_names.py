@@ -1,4 +1,4 @@
-"""The manual and the help texts call the backends sidecar and proxy. The daemon refuses the old values, rabbitmq and harbinger."""
+"""The manual and the help texts call the backends sidecar and proxy. The daemon refuses rabbitmq and harbinger."""
 import pathlib
 import re
 import subprocess

@@ -62,7 +62,7 @@ class CountedWorker(scripted.Worker):
 
 
 class Scene(contextlib.ExitStack):
-    """An empty intake with these arguments. A quorum queue gets the delivery limit `limit`, which must be 2 above the number of proxies."""
+    """An empty intake with these arguments. A quorum queue's delivery `limit` must be 2 above the number of proxies."""
 
     def __init__(self, arguments=None, limit=3, **flags):
         super().__init__()

@@ -7,7 +7,8 @@ from scene import (DEAD, HOLD_ALL, INTAKE, PARKED, QUORUM, Scene, count_of, cut,
                    only_failures_count, wait_asleep, wait_for, wait_until, worker_for_held)
 from proxy import Proxy
 
-RELEASE_PERMISSIONS = ("^harbinger[.]", "^(harbinger[.]reports([.]jobs)?|amq[.]default)$", "^(jobs|harbinger[.](parked|reports)([.]jobs)?)$")
+RELEASE_PERMISSIONS = ("^harbinger[.]", "^(harbinger[.]reports([.]jobs)?|amq[.]default)$",
+                       "^(jobs|harbinger[.](parked|reports)([.]jobs)?)$")
 COPY = {"intake.give_back": "copy"}
 HEADERS = {"job_type": "mail", "nested": {"a": [1, "b"]}, "CC": ["nowhere"]}
 

@@ -160,7 +160,7 @@ def bursts_of_large_jobs_after_small_ones_lose_nothing():
 
 
 def lost_connections_after_a_burst_of_large_jobs_leave_each_job_a_delivery():
-    """The daemon knows only of the limit of 3, so the policy dead-letters a job that it would leave without a delivery to spare."""
+    """The daemon knows only the limit of 3, so the policy dead-letters a job that it would leave without a delivery to spare."""
     with Scene() as scene, Proxy(harness.amqp_port()) as proxy:
         scene.set_policy(INTAKE, {"delivery-limit": 2})
         daemon = scene.daemon(settings={"intake.window_bytes": "256KiB", "proxy.upstream": f"127.0.0.1:{harness.amqp_port()}",

@@ -248,7 +248,8 @@ def a_failed_guess_causes_no_warning_if_no_policy_applies():
 def _init(backend, uri, *words):
     """Returns what the command prints, the file, and what `harbinger check` finds with that."""
     def run(*command):
-        return subprocess.run([harness.BUILD / "src/cli/harbinger", *command], cwd=folder, text=True, capture_output=True, check=False)
+        return subprocess.run([harness.BUILD / "src/cli/harbinger", *command], cwd=folder, text=True, capture_output=True,
+                              check=False)
     with tempfile.TemporaryDirectory() as folder:
         done = run("init", f"--backend={backend}", f"--uri={uri['amqp.uri']}", f"--queue={INTAKE}", *words)
         equal(done.returncode, 0, done.stderr)

@@ -148,7 +148,7 @@ START_TEST(the_first_named_queue_of_each_vhost_watches_the_old_names_that_no_ent
                           "- {name: b, work: {queue: harbinger.work, routing_key: original}}\n"
                           "- {name: c, vhost: shop}\n"),
                      0);
-    for (size_t i = 0; i < conf.queues.n; i++) {
+    for (size_t i = 0; i < ARRAY_SIZE(wanted); i++) {
         const struct conf_entry *e = &conf.queues.v[i];
         struct conf q;
         ck_assert_int_eq(conf_for_queue(&conf, e, e->vhost, e->name, &q, NULL), 0);
