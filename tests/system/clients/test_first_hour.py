@@ -142,11 +142,14 @@ def _set_up(application):
     said = _harbinger(application, "init", "--backend=sidecar", f"--uri={application.vhost.uri(user)}",
                       f"--management=http://127.0.0.1:{harness.fact('http')}", *(f"--queue={queue}" for queue in QUEUES))
     equal(re.findall(r"^(\w+) +classic +1 +dead letters", said, re.M), list(QUEUES), said)
-    commands = re.findall(r"^  rabbitmqctl (.*)", said, re.M)
-    equal(len(commands), 2, f"the commands in {said}")
-    for command in commands:
-        harness.ctl(*(re.sub("^(CONFIGURE|WRITE|READ)", lambda _: OWN_NAMES, word).replace("WORKER", application.user)
-                      for word in shlex.split(command)))
+    for_daemon, *for_workers = map(shlex.split, re.findall(r"^  rabbitmqctl (.*)", said, re.M))
+    equal(len(for_workers), len(QUEUES), f"the workers' commands in {said}")
+    harness.ctl(*for_daemon)
+    patterns = [OWN_NAMES] * 3
+    for command in for_workers:  # each adds to the patterns that the previous one has left
+        patterns = [present + word.removeprefix(name)
+                    for present, name, word in zip(patterns, ("CONFIGURE", "WRITE", "READ"), command[-3:])]
+        harness.ctl(*(word.replace("WORKER", application.user) for word in command[:-3]), *patterns)
     return shlex.split(re.search(r"export (HARBINGER_WORKER_QUEUES=\S*)", said)[1])[0]
 
 

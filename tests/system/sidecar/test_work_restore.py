@@ -3,8 +3,6 @@
 A daemon waits about 15 s before it does so. The scenarios therefore run side by side, each in its own vhost.
 integration/test_mover.py covers the failures of a run.
 """
-import subprocess
-
 from rig import CLASSIC, INTAKE, QUORUM, WORK, Application, equal, harness, side_by_side, wait_until
 
 JOBS = [b"%02d" % number for number in range(40)]
@@ -103,13 +101,15 @@ def _clean_stop(app, kind):
 
 
 def _stop_without_room(app):
-    worker = _stranded_jobs(app, CLASSIC, ROOM_FOR_ONE)
-    with app.running_daemon() as daemon:
+    """The command stops at a full intake too, so the limit is raised for it."""
+    worker = _stranded_jobs(app, CLASSIC)
+    app.v.policy(INTAKE, {"max-length": 1, "overflow": "reject-publish"})
+    with app.running_daemon(is_managed=True) as daemon:
         daemon.wait_log("event=work.no_workers")
     assert "event=work.left" in daemon.log()
-    command = app.enter_context(subprocess.Popen(app.v.command("work", "restore"), stdout=subprocess.DEVNULL))
+    app.v.policy(INTAKE, {"max-length": 1000})
+    app.v.cli("work", "restore")
     wait_until(lambda: _work(worker) == JOBS, what=lambda: worker.done)
-    equal(command.wait(60), 0, "the command's exit code")
 
 
 def _play(scenario, *arguments):
