@@ -16,7 +16,7 @@ struct inquiry;
 /* All of it is borrowed. Evidence that the job leaves out stays as it is. */
 struct inquiry_job {
     struct link *link;
-    struct management *management; /* NULL without management.uri */
+    struct management *management; /* NULL if the API has no address */
     struct evidence *evidence;
     bool topology;
     uint64_t needs;        /* the bit 1 << need for each probe to send */

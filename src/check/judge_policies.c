@@ -22,7 +22,8 @@ void judge_policies(const struct judge *j, const struct judged_queue *intake)
         return;
     if (evidence_answer(j->evidence, QUESTION_QUEUE(j->conf->intake.queue), &why) != NULL)
         why = "the management API has no statistics of it, which RabbitMQ 3 needs to show policies";
-    verdict_found(j->verdict, intake->where, step_aside_policy_fix(j->conf),
-                  "Harbinger cannot see its policies (%s), and %s its jobs to its workers", why,
-                  sight == POLICIES_FADING ? "after a minute will leave" : "leaves");
+    verdict_found(
+        j->verdict, intake->where, step_aside_policy_fix(j->conf),
+        "Harbinger cannot see its policies (%s), and %s its jobs to the workers that consume it",
+        why, sight == POLICIES_FADING ? "after a minute will leave" : "leaves");
 }

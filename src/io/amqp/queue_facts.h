@@ -107,6 +107,12 @@ struct queue_facts {
     char unknown_rule[128]; /* in printable ASCII, perhaps cut */
 };
 
+/* The TTL that Harbinger applies to the jobs that it has taken. A policy that it no longer sees may be gone, and must drop no job. */
+static inline struct queue_number queue_ttl_ms(const struct queue_facts *f)
+{
+    return f->policy_sight == POLICIES_UNSEEN ? f->ttl_argument_ms : f->message_ttl_ms;
+}
+
 enum queue_probe { QUEUE_PROBE_NONE, QUEUE_PROBE_TYPE, QUEUE_PROBE_UNTYPED };
 
 #define QUEUE_PROBE_QUORUM_ARG "x-quorum-initial-group-size"

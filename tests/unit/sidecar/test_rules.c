@@ -74,6 +74,19 @@ static const char *told_ttl(const char *own, const char *carried, mono_t lives_f
     return out;
 }
 
+/* The policy may have been removed since, and its TTL would then drop jobs that RabbitMQ keeps. */
+START_TEST(a_ttl_of_a_policy_that_is_no_longer_seen_shortens_no_life)
+{
+    work = (struct queue_facts){0};
+    intake = (struct queue_facts){.message_ttl_ms = {true, 1000}, .policy_sight = POLICIES_FADING};
+    ck_assert_str_eq(expiration("60000", 30000 * MONO_MS), "1000");
+    intake.policy_sight = POLICIES_UNSEEN;
+    ck_assert_str_eq(expiration("60000", 30000 * MONO_MS), "30000");
+    intake.ttl_argument_ms = (struct queue_number){true, 5000};
+    ck_assert_str_eq(expiration("60000", 30000 * MONO_MS), "5000");
+}
+END_TEST
+
 START_TEST(the_producers_expiration_is_told_if_it_is_replaced)
 {
     intake = work = (struct queue_facts){0};
@@ -263,6 +276,7 @@ END_TEST
 Suite *suite(void)
 {
     const TTest *const tests[] = {the_remaining_life_goes_with_the_job,
+                                  a_ttl_of_a_policy_that_is_no_longer_seen_shortens_no_life,
                                   the_producers_expiration_is_told_if_it_is_replaced,
                                   a_job_that_is_forwarded_twice_keeps_its_producers_expiration,
                                   a_job_that_outlives_the_delivery_limit_gets_its_expiration_back,
