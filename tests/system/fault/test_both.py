@@ -194,6 +194,7 @@ def _quiet(proxy, daemon, n_links):
         before, last[0] = last[0], proxy.connections()
         return len(last[0]) == n_links and before == last[0]
     wait_until(same, what=lambda: f"{n_links} quiet links: {last[0]} {daemon.status()['links']}")
+    time.sleep(0.1)  # a job within this time of the last confirm has no canary before it, and so makes fewer bytes
     return last[0]
 
 
