@@ -63,7 +63,7 @@ void proxy_context_end_turn(struct proxy_context *w)
         const struct proxy_queue *q = LIST_ENTRY(node, struct proxy_queue, offer);
         list_remove(node);
         if (!q->is_served && !w->shut)
-            w->host.consumed(w->host.ctx, q->vhost, q->intake.text);
+            w->host.consumed(w->host.ctx, q->vhost, q->intake);
     }
 }
 

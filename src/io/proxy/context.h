@@ -35,7 +35,7 @@ struct proxy_context {
     struct list yielding; /* proxy_consumer.stalled: another queue is about to serve their worker */
     struct list used;     /* proxy_queue.used: their services have been used in this turn */
     struct list offers;   /* proxy_queue.offer: the host has not heard of them yet */
-    struct list names[PROXY_NAME_BUCKETS]; /* queue_name.bucket */
+    struct list names[PROXY_NAME_BUCKETS]; /* proxy_queue.bucket */
 
     struct runtimes runtimes;
     size_t misrouted_bytes; /* passed.c keeps these for unsettled jobs */

@@ -108,7 +108,7 @@ int chan_tell_refusal(struct chan *ch)
                  ch->number, ch->exceeded / MONO_MS);
     else
         snprintf(text, sizeof text, "%s - queue '%.100s' in vhost '%.100s' %s",
-                 of_queue[ch->refusal].name, q->intake.text, q->vhost, of_queue[ch->refusal].words);
+                 of_queue[ch->refusal].name, q->intake, q->vhost, of_queue[ch->refusal].words);
     session_touch(ch->session);
     int r =
         frames_put_channel_close(&ch->session->out[SIDE_CLIENT].bytes, ch->number,

@@ -89,7 +89,7 @@ static int subscribe(struct proxy_consumer *c)
     if (c->was_real)
         snprintf(c->alias, sizeof c->alias, "amq.harbinger.%" PRIx64,
                  proxy_context_number(s->context));
-    struct frames_consume request = {.queue = text_of(c->queue->intake.text),
+    struct frames_consume request = {.queue = text_of(c->queue->intake),
                                      .tag = chan_consumer_tag(c, SIDE_UPSTREAM),
                                      .bits = CONSUME_NOWAIT | (c->no_ack ? CONSUME_NO_ACK : 0) |
                                              (c->exclusive ? CONSUME_EXCLUSIVE : 0),

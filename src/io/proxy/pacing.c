@@ -151,7 +151,7 @@ static uint64_t profile_id(const struct proxy_consumer *c)
 static uint64_t queue_id(const struct proxy_consumer *c)
 {
     const uint64_t *seed = c->queue->context->options.seed;
-    const char *name = c->queue->intake.text;
+    const char *name = c->queue->intake;
     const char *vhost = c->queue->vhost;
     uint64_t by_vhost = hash_bytes(&(struct hash_seed){seed[0], seed[1]}, vhost, strlen(vhost));
     return hash_bytes(&(struct hash_seed){seed[0], by_vhost}, name, strlen(name));
@@ -378,7 +378,7 @@ struct proxy_consumer_row pacing_describe(const struct proxy_consumer *c)
 {
     struct proxy_consumer_row row = {
         .vhost = c->queue->vhost,
-        .queue = c->queue->intake.text,
+        .queue = c->queue->intake,
         .channel = c->chan->number,
         .prefetch = prefetch_of(c),
         .window = c->no_ack ? QOS_NO_LIMIT : chan_consumer_window(c),

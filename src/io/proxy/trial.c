@@ -59,7 +59,7 @@ static int subscribe(struct proxy_consumer *c, uint8_t bits)
                           .quiet_at = now_of(c) + MOVE_QUIET_BEFORE_CANCEL};
     snprintf(trial.tag, sizeof trial.tag, "amq.harbinger.%" PRIx64,
              proxy_context_number(ch->session->context));
-    struct frames_consume request = {.queue = text_of(c->queue->intake.text),
+    struct frames_consume request = {.queue = text_of(c->queue->intake),
                                      .tag = text_of(trial.tag),
                                      .bits = bits | (c->no_ack && ch->tx ? CONSUME_NO_ACK : 0),
                                      .arguments = {lowest_priority, sizeof lowest_priority - 1}};
