@@ -4,7 +4,6 @@
 #include "config/to_proxy.h"
 #include "io/net/address.h"
 
-#include <openssl/crypto.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -35,7 +34,7 @@ static bool has_loopback_upstream(const struct conf *c)
     if (conf_proxy_upstreams(c, upstreams, &n, &ignored) == 0)
         for (size_t i = 0; i < n; i++)
             has_one = has_one || is_loopback_host(upstreams[i].host);
-    OPENSSL_cleanse(upstreams, sizeof upstreams);
+    explicit_bzero(upstreams, sizeof upstreams);
     return has_one;
 }
 

@@ -51,8 +51,7 @@ static inline bool copies_exchange_name(const char *intake, char *out, size_t si
 
 static inline bool has_name_after(const char *prefix, struct text exchange)
 {
-    size_t n = strlen(prefix);
-    return exchange.n > n && text_is((struct text){exchange.p, n}, prefix);
+    return exchange.n > strlen(prefix) && text_begins_with(exchange, prefix);
 }
 
 static inline bool is_back_exchange(struct text exchange)
