@@ -56,8 +56,8 @@ struct work_view {
     struct server_version version;
     const char *way_back;     /* as topology_way_back */
     bool saw_foreign_user_id; /* a job has had the user_id of another user than Harbinger's */
-    bool
-        saw_unroutable_address; /* one has come through a named exchange while harbinger.to.WORK was unusable */
+    /* A job has come through a named exchange while harbinger.to.WORK was unusable. */
+    bool saw_unroutable_address;
 };
 
 /* How the intake ranks jobs, as far as `work.respect_priority: auto` applies. */

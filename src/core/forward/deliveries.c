@@ -8,9 +8,8 @@
  *
  * The limit must be at least 3, and above the number of replicas. Otherwise the sidecar logs `intake.limited`. If all
  * workers consume the intake too, it stops forwarding, with the obstacle `delivery_limit`. It goes on if some workers
- * consume only the work queue, because those workers would get no jobs
- * otherwise. It then takes at most 16 jobs at a time, and none while the work queue is known to be full, which lowers
- * its throughput.
+ * consume only the work queue, because those workers would get no jobs otherwise. It then takes at most 16 jobs at a
+ * time, and none while the work queue is known to be full, which lowers its throughput.
  */
 #include "core/forward/forward_internal.h"
 
