@@ -14,6 +14,7 @@ endforeach
 install_data('clients/python/LICENSE', 'clients/python/README.md', 'clients/python/pyproject.toml',
   'clients/python/harbinger_worker.pth', 'clients/python/harbinger_worker.start', 'clients/python/harbinger_worker_start.py',
   install_dir: clients_dir / 'python')
+install_data('clients/CONTRACT.md', install_dir: clients_dir)
 install_subdir('clients/node', exclude_directories: 'node_modules', install_dir: clients_dir)
 install_subdir('clients/java', exclude_directories: 'target', install_dir: clients_dir)
 

@@ -12,7 +12,7 @@
  *
  * RabbitMQ 3 continues an x-death that a producer has written, so the third row is not proof enough for a user_id.
  *
- * The worker packages follow the same rule (docs/protocol.md, "The handler sees the original job").
+ * The worker packages follow the same rule (deploy/clients/CONTRACT.md, rule 4).
  */
 #ifndef HARBINGER_IO_AMQP_VOUCHED_H
 #define HARBINGER_IO_AMQP_VOUCHED_H

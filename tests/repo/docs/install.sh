@@ -42,9 +42,9 @@ else
 fi
 
 docs=$(dirname "$(find "$work" -name operating.md)")
-links=$(cd "$docs" && find . -type f -name '*.md' -exec grep -HoP '\]\((?![a-z]+:)\K[^\s)#]+' {} + | sed -E 's|[^/]*:||; s|^\./||' | sort -u)
+links=$(cd "$docs" && find . ../../harbinger/clients/CONTRACT.md -type f -name '*.md' -exec grep -HoP '\]\((?![a-z]+:)\K[^\s)#]+' {} + | sed -E 's|[^/]*:||; s|^\./||' | sort -u)
 broken=$(echo "$links" | while read -r link; do [ -e "$docs/$link" ] || echo "$link"; done; find "$docs" -xtype l)
-if echo "$links" | grep -q '^img/' && grep -qE '\]\([a-z-]+\.md' "$docs/README.md" && [ -z "$broken" ]; then
+if echo "$links" | grep -q '^img/' && echo "$links" | grep -q '/CONTRACT.md$' && grep -qE '\]\([a-z-]+\.md' "$docs/README.md" && [ -z "$broken" ]; then
     echo "ok 3 - the links of the installed pages lead to installed files"
 else
     echo "not ok 3 - the installed pages have lost their links, or link to what is missing: $broken"
@@ -52,7 +52,8 @@ else
 fi
 
 clients=$(find "$work" -path '*/share/harbinger/clients')
-wrong=$(diff -rq -x __pycache__ -x '.*_cache' -x '*.egg-info' -x build -x dist -x node_modules -x target \
+# The contract differs in its links, which the previous check has followed.
+wrong=$(diff -rq -x CONTRACT.md -x __pycache__ -x '.*_cache' -x '*.egg-info' -x build -x dist -x node_modules -x target \
     "$(dirname "$0")/../../../deploy/clients" "$clients" 2>&1; find "$clients" -type l -o -name __pycache__ -o -name node_modules)
 if [ -z "$wrong" ]; then
     echo "ok 4 - the sources of the worker packages are installed as real files, without caches"

@@ -1,4 +1,4 @@
-"""test_contract.py LIBRARY [PART-OF-NAME...]: plays the worker contract (docs/protocol.md) against one library's package.
+"""test_contract.py LIBRARY [PART-OF-NAME...]: plays the worker contract (CONTRACT.md) against one library's package.
 
 Besides its own claim, each scenario checks that the worker's channel survives, that the process ends by itself, that nothing is
 declared, that no report uses the consumer's connection, and that there are only the expected warnings (Scene.check_end).

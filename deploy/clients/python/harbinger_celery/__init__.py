@@ -9,7 +9,7 @@ With the proxy, the application needs no change. The module brings a worker back
 
     celery -A APP -b 'amqp://HARBINGER:5673;amqp://RABBITMQ:5672' worker -E -I harbinger_celery
 
-The package keeps the four promises of the worker contract (docs/protocol.md). Each of its modules explains one part:
+The package keeps the four promises of the worker contract (CONTRACT.md). Each of its modules explains one part:
 
     _worker.py                 what changes when a worker starts, and when the prefetch is left alone
     _work_queues.py            consuming a work queue beside its intake

@@ -1,4 +1,4 @@
-"""The small decisions of the worker contract (docs/protocol.md). Pure."""
+"""The small decisions of the worker contract (CONTRACT.md). Pure."""
 from __future__ import annotations
 
 import json
