@@ -45,6 +45,14 @@ def fail(self, name, step=None):
     if step == "reject" and not originals:
         raise celery.exceptions.Reject(requeue=False)
 """
+MARKED_TASK = """
+@app.task(name="fail", bind=True, ignore_result=True)
+def fail(self, name):
+    with open("notes", "a") as file:
+        print(name, self.request.delivery_info["redelivered"], file=file)
+    if not self.request.retries:
+        raise self.retry(countdown=0)
+"""
 
 
 def _send(channel: Any, exchange: str, key: str, *arguments: str, headers: dict[str, str] | None = None,
@@ -117,6 +125,21 @@ def _play_expirations(is_packaged: bool) -> None:
 def a_task_and_its_retry_have_their_own_expirations() -> None:
     for is_packaged in False, True:
         _play_expirations(is_packaged)
+
+
+def the_daemons_mark_becomes_the_redelivered_flag_of_a_task_but_not_of_its_retry() -> None:
+    """worker_deduplicate_successful_tasks skips only a task with that flag."""
+    with Shop(MARKED_TASK + LINE) as shop, harness.connect() as connection, contextlib.ExitStack() as stack:
+        stack.callback(harness.delete_queues, INTAKE, WORK)
+        channel = connection.channel()
+        for queue in INTAKE, WORK:
+            channel.queue_declare(queue, durable=True)
+            _send(channel, "", queue, f"new-{queue}")
+            _send(channel, "", queue, f"marked-{queue}", headers={"x-harbinger-redelivered": "1"})
+        shop.work(harness.AMQP, "--without-mingle", "--without-gossip")
+        for queue in INTAKE, WORK:
+            _expect_runs(shop, f"new-{queue}", ["False", "False"])
+            _expect_runs(shop, f"marked-{queue}", ["True", "False"])
 
 
 def _log(shop: Shop) -> str:

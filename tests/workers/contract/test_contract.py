@@ -562,6 +562,18 @@ def the_expiration_is_restored_only_while_it_is_the_daemons(s):
 
 
 @_packaged
+def the_daemons_mark_becomes_the_redelivered_flag(s):
+    """A pass or a restore puts marked jobs into the intake. The header is removed, so that a retry does not inherit it."""
+    s.declare_way_back()
+    worker = s.start("serve")
+    for exchange, key in ("", s.work), ("", s.intake), (s.back, s.intake):
+        for headers in {}, {"x-harbinger-redelivered": "1"}:
+            body = f"{exchange}/{key}/{len(headers)}"
+            s.channel.basic_publish(exchange, key, body, pika.BasicProperties(headers={"own": "header", **headers}))
+            _expect(worker.job(body), redelivered=bool(headers), headers={"own": "header"})
+
+
+@_packaged
 def malformed_headers_do_not_stop_a_job(s):
     s.declare_all()
     worker = s.start("serve")

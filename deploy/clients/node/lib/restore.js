@@ -11,6 +11,7 @@ const BACK_PREFIX = 'harbinger.back.'; // of the exchange through which a work q
 const ROUTE_PREFIX = 'harbinger.to.'; // of the exchange through which the sidecar forwards
 const LIMITS = ['delivery_limit', 'maxlen']; // as reasons in x-death
 const CARRIED = 'x-harbinger-deaths'; // on RabbitMQ 4, the x-death of a job's earlier rounds
+const REDELIVERED = 'x-harbinger-redelivered';
 const DEATH_HEADERS = ['x-death', ...['exchange', 'queue', 'reason'].flatMap((part) => [`x-first-death-${part}`, `x-last-death-${part}`])];
 
 /** @param {unknown} value */
@@ -156,6 +157,16 @@ function restoreExpiration(message, { work }) {
 }
 
 /**
+ * Marks a job that was redelivered before the daemon published it. The header is removed, so that no retry inherits it.
+ * @param {Message} message
+ */
+function restoreRedelivered({ fields, properties: { headers } }) {
+  if (!headers || !(REDELIVERED in headers)) return;
+  delete headers[REDELIVERED];
+  fields.redelivered = true;
+}
+
+/**
  * Makes a delivery from the work queue look like one from the intake.
  * @param {Message} message
  * @param {Route} route
@@ -165,6 +176,7 @@ function restoreForwarded(message, route) {
   const origin = vouchedOrigin(message); // before x-death changes
   restoreExpiration(message, route);
   restoreDeaths(message, route);
+  restoreRedelivered(message);
   const { fields, properties } = message;
   const headers = properties.headers ?? {};
   fields.exchange = origin.exchange ?? '';
@@ -191,6 +203,7 @@ function restoreReturned(message, route) {
   if (known && known.work === properties.priority) properties.priority = known.producer;
   restoreExpiration(message, route);
   restoreDeaths(message, route);
+  restoreRedelivered(message);
 }
 
 module.exports = { isDead, restoreForwarded, restoreReturned };

@@ -8,7 +8,8 @@ from __future__ import annotations
 import re
 from typing import Any
 
-from harbinger_worker._deaths import has_died_in_work_queue, is_way_back, restore_deaths, undo_ttl, vouched_origin
+from harbinger_worker._deaths import (has_died_in_work_queue, is_way_back, restore_deaths, take_redelivered, undo_ttl,
+                                      vouched_origin)
 
 MAX_PRIORITY = 255
 
@@ -57,3 +58,5 @@ def _restore_history(message: Any, intake: str, work: str) -> None:
     if expiration is not None:
         message.properties["expiration"] = expiration
     restore_deaths(headers, intake, work, is_back)
+    if take_redelivered(headers):
+        message.delivery_info["redelivered"] = True

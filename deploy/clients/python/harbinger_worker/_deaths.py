@@ -1,4 +1,4 @@
-"""Reads and restores a job's x-death, expiration and origin, for every Python library and for Celery. Pure."""
+"""Reads and restores a job's x-death, expiration, origin and redelivered flag, for every Python library and for Celery. Pure."""
 from __future__ import annotations
 
 import re
@@ -10,6 +10,7 @@ _ROUTE_PREFIX = "harbinger.to."  # of the exchange through which the sidecar for
 _ADDRESS = ("x-harbinger-exchange", "x-harbinger-routing-key")
 _LIMITS = ("delivery_limit", "maxlen")  # as reasons in x-death
 _CARRIED = "x-harbinger-deaths"  # on RabbitMQ 4, the x-death of a job's earlier rounds
+_REDELIVERED = "x-harbinger-redelivered"
 _DEATH_HEADERS = ("x-death", *(f"x-{end}-death-{part}" for end in ("first", "last") for part in ("exchange", "queue", "reason")))
 _TTLS = re.compile(r"([0-9]{0,12})/([0-9]{1,12})")  # the producer's expiration, if any, and Harbinger's
 
@@ -61,6 +62,13 @@ def undo_ttl(expiration: Any, headers: dict[str, Any], work: str, is_back: bool 
             else:
                 del death["original-expiration"]
     return expiration
+
+
+def take_redelivered(headers: dict[str, Any]) -> bool:
+    """Whether the job was redelivered before the daemon published it. The header is removed, so that no retry inherits it."""
+    is_marked = _REDELIVERED in headers
+    headers.pop(_REDELIVERED, None)
+    return is_marked
 
 
 def restore_deaths(headers: dict[str, Any], queue: str, work: str, is_back: bool = False) -> None:

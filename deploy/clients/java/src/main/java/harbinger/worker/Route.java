@@ -23,6 +23,7 @@ final class Route {
     private static final String ROUTE_PREFIX = "harbinger.to.";
     /** On RabbitMQ 4, the x-death of a job's earlier rounds. */
     private static final String CARRIED = "x-harbinger-deaths";
+    private static final String REDELIVERED = "x-harbinger-redelivered";
     private static final Pattern DEATH_HEADERS = Pattern.compile("x-death|x-(first|last)-death-(exchange|queue|reason)");
     private static final int MAX_ID_LENGTH = 2048;
     private static final int MAX_PRIORITY = 255;
@@ -74,7 +75,7 @@ final class Route {
         if (headers.get("x-harbinger-cc") instanceof List) {
             headers.put("CC", headers.get("x-harbinger-cc"));
         }
-        return new Delivery(original, properties.builder()
+        return withRedeliveredRestored(original, properties.builder()
             .headers(properties.getHeaders() == null ? null : headers)
             .priority(forwarded ? priority(headers, 1) : properties.getPriority())
             .userId(text(user, properties.getUserId()))
@@ -95,7 +96,18 @@ final class Route {
 
     Delivery fromIntake(Envelope envelope, AMQP.BasicProperties properties, byte[] body) {
         return isBack(envelope) ? fromWorkQueue(envelope, properties, body)
-            : new Delivery(envelope, fromIntake(properties), body);
+            : withRedeliveredRestored(envelope, fromIntake(properties), body);
+    }
+
+    /** Marks a job that was redelivered before the daemon published it. The header is removed, so that no retry inherits it. */
+    private static Delivery withRedeliveredRestored(Envelope envelope, AMQP.BasicProperties properties, byte[] body) {
+        if (properties.getHeaders() == null || !properties.getHeaders().containsKey(REDELIVERED)) {
+            return new Delivery(envelope, properties, body);
+        }
+        Map<String, Object> headers = new HashMap<>(properties.getHeaders());
+        headers.remove(REDELIVERED);
+        return new Delivery(new Envelope(envelope.getDeliveryTag(), true, envelope.getExchange(), envelope.getRoutingKey()),
+            properties.builder().headers(headers).build(), body);
     }
 
     /** A job that was dead-lettered from the work queue can return through the intake while the daemon is down. */
