@@ -135,11 +135,13 @@ def the_daemons_mark_becomes_the_redelivered_flag_of_a_task_but_not_of_its_retry
         for queue in INTAKE, WORK:
             channel.queue_declare(queue, durable=True)
             _send(channel, "", queue, f"new-{queue}")
-            _send(channel, "", queue, f"marked-{queue}", headers={"x-harbinger-redelivered": "1"})
+            for mark in "work", "intake":
+                _send(channel, "", queue, f"{mark}-{queue}", headers={"x-harbinger-redelivered": mark})
         shop.work(harness.AMQP, "--without-mingle", "--without-gossip")
         for queue in INTAKE, WORK:
             _expect_runs(shop, f"new-{queue}", ["False", "False"])
-            _expect_runs(shop, f"marked-{queue}", ["True", "False"])
+            _expect_runs(shop, f"work-{queue}", [str(queue == WORK), "False"])
+            _expect_runs(shop, f"intake-{queue}", ["True", "False"])
 
 
 def _log(shop: Shop) -> str:

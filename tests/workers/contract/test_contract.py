@@ -563,14 +563,14 @@ def the_expiration_is_restored_only_while_it_is_the_daemons(s):
 
 @_packaged
 def the_daemons_mark_becomes_the_redelivered_flag(s):
-    """A pass or a restore puts marked jobs into the intake. The header is removed, so that a retry does not inherit it."""
+    """The work queue's mark is stale in the intake, where a retry loop has brought it. No retry may inherit the header."""
     s.declare_way_back()
     worker = s.start("serve")
-    for exchange, key in ("", s.work), ("", s.intake), (s.back, s.intake):
-        for headers in {}, {"x-harbinger-redelivered": "1"}:
-            body = f"{exchange}/{key}/{len(headers)}"
+    for exchange, key, valid in ("", s.work, ["work", "intake"]), ("", s.intake, ["intake"]), (s.back, "", ["work", "intake"]):
+        for mark in None, "work", "intake", 7:
+            body, headers = f"{exchange}/{key}/{mark}", {"x-harbinger-redelivered": mark} if mark else {}
             s.channel.basic_publish(exchange, key, body, pika.BasicProperties(headers={"own": "header", **headers}))
-            _expect(worker.job(body), redelivered=bool(headers), headers={"own": "header"})
+            _expect(worker.job(body), redelivered=mark in valid, headers={"own": "header"})
 
 
 @_packaged
@@ -1357,7 +1357,7 @@ def a_job_outlives_the_work_queues_delivery_limit_and_is_dead_when_rejected(s):
         s.channel.basic_publish("amq.direct", s.name, "a")
     for delivery in range(1, 5):
         job = worker.job("a", delivery)
-        _expect(job, exchange="amq.direct", routing_key=s.name, priority=s.driver.no_priority)
+        _expect(job, exchange="amq.direct", routing_key=s.name, priority=s.driver.no_priority, redelivered=delivery > 1)
         equal([name for name in job["headers"] if "death" in name], [], "the headers about deaths")
         worker.do("reject", "a", *(["requeue"] if delivery < 4 else []))
     s.expect_dead("a")

@@ -157,13 +157,16 @@ function restoreExpiration(message, { work }) {
 }
 
 /**
- * Marks a job that was redelivered before the daemon published it. The header is removed, so that no retry inherits it.
+ * Marks a job that was delivered before it came into this queue. The header is removed, so that no retry inherits it.
  * @param {Message} message
+ * @param {string[]} marks the header's values that count in this queue
  */
-function restoreRedelivered({ fields, properties: { headers } }) {
-  if (!headers || !(REDELIVERED in headers)) return;
+function restoreRedelivered(message, marks) {
+  const headers = message.properties.headers ?? {};
+  const deaths = headers['x-death'];
+  const hasMetDeliveryLimit = isBack(message) && Array.isArray(deaths) && deaths[0]?.reason === 'delivery_limit';
+  if (hasMetDeliveryLimit || marks.includes(headers[REDELIVERED])) message.fields.redelivered = true;
   delete headers[REDELIVERED];
-  fields.redelivered = true;
 }
 
 /**
@@ -174,9 +177,9 @@ function restoreRedelivered({ fields, properties: { headers } }) {
  */
 function restoreForwarded(message, route) {
   const origin = vouchedOrigin(message); // before x-death changes
+  restoreRedelivered(message, ['work', 'intake']);
   restoreExpiration(message, route);
   restoreDeaths(message, route);
-  restoreRedelivered(message);
   const { fields, properties } = message;
   const headers = properties.headers ?? {};
   fields.exchange = origin.exchange ?? '';
@@ -201,9 +204,9 @@ function restoreReturned(message, route) {
   const headers = properties.headers ?? {};
   const known = priorities(headers);
   if (known && known.work === properties.priority) properties.priority = known.producer;
+  restoreRedelivered(message, ['intake']); // a dead letter keeps the work queue's mark, which is then stale
   restoreExpiration(message, route);
   restoreDeaths(message, route);
-  restoreRedelivered(message);
 }
 
 module.exports = { isDead, restoreForwarded, restoreReturned };

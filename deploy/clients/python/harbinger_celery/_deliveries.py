@@ -25,7 +25,7 @@ def is_dead_task(message: Any, intake: str) -> bool:
 
 def restore_unordered_task(message: Any, intake: str, work: str) -> None:
     """A retry loop may have led the task from the work queue back through the intake."""
-    _restore_history(message, intake, work)
+    _restore_history(message, intake, work, is_forwarded=False)
     message.delivery_info["harbinger_intake"] = intake
 
 
@@ -33,7 +33,7 @@ def restore_task(message: Any, intake: str, work: str) -> None:
     """Celery sends a retry to the address that the task came from. With the original address, it passes Harbinger again."""
     headers = message.headers or {}
     origin = vouched_origin(message.delivery_info.get("exchange"), headers)
-    _restore_history(message, intake, work)
+    _restore_history(message, intake, work, is_forwarded=True)
     message.delivery_info.update(exchange=origin.get("x-harbinger-exchange", ""),
                                  routing_key=origin.get("x-harbinger-routing-key", intake), harbinger_intake=intake)
     if "x-harbinger-id" in headers:
@@ -51,12 +51,12 @@ def _restore_priority(properties: dict[str, Any], headers: dict[str, Any]) -> No
         properties.pop("priority", None)
 
 
-def _restore_history(message: Any, intake: str, work: str) -> None:
+def _restore_history(message: Any, intake: str, work: str, is_forwarded: bool) -> None:
     """A task that is published again with request.properties must not take the rest of the intake's TTL along."""
     headers, is_back = message.headers or {}, has_come_back(message)
+    if take_redelivered(headers, is_forwarded, is_back):
+        message.delivery_info["redelivered"] = True
     expiration = undo_ttl(message.properties.pop("expiration", None), headers, work, is_back)
     if expiration is not None:
         message.properties["expiration"] = expiration
     restore_deaths(headers, intake, work, is_back)
-    if take_redelivered(headers):
-        message.delivery_info["redelivered"] = True

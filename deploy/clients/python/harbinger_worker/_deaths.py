@@ -64,11 +64,16 @@ def undo_ttl(expiration: Any, headers: dict[str, Any], work: str, is_back: bool 
     return expiration
 
 
-def take_redelivered(headers: dict[str, Any]) -> bool:
-    """Whether the job was redelivered before the daemon published it. The header is removed, so that no retry inherits it."""
-    is_marked = _REDELIVERED in headers
-    headers.pop(_REDELIVERED, None)
-    return is_marked
+def take_redelivered(headers: dict[str, Any], is_forwarded: bool, is_back: bool = False) -> bool:
+    """Whether the job was delivered before it came into this queue. Call it before restore_deaths.
+
+    A dead letter keeps its headers, so the work queue's mark is stale once a retry loop has led the job to the intake. The header
+    is removed, so that no retry inherits it.
+    """
+    mark, deaths = headers.pop(_REDELIVERED, None), headers.get("x-death")
+    if is_back and isinstance(deaths, list) and deaths and _field(deaths[0], "reason") == "delivery_limit":
+        return True
+    return mark in (("work", "intake") if is_forwarded else ("intake",))
 
 
 def restore_deaths(headers: dict[str, Any], queue: str, work: str, is_back: bool = False) -> None:

@@ -69,13 +69,15 @@ final class Route {
         String routingKey = back || work.equals(envelope.getRoutingKey()) ? queue : envelope.getRoutingKey();
         Map<String, Object> address = hasVouchedAddress(envelope, delivered) ? headers : Collections.emptyMap();
         Object user = comesFromSidecar(envelope, delivered) ? headers.get("x-harbinger-user-id") : null;
-        Envelope original = new Envelope(envelope.getDeliveryTag(), envelope.isRedeliver(),
+        boolean redelivered = envelope.isRedeliver() || wasDeliveredEarlier(envelope, delivered);
+        headers.remove(REDELIVERED); // so that no retry inherits it
+        Envelope original = new Envelope(envelope.getDeliveryTag(), redelivered,
             text(address.get("x-harbinger-exchange"), forwarded ? "" : envelope.getExchange()),
             text(address.get("x-harbinger-routing-key"), routingKey));
         if (headers.get("x-harbinger-cc") instanceof List) {
             headers.put("CC", headers.get("x-harbinger-cc"));
         }
-        return withRedeliveredRestored(original, properties.builder()
+        return new Delivery(original, properties.builder()
             .headers(properties.getHeaders() == null ? null : headers)
             .priority(forwarded ? priority(headers, 1) : properties.getPriority())
             .userId(text(user, properties.getUserId()))
@@ -95,19 +97,23 @@ final class Route {
     }
 
     Delivery fromIntake(Envelope envelope, AMQP.BasicProperties properties, byte[] body) {
-        return isBack(envelope) ? fromWorkQueue(envelope, properties, body)
-            : withRedeliveredRestored(envelope, fromIntake(properties), body);
+        if (isBack(envelope)) {
+            return fromWorkQueue(envelope, properties, body);
+        }
+        // A dead letter keeps the work queue's mark, which is then stale.
+        boolean redelivered = envelope.isRedeliver() || hasMark(properties, "intake");
+        return new Delivery(new Envelope(envelope.getDeliveryTag(), redelivered, envelope.getExchange(),
+            envelope.getRoutingKey()), fromIntake(properties), body);
     }
 
-    /** Marks a job that was redelivered before the daemon published it. The header is removed, so that no retry inherits it. */
-    private static Delivery withRedeliveredRestored(Envelope envelope, AMQP.BasicProperties properties, byte[] body) {
-        if (properties.getHeaders() == null || !properties.getHeaders().containsKey(REDELIVERED)) {
-            return new Delivery(envelope, properties, body);
-        }
-        Map<String, Object> headers = new HashMap<>(properties.getHeaders());
-        headers.remove(REDELIVERED);
-        return new Delivery(new Envelope(envelope.getDeliveryTag(), true, envelope.getExchange(), envelope.getRoutingKey()),
-            properties.builder().headers(headers).build(), body);
+    /** Whether the job was delivered before it came into the work queue, or before it came back from there. */
+    private static boolean wasDeliveredEarlier(Envelope envelope, AMQP.BasicProperties properties) {
+        return hasMark(properties, "work") || hasMark(properties, "intake")
+            || isBack(envelope) && hasMetLimit(properties) && hasReason(deaths(properties).get(0), "delivery_limit");
+    }
+
+    private static boolean hasMark(AMQP.BasicProperties properties, String value) {
+        return value.equals(text(field(properties.getHeaders(), REDELIVERED), null));
     }
 
     /** A job that was dead-lettered from the work queue can return through the intake while the daemon is down. */
@@ -117,6 +123,7 @@ final class Route {
             return properties;
         }
         Map<String, Object> headers = withDeathsRestored(properties, false);
+        headers.remove(REDELIVERED);
         Integer priority = properties.getPriority();
         boolean assigned = priority != null && priority.equals(priority(headers, 2));
         return properties.builder().headers(headers).priority(assigned ? priority(headers, 1) : priority).build();
