@@ -82,7 +82,6 @@ struct restore {
     bool must_yield;
     bool is_finishing, is_hurried;
     uint16_t prefetch;      /* for the next batch */
-    uint64_t n_stayed;      /* deliveries that a pass has requeued */
     uint64_t largest_bytes; /* of the jobs so far */
     uint64_t most_left;     /* of the counts since the jobs were settled */
 
@@ -333,7 +332,6 @@ static void publish_batch(struct restore *r)
             break;
         if (job->stays) {
             restore_reader_take(r->reader);
-            r->n_stayed++;
             continue;
         }
         if (job->message->n_body > room.bytes) {
@@ -407,8 +405,7 @@ static uint16_t prefetch_for(const struct restore *r, uint64_t n_wanted)
         return reads_work_queue(r) ? (uint16_t)n : r->o.batch;
     uint64_t n_in_memory = r->o.conf->intake.window_bytes / maximum(r->largest_bytes, 1) /
                            maximum(r->o.n_spill_queues, 1);
-    return (uint16_t)minimum(
-        n, maximum(minimum(8 * (r->outcome.n_moved + r->n_stayed), n_in_memory), 1));
+    return (uint16_t)minimum(n, maximum(minimum(8 * r->outcome.n_moved, n_in_memory), 1));
 }
 
 /* Whether an ack would bring a batch of about the wanted size, and no more. */
@@ -498,13 +495,6 @@ static void look_for_consumers(struct restore *r)
     restore_reader_count(r->reader);
 }
 
-/* Jobs that stay come again, so a pass needs a wider prefetch to reach those behind them. */
-static bool may_reach_further(const struct restore *r, const struct restore_reader_view *v)
-{
-    return restore_is_pass(&r->o) && v->n_left > v->prefetch && !v->awaits_jobs &&
-           r->n_stayed < r->o.batch;
-}
-
 static void take_batch(struct restore *r, const struct restore_reader_view *v)
 {
     mono_t silent_for = clock_now() - mono_max(r->entered_at, v->heard_at);
@@ -521,8 +511,7 @@ static void take_batch(struct restore *r, const struct restore_reader_view *v)
     }
     restore_reader_expect_no_more(r->reader);
     r->outcome.met_unmovable = v->met_unmovable;
-    r->is_finishing =
-        r->is_finishing || v->met_unmovable || (v->n_uncopied == 0 && !may_reach_further(r, v));
+    r->is_finishing = r->is_finishing || v->met_unmovable || v->n_uncopied == 0;
     if (clock_now() >= r->fresh_until)
         count_intake(r);
     enter(r, RECOUNTING);

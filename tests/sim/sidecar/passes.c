@@ -1,5 +1,7 @@
 /* What must hold for passes, which the daemons' log tells of. Each invariant stands above its check, with its exceptions. */
-#include "io/amqp/header_names.h"
+#include "io/amqp/copy.h"
+#include "io/amqp/deaths.h"
+#include "io/amqp/redelivered.h"
 #include "sim/sidecar/site.h"
 
 #include <string.h>
@@ -72,10 +74,15 @@ bool passes_excuse_pause(struct world *w)
 
 /* ---- moved jobs ---- */
 
-bool passes_have_moved(const struct props *props)
+static bool has_header(const struct props *props, const char *name)
 {
     struct header h;
-    return props_header(props, text_of(X_HARBINGER_ARRIVED), &h);
+    return props_header(props, text_of(name), &h);
+}
+
+bool passes_have_moved(const struct props *props)
+{
+    return has_header(props, X_HARBINGER_ARRIVED);
 }
 
 /* A fault at a fixed time would rarely meet the few round trips in which the jobs are moved. */
@@ -92,17 +99,45 @@ void passes_on_routed(struct world *w, struct replica *r, const struct content *
     incident_plan(w, f);
 }
 
+static bool is_marked_by_package(const struct world *w, const struct checkout *d,
+                                 const struct props *props)
+{
+    if (d->entry.queue == w->work)
+        return is_marked_in_work(props);
+    return is_marked_in_intake(props) ||
+           (is_back_exchange(d->entry.content->exchange) && has_header(props, X_DEATH)) ||
+           (has_header(props, COPY_PREFIX) && !has_header(props, COPY_PREFIX "-fresh"));
+}
+
+/*
+ * unmarked: no pass marks a job as redelivered.
+ *
+ * - A fault can, and so can a worker, or a mover that meets a job which it cannot move.
+ * - So can any burst of jobs that overruns a small intake.window_bytes.
+ *
+ * intact: a job that a worker has returned is marked when it comes again, by RabbitMQ or by the header that a package reads.
+ *
+ * - A retry is a new job, and so is the second message of a job that a fault has repeated.
+ */
+static void check_mark(struct world *w, const struct checkout *d, const struct props *props)
+{
+    const struct audit *a = &w->site->audit;
+    int job = NUMBER(w, tasks, d->entry.task);
+    bool is_marked = d->entry.n_returns > 0 || is_marked_by_package(w, d, props);
+    if (is_marked && w->site->promise.from != 0 && a->troubled_until <= START &&
+        w->window_bytes > SMALL_WINDOW)
+        world_fail(w, INVARIANT_UNMARKED, "job %d comes as a redelivery", job);
+    if (!is_marked && a->endings[job].n_worker_returns > 0 && d->entry.task->n_failed == 0 &&
+        a->jobs[job].n_excused == 0)
+        world_fail(w, INVARIANT_INTACT, "job %d has lost its mark as redelivered", job);
+}
+
 /*
  * intact: a worker that gets a moved job from the intake sees its producer's address, and no priority. A package restores the address
  * of a job that has come through the way back.
  *
  * - A retry or a restore has given the job another address before the pass.
  * - A job that was forwarded with x-harbinger-priority has the intake's default priority, as it has from the work queue.
- *
- * unmarked: no pass marks a job as redelivered.
- *
- * - A fault can, and so can a worker, or a mover that meets a job which it cannot move.
- * - So can any burst of jobs that overruns a small intake.window_bytes.
  */
 void check_moved(struct world *w, const struct checkout *d)
 {
@@ -111,9 +146,7 @@ void check_moved(struct world *w, const struct checkout *d)
     int job = NUMBER(w, tasks, d->entry.task);
     struct props props;
     props_parse(&props, c->props);
-    if (d->entry.n_returns > 0 && w->site->promise.from != 0 && a->troubled_until <= START &&
-        w->window_bytes > SMALL_WINDOW)
-        world_fail(w, INVARIANT_UNMARKED, "job %d comes as a redelivery", job);
+    check_mark(w, d, &props);
     if (d->entry.queue == w->work || !passes_have_moved(&props) || d->entry.task->n_failed > 0 ||
         a->passes.follow_restore)
         return;

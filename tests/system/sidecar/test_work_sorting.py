@@ -13,6 +13,7 @@ N_JOBS = 240
 DURATIONS = {"-/short": 10, "-/long": 60_000}
 PREVIOUS_RELEASE = "0f63aeec"
 MOVED = "x-harbinger-arrived"
+MARK = "x-harbinger-redelivered"
 
 
 def _kind_of(number):
@@ -82,7 +83,12 @@ def a_backlog_is_sorted_when_its_kinds_become_known():
     side_by_side([(_sorts, CLASSIC, 1), (_sorts, QUORUM, 1), (_sorts, CLASSIC, 2)])
 
 
-def a_redelivered_job_keeps_its_mark_and_does_not_end_the_pass():
+def _is_marked(job):
+    """As a package reads it."""
+    return job.method.redelivered or (job.properties.headers or {}).get(MARK) == ("work" if job.queue == WORK else "intake")
+
+
+def a_redelivered_job_is_sorted_and_keeps_its_mark():
     with Application() as app:
         app.declare_intake()
         app.start_daemon(is_managed=True)
@@ -93,8 +99,8 @@ def a_redelivered_job_keeps_its_mark_and_does_not_end_the_pass():
         app.v.wait_depth(WORK, N_JOBS - 1)
         _teach(app)
         _await_pass(app)
-        equal(app.daemon.status()["work"]["sorted"], N_JOBS - 1 - len(marked))
-        equal([job.body for job in _work_off(worker) if job.method.redelivered], marked)
+        equal(app.daemon.status()["work"]["sorted"], N_JOBS - 1)
+        equal(sorted(job.body for job in _work_off(worker) if _is_marked(job)), marked)
 
 
 def _keeps_jobs(driver):

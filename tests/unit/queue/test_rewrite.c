@@ -125,6 +125,36 @@ START_TEST(whole_form_adds_and_strips)
 }
 END_TEST
 
+static void mark_of_the_intake(struct raw *t)
+{
+    put_header(t, "x-harbinger-redelivered", "intake");
+}
+
+static void mark_of_the_work_queue(struct raw *t)
+{
+    put_header(t, "x-harbinger-redelivered", "work");
+}
+
+static bool is_forwarded_with_mark(void (*fill)(struct raw *table), bool redelivered)
+{
+    struct message *m = message(HEADERS, fill);
+    struct rewrite o = rewrite(m);
+    o.redelivered = redelivered;
+    bool is_marked = strstr(shown(&o, REWRITE_WHOLE), "x-harbinger-redelivered=work;") != NULL;
+    message_free(m);
+    return is_marked;
+}
+
+/* A job that comes to the intake with the work queue's mark has been through a retry loop. */
+START_TEST(a_redelivery_is_marked_and_a_retry_is_not)
+{
+    ck_assert(!is_forwarded_with_mark(some_headers, false));
+    ck_assert(is_forwarded_with_mark(some_headers, true));
+    ck_assert(is_forwarded_with_mark(mark_of_the_intake, false));
+    ck_assert(!is_forwarded_with_mark(mark_of_the_work_queue, false));
+}
+END_TEST
+
 /* Unless somebody will look at it. */
 START_TEST(what_is_as_usual_is_not_told)
 {
@@ -357,7 +387,8 @@ END_TEST
 
 Suite *suite(void)
 {
-    const TTest *const tests[] = {whole_form_adds_and_strips,
+    const TTest *const tests[] = {a_redelivery_is_marked_and_a_retry_is_not,
+                                  whole_form_adds_and_strips,
                                   what_is_as_usual_is_not_told,
                                   copies_are_removed,
                                   user_id_moves_unless_impersonating,
