@@ -23,3 +23,8 @@ def user_without(queue):
 def application_user():
     """Yields the URI of a user who has no permission on Harbinger's queues and exchanges."""
     return _user(*["^(?!harbinger[.])"] * 3)
+
+
+def user_without_temporary_queues():
+    """Yields the URI of a user who may do everything except declare a queue that RabbitMQ names."""
+    return _user("^(?!amq[.]gen)", ".*", ".*")

@@ -26,6 +26,8 @@ test('clients-celery-work-queue', with_rabbit, args: ['--needs', 'celery', pytho
   suite: ['clients', 'sidecar'], protocol: 'tap', env: live_env, timeout: 300, depends: [harbingerd, harbinger_cli])
 test('clients-celery-prefetch', with_rabbit, args: ['--needs', 'celery', python.full_path(), files('test_celery_prefetch.py')],
   suite: 'clients', protocol: 'tap', env: live_env, timeout: 300)
+test('clients-celery-control', with_rabbit, args: ['--needs', 'celery', python.full_path(), files('test_celery_control.py')],
+  suite: 'clients', protocol: 'tap', env: live_env, timeout: 300)
 test('clients-celery-queues', with_rabbit, args: ['--needs', 'celery', python.full_path(), files('test_celery_queues.py')],
   suite: 'clients', protocol: 'tap', env: live_env, timeout: 300)
 test('clients-first-week', with_rabbit, args: ['--needs', 'celery', python.full_path(), files('test_first_week.py')],

@@ -81,7 +81,7 @@ def tasks_that_poll_fail_only_when_they_give_up():
         with Shop(module + POLLING) as shop, Daemon(settings, queue="celery") as daemon:
             def failures():
                 return {row["name"]: row["failures"] for row in json.loads(daemon.http("/jobs")[1])["queues"][0]["failed_kinds"]}
-            shop.work(uri, "-E", "--without-mingle")
+            shop.work(uri, "--without-mingle", *([] if module else ["-E"]))
             _run_tasks_until_one_is_learned(shop, daemon)
             shop.run("[poll.delay(False).get(timeout=50) for _ in range(3)] + [broken.delay().id]")
             wait_until(lambda: failures() == {"-/broken": 3}, what=failures)

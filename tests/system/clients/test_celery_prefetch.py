@@ -1,4 +1,5 @@
 """The prefetch that harbinger_celery gives a worker of the sidecar."""
+import contextlib
 import json
 import pathlib
 import sys
@@ -10,11 +11,13 @@ import harness  # noqa: E402
 from celery_fleet import Fleet  # noqa: E402
 from celery_shop import SETTINGS, WORK, Shop, celery_5_6  # noqa: E402
 from harness import equal, wait_until  # noqa: E402
+from restricted import user_without_temporary_queues  # noqa: E402
 
 sys.path.insert(0, str(harness.ROOT / "deploy/clients/python"))
 import celery  # noqa: E402
 import kombu  # noqa: E402
 from harbinger_celery._rate_limits import is_reached, room_for_limited  # noqa: E402
+from harbinger_celery._sharing import Sharing, find_sharing  # noqa: E402
 
 ALONE = ("--without-mingle", "--without-gossip")
 QUORUM = {"x-queue-type": "quorum"}
@@ -34,13 +37,13 @@ def gated(self, name):
 """
 
 
-def _work(shop, arguments, *options):
+def _work(shop, arguments, *options, uri=harness.AMQP, no_declare=False):
     with harness.connect() as connection:
         for queue in "celery", WORK:
             connection.channel().queue_declare(queue, durable=True, arguments=arguments)
     with open(shop.dir / "shop.py", "a", encoding="ascii") as file:
-        file.write(f"app.conf.task_queues = [kombu.Queue('celery', queue_arguments={arguments})]\n")
-    shop.work(harness.AMQP, "-c", "2", *ALONE, *options)
+        file.write(f"app.conf.task_queues = [kombu.Queue('celery', queue_arguments={arguments}, no_declare={no_declare})]\n")
+    shop.work(uri, "-c", "2", *ALONE, *options)
 
 
 def _send(queue, task, count, first=0, job_id="a-1", **options):
@@ -304,6 +307,54 @@ def tasks_whose_eta_has_passed_count_against_the_prefetch():
         wait_until(lambda: (shop.dir / "log").read_text(errors="replace").count("] received") >= 3, what="three tasks")
         _wait_for_length(WORK, 17)
         assert "Traceback" not in (shop.dir / "log").read_text(errors="replace")
+
+
+def _sharing(uri=harness.AMQP, steps=()):
+    with kombu.Connection(uri) as connection:
+        return find_sharing(types.SimpleNamespace(connection=connection, steps=steps, task_consumer=kombu.Consumer(None)))
+
+
+def the_prefetch_is_global_if_celery_asks_for_that_and_rabbitmq_grants_it():
+    with harness.permitted("global_qos"):
+        equal(_sharing(), Sharing.GLOBAL)
+        equal(_sharing(steps=[types.SimpleNamespace(qos_global=lambda _: False)]), Sharing.EACH)
+    with harness.denied("global_qos"):
+        equal(_sharing(), Sharing.EACH)
+
+
+def a_trial_that_is_refused_distorted_or_blocked_decides_nothing():
+    with user_without_temporary_queues() as uri:
+        equal(_sharing(uri), Sharing.UNKNOWN, "without the permission")
+    with contextlib.ExitStack() as stack:
+        harness.ctl("set_policy", "one", "^amq[.]gen", '{"max-length": 1}')
+        stack.callback(harness.ctl, "clear_policy", "one")
+        equal(_sharing(), Sharing.UNKNOWN, "under a length limit")
+    with contextlib.ExitStack() as stack:
+        alarm = "{resource_limit, memory, node()}"
+        harness.evaluate(f"rabbit_alarm:set_alarm({{{alarm}, []}}), rabbit_alarm:get_alarms().")
+        stack.callback(harness.evaluate, f"rabbit_alarm:clear_alarm({alarm}), rabbit_alarm:get_alarms().")
+        equal(_sharing(), Sharing.UNKNOWN, "during an alarm")
+
+
+def with_either_setting_of_global_qos_the_window_is_narrow_and_etas_do_not_fill_it():
+    with user_without_temporary_queues() as in_doubt:
+        for setting, uri in (harness.permitted, in_doubt), (harness.denied, in_doubt), (harness.denied, harness.AMQP):
+            with setting("global_qos"), Shop(SETTINGS + STEERED + GATED) as shop:
+                _work(shop, None, uri=uri)
+                _send(WORK, "gated", 20)
+                _wait_for_length(WORK, 20 - 2 - 1)
+                (shop.dir / "open").touch()
+                _send(WORK, "note", 12, countdown=3600)
+                _send(WORK, "note", 1)
+                wait_until(lambda: len(shop.notes()) == 21, what="the task behind those with an ETA")
+
+
+def in_doubt_a_consumer_that_cannot_be_replaced_has_only_the_global_prefetch():
+    with user_without_temporary_queues() as uri, harness.permitted("global_qos"), Shop(SETTINGS + STEERED) as shop:
+        _work(shop, None, uri=uri, no_declare=True)
+        _send("celery", "note", 12, countdown=3600)
+        _send("celery", "note", 1)
+        wait_until(shop.notes, what="the task behind those with an ETA")
 
 
 def a_warm_shutdown_acks_the_task_that_was_running():

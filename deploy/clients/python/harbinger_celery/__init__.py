@@ -15,11 +15,13 @@ The package keeps the four promises of the worker contract (CONTRACT.md). Each o
     _work_queues.py            consuming a work queue beside its intake
     _deliveries.py             giving a task back what its producer sent
     _prefetch.py, _window.py   the size of the prefetch
+    _sharing.py                whether the prefetch is global
     _consumers.py              changing the prefetch, and tasks with an ETA
     _rate_limits.py            tasks that wait for a rate limit
     _requeued.py               tasks that are requeued again and again
     _chooser.py, _turns.py     sharing a worker's time between its queues
     _events.py                 the worker's status
+    _discretion.py             events without a task's data
     _purge.py                  purges
     _return.py                 the return to the proxy
 """
@@ -32,7 +34,7 @@ from typing import Any, Iterable
 from celery import signals
 
 from ._internals import WORKER_INTERNALS, missing_internals, uses_amqp
-from ._pairs import add_pair, _everywhere, work_queues_of
+from ._pairs import WORK_PREFIX, add_pair, _everywhere, work_queues_of
 from ._purge import extend_purges
 from ._return import ReturnToFirstAddress
 from ._worker import ConsumeWorkQueues, prepare_for_work_queues
@@ -49,7 +51,7 @@ def use_work_queue(app: Any, queue: str | Iterable[str] = "celery", work: str | 
     list, `work` replaces the prefix harbinger.work. For a single name, `work` is the work queue's full name.
     """
     names = [queue] if isinstance(queue, str) else list(queue)
-    prefix = "harbinger.work" if work is None else work
+    prefix = WORK_PREFIX if work is None else work
     if not names or not all(isinstance(name, str) and name for name in (*names, prefix)):
         raise ValueError(f"use_work_queue: queue and work must be names of queues, not {queue!r} and {work!r}")
     pairs = dict(getattr(app, "harbinger_work_queues", {}))

@@ -25,15 +25,16 @@ from typing import Any, Collection
 
 from celery import signals
 
-from ._consumers import has_global_prefetch, may_have_single_consumer
+from ._consumers import may_have_single_consumer
 from ._internals import has_late_acks, logger
 from ._scout import Census
+from ._sharing import Sharing
 from ._turns import Turns, estimate, is_overdue
 
 MAX_COMPARED_TASKS = 256  # of those that wait for a process; thousands can, when their ETA has come
 
 
-def create_chooser(c: Any, intakes: Collection[str]) -> Chooser | None:
+def create_chooser(c: Any, intakes: Collection[str], sharing: Sharing) -> Chooser | None:
     """Each queue needs a prefetch of its own, or the long tasks that are held back would fill the worker's. So a consumer that
     cannot be replaced rules the choice out. So does a prefetch that lets no task wait for longer than one other."""
     worker = c.controller
@@ -46,7 +47,7 @@ def create_chooser(c: Any, intakes: Collection[str]) -> Chooser | None:
         return None
     try:
         # With late acks, a prefetch for each queue delivers more short tasks than the turns of a global prefetch would.
-        return Chooser(c, depth, rotates=has_global_prefetch(c) and has_late_acks(c.app))
+        return Chooser(c, depth, rotates=sharing is not Sharing.EACH and has_late_acks(c.app))
     except (AttributeError, TypeError) as error:
         _warn_of_turns(error)
         return None

@@ -9,8 +9,11 @@ daemon would take that consumer for a worker without the package. While such a c
 Celery's prefetch too, because consumers share the slots in proportion to their prefetch. The same holds beside a queue with
 x-single-active-consumer or no_declare.
 
-Each consumer has its own prefetch with quorum queues, with the chooser, and from RabbitMQ 4.3 on. During a replacement the worker
-can hold one task more than Celery's prefetch. A task that a quorum queue sends at that moment can be marked as redelivered.
+Each consumer has its own prefetch with the chooser, and unless _sharing.py has found a global one. During a replacement the
+worker can hold one task more than Celery's prefetch. A task that a quorum queue sends at that moment can be marked as redelivered.
+
+If RabbitMQ may or may not grant a global prefetch, both limits are set. The channel's then follows a new consumer, which would
+otherwise get it for its own. A consumer that cannot be replaced starts under the channel's alone, as it does with plain Celery.
 
 Tasks that wait for their ETA would fill such a consumer. So it is replaced as soon as none of its other tasks waits, and the
 tasks behind them keep coming. That stops at worker_eta_task_limit. A consumer that keeps Celery's prefetch is not replaced, and
@@ -26,19 +29,12 @@ from typing import Any
 import amqp.spec
 from celery.worker import state
 
-from ._internals import is_4_3_or_later
 from ._pairs import work_queues_of
 from ._rate_limits import LimitedTasks
+from ._sharing import Sharing
 from ._window import Ledger
 
 MAX_PREFETCH = 0xFFFF
-
-
-def has_global_prefetch(c: Any) -> bool:
-    """Quorum queues refuse a prefetch for the whole channel, and RabbitMQ 4.3 applies it to each consumer."""
-    if is_4_3_or_later(c):
-        return False
-    return not any((queue.queue_arguments or {}).get("x-queue-type") == "quorum" for queue in c.app.amqp.queues.values())
 
 
 def may_have_single_consumer(queue: Any) -> bool:
@@ -58,11 +54,13 @@ class Subscription:
 class Consumers:
     """Lives as long as the channel. Nothing here waits for basic.qos, because that would stop the worker for a round trip."""
 
-    def __init__(self, c: Any, ledger: Ledger, limits_channel: bool, limits_each: bool) -> None:
+    def __init__(self, c: Any, ledger: Ledger, sharing: Sharing, has_quorum_work: bool, has_chooser: bool) -> None:
         self.c, self.ledger, self.consumer, self.channel = c, ledger, c.task_consumer, c.task_consumer.channel
-        self.limits_channel, self.limits_each = limits_channel, limits_each
+        self.limits_channel = sharing is not Sharing.EACH and not has_quorum_work
+        self.is_in_doubt = self.limits_channel and sharing is Sharing.UNKNOWN
+        self.limits_each = has_chooser or self.is_in_doubt or not self.limits_channel
         self.intakes = work_queues_of(c.app).keys()
-        self.replaces_all = has_global_prefetch(c)
+        self.replaces_all = sharing is not Sharing.EACH
         self.subscriptions: dict[str, Subscription] = {}  # by tag
         self.size = 0  # the prefetch of a replaceable consumer
         self.shared = 0  # the channel's prefetch
@@ -94,20 +92,23 @@ class Consumers:
             self.send_qos(count, True)
 
     def limit_next(self, count: int) -> None:
-        if self.limits_each and count != self.next_limit:
-            self.next_limit = count
+        """RabbitMQ drops the channel's limit at this."""
+        if self.limits_each and (count != self.next_limit or self.is_in_doubt):
+            self.next_limit, self.shared = count, 0
             self.send_qos(count, False)
-            if self.limits_channel:  # RabbitMQ has just dropped that limit
-                self.send_qos(self.shared, True)
 
     def subscribe(self, queue: Any, *arguments: Any, limit: int | None = None, **options: Any) -> str:
         """Replaces kombu's method, which returns the tag of a queue that already has a consumer."""
         if queue.name in self.consumer._active_tags:
             return str(self.consumer._active_tags[queue.name])
         is_replaceable = hasattr(queue, "is_harbinger_work") or (self.replaces_all and not may_have_single_consumer(queue))
-        limit = limit or (self.size if is_replaceable else self.c.initial_prefetch_count)
+        limit = limit or (self.size if is_replaceable else 0 if self.is_in_doubt else self.c.initial_prefetch_count)
+        shared = self.shared
         self.limit_next(limit)
+        if not (self.is_in_doubt and is_replaceable):
+            self.limit_channel(shared)
         tag: str = self.basic_consume(queue, *arguments, **options)
+        self.limit_channel(self.shared or shared)
         self.subscriptions[tag] = Subscription(queue, limit if self.limits_each else 0, self.limits_each and is_replaceable)
         return tag
 

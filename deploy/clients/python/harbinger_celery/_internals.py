@@ -24,14 +24,16 @@ WORKER_INTERNALS = {
     "amqp.abstract_channel:AbstractChannel": "_callbacks send_method",
     "amqp.channel:Channel": "callbacks no_ack_consumers",
     "celery.concurrency.base:BasePool": "num_processes is_green",
-    "celery.events.dispatcher:EventDispatcher": "publish",
-    "celery.worker.consumer.consumer:Consumer": "_limit_task call_soon connection_for_write controller hub "
-                                                "initial_prefetch_count prefetch_multiplier task_buckets",
+    "celery.events.dispatcher:EventDispatcher": "publish send",
+    "celery.worker.consumer.consumer:Consumer": "_limit_task add_task_queue call_soon cancel_task_queue connection_for_write "
+                                                "controller hub initial_prefetch_count prefetch_multiplier task_buckets",
     "celery.worker.consumer.events:Events": "start",
     "celery.worker.consumer.tasks:Tasks": "start",
+    "celery.worker.control:Panel": "data",
     "celery.worker:state": "active_requests maybe_shutdown reserved_requests should_stop total_count",
     "kombu.asynchronous.hub:Hub": "fire_timers",
     "kombu.common:QoS": "callback value",
+    "kombu:Connection": "qos_semantics_matches_spec",
     "kombu:Consumer": "_active_tags _basic_consume _receive_callback add_queue cancel_by_queue consume consuming_from",
     "kombu:Queue": "consume",
 }

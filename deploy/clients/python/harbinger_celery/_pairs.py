@@ -4,6 +4,7 @@ from __future__ import annotations
 from typing import Any
 
 MAX_NAME_BYTES = 255
+WORK_PREFIX = "harbinger.work"  # the daemon's default
 
 _everywhere: dict[str, str] = {}  # from use_work_queues_everywhere(); harbinger_worker knows it by this name
 

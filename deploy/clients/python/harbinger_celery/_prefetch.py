@@ -3,8 +3,8 @@
 Celery's own count is never changed. It is the upper limit, and Celery goes on adding the tasks that wait for their ETA to it.
 `celery inspect stats` therefore shows Celery's count, and `harbinger jobs` the present one.
 
-With quorum queues, and from RabbitMQ 4.3 on, the prefetch applies to each queue. Before 4.3, a quorum work queue behind a classic
-intake refuses the global prefetch, so the worker reconnects once without it.
+The prefetch applies to each queue unless it is global (_sharing.py). A quorum work queue behind a classic intake refuses a global
+prefetch, so the worker reconnects once without it.
 
 With threads, gevent and eventlet, each ack is sent within WAKE_S. Celery alone can delay it by 2 s, which a narrow prefetch would
 turn into idle time.
@@ -22,10 +22,11 @@ import amqp.exceptions
 from celery import bootsteps, concurrency, signals
 from celery.worker import state
 
-from ._consumers import MAX_PREFETCH, Consumers, has_global_prefetch
+from ._consumers import MAX_PREFETCH, Consumers
 from ._internals import POLL_S, has_late_acks, pool_size
 from ._rate_limits import LimitedTasks, is_reached, limit_with_one_timer
 from ._requeued import RequeuedTasks
+from ._sharing import Sharing
 from ._window import Ledger, Window, narrowest
 
 GATHER_S = 0.005  # before a change, so that one new consumer makes room for several tasks with an ETA
@@ -48,11 +49,10 @@ class Prefetch:
         c._limit_task = functools.partial(self.limit_task, c._limit_task)
         signals.task_received.connect(self.note_task, sender=c, weak=False)
 
-    def start(self) -> None:
+    def start(self, sharing: Sharing) -> None:
         c, channel = self.c, self.c.task_consumer.channel
-        limits_channel = has_global_prefetch(c) and not self.has_quorum_work
         self.ledger = Ledger(time.monotonic())
-        self.consumers = Consumers(c, self.ledger, limits_channel, limits_each=self.has_chooser or not limits_channel)
+        self.consumers = Consumers(c, self.ledger, sharing, self.has_quorum_work, self.has_chooser)
         self.requeued = RequeuedTasks()
         self.extra = 0  # places in the channel's prefetch for tasks that wait for their rate limit
         self.has_idled = False  # whether a delivery has found an idle slot since the round trip was timed

@@ -5,7 +5,10 @@ with `no_declare`, and a task would then reach both queues. It would also fail t
 
 So the worker never declares or binds a work queue, and needs only read permission on it. It goes on consuming the intake, so that
 tasks keep running while the daemon is down. There it rejects the tasks that have died in the work queue, without running them
-(docs/protocol.md, rule 11). The commands add_consumer and cancel_consumer for an intake cover its work queue too.
+(CONTRACT.md, rule 11).
+
+The commands add_consumer and cancel_consumer for an intake cover its work queue too. Scripts also give them the work queue's name,
+which active_queues lists. That changes nothing, because the script would not have got this name from plain Celery.
 
 A worker with the solo pool finds a new work queue only between tasks. If it has several queues, its first task can delay their
 subscriptions. When a task outlasts the consumer timeout on RabbitMQ 4.3, the worker reconnects, as plain Celery does.
@@ -21,7 +24,7 @@ import kombu
 from ._chooser import Chooser
 from ._deliveries import has_come_back, is_dead_task, restore_task, restore_unordered_task
 from ._internals import is_4_3_or_later, logger
-from ._pairs import work_queues_of
+from ._pairs import WORK_PREFIX, work_queues_of
 from ._prefetch import Prefetch
 from ._requeued import RequeuedTasks
 from ._scout import Search
@@ -36,6 +39,16 @@ class WorkQueues:
         self.cancelled: dict[str, str] = {}  # by work queue, the consumer that RabbitMQ may have ended for a timeout
         self.searches = {work: Search(work) for work in self.pairs.values()}
         self.warned: set[str] = set()  # the intakes whose missing work queue has been logged
+        c.add_task_queue = functools.partial(self.obey_unless_work_queue, c, c.add_task_queue)
+        c.cancel_task_queue = functools.partial(self.obey_unless_work_queue, c, c.cancel_task_queue)
+
+    def obey_unless_work_queue(self, c: Any, obey: Callable[..., None], queue: str, *arguments: Any, **options: Any) -> None:
+        """Celery would declare a work queue without its arguments, and exit at the refusal. A broadcast can also name the work
+        queue of another worker's intake."""
+        if queue in self.pairs.values() or (str(queue).startswith(f"{WORK_PREFIX}.") and queue not in c.app.amqp.queues):
+            logger.info("Ignoring the command for '%s'. A work queue follows the commands for the application's queue.", queue)
+        else:
+            obey(queue, *arguments, **options)
 
     def start(self, c: Any) -> None:
         consumer = c.task_consumer

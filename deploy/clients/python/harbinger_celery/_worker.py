@@ -1,6 +1,6 @@
 """Sets a worker up for the sidecar, and connects the other modules with its life cycle.
 
-A worker that consumes one of Harbinger's queues from its start sends task events, as with -E, and narrows its prefetch. A queue
+A worker that consumes one of Harbinger's queues from its start sends task events, and narrows its prefetch. A queue
 that it gets later, by add_consumer, gets its work queue but causes neither change.
 
 A worker_prefetch_multiplier above Celery's default, or of 0, is the application's choice. It stays as it is, and `harbinger gain`
@@ -15,15 +15,17 @@ from __future__ import annotations
 import functools
 import os
 import warnings
-from typing import Any, Iterable
+from typing import Any, Callable, Iterable
 
 from celery import bootsteps
 
 from ._chooser import create_chooser
+from ._discretion import hide_task_data, turn_events_on
 from ._events import add_status, start_events
 from ._internals import defer_shutdown, end_socket, is_4_3_or_later, logger, reconnect_after_timeouts, uses_amqp
 from ._pairs import _everywhere, work_queues_of
 from ._prefetch import Prefetch
+from ._sharing import Sharing, find_sharing
 from ._work_queues import WorkQueues
 
 DEFAULT_PREFETCH_MULTIPLIER = 4  # Celery's
@@ -39,7 +41,7 @@ def prepare_for_work_queues(worker: Any) -> None:
     for work in works:
         queues.consume_from.pop(work, None)  # if task_queues or -Q name it too
         queues.pop(work, None)
-    worker.task_events = True  # Harbinger learns the durations from them
+    turn_events_on(worker)  # Harbinger learns the durations from them
     if 0 < multiplier <= DEFAULT_PREFETCH_MULTIPLIER or os.environ.get("HARBINGER_WORKER_PREFETCH", "").strip() == "auto":
         worker.harbinger_may_narrow = True
         worker.prefetch_multiplier = multiplier or MAX_PREFETCH_MULTIPLIER  # 0 means no limit
@@ -67,25 +69,30 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
 
     def create(self, c: Any) -> None:
         """This step starts too late to change the events' connection, because the first heartbeat can precede it."""
+        def start(as_usual: Callable[[Any], None], c: Any) -> None:
+            start_events(as_usual, c)
+            hide_task_data(c)
+
         for step in c.steps:
             if step.name == "celery.worker.consumer.events.Events":
-                step.start = functools.partial(start_events, step.start)
+                step.start = functools.partial(start, step.start)
 
-    def set_up(self, c: Any) -> WorkQueues:
+    def set_up(self, c: Any, sharing: Sharing) -> WorkQueues:
         def reconnect() -> None:
             self.stop(c)
             end_socket(c)
 
-        defer_shutdown()
         _warn_if_unlisted([queue.name for queue in c.task_consumer.queues], self.pairs)
-        chooser = create_chooser(c, self.pairs)
+        chooser = create_chooser(c, self.pairs, sharing)
         return WorkQueues(c, Prefetch(c, chooser is not None, reconnect), chooser, reconnect)
 
     def start(self, c: Any) -> None:
-        queues = self.work_queues = self.work_queues or self.set_up(c)
+        defer_shutdown()
+        sharing = find_sharing(c)
+        queues = self.work_queues = self.work_queues or self.set_up(c, sharing)
         if is_4_3_or_later(c):
             reconnect_after_timeouts(c.task_consumer.channel)
-        queues.prefetch.start()
+        queues.prefetch.start(sharing)
         queues.start(c)
         if c.event_dispatcher:  # each connection has a new one
             add_status(c, self.pairs, queues.prefetch.most_held, queues.chooser is not None)
