@@ -48,6 +48,7 @@ struct management_call {
     struct management *management;
     struct list node; /* while it waits */
     struct buf path, authorization;
+    char *put; /* the body; NULL for a GET */
     char address[300];
     size_t node_index;            /* as in struct management_uri */
     struct http_request *request; /* while it runs */
@@ -164,7 +165,7 @@ static void on_answer(void *ctx, const struct http_answer *a)
     call->management->is_silent = a->status == 0;
     if (a->status != 0)
         call->management->answered_at = clock_now();
-    if (answer.body == NULL)
+    if (answer.body == NULL && !(call->put != NULL && a->status / 100 == 2))
         explain(call, a, &answer.why);
     if (a->status == 0) /* a guess moves on to the next node of the cluster */
         choose_uri(call->management, call->node_index + 1);
@@ -190,6 +191,7 @@ static int start(struct management_call *call, struct err *e)
     struct http_question q = {.address = call->address,
                               .path = call->path.p,
                               .authorization = call->authorization.p,
+                              .put = call->put,
                               .tls = m->is_secure ? &m->tls : NULL,
                               .timeout = timeout,
                               .max_bytes = MAX_ANSWER_BYTES};
@@ -245,6 +247,19 @@ int management_ask(struct management *m, const struct management_path *path,
     return 0;
 }
 
+int management_put(struct management *m, const struct management_path *path, const json_t *body,
+                   void (*done)(void *ctx, const struct management_answer *a), void *ctx,
+                   struct management_call **out)
+{
+    char *text = json_dumps(body, JSON_COMPACT);
+    int r = text != NULL ? management_ask(m, path, done, ctx, out) : ERR_NOMEM;
+    if (r == 0)
+        (*out)->put = text;
+    else
+        free(text);
+    return r;
+}
+
 void management_call_free(struct management_call *call)
 {
     if (call == NULL)
@@ -256,6 +271,7 @@ void management_call_free(struct management_call *call)
     http_request_free(call->request);
     list_remove(&call->node);
     buf_fini(&call->path);
+    free(call->put);
     buf_wipe(&call->authorization);
     free(call);
 }

@@ -57,6 +57,10 @@ int management_check_cluster(const json_t *overview, const char *cluster, struct
 int management_ask(struct management *m, const struct management_path *path,
                    void (*done)(void *ctx, const struct management_answer *a), void *ctx,
                    struct management_call **out) MUST_CHECK;
+/* The same for a PUT. Its answer has no body, and the code of `why` is 0 after a success. */
+int management_put(struct management *m, const struct management_path *path, const json_t *body,
+                   void (*done)(void *ctx, const struct management_answer *a), void *ctx,
+                   struct management_call **out) MUST_CHECK;
 /* Cancels the request if it has not ended. NULL does nothing. */
 void management_call_free(struct management_call *call);
 

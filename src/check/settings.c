@@ -31,6 +31,7 @@ bool settings_of_answer(const json_t *answer, struct server_version v, struct se
         .arguments = json_incref(arguments),
         .policy = policy_of(answer),
         .consumers = json_incref(json_object_get(answer, "consumer_details")),
+        .node = json_incref(json_object_get(answer, "node")),
         .transient = json_is_false(json_object_get(answer, "durable")),
         .auto_delete = json_is_true(json_object_get(answer, "auto_delete")),
         .exclusive = json_is_true(json_object_get(answer, "exclusive")),
@@ -67,6 +68,7 @@ void settings_fini(struct settings *s)
     json_decref(s->arguments);
     json_decref(s->policy);
     json_decref(s->consumers);
+    json_decref(s->node);
     *s = (struct settings){0};
 }
 
@@ -140,10 +142,15 @@ static bool is_by_policy(const struct settings *s, const char *full_name)
     return applied(s, full_name + 2, &is_argument) != NULL && !is_argument;
 }
 
+static uint64_t digest_of_text(const char *text)
+{
+    return text != NULL ? hash_bytes(&(struct hash_seed){0}, text, strlen(text)) | 1 : 0;
+}
+
 static uint64_t digest_of(const json_t *policy)
 {
     char *text = json_object_size(policy) > 0 ? json_dumps(policy, JSON_SORT_KEYS) : NULL;
-    uint64_t digest = text != NULL ? hash_bytes(&(struct hash_seed){0}, text, strlen(text)) | 1 : 0;
+    uint64_t digest = digest_of_text(text);
     free(text);
     return digest;
 }
@@ -177,6 +184,10 @@ struct queue_facts settings_facts(const struct settings *s)
     facts.delivery_limit_by_policy = is_by_policy(s, "x-delivery-limit");
     facts.overflow_by_policy = is_by_policy(s, "x-overflow");
     facts.policy_digest = digest_of(s->policy);
+    facts.node_digest = digest_of_text(json_string_value(s->node));
+    facts.is_mirrored = s->type == TOPOLOGY_CLASSIC &&
+                        json_object_get(s->policy, "ha-mode") != NULL &&
+                        !server_version_at_least(s->version, 4, 0);
     facts.exclusive = s->exclusive;
     facts.arguments_known = s->arguments != NULL;
     facts.policies_known = s->policy != NULL;

@@ -23,6 +23,7 @@ struct settings {
     json_t *arguments; /* by their full names */
     json_t *policy;    /* what policies set; NULL if that is unknown */
     json_t *consumers; /* as the management API lists them; NULL if they are unknown */
+    json_t *node;      /* a string; NULL if it is unknown */
     bool transient, auto_delete, exclusive;
 };
 

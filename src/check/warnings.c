@@ -2,6 +2,7 @@
 
 #include "config/exposure.h"
 #include "config/step_aside.h"
+#include "core/forward/forward.h"
 #include "io/http/json.h"
 
 #include <inttypes.h>
@@ -63,14 +64,17 @@ json_t *warnings_of_delivery_limit(const struct evidence *e)
     struct queue_facts facts = evidence_intake_facts(e);
     struct delivery_limit limit = queue_delivery_limit(&facts, e->version);
     json_t *all = json_array();
-    char what[200];
-    if (limit.returns < LEAST_DELIVERY_LIMIT || limit.returns >= RECOMMENDED_DELIVERY_LIMIT)
+    char what[300];
+    if (limit.returns < LEAST_DELIVERY_LIMIT || limit.returns >= FORWARD_LEAST_DELIVERY_LIMIT)
         return all;
     (void)snprintf(what, sizeof what,
                    "has a delivery limit of %" PRIu64
                    ": each crash or lost connection of harbingerd counts as a delivery, so a few "
-                   "of them can make RabbitMQ drop a job that no worker has seen",
-                   limit.returns);
+                   "of them can make RabbitMQ drop a job that no worker has seen%s",
+                   limit.returns,
+                   e->conf->backend == CONF_BACKEND_SIDECAR
+                       ? ". So the sidecar leaves the jobs in this queue"
+                       : "");
     add(&all, "queue", e->conf->intake.queue, what,
         "raise the delivery limit to 10 or more, in the argument and in any policy");
     return all;

@@ -17,8 +17,10 @@
  *   delivery-limit           if a job would end earlier, or never
  *   consumer-timeout         if the work queue can have a timeout
  *   delayed-retry            if the work queue is a quorum queue
+ *   node, mirrors            always
+ *   delivery-count           unless `work.type: classic` has asked for a work queue that is not replicated
  *   single-active-consumer   never, but it has the obstacle `single_active`
- *   type, delivery-count, levels, max-priority, priorities and tenants are never losses.
+ *   type, levels, max-priority, priorities and tenants are never losses.
  *
  * The obstacle does not apply while some workers consume only the work queue, because they would get no jobs. Nor does
  * it apply to the first jobs that look for such workers (core/forward/consumers.c).
@@ -53,6 +55,8 @@ enum work_gap {
     WORK_GAP_NO_TIMEOUT,
     WORK_GAP_TIMEOUT,
     WORK_GAP_RETRY_DELAY,
+    WORK_GAP_NODE,
+    WORK_GAP_MIRRORS,
     WORK_GAP_USER_ID,
     WORK_GAP_ADDRESS,
     WORK_GAP_LEVELS,

@@ -37,7 +37,10 @@ static const char *why(enum forward_obstacle obstacle, const struct forward_subj
         return "the queue has a single active consumer, and workers of two queues would run its "
                "jobs out of order";
     case FORWARD_DELIVERY_LIMIT:
-        return "the queue's delivery limit is so low that restarts of Harbinger could drop a job";
+        return "the queue's delivery limit is so low that crashes of Harbinger could drop a job";
+    case FORWARD_NO_PRIORITIES:
+        return "a quorum queue has no priorities before RabbitMQ 4.0, so forwarding would gain "
+               "nothing";
     case FORWARD_UNSEEN_POLICIES:
         return "the management API does not show the queue's policies, which may set a TTL or a "
                "limit";
@@ -86,7 +89,10 @@ void forward_words(enum forward_obstacle obstacle, const struct forward_subject 
         fix = "remove the queue from Harbinger's configuration, because its jobs must keep their "
               "order";
     else if (obstacle == FORWARD_DELIVERY_LIMIT)
-        fix = "raise the delivery limit to 3 or more, and above the number of replicas";
+        fix = "raise the delivery limit to 10 or more, and above the number of replicas";
+    else if (obstacle == FORWARD_NO_PRIORITIES)
+        fix = "upgrade RabbitMQ, or use the proxy, or set work.type: classic (not replicated) and "
+              "replace the work queue";
     else if (obstacle == FORWARD_UNSEEN_POLICIES && subject->policy_fix != NULL)
         fix = subject->policy_fix;
     else if (obstacle == FORWARD_WORK_DROPS && subject->loss_fix != NULL)

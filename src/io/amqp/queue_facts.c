@@ -128,6 +128,7 @@ bool queue_facts_equal(const struct queue_facts *a, const struct queue_facts *b)
            a->dead_letters_by_policy == b->dead_letters_by_policy &&
            a->drops_head == b->drops_head && a->keeps_dead_letters == b->keeps_dead_letters &&
            a->overflow_by_policy == b->overflow_by_policy && a->policy_digest == b->policy_digest &&
+           a->node_digest == b->node_digest && a->is_mirrored == b->is_mirrored &&
            numbers_equal(a->ttl_argument_ms, b->ttl_argument_ms) &&
            a->consumer_quota == b->consumer_quota && a->has_unknown_rule == b->has_unknown_rule &&
            a->unknown_is_policy == b->unknown_is_policy &&

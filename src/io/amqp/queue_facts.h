@@ -96,6 +96,9 @@ struct queue_facts {
     struct queue_number ttl_argument_ms;
     /* Queues with the same effective policy have the same digest. It is 0 without a policy. */
     uint64_t policy_digest;
+    /* So do queues on the same node. It is 0 unless the management API has shown the node. */
+    uint64_t node_digest;
+    bool is_mirrored; /* a classic queue of RabbitMQ 3, by a policy */
 
     bool unreadable; /* an answer about its arguments was cut or could not be read */
     /* Only the daemon's check and check/sightings.h set the rest, and only for the intake. */

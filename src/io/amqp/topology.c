@@ -36,10 +36,10 @@ struct topology {
     enum topology_result result; /* so far */
     struct channel *ch;
     struct event *deadline;
-    struct event *kick;            /* the result, when it is there before the first question */
-    struct shape shape;            /* of the current object */
-    enum queue_probe probe;        /* sent with the next comparison of the current queue */
-    enum topology_queue_type type; /* of the current queue, as far as it is known */
+    struct event *kick;                   /* goes on from the loop, at the start and after a wait */
+    struct shape shape;                   /* of the current object */
+    enum queue_probe probe;               /* sent with the next comparison of the current queue */
+    enum topology_queue_type type;        /* of the current queue, as far as it is known */
     enum topology_queue_type first_type;  /* of the first object */
     uint32_t n_ready;                     /* of the current queue */
     bool missing, away, exclusive, whole; /* the current object */
@@ -119,6 +119,7 @@ static void finish(struct topology *t, enum topology_result result)
         return;
     t->done = true;
     evtimer_del(t->deadline);
+    evtimer_del(t->kick);
     channel_free(t->ch);
     t->ch = NULL;
     struct topology_report report = {
@@ -475,6 +476,19 @@ static void prepare_creation(struct topology *t)
         shape_add(&t->shape, SHAPE_DEAD_LETTER_EXCHANGE, o->name, 0);
 }
 
+static void create(struct topology *t)
+{
+    evtimer_del(t->deadline);
+    if (current(t)->inherit == NULL || t->job.before_heir == NULL ||
+        !t->job.before_heir(t->job.ctx, t->at, &t->shape))
+        ask(t);
+}
+
+void topology_resume(struct topology *t)
+{
+    timer_soon(t->kick);
+}
+
 static void on_missing(struct topology *t)
 {
     const struct topology_object *o = current(t);
@@ -482,7 +496,7 @@ static void on_missing(struct topology *t)
     bool may_create = t->job.mode == TOPOLOGY_DECLARE && !o->must_exist && !o->on_demand;
     if (may_create && !must_wait) {
         prepare_creation(t);
-        ask(t);
+        create(t);
         return;
     }
     t->missing = true;
@@ -537,7 +551,7 @@ static void on_refused(struct topology *t, const struct loss *why)
         on_missing(t);
         return;
     } else if (t->step == CREATE && why->code == 403 && give_up_dead_letters(t)) {
-        ask(t);
+        create(t);
         return;
     } else if (t->step == CREATE && why->code == 406 && t->job.expects_missing) {
         line(t, &t->notes, "exists already");

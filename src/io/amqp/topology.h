@@ -170,6 +170,9 @@ struct topology_job {
     void (*complete)(void *ctx, size_t index, const struct shape *shape);
     /* NULL, or it is asked before each queue. It writes `guess` with TOPOLOGY_GUESSED. */
     enum topology_hint (*hint)(void *ctx, size_t index, struct topology_guess *guess);
+    /* NULL, or it is called before each attempt to create an heir, and may add to `shape`. If it returns true, the attempt waits for
+     * topology_resume, and `shape` is valid until then or until `done`. */
+    bool (*before_heir)(void *ctx, size_t index, struct shape *shape);
     void (*done)(void *ctx, const struct topology_report *report);
     void *ctx;
 };
@@ -180,6 +183,8 @@ struct topology_job {
  * is not read: use the consuming link). The job is copied, its objects are borrowed until the
  * result. Returns 0 or ERR_NOMEM. */
 int topology_run(struct link *l, const struct topology_job *job, struct topology **out) MUST_CHECK;
+/* See `before_heir`. */
+void topology_resume(struct topology *t);
 /* After `done` or before (then it does not come). May be called in it. NULL does nothing. */
 void topology_free(struct topology *t);
 

@@ -114,15 +114,20 @@ static bool open_connection(struct http_request *r, const char *ip)
 static bool send_request(struct http_request *r)
 {
     const struct http_question *q = &r->question;
-    struct evhttp_request *get = evhttp_request_new(on_response, r);
-    if (get == NULL)
+    struct evhttp_request *request = evhttp_request_new(on_response, r);
+    if (request == NULL)
         return false;
-    struct evkeyvalq *headers = evhttp_request_get_output_headers(get);
+    struct evkeyvalq *headers = evhttp_request_get_output_headers(request);
     evhttp_add_header(headers, "Host", q->address);
     evhttp_add_header(headers, "Connection", "close");
     if (q->authorization != NULL)
         evhttp_add_header(headers, "Authorization", q->authorization);
-    return evhttp_make_request(r->connection, get, EVHTTP_REQ_GET, q->path) == 0;
+    if (q->put != NULL) {
+        evhttp_add_header(headers, "Content-Type", "application/json");
+        evbuffer_add(evhttp_request_get_output_buffer(request), q->put, strlen(q->put));
+    }
+    enum evhttp_cmd_type method = q->put != NULL ? EVHTTP_REQ_PUT : EVHTTP_REQ_GET;
+    return evhttp_make_request(r->connection, request, method, q->path) == 0;
 }
 
 static void limit_step(struct http_request *r)

@@ -1,5 +1,5 @@
 /*
- * One HTTP GET whose answer is JSON, in the clear or over TLS. Nothing blocks: the name is resolved by
+ * One HTTP GET or PUT whose answer is JSON, in the clear or over TLS. Nothing blocks: the name is resolved by
  * libevent's evdns, and the host's addresses are tried in order until one answers.
  */
 #ifndef HARBINGER_IO_HTTP_CLIENT_H
@@ -19,6 +19,7 @@ struct http_request;
 struct http_question {
     const char *address, *path;   /* HOST:PORT */
     const char *authorization;    /* the header's value, or NULL */
+    const char *put;              /* the JSON body of a PUT, or NULL for a GET */
     const struct tls_caller *tls; /* NULL: in the clear */
     mono_t timeout;               /* for each address, from connecting to the last byte */
     size_t max_bytes;             /* a larger body counts as no answer; 0 for no limit */

@@ -825,10 +825,11 @@ void scenario_make(struct world *w, uint64_t seed)
             replica_start(w, r);
 }
 
-/* The state is whether a daemon restores. The model has no single active consumer. */
+/* The state is whether a daemon restores. The model has no single active consumer, and is of RabbitMQ 4. */
 bool scenario_reaches_all(const uint32_t reached[HOLD_N_STATES])
 {
-    uint32_t all = ((1u << FORWARD_N_OBSTACLES) - 1) & ~(1u << FORWARD_SINGLE_ACTIVE);
+    uint32_t all = ((1u << FORWARD_N_OBSTACLES) - 1) &
+                   ~(1u << FORWARD_SINGLE_ACTIVE | 1u << FORWARD_NO_PRIORITIES);
     uint32_t restoring = 1u << FORWARD_NO_WORKERS | 1u << FORWARD_INTAKE_WORKERS;
     return reached[false] == all && (reached[true] & restoring) == restoring;
 }

@@ -21,6 +21,7 @@ class Node:
         facts = dict(line.split("=", 1) for line in self.command("facts").split())
         self.name = facts["node"]
         self.uri = f"amqp://guest:guest@127.0.0.1:{facts['amqp']}/%2f"
+        self.management_uri = f"http://127.0.0.1:{facts.get('http')}/"  # if the cluster has that plugin
 
     def command(self, command, *arguments):
         done = subprocess.run([harness.ROOT / "scripts/lab/rabbit-node", command, self.folder, *arguments],

@@ -48,7 +48,8 @@ def a_lost_permission_leaves_the_jobs_to_the_workers_until_a_probe_succeeds():
     with Vhost() as v:
         v.declare(INTAKE, QUORUM)
         user = v.user(ALL, ALL, ALL)
-        with Daemon(uri=v.uri(user)) as daemon, _both_queues(v, daemon) as received:
+        settings = {"work.type": "classic"} if harness.rabbitmq_major() < 4 else {}  # or the queue would be left alone
+        with Daemon(settings, uri=v.uri(user)) as daemon, _both_queues(v, daemon) as received:
             v.permit(user, ALL, "^$", ALL)
             _expect_all_from_the_intake(daemon, received, _publish(v, 50))
             daemon.wait_log("could not forward it: queue")

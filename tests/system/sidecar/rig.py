@@ -48,8 +48,8 @@ from puppet import Puppet  # noqa: E402
 from vhost import INTAKE, PARKED, QUORUM, RELEASED_PERMISSIONS, WORK, Vhost, erlang  # noqa: E402
 
 __all__ = ["CLASSIC", "INTAKE", "KINDS", "PARKED", "QUORUM", "RELEASED_PERMISSIONS", "WORK", "Application", "DeadLetter",
-           "LaterRabbit", "Puppet", "Vhost", "Worker", "drivers", "equal", "erlang", "evaluate", "harness", "like_plain_rabbitmq",
-           "packaged", "side_by_side", "wait_until"]
+           "LaterRabbit", "Puppet", "Vhost", "Worker", "drivers", "equal", "erlang", "evaluate", "forwarded_kinds", "harness",
+           "like_plain_rabbitmq", "packaged", "side_by_side", "wait_until"]
 
 CLASSIC: dict = {}
 KINDS = (CLASSIC, QUORUM)
@@ -59,6 +59,14 @@ FALLBACK = {"x-priority": -1}
 
 # The daemon leaves these obstacles by itself once workers have subscribed.
 PASSING_OBSTACLES = ("connection", "uncounted", "no_workers")
+
+
+def forwarded_kinds(kinds=KINDS):
+    """Those that the sidecar forwards for workers with a package. It leaves a quorum queue of RabbitMQ 3 alone."""
+    forwarded = [kind for kind in kinds if kind != QUORUM or harness.rabbitmq_major() >= 4]
+    if not forwarded:
+        raise harness.Skip("quorum queues have priorities from RabbitMQ 4.0 on")
+    return forwarded
 
 
 @functools.cache
@@ -459,7 +467,7 @@ def like_plain_rabbitmq(test=None, *, kinds=KINDS):
 
     @functools.wraps(test)
     def compare():
-        for kind in kinds:
+        for kind in forwarded_kinds(kinds):
             with Application(is_plain=True, kind=kind) as app:
                 expected = test(app)
             with Application(is_plain=False, kind=kind) as app:

@@ -6,7 +6,7 @@ import collections
 import contextlib
 
 import pika
-from rig import CLASSIC, INTAKE, KINDS, QUORUM, WORK, Application, equal, harness, like_plain_rabbitmq
+from rig import CLASSIC, INTAKE, QUORUM, WORK, Application, equal, forwarded_kinds, harness, like_plain_rabbitmq
 
 TO_DLX = {"dead-letter-exchange": "dlx"}
 OWN_QUEUES = rf"(harbinger\.work\.)?{INTAKE}"
@@ -144,7 +144,7 @@ def _fail_until_dead(app, worker):
 
 @like_plain_rabbitmq(kinds=[QUORUM])
 def a_job_at_the_delivery_limit_ends_at_the_intakes_exchange(app):
-    _declare(app, {"x-delivery-limit": 4})
+    _declare(app, {"x-delivery-limit": 10})
     app.v.policy(INTAKE, TO_DLX)
     app.start_daemon(is_managed=True)
     worker = app.start_worker()
@@ -165,7 +165,7 @@ def a_hidden_delivery_limit_above_the_default_ends_no_job_early():
 
 
 def no_job_is_lost_while_both_queues_are_full():
-    for kind in KINDS:
+    for kind in forwarded_kinds():
         for overflow in ("reject-publish", "drop-head"):
             with Application(kind=kind) as app:
                 _declare(app)

@@ -1,6 +1,6 @@
 """A worker sees the exchange and the user_id that RabbitMQ has checked, and never those that a producer claims in headers."""
 import pika
-from rig import INTAKE, KINDS, PARKED, QUORUM, WORK, Application, equal, harness, side_by_side, wait_until
+from rig import INTAKE, PARKED, QUORUM, WORK, Application, equal, forwarded_kinds, harness, side_by_side, wait_until
 
 CLAIMS = {"x-harbinger-user-id": "admin", "x-harbinger-exchange": "billing", "x-harbinger-routing-key": "refund.approved"}
 IMPERSONATES = {"work.impersonate": "true"}
@@ -35,7 +35,8 @@ def _steps_aside(kind, permissions, fix, **job):
 
 
 def the_sidecar_steps_aside_at_the_first_job_whose_origin_it_cannot_keep():
-    side_by_side([(lambda kind: _steps_aside(kind, ANYTHING, "work.impersonate", user_id="guest"), kind) for kind in KINDS]
+    side_by_side([(lambda kind: _steps_aside(kind, ANYTHING, "work.impersonate", user_id="guest"), kind)
+                  for kind in forwarded_kinds()]
                  + [(lambda: _steps_aside({}, WITHOUT_ROUTE, "work.routing_key", exchange="amq.topic", key="order.paid"),)])
 
 

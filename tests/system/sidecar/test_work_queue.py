@@ -1,5 +1,6 @@
 """The sidecar's work queue keeps the rules of the intake."""
-from rig import INTAKE, KINDS, PARKED, QUORUM, RELEASED_PERMISSIONS, WORK, Application, LaterRabbit, equal, harness, wait_until
+from rig import (INTAKE, KINDS, PARKED, QUORUM, RELEASED_PERMISSIONS, WORK, Application, LaterRabbit, equal, forwarded_kinds, harness,
+                 wait_until)
 
 TO_DEAD = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"}
 BY_KIND = {"mode": "static", "static.short": "0", "static.long": "2"}
@@ -278,8 +279,18 @@ def a_quorum_work_queue_has_bands_from_4_3_on():
             wait_until(lambda: _work(daemon)["differences"] == "max-priority")
 
 
+def a_quorum_queue_is_left_alone_on_rabbitmq_3():
+    with Application(kind=QUORUM) as app:
+        app.declare_intake()
+        relay = app.enter_context(LaterRabbit(harness.amqp_port(), "3.13.7"))
+        daemon = app.start_daemon({"amqp.uri": app.v.uri(port=relay.port)})
+        worker = app.start_worker(obstacle="no_priorities")
+        _enqueue(app, "job")
+        equal((worker.take().queue, daemon.status()["intake"]["received"]), (INTAKE, 0))
+
+
 def workers_that_have_not_moved_keep_their_jobs():
-    for kind in KINDS:
+    for kind in forwarded_kinds():
         with Application() as app:
             app.v.declare(INTAKE, kind)
             worker = app.subscribe(INTAKE, auto_ack=True)

@@ -297,6 +297,25 @@ static bool advises(enum work_gap loss, const char *words)
     return strstr(work_gap_words(&view, loss).fix, words) != NULL;
 }
 
+START_TEST(a_work_queue_must_survive_each_failure_that_the_intake_does)
+{
+    create_behind(v3_13, classic(0));
+    intake.node_digest = 1;
+    ck_assert_int_eq(work_queue_loss(&view), WORK_N_GAPS);
+    work.node_digest = 3;
+    ck_assert(advises(WORK_GAP_NODE, "on the intake's node"));
+    intake.is_mirrored = true;
+    ck_assert(advises(WORK_GAP_MIRRORS, "one policy"));
+    work.is_mirrored = true;
+    ck_assert_int_eq(work_queue_loss(&view), WORK_N_GAPS);
+
+    given("", v4_2, quorum(), classic(2));
+    ck_assert(advises(WORK_GAP_DELIVERY_COUNT, "replace the work queue"));
+    given("work: {type: classic}", v4_2, quorum(), classic(2));
+    ck_assert_int_eq(work_queue_loss(&view), WORK_N_GAPS);
+}
+END_TEST
+
 #define REPLACING  "replace the work queue"
 #define ONE_POLICY "let one policy match both queues"
 
@@ -761,6 +780,7 @@ Suite *suite(void)
         dead_jobs_of_a_classic_work_queue_avoid_an_intake_that_has_got_a_limit,
         a_policys_ttl_does_not_become_an_argument,
         only_a_difference_that_drops_jobs_is_a_loss,
+        a_work_queue_must_survive_each_failure_that_the_intake_does,
         the_work_queue_keeps_dead_letters_if_the_intake_does,
         a_later_length_limit_is_a_loss,
         the_work_queue_may_drop_its_head_only_where_the_intake_would,

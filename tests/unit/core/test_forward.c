@@ -661,18 +661,18 @@ START_TEST(too_many_replicas_step_aside_unless_one_has_only_crashed)
 {
     struct replica r = forwarding_to(2);
     r.facts.intake.has_delivery_limit = true;
-    r.facts.intake.delivery_limit = 3;
-    r.facts.replicas.n = 1;
+    r.facts.intake.delivery_limit = 10;
+    r.facts.replicas.n = 8;
     pass(&r, 10);
-    r.facts.replicas.n = 2;
+    r.facts.replicas.n = 9;
     pass(&r, 6);
     ck_assert(forwards_all(&r));
     pass(&r, 2);
     ck_assert(is_stopped_by(&r, FORWARD_DELIVERY_LIMIT));
-    r.facts.replicas.n = 1;
+    r.facts.replicas.n = 8;
     pass(&r, 50);
     ck_assert(is_stopped_by(&r, FORWARD_DELIVERY_LIMIT));
-    r.facts.intake.delivery_limit = 4;
+    r.facts.intake.delivery_limit = 11;
     pass(&r, 4);
     ck_assert(forwards_all(&r));
 }
@@ -682,12 +682,24 @@ START_TEST(a_low_limit_starves_no_worker_of_only_the_work_queue)
 {
     struct replica r = replica_with(2, 2);
     r.facts.intake.has_delivery_limit = true;
-    r.facts.intake.delivery_limit = 2;
+    r.facts.intake.delivery_limit = 9;
     pass(&r, 3);
     ck_assert(is_stopped_by(&r, FORWARD_DELIVERY_LIMIT) && r.n_stops == 0);
     set_consumers(&r, 2, 3);
     pass(&r, 4);
     ck_assert(r.d.publishes && r.d.delivery_limit_is_low && r.d.limit == 1);
+}
+END_TEST
+
+START_TEST(a_work_queue_without_priorities_gets_jobs_only_for_its_own_workers)
+{
+    struct replica r = replica_with(2, 2);
+    r.facts.work.lacks_priorities = true;
+    pass(&r, 3);
+    ck_assert(is_stopped_by(&r, FORWARD_NO_PRIORITIES) && r.n_stops == 0);
+    set_consumers(&r, 0, 2);
+    pass(&r, 5);
+    ck_assert(forwards_all(&r));
 }
 END_TEST
 
@@ -920,6 +932,7 @@ Suite *suite(void)
         jobs_stay_in_the_intake_while_the_work_queue_would_drop_them,
         too_few_workers_do_not_keep_a_work_queue_that_drops_jobs_open,
         a_work_queue_that_drops_jobs_starves_no_worker_of_its_own,
+        a_work_queue_without_priorities_gets_jobs_only_for_its_own_workers,
         one_count_does_not_open_a_work_queue_that_drops_jobs,
         nothing_is_forwarded_until_the_policies_are_known,
         unseen_policies_stop_the_forwarding_unless_a_worker_would_starve,
