@@ -1,10 +1,13 @@
 /*
  * Exercises src/check on an answer of the management API, which it gets for every question.
  *
- * The questions come to an end, the facts hold no negative bound, and the verdict can be printed as JSON.
+ * The questions come to an end, the facts hold no negative bound, and the verdict can be printed as JSON. The words
+ * for a stray worker are one line of UTF-8 without a semicolon or a backtick.
  */
+#include "base/utf8.h"
 #include "check/judge.h"
 #include "check/partition.h"
+#include "check/stray.h"
 #include "fuzz/target.h"
 
 #include <stdlib.h>
@@ -47,6 +50,16 @@ static void check_verdict(json_t *body, const char *yaml, struct server_version 
     conf_fini(&conf);
 }
 
+static void check_stray(const json_t *body)
+{
+    char words[STRAY_WORDS_BYTES];
+    struct stray s = stray_find(body, json_null());
+    stray_take_name(&s, body);
+    stray_print(&s, words);
+    if (!utf8_is_valid(text_of(words)) || strpbrk(words, ";`\n") != NULL)
+        abort();
+}
+
 #define MANAGED "management:\n  uri: http://rabbit.example\n"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -56,6 +69,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (body == NULL)
         return 0;
     check_facts(body, v);
+    check_stray(body);
     check_verdict(body, MANAGED, v);
     check_verdict(body, MANAGED "backend: proxy\n", v);
     json_decref(body);

@@ -135,6 +135,7 @@ unit_tests = {
     'policies': checks_dep,
     'policy_watch': checks_dep,
     'sightings': checks_dep,
+    'stray': checks_dep,
   },
   'restore': {
     'restore_room': restore_dep,
@@ -155,6 +156,8 @@ unit_tests = {
   'sidecar': {
     'breaker': sidecar_dep,
     'rules': sidecar_dep,
+    'stray_search': declare_dependency(dependencies: sidecar_dep,
+      link_args: '-Wl,--wrap=management_ask,--wrap=management_call_free'),
   },
   'proxy': {
     'retries': proxy_dep,

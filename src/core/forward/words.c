@@ -17,6 +17,11 @@ static const char *failure_or(const struct forward_subject *s, const char *other
     return s->failure != NULL && s->failure[0] != '\0' ? s->failure : otherwise;
 }
 
+static bool knows_stray(const struct forward_subject *s)
+{
+    return s->stray != NULL && s->stray[0] != '\0';
+}
+
 static const char *why(enum forward_obstacle obstacle, const struct forward_subject *s)
 {
     switch (obstacle) {
@@ -30,9 +35,10 @@ static const char *why(enum forward_obstacle obstacle, const struct forward_subj
         return "the workers have not been counted yet, or the policies not read";
     case FORWARD_NO_WORKERS: return "no worker consumes the work queue";
     case FORWARD_INTAKE_WORKERS:
-        return s->may_be_replicas ? "some workers do not consume the work queue, or a replica "
-                                    "that this one cannot hear forwards the jobs"
-                                  : "some workers do not consume the work queue";
+        return s->may_be_replicas && !knows_stray(s)
+                   ? "some workers do not consume the work queue, or a replica "
+                     "that this one cannot hear forwards the jobs"
+                   : "some workers do not consume the work queue";
     case FORWARD_SINGLE_ACTIVE:
         return "the queue has a single active consumer, and workers of two queues would run its "
                "jobs out of order";
@@ -84,7 +90,8 @@ void forward_words(enum forward_obstacle obstacle, const struct forward_subject 
     if (obstacle == FORWARD_NO_WORKERS)
         fix =
             "start workers that consume the work queue. Until then the jobs stay in your queue, so "
-            "workers that poll, and autoscalers, must read that one";
+            "autoscalers must read that one. A worker that polls with basic.get, as Symfony "
+            "Messenger does, cannot join the sidecar: use the proxy for it";
     else if (obstacle == FORWARD_SINGLE_ACTIVE)
         fix = "remove the queue from Harbinger's configuration, because its jobs must keep their "
               "order";
@@ -99,6 +106,9 @@ void forward_words(enum forward_obstacle obstacle, const struct forward_subject 
         fix = subject->loss_fix;
     (void)snprintf(out->why, sizeof out->why, "%s", why(obstacle, subject));
     (void)snprintf(out->fix, sizeof out->fix, "%s", fix);
+    if (obstacle == FORWARD_INTAKE_WORKERS && knows_stray(subject))
+        (void)snprintf(out->why, sizeof out->why, "%s (%s)", why(obstacle, subject),
+                       subject->stray);
     if (obstacle == FORWARD_INTAKE_WORKERS)
         name_the_line(subject, out);
 }

@@ -9,6 +9,7 @@ struct forward_subject {
     const char *failure;         /* what RabbitMQ or the connection has said; may be NULL or "" */
     const char *loss, *loss_fix; /* how the work queue drops jobs; only for FORWARD_WORK_DROPS */
     const char *policy_fix;      /* only for FORWARD_UNSEEN_POLICIES */
+    const char *stray;    /* names a worker that consumes only the intake; may be NULL or "" */
     bool may_be_replicas; /* the intake's other consumers may be replicas that are not known */
 };
 
