@@ -101,7 +101,8 @@ def _pause_and_resume(operator):
             operator.ask("cancel_consumer", queue=queue["name"])
         operator.await_queues()
         for queue in order:
-            operator.ask("add_consumer", queue=queue["name"], exchange=queue["exchange"]["name"], routing_key=queue["routing_key"])
+            operator.ask("add_consumer", queue=queue["name"], exchange=queue["exchange"]["name"],
+                         routing_key=queue["routing_key"])
         operator.await_queues("celery", WORK)
         operator.run_a_task()
 
@@ -119,12 +120,12 @@ def _name_tasks(operator):
     for name in operator.ask("registered", builtins=True):
         operator.ask("rate_limit", task_name=name.split()[0], rate_limit="1000/s")
         operator.ask("time_limit", task_name=name.split()[0], soft=3000, hard=3600)
+    operator.send("held", countdown=3600)
+    later = operator.await_ids("scheduled", 1)
     operator.send("held")
     ids = operator.await_ids("active", 1)
     operator.send("held")
     ids += operator.await_ids("reserved", 1)
-    operator.send("held", countdown=3600)
-    later = operator.await_ids("scheduled", 1)
     assert set(operator.ask("query_task", ids=ids + later)) >= set(ids)
     for question in QUESTIONS:
         operator.ask(question)
@@ -146,7 +147,7 @@ def every_command_takes_the_names_that_others_return_and_ends_no_worker():
             _name_only_work_queues(operator)
             for command in "enable_events", "disable_events", "heartbeat":
                 operator.ask(command)
-            operator.ask("election", id="1", topic="none")
+            operator.tell("election", id="1", topic="none")  # with gossip, plain Celery exits at an election without peers
             if "revoke_by_stamped_headers" in known:
                 operator.ask("revoke_by_stamped_headers", headers=["stamp=none"])
             _name_tasks(operator)

@@ -21,7 +21,7 @@ endforeach
 
 # The fixed samples of the generated comparisons. `scripts/test --long generated` plays the whole sets.
 foreach name, options : {'generated': ['--only', 'rules', '--at-once', '4'],
-                         'generated_workers': ['--only', 'workers', '--at-once', '6']}
+                         'generated_workers': ['--only', 'workers', '--at-once', '8']}
   test(name, with_rabbit, args: ['--needs', 'aio_pika gevent java node pip', '--plugins', 'rabbitmq_management',
       '--conf', 'collect_statistics_interval = 1000', python.full_path(), files('test_generated.py')] + options,
     suite: ['clients', 'sidecar'], protocol: 'tap', env: live_env, timeout: 600, priority: 2, depends: [harbinger_cli, harbingerd])

@@ -72,7 +72,7 @@ def compare_workers(scenario, driver):
         with workers_play.Run(scenario, driver, is_plain) as run:
             return run.play(), run.log()
 
-    if scenario.queue == "quorum" and harness.rabbitmq_major() < 4:
+    if scenario.is_quorum and harness.rabbitmq_major() < 4:
         raise harness.Skip("a quorum queue of RabbitMQ 3 has no priorities")
     with concurrent.futures.ThreadPoolExecutor(2) as pool:
         (plain, _), (sidecar, log) = pool.map(play_once, (True, False))
@@ -144,6 +144,8 @@ def main():
     print(f"1..{len(todo)}", flush=True)
     n_failed = 0
     with Libraries() as libraries, contextlib.ExitStack() as stack:
+        if any(isinstance(scenario, workers.Scenario) for scenario in todo):
+            stack.enter_context(harness.permitted("global_qos"))  # each scenario's tap can deny it
         pool = concurrent.futures.ThreadPoolExecutor(at_once)
         stack.callback(pool.shutdown, cancel_futures=True)
         futures = [pool.submit(verdict, scenario, libraries) for scenario in todo]

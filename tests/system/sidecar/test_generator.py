@@ -113,7 +113,7 @@ def _outcome(scenario, story, **facts):
     """Each step of `story` is an event, its jobs, and optionally more members of the event."""
     scenario = workers.parse(scenario)
     record = [floor.Event(what, 0, job)._replace(**dict(*more)) for what, some, *more in story for job in some]
-    return promises.Outcome(scenario, jobs.plan(scenario), **{"has_global_prefetch": False, "record": record, **facts})
+    return promises.Outcome(scenario, jobs.plan(scenario), record=record, **facts)
 
 
 def _broken(scenario, story, **facts):
@@ -129,7 +129,7 @@ def _one_by_one(some):
 
 
 def a_worker_may_hold_its_own_prefetch_and_what_a_row_allows():
-    late, early = "celery,solo,late,4,1,classic,eta,restart", "celery,solo,early,4,1,classic,eta,restart"
+    late, early = "celery,solo,late,4,1,classic,eta,restart,denied", "celery,solo,early,4,1,classic,eta,restart,denied"
     from_intake = [("take", _jobs(4)), ("take", _jobs(1, "export"), {"queue": "jobs0"})]
     equal(_broken(late, [("take", _jobs(4)), ("take", _jobs(2, "tomorrow"))]), "")
     equal(_broken(late, [("take", _jobs(4)), ("release", _jobs(1)), ("take", _jobs(1, "export"))]), "")
@@ -137,23 +137,23 @@ def a_worker_may_hold_its_own_prefetch_and_what_a_row_allows():
     equal(_broken(late, from_intake, daemon_left_at=4), "")
     equal(_broken(late, [("take", _jobs(1, "export"), {"consumer": "old"}), ("take", _jobs(4))]), "")
     assert "held 5 jobs" in _broken(late, [("take", _jobs(2, "export"), {"consumer": "old"}), ("take", _jobs(4))])
-    for story, facts in (([("take", _jobs(5))], {"daemon_left_at": 0}), (from_intake, {}),
-                         (from_intake, {"daemon_left_at": 0, "has_global_prefetch": True})):
-        assert "held 5 jobs" in _broken(late, story, **facts), (story, facts)
+    for scenario, story, facts in ((late, [("take", _jobs(5))], {"daemon_left_at": 0}), (late, from_intake, {}),
+                                   (late.replace("denied", "permitted"), from_intake, {"daemon_left_at": 0})):
+        assert "held 5 jobs" in _broken(scenario, story, **facts), (scenario, story, facts)
 
 
 def only_a_worker_with_several_queues_may_pass_a_held_job_and_not_for_long():
     def passed_by(count):
         return [("take", _jobs(1, "report")), *_one_by_one(_jobs(count, "thumbnail"))]
 
-    assert "while the worker held report.0" in _broken("celery,solo,late,4,1,classic,plain,nothing", passed_by(1))
-    equal(_broken("celery,solo,late,4,2,classic,plain,nothing", passed_by(21)), "")
-    assert "22 later jobs" in _broken("celery,solo,late,4,2,classic,plain,nothing", passed_by(22))
-    equal(_broken("pika,pool,late,fixed,1,classic,plain,nothing", passed_by(9)), "", "beside a job on its way to a free slot")
+    assert "while the worker held report.0" in _broken("celery,solo,late,4,1,classic,plain,nothing,denied", passed_by(1))
+    equal(_broken("celery,solo,late,4,2,classic,plain,nothing,denied", passed_by(21)), "")
+    assert "22 later jobs" in _broken("celery,solo,late,4,2,classic,plain,nothing,denied", passed_by(22))
+    equal(_broken("pika,pool,late,fixed,1,classic,plain,nothing,unasked", passed_by(9)), "", "beside a job on its way to a free slot")
 
 
 def long_jobs_may_go_first_only_if_the_daemon_says_why():
-    scenario = "pika,serial,late,auto,1,classic,plain,nothing"
+    scenario = "pika,serial,late,auto,1,classic,plain,nothing,unasked"
     plan = jobs.plan(workers.parse(scenario))
     equal(_broken(scenario, _one_by_one(plan.short_ones + plan.long_ones)), "")
     equal(_broken(scenario, _one_by_one(plan.long_ones + plan.short_ones), is_prefetch_named=True), "")
@@ -161,7 +161,7 @@ def long_jobs_may_go_first_only_if_the_daemon_says_why():
 
 
 def a_repeated_job_and_a_greedy_newcomer_are_found():
-    scenario = "pika,serial,late,auto,1,classic,plain,join"
+    scenario = "pika,serial,late,auto,1,classic,plain,join,unasked"
     assert "more than once" in _broken(scenario, _one_by_one(_jobs(1) * 2))
     equal(_broken(scenario, [("take", _jobs(5), {"worker": 1})], burst_shared_at=5), "")
     assert "joining worker took 6" in _broken(scenario, [("take", _jobs(6), {"worker": 1})], burst_shared_at=6)

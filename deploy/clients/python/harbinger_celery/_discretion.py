@@ -1,10 +1,10 @@
 """Keeps a task's data out of the events that only this package has turned on. `c` is the worker's Consumer.
 
-Everybody who may read the exchange celeryev gets the events, and the daemon needs only their ids, times and outcomes. So they lose
-the arguments, the result and the traceback, and an exception is reduced to its class.
+Everybody who may read the exchange celeryev gets the events, and the daemon needs only their ids, times and outcomes. So they
+lose the arguments, the result and the traceback, and an exception is reduced to its class.
 
-The events are whole wherever plain Celery would send them: with -E or worker_send_task_events, and from the command enable_events,
-which Flower sends, until disable_events.
+The events are whole wherever plain Celery would send them: with -E or worker_send_task_events, and from the command
+enable_events, which Flower sends, until disable_events.
 """
 from __future__ import annotations
 

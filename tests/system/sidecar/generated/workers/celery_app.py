@@ -14,7 +14,7 @@ if "--pool=gevent" in sys.argv:
 import socket  # noqa: E402
 
 import celery  # noqa: E402
-import kombu  # noqa: E402
+import kombu.transport.pyamqp  # noqa: E402
 from celery.worker.autoscale import Autoscaler  # noqa: E402
 from celery.worker.consumer import Consumer  # noqa: E402
 
@@ -48,6 +48,8 @@ app.conf.update(
     control_queue_exclusive=True, event_queue_exclusive=True)  # as RabbitMQ 4.3 demands
 for kind, rate_limit in SETUP["rate_limits"].items():
     app.task(work, name=kind, bind=True, rate_limit=rate_limit, throws=(ValueError,))
+if not SETUP["asks_for_global_qos"]:
+    kombu.transport.pyamqp.Transport.qos_semantics_matches_spec = lambda *_: True
 # With a direct exchange the worker keeps the tasks that have an ETA, and this step would only declare 28 queues.
 Consumer.Blueprint.default_steps.remove("celery.worker.consumer.delayed_delivery:DelayedDelivery")
 

@@ -24,8 +24,8 @@ _POOLS = {"autoscale": "--autoscale={slots},1", "solo": "--pool=solo --concurren
 
 def queue_arguments(scenario):
     """Plain RabbitMQ would drop a job that is always requeued at the default delivery limit."""
-    limit = {"x-delivery-limit": 100_000} if scenario.tasks == "always-requeued" else {}
-    return {"x-queue-type": "quorum", **limit} if scenario.queue == "quorum" else {}
+    limit = {"x-delivery-limit": 100_000} if scenario.tasks == "always-requeued" or scenario.meanwhile == "sick" else {}
+    return {"classic": {}, "quorum": {"x-queue-type": "quorum", **limit}, "default-quorum": limit}[scenario.queue]
 
 
 class CeleryWorker(contextlib.ExitStack):
@@ -41,6 +41,7 @@ class CeleryWorker(contextlib.ExitStack):
             python, path = sys.executable, [str(next(pathlib.Path(python).parents[1].glob("lib/python3*/site-packages")))]
         setup = {"path": path, "floor": str(self._folder / "floor"), "broker": uri, "queues": scenario.intakes,
                  "arguments": queue_arguments(scenario), "acks_late": scenario.acks == "late", "multiplier": scenario.multiplier,
+                 "asks_for_global_qos": scenario.global_qos != "unasked",
                  "rate_limits": {kind: jobs.RATE_LIMITS.get(kind) for kind in jobs.kinds_of(scenario)}}
         pool = _POOLS.get(scenario.pool, "--pool={pool} --concurrency={slots}").format(pool=scenario.pool, slots=scenario.slots)
         environment = {name: value for name, value in os.environ.items() if not name.startswith("HARBINGER_WORKER_")}

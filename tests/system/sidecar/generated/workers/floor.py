@@ -8,9 +8,9 @@ import threading
 import time
 import typing
 
-from .jobs import KINDS, Job
+from .jobs import KINDS, ROUND_OF_PAUSES_S, Job
 
-STALLED_AFTER = 60  # seconds without progress; only a failing run waits so long
+STALLED_AFTER = 60 + ROUND_OF_PAUSES_S  # seconds without progress; only a failing run waits so long
 
 
 class Event(typing.NamedTuple):
@@ -36,7 +36,7 @@ class Floor:
         self.record = []
         self._changed = threading.Condition()
         self._jobs, self._holders, self._started, self._ended = {}, {}, set(), set()
-        self._at_gate = collections.Counter()
+        self._at_gate, self._requeues = collections.Counter(), collections.Counter()
         self._is_open, self._is_poison_cured, self._progress_at = True, False, time.monotonic()
 
     def expect(self, job):
@@ -54,6 +54,8 @@ class Floor:
                 self._holders.pop(name, None)
             elif what == "start":
                 self._started.add(name)
+            elif what == "requeue":
+                self._requeues[name] += 1
             elif what == "end":
                 self._ended.add(name)
                 self._progress_at = time.monotonic()
@@ -64,10 +66,11 @@ class Floor:
         job = self._jobs[name]
         self.note("start", worker, name)
         time.sleep(KINDS[job.kind].seconds)
+        if self._must_wait(worker, job):
+            time.sleep(KINDS[job.kind].pause if self._requeues[name] else 0)
+            self.note("requeue", worker, name)
+            return "requeue"
         with self._changed:
-            if self._must_wait(worker, job):
-                self.note("requeue", worker, name)
-                return "requeue"
             self._at_gate[worker] += 1
             self._changed.notify_all()
             self._changed.wait_for(lambda: self._is_open)
@@ -79,9 +82,10 @@ class Floor:
         """An update does not wait for a job that another worker has. On plain RabbitMQ, it could otherwise reach the delivery
         limit, depending on that worker's speed."""
         if job.older:
-            holder = self._holders.get(job.older)
-            return job.older not in self._started and (not holder or holder.worker == worker)
-        return job.kind == "poison" and not self._is_poison_cured
+            with self._changed:
+                holder = self._holders.get(job.older)
+                return job.older not in self._started and (not holder or holder.worker == worker)
+        return (job.kind == "poison" and not self._is_poison_cured) or (job.kind == "text" and worker == 0)
 
     def set_gate(self, is_open):
         with self._changed:
@@ -96,6 +100,9 @@ class Floor:
 
     def n_started(self, jobs):
         return sum(job.name in self._started for job in jobs)
+
+    def n_requeues(self, job):
+        return self._requeues[job.name]
 
     def unfinished(self, jobs):
         return [job for job in jobs if job.name not in self._ended]

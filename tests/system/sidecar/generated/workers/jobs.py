@@ -8,6 +8,7 @@ class Kind(typing.NamedTuple):
     lessons: int = 3  # the durations that the daemon gets before the first worker starts
     can_wait: bool = False  # a worker may have it and be unable to start it
     is_parked: bool = False  # it need not run before the end
+    pause: float = 0  # the seconds before each requeue but the first
 
 
 # Where there are only two priorities, only the longest kind gets the lower one. So reports are taught after the first backlog.
@@ -18,6 +19,8 @@ KINDS = {
     "report": Kind(1.5, lessons=0),
     "broken": Kind(0.02),  # always fails
     "update": Kind(0.05, can_wait=True),  # is requeued until an older job has started
+    "reply": Kind(0.05, can_wait=True, pause=1),  # likewise
+    "text": Kind(0.05, can_wait=True),  # is requeued by the sick worker, which is the first
     "poison": Kind(0.05, can_wait=True),  # is requeued until all other jobs have ended
     "reminder": Kind(0.02, can_wait=True),  # has an ETA that is near
     "tomorrow": Kind(0.02, can_wait=True, is_parked=True),  # has one that is not
@@ -26,9 +29,11 @@ KINDS = {
 }
 RATE_LIMITS = {"call": "5/s", "rare": "1/h"}
 COUNTDOWNS = {"reminder": 3, "tomorrow": 86400}
+ROUND_OF_PAUSES_S = 36  # for all replies to fail once; longer than any fixed time for which a package sets a job aside
+N_TRICKLING = 75  # mails beside the sick worker's text
 
 # For the values of the row `tasks`: the kind that is mixed into a backlog, and the kind that stays in a worker's prefetch.
-_MIXED_IN = {"failing": "broken", "requeued": "update", "eta": "reminder", "rate-limit": "call"}
+_MIXED_IN = {"failing": "broken", "requeued": "update", "paused": "reply", "eta": "reminder", "rate-limit": "call"}
 _BLOCKING = {"always-requeued": "poison", "eta": "tomorrow", "rate-limit": "rare"}
 
 
@@ -48,10 +53,12 @@ class Plan(typing.NamedTuple):
     blockers: list[Job]
     burst: list[Job]
     flood: list[Job]
+    texts: list[Job]
+    trickle: list[Job]
 
 
 def kinds_of(scenario):
-    return ["mail", "export", "thumbnail", "report",
+    return ["mail", "export", "thumbnail", "report", *["text"] * (scenario.meanwhile == "sick"),
             *(kinds[scenario.tasks] for kinds in (_MIXED_IN, _BLOCKING) if scenario.tasks in kinds)]
 
 
@@ -73,7 +80,7 @@ def _n_short_ones(scenario):
 def most_long_ones_first(scenario):
     """For each slot, a narrow worker has the running job, one in reserve from each queue, and at most one more. A quorum queue
     with two priorities also lets a long job through before every two short ones."""
-    return scenario.slots * (len(scenario.intakes) + 2) + _n_short_ones(scenario) * (scenario.queue == "quorum")
+    return scenario.slots * (len(scenario.intakes) + 2) + _n_short_ones(scenario) * scenario.is_quorum
 
 
 def plan(scenario):
@@ -97,10 +104,14 @@ def plan(scenario):
 
     burst = some(8 * slots, "report" if others else "export")
     if scenario.tasks in _MIXED_IN:
-        mixed_in = some(2 * slots + 1, _MIXED_IN[scenario.tasks])
-        if scenario.tasks == "requeued":
-            mixed_in = [job._replace(older=older.name) for job, older in zip(mixed_in, burst[-len(mixed_in):])]
+        kind = _MIXED_IN[scenario.tasks]
+        mixed_in = some(round(ROUND_OF_PAUSES_S / KINDS[kind].pause) * slots if KINDS[kind].pause else 2 * slots + 1, kind)
+        if scenario.tasks in ("requeued", "paused"):
+            olders = itertools.cycle(burst[-2 * slots - 1:])
+            mixed_in = [job._replace(older=older.name) for job, older in zip(mixed_in, olders)]
         burst += mixed_in
     # With several queues, the flood is more work than may pass a job that the worker holds.
     flood = some(36 * slots, "thumbnail", others) if others else some(8 * slots, "mail")
-    return Plan(waiting, long_ones, short_ones, routine, blockers, burst, flood)
+    is_sick = scenario.meanwhile == "sick"
+    return Plan(waiting, long_ones, short_ones, routine, blockers, burst, flood,
+                texts=some(is_sick, "text"), trickle=some(N_TRICKLING * is_sick, "mail"))

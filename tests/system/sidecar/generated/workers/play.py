@@ -7,6 +7,8 @@ backlogs follow. Each is published while the gate keeps a job in every slot.
    This backlog shows whether short jobs go first.
 2. The scenario's special tasks and its event meet a burst of long jobs. When most of those have started, short jobs flood in,
    through the other queues if there are any.
+
+An operator's commands come between the two. A sick worker shows itself after them, when the queues are nearly idle.
 """
 import datetime
 import functools
@@ -14,17 +16,21 @@ import json
 import pathlib
 import subprocess
 import tempfile
+import time
 
 import pika
 from rig import Application, equal, harness, wait_until
 
 from . import crew, jobs, promises
 from .floor import Floor
+from .remote import QUESTIONS, Remote
 from .tap import Tap
 
 DELAY_S = 0.05  # of the slower link, in each direction
 LESSONS_AT_ONCE = 6
 LOGGED_EVENTS = 2000
+N_SICK_REQUEUES = 6
+TRICKLE_S = 0.2  # between two jobs, so that a package never sees a second of silence
 
 
 class Stalled(Exception):
@@ -43,8 +49,7 @@ class Run(Application):
         self.producer = None  # as the daemon's keys name it
         self.gain = ""  # what `harbinger gain` has said, once the daemon had the problem large_prefetch
         self.callback(self.floor.set_gate, True)
-        is_global = scenario.library == "celery" and scenario.queue == "classic" and harness.rabbitmq_version() < (4, 3)
-        self.outcome = promises.Outcome(scenario, self.plan, is_global)
+        self.outcome = promises.Outcome(scenario, self.plan)
 
     def log(self):
         workers = "".join(f"worker {number}: {line}\n" for number, worker in enumerate(self.workers)
@@ -110,7 +115,8 @@ class Run(Application):
     def add_worker(self):
         """Returns when it consumes each queue, and the daemon forwards."""
         number = len(self.workers)
-        tap = self.enter_context(Tap(harness.amqp_port(), lambda what, *job: self.floor.note(what, number, *job)))
+        tap = self.enter_context(Tap(harness.amqp_port(), lambda what, *job: self.floor.note(what, number, *job),
+                                     denies_global_qos=self.scenario.global_qos == "denied"))
         self.taps.append(tap)
         self.workers.append(self.enter_context(crew.start(self.scenario, self.driver, self.is_plain, self.v.uri(port=tap.port),
                                                           functools.partial(self.floor.perform, number))))
@@ -167,7 +173,7 @@ class Run(Application):
 
     def feed(self, backlog):
         """Lets the daemon forward all these jobs. On a quorum queue its prefetch begins at 1, and workers get the rest."""
-        at_once = len(self.queues) if self.scenario.queue == "quorum" else len(backlog)
+        at_once = len(self.queues) if self.scenario.is_quorum else len(backlog)
         for first in range(0, len(backlog), at_once):
             self.submit(backlog[first:first + at_once])
             self.await_intakes()
@@ -184,6 +190,9 @@ class Run(Application):
     # ---- the story
 
     def begin(self):
+        if self.scenario.queue == "default-quorum":
+            harness.evaluate(f'ok = rabbit_vhost:update_metadata(<<"{self.v.name}">>, #{{default_queue_type => <<"quorum">>}}, '
+                             '<<"test">>).')
         for intake in self.scenario.intakes:
             self.v.declare(intake, crew.queue_arguments(self.scenario))
         if self.scenario.library == "celery":  # as earlier workers have left it
@@ -211,6 +220,22 @@ class Run(Application):
         self.floor.set_gate(True)
         self.await_ends(long_ones + self.plan.short_ones)
 
+    def maintain(self):
+        """Plays a script that inspects the worker, and pauses and resumes it. It gives each name back as it has got it."""
+        remote = Remote(self.v.channel)
+        answers = {question: remote.ask(question) for question in QUESTIONS}
+        remote.ask("query_task", ids=[one["request"]["id"] for one in answers["scheduled"]])
+        for task in answers["registered"]:
+            remote.ask("time_limit", task_name=task.split()[0])
+        names = remote.queues()
+        for name in names:
+            remote.ask("cancel_consumer", queue=name)
+        remote.await_queues([])
+        for name in names:
+            remote.ask("add_consumer", queue=name)
+        remote.await_queues(names)
+        self.await_forwarding()
+
     def strike(self, backlog):
         """The scenario's event comes before these jobs. A daemon that restarts is away while they are published."""
         meanwhile = self.scenario.meanwhile
@@ -226,6 +251,8 @@ class Run(Application):
         plan, scenario = self.plan, self.scenario
         if self.daemon and plan.burst[0].kind == "report":
             self.report([("report", {"key": f"{self.producer}/report"})] * LESSONS_AT_ONCE, LESSONS_AT_ONCE)
+        if scenario.meanwhile == "control":
+            self.maintain()
         self.submit(plan.routine)
         self.await_ends(plan.routine)
         self.submit(plan.blockers)
@@ -256,11 +283,31 @@ class Run(Application):
                 self.await_ends(batch)
             self.outcome.is_prefetch_named = is_named
 
+    def relieve_sick_worker(self, text):
+        """Each mail waits for the one before, so a busy machine lets fewer of them pass the text."""
+        def is_given_back():
+            return self.floor.n_requeues(text) >= N_SICK_REQUEUES
+
+        sent = [text]
+        self.submit(sent)
+        for mail in self.plan.trickle:
+            sent.append(mail)
+            self.submit([mail])
+            if not self.floor.wait(lambda: is_given_back() or not self.floor.unfinished(sent[-1:])) or is_given_back():
+                break
+            time.sleep(TRICKLE_S)
+        if not is_given_back():
+            self.outcome.failures.append(f"a sick worker kept a job from its peers while {len(sent) - 1} later ones were sent")
+        self.add_worker()
+        self.await_ends(sent)
+
     def finish(self):
         """Only the parked jobs may be left. A job that RabbitMQ has twice runs again meanwhile."""
         blockers = self.plan.waiting + self.plan.blockers
         self.floor.cure_poison()
         self.await_ends([job for job in blockers if not jobs.KINDS[job.kind].is_parked])
+        for text in self.plan.texts:
+            self.relieve_sick_worker(text)
         wait_until(lambda: self.n_in_queues() == len(self.floor.unfinished(blockers)),
                    what=lambda: f"{len(self.floor.unfinished(blockers))} jobs in RabbitMQ, not {self.n_in_queues()}")
         self.await_forwarding()

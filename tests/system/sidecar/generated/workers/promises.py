@@ -7,12 +7,14 @@ every job         It runs once, and the workers live. A job whose ETA or rate li
 held jobs         A worker never has more than the application's prefetch allows.
 passed jobs       No job starts while one that the worker took earlier waits in it.
 slots             Each gets a job at the gate, also while jobs that cannot start fill a narrow prefetch.
+a sick worker     It does not keep a job that it requeues while no other job waits, although a trickle of jobs goes on.
+remote control    Every command is answered. A worker that is paused and resumed by the names that it lists goes on.
 a joining worker  It takes no more of a burst than half, or than on plain RabbitMQ, plus a job for each slot.
 the order         No more long jobs precede the short ones than a narrow worker holds. Otherwise a lasting backlog follows, in
                   which the problem `large_prefetch` and `harbinger gain` must name the prefetch.
 the daemon        It forwards in the end, and does not call a prefetch of up to four jobs for each slot large.
 
-The plain run must pass the first four checks too. DIFFERENCES has the exceptions to the second and the third: jobs that are set
+The plain run must pass the first six checks too. DIFFERENCES has the exceptions to the second and the third: jobs that are set
 aside, jobs that the daemon has left in the intake, a job more for each slot while a consumer is replaced, and a Celery worker's
 turns between its queues.
 """
@@ -32,7 +34,6 @@ class Outcome:
     """What a run has observed. The numbers are places in the record."""
     scenario: Scenario
     plan: Plan
-    has_global_prefetch: bool
     record: list = dataclasses.field(default_factory=list)
     failures: list[str] = dataclasses.field(default_factory=list)  # a wait was in vain, or a worker has ended
     daemon_left_at: int | None = None
@@ -86,14 +87,14 @@ def _second_consumer(moment):
     """Only the jobs from the intake are excused. On a quorum queue, a burst can exceed the prefetch of a daemon that is there."""
     outcome = moment.outcome
     was_away = outcome.daemon_left_at is not None and moment.place >= outcome.daemon_left_at
-    if outcome.has_global_prefetch or not (was_away or outcome.scenario.queue == "quorum"):
+    if outcome.scenario.has_global_prefetch or not (was_away or outcome.scenario.is_quorum):
         return 0
     return min(sum(moment.takes[job].queue == job.queue for job in moment.waiting + moment.running), _prefetched(outcome))
 
 
 def _replaced_consumer(moment):
     """The package cannot count the deliveries that are on their way. Only the jobs of an earlier consumer are excused."""
-    if moment.outcome.has_global_prefetch:
+    if moment.outcome.scenario.has_global_prefetch:
         return 0
     held = moment.waiting + moment.running
     takes = [take for job, take in moment.takes.items() if job in held]
@@ -130,7 +131,7 @@ DIFFERENCES = {
 
 def _prefetched(outcome):
     scenario = outcome.scenario
-    return scenario.own_prefetch * (1 if outcome.has_global_prefetch else len(scenario.intakes))
+    return scenario.own_prefetch * (1 if scenario.has_global_prefetch else len(scenario.intakes))
 
 
 def own_limit(outcome):

@@ -1,4 +1,8 @@
-"""A relay between one worker and RabbitMQ. It tells the floor which jobs the worker takes and gives back, and can add a delay."""
+"""A relay between one worker and RabbitMQ. It tells the floor which jobs the worker takes and gives back, and can add a delay.
+
+It can also deny a global prefetch as RabbitMQ does, by taking the flag off basic.qos. RabbitMQ's own setting applies to the whole
+node, on which other scenarios play meanwhile.
+"""
 import contextlib
 import socket
 import struct
@@ -14,9 +18,9 @@ _PROTOCOL_HEADER_BYTES, _FRAME_HEADER = 8, struct.Struct(">BHI")
 class Tap(contextlib.AbstractContextManager):
     """It calls note("take", name, queue, consumer) and note("release", name). A job's name is its message_id."""
 
-    def __init__(self, broker_port, note):
+    def __init__(self, broker_port, note, denies_global_qos):
         self.delay_s = 0.0  # in each direction
-        self._broker_port, self._note = broker_port, note
+        self._broker_port, self._note, self._denies_global_qos = broker_port, note, denies_global_qos
         self._listener = socket.create_server(("127.0.0.1", 0))
         self.port = self._listener.getsockname()[1]
         threading.Thread(target=self._accept, daemon=True).start()
@@ -39,25 +43,35 @@ class Tap(contextlib.AbstractContextManager):
             downwards.join()
         ledger.close()
 
-    def _relay(self, source, target, read_frame, position):
-        """Each frame is read before its last byte is passed on."""
+    def _relay(self, source, target, read_frame, n_leading):
+        """Each frame is read before it is passed on."""
         stream = b""
         with contextlib.suppress(OSError):
             target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            target.sendall(source.recv(n_leading, socket.MSG_WAITALL) if n_leading else b"")
             while piece := source.recv(65536):
                 time.sleep(self.delay_s)
-                stream += piece
-                while len(stream) >= position + _FRAME_HEADER.size:
-                    kind, _, size = _FRAME_HEADER.unpack_from(stream, position)
-                    end = position + _FRAME_HEADER.size + size + 1
+                stream, frames = stream + piece, []
+                while len(stream) >= _FRAME_HEADER.size:
+                    end = _FRAME_HEADER.size + _FRAME_HEADER.unpack_from(stream)[2] + 1
                     if len(stream) < end:
                         break
-                    if kind in (pika.spec.FRAME_METHOD, pika.spec.FRAME_HEADER):
-                        read_frame(pika.frame.decode_frame(stream[position:end])[1])
-                    stream, position = stream[end:], 0
-                target.sendall(piece)
+                    frames.append(self._inspect(stream[:end], read_frame))
+                    stream = stream[end:]
+                target.sendall(b"".join(frames))
         with contextlib.suppress(OSError):
             target.shutdown(socket.SHUT_RDWR)
+
+    def _inspect(self, raw, read_frame):
+        """Returns the bytes to pass on."""
+        if raw[0] not in (pika.spec.FRAME_METHOD, pika.spec.FRAME_HEADER):
+            return raw
+        frame = pika.frame.decode_frame(raw)[1]
+        read_frame(frame)
+        if self._denies_global_qos and isinstance(getattr(frame, "method", None), Basic.Qos):
+            frame.method.global_qos = False
+            return frame.marshal()
+        return raw
 
 
 class _Ledger:
