@@ -36,6 +36,8 @@
  *   levels that stay apart    all                                none on RabbitMQ 3, two on 4.0 to 4.2, all from 4.3 on
  *   a global prefetch         works                              is refused
  *
+ * Behind a classic intake, a classic work queue is created on the intake's node (queue/placement.h).
+ *
  * A max-length on a classic work queue limits the jobs that are at risk on its node, but also the gain.
  */
 #ifndef HARBINGER_CONFIG_WORK_QUEUE_H

@@ -244,8 +244,9 @@ static void put_quorum_choices(struct init_writer *w, const struct init_plan *pl
              "%s     For the full gain, use the proxy, or set work.type: classic (not replicated) "
              "before step 2.\n",
              prefix,
-             server_version_at_least(version, 4, 0) ? "less before RabbitMQ 4.3"
-                                                    : "nothing on RabbitMQ 3",
+             server_version_at_least(version, 4, 0)
+                 ? "less before RabbitMQ 4.3"
+                 : "nothing on RabbitMQ 3, so Harbinger leaves it alone",
              prefix);
 }
 
