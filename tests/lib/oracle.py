@@ -241,6 +241,20 @@ def work_queue_deleted_unnoticed(daemon):
         daemon.signal(signal.SIGCONT)
 
 
+@contextlib.contextmanager
+def work_queue_deleted_in_flight(daemon, between):
+    """A job that is published meanwhile meets a missing work queue, before any count can tell the sidecar."""
+    links = between.links(daemon)
+    between(f"hold {links['publish']} up")
+    yield
+    harness.wait_until(lambda: daemon.status()["intake"]["held"] > 0, what="a job in the sidecar")
+    between(f"hold {links['consume']} both")
+    harness.delete_queues(WORK)
+    between(f"resume {links['publish']} up")
+    harness.wait_until(lambda: daemon.status()["work"]["returned"] > 0, what="a returned job")
+    between(f"resume {links['consume']} both")
+
+
 def kill_with_unacked(daemon, count):
     """Kills a daemon whose acks cannot reach RabbitMQ, once it has `count` unacked messages, and waits until they are back."""
     def unacked():

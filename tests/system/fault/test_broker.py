@@ -24,11 +24,11 @@ def _fresh(settings=None, **options):
     return Daemon({"intake.window": WINDOW, **(settings or {})}, **options)
 
 
-def _by_hand():
+def _by_hand(**options):
     """A daemon that leaves the topology to others, with everything there that it needs."""
     with _fresh():
         pass
-    return Daemon({"amqp.topology": "off", "intake.window": WINDOW})
+    return Daemon({"amqp.topology": "off", "intake.window": WINDOW}, **options)
 
 
 def _declare_work():
@@ -155,17 +155,16 @@ def disk_alarm_that_is_on_at_the_start_is_reported_and_waited_for():
 
 
 def deleted_work_queue_pauses_and_nothing_is_parked_or_acked():
-    with _by_hand() as daemon:
+    with proxy.Proxy(harness.amqp_port()) as between, _by_hand(uri=between.uri()) as daemon:
         first = oracle.publish(500)
         oracle.wait_forwarded(daemon)
         tally = oracle.Tally().drain()
         acked = daemon.status()["intake"]["acked"]
-        with oracle.work_queue_deleted_unnoticed(daemon):
-            second = oracle.publish(10, 500)  # few, because after 5 s without a job the sidecar counts before it publishes
+        with oracle.work_queue_deleted_in_flight(daemon, between):
+            second = oracle.publish(10, 500)
         third = oracle.publish(1490, 510)
         wait_until(lambda: _work(daemon)["state"] == "paused", what=lambda: f"paused: {_work(daemon)}")
         returned = _work(daemon)["returned"]
-        assert returned > 0, "nothing was returned"
         time.sleep(2.5)  # a few trials
         status = daemon.status()
         equal(status["intake"]["acked"], acked, "acked")

@@ -91,12 +91,12 @@ def a_missing_work_queue_gets_no_backlog_also_when_no_old_message_is_left():
         connection.channel().queue_declare(INTAKE, durable=True, arguments=STAYS_CONSUMED)
     with Daemon():
         pass
-    with Daemon({"amqp.topology": "off"}) as daemon, harness.connect() as connection:
+    with proxy.Proxy(harness.amqp_port()) as between, Daemon({"amqp.topology": "off"}, uri=between.uri()) as daemon, \
+            harness.connect() as connection:
         channel = connection.channel()
         daemon.wait_room(1)
-        with oracle.work_queue_deleted_unnoticed(daemon):
+        with oracle.work_queue_deleted_in_flight(daemon, between):
             _publish(channel, 1, expiration="2000")
-        wait_until(lambda: daemon.status()["work"]["returned"], what="a queue that is missed")
         wait_until(lambda: daemon.status()["intake"]["held"] == 0, what="all expired")
         returned = daemon.status()["work"]["returned"]
         _publish(channel, count)
