@@ -271,7 +271,9 @@ def _init_looks_for_the_api(backend):
 
 
 def init_finds_the_api_or_names_the_fix():
-    _on_both(_init_looks_for_the_api)
+    """Before RabbitMQ 3.13, a node answers status 500 to one of its first two listings if they overlap."""
+    for backend in BACKENDS:
+        _init_looks_for_the_api(backend)
 
 
 harness.main(globals())
