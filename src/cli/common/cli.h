@@ -35,5 +35,7 @@ size_t cli_print_within(const char *text, size_t width);
 void cli_print_column(const char *text, size_t width);
 /* Prints as many words as fit, and returns the rest of the text. */
 const char *cli_print_words(const char *text, size_t width);
+/* Prints all words, in as many lines as they need. */
+void cli_print_paragraph(const char *text, size_t width);
 
 #endif

@@ -113,3 +113,9 @@ const char *cli_print_words(const char *text, size_t width)
     cli_print_text(text, end, SIZE_MAX);
     return text + end + strspn(text + end, " ");
 }
+
+void cli_print_paragraph(const char *text, size_t width)
+{
+    for (; *text != '\0'; puts(""))
+        text = cli_print_words(text, width);
+}

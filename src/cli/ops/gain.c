@@ -134,12 +134,6 @@ static void print_sample(const json_t *q)
                100 * answer_number(q, "idle_share"));
 }
 
-static void print_paragraph(const char *text)
-{
-    for (; *text != '\0'; puts(""))
-        text = cli_print_words(text, WIDTH);
-}
-
 static void print_queue(const json_t *q, size_t limit)
 {
     answer_print_name(q);
@@ -156,10 +150,10 @@ static void print_queue(const json_t *q, size_t limit)
     }
     const char *notes = answer_text(q, "notes");
     if (notes[0] != '\0') {
-        print_paragraph(notes);
+        cli_print_paragraph(notes, WIDTH);
         puts("");
     }
-    print_paragraph(answer_text(q, "verdict"));
+    cli_print_paragraph(answer_text(q, "verdict"), WIDTH);
 }
 
 static bool is_pending(const json_t *answer)

@@ -10,6 +10,7 @@
 
 enum { KIND_WIDTH = 32, JOB_WIDTH = 26, WORKER_WIDTH = 24, USUAL_ROWS = 15, MOST_ROWS = 100 };
 enum { WORKER_NAME_WIDTH = 50 }; /* in the list of workers */
+enum { WIDTH = 80 };
 
 const struct command_option cli_jobs_options[] = {
     HTTP_GET_OPTIONS,
@@ -186,13 +187,20 @@ static void print_totals(const json_t *q)
         puts("The kinds' counts are estimates. A job is listed after a second or two.");
 }
 
+static void print_labelled(const char *label, const char *text)
+{
+    if (text[0] == '\0')
+        return;
+    fputs(label, stdout);
+    text = cli_print_words(text, WIDTH - strlen(label));
+    puts("");
+    cli_print_paragraph(text, WIDTH);
+}
+
 static void print_obstacle(const json_t *work)
 {
-    if (answer_text(work, "why")[0] == '\0')
-        return;
-    answer_print_text("Not forwarding: ", work, "why");
-    answer_print_text("\nFix: ", work, "fix");
-    puts("");
+    print_labelled("Not forwarding: ", answer_text(work, "why"));
+    print_labelled("Fix: ", answer_text(work, "fix"));
 }
 
 static void print_queue(const json_t *q, size_t limit)

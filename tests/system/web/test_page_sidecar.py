@@ -86,7 +86,10 @@ def a_workers_name_stays_text_and_its_panels_leave_with_it() -> None:
             group.channel.basic_publish("harbinger.reports", "", "[]", pika.BasicProperties(headers=headers, expiration="5000"))
             return bool(page.text("#workers-card"))
         daemon = group.daemon(backend="sidecar")
+        wait_for(daemon, "work.obstacle", "no_workers")
+        assert "\nFix: start workers" in _commands(daemon)[0]
         group.channel.basic_consume(WORK, lambda *_: None)
+        wait_for(daemon, "work.obstacle", "")
         with Page(daemon) as page:
             wait_until(lambda: is_shown_after([{"queue": JOBS, "slots": 4, "busy": 3, "running": []}]), what="the worker")
             assert page.column("#crew")[0].startswith("<img src=x>"), page.text("#crew")
