@@ -30,6 +30,7 @@ unit_tests = {
     'shares': policy_dep,
     'broker': broker_check_dep,
     'broker_owner': broker_check_dep,
+    'broker_deadlines': broker_check_dep,
     'fairness': [broker_check_dep, spill_dep],
     'reserve': broker_check_dep,
     'slots': slots_dep,

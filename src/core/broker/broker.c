@@ -24,6 +24,7 @@ static struct policy *sept_for(struct hb_broker *b)
         .by_levels = o->order == HB_ORDER_SEPT_LEVELS,
         .n_levels = o->levels,
         .workers = o->workers,
+        .wanted_by = &b->wanted_by,
         .estimate = b->events.estimate != NULL ? estimate : NULL,
         .ctx = b,
         .seed = o->seed[0] ^ o->seed[1],
@@ -394,6 +395,7 @@ static void kill_selected(struct hb_broker *b, struct hb_message *m)
 static struct hb_message *next_alive(struct hb_broker *b)
 {
     struct policy_msg *p;
+    b->wanted_by = ttl_wanted_by(&b->ttl);
     while ((p = b->reserve.wanted != 0 ? reserving_next(b) : policy_next(b->policy, b->now)) !=
            NULL) {
         if (!record_expired(record_of(p), b->now))

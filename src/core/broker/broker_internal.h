@@ -65,6 +65,7 @@ struct hb_broker {
         wait_in_worker_ms; /* a moving average of their time from delivery to ack; 0 without such jobs */
     mono_t next_due;       /* running.c looks for kept jobs that are due then */
     struct ttl ttl;
+    mono_t wanted_by; /* ttl_wanted_by at the latest pull, for the policies */
     struct history history;
     struct list dead; /* the oldest first */
     mono_t now;       /* the latest seen */

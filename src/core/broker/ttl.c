@@ -92,3 +92,11 @@ void ttl_remove(struct ttl *t, struct hb_message *m)
     else
         sift_down(t, i, last);
 }
+
+mono_t ttl_wanted_by(const struct ttl *t)
+{
+    if (t->n == 0)
+        return MONO_NEVER;
+    mono_t arrived_at = t->heap[0].m->policy.arrived_at;
+    return arrived_at + (t->heap[0].expires_at / 4 - arrived_at / 4);
+}

@@ -45,4 +45,7 @@ static inline mono_t ttl_next(const struct ttl *t)
     return t->n > 0 ? t->heap[0].expires_at : MONO_NEVER;
 }
 
+/* The end of the first quarter of the life of the message with the earliest deadline, or MONO_NEVER. */
+mono_t ttl_wanted_by(const struct ttl *t);
+
 #endif

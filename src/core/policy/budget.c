@@ -164,6 +164,7 @@ void budget_start(struct budget *b, struct policy_msg *m, double cost_ms, mono_t
     if (is_later(b, m))
         b->later += m->charge;
     b->in_hand++;
+    b->in_hand_us += m->charge;
     count_workers(b, now);
 }
 
@@ -171,6 +172,7 @@ void budget_keep(struct budget *b, struct policy_msg *m)
 {
     if (is_later(b, m))
         b->later -= m->charge;
+    b->in_hand_us -= m->charge;
     m->charge = 0;
     b->in_hand--;
 }
@@ -180,6 +182,7 @@ void budget_undo(struct budget *b, struct policy_msg *m)
     if (is_later(b, m))
         b->later -= m->charge;
     b->in_hand -= !is_kept(m);
+    b->in_hand_us -= m->charge;
     m->waits = true;
     if (is_servable(m))
         consider(b, m);
@@ -223,6 +226,7 @@ void budget_end(struct budget *b, struct policy_msg *m, double duration_ms, mono
     uint64_t cost = occupied_by(b, work);
     if (is_later(b, m))
         b->later += cost - m->charge;
+    b->in_hand_us -= m->charge;
     m->charge = cost;
     b->in_hand--;
     unlink_message(b, m);
@@ -231,6 +235,7 @@ void budget_end(struct budget *b, struct policy_msg *m, double duration_ms, mono
 void budget_drop(struct budget *b, struct policy_msg *m)
 {
     b->in_hand -= !is_kept(m);
+    b->in_hand_us -= m->charge;
     unlink_message(b, m);
 }
 
@@ -300,7 +305,7 @@ struct policy_msg *budget_any(const struct budget *b)
 const char *budget_check(const struct budget *b)
 {
     const struct policy_msg *oldest = NULL, *before = NULL;
-    uint64_t later = 0;
+    uint64_t later = 0, in_hand_us = 0;
     size_t in_hand = 0;
     for (const struct list *node = b->arrivals.next; node != &b->arrivals; node = node->next) {
         const struct policy_msg *m = const_msg_of(node);
@@ -308,6 +313,7 @@ const char *budget_check(const struct budget *b)
             return "the messages are not in the order of their arrival";
         before = m;
         in_hand += !m->waits && !is_kept(m);
+        in_hand_us += m->waits ? 0 : m->charge;
         if (oldest == NULL && is_servable(m)) {
             oldest = m;
             later = account_in(m)->behind;
@@ -319,5 +325,7 @@ const char *budget_check(const struct budget *b)
         return "another message is the oldest";
     if (later != b->later)
         return "the work that overtook the oldest is miscounted";
+    if (in_hand_us != b->in_hand_us)
+        return "the work in hand is miscounted";
     return in_hand == b->in_hand ? NULL : "the messages in hand are miscounted";
 }

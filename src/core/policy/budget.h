@@ -59,6 +59,7 @@ struct budget {
     /* The number of workers is not told: it is the most that were in hand at once during this
      * period and the one before. */
     size_t in_hand, peak, peak_before;
+    uint64_t in_hand_us; /* what those messages are expected to cost */
     mono_t period_ends_at;
 
     /* Of messages that ended lately: their work, how long they were in hand, and the most that one was in hand beyond its work; us. */

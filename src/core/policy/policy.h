@@ -247,6 +247,9 @@ struct policy_sept_options {
 
     uint32_t workers; /* 0: the most in hand at once lately */
 
+    /* Nothing overtakes unless all work can be done by this time. Borrowed; NULL and MONO_NEVER set no such time. */
+    const mono_t *wanted_by;
+
     /* By levels: strict ones, as they were decided at ingress. */
     bool by_levels;
     unsigned n_levels; /* 1..255 */

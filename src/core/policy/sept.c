@@ -93,10 +93,21 @@ bool sept_budget(const struct sept *s, double estimate_ms, mono_t now, struct po
     return true;
 }
 
+/* A job without an estimate may keep its worker for ever. The order by levels keeps no estimates. */
+static bool has_time_to_spare(const struct sept *s, mono_t now)
+{
+    if (s->o.wanted_by == NULL || *s->o.wanted_by == MONO_NEVER)
+        return true;
+    double free_workers = budget_workers(&s->budget) - (double)s->work.n_unknown;
+    double work_ms = waiting_work_ms(s, 1) + (double)s->budget.in_hand_us / 1000;
+    return !s->o.by_levels && free_workers > 0 &&
+           work_ms / free_workers < mono_to_ms(*s->o.wanted_by - now);
+}
+
 bool sept_is_due(const struct sept *s, double estimate_ms, mono_t now)
 {
     double dial = hb_workload_dial(s->o.workload);
-    if (dial <= 0)
+    if (dial <= 0 || !has_time_to_spare(s, now))
         return true;
     if (s->budget.later == 0)
         return false;

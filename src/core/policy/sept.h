@@ -27,6 +27,9 @@
  * waiting work is limited to the number of waiting jobs times the mean job. A burst is exempt, because no later jobs prolong it: the
  * limit is lifted gradually as the mean wait of the waiting jobs rises from 70 % to 100 % of the longest wait.
  *
+ * DEADLINES. While a job with a deadline waits, others overtake only if all work, waiting or running, is expected to be done within
+ * the first quarter of that job's life. Otherwise the oldest job goes next. The margin covers wrong estimates and prefetched jobs.
+ *
  * THE BOUND. Suppose that all durations are known, and that a job would wait for F under FIFO. It then waits for at most the larger of
  *
  *   (1 + patience) x (F + 2 J + own_share x J + grace) + patience x g
@@ -112,7 +115,7 @@ static inline void sept_count_work(struct sept *s, struct sept_work before, stru
 }
 
 /* Whether the budget of the oldest message, of which so much is expected (negative: nothing), is used
- * up: it is to be served now. There is an oldest message. */
+ * up, or a deadline is near: it is to be served now. There is an oldest message. */
 bool sept_is_due(const struct sept *s, double estimate_ms, mono_t now);
 
 /* The same in numbers. False: nothing waits that can be served. */
