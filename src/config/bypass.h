@@ -11,11 +11,8 @@
  * if-unused is the opposite: it is silent about a missing exchange, and is refused for one that has a binding. That is
  * why each marker is the source of a binding. Whoever asks picks the method that is silent for the expected answer.
  *
- * The markers are internal, and earlier releases rely on that flag. RabbitMQ exports the bindings of an internal exchange
- * without the exchange, and cannot import the result. So no marker may stay longer than it is needed.
- *
- * The format has version 1, which stands nowhere in the markers. A daemon before release 0.3.0 does not know them, and
- * goes on holding jobs.
+ * The format has version 2, which stands nowhere in the markers. Those of version 1 are internal, and are read alike. A marker
+ * with a binding must not be internal: RabbitMQ exports such an exchange's bindings without it, and cannot import the result.
  */
 #ifndef HARBINGER_CONFIG_BYPASS_H
 #define HARBINGER_CONFIG_BYPASS_H

@@ -6,16 +6,16 @@
  *                        harbinger.bypass.p1.HASH.PLACE.PART
  *
  * The names begin like those of a bypass, so that a daemon that may read bypasses needs no further permission.
- * The 1 is the format's version, and HASH stands for the queue. Each paused kind has a *place*. Places are numbered from 0 without
+ * The 1 is the version of the names, and HASH stands for the queue. Each paused kind has a *place*. Places are numbered from 0 without
  * a gap, and outlast their pauses, because the first ones each have a spill queue that may still hold jobs. They are
- * deleted when all pauses have ended and those queues have drained, because their bindings spoil RabbitMQ's exports (bypass.h).
+ * deleted when all pauses have ended and those queues have drained.
  *
  * AMQP cannot list exchanges, so a name cannot carry the kind. But RabbitMQ refuses to declare an exchange with other
  * arguments than it has, and says what they are. So the percent-encoded kind stands in the argument alternate-exchange, which is
  * the only one that RabbitMQ compares. The refusal is cut at 255 bytes, so the kind is split into *parts*, and a part that is not
  * full is the last. The same refusal keeps two commands from taking one place.
  *
- * Version 1 is from release 0.4.0. Release 0.3.0 does not see these markers.
+ * The format has version 2. In version 1 the places are internal too, and not only the parts (bypass.h).
  *
  * The module is pure: the daemon and the commands send the questions.
  */

@@ -1,4 +1,4 @@
-"""A daemon obeys the markers of a bypass and a pause that the releases left, and the commands write the same ones."""
+"""A daemon obeys the markers of a bypass and a pause that the releases left, and the commands write those of the latest version."""
 import contextlib
 import pathlib
 import sys
@@ -58,20 +58,38 @@ def the_bypass_marker_of_a_long_name_ends_in_the_same_hash():
     _assert_bypass("compat." + "long." * 48)
 
 
-def pause_markers_are_obeyed_removed_and_written_alike():
-    markers = document("rabbitmq/pause-version-1.json")
+def _assert_pause(version):
+    markers = document(f"rabbitmq/pause-version-{version}.json")
     with _marked(markers["queue"], markers) as (channel, daemon):
         product.wait_until_holding(daemon)
         equal([(row["kind"], row["limit"]) for row in daemon.status()["fairness"]["limits"]], [(markers["kind"], 0)])
         for order, kind in ("resume", markers["kind"]), ("pause", "first"), ("pause", markers["kind"]), ("resume", "first"):
             product.harbinger(order, kind, *daemon.arguments()[1:])
-        _assert_exchanges_exist(channel, markers["exchanges"])
+        _assert_exchanges_exist(channel, document("rabbitmq/pause-version-2.json")["exchanges"])
     harness.delete_queues(*harness.pause_queues(markers["queue"]))
 
 
-def a_pause_without_a_daemon_writes_the_markers_of_0_4():
-    markers = {name: flags for name, flags in topology.objects_of("0.4.0", "pause")["exchanges"].items()
-               if name.startswith("harbinger.bypass")}
+def pause_markers_of_each_version_are_obeyed_removed_and_written_anew():
+    for version in 1, 2:
+        _assert_pause(version)
+
+
+def a_marker_joins_those_of_version_1():
+    markers = document("rabbitmq/pause-version-1.json")
+    with _marked(markers["queue"], markers) as (_, daemon):
+        product.wait_until_holding(daemon)
+        product.harbinger("pause", "first", *daemon.arguments()[1:])
+        equal(sorted(row["kind"] for row in daemon.status()["fairness"]["limits"]), [markers["kind"], "first"])
+        product.harbinger("bypass", markers["queue"], *daemon.arguments()[1:])
+        equal(daemon.status()["hold"]["obstacle"], "bypass")
+        product.harbinger("bypass", markers["queue"], "--off", *daemon.arguments()[1:])
+        product.harbinger("resume", "first", *daemon.arguments()[1:])
+    harness.delete_queues(*harness.pause_queues(markers["queue"]))
+
+
+def a_pause_without_a_daemon_writes_the_markers_under_the_names_of_0_4():
+    markers = {name: {**flags, "internal": bool(flags.get("arguments"))}
+               for name, flags in topology.objects_of("0.4.0", "pause")["exchanges"].items() if name.startswith("harbinger.bypass")}
     with topology.declared(topology.plain_queues(PAUSED_INTAKE)) as channel, contextlib.ExitStack() as stack:
         stack.callback(harness.delete_queues, *harness.pause_queues(PAUSED_INTAKE), exchanges=markers)
         product.command("pause", PAUSED_KIND, backend="proxy", text=product.listing(PAUSED_INTAKE))

@@ -240,8 +240,6 @@ static int switch_queue(struct switching *s, const struct conf *all, const struc
     if (code == CLI_OK) {
         bool is_recorded = turns_on(s) ? marker_set(r, queue) : marker_remove(r, queue);
         code = is_recorded ? await_replicas(s) : marker_failed(r);
-        if (is_recorded && turns_on(s))
-            marker_print_export_note("the bypass ends");
     }
     caller_free(s->caller);
     rabbit_close(r);

@@ -6,19 +6,20 @@
 enum { MAX_ATTEMPTS = 20 };
 
 /* Declares the marker `source`, and binds `destination` to it. Until it has that binding, another reader's question
- * deletes the marker, and so can the end of another queue's bypass. */
+ * deletes the marker, and so can the end of another queue's bypass. RabbitMQ refuses the declaration if the marker exists in
+ * version 1, which serves as well. */
 static bool declare_bound(struct rabbit *r, const char *source, const char *destination)
 {
     amqp_exchange_declare_t declare = {.exchange = lib_string(source),
                                        .type = lib_string("fanout"),
                                        .durable = true,
-                                       .auto_delete = source != destination,
-                                       .internal = true};
+                                       .auto_delete = source != destination};
     amqp_exchange_bind_t bind = {.source = declare.exchange,
                                  .destination = lib_string(destination)};
     for (unsigned attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
-        if (rabbit_call(r, AMQP_EXCHANGE_DECLARE_METHOD, &declare, NULL, NULL) &&
-            rabbit_call(r, AMQP_EXCHANGE_BIND_METHOD, &bind, NULL, NULL))
+        bool exists = rabbit_call(r, AMQP_EXCHANGE_DECLARE_METHOD, &declare, NULL, NULL) ||
+                      r->refused_with == AMQP_PRECONDITION_FAILED;
+        if (exists && rabbit_call(r, AMQP_EXCHANGE_BIND_METHOD, &bind, NULL, NULL))
             return true;
         if (r->refused_with != AMQP_NOT_FOUND)
             break;
@@ -92,16 +93,6 @@ bool marker_read(struct rabbit *r, const char *queue, bool *is_set)
     if (queue != NULL)
         conf_bypass_marker_name(queue, name);
     return find(r, name, true, is_set);
-}
-
-void marker_print_export_note(const char *until)
-{
-    (void)fflush(stdout);
-    fprintf(stderr,
-            "harbinger: note: until %s, RabbitMQ exports definitions that it cannot import or boot "
-            "from. To repair such a backup, delete its bindings whose source begins "
-            "with " CONF_BYPASS_MARKER "\n",
-            until);
 }
 
 /* ---- pauses ---- */

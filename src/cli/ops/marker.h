@@ -23,7 +23,4 @@ bool marker_set_places(struct rabbit *r, unsigned n_places) MUST_CHECK;
 /* Deletes the places of a spent record, whose lanes must be empty. It keeps those that a new pause needs. */
 bool marker_remove_places(struct rabbit *r, unsigned n_places) MUST_CHECK;
 
-/* Tells the operator that the markers spoil an export of RabbitMQ's definitions, and until when. */
-void marker_print_export_note(const char *until);
-
 #endif

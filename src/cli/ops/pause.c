@@ -273,20 +273,15 @@ static int bring_back(struct pause *p)
     return ask_failed(r);
 }
 
-/* A daemon finds a lane by its place, so the places stay while a lane may have jobs. The daemon deletes them later. */
+/* A daemon finds a lane by its place, so the places stay while a lane may have jobs. The daemon deletes those that stay. */
 static void remove_spent_places(struct pause *p)
 {
     struct rabbit *r = p->caller->rabbit;
     struct resumed_lanes lanes;
-    if (p->record.n_places == 0)
-        return;
-    bool ok = marker_read_pauses(r, &p->record) && count_resumed_lanes(p, &lanes);
-    if (ok && p->record.n_places > 0 && !pause_record_is_spent(&p->record))
-        marker_print_export_note("all kinds are resumed");
-    else if (ok && (lanes.filled | lanes.read) != 0)
-        marker_print_export_note("the resumed jobs have run");
-    else if (!ok || !marker_remove_places(r, p->record.n_places))
-        marker_print_export_note("'harbinger spill restore --delete' removes the markers");
+    if (p->record.n_places > 0 && marker_read_pauses(r, &p->record) &&
+        pause_record_is_spent(&p->record) && count_resumed_lanes(p, &lanes) &&
+        (lanes.filled | lanes.read) == 0 && !marker_remove_places(r, p->record.n_places))
+        fprintf(stderr, "harbinger: note: the markers of the ended pauses stay: %s\n", r->why.msg);
 }
 
 /* A daemon may have been deleting spent places until it got the call. Returns false if RabbitMQ fails. */
@@ -319,17 +314,12 @@ static int change(struct caller *c, enum roll_order order, const char *name)
     if (!call(c, order) || !confirm_pause(&p))
         return ask_failed(r);
     int code = report(&p);
-    if (order == ROLL_PAUSES) {
-        if (p.unrecorded.code == 0)
-            marker_print_export_note("the pause ends");
+    if (order == ROLL_PAUSES)
         return code;
-    }
     if (code == CLI_OK)
         code = bring_back(&p);
     if (code == CLI_OK)
         remove_spent_places(&p);
-    else if (p.record.n_places > 0)
-        marker_print_export_note("a resume succeeds, or 'harbinger spill restore --delete' does");
     return code;
 }
 

@@ -56,14 +56,15 @@ def restored_inboxes_are_bounded_and_expire_whatever_the_defaults_and_policies()
         harness.wait_until(lambda: not inboxes.keys() & vhost.queues().keys(), what="the end of the inboxes")
 
 
-def the_commands_tell_of_their_markers_and_leave_none_behind():
+def an_export_during_a_pause_and_a_bypass_can_be_imported_and_no_marker_is_left():
     with Group() as group:
         wait_for(group.daemon(), "replicas.connected", True)
         for words in ("pause", "a"), ("pause", "b"), ("resume", "a"), ("bypass", JOBS):
-            assert "cannot import" in _cli(group, *words), words
-        for words in ("bypass", JOBS, "--off"), ("resume", "b"):
-            assert "cannot import" not in _cli(group, *words), words
+            _cli(group, *words)
         _import(group, _export(group, group.vhost), group.enter_context(Vhost()))
+        for words in ("bypass", JOBS, "--off"), ("resume", "b"):
+            _cli(group, *words)
+        equal(_marker_bindings(group), [])
 
 
 def markers_stay_until_the_resumed_jobs_have_run_even_across_a_crash():
@@ -75,7 +76,7 @@ def markers_stay_until_the_resumed_jobs_have_run_even_across_a_crash():
         _cli(group, "pause", "job")
         group.publish(3)
         wait_for(daemon, "fairness.paused_jobs", 3)
-        assert "until the resumed jobs have run" in _cli(group, "resume", "job")
+        _cli(group, "resume", "job")
         worker.take()
         daemon.kill()
         assert _marker_bindings(group)
