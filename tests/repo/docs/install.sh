@@ -22,7 +22,7 @@ uninstall() {
 }
 
 missing=$(for file in harbinger harbinger.1 harbingerd harbingerd.8 harbinger.yaml.5 harbingerd.service getting-started.md operating.md protocol.md harbinger.proto harbinger-minimal.yaml harbinger.bash _harbinger lab-report plot \
-    README.md LICENSE sept-short.svg worker.py worker.mjs worker.c \
+    README.md LICENSE sept-short.svg worker.py worker.mjs worker.c consume.go \
     send.py harbinger_report.h; do
     [ "$(find "$work" ! -path '*/share/harbinger/clients/*' ! -path '*/examples/*README.md' -type f -name "$file" | wc -l)" -eq 1 ] || echo "$file"
 done)

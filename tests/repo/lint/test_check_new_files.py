@@ -19,7 +19,7 @@ REDUNDANT_C = "static inline int same(int a) { return a == a; }\n"
 @contextlib.contextmanager
 def _tree(files, exempt=()):
     """A project without git, as from an archive."""
-    for tool in "flake8", "mypy", "clang-tidy", "eslint", "tsc", "shellcheck", "checkstyle":
+    for tool in "flake8", "mypy", "clang-tidy", "eslint", "tsc", "shellcheck", "checkstyle", "go", "gofmt":
         if not shutil.which(tool, path="/usr/bin"):
             raise harness.Missing(f"{tool} is not installed")
     with tempfile.TemporaryDirectory() as folder:
@@ -81,6 +81,15 @@ def java_files_are_linted():
         status, output, failures = _check(root)
     equal((status, failures), (1, {"checkstyle fails on tests/New.java"}), output)
     assert "UnusedImports" in output, output
+
+
+def go_files_are_formatted_and_vetted():
+    files = {"deploy/a/main.go": "package main\n\nfunc main()  {}\n",
+             "deploy/b/main.go": "package main\n\nfunc main() {\n\treturn\n\tmain()\n}\n"}
+    with _tree(files) as root:
+        status, output, failures = _check(root)
+    equal((status, failures), (1, {"gofmt fails on deploy/a/main.go", "go fails on ./deploy/b"}), output)
+    assert "unreachable code" in output, output
 
 
 def new_files_may_use_exempt_ones():

@@ -1,5 +1,6 @@
 """How each library's puppet is started, with its package and without."""
 import dataclasses
+import os
 import pathlib
 import shutil
 import subprocess
@@ -65,5 +66,21 @@ def _java(folder):
                   recovers=True)
 
 
+def build_go(sources, folder):
+    """Builds the Go files of `sources` with Debian's amqp091-go, and returns the program."""
+    harness.need("go")
+    settings = {"GO111MODULE": "off", "GOPATH": "/usr/share/gocode", "GOCACHE": str(harness.BUILD / "frameworks/go-cache")}
+    subprocess.run(["/usr/bin/go", "build", "-o", folder / "worker"], cwd=sources, env={**os.environ, **settings},
+                   stdout=sys.stderr, check=True)
+    return folder / "worker"
+
+
+def _go(folder):
+    program = build_go(PUPPETS / "go", folder)
+    return Driver([program, "plain"], [program], has_transactions=False, no_priority=0)
+
+
 # Each function installs its package into an empty folder, and returns a Driver.
 INSTALLERS = {"pika": _pika, "aio-pika": _aio_pika, "amqplib": _amqplib, "java": _java}
+# These are no packages, and play only the scenarios that safety.py lists.
+EXAMPLES = {"go": _go}

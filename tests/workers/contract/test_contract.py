@@ -17,6 +17,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import drivers  # noqa: E402
 import harness  # noqa: E402
 import pika  # noqa: E402
+import safety  # noqa: E402
 import way_back  # noqa: E402
 from harness import equal  # noqa: E402
 from puppet import LIMIT, Refused  # noqa: E402
@@ -1292,6 +1293,19 @@ def a_refused_status_gets_no_warning_and_a_report_resumes_it(s):
 # --- rule 11: dead jobs ---
 
 @_controlled
+def expired_and_rejected_jobs_do_not_run_while_the_daemon_is_away(s):
+    s.declare_way_back()
+    s.forward(*"xyz", expiration="0")
+    worker = s.start(qos=1)
+    s.expect_dead(*"xyz")
+    s.forward("a")
+    worker.job("a")
+    worker.do("reject", "a")
+    s.expect_dead("a")
+    s.expect_jobs(worker, "a")
+
+
+@_controlled
 def a_dead_job_follows_the_intakes_policy_and_disturbs_no_other(s):
     s.declare_way_back()
     worker = s.start(qos=2)
@@ -1549,8 +1563,11 @@ def a_requeued_job_returns_at_once_if_it_has_had_its_turn_or_overtaken_nothing(s
     equal((len(s.wire.frames("Basic.Reject")), s.wire.prefetches(s.work)), (9, [1]), "the rejections and the twins")
 
 
-if len(sys.argv) < 2 or sys.argv[1] not in drivers.INSTALLERS:
-    sys.exit(f"usage: test_contract.py {'|'.join(drivers.INSTALLERS)} [PART-OF-NAME...]")
+WORKERS = {**drivers.INSTALLERS, **drivers.EXAMPLES}
+if len(sys.argv) < 2 or sys.argv[1] not in WORKERS:
+    sys.exit(f"usage: test_contract.py {'|'.join(WORKERS)} [PART-OF-NAME...]")
+LIBRARY = sys.argv.pop(1)
+SAFETY = {name: globals()[name] for names in safety.SCENARIOS.values() for name in names}
 with tempfile.TemporaryDirectory(prefix="harbinger-contract.") as folder:
-    DRIVER = drivers.INSTALLERS[sys.argv.pop(1)](pathlib.Path(folder))
-    harness.main(globals())
+    DRIVER = WORKERS[LIBRARY](pathlib.Path(folder))
+    harness.main(SAFETY if LIBRARY in drivers.EXAMPLES else globals())

@@ -1,0 +1,1 @@
+../../../../../deploy/examples/go/consume.go
