@@ -21,6 +21,7 @@
 #include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/time.h>
 #define MUST(x) ((x) ? (void)0 : errx(1, "failed: %s", #x))
 enum {
@@ -45,6 +46,47 @@ static const char *handle(amqp_bytes_t body)
     while (nanosleep(&t, &t) != 0)
         continue;
     return "ok";
+}
+
+/* Returns the field's value if it has this kind. `table` may be NULL. */
+static const amqp_field_value_t *field(const amqp_table_t *table, const char *name, uint8_t kind)
+{
+    for (int i = 0; table != NULL && i < table->num_entries; i++) {
+        const amqp_table_entry_t *e = &table->entries[i];
+        if (e->key.len == strlen(name) && memcmp(e->key.bytes, name, e->key.len) == 0)
+            return e->value.kind == kind ? &e->value : NULL;
+    }
+    return NULL;
+}
+
+static bool begins_with(amqp_bytes_t text, const char *prefix)
+{
+    return text.len >= strlen(prefix) && memcmp(text.bytes, prefix, strlen(prefix)) == 0;
+}
+
+static bool is(amqp_bytes_t text, const char *word)
+{
+    return text.len == strlen(word) && begins_with(text, word);
+}
+
+/* Whether the job has expired or was rejected in the work queue, and has come back to `queue` to be rejected there
+ * (deploy/clients/CONTRACT.md, rule C). The work queue's limits end no job, and a replayed dead letter has died elsewhere. */
+static bool is_dead(const amqp_envelope_t *job, const char *queue)
+{
+    static const char back[] = "harbinger.back.";
+    const amqp_basic_properties_t *p = &job->message.properties;
+    const amqp_field_value_t *deaths = field(
+        p->_flags & AMQP_BASIC_HEADERS_FLAG ? &p->headers : NULL, "x-death", AMQP_FIELD_KIND_ARRAY);
+    if (!begins_with(job->exchange, back) || deaths == NULL ||
+        deaths->value.array.num_entries == 0 ||
+        deaths->value.array.entries[0].kind != AMQP_FIELD_KIND_TABLE)
+        return false;
+    const amqp_table_t *latest = &deaths->value.array.entries[0].value.table;
+    const amqp_field_value_t *died_in = field(latest, "queue", AMQP_FIELD_KIND_UTF8),
+                             *reason = field(latest, "reason", AMQP_FIELD_KIND_UTF8);
+    return died_in != NULL && reason != NULL && !is(died_in->value.bytes, queue) &&
+           !begins_with(died_in->value.bytes, back) && !is(reason->value.bytes, "maxlen") &&
+           !is(reason->value.bytes, "delivery_limit");
 }
 
 static amqp_connection_state_t open_link(const char *uri)
@@ -198,6 +240,11 @@ int main(int argc, char **argv)
             continue;
         }
         MUST(r.reply_type == AMQP_RESPONSE_NORMAL);
+        if (job.channel == of_queue.channel && is_dead(&job, queue)) {
+            MUST(!amqp_basic_reject(work, job.channel, job.delivery_tag, 0));
+            amqp_destroy_envelope(&job);
+            continue;
+        }
         double started = harbinger_now_ms();
         const char *end = handle(job.message.body);
         double ended = harbinger_now_ms();

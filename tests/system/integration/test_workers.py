@@ -415,6 +415,22 @@ def c_worker_does_not_wait_for_a_silent_work_queue():
         case.run_job(WORK, 2)
 
 
+def c_worker_rejects_dead_jobs_and_runs_the_living_ones():
+    back = f"harbinger.back.{QUEUE}"
+    with _Case(_c()) as case:
+        case.channel.exchange_declare(back, "fanout", durable=True, auto_delete=True)
+        case.channel.queue_bind(QUEUE, back)
+        dead = [[{"queue": WORK, "reason": reason}] for reason in ("expired", "rejected")]
+        living = [[{"queue": WORK, "reason": "maxlen"}], [{"queue": WORK, "reason": "delivery_limit"}],
+                  [{"queue": QUEUE, "reason": "rejected"}], [{"queue": back, "reason": "expired"}], [], [7], None]
+        for number, deaths in enumerate(dead + living):
+            headers = {"x-harbinger-id": str(number), "x-death": deaths}
+            case.channel.basic_publish(back, QUEUE, b'{"ms": 0}', pika.BasicProperties(headers=headers))
+        case.start()
+        equal([int(report["id"]) for report in case.reports(len(living))], list(range(2, 9)), "the jobs that have run")
+        wait_until(lambda: case.ready(DEAD) == len(dead), what="the dead letters")
+
+
 def c_worker_names_what_is_not_there():
     for arguments, words in (([harness.AMQP, "t.none"], "queue 't.none'"),
                              ([harness.AMQP.replace(":guest@", ":wrong@")], "no login as guest to '/'"),
