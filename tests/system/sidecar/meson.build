@@ -19,8 +19,9 @@ foreach name, tags : {'origin': ['rabbitmq3'], 'routing_key': [], 'stray_worker'
     suite: ['integration'] + tags + ['sidecar'], protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])
 endforeach
 
-# The fixed samples of the generated comparisons. `scripts/test --long generated` plays the whole sets.
-foreach name, options : {'generated': ['--only', 'rules', '--at-once', '4'],
+# The fixed samples of the generated comparisons. `scripts/test --long generated` plays the whole sets. Three of the rules'
+# scenarios only wait for a minute.
+foreach name, options : {'generated': ['--only', 'rules', '--at-once', '7'],
                          'generated_workers': ['--only', 'workers', '--at-once', '8']}
   test(name, with_rabbit, args: ['--needs', 'aio_pika gevent java node pip', '--plugins', 'rabbitmq_management',
       '--conf', 'collect_statistics_interval = 1000', python.full_path(), files('test_generated.py')] + options,

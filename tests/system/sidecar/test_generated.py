@@ -19,12 +19,14 @@ import threading
 import time
 import traceback
 
-from generated import differences, play, scenarios
+from generated import broker, differences, play, scenarios
+from generated.comparison import Comparison
 from generated.workers import play as workers_play, promises, scenarios as workers
 from rig import drivers, harness
 
 SAMPLE_SEED = 1
 MOST_FINDINGS = 12  # that are printed for a scenario
+MOST_MIB = 256  # eight times intake.window_bytes
 
 
 class Libraries(contextlib.ExitStack):
@@ -48,19 +50,21 @@ def compare_rules(scenario, driver):
     with play.Run(scenario, driver, is_plain=True) as run:
         controls = run.first_backlog(), run.second_backlog()
     with play.Run(scenario, driver, is_plain=False) as run:
-        first = differences.Comparison(scenario, controls[0], run.first_backlog(), is_first=True, later=controls[1])
-        second = differences.Comparison(scenario, controls[1], run.second_backlog(), is_first=False)
+        first = Comparison(scenario, controls[0], run.first_backlog(), is_first=True, later=controls[1])
+        second = Comparison(scenario, controls[1], run.second_backlog(), is_first=False)
+        of_daemon = []
+        if harness.PLAIN and run.peak_mib() > MOST_MIB:
+            of_daemon.append(f"the daemon has used {run.peak_mib()} MiB")
         try:
             if second.sidecar.obstacle:
                 run.follow_advice()
-            of_advice = []
         except AssertionError as error:
-            of_advice = [str(error)]
+            of_daemon.append(str(error))
         log = run.log()
     if scenario.time != "before" and differences.findings(first):
         with play.Run(scenario, driver, is_plain=True) as run:
             first.unchanged = run.first_backlog(with_change=False)
-    found = differences.findings(first) + differences.findings(second) + of_advice
+    found = of_daemon + differences.findings(first) + differences.findings(second)
     if found:
         print(f"# the daemons' log of {scenario}:\n{log}", file=sys.stderr, flush=True)
     return found
@@ -106,9 +110,9 @@ def verdict(scenario, libraries):
 def generate(seed, only):
     """The whole set of this seed, or the sample if it is None."""
     if seed is None:
-        of_rules, of_workers = scenarios.cover(scenarios.SAMPLE, SAMPLE_SEED), workers.sample(SAMPLE_SEED)
+        of_rules, of_workers = scenarios.sample(SAMPLE_SEED), workers.sample(SAMPLE_SEED)
     else:
-        of_rules, of_workers = scenarios.cover(scenarios.WHOLE, seed), workers.whole(seed)
+        of_rules, of_workers = scenarios.whole(seed), workers.whole(seed)
     return of_rules * (only != "workers") + of_workers * (only != "rules")
 
 
@@ -140,7 +144,7 @@ def chosen():
 def main():
     todo, at_once = chosen()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # by an exception, so that all is cleaned up
-    play.hurry_the_node()
+    broker.hurry_the_node()
     print(f"1..{len(todo)}", flush=True)
     n_failed = 0
     with Libraries() as libraries, contextlib.ExitStack() as stack:

@@ -3,17 +3,19 @@ import copy
 import itertools
 import re
 
-from generated import differences, scenarios
+from generated import differences, fates as fate_rows, scenarios, values
+from generated.comparison import Comparison
 from generated.jobs import Backlog, End, Fate
 from generated.workers import floor, jobs, promises, scenarios as workers
 from rig import equal, harness
 
 DEAD = End("kept.dead.1", "jobs")
 LIMITED = scenarios.parse("quorum,priorities,topic,reject-publish,all-policy,added,short-ttl,argument,celery,crash,kill,shadow")
+CALM = scenarios.parse("quorum,no-priorities,default,exchange,all-policy,before,none,argument,pika,ack,nothing,shadow")
 
 
 def the_whole_sets_have_every_possible_pair():
-    for table, whole in ((scenarios.TABLE, scenarios.cover(scenarios.WHOLE, 1)), (workers.CELERY, workers.whole(1)),
+    for table, whole in ((scenarios.TABLE, scenarios.whole(1)), (workers.CELERY, workers.whole(1)),
                          (workers.OTHERS, workers.whole(1))):
         played = [one._asdict() for one in whole if one.library in table.rows["library"]]
         equal([one for one in played if table.objection(one)], [], "the impossible scenarios")
@@ -23,9 +25,9 @@ def the_whole_sets_have_every_possible_pair():
 
 
 def a_seed_decides_the_scenarios_and_each_can_be_read_back():
-    sample = scenarios.cover(scenarios.SAMPLE, 1)
-    equal(scenarios.cover(scenarios.SAMPLE, 1), sample)
-    assert scenarios.cover(scenarios.SAMPLE, 2) != sample
+    sample = scenarios.sample(1)
+    equal(scenarios.sample(1), sample)
+    assert scenarios.sample(2) != sample
     equal([scenarios.parse(str(one)) for one in sample], sample)
     equal([workers.parse(str(one)) for one in workers.sample(1)], workers.sample(1))
 
@@ -41,9 +43,10 @@ def a_wrong_scenario_is_refused_with_the_reason():
             raise AssertionError(f"{new!r} in place of {old!r} was accepted")
 
 
-def the_table_has_the_manuals_rows():
+def each_excuse_belongs_to_a_row_of_the_manual():
     table = (harness.ROOT / "docs/what-changes.md").read_text(encoding="utf-8").split("\n## Differences\n")[1]
-    equal(sorted(differences.DIFFERENCES), sorted(re.findall(r"^\| (.*?) \|", table, re.M)[1:]))
+    equal(set(differences.DIFFERENCES) - set(re.findall(r"^\| (.*?) \|", table, re.M)), set(), "the rows that it lacks")
+    equal(set(itertools.chain(*differences.DIFFERENCES.values())), {*fate_rows.PREDICATES, *values.PREDICATES})
 
 
 def _findings(scenario, change, rules=None, is_first=True):
@@ -52,8 +55,9 @@ def _findings(scenario, change, rules=None, is_first=True):
                      "rejected": Fate("reject", views=[{}], copies=[(DEAD, {})]),
                      "shed": Fate("ack", copies=[(DEAD, {})])}, rules or {})
     sidecar = copy.deepcopy(plain)
+    sidecar.n_unforwarded = 1
     change(sidecar.fates)
-    return differences.findings(differences.Comparison(scenario, plain, sidecar, is_first))
+    return differences.findings(Comparison(scenario, plain, sidecar, is_first))
 
 
 def no_row_excuses_a_loss_a_wrong_address_or_a_wrong_property():
@@ -66,7 +70,7 @@ def no_row_excuses_a_loss_a_wrong_address_or_a_wrong_property():
     def give_expiration(fates):
         fates["acked"].views[0]["expiration"] = "1500"
 
-    for scenario in LIMITED, *scenarios.cover(scenarios.SAMPLE, 1):
+    for scenario in LIMITED, *scenarios.sample(1):
         rules = {"message-ttl": 1, "max-length": 1}
         equal(_findings(scenario, lambda _: None, rules), [])
         assert "is lost" in _findings(scenario, lose, rules)[0], scenario
@@ -77,7 +81,7 @@ def no_row_excuses_a_loss_a_wrong_address_or_a_wrong_property():
 def a_rejected_job_that_vanishes_excuses_no_accepted_one():
     plain = Backlog({"rejected": Fate("reject", views=[{}]), "late": Fate("ack", is_refused=True)}, {"max-length": 1})
     sidecar = Backlog({**plain.fates, "late": Fate("ack")})
-    found, = differences.findings(differences.Comparison(LIMITED, plain, sidecar, is_first=False))
+    found, = differences.findings(Comparison(LIMITED, plain, sidecar, is_first=False))
     assert found.startswith("job late (ack) is lost"), found
 
 
@@ -88,6 +92,7 @@ def a_row_applies_only_with_its_cause():
     def repeat(fates):
         fates["acked"].views *= 2
         fates["acked"].n_acks = 2
+        fates["acked"].marks = [False, True]
 
     calm = LIMITED._replace(rule="key", second_rule="none", meanwhile="nothing")
     for change in run_shed_job, repeat:
@@ -96,13 +101,97 @@ def a_row_applies_only_with_its_cause():
     assert _findings(LIMITED, repeat, is_first=False)
 
 
+def _of_many(scenario, plain, sidecar, n_changed=24, rules=None, **facts):
+    """The findings if 24 jobs have the fate `plain`, and with the sidecar some of them have another."""
+    before = {f"a{number:02}": plain for number in range(24)}
+    after = {**before, **dict.fromkeys(list(before)[:n_changed], sidecar)}
+    return differences.findings(Comparison(scenario, Backlog(before, rules or {}), Backlog(after, **facts), is_first=True))
+
+
+def _ran(conduct, n_runs, n_acks=0, n_ends=0, **more):
+    return Fate(conduct, views=[{}] * n_runs, n_acks=n_acks, copies=[(DEAD, {})] * n_ends,
+                **{"marks": [run > 0 for run in range(n_runs)], **more})
+
+
+def a_job_that_always_fails_gets_more_deliveries_only_up_to_a_whole_round():
+    limited = CALM._replace(rule="delivery-limit", second_rule="exchange")
+    for n_runs in 13, 24, 34:
+        assert _of_many(limited, _ran("poison", 12, n_ends=1), _ran("poison", n_runs, n_ends=1)), n_runs
+    raised = limited._replace(time="changed")
+    equal(_of_many(raised, _ran("poison", 16, n_ends=1), _ran("poison", 24, n_ends=1)), [])
+    assert _of_many(raised, _ran("poison", 16, n_ends=1), _ran("poison", 25, n_ends=1))
+
+
+def a_kill_repeats_only_the_jobs_in_flight_and_each_once():
+    def findings(n_repeated, n_runs=2):
+        killed = CALM._replace(meanwhile="kill")
+        return _of_many(killed, _ran("ack", 1, 1), _ran("ack", n_runs, n_runs), n_repeated, n_unforwarded=3)
+
+    equal(findings(3), [])
+    assert findings(4) and findings(24) and findings(1, n_runs=3)
+
+
+def a_fault_costs_only_the_held_jobs_a_delivery():
+    def findings(n_jobs, n_runs):
+        scenario = CALM._replace(rule="delivery-limit", meanwhile="stop")
+        return _of_many(scenario, _ran("poison", 12, n_ends=1), _ran("poison", n_runs, n_ends=1), n_jobs, n_unforwarded=2)
+
+    equal(findings(2, 11), [])
+    assert findings(3, 11) and findings(1, 9)
+
+
+def only_at_least_once_repeats_a_dead_letter_and_only_once():
+    def findings(rule, n_ends):
+        return _of_many(CALM._replace(rule=rule), _ran("reject", 1, n_ends=1), _ran("reject", 1, n_ends=n_ends))
+
+    equal(findings("at-least-once", 2), [])
+    for rule, n_ends in ("exchange", 2), ("exchange", 5), ("drop-head", 5), ("at-least-once", 3), ("at-least-once", 5):
+        assert findings(rule, n_ends), (rule, n_ends)
+
+
+def only_a_held_job_runs_after_its_ttl():
+    def findings(n_jobs):
+        return _of_many(CALM._replace(rule="short-ttl", meanwhile="rollback"), _ran("ack", 0, is_overdue=True),
+                        _ran("ack", 1, 1, is_overdue=True), n_jobs, {"message-ttl": 1}, was_restored=True)
+
+    equal(findings(1), [])
+    assert "2 jobs run after they have expired" in findings(2)[0]
+
+
+def a_repeat_needs_the_mark():
+    found = _of_many(CALM, _ran("requeue", 2, 1), _ran("requeue", 2, 1, marks=[False, False]), 1)
+    assert "without the mark" in found[0], found
+    killed = CALM._replace(meanwhile="kill")
+    equal(_of_many(killed, _ran("ack", 1, 1), _ran("ack", 2, 2, marks=[True, False]), 1, n_unforwarded=1), [])
+    assert _of_many(killed, _ran("ack", 1, 1), _ran("ack", 2, 2, marks=[False, False]), 1, n_unforwarded=1)
+
+
+def a_dead_letter_has_the_values_of_the_protocol():
+    def death(queue, reason="rejected", key="jobs"):
+        return {"queue": queue, "reason": reason, "count": 1, "exchange": "", "routing-keys": [key]}
+
+    def findings(**changes):
+        plain = {"user_id": "guest", "priority": 1, "header x-death": [death("jobs")], "header x-first-death-queue": "jobs"}
+        sidecar = {**plain, "priority": 5, "header x-harbinger-priority": "1/5",
+                   "header x-first-death-queue": "harbinger.work.jobs",
+                   "header x-death": [death("jobs"), death("harbinger.work.jobs")], **changes}
+        return _of_many(CALM, *(Fate("reject", views=[{}], copies=[(DEAD, view)]) for view in (plain, sidecar)))
+
+    equal(findings(), [])
+    for field, value in (("header x-death", None), ("user_id", "admin"), ("priority", 9), ("header x-first-death-queue", "other"),
+                         ("header x-death", [death("harbinger.work.jobs", "expired")]),
+                         ("header x-death", [death("harbinger.work.jobs"), death("other")]),
+                         ("header x-death", [death("harbinger.work.jobs", key="other")])):
+        assert any(field in one for one in findings(**{field: value})), (field, value)
+
+
 def a_restored_task_that_meets_a_shorter_ttl_has_its_queues_name_as_the_key():
     def findings(key, ttl):
         plain = Backlog({"acked": Fate("ack", views=[{}], n_acks=1),
                          "rejected": Fate("reject", views=[{}], copies=[(DEAD._replace(routing_key="order.new"), {})])},
                         {"message-ttl": ttl})
         sidecar = Backlog({**plain.fates, "acked": Fate("ack", copies=[(DEAD._replace(routing_key=key), {})])}, was_restored=True)
-        return differences.findings(differences.Comparison(scenario, plain, sidecar, is_first=True))
+        return differences.findings(Comparison(scenario, plain, sidecar, is_first=True))
 
     scenario = LIMITED._replace(rule="long-ttl", second_rule="exchange", meanwhile="rollback")
     equal(findings("jobs", 1), [])
@@ -149,7 +238,8 @@ def only_a_worker_with_several_queues_may_pass_a_held_job_and_not_for_long():
     assert "while the worker held report.0" in _broken("celery,solo,late,4,1,classic,plain,nothing,denied", passed_by(1))
     equal(_broken("celery,solo,late,4,2,classic,plain,nothing,denied", passed_by(21)), "")
     assert "22 later jobs" in _broken("celery,solo,late,4,2,classic,plain,nothing,denied", passed_by(22))
-    equal(_broken("pika,pool,late,fixed,1,classic,plain,nothing,unasked", passed_by(9)), "", "beside a job on its way to a free slot")
+    equal(_broken("pika,pool,late,fixed,1,classic,plain,nothing,unasked", passed_by(9)), "",
+          "beside a job on its way to a free slot")
 
 
 def long_jobs_may_go_first_only_if_the_daemon_says_why():

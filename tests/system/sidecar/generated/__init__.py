@@ -5,7 +5,13 @@
     rules.py         the arguments and policies that a scenario gives the queue
     jobs.py          the jobs of a scenario, and what is observed of each
     play.py          plays a scenario on plain RabbitMQ or with the sidecar
+    broker.py        a run's queues, policies and alarm in RabbitMQ
+    retry_loop.py    a run's delay queue
+    link.py          a run's links that fail or stall
+    comparison.py    a backlog in both runs, and the bounds that follow from its scenario
     differences.py   compares the two, and has the table of the differences that remain
+    fates.py         what that table allows in a job's runs and its end
+    values.py        what it allows in a job's properties and headers
     workers/         the same for the rows about workers
 
 The handlers wait at a gate while a backlog is published, so counts decide and no duration does. ../compare plays the scenarios:

@@ -3,21 +3,30 @@ import dataclasses
 import itertools
 import typing
 
-from .rules import LONG_TTL_MS
+from .rules import LONG_TTL_MS, SHORT_TTL_MS
+from .scenarios import INTAKE, PASSES
 
-INTAKE = "jobs"
+WORK = f"harbinger.work.{INTAKE}"
+DELAY = "kept.delay"  # the queue of the retry loop
 JOBS_IN_BACKLOG = 24
 LONG_JOB = 2  # a pass is to put it behind the others
+FIRST_LARGE_JOB, LARGE_BYTES = 9, 8_000_000  # a mover has seen only small ones when it gets there
 MOST_ATTEMPTS = 45  # of a job that always fails; two rounds at RabbitMQ's default delivery limit have 42
 
 PROPERTIES = ("content_type", "delivery_mode", "priority", "correlation_id", "reply_to", "expiration", "message_id", "type",
               "user_id", "app_id")
+_DEATH_FIELDS = ("queue", "reason", "count", "exchange", "routing-keys")
 
 
 class Job(typing.NamedTuple):
     name: str
     conduct: str  # a value of the row `handler`, or "poison"
     properties: dict
+    padding: int = 0  # bytes
+
+    @property
+    def expires_soon(self):
+        return self.properties.get("expiration") == str(SHORT_TTL_MS)
 
 
 class End(typing.NamedTuple):
@@ -32,7 +41,9 @@ class Fate:
     conduct: str
     is_refused: bool = False
     views: list[dict] = dataclasses.field(default_factory=list)  # the handler's, one for each run
+    marks: list[bool] = dataclasses.field(default_factory=list)  # whether each run was marked as redelivered
     n_acks: int = 0
+    is_overdue: bool = False  # its TTL or its expiration was over before the worker went on
     precedes_crash: bool = False  # the worker was killed in its next job
     copies: list[tuple[End, dict]] = dataclasses.field(default_factory=list)
 
@@ -58,16 +69,20 @@ class Backlog:
     fates: dict[str, Fate]
     rules: dict = dataclasses.field(default_factory=dict)
     obstacle: str = ""
-    was_restored: bool = False  # in a rollback, or because a crashed worker took long to start
+    was_restored: bool = False  # in a rollback
+    n_unforwarded: int = 0  # the jobs that the intake and the daemon had when the fault struck
 
 
 def _properties(scenario, name, number, conduct):
     own = {"content_type": "application/json", "delivery_mode": 1 if number % 5 == 0 else 2, "correlation_id": name,
            "reply_to": "answers", "message_id": name, "type": conduct, "user_id": "guest", "app_id": "shop",
-           "headers": {"customer": f"c{number}"}}
-    if scenario.meanwhile == "pass":  # an expiration would prevent it
+           "headers": {"customer": f"c{number}", "loops": "yes" if conduct == "retry" else "no"}}
+    if scenario.meanwhile in PASSES:
         own["headers"]["size"] = "long" if number == LONG_JOB else "short"
-    elif number % 2:
+    if number % 2 and scenario.has_rule("expiration") and conduct != "retry":
+        # Without a priority it stays behind the first job, which does not expire. RabbitMQ ends a job only at the head.
+        return {**own, "expiration": str(SHORT_TTL_MS)}
+    if number % 2 and scenario.meanwhile not in PASSES:
         own["expiration"] = str(2 * LONG_TTL_MS)
     if scenario.priorities == "priorities" and number % 7:
         own["priority"] = (0, 1, 3, 9)[number % 7 % 4]
@@ -79,7 +94,7 @@ def gate(scenario, name):
     return Job(name, "ack", _properties(scenario, name, 0, "ack"))
 
 
-def backlog(scenario, prefix):
+def backlog(scenario, is_first):
     """The handler's row applies to every third or fourth job. Others are acked or rejected, or use up the delivery limit.
 
     A crash costs the start of a worker, so only the jobs at both ends of the backlog cause one.
@@ -89,8 +104,9 @@ def backlog(scenario, prefix):
     jobs = []
     for number, conduct in zip(range(JOBS_IN_BACKLOG), itertools.cycle(conducts)):
         conduct = "ack" if conduct == "crash" and number not in (0, last_turn) else conduct
-        name = f"{prefix}{number:02}"
-        jobs.append(Job(name, conduct, _properties(scenario, name, number, conduct)))
+        name = f"{'a' if is_first else 'b'}{number:02}"
+        is_large = is_first and scenario.meanwhile == "large-pass" and number >= FIRST_LARGE_JOB
+        jobs.append(Job(name, conduct, _properties(scenario, name, number, conduct), LARGE_BYTES * is_large))
     return jobs
 
 
@@ -98,9 +114,15 @@ def action(conduct, attempt):
     """What the handler does at a job's first, second or later attempt."""
     if conduct == "poison":
         return "requeue" if attempt < MOST_ATTEMPTS else "ack"
-    return "ack" if conduct in ("requeue", "crash") and attempt > 1 else conduct
+    if conduct in ("requeue", "crash", "retry") and attempt > 1:
+        return "ack"
+    return "reject" if conduct == "retry" else conduct
 
 
 def view_of(exchange, routing_key, properties, headers):
+    """It leaves out the time of each death."""
+    headers = dict(headers or {})
+    if "x-death" in headers:
+        headers["x-death"] = [{field: death.get(field) for field in _DEATH_FIELDS} for death in headers["x-death"]]
     return {"exchange": exchange, "routing_key": routing_key, **{name: properties.get(name) for name in PROPERTIES},
-            **{f"header {name}": value for name, value in (headers or {}).items()}}
+            **{f"header {name}": value for name, value in headers.items()}}

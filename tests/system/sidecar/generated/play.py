@@ -8,42 +8,30 @@ A run has two backlogs. The worker holds a job while each is published, so the r
 
 If the daemon has then stepped aside, the run follows its advice, which must bring it back.
 """
-import base64
 import json
 import pathlib
 import re
 import subprocess
 import tempfile
-import typing
+import time
 
 import pika
-from rig import Application, Puppet, equal, erlang, evaluate, harness, wait_until
+from rig import Puppet, equal, harness, wait_until
 
 from . import jobs, rules
-from .differences import is_dead_letter_queue_full
-from .jobs import INTAKE
+from .broker import DEAD_QUEUES, FAILED, Broker
+from .jobs import INTAKE, WORK
+from .link import Link
+from .retry_loop import RetryLoop
+from .scenarios import PASSES
 
-WORK, FAILED = "harbinger.work.jobs", "kept.failed"
-DEAD_QUEUES = [f"kept.{exchange}" for exchange in rules.DEAD_EXCHANGES]
-ALL_QUEUES = r"^(?!kept\.)"  # but those in which the jobs end
-PATTERNS = {"own-policy": f"^{INTAKE}$", "all-policy": ALL_QUEUES, "operator-policy": ALL_QUEUES}
 STRANDED_AFTER = 120  # seconds without a delivery; only a failing run waits so long
+OUTAGE_S = 65  # longer than each of the daemon's timeouts
+MOVED = b"x-harbinger-arrived"  # a header of each job that a pass moves
 
 
-def hurry_the_node():
-    """Makes RabbitMQ offer a refused dead letter again sooner, and show a quorum queue's policy sooner in its API."""
-    evaluate("application:set_env(rabbit, dead_letter_worker_publisher_confirm_timeout, 3000), "
-             "application:set_env(rabbit, quorum_tick_interval, 2000).")
-
-
-class Counts(typing.NamedTuple):
-    ready: int
-    unacked: int
-    total: int  # with the dead letters that a quorum queue keeps
-
-    @property
-    def live(self):
-        return self.ready + self.unacked
+def _are_empty(intake, work):
+    return intake.total + work.total == 0
 
 
 def _only_dead_letters_can_move(intake, work):
@@ -52,106 +40,47 @@ def _only_dead_letters_can_move(intake, work):
     return waits_for_intake or (intake.ready + work.live == 0 and work.total > 0)
 
 
-class Run(Application):
+class Run(Broker):
     """`driver` starts the library's worker, as in tests/workers/contract/drivers.py."""
 
     def __init__(self, scenario, driver, is_plain):
-        super().__init__(is_plain, INTAKE, WORK)
-        self.scenario, self.driver = scenario, driver
+        super().__init__(scenario, is_plain)
+        self.driver = driver
         self.folder = pathlib.Path(self.enter_context(tempfile.TemporaryDirectory(prefix="harbinger-generated.")))
         self.worker, self.is_packaged, self.n_handled = None, not is_plain, 0
-        self.fates, self.policies, self.all_daemons = {}, {}, []
+        self.fates, self.all_daemons = {}, []
+        self.loop = RetryLoop(self.v, *scenario.address)
+        self.api = self.enter_context(Link(harness.management_port()))  # the daemon's
+        self.amqp = self.enter_context(Link(harness.amqp_port())) if scenario.meanwhile == "alarm-in-pass" else None
+        self.cannot_gain = scenario.queue == "quorum" and harness.rabbitmq_major() < 4  # it has no priorities
         self.is_overloaded = False
         self.latest = None  # the fate of the job that was handled last
-        self.n_restores = 0  # before the current backlog
         self.callback(lambda: self.worker and self.worker.kill())
-
-    # ---- RabbitMQ
-
-    def _ask(self, expression):
-        """The value of an Erlang expression as JSON. `Find` returns a queue of this vhost in a list, which may be empty."""
-        find = f"fun(Name) -> [Q || {{ok, Q}} <- [rabbit_amqqueue:lookup(rabbit_misc:r({erlang(self.v.name)}, queue, Name))]] end"
-        said = evaluate(f"Find = {find}, base64:encode_to_string(iolist_to_binary(rabbit_json:encode({expression}))).")
-        return json.loads(base64.b64decode(said.strip('"')))
-
-    def counts(self):
-        """The intake's and the work queue's. A job can move between them, so each is asked twice and the greater counts apply."""
-        answers = self._ask(f"""[lists:append([
-            case amqqueue:get_pid(Q) of
-                {{_, _}} = Server ->
-                    {{ok, {{_, Of}}, _}} = ra:local_query(Server, fun rabbit_fifo:overview/1),
-                    [maps:get(Key, Of) || Key <- [num_ready_messages, num_checked_out, num_messages]];
-                _ -> [N || {{_, N}} <- rabbit_amqqueue:info(Q, [messages_ready, messages_unacknowledged, messages])]
-            end || Q <- Find(Name)]) || _ <- [1, 2], Name <- [{erlang(INTAKE)}, {erlang(WORK)}]]""")
-        return [Counts(*map(max, first or (0, 0, 0), second or (0, 0, 0))) for first, second in zip(answers[:2], answers[2:])]
-
-    def policy_of(self, queue):
-        return self._ask(f"""maps:from_list(lists:append([rabbit_data_coercion:to_proplist(Definition)
-            || Q <- Find({erlang(queue)}), Definition <- [rabbit_policy:effective_definition(Q)], Definition =/= undefined]))""")
-
-    def has_way_back(self):
-        exchanges = self._ask(f"""[Exchange || Q <- Find({erlang(WORK)}),
-            {{<<"x-dead-letter-exchange">>, _, Exchange}} <- amqqueue:get_arguments(Q)]""")
-        return exchanges == [f"harbinger.back.{INTAKE}"]
-
-    def rules_in_force(self):
-        """The intake's numbers. The lower one of an argument and a policy applies."""
-        sources = self.policy_of(INTAKE), rules.settings(self.scenario, False)["argument"]
-        return {key: min(values) for key in ("message-ttl", "max-length")
-                if (values := [one[key] for one in sources if key in one])}
-
-    def set_policy(self, name, pattern, definition, priority=0):
-        """An empty definition removes the policy. The classic queues have applied the change when this returns."""
-        suffix = "_op" if name == "operator-policy" else ""
-        if definition:
-            words = ", ".join(map(erlang, (self.v.name, name, pattern, json.dumps(definition), str(priority), "queues", "test")))
-            change = f"rabbit_policy:parse_set{suffix}({words})"
-        else:
-            change = f"rabbit_policy:delete{suffix}({erlang(self.v.name)}, {erlang(name)}, {erlang('test')})"
-        equal(evaluate(f"ok = {change}, [catch rabbit_amqqueue:info(Q, [messages]) "
-                       f"|| Q <- rabbit_amqqueue:list({erlang(self.v.name)}), is_pid(amqqueue:get_pid(Q))], ok."), "ok")
-
-    def set_policies(self, is_changed):
-        for place, definition in rules.policies(self.scenario, is_changed).items():
-            if definition != self.policies.get(place, {}):
-                self.set_policy(place, PATTERNS[place], definition, priority=int(place == "own-policy"))
-                self.policies[place] = definition
-        if self.scenario.queue == "quorum":
-            self._await_quorum_rules()
-
-    def _await_quorum_rules(self):
-        """A quorum queue gets its new rules as a command, which is applied once a later query has been answered."""
-        self._ask(f"""length([{{ok, _, _}} = ra:process_command(amqqueue:get_pid(Q), rabbit_fifo:make_purge_nodes([]), 60000)
-            || Name <- [{erlang(INTAKE)}, {erlang(WORK)}], Q <- Find(Name)])""")
-
-    def fill_dead_letter_queues(self, are_full):
-        self.set_policy("full", r"^kept\.dead", {"max-length": 0, "overflow": "reject-publish"} if are_full else {})
-
-    def declare(self):
-        channel = self.v.channel
-        for exchange, queue in zip(rules.DEAD_EXCHANGES, DEAD_QUEUES):
-            channel.exchange_declare(exchange, "fanout", durable=True)
-            channel.queue_bind(self.v.declare(queue), exchange)
-        self.v.declare(FAILED)
-        self.set_policies(is_changed=False)
-        channel.queue_bind(self.v.declare(INTAKE, rules.arguments(self.scenario)), "amq.topic", "order.*")
 
     # ---- the daemon
 
     def write_configuration(self):
-        done = subprocess.run([harness.BUILD / "src/cli/harbinger", "init", "--backend", "sidecar", "--uri", self.v.uri(),
-                               "--queue", INTAKE, "--management", f"http://127.0.0.1:{harness.management_port()}"],
+        uri = self.v.uri(port=self.amqp and self.amqp.port)
+        done = subprocess.run([harness.BUILD / "src/cli/harbinger", "init", "--backend", "sidecar", "--uri", uri,
+                               "--queue", INTAKE, "--management", f"http://127.0.0.1:{self.api.port}"],
                               cwd=self.folder, capture_output=True, text=True, timeout=120, check=False)
         equal(done.returncode, 0, f"the exit code of init, which says {done.stdout}{done.stderr}")
 
     def start_sidecar(self):
         if not self.is_plain:
-            keys = {"key.producer": "[app_id]", "key.label": "[header:size]"} if self.scenario.meanwhile == "pass" else {}
+            keys = {"key.producer": "[app_id]", "key.label": "[header:size]"} if self.scenario.meanwhile in PASSES else {}
             settings = {"mode": self.scenario.mode, "intake.ignore_rules": None, **keys}
             self.all_daemons.append(self.start_daemon(settings, config=self.folder / "harbinger.yaml"))
 
     def log(self):
         return "".join(daemon.log() for daemon in self.all_daemons)
+
+    def work_status(self):
+        return self.statuses()[0]["work"]
+
+    def peak_mib(self):
+        status = pathlib.Path(f"/proc/{self.daemon.process.pid}/status").read_text(encoding="ascii")
+        return int(re.search(r"VmHWM:\s+(\d+)", status)[1]) // 1024
 
     def _policy_seen(self, queue):
         lines = re.findall(rf'event=check\.policy .*queue="{re.escape(queue)}" definition=(".*")', self.daemon.log())
@@ -162,31 +91,37 @@ class Run(Application):
         if not self.daemon:
             return ""
         wait_until(lambda: self.consumers().n_work_workers, STRANDED_AFTER, "the package's consumer of the work queue")
+        if self.api.is_cut:
+            return wait_until(self.await_decision, what="an obstacle while the API fails")
         for queue in INTAKE, WORK:
             policy = self.policy_of(queue)
             wait_until(lambda: self._policy_seen(queue) == policy, 90, f"the policy of {queue} in the daemon's log")
         self.let_pass(1)  # the daemon compares the queues once a second
 
         def has_acted():
-            work = self.statuses()[0]["work"]
-            return "loss" not in work or bool(work["loss"]) == (work["obstacle"] == "work_queue_drops")
-        wait_until(has_acted, what=lambda: f"an obstacle if and only if there is a loss: {self.statuses()[0]['work']}")
-        if self.scenario.queue == "classic" and "dead-letter-room" in self.statuses()[0]["work"]["differences"]:
+            work = self.work_status()
+            return "loss" not in work or self.cannot_gain or bool(work["loss"]) == (work["obstacle"] == "work_queue_drops")
+        wait_until(has_acted, what=lambda: f"an obstacle if and only if there is a loss: {self.work_status()}")
+        if self.scenario.queue == "classic" and "dead-letter-room" in self.work_status()["differences"]:
             self.await_way_back(detour="")
         return self.await_decision()
 
     def await_backlog(self):
         """Waits until the daemon has forwarded what it can, so that the rules meet the jobs in the work queue."""
         def is_done():
-            work = self.statuses()[0]["work"]
+            work = self.work_status()
             return work["obstacle"] or (work["unconfirmed"] == 0 and (work["full"] or self.v.depth(INTAKE) == 0))
         wait_until(lambda: not self.daemon or is_done(), what=lambda: f"a forwarded backlog: {self.statuses()}")
 
     def follow_advice(self):
         """Does what the obstacle's fix says, until the daemon forwards. No fix may be needed twice."""
         tried = []
-        while self.await_verdict():
-            work = self.statuses()[0]["work"]
+        if self.api.is_cut:
+            self.api.mend()
+            self.reload_daemon()  # it would ask again only in a minute
+            wait_until(lambda: self.work_status()["obstacle"] != "unseen_policies", 90, self.work_status)
+        while self.await_verdict() and not self.cannot_gain:
+            work = self.work_status()
             assert work["fix"] not in tried, f"the fix has not worked: {work['why']}; {work['fix']}"
             tried.append(work["fix"])
             if "let one policy match both queues" in work["fix"]:
@@ -201,11 +136,15 @@ class Run(Application):
 
     # ---- the worker
 
+    def kill_worker(self):
+        self.worker.kill()
+        self.worker = None
+        wait_until(lambda: self.consumers()[2:] == (0, 0), what="the end of the worker's consumers")
+
     def replace_worker(self):
         """Kills the worker if there is one. Returns when the new one consumes the intake."""
         if self.worker:
-            self.worker.kill()
-            wait_until(lambda: self.consumers()[2:] == (0, 0), what="the end of the worker's consumers")
+            self.kill_worker()
         self.worker, self.n_handled = Puppet(self.driver.packaged if self.is_packaged else self.driver.plain, queues=INTAKE), 0
         self.worker.connect(self.v.uri())
         self.worker.do("qos", 1)
@@ -219,6 +158,7 @@ class Run(Application):
     def handle(self, event):
         name, fate = event["body"], self.fates[event["body"]]
         fate.views.append(jobs.view_of(event["exchange"], event["routing_key"], event, event["headers"]))
+        fate.marks.append(event["redelivered"])
         self.n_handled += 1
         action = jobs.action(fate.conduct, fate.n_runs)
         fate.n_acks += action in ("ack", "republish")
@@ -242,14 +182,33 @@ class Run(Application):
         fate = self.fates[job.name] = jobs.Fate(job.conduct)
         body, properties = job.name, dict(job.properties)
         if self.scenario.library == "celery":
-            body = "[[], {}, {}]"
+            body = "[[], {}, {}]" + " " * job.padding
             properties.update(content_encoding="utf-8", headers={**properties["headers"], "task": "job", "id": job.name})
-        exchange, key = ("amq.topic", "order.new") if self.scenario.exchange == "topic" else ("", INTAKE)
         try:
-            self.enqueue([body], exchange, key, **properties)
+            self.enqueue([body], *self.scenario.address, **properties)
         except pika.exceptions.NackError:
             fate.is_refused = True
         return fate
+
+    def fail_once(self, job):
+        """Leaves the job in the retry loop, if the queue has a dead-letter exchange."""
+        self.send(job)
+        self.work_until(_are_empty)
+
+    def retry(self, name):
+        """Returns when the job has left the retry loop, and its queue has taken or dropped it."""
+        self.loop.release(name)
+        if self.scenario.queue == "quorum":
+            for _ in range(2):  # the first command can overtake a dead letter, which has a low priority in Ra
+                self.await_quorum_queues()
+
+    def add_to_backlog(self, job):
+        """A job's fate begins here, although it may have a history."""
+        if job.name not in self.loop.waiting():
+            return self.send(job)
+        self.fates[job.name] = jobs.Fate(job.conduct)
+        self.retry(job.name)
+        return self.fates[job.name]
 
     def close_gate(self):
         """Returns when the worker holds a job. A short TTL can end one on its way there."""
@@ -268,19 +227,34 @@ class Run(Application):
             if self.send(jobs.gate(self.scenario, f"filler{len(self.fates)}")).is_refused:
                 return
 
-    def build_backlog(self, prefix):
-        """Under a short TTL, it returns when the backlog has expired."""
-        self.n_restores = self.log().count("event=work.restoring")
+    def outwait(self, fates):
+        """Returns when a short TTL or expiration of these jobs is over. It counts again from the daemon's receipt."""
+        time.sleep(rules.SHORT_TTL_MS / 1000)
+        if self.daemon:
+            self.await_backlog()
+            time.sleep(rules.SHORT_TTL_MS / 1000)
+        for fate in fates:
+            fate.is_overdue = True
+
+    def build_backlog(self, is_first):
+        """Returns when the time of each job with a short TTL or expiration is over."""
+        planned = jobs.backlog(self.scenario, is_first)
         # A quorum queue that changes to drop-head while it refuses a channel's jobs goes on refusing them (RabbitMQ 4.2 and 4.3).
         self.v.channel = self.v.connection.channel()
         self.v.channel.confirm_delivery()
+        for job in planned:
+            if job.conduct == "retry":
+                self.fail_once(job)
         self.close_gate()
-        if is_dead_letter_queue_full(self.scenario):
+        if self.scenario.fills_dead_letter_queues:
             self.fill_dead_letter_queues(True)
-        backlog = jobs.Backlog({job.name: self.send(job) for job in jobs.backlog(self.scenario, prefix)})
+        backlog = jobs.Backlog({job.name: self.add_to_backlog(job) for job in planned})
         self.await_backlog()
         if self.rules_in_force().get("message-ttl", rules.LONG_TTL_MS) <= rules.SHORT_TTL_MS:
+            self.outwait(backlog.fates.values())
             wait_until(lambda: not any(counts.ready for counts in self.counts()), what=lambda: f"the expiry of {self.counts()}")
+        elif self.scenario.has_rule("expiration"):
+            self.outwait(backlog.fates[job.name] for job in planned if job.expires_soon)
         return backlog
 
     def work_until(self, condition):
@@ -295,35 +269,52 @@ class Run(Application):
 
     def work_off(self, backlog):
         backlog.rules = self.rules_in_force()
-        if is_dead_letter_queue_full(self.scenario):
+        if self.scenario.fills_dead_letter_queues:
             self.work_until(_only_dead_letters_can_move)
             self.fill_dead_letter_queues(False)
-        self.work_until(lambda intake, work: intake.total + work.total == 0)
-        backlog.was_restored = self.log().count("event=work.restoring") > self.n_restores
+        self.work_until(_are_empty)
+        while waiting := self.loop.waiting():
+            self.fates[waiting[0]].is_overdue = False
+            self.retry(waiting[0])
+            self.work_until(_are_empty)
+        backlog.was_restored = not self.is_packaged and "event=work.restoring" in self.log()
         for queue in *DEAD_QUEUES, FAILED:
             for method, properties, _ in harness.get_all(self.v.channel, queue):
-                if properties.message_id in self.fates:  # a policy for all queues also dead-letters reports and events
-                    view = jobs.view_of(method.exchange, method.routing_key, vars(properties), properties.headers)
-                    self.fates[properties.message_id].copies.append((jobs.End(queue, method.routing_key), view))
+                view = jobs.view_of(method.exchange, method.routing_key, vars(properties), properties.headers)
+                self.fates[properties.message_id].copies.append((jobs.End(queue, method.routing_key), view))
         return backlog
 
     # ---- the story
 
-    def sort_backlog(self):
-        """The daemon learns that one job is long. It must then make a pass, unless a rule or an obstacle prevents that. Jobs
-        from a named exchange also need the way back, which a work queue lacks if it has copied the intake's exchange."""
-        def work():
-            return self.statuses()[0]["work"]
+    def is_pass_due(self):
+        """A rule or an obstacle may prevent it, and an earlier rule may have ended jobs. Jobs from a named exchange must not have
+        been retried. They also need the way back, which a work queue lacks if it has copied the intake's exchange."""
+        can_move = self.scenario.exchange == "default" or (self.has_way_back() and self.scenario.handler != "retry")
+        has_rules = self.rules_in_force() or self.scenario.has_rule("expiration")
+        is_whole = self.counts()[1].ready > jobs.JOBS_IN_BACKLOG - jobs.LONG_JOB
+        return can_move and is_whole and not has_rules and not self.work_status()["obstacle"]
 
+    def sort_backlog(self):
+        """The daemon learns that one job is long, and must then make a pass if one is due. An alarm catches the second job."""
+        def await_pass(is_far_enough):
+            wait_until(lambda: is_far_enough(work := self.work_status()) or "has a TTL" in work["unsorted"],
+                       what=self.work_status)
+
+        is_due = self.is_pass_due()
+        if is_due and self.amqp:
+            self.amqp.hold_at(MOVED, 2)
         self.teach({"shop/short": 10, "shop/long": 600_000})
-        has_priorities = self.scenario.queue == "classic" or harness.rabbitmq_major() >= 4
-        can_move = self.scenario.exchange == "default" or self.has_way_back()
-        if self.rules_in_force() or work()["obstacle"] or not has_priorities or not can_move:
+        if not is_due:
             self.let_pass(2)
-            equal(work()["passes"], 0, "the passes")
-        elif self.counts()[1].ready > jobs.JOBS_IN_BACKLOG - jobs.LONG_JOB:  # an earlier rule may have ended jobs
-            wait_until(lambda: work()["sorted"] and not work()["sorting"] or "has a TTL" in work()["unsorted"], what=work)
-            self.await_backlog()
+            return
+        if self.amqp:
+            await_pass(lambda _: self.amqp.is_holding)
+            self.set_alarm(True)
+            self.amqp.release()
+            time.sleep(OUTAGE_S)
+            self.set_alarm(False)
+        await_pass(lambda work: work["sorted"] and not work["sorting"])
+        self.await_backlog()
 
     def strike(self):
         meanwhile = self.scenario.meanwhile
@@ -332,8 +323,12 @@ class Run(Application):
         elif meanwhile == "kill":
             self.kill_daemon()
             self.start_sidecar()
-        elif meanwhile == "pass" and self.daemon:
+        elif meanwhile in PASSES and self.daemon:
             self.sort_backlog()
+        elif meanwhile == "workers-away":
+            self.kill_worker()
+            time.sleep(OUTAGE_S if self.daemon else 0)
+            self.replace_worker()
         elif meanwhile == "rollback":
             self.is_packaged = False
             self.replace_worker()
@@ -348,32 +343,38 @@ class Run(Application):
             self.replace_worker()
 
     def begin(self):
-        """A new work queue must be fit for use, unless a policy applies to it and not to the intake."""
+        """A new work queue must be fit for use, unless it cannot gain, or a policy applies to it and not to the intake."""
         self.declare()
+        self.loop.begin()
         if not self.is_plain:
             self.write_configuration()
         self.start_sidecar()
         self.replace_worker()
         obstacle = self.await_verdict()
-        assert not obstacle or self.policy_of(WORK) not in ({}, self.policy_of(INTAKE)), (
-            f"the daemon steps aside from the start: {self.statuses()[0]['work']}")
+        assert not obstacle or self.cannot_gain or self.policy_of(WORK) not in ({}, self.policy_of(INTAKE)), (
+            f"the daemon steps aside from the start: {self.work_status()}")
         return obstacle
 
     def first_backlog(self, with_change=True):
         obstacle = self.begin()
-        backlog = self.build_backlog("a")
-        assert not self.daemon or obstacle or self.statuses()[0]["work"]["published"], "the daemon has forwarded no job"
+        backlog = self.build_backlog(is_first=True)
+        assert not self.daemon or obstacle or self.work_status()["published"], "the daemon has forwarded no job"
         backlog.obstacle = obstacle
+        if self.scenario.meanwhile == "api-fails" and self.daemon:
+            self.api.cut()
+            time.sleep(OUTAGE_S)
+            backlog.obstacle = self.await_verdict()
         if with_change and self.scenario.time != "before":
             self.set_policies(is_changed=True)
             backlog.obstacle = self.await_verdict()
+        backlog.n_unforwarded = self.counts()[0].live
         self.strike()
         return self.work_off(backlog)
 
     def second_backlog(self):
         self.recover()
         obstacle = self.await_verdict()
-        backlog = self.build_backlog("b")
+        backlog = self.build_backlog(is_first=False)
         self.is_overloaded = any(fate.is_refused for fate in backlog.fates.values())
         backlog.obstacle = obstacle
         return self.work_off(backlog)

@@ -3,11 +3,13 @@ from .scenarios import LENGTH_RULES, PLACES
 
 SHORT_TTL_MS, LONG_TTL_MS = 1500, 3_600_000
 DEAD_EXCHANGES = ("dead.1", "dead.2", "dead.3")
+DEAD_KEYS = ("key.1", "key.2", "key.3")
+DEFAULT_DELIVERY_LIMIT = 20  # from RabbitMQ 4 on
 
 # A rule's key, and its values: as the first rule, after a change, and as the second rule. Some changes tighten and some loosen.
 _VALUES = {
     "exchange": ("dead-letter-exchange", *DEAD_EXCHANGES),
-    "key": ("dead-letter-routing-key", "key.1", "key.2", "key.3"),
+    "key": ("dead-letter-routing-key", *DEAD_KEYS),
     "at-least-once": ("dead-letter-strategy", "at-least-once", "at-most-once", "at-least-once"),
     "short-ttl": ("message-ttl", SHORT_TTL_MS, LONG_TTL_MS, SHORT_TTL_MS - 100),
     "long-ttl": ("message-ttl", LONG_TTL_MS, SHORT_TTL_MS, LONG_TTL_MS // 2),
@@ -21,7 +23,7 @@ _VALUE_AT = {"before": (_FIRST, _FIRST), "added": (None, _FIRST), "changed": (_F
 
 
 def _add(places, rule, place, which):
-    if rule == "none" or which is None:
+    if rule not in _VALUES or which is None:
         return
     places[place][_VALUES[rule][0]] = _VALUES[rule][which]
     if rule in LENGTH_RULES or rule == "at-least-once":  # an operator policy of RabbitMQ 3.10 cannot have the overflow
@@ -50,6 +52,18 @@ def settings(scenario, is_changed):
     if s.second_rule in ("key", "at-least-once") or s.rule == "none":
         _add_exchange(places, s.second_rule, s.second_place, s.rule)
     return places
+
+
+def delivery_limits(scenario):
+    """The limits that a work queue can have by rights: the one that the intake has at first, or a lower one from a policy that
+    matches both queues."""
+    def least(places, *names):
+        return min((places[name]["delivery-limit"] for name in names if "delivery-limit" in places[name]),
+                   default=DEFAULT_DELIVERY_LIMIT)
+
+    before, after = settings(scenario, False), settings(scenario, True)
+    first = least(before, "argument", "own-policy" if before["own-policy"] else "all-policy", "operator-policy")
+    return {min(first, least(places, "all-policy", "operator-policy")) for places in (before, after)}
 
 
 def arguments(scenario):

@@ -2,19 +2,24 @@
 
 The rows vary the queue, two rules, where each rule stands, when the first rule's policy comes, the library, what the handler
 does, what happens meanwhile, and the mode. For each job, the comparison covers how often it ran, where it ended and with which
-routing key, and the properties that the handler saw.
+routing key, the properties that the handler saw, and whether a repeat was marked as redelivered.
 
-The whole set has about 120 scenarios. It covers every pair of values, each rule in each place at each time, and the ways in which
-dead letters meet a length limit. It leaves out hidden policies, replicas and retry loops, which the simulation has.
+The whole set has about 170 scenarios. It covers every pair of values, each rule in each place at each time, and the ways in which
+dead letters meet a length limit. It leaves out replicas, which the simulation has.
 """
+import dataclasses
 import typing
 
 from .covering import Table
 
+INTAKE = "jobs"
 DEAD_LETTER_RULES = ("exchange", "key", "at-least-once")
 LENGTH_RULES = ("drop-head", "reject-publish", "reject-publish-dlx")
-RULES = ("none", *DEAD_LETTER_RULES, "short-ttl", "long-ttl", *LENGTH_RULES, "delivery-limit")
+RULES = ("none", *DEAD_LETTER_RULES, "short-ttl", "long-ttl", "expiration", *LENGTH_RULES, "delivery-limit")
 PLACES = ("argument", "own-policy", "all-policy", "operator-policy")
+QUICK_EVENTS = ("nothing", "stop", "kill", "rollback", "full-dead-letters", "pass")
+OUTAGES = ("workers-away", "api-fails", "alarm-in-pass")  # each lasts a minute
+PASSES = ("pass", "alarm-in-pass", "large-pass")
 
 
 class Scenario(typing.NamedTuple):
@@ -37,6 +42,16 @@ class Scenario(typing.NamedTuple):
     def has_rule(self, *rules):
         return self.rule in rules or self.second_rule in rules
 
+    @property
+    def address(self):
+        """The producer's exchange and routing key."""
+        return ("amq.topic", "order.new") if self.exchange == "topic" else ("", INTAKE)
+
+    @property
+    def fills_dead_letter_queues(self):
+        """The strategy at-least-once shows only while the target refuses dead letters."""
+        return self.meanwhile == "full-dead-letters" or self.has_rule("at-least-once")
+
 
 ROWS = dict(
     queue=("classic", "quorum"),
@@ -48,11 +63,12 @@ ROWS = dict(
     second_rule=RULES,
     second_place=PLACES,
     library=("pika", "aio-pika", "amqplib", "java", "celery"),
-    handler=("ack", "reject", "requeue", "republish", "crash"),
-    meanwhile=("nothing", "stop", "kill", "rollback", "full-dead-letters", "pass"),
+    handler=("ack", "reject", "requeue", "republish", "crash", "retry"),
+    meanwhile=(*QUICK_EVENTS, *OUTAGES, "large-pass"),
     mode=("shadow", "predictive"))
 
 _ONLY_FOR = {"at-least-once": "quorum", "delivery-limit": "quorum", "reject-publish-dlx": "classic"}
+_PLACELESS = ("none", "expiration")  # the producer gives half of the jobs a short expiration
 
 
 def objection(values):
@@ -62,33 +78,63 @@ def objection(values):
             return f"only a {_ONLY_FOR[rule]} queue has the rule {rule}"
         if rule in DEAD_LETTER_RULES and place == "operator-policy":
             return f"an operator policy cannot have the rule {rule}"
-        if rule == "none" and place not in (None, "argument"):
-            return "the rule none takes the place argument"
+        if rule in _PLACELESS and place not in (None, "argument"):
+            return f"the rule {rule} takes the place argument"
     if len({_ONLY_FOR.get(values.get(row)) for row in ("rule", "second_rule")} - {None}) > 1:
         return "no type of queue has both rules"
-    if values.get("time", "before") != "before" and (values.get("place") == "argument" or values.get("rule") == "none"):
+    if values.get("time", "before") != "before" and (values.get("place") == "argument" or values.get("rule") in _PLACELESS):
         return "only a policy can change"
-    if values.get("meanwhile") == "pass" and values.get("mode") == "shadow":
+    if values.get("meanwhile") in PASSES and values.get("mode") == "shadow":
         return "shadow mode makes no pass"
+    if values.get("meanwhile") == "large-pass" and values.get("library", "celery") != "celery":
+        return "only Celery's puppet can take large jobs, because the others print each body"
     return ""
 
 
 TABLE = Table(Scenario, ROWS, objection)
-parse, cover, _group = TABLE.parse, TABLE.cover, TABLE.group
+parse, _group = TABLE.parse, TABLE.group
+
+# Dead jobs take the way back only if a policy names their exchange, and most other rules prevent a pass.
+_ONLY_AN_EXCHANGE = dict(rule=["exchange"], place=["all-policy"], time=["before"], second_rule=["none"])
+
+
+def _whole_backlog_meets(events):
+    """Its jobs come from a named exchange, which shows if they are published again."""
+    return _group("meanwhile", "queue", "exchange", "handler", *_ONLY_AN_EXCHANGE, meanwhile=events, queue=["classic"],
+                  exchange=["topic"], handler=["requeue"], **_ONLY_AN_EXCHANGE)
+
 
 # What a rule does depends on where it stands and on when it comes. A queue's own policy hides the one for all queues from that
 # queue, but not from its work queue.
-WHOLE = (*TABLE.pairs(), _group("rule", "place", "time"),
-         _group("place", "second_rule", "second_place", place=["own-policy"], second_place=["all-policy"]),
-         # The way of a dead letter depends on whether the queue has a length limit, and since when. A full dead-letter queue
-         # would hide a lost one.
-         _group("rule", "place", "second_rule", rule=DEAD_LETTER_RULES, place=["argument"], second_rule=LENGTH_RULES),
-         _group("queue", "rule", "place", "time", "second_rule", "second_place", "meanwhile", rule=LENGTH_RULES,
-                place=["all-policy"], time=["added"], second_rule=["exchange"], second_place=["all-policy"],
-                meanwhile=["nothing"]),
-         # Most rules prevent a pass, so each library gets one under a rule that does not.
-         _group("meanwhile", "library", "exchange", "rule", "second_rule", meanwhile=["pass"], rule=["exchange"],
-                second_rule=["none"]))
-# The sample has every value, and each rule both from the start and added later, and a pass that takes place.
-SAMPLE = (_group("rule", "time", time=["before", "added"]), *TABLE.singles(),
-          _group("meanwhile", "rule", "second_rule", meanwhile=["pass"], rule=["exchange"], second_rule=["none"]))
+_WHOLE = (*TABLE.pairs(), _group("rule", "place", "time"),
+          _group("place", "second_rule", "second_place", place=["own-policy"], second_place=["all-policy"]),
+          # The way of a dead letter depends on whether the queue has a length limit, and since when. A full dead-letter queue
+          # would hide a lost one.
+          _group("rule", "place", "second_rule", rule=DEAD_LETTER_RULES, place=["argument"], second_rule=LENGTH_RULES),
+          *(_group("queue", "rule", "place", "time", "second_rule", "second_place", "meanwhile", "handler", rule=LENGTH_RULES,
+                   place=[place], time=["added"], second_rule=["exchange"], second_place=[place], meanwhile=["nothing"],
+                   handler=["retry"]) for place in ("own-policy", "all-policy")),
+          # A rule that sheds jobs can leave an event nothing to act on. So each event also meets a whole backlog, and one whose
+          # jobs expire behind others.
+          _whole_backlog_meets(ROWS["meanwhile"]),
+          _group("meanwhile", "queue", "rule", "second_rule", queue=["classic"], rule=["expiration"], second_rule=["none"]),
+          _group("meanwhile", "library", "exchange", "rule", "second_rule", meanwhile=["pass"], rule=["exchange"],
+                 second_rule=["none"]))
+
+
+def _slow_ones_first(scenarios):
+    """The others then play while those wait."""
+    return sorted(scenarios, key=lambda one: one.meanwhile not in OUTAGES)
+
+
+def whole(seed):
+    return _slow_ones_first(TABLE.cover(_WHOLE, seed))
+
+
+def sample(seed):
+    """It has every value but the large bodies, each rule both from the start and added later, a pass that takes place, and a
+    retry loop that jobs go round. Each outage comes only once."""
+    quick = dataclasses.replace(TABLE, rows={**ROWS, "meanwhile": QUICK_EVENTS})
+    groups = (_group("rule", "time", time=["before", "added"]), *quick.singles(),
+              _whole_backlog_meets(["pass"]), _group("handler", *_ONLY_AN_EXCHANGE, handler=["retry"], **_ONLY_AN_EXCHANGE))
+    return TABLE.cover([_whole_backlog_meets(OUTAGES)], seed) + quick.cover(groups, seed)

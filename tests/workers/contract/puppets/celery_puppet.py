@@ -41,7 +41,8 @@ def job(self):
     request = self.request
     properties, headers = request.properties, request.properties["application_headers"]
     tell("job", body=request.id, exchange=request.delivery_info["exchange"], routing_key=request.delivery_info["routing_key"],
-         headers=headers, **{name: properties.get(name) for name in PROPERTIES})
+         redelivered=request.delivery_info["redelivered"], headers=headers,
+         **{name: properties.get(name) for name in PROPERTIES})
     command, _, *words = next_command()
     if command == "reject":
         raise celery.exceptions.Reject(requeue="requeue" in words)
