@@ -85,6 +85,13 @@ def a_rejected_job_that_vanishes_excuses_no_accepted_one():
     assert found.startswith("job late (ack) is lost"), found
 
 
+def a_cycle_excuses_no_job_that_the_handler_has_rejected():
+    plain = Backlog({"shed": Fate("retry"), "rejected": _ran("retry", 2, 1)}, {"max-length": 1})
+    sidecar = Backlog({**plain.fates, "rejected": _ran("retry", 1)})
+    found, = differences.findings(Comparison(LIMITED, plain, sidecar, is_first=False))
+    assert found.startswith("job rejected (retry) is lost"), found
+
+
 def a_row_applies_only_with_its_cause():
     def run_shed_job(fates):
         fates["shed"] = Fate("ack", views=[{}], n_acks=1)

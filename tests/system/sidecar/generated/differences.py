@@ -34,11 +34,17 @@ def _was_ended(fate):
 
 
 def _losses(c):
-    """A job may vanish only as jobs vanish on plain RabbitMQ, for lack of a dead-letter exchange or of room behind it."""
+    """A job may vanish only as jobs vanish on plain RabbitMQ, for lack of a dead-letter exchange or of room behind it. A job that
+    is shed in a retry loop can also vanish as a cycle, which excuses only its like."""
+    def excuses(other, fate):
+        if other.conduct == "retry" and not _was_ended(other):
+            return fate.conduct == "retry" and not _was_ended(fate)
+        return _was_ended(fate) or not _was_ended(other)
+
     controls = filter(None, (c.plain, c.later, c.sidecar.obstacle and c.unchanged))
     vanished = [fate for control in controls for fate in control.fates.values() if _is_nowhere(fate)]
-    sheds = any(not _was_ended(fate) for fate in vanished)
-    return [name for name, fate in c.sidecar.fates.items() if _is_nowhere(fate) and not (vanished if _was_ended(fate) else sheds)]
+    return [name for name, fate in c.sidecar.fates.items()
+            if _is_nowhere(fate) and not any(excuses(other, fate) for other in vanished)]
 
 
 def _n_run(backlog):

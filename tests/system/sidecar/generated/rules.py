@@ -16,8 +16,10 @@ _VALUES = {
     "drop-head": ("max-length", 5, 3, 4),
     "reject-publish": ("max-length", 3, 5, 4),
     "reject-publish-dlx": ("max-length", 5, 3, 4),
+    "wide-limit": ("max-length", 1000, 500, 2000),  # no backlog reaches it
     "delivery-limit": ("delivery-limit", 11, 15, 10),
 }
+_LIMITS = {**{rule: rule for rule in LENGTH_RULES}, "wide-limit": "reject-publish"}  # with their overflow
 _FIRST, _CHANGED, _SECOND = 1, 2, 3
 _VALUE_AT = {"before": (_FIRST, _FIRST), "added": (None, _FIRST), "changed": (_FIRST, _CHANGED), "removed": (_FIRST, None)}
 
@@ -26,9 +28,8 @@ def _add(places, rule, place, which):
     if rule not in _VALUES or which is None:
         return
     places[place][_VALUES[rule][0]] = _VALUES[rule][which]
-    if rule in LENGTH_RULES or rule == "at-least-once":  # an operator policy of RabbitMQ 3.10 cannot have the overflow
-        overflow = rule if rule in LENGTH_RULES else "reject-publish"
-        places["argument" if place == "operator-policy" else place]["overflow"] = overflow
+    if rule in _LIMITS or rule == "at-least-once":  # an operator policy of RabbitMQ 3.10 cannot have the overflow
+        places["argument" if place == "operator-policy" else place]["overflow"] = _LIMITS.get(rule, "reject-publish")
 
 
 def _add_exchange(places, rule, place, other_rule):
@@ -45,8 +46,8 @@ def settings(scenario, is_changed):
     s = scenario
     places = {place: {} for place in PLACES}
     _add(places, s.second_rule, s.second_place, _SECOND)
-    if s.place == "operator-policy" and s.rule in LENGTH_RULES:
-        places["argument"]["overflow"] = s.rule
+    if s.place == "operator-policy" and s.rule in _LIMITS:
+        places["argument"]["overflow"] = _LIMITS[s.rule]
     _add(places, s.rule, s.place, _VALUE_AT[s.time][is_changed])
     _add_exchange(places, s.rule, s.place, s.second_rule)
     if s.second_rule in ("key", "at-least-once") or s.rule == "none":

@@ -4,7 +4,7 @@ The rows vary the queue, two rules, where each rule stands, when the first rule'
 does, what happens meanwhile, and the mode. For each job, the comparison covers how often it ran, where it ended and with which
 routing key, the properties that the handler saw, and whether a repeat was marked as redelivered.
 
-The whole set has about 170 scenarios. It covers every pair of values, each rule in each place at each time, and the ways in which
+The whole set has about 200 scenarios. It covers every pair of values, each rule in each place at each time, and the ways in which
 dead letters meet a length limit. It leaves out replicas, which the simulation has.
 """
 import dataclasses
@@ -15,7 +15,7 @@ from .covering import Table
 INTAKE = "jobs"
 DEAD_LETTER_RULES = ("exchange", "key", "at-least-once")
 LENGTH_RULES = ("drop-head", "reject-publish", "reject-publish-dlx")
-RULES = ("none", *DEAD_LETTER_RULES, "short-ttl", "long-ttl", "expiration", *LENGTH_RULES, "delivery-limit")
+RULES = ("none", *DEAD_LETTER_RULES, "short-ttl", "long-ttl", "expiration", *LENGTH_RULES, "wide-limit", "delivery-limit")
 PLACES = ("argument", "own-policy", "all-policy", "operator-policy")
 QUICK_EVENTS = ("nothing", "stop", "kill", "rollback", "full-dead-letters", "pass")
 OUTAGES = ("workers-away", "api-fails", "alarm-in-pass")  # each lasts a minute
@@ -111,9 +111,9 @@ _WHOLE = (*TABLE.pairs(), _group("rule", "place", "time"),
           # The way of a dead letter depends on whether the queue has a length limit, and since when. A full dead-letter queue
           # would hide a lost one.
           _group("rule", "place", "second_rule", rule=DEAD_LETTER_RULES, place=["argument"], second_rule=LENGTH_RULES),
-          *(_group("queue", "rule", "place", "time", "second_rule", "second_place", "meanwhile", "handler", rule=LENGTH_RULES,
-                   place=[place], time=["added"], second_rule=["exchange"], second_place=[place], meanwhile=["nothing"],
-                   handler=["retry"]) for place in ("own-policy", "all-policy")),
+          *(_group("queue", "rule", "place", "time", "second_rule", "second_place", "meanwhile", "handler",
+                   rule=[*LENGTH_RULES, "wide-limit"], place=[place], time=["added"], second_rule=["exchange"],
+                   second_place=[place], meanwhile=["nothing"], handler=["retry"]) for place in ("own-policy", "all-policy")),
           # A rule that sheds jobs can leave an event nothing to act on. So each event also meets a whole backlog, and one whose
           # jobs expire behind others.
           _whole_backlog_meets(ROWS["meanwhile"]),

@@ -60,10 +60,10 @@ def _rounds(view, queue):
 def _has_retry_counts(c, d):
     """A job has been round the loop as often as on plain RabbitMQ, unless a rule has shed it in one run. Each round counts
     once for the intake too, which needs the package, and no detour."""
-    n_rounds, has_limit = _rounds(d.view, DELAY), c.scenario.has_rule(*LENGTH_RULES)
-    may_be_shed = has_limit or c.scenario.has_rule("short-ttl") or c.has_short_ttl
+    n_rounds = _rounds(d.view, DELAY)
+    may_be_shed = c.scenario.has_rule(*LENGTH_RULES, "short-ttl") or c.has_short_ttl
     is_as_on_plain = any(n_rounds == _rounds(view, DELAY) for view in c.plain.fates[d.name].views)
-    may_miscount = c.has_met("rollback") or (c.has_met_change and has_limit)
+    may_miscount = c.has_met("rollback") or (c.has_met_change and c.scenario.has_rule(*LENGTH_RULES, "wide-limit"))
     return (is_as_on_plain or (may_be_shed and n_rounds > 0)) and (may_miscount or _rounds(d.view, INTAKE) == n_rounds)
 
 
