@@ -120,10 +120,10 @@ groups:
       # The last part covers short spells that add up, and gives way to the others, which name the obstacle.
       - alert: HarbingerNotOrdering
         expr: |
-          harbinger_hold_obstacle{obstacle!~"|idle|shadow|stopping|bypass"} == 1
+          harbinger_hold_obstacle{obstacle!~"|idle|shadow|stopping|bypass|old_backlog"} == 1
             or harbinger_work_obstacle{obstacle="intake_workers"} == 1
             or harbinger_health_problem{problem="unordered"} == 1
-              unless ignoring (problem, obstacle) min_over_time(harbinger_hold_obstacle{obstacle!~"|idle|shadow"}[15m]) == 1
+              unless ignoring (problem, obstacle) min_over_time(harbinger_hold_obstacle{obstacle!~"|idle|shadow|old_backlog"}[15m]) == 1
               unless ignoring (problem, obstacle) min_over_time(harbinger_work_obstacle{obstacle="intake_workers"}[15m]) == 1
         for: 15m
         labels: {severity: warning}

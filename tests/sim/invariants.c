@@ -548,6 +548,7 @@ static void compare_marks(struct world *w, const struct world *plain)
  * - After a foreign consumer, a stall or turnover it waits for 5 s, or twice as long as before if jobs had to go back,
  *   up to 5 minutes. Repeated turnover takes a minute. After a refusal it waits for its consumer's backoff.
  * - Replicas that are too many for the delivery limit step aside.
+ * - Under a TTL, a backlog that has waited while no replica held is left to the workers.
  */
 static void note_setback(struct world *w, struct replica *r, const struct hold *before)
 {
@@ -565,8 +566,18 @@ static void note_setback(struct world *w, struct replica *r, const struct hold *
         w->ledger.paused_until = mono_max(w->ledger.paused_until, w->now + r->pause);
 }
 
+static bool is_backlog_ageing(struct world *w)
+{
+    FOR_EACH_REPLICA (r, w)
+        if (r->is_running && r->decision.state == HOLD_HOLDING)
+            return false;
+    return w->rabbit.ttl > 0 && w->rabbit.n_ready > 0;
+}
+
 static void note_order(struct world *w, mono_t span)
 {
+    if (is_backlog_ageing(w))
+        w->ledger.paused_until = mono_max(w->ledger.paused_until, w->now);
     if (w->now < w->ledger.paused_until + FAULT_COSTS || has_too_many_replicas(w) ||
         has_long_jobs(w))
         return;

@@ -27,9 +27,11 @@
  *   replica     Another replica passes its workers, which would starve if this one held the backlog. At once.
  *   removed     A reload has removed the queue. At once.
  *   idle        There has been no worker for intake.idle_after.
+ *   old_backlog The queue has a TTL, and the jobs that wait in RabbitMQ may be older than a twentieth of it. Holding does not begin,
+ *               unless a kind is limited or paused.
  *   stopping    The daemon is stopping.
  *
- * intake.hold: always overrides shadow, foreign and replica. A replica does not stop holding for lack of workers with that option or
+ * intake.hold: always overrides shadow, foreign, replica and old_backlog. A replica does not stop holding for lack of workers with that option or
  * with intake.idle_after: 0, on an auto-delete queue, or just after it has served gRPC workers.
  *
  * Each replica can cost a waiting job a delivery, as in a rollout, so a delivery limit below the number of replicas plus 2 is a rule
@@ -50,6 +52,8 @@
 /* A replica that has crashed is counted beside its successor until it has been silent for 5 s. */
 #define TOO_MANY_AFTER (7 * MONO_S)
 #define TOO_MANY_FOR   (60 * MONO_S)
+
+enum { FRESH_PART = 20 }; /* of the TTL */
 
 const char *hold_obstacle_name(enum hold_obstacle obstacle)
 {
@@ -225,6 +229,19 @@ static bool has_no_time_to_wait(const struct step *s)
     return h->has_long_jobs;
 }
 
+/* AMQP does not tell a job's age, so the TTL of a held job counts from its receipt. Only RabbitMQ can expire an older one in time. */
+static bool has_old_backlog(const struct step *s)
+{
+    struct hold *h = s->h;
+    const struct hold_facts *f = s->f;
+    if (h->count.ready == 0 && f->intake.waiting + f->intake.returning + f->queue.spilled == 0 &&
+        f->answer.is_new && !s->peers.one_has_spare)
+        h->clear_at = h->count.as_of;
+    bool has_begun = h->decision.state == HOLD_HOLDING || s->peers.holding > 0;
+    return f->queue.ttl > 0 && h->count.ready > 0 && !has_begun && !s->o->always &&
+           !f->queue.has_limits && !was_within(s, h->clear_at, f->queue.ttl / FRESH_PART);
+}
+
 enum hold_obstacle obstacle_find(const struct step *s)
 {
     const struct hold_facts *f = s->f;
@@ -247,6 +264,7 @@ enum hold_obstacle obstacle_find(const struct step *s)
         [HOLD_REFUSED] = is_refused(s),
         [HOLD_REPLICA] = s->peers.one_insists && !s->o->always,
         [HOLD_IDLE] = is_idle(s),
+        [HOLD_OLD_BACKLOG] = has_old_backlog(s),
     };
     for (enum hold_obstacle o = HOLD_STOPPING; o < HOLD_N_OBSTACLES; o++)
         if (applies[o])

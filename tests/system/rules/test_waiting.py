@@ -28,6 +28,20 @@ def a_jobs_expiration_dead_letters_it_as_expired(stage):
     _expect_expiry(stage, expiration="1000")
 
 
+@proxied()
+def a_backlog_from_before_the_start_is_left_to_rabbitmq_which_knows_its_age(stage):
+    stage.declare({"x-message-ttl": 3600_000})
+    stage.publish(STALE)
+    stage.start()
+    worker = stage.worker()
+    job = worker.take()
+    wait_until(lambda: stage.daemon.status()["hold"]["obstacle"] == "old_backlog" and stage.ready() == len(STALE) - 1,
+               what=stage.daemon.log)
+    equal(stage.daemon.status()["problems"], [], "problems")
+    equal([job.ack(), *worker.work(len(STALE) - 1)], STALE)
+    stage.daemon.wait_serving()
+
+
 @everywhere()
 def a_job_does_not_expire_at_its_worker(stage):
     stage.declare({"x-message-ttl": 500})

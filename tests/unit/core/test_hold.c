@@ -280,6 +280,26 @@ START_TEST(workers_pass_while_a_rule_a_bypass_or_a_refusal_lasts)
 }
 END_TEST
 
+START_TEST(a_backlog_that_may_have_used_a_twentieth_of_its_ttl_stays_in_rabbitmq)
+{
+    for (mono_t ttl = 100 * MONO_S; ttl <= 1000 * MONO_S; ttl *= 10) {
+        begin();
+        facts.queue.ttl = ttl;
+        limit_for(0);
+        n_ready = 50;
+        after_ms(20000);
+        limit_for(1);
+        if (ttl == 100 * MONO_S) {
+            after_ms(2000);
+            expect_passing(HOLD_OLD_BACKLOG);
+            n_ready = 0;
+            after_ms(1000);
+        }
+        expect_holding();
+    }
+}
+END_TEST
+
 START_TEST(workers_pass_after_five_seconds_without_a_link_or_at_a_refused_login)
 {
     begin();
@@ -1296,6 +1316,7 @@ Suite *suite(void)
         it_lets_go_for_an_idle_replica_only_if_no_job_is_ready,
         bound_workers_get_one_job_for_each_slot_during_an_obstacle,
         workers_pass_while_a_rule_a_bypass_or_a_refusal_lasts,
+        a_backlog_that_may_have_used_a_twentieth_of_its_ttl_stays_in_rabbitmq,
         workers_pass_after_five_seconds_without_a_link_or_at_a_refused_login,
         a_foreign_consumer_doubles_the_pause_before_holding_only_if_jobs_had_to_go_back,
         a_free_worker_stalls_while_jobs_wait_at_a_replica_that_has_workers,
