@@ -14,7 +14,7 @@ static const struct problem usual[PROBLEM_IDS] = {
           "bring it back, because the jobs on it wait until then", JOBS),
     WORDS(NOT_READY, "no job can pass through Harbinger", "see the daemon's log", CHECK),
     WORDS(NO_WORKERS, "jobs wait, and there is no worker",
-          "start the workers, or find out why the autoscaler does not", JOBS),
+          "start the workers, or find out why the autoscaler does not. With the sidecar, it must count the work queue too", JOBS),
     WORDS(FAILING, "a kind keeps failing",
           "look for the cause in the workers' log; `harbinger jobs` counts the failures", JOBS),
     WORDS(GROWING, "the backlog has kept growing for several minutes",

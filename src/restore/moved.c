@@ -3,8 +3,13 @@
 #include "config/work_priority.h"
 #include "io/amqp/deaths.h"
 #include "io/amqp/header_names.h"
+#include "io/amqp/ttl.h"
 #include "io/amqp/wire.h"
 #include "restore/unforward.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
 
 static bool has(const struct props *props, const char *name)
 {
@@ -26,12 +31,23 @@ enum moved_way moved_way_of(const struct conf *conf, const struct props *props,
     bool knows_key = has_address || text_is(address.routing_key, conf->intake.queue) ||
                      text_is(address.routing_key, conf->work.queue);
     if (!knows_key || !has(props, X_HARBINGER_ID) || has(props, X_HARBINGER_PROPERTIES) ||
-        props_text(props, PROP_EXPIRATION).p != NULL)
+        (props_text(props, PROP_EXPIRATION).p != NULL && ttl_left_ms(props, 0) == UINT64_MAX))
         return MOVED_NEVER;
     if (!has_address && !has(props, X_HARBINGER_USER_ID) && !has(props, X_HARBINGER_CC))
         return MOVED_DIRECTLY;
     return is_route_exchange(address.exchange) && !has(props, X_DEATH) ? MOVED_BY_WAY_BACK
                                                                        : MOVED_NEVER;
+}
+
+static bool outlives(uint64_t left_ms, const struct queue_facts *q)
+{
+    return q->message_ttl_ms.is_set && left_ms > (uint64_t)q->message_ttl_ms.value;
+}
+
+bool moved_keeps_life(uint64_t left_ms, const struct queue_facts *intake,
+                      const struct queue_facts *work)
+{
+    return left_ms > 0 && !outlives(left_ms, intake) && !outlives(left_ms, work);
 }
 
 /* The routing key becomes that of the job's dead letter. */
@@ -44,21 +60,28 @@ static struct message_address address_of(const struct conf *conf, const struct p
                                     has_key ? key : text_of(conf->intake.queue)};
 }
 
-struct message *moved_message(const struct conf *conf, const struct message *m,
-                              const char *way_back, int64_t arrived_us)
+struct message *moved_message(const struct conf *conf, const struct message *m, struct move move)
 {
     struct props props = message_props(m);
-    char big_endian[8];
-    wire_put64(big_endian, (uint64_t)arrived_us);
-    struct header arrived = {text_of(X_HARBINGER_ARRIVED), 'l', {big_endian, 8}};
+    char big_endian[8], expiration[24], ttl[TTL_HEADER_BYTES];
+    wire_put64(big_endian, (uint64_t)move.arrived_us);
+    struct header added[2] = {{text_of(X_HARBINGER_ARRIVED), 'l', {big_endian, 8}}};
+    struct text stripped[1 + UNFORWARD_N_STRIPPED] = {text_of(X_HARBINGER_TTL)};
+    memcpy(stripped + 1, unforward_stripped, sizeof unforward_stripped);
     bool has_priority = has_producer_priority(&props);
     struct props_edit edit = {.priority = has_priority ? (int)work_producer_priority(&props) : -1,
                               .drop_priority = !has_priority,
-                              .strip = unforward_stripped,
-                              .n_strip = UNFORWARD_N_STRIPPED,
-                              .add = &arrived,
+                              .strip = stripped,
+                              .n_strip = ARRAY_SIZE(stripped),
+                              .add = added,
                               .n_add = 1};
-    struct message_address address = address_of(conf, &props, way_back);
+    if (move.left_ms != UINT64_MAX) {
+        snprintf(expiration, sizeof expiration, "%" PRIu64, move.left_ms);
+        edit.expiration = text_of(expiration);
+        added[1] = header_text(X_HARBINGER_TTL, ttl_header(m, edit.expiration, ttl));
+        edit.n_add += added[1].value.p != NULL;
+    }
+    struct message_address address = address_of(conf, &props, move.way_back);
     struct buf raw = {0};
     struct message *out = NULL;
     if (props_edit(&props, &edit, &raw) == 0)

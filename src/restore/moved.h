@@ -9,10 +9,13 @@
  *   has an address, a user_id or a CC in our headers   harbinger.back.QUEUE, from which the packages of 0.6.0 on restore these
  *   has one of those, and an x-death                   none, because a package would reject it there as a dead job
  *   has one of those, and bypassed harbinger.to.WORK   none, because the way back would vouch for a producer's headers
- *   has an expiration                                  none, because that would start again
+ *   has an expiration, and no x-harbinger-deadline     none, because that would start again
  *   has lost a property, or our headers                none
  *
- * The header x-harbinger-arrived has its time of arrival, in microseconds of Unix time. It only serves to measure waits.
+ * A job with a deadline gets the rest of its time as its `expiration`, and x-harbinger-ttl keeps the producer's (io/amqp/ttl.h).
+ *
+ * The header x-harbinger-arrived shows that the job was moved. Its value only serves to measure waits: it is the time of arrival in
+ * microseconds of Unix time, or 0 if that is unknown.
  *
  * The module is pure.
  */
@@ -22,6 +25,7 @@
 #include "base/compiler.h"
 #include "config/conf.h"
 #include "io/amqp/message.h"
+#include "io/amqp/queue_facts.h"
 
 enum moved_way { MOVED_DIRECTLY, MOVED_BY_WAY_BACK, MOVED_NEVER, MOVED_N_WAYS };
 
@@ -29,10 +33,20 @@ enum moved_way { MOVED_DIRECTLY, MOVED_BY_WAY_BACK, MOVED_NEVER, MOVED_N_WAYS };
 enum moved_way moved_way_of(const struct conf *conf, const struct props *props,
                             struct message_address address);
 
-/* Returns the message to publish to its own address, or NULL if memory is short. `way_back` is the name of that exchange, or NULL
- * for MOVED_DIRECTLY. */
+/* Whether a job with so much time left, as ttl_left_ms gives it, loses none of it to the TTL of either queue. A job that seems to have
+ * expired is not moved either, because this machine's clock may be fast. */
+bool moved_keeps_life(uint64_t left_ms, const struct queue_facts *intake,
+                      const struct queue_facts *work);
+
+struct move {
+    const char *way_back; /* the name of that exchange, or NULL for MOVED_DIRECTLY */
+    int64_t arrived_us;
+    uint64_t left_ms; /* as ttl_left_ms gives it */
+};
+
+/* Returns the message to publish to its own address, or NULL if memory is short. */
 struct message *moved_message(const struct conf *conf, const struct message *m,
-                              const char *way_back, int64_t arrived_us) MUST_CHECK;
+                              struct move move) MUST_CHECK;
 
 /* The time of arrival of a delivery from the intake, or 0 if no pass has moved it. */
 int64_t moved_arrival_us(const struct message *m);

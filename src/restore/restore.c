@@ -71,7 +71,7 @@ struct restore {
     struct restore_reader *reader;
     struct copier *copier; /* NULL until it is needed */
     struct canary *canary;
-    struct canary *way_back; /* NULL unless a pass has yet to try that exchange */
+    struct canary *way_back; /* NULL unless the run has yet to try that exchange */
     struct event *timer;
 
     enum restore_phase phase;
@@ -81,9 +81,8 @@ struct restore {
     mono_t shared_since; /* 0 if the latest count found no other consumer */
     bool must_yield;
     bool is_finishing, is_hurried;
-    uint16_t prefetch;      /* for the next batch */
-    uint64_t largest_bytes; /* of the jobs so far */
-    uint64_t most_left;     /* of the counts since the jobs were settled */
+    uint16_t prefetch;  /* for the next batch */
+    uint64_t most_left; /* of the counts since the jobs were settled */
 
     /* The intake. */
     struct channel *channel; /* NULL after a failure */
@@ -318,7 +317,6 @@ static void publish_job(struct restore *r, struct restore_job *job)
                                            message_routing_key(job->message)};
     item.history.generation = copy_next_generation(job->history.generation);
     restore_gauge_publish(&r->gauge, job->message->n_body);
-    r->largest_bytes = maximum(r->largest_bytes, job->message->n_body);
     put(r, &item);
 }
 
@@ -362,11 +360,13 @@ static void replace_jobs(struct restore *r)
 }
 
 /* Copies that an alarm has caught arrive when it ends, so giving up on them duplicates their jobs.
- * A copier that is given up is freed, because the reader is about to free its jobs. */
+ * A daemon therefore waits, as it does for forwarded jobs. A copier that is given up is freed, because the reader is about to free its jobs. */
 static bool awaits_confirms(struct restore *r)
 {
     if (r->copier == NULL || copier_pending(r->copier) == 0)
         return false;
+    if (!r->o.is_command && link_is_blocked(r->o.publish))
+        r->due_at = clock_now() + r->o.conf->amqp.confirm_timeout;
     if (clock_now() < r->due_at && (r->is_hurried ? can_publish(r) : link_is_up(r->o.publish)))
         return true;
     fail_unanswered(r);
@@ -398,12 +398,12 @@ static void unsubscribe(struct restore *r)
 
 /* A command merges the spill queues with a whole batch of each. The daemon starts with one job, so that a
  * lasting failure touches no others, and it learns their size before it holds many. */
-static uint16_t prefetch_for(const struct restore *r, uint64_t n_wanted)
+static uint16_t prefetch_for(const struct restore *r, uint64_t n_wanted, uint64_t largest_bytes)
 {
     uint64_t n = minimum(n_wanted, r->o.batch);
     if (r->o.is_command)
         return reads_work_queue(r) ? (uint16_t)n : r->o.batch;
-    uint64_t n_in_memory = r->o.conf->intake.window_bytes / maximum(r->largest_bytes, 1) /
+    uint64_t n_in_memory = r->o.conf->intake.window_bytes / maximum(largest_bytes, 1) /
                            maximum(r->o.n_spill_queues, 1);
     return (uint16_t)minimum(n, maximum(minimum(8 * r->outcome.n_moved, n_in_memory), 1));
 }
@@ -435,7 +435,7 @@ static void plan_batch(struct restore *r, const struct restore_reader_view *v)
         fail_when_full(r, "length limit");
     else if (!can_publish(r) && !r->o.is_command)
         fail_unanswered(r);
-    r->prefetch = prefetch_for(r, minimum(room.n_to_take, v->n_left));
+    r->prefetch = prefetch_for(r, minimum(room.n_to_take, v->n_left), v->largest_bytes);
     if (is_ending(r) || (v->prefetch > 0 && (r->must_yield || !suits(r, v))))
         unsubscribe(r);
     else if (r->must_yield)
@@ -511,7 +511,8 @@ static void take_batch(struct restore *r, const struct restore_reader_view *v)
     }
     restore_reader_expect_no_more(r->reader);
     r->outcome.met_unmovable = v->met_unmovable;
-    r->is_finishing = r->is_finishing || v->met_unmovable || v->n_uncopied == 0;
+    r->is_finishing = r->is_finishing || v->met_unmovable || v->n_uncopied == 0 ||
+                      (r->o.is_wake && v->took_way_back);
     if (clock_now() >= r->fresh_until)
         count_intake(r);
     enter(r, RECOUNTING);

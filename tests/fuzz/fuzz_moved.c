@@ -1,6 +1,7 @@
 /* Exercises src/restore/moved.c on any properties. A job that may be moved needs the same way afterwards. */
 #include "restore/moved.h"
 #include "fuzz/target.h"
+#include "io/amqp/ttl.h"
 
 #include <stdlib.h>
 
@@ -17,7 +18,9 @@ static enum moved_way way_of(const struct message *m)
 
 static void survives_a_move(const struct message *m)
 {
-    struct message *moved = moved_message(&conf, m, NULL, 1);
+    struct props props = message_props(m);
+    struct move move = {.arrived_us = 1, .left_ms = ttl_left_ms(&props, 1800000000000)};
+    struct message *moved = moved_message(&conf, m, move);
     if (moved == NULL || way_of(moved) != way_of(m))
         abort();
     message_free(moved);

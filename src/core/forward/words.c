@@ -118,11 +118,12 @@ const char *forward_hindrance_words(enum forward_hindrance hindrance)
     switch (hindrance) {
     case FORWARD_NO_HINDRANCE: break;
     case FORWARD_QUEUE_RULES:
-        return "the queue has a TTL, a length limit, a low delivery limit, a rule about its "
+        return "the queue has a near length limit, a low delivery limit, a rule about its "
                "consumers, or rules that Harbinger has not seen";
     case FORWARD_TENANTS: return "fair.tenant orders the jobs";
     case FORWARD_UNMOVABLE_JOBS:
-        return "some jobs would not stay as they are, for example because of an expiration";
+        return "some jobs would not stay as they are, for example because the queue's TTL is newer "
+               "than they are";
     case FORWARD_OTHER_REPLICAS: return "another replica objects to it, or cannot be heard";
     case FORWARD_UNFIT_WORKERS:
         return "some workers consume only the work queue, or lack Harbinger's package";

@@ -300,6 +300,7 @@ static int make_props(struct copier *c, const struct entry *e)
         .login = text_of(c->o.login),
         .bare = e->item.is_bare,
         .persist = e->item.persist,
+        .is_marked = e->item.is_marked,
         .carries_deaths =
             !serves_command(c) && server_version_at_least(link_server_version(c->o.link), 4, 0),
     };

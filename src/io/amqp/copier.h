@@ -55,9 +55,9 @@ struct copier_item {
     struct copy_history history;   /* of the copy; for a command, a received_ms of 0 means now */
     /* The copy expires when its original would have by this TTL of the queue. */
     struct queue_number queue_ttl_ms;
-    bool is_bare;        /* no header is added, so nothing restores the job's exchange */
-    bool persist;        /* as in copy_request */
-    bool is_last_resort; /* a copy that is not bare goes even if keeps_route would refuse it */
+    bool is_bare;            /* no header is added, so nothing restores the job's exchange */
+    bool persist, is_marked; /* as in copy_request */
+    bool is_last_resort;     /* a copy that is not bare goes even if keeps_route would refuse it */
     /* If it has an exchange, even "", the message is published there as it is, instead of a copy. Borrowed until `done`. */
     struct message_address to;
     void *cookie;

@@ -4,6 +4,7 @@
 #include "base/num.h"
 #include "io/amqp/deaths.h"
 #include "io/amqp/header_names.h"
+#include "io/amqp/redelivered.h"
 #include "io/amqp/ttl.h"
 #include "io/amqp/wire.h"
 
@@ -33,9 +34,10 @@ enum { PERSISTENT = 2 };
 
 #define TEXT(literal) (literal), sizeof(literal) - 1
 
-/* A copy that kept the counts would seem to have been returned, on its first redelivery. The last one is removed only if
- * DEATHS takes its place. */
-static const struct text removed[] = {{TEXT("CC")},
+/* A copy that kept the counts would seem to have been returned, on its first redelivery. The first one is removed only if a
+ * new mark takes its place, and the last one only if DEATHS does. */
+static const struct text removed[] = {{TEXT(X_HARBINGER_REDELIVERED)},
+                                      {TEXT("CC")},
                                       {TEXT("BCC")},
                                       {TEXT("x-delivery-count")},
                                       {TEXT("x-acquired-count")},
@@ -108,8 +110,8 @@ static int64_t rejection_mark(const struct props *props)
 /* ---- making a copy ---- */
 
 struct copy_additions {
-    struct header headers[14];
-    char numbers[14][8];
+    struct header headers[15];
+    char numbers[15][8];
     size_t n;
 };
 
@@ -172,6 +174,7 @@ int copy_props(const struct message *m, const struct copy_request *request, stru
     bool signs = request->is_signed && request->user != COPY_USER_DROP && !request->bare;
     bool moves_user = user_id.p != NULL && (signs || request->user != COPY_USER_KEEP);
     bool moves_deaths = request->carries_deaths && !request->bare;
+    bool marks = request->is_marked && !request->bare;
     struct copy_additions a = {.n = 0};
     char left[24], ttl[TTL_HEADER_BYTES];
     struct props_edit edit = {
@@ -182,8 +185,8 @@ int copy_props(const struct message *m, const struct copy_request *request, stru
         .expiration = request->is_stored ? (struct text){NULL, 0}
                                          : time_left(copy_expiration_ms(m), request, left),
         .strip_prefix = text_of(COPY_PREFIX),
-        .strip = removed,
-        .n_strip = ARRAY_SIZE(removed) - !moves_deaths,
+        .strip = removed + !marks,
+        .n_strip = ARRAY_SIZE(removed) - !marks - !moves_deaths,
         .add = a.headers,
     };
     if (request->bare)
@@ -192,6 +195,8 @@ int copy_props(const struct message *m, const struct copy_request *request, stru
     add_number(&a, RECEIVED, request->is_stored ? request->history.received_ms : 0);
     add_number(&a, FAILURES, request->history.failures);
     add_number(&a, FRESH, request->history.is_fresh);
+    if (marks)
+        add_text(&a, X_HARBINGER_REDELIVERED, text_of(REDELIVERED_IN_INTAKE));
     if (request->history.is_rejected)
         add_number(&a, REJECTED, moves_deaths ? 1 : rejection_mark(&props));
     if (moves_deaths)

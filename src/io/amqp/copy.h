@@ -61,7 +61,8 @@ struct copy_request {
     int64_t now_ms;              /* Unix time */
     enum copy_user user;
     struct text login;
-    bool bare; /* adds no header */
+    bool bare;      /* adds no header */
+    bool is_marked; /* as redelivered, for the worker packages (redelivered.h) */
     struct queue_number queue_ttl_ms;
     /* RabbitMQ 4 overwrites the x-death of a published message at its next dead-lettering, so a retry loop would
      * never reach its count. The history then moves to a header of the copy, and restoring joins the two. */

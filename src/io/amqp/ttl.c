@@ -71,3 +71,13 @@ struct text ttl_header(const struct message *m, struct text given, char out[TTL_
              given.p);
     return text_of(out);
 }
+
+uint64_t ttl_left_ms(const struct props *props, int64_t now_ms)
+{
+    struct header h;
+    double deadline_ms;
+    if (!props_header(props, text_of(X_HARBINGER_DEADLINE), &h) || !header_number(&h, &deadline_ms))
+        return UINT64_MAX;
+    double left_ms = deadline_ms - (double)now_ms;
+    return left_ms >= (double)MAX_MS ? MAX_MS : left_ms > 0 ? (uint64_t)left_ms : 0;
+}

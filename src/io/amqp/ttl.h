@@ -7,6 +7,9 @@
  * The header can outlive the value that it describes, because dead-lettering removes `expiration` and a worker can set a new one.
  * It therefore applies only to a value that equals W. A producer that forges it affects only its own job, and P is always a value
  * that RabbitMQ accepts.
+ *
+ * RabbitMQ does not tell how long a job has waited. So a forwarded job with a TTL also has x-harbinger-deadline, in milliseconds of
+ * Unix time, from which a pass takes the rest of its life.
  */
 #ifndef HARBINGER_IO_AMQP_TTL_H
 #define HARBINGER_IO_AMQP_TTL_H
@@ -29,5 +32,8 @@ struct text ttl_of_producer(const struct message *m);
 
 /* Writes the header's value for a job that is published with the expiration `given`. The result is absent if the job needs none. */
 struct text ttl_header(const struct message *m, struct text given, char out[TTL_HEADER_BYTES]);
+
+/* The time until the job's x-harbinger-deadline: 0 if that has passed, and UINT64_MAX without the header. */
+uint64_t ttl_left_ms(const struct props *props, int64_t now_ms);
 
 #endif

@@ -1,5 +1,4 @@
 /* What must hold for passes, which the daemons' log tells of. Each invariant stands above its check, with its exceptions. */
-#include "io/amqp/copy.h"
 #include "io/amqp/deaths.h"
 #include "io/amqp/redelivered.h"
 #include "sim/sidecar/site.h"
@@ -91,7 +90,10 @@ void passes_on_routed(struct world *w, struct replica *r, const struct content *
     struct site *site = w->site;
     struct props props;
     props_parse(&props, c->props);
-    if (!passes_have_moved(&props) || ++site->audit.passes.n_moved != site->ambush.after_jobs)
+    if (!passes_have_moved(&props))
+        return;
+    check_move(w, r, c);
+    if (++site->audit.passes.n_moved != site->ambush.after_jobs)
         return;
     struct incident f = site->ambush.incident;
     f.from += w->now;
@@ -105,8 +107,7 @@ static bool is_marked_by_package(const struct world *w, const struct checkout *d
     if (d->entry.queue == w->work)
         return is_marked_in_work(props);
     return is_marked_in_intake(props) ||
-           (is_back_exchange(d->entry.content->exchange) && has_header(props, X_DEATH)) ||
-           (has_header(props, COPY_PREFIX) && !has_header(props, COPY_PREFIX "-fresh"));
+           (is_back_exchange(d->entry.content->exchange) && has_header(props, X_DEATH));
 }
 
 /*
@@ -147,6 +148,7 @@ void check_moved(struct world *w, const struct checkout *d)
     struct props props;
     props_parse(&props, c->props);
     check_mark(w, d, &props);
+    check_unchanged(w, d, &props);
     if (d->entry.queue == w->work || !passes_have_moved(&props) || d->entry.task->n_failed > 0 ||
         a->passes.follow_restore)
         return;

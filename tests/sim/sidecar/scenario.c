@@ -29,6 +29,7 @@
 #define FIRST_MIXED      2030000000u
 #define FIRST_WITH_KINDS 2040000000u
 #define FIRST_LATE       2050000000u
+#define FIRST_MOVES      2080000000u /* see moves.c */
 #define SEEDS_IN_RANGE   10000000u
 
 enum { MOST_IN_FLEET = MAX_WORKERS / 2 };
@@ -77,7 +78,8 @@ static int by_time(const void *a, const void *b)
 
 static void complete_jobs(struct world *w)
 {
-    bool is_routed = w->site->retry_loop == RETRY_TO_INTAKE && world_chance(w, 40);
+    bool is_routed = w->site->retry_loop == RETRY_TO_INTAKE && world_chance(w, 40) &&
+                     !w->site->moves.uses_default_exchange;
     qsort(w->tasks, w->n_tasks, sizeof w->tasks[0], by_time);
     for (struct task *t = w->tasks; t < w->tasks + w->n_tasks; t++) {
         t->takes = w->usual_job / MONO_US * (90 + world_below(w, 21)) / 100 * MONO_US;
@@ -590,7 +592,7 @@ static void backlog_at_first_start(struct world *w)
 {
     deploy_for_passes(w);
     add_backlog(w, SETTLED);
-    w->site->promise = (struct promise){SETTLED, 0.8, 1};
+    w->site->promise = promise_of_pass(SETTLED);
 }
 
 /* The daemons have learned both kinds in shadow mode. Returns when the backlog came. */
@@ -606,7 +608,7 @@ static mono_t add_backlog_in_shadow(struct world *w, unsigned slower)
 
 static void ordering_on_in_backlog(struct world *w)
 {
-    w->site->promise = (struct promise){add_backlog_in_shadow(w, 1), 0.8, 1};
+    w->site->promise = promise_of_pass(add_backlog_in_shadow(w, 1));
     daemons_plan_reload(w, w->site->orders_from);
 }
 
@@ -614,7 +616,7 @@ static void ordering_on_in_backlog(struct world *w)
  * jobs are longer. */
 static void ordering_on_by_restart(struct world *w)
 {
-    w->site->promise = (struct promise){add_backlog_in_shadow(w, 5), 0.8, 1};
+    w->site->promise = promise_of_pass(add_backlog_in_shadow(w, 5));
     mono_t at = w->site->orders_from;
     FOR_EACH_REPLICA (r, w) {
         incident_plan(w, (struct incident){MISHAP_STOP, r, at, world_ms(w, 1, 500)});
@@ -629,7 +631,7 @@ static void kind_turns_long(struct world *w)
         w->tasks[i].is_renamed = !w->tasks[i].is_long && i % 2 == 0;
     for (struct task *t = add_backlog(w, at); t < w->tasks + w->n_tasks; t++)
         t->is_renamed = t->is_long;
-    w->site->promise = (struct promise){at, 0.8, 1};
+    w->site->promise = promise_of_pass(at);
 }
 
 /* Three of twenty customers have long jobs. */
@@ -684,6 +686,13 @@ static void workers_change_in_pass(struct world *w)
     for (uint32_t n = 1 + world_below(w, 3); n > 0; n--)
         add_worker(w, w->site->orders_from + world_ms(w, 0, 3000), world_below(w, MOST_IN_FLEET),
                    world_chance(w, 50) ? ROLE_BOTH : ROLE_WORK);
+}
+
+static void backlog_for_mover(struct world *w)
+{
+    mono_t at = add_backlog_in_shadow(w, 1);
+    daemons_plan_reload(w, w->site->orders_from);
+    moves_draw(w, at);
 }
 
 /* The estimates are right, and more work comes than the workers can do. */
@@ -760,6 +769,9 @@ static const struct story late[] = {
     {"a fault during a pass", fault_in_pass},
 };
 
+/* For those from FIRST_MOVES on. */
+static const struct story for_mover = {"a backlog for the mover", backlog_for_mover};
+
 static void make_queue(struct rabbit *q, bool is_quorum)
 {
     q->is_quorum = is_quorum;
@@ -805,6 +817,8 @@ void scenario_make(struct world *w, uint64_t seed)
         story = &mixed[seed % ARRAY_SIZE(mixed)];
     if (seed - FIRST_LATE < SEEDS_IN_RANGE)
         story = &late[seed % ARRAY_SIZE(late)];
+    if (seed - FIRST_MOVES < SEEDS_IN_RANGE)
+        story = &for_mover;
     make_site(w);
     story->make(w);
     if (seed - FIRST_WITH_KINDS < SEEDS_IN_RANGE)

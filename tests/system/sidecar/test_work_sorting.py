@@ -12,6 +12,7 @@ from rig import CLASSIC, INTAKE, QUORUM, WORK, Application, Puppet, drivers, equ
 N_JOBS = 240
 DURATIONS = {"-/short": 10, "-/long": 60_000}
 PREVIOUS_RELEASE = "0f63aeec"
+HOUR_MS = 3_600_000
 MOVED = "x-harbinger-arrived"
 MARK = "x-harbinger-redelivered"
 
@@ -159,13 +160,13 @@ def _stays(reason, arguments=None, queues=(), **properties):
 
 
 def gain_says_why_a_backlog_stays_as_it_is():
-    side_by_side([(lambda: _stays("expiration", expiration="3600000"),),
-                  (lambda: _stays("TTL", {"x-message-ttl": 3_600_000}),),
+    side_by_side([(lambda: _stays("length limit", {"x-max-length": 1000}),),
+                  (lambda: _stays("length limit", {"x-max-length-bytes": 2**30}),),
                   (lambda: _stays("only the work queue", queues=[WORK]),)])
 
 
-def _restart(app, **properties):
-    app.declare_intake()
+def _restart(app, arguments=None, **properties):
+    app.declare_intake(arguments)
     with app.running_daemon({"mode": "shadow"}, is_managed=True):
         worker = app.start_worker()
         _send_backlog(app, **properties)
@@ -176,21 +177,25 @@ def _restart(app, **properties):
     return _work_off(worker)
 
 
-def _inherits():
+def _inherits(arguments):
     with Application() as app:
-        _assert_sorted([job.properties.type for job in _restart(app)], 3)
+        _assert_sorted([job.properties.type for job in _restart(app, arguments)], 3)
 
 
-def _inherits_expiring_jobs():
+def _inherits_expiring_jobs(arguments, expiration):
+    """A new daemon waits for 10 s before its pass. A job whose life had started again would still have its whole hour."""
     with Application() as app:
-        jobs = _restart(app, expiration="3600000")
-        equal([int(job.body) for job in jobs], list(range(N_JOBS)))
-        equal([int(job.body) for job in jobs if job.method.redelivered], [1])
-        assert 'jobs=0 reason="some jobs would not stay' in app.daemon.log(), app.daemon.log()
+        jobs = _restart(app, arguments, expiration=expiration)
+    _assert_sorted([job.properties.type for job in jobs], 3)
+    equal([job.body for job in jobs if _is_marked(job)], [])
+    for job in jobs[1:]:
+        assert HOUR_MS / 2 < int(job.properties.expiration) < HOUR_MS - 5000, job
+        equal(job.properties.headers["x-harbinger-ttl"], f"{expiration or ''}/{job.properties.expiration}")
 
 
 def a_restart_that_turns_ordering_on_sorts_the_backlog():
-    side_by_side([(_inherits,), (_inherits_expiring_jobs,)])
+    side_by_side([(_inherits, None), (_inherits, {"x-max-length": 8_000_000, "x-overflow": "reject-publish"}),
+                  (_inherits_expiring_jobs, None, str(HOUR_MS)), (_inherits_expiring_jobs, {"x-message-ttl": HOUR_MS}, None)])
 
 
 if __name__ == "__main__":

@@ -2,6 +2,7 @@
 #include "restore/moved.h"
 
 #include "io/amqp/header_names.h"
+#include "io/amqp/ttl.h"
 #include "lib/testmain.h"
 
 #include <stdarg.h>
@@ -81,7 +82,8 @@ END_TEST
 
 static void assert_moved(struct message *m, const char *exchange, const char *key, int priority)
 {
-    struct message *moved = moved_message(&conf, m, exchange[0] != '\0' ? exchange : NULL, 1234567);
+    struct message *moved = moved_message(
+        &conf, m, (struct move){exchange[0] != '\0' ? exchange : NULL, 1234567, UINT64_MAX});
     struct props props = message_props(moved);
     ck_assert(text_is(message_exchange(moved), exchange));
     ck_assert(text_is(message_routing_key(moved), key));
@@ -102,12 +104,46 @@ START_TEST(a_moved_job_has_its_producers_priority_and_key)
 }
 END_TEST
 
+/* Takes the job. */
+static void assert_lives(struct message *m, uint64_t left_ms, const char *expiration,
+                         const char *producers)
+{
+    struct message *moved = moved_message(&conf, m, (struct move){.left_ms = left_ms});
+    struct props props = message_props(moved);
+    ck_assert(text_is(props_text(&props, PROP_EXPIRATION), expiration));
+    ck_assert(text_is(ttl_of_producer(moved), producers));
+    message_free(moved);
+    message_free(m);
+}
+
+START_TEST(a_moved_job_has_the_rest_of_its_time_and_names_the_producers_expiration)
+{
+    assert_lives(forwarded("jobs", "60000", NULL), 41500, "41500", "60000");
+    assert_lives(forwarded("jobs", "50000", X_HARBINGER_TTL, "60000/50000", NULL), 9, "9", "60000");
+    assert_lives(forwarded("jobs", NULL, NULL), 41500, "41500", "");
+}
+END_TEST
+
+START_TEST(a_job_stays_if_a_ttl_would_shorten_its_life_or_it_seems_to_have_expired)
+{
+    const struct queue_facts none = {0}, minute = {.message_ttl_ms = {true, 60000}};
+    ck_assert(moved_keeps_life(UINT64_MAX, &none, &none));
+    ck_assert(moved_keeps_life(60000, &minute, &minute));
+    ck_assert(!moved_keeps_life(60001, &minute, &none));
+    ck_assert(!moved_keeps_life(UINT64_MAX, &none, &minute));
+    ck_assert(!moved_keeps_life(0, &none, &none));
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {
         a_job_takes_the_way_back_only_for_what_a_package_must_restore,
         a_job_that_would_change_or_count_as_dead_is_not_moved,
         headers_that_a_producer_could_have_written_never_take_the_way_back,
-        a_moved_job_has_its_producers_priority_and_key, NULL};
+        a_moved_job_has_the_rest_of_its_time_and_names_the_producers_expiration,
+        a_job_stays_if_a_ttl_would_shorten_its_life_or_it_seems_to_have_expired,
+        a_moved_job_has_its_producers_priority_and_key,
+        NULL};
     return suite_of("moved", tests);
 }
