@@ -1,8 +1,11 @@
 /*
  * Celery's first line is the receipt, which is the arrival. It logs the runtime only of an attempt that succeeds. Any
  * other attempt is taken to have started when it had arrived and its pool process had finished the previous task,
- * because a free process takes a task at once. A retry keeps the task's id, and the worker can receive it before it logs
- * the attempt that failed. So two receipts of an id can be open, and an outcome belongs to the older one.
+ * because a free process takes a task at once. But the log shows neither a countdown nor the wait for a thread. So if
+ * the kind's latest success has started later than that, its runtime bounds the estimate.
+ *
+ * A retry keeps the task's id, and the worker can receive it before it logs the attempt that failed. So two receipts of an
+ * id can be open, and an outcome belongs to the older one.
  *
  * The other workers log the start, which serves as the arrival. An end that has a duration tells which start is its own.
  * Other ends are paired in order with the starts of the same class, source and id. That is done from the back: a start
@@ -31,6 +34,12 @@ struct celery_task {
     int64_t due_us; /* of the retry */
     int n_open;
     bool may_be_received; /* the retry's receipt would have looked like a copy of the first one */
+};
+
+struct celery_kind {
+    uint64_t hash;
+    bool starts_late;   /* its latest success did */
+    int64_t runtime_us; /* of that success */
 };
 
 struct celery_process {
@@ -135,9 +144,15 @@ static int take_outcome(struct log_pairs *p, const struct log_event *v, int64_t 
     int64_t free_us = 0;
     if (v->event == JOB_LINE_DISCARDED)
         return conversion_skip(c, ROW_NEVER_RAN, NO_COLUMN);
-    if (swap_free_time(p, v, &free_us) < 0)
-        return ERR_NOMEM;
+    struct celery_kind *kind = lookup(&p->kinds, v->key, sizeof *kind);
+    if (kind == NULL || swap_free_time(p, v, &free_us) < 0)
+        return conversion_no_memory(c);
     arrival_us = arrival_us > v->at_us ? v->at_us : arrival_us;
+    int64_t most_us = v->at_us - (free_us > arrival_us ? free_us : arrival_us);
+    if (v->event == JOB_LINE_SUCCEEDED && arrival_us >= 0) {
+        kind->starts_late = most_us - v->span_us > SECOND_US;
+        kind->runtime_us = v->span_us;
+    }
     if (v->event == JOB_LINE_SUCCEEDED || v->event == JOB_LINE_KILLED) {
         int64_t start_us = v->at_us - v->span_us;
         if (v->event == JOB_LINE_SUCCEEDED &&
@@ -148,8 +163,8 @@ static int take_outcome(struct log_pairs *p, const struct log_event *v, int64_t 
     if (arrival_us < 0)
         return conversion_skip(c, ROW_NO_START, NO_COLUMN);
     p->n_estimated++;
-    return take_job(p, v->key, arrival_us,
-                    v->at_us - (free_us > arrival_us ? free_us : arrival_us));
+    bool is_bounded = kind->starts_late && kind->runtime_us < most_us;
+    return take_job(p, v->key, arrival_us, is_bounded ? kind->runtime_us : most_us);
 }
 
 /* A task that is received again although no retry is under way was redelivered, after a restart of the worker. Its
@@ -357,6 +372,7 @@ void log_pairs_fini(struct log_pairs *p)
     while (p->series != NULL)
         forget_series(p, any_value(p->series));
     tdestroy(p->tasks, free);
+    tdestroy(p->kinds, free);
     tdestroy(p->processes, free);
     log_sort_fini(&p->leftovers);
 }

@@ -12,8 +12,8 @@ struct log_pairs {
     enum log_order order;      /* of the file */
     struct log_sort leftovers; /* the anonymous lines that have no partner in their own part */
 
-    void *tasks, *processes, *series; /* trees of tsearch(3) */
-    bool is_second_round;             /* the leftovers are being paired */
+    void *tasks, *kinds, *processes, *series; /* trees of tsearch(3) */
+    bool is_second_round;                     /* the leftovers are being paired */
     uint64_t n_estimated, n_unsure;
 };
 

@@ -279,6 +279,27 @@ START_TEST(celery_logs_pair_their_lines)
 }
 END_TEST
 
+/* The mails wait for a countdown, and the reports for one of the pool's threads. */
+START_TEST(a_failed_tasks_wait_is_no_work)
+{
+    reset();
+    /* clang-format off */
+    expect(LINE("39:00,000", "MainProcess", "Task mail[a] received")
+           LINE("39:20,000", "MainProcess", "Task mail[b] received")
+           LINE("39:30,500", "ForkPoolWorker-1", "Task mail[a] succeeded in 0.5s: None")
+           LINE("39:50,500", "ForkPoolWorker-2", "Task mail[b] raised unexpected: KeyError()"),
+           "0 500000 mail\n20000000 500000 mail\n", 0);
+    expect(LINE("39:00,000", "MainProcess", "Task report[a] received")
+           LINE("39:01,000", "MainProcess", "Task report[b] received")
+           LINE("39:02,000", "MainProcess", "Task report[c] received")
+           LINE("39:05,000", "MainProcess", "Task report[a] succeeded in 5s: None")
+           LINE("39:10,000", "MainProcess", "Task report[b] succeeded in 5s: None")
+           LINE("39:15,000", "MainProcess", "Task report[c] raised unexpected: KeyError()"),
+           "0 5000000 report\n1000000 5000000 report\n2000000 5000000 report\n", 0);
+    /* clang-format on */
+}
+END_TEST
+
 /* clang-format off */
 START_TEST(symfony_logs_are_read)
 {
@@ -957,6 +978,7 @@ Suite *suite(void)
                                   several_workers_logs_keep_all_their_jobs,
                                   an_unknown_format_is_named_as_such,
                                   celery_logs_pair_their_lines,
+                                  a_failed_tasks_wait_is_no_work,
                                   the_most_jobs_at_once_are_counted,
                                   short_decimals_are_rounded_as_strtod_does,
                                   endless_input_is_refused,
