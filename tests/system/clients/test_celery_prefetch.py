@@ -37,10 +37,14 @@ def gated(self, name):
 """
 
 
-def _work(shop, arguments, *options, uri=harness.AMQP, no_declare=False):
+def _declare(arguments):
     with harness.connect() as connection:
         for queue in "celery", WORK:
             connection.channel().queue_declare(queue, durable=True, arguments=arguments)
+
+
+def _work(shop, arguments, *options, uri=harness.AMQP, no_declare=False):
+    _declare(arguments)
     with open(shop.dir / "shop.py", "a", encoding="ascii") as file:
         file.write(f"app.conf.task_queues = [kombu.Queue('celery', queue_arguments={arguments}, no_declare={no_declare})]\n")
     shop.work(uri, "-c", "2", *ALONE, *options)
@@ -218,11 +222,38 @@ def needy(number):
     # The queues have no priorities, so the order of the publishes stands in for them.
     for arguments, python, pool in (None, "/usr/bin/python3", "prefork"), (QUORUM, celery_5_6(), "threads"):
         with Shop(SETTINGS + needy, python) as shop:
-            _work(shop, arguments, "--pool", pool)
+            _declare(arguments)
             _send(WORK, "needy", 7, job_id="a-2-0-x", priority=4)
             _send(WORK, "note", 1, job_id="a-1-2-x")
+            _work(shop, arguments, "--pool", pool)
             wait_until(lambda: len(shop.notes()) >= 8, what=shop.notes)
             equal(sorted(note.split()[0] for note in shop.notes()), ["0", *(f"needy{n}" for n in range(7))], "the runs")
+
+
+def after_a_slow_failure_a_requeued_task_goes_aside_unseen_and_runs_at_its_turn():
+    """The tasks' returns count, so without their turn they would stay aside for half a minute at a time."""
+    needy = """
+app.conf.update(task_acks_late=True, worker_prefetch_multiplier=1)
+@app.task(name="needy")
+def needy(number):
+    is_first = not os.path.exists("notes")
+    note(f"needy{number}")
+    time.sleep(5 * is_first)
+    raise celery.exceptions.Reject(requeue=True)
+"""
+    arguments = {**QUORUM, "x-delivery-limit": 8}
+    with Shop(SETTINGS + needy, celery_5_6()) as shop:
+        _declare(arguments)
+        _send(WORK, "needy", 2, job_id="a-2-0-x", priority=4)
+        _send(WORK, "note", 1, job_id="a-1-2-x")
+        with harness.connect() as connection:
+            channel = connection.channel()
+            for method, _, _ in [channel.basic_get(WORK) for _ in range(2)]:
+                channel.basic_reject(method.delivery_tag, requeue=True)
+        _wait_for_length(WORK, 3)
+        _work(shop, arguments, "--pool", "threads", "-c", "1")
+        wait_until(lambda: len(shop.notes()) >= 8, what=shop.notes)
+        equal([note.split()[0] for note in shop.notes()[:2]], ["needy0", "0"], "the first runs")
 
 
 def a_new_consumer_leaves_room_for_the_tasks_that_run_with_a_late_ack():

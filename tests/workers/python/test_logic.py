@@ -10,7 +10,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path[:0] = [str(ROOT / "tests/lib"), str(ROOT / "deploy/clients/python")]
 import harness  # noqa: E402
 from harbinger_worker import _restore, _rules  # noqa: E402
-from harbinger_worker._aside import MAX_JOBS, TICK_SECONDS, Aside, Entry, Place  # noqa: E402
+from harbinger_worker._aside import MAX_JOBS, Candidate, Place  # noqa: E402
 from harbinger_worker._ledger import UNKNOWN_TAG, Job, Ledger, Report, Running, Usage, Window  # noqa: E402
 from harbinger_worker._pace import Pace, Trip  # noqa: E402
 from harbinger_worker._settings import parse  # noqa: E402
@@ -349,49 +349,10 @@ def the_trip_rises_with_three_slow_calls_unless_jobs_have_delayed_them():
     equal([call(6, 0.2, 0), call(7, 0.001)], [200.5, 1.5])
 
 
-_SHORT = Place("a", 5, 8)
-
-
-def only_an_ordered_job_above_the_last_level_may_have_overtaken():
-    aside = Aside()
-    equal(aside.note_arrival("a-1f-1-x/key", 1, None, None), Place("a", 31, 1))
-    for arrival in (("a-1-0-x", None, None, None), ("a-1-0-x", 6, 2, "overdue"), ("a-1-0-x", 1, 0, "shadow"),
-                    ("other", 1, [], {}), (None, 1, None, None)):
-        equal(aside.note_arrival(*arrival), None, str(arrival))
-
-
-def a_turn_comes_with_a_younger_job_of_the_last_level_and_a_lower_priority():
-    aside = Aside()
-    aside.add(Entry(1, _SHORT, "twin", 0))
-    for job_id, priority in ("a-4-2-x", 6), ("b-9-2-x", 6), ("a-9-1-x", 7), ("a-9-2-x", 9):
-        aside.note_arrival(job_id, priority, None, None)
-    equal(aside.take_due(), [])
-    aside.note_arrival("a-6-2-x", 6, None, None)
-    equal((aside.take_due(), aside.admits(_SHORT)), ([1], False))
-
-
-def silence_ends_the_wait_and_otherwise_ever_later_deadlines_do():
-    aside, returns = Aside(), []
-    for tick in range(300):
-        if not aside.entries and aside.admits(_SHORT):
-            aside.add(Entry(1, _SHORT, "twin", tick * TICK_SECONDS))
-        if aside.entries and aside.tick(tick >= 290, tick * TICK_SECONDS):
-            returns.append(tick)
-    equal(returns, [8, 41, 162, 283, 293])
-
-
-def a_handler_that_blocks_does_not_put_off_the_deadline():
-    aside = Aside()
-    aside.add(Entry(1, _SHORT, "twin", 0))
-    equal(aside.tick(False, 600), [1])
-
-
-def a_turn_is_forgotten_if_only_jobs_that_have_had_it_keep_coming():
-    aside, admitted = Aside(), []
-    aside.note_arrival("a-6-2-x", 6, None, None)
-    for _ in range(10):
-        admitted.append(aside.admits(aside.note_arrival("a-5-0-x", 8, None, None)))
-    equal(admitted, 9 * [False] + [True])
+def _candidate(window, tag, now=0):
+    job = Job(window, tag, None, None)
+    job.twin_tag, job.is_redelivered, job.candidate = "twin", True, Candidate(tag, "twin", Place("a", 5, 8), now, False)
+    return job
 
 
 def jobs_that_are_set_aside_are_bounded_and_no_ack_reaches_them():
@@ -399,9 +360,7 @@ def jobs_that_are_set_aside_are_bounded_and_no_ack_reaches_them():
     window.twin_tag = "twin"
 
     def settle(tag, requeue):
-        job = Job(window, tag, None, None)
-        job.twin_tag, job.is_redelivered, job.place = "twin", True, _SHORT
-        ledger.arrive(job)
+        ledger.arrive(_candidate(window, tag))
         ledger.take(window, 0)
         return ledger.settle(tag, True, not requeue, 0, requeue).frames
 
@@ -413,6 +372,19 @@ def jobs_that_are_set_aside_are_bounded_and_no_ack_reaches_them():
     equal(ledger.settle(1, False, True, 0).frames, [(UNKNOWN_TAG, False)])
     ledger.close(window)
     equal(list(ledger.refusals), [(tag, True) for tag in range(1, MAX_JOBS + 1)])
+
+
+def a_job_that_goes_aside_unseen_takes_no_place_and_no_ack_reaches_it():
+    ledger, window = Ledger(), Window(1)
+    ledger.arrive(_candidate(window, 1))
+    ledger.take(window, 0)
+    ledger.settle(1, False, False, 10, True)
+    ledger.arrive(_candidate(window, 2, 10))
+    ledger.arrive(Job(window, 3, None, "import"))
+    equal(ledger.take(window, 10), (3, "import"))
+    equal([ledger.settle(tag, True, True, 11).frames for tag in (2, 3)], [[(UNKNOWN_TAG, True)], [(3, False)]])
+    ledger.return_due(window, 40)
+    equal(list(ledger.refusals), [(1, True), (2, True)])
 
 
 def a_queues_slots_keep_to_its_prefetch_and_outlast_a_cancel():

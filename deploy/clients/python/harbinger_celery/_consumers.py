@@ -126,10 +126,6 @@ class Consumers:
     def is_filled(self, tag: str) -> bool:
         return 0 < self.shared <= len(self.ledger.consumers) or 0 < self.subscriptions[tag].limit <= self.ledger.held[tag]
 
-    def has_room(self, queue: str) -> bool:
-        tag = self.consumer._active_tags.get(queue)
-        return tag in self.subscriptions and not self.is_filled(tag)
-
     def note_blocked(self, tag: str, until: float) -> None:
         if tag in self.subscriptions:
             self.subscriptions[tag].blocked_until = max(self.subscriptions[tag].blocked_until, until)

@@ -25,7 +25,8 @@ from celery.worker import state
 from ._consumers import MAX_PREFETCH, Consumers
 from ._internals import POLL_S, has_late_acks, pool_size
 from ._rate_limits import LimitedTasks, is_reached, limit_with_one_timer
-from ._requeued import RequeuedTasks
+from ._requeued import RequeuedTasks, send_nack
+from ._scout import Census
 from ._sharing import Sharing
 from ._window import Ledger, Window, narrowest
 
@@ -43,6 +44,7 @@ class Prefetch:
         self.has_late_acks = has_late_acks(c.app)
         self.has_quorum_work = False  # which refuses a prefetch for the whole channel
         self.window = Window(time.monotonic())
+        self.census = Census()
         self.timer: Any = None
         self.due_at = math.inf
         self.is_running = False
@@ -53,7 +55,7 @@ class Prefetch:
         c, channel = self.c, self.c.task_consumer.channel
         self.ledger = Ledger(time.monotonic())
         self.consumers = Consumers(c, self.ledger, sharing, self.has_quorum_work, self.has_chooser)
-        self.requeued = RequeuedTasks()
+        self.requeued = RequeuedTasks(self.census)
         self.extra = 0  # places in the channel's prefetch for tasks that wait for their rate limit
         self.has_idled = False  # whether a delivery has found an idle slot since the round trip was timed
         self.timed_at = -math.inf
@@ -103,15 +105,17 @@ class Prefetch:
             is_outdone = consumers.is_fixed(tag) and self.ledger.held[tag] > self.window.size
             self.window.note_wait(math.inf if is_outdone else waited / self.slots(), now)
             self.has_idled |= idle > 0
-        deliver(message)
+        if self.requeued.skips(message.delivery_tag, now):
+            self.make_room(tag)
+        else:
+            deliver(message)
         consumers.note_pause(time.monotonic() - now)
         self.observe()
 
     def settle(self, ledger: Ledger, send: Callable[..., Any], tag: int, *arguments: Any, **options: Any) -> Any:
         requeue, now = bool(options.get("requeue")), time.monotonic()
         if ledger is self.ledger and self.requeued.keeps(tag, requeue, now):
-            self.consumers.note_blocked(ledger.consumers.get(tag, ""), math.inf)
-            self.adjust_after(GATHER_S)
+            self.make_room(ledger.consumers.get(tag, ""))
             return None
         ledger.note_ack(tag, now)
         if requeue:  # the same few tasks may go round and round
@@ -119,6 +123,11 @@ class Prefetch:
         if self.is_running:  # a warm shutdown sends its last acks when the pool has gone
             self.observe()
         return send(tag, *arguments, **options)
+
+    def make_room(self, consumer_tag: str) -> None:
+        """A task that is set aside takes up one of this consumer's places."""
+        self.consumers.note_blocked(consumer_tag, math.inf)
+        self.adjust_after(GATHER_S)
 
     def limit_task(self, limit: Callable[..., None], request: Any, bucket: Any, tokens: int) -> None:
         limit_with_one_timer(limit, request, bucket, tokens)
@@ -173,8 +182,8 @@ class Prefetch:
     def apply(self) -> bool:
         """Returns whether consumers were replaced."""
         self.note_slots()
-        for tag in self.requeued.take_due(self.consumers.has_room, time.monotonic()):
-            self.consumers.channel.basic_reject(tag, requeue=True)
+        for tag in self.requeued.take_due(self.c, time.monotonic()):
+            self.settle(self.ledger, functools.partial(send_nack, self.consumers.channel), tag, requeue=True)
         limited = LimitedTasks(self.c)
         if limited.is_reached:
             self.window.give_up(time.monotonic())

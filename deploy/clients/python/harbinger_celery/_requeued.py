@@ -1,49 +1,77 @@
-"""Delays the rejection of a task that has overtaken others and is requeued again and again. The module is pure.
+"""Sets requeued tasks aside (CONTRACT.md, rule 12). harbinger_worker/_aside.py decides.
 
-Such a task may wait for an older one, which it would keep from running. harbinger_worker/_aside.py has the rule, which all
-packages share. The messages are py-amqp's, and times are in seconds.
+The messages are py-amqp's, times are in seconds, and `c` is the worker's Consumer.
 """
 from __future__ import annotations
 
 import collections
 import math
-from typing import Any, Callable
+from typing import Any
 
-from harbinger_worker._aside import TICK_SECONDS, Aside, Entry, Place
+import amqp.spec
+from harbinger_worker._aside import Aside, Candidate, Delivery
+
+from ._scout import Census
+
+
+def send_nack(channel: Any, tag: int, requeue: bool) -> None:
+    """py-amqp has only basic.reject, which RabbitMQ 4.3 counts as a failed delivery."""
+    channel.send_method(amqp.spec.Basic.Nack, "Lbb", (tag, False, requeue))
 
 
 class RequeuedTasks:
-    """Lives as long as the channel, whose end returns the tasks."""
+    """Lives as long as the channel, whose end returns the tasks. The census outlives it, so that its connection gets closed."""
 
-    def __init__(self) -> None:
+    def __init__(self, census: Census) -> None:
+        self._census = census
         self._asides: dict[str, Aside] = collections.defaultdict(Aside)  # by work queue
-        self._candidates: dict[int, tuple[Aside, Place]] = {}  # by delivery tag
-        self._ticked_at = -math.inf
+        self._candidates: dict[int, tuple[Aside, Candidate]] = {}  # by delivery tag
+        self._counted: list[str] = []  # the work queues that the census is asking for
 
     def __len__(self) -> int:
-        return sum(len(aside.entries) for aside in self._asides.values())
+        return sum(map(len, self._asides.values()))
 
-    def note_arrival(self, work: str, message: Any) -> None:
+    def note_arrival(self, work: str, message: Any, now: float) -> None:
         """The message must still have Harbinger's priority."""
-        aside, headers = self._asides[work], message.headers or {}
-        job_id = headers.get("x-harbinger-id")
-        place = aside.note_arrival(job_id if isinstance(job_id, str) else None, message.properties.get("priority"),
-                                   headers.get("x-harbinger-level"), headers.get("x-harbinger-reason"))
-        if place and message.delivery_info.get("redelivered"):
-            self._candidates[message.delivery_tag] = aside, place
+        aside, info = self._asides[work], message.delivery_info
+        job = aside.note_arrival(Delivery(message.delivery_tag, info["consumer_tag"], bool(info.get("redelivered")),
+                                          message.properties.get("priority") or 0, message.headers or {}), now)
+        if job:
+            self._candidates[job.tag] = aside, job
+
+    def skips(self, tag: int, now: float) -> bool:
+        """Takes each delivery. Returns whether the task is set aside instead of running."""
+        aside, job = self._candidates.get(tag, (None, None))
+        if aside is None or job is None or not aside.add_unseen(job, now):
+            return False
+        del self._candidates[tag]
+        return True
 
     def keeps(self, tag: int, requeue: bool, now: float) -> bool:
         """Takes each ack and rejection. Returns whether the task is set aside instead."""
-        aside, place = self._candidates.pop(tag, (None, None))
-        if not (requeue and aside and place and aside.admits(place)):
+        aside, job = self._candidates.pop(tag, (None, None))
+        if aside is None or job is None or not (requeue and aside.admits(job)):
             return False
-        aside.add(Entry(tag, place, None, now))
+        aside.add_failed(job, now)
         return True
 
-    def take_due(self, has_room: Callable[[str], bool], now: float) -> list[int]:
-        """Returns the delivery tags to requeue. `has_room` says whether a work queue could deliver a task."""
-        is_tick = now >= self._ticked_at + TICK_SECONDS
-        if is_tick:
-            self._ticked_at = now
-        return [tag for work, aside in self._asides.items() if aside.entries
-                for tag in (aside.tick(has_room(work), now) if is_tick else aside.take_due())]
+    def take_due(self, c: Any, now: float) -> list[int]:
+        """Returns the delivery tags to requeue. Call it often while there are tasks, and otherwise now and then."""
+        if not self._census.is_busy():
+            self._end_counts(now)
+        tags = [tag for aside in self._asides.values() for tag in aside.take_due(now)]
+        if not (self._counted or self._census.is_busy()):
+            self._begin_counts(c, now)
+        return tags
+
+    def _end_counts(self, now: float) -> None:
+        backlogs = self._census.backlogs() if self._census.has_answer else {}
+        for work in self._counted:
+            self._asides[work].end_count(backlogs.get(work, math.inf), now)
+        self._counted = []
+
+    def _begin_counts(self, c: Any, now: float) -> None:
+        self._counted = [work for work, aside in self._asides.items() if aside.begin_count(now)]
+        if self._counted:
+            self._census.refresh(c, {work: work for work in self._counted})
+        self._census.rest()

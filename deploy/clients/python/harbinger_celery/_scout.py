@@ -99,6 +99,9 @@ class Census(_Scout):
         counted_at, backlogs = self.counted
         return backlogs if time.monotonic() < counted_at + ANSWER_S + 1 else {}
 
+    def is_busy(self) -> bool:
+        return self.thread is not None and self.thread.is_alive()
+
     def refresh(self, c: Any, queues: dict[str, str]) -> None:
         has_failed = not self.has_answer and time.monotonic() < self.asked_at + REST_S
         if self.thread and (self.thread.is_alive() or has_failed):
@@ -109,7 +112,7 @@ class Census(_Scout):
 
     def rest(self) -> None:
         """Closes the connection if no further question has come. Its node may be dead, so a thread waits."""
-        if self.connection and time.monotonic() > self.asked_at + REST_S and not (self.thread and self.thread.is_alive()):
+        if self.connection and time.monotonic() > self.asked_at + REST_S and not self.is_busy():
             connection, self.connection = self.connection, None
             threading.Thread(target=_release, args=(connection,), name="harbinger-scout", daemon=True).start()
 

@@ -16,6 +16,7 @@ subscriptions. When a task outlasts the consumer timeout on RabbitMQ 4.3, the wo
 from __future__ import annotations
 
 import functools
+import time
 from typing import Any, Callable
 
 import amqp.exceptions
@@ -175,7 +176,7 @@ def _consume(c: Any, intake: str, work: str, cancelled: dict[str, str], requeued
     consumer = c.task_consumer
 
     def deliver(message: Any) -> None:
-        requeued.note_arrival(work, message)
+        requeued.note_arrival(work, message, time.monotonic())
         restore_task(message, intake, work)
         callback(message)
 

@@ -17,7 +17,7 @@ import aiormq
 from aiormq.tools import awaitable
 
 from . import _log, _patch
-from ._aiormq_link import AiormqOrigin, probe, remember_options
+from ._aiormq_link import AiormqOrigin, count_waiting, probe, remember_options
 from ._channel import ChannelWrapper, Consumer, check_consumers, is_twin
 from ._settings import Settings
 
@@ -211,8 +211,6 @@ class AiormqChannel(ChannelWrapper):
     def _receiver(self, consumer: Consumer) -> Any:
         async def on_message(message: Any) -> None:
             self._arrive(consumer, message.delivery, message.header.properties, message)
-            if self._ledger.refusals:
-                self._refuse_soon()
             if consumer.is_open:
                 await self._release(consumer)
             elif not {consumer.tag, consumer.twin_tag} & self._channel.consumers.keys():  # else the cancel will requeue it
@@ -247,6 +245,10 @@ class AiormqChannel(ChannelWrapper):
                 self._channel.connection.create_task(probe(self._channel.connection, work, on_answer))
 
         self._channel.loop.call_soon_threadsafe(start)
+
+    def _count(self, work: str, on_answer: Callable[[float], None]) -> None:
+        connection = self._channel.connection
+        self._context.copy().run(connection.create_task, count_waiting(connection, work, on_answer))
 
     def _subscribe_soon(self, consumer: Consumer) -> None:
         self._channel.loop.call_soon_threadsafe(self._in_background, self._subscribe, consumer)

@@ -5,6 +5,8 @@ Each has its own event loop, so the last reports can be sent after the applicati
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import math
 from collections.abc import Awaitable, Callable, Hashable
 from typing import Any
 
@@ -36,6 +38,15 @@ async def probe(connection: Any, queue: str, on_answer: Callable[[int], None]) -
     except (Exception, asyncio.CancelledError):
         if connection.is_opened:
             on_answer(_rules.MISSING)
+
+
+async def count_waiting(connection: Any, queue: str, on_answer: Callable[[float], None]) -> None:
+    n_waiting = math.inf
+    with contextlib.suppress(Exception, asyncio.CancelledError):  # aiormq cancels the calls of a channel that RabbitMQ closes
+        channel = await connection.channel(publisher_confirms=False)
+        n_waiting = (await channel.queue_declare(queue, passive=True)).message_count
+        await channel.close()
+    on_answer(n_waiting)
 
 
 class AiormqOrigin:

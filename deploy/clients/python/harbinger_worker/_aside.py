@@ -1,25 +1,16 @@
-"""The jobs that one consumer has set aside (docs/protocol.md, rule 12). Pure: times are arguments, in seconds.
-
-A requeued job returns to the head of its priority. If it has overtaken the job that it waits for, it would come back for ever,
-or until a quorum queue drops it. So when such a job fails again, its nack is delayed, and other jobs take its place.
-
-Its turn has come once plain RabbitMQ would have delivered it: when a younger job of the last level arrives, or nothing does.
-From then on its nacks are passed on. The worker may see neither sign, so the jobs also return at a deadline. That is short at
-first, for a passing failure, and then longer, because each return counts towards a delivery limit.
-
-A sign can be wrong: RabbitMQ may have stalled, or another worker may requeue the older job later. So the turns are forgotten when
-only jobs that have had theirs keep coming.
-"""
+"""The jobs that one consumer has set aside (CONTRACT.md, rule 12). Pure: times are arguments, in seconds."""
 from __future__ import annotations
 
 import math
 import re
+from collections.abc import Mapping
 from typing import NamedTuple
 
 TICK_SECONDS = 0.25
 MAX_JOBS = 256
-_QUIET_TICKS = 4
-_FIRST_WAIT, _LAST_WAIT = 2, 30
+_SHORTEST_HOLD, _LONGEST_HOLD = 2, 30
+_REST_PER_FAILED_SECOND = 10
+_COUNT_PAUSE_PER_JOB, _LONGEST_COUNT_PAUSE = 0.01, 1
 _DEFAULT_LAST_LEVEL = 2
 _MAX_TURNS = 64
 _MAX_REPEATS = 10
@@ -34,30 +25,48 @@ class Place(NamedTuple):
     priority: int
 
 
-class Entry(NamedTuple):
+class Delivery(NamedTuple):
+    """What a twin has received, before it is restored."""
     tag: int
+    twin_tag: str
+    is_redelivered: bool
+    priority: int
+    headers: Mapping[str, object]
+
+
+class Candidate(NamedTuple):
+    """A redelivered job that may have overtaken others."""
+    tag: int
+    twin_tag: str
     place: Place
-    twin_tag: str | None
-    since: float  # the application's nack
+    arrived_at: float
+    is_counted: bool  # its returns count towards a delivery limit
 
 
 class Aside:
     def __init__(self) -> None:
-        self.entries: list[Entry] = []
+        self._deadlines: dict[Candidate, float] = {}
         self._last_level = _DEFAULT_LAST_LEVEL
         self._turns: dict[tuple[str, int], int] = {}  # by instance and priority: up to this sequence, no job waits there or above
-        self._n_quiet_ticks = self._n_repeats = 0
-        self._wait = _FIRST_WAIT
-        self._deadline: float | None = None
-        self._expired_at = -math.inf
+        self._n_repeats = 0
+        self._first_added_at = self._last_added_at = self._rests_until = -math.inf
+        self._counted_for: list[Candidate] = []  # those that were here when the unanswered count began
+        self._next_count_at = -math.inf
 
-    def note_arrival(self, job_id: str | None, priority: int | None, level: object, reason: object) -> Place | None:
-        """Takes a delivery of the twin, with Harbinger's priority and headers. Returns its place if it may have overtaken."""
-        self._n_quiet_ticks = 0
-        match = _ID.match(job_id or "")
-        if not match or reason in _UNORDERED:
+    def __len__(self) -> int:
+        return len(self._deadlines)
+
+    def count(self, twin_tag: str | None) -> int:
+        """Returns how much of a twin's prefetch these jobs use up."""
+        return sum(job.twin_tag == twin_tag for job in self._deadlines)
+
+    def note_arrival(self, delivery: Delivery, now: float) -> Candidate | None:
+        headers = delivery.headers
+        job_id, level = headers.get("x-harbinger-id"), headers.get("x-harbinger-level")
+        match = _ID.match(job_id) if isinstance(job_id, str) else None
+        if not match or headers.get("x-harbinger-reason") in _UNORDERED:
             return None
-        place = Place(match[1], int(match[2], 16), priority or 0)
+        place = Place(match[1], int(match[2], 16), delivery.priority)
         level = level if isinstance(level, int) else int(match[3], 16)
         self._last_level = max(self._last_level, level)
         if not place.priority or level == self._last_level:
@@ -67,45 +76,57 @@ class Aside:
         self._n_repeats = self._n_repeats + 1 if self._has_had_turn(place) else 0
         if self._n_repeats == _MAX_REPEATS:
             self._turns.clear()
-        return place
+        if not delivery.is_redelivered:
+            return None
+        return Candidate(delivery.tag, delivery.twin_tag, place, now, bool(headers.get("x-delivery-count")))
 
-    def admits(self, place: Place) -> bool:
-        return len(self.entries) < MAX_JOBS and not self._has_had_turn(place)
+    def admits(self, job: Candidate) -> bool:
+        return len(self) < MAX_JOBS and not self._has_had_turn(job.place)
 
-    def add(self, entry: Entry) -> None:
-        self.entries.append(entry)
-        self._n_quiet_ticks = 0
+    def add_unseen(self, job: Candidate, now: float) -> bool:
+        """Returns whether a job that has just arrived goes aside instead of to the handler."""
+        if now >= self._rests_until or not self.admits(job):
+            return False
+        self._add(job, now)
+        return True
 
-    def count(self, twin_tag: str | None) -> int:
-        """Returns how much of a twin's prefetch these jobs use up."""
-        return sum(entry.twin_tag == twin_tag for entry in self.entries)
+    def add_failed(self, job: Candidate, now: float) -> None:
+        """Takes a job that admits() has accepted, at the time of the application's nack."""
+        rest = _REST_PER_FAILED_SECOND * (now - job.arrived_at)
+        self._rests_until = min(max(self._rests_until, now - _LONGEST_HOLD) + rest, now + _LONGEST_HOLD)
+        self._add(job, now)
 
-    def take_due(self) -> list[int]:
-        """Like tick() and take_all(), it returns the delivery tags to requeue."""
-        due = [entry.tag for entry in self.entries if self._has_had_turn(entry.place)]
-        if due:
-            self.entries = [entry for entry in self.entries if entry.tag not in due]
-        if not self.entries:
-            self._deadline = None
-        return due
+    def begin_count(self, now: float) -> bool:
+        """Returns whether to ask RabbitMQ how many jobs wait in the work queue. If so, end_count() must follow."""
+        if self._counted_for or not self or now < self._next_count_at:
+            return False
+        self._counted_for = list(self._deadlines)
+        return True
 
-    def tick(self, has_room: bool, now: float) -> list[int]:
-        """Needs an entry. Silence is counted in ticks, because a handler that blocks keeps deliveries from being read."""
-        self._n_quiet_ticks = self._n_quiet_ticks + 1 if has_room else 0
-        if self._n_quiet_ticks >= _QUIET_TICKS:
-            for entry in self.entries:
-                self._note_turn(entry.place._replace(priority=0))
-        if self._deadline is None:
-            self._wait = min(4 * self._wait, _LAST_WAIT) if now < self._expired_at + _LAST_WAIT else _FIRST_WAIT
-            self._deadline = self.entries[0].since + self._wait
-        if now < self._deadline:
-            return self.take_due()
-        self._expired_at = now
-        return self.take_all()
+    def end_count(self, n_waiting: float, now: float) -> None:
+        """Takes infinity if RabbitMQ could not be asked."""
+        if n_waiting == 0:
+            for job in self._counted_for:
+                self._note_turn(job.place._replace(priority=0))
+        self._counted_for = []
+        self._next_count_at = now + min(_COUNT_PAUSE_PER_JOB * n_waiting, _LONGEST_COUNT_PAUSE)
+
+    def take_due(self, now: float) -> list[int]:
+        """Like take_all(), it returns the delivery tags to requeue."""
+        due = [job for job, deadline in self._deadlines.items() if now >= deadline or self._has_had_turn(job.place)]
+        for job in due:
+            del self._deadlines[job]
+        return [job.tag for job in due]
 
     def take_all(self) -> list[int]:
-        tags, self.entries, self._deadline = [entry.tag for entry in self.entries], [], None
-        return tags
+        return self.take_due(math.inf)
+
+    def _add(self, job: Candidate, now: float) -> None:
+        if now > self._last_added_at + 2 * _LONGEST_HOLD:
+            self._first_added_at = now
+        self._last_added_at = now
+        hold = _LONGEST_HOLD if job.is_counted else max(now - self._first_added_at, _SHORTEST_HOLD)
+        self._deadlines[job] = min(now + hold, job.arrived_at + _LONGEST_HOLD)
 
     def _note_turn(self, place: Place) -> None:
         key = place.instance, place.priority

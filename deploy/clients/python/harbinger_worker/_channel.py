@@ -98,6 +98,10 @@ class ChannelWrapper(abc.ABC):
         """Asks the channel's thread to probe on a spare channel of its connection. May be called from any thread."""
 
     @abc.abstractmethod
+    def _count(self, work: str, on_answer: Callable[[float], None]) -> None:
+        """Asks for the number of waiting jobs on a spare channel of its connection. A refusal counts as infinity."""
+
+    @abc.abstractmethod
     def _call_later(self, seconds: float, function: Callable[[], None]) -> None:
         """Calls it on the channel's thread."""
 
@@ -236,17 +240,18 @@ class ChannelWrapper(abc.ABC):
         return True
 
     def _arrive(self, consumer: Consumer, method: Any, properties: Any, message: object) -> None:
-        job_id = twin_tag = place = None
+        job_id = twin_tag = candidate = None
         if is_twin(method.consumer_tag):
             twin_tag, method.consumer_tag = method.consumer_tag, consumer.tag
-            priority, headers = properties.priority, properties.headers or {}
+            delivery = _aside.Delivery(method.delivery_tag, twin_tag, method.redelivered, properties.priority or 0,
+                                       properties.headers or {})
+            candidate = consumer.aside.note_arrival(delivery, time.monotonic())
             job_id = _restore.restore_forwarded(method, properties, consumer.queue, consumer.work)
-            place = consumer.aside.note_arrival(job_id, priority, headers.get("x-harbinger-level"),
-                                                headers.get("x-harbinger-reason"))
         message_id = properties.message_id or properties.correlation_id
         job = Job(consumer, method.delivery_tag, job_id, (method, message), message_id)
-        job.twin_tag, job.is_redelivered, job.place = twin_tag, method.redelivered, place
+        job.twin_tag, job.is_redelivered, job.candidate = twin_tag, method.redelivered, candidate
         self._ledger.arrive(job)
+        self._tend_aside()
 
     def _note_other_delivery(self, method: Any) -> None:
         """Any unsettled delivery of the channel takes up a slot, and may be part of a multiple ack."""
@@ -282,23 +287,30 @@ class ChannelWrapper(abc.ABC):
             self._probe(consumer)
 
     def _tend_aside(self) -> None:
-        """Call it after the frames of a settlement or a commit. A new twin frees the prefetch of the jobs that are set aside."""
+        """Call it after a delivery, and after the frames of a settlement or a commit."""
         for consumer in self._consumers.values():
-            if not (consumer.aside.entries and self._is_open()):
-                continue
-            if self._ledger.is_blocked(consumer) and not consumer.watch:
-                self._probe(consumer)
-            if not consumer.awaits_tick:
-                consumer.awaits_tick = True
-                self._call_later(_aside.TICK_SECONDS, functools.partial(self._tick, consumer))
+            if consumer.aside and self._is_open():
+                self._ledger.return_due(consumer, time.monotonic())
+                self._wait_for_turns(consumer)
         if self._ledger.refusals:
             self._refuse_soon()
 
-    def _tick(self, consumer: Consumer) -> None:
-        consumer.awaits_tick = False
-        if consumer.aside.entries:
-            self._ledger.tick(consumer, consumer.twin_tag is not None and not self._is_replacing, time.monotonic())
-        self._tend_aside()
+    def _wait_for_turns(self, consumer: Consumer) -> None:
+        def on_count(n_waiting: float) -> None:
+            consumer.aside.end_count(n_waiting, time.monotonic())
+            self._tend_aside()
+
+        def on_tick() -> None:
+            consumer.awaits_tick = False
+            self._tend_aside()
+
+        if self._ledger.is_blocked(consumer) and not consumer.watch:
+            self._probe(consumer)  # a new twin frees the prefetch of the jobs that are set aside
+        if consumer.aside and not consumer.awaits_tick:
+            consumer.awaits_tick = True
+            self._call_later(_aside.TICK_SECONDS, on_tick)
+        if consumer.twin_tag and consumer.aside.begin_count(time.monotonic()):
+            self._count(consumer.work, on_count)
 
     def _report(self, report: Report, window: Window) -> None:
         self._reporter.add(self._origin, report)

@@ -28,7 +28,7 @@ from collections import Counter, OrderedDict, deque
 from collections.abc import Iterable
 from typing import Any, NamedTuple
 
-from ._aside import Aside, Entry, Place
+from ._aside import Aside, Candidate
 from ._pace import Pace
 
 UNKNOWN_TAG = 2 ** 63 - 1  # no channel gets so far
@@ -83,7 +83,7 @@ class Window:
 
 
 class Job:
-    __slots__ = ("window", "tag", "job_id", "message", "message_id", "twin_tag", "is_redelivered", "place", "goes_aside",
+    __slots__ = ("window", "tag", "job_id", "message", "message_id", "twin_tag", "is_redelivered", "candidate", "goes_aside",
                  "shown_tag", "began_at", "settled_at", "rank")
 
     def __init__(self, window: Window, tag: int, job_id: str | None, message: Any, message_id: object = None) -> None:
@@ -91,7 +91,7 @@ class Job:
         self.message_id = message_id
         self.twin_tag: str | None = None  # of the twin that received it
         self.is_redelivered = self.goes_aside = False
-        self.place: Place | None = None  # if it may have overtaken others
+        self.candidate: Candidate | None = None  # if it may be set aside
         self.shown_tag = 0  # the application's name for it, while `tag` is RabbitMQ's
         self.began_at = self.settled_at = 0.0
         self.rank = 0  # the order in which the application saw the jobs
@@ -127,7 +127,7 @@ class Ledger:
         self._uncommitted: list[Job] = []
         self._parked: dict[Window, list[Job]] = {}
         self._holding: dict[Window, None] = {}  # an ordered set
-        self._with_aside: set[Window] = set()  # the open windows that have ever set a job aside
+        self._with_aside: set[Window] = set()  # the windows that have ever set a job aside, until they close
 
     @property
     def is_idle(self) -> bool:
@@ -141,12 +141,13 @@ class Ledger:
     def arrive(self, job: Job) -> None:
         """Records a delivery. Call take() next."""
         window = job.window
+        if job.candidate and self._may_go_aside(job) and window.aside.add_unseen(job.candidate, job.candidate.arrived_at):
+            self._note_aside(job)
+            return
         window.held.append(job)
         heapq.heappush(self._unshown_tags, job.tag)
         self._holding[window] = None
         self._must_split |= not window.is_ready
-        if window.aside.entries:
-            self._return(window.aside.take_due())
 
     def note_dead(self, tag: int) -> None:
         self.refusals.append(Refusal(tag, False))
@@ -200,10 +201,9 @@ class Ledger:
         n_aside = window.aside.count(window.twin_tag)
         return n_aside > 0 and window.limit - n_aside < self.slots and not window.held
 
-    def tick(self, window: Window, is_subscribed: bool, now: float) -> None:
-        """Call it at each tick while the window has jobs set aside."""
-        n_used = window.n_shown + len(window.held) + window.aside.count(window.twin_tag)
-        self._return(window.aside.tick(is_subscribed and n_used < window.limit, now))
+    def return_due(self, window: Window, now: float) -> None:
+        """Moves the jobs that need not stay aside any longer to the refusals."""
+        self._return(window.aside.take_due(now))
 
     def ready_windows(self) -> list[Window]:
         return [window for window in self._holding if window.is_ready]
@@ -300,15 +300,20 @@ class Ledger:
     def _may_go_aside(job: Job) -> bool:
         """Without a limit, every job is delivered anyway."""
         window = job.window
-        return bool(job.place and job.is_redelivered and window.limit and window.is_open and window.aside.admits(job.place))
+        return bool(job.candidate and window.limit and window.is_open and window.aside.admits(job.candidate))
 
     def _set_aside(self, job: Job) -> None:
-        self._highest_swapped = max(self._highest_swapped, job.tag)  # so that a second ack for it is still refused
-        if job.place and self._may_go_aside(job):
-            job.window.aside.add(Entry(job.tag, job.place, job.twin_tag, job.settled_at))
-            self._with_aside.add(job.window)
+        self._note_aside(job)
+        if job.candidate and self._may_go_aside(job):
+            job.window.aside.add_failed(job.candidate, job.settled_at)
         else:  # that has changed since the application's nack
             self._return([job.tag])
+
+    def _note_aside(self, job: Job) -> None:
+        """No ack of the application may reach the job, whether it names its tag or a higher one."""
+        self._highest_swapped = max(self._highest_swapped, job.tag)
+        self._must_split = True
+        self._with_aside.add(job.window)
 
     def _return(self, tags: list[int]) -> None:
         self.refusals.extend(Refusal(tag, True) for tag in tags)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import contextvars
 import functools
+import math
 import time
 from collections.abc import Callable, Iterator
 from types import SimpleNamespace
@@ -21,7 +22,7 @@ from pika.connection import Connection
 
 from . import _log, _patch, _rules
 from ._channel import ChannelWrapper, Consumer, check_consumers, is_twin
-from ._pika_link import PikaOrigin, probe
+from ._pika_link import PikaOrigin, count_waiting, probe
 from ._settings import Settings
 
 METHODS = ("add_on_cancel_callback", "basic_ack", "basic_cancel", "basic_consume", "basic_get", "basic_nack", "basic_publish",
@@ -321,16 +322,24 @@ class PikaChannel(ChannelWrapper):
         self._call_soon(self._probe_in_place, work, on_answer)
 
     def _probe_in_place(self, work: str, on_answer: Callable[[int], None]) -> None:
-        """Takes the highest free number, to stay clear of an application that numbers its channels itself."""
+        if not self._ask_in_place(probe, work, on_answer):
+            on_answer(_rules.MISSING)
+
+    def _count(self, work: str, on_answer: Callable[[float], None]) -> None:
+        if not self._ask_in_place(count_waiting, work, on_answer):
+            on_answer(math.inf)
+
+    def _ask_in_place(self, ask: Callable[..., Any], work: str, on_answer: Callable[..., None]) -> bool:
+        """Returns whether a channel was free. It takes the highest, to stay clear of an application that numbers its own."""
         connection = self._channel.connection
         numbers = range(connection.params.channel_max or pika.channel.MAX_CHANNELS, 0, -1)
         number = next((each for each in numbers if each not in connection._channels), None)
         if number is None or not connection.is_open:
-            on_answer(_rules.MISSING)
-            return
-        channel = probe(connection, work, on_answer, number)
+            return False
+        channel = ask(connection, work, on_answer, number)
         channel._set_cookie(SimpleNamespace(is_open=False))  # BlockingConnection.close() takes it for a BlockingChannel
         setattr(channel, _log.PROBE_MARK, True)
+        return True
 
     def _subscribe_soon(self, consumer: Consumer) -> None:
         self._call_soon(self._subscribe, consumer)
@@ -380,7 +389,6 @@ class PikaChannel(ChannelWrapper):
         self._context = contextvars.copy_context()
         self._trip.note_delivery(time.monotonic())
         self._arrive(consumer, method, properties, (method, properties, body))
-        self._refuse_soon()
         self._release(consumer)
 
     def _release_soon(self) -> None:

@@ -2,6 +2,7 @@
 from __future__ import annotations
 
 import copy
+import math
 import time
 import weakref
 from collections.abc import Callable, Hashable
@@ -34,6 +35,25 @@ def probe(connection: Any, queue: str, on_answer: Callable[[int], None], number:
 
     channel = connection.channel(number, on_open_callback=on_open)
     channel.add_on_close_callback(on_close)
+    return channel
+
+
+def count_waiting(connection: Any, queue: str, on_answer: Callable[[float], None], number: int) -> Any:
+    """Starts to ask for the queue's length, and returns the channel for that. The answer comes when that has closed."""
+    n_waiting = math.inf
+
+    def on_open(_channel: Any) -> None:
+        if channel.is_open:
+            channel.queue_declare(queue, passive=True, callback=on_declared)
+
+    def on_declared(frame: Any) -> None:
+        nonlocal n_waiting
+        n_waiting = frame.method.message_count
+        if channel.is_open:
+            channel.close()
+
+    channel = connection.channel(number, on_open_callback=on_open)
+    channel.add_on_close_callback(lambda _channel, _reason: on_answer(n_waiting))
     return channel
 
 
