@@ -1,5 +1,5 @@
 # The npm package. tests/workers/contract covers what it shares with the other packages.
-foreach name : ['unit', 'lint']
+foreach name : ['unit', 'aside', 'lint']
   test('node-worker-' + name, needs, args: ['node', files('run'), name],
     suite: 'clients', protocol: 'tap', env: live_env, timeout: 120)
 endforeach

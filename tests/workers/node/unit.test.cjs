@@ -4,7 +4,6 @@ const assert = require('node:assert/strict');
 const { EventEmitter } = require('node:events');
 const { test } = require('node:test');
 const timers = require('node:timers/promises');
-const { Aside, TICK_MS } = require('../../../deploy/clients/node/lib/aside.js');
 const { Ledger } = require('../../../deploy/clients/node/lib/ledger.js');
 const { Pace, Trip } = require('../../../deploy/clients/node/lib/pace.js');
 const { ChannelTap } = require('../../../deploy/clients/node/lib/tap.js');
@@ -305,59 +304,36 @@ test('the trip rises with three slow calls, unless jobs have delayed them', () =
   assert.deepEqual([call(6000, 200, 0), call(7000, 1)], [200.5, 1.5]);
 });
 
-const SHORT = { instance: 'a', sequence: 5, priority: 8 };
-const arrive = (aside, id, priority, level, reason) => (
-  aside.noteArrival({ priority, headers: { 'x-harbinger-id': id, 'x-harbinger-level': level, 'x-harbinger-reason': reason } }));
-
-test('only an ordered job above the last level may have overtaken', () => {
-  const aside = new Aside();
-  assert.deepEqual(arrive(aside, 'a-1f-1-x/key', 1), { instance: 'a', sequence: 31, priority: 1 });
-  for (const arrival of [['a-1-0-x'], ['a-1-0-x', 6, 2, 'overdue'], ['a-1-0-x', 1, 0, 'shadow'], ['other', 1, [], {}], [7, 1]]) {
-    assert.equal(arrive(aside, ...arrival), undefined, `${arrival}`);
-  }
-});
-
-test('a turn comes with a younger job of the last level and a lower priority', () => {
-  const aside = new Aside();
-  aside.add({ tag: 1, place: SHORT, since: 0 });
-  [['a-4-2-x', 6], ['b-9-2-x', 6], ['a-9-1-x', 7], ['a-9-2-x', 9]].forEach((arrival) => arrive(aside, ...arrival));
-  assert.deepEqual(aside.takeDue(), []);
-  arrive(aside, 'a-6-2-x', 6);
-  assert.deepEqual([aside.takeDue(), aside.admits(SHORT)], [[1], false]);
-});
-
-test('silence ends the wait, and otherwise ever later deadlines do', () => {
-  const [aside, returns] = [new Aside(), []];
-  for (let tick = 0; tick < 300; tick++) {
-    if (aside.entries.length === 0 && aside.admits(SHORT)) aside.add({ tag: 1, place: SHORT, since: tick * TICK_MS });
-    if (aside.entries.length > 0 && aside.tick(tick >= 290, tick * TICK_MS).length > 0) returns.push(tick);
-  }
-  assert.deepEqual(returns, [8, 41, 162, 283, 293]);
-});
-
-test('a handler that blocks does not put off the deadline', () => {
-  const aside = new Aside();
-  aside.add({ tag: 1, place: SHORT, since: 0 });
-  assert.deepEqual(aside.tick(false, 600000), [1]);
-});
-
-test('a turn is forgotten if only jobs that have had it keep coming', () => {
-  const aside = new Aside();
-  arrive(aside, 'a-6-2-x', 6);
-  assert.deepEqual(Array.from({ length: 10 }, () => aside.admits(arrive(aside, 'a-5-0-x', 8))), [...Array(9).fill(false), true]);
+const redelivery = (tag, arrivedAt = 0) => ({
+  tag, consumer: 'twin', isRedelivered: true,
+  candidate: { tag, consumer: 'twin', place: { instance: 'a', sequence: 5, priority: 8 }, arrivedAt, isCounted: false },
 });
 
 test('jobs that are set aside are bounded, and no ack reaches them', () => {
   const ledger = new Ledger();
   const window = ledger.openWindow(2);
   const settle = (tag, requeue) => {
-    ledger.hold(window, { tag, consumer: 'twin', isRedelivered: true, place: SHORT });
+    ledger.hold(window, redelivery(tag));
     ledger.release(0);
     return ledger.settle({ deliveryTag: tag, multiple: true, requeue }, requeue ? 'error' : 'ok', 0).singles;
   };
   for (let tag = 1; tag <= 256; tag++) assert.deepEqual([settle(tag, true), ledger.isBlocked(window, 'twin')], [[], tag > 1]);
   assert.deepEqual([settle(1000, true), settle(1001, false)], [[1000], [1001]]);
   assert.deepEqual(ledger.settle({ deliveryTag: 1 }, 'ok', 0).singles, [Number.MAX_SAFE_INTEGER]);
+});
+
+test('a job that goes aside unseen takes no place, and no ack reaches it', () => {
+  const ledger = new Ledger();
+  const window = ledger.openWindow(1);
+  ledger.hold(window, redelivery(1));
+  ledger.release(0);
+  ledger.settle({ deliveryTag: 1, requeue: true }, 'error', 10000);
+  ledger.hold(window, redelivery(2, 10000));
+  ledger.hold(window, { tag: 3 });
+  assert.equal(ledger.release(10000).shownTag, 3);
+  assert.deepEqual([2, 3].map((deliveryTag) => ledger.settle({ deliveryTag, multiple: true }, 'ok', 11000).singles),
+    [[Number.MAX_SAFE_INTEGER], [3]]);
+  assert.deepEqual(window.aside.takeAll(), [1, 2]);
 });
 
 test("the application's request does not overtake an ack that waits for a new twin", async () => {

@@ -1,50 +1,58 @@
-// The jobs that one consumer has set aside. It does no I/O, and the caller supplies the time in milliseconds.
-//
-// A requeued job returns to the head of its priority. If it has overtaken the job that it waits for, it would come back for ever, or
-// until a quorum queue drops it. So when such a job fails again, its nack is delayed, and other jobs take its place.
-//
-// Its turn has come once plain RabbitMQ would have delivered it: when a younger job of the last level arrives, or nothing does. From
-// then on its nacks are passed on. The worker may see neither sign, so the jobs also return at a deadline. That is short at first, for
-// a passing failure, and then longer, because each return counts towards a delivery limit.
-//
-// A sign can be wrong: RabbitMQ may have stalled, or another worker may requeue the older job later. So the turns are forgotten when only
-// jobs that have had theirs keep coming.
+// The jobs that one consumer has set aside (CONTRACT.md, rule 12). It does no I/O, and the caller supplies the time in milliseconds.
 'use strict';
 
 /** @import { Message } from './types' */
 /** @typedef {{ instance: string, sequence: number, priority: number }} Place only the jobs of one daemon's instance can be compared */
-/** @typedef {{ tag: number, place: Place, consumer?: string, since: number }} Entry `since` is the time of the application's nack */
+/**
+ * @typedef {object} Candidate a redelivered job that may have overtaken others
+ * @property {number} tag
+ * @property {string} consumer
+ * @property {Place} place
+ * @property {number} arrivedAt
+ * @property {boolean} isCounted its returns count towards a delivery limit
+ */
 
-const TICK_MS = 250;
 const MAX_JOBS = 256;
-const QUIET_TICKS = 4;
-const FIRST_WAIT_MS = 2000;
-const LAST_WAIT_MS = 30000;
+const SHORTEST_HOLD_MS = 2000;
+const LONGEST_HOLD_MS = 30000;
+const REST_PER_FAILED_MS = 10;
+const COUNT_PAUSE_PER_JOB_MS = 10;
+const LONGEST_COUNT_PAUSE_MS = 1000;
 const DEFAULT_LAST_LEVEL = 2;
 const MAX_TURNS = 64;
 const MAX_REPEATS = 10;
 const ID = /^([0-9a-f]{1,16})-([0-9a-f]{1,15})-([0-9a-f]{1,2})-/;
 
 class Aside {
-  /** @type {Entry[]} */
-  entries = [];
+  /** @type {Map<Candidate, number>} */
+  #deadlines = new Map();
   #lastLevel = DEFAULT_LAST_LEVEL;
   /** @type {Place[]} up to this sequence, no job waits at this priority or above */
   #turns = [];
-  #quietTicks = 0;
   #repeats = 0;
-  #waitMs = FIRST_WAIT_MS;
-  /** @type {number | undefined} */
-  #deadline;
-  #expiredAt = -Infinity;
+  #firstAddedAt = -Infinity;
+  #lastAddedAt = -Infinity;
+  #restsUntil = -Infinity;
+  /** @type {Candidate[]} those that were here when the unanswered count began */
+  #countedFor = [];
+  #nextCountAt = -Infinity;
+
+  get size() {
+    return this.#deadlines.size;
+  }
+
+  /** @param {string} consumer returns how much of this twin's prefetch the jobs use up */
+  count(consumer) {
+    return [...this.#deadlines.keys()].filter((job) => job.consumer === consumer).length;
+  }
 
   /**
-   * @param {Message['properties']} properties of a delivery of the twin, before they are restored
-   * @returns {Place | undefined} its place, if it may have overtaken
+   * @param {Message} message a delivery of the twin, before it is restored
+   * @param {number} now
+   * @returns {Candidate | undefined}
    */
-  noteArrival({ priority = 0, headers }) {
-    this.#quietTicks = 0;
-    const { 'x-harbinger-id': id, 'x-harbinger-level': given, 'x-harbinger-reason': reason } = headers ?? {};
+  noteArrival({ fields, properties: { priority = 0, headers } }, now) {
+    const { 'x-harbinger-id': id, 'x-harbinger-level': given, 'x-harbinger-reason': reason, 'x-delivery-count': returns } = headers ?? {};
     const match = typeof id === 'string' && ID.exec(id);
     if (!match || reason === 'shadow' || reason === 'producer_priority') return undefined;
     const place = { instance: match[1], sequence: parseInt(match[2], 16), priority };
@@ -57,53 +65,74 @@ class Aside {
     }
     this.#repeats = this.#hasHadTurn(place) ? this.#repeats + 1 : 0;
     if (this.#repeats === MAX_REPEATS) this.#turns = [];
-    return place;
-  }
-
-  /** @param {Place} place */
-  admits(place) {
-    return this.entries.length < MAX_JOBS && !this.#hasHadTurn(place);
-  }
-
-  /** @param {Entry} entry */
-  add(entry) {
-    this.entries.push(entry);
-    this.#quietTicks = 0;
-  }
-
-  /** @param {string} consumer returns how much of this twin's prefetch the jobs use up */
-  count(consumer) {
-    return this.entries.filter((entry) => entry.consumer === consumer).length;
-  }
-
-  /** Like tick() and takeAll(), it returns the delivery tags to requeue. */
-  takeDue() {
-    const due = this.entries.filter(({ place }) => this.#hasHadTurn(place));
-    if (due.length > 0) this.entries = this.entries.filter((entry) => !due.includes(entry));
-    if (this.entries.length === 0) this.#deadline = undefined;
-    return due.map(({ tag }) => tag);
+    if (!fields.redelivered) return undefined;
+    return { tag: fields.deliveryTag, consumer: fields.consumerTag, place, arrivedAt: now, isCounted: Boolean(returns) };
   }
 
   /**
-   * Needs an entry. Silence is counted in ticks, because a handler that blocks keeps deliveries from being read.
-   * @param {boolean} hasRoom
+   * @param {Candidate} job it has just arrived
+   * @param {number} now
+   * @returns {boolean} whether it goes aside instead of to the handler
+   */
+  addUnseen(job, now) {
+    return now < this.#restsUntil && this.#add(job, now);
+  }
+
+  /**
+   * @param {Candidate} job the application requeues it
+   * @param {number} now
+   * @returns {boolean} whether it goes aside
+   */
+  addFailed(job, now) {
+    if (!this.#add(job, now)) return false;
+    const rest = REST_PER_FAILED_MS * (now - job.arrivedAt);
+    this.#restsUntil = Math.min(Math.max(this.#restsUntil, now - LONGEST_HOLD_MS) + rest, now + LONGEST_HOLD_MS);
+    return true;
+  }
+
+  /**
+   * @param {number} now
+   * @returns {boolean} whether to ask RabbitMQ how many jobs wait in the work queue; if so, endCount() must follow
+   */
+  beginCount(now) {
+    if (this.#countedFor.length > 0 || this.size === 0 || now < this.#nextCountAt) return false;
+    this.#countedFor = [...this.#deadlines.keys()];
+    return true;
+  }
+
+  /**
+   * @param {number} nWaiting infinite if RabbitMQ could not be asked
    * @param {number} now
    */
-  tick(hasRoom, now) {
-    this.#quietTicks = hasRoom ? this.#quietTicks + 1 : 0;
-    if (this.#quietTicks >= QUIET_TICKS) this.entries.forEach(({ place }) => this.#noteTurn({ ...place, priority: 0 }));
-    if (this.#deadline === undefined) {
-      this.#waitMs = now < this.#expiredAt + LAST_WAIT_MS ? Math.min(4 * this.#waitMs, LAST_WAIT_MS) : FIRST_WAIT_MS;
-      this.#deadline = this.entries[0].since + this.#waitMs;
-    }
-    if (now < this.#deadline) return this.takeDue();
-    this.#expiredAt = now;
-    return this.takeAll();
+  endCount(nWaiting, now) {
+    if (nWaiting === 0) this.#countedFor.forEach(({ place }) => this.#noteTurn({ ...place, priority: 0 }));
+    this.#countedFor = [];
+    this.#nextCountAt = now + Math.min(COUNT_PAUSE_PER_JOB_MS * nWaiting, LONGEST_COUNT_PAUSE_MS);
+  }
+
+  /** @param {number} now like takeAll(), it returns the delivery tags to requeue */
+  takeDue(now) {
+    const due = [...this.#deadlines].filter(([{ place }, deadline]) => now >= deadline || this.#hasHadTurn(place));
+    due.forEach(([job]) => this.#deadlines.delete(job));
+    return due.map(([{ tag }]) => tag);
   }
 
   takeAll() {
-    this.#deadline = undefined;
-    return this.entries.splice(0).map(({ tag }) => tag);
+    return this.takeDue(Infinity);
+  }
+
+  /**
+   * @param {Candidate} job
+   * @param {number} now
+   * @returns {boolean} whether it was admitted
+   */
+  #add(job, now) {
+    if (this.size === MAX_JOBS || this.#hasHadTurn(job.place)) return false;
+    if (now > this.#lastAddedAt + 2 * LONGEST_HOLD_MS) this.#firstAddedAt = now;
+    this.#lastAddedAt = now;
+    const hold = job.isCounted ? LONGEST_HOLD_MS : Math.max(now - this.#firstAddedAt, SHORTEST_HOLD_MS);
+    this.#deadlines.set(job, Math.min(now + hold, job.arrivedAt + LONGEST_HOLD_MS));
+    return true;
   }
 
   /** @param {Place} place */
@@ -119,4 +148,4 @@ class Aside {
   }
 }
 
-module.exports = { Aside, TICK_MS };
+module.exports = { Aside };

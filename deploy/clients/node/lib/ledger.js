@@ -16,9 +16,9 @@ const CROWDED_ACKS = 20;
 const CROWDED_JOBS_PER_SLOT = 8;
 const UNKNOWN_TAG = Number.MAX_SAFE_INTEGER; // no channel gets so far
 
-/** @import { Place } from './aside.js' */
+/** @import { Candidate } from './aside.js' */
 /** @typedef {{ id: string, durationMs: number, outcome: 'ok' | 'error', endedAt: number }} Report */
-/** @typedef {{ consumer?: string, id?: string, messageId?: string, isRedelivered?: boolean, place?: Place }} Facts */
+/** @typedef {{ consumer?: string, id?: string, messageId?: string, isRedelivered?: boolean, candidate?: Candidate }} Facts */
 /** @typedef {Facts & { tag: number, deliver: (shownTag: number) => void }} Delivery */
 /** @typedef {Facts & { window?: Window, since: number }} Job */
 /** @typedef {{ queue: string, slots: number, prefetch: number, jobs: Job[], twins?: number }} Usage what one channel runs for one queue */
@@ -30,7 +30,7 @@ const UNKNOWN_TAG = Number.MAX_SAFE_INTEGER; // no channel gets so far
  * @property {boolean} isDraining the consumer is being cancelled, so an ack makes no room for another job
  * @property {Set<Delivery>} held oldest first
  * @property {Delivery[]} parked held deliveries that RabbitMQ may have requeued, oldest first; they are not released
- * @property {Aside} aside the jobs that the application has requeued, but RabbitMQ does not know it yet
+ * @property {Aside} aside the jobs whose requeue RabbitMQ hears of later
  * @property {import('./pace.js').Pace} [pace]
  */
 
@@ -132,7 +132,7 @@ class Ledger {
   }
 
   /**
-   * Sets one consumer's held deliveries aside. The others pass them.
+   * Parks one consumer's held deliveries. The others pass them.
    * @param {Window} window
    * @param {string} consumer
    */
@@ -184,11 +184,16 @@ class Ledger {
   }
 
   /**
-   * Holds a delivery until release() returns it.
+   * Holds a delivery until release() returns it, unless it goes aside unseen.
    * @param {Window} window
    * @param {Delivery} delivery
    */
   hold(window, delivery) {
+    const { candidate } = delivery;
+    if (candidate && this.#maySetAside(window) && window.aside.addUnseen(candidate, candidate.arrivedAt)) {
+      this.#hideTag(delivery.tag);
+      return;
+    }
     window.held.add(delivery);
     this.#unshownTags.add(delivery.tag);
   }
@@ -203,8 +208,8 @@ class Ledger {
     const [delivery] = window.held;
     window.held.delete(delivery);
     window.used++;
-    const { tag, consumer, id, messageId, isRedelivered, place } = delivery;
-    return { delivery, shownTag: this.#add(tag, { consumer, id, messageId, isRedelivered, place, window, since: now }) };
+    const { tag, consumer, id, messageId, isRedelivered, candidate } = delivery;
+    return { delivery, shownTag: this.#add(tag, { consumer, id, messageId, isRedelivered, candidate, window, since: now }) };
   }
 
   /**
@@ -252,16 +257,23 @@ class Ledger {
   /**
    * @param {number} shownTag of a job that the application requeues
    * @param {number} now
-   * @returns {boolean} whether its nack must wait; without a limit, every job is delivered anyway
+   * @returns {boolean} whether its nack must wait
    */
   #setAside(shownTag, now) {
-    const { window, place, isRedelivered, consumer } = this.#running.get(shownTag) ?? this.#waiting.get(shownTag) ?? {};
-    if (!window || !place || !isRedelivered || window.size === Infinity) return false;
-    if (!this.#windows.has(window) || !window.aside.admits(place)) return false;
-    const tag = this.#renumbered.get(shownTag) ?? shownTag;
-    window.aside.add({ tag, place, consumer, since: now });
-    this.#highestSwappedTag = Math.max(this.#highestSwappedTag, tag); // so that a second ack for it is still refused
+    const { window, candidate } = this.#running.get(shownTag) ?? this.#waiting.get(shownTag) ?? {};
+    if (!window || !candidate || !this.#maySetAside(window) || !window.aside.addFailed(candidate, now)) return false;
+    this.#hideTag(candidate.tag);
     return true;
+  }
+
+  /** @param {Window} window without a limit, every job is delivered anyway */
+  #maySetAside(window) {
+    return window.size !== Infinity && this.#windows.has(window);
+  }
+
+  /** @param {number} tag of a job that is set aside, which no ack of the application may reach */
+  #hideTag(tag) {
+    this.#highestSwappedTag = Math.max(this.#highestSwappedTag, tag);
   }
 
   /**
@@ -308,7 +320,7 @@ class Ledger {
       if (tag === last) break;
     }
     const holdsLowerTag = [...this.#windows].some(({ held: [oldest], parked, aside }) => (
-      oldest?.tag < last || parked[0]?.tag < last || aside.entries.length > 0));
+      oldest?.tag < last || parked[0]?.tag < last || aside.size > 0));
     return { tags, mustSplit: holdsLowerTag || this.#renumbered.size > 0 };
   }
 

@@ -1,4 +1,4 @@
-// What the channels of one of the application's connections share: the settings, the second connection, probes and reports.
+// What the channels of one of the application's connections share: the settings, the second connection, probes, counts and reports.
 'use strict';
 const { openChannel } = require('./library.js');
 const { Link } = require('./link.js');
@@ -57,6 +57,21 @@ class Session {
       .finally(() => this.#probes.delete(queue));
     this.#probes.set(queue, probe);
     return probe;
+  }
+
+  /**
+   * @param {string} queue
+   * @returns {Promise<number>} how many jobs wait in it, or infinity if RabbitMQ could not be asked; never rejected
+   */
+  async count(queue) {
+    try {
+      const channel = await openChannel(this.library, this.#connection, ignore);
+      const { messageCount } = await channel.checkQueue(queue);
+      await channel.close();
+      return messageCount;
+    } catch {
+      return Infinity;
+    }
   }
 
   /**

@@ -37,9 +37,9 @@ export interface BaseChannel extends Wire, EventEmitter {
 export interface Channel extends BaseChannel {
   open(): Promise<unknown>;
   close(): Promise<void>;
-  checkQueue(queue: string): Promise<unknown>;
+  checkQueue(queue: string): Promise<{ messageCount: number }>;
   consume(queue: string, callback: () => void, options: Table): Promise<unknown>;
-  rpc(method: number, fields: Fields, expected: number): Promise<unknown>;
+  rpc(method: number, fields: Fields, expected: number): Promise<any>;
   sendMessage(fields: Fields, properties: Fields, content: Buffer): boolean;
   prefetch(count: number): Promise<unknown>;
   publish(exchange: string, routingKey: string, content: Buffer, options: Table): boolean;
