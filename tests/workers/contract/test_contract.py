@@ -1549,6 +1549,46 @@ def a_cancel_returns_each_requeued_job(s):
 
 
 @_packaged
+def a_requeued_job_has_its_turn_once_no_job_waits_although_the_worker_is_busy(s):
+    """A return at the deadline would be no turn, so the package would keep the third rejection back too."""
+    s.declare_all({**QUORUM, "x-delivery-limit": 10})
+    _forward_ordered(s, "update", 2)
+    _forward_ordered(s, "update-that-runs", 3)
+    worker = s.start(qos=1)
+    for delivery in 1, 2:
+        worker.job("update", delivery)
+        worker.do("reject", "update", "requeue")
+    worker.job("update-that-runs")
+    s.wait_ready(1)
+    worker.do("ack", "update-that-runs")
+    worker.job("update", 3)
+    worker.do("reject", "update", "requeue")
+    worker.job("update", 4)
+    equal((len(s.wire.frames("Basic.Reject")), len(s.wire.frames("Basic.Nack"))), (2, 1), "the rejections and the returns")
+
+
+@_packaged
+def after_slow_failures_a_requeued_job_goes_aside_unseen_and_runs_at_its_turn(s):
+    """Six jobs fail for a second each, which gives the handler the longest rest."""
+    s.declare_all()
+    updates, imports = [f"update{number}" for number in range(7)], [f"import{number}" for number in range(8)]
+    for body in updates + imports:
+        _forward_ordered(s, body, 2 if body in updates else 1)
+    tags = [s.channel.basic_get(s.work)[0].delivery_tag for _ in updates]
+    s.channel.basic_nack(tags[-1], multiple=True)
+    s.wait_ready(15)
+    worker = s.start(qos=6)
+    worker.job("update5")
+    time.sleep(1)
+    worker.do("nack", "update5", "multiple", "requeue")
+    equal(worker.wait_event("job", 7)["body"], "import0", "the job after the failures")
+    for number in range(7, 22):
+        worker.do("ack", worker.wait_event("job", number)["body"], "multiple")
+    equal(sorted(worker.bodies()[6:]), imports + updates, "the later jobs")
+    s.expect_left(worker, [])
+
+
+@_packaged
 def a_requeued_job_returns_at_once_if_it_has_had_its_turn_or_overtaken_nothing(s):
     s.declare_all()
     worker = s.start(qos=1)

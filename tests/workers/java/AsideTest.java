@@ -1,106 +1,90 @@
 package harbinger.worker;
 
 import static org.junit.Assert.assertEquals;
-import static org.junit.Assert.assertFalse;
-import static org.junit.Assert.assertNull;
-import static org.junit.Assert.assertTrue;
 
 import com.rabbitmq.client.AMQP;
-import harbinger.worker.Ledger.Outcome;
-import java.util.ArrayList;
+import com.rabbitmq.client.Envelope;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.TimeUnit;
+import java.util.stream.Collectors;
 import org.junit.Test;
 
+/** Plays tests/workers/aside_events.txt against the package. */
 public class AsideTest {
-    private static final long TICK = 1_000_000 * Aside.TICK_MS;
-    private static final Place SHORT = new Place("a", 5, 8, 0);
-
-    private final Aside aside = new Aside();
-
-    private static Place place(int priority, Map<String, Object> headers) {
-        return Place.of(new AMQP.BasicProperties.Builder().priority(priority).headers(headers).build());
-    }
-
-    private static void deliver(Ledger ledger, Ledger.Account account, long tag) {
-        Ledger.Facts facts = LedgerTest.facts("id", null);
-        facts.place = SHORT;
-        facts.redelivered = true;
-        ledger.arrive(account, tag, facts, shownTag -> { });
-        ledger.next(0);
-    }
+    private final Map<Long, Aside.Candidate> candidates = new HashMap<>();
+    private Aside aside;
 
     @Test
-    public void onlyAnOrderedJobAboveTheLastLevelMayHaveOvertaken() {
-        assertTrue(aside.noteArrival(place(1, Map.of("x-harbinger-id", "a-1-1-x/key"))));
-        assertFalse(aside.noteArrival(place(0, Map.of("x-harbinger-id", "a-1-0-x"))));
-        assertFalse(aside.noteArrival(place(6, Map.of("x-harbinger-id", "a-1-0-x", "x-harbinger-level", 2))));
-        assertNull(place(1, Map.of("x-harbinger-id", "a-1-0-x", "x-harbinger-reason", "shadow")));
-        assertNull(place(1, Map.of("x-harbinger-id", "other")));
-    }
-
-    @Test
-    public void aTurnComesWithAYoungerJobOfTheLastLevelAndALowerPriority() {
-        aside.add(1, SHORT, "twin", 0);
-        List.of(new Place("a", 4, 6, 2), new Place("b", 9, 6, 2), new Place("a", 9, 7, 1), new Place("a", 9, 9, 2))
-            .forEach(aside::noteArrival);
-        assertEquals(List.of(), aside.takeDue());
-        aside.noteArrival(new Place("a", 6, 6, 2));
-        assertEquals(List.of(1L), aside.takeDue());
-        assertFalse(aside.admits(SHORT));
-    }
-
-    @Test
-    public void silenceEndsTheWaitAndOtherwiseEverLaterDeadlinesDo() {
-        List<Integer> returns = new ArrayList<>();
-        for (int tick = 0; tick < 300; tick++) {
-            if (aside.isEmpty() && aside.admits(SHORT)) {
-                aside.add(1, SHORT, "twin", tick * TICK);
-            }
-            if (!aside.isEmpty() && !aside.tick(tick >= 290, tick * TICK).isEmpty()) {
-                returns.add(tick);
+    public void eachEventHasItsResult() throws IOException {
+        int number = 0;
+        for (String line : Files.readAllLines(Path.of("../aside_events.txt"))) {
+            number++;
+            if (line.startsWith("case ")) {
+                aside = new Aside();
+            } else if (!line.isEmpty() && !line.startsWith("#")) {
+                String[] sides = line.split(" -> ");
+                List<String> words = List.of(sides[0].split(" "));
+                check("line " + number + ", " + line, words, sides.length > 1 ? sides[1] : "");
             }
         }
-        assertEquals(List.of(8, 41, 162, 283, 293), returns);
     }
 
-    @Test
-    public void aHandlerThatBlocksDoesNotPutOffTheDeadline() {
-        aside.add(1, SHORT, "twin", 0);
-        assertEquals(List.of(1L), aside.tick(false, 2400 * TICK));
-    }
-
-    @Test
-    public void aTurnIsForgottenIfOnlyJobsThatHaveHadItKeepComing() {
-        aside.noteArrival(new Place("a", 6, 6, 2));
-        for (int arrival = 1; arrival <= 10; arrival++) {
-            aside.noteArrival(SHORT);
-            assertEquals(arrival == 10, aside.admits(SHORT));
+    private void check(String where, List<String> words, String result) {
+        long now = TimeUnit.MILLISECONDS.toNanos(Long.parseLong(words.get(0)));
+        String event = words.get(1);
+        if (!event.equals("deliver") && !event.equals("requeue")) {
+            assertEquals(where, result, play(event, words.get(words.size() - 1), now));
+            return;
+        }
+        String[] tags = words.get(2).split("\\.\\.");
+        for (long tag = Long.parseLong(tags[0]); tag <= Long.parseLong(tags[tags.length - 1]); tag++) {
+            assertEquals(where, result,
+                event.equals("deliver") ? deliver(tag, words.subList(3, words.size()), now) : requeue(tag, now));
         }
     }
 
-    @Test
-    public void theirNumberIsBounded() {
-        for (int tag = 1; aside.admits(SHORT); tag++) {
-            aside.add(tag, SHORT, "twin", 0);
-        }
-        assertEquals(Aside.MAX_JOBS, aside.takeAll().size());
+    private String deliver(long tag, List<String> words, long now) {
+        Map<String, Object> headers = new HashMap<>(Map.of("x-harbinger-id", Internals.longString(words.get(0))));
+        words.stream().filter(word -> word.contains("=")).map(word -> word.split("=")).forEach(
+            pair -> headers.put(pair[0], pair[1].matches("\\d+") ? Long.valueOf(pair[1]) : Internals.longString(pair[1])));
+        Facts facts = Facts.ofTwin("twin", new Envelope(tag, words.contains("again"), "", ""),
+            new AMQP.BasicProperties.Builder().priority(Integer.valueOf(words.get(1))).headers(headers).build());
+        Aside.Candidate job = aside.noteArrival(tag, facts, now);
+        candidates.put(tag, job);
+        return job != null && aside.addUnseen(job) ? "aside" : "shown";
     }
 
-    @Test
-    public void aTwinIsBlockedOnceTooLittleIsLeftAndNoAckReachesTheJobs() {
-        Ledger ledger = new Ledger();
-        Ledger.Account account = ledger.open("jobs", 2);
-        for (long tag = 1; tag <= 2; tag++) {
-            assertFalse(ledger.isBlocked(account, "twin"));
-            deliver(ledger, account, tag);
-            assertEquals(List.of(), ledger.settle(tag, true, Outcome.REQUEUE, 0).tags);
+    private String requeue(long tag, long now) {
+        Aside.Candidate job = candidates.get(tag);
+        if (job == null || !aside.admits(job)) {
+            return "passed";
         }
-        assertTrue(ledger.isBlocked(account, "twin"));
-        assertEquals(List.of(Long.MAX_VALUE), ledger.settle(1, false, Outcome.ACK, 0).tags);
-        deliver(ledger, account, 3);
-        assertFalse(ledger.settle(3, true, Outcome.ACK, 0).multiple);
-        ledger.cancel(account);
-        assertEquals(List.of(1L, 2L), ledger.takeReturning());
+        aside.addFailed(job, now);
+        return "aside";
+    }
+
+    private String play(String event, String argument, long now) {
+        switch (event) {
+            case "due":
+                return print(aside.takeDue(now));
+            case "cancel":
+                return print(aside.takeAll());
+            case "ask":
+                return aside.beginCount(now) ? "yes" : "no";
+            case "count":
+                aside.endCount(argument.equals("refused") ? Aside.UNKNOWN : Integer.parseInt(argument), now);
+                return "";
+            default:
+                throw new IllegalArgumentException(event);
+        }
+    }
+
+    private static String print(List<Long> tags) {
+        return tags.isEmpty() ? "none" : tags.stream().map(String::valueOf).collect(Collectors.joining(" "));
     }
 }

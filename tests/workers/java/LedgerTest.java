@@ -23,22 +23,22 @@ public class LedgerTest {
     private final TreeMap<Long, Long> shownTags = new TreeMap<>();
     private long lastShownTag;
 
-    static Ledger.Facts facts(String id, String messageId) {
-        Ledger.Facts facts = new Ledger.Facts();
+    static Facts facts(String id, String messageId) {
+        Facts facts = new Facts();
         facts.twinTag = "twin";
         facts.id = id;
         facts.messageId = messageId;
         return facts;
     }
 
-    private void deliver(Ledger.Account account, long... tags) {
+    private void deliver(Account account, long... tags) {
         for (long tag : tags) {
             ledger.arrive(account, tag, facts("id", null), shownTag -> {
                 assertTrue("the tags rise", shownTag > lastShownTag);
                 lastShownTag = shownTag;
                 shownTags.put(tag, shownTag);
                 handled.add(tag);
-            });
+            }, 0);
         }
         release();
     }
@@ -119,7 +119,7 @@ public class LedgerTest {
 
     @Test
     public void aTimeoutTakesBackTheHeldJobsOfTheTwin() {
-        Ledger.Account account = ledger.open("jobs", 1);
+        Account account = ledger.open("jobs", 1);
         deliver(account, 1, 2);
         ledger.suspectTimeout(account);
         ack(1, 0);
@@ -131,7 +131,7 @@ public class LedgerTest {
 
     @Test
     public void aJobIsOverdueUntilItsAckIsCommitted() {
-        Ledger.Account account = ledger.open("jobs", 1);
+        Account account = ledger.open("jobs", 1);
         ledger.beginTransactions();
         deliver(account, 1);
         ledger.suspectTimeout(account);
@@ -141,7 +141,7 @@ public class LedgerTest {
 
     @Test
     public void theHeldJobsOfADeletedWorkQueueStillRun() {
-        Ledger.Account account = ledger.open("jobs", 1);
+        Account account = ledger.open("jobs", 1);
         deliver(account, 1, 2);
         ledger.suspectTimeout(account);
         ledger.ruleOutTimeout(account);
@@ -159,7 +159,7 @@ public class LedgerTest {
 
     @Test
     public void aCancelledConsumerGetsOnlyWhatOnePrefetchHadOnItsWay() {
-        Ledger.Account account = ledger.open("jobs", 2);
+        Account account = ledger.open("jobs", 2);
         deliver(account, 1);
         ledger.cancel(account);
         ack(1, 0);
@@ -183,7 +183,7 @@ public class LedgerTest {
 
     @Test
     public void aRecoverDropsEveryJobUntilItsReply() {
-        Ledger.Account account = ledger.open("jobs", 1);
+        Account account = ledger.open("jobs", 1);
         deliver(account, 1, 2);
         ledger.recoverRequested();
         deliver(account, 3);
@@ -195,7 +195,7 @@ public class LedgerTest {
     @Test
     public void onlyALargePrefetchIsOversizedAndOnlyAfterFiftyJobs() {
         ledger.open("modest", 4);
-        Ledger.Account account = ledger.open("jobs", 250);
+        Account account = ledger.open("jobs", 250);
         for (long tag = 1; tag <= 50; tag++) {
             assertEquals(List.of(), ledger.takeOversized());
             deliver(account, tag);
@@ -204,12 +204,51 @@ public class LedgerTest {
         assertEquals(List.of("jobs"), ledger.takeOversized());
     }
 
+    private void redeliver(Account account, long tag, long now) {
+        Facts facts = facts("id", null);
+        facts.place = new Place("a", 5, 8, 0);
+        facts.returned = true;
+        ledger.arrive(account, tag, facts, shownTag -> { }, now);
+        ledger.next(now);
+    }
+
+    @Test
+    public void aTwinIsBlockedOnceTooLittleIsLeftAndNoAckReachesTheJobsThatAreSetAside() {
+        Account account = ledger.open("jobs", 2);
+        for (long tag = 1; tag <= 2; tag++) {
+            assertFalse(ledger.isBlocked(account, "twin"));
+            redeliver(account, tag, 0);
+            assertEquals(List.of(), ledger.settle(tag, true, Outcome.REQUEUE, 0).tags);
+        }
+        assertTrue(ledger.isBlocked(account, "twin"));
+        assertEquals(List.of(Long.MAX_VALUE), ledger.settle(1, false, Outcome.ACK, 0).tags);
+        redeliver(account, 3, 0);
+        assertFalse(ledger.settle(3, true, Outcome.ACK, 0).multiple);
+        ledger.cancel(account);
+        assertEquals(List.of(1L, 2L), ledger.refusals.takeReturning());
+    }
+
+    @Test
+    public void aJobThatGoesAsideUnseenTakesNoPlaceAndNoAckReachesIt() {
+        Account account = ledger.open("jobs", 1);
+        long later = 10_000_000_000L;
+        redeliver(account, 1, 0);
+        ledger.settle(1, false, Outcome.REQUEUE, later);
+        redeliver(account, 2, later);
+        deliver(account, 3);
+        assertEquals(List.of(3L), handled);
+        assertEquals(List.of(Long.MAX_VALUE), ledger.settle(2, false, Outcome.ACK, later).tags);
+        assertFalse(ledger.settle(3, true, Outcome.ACK, later).multiple);
+        ledger.cancel(account);
+        assertEquals(List.of(1L, 2L), ledger.refusals.takeReturning());
+    }
+
     /** RabbitMQ is modelled as the unsettled tags, each with its consumer. */
     @Test
     public void randomHistoriesSettleExactlyWhatTheApplicationMeans() {
         Random random = new Random(1);
-        TreeMap<Long, Ledger.Account> broker = new TreeMap<>();
-        Ledger.Account[] accounts = {ledger.open("jobs", 1), ledger.open("jobs", 2), ledger.open("jobs", 3)};
+        TreeMap<Long, Account> broker = new TreeMap<>();
+        Account[] accounts = {ledger.open("jobs", 1), ledger.open("jobs", 2), ledger.open("jobs", 3)};
         for (long step = 1; step < 20_000; step++) {
             int index = random.nextInt(accounts.length);
             int choice = random.nextInt(20);
@@ -225,14 +264,14 @@ public class LedgerTest {
                 settleAtRandom(random, broker);
             }
             assertTrue(broker.keySet().containsAll(handled));
-            for (Ledger.Account account : accounts) {
+            for (Account account : accounts) {
                 assertEquals(Math.min(account.prefetch, Collections.frequency(broker.values(), account)),
                     handled.stream().filter(tag -> broker.get(tag) == account).count());
             }
         }
     }
 
-    private void settleAtRandom(Random random, TreeMap<Long, Ledger.Account> broker) {
+    private void settleAtRandom(Random random, TreeMap<Long, Account> broker) {
         int last = random.nextInt(handled.size());
         boolean multiple = random.nextBoolean();
         List<Long> meant = handled.subList(multiple ? 0 : last, last + 1);

@@ -17,7 +17,7 @@ public class StatusTest {
     /** A channel whose only job has run for so long. */
     private static Usage usage(String queue, String id, long seconds) {
         Ledger ledger = new Ledger();
-        ledger.arrive(ledger.open(queue, 0), 1, LedgerTest.facts(id, "m".repeat(129)), shownTag -> { });
+        ledger.arrive(ledger.open(queue, 0), 1, LedgerTest.facts(id, "m".repeat(129)), shownTag -> { }, 0);
         ledger.next(0);
         return ledger.usages(seconds * SECOND).get(0);
     }
@@ -29,11 +29,11 @@ public class StatusTest {
     @Test
     public void aQueuesSlotsKeepToItsPrefetchAndOutlastACancel() {
         Ledger ledger = new Ledger();
-        Ledger.Account narrow = ledger.open("narrow", 1);
-        Ledger.Account wide = ledger.open("wide", 0);
+        Account narrow = ledger.open("narrow", 1);
+        Account wide = ledger.open("wide", 0);
         ledger.passed(1, 0);
         for (long tag = 2; tag <= 5; tag++) {
-            ledger.arrive(tag == 2 ? narrow : wide, tag, LedgerTest.facts(null, null), shownTag -> { });
+            ledger.arrive(tag == 2 ? narrow : wide, tag, LedgerTest.facts(null, null), shownTag -> { }, 0);
             ledger.next(0);
         }
         ledger.settle(3, false, Ledger.Outcome.ACK, 0);

@@ -1,129 +1,142 @@
 package harbinger.worker;
 
 import java.util.ArrayList;
+import java.util.LinkedHashMap;
 import java.util.List;
-import java.util.concurrent.TimeUnit;
+import java.util.Map;
 import java.util.function.Predicate;
 
 /**
- * The jobs that one consumer has set aside. The ledger's lock guards it. It does no I/O, and takes times in nanoseconds.
- *
- * <p>A requeued job returns to the head of its priority. If it has overtaken the job that it waits for, it would come back for
- * ever, or until a quorum queue drops it. So when such a job fails again, its nack is delayed, and other jobs take its place.
- *
- * <p>Its turn has come once plain RabbitMQ would have delivered it: when a younger job of the last level arrives, or nothing
- * does. From then on its nacks are passed on. The worker may see neither sign, so the jobs also return at a deadline. That is
- * short at first, for a passing failure, and then longer, because each return counts towards a delivery limit.
- *
- * <p>A sign can be wrong: RabbitMQ may have stalled, or another worker may requeue the older job later. So the turns are
- * forgotten when only jobs that have had theirs keep coming.
+ * The jobs that one consumer has set aside (CONTRACT.md, rule 12). The lock of {@link Refusals} guards it. It does no I/O. It
+ * takes the time as monotonic nanoseconds, and reckons in seconds.
  */
 final class Aside {
-    static final long TICK_MS = 250;
-    static final int MAX_JOBS = 256;
-    private static final int QUIET_TICKS = 4;
-    private static final long FIRST_WAIT = TimeUnit.SECONDS.toNanos(2);
-    private static final long LAST_WAIT = TimeUnit.SECONDS.toNanos(30);
+    /** The result of a count that has failed. */
+    static final int UNKNOWN = Integer.MAX_VALUE;
+    private static final int MAX_JOBS = 256;
+    private static final double SHORTEST_HOLD = 2;
+    private static final double LONGEST_HOLD = 30;
+    private static final double REST_PER_FAILED_SECOND = 10;
+    private static final double COUNT_PAUSE_PER_JOB = 0.01;
+    private static final double LONGEST_COUNT_PAUSE = 1;
+    private static final double LONG_AGO = Double.NEGATIVE_INFINITY;
     private static final int DEFAULT_LAST_LEVEL = 2;
     private static final int MAX_TURNS = 64;
     private static final int MAX_REPEATS = 10;
 
-    private static final class Entry {
-        private final long tag;
-        private final Place place;
-        private final String twinTag;
-        /** The time of the application's nack. */
-        private final long since;
+    /** A redelivered job that may have overtaken others. */
+    static final class Candidate {
+        final long tag;
+        private final Facts facts;
+        private final double arrivedAt;
 
-        private Entry(long tag, Place place, String twinTag, long since) {
+        private Candidate(long tag, Facts facts, double arrivedAt) {
             this.tag = tag;
-            this.place = place;
-            this.twinTag = twinTag;
-            this.since = since;
+            this.facts = facts;
+            this.arrivedAt = arrivedAt;
         }
     }
 
-    private final List<Entry> entries = new ArrayList<>();
+    private final Map<Candidate, Double> deadlines = new LinkedHashMap<>();
     /** Up to this sequence, no job waits at this priority or above. */
     private final List<Place> turns = new ArrayList<>();
+    /** The places of the jobs that were here when the unanswered count began. */
+    private final List<Place> countedFor = new ArrayList<>();
     private int lastLevel = DEFAULT_LAST_LEVEL;
-    private int quietTicks;
     private int repeats;
-    private long wait;
-    /** Both may be null. */
-    private Long deadline;
-    private Long expiredAt;
+    private double firstAddedAt = LONG_AGO;
+    private double lastAddedAt = LONG_AGO;
+    private double restsUntil = LONG_AGO;
+    private double nextCountAt = LONG_AGO;
 
-    /** Takes the place of a twin's delivery, which may be null, and returns whether the job may have overtaken. */
-    boolean noteArrival(Place place) {
-        quietTicks = 0;
+    boolean isEmpty() {
+        return deadlines.isEmpty();
+    }
+
+    /** Returns how much of a twin's prefetch these jobs use up. */
+    int count(String twinTag) {
+        return (int) deadlines.keySet().stream().filter(job -> job.facts.twinTag.equals(twinTag)).count();
+    }
+
+    /** Returns null for a job that is no candidate. */
+    Candidate noteArrival(long tag, Facts facts, long now) {
+        Place place = facts.place;
         if (place == null) {
-            return false;
+            return null;
         }
         lastLevel = Math.max(lastLevel, place.level);
         if (place.priority == 0 || place.level == lastLevel) {
             noteTurn(place);
             repeats = 0;
-            return false;
+            return null;
         }
         repeats = hasHadTurn(place) ? repeats + 1 : 0;
         if (repeats == MAX_REPEATS) {
             turns.clear();
         }
+        return facts.returned ? new Candidate(tag, facts, seconds(now)) : null;
+    }
+
+    boolean admits(Candidate job) {
+        return deadlines.size() < MAX_JOBS && !hasHadTurn(job.facts.place);
+    }
+
+    /** Returns whether a job that has just arrived goes aside instead of to the handler. */
+    boolean addUnseen(Candidate job) {
+        if (job.arrivedAt >= restsUntil || !admits(job)) {
+            return false;
+        }
+        add(job, job.arrivedAt);
         return true;
     }
 
-    boolean admits(Place place) {
-        return entries.size() < MAX_JOBS && !hasHadTurn(place);
+    /** Takes a job that admits() has accepted, and the time of the application's nack. */
+    void addFailed(Candidate job, long failedAt) {
+        double now = seconds(failedAt);
+        double rest = REST_PER_FAILED_SECOND * (now - job.arrivedAt);
+        restsUntil = Math.min(Math.max(restsUntil, now - LONGEST_HOLD) + rest, now + LONGEST_HOLD);
+        add(job, now);
     }
 
-    void add(long tag, Place place, String twinTag, long since) {
-        entries.add(new Entry(tag, place, twinTag, since));
-        quietTicks = 0;
-    }
-
-    boolean isEmpty() {
-        return entries.isEmpty();
-    }
-
-    /** Returns how much of a twin's prefetch these jobs use up. */
-    int count(String twinTag) {
-        return (int) entries.stream().filter(entry -> entry.twinTag.equals(twinTag)).count();
-    }
-
-    /** Like tick() and takeAll(), it returns the delivery tags to requeue. */
-    List<Long> takeDue() {
-        return take(entry -> hasHadTurn(entry.place));
-    }
-
-    /** Needs an entry. Silence is counted in ticks, because a handler that blocks keeps deliveries from being read. */
-    List<Long> tick(boolean hasRoom, long now) {
-        quietTicks = hasRoom ? quietTicks + 1 : 0;
-        if (quietTicks >= QUIET_TICKS) {
-            entries.forEach(entry -> noteTurn(new Place(entry.place.instance, entry.place.sequence, 0, entry.place.level)));
+    /** Returns whether to ask RabbitMQ how many jobs wait in the work queue. If so, endCount() must follow. */
+    boolean beginCount(long now) {
+        if (!countedFor.isEmpty() || isEmpty() || seconds(now) < nextCountAt) {
+            return false;
         }
-        if (deadline == null) {
-            wait = expiredAt != null && now - expiredAt < LAST_WAIT ? Math.min(4 * wait, LAST_WAIT) : FIRST_WAIT;
-            deadline = entries.get(0).since + wait;
+        deadlines.keySet().forEach(job -> countedFor.add(job.facts.place));
+        return true;
+    }
+
+    void endCount(int waiting, long now) {
+        if (waiting == 0) {
+            countedFor.forEach(place -> noteTurn(new Place(place.instance, place.sequence, 0, place.level)));
         }
-        if (now - deadline < 0) {
-            return takeDue();
-        }
-        expiredAt = now;
-        return takeAll();
+        countedFor.clear();
+        nextCountAt = seconds(now) + Math.min(COUNT_PAUSE_PER_JOB * waiting, LONGEST_COUNT_PAUSE);
+    }
+
+    /** Like takeAll(), it returns the delivery tags to requeue. */
+    List<Long> takeDue(long now) {
+        return take(job -> seconds(now) >= deadlines.get(job) || hasHadTurn(job.facts.place));
     }
 
     List<Long> takeAll() {
-        return take(entry -> true);
+        return take(job -> true);
     }
 
-    private List<Long> take(Predicate<Entry> due) {
+    private List<Long> take(Predicate<Candidate> due) {
         List<Long> tags = new ArrayList<>();
-        entries.removeIf(entry -> due.test(entry) && tags.add(entry.tag));
-        if (entries.isEmpty()) {
-            deadline = null;
-        }
+        deadlines.keySet().removeIf(job -> due.test(job) && tags.add(job.tag));
         return tags;
+    }
+
+    private void add(Candidate job, double now) {
+        if (now > lastAddedAt + 2 * LONGEST_HOLD) {
+            firstAddedAt = now;
+        }
+        lastAddedAt = now;
+        double hold = job.facts.counted ? LONGEST_HOLD : Math.max(now - firstAddedAt, SHORTEST_HOLD);
+        deadlines.put(job, Math.min(now + hold, job.arrivedAt + LONGEST_HOLD));
     }
 
     private void noteTurn(Place place) {
@@ -140,5 +153,9 @@ final class Aside {
     private boolean hasHadTurn(Place place) {
         return turns.stream().anyMatch(turn -> turn.instance.equals(place.instance) && turn.priority < place.priority
             && turn.sequence >= place.sequence);
+    }
+
+    private static double seconds(long nanoseconds) {
+        return nanoseconds / 1e9;
     }
 }

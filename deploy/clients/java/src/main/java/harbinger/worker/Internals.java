@@ -48,16 +48,13 @@ final class Internals {
     }
 
     /**
-     * Makes a request of the package's own. Tracing agents instrument the classes that implement Channel, which also call
-     * the client's collectors. AMQChannel is beneath them. A wrapped factory's other kinds of channel get the ordinary call.
+     * Makes a request of the package's own, and returns the reply. Tracing agents instrument the classes that implement Channel,
+     * which also call the client's collectors. AMQChannel is beneath them. A wrapped factory's other kinds of channel get the
+     * ordinary call.
      */
-    static void call(Channel channel, Method request) throws IOException {
+    static Method call(Channel channel, Method request) throws IOException {
         Channel bare = bare(channel);
-        if (bare instanceof AMQChannel) {
-            ((AMQChannel) bare).exnWrappingRpc(request);
-        } else {
-            bare.rpc(request);
-        }
+        return (bare instanceof AMQChannel ? ((AMQChannel) bare).exnWrappingRpc(request) : bare.rpc(request)).getMethod();
     }
 
     /** Like call(), for a method without a reply. */

@@ -1,35 +1,23 @@
 package harbinger.worker;
 
-import java.util.ArrayDeque;
 import java.util.ArrayList;
-import java.util.Arrays;
 import java.util.Collections;
-import java.util.Comparator;
-import java.util.Deque;
 import java.util.HashSet;
 import java.util.LinkedHashSet;
 import java.util.List;
-import java.util.Map;
 import java.util.Set;
-import java.util.TreeMap;
-import java.util.TreeSet;
-import java.util.concurrent.TimeUnit;
 import java.util.function.LongConsumer;
+import java.util.function.Predicate;
+import java.util.stream.Stream;
 
 /**
  * The unsettled deliveries of one channel. It is thread-safe, does no I/O, and takes the time as monotonic nanoseconds.
  *
- * <p>RabbitMQ gives a consumer and its twin the full prefetch each. The ledger holds back what exceeds one prefetch. Another
- * consumer's job can then overtake a held one. Some applications end a batch with its highest tag and others with its last, so
- * the two must be the same: each job is shown under the lowest tag that has arrived and has not been shown. That is its own tag,
- * unless it overtakes or was overtaken.
+ * <p>RabbitMQ gives a consumer and its twin the full prefetch each. The ledger holds back what exceeds the prefetch of their
+ * {@link Account}. {@link Tags} names the jobs for the application, and {@link Slots} infers which of them run.
  *
- * <p>Jobs that the application has seen may still wait in a queue of its own. So a job counts as running once it is among the
- * {@code slots} oldest. An ack for a younger job shows that there are more slots.
- *
- * <p>Dead jobs belong to no account and take no slot. In a transaction, their rejection needs a commit, which must not include
- * half of the application's work. So they wait while the transaction has any. So does the nack of a job that was
- * {@link Aside set aside}.
+ * <p>In a transaction, the {@link Refusals} need a commit, which must not include half of the application's work. So they wait
+ * while the transaction has any.
  */
 final class Ledger {
     /** The slots have had time to grow after this many reports. */
@@ -50,39 +38,6 @@ final class Ledger {
         boolean isSerial();
     }
 
-    /** The prefetch that a consumer shares with its twin. */
-    static final class Account {
-        /** 0 means unlimited. */
-        final int prefetch;
-        volatile boolean hasTwin;
-        /** As at the latest subscription. */
-        volatile int twinPrefetch;
-        private final String queue;
-        private final Deque<Job> held = new ArrayDeque<>();
-        /** The twin's jobs that the application had when RabbitMQ cancelled the twin. */
-        private final List<Job> suspects = new ArrayList<>();
-        private final Aside aside = new Aside();
-        private Observer observer;
-        private int used;
-        private int pendingRecovers;
-        private boolean cancelled;
-        /** After a cancel, how many more jobs a single consumer could have had on their way. */
-        private int remaining;
-
-        private Account(String queue, int prefetch) {
-            this.queue = queue;
-            this.prefetch = prefetch;
-            twinPrefetch = prefetch;
-        }
-
-        private int room() {
-            if (cancelled) {
-                return remaining;
-            }
-            return prefetch == 0 ? Integer.MAX_VALUE : prefetch - used;
-        }
-    }
-
     /** What to send in place of the application's ack, nack or reject. */
     static final class Settlement {
         final List<Long> tags;
@@ -97,86 +52,41 @@ final class Ledger {
         }
     }
 
-    /** What is known about a delivery for a pair of consumers. */
-    static final class Facts {
-        /** The tag of the twin that received it, or null. */
-        String twinTag;
-        /** The ids may be null. */
-        String id;
-        String messageId;
-        boolean redelivered;
-        /** Null unless the daemon has ordered it. */
-        Place place;
-    }
-
     /** How the application settles a job. */
     enum Outcome { ACK, DISCARD, REQUEUE }
 
-    private static final class Job {
-        /** RabbitMQ's tag. */
-        private final long tag;
-        /** The application's tag. */
-        private long shownTag;
-        private Account account;
-        private final Facts facts;
-        private LongConsumer handler;
-        private boolean fetched;
-        private boolean mayHaveOvertaken;
-        private boolean goesAside;
-        /** Its place in the order in which the application saw the jobs. */
-        private long place;
-        private long startedAt;
-        private long settledAt;
-
-        private Job(long tag, Facts facts) {
-            this.tag = tag;
-            this.facts = facts;
-        }
-
-        private boolean isFromTwin() {
-            return facts.twinTag != null;
-        }
-    }
-
+    final Refusals refusals = new Refusals();
     private final Set<Account> accounts = new HashSet<>();
+    /** The accounts that have held or parked jobs. */
     private final Set<Account> holding = new LinkedHashSet<>();
-    /** Held jobs of cancelled twins, which RabbitMQ may have requeued. */
-    private final List<Job> parked = new ArrayList<>();
-    /** One tag for each held or parked job. */
-    private final TreeSet<Long> unshownTags = new TreeSet<>();
-    /** The unsettled jobs that were shown under another's tag. */
-    private final Set<Job> renumbered = new HashSet<>();
-    /** The jobs that the application has seen, by its tags. Each is also in running or in waiting, by place. */
-    private final TreeMap<Long, Job> seen = new TreeMap<>();
-    private final TreeMap<Long, Job> running = new TreeMap<>();
-    private final TreeMap<Long, Job> waiting = new TreeMap<>();
+    private final Tags tags = new Tags();
+    private final Slots slots;
     /** Settled in the open transaction. RabbitMQ counts them against the prefetch until the commit. */
     private final List<Job> uncommitted = new ArrayList<>();
-    /** The tags that are still to be rejected. */
-    private final List<Long> dead = new ArrayList<>();
-    /** The tags of jobs that were set aside, and are still to be requeued. */
-    private final List<Long> returning = new ArrayList<>();
-    /** Up to here, an unknown tag may be that of a job that is set aside. */
-    private long highestAsideTag;
     private boolean transactional;
     /** The application has published or settled in the open transaction. */
     private boolean openWork;
     private boolean everPaired;
-    private int slots = 1;
-    private long lastPlace;
     private long reportCount;
+
+    Ledger() {
+        this(1, false);
+    }
+
+    private Ledger(int slotCount, boolean transactional) {
+        slots = new Slots(slotCount);
+        this.transactional = transactional;
+    }
 
     /** Returns an empty ledger for the recovered channel. */
     synchronized Ledger successor() {
-        Ledger next = new Ledger();
-        next.slots = slots;
-        next.transactional = transactional;
-        return next;
+        return new Ledger(slots.count(), transactional);
     }
 
     synchronized Account open(String queue, int prefetch) {
         Account account = new Account(queue, prefetch);
         accounts.add(account);
+        refusals.open(account);
         everPaired = true;
         return account;
     }
@@ -186,7 +96,7 @@ final class Ledger {
     }
 
     synchronized int slots() {
-        return slots;
+        return slots.count();
     }
 
     /** Whether a twin has less than its consumer's prefetch. */
@@ -195,54 +105,33 @@ final class Ledger {
     }
 
     synchronized boolean isIdle() {
-        return seen.isEmpty() && holding.isEmpty();
+        return tags.seen().isEmpty() && holding.stream().allMatch(account -> account.held.isEmpty());
     }
 
     /** Takes the application's tag, like isOnlyJob(). */
     synchronized boolean isUnsettled(long tag) {
-        return seen.containsKey(tag);
+        return tags.find(tag) != null;
     }
 
     synchronized boolean isOnlyJob(long tag) {
-        return seen.size() == 1 && isUnsettled(tag);
+        return tags.seen().size() == 1 && isUnsettled(tag);
     }
 
     /** Returns for how long the account's oldest job has run, or -1 if it has none. */
     synchronized long oldestAge(Account account, long now) {
-        return seen.values().stream().filter(job -> job.account == account).findFirst()
+        return tags.seen().stream().filter(job -> job.account == account).findFirst()
             .map(job -> Math.max(0, now - job.startedAt)).orElse(-1L);
     }
 
-    /** A cancelled consumer counts until its jobs have ended. */
     synchronized List<Usage> usages(long now) {
-        Map<String, Usage> usages = new TreeMap<>();
-        for (Account account : accounts) {
-            Usage usage = usages.computeIfAbsent(account.queue, Usage::new);
-            usage.twins += account.hasTwin ? 1 : 0;
-            usage.addPrefetch(account.twinPrefetch == 0 ? Usage.MAX_PREFETCH : account.twinPrefetch);
-            usage.slots = account.prefetch == 0 ? slots : Math.min(usage.slots + account.prefetch, slots);
-        }
-        for (Job job : running.values()) {
-            if (job.account == null) {
-                continue;
-            }
-            Usage usage = usages.computeIfAbsent(job.account.queue, Usage::new);
-            usage.busy++;
-            usage.slots = Math.max(usage.slots, usage.busy);
-            usage.prefetch = Math.max(usage.prefetch, usage.busy);
-            if (job.facts.id != null) {
-                long runningMs = TimeUnit.NANOSECONDS.toMillis(now - job.startedAt);
-                usage.jobs.add(new Usage.Job(usage.queue, job.facts.id, job.facts.messageId, runningMs));
-            }
-        }
-        return new ArrayList<>(usages.values());
+        return Usage.of(accounts, slots, now);
     }
 
     /** In a transaction, a requeue would depend on a commit that may never come, so the consumer gets all its jobs instead. */
     synchronized void cancel(Account account) {
         account.remaining = transactional ? Integer.MAX_VALUE : account.room();
         account.cancelled = true;
-        returning.addAll(account.aside.takeAll());
+        refusals.cancel(account);
     }
 
     /** The application is told that its consumer has ended, so any later job is excess. */
@@ -254,18 +143,7 @@ final class Ledger {
 
     /** Forgets the jobs that a cancelled consumer will not get, and returns their tags in order. */
     synchronized List<Long> takeExcess(Account account) {
-        List<Long> tags = new ArrayList<>();
-        while (account.cancelled && account.held.size() > account.remaining) {
-            tags.add(drop(account.held.removeLast()));
-        }
-        if (account.held.isEmpty()) {
-            holding.remove(account);
-        }
-        if (account.cancelled) {
-            tags.addAll(takeParked(account));
-        }
-        Collections.sort(tags);
-        return tags;
+        return drop(account, account.takeExcess());
     }
 
     /**
@@ -274,131 +152,62 @@ final class Ledger {
      */
     synchronized void suspectTimeout(Account account) {
         account.suspects.clear();
-        for (Iterable<Job> jobs : Arrays.asList(seen.values(), uncommitted)) {
-            for (Job job : jobs) {
-                if (job.account == account && job.isFromTwin()) {
-                    account.suspects.add(job);
-                }
-            }
-        }
+        Stream.concat(tags.seen().stream(), uncommitted.stream()).filter(job -> job.account == account && job.isFromTwin())
+            .forEach(account.suspects::add);
         if (!transactional) {
-            account.held.stream().filter(Job::isFromTwin).forEach(parked::add);
-            account.held.removeIf(Job::isFromTwin);
-        }
-        if (account.held.isEmpty()) {
-            holding.remove(account);
+            account.park();
         }
     }
 
     /** The work queue has gone, so the parked jobs may be the only copies. They are held again. */
     synchronized void ruleOutTimeout(Account account) {
         account.suspects.clear();
-        List<Job> jobs = unpark(account);
-        if (!jobs.isEmpty()) {
-            jobs.addAll(account.held);
-            jobs.sort(Comparator.comparingLong(job -> job.tag));
-            account.held.clear();
-            account.held.addAll(jobs);
-            holding.add(account);
-        }
+        account.unpark();
     }
 
     /** Ends the suspicion, and returns whether the application has yet to settle a job that it had from the cancelled twin. */
     synchronized boolean takeOverdue(Account account) {
-        boolean overdue = account.suspects.stream().anyMatch(job -> seen.get(job.shownTag) == job || uncommitted.contains(job));
+        boolean overdue = account.suspects.stream().anyMatch(job -> tags.isSeen(job) || uncommitted.contains(job));
         account.suspects.clear();
         return overdue;
     }
 
     /** Forgets the parked jobs, and returns their tags, which the caller must requeue. */
     synchronized List<Long> takeParked(Account account) {
-        List<Long> tags = new ArrayList<>();
-        unpark(account).forEach(job -> tags.add(drop(job)));
-        return tags;
-    }
-
-    private List<Job> unpark(Account account) {
-        List<Job> jobs = new ArrayList<>(parked);
-        jobs.removeIf(job -> job.account != account);
-        parked.removeIf(job -> job.account == account);
-        return jobs;
-    }
-
-    /** Returns RabbitMQ's tag of a job that will never be shown. */
-    private long drop(Job job) {
-        if (!unshownTags.remove(job.tag)) {
-            unshownTags.pollFirst();
-        }
-        return job.tag;
+        return drop(account, account.takeParked());
     }
 
     /** Takes a delivery for a pair of consumers. Its handler gets the tag to show, once it has room. */
-    synchronized void arrive(Account account, long tag, Facts facts, LongConsumer handler) {
-        if (account.pendingRecovers > 0) {
-            return;
-        }
+    synchronized void arrive(Account account, long tag, Facts facts, LongConsumer handler, long now) {
         Job job = new Job(tag, facts);
         job.account = account;
         job.handler = handler;
-        job.mayHaveOvertaken = job.isFromTwin() && account.aside.noteArrival(facts.place);
-        returning.addAll(account.aside.takeDue());
-        unshownTags.add(tag);
+        if (account.pendingRecovers > 0 || refusals.noteArrival(job, now)) {
+            return;
+        }
+        tags.arrive(job);
         account.held.add(job);
         holding.add(account);
     }
 
     /** Notes a delivery for a consumer without a twin, and returns the tag to show. */
     synchronized long passed(long tag, long now) {
-        unshownTags.add(tag);
-        return show(new Job(tag, new Facts()), now);
+        Job job = new Job(tag, new Facts());
+        tags.arrive(job);
+        return show(job, now);
     }
 
     /** Notes the result of a basic.get, and returns the tag to show. */
     synchronized long fetched(long tag, long now) {
-        Job job = new Job(tag, new Facts());
-        job.fetched = true;
-        unshownTags.add(tag);
-        return show(job, now);
-    }
-
-    synchronized void noteDead(long tag) {
-        dead.add(tag);
-    }
-
-    /** Returns the dead jobs' tags, which the caller must reject. */
-    synchronized List<Long> takeDead() {
-        List<Long> tags = new ArrayList<>(dead);
-        dead.clear();
-        return tags;
-    }
-
-    /** Returns the tags that are no longer set aside, which the caller must requeue. */
-    synchronized List<Long> takeReturning() {
-        List<Long> tags = new ArrayList<>(returning);
-        returning.clear();
-        return tags;
-    }
-
-    synchronized boolean hasAside() {
-        return accounts.stream().anyMatch(this::hasAside);
-    }
-
-    synchronized boolean hasAside(Account account) {
-        return !account.aside.isEmpty();
+        long shownTag = passed(tag, now);
+        tags.find(shownTag).fetched = true;
+        return shownTag;
     }
 
     /** Whether jobs that are set aside leave the twin too little for the slots. No sooner, because a new one takes more. */
     synchronized boolean isBlocked(Account account, String twinTag) {
-        int count = account.aside.count(twinTag);
-        return count > 0 && account.prefetch - count < slots && account.held.isEmpty();
-    }
-
-    /** Call it at each tick while the account has jobs set aside. The tag is null if no delivery could arrive now. */
-    synchronized void tick(Account account, String twinTag, long now) {
-        if (hasAside(account)) {
-            int used = account.used + account.held.size() + account.aside.count(twinTag);
-            returning.addAll(account.aside.tick(twinTag != null && used < account.prefetch, now));
-        }
+        int count = refusals.countAside(account, twinTag);
+        return count > 0 && account.prefetch - count < slots.count() && account.held.isEmpty();
     }
 
     synchronized boolean isTransactional() {
@@ -410,7 +219,7 @@ final class Ledger {
     }
 
     synchronized boolean mayRefuse() {
-        return !(dead.isEmpty() && returning.isEmpty()) && !openWork;
+        return refusals.hasDue() && !openWork;
     }
 
     synchronized boolean hasNext() {
@@ -423,14 +232,8 @@ final class Ledger {
         if (account == null) {
             return null;
         }
-        Job job = account.held.remove();
-        if (account.held.isEmpty()) {
-            holding.remove(account);
-        }
-        account.used++;
-        if (account.cancelled) {
-            account.remaining--;
-        }
+        Job job = account.takeNext();
+        forgetIfEmpty(account);
         long shownTag = show(job, now);
         LongConsumer handler = job.handler;
         job.handler = null; // it refers to the body
@@ -440,34 +243,31 @@ final class Ledger {
     /** Takes the application's tag. An unknown one is passed on, so that RabbitMQ refuses it, but never as another job's. */
     synchronized Settlement settle(long tag, boolean multiple, Outcome outcome, long now) {
         boolean ok = outcome == Outcome.ACK;
-        Job named = seen.get(tag);
+        Job named = tags.find(tag);
         if (named == null && !(multiple && tag == 0)) {
             return new Settlement(Collections.singletonList(isInUse(tag) ? UNKNOWN_TAG : tag), multiple, null);
         }
-        List<Job> jobs = multiple ? coveredBy(named) : Collections.singletonList(named);
-        jobs.forEach(job -> job.goesAside = outcome == Outcome.REQUEUE && mayGoAside(job));
-        boolean split = multiple && (!dead.isEmpty() || everPaired && !brokerAgrees(named)
+        List<Job> jobs = multiple ? tags.coveredBy(named) : Collections.singletonList(named);
+        jobs.forEach(job -> job.goesAside = outcome == Outcome.REQUEUE && refusals.admits(job));
+        boolean split = multiple && (!refusals.isEmpty() || everPaired && !brokerAgrees(named)
             || jobs.stream().anyMatch(job -> job.goesAside));
         noteWork();
-        while (ok && !multiple && waiting.containsKey(named.place)) {
-            startOldest();
-            slots = Math.max(slots, running.size());
+        if (ok && !multiple) {
+            slots.noteAck(named);
         }
         Report report = jobs.size() == 1 ? report(jobs.get(0), ok, now) : null;
-        List<Long> tags = new ArrayList<>(jobs.size());
+        List<Long> singles = new ArrayList<>(jobs.size());
         for (Job job : jobs) {
             if (!job.goesAside) {
-                tags.add(job.tag);
+                singles.add(job.tag);
             }
-            inform(job, outcome, slots == 1 && jobs.size() == 1 && uncommitted.isEmpty(), now);
+            inform(job, outcome, slots.count() == 1 && jobs.size() == 1 && uncommitted.isEmpty(), now);
             job.settledAt = now;
             remove(job);
         }
-        while (running.size() < slots && !waiting.isEmpty()) {
-            startOldest().startedAt = now;
-        }
+        slots.fill(now);
         return multiple && !split ? new Settlement(Collections.singletonList(tag), true, report)
-            : new Settlement(tags, false, report);
+            : new Settlement(singles, false, report);
     }
 
     synchronized void beginTransactions() {
@@ -484,8 +284,8 @@ final class Ledger {
     synchronized void rollback() {
         for (Job job : uncommitted) {
             job.facts.id = null;
-            markSeen(job);
-            running.put(job.place, job);
+            tags.restore(job);
+            slots.restore(job);
         }
         uncommitted.clear();
         openWork = false;
@@ -494,27 +294,23 @@ final class Ledger {
     /** A basic.recover requeues every job, including those that arrive until resume() is called at the recover-ok. */
     synchronized void recoverRequested() {
         accounts.forEach(account -> account.pendingRecovers++);
-        holding.forEach(account -> account.held.clear());
+        for (Account account : holding) {
+            account.held.clear();
+            account.parked.clear();
+        }
         holding.clear();
-        parked.clear();
-        unshownTags.clear();
-        renumbered.clear();
-        dead.clear();
-        returning.clear();
-        accounts.forEach(account -> account.aside.takeAll());
+        refusals.clear();
         uncommitted.forEach(job -> job.goesAside = false);
-        seen.values().forEach(Ledger::refund);
-        seen.clear();
-        running.clear();
-        waiting.clear();
+        tags.seen().forEach(Ledger::refund);
+        tags.clear();
+        slots.removeIf(job -> true);
     }
 
     /** Forgets the jobs that consumers without a twin got between the basic.recover and its recover-ok. */
     synchronized void recovered() {
-        for (Map<Long, Job> jobs : Arrays.asList(seen, running, waiting)) {
-            jobs.values().removeIf(job -> job.account == null && !job.fetched);
-        }
-        renumbered.removeIf(job -> seen.get(job.shownTag) != job);
+        Predicate<Job> gone = job -> job.account == null && !job.fetched;
+        tags.removeIf(gone);
+        slots.removeIf(gone);
     }
 
     synchronized void resume(Account account) {
@@ -526,7 +322,7 @@ final class Ledger {
         List<String> queues = new ArrayList<>();
         if (reportCount >= REPORTS_BEFORE_HINT) {
             reportCount = 0;
-            accounts.stream().filter(account -> account.prefetch == 0 || account.prefetch > OVERSIZE_FACTOR * slots)
+            accounts.stream().filter(account -> account.prefetch == 0 || account.prefetch > OVERSIZE_FACTOR * slots.count())
                 .filter(account -> account.observer == null || !account.observer.isSerial())
                 .forEach(account -> queues.add(account.queue));
         }
@@ -535,47 +331,40 @@ final class Ledger {
 
     private Account readyAccount() {
         for (Account account : holding) {
-            if (account.room() > 0) {
+            if (!account.held.isEmpty() && account.room() > 0) {
                 return account;
             }
         }
         return null;
     }
 
-    private long show(Job job, long now) {
-        job.shownTag = unshownTags.pollFirst();
-        job.place = ++lastPlace;
-        job.startedAt = now;
-        markSeen(job);
-        (running.size() < slots ? running : waiting).put(job.place, job);
-        return job.shownTag;
+    private List<Long> drop(Account account, List<Job> jobs) {
+        forgetIfEmpty(account);
+        return tags.drop(jobs);
     }
 
-    private void markSeen(Job job) {
-        seen.put(job.shownTag, job);
-        if (job.shownTag != job.tag) {
-            renumbered.add(job);
+    private void forgetIfEmpty(Account account) {
+        if (account.held.isEmpty() && account.parked.isEmpty()) {
+            holding.remove(account);
         }
+    }
+
+    private long show(Job job, long now) {
+        tags.show(job);
+        slots.add(job, now);
+        return job.shownTag;
     }
 
     /** Whether RabbitMQ knows a job under this tag that the application does not. */
     private boolean isInUse(long tag) {
-        List<Job> jobs = new ArrayList<>(renumbered);
-        jobs.addAll(parked);
-        holding.forEach(account -> jobs.addAll(account.held));
-        return tag > 0 && tag <= highestAsideTag || jobs.stream().anyMatch(job -> job.tag == tag);
-    }
-
-    /** Returns the jobs that the application means by a multiple ack. Null stands for tag 0, which means all. */
-    private List<Job> coveredBy(Job last) {
-        return new ArrayList<>((last == null ? seen : seen.headMap(last.shownTag, true)).values());
+        return refusals.mayHide(tag) || tags.isRenumbered(tag) || holding.stream()
+            .flatMap(account -> Stream.concat(account.held.stream(), account.parked.stream())).anyMatch(job -> job.tag == tag);
     }
 
     /** Whether RabbitMQ would settle the same jobs. Tag 0 and a fetched job's tag may cover jobs that have yet to arrive. */
     private boolean brokerAgrees(Job last) {
-        return last != null && !last.fetched && renumbered.isEmpty() && parked.isEmpty() && returning.isEmpty()
-            && !hasAside() && uncommitted.stream().noneMatch(job -> job.goesAside)
-            && holding.stream().allMatch(account -> account.held.element().tag > last.tag);
+        return last != null && !last.fetched && !tags.hasRenumbered() && uncommitted.stream().noneMatch(job -> job.goesAside)
+            && holding.stream().allMatch(account -> account.parked.isEmpty() && account.held.element().tag > last.tag);
     }
 
     private void inform(Job job, Outcome outcome, boolean alone, long now) {
@@ -586,30 +375,22 @@ final class Ledger {
             job.account.observer.failedAgain();
         } else if (!alone) {
             job.account.observer.ranWithOthers();
-        } else if (running.containsKey(job.place)) {
+        } else if (slots.isRunning(job)) {
             job.account.observer.ranAlone(Math.max(0, now - job.startedAt));
         }
     }
 
     private Report report(Job job, boolean ok, long now) {
-        if (job.facts.id == null || !running.containsKey(job.place)) {
+        if (job.facts.id == null || !slots.isRunning(job)) {
             return null;
         }
         reportCount++;
         return new Report(job.facts.id, Math.max(0, now - job.startedAt), ok, now);
     }
 
-    private Job startOldest() {
-        Job job = waiting.pollFirstEntry().getValue();
-        running.put(job.place, job);
-        return job;
-    }
-
     private void remove(Job job) {
-        seen.remove(job.shownTag);
-        renumbered.remove(job);
-        running.remove(job.place);
-        waiting.remove(job.place);
+        tags.remove(job);
+        slots.remove(job);
         if (transactional) {
             uncommitted.add(job);
         } else {
@@ -617,22 +398,10 @@ final class Ledger {
         }
     }
 
-    /** Without a limit, every job is delivered anyway. */
-    private static boolean mayGoAside(Job job) {
-        return job.mayHaveOvertaken && job.facts.redelivered && job.account.prefetch > 0 && !job.account.cancelled
-            && job.account.aside.admits(job.facts.place);
-    }
-
     private void end(Job job) {
         refund(job);
-        if (!job.goesAside) {
-            return;
-        }
-        highestAsideTag = Math.max(highestAsideTag, job.tag);
-        if (mayGoAside(job)) {
-            job.account.aside.add(job.tag, job.facts.place, job.facts.twinTag, job.settledAt);
-        } else { // that has changed since the application's nack
-            returning.add(job.tag);
+        if (job.goesAside) {
+            refusals.setAside(job);
         }
     }
 

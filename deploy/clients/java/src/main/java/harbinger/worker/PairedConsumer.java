@@ -66,12 +66,12 @@ final class PairedConsumer extends SerialConsumer {
         if (route.isDead(envelope, properties)) {
             twin.session.rejectDead(this, envelope.getDeliveryTag());
         } else {
-            receive(twin, new Ledger.Facts(), route.fromIntake(envelope, properties, body));
+            receive(twin, new Facts(), route.fromIntake(envelope, properties, body));
         }
     }
 
     /** Takes a delivery from either queue. One from a closed channel is dropped, because RabbitMQ has requeued it. */
-    void receive(Twin current, Ledger.Facts facts, Delivery job) {
+    void receive(Twin current, Facts facts, Delivery job) {
         Session session = current.session;
         long tag = job.getEnvelope().getDeliveryTag();
         if (session.isEarlier(tag) || !session.bare.isOpen()) {
@@ -89,7 +89,8 @@ final class PairedConsumer extends SerialConsumer {
         facts.redelivered = job.getEnvelope().isRedeliver();
         facts.messageId = properties.getMessageId() == null ? properties.getCorrelationId() : properties.getMessageId();
         session.dispatch(() -> {
-            session.ledger.arrive(current.account, tag, facts, handler);
+            session.ledger.arrive(current.account, tag, facts, handler, System.nanoTime());
+            current.returns.tend();
             session.refuseUnlessBusy();
             if (current.isCancelled()) {
                 session.requeueExcess(current.account);

@@ -108,13 +108,11 @@ final class Prober {
             try {
                 channel.setDefaultConsumer(new DefaultConsumer(channel)); // in case a broker accepts the consumer
                 // Only the declare asks the queue, and so notices that its node is down.
-                Internals.call(channel, new AMQP.Queue.Declare.Builder().queue(route.work).passive().build());
+                declare(channel, route.work);
                 Internals.call(channel, new AMQP.Basic.Consume.Builder().queue(route.work).arguments(INVALID_ARGUMENTS).build());
                 return null;
             } finally {
-                if (channel.isOpen()) {
-                    channel.abort();
-                }
+                close(channel);
             }
         } catch (IOException | RuntimeException error) {
             switch (replyCode(error)) {
@@ -125,6 +123,33 @@ final class Prober {
                 default:
                     return "is missing or unavailable";
             }
+        }
+    }
+
+    /** Returns how many jobs wait in the queue, or {@link Aside#UNKNOWN}. It blocks, and takes a spare channel. */
+    static int count(Connection connection, String queue) {
+        try {
+            Channel channel = openChannel(connection);
+            if (channel == null) {
+                return Aside.UNKNOWN;
+            }
+            try {
+                return declare(channel, queue).getMessageCount();
+            } finally {
+                close(channel);
+            }
+        } catch (IOException | RuntimeException refused) {
+            return Aside.UNKNOWN;
+        }
+    }
+
+    private static AMQP.Queue.DeclareOk declare(Channel channel, String queue) throws IOException {
+        return (AMQP.Queue.DeclareOk) Internals.call(channel, new AMQP.Queue.Declare.Builder().queue(queue).passive().build());
+    }
+
+    private static void close(Channel channel) throws IOException {
+        if (channel.isOpen()) {
+            channel.abort();
         }
     }
 

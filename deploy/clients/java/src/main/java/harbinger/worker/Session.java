@@ -159,24 +159,23 @@ final class Session {
         releaseLater();
     }
 
-    /** An ack must not wait for the control lock, so the work is left to other threads. */
     private void tendAside() {
-        if (ledger.mayRefuse()) {
-            Daemons.POOL.execute(this::refuseUnlessBusy);
-        }
-        if (!ledger.hasAside()) {
+        refuseLater();
+        if (!ledger.refusals.hasAside()) {
             return;
         }
         for (SerialConsumer consumer : state.consumers()) {
             if (consumer instanceof PairedConsumer) {
-                ((PairedConsumer) consumer).twin().tendAside();
+                ((PairedConsumer) consumer).twin().returns.tend();
             }
         }
     }
 
-    /** While a callback runs, the client keeps further deliveries back. */
-    boolean isDispatching() {
-        return callbacks.isLocked();
+    /** An ack must not wait for the control lock, so the work is left to another thread. */
+    void refuseLater() {
+        if (ledger.mayRefuse()) {
+            Daemons.POOL.execute(this::refuseUnlessBusy);
+        }
     }
 
     private void suggestLimit(String queue) {
@@ -255,7 +254,7 @@ final class Session {
         settling.lock();
         try {
             if (!isEarlier(tag) && !recovering.contains(consumer)) {
-                ledger.noteDead(tag);
+                ledger.refusals.noteDead(tag);
             }
         } finally {
             settling.unlock();
@@ -280,22 +279,22 @@ final class Session {
 
     /** The caller holds the settling lock. */
     private void sendRefusals() throws IOException {
-        for (long tag : ledger.takeDead()) {
+        for (long tag : ledger.refusals.takeDead()) {
             bare.basicReject(tag, false);
         }
-        for (long tag : ledger.takeReturning()) {
+        for (long tag : ledger.refusals.takeReturning()) {
             bare.basicNack(tag, false, true);
         }
     }
 
     /** Requeues the jobs that a cancelled consumer will not get. */
-    void requeueExcess(Ledger.Account account) {
+    void requeueExcess(Account account) {
         requeue(() -> ledger.takeExcess(account));
         refuseUnlessBusy();
     }
 
     /** RabbitMQ ignores this for a job that a timeout has already requeued. */
-    void requeueParked(Ledger.Account account) {
+    void requeueParked(Account account) {
         requeue(() -> ledger.takeParked(account));
     }
 

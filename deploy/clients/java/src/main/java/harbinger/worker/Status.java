@@ -90,7 +90,7 @@ final class Status {
         resume();
     }
 
-    private static String encode(Usage.Job job) {
+    private static String encode(Usage.Running job) {
         int idBytes = job.messageId == null ? 0 : job.messageId.getBytes(StandardCharsets.UTF_8).length;
         return "{\"id\":" + Report.quote(job.id) + ",\"running_ms\":" + job.runningMs
             + (idBytes > 0 && idBytes <= MAX_MESSAGE_ID_BYTES ? ",\"message_id\":" + Report.quote(job.messageId) : "") + "}";
@@ -103,7 +103,7 @@ final class Status {
         String head = "{\"name\":" + Report.quote(name) + (rests ? ",\"rests\":true" : "") + ",\"queues\":[";
         int room = MAX_BYTES - head.length() - "]}".length();
         Map<String, StringJoiner> entries = new TreeMap<>();
-        List<Usage.Job> jobs = new ArrayList<>();
+        List<Usage.Running> jobs = new ArrayList<>();
         for (Usage total : totals.values()) {
             StringJoiner entry = new StringJoiner(",", "{\"queue\":" + Report.quote(total.queue) + ",\"consumers\":"
                 + total.twins + ",\"slots\":" + total.slots + ",\"prefetch\":" + total.prefetch + ",\"busy\":" + total.busy
@@ -116,7 +116,7 @@ final class Status {
         }
         jobs.removeIf(job -> job.runningMs < LONG_JOB_MS);
         jobs.sort((a, b) -> Long.compare(b.runningMs, a.runningMs));
-        for (Usage.Job job : jobs.subList(0, Math.min(jobs.size(), MAX_JOBS))) {
+        for (Usage.Running job : jobs.subList(0, Math.min(jobs.size(), MAX_JOBS))) {
             String text = encode(job);
             if (text.length() < room) {
                 room -= text.length() + 1;

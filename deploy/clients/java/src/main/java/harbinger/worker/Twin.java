@@ -6,7 +6,6 @@ import com.rabbitmq.client.Envelope;
 import java.io.IOException;
 import java.util.UUID;
 import java.util.concurrent.TimeUnit;
-import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
  * The hidden consumer of a work queue, for one session. It uses the bare channel, so automatic recovery does not record it:
@@ -24,11 +23,11 @@ final class Twin extends DefaultConsumer {
 
     final Route route;
     final Session session;
-    final Ledger.Account account;
+    final Account account;
     /** Null unless the prefetch is automatic. */
     final Pacer pacer;
+    final Returns returns;
     private final PairedConsumer owner;
-    private final AtomicBoolean awaitsTick = new AtomicBoolean();
     private volatile long probedAt;
     private volatile boolean cancelled;
     private volatile int doubts;
@@ -38,13 +37,14 @@ final class Twin extends DefaultConsumer {
     /** Null unless it is subscribed. Changed only under the session's control lock. */
     private volatile String subscribedTag;
 
-    Twin(PairedConsumer owner, Route route, Session session, Ledger.Account account) {
+    Twin(PairedConsumer owner, Route route, Session session, Account account) {
         super(session.bare);
         this.owner = owner;
         this.route = route;
         this.session = session;
         this.account = account;
         pacer = owner.state.connection.settings.autoPrefetch ? new Pacer(this, owner.loop) : null;
+        returns = new Returns(this);
     }
 
     boolean isCancelled() {
@@ -111,23 +111,10 @@ final class Twin extends DefaultConsumer {
     }
 
     /** A new subscription frees the prefetch of the jobs that are set aside. */
-    void tendAside() {
-        if (!isWanted() || !session.ledger.hasAside(account)) {
-            return;
-        }
+    void replaceIfBlocked() {
         if (session.ledger.isBlocked(account, subscribedTag)) {
             replaceIfNeeded();
         }
-        if (awaitsTick.compareAndSet(false, true)) {
-            Daemons.later(Aside.TICK_MS, this::tick);
-        }
-    }
-
-    private void tick() {
-        session.ledger.tick(account, session.isDispatching() ? null : subscribedTag, System.nanoTime());
-        session.refuseUnlessBusy();
-        awaitsTick.set(false);
-        tendAside();
     }
 
     private boolean isOutdated() {
@@ -195,11 +182,7 @@ final class Twin extends DefaultConsumer {
 
     @Override
     public void handleDelivery(String tag, Envelope envelope, AMQP.BasicProperties properties, byte[] body) {
-        Ledger.Facts facts = new Ledger.Facts();
-        facts.twinTag = tag;
-        facts.id = Route.id(properties);
-        facts.place = Place.of(properties);
-        owner.receive(this, facts, route.fromWorkQueue(envelope, properties, body));
+        owner.receive(this, Facts.ofTwin(tag, envelope, properties), route.fromWorkQueue(envelope, properties, body));
     }
 
     /** The work queue was deleted, its node is down, or a job is overdue. The next probes tell which. */
