@@ -5,6 +5,9 @@
 /* Later messages may delay the oldest by this share of the time that the backlog takes (sept.h). */
 #define BACKLOG_SHARE 0.45
 
+/* While jobs keep coming, a backlog adds at most this share of the oldest message's wait to its own limit. */
+#define FLOOD_SHARE 0.5
+
 /* A backlog begins to count as a burst when the mean wait in it is this share of the longest. Steady arrivals give a half. */
 #define BURST_FROM 0.7
 
@@ -70,9 +73,12 @@ static double own_limit_ms(const struct sept *s, double estimate_ms, double dial
     return budget_limit_ms(&s->budget, cost_ms(s, estimate_ms), dial, now);
 }
 
-static double backlog_limit_ms(const struct sept *s, double dial, mono_t now)
+/* A flood deepens the backlog for as long as it lasts, so only a burst's backlog counts in full. */
+static double backlog_limit_ms(const struct sept *s, double own_ms, double dial, mono_t now)
 {
-    return dial * BACKLOG_SHARE * backlog_ms(s, now);
+    double limit_ms = dial * BACKLOG_SHARE * backlog_ms(s, now);
+    double waited_ms = mono_to_ms(now - s->budget.oldest->arrived_at);
+    return fmin(limit_ms, own_ms + FLOOD_SHARE * waited_ms + burstiness(s, now) * limit_ms);
 }
 
 bool sept_budget(const struct sept *s, double estimate_ms, mono_t now, struct policy_budget *out)
@@ -85,7 +91,7 @@ bool sept_budget(const struct sept *s, double estimate_ms, mono_t now, struct po
     *out = (struct policy_budget){
         .waited_ms = mono_to_ms(now - b->oldest->arrived_at),
         .delay_ms = budget_delay_ms(b),
-        .limit_ms = fmax(own_ms, backlog_limit_ms(s, dial, now)),
+        .limit_ms = fmax(own_ms, backlog_limit_ms(s, own_ms, dial, now)),
         .workers = budget_workers(b),
         .own_limit_ms = own_ms,
         .waiting_work_ms = waiting_work_ms(s, 1),
@@ -112,8 +118,8 @@ bool sept_is_due(const struct sept *s, double estimate_ms, mono_t now)
     if (s->budget.later == 0)
         return false;
     double delay_ms = budget_delay_ms(&s->budget);
-    return delay_ms > own_limit_ms(s, estimate_ms, dial, now) &&
-           delay_ms > backlog_limit_ms(s, dial, now);
+    double own_ms = own_limit_ms(s, estimate_ms, dial, now);
+    return delay_ms > own_ms && delay_ms > backlog_limit_ms(s, own_ms, dial, now);
 }
 
 /* ---- the ways of a message ---- */

@@ -11,8 +11,8 @@
  *   sept_levels.c              the order by levels
  *   reserve.h                  the slots that are kept for short jobs
  *
- * The sidecar cannot move a published job. It shares only the first three, and adds core/predict/hindsight.h, core/predict/trials.h
- * and core/pipeline/overdue.h. The bound below does not hold for it.
+ * The sidecar cannot move a published job. It shares only the first three, and adds core/predict/hindsight.h, core/predict/trials.h,
+ * core/pipeline/overdue.h and core/pipeline/floods.h. The bound below does not hold for it.
  *
  * THE BUDGET. The oldest job's delay may reach the larger of these two allowances. After that, the job goes next.
  *
@@ -26,6 +26,10 @@
  * Estimates that are far too long must not inflate the budget, because the jobs that would correct them would then never run. So the
  * waiting work is limited to the number of waiting jobs times the mean job. A burst is exempt, because no later jobs prolong it: the
  * limit is lifted gradually as the mean wait of the waiting jobs rises from 70 % to 100 % of the longest wait.
+ *
+ * A flood that is several times more than the workers can do would raise the second allowance faster than it is used. So that
+ * allowance is at most the first one plus half of the job's wait, which leaves the oldest jobs 30 % of the workers with the default
+ * patience. A burst is exempt in the same way. A job's wait therefore does not grow with the duration of the flood behind it.
  *
  * DEADLINES. While a job with a deadline waits, others overtake only if all work, waiting or running, is expected to be done within
  * the first quarter of that job's life. Otherwise the oldest job goes next. The margin covers wrong estimates and prefetched jobs.

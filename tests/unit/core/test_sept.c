@@ -552,6 +552,33 @@ START_TEST(the_backlog_elsewhere_widens_the_budget)
 }
 END_TEST
 
+/* One worker gets ten jobs of 10 ms in each 10 ms. Returns when the long job begins. */
+static double begun_in_a_fast_flood(size_t n_jobs)
+{
+    static struct message slow, flood[JOBS];
+    struct policy *p = sept(false, NULL);
+    struct policy_msg *m;
+    double now = 0, begun = -1;
+    place(p, &slow, 100, now);
+    for (size_t n = 0;; now += 10) {
+        for (size_t i = 0; i < 10 && n < n_jobs; i++)
+            place(p, &flood[n++], 10, now);
+        if ((m = policy_next(p, ns(now))) == NULL)
+            break;
+        begun = m == &slow.m ? now : begun;
+        policy_done(p, m, 10, ns(now + 10));
+    }
+    policy_free(p);
+    return begun;
+}
+
+START_TEST(a_wait_does_not_grow_when_the_flood_lasts_ten_times_as_long)
+{
+    ck_assert_double_gt(begun_in_a_fast_flood(JOBS / 10), 0);
+    ck_assert_double_eq(begun_in_a_fast_flood(JOBS), begun_in_a_fast_flood(JOBS / 10));
+}
+END_TEST
+
 static double has_turned_long(void *ctx, struct hb_key key, struct hb_key parent)
 {
     return key.p[1] == '0' ? 1e6 : 5000;
@@ -605,6 +632,7 @@ END_TEST
 Suite *suite(void)
 {
     const TTest *const tests[] = {the_backlog_elsewhere_widens_the_budget,
+                                  a_wait_does_not_grow_when_the_flood_lasts_ten_times_as_long,
                                   the_front_key_is_estimated_again,
                                   an_untried_key_counts_as_the_mean_job,
                                   size_classes_begin_where_they_say,

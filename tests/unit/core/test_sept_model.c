@@ -156,6 +156,20 @@ static double backlog_ms(const struct world *w)
     return us / 1000;
 }
 
+/* How much of the backlog's allowance counts in full: all if the jobs came together, and none if they came evenly. */
+static double burstiness(const struct world *w, const struct item *first)
+{
+    double sum_us = 0, n = 0;
+    mono_t longest_us = (w->now - first->m.arrived_at) / MONO_US;
+    for (const struct item *it = w->item; it < w->item + ITEMS; it++) {
+        if (it->state != WAITS)
+            continue;
+        sum_us += (double)(w->now / MONO_US - it->m.arrived_at / MONO_US);
+        n++;
+    }
+    return longest_us > 0 ? fmax(sum_us / n / (double)longest_us - 0.7, 0) / (1 - 0.7) : 1;
+}
+
 static struct item *chosen(struct world *w)
 {
     struct item *first = oldest(w), *best = NULL;
@@ -166,7 +180,10 @@ static struct item *chosen(struct world *w)
     double limit = patience / (1 + patience) * mono_to_ms(w->now - first->m.arrived_at) +
                    own_share * cost + grace_ms;
     double workers = (double)(peak > 0 ? peak : 1);
-    if (later_ms(w, first) / workers > fmax(limit, backlog_share * backlog_ms(w) / workers)) {
+    double deep = backlog_share * backlog_ms(w) / workers;
+    deep = fmin(deep, limit + 0.5 * mono_to_ms(w->now - first->m.arrived_at) +
+                          burstiness(w, first) * deep);
+    if (later_ms(w, first) / workers > fmax(limit, deep)) {
         w->budget_pulls++;
         return first;
     }
