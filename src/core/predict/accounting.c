@@ -175,15 +175,15 @@ static double share_of(const struct accounting *a, unsigned class)
     return a->arrivals[class] * pow(CLASS_RATIO, SHARE_POWER * class);
 }
 
-/* Where the shares below the cap reach `target`, in classes and parts of one, as sizes grow
- * geometrically. */
-static double place_of(const struct accounting *a, double target)
+/* The first class after the level whose shares come nearest to `target`. A boundary inside a class could send all jobs of that class
+ * to the next level, and leave this one empty. So a level takes whole classes, and the first level at least one. */
+static unsigned class_after(const struct accounting *a, double target)
 {
     double before = 0;
     for (unsigned i = 0; i < a->cap; i++) {
         double share = share_of(a, i);
         if (before + share >= target && share > 0)
-            return i + (target - before) / share;
+            return before > 0 && target - before < share / 2 ? i : i + 1;
         before += share;
     }
     return a->cap;
@@ -213,7 +213,7 @@ void accounting_boundaries(const struct accounting *a, unsigned levels, double *
     for (unsigned i = 0; i < a->cap; i++)
         all += share_of(a, i);
     for (unsigned i = 0; i + 1 < n; i++)
-        at[i] = lower_edge(place_of(a, all * (i + 1) / n));
+        at[i] = lower_edge(class_after(a, all * (i + 1) / n));
     if (n > 0)
         at[n - 1] = a->cap > 0 ? lower_edge(a->cap) : LOWEST_MS * n;
     make_rise(at, n);

@@ -64,6 +64,21 @@ START_TEST(waiting_behind_earlier_jobs_is_no_delay)
 }
 END_TEST
 
+START_TEST(earlier_jobs_of_a_higher_level_are_no_delay)
+{
+    static struct flow f;
+    for (int i = 0; i < 100; i++)
+        publish(&f, false, 1000);
+    publish(&f, true, 500);
+    for (uint64_t job = 1; job <= 100; job++) {
+        f.now += MONO_S;
+        overdue_reported(&f.o, job, 1000);
+        ck_assert(!overdue_is_due(&f.o, f.now));
+    }
+    ck_assert_int_eq(seconds_until_due(&f), 57); /* (0.35 x 100 s + 0.5 s + 1 s) / (1 - 0.35) */
+}
+END_TEST
+
 START_TEST(an_idle_queue_is_not_overdue)
 {
     static struct flow f;
@@ -119,6 +134,7 @@ Suite *suite(void)
     const TTest *const tests[] = {a_starved_job_becomes_overdue_and_its_report_ends_that,
                                   a_later_report_makes_up_for_a_lost_one,
                                   waiting_behind_earlier_jobs_is_no_delay,
+                                  earlier_jobs_of_a_higher_level_are_no_delay,
                                   an_idle_queue_is_not_overdue,
                                   a_deep_backlog_may_be_overtaken_for_longer,
                                   the_first_deep_backlog_counts_by_its_estimates,

@@ -242,6 +242,24 @@ START_TEST(a_class_costs_what_it_took)
 }
 END_TEST
 
+/* However rare the shorter kind is, and however common, it has the first level and the other the second. */
+START_TEST(two_kinds_below_the_cap_get_a_level_each)
+{
+    for (unsigned n_checks = 1; n_checks <= 4096; n_checks *= 2) {
+        struct accounting a;
+        double at[2];
+        accounting_init(&a, 1.5);
+        a.arrivals[hb_size_class(30)] = n_checks;
+        a.arrivals[hb_size_class(140)] = 64;
+        a.arrivals[hb_size_class(15000)] = 64;
+        accounting_find_cap(&a);
+        accounting_boundaries(&a, 3, at);
+        ck_assert_msg(at[0] > 38 && at[0] <= 140 && at[1] > 190, "%u checks: %g and %g ms",
+                      n_checks, at[0], at[1]);
+    }
+}
+END_TEST
+
 /* Whatever came: boundaries rise strictly from above 0, and the last is the cap's edge. */
 START_TEST(boundaries_always_rise)
 {
@@ -480,6 +498,7 @@ Suite *suite(void)
                                   two_kinds_are_told_apart,
                                   a_ratio_below_the_defaults_never_raises_the_cap,
                                   a_class_costs_what_it_took,
+                                  two_kinds_below_the_cap_get_a_level_each,
                                   boundaries_always_rise,
                                   the_first_long_jobs_raise_the_cap_above_the_short_ones,
                                   the_dial_knows_skill,
