@@ -43,6 +43,7 @@ unit_tests = {
     'value_keys': [pipeline_dep, broker_check_dep],
     'census': pipeline_dep,
     'overdue': pipeline_dep,
+    'floods': pipeline_dep,
     'misplaced': pipeline_dep,
     'tiers': gain_dep,
     'id': pipeline_dep,

@@ -116,7 +116,7 @@ static inline void broker_tell_fate(const struct hb_broker *b, const struct hb_m
                                     enum broker_fate fate, double duration_ms)
 {
     if (b->fated != NULL)
-        b->fated(b->events.ctx, m->id, fate, duration_ms, b->now);
+        b->fated(b->events.ctx, m->id, m->predicted_level, fate, duration_ms, b->now);
 }
 
 /* Call it before a message that was handed out ends or comes back. */

@@ -136,8 +136,8 @@ enum broker_fate { BROKER_ACKED, BROKER_FAILED, BROKER_OVERRAN, BROKER_DIED, BRO
 
 /* Is called with the context of the broker's events, for messages with and without an owner. `duration_ms` is
  * negative if it is not known. The function must not call the broker. */
-typedef void broker_fated(void *ctx, uint64_t id, enum broker_fate fate, double duration_ms,
-                          int64_t now);
+typedef void broker_fated(void *ctx, uint64_t id, unsigned predicted_level, enum broker_fate fate,
+                          double duration_ms, int64_t now);
 void broker_on_fate(struct hb_broker *b, broker_fated *fated);
 
 #endif

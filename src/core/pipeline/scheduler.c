@@ -41,10 +41,20 @@ static bool is_guess(const struct decision *d)
     return d->estimate_ms >= 0 && (d->prediction.is_guess || d->prediction.from_parent);
 }
 
+/* Tells the pipeline what the sidecar learns by counting its work queue. */
+static void note_if_empty(struct scheduler *s)
+{
+    struct hb_broker_stats stats;
+    hb_broker_stats(s->broker, &stats);
+    if (stats.waiting == 0)
+        pipeline_drained(s->options.pipeline, 0);
+}
+
 int scheduler_submit(struct scheduler *s, struct scheduler_message *m, mono_t now)
 {
     struct decision decision;
     char scratch[JOB_SCRATCH_BYTES];
+    note_if_empty(s);
     pipeline_decide(s->options.pipeline, m->job, now, &decision);
     decision.has_arrived_before = m->waited_for > 0;
     m->level = level_of(s, &decision);
@@ -203,8 +213,8 @@ static void ended(void *ctx, void *owner, const struct hb_end *end, int64_t now)
         s->options.ended(s->options.ctx, owner, end, now);
 }
 
-static void tell_fate(void *ctx, uint64_t id, enum broker_fate fate, double duration_ms,
-                      int64_t now)
+static void tell_fate(void *ctx, uint64_t id, unsigned predicted_level, enum broker_fate fate,
+                      double duration_ms, int64_t now)
 {
     static const enum witness_outcome outcomes[] = {[BROKER_ACKED] = WITNESS_OK,
                                                     [BROKER_FAILED] = WITNESS_ERROR,
@@ -212,6 +222,8 @@ static void tell_fate(void *ctx, uint64_t id, enum broker_fate fate, double dura
                                                     [BROKER_DIED] = WITNESS_DEAD,
                                                     [BROKER_WITHDRAWN] = WITNESS_WITHDRAWN};
     struct scheduler *s = ctx;
+    struct id printed = {pipeline_instance(s->options.pipeline), id, predicted_level};
+    pipeline_watch_floods(s->options.pipeline, &printed, duration_ms, now);
     s->value_hash =
         pipeline_witness_outcome(s->options.pipeline, id, outcomes[fate], duration_ms, now);
 }

@@ -44,7 +44,7 @@ struct tiers {
     unsigned n_levels;
     unsigned n_lines; /* up to the highest that has had a job */
     uint64_t newest, n_published;
-    uint64_t n_outstanding, work;
+    uint64_t n_outstanding, n_in_tier[N_TIERS], work;
     unsigned n_estimates; /* up to MEAN_OF */
     double mean_work;
     struct tiers_line *lines; /* the lowest priority first */
@@ -154,6 +154,14 @@ bool tiers_is_overdue(const struct tiers *t, struct tiers_job job, mono_t now)
     return overdue_is_due(&t->overdue[chosen], now);
 }
 
+bool tiers_is_above_others(const struct tiers *t, struct tiers_job job)
+{
+    for (unsigned tier = tiers_choose(t, job); tier-- > 0;)
+        if (t->n_in_tier[tier] > 0)
+            return true;
+    return false;
+}
+
 /* ---- outstanding jobs ---- */
 
 static struct tiers_load *load_of(struct tiers *t, const struct tiers_entry *e)
@@ -175,6 +183,7 @@ static void append(struct tiers *t, uint16_t place)
     load_of(t, e)->n[e->tier]++;
     load_of(t, e)->work += e->work;
     t->n_outstanding++;
+    t->n_in_tier[e->tier]++;
     t->work += e->work;
 }
 
@@ -192,6 +201,7 @@ static void end_first(struct tiers *t, struct tiers_line *line)
     load_of(t, e)->n[e->tier]--;
     load_of(t, e)->work -= e->work;
     t->n_outstanding--;
+    t->n_in_tier[e->tier]--;
     t->work -= e->work;
 }
 

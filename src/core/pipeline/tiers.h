@@ -81,6 +81,8 @@ void tiers_free(struct tiers *t);
 enum tier tiers_choose(const struct tiers *t, struct tiers_job job);
 /* Whether the job must take the last level instead, because it would overtake a job that is overdue. */
 bool tiers_is_overdue(const struct tiers *t, struct tiers_job job, mono_t now);
+/* Whether the job belongs in a higher tier than some outstanding jobs. */
+bool tiers_is_above_others(const struct tiers *t, struct tiers_job job);
 
 /* Jobs are numbered without gaps, from any number above 0. `estimate_ms` is negative if there is none. */
 void tiers_published(struct tiers *t, uint64_t number, struct tiers_job job, double estimate_ms,
