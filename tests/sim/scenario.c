@@ -356,7 +356,7 @@ static int by_time(const void *a, const void *b)
 /* Jobs come singly and in bursts. Many bursts come just before a fault, which then finds a backlog. */
 static void make_arrivals(struct world *w, bool is_rush)
 {
-    w->n_tasks = 30 + world_below(w, MAX_JOBS - 30);
+    w->n_tasks = 30 + world_below(w, STORY_JOBS - 30);
     for (unsigned i = 0; is_rush && i < w->n_tasks; i++)
         w->tasks[i].due_at = mono_max(w->faults[0].from - 5 * w->usual_job, START);
     for (unsigned i = 0; !is_rush && i < w->n_tasks;) {

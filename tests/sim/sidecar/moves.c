@@ -21,7 +21,7 @@ static void limit_length(struct world *w, uint32_t max_length)
 
 static void near_limit(struct world *w, mono_t at)
 {
-    limit_length(w, MAX_JOBS + world_below(w, 1000));
+    limit_length(w, STORY_JOBS + world_below(w, 1000));
     w->site->most_passes = 0;
 }
 

@@ -6,6 +6,7 @@
  * below a hidden limit, where a copy can still push a job out, so no suite runs them. In those from FIRST_LIMITED on, a policy adds a
  * length limit later. Those from FIRST_MIXED on are about the order of jobs. From FIRST_WITH_KINDS on, the usual stories get two kinds of
  * jobs and reports. From FIRST_LATE on, the daemons learn how to order a backlog only after they have forwarded it.
+ * The seeds from FIRST_FLOODED on have the long floods of floods.c.
  *
  * The stories avoid these limits of the product:
  *
@@ -30,6 +31,7 @@
 #define FIRST_WITH_KINDS 2040000000u
 #define FIRST_LATE       2050000000u
 #define FIRST_MOVES      2080000000u /* see moves.c */
+#define FIRST_FLOODED    2060000000u
 #define SEEDS_IN_RANGE   10000000u
 
 enum { MOST_IN_FLEET = MAX_WORKERS / 2 };
@@ -49,7 +51,7 @@ struct deployment {
 
 static void add_jobs(struct world *w, unsigned n, mono_t from, mono_t until)
 {
-    for (unsigned i = 0; i < n && w->n_tasks < MAX_JOBS; i++)
+    for (unsigned i = 0; i < n && w->n_tasks < STORY_JOBS; i++)
         w->tasks[w->n_tasks++].due_at = from + (until - from) / MONO_US * i / n * MONO_US;
     w->calm_at = mono_max(w->calm_at, until);
 }
@@ -76,14 +78,19 @@ static int by_time(const void *a, const void *b)
     return x->due_at < y->due_at ? -1 : 1;
 }
 
+static mono_t draw_duration(struct world *w, const struct task *t)
+{
+    mono_t usual = w->usual_job / MONO_US * (90 + world_below(w, 21)) / 100 * MONO_US;
+    return usual * (t->is_long ? w->site->long_factor : 1);
+}
+
 static void complete_jobs(struct world *w)
 {
     bool is_routed = w->site->retry_loop == RETRY_TO_INTAKE && world_chance(w, 40) &&
                      !w->site->moves.uses_default_exchange;
     qsort(w->tasks, w->n_tasks, sizeof w->tasks[0], by_time);
     for (struct task *t = w->tasks; t < w->tasks + w->n_tasks; t++) {
-        t->takes = w->usual_job / MONO_US * (90 + world_below(w, 21)) / 100 * MONO_US;
-        t->takes *= t->is_long ? w->site->long_factor : 1;
+        t->takes = t->takes != 0 ? t->takes : draw_duration(w, t);
         w->longest_job = mono_max(w->longest_job, t->takes);
         w->longest_chain =
             mono_max(w->longest_chain, t->n_fails * (t->takes + w->site->retries_after));
@@ -285,7 +292,7 @@ static void rollouts_behind_full_queue(struct world *w)
     add_worker(w, START, 0, moved_role(w));
     w->rabbit.is_quorum = true;
     w->rabbit.delivery_limit = 1 + world_below(w, w->n_replicas + 2);
-    w->rabbit.max_length = MAX_JOBS;
+    w->rabbit.max_length = STORY_JOBS;
     w->work->max_length = 10 + world_below(w, 30);
     w->usual_job = world_ms(w, 500, 1500);
     add_jobs(w, w->work->max_length + 40, SETTLED, SETTLED + MONO_S);
@@ -388,7 +395,7 @@ static mono_t roll_back_beside(struct world *w, unsigned n_left, unsigned n_back
 static void keep_producing(struct world *w, mono_t from, mono_t period)
 {
     unsigned manner = world_below(w, 3), batch = manner == 1 ? 2 + world_below(w, 7) : 1;
-    for (mono_t at = from; w->n_tasks < MAX_JOBS;) {
+    for (mono_t at = from; w->n_tasks < STORY_JOBS;) {
         at += period / 100 * batch * (manner == 2 ? world_below(w, 201) : 100);
         add_jobs(w, batch, at, at);
     }
@@ -641,7 +648,7 @@ static void late_field(struct world *w)
     w->n_replicas = 1;
     w->usual_job *= 3;
     w->site->long_factor = 25;
-    add_jobs(w, MAX_JOBS, SETTLED, SETTLED + MAX_JOBS * MONO_MS);
+    add_jobs(w, STORY_JOBS, SETTLED, SETTLED + STORY_JOBS * MONO_MS);
     for (struct task *t = w->tasks; t < w->tasks + w->n_tasks; t++) {
         t->customer = (char)('a' + world_below(w, 20));
         t->is_long = t->customer < 'd';
@@ -771,6 +778,8 @@ static const struct story late[] = {
 
 /* For those from FIRST_MOVES on. */
 static const struct story for_mover = {"a backlog for the mover", backlog_for_mover};
+/* For those from FIRST_FLOODED on. */
+static const struct story flooded = {"a long flood", floods_make};
 
 static void make_queue(struct rabbit *q, bool is_quorum)
 {
@@ -819,6 +828,8 @@ void scenario_make(struct world *w, uint64_t seed)
         story = &late[seed % ARRAY_SIZE(late)];
     if (seed - FIRST_MOVES < SEEDS_IN_RANGE)
         story = &for_mover;
+    if (seed - FIRST_FLOODED < SEEDS_IN_RANGE)
+        story = &flooded;
     make_site(w);
     story->make(w);
     if (seed - FIRST_WITH_KINDS < SEEDS_IN_RANGE)
