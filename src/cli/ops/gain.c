@@ -66,6 +66,25 @@ static void print_figures(const json_t *q)
     }
 }
 
+static void print_kind(const char *name, const json_t *k)
+{
+    struct time_pair mean = times_of(k, "fifo", "harbinger", "mean_ms");
+    struct time_pair wait = times_of(k, "fifo", "harbinger", "longest_wait_ms");
+    cli_print_column(name, NAME_WIDTH);
+    printf(" %6.0f %8s %9s", answer_number(k, "jobs"), mean.from, mean.to);
+    print_change(k, "fifo", "harbinger", "mean_ms");
+    printf(" %8s %9s", wait.from, wait.to);
+}
+
+static void print_slow_part(const json_t *slow)
+{
+    char above[32], name[48];
+    cli_format_ms(answer_number(slow, "above_ms"), above);
+    snprintf(name, sizeof name, "  those above %s", above);
+    print_kind(name, slow);
+    puts("");
+}
+
 static void print_kinds(const json_t *kinds, size_t limit)
 {
     printf("\n%-*s %6s %-26s %18s\n", NAME_WIDTH, "", "", "  ----- mean latency -----",
@@ -74,14 +93,11 @@ static void print_kinds(const json_t *kinds, size_t limit)
            "Harbinger", "change", "FIFO", "Harbinger");
     for (size_t i = 0; i < json_array_size(kinds) && i < limit; i++) {
         const json_t *k = json_array_get(kinds, i);
-        struct time_pair mean = times_of(k, "fifo", "harbinger", "mean_ms");
-        struct time_pair wait = times_of(k, "fifo", "harbinger", "longest_wait_ms");
-        cli_print_column(key_name_shown(answer_text(k, "name")), NAME_WIDTH);
-        printf(" %6.0f %8s %9s", answer_number(k, "jobs"), mean.from, mean.to);
-        print_change(k, "fifo", "harbinger", "mean_ms");
-        printf(" %8s %9s", wait.from, wait.to);
+        print_kind(key_name_shown(answer_text(k, "name")), k);
         answer_print_field("\n  split by ", json_object_get(k, "field"));
         puts("");
+        if (json_is_object(json_object_get(k, "slow")))
+            print_slow_part(json_object_get(k, "slow"));
     }
     if (json_array_size(kinds) > limit)
         printf("and %zu more; --limit N lists them\n", json_array_size(kinds) - limit);

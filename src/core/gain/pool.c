@@ -13,7 +13,8 @@
 #define LEVEL_SHARE     0.1           /* so many jobs must run at once for this share of the time */
 #define TOLERANCE       1.1           /* of the total wait, before more workers are assumed */
 #define SAME_WAIT       0.03          /* two total waits that differ by a smaller share are equal */
-#define LEAST_IDLE      0.01          /* a smaller share of idle time corrects nothing */
+#define FAR_SHARE       0.33 /* of the longest latency; a job that has moved by more was reordered */
+#define LEAST_IDLE      0.01 /* a smaller share of idle time corrects nothing */
 
 enum { GAP_STEPS = 14, LEAST_STARTS = 100 };
 
@@ -28,6 +29,7 @@ unsigned pool_workers_at(const struct pool *p, mono_t at, mono_t *until)
 struct run {
     struct heap_node node; /* must be first */
     mono_t arrived_at, started_at, duration, free_at;
+    mono_t measured_free_at; /* `free_at` in the measured order */
     uint32_t number;
 };
 
@@ -309,16 +311,30 @@ static int by_arrival(const void *a, const void *b)
     return (x->number > y->number) - (x->number < y->number);
 }
 
+/* A rare kind can pass the whole backlog, or be passed by it, without changing the total wait. */
+static bool has_moved_far(const struct study *s)
+{
+    mono_t longest = 0, farthest = 0;
+    for (const struct run *r = s->runs; r < s->runs + s->n_runs; r++) {
+        longest = mono_max(longest, r->free_at - r->arrived_at);
+        farthest = mono_max(farthest, llabs(r->free_at - r->measured_free_at));
+    }
+    return (double)farthest > FAR_SHARE * (double)longest;
+}
+
 /* Leaves the runs in the order of their arrival. Jobs that still wait may have been overtaken too. */
 static bool is_reordered(struct study *s, const struct pool *p, const struct timeline *t)
 {
     double measured = total_wait(s, p);
+    for (struct run *r = s->runs; r < s->runs + s->n_runs; r++)
+        r->measured_free_at = r->free_at;
     qsort(s->runs, s->n_runs, sizeof *s->runs, by_arrival);
     mono_t latest = s->runs[s->n_runs - 1].arrived_at;
     size_t n_overtaken = 0;
     for (const struct timeline_job *j = t->jobs; j < t->jobs + t->n; j++)
         n_overtaken += j->started_at[t->measured] == MONO_NEVER && j->arrived_at <= latest;
-    return n_overtaken > p->usual || fabs(total_wait(s, p) - measured) > SAME_WAIT * measured;
+    return n_overtaken > p->usual || fabs(total_wait(s, p) - measured) > SAME_WAIT * measured ||
+           has_moved_far(s);
 }
 
 int pool_infer(struct pool *p, const struct timeline *t, const struct staffing *staffing,

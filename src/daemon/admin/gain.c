@@ -18,13 +18,23 @@ static json_t *figures_json(const struct gain_figures *f)
                      ms_json(f->longest_wait_ms));
 }
 
+static json_t *slow_part_json(const struct gain_kind *kind)
+{
+    if (kind->slow.n_jobs == 0)
+        return json_null();
+    return json_pack("{s:I, s:o, s:o, s:o}", "jobs", (json_int_t)kind->slow.n_jobs, "above_ms",
+                     ms_json(kind->slow.above_ms), "fifo", figures_json(&kind->slow.by[GAIN_FIFO]),
+                     "harbinger", figures_json(&kind->slow.by[GAIN_HARBINGER]));
+}
+
 static json_t *kind_json(struct pipeline *pl, const struct gain_kind *kind)
 {
     struct hb_key key = {kind->key.raw, kind->key.n};
-    return json_pack("{s:o, s:o, s:I, s:o, s:o, s:o}", "key", key_json(key, key_print), "name",
+    return json_pack("{s:o, s:o, s:I, s:o, s:o, s:o, s:o}", "key", key_json(key, key_print), "name",
                      key_json(key, key_name_print), "jobs", (json_int_t)kind->n_jobs, "fifo",
                      figures_json(&kind->by[GAIN_FIFO]), "harbinger",
-                     figures_json(&kind->by[GAIN_HARBINGER]), "field", chosen_field_json(pl, key));
+                     figures_json(&kind->by[GAIN_HARBINGER]), "field", chosen_field_json(pl, key),
+                     "slow", slow_part_json(kind));
 }
 
 static json_t *kinds_json(struct pipeline *pl, const struct gain *g)
@@ -125,10 +135,10 @@ static json_t *queue_json(struct member *m, struct replays *replays, mono_t max_
                      meter_measured(meter) == GAIN_FIFO ? "fifo" : "harbinger", "fifo",
                      has_figures ? figures_json(&g->by[GAIN_FIFO]) : json_null(), "harbinger",
                      has_figures ? figures_json(&g->by[GAIN_HARBINGER]) : json_null(), "kinds",
-                     kinds_json(meter->pipeline, g), "verdict", sentence_json(meter, &work),
-                     "idle_share", round(g->idle_share * 1000) / 1000, "reserve",
-                     has_figures ? reserve_json(&g->reserve) : json_null(), "compared_queues",
-                     (json_int_t)maximum(g->n_queues, 1), "workflows",
+                     has_figures ? kinds_json(meter->pipeline, g) : json_array(), "verdict",
+                     sentence_json(meter, &work), "idle_share", round(g->idle_share * 1000) / 1000,
+                     "reserve", has_figures ? reserve_json(&g->reserve) : json_null(),
+                     "compared_queues", (json_int_t)maximum(g->n_queues, 1), "workflows",
                      has_figures ? workflows_json(&g->workflows) : json_null(), "notes",
                      notes_json(has_figures ? g : NULL, &work), "held_per_slot",
                      round(g->held_per_slot * 100) / 100);

@@ -7,7 +7,8 @@
  *   verdict, notes       the finding in words, and further sentences or an empty string
  *   measured             "fifo" or "harbinger"; the other order was replayed
  *   fifo, harbinger      mean_ms, median_ms and p99_ms of the latency, and longest_wait_ms; or null
- *   kinds                up to 100, each with key, name, jobs, field, fifo and harbinger
+ *   kinds                up to 100, each with key, name, jobs, field, fifo, harbinger and slow. The last is null unless the kind is
+ *                        split, and has above_ms, jobs, fifo and harbinger for its jobs that take longer than that.
  *   workflows            null, or count, fifo and harbinger; the last two have mean_ms, median_ms and p99_ms
  *   jobs, unfinished, span_ms, workers, compared_queues
  *                        what the comparison covers

@@ -699,7 +699,7 @@ START_TEST(a_verdict_has_at_most_two_sentences)
     struct gain g = play(GAIN_HARBINGER);
     g.is_sidecar = g.has_two_priorities = true;
     for (g.finding = GAIN_TOO_FEW; g.finding <= GAIN_WORSE; g.finding++) {
-        for (g.doubt = GAIN_NO_DOUBT; g.doubt <= GAIN_UNFINISHED; g.doubt++) {
+        for (g.doubt = GAIN_NO_DOUBT; g.doubt <= GAIN_CALLERS_WAIT; g.doubt++) {
             gain_verdict(&g, verdict);
             const char *second = strstr(verdict, ". ");
             ck_assert_msg(second == NULL || strstr(second + 1, ". ") == NULL, "%s", verdict);
@@ -783,6 +783,41 @@ START_TEST(the_verdict_says_why_there_is_no_gain)
 END_TEST
 
 /* Whatever the times and states are, the replay ends and its figures are in order. */
+/* One worker runs 40 quick reports before the 10 slow ones that had come first. Then 6 jobs fail, and 7 get no report. */
+START_TEST(the_slow_part_of_a_split_kind_pays_and_the_left_out_jobs_are_counted)
+{
+    struct recorded_job jobs[63];
+    struct recorded_key key = {8, "-\037report"};
+    for (mono_t i = 0; i < 63; i++) {
+        mono_t end_ms = i < 10 ? 20000 + 2000 * (i + 1) : i < 50 ? 500 * (i - 9) : 40000 + i;
+        jobs[i] = (struct recorded_job){.arrived_at = BEGIN + (i < 50 ? i : 40000 * MONO_MS),
+                                        .ended_at = BEGIN + end_ms * MONO_MS + 100,
+                                        .duration_ms = i < 10   ? 2000
+                                                       : i < 50 ? 500
+                                                                : 1,
+                                        .value_hash = i < 10 ? 1 : 2,
+                                        .state = i < 50   ? RECORDED_FINISHED
+                                                 : i < 56 ? RECORDED_FAILED
+                                                          : RECORDED_OPEN};
+    }
+    struct waits_record record = {jobs, ARRAY_SIZE(jobs), &key, 1, .taken_at = BEGIN + 50 * MONO_S};
+    struct gain_options o = options_for(GAIN_HARBINGER);
+    struct gain g;
+    char said[GAIN_VERDICT_BYTES];
+    ck_assert_int_eq(gain_compute(&record, &o, &g), 0);
+    ck_assert_uint_eq(g.kinds->slow.n_jobs, 10);
+    ck_assert_double_eq_tol(g.kinds->slow.by[GAIN_FIFO].mean_ms, 11000, 100);
+    ck_assert_double_eq_tol(g.kinds->slow.by[GAIN_HARBINGER].mean_ms, 31000, 100);
+    gain_verdict(&g, said);
+    ck_assert_msg(strstr(said, "The slow part of report has paid the most") != NULL, "%s", said);
+    gain_notes(&g, said);
+    ck_assert_msg(strstr(said, "6 jobs that have failed") != NULL &&
+                      strstr(said, "7 jobs that have no report") != NULL,
+                  "%s", said);
+    gain_fini(&g);
+}
+END_TEST
+
 START_TEST(any_record_gives_sound_figures)
 {
     static struct recorded_job jobs[200];
@@ -917,40 +952,42 @@ END_TEST
 
 Suite *suite(void)
 {
-    const TTest *const tests[] = {the_measured_figures_are_exact,
-                                  each_order_tells_the_other,
-                                  passed_jobs_and_counts_foretell_too,
-                                  passed_jobs_do_not_count_as_harbingers_order,
-                                  held_jobs_still_wait_after_a_passed_one_has_overtaken_them,
-                                  the_time_between_two_jobs_is_found,
-                                  uneven_times_between_jobs_are_found,
-                                  failed_attempts_move_with_their_jobs,
-                                  a_changing_number_of_workers_is_followed,
-                                  workers_that_sat_idle_count_against_harbinger,
-                                  a_long_staffing_keeps_its_idle_time_and_never_adds_slots,
-                                  a_busy_staffing_remembers_its_slots_and_recent_idle_time,
-                                  the_reserve_is_foretold_and_its_idle_slots_count,
-                                  a_reserve_without_short_jobs_changes_nothing,
-                                  a_time_without_workers_is_kept,
-                                  jobs_that_still_wait_count_in_both_orders,
-                                  a_burst_at_a_cold_start_is_foretold_for_known_kinds,
-                                  the_replay_serves_two_priorities_as_rabbitmq_does,
-                                  two_priorities_do_no_harm_to_a_burst_of_mostly_short_jobs,
-                                  a_verdict_on_two_priorities_says_what_gains_more,
-                                  kinds_with_one_job_each_get_no_hindsight,
-                                  the_forecast_knows_what_a_quorum_work_queue_can_do,
-                                  priorities_hold_in_both_orders,
-                                  the_verdict_names_the_gain_and_who_pays,
-                                  the_verdict_compares_in_one_unit_and_names_no_missing_producer,
-                                  a_verdict_has_at_most_two_sentences,
-                                  the_verdict_doubts_itself_under_a_rate_limit,
-                                  reordering_within_a_kind_is_no_rate_limit,
-                                  the_notes_tell_of_a_longer_tail_whatever_the_mean_does,
-                                  the_verdict_says_why_there_is_no_gain,
-                                  any_record_gives_sound_figures,
-                                  queues_with_the_same_workers_are_compared_together,
-                                  a_flood_starves_no_other_queue_in_the_replay,
-                                  only_the_time_that_each_queues_record_covers_is_compared,
-                                  NULL};
+    const TTest *const tests[] = {
+        the_measured_figures_are_exact,
+        each_order_tells_the_other,
+        passed_jobs_and_counts_foretell_too,
+        passed_jobs_do_not_count_as_harbingers_order,
+        held_jobs_still_wait_after_a_passed_one_has_overtaken_them,
+        the_time_between_two_jobs_is_found,
+        uneven_times_between_jobs_are_found,
+        failed_attempts_move_with_their_jobs,
+        a_changing_number_of_workers_is_followed,
+        workers_that_sat_idle_count_against_harbinger,
+        a_long_staffing_keeps_its_idle_time_and_never_adds_slots,
+        a_busy_staffing_remembers_its_slots_and_recent_idle_time,
+        the_reserve_is_foretold_and_its_idle_slots_count,
+        a_reserve_without_short_jobs_changes_nothing,
+        a_time_without_workers_is_kept,
+        jobs_that_still_wait_count_in_both_orders,
+        a_burst_at_a_cold_start_is_foretold_for_known_kinds,
+        the_replay_serves_two_priorities_as_rabbitmq_does,
+        two_priorities_do_no_harm_to_a_burst_of_mostly_short_jobs,
+        a_verdict_on_two_priorities_says_what_gains_more,
+        kinds_with_one_job_each_get_no_hindsight,
+        the_forecast_knows_what_a_quorum_work_queue_can_do,
+        priorities_hold_in_both_orders,
+        the_verdict_names_the_gain_and_who_pays,
+        the_verdict_compares_in_one_unit_and_names_no_missing_producer,
+        a_verdict_has_at_most_two_sentences,
+        the_verdict_doubts_itself_under_a_rate_limit,
+        reordering_within_a_kind_is_no_rate_limit,
+        the_notes_tell_of_a_longer_tail_whatever_the_mean_does,
+        the_verdict_says_why_there_is_no_gain,
+        any_record_gives_sound_figures,
+        the_slow_part_of_a_split_kind_pays_and_the_left_out_jobs_are_counted,
+        queues_with_the_same_workers_are_compared_together,
+        a_flood_starves_no_other_queue_in_the_replay,
+        only_the_time_that_each_queues_record_covers_is_compared,
+        NULL};
     return suite_of("gain", tests);
 }

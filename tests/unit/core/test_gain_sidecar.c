@@ -37,6 +37,9 @@ static struct world {
     struct planned jobs[MOST_JOBS];
     size_t n_jobs, n_done;
     unsigned prefetch, n_compared; /* gain sees only the first queues */
+    unsigned
+        n_callers; /* each waits for its job's end before it sends another; 0 if nobody waits */
+    const char *watched; /* a key */
     struct gain_options options;
     struct work_queue queues[N_QUEUES];
     struct worker workers[N_WORKERS];
@@ -73,8 +76,11 @@ static void on_arrived(void *ctx, struct witness_id id, const struct job *job,
 
 static void begin(void)
 {
-    world =
-        (struct world){.prefetch = 1, .n_compared = 1, .options.is_sidecar = true, .now = MONO_S};
+    world = (struct world){.prefetch = 1,
+                           .n_compared = 1,
+                           .options.is_sidecar = true,
+                           .now = MONO_S,
+                           .watched = "-\037long"};
     struct gain_options *o = &world.options;
     struct err err = {0};
     hb_broker_options_init(&o->broker);
@@ -167,11 +173,11 @@ static struct gain ask(void)
     return g;
 }
 
-/* The mean latency of all jobs and of the kind "long", by order. */
+/* The mean latency of all jobs and of the watched kind, by order. */
 struct said {
-    double all_ms[GAIN_ORDERS], long_ms[GAIN_ORDERS];
+    double all_ms[GAIN_ORDERS], watched_ms[GAIN_ORDERS];
     unsigned workers;
-    bool seems_rate_limited;
+    bool seems_rate_limited, is_doubted;
     double unlucky_rise;
     enum gain_finding finding;
     char notes[GAIN_VERDICT_BYTES], verdict[GAIN_VERDICT_BYTES];
@@ -181,6 +187,7 @@ static struct said said_by(const struct gain *g)
 {
     struct said s = {.workers = g->workers,
                      .seems_rate_limited = g->doubt == GAIN_RATE_LIMITED,
+                     .is_doubted = gain_is_doubted(g),
                      .unlucky_rise = g->unlucky_rise,
                      .finding = g->finding};
     gain_verdict(g, s.verdict);
@@ -188,8 +195,8 @@ static struct said said_by(const struct gain *g)
     for (unsigned order = 0; order < GAIN_ORDERS; order++) {
         s.all_ms[order] = g->by[order].mean_ms;
         for (const struct gain_kind *k = g->kinds; k < g->kinds + g->n_kinds; k++)
-            if (text_is((struct text){k->key.raw, k->key.n}, "-\037long"))
-                s.long_ms[order] = k->by[order].mean_ms;
+            if (text_is((struct text){k->key.raw, k->key.n}, world.watched))
+                s.watched_ms[order] = k->by[order].mean_ms;
     }
     return s;
 }
@@ -205,7 +212,8 @@ static struct said play(enum gain_order order)
         waits_start_over(q->waits);
     }
     for (unsigned ms = 0, next = 0; world.n_done < world.n_jobs; ms++, world.now += TICK) {
-        while (next < world.n_jobs && world.jobs[next].at_ms <= ms)
+        while (next < world.n_jobs && world.jobs[next].at_ms <= ms &&
+               (world.n_callers == 0 || next < world.n_done + world.n_callers))
             publish(&world.jobs[next++]);
         deliver();
         for (struct worker *w = world.workers; w < world.workers + N_WORKERS; w++)
@@ -226,19 +234,20 @@ static double change(const double *fifo, const double *ordered)
 static void check_said(const struct said *s, const struct said *fifo, const struct said *ordered,
                        double points)
 {
-    ck_assert_double_eq_tol(change(s->long_ms, s->long_ms), change(fifo->long_ms, ordered->long_ms),
-                            points);
+    ck_assert_msg(!s->is_doubted, "%s", s->verdict);
+    ck_assert_double_eq_tol(change(s->watched_ms, s->watched_ms),
+                            change(fifo->watched_ms, ordered->watched_ms), points);
     ck_assert_double_eq_tol(change(s->all_ms, s->all_ms), change(fifo->all_ms, ordered->all_ms),
                             points);
 }
 
-/* Returns what the long kind has paid. */
+/* Returns what the watched kind has paid. */
 static double check_both_modes(double points)
 {
     struct said fifo = play(GAIN_FIFO), ordered = play(GAIN_HARBINGER);
     check_said(&fifo, &fifo, &ordered, points);
     check_said(&ordered, &fifo, &ordered, points);
-    return change(fifo.long_ms, ordered.long_ms);
+    return change(fifo.watched_ms, ordered.watched_ms);
 }
 
 static struct planned *plan(struct rng *rng, double at_ms, const char *kind, double ms)
@@ -286,9 +295,9 @@ START_TEST(the_forecast_tells_what_random_turns_can_cost)
     for (unsigned i = 0; i < 16; i++) {
         struct said ordered = play(GAIN_HARBINGER);
         check_said(&ordered, &fifo, &ordered, 3);
-        most = fmax(most, change(fifo.long_ms, ordered.long_ms));
+        most = fmax(most, change(fifo.watched_ms, ordered.watched_ms));
     }
-    ck_assert_double_gt(most, change(fifo.long_ms, fifo.long_ms) + 30);
+    ck_assert_double_gt(most, change(fifo.watched_ms, fifo.watched_ms) + 30);
     ck_assert_double_eq_tol(100 * fifo.unlucky_rise, most, 10);
     ck_assert_ptr_nonnull(strstr(fifo.notes, "with bad luck a kind would pay"));
     end();
@@ -327,7 +336,7 @@ START_TEST(workers_that_also_run_unseen_jobs_give_the_replay_no_extra_time)
         }
         struct said fifo = play(GAIN_FIFO), ordered = play(GAIN_HARBINGER);
         check_said(&ordered, &fifo, &ordered, 3);
-        ck_assert_double_ge(fifo.long_ms[GAIN_HARBINGER], ordered.long_ms[GAIN_HARBINGER]);
+        ck_assert_double_ge(fifo.watched_ms[GAIN_HARBINGER], ordered.watched_ms[GAIN_HARBINGER]);
         end();
     }
 }
@@ -461,6 +470,50 @@ START_TEST(a_prefetch_is_named_if_it_has_kept_the_order_of_arrival)
 }
 END_TEST
 
+START_TEST(no_cut_is_claimed_for_callers_that_wait_for_their_results)
+{
+    for (unsigned n_callers = 12; n_callers <= 48; n_callers *= 2) {
+        struct rng rng = {n_callers};
+        begin();
+        world.n_callers = n_callers;
+        for (unsigned i = 0; i < 600; i++)
+            plan(&rng, 0, i % 5 == 2 ? "long" : "short", i % 5 == 2 ? 400 : 30);
+        for (unsigned order = 0; order < GAIN_ORDERS; order++) {
+            struct said s = play(order);
+            ck_assert_msg(s.is_doubted && strstr(s.verdict, "wait for") != NULL, "%s", s.verdict);
+        }
+        end();
+    }
+}
+END_TEST
+
+/* The backlog hardly shrinks while the stream takes most of the workers' time. */
+START_TEST(a_stream_that_passes_a_burst_is_not_taken_for_waiting_callers)
+{
+    struct rng rng = {1};
+    begin();
+    for (unsigned i = 0; i < 100; i++)
+        plan(&rng, 0, "long", 3000);
+    for (unsigned i = 0; i < 1500; i++)
+        plan(&rng, 15 * i, "short", 50);
+    ck_assert(!play(GAIN_FIFO).is_doubted);
+    ck_assert(!play(GAIN_HARBINGER).is_doubted);
+    end();
+}
+END_TEST
+
+START_TEST(a_rare_kind_that_passes_a_flood_has_its_own_figures)
+{
+    struct rng rng = {1};
+    begin();
+    world.watched = "-\037rare";
+    for (unsigned i = 0; i < 603; i++)
+        plan(&rng, i < 600 ? 0 : 500 * (i - 599), i < 600 ? "flood" : "rare", i < 600 ? 200 : 20);
+    ck_assert_double_lt(check_both_modes(15), -90);
+    end();
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {
@@ -475,6 +528,9 @@ Suite *suite(void)
         the_forecast_leaves_out_what_a_prefetch_takes_and_notes_a_large_one,
         a_prefetch_is_not_blamed_if_there_is_nothing_to_gain,
         a_prefetch_is_named_if_it_has_kept_the_order_of_arrival,
+        no_cut_is_claimed_for_callers_that_wait_for_their_results,
+        a_stream_that_passes_a_burst_is_not_taken_for_waiting_callers,
+        a_rare_kind_that_passes_a_flood_has_its_own_figures,
         NULL};
     return suite_of("gain_sidecar", tests);
 }
