@@ -152,6 +152,28 @@ def with_callbacks(adapter):
     return connection.ioloop
 
 
+def handlers_in_a_thread():
+    import threaded_pika
+    numbers, channels = itertools.count(1), []
+
+    def on_channel(channel):
+        channel.basic_qos(prefetch_count=20)
+        channels.append(threaded_pika.Channel(channel))
+        channels[0].basic_consume(QUEUE, on_message)
+
+    def on_message(channel, method, _properties, body):
+        show(method.routing_key, body)
+        time.sleep(0.05)  # for a wider prefetch to show
+        channel.basic_ack(method.delivery_tag)
+        if next(numbers) == N_JOBS:
+            connection.ioloop.add_callback_threadsafe(connection.close)
+
+    connection = pika.SelectConnection(pika.URLParameters(URL), lambda _: connection.channel(on_open_callback=on_channel),
+                                       on_close_callback=lambda *_: connection.ioloop.stop())
+    connection.ioloop.start()
+    assert channels[0].most_held <= 2, f"the worker held {channels[0].most_held} jobs"
+
+
 def select_adapter():
     with_callbacks(pika.SelectConnection).start()
 

@@ -76,6 +76,11 @@ def pikas_asynchronous_adapters_never_see_the_twin():
     _play("asyncio_adapter")
 
 
+def an_automatic_prefetch_stays_narrow_if_pika_runs_the_handlers_in_its_own_thread():
+    _play("handlers_in_a_thread", direct="", limit="auto",
+          first_line=f"import sys; sys.path.append({str(STYLES.parent)!r}); import threaded_pika")
+
+
 def aio_pikas_iterators_are_served():
     _play("iterator", limit="1")
     _play("robust_iterator")

@@ -2,7 +2,8 @@
 
 Only public methods are replaced. These private members are used, and checked first: Channel._rpc, Channel._consumers,
 Channel._blocking, Channel._send_method, Channel._set_cookie, Connection._channels, Connection._adapter_add_callback_threadsafe,
-Connection._adapter_call_later and BlockingChannel._impl.
+Connection._adapter_call_later and BlockingChannel._impl. With pika.Connection, which comes after pika 1.4, a channel's
+_channel is used if it is there.
 """
 from __future__ import annotations
 
@@ -10,6 +11,7 @@ import contextlib
 import contextvars
 import functools
 import math
+import sys
 import time
 from collections.abc import Callable, Iterator
 from types import SimpleNamespace
@@ -44,6 +46,9 @@ def install(settings: Callable[[], Settings]) -> None:
     BlockingChannel.cancel = _unreported(BlockingChannel.cancel)
     BlockingChannel.basic_consume = _with_watched_handler(BlockingChannel.basic_consume)
     BlockingChannel.consume = _with_watched_loop(BlockingChannel.consume)
+    threaded = getattr(sys.modules.get("pika.adapters.thread_safe_connection"), "Channel", None)
+    if threaded and hasattr(threaded, "basic_consume"):
+        threaded.basic_consume = _with_watched_thread(threaded.basic_consume)
     Channel.consumer_tags = property(lambda channel: [tag for tag in all_tags(channel) if not is_twin(tag)])
     _patch.route(Channel, plain, lambda channel: PikaChannel(channel, plain, settings()))
     _patch.remember_secrets(Connection)
@@ -87,6 +92,18 @@ def _with_watched_loop(consume: Callable[..., Any]) -> Callable[..., Any]:
     return call
 
 
+def _with_watched_thread(consume: Callable[..., Any]) -> Callable[..., Any]:
+    """pika.Connection runs a channel's handlers one at a time, in a thread beside the I/O loop."""
+    @functools.wraps(consume)
+    def call(channel: Any, queue: Any, on_message_callback: Any, *args: Any, **kwargs: Any) -> Any:
+        wrapper = getattr(getattr(channel, "_channel", None), _patch.WRAPPER, None)
+        if wrapper:
+            wrapper.is_threaded = True
+        return consume(channel, queue, wrapper.watched(on_message_callback) if wrapper else on_message_callback, *args, **kwargs)
+
+    return call
+
+
 def _blocking_wrapper(channel: Any) -> PikaChannel | None:
     wrapper = getattr(getattr(channel, "_impl", None), _patch.WRAPPER, None)
     if wrapper:
@@ -101,6 +118,7 @@ class PikaChannel(ChannelWrapper):
         super().__init__(PikaOrigin(channel.connection), settings)
         self._channel, self._plain = channel, plain
         self.is_blocking = False  # its handlers only fill the buffer of a BlockingChannel
+        self.is_threaded = False  # its handlers only pass the jobs to the thread of a pika.Connection
         self._n_recovers = 0  # that RabbitMQ has not answered
         self._awaits_turn = False  # to send the refusals
         self._context = contextvars.Context()  # the one in which pika has last delivered a job
@@ -113,7 +131,7 @@ class PikaChannel(ChannelWrapper):
             try:
                 handler(channel, method, properties, body)
             finally:
-                self._after_handler(method.delivery_tag)
+                self._after_acks(functools.partial(self._after_handler, method.delivery_tag))
 
         return on_message if callable(handler) and self._settings.prefetch == "auto" else handler
 
@@ -131,6 +149,13 @@ class PikaChannel(ChannelWrapper):
     def _before_handler(self, channel: Any) -> None:
         if self._is_replacing and self.is_blocking and channel.is_open and not self._global_prefetch:
             channel.basic_qos(prefetch_count=self._prefetch)  # waits for the requests before it
+
+    def _after_acks(self, action: Callable[[], None]) -> None:
+        """An ack from the thread of a pika.Connection is still on its way to the I/O loop."""
+        if not self.is_threaded:
+            action()
+        elif self._is_open():
+            self._channel.connection._adapter_add_callback_threadsafe(action)
 
     def _after_handler(self, tag: int) -> None:
         consumer = self._ledger.window_of(tag)
@@ -155,7 +180,7 @@ class PikaChannel(ChannelWrapper):
             return self._plain.basic_consume(self._channel, queue, handler, auto_ack, exclusive, consumer_tag, arguments,
                                              callback)
 
-        handler = on_message_callback if self.is_blocking else self.watched(on_message_callback)
+        handler = on_message_callback if self.is_blocking or self.is_threaded else self.watched(on_message_callback)
         consumer = self._new_consumer(queue, handler, arguments, auto_ack=auto_ack, exclusive=exclusive)
         if not consumer or not callable(on_message_callback):
             return consume(self._screening(queue, self._noting(on_message_callback, auto_ack), auto_ack))
