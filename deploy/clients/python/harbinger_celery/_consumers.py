@@ -10,14 +10,16 @@ Celery's prefetch too, because consumers share the slots in proportion to their 
 x-single-active-consumer or no_declare.
 
 Each consumer has its own prefetch with the chooser, and unless _sharing.py has found a global one. During a replacement the
-worker can hold one task more than Celery's prefetch. A task that a quorum queue sends at that moment can be marked as redelivered.
-
-If RabbitMQ may or may not grant a global prefetch, both limits are set. The channel's then follows a new consumer, which would
-otherwise get it for its own. A consumer that cannot be replaced starts under the channel's alone, as it does with plain Celery.
+worker can hold one task more than Celery's prefetch. A task that a quorum queue sends at that moment can be marked as
+redelivered.
 
 Tasks that wait for their ETA would fill such a consumer. So it is replaced as soon as none of its other tasks waits, and the
 tasks behind them keep coming. That stops at worker_eta_task_limit. A consumer that keeps Celery's prefetch is not replaced, and
 fills as on plain RabbitMQ.
+
+If it is unknown whether RabbitMQ grants a global prefetch, both limits are set. The channel's is set again only after a new
+consumer has started, which might otherwise get it for its own. A consumer that cannot be replaced starts under the channel's
+limit alone, as it does with plain Celery.
 """
 from __future__ import annotations
 

@@ -7,8 +7,8 @@ So the worker never declares or binds a work queue, and needs only read permissi
 tasks keep running while the daemon is down. There it rejects the tasks that have died in the work queue, without running them
 (CONTRACT.md, rule 11).
 
-The commands add_consumer and cancel_consumer for an intake cover its work queue too. Scripts also give them the work queue's name,
-which active_queues lists. That changes nothing, because the script would not have got this name from plain Celery.
+The commands add_consumer and cancel_consumer for an intake cover its work queue too. Scripts also give them the work queue's
+name, which active_queues lists. That changes nothing, because the script would not have got this name from plain Celery.
 
 A worker with the solo pool finds a new work queue only between tasks. If it has several queues, its first task can delay their
 subscriptions. When a task outlasts the consumer timeout on RabbitMQ 4.3, the worker reconnects, as plain Celery does.
