@@ -93,7 +93,10 @@ def plan(scenario):
 
     # The blockers fill a prefetch of two jobs for each slot, if the application's own has that much to spare.
     n_blockers = min(_spare_prefetch(scenario), 2 * slots) if scenario.tasks in _BLOCKING else 0
-    waiting = some(min(n_blockers, 1), "tomorrow") if scenario.tasks == "eta" else []
+    # A quorum queue counts a cancelled consumer while it holds a job. So after a pause, the daemon would see a worker too many
+    # in the intake until tomorrow, and leave the queue alone, as the manual says.
+    may_wait = scenario.tasks == "eta" and not (scenario.is_quorum and scenario.meanwhile == "control")
+    waiting = some(min(n_blockers, 1), "tomorrow") if may_wait else []
     blockers = some(n_blockers - len(waiting), _BLOCKING.get(scenario.tasks))
 
     long_ones = some(2 * most_long_ones_first(scenario), "export", intakes)
