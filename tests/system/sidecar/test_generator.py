@@ -124,6 +124,9 @@ def a_job_that_always_fails_gets_more_deliveries_only_up_to_a_whole_round():
     limited = CALM._replace(rule="delivery-limit", second_rule="exchange")
     for n_runs in 13, 24, 34:
         assert _of_many(limited, _ran("poison", 12, n_ends=1), _ran("poison", n_runs, n_ends=1)), n_runs
+    stopped = limited._replace(meanwhile="stop")
+    equal(_of_many(stopped, _ran("poison", 12, n_ends=1), _ran("poison", 24, n_ends=1)), [])
+    assert _of_many(stopped, _ran("poison", 12, n_ends=1), _ran("poison", 25, n_ends=1))
     raised = limited._replace(time="changed")
     equal(_of_many(raised, _ran("poison", 16, n_ends=1), _ran("poison", 24, n_ends=1)), [])
     assert _of_many(raised, _ran("poison", 16, n_ends=1), _ran("poison", 25, n_ends=1))

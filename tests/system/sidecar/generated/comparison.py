@@ -43,14 +43,27 @@ class Comparison:
                 if end.queue.startswith("kept.dead")}
 
     @property
+    def dead_keys(self):
+        """The routing keys that a dead letter can have."""
+        return self.scenario.address[1], *rules.DEAD_KEYS * self.scenario.has_rule("key")
+
+    @property
+    def workers_may_read_intake(self):
+        """Whether the daemon has left the intake to the workers, if only for a moment."""
+        has_met_event = self.is_first and self.scenario.meanwhile not in ("nothing", "full-dead-letters")
+        return has_met_event or bool(self.sidecar.obstacle) or self.scenario.handler == "crash"
+
+    @property
     def most_dead_letters(self):
         """Of one job."""
         return 1 + self.scenario.has_rule("at-least-once")
 
     def most_deliveries(self, n_plain):
         """Of a job that always fails, and gets `n_plain` on plain RabbitMQ. It goes round the work queue until it has had as
-        many. That is the same number if both queues have the same limit."""
-        return max(math.ceil(n_plain / (limit + 1)) * (limit + 1) for limit in rules.delivery_limits(self.scenario))
+        many. That is the same number if both queues have the same limit. A worker that takes the returning job from the intake
+        cannot charge it for those rounds."""
+        in_rounds = max(math.ceil(n_plain / (limit + 1)) * (limit + 1) for limit in rules.delivery_limits(self.scenario))
+        return in_rounds + n_plain * self.workers_may_read_intake
 
     def most_runs(self, conduct):
         if conduct == "poison":

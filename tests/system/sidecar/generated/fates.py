@@ -6,7 +6,6 @@ import dataclasses
 
 from .comparison import HELD_JOBS, MOST_LOST_DELIVERIES, OtherFate
 from .jobs import INTAKE
-from .rules import DEAD_KEYS
 from .scenarios import LENGTH_RULES
 
 
@@ -91,9 +90,8 @@ def dead_letters(c, d):
         return False
     if _ends_alike(d):
         return c.scenario.has_rule("at-least-once")
-    keys = (c.scenario.address[1], *DEAD_KEYS * c.scenario.has_rule("key"))
     return c.scenario.fills_dead_letter_queues and not d.plain.ends and all(
-        end.queue.startswith("kept.dead") and end.routing_key in keys for end in d.sidecar.ends)
+        end.queue.startswith("kept.dead") and end.routing_key in c.dead_keys for end in d.sidecar.ends)
 
 
 def restored_jobs(c, d):

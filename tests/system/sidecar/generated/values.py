@@ -23,14 +23,14 @@ def _is_about_deaths(d):
 
 
 def _has_sound_history(c, d):
-    """Each death lies in one of Harbinger's queues or where plain RabbitMQ has one, and has the job's routing key. A header about
-    the first or the last death describes one of them."""
+    """Each death lies in one of Harbinger's queues or where plain RabbitMQ has one, and has the job's routing key or the queue's.
+    A header about the first or the last death describes one of them, or one in the work queue that has been merged."""
     deaths, plains = _deaths(d.view), _deaths(d.plain_view)
     if d.field.startswith(_SUMMARIES):
         part = d.field.rpartition("-")[2]
-        is_own_exchange = part == "exchange" and d.sidecar in _OWN_EXCHANGES  # an entry with several deaths has only one
-        return is_own_exchange or any(d.sidecar == death[part] for death in deaths)
-    keys = [[c.scenario.address[1]], *(death["routing-keys"] for death in plains), *[[INTAKE]] * c.sidecar.was_restored]
+        merged = {"queue": [WORK], "exchange": _OWN_EXCHANGES, "reason": ["maxlen"] * c.scenario.has_rule("drop-head")}
+        return d.sidecar in (*merged[part], *(death[part] for death in deaths))
+    keys = [[key] for key in (*c.dead_keys, *[INTAKE] * c.sidecar.was_restored)] + [death["routing-keys"] for death in plains]
     queues = (*_OWN_QUEUES, *(death["queue"] for death in plains))
     return all(death["queue"].startswith(queues) and death["routing-keys"] in keys for death in deaths)
 
