@@ -165,7 +165,7 @@ function restoreRedelivered(message, marks) {
   const headers = message.properties.headers ?? {};
   const deaths = headers['x-death'];
   const hasMetDeliveryLimit = isBack(message) && Array.isArray(deaths) && deaths[0]?.reason === 'delivery_limit';
-  if (hasMetDeliveryLimit || marks.includes(headers[REDELIVERED])) message.fields.redelivered = true;
+  if (hasMetDeliveryLimit || marks.some((mark) => mark === headers[REDELIVERED])) message.fields.redelivered = true;
   delete headers[REDELIVERED];
 }
 
