@@ -27,6 +27,9 @@ def restore_unordered_task(message: Any, intake: str, work: str) -> None:
     """A retry loop may have led the task from the work queue back through the intake."""
     _restore_history(message, intake, work, is_forwarded=False)
     message.delivery_info["harbinger_intake"] = intake
+    headers = message.headers or {}
+    if str(headers.get("x-harbinger-priority")).endswith(f"/{message.properties.get('priority')}"):
+        _restore_priority(message.properties, headers)
 
 
 def restore_task(message: Any, intake: str, work: str) -> None:
