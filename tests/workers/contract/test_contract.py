@@ -1569,7 +1569,7 @@ def a_requeued_job_has_its_turn_once_no_job_waits_although_the_worker_is_busy(s)
 
 @_packaged
 def after_slow_failures_a_requeued_job_goes_aside_unseen_and_runs_at_its_turn(s):
-    """Six jobs fail for a second each, which gives the handler the longest rest."""
+    """Six jobs fail for a second each, which causes the longest backoff."""
     s.declare_all()
     updates, imports = [f"update{number}" for number in range(7)], [f"import{number}" for number in range(8)]
     for body in updates + imports:

@@ -15,7 +15,7 @@
 const MAX_JOBS = 256;
 const SHORTEST_HOLD_MS = 2000;
 const LONGEST_HOLD_MS = 30000;
-const REST_PER_FAILED_MS = 10;
+const BACKOFF_PER_FAILED_MS = 10;
 const COUNT_PAUSE_PER_JOB_MS = 10;
 const LONGEST_COUNT_PAUSE_MS = 1000;
 const DEFAULT_LAST_LEVEL = 2;
@@ -32,7 +32,7 @@ class Aside {
   #repeats = 0;
   #firstAddedAt = -Infinity;
   #lastAddedAt = -Infinity;
-  #restsUntil = -Infinity;
+  #backoffEnd = -Infinity;
   /** @type {Candidate[]} those that were here when the unanswered count began */
   #countedFor = [];
   #nextCountAt = -Infinity;
@@ -75,7 +75,7 @@ class Aside {
    * @returns {boolean} whether it goes aside instead of to the handler
    */
   addUnseen(job, now) {
-    return now < this.#restsUntil && this.#add(job, now);
+    return now < this.#backoffEnd && this.#add(job, now);
   }
 
   /**
@@ -85,8 +85,8 @@ class Aside {
    */
   addFailed(job, now) {
     if (!this.#add(job, now)) return false;
-    const rest = REST_PER_FAILED_MS * (now - job.arrivedAt);
-    this.#restsUntil = Math.min(Math.max(this.#restsUntil, now - LONGEST_HOLD_MS) + rest, now + LONGEST_HOLD_MS);
+    const backoff = BACKOFF_PER_FAILED_MS * (now - job.arrivedAt);
+    this.#backoffEnd = Math.min(Math.max(this.#backoffEnd, now - LONGEST_HOLD_MS) + backoff, now + LONGEST_HOLD_MS);
     return true;
   }
 

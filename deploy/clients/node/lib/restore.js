@@ -159,7 +159,7 @@ function restoreExpiration(message, { work }) {
 /**
  * Marks a job that was delivered before it came into this queue. The header is removed, so that no retry inherits it.
  * @param {Message} message
- * @param {string[]} marks the header's values that count in this queue
+ * @param {unknown[]} marks the header's values that count in this queue
  */
 function restoreRedelivered(message, marks) {
   const headers = message.properties.headers ?? {};

@@ -9,7 +9,7 @@ from typing import NamedTuple
 TICK_SECONDS = 0.25
 MAX_JOBS = 256
 _SHORTEST_HOLD, _LONGEST_HOLD = 2, 30
-_REST_PER_FAILED_SECOND = 10
+_BACKOFF_PER_FAILED_SECOND = 10
 _COUNT_PAUSE_PER_JOB, _LONGEST_COUNT_PAUSE = 0.01, 1
 _DEFAULT_LAST_LEVEL = 2
 _MAX_TURNS = 64
@@ -49,7 +49,7 @@ class Aside:
         self._last_level = _DEFAULT_LAST_LEVEL
         self._turns: dict[tuple[str, int], int] = {}  # by instance and priority: up to this sequence, no job waits there or above
         self._n_repeats = 0
-        self._first_added_at = self._last_added_at = self._rests_until = -math.inf
+        self._first_added_at = self._last_added_at = self._backoff_end = -math.inf
         self._counted_for: list[Candidate] = []  # those that were here when the unanswered count began
         self._next_count_at = -math.inf
 
@@ -85,15 +85,15 @@ class Aside:
 
     def add_unseen(self, job: Candidate, now: float) -> bool:
         """Returns whether a job that has just arrived goes aside instead of to the handler."""
-        if now >= self._rests_until or not self.admits(job):
+        if now >= self._backoff_end or not self.admits(job):
             return False
         self._add(job, now)
         return True
 
     def add_failed(self, job: Candidate, now: float) -> None:
         """Takes a job that admits() has accepted, at the time of the application's nack."""
-        rest = _REST_PER_FAILED_SECOND * (now - job.arrived_at)
-        self._rests_until = min(max(self._rests_until, now - _LONGEST_HOLD) + rest, now + _LONGEST_HOLD)
+        backoff = _BACKOFF_PER_FAILED_SECOND * (now - job.arrived_at)
+        self._backoff_end = min(max(self._backoff_end, now - _LONGEST_HOLD) + backoff, now + _LONGEST_HOLD)
         self._add(job, now)
 
     def begin_count(self, now: float) -> bool:

@@ -16,7 +16,7 @@ final class Aside {
     private static final int MAX_JOBS = 256;
     private static final double SHORTEST_HOLD = 2;
     private static final double LONGEST_HOLD = 30;
-    private static final double REST_PER_FAILED_SECOND = 10;
+    private static final double BACKOFF_PER_FAILED_SECOND = 10;
     private static final double COUNT_PAUSE_PER_JOB = 0.01;
     private static final double LONGEST_COUNT_PAUSE = 1;
     private static final double LONG_AGO = Double.NEGATIVE_INFINITY;
@@ -46,7 +46,7 @@ final class Aside {
     private int repeats;
     private double firstAddedAt = LONG_AGO;
     private double lastAddedAt = LONG_AGO;
-    private double restsUntil = LONG_AGO;
+    private double backoffEnd = LONG_AGO;
     private double nextCountAt = LONG_AGO;
 
     boolean isEmpty() {
@@ -83,7 +83,7 @@ final class Aside {
 
     /** Returns whether a job that has just arrived goes aside instead of to the handler. */
     boolean addUnseen(Candidate job) {
-        if (job.arrivedAt >= restsUntil || !admits(job)) {
+        if (job.arrivedAt >= backoffEnd || !admits(job)) {
             return false;
         }
         add(job, job.arrivedAt);
@@ -93,8 +93,8 @@ final class Aside {
     /** Takes a job that admits() has accepted, and the time of the application's nack. */
     void addFailed(Candidate job, long failedAt) {
         double now = seconds(failedAt);
-        double rest = REST_PER_FAILED_SECOND * (now - job.arrivedAt);
-        restsUntil = Math.min(Math.max(restsUntil, now - LONGEST_HOLD) + rest, now + LONGEST_HOLD);
+        double backoff = BACKOFF_PER_FAILED_SECOND * (now - job.arrivedAt);
+        backoffEnd = Math.min(Math.max(backoffEnd, now - LONGEST_HOLD) + backoff, now + LONGEST_HOLD);
         add(job, now);
     }
 
