@@ -21,6 +21,10 @@
 
 enum { MOST_REPORTS = 50, SEEDS_FOR_A_PLANT = 5000, SEEDS_THAT_REACH_ALL = 1000 };
 
+/* These seeds have a few stories of their own (sidecar/scenario.c), which are not meant to reach every state. */
+#define SPECIAL_FROM  UINT64_C(2000000000)
+#define SPECIAL_UNTIL UINT64_C(2100000000)
+
 static struct world world, plain;
 
 static const char *invariant_name(enum invariant i)
@@ -63,7 +67,9 @@ static bool run_seeds(struct world *w, const char *program, uint64_t first, uint
 {
     uint64_t n_broken = 0, n_exceeding = 0, n_events = 0, n_deleted = 0;
     uint32_t reached[HOLD_N_STATES] = {0};
-    printf("1..%d\n", n >= SEEDS_THAT_REACH_ALL ? 3 : 2);
+    bool must_reach_all =
+        n >= SEEDS_THAT_REACH_ALL && (first < SPECIAL_FROM || first >= SPECIAL_UNTIL);
+    printf("1..%d\n", must_reach_all ? 3 : 2);
     for (uint64_t seed = first; seed - first < n; seed++) {
         if (!world_run(w, &plain, seed, NULL, false) &&
             (w->broken != INVARIANT_NONE ? n_broken++ : n_exceeding++) < MOST_REPORTS)
@@ -80,7 +86,7 @@ static bool run_seeds(struct world *w, const char *program, uint64_t first, uint
            n_broken, n_exceeding, budget_of(n));
     bool ok = tell(n_broken == 0, "every strict invariant holds", "");
     ok = tell(n_exceeding <= budget_of(n), "few seeds exceed a tolerance", "") && ok;
-    return (n < SEEDS_THAT_REACH_ALL ||
+    return (!must_reach_all ||
             tell(scenario_reaches_all(reached), "the seeds reach every state and obstacle", "")) &&
            ok;
 }
