@@ -97,7 +97,8 @@ def gate(scenario, name):
 def backlog(scenario, is_first):
     """The handler's row applies to every third or fourth job. Others are acked or rejected, or use up the delivery limit.
 
-    A crash costs the start of a worker, so only the jobs at both ends of the backlog cause one.
+    A crash costs the start of a worker, so only the jobs at both ends of the backlog cause one. No job that always
+    fails or is retried is large, because each delivery takes long, and the retry loop reads its own only now and then.
     """
     conducts = [scenario.handler, "reject", "ack", *["poison"] * scenario.has_rule("delivery-limit")]
     last_turn = JOBS_IN_BACKLOG - len(conducts)
@@ -106,7 +107,8 @@ def backlog(scenario, is_first):
         conduct = "ack" if conduct == "crash" and number not in (0, last_turn) else conduct
         name = f"{'a' if is_first else 'b'}{number:02}"
         is_large = is_first and scenario.meanwhile == "large-pass" and number >= FIRST_LARGE_JOB
-        jobs.append(Job(name, conduct, _properties(scenario, name, number, conduct), LARGE_BYTES * is_large))
+        padding = LARGE_BYTES * (is_large and conduct not in ("poison", "retry"))
+        jobs.append(Job(name, conduct, _properties(scenario, name, number, conduct), padding))
     return jobs
 
 
