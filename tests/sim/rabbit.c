@@ -92,6 +92,20 @@ static void expire_head(struct world *w, struct rabbit *q)
 {
     while (q->n_ready > 0 && q->ready[head_of(q)].expires_at <= w->now)
         dead_letter(w, take_first(q), CAUSE_EXPIRED);
+    q->unwatched_until = 0;
+}
+
+static void expire_by_timer(struct world *w, struct rabbit *q)
+{
+    if (w->now >= q->unwatched_until)
+        expire_head(w, q);
+}
+
+static void note_jump(struct rabbit *q, unsigned rank)
+{
+    if (!q->is_quorum && q->n_ready > 0 && q->unwatched_until == 0 &&
+        rank > q->ready[head_of(q)].rank)
+        q->unwatched_until = q->ready[head_of(q)].expires_at;
 }
 
 /* A classic queue puts a message back in its old place. A quorum queue puts it behind the other returned ones. */
@@ -100,6 +114,7 @@ static void put_back(struct world *w, struct entry e)
     struct rabbit *q = e.queue;
     unsigned at = 0;
     e.n_returns++;
+    q->unwatched_until = 0;
     TRACE(w, "RabbitMQ: job %d has %u returns", NUMBER(w, tasks, e.task), (unsigned)e.n_returns);
     e.task->most_returns = (unsigned)maximum(e.task->most_returns, e.n_returns);
     e.task->is_worn =
@@ -190,7 +205,7 @@ static void dispatch(struct world *w, struct rabbit *q)
 {
     if (q->silent_until > w->now)
         return;
-    expire_head(w, q);
+    expire_by_timer(w, q);
     for (unsigned n_skipped = 0; q->n_ready > 0 && n_skipped < q->n_live; n_skipped++) {
         q->turn = q->turn + 1 < q->n_live ? q->turn + 1 : 0;
         if (has_room(w, q->live[q->turn]) && !is_outranked(w, q->live[q->turn])) {
@@ -402,7 +417,7 @@ void rabbit_suspect(struct world *w, const struct replica *r)
 
 bool rabbit_publish(struct world *w, struct rabbit *q, struct task *t, const struct content *c)
 {
-    expire_head(w, q);
+    expire_by_timer(w, q);
     if (q->nacks_until > w->now ||
         (q->max_length > 0 && q->overflow != DROP_HEAD && q->n_ready >= q->max_length)) {
         TRACE(w, "RabbitMQ: job %d is refused", NUMBER(w, tasks, t));
@@ -414,6 +429,7 @@ bool rabbit_publish(struct world *w, struct rabbit *q, struct task *t, const str
         q->empty_at = w->now;
     mono_t lives_for = mono_min(q->ttl > 0 ? q->ttl : MONO_NEVER, content_expiration(c));
     t->n_messages++;
+    note_jump(q, rank_in(q, content_priority(c)));
     insert(w, q, q->n_ready,
            (struct entry){.queue = q,
                           .task = t,

@@ -24,6 +24,7 @@
  *   a requeue does not restart the TTL                         a_requeued_job_keeps_its_deadline
  *   a consumer with a low priority gets only the overflow      a_low_priority_consumer_gets_what_the_others_have_no_room_for
  *   a classic queue serves its highest priority first          a_classic_queue_serves_its_highest_priority_first
+ *   it delivers an expired job that has jumped to its head     a_classic_queue_delivers_an_expired_job_that_has_jumped_ahead
  *   a quorum queue serves its oldest job after two high ones   a_quorum_queue_serves_its_oldest_job_after_two_high_ones
  *   a full queue refuses a dead letter without telling anybody a_full_queue_refuses_a_dead_letter_silently
  *

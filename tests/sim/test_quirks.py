@@ -257,6 +257,16 @@ def a_classic_queue_serves_its_highest_priority_first():
         equal(_served(q, [0, 2, 1, 9, 0, 2]), "2.1 9.3 2.5 1.2 0.0 0.4")
 
 
+def a_classic_queue_delivers_an_expired_job_that_has_jumped_ahead():
+    with queue("priorities.expired", arguments={"x-max-priority": 2}) as q:
+        q.publish(b"old")
+        q.wait_for_counts(1, 0)
+        q.channel.basic_publish("", q.name, b"expired", pika.BasicProperties(priority=2, expiration="50"))
+        q.wait_for_counts(2, 0)
+        time.sleep(0.5)
+        equal(Consumer(q, 2).wait_for(2), [b"expired", b"old"])
+
+
 def a_quorum_queue_serves_its_oldest_job_after_two_high_ones():
     if not (4, 0) <= harness.rabbitmq_version()[:2] < (4, 3):
         raise harness.Skip("a quorum queue has two priorities only in RabbitMQ 4.0 to 4.2")

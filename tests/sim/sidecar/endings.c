@@ -26,7 +26,8 @@ static struct ending *ending_of(const struct world *w, const struct task *t)
 static void check_expiry(struct world *w, const struct task *t)
 {
     mono_t age = w->now - t->due_at;
-    if (age + MONO_MS < rules_shortest_ttl(w, t->due_at - LEARNS_WITHIN))
+    mono_t ttl = rules_shortest_ttl(w, t->due_at - LEARNS_WITHIN);
+    if (age + MONO_MS < mono_min(ttl, content_expiration(&t->content)))
         world_fail(w, INVARIANT_LIFETIME, "job %d expires after only %d ms", NUMBER(w, tasks, t),
                    (int)(age / MONO_MS));
 }

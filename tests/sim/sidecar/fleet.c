@@ -149,6 +149,7 @@ void worker_on_delivery(struct world *w, const struct action *e)
         rabbit_send_settlement(w, k->session, d->tag, SETTLES_DISCARD);
         return;
     }
+    expiry_note_delivery(w, d->entry.task);
     m->jobs[m->n_jobs++] = d;
     if (m->n_jobs == 1)
         start(w, k);

@@ -102,6 +102,7 @@ void rules_show(const struct world *w, const struct rabbit *q, struct queue_fact
     facts->delivery_limit_by_policy = seen.delivery_limit != arguments.delivery_limit;
     bool shows_length = q->max_length > 0 && (shows_limits(q) || unseen_from == 0);
     facts->max_length = (struct queue_number){shows_length, shows_length ? q->max_length : 0};
+    facts->drops_head = q->overflow == DROP_HEAD;
 }
 
 bool rules_show_unkept_limit(const struct world *w)

@@ -7,6 +7,7 @@
  * length limit later. Those from FIRST_MIXED on are about the order of jobs. From FIRST_WITH_KINDS on, the usual stories get two kinds of
  * jobs and reports. From FIRST_LATE on, the daemons learn how to order a backlog only after they have forwarded it.
  * The seeds from FIRST_FLOODED on have the long floods of floods.c.
+ * From FIRST_EXPIRING on, jobs can expire or be dropped (expiry.c).
  *
  * The stories avoid these limits of the product:
  *
@@ -32,6 +33,7 @@
 #define FIRST_LATE       2050000000u
 #define FIRST_MOVES      2080000000u /* see moves.c */
 #define FIRST_FLOODED    2060000000u
+#define FIRST_EXPIRING   2070000000u
 #define SEEDS_IN_RANGE   10000000u
 
 enum { MOST_IN_FLEET = MAX_WORKERS / 2 };
@@ -781,6 +783,9 @@ static const struct story for_mover = {"a backlog for the mover", backlog_for_mo
 /* For those from FIRST_FLOODED on. */
 static const struct story flooded = {"a long flood", floods_make};
 
+/* For those from FIRST_EXPIRING on. */
+static const struct story expiring = {"jobs that can expire", expiry_make_story};
+
 static void make_queue(struct rabbit *q, bool is_quorum)
 {
     q->is_quorum = is_quorum;
@@ -830,11 +835,14 @@ void scenario_make(struct world *w, uint64_t seed)
         story = &for_mover;
     if (seed - FIRST_FLOODED < SEEDS_IN_RANGE)
         story = &flooded;
+    if (seed - FIRST_EXPIRING < SEEDS_IN_RANGE)
+        story = &expiring;
     make_site(w);
     story->make(w);
     if (seed - FIRST_WITH_KINDS < SEEDS_IN_RANGE)
         add_kinds(w);
     complete_jobs(w);
+    expiry_complete_jobs(w);
     rules_plan(w);
     struct site *site = w->site;
     site->lasts_until = seed % LONG_RUN_EVERY == 0 ? LONG_RUN : 0;
