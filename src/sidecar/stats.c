@@ -14,6 +14,7 @@ static void describe_decision(const struct sidecar *s, struct work_stats *work)
     work->restored = sidecar_n_restored(s);
     work->is_sorting = sidecar_is_sorting(s);
     work->unsorted = forward_hindrance_words(s->decision.pass.hindrance);
+    work->in_order = s->deadlines.why != NULL ? s->deadlines.why : "";
     work->holds_back = obstacle > FORWARD_UNCOUNTED;
     work->held_back = work->holds_back ? work->why : "";
 }
@@ -75,7 +76,7 @@ struct queue_view sidecar_view(const struct queue *q)
         .ends_with_workers = s->is_auto_delete,
         .may_lack_topology = sidecar_failure(s)[0] != '\0',
         .is_busy = s->restoring.run != NULL || s->sorting.run != NULL ||
-                   leftovers_are_moving(s->leftovers),
+                   s->decision.pass.hands_over || leftovers_are_moving(s->leftovers),
         .n_waiting = in_work_queue + sidecar_leftovers(s).ready,
     };
 }

@@ -44,6 +44,7 @@ struct work_stats {
     uint64_t restored;       /* jobs that the daemon has moved back to the intake */
     bool is_sorting;         /* some replica makes a pass */
     const char *unsorted;    /* why no pass is made although it would pay, or "" */
+    const char *in_order;    /* why deadlines keep new jobs from overtaking, or "" */
     uint64_t passes, sorted; /* of this replica, and the jobs that they have moved */
 };
 

@@ -24,6 +24,12 @@ bool forward_verdict_allows(enum forward_obstacle verdict, const struct forward_
 void forward_follow_deliveries(struct forward_deliveries *d, const struct forward_facts *f,
                                mono_t now);
 
+/* leaving.c */
+
+/* Call it after forward_follow_consumers. Returns the reason to leave the backlog in the intake, if any, and sets d->safe_life. */
+enum forward_obstacle forward_decide_leaving(struct forward *state, const struct forward_facts *f,
+                                             mono_t now, struct forward_decision *d);
+
 /* pass.c */
 
 /* Call it once the obstacle is known, and whether the sidecar publishes. It sets d->pass, and may set d->recounts. */

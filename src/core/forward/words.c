@@ -50,6 +50,12 @@ static const char *why(enum forward_obstacle obstacle, const struct forward_subj
     case FORWARD_UNSEEN_POLICIES:
         return "the management API does not show the queue's policies, which may set a TTL or a "
                "limit";
+    case FORWARD_NEAR_LIMIT:
+        return "the backlog is near the queue's length limit, at which RabbitMQ must drop the "
+               "oldest jobs";
+    case FORWARD_OLD_BACKLOG:
+        return "jobs that can expire have waited in the queue, and forwarding would start their "
+               "time again";
     case FORWARD_WORK_DROPS: return s->loss != NULL ? s->loss : "the work queue could drop jobs";
     }
     return "";
@@ -92,6 +98,10 @@ void forward_words(enum forward_obstacle obstacle, const struct forward_subject 
             "start workers that consume the work queue. Until then the jobs stay in your queue, so "
             "autoscalers must read that one. A worker that polls with basic.get, as Symfony "
             "Messenger does, cannot join the sidecar: use the proxy for it";
+    else if (obstacle == FORWARD_NEAR_LIMIT)
+        fix = "wait until the backlog is below a quarter of the limit, or raise the limit";
+    else if (obstacle == FORWARD_OLD_BACKLOG)
+        fix = "wait until the workers have emptied the queue";
     else if (obstacle == FORWARD_SINGLE_ACTIVE)
         fix = "remove the queue from Harbinger's configuration, because its jobs must keep their "
               "order";
@@ -121,6 +131,7 @@ const char *forward_hindrance_words(enum forward_hindrance hindrance)
         return "the queue has a near length limit, a low delivery limit, a rule about its "
                "consumers, or rules that Harbinger has not seen";
     case FORWARD_TENANTS: return "fair.tenant orders the jobs";
+    case FORWARD_TIGHT_JOBS: return "some jobs are close to their deadlines";
     case FORWARD_UNMOVABLE_JOBS:
         return "some jobs would not stay as they are, for example because the queue's TTL is newer "
                "than they are";

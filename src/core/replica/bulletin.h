@@ -17,6 +17,7 @@
  *   5 fields    the bytes of fields_encode, with the choices only beside a summary
  *   6 sidecar   u32 consumers at the intake  u8 flags (1 restoring, 2 reserved, 4 objects to a pass,
  *               8 knows the backlog, 16 times the phase of its pass)
+ *               u32 shortest_ms, work_ms, age_ms, which may be missing
  *   7 worker    a worker's status, as it came through the reports queue
  *
  * The other records belong to the queue record before them. A reader skips records of unknown types,

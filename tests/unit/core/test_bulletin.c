@@ -131,6 +131,22 @@ START_TEST(an_announcement_tells_of_a_pass_in_further_flags)
 }
 END_TEST
 
+START_TEST(an_announcement_tells_of_deadlines_in_further_fields)
+{
+    static const char record[] = {6, 17, 0, 0, 0, 0, 0, 0, 0, 0, 1,
+                                  0, 0,  0, 2, 0, 0, 0, 3, 0, 0, 0};
+    struct heard heard = {0};
+    struct buf b = begin();
+    ck_assert_int_eq(
+        bulletin_put_sidecar(&b, (struct forward_announcement){.deadlines = {1, 2, 3}}), 0);
+    ck_assert_mem_eq(b.p + b.n - sizeof record, record, sizeof record);
+    ck_assert_int_eq(hear(&b, b.n, &heard), 0);
+    struct deadlines_news news = heard.sidecar.deadlines;
+    ck_assert(news.shortest_ms == 1 && news.work_ms == 2 && news.age_ms == 3);
+    buf_fini(&b);
+}
+END_TEST
+
 START_TEST(samples_reach_another_pipeline_and_go_no_further)
 {
     static const char report[] = "{\"key\": \"b\", \"duration_ms\": 900}";
@@ -225,6 +241,7 @@ Suite *suite(void)
     const TTest *const tests[] = {each_flag_of_a_stance_arrives,
                                   a_sidecars_announcement_keeps_its_bytes,
                                   an_announcement_tells_of_a_pass_in_further_flags,
+                                  an_announcement_tells_of_deadlines_in_further_fields,
                                   samples_reach_another_pipeline_and_go_no_further,
                                   an_id_is_learned_once,
                                   a_damaged_bulletin_is_not_visited,

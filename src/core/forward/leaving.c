@@ -1,0 +1,101 @@
+/*
+ * Decides when a backlog is better *left* in the intake, although the workers could get it from the work queue. Neither case is a fault.
+ *
+ *   near_limit    The intake has a length limit with drop-head, and the backlog has passed half of it. RabbitMQ would soon drop the
+ *                 intake's oldest jobs, while older ones in the work queue still run. The sidecar resumes below a quarter.
+ *   old_backlog   Jobs with a deadline have waited in the intake while no replica consumed it. AMQP does not tell their age, and
+ *                 forwarding would start their time again. The sidecar resumes when the workers have emptied the intake.
+ *
+ * An old backlog is forwarded all the same in these cases:
+ *
+ *   - It has waited for less than a hundredth of its life, or it will be done within a quarter of that.
+ *   - Jobs with a deadline wait in the work queue. Workers take from both queues in turn, so the backlog would overtake those jobs, and
+ *     a late job is better than a lost one.
+ *
+ * A job's own expiration shows only when the sidecar has taken the job. The jobs that it has by then are requeued.
+ */
+#include "base/num.h"
+#include "core/forward/forward_internal.h"
+
+#include <math.h>
+
+/* A count that was under way at a requeue may have missed those jobs. */
+#define REQUEUED_WITHIN (1 * MONO_S)
+
+enum { NEGLIGIBLE_PART = 100 };
+
+/* ---- drop-head ---- */
+
+static bool is_near_limit(const struct forward_leaving *l, const struct forward_facts *f)
+{
+    uint64_t n_jobs = (uint64_t)f->work.ready + f->intake.ready;
+    return f->backlog.drops_at > 0 && n_jobs > f->backlog.drops_at / (l->is_near_limit ? 4 : 2);
+}
+
+/* ---- a backlog that has waited ---- */
+
+static bool is_attended(const struct forward *state, const struct forward_facts *f)
+{
+    return f->intake.is_subscribed || f->replicas.consumers > 0 ||
+           state->pass.phase != FORWARD_NO_PASS || f->replicas.phase != FORWARD_NO_PASS;
+}
+
+/* A busy quorum queue answers with zeros, also for its consumers. */
+static bool is_found_empty(const struct forward_leaving *l, const struct forward_facts *f,
+                           mono_t now)
+{
+    return f->has_new_count && f->intake.ready == 0 && !f->intake.has_waiting &&
+           (f->intake.is_classic || f->intake.consumers > 0) &&
+           (l->met_at == 0 || now - l->met_at >= REQUEUED_WITHIN);
+}
+
+static void follow_intake(struct forward *state, const struct forward_facts *f, mono_t now)
+{
+    struct forward_leaving *l = &state->leaving;
+    if (f->backlog.has_met_old_job && l->met_at == 0)
+        l->met_at = now;
+    if (is_found_empty(l, f, now) || (is_attended(state, f) && l->waited == 0)) {
+        l->clear_at = now;
+        l->waited = l->met_at = 0;
+    } else if (!is_attended(state, f) && f->intake.ready > 0) {
+        l->waited = l->clear_at == 0 ? MONO_NEVER : now - l->clear_at;
+    }
+}
+
+/* The least life with which a job of the intake's backlog may be forwarded. */
+static mono_t safe_life(const struct forward_leaving *l, const struct forward_facts *f)
+{
+    if (l->waited == 0 || l->waited == MONO_NEVER)
+        return l->waited;
+    double waited_ms = mono_to_ms(l->waited), ms = NEGLIGIBLE_PART * waited_ms;
+    double slots = (double)maximum(maximum(f->backlog.slots, f->work.consumers), 1);
+    double n_jobs = (double)f->intake.ready + f->work.ready;
+    if (f->backlog.longest_ms > 0)
+        ms = fmin(ms, DEADLINES_PARTS * (waited_ms + n_jobs * f->backlog.longest_ms / slots));
+    return (mono_t)fmin(ms * (double)MONO_MS, (double)(MONO_NEVER / 2));
+}
+
+/* ---- the decision ---- */
+
+/* A worker of only the work queue would starve. */
+static bool may_leave(const struct forward_consumers *c, const struct forward_facts *f)
+{
+    return c->verdict == FORWARD_NO_OBSTACLE && c->intake_workers > 0 &&
+           c->intake_workers >= f->work.consumers - f->backlog.is_moving;
+}
+
+enum forward_obstacle forward_decide_leaving(struct forward *state, const struct forward_facts *f,
+                                             mono_t now, struct forward_decision *d)
+{
+    struct forward_leaving *l = &state->leaving;
+    follow_intake(state, f, now);
+    l->is_near_limit = is_near_limit(l, f);
+    if (!may_leave(&state->consumers, f))
+        return FORWARD_NO_OBSTACLE;
+    mono_t life = f->backlog.has_deadlines && f->work.ready > 0 ? 0 : safe_life(l, f);
+    /* A requeue costs a job a delivery. */
+    d->safe_life = d->delivery_limit_is_low ? 0 : life;
+    if (l->met_at != 0 || (f->backlog.has_ttl && f->backlog.ttl < life && !f->intake.is_subscribed))
+        return FORWARD_OLD_BACKLOG;
+    return l->is_near_limit ? FORWARD_NEAR_LIMIT : FORWARD_NO_OBSTACLE;
+}

@@ -1,0 +1,105 @@
+/* Gathers the facts for core/pipeline/deadlines.h and core/forward/leaving.c, and tells the operator when deadlines hold the order back. */
+#include "base/num.h"
+#include "core/predict/hindsight.h"
+#include "sidecar/sidecar_internal.h"
+
+/* A queue whose backlog hovers at the bound would otherwise fill the log. */
+#define LOGS_EVERY (600 * MONO_S)
+
+static mono_t ttl_of_intake(const struct sidecar *s)
+{
+    struct queue_number ms = queue_ttl_ms(facts_of(&s->queue));
+    return ms.is_set && ms.value < MONO_NEVER / MONO_MS ? (mono_t)ms.value * MONO_MS : MONO_NEVER;
+}
+
+/* The work queue has the intake's limit, and the headroom converts one in bytes to jobs. */
+static uint64_t drops_at(const struct sidecar *s)
+{
+    const struct queue_facts *intake = facts_of(&s->queue);
+    uint64_t limit = intake->max_length_bytes.is_set ? headroom_limit(s->headroom) : UINT64_MAX;
+    if (intake->max_length.is_set)
+        limit = minimum(limit, maximum((uint64_t)intake->max_length.value, 1));
+    return intake->drops_head && limit != UINT64_MAX ? limit : 0;
+}
+
+void sidecar_watch_limit(struct sidecar *s)
+{
+    struct queue_depth_value depth;
+    uint64_t limit = drops_at(s);
+    if (limit > 0 && headroom_depth(s->headroom, &depth) &&
+        depth.waiting + headroom_unseen(s->headroom) > limit / 2)
+        (void)headroom_ask(s->headroom, false);
+}
+
+void sidecar_gather_deadlines(const struct sidecar *s, struct forward_backlog *b, mono_t now)
+{
+    const struct sidecar_deadlines *o = &s->deadlines;
+    b->ttl = ttl_of_intake(s);
+    b->has_ttl = b->ttl != MONO_NEVER;
+    b->drops_at = drops_at(s);
+    b->longest_ms = o->longest_ms;
+    b->has_deadlines = deadlines_are_pending(&o->rule, now) || !s->decision.pass.has_counted;
+    b->is_tight = deadlines_are_surely_tight(&o->rule, now);
+    struct queue_depth_value depth = {0};
+    (void)headroom_depth(s->headroom, &depth);
+    b->is_exposed = deadlines_are_exposed(&o->rule, depth.waiting + headroom_unseen(s->headroom),
+                                          o->longest_ms, now);
+    b->has_met_old_job = o->has_met_old_job;
+}
+
+void sidecar_follow_deadlines(struct sidecar *s, mono_t now)
+{
+    struct forward_replicas peers = replica_queue_sidecars(s->queue.replicas);
+    struct queue_depth_value depth = {0};
+    (void)headroom_depth(s->headroom, &depth);
+    if (peers.are_unheard && s->decision.obstacle == FORWARD_INTAKE_WORKERS && depth.waiting > 0)
+        deadlines_lose_sight(&s->deadlines.rule);
+    struct deadlines_facts facts = {
+        .slots = (uint32_t)maximum(s->sorting.crew.slots, depth.consumers),
+        .queue_ttl = ttl_of_intake(s),
+        .has_inherited = s->decision.pass.n_inherited > 0 || peers.are_unheard,
+        .n_peers = peers.n,
+        .peers = peers.deadlines};
+    deadlines_follow(&s->deadlines.rule, &facts, now);
+}
+
+/* A Celery task also has its deadline as a date, which its worker checks. */
+static bool is_checked_by_worker(const struct message *m)
+{
+    struct props props = message_props(m);
+    return props_header_text(&props, text_of("task")).n > 0 &&
+           props_header_text(&props, text_of("expires")).n > 0;
+}
+
+bool sidecar_meets_old_job(struct sidecar *s, const struct delivery *d, mono_t now)
+{
+    if (s->decision.safe_life == 0 || !delivery_has_expiration(d) ||
+        delivery_lives_for(d, now) >= s->decision.safe_life || is_checked_by_worker(&d->message))
+        return false;
+    s->deadlines.has_met_old_job = true;
+    return true;
+}
+
+static const char *why_in_order(const struct sidecar *s, mono_t now)
+{
+    if (s->conf->mode != CONF_MODE_PREDICTIVE || !s->deadlines.has_held_back)
+        return NULL;
+    if (deadlines_are_unseen(&s->deadlines.rule))
+        return "jobs that an earlier daemon has forwarded still wait, and may have deadlines";
+    return deadlines_are_tight(&s->deadlines.rule, now)
+               ? "waiting jobs could expire if others overtook them"
+               : NULL;
+}
+
+void sidecar_tick_deadlines(struct sidecar *s, mono_t now)
+{
+    struct sidecar_deadlines *o = &s->deadlines;
+    o->longest_ms = hindsight_quantile_ms(pipeline_predictor(s->queue.pipeline), 1);
+    o->why = why_in_order(s, now);
+    o->has_held_back = o->why != NULL;
+    if (o->why == NULL || now < o->may_log_at)
+        return;
+    o->may_log_at = now + LOGS_EVERY;
+    log_event(s->log, LOG_INFO, "work.in_order", "queue=" LOG_Q " reason=" LOG_Q,
+              s->conf->work.queue, o->why);
+}

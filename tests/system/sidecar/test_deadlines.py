@@ -1,0 +1,75 @@
+"""The sidecar keeps deadlines, and leaves some backlogs to the workers. The simulation covers time, replicas and faults.
+
+Reports teach the daemon, and no job expires during a test, so no duration decides.
+"""
+from rig import WORK, Application, equal, harness, side_by_side, wait_until
+
+AN_HOUR_MS = 3_600_000
+LIVES = (({"x-message-ttl": AN_HOUR_MS}, {}), ({}, {"expiration": str(AN_HOUR_MS)}))
+BODIES = [str(number).encode() for number in range(60)]
+
+
+def _assert_healthy(app):
+    equal(app.daemon.status()["problems"], [])
+    assert "level=warn" not in app.daemon.log(), app.daemon.log()
+
+
+def _order(arguments, properties, long_ms, is_held_back):
+    with Application() as app:
+        app.declare_intake(arguments)
+        app.start_daemon(is_managed=True)
+        app.occupy()
+        equal(app.await_decision(), "")
+        app.teach({"-/short": 10, "-/long": long_ms})
+        wait_until(lambda: app.daemon.status()["reports"]["learned"] == 40, what=app.daemon.status)
+        for number, body in enumerate(BODIES):
+            app.publish([body], type="short" if number % 3 else "long", **properties)
+        if is_held_back:
+            wait_until(lambda: "could expire" in app.daemon.status()["work"]["in_order"], what=app.daemon.status)
+        _assert_healthy(app)
+        bodies = [body for _, _, body in harness.get_all(app.v.channel, WORK)]
+        equal(sorted(bodies), sorted(BODIES))
+        equal(bodies == BODIES, is_held_back, f"whether the jobs keep their order: {bodies}")
+
+
+def short_jobs_overtake_only_while_the_backlog_is_far_from_the_deadline():
+    side_by_side([(_order, *life, long_ms, long_ms > 1000) for life in LIVES for long_ms in (1000, AN_HOUR_MS // 2)])
+
+
+def _leaves(arguments, properties, obstacle):
+    with Application() as app:
+        app.declare_intake(arguments)
+        app.enqueue(BODIES, **properties)
+        app.start_daemon(is_managed=True)
+        worker = app.subscribe()
+        app.await_obstacle(obstacle)
+        _assert_healthy(app)
+        equal(sorted(worker.work(len(BODIES))), sorted(BODIES))
+        equal({job.queue for job in worker.done}, {app.intake})
+        app.await_obstacle("")
+        equal(app.await_decision(), "")
+        app.publish([b"new"], **properties)
+        equal(worker.take().queue, WORK)
+
+
+def a_backlog_of_unknown_age_stays_in_the_intake_if_its_jobs_can_expire():
+    side_by_side([(_leaves, *life, "old_backlog") for life in LIVES])
+
+
+def a_backlog_near_a_limit_with_drop_head_stays_in_the_intake():
+    with Application() as app:
+        app.declare_intake({"x-max-length": 20})
+        app.start_daemon(is_managed=True)
+        worker = app.start_worker()
+        app.publish(BODIES[:11])  # the worker holds one
+        app.enqueue(BODIES[11:12])
+        app.await_obstacle("near_limit")
+        equal(app.await_decision(), "near_limit")
+        app.enqueue(BODIES[12:])
+        _assert_healthy(app)
+        equal(sorted(worker.work(33)), sorted(BODIES[:13] + BODIES[-20:]))
+        app.await_obstacle("")
+
+
+if __name__ == "__main__":
+    harness.main(globals())
