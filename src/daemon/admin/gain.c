@@ -109,11 +109,13 @@ static json_t *notes_json(const struct gain *g, const struct work_stats *work)
     char own[GAIN_VERDICT_BYTES] = "", notes[2 * GAIN_VERDICT_BYTES];
     if (g != NULL)
         gain_notes(g, own);
-    if (!work->present || work->unsorted[0] == '\0')
+    if (!work->present || (work->in_order[0] == '\0' && work->unsorted[0] == '\0'))
         return text_json(own);
-    (void)snprintf(notes, sizeof notes,
-                   "Sorting the backlog again would pay, but it stays as it is, because %s.%s%s",
-                   work->unsorted, own[0] != '\0' ? " " : "", own);
+    bool is_held_back = work->in_order[0] != '\0';
+    (void)snprintf(notes, sizeof notes, "%s, because %s.%s%s",
+                   is_held_back ? "New jobs keep their order of arrival for now"
+                                : "Sorting the backlog again would pay, but it stays as it is",
+                   is_held_back ? work->in_order : work->unsorted, own[0] != '\0' ? " " : "", own);
     return text_json(notes);
 }
 
