@@ -12,7 +12,7 @@ from rig import CLASSIC, INTAKE, QUORUM, WORK, Application, Puppet, drivers, equ
 N_JOBS = 240
 DURATIONS = {"-/short": 10, "-/long": 60_000}
 PREVIOUS_RELEASE = "0f63aeec"
-HOUR_MS = 3_600_000
+DAY_MS = 86_400_000  # the backlog of 80 minutes must fit into a quarter of it
 MOVED = "x-harbinger-arrived"
 MARK = "x-harbinger-redelivered"
 
@@ -183,19 +183,19 @@ def _inherits(arguments):
 
 
 def _inherits_expiring_jobs(arguments, expiration):
-    """A new daemon waits for 10 s before its pass. A job whose life had started again would still have its whole hour."""
+    """A new daemon waits for 10 s before its pass. A job whose life had started again would still have its whole day."""
     with Application() as app:
         jobs = _restart(app, arguments, expiration=expiration)
     _assert_sorted([job.properties.type for job in jobs], 3)
     equal([job.body for job in jobs if _is_marked(job)], [])
     for job in jobs[1:]:
-        assert HOUR_MS / 2 < int(job.properties.expiration) < HOUR_MS - 5000, job
+        assert DAY_MS / 2 < int(job.properties.expiration) < DAY_MS - 5000, job
         equal(job.properties.headers["x-harbinger-ttl"], f"{expiration or ''}/{job.properties.expiration}")
 
 
 def a_restart_that_turns_ordering_on_sorts_the_backlog():
     side_by_side([(_inherits, None), (_inherits, {"x-max-length": 8_000_000, "x-overflow": "reject-publish"}),
-                  (_inherits_expiring_jobs, None, str(HOUR_MS)), (_inherits_expiring_jobs, {"x-message-ttl": HOUR_MS}, None)])
+                  (_inherits_expiring_jobs, None, str(DAY_MS)), (_inherits_expiring_jobs, {"x-message-ttl": DAY_MS}, None)])
 
 
 if __name__ == "__main__":
