@@ -151,6 +151,18 @@ bool work_needs_detour(const struct work_view *v)
            (work_knows_exchange(v->intake) || v->intake->policies_known);
 }
 
+/* A job that meets a limit of only the work queue is alive (queue/intake/dead_jobs.h), and the detour cannot keep a dead letter that
+ * its target refuses. */
+bool work_suits_detour(const struct work_view *v)
+{
+    int64_t limit = work_delivery_limit(v->work, v->version);
+    bool has_own_limit =
+        (limit != WORK_NO_LIMIT && limit != work_delivery_limit(v->intake, v->version)) ||
+        (queue_is_bounded(v->work) && v->work->drops_head);
+    return work_queue_sends_back(v) && queue_rules_are_current(v->intake) && !has_own_limit &&
+           !v->intake->keeps_dead_letters;
+}
+
 void work_detour_shape(const struct work_view *v, struct shape *shape)
 {
     shape_add(shape, "x-queue-type", "classic", 0);

@@ -70,6 +70,9 @@ bool work_queue_sends_back(const struct work_view *v);
  * the intake has room. */
 bool work_needs_detour(const struct work_view *v);
 
+/* Whether the detour would end every dead job as the intake does. */
+bool work_suits_detour(const struct work_view *v);
+
 /* Adds the arguments of a queue that passes each job on at once to where the intake sends its dead letters. */
 void work_detour_shape(const struct work_view *v, struct shape *shape);
 

@@ -122,10 +122,12 @@ static int write_fields(const struct death *d, bool mark, struct buf *out)
     int r = buf_append(out, count_field, sizeof count_field);
     if (r == 0)
         r = write_text_field("queue", d->queue, out);
+    if (r == 0)
+        r = write_text_field("reason", d->reason, out);
     if (r == 0 && d->expiration.p != NULL)
         r = write_text_field(ORIGINAL_EXPIRATION, d->expiration, out);
     for (size_t at = 0, from = 0; r == 0 && header_next(d->table, true, &at, &h) == 0; from = at)
-        if (!text_is(h.name, "count") && !text_is(h.name, "queue") &&
+        if (!text_is(h.name, "count") && !text_is(h.name, "queue") && !text_is(h.name, "reason") &&
             !text_is(h.name, DEATHS_MARK) && !is_expiration(&h))
             r = buf_append(out, d->table.p + from, at - from);
     return r == 0 && mark ? buf_append(out, mark_field, sizeof mark_field - 1) : r;
@@ -192,6 +194,28 @@ static uint64_t count_false_rejections(const struct death_history *h, const stru
     return n;
 }
 
+/* Returns whether `out` differs from `h`. */
+static bool undo_detours(const struct death_history *h, const struct deaths_view *v,
+                         struct death_history *out)
+{
+    bool differs = false;
+    out->n = 0;
+    for (size_t i = 0; i < h->n; i++) {
+        struct death d = h->v[i];
+        if (text_begins_with(d.queue, BACK_RELAY_PREFIX)) {
+            differs = true;
+            continue;
+        }
+        if (is_back_exchange(d.queue)) {
+            differs = true;
+            d.queue = v->intake;
+            d.reason = text_of("rejected");
+        }
+        add_earlier(out, &d);
+    }
+    return differs;
+}
+
 /* Returns whether `out` differs from `h`.
  *
  * RabbitMQ 3 drops a dead letter on its way to a queue in which it has died before, unless it was rejected there or since. On that
@@ -224,14 +248,19 @@ static bool credit_intake(const struct props *props, const struct death_history 
 
 int deaths_of(const struct props *props, const struct deaths_view *v, struct buf *out)
 {
-    struct death_history whole, credited;
+    struct death_history whole, direct, credited;
+    bool took_detour = false;
     buf_reset(out);
     if (!(v->is_continued ? read_history(props, X_DEATH, &whole)
                           : read_whole_history(props, &whole)))
         return 0;
+    if (v->sends_back && undo_detours(&whole, v, &direct) && direct.n > 0) {
+        whole = direct;
+        took_detour = true;
+    }
     bool differs =
         v->work_queue.n > 0 && credit_intake(props, &whole, v, &credited) && credited.n > 0;
-    if (!differs && v->is_continued)
+    if (!differs && !took_detour && v->is_continued)
         return 0;
     return write_history(differs ? &credited : &whole, !v->is_continued, out);
 }

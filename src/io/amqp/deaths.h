@@ -15,7 +15,8 @@
  *
  * A history has at most DEATHS_MAX entries, and travels in x-harbinger-deaths. A death that took the way back is
  * counted only once. RabbitMQ 3 would take a second expiry under the intake's name for a cycle, and drop the job. So on
- * that version, expiries stay under the work queue's name, and also count as rejections by the intake.
+ * that version, expiries stay under the work queue's name, and also count as rejections by the intake. The detour of
+ * sidecar/way_back.c stands in for that rejection, so its entry becomes one.
  */
 #ifndef HARBINGER_IO_AMQP_DEATHS_H
 #define HARBINGER_IO_AMQP_DEATHS_H
@@ -26,6 +27,8 @@
 
 #define X_DEATH     "x-death"
 #define DEATHS_MARK "x-harbinger-carried"
+/* Of the detour's second queue. RabbitMQ reserves "amq.", so this is no other intake's way back. */
+#define BACK_RELAY_PREFIX "harbinger.back.amq."
 
 enum { DEATHS_MAX = 32 }; /* entries of a history */
 

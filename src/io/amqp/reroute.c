@@ -29,21 +29,45 @@ static int declare(struct reroute *r, struct topology_object object, const struc
     return declare_object(r->ch, &(struct declaration){.object = &object, .shape = shape}, NULL);
 }
 
-static int bind_queue(struct reroute *r, const char *queue)
+static int bind_queue(struct reroute *r, const char *queue, const char *exchange)
 {
-    struct topology_object binding = {
-        .kind = TOPOLOGY_BINDING, .name = queue, .type = r->job.exchange};
+    struct topology_object binding = {.kind = TOPOLOGY_BINDING, .name = queue, .type = exchange};
     return declare_object(r->ch, &(struct declaration){.object = &binding},
                           r->phase == ONLY_BINDING ? on_last_answer : NULL);
 }
 
+static int delete_queue(struct reroute *r, const char *name, bool is_last)
+{
+    amqp_queue_delete_t delete = {.queue = lib_string(name), .if_empty = true};
+    return channel_call(r->ch, AMQP_QUEUE_DELETE_METHOD, &delete,
+                        is_last && r->phase == GOING_DIRECT ? on_last_answer : NULL);
+}
+
 static int ask_for_queue(struct reroute *r)
 {
-    amqp_queue_delete_t delete = {.queue = lib_string(r->job.exchange), .if_empty = true};
-    int rc = bind_queue(r, r->job.queue);
-    return rc < 0 ? rc
-                  : channel_call(r->ch, AMQP_QUEUE_DELETE_METHOD, &delete,
-                                 r->phase == GOING_DIRECT ? on_last_answer : NULL);
+    bool has_relay = r->job.relay[0] != '\0';
+    int rc = bind_queue(r, r->job.queue, r->job.exchange);
+    if (rc == 0)
+        rc = delete_queue(r, r->job.exchange, !has_relay);
+    return rc == 0 && has_relay ? delete_queue(r, r->job.relay, true) : rc;
+}
+
+/* Its exchange ends with it. `first` becomes the shape of the queue before it. */
+static int ask_for_relay(struct reroute *r, struct shape *first)
+{
+    const char *name = r->job.relay;
+    struct topology_object exchange = {
+        .kind = TOPOLOGY_EXCHANGE, .name = name, .type = "fanout", .auto_delete = true};
+    struct shape plain;
+    shape_init(&plain);
+    (void)shape_remove(first, SHAPE_DEAD_LETTER_EXCHANGE);
+    (void)shape_remove(first, SHAPE_DEAD_LETTER_KEY);
+    shape_add(first, SHAPE_DEAD_LETTER_EXCHANGE, name, 0);
+    int rc =
+        declare(r, (struct topology_object){.kind = TOPOLOGY_QUEUE, .name = name}, &r->job.detour);
+    if (rc == 0)
+        rc = declare(r, exchange, &plain);
+    return rc < 0 ? rc : bind_queue(r, name, name);
 }
 
 static int ask_for_detour(struct reroute *r)
@@ -52,10 +76,12 @@ static int ask_for_detour(struct reroute *r)
     amqp_queue_unbind_t unbind = {.queue = lib_string(r->job.queue),
                                   .exchange = lib_string(name),
                                   .routing_key = lib_string("")};
-    int rc =
-        declare(r, (struct topology_object){.kind = TOPOLOGY_QUEUE, .name = name}, &r->job.detour);
+    struct shape first = r->job.detour;
+    int rc = r->job.relay[0] != '\0' ? ask_for_relay(r, &first) : 0;
     if (rc == 0)
-        rc = bind_queue(r, name);
+        rc = declare(r, (struct topology_object){.kind = TOPOLOGY_QUEUE, .name = name}, &first);
+    if (rc == 0)
+        rc = bind_queue(r, name, name);
     return rc < 0 ? rc : channel_call(r->ch, AMQP_QUEUE_UNBIND_METHOD, &unbind, on_last_answer);
 }
 
@@ -69,7 +95,7 @@ static int ask(struct reroute *r)
     shape_init(&plain);
     int rc = conn != NULL ? channel_new(conn, &options, &r->ch) : ERR_LOST;
     if (rc == 0 && r->phase == ONLY_BINDING)
-        return bind_queue(r, r->job.queue);
+        return bind_queue(r, r->job.queue, r->job.exchange);
     if (rc == 0)
         rc = declare(r, exchange, &plain);
     if (rc == 0 && r->phase != TRYING_DETOUR)

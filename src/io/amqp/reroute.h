@@ -1,5 +1,6 @@
 /*
  * Points a fanout exchange either at a queue, or at a *detour*: a queue of Harbinger's own, with the exchange's name.
+ * The detour can lead through a *relay*, which is a second such queue behind an exchange of its own name.
  *
  * The new binding comes before the old one goes, so a message is never unroutable, and for a moment it can reach both queues.
  * A detour that exists with other arguments is replaced. If RabbitMQ refuses the detour, the exchange leads to the queue.
@@ -17,8 +18,9 @@ struct reroute;
 
 struct reroute_job {
     const char *exchange, *queue; /* borrowed until `done` */
+    char relay[256];              /* "" for none */
     bool takes_detour;
-    struct shape detour; /* its arguments */
+    struct shape detour; /* the arguments of its last queue */
     /* Called once, from the loop; it may free the reroute. `why` is NULL after a success. */
     void (*done)(void *ctx, const struct loss *why);
     void *ctx;

@@ -230,6 +230,40 @@ def a_forwarded_job_keeps_its_dead_letter_when_the_intake_gets_a_limit_and_is_fu
     return keys
 
 
+@like_plain_rabbitmq(kinds=[CLASSIC])
+def a_retry_loop_goes_on_when_the_intake_gets_a_limit(app):
+    _declare(app)
+    app.v.channel.queue_delete("dead")
+    app.v.channel.queue_bind(app.v.declare("wait", {"x-message-ttl": 1, "x-dead-letter-exchange": "shop"}), "dlx", "order")
+    app.v.policy(INTAKE, TO_DLX)
+    app.start_daemon(is_managed=True)
+    worker = app.start_worker()
+    app.publish(["job"], **ORDER)
+    worker.reject(1)
+    retried = worker.take()
+    app.v.policy(INTAKE, {**TO_DLX, "max-length": 1000})
+    app.await_way_back(detour="dlx")
+    worker.channel.basic_reject(retried.tag, requeue=False)
+    worker.reject(1)
+    return worker.work(1)
+
+
+@like_plain_rabbitmq
+def a_worker_without_the_package_gets_no_dead_job(app):
+    _declare(app)
+    app.v.policy(INTAKE, TO_DLX)
+    app.start_daemon(is_managed=True)
+    leaving = app.start_worker()
+    app.publish(["job"], **ORDER)
+    job = leaving.take()
+    for tag in leaving.channel.consumer_tags:
+        leaving.channel.basic_cancel(tag)
+    rolled_back = app.subscribe(INTAKE), app.subscribe(INTAKE)  # a quorum queue still counts the consumer that has the job
+    app.await_way_back(detour="dlx")
+    leaving.channel.basic_reject(job.tag, requeue=False)
+    return _bodies(app.dead_letters(1, rolled_back[0])), rolled_back[1].bodies()
+
+
 @like_plain_rabbitmq
 def the_way_back_returns_with_a_deleted_intake(app):
     _declare(app)

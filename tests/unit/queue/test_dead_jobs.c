@@ -208,6 +208,21 @@ START_TEST(a_round_of_a_retry_loop_counts_once_and_for_the_intake)
 }
 END_TEST
 
+START_TEST(a_round_through_the_detour_counts_like_any_other)
+{
+    const struct entry *before = HISTORY({"wait", "expired", 2}, {"jobs", "rejected", 2});
+    const struct entry *of_4 =
+        HISTORY({"wait", "expired", 1}, {BACK, "expired", 1}, {"work", "rejected", 1});
+    const struct entry *of_3 =
+        HISTORY({"wait", "expired", 3}, {BACK, "expired", 1}, {"jobs", "rejected", 2},
+                {"work", "rejected", 1}, {BACK_RELAY_PREFIX "jobs", "expired", 1});
+    ck_assert_str_eq(forwarded(job("", of_4, before, 0), true, false),
+                     "wait expired 3;jobs rejected 3;");
+    ck_assert_str_eq(forwarded(job("", of_3, NULL, 0), true, true),
+                     "wait expired 3;jobs rejected 3;");
+}
+END_TEST
+
 START_TEST(an_expiry_is_no_rejection_unless_rabbitmq_3_would_see_a_cycle)
 {
     const struct entry *expired = HISTORY({"jobs", "rejected", 1}, {"work", "expired", 1});
@@ -244,6 +259,7 @@ Suite *suite(void)
         a_history_that_is_too_long_keeps_no_job_alive,
         a_job_at_the_delivery_limit_spends_as_many_deliveries_in_the_intake,
         a_round_of_a_retry_loop_counts_once_and_for_the_intake,
+        a_round_through_the_detour_counts_like_any_other,
         an_expiry_is_no_rejection_unless_rabbitmq_3_would_see_a_cycle,
         a_death_in_the_work_queue_names_the_producers_expiration,
         NULL};
