@@ -17,8 +17,7 @@ enum forward_obstacle forward_risk(const struct forward_facts *f);
 /* Updates state->consumers. */
 void forward_follow_consumers(struct forward *state, const struct forward_facts *f, mono_t now);
 /* As `diverts` in struct forward_decision. Call it after forward_follow_consumers. */
-bool forward_should_divert(const struct forward_consumers *c, const struct forward_facts *f,
-                           mono_t now);
+bool forward_should_divert(const struct forward_consumers *c, const struct forward_facts *f);
 /* Whether jobs may be forwarded under this verdict on the consumers. */
 bool forward_verdict_allows(enum forward_obstacle verdict, const struct forward_facts *f);
 

@@ -8,7 +8,7 @@
 
 #include <string.h>
 
-enum { LEAST_SAFE_LIMIT = 10 }; /* the delivery limit that the manual recommends */
+enum { LEAST_SAFE_LIMIT = 10 }; /* the delivery limit that the manual asks for */
 enum { MOST_BY_DAEMONS = LEAST_SAFE_LIMIT / 2 };
 
 static struct ending *ending_of(const struct world *w, const struct task *t)
@@ -89,9 +89,10 @@ static void check_destination(struct world *w, const struct entry *e, const char
 /*
  * run: every job that the plain queue finishes is finished, unless the intake's TTL or delivery limit has ended it.
  *
- * - Below a delivery limit of 10, any job may reach that limit.
- * - From 10 on, the workers' returns must have used the limit up. A daemon that loses the job or gives it back during a fault or
- *   a stop counts as a worker does, but for at most five deliveries.
+ * - Below a delivery limit of 10, any job may reach that limit if a worker consumes only the work queue. The daemons cannot step
+ *   aside then.
+ * - Otherwise the workers' returns must have used the limit up. From 10 on, a daemon that loses the job or gives it back during a
+ *   fault or a stop counts as a worker does, but for at most five deliveries.
  * - A work queue that has the intake's own exchange sends a job there at its own limit, although a policy may allow more.
  * - A full intake loses other jobs than the plain queue. So it must only lose no more.
  */
@@ -114,12 +115,21 @@ void check_requeue(struct world *w, const struct checkout *d)
         check_lost_delivery(w, d);
 }
 
+static bool has_worker_of_only_the_work_queue(const struct site *site)
+{
+    for (const struct member *m = site->members; m < site->members + MAX_WORKERS; m++)
+        if (m->role == ROLE_WORK)
+            return true;
+    return false;
+}
+
 static bool has_used_up_limit(const struct world *w, const struct entry *e, const char *exchange)
 {
     const struct ending *ending = ending_of(w, e->task);
     unsigned limit = (exchange != NULL ? e->queue : &w->rabbit)->delivery_limit;
-    unsigned n_returns = ending->n_worker_returns + ending->n_daemon_returns;
-    return w->rabbit.delivery_limit < LEAST_SAFE_LIMIT || n_returns > limit;
+    if (w->rabbit.delivery_limit < LEAST_SAFE_LIMIT)
+        return has_worker_of_only_the_work_queue(w->site) || ending->n_worker_returns > limit;
+    return ending->n_worker_returns + ending->n_daemon_returns > limit;
 }
 
 void check_end(struct world *w, const struct entry *e, enum cause cause, const char *exchange)

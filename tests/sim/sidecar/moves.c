@@ -176,17 +176,17 @@ void moves_show(const struct world *w, struct queue_facts *facts)
 /* ---- what must hold ---- */
 
 /*
- * kept: no living job takes the detour.
+ * kept: no living job takes the detour, in any story.
  *
  * bounded: the mover has at most intake.window_bytes of jobs under way.
  */
 void check_move(struct world *w, const struct replica *r, const struct content *c)
 {
-    if (!w->site->moves.is_story)
-        return;
     if (is_back_exchange(c->exchange) && w->site->rules.detour != NULL)
         world_fail(w, INVARIANT_KEPT, "job %d is moved into the detour",
                    NUMBER(w, tasks, content_task(w, c->body)));
+    if (!w->site->moves.is_story)
+        return;
     size_t n_bytes = 0;
     for (unsigned i = 0; i < w->n_tasks; i++)
         if (w->site->audit.jobs[i].n_in_flight[r - w->replicas] > 0)

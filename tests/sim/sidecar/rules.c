@@ -95,6 +95,7 @@ void rules_show(const struct world *w, const struct rabbit *q, struct queue_fact
     facts->dead_letters_by_policy = seen.exchange != NULL && arguments.exchange == NULL;
     snprintf(facts->dead_letter_exchange, sizeof facts->dead_letter_exchange, "%s",
              seen.exchange != NULL ? seen.exchange : "");
+    facts->policy_digest = q == w->work ? 0 : w->site->rules.current + 1;
     facts->message_ttl_ms = in_ms(seen.ttl);
     facts->ttl_argument_ms = in_ms(arguments.ttl);
     facts->has_delivery_limit = q->is_quorum && seen.delivery_limit > 0;
@@ -148,12 +149,16 @@ static void learn(struct world *w, const struct action *e)
     check->on_facts(check->ctx);
 }
 
+void rules_teach(struct world *w, struct replica *r, mono_t at)
+{
+    world_at(w, at, (struct action){.run = learn, .host = r, .epoch = &r->epoch});
+}
+
 static void let_replicas_learn(struct world *w)
 {
     FOR_EACH_REPLICA (r, w)
         if (r->is_running)
-            world_at(w, w->now + world_ms(w, 0, LEARNS_WITHIN / MONO_MS),
-                     (struct action){.run = learn, .host = r, .epoch = &r->epoch});
+            rules_teach(w, r, w->now + world_ms(w, 0, LEARNS_WITHIN / MONO_MS));
 }
 
 static void change_policy(struct world *w, const struct action *e)

@@ -34,6 +34,7 @@
 #define FIRST_MOVES      2080000000u /* see moves.c */
 #define FIRST_FLOODED    2060000000u
 #define FIRST_EXPIRING   2070000000u
+#define FIRST_THREATS    2090000000u /* see threats.c */
 #define SEEDS_IN_RANGE   10000000u
 
 enum { MOST_IN_FLEET = MAX_WORKERS / 2 };
@@ -51,7 +52,7 @@ struct deployment {
 
 /* ---- jobs ---- */
 
-static void add_jobs(struct world *w, unsigned n, mono_t from, mono_t until)
+void add_jobs(struct world *w, unsigned n, mono_t from, mono_t until)
 {
     for (unsigned i = 0; i < n && w->n_tasks < STORY_JOBS; i++)
         w->tasks[w->n_tasks++].due_at = from + (until - from) / MONO_US * i / n * MONO_US;
@@ -659,7 +660,7 @@ static void late_field(struct world *w)
 }
 
 /* It makes no promise about the order. */
-static void sort_backlog(struct world *w)
+void sort_backlog(struct world *w)
 {
     add_backlog_in_shadow(w, 1);
     daemons_plan_reload(w, w->site->orders_from);
@@ -786,6 +787,9 @@ static const struct story flooded = {"a long flood", floods_make};
 /* For those from FIRST_EXPIRING on. */
 static const struct story expiring = {"jobs that can expire", expiry_make_story};
 
+/* For those from FIRST_THREATS on. */
+static const struct story threat = {"a threat to jobs", threats_draw};
+
 static void make_queue(struct rabbit *q, bool is_quorum)
 {
     q->is_quorum = is_quorum;
@@ -837,6 +841,8 @@ void scenario_make(struct world *w, uint64_t seed)
         story = &flooded;
     if (seed - FIRST_EXPIRING < SEEDS_IN_RANGE)
         story = &expiring;
+    if (seed - FIRST_THREATS < SEEDS_IN_RANGE)
+        story = &threat;
     make_site(w);
     story->make(w);
     if (seed - FIRST_WITH_KINDS < SEEDS_IN_RANGE)

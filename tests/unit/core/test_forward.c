@@ -703,6 +703,24 @@ START_TEST(a_work_queue_without_priorities_gets_jobs_only_for_its_own_workers)
 }
 END_TEST
 
+START_TEST(dead_jobs_are_diverted_before_the_intake_is_left_to_workers_without_the_package)
+{
+    struct replica r = forwarding_to(2);
+    r.facts.publishing.has_confirms = true;
+    set_consumers(&r, 3, 2);
+    pass(&r, 3);
+    ck_assert(!r.d.diverts);
+    set_consumers(&r, 1, 0);
+    count(&r);
+    ck_assert(r.d.diverts && r.d.publishes && r.d.pass.has_objection);
+    pass(&r, 1);
+    ck_assert(r.d.diverts && is_stopped_by(&r, FORWARD_INTAKE_WORKERS));
+    set_consumers(&r, 2, 2);
+    pass(&r, 5);
+    ck_assert(!r.d.diverts && forwards_all(&r));
+}
+END_TEST
+
 /* ---- a work queue that drops jobs ---- */
 
 START_TEST(jobs_stay_in_the_intake_while_the_work_queue_would_drop_them)
@@ -932,6 +950,7 @@ Suite *suite(void)
         jobs_stay_in_the_intake_while_the_work_queue_would_drop_them,
         too_few_workers_do_not_keep_a_work_queue_that_drops_jobs_open,
         a_work_queue_that_drops_jobs_starves_no_worker_of_its_own,
+        dead_jobs_are_diverted_before_the_intake_is_left_to_workers_without_the_package,
         a_work_queue_without_priorities_gets_jobs_only_for_its_own_workers,
         one_count_does_not_open_a_work_queue_that_drops_jobs,
         nothing_is_forwarded_until_the_policies_are_known,
