@@ -84,7 +84,7 @@ static void use_classic_queues(struct world *w)
     w->site->rules.policies[0].rules.exchange = OLD_EXCHANGE;
 }
 
-/* Each daemon reads the policy within a few round trips, so that the mover still runs. */
+/* A daemon may read the policy at once, while the mover still runs. */
 static void limit_after_moved_job(struct world *w, const struct session *s, const struct content *c,
                                   bool is_taken)
 {
@@ -95,11 +95,16 @@ static void limit_after_moved_job(struct world *w, const struct session *s, cons
     site->rules.late_limit.at = w->now;
     w->rabbit.max_length = WIDE_LIMIT;
     FOR_EACH_REPLICA (r, w)
-        rules_teach(w, r, w->now + world_below(w, 4) * s->connection->latency);
+        rules_teach(w, r,
+                    w->now + (world_chance(w, 50) ? 0 : world_ms(w, 0, LEARNS_WITHIN / MONO_MS)));
 }
 
+/* The first replica has a slow link. If the mover is its, another replica could reroute the way back between two of its batches. */
 static void limit_in_pass(struct world *w)
 {
+    w->n_replicas = 2 + world_chance(w, 30);
+    FOR_EACH_REPLICA (r, w)
+        r->latency = r == w->replicas ? 10 * MONO_MS : 50 * MONO_US;
     sort_backlog(w);
     use_classic_queues(w);
     w->site->threats.limit_after_jobs = 1 + world_below(w, 250);
