@@ -5,6 +5,7 @@ import pathlib
 import shutil
 import sys
 import tempfile
+import time
 
 import pika
 
@@ -13,7 +14,7 @@ import harness  # noqa: E402
 import product  # noqa: E402
 import topology  # noqa: E402
 from harness import equal  # noqa: E402
-from release import FOLDER, assert_read_as_before  # noqa: E402
+from release import FOLDER, assert_read_as_before, document  # noqa: E402
 from topology import DEAD, INTAKE, PARKED, REPORTS, WORK  # noqa: E402
 
 LEVELS_PER_BAND = 3  # in the work queue of 0.4.0, each priority of the producers has a band
@@ -40,6 +41,21 @@ def a_job_that_a_pass_had_moved_is_forwarded_again():
             take("basic_nack")
         harness.wait_until(lambda: harness.ready_count(channel, WORK), what="the job in the work queue")
         assert_read_as_before("rabbitmq/0.7.0, moved", _through_the_package())
+
+
+def a_moved_job_keeps_its_mark_and_its_deadline():
+    """The job has spent half of its remaining hour in the intake."""
+    moved = document("rabbitmq/moved-version-2.json")
+    deadline = int(time.time() * 1000) + 1_800_000
+    moved["properties"]["headers"]["x-harbinger-deadline"] = {"int64": deadline}
+    with topology.left_by("0.7.0", "pass") as channel:
+        topology.publish(channel, moved)
+        with product.daemon(), topology.worker(WORK) as take:
+            job = take()["properties"]
+    headers = job["headers"]
+    equal((headers["x-harbinger-redelivered"], headers["x-harbinger-ttl"]), ("work", f"7200000/{job['expiration']}"))
+    assert 0 < int(job["expiration"]) <= 1_800_000, job
+    assert abs(headers["x-harbinger-deadline"] - deadline) < 60_000, headers
 
 
 def each_work_queue_is_accepted_and_its_job_is_restored():

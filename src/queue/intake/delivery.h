@@ -65,7 +65,7 @@ struct delivery {
     bool failed_here : 1; /* `failures` is higher than the count in RabbitMQ's message */
     /* It is spilled, or is the copy of a job that may have had a delivery count. */
     bool is_recounted : 1;
-    bool ignores_queue_ttl : 1; /* a pass has moved it, and it keeps the deadline that it had */
+    bool keeps_deadline : 1; /* a pass has moved it, so the queue's TTL does not apply to it */
 
     /* The rest belongs to backend/retries.c. */
     uint8_t streak_failures : 2; /* counted since the latest success of any job */
