@@ -51,7 +51,8 @@ class Comparison:
     def workers_may_read_intake(self):
         """Whether the daemon has left the intake to the workers, if only for a moment."""
         has_met_event = self.is_first and self.scenario.meanwhile not in ("nothing", "full-dead-letters")
-        return has_met_event or bool(self.sidecar.obstacle) or self.scenario.handler == "crash"
+        return (has_met_event or bool(self.sidecar.obstacle) or self.scenario.handler == "crash"
+                or self.scenario.has_rule("drop-head"))
 
     @property
     def most_dead_letters(self):

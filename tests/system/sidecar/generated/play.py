@@ -27,6 +27,7 @@ from .scenarios import PASSES
 
 STRANDED_AFTER = 120  # seconds without a delivery; only a failing run waits so long
 OUTAGE_S = 65  # longer than each of the daemon's timeouts
+BACKLOG_OBSTACLES = ("near_limit", "old_backlog")  # they end with the backlog
 MOVED = b"x-harbinger-arrived"  # a header of each job that a pass moves
 
 
@@ -106,11 +107,17 @@ class Run(Broker):
             self.await_way_back(detour="")
         return self.await_decision()
 
+    def await_lasting_verdict(self):
+        """Does what await_verdict does, once the daemon has seen that both queues are empty."""
+        def verdict():
+            return (obstacle := self.await_verdict()) not in BACKLOG_OBSTACLES and (obstacle,)
+        return wait_until(verdict, what=self.work_status)[0]
+
     def await_backlog(self):
         """Waits until the daemon has forwarded what it can, so that the rules meet the jobs in the work queue."""
         def is_done():
             work = self.work_status()
-            return work["obstacle"] or (work["unconfirmed"] == 0 and (work["full"] or self.v.depth(INTAKE) == 0))
+            return work["unconfirmed"] == 0 and (work["obstacle"] or work["full"] or self.v.depth(INTAKE) == 0)
         wait_until(lambda: not self.daemon or is_done(), what=lambda: f"a forwarded backlog: {self.statuses()}")
 
     def follow_advice(self):
@@ -120,7 +127,7 @@ class Run(Broker):
             self.api.mend()
             self.reload_daemon()  # it would ask again only in a minute
             wait_until(lambda: self.work_status()["obstacle"] != "unseen_policies", 90, self.work_status)
-        while self.await_verdict() and not self.cannot_gain:
+        while self.await_lasting_verdict() and not self.cannot_gain:
             work = self.work_status()
             assert work["fix"] not in tried, f"the fix has not worked: {work['why']}; {work['fix']}"
             tried.append(work["fix"])
@@ -296,10 +303,6 @@ class Run(Broker):
 
     def sort_backlog(self):
         """The daemon learns that one job is long, and must then make a pass if one is due. An alarm catches the second job."""
-        def await_pass(is_far_enough):
-            wait_until(lambda: is_far_enough(work := self.work_status()) or "has a TTL" in work["unsorted"],
-                       what=self.work_status)
-
         is_due = self.is_pass_due()
         if is_due and self.amqp:
             self.amqp.hold_at(MOVED, 2)
@@ -308,12 +311,12 @@ class Run(Broker):
             self.let_pass(2)
             return
         if self.amqp:
-            await_pass(lambda _: self.amqp.is_holding)
+            wait_until(lambda: self.amqp.is_holding, what=self.work_status)
             self.set_alarm(True)
             self.amqp.release()
             time.sleep(OUTAGE_S)
             self.set_alarm(False)
-        await_pass(lambda work: work["sorted"] and not work["sorting"])
+        wait_until(lambda: (work := self.work_status())["sorted"] and not work["sorting"], what=self.work_status)
         self.await_backlog()
 
     def strike(self):
@@ -350,7 +353,7 @@ class Run(Broker):
             self.write_configuration()
         self.start_sidecar()
         self.replace_worker()
-        obstacle = self.await_verdict()
+        obstacle = self.await_lasting_verdict()
         assert not obstacle or self.cannot_gain or self.policy_of(WORK) not in ({}, self.policy_of(INTAKE)), (
             f"the daemon steps aside from the start: {self.work_status()}")
         return obstacle
@@ -373,7 +376,7 @@ class Run(Broker):
 
     def second_backlog(self):
         self.recover()
-        obstacle = self.await_verdict()
+        obstacle = self.await_lasting_verdict()
         backlog = self.build_backlog(is_first=False)
         self.is_overloaded = any(fate.is_refused for fate in backlog.fates.values())
         backlog.obstacle = obstacle
