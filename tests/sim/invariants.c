@@ -2,7 +2,8 @@
  * What must hold. The checks look at the models, and not at the facts that the product was given. Each invariant stands above
  * its check, with its exceptions. The first five compare the run with that on the plain queue.
  *
- * AMQP hides some events from the proxy, so about one seed in 100,000 still breaks `once` or `empty`, without losing or stranding a job:
+ * No seed may break a strict invariant, and no check excuses the following events. AMQP hides them from the proxy, so they are open
+ * faults of the product. A long range of seeds can meet one, and then fails with `once` or `empty`, although no job is lost or stranded:
  *
  * - A partition can begin and end between two polls.
  * - A channel can be lost between a copy and its original's ack. If that job always fails, both run until the delivery limit.
