@@ -272,11 +272,21 @@ class Run(Application):
         self.submit(plan.flood)
         self.await_ends(plan.burst + plan.flood)
 
+    def forget_lessons(self):
+        """They ended sooner than their reports say, so `harbinger gain` would replay them as a long backlog. With many queues
+        they outnumber the real jobs. A new daemon keeps the estimates, but not the record."""
+        if len(self.queues) > 2:
+            self.stop_daemon()
+            self.start_sidecar()
+            self.await_forwarding()
+
     def await_explanation(self):
         """The daemon judges a prefetch only in a backlog that lasts."""
         self.outcome.record = list(self.floor.record)
         if self.daemon and not promises.is_ordered(self.outcome):
             batches = jobs.lasting_backlog(self.scenario)
+            if not self.is_prefetch_named():
+                self.forget_lessons()
             while not (is_named := self.is_prefetch_named()) and batches:
                 batch = batches.pop(0)
                 self.submit(batch)
