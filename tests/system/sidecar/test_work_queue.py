@@ -1,6 +1,6 @@
 """The sidecar's work queue keeps the rules of the intake."""
-from rig import (INTAKE, KINDS, PARKED, QUORUM, RELEASED_PERMISSIONS, WORK, Application, LaterRabbit, equal, forwarded_kinds, harness,
-                 wait_until)
+from rig import (INTAKE, KINDS, PARKED, QUORUM, RELEASED_PERMISSIONS, WORK, Application, LaterRabbit, equal, forwarded_kinds,
+                 harness, wait_until)
 
 TO_DEAD = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"}
 BY_KIND = {"mode": "static", "static.short": "0", "static.long": "2"}
