@@ -306,18 +306,14 @@ class Application(contextlib.ExitStack):
 
     @staticmethod
     def _forwards(status, consumers):
-        """Before it has accepted the workers, a daemon has no obstacle either, but a limit of one job at a time.
-
-        It accepts at once a fleet with more consumers of the work queue, where a low delivery limit can have the same effect.
-        It does not subscribe while the work queue is nearly full.
-        """
+        """A daemon does not subscribe while the work queue is nearly full."""
         intake, work = status["intake"], status["work"]
         has_counted = work.get("consumers", 0) > 0 and work["intake_workers"] == consumers.n_intake_workers
         if not has_counted or work["restoring"] or not status["reports"]["consuming"]:
             return False
         if intake["limit"] == 0:
             return work["waiting"] > 0
-        return intake["prefetch"] > 0 and (intake["limit"] > 1 or work["intake_workers"] < work["consumers"])
+        return intake["prefetch"] > 0
 
     def await_obstacle(self, obstacle):
         """Waits until each daemon has this obstacle."""
