@@ -28,7 +28,7 @@ void sidecar_watch_limit(struct sidecar *s)
     uint64_t limit = drops_at(s);
     if (limit > 0 && headroom_depth(s->headroom, &depth) &&
         depth.waiting + headroom_unseen(s->headroom) > limit / 2)
-        (void)headroom_ask(s->headroom, false);
+        sidecar_count_soon(s);
 }
 
 void sidecar_gather_deadlines(const struct sidecar *s, struct forward_backlog *b, mono_t now)

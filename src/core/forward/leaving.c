@@ -26,10 +26,15 @@ enum { NEGLIGIBLE_PART = 100 };
 
 /* ---- drop-head ---- */
 
+/* Only a count of both queues does not see a job twice. Jobs that are left in the intake would overtake the exposed ones. */
 static bool is_near_limit(const struct forward_leaving *l, const struct forward_facts *f)
 {
     uint64_t n_jobs = (uint64_t)f->work.ready + f->intake.ready;
-    return f->backlog.drops_at > 0 && n_jobs > f->backlog.drops_at / (l->is_near_limit ? 4 : 2);
+    if (f->backlog.drops_at == 0)
+        return false;
+    if (l->is_near_limit)
+        return n_jobs > f->backlog.drops_at / 4;
+    return f->has_new_count && !f->backlog.is_exposed && n_jobs > f->backlog.drops_at / 2;
 }
 
 /* ---- a backlog that has waited ---- */

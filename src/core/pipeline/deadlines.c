@@ -195,6 +195,12 @@ bool deadlines_are_pending(const struct deadlines *d, mono_t now)
     return deadlines_are_unseen(d) || now < sum_of(d, now).any.gone_at;
 }
 
+bool deadlines_are_told(const struct deadlines *d, mono_t now)
+{
+    return d->announced > 0 || d->facts.queue_ttl != MONO_NEVER ||
+           now >= sum_of(d, now).behind.gone_at;
+}
+
 bool deadlines_are_tight(const struct deadlines *d, mono_t now)
 {
     struct deadlines_stretch all = sum_of(d, now);

@@ -105,6 +105,8 @@ void deadlines_lose_sight(struct deadlines *d);
 bool deadlines_are_unseen(const struct deadlines *d);
 /* Whether any job with a deadline may wait. */
 bool deadlines_are_pending(const struct deadlines *d, mono_t now);
+/* Whether a new replica would learn of them from the queue's TTL or from this one's announcement. */
+bool deadlines_are_told(const struct deadlines *d, mono_t now);
 /* Whether a tight job may wait. */
 bool deadlines_are_tight(const struct deadlines *d, mono_t now);
 /* The same if the jobs without an estimate take no time. */

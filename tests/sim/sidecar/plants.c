@@ -1,6 +1,6 @@
 /*
  * Bugs that the simulation must find. The linker puts a wrapper around forward_step, where they corrupt the facts or the decision, so
- * the product needs no switch. Others corrupt the arguments of a new work queue.
+ * the product needs no switch. Others corrupt the arguments of a new work queue, or the rule for deadlines.
  */
 #include "sim/sidecar/site.h"
 
@@ -28,6 +28,18 @@ struct forward_decision __wrap_forward_step(struct forward *state,
               f.backlog.n_jobs, f.backlog.now_ms, f.backlog.sorted_ms);
     the_world->reached[d.restores] |= 1u << d.obstacle;
     return d;
+}
+
+enum deadlines_place __real_deadlines_choose(const struct deadlines *d, struct deadlines_job job,
+                                             mono_t now);
+enum deadlines_place __wrap_deadlines_choose(const struct deadlines *d, struct deadlines_job job,
+                                             mono_t now);
+
+enum deadlines_place __wrap_deadlines_choose(const struct deadlines *d, struct deadlines_job job,
+                                             mono_t now)
+{
+    return the_world->plant->ignores_deadlines ? DEADLINES_ANY
+                                               : __real_deadlines_choose(d, job, now);
 }
 
 /* Release 0.4.0 forwards for good once the work queue has had a worker. */
@@ -112,6 +124,17 @@ static void freeze_the_ttl(const struct queue_facts *intake, struct shape *shape
         shape_add(shape, "x-message-ttl", NULL, intake->message_ttl_ms.value);
 }
 
+static void never_leave(struct forward_facts *f)
+{
+    f->backlog.has_ttl = false;
+    f->backlog.drops_at = 0;
+}
+
+static void never_hand_over(struct forward_facts *f)
+{
+    f->backlog.is_exposed = false;
+}
+
 const struct plant plants[] = {
     {"0.5.0-without-a-way-back", INVARIANT_KEPT, 18, .in_work_shape = omit_the_way_back,
      .in_forward_facts = overlook_drops},
@@ -137,6 +160,11 @@ const struct plant plants[] = {
     {"always-sort", INVARIANT_RARE, 2050000000, .in_forward_facts = always_sort},
     {"never-pause-for-others", INVARIANT_FASTER, 2050000000,
      .in_forward_decision = never_pause_for_others},
+    {"0.7.0-with-deadlines", INVARIANT_TIMELY, 2070000000, .ignores_deadlines = true},
+    {"0.7.0-with-brief-lives", INVARIANT_FRESH, 2070000043, .ignores_deadlines = true},
+    {"0.7.0-after-an-outage", INVARIANT_FRESH, 2070003234, .in_forward_facts = never_leave},
+    {"0.7.0-under-drop-head", INVARIANT_NEWEST, 2070000000, .in_forward_facts = never_leave},
+    {"0.7.0-at-a-stop", INVARIANT_TIMELY, 2070003544, .in_forward_facts = never_hand_over},
     {"ack-without-confirm", INVARIANT_KEPT, 7, .ignores_refusals = true},
 };
 const size_t n_plants = ARRAY_SIZE(plants);
