@@ -9,15 +9,19 @@
  * A new process cannot tell that a job has been returned without taking it, so each crash of a loop can strike the same job. It
  * takes such jobs first and one at a time, so the crash must come within the round trip in which the job is forwarded.
  *
- * The limit must be at least 10, and above the number of replicas. Otherwise the sidecar logs `intake.limited`. If all
- * workers consume the intake too, it stops forwarding, with the obstacle `delivery_limit`. It goes on if some workers
- * consume only the work queue, because those workers would get no jobs otherwise. It then takes at most 16 jobs at a
- * time, and none while the work queue is known to be full, which lowers its throughput.
+ * The limit must be at least 10, and above the number of replicas. Otherwise the sidecar stops forwarding, with the obstacle
+ * `delivery_limit`. It goes on if some workers consume only the work queue, because those workers would get no jobs otherwise.
+ *
+ * A limit is *low* if even a rollout could use it up: it is below 3, or not above the number of replicas. The sidecar then logs
+ * `intake.limited`, takes at most 16 jobs at a time, and none while the work queue is known to be full. That is not done above
+ * such a limit, because it cancels subscriptions, whose jobs a quorum queue strands if the node then fails.
  */
 #include "core/forward/forward_internal.h"
 
 #define TOO_MANY_AFTER (7 * MONO_S)  /* a replica that has crashed is still counted for a moment */
 #define TOO_MANY_FOR   (60 * MONO_S) /* longer than a replica's restart */
+
+enum { LOW_LIMIT = 2 };
 
 void forward_follow_deliveries(struct forward_deliveries *d, const struct forward_facts *f,
                                mono_t now)
@@ -33,5 +37,6 @@ void forward_follow_deliveries(struct forward_deliveries *d, const struct forwar
         d->enough_at = now;
     else if (now - d->enough_at >= TOO_MANY_AFTER || now - d->started_at < TOO_MANY_AFTER)
         d->too_many_until = now + TOO_MANY_FOR;
-    d->delivery_limit_is_low = limit < FORWARD_LEAST_DELIVERY_LIMIT || now < d->too_many_until;
+    d->delivery_limit_is_low = limit <= LOW_LIMIT || now < d->too_many_until;
+    d->is_unsafe = d->delivery_limit_is_low || limit < FORWARD_LEAST_DELIVERY_LIMIT;
 }

@@ -687,6 +687,9 @@ START_TEST(a_low_limit_starves_no_worker_of_only_the_work_queue)
     ck_assert(is_stopped_by(&r, FORWARD_DELIVERY_LIMIT) && r.n_stops == 0);
     set_consumers(&r, 2, 3);
     pass(&r, 4);
+    ck_assert(forwards_all(&r));
+    r.facts.intake.delivery_limit = 2;
+    pass(&r, 1);
     ck_assert(r.d.publishes && r.d.delivery_limit_is_low && r.d.limit == 1);
 }
 END_TEST
