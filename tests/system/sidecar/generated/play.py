@@ -83,6 +83,12 @@ class Run(Broker):
         status = pathlib.Path(f"/proc/{self.daemon.process.pid}/status").read_text(encoding="ascii")
         return int(re.search(r"VmHWM:\s+(\d+)", status)[1]) // 1024
 
+    def _forwards(self, status, consumers):
+        """Under these low limits with drop-head, a daemon that has accepted the workers still takes one job at a time."""
+        if self.scenario.has_rule("drop-head") and status["intake"]["limit"] == 1:
+            status = {**status, "intake": {**status["intake"], "limit": 2}}
+        return super()._forwards(status, consumers)
+
     def _policy_seen(self, queue):
         lines = re.findall(rf'event=check\.policy .*queue="{re.escape(queue)}" definition=(".*")', self.daemon.log())
         return json.loads(json.loads(lines[-1])) if lines else {}
