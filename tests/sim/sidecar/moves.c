@@ -178,6 +178,8 @@ void moves_show(const struct world *w, struct queue_facts *facts)
 /*
  * kept: no living job takes the detour, in any story.
  *
+ * aside: the mover ends within 2 s of the time by which its daemon has seen a length limit.
+ *
  * bounded: the mover has at most intake.window_bytes of jobs under way.
  */
 void check_move(struct world *w, const struct replica *r, const struct content *c)
@@ -187,6 +189,9 @@ void check_move(struct world *w, const struct replica *r, const struct content *
                    NUMBER(w, tasks, content_task(w, c->body)));
     if (!w->site->moves.is_story)
         return;
+    mono_t limited_at = w->site->rules.late_limit.at;
+    if (limited_at != 0 && w->now > limited_at + LEARNS_WITHIN + 2 * MONO_S)
+        world_fail(w, INVARIANT_ASIDE, "the mover goes on under a length limit");
     size_t n_bytes = 0;
     for (unsigned i = 0; i < w->n_tasks; i++)
         if (w->site->audit.jobs[i].n_in_flight[r - w->replicas] > 0)

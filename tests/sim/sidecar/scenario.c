@@ -656,7 +656,7 @@ static void late_field(struct world *w)
         t->customer = (char)('a' + world_below(w, 20));
         t->is_long = t->customer < 'd';
     }
-    w->site->promise = (struct promise){SETTLED, 0.9, 1};
+    w->site->promise = (struct promise){SETTLED, 0.9, 0.98};
 }
 
 /* It makes no promise about the order. */
