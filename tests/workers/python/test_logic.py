@@ -284,6 +284,10 @@ def random_headers_leave_a_job_that_can_be_published():
         assert job.id is None or len(job.id) <= _restore.MAX_ID_LENGTH, job
 
 
+def a_count_without_consumers_is_no_sign_of_an_empty_queue():
+    equal([_rules.n_waiting(*reply) for reply in ((0, 0), (0, 1), (7, 2))], [float("inf"), 0, 7])
+
+
 def probes_become_rarer():
     equal([_rules.probe_pause(seconds) for seconds in (0, 6, 60, 180, 9999)], [1, 1, 10, 30, 30])
 

@@ -66,9 +66,9 @@ class Session {
   async count(queue) {
     try {
       const channel = await openChannel(this.library, this.#connection, ignore);
-      const { messageCount } = await channel.checkQueue(queue);
+      const { messageCount, consumerCount } = await channel.checkQueue(queue);
       await channel.close();
-      return messageCount;
+      return consumerCount > 0 ? messageCount : Infinity; // a busy quorum queue answers with zeros
     } catch {
       return Infinity;
     }

@@ -37,7 +37,7 @@ export interface BaseChannel extends Wire, EventEmitter {
 export interface Channel extends BaseChannel {
   open(): Promise<unknown>;
   close(): Promise<void>;
-  checkQueue(queue: string): Promise<{ messageCount: number }>;
+  checkQueue(queue: string): Promise<{ messageCount: number; consumerCount: number }>;
   consume(queue: string, callback: () => void, options: Table): Promise<unknown>;
   rpc(method: number, fields: Fields, expected: number): Promise<any>;
   sendMessage(fields: Fields, properties: Fields, content: Buffer): boolean;

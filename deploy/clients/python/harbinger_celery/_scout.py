@@ -121,7 +121,8 @@ class Census(_Scout):
         for intake, work in self.queues.items():
             with connection.channel() as channel, contextlib.suppress(amqp.exceptions.ChannelError):
                 _, tasks, consumers = channel.queue_declare(work, passive=True)
-                backlogs[intake] = tasks / max(consumers, 1)
+                if tasks or consumers:  # a busy quorum queue answers with zeros
+                    backlogs[intake] = tasks / max(consumers, 1)
         self.counted = (time.monotonic(), backlogs)
 
 

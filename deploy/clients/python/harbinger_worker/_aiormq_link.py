@@ -44,7 +44,8 @@ async def count_waiting(connection: Any, queue: str, on_answer: Callable[[float]
     n_waiting = math.inf
     with contextlib.suppress(Exception, asyncio.CancelledError):  # aiormq cancels the calls of a channel that RabbitMQ closes
         channel = await connection.channel(publisher_confirms=False)
-        n_waiting = (await channel.queue_declare(queue, passive=True)).message_count
+        reply = await channel.queue_declare(queue, passive=True)
+        n_waiting = _rules.n_waiting(reply.message_count, reply.consumer_count)
         await channel.close()
     on_answer(n_waiting)
 

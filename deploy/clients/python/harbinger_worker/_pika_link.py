@@ -48,7 +48,7 @@ def count_waiting(connection: Any, queue: str, on_answer: Callable[[float], None
 
     def on_declared(frame: Any) -> None:
         nonlocal n_waiting
-        n_waiting = frame.method.message_count
+        n_waiting = _rules.n_waiting(frame.method.message_count, frame.method.consumer_count)
         if channel.is_open:
             channel.close()
 

@@ -2,6 +2,7 @@
 from __future__ import annotations
 
 import json
+import math
 import re
 from collections import deque
 
@@ -33,6 +34,11 @@ def is_prefetch_excessive(prefetch: int, slots: int) -> bool:
 def probe_pause(probed_for: float) -> float:
     """Probes become rarer, because each takes a connection and leaves lines in RabbitMQ's log."""
     return min(max(probed_for / 6, 1), 30)
+
+
+def n_waiting(n_messages: int, n_consumers: int) -> float:
+    """Reads the count of a queue that this worker consumes. A busy quorum queue answers with zeros, which say nothing."""
+    return n_messages if n_consumers else math.inf
 
 
 def cancels_at_timeout(server_properties: object) -> bool:

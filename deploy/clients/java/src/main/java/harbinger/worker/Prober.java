@@ -134,7 +134,8 @@ final class Prober {
                 return Aside.UNKNOWN;
             }
             try {
-                return declare(channel, queue).getMessageCount();
+                AMQP.Queue.DeclareOk reply = declare(channel, queue); // a busy quorum queue answers with zeros
+                return reply.getConsumerCount() > 0 ? reply.getMessageCount() : Aside.UNKNOWN;
             } finally {
                 close(channel);
             }

@@ -3,8 +3,8 @@ package harbinger.worker;
 import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
- * Returns the jobs that one consumer has set aside to RabbitMQ, when {@link Aside} says so. It keeps the timer and counts the work
- * queue. An ack must not wait for the control lock, so whatever sends is left to other threads.
+ * Returns the jobs that one consumer has set aside to RabbitMQ, when {@link Aside} says so. It keeps the timer and counts the
+ * work queue. An ack must not wait for the control lock, so whatever sends is left to other threads.
  */
 final class Returns {
     private static final long TICK_MS = 250;
