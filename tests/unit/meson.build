@@ -61,6 +61,7 @@ unit_tests = {
     'forward': forward_dep,
     'leaving': forward_dep,
     'pass': forward_dep,
+    'reprieve': forward_dep,
     'hold': hold_dep,
     'batch': intake_dep,
     'exit': intake_dep,

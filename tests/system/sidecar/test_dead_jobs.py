@@ -152,6 +152,42 @@ def a_job_at_the_delivery_limit_ends_at_the_intakes_exchange(app):
     return _fail_until_dead(app, worker)
 
 
+def _take(worker, body):
+    """A job that reaches the delivery limit can raise its consumer's prefetch, so the worker may have others in hand."""
+    job = worker.until(lambda: next((job for job in worker.in_hand if job.body == body), None), f"the job {body}")
+    worker.in_hand.remove(job)
+    return job
+
+
+def _spend_deliveries(worker, body):
+    for _ in range(11):
+        worker.channel.basic_nack(_take(worker, body).tag, requeue=True)
+
+
+def a_job_that_has_spent_its_deliveries_before_its_turn_gets_a_second_set_and_keeps_its_follower_behind_it():
+    """The update waits for the import, and the export for the update. A backlog that the daemon inherits counts as long."""
+    if not (4, 0) <= harness.rabbitmq_version() < (4, 3):
+        raise harness.Skip("only RabbitMQ 4.0 to 4.2 let a job overtake and count its nacks")
+    with Application(kind=QUORUM) as app:
+        _declare(app, {"x-delivery-limit": 10})
+        app.v.policy(INTAKE, {**TO_DLX, "dead-letter-routing-key": "order"})
+        with app.running_daemon(is_managed=True):
+            worker = app.start_worker(WORK)
+        app.enqueue(["update"], key=WORK, priority=5, headers={"x-harbinger-id": "a-2-0-x", "x-harbinger-priority": "0/5"})
+        worker.until(lambda: worker.in_hand, "the update")
+        app.enqueue(["import", "export"], key=WORK)
+        app.start_daemon(is_managed=True)
+        equal(app.await_decision(), "", "the obstacle")
+
+        _spend_deliveries(worker, b"update")
+        worker.finish(_take(worker, b"import"))
+        _spend_deliveries(worker, b"export")
+        update = _take(worker, b"update")
+        assert (update.properties.priority or 0) <= 4, "the update overtakes again"
+        worker.finish(update)
+        equal(_fail_until_dead(app, worker), (11, [("export", "order", INTAKE, "delivery_limit", 1)]))
+
+
 def a_hidden_delivery_limit_above_the_default_ends_no_job_early():
     if harness.rabbitmq_major() < 4:
         raise harness.Skip("quorum queues have a default delivery limit from RabbitMQ 4.0 on")

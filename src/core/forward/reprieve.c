@@ -1,0 +1,38 @@
+#include "core/forward/reprieve.h"
+
+/* The longest hold of deploy/clients/CONTRACT.md, rule 12. */
+#define HOLD (30 * MONO_S)
+/* A job's last return comes when the backlog has ended, or at the end of that hold. */
+#define LINGERS_FOR (2 * HOLD)
+
+/* The first failure is passed on at once, and the last delivery is needed to run the job. */
+static bool is_long(mono_t backlog_for, uint64_t n_deliveries)
+{
+    return (uint64_t)(backlog_for / (HOLD / 2)) + 2 >= n_deliveries;
+}
+
+void reprieve_counted(struct reprieve *r, uint64_t n_waiting, mono_t now)
+{
+    if (now >= r->forgets_at) {
+        r->backlog_for = 0;
+        r->has_granted = false;
+    }
+    if (n_waiting == 0) {
+        r->was_empty = true;
+        r->empty_at = now;
+        return;
+    }
+    mono_t backlog_for = r->was_empty ? now - r->empty_at : MONO_NEVER;
+    if (backlog_for >= r->backlog_for) {
+        r->backlog_for = backlog_for;
+        r->forgets_at = now + LINGERS_FOR;
+    }
+}
+
+bool reprieve_grant(struct reprieve *r, struct reprieve_job job, mono_t now)
+{
+    bool is_granted = now < r->forgets_at && is_long(r->backlog_for, job.n_deliveries) &&
+                      (job.has_overtaken || r->has_granted || job.has_replicas);
+    r->has_granted = r->has_granted || is_granted;
+    return is_granted;
+}
