@@ -282,7 +282,7 @@ def a_quorum_work_queue_has_bands_from_4_3_on():
 def a_quorum_queue_is_left_alone_on_rabbitmq_3():
     with Application(kind=QUORUM) as app:
         app.declare_intake()
-        relay = app.enter_context(LaterRabbit(harness.amqp_port(), "3.13.7"))
+        relay = app.enter_context(LaterRabbit(harness.amqp_port(), "3.13"))
         daemon = app.start_daemon({"amqp.uri": app.v.uri(port=relay.port)})
         worker = app.start_worker(obstacle="no_priorities")
         _enqueue(app, "job")
