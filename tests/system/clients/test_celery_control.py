@@ -187,9 +187,10 @@ def _fields_with_data(operator):
 
 
 def events_show_a_tasks_data_only_where_plain_celery_sends_them():
+    """With the threads pool, Celery itself can lose an event that comes while it sends the earlier ones."""
     whole = ["args", "exception", "kwargs", "result", "traceback"]
-    for python, pool in (DEBIAN, "prefork"), (celery_5_6(), "threads"):
-        with _Operator(python, "--pool", pool) as operator:
+    for python in DEBIAN, celery_5_6():
+        with _Operator(python) as operator:
             equal(_fields_with_data(operator), [], "from the start")
             equal(operator.ask("enable_events"), {"ok": "task events enabled"})
             equal(_fields_with_data(operator), whole, "after enable_events")

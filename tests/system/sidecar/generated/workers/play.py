@@ -273,9 +273,9 @@ class Run(Application):
         self.await_ends(plan.burst + plan.flood)
 
     def forget_lessons(self):
-        """They ended sooner than their reports say, so `harbinger gain` would replay them as a long backlog. With many queues
-        they outnumber the real jobs. A new daemon keeps the estimates, but not the record."""
-        if len(self.queues) > 2:
+        """They ended sooner than their reports say, so `harbinger gain` would replay them as a long backlog. With several
+        queues they outnumber the real jobs. A new daemon keeps the estimates, but not the record."""
+        if len(self.queues) > 1:
             self.stop_daemon()
             self.start_sidecar()
             self.await_forwarding()
