@@ -1,4 +1,4 @@
-"""A daemon obeys the markers of a bypass and a pause that the releases left, and the commands write those of the latest version."""
+"""A daemon obeys the markers of a bypass and a pause that the releases left, and the commands write the latest ones."""
 import contextlib
 import pathlib
 import sys
@@ -89,7 +89,8 @@ def a_marker_joins_those_of_version_1():
 
 def a_pause_without_a_daemon_writes_the_markers_under_the_names_of_0_4():
     markers = {name: {**flags, "internal": bool(flags.get("arguments"))}
-               for name, flags in topology.objects_of("0.4.0", "pause")["exchanges"].items() if name.startswith("harbinger.bypass")}
+               for name, flags in topology.objects_of("0.4.0", "pause")["exchanges"].items()
+               if name.startswith("harbinger.bypass")}
     with topology.declared(topology.plain_queues(PAUSED_INTAKE)) as channel, contextlib.ExitStack() as stack:
         stack.callback(harness.delete_queues, *harness.pause_queues(PAUSED_INTAKE), exchanges=markers)
         product.command("pause", PAUSED_KIND, backend="proxy", text=product.listing(PAUSED_INTAKE))

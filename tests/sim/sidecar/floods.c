@@ -1,6 +1,7 @@
 /* Floods that keep every worker busy, and the promise to the jobs that wait when one begins. */
 #include "sim/sidecar/site.h"
 
+#include <assert.h>
 #include <limits.h>
 
 #define TEACHES_FROM (START + 8 * MONO_S)
@@ -125,6 +126,7 @@ void floods_make(struct world *w)
     f.takes[SIZE_SHORT] = unit;
     f.takes[SIZE_MIDDLE] = 5 * unit / 2;
     f.takes[SIZE_LONG] = 6 * unit;
+    assert(f.n_workers > 0);
     for (unsigned i = 0; i < f.n_workers; i++)
         fleet_plan_arrival(w, START, i, ROLE_BOTH, MONO_MS);
     f.at = teach(w, &f) / MONO_US * MONO_US;

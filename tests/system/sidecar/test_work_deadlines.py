@@ -12,7 +12,8 @@ BODIES = [str(number).encode() for number in range(60)]
 def _assert_healthy(app):
     """The check points out any TTL or limit that drops jobs, whatever the sidecar does."""
     equal([problem for problem in app.daemon.status()["problems"] if problem["problem"] != "finding"], [])
-    equal([line for line in app.daemon.log().splitlines() if "level=warning event=work." in line and "intake_workers" not in line], [])
+    warnings = [line for line in app.daemon.log().splitlines() if "level=warning event=work." in line]
+    equal([line for line in warnings if "intake_workers" not in line], [])
 
 
 def _order(arguments, properties, long_ms, is_held_back):
