@@ -112,8 +112,9 @@ def an_old_timestamp_marks_nothing():
     """A producer sets it when it schedules a job, which may be long before the job reaches the queue."""
     for ttl, expiration in ({"x-message-ttl": 600000}, None), ({}, "600000"):
         with Scene({**QUORUM, **TO_DEAD, **ttl}) as scene:
-            scene.publish(5, timestamp=int(time.time()) - 86400, expiration=expiration)
             daemon = scene.daemon(settings=HOLD_ALL)
+            harness.wait_until(lambda daemon=daemon: daemon.status()["hold"]["state"] == "holding", what="the hold")
+            scene.publish(5, timestamp=int(time.time()) - 86400, expiration=expiration)
             wait_for(daemon, "the jobs", lambda s: s["received"] >= 5)
             worker = scene.worker(daemon, 5)
             worker.fill()
