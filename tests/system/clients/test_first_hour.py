@@ -97,11 +97,14 @@ class Application:
 
     def dead_letters(self):
         """Each one's task, address and history, as the application's own consumer of dead letters would read them."""
-        self.vhost.wait_depth("failed", sum("refund" in name for name in self.sent))
+        n_rejected = sum("refund" in name for name in self.sent)
+        wait_until(lambda: self.vhost.depth("failed") >= n_rejected, what="the dead letters")
+        letters = harness.get_all(self.vhost.channel, "failed")
+        equal(len(letters), n_rejected, f"the dead letters {[(body[:40], p.headers['x-death']) for _, p, body in letters]}")
         return sorted((json.loads(body)[0][0], method.routing_key,
                        [(death["queue"], death["reason"], death["count"]) for death in properties.headers["x-death"]
                         if not death["queue"].startswith("harbinger.")])
-                      for method, properties, body in harness.get_all(self.vhost.channel, "failed"))
+                      for method, properties, body in letters)
 
     def spans(self):
         """Counts the spans by their name and their parent's."""

@@ -725,6 +725,20 @@ START_TEST(dead_jobs_are_diverted_before_the_intake_is_left_to_workers_without_t
 }
 END_TEST
 
+/* A job that dies while the way back changes is dead-lettered twice. */
+START_TEST(the_detour_ends_before_the_first_job_is_forwarded_again)
+{
+    struct replica r = replica_with(1, 0);
+    r.facts.publishing.has_confirms = true;
+    pass(&r, 10);
+    ck_assert(r.d.diverts);
+    set_consumers(&r, 1, 1);
+    while (!forwards_all(&r))
+        count(&r);
+    ck_assert(!r.d.diverts);
+}
+END_TEST
+
 /* ---- a work queue that drops jobs ---- */
 
 START_TEST(jobs_stay_in_the_intake_while_the_work_queue_would_drop_them)
@@ -955,6 +969,7 @@ Suite *suite(void)
         too_few_workers_do_not_keep_a_work_queue_that_drops_jobs_open,
         a_work_queue_that_drops_jobs_starves_no_worker_of_its_own,
         dead_jobs_are_diverted_before_the_intake_is_left_to_workers_without_the_package,
+        the_detour_ends_before_the_first_job_is_forwarded_again,
         a_work_queue_without_priorities_gets_jobs_only_for_its_own_workers,
         one_count_does_not_open_a_work_queue_that_drops_jobs,
         nothing_is_forwarded_until_the_policies_are_known,
