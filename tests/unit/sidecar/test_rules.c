@@ -79,11 +79,21 @@ START_TEST(a_ttl_of_a_policy_that_is_no_longer_seen_shortens_no_life)
 {
     work = (struct queue_facts){0};
     intake = (struct queue_facts){.message_ttl_ms = {true, 1000}, .policy_sight = POLICIES_FADING};
-    ck_assert_str_eq(expiration("60000", 30000 * MONO_MS), "1000");
+    ck_assert_int_eq(queue_ttl_ms(&intake).value, 1000);
     intake.policy_sight = POLICIES_UNSEEN;
+    ck_assert(!queue_ttl_ms(&intake).is_set);
     ck_assert_str_eq(expiration("60000", 30000 * MONO_MS), "30000");
     intake.ttl_argument_ms = (struct queue_number){true, 5000};
-    ck_assert_str_eq(expiration("60000", 30000 * MONO_MS), "5000");
+    ck_assert_int_eq(queue_ttl_ms(&intake).value, 5000);
+}
+END_TEST
+
+/* RabbitMQ applies a new TTL only to later jobs, and a job that a pass has moved is an earlier one. */
+START_TEST(a_job_keeps_a_life_that_is_longer_than_the_ttl)
+{
+    work = (struct queue_facts){0};
+    intake = (struct queue_facts){.message_ttl_ms = {true, 1000}};
+    ck_assert_str_eq(expiration("60000", 30000 * MONO_MS), "30000");
 }
 END_TEST
 
@@ -277,6 +287,7 @@ Suite *suite(void)
 {
     const TTest *const tests[] = {the_remaining_life_goes_with_the_job,
                                   a_ttl_of_a_policy_that_is_no_longer_seen_shortens_no_life,
+                                  a_job_keeps_a_life_that_is_longer_than_the_ttl,
                                   the_producers_expiration_is_told_if_it_is_replaced,
                                   a_job_that_is_forwarded_twice_keeps_its_producers_expiration,
                                   a_job_that_outlives_the_delivery_limit_gets_its_expiration_back,
