@@ -81,13 +81,7 @@ struct message *moved_message(const struct conf *conf, const struct message *m, 
         added[1] = header_text(X_HARBINGER_TTL, ttl_header(m, edit.expiration, ttl));
         edit.n_add += added[1].value.p != NULL;
     }
-    struct message_address address = address_of(conf, &props, move.way_back);
-    struct buf raw = {0};
-    struct message *out = NULL;
-    if (props_edit(&props, &edit, &raw) == 0)
-        out = message_with_body(0, &address, buf_text(&raw), message_body(m));
-    buf_fini(&raw);
-    return out;
+    return restore_edited(m, address_of(conf, &props, move.way_back), &edit);
 }
 
 int64_t moved_arrival_us(const struct message *m)

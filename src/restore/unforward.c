@@ -69,3 +69,15 @@ struct message *unforward_message(const struct message *m, const char *intake, c
     buf_fini(&raw);
     return out;
 }
+
+struct message *restore_edited(const struct message *m, struct message_address address,
+                               const struct props_edit *edit)
+{
+    struct props props = message_props(m);
+    struct buf raw = {0};
+    struct message *out = NULL;
+    if (props_edit(&props, edit, &raw) == 0)
+        out = message_with_body(0, &address, buf_text(&raw), message_body(m));
+    buf_fini(&raw);
+    return out;
+}

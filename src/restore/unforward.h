@@ -15,4 +15,8 @@ extern const struct text unforward_stripped[UNFORWARD_N_STRIPPED];
 struct message *unforward_message(const struct message *m, const char *intake, const char *login,
                                   bool is_trusted) MUST_CHECK;
 
+/* A copy of `m` with this address and these properties. Returns NULL if memory is short. */
+struct message *restore_edited(const struct message *m, struct message_address address,
+                               const struct props_edit *edit);
+
 #endif
