@@ -83,6 +83,14 @@ struct content *content_edit(struct world *w, const struct content *c,
     return out;
 }
 
+void content_set_expiration(struct world *w, struct task *t, mono_t life)
+{
+    char ms[24];
+    (void)snprintf(ms, sizeof ms, "%lld", (long long)(life / MONO_MS));
+    t->content = *content_edit(w, &t->content,
+                               &(struct props_edit){.priority = -1, .expiration = text_of(ms)});
+}
+
 struct content *content_dead_letter(struct world *w, const struct content *c)
 {
     static const char entry[] = "F\0\0\0\62"

@@ -870,3 +870,8 @@ void check_now_and_then(struct world *w)
     if (w->now > w->calm_at)
         check_recovery(w);
 }
+
+/* Only the sidecar's checks count across seeds. */
+void check_print_totals(void)
+{
+}

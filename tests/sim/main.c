@@ -23,7 +23,7 @@ enum { MOST_REPORTS = 50, SEEDS_FOR_A_PLANT = 5000, SEEDS_THAT_REACH_ALL = 1000 
 
 /* These seeds have a few stories of their own (sidecar/scenario.c), which are not meant to reach every state. */
 #define SPECIAL_FROM  UINT64_C(2000000000)
-#define SPECIAL_UNTIL UINT64_C(2100000000)
+#define SPECIAL_UNTIL UINT64_C(2110000000)
 
 static struct world world, plain;
 
@@ -84,6 +84,7 @@ static bool run_seeds(struct world *w, const char *program, uint64_t first, uint
     printf("# %" PRIu64 " break a strict invariant; %" PRIu64 " exceed a tolerance, and %" PRIu64
            " may\n",
            n_broken, n_exceeding, budget_of(n));
+    check_print_totals();
     bool ok = tell(n_broken == 0, "every strict invariant holds", "");
     ok = tell(n_exceeding <= budget_of(n), "few seeds exceed a tolerance", "") && ok;
     return (!must_reach_all ||

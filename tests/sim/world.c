@@ -167,8 +167,8 @@ static void look_around(struct world *w, const struct action *e)
 
 #define FIRST_HARSH_SEED UINT64_C(1000000000000)
 
-static void play(struct world *w, uint64_t seed, const struct plant *plant,
-                 const struct world *rival, bool traces)
+void world_play(struct world *w, uint64_t seed, const struct plant *plant,
+                const struct world *rival, bool traces)
 {
     static const struct plant none = {.name = "none"};
     memset(w, 0, offsetof(struct world, agenda));
@@ -177,6 +177,7 @@ static void play(struct world *w, uint64_t seed, const struct plant *plant,
     w->rng.state = w->harsh_limit > 0 ? seed % FIRST_HARSH_SEED : seed;
     w->rng.state = rng_next(&w->rng);
     w->plant = plant != NULL ? plant : &none;
+    w->seed = seed;
     w->rival = rival;
     w->traces = traces;
     w->now = w->ledger.at = START;
@@ -210,9 +211,9 @@ static void compare(struct world *w, const struct world *plain)
 bool world_run(struct world *w, struct world *plain, uint64_t seed, const struct plant *plant,
                bool traces)
 {
-    play(w, seed, plant, NULL, traces);
+    world_play(w, seed, plant, NULL, traces);
     if (w->broken == INVARIANT_NONE && !w->rabbit.is_deleted) {
-        play(plain, seed, NULL, w, traces);
+        world_play(plain, seed, NULL, w, traces);
         compare(w, plain);
     }
     for (enum invariant i = 0; i < N_INVARIANTS; i++)

@@ -2,6 +2,7 @@
 #include "core/pipeline/id.h"
 #include "io/amqp/header_names.h"
 #include "queue/queue_impl.h"
+#include "sim/sidecar/figures/figures.h"
 #include "sim/sidecar/site.h"
 
 #include <stdio.h>
@@ -23,7 +24,8 @@ static void produce(struct world *w, const struct action *e)
         struct task *t = &w->tasks[w->n_published];
         mono_t at = mono_max(t->due_at, w->rabbit.alarm_until);
         if (at > w->now) {
-            world_at(w, at, *e);
+            if (at != MONO_NEVER)
+                world_at(w, at, *e);
             return;
         }
         TRACE(w, "job %u is published", w->n_published);
@@ -93,11 +95,12 @@ static enum settlement settlement_for(const struct world *w, struct task *t)
 static void start(struct world *w, struct worker *k)
 {
     const struct task *t = member_of(w, k)->jobs[0]->entry.task;
-    world_at(w, w->now + (is_requeued(conduct_of(w, t)) ? REQUEUES_AFTER : t->takes),
+    mono_t at = w->now + (w->site->book != NULL ? actors_begin_job(w, k) : 0);
+    world_at(w, at + (is_requeued(conduct_of(w, t)) ? REQUEUES_AFTER : t->takes),
              (struct action){.run = finish, .object = k, .epoch = &k->epoch});
 }
 
-/* The report reaches every daemon at once. This stands for queue/learn/report_inbox.c. */
+/* The report reaches every daemon at once. Only the seeds about the figures lose it without a link. This stands for queue/learn/report_inbox.c. */
 static void report(struct world *w, const struct entry *e, enum settlement how)
 {
     struct props props;
@@ -112,18 +115,25 @@ static void report(struct world *w, const struct entry *e, enum settlement how)
     r.key = id_cut_key(&r.id);
     w->site->audit.has_reported_failure |= r.outcome != REPORT_OK;
     FOR_EACH_REPLICA (to, w)
-        if (to->is_running)
+        if (to->is_running && (w->site->book == NULL || to->consume.is_up))
             pipeline_report(process_of(w, to)->queue->pipeline, &r, w->now);
 }
 
+/* The ack and the report wait until RabbitMQ answers. */
 static void finish(struct world *w, const struct action *e)
 {
+    if (w->now < w->rabbit.silent_until) {
+        world_at(w, w->rabbit.silent_until, *e);
+        return;
+    }
     struct worker *k = e->object;
     struct member *m = member_of(w, k);
     const struct checkout *d = m->jobs[0];
     enum settlement how = settlement_for(w, d->entry.task);
     rabbit_send_settlement(w, k->session, d->tag, how);
     report(w, &d->entry, how);
+    if (w->site->book != NULL)
+        ledger_note_end(w, k, d->entry.task, how);
     m->n_jobs--;
     for (unsigned i = 0; i < m->n_jobs; i++)
         m->jobs[i] = m->jobs[i + 1];

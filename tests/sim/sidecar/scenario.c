@@ -17,6 +17,7 @@
  * - A retry loop with both routing keys (config/route.h) meets a rollback, or a hidden limit of the work queue.
  * - The daemons stop after a rollback without the management API, so the restore does not finish.
  */
+#include "sim/sidecar/figures/figures.h"
 #include "sim/sidecar/site.h"
 
 #include <limits.h>
@@ -35,6 +36,7 @@
 #define FIRST_FLOODED    2060000000u
 #define FIRST_EXPIRING   2070000000u
 #define FIRST_THREATS    2090000000u /* see threats.c */
+#define FIRST_FIGURES    2100000000u /* see figures/figures.h */
 #define SEEDS_IN_RANGE   10000000u
 
 enum { MOST_IN_FLEET = MAX_WORKERS / 2 };
@@ -790,6 +792,9 @@ static const struct story expiring = {"jobs that can expire", expiry_make_story}
 /* For those from FIRST_THREATS on. */
 static const struct story threat = {"a threat to jobs", threats_draw};
 
+/* For those from FIRST_FIGURES on. */
+static const struct story for_figures = {"a pair of traits", figures_make_story};
+
 static void make_queue(struct rabbit *q, bool is_quorum)
 {
     q->is_quorum = is_quorum;
@@ -843,6 +848,8 @@ void scenario_make(struct world *w, uint64_t seed)
         story = &expiring;
     if (seed - FIRST_THREATS < SEEDS_IN_RANGE)
         story = &threat;
+    if (seed - FIRST_FIGURES < SEEDS_IN_RANGE)
+        story = &for_figures;
     make_site(w);
     story->make(w);
     if (seed - FIRST_WITH_KINDS < SEEDS_IN_RANGE)
@@ -853,6 +860,8 @@ void scenario_make(struct world *w, uint64_t seed)
     struct site *site = w->site;
     site->lasts_until = seed % LONG_RUN_EVERY == 0 ? LONG_RUN : 0;
     site->n_queues = seed % FLEET_EVERY == 0 ? QUEUES_IN_FLEET : 1;
+    if (site->book != NULL)
+        figures_complete_story(w);
     TRACE(w,
           "STORY %s: replicas=%u unheard=%d quorum=%d,%d max_length=%u,%u "
           "window=%u bytes=%u prefetch=%u jobs=%u usual=%dms",
