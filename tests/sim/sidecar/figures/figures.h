@@ -95,7 +95,8 @@ struct moment {
     struct truths recently; /* the daemon counts once a second, and the workers tell as often */
     unsigned n_workers;
     bool waits[STORY_JOBS];
-    mono_t started_at; /* the daemon */
+    bool has_unseen_jobs; /* in the intake */
+    mono_t started_at;    /* the daemon */
     bool has_gain;
     struct gain_claims gain;
     mono_t compares_from; /* the daemon's start, or the latest change of its mode */

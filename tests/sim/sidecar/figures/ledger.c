@@ -166,6 +166,7 @@ static void read_figures(struct world *w, const enum place places[STORY_JOBS])
     *m = (struct moment){.at = w->now,
                          .backlog = read_backlog(q, w->now),
                          .recently = recent_truths(b),
+                         .has_unseen_jobs = w->rabbit.n_ready > 0,
                          .started_at = b->started_at,
                          .has_gain = is_last || b->n_moments % GAIN_EVERY == 0,
                          .compares_from = b->compares_from};

@@ -128,11 +128,17 @@ static void judge_row(struct world *w, const struct moment *m, enum row row, boo
                                 TIME_SLACK_S + job_s, may_be_absent});
 }
 
+/* Nothing shows the kinds of the jobs in the intake. */
+static bool may_lack_row(const struct moment *m, enum row row)
+{
+    return row != ROW_ALL && (m->has_unseen_jobs || m->recently.waiting[row].least == 0);
+}
+
 static void judge_backlog(struct world *w, const struct moment *m)
 {
     bool may_be_absent = !is_steady(w, m);
     for (enum row row = ROW_ALL; row < ROW_SLOW; row++)
-        judge_row(w, m, row, may_be_absent);
+        judge_row(w, m, row, may_be_absent || may_lack_row(m, row));
     judge(w, m,
           (struct question){OF_SLOTS, ROW_ALL, m->backlog.slots, m->recently.slots, COUNT_FACTOR, 0,
                             may_be_absent});
@@ -185,7 +191,7 @@ static enum scope narrowest_scope(const struct world *w, const struct moment *m)
 }
 
 struct runs {
-    const struct world *plain, *ordered;
+    const struct world *fifo, *ordered;
 };
 
 /* Returns false if the row has no jobs. */
@@ -194,7 +200,7 @@ static bool true_change(const struct world *w, struct runs runs, const struct mo
 {
     *out = (struct range){HUGE_VAL, -HUGE_VAL};
     for (enum scope scope = SINCE_ENDED; scope <= narrowest_scope(w, m); scope++) {
-        struct latencies fifo = latencies_in(runs.plain, w, m, row, scope);
+        struct latencies fifo = latencies_in(runs.fifo, w, m, row, scope);
         struct latencies ordered = latencies_in(runs.ordered, w, m, row, scope);
         if (fifo.n == 0 || ordered.n == 0)
             return false;
@@ -234,7 +240,7 @@ static void judge_gain(struct world *w, struct runs runs, const struct moment *m
 
 /* ---- a seed, and all seeds ---- */
 
-/* A forecast needs a third run, in which the daemon orders the jobs. */
+/* A measured gain is compared with the plain run. A forecast needs a third run, in which the daemon orders the jobs. */
 void check_figures(struct world *w, const struct world *plain)
 {
     static struct world twin;
@@ -247,7 +253,8 @@ void check_figures(struct world *w, const struct world *plain)
             has_twin = true;
         }
         if (m->has_gain)
-            judge_gain(w, (struct runs){plain, m->gain.is_forecast ? &twin : w}, m);
+            judge_gain(w, m->gain.is_forecast ? (struct runs){w, &twin} : (struct runs){plain, w},
+                       m);
     }
     if (has_twin && twin.broken != INVARIANT_NONE)
         world_fail(w, twin.broken, "in the ordered run, %s", twin.breaches[twin.broken].complaint);
