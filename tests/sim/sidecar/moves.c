@@ -45,16 +45,16 @@ static void hidden_policies(struct world *w, mono_t at)
     w->site->most_passes = 0;
 }
 
+static const struct queue_facts foreign_detour = {.dead_letter_exchange = BACK_EXCHANGE_PREFIX};
+
 /* The daemons may not change the topology, so they cannot tell where the way back leads. */
 static void detour_of_earlier_daemon(struct world *w, mono_t at)
 {
     struct rulebook *b = &w->site->rules;
-    struct queue_facts *detour = world_alloc(w, sizeof *detour);
-    *detour = (struct queue_facts){.dead_letter_exchange = BACK_EXCHANGE_PREFIX};
     w->site->moves.setting = "amqp.topology=check";
     b->has_work_queue = true;
     b->work.exchange = BACK_EXCHANGE;
-    b->detour = detour;
+    b->detour = &foreign_detour;
 }
 
 /* ---- a pass must gain ---- */
@@ -137,6 +137,27 @@ static void slow_deploy(struct world *w, mono_t at)
         fleet_plan_arrival(w, back_at, n, ROLE_BOTH, world_ms(w, 1, 1000));
 }
 
+static void leave_detour(struct world *w, const struct action *e)
+{
+    w->site->rules.detour = &foreign_detour;
+}
+
+/* A daemon that the replicas have never heard leaves a detour while the workers are away. No pass follows, because the replicas do
+ * not hear each other either. */
+static void detour_of_unheard_daemon(struct world *w, mono_t at)
+{
+    slow_deploy(w, at);
+    w->site->are_unheard = true;
+    world_at(w, at + world_ms(w, 5000, 14000), (struct action){.run = leave_detour});
+}
+
+/* Each replica objects to a pass, which must not keep the others from a wake. */
+static void slow_deploy_for_tenants(struct world *w, mono_t at)
+{
+    slow_deploy(w, at);
+    tenants(w, at);
+}
+
 /* ---- the draw ---- */
 
 static const struct {
@@ -155,6 +176,8 @@ static const struct {
     {"a long alarm", long_alarm},
     {"large jobs", large_jobs},
     {"a slow deploy", slow_deploy},
+    {"a slow deploy, and the detour of an unheard daemon", detour_of_unheard_daemon},
+    {"a slow deploy for tenants", slow_deploy_for_tenants},
 };
 
 void moves_draw(struct world *w, mono_t at)

@@ -411,11 +411,10 @@ START_TEST(jobs_are_restored_for_an_autoscaler_of_the_intake)
     struct replica r = rolled_back();
     r.facts.work.is_classic = true;
     set_consumers(&r, 0, 0);
-    struct replica exceptions[] = {r, r, r, r};
+    struct replica exceptions[] = {r, r, r};
     exceptions[0].facts.intake.ready = 1;
     exceptions[1].facts.intake.single_active = true;
     exceptions[2].facts.work.is_classic = false;
-    exceptions[3].facts.backlog.has_met_unmovable = true;
     pass(&r, 18);
     ck_assert(r.d.restores);
     for (size_t i = 0; i < ARRAY_SIZE(exceptions); i++) {

@@ -201,6 +201,33 @@ START_TEST(half_a_pass_leaves_half_of_the_inherited_jobs)
 }
 END_TEST
 
+/* The workers have taken some of them meanwhile, and new jobs have their places. */
+START_TEST(a_whole_pass_leaves_no_inherited_job)
+{
+    struct replica r = starting_with(JOBS);
+    forecast(&r, 400000, 200000);
+    run(&r, 9);
+    run_until(&r, FORWARD_MOVING);
+    r.facts.backlog.n_moved = JOBS - WORKERS;
+    r.facts.backlog.has_moved_all = true;
+    count(&r);
+    ck_assert_uint_eq(r.d.pass.n_inherited, 0);
+}
+END_TEST
+
+START_TEST(jobs_stay_inherited_if_another_replicas_pass_ends_early)
+{
+    struct replica r = starting_with(JOBS);
+    r.facts.replicas = (struct forward_replicas){.n = 1, .phase = FORWARD_MOVING};
+    r.facts.work.ready = JOBS / 2;
+    count(&r);
+    r.facts.replicas.phase = FORWARD_NO_PASS;
+    r.facts.work.ready = JOBS;
+    count(&r);
+    ck_assert_uint_eq(r.d.pass.n_inherited, JOBS / 2);
+}
+END_TEST
+
 START_TEST(a_replica_that_does_not_pause_prevents_the_move)
 {
     struct replica r = with_misplaced_jobs();
@@ -250,6 +277,8 @@ Suite *suite(void)
         a_new_limit_or_a_worker_of_only_the_work_queue_stops_the_mover,
         a_new_worker_has_time_for_its_status,
         half_a_pass_leaves_half_of_the_inherited_jobs,
+        a_whole_pass_leaves_no_inherited_job,
+        jobs_stay_inherited_if_another_replicas_pass_ends_early,
         a_replica_that_does_not_pause_prevents_the_move,
         another_replicas_pass_pauses_this_one_and_postpones_its_own,
         inherited_jobs_wait_for_ten_seconds_and_for_a_replica_that_knows_them,
