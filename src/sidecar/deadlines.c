@@ -12,31 +12,11 @@ static mono_t ttl_of_intake(const struct sidecar *s)
     return ms.is_set && ms.value < MONO_NEVER / MONO_MS ? (mono_t)ms.value * MONO_MS : MONO_NEVER;
 }
 
-/* The work queue has the intake's limit, and the headroom converts one in bytes to jobs. */
-static uint64_t drops_at(const struct sidecar *s)
-{
-    const struct queue_facts *intake = facts_of(&s->queue);
-    uint64_t limit = intake->max_length_bytes.is_set ? headroom_limit(s->headroom) : UINT64_MAX;
-    if (intake->max_length.is_set)
-        limit = minimum(limit, maximum((uint64_t)intake->max_length.value, 1));
-    return intake->drops_head && limit != UINT64_MAX ? limit : 0;
-}
-
-void sidecar_watch_limit(struct sidecar *s)
-{
-    struct queue_depth_value depth;
-    uint64_t limit = drops_at(s);
-    if (limit > 0 && headroom_depth(s->headroom, &depth) &&
-        depth.waiting + headroom_unseen(s->headroom) > limit / 2)
-        sidecar_count_soon(s);
-}
-
 void sidecar_gather_deadlines(const struct sidecar *s, struct forward_backlog *b, mono_t now)
 {
     const struct sidecar_deadlines *o = &s->deadlines;
     b->ttl = ttl_of_intake(s);
     b->has_ttl = b->ttl != MONO_NEVER;
-    b->drops_at = drops_at(s);
     b->longest_ms = o->longest_ms;
     b->has_deadlines = deadlines_are_pending(&o->rule, now) || !s->decision.pass.has_counted;
     b->is_tight = deadlines_are_surely_tight(&o->rule, now);

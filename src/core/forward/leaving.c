@@ -1,10 +1,8 @@
 /*
- * Decides when a backlog is better *left* in the intake, although the workers could get it from the work queue. Neither case is a fault.
+ * Decides when a backlog is better *left* in the intake, although the workers could get it from the work queue. That is no fault.
  *
- *   near_limit    The intake has a length limit with drop-head, and the backlog has passed half of it. RabbitMQ would soon drop the
- *                 intake's oldest jobs, while older ones in the work queue still run. The sidecar resumes below a quarter.
- *   old_backlog   Jobs with a deadline have waited in the intake while no replica consumed it. AMQP does not tell their age, and
- *                 forwarding would start their time again. The sidecar resumes when the workers have emptied the intake.
+ * The obstacle is `old_backlog`: jobs with a deadline have waited in the intake while no replica consumed it. AMQP does not tell their
+ * age, and forwarding would start their time again. The sidecar resumes when the workers have emptied the intake.
  *
  * An old backlog is forwarded all the same in these cases:
  *
@@ -23,19 +21,6 @@
 #define REQUEUED_WITHIN (1 * MONO_S)
 
 enum { NEGLIGIBLE_PART = 100 };
-
-/* ---- drop-head ---- */
-
-/* Only a count of both queues does not see a job twice. Jobs that are left in the intake would overtake the exposed ones. */
-static bool is_near_limit(const struct forward_leaving *l, const struct forward_facts *f)
-{
-    uint64_t n_jobs = (uint64_t)f->work.ready + f->intake.ready;
-    if (f->backlog.drops_at == 0)
-        return false;
-    if (l->is_near_limit)
-        return n_jobs > f->backlog.drops_at / 4;
-    return f->has_new_count && !f->backlog.is_exposed && n_jobs > f->backlog.drops_at / 2;
-}
 
 /* ---- a backlog that has waited ---- */
 
@@ -94,7 +79,6 @@ enum forward_obstacle forward_decide_leaving(struct forward *state, const struct
 {
     struct forward_leaving *l = &state->leaving;
     follow_intake(state, f, now);
-    l->is_near_limit = is_near_limit(l, f);
     if (!may_leave(&state->consumers, f))
         return FORWARD_NO_OBSTACLE;
     mono_t life = f->backlog.has_deadlines && f->work.ready > 0 ? 0 : safe_life(l, f);
@@ -102,5 +86,5 @@ enum forward_obstacle forward_decide_leaving(struct forward *state, const struct
     d->safe_life = d->delivery_limit_is_low ? 0 : life;
     if (l->met_at != 0 || (f->backlog.has_ttl && f->backlog.ttl < life && !f->intake.is_subscribed))
         return FORWARD_OLD_BACKLOG;
-    return l->is_near_limit ? FORWARD_NEAR_LIMIT : FORWARD_NO_OBSTACLE;
+    return FORWARD_NO_OBSTACLE;
 }

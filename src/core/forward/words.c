@@ -50,9 +50,9 @@ static const char *why(enum forward_obstacle obstacle, const struct forward_subj
     case FORWARD_UNSEEN_POLICIES:
         return "the management API does not show the queue's policies, which may set a TTL or a "
                "limit";
-    case FORWARD_NEAR_LIMIT:
-        return "the backlog is near the queue's length limit, at which RabbitMQ must drop the "
-               "oldest jobs";
+    case FORWARD_DROP_HEAD:
+        return "the queue has a length limit with drop-head, and forwarded jobs would run in place "
+               "of newer ones";
     case FORWARD_OLD_BACKLOG:
         return "jobs that can expire have waited in the queue, and forwarding would start their "
                "time again";
@@ -98,8 +98,8 @@ void forward_words(enum forward_obstacle obstacle, const struct forward_subject 
             "start workers that consume the work queue. Until then the jobs stay in your queue, so "
             "autoscalers must read that one. A worker that polls with basic.get, as Symfony "
             "Messenger does, cannot join the sidecar: use the proxy for it";
-    else if (obstacle == FORWARD_NEAR_LIMIT)
-        fix = "wait until the backlog is below a quarter of the limit, or raise the limit";
+    else if (obstacle == FORWARD_DROP_HEAD)
+        fix = "set overflow to reject-publish, or remove the limit, or use the proxy";
     else if (obstacle == FORWARD_OLD_BACKLOG)
         fix = "wait until the workers have emptied the queue";
     else if (obstacle == FORWARD_SINGLE_ACTIVE)

@@ -316,11 +316,11 @@ void expiry_note_start(struct world *w)
     w->site->expiry.found_both |= w->work->n_ready > 0;
 }
 
-static double mean_wait_ms(const struct world *w, unsigned from, unsigned until)
+static double mean_wait_ms(const struct world *w)
 {
     double mean = 0;
     unsigned n = 0;
-    for (const struct task *t = w->tasks + from; t < w->tasks + until; t++)
+    for (const struct task *t = w->tasks; t < w->tasks + w->n_tasks; t++)
         if (t->due_at >= w->site->expiry.from && wait_of(w, t) != MONO_NEVER)
             mean += (mono_to_ms(wait_of(w, t)) - mean) / ++n;
     return mean;
@@ -329,20 +329,16 @@ static double mean_wait_ms(const struct world *w, unsigned from, unsigned until)
 /* faster: a deadline of an hour does not cost the gain in a backlog of a minute. */
 static void check_gain(struct world *w, const struct world *plain)
 {
-    double ratio = mean_wait_ms(w, 0, w->n_tasks) / mean_wait_ms(plain, 0, w->n_tasks);
+    double ratio = mean_wait_ms(w) / mean_wait_ms(plain);
     if (ratio > (w->work->is_quorum ? 0.95 : 0.5))
         world_fail(w, INVARIANT_FASTER, "the mean wait is %.2f of the plain queue's", ratio);
 }
 
-/*
- * newest: under drop-head, the jobs that run are as new as on the plain queue.
- *
- * - The jobs that were forwarded before the backlog came near the limit still run, so the first half of the story does not count.
- */
+/* newest: under drop-head, the jobs that run are as new as on the plain queue. */
 static void check_newest(struct world *w, const struct world *plain)
 {
-    double own = mean_wait_ms(w, w->n_tasks / 2, w->n_tasks);
-    double control = mean_wait_ms(plain, w->n_tasks / 2, w->n_tasks);
+    double own = mean_wait_ms(w);
+    double control = mean_wait_ms(plain);
     if (own > control + mono_to_ms(w->longest_job))
         world_fail(w, INVARIANT_NEWEST, "the jobs that run have waited %.0f ms, and not %.0f ms",
                    own, control);

@@ -127,7 +127,7 @@ static void freeze_the_ttl(const struct queue_facts *intake, struct shape *shape
 static void never_leave(struct forward_facts *f)
 {
     f->backlog.has_ttl = false;
-    f->backlog.drops_at = 0;
+    f->intake.drops_head = false;
 }
 
 static void never_hand_over(struct forward_facts *f)

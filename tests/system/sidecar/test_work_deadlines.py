@@ -58,18 +58,14 @@ def a_backlog_of_unknown_age_stays_in_the_intake_if_its_jobs_can_expire():
     side_by_side([(_leaves, *life, "old_backlog") for life in LIVES])
 
 
-def a_backlog_near_a_limit_with_drop_head_stays_in_the_intake():
+def a_queue_with_drop_head_is_left_alone_until_it_refuses_jobs_instead():
     with Application() as app:
         app.declare_intake({"x-max-length": 20})
         app.start_daemon(is_managed=True)
-        worker = app.start_worker()
-        app.publish(BODIES[:11])  # the worker holds one
-        app.enqueue(BODIES[11:12])
-        app.await_obstacle("near_limit")
-        equal(app.await_decision(), "near_limit")
-        app.enqueue(BODIES[12:])
-        _assert_healthy(app)
-        equal(sorted(worker.work(33)), sorted(BODIES[:13] + BODIES[-20:]))
+        worker = app.start_worker(obstacle="drop_head")
+        app.enqueue(BODIES)  # the worker holds the first
+        equal(worker.work(21), BODIES[:1] + BODIES[-20:])
+        app.v.policy(app.intake, {"overflow": "reject-publish"})
         app.await_obstacle("")
 
 

@@ -706,6 +706,18 @@ START_TEST(a_work_queue_without_priorities_gets_jobs_only_for_its_own_workers)
 }
 END_TEST
 
+START_TEST(a_queue_that_drops_its_head_is_left_alone_unless_a_worker_would_starve)
+{
+    struct replica r = replica_with(2, 2);
+    r.facts.intake.drops_head = true;
+    pass(&r, 3);
+    ck_assert(is_stopped_by(&r, FORWARD_DROP_HEAD) && r.n_stops == 0);
+    set_consumers(&r, 0, 2);
+    pass(&r, 5);
+    ck_assert(forwards_all(&r));
+}
+END_TEST
+
 START_TEST(dead_jobs_are_diverted_before_the_intake_is_left_to_workers_without_the_package)
 {
     struct replica r = forwarding_to(2);
@@ -970,6 +982,7 @@ Suite *suite(void)
         dead_jobs_are_diverted_before_the_intake_is_left_to_workers_without_the_package,
         the_detour_ends_before_the_first_job_is_forwarded_again,
         a_work_queue_without_priorities_gets_jobs_only_for_its_own_workers,
+        a_queue_that_drops_its_head_is_left_alone_unless_a_worker_would_starve,
         one_count_does_not_open_a_work_queue_that_drops_jobs,
         nothing_is_forwarded_until_the_policies_are_known,
         unseen_policies_stop_the_forwarding_unless_a_worker_would_starve,

@@ -57,28 +57,9 @@ static bool leaves_for(const struct replica *r, enum forward_obstacle obstacle)
            !forward_is_fault(obstacle);
 }
 
-START_TEST(a_backlog_is_left_from_half_of_the_limit_until_a_quarter)
-{
-    struct replica r = replica_with((struct forward_backlog){.drops_at = 1000}, 0);
-    r.facts.work.ready = 500;
-    pass(&r, 1);
-    ck_assert(forwards(&r) && r.d.limit == 250);
-    r.facts.intake.ready = 1;
-    pass(&r, 1);
-    ck_assert(leaves_for(&r, FORWARD_NEAR_LIMIT) && r.d.finishes && !r.d.requeues);
-    r.facts.work.ready = 250;
-    pass(&r, 1);
-    ck_assert(leaves_for(&r, FORWARD_NEAR_LIMIT));
-    r.facts.intake.ready = 0;
-    pass(&r, 1);
-    ck_assert(forwards(&r));
-}
-END_TEST
-
 START_TEST(no_backlog_is_left_while_a_worker_would_starve)
 {
-    struct replica r =
-        replica_with((struct forward_backlog){.drops_at = 10, .has_ttl = true, .ttl = HOUR}, 10);
+    struct replica r = replica_with((struct forward_backlog){.has_ttl = true, .ttl = HOUR}, 10);
     r.intake_workers = 1;
     pass(&r, 1);
     ck_assert(forwards(&r) && r.d.safe_life == 0);
@@ -144,8 +125,7 @@ END_TEST
 
 Suite *suite(void)
 {
-    const TTest *const tests[] = {a_backlog_is_left_from_half_of_the_limit_until_a_quarter,
-                                  no_backlog_is_left_while_a_worker_would_starve,
+    const TTest *const tests[] = {no_backlog_is_left_while_a_worker_would_starve,
                                   a_backlog_of_unknown_age_is_left_under_a_ttl,
                                   it_is_forwarded_if_it_would_overtake_jobs_with_deadlines,
                                   a_backlog_of_known_age_is_forwarded_if_its_life_is_ample,

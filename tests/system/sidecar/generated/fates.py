@@ -44,7 +44,7 @@ def length_limits(c, d):
 def changed_policies(c, d):
     """The daemon has stepped aside. A job that it had forwarded fares as without the change, or the work queue's policy
     dead-letters it."""
-    if c.unchanged is None or c.sidecar.obstacle not in ("work_queue_drops", "unseen_policies") or not d.name:
+    if c.unchanged is None or c.sidecar.obstacle not in ("work_queue_drops", "drop_head", "unseen_policies") or not d.name:
         return False
     if d.plain.conduct in ("reject", "poison") and d.sidecar.n_runs and d.sidecar.ends and not d.sidecar.n_acks:
         return c.is_within_bounds(d.sidecar)

@@ -27,7 +27,6 @@ from .scenarios import PASSES
 
 STRANDED_AFTER = 120  # seconds without a delivery; only a failing run waits so long
 OUTAGE_S = 65  # longer than each of the daemon's timeouts
-BACKLOG_OBSTACLES = ("near_limit", "old_backlog")  # they end with the backlog
 MOVED = b"x-harbinger-arrived"  # a header of each job that a pass moves
 
 
@@ -83,11 +82,10 @@ class Run(Broker):
         status = pathlib.Path(f"/proc/{self.daemon.process.pid}/status").read_text(encoding="ascii")
         return int(re.search(r"VmHWM:\s+(\d+)", status)[1]) // 1024
 
-    def _forwards(self, status, consumers):
-        """Under these low limits with drop-head, a daemon that has accepted the workers still takes one job at a time."""
-        if self.scenario.has_rule("drop-head") and status["intake"]["limit"] == 1:
-            status = {**status, "intake": {**status["intake"], "limit": 2}}
-        return super()._forwards(status, consumers)
+    def must_step_aside(self, obstacle):
+        """No fix within the scenario's rules removes the obstacle. A quorum queue treats reject-publish-dlx as drop-head."""
+        overflows = ["drop-head"] + ["reject-publish-dlx"] * (self.scenario.queue == "quorum")
+        return self.cannot_gain or (obstacle == "drop_head" and self.scenario.has_rule(*overflows))
 
     def _policy_seen(self, queue):
         lines = re.findall(rf'event=check\.policy .*queue="{re.escape(queue)}" definition=(".*")', self.daemon.log())
@@ -116,7 +114,7 @@ class Run(Broker):
     def await_lasting_verdict(self):
         """Does what await_verdict does, once the daemon has seen that both queues are empty."""
         def verdict():
-            return (obstacle := self.await_verdict()) not in BACKLOG_OBSTACLES and (obstacle,)
+            return (obstacle := self.await_verdict()) != "old_backlog" and (obstacle,)
         return wait_until(verdict, what=self.work_status)[0]
 
     def await_backlog(self):
@@ -133,7 +131,7 @@ class Run(Broker):
             self.api.mend()
             self.reload_daemon()  # it would ask again only in a minute
             wait_until(lambda: self.work_status()["obstacle"] != "unseen_policies", 90, self.work_status)
-        while self.await_lasting_verdict() and not self.cannot_gain:
+        while (obstacle := self.await_lasting_verdict()) and not self.must_step_aside(obstacle):
             work = self.work_status()
             assert work["fix"] not in tried, f"the fix has not worked: {work['why']}; {work['fix']}"
             tried.append(work["fix"])
@@ -352,7 +350,7 @@ class Run(Broker):
             self.replace_worker()
 
     def begin(self):
-        """A new work queue must be fit for use, unless it cannot gain, or a policy applies to it and not to the intake."""
+        """A new work queue must be fit for use, unless the rules forbid forwarding, or a policy applies to it and not to the intake."""
         self.declare()
         self.loop.begin()
         if not self.is_plain:
@@ -360,7 +358,7 @@ class Run(Broker):
         self.start_sidecar()
         self.replace_worker()
         obstacle = self.await_lasting_verdict()
-        assert not obstacle or self.cannot_gain or self.policy_of(WORK) not in ({}, self.policy_of(INTAKE)), (
+        assert not obstacle or self.must_step_aside(obstacle) or self.policy_of(WORK) not in ({}, self.policy_of(INTAKE)), (
             f"the daemon steps aside from the start: {self.work_status()}")
         return obstacle
 
