@@ -33,14 +33,14 @@ static size_t step_to(struct walk *w, size_t at, struct text step)
 }
 
 /* Every id has a digit, and most names have none. */
-static struct text without_ids(struct text name, char scratch[ROUTING_KEY_KIND_BYTES])
+static struct text without_ids(struct text name, char scratch[JOB_SCRATCH_BYTES])
 {
     size_t at = 0;
     while (at < name.n && (name.p[at] < '0' || name.p[at] > '9'))
         at++;
     if (at == name.n)
         return name;
-    struct text plain = routing_key_without_ids(name, scratch);
+    struct text plain = routing_key_without_ids(name, scratch, JOB_SCRATCH_BYTES);
     return plain.p != NULL ? plain : text_of("*");
 }
 
@@ -88,7 +88,7 @@ static size_t walk_children(struct walk *w, struct json_scan s, size_t n_path, u
     struct text name = {0};
     bool more = is_list ? json_scan_first_element(&s) : json_scan_first_member(&s, &name);
     for (; more && w->visits_left > 0; count++) {
-        char scratch[ROUTING_KEY_KIND_BYTES], digit = (char)('0' + count % 10);
+        char scratch[JOB_SCRATCH_BYTES], digit = (char)('0' + count % 10);
         if (depth < FIELD_DEPTH && (!is_list || count < FIELD_ELEMENTS)) {
             w->path[n_path] = '.';
             size_t n =

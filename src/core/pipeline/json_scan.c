@@ -245,12 +245,17 @@ bool json_scan_follow(struct json_scan *s, struct text path)
     return false;
 }
 
-struct text json_scan_text(struct json_scan s, char scratch[JSON_SCAN_TEXT_BYTES])
+struct text json_scan_long_text(struct json_scan s, char *scratch, size_t size)
 {
     struct text t;
     (void)take(&s, '[');
     if (json_scan_peek(&s) == '"')
-        return read_string(&s, &t) ? json_scan_unescape(t, scratch, JSON_SCAN_TEXT_BYTES) : absent;
+        return read_string(&s, &t) ? json_scan_unescape(t, scratch, size) : absent;
     t = json_scan_whole(s);
-    return t.n <= JSON_SCAN_TEXT_BYTES && !text_is(t, "null") ? t : absent;
+    return t.n <= size && !text_is(t, "null") ? t : absent;
+}
+
+struct text json_scan_text(struct json_scan s, char scratch[JSON_SCAN_TEXT_BYTES])
+{
+    return json_scan_long_text(s, scratch, JSON_SCAN_TEXT_BYTES);
 }

@@ -54,5 +54,7 @@ bool json_scan_follow(struct json_scan *s, struct text path);
  * and a number, boolean or object as it is written. Returns {NULL, 0} for null and for a value that is
  * malformed, cut off or too long. The result points into the JSON text or into `scratch`. */
 struct text json_scan_text(struct json_scan s, char scratch[JSON_SCAN_TEXT_BYTES]);
+/* The same for a text of up to `size` bytes. */
+struct text json_scan_long_text(struct json_scan s, char *scratch, size_t size);
 
 #endif

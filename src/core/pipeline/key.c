@@ -43,7 +43,7 @@ void key_of(const struct key_rules *rules, const struct job *job, struct key *ou
         key_source_first(rules->producer, rules->n_producer, job, producer_scratch).text;
     if (producer.n == 0)
         producer = text_of("-");
-    *label = key_source_first(rules->label, rules->n_label, job, scratch);
+    *label = key_source_label(rules->label, rules->n_label, job, scratch);
     bool has_label = label->text.n > 0;
 
     out->n = out->n_parent = 0;

@@ -5,9 +5,9 @@
  * one, because RabbitMQ validates that property.
  *
  * The producer is the first configured source that gives a usable text, else "-". The label
- * likewise, else none. A usable text is 1..128 bytes without control characters: so no producer can
- * write the separator and borrow another's history. A binned key always has three parts, the middle
- * one empty without a label; its parent is the key without the bin.
+ * likewise, else a longer text that is shortened, else none. A usable text is 1..128 bytes without
+ * control characters: so no producer can write the separator and borrow another's history. A binned
+ * key always has three parts, the middle one empty without a label; its parent is the key without the bin.
  *
  * With `families` a key of two parts has a parent as well, `producer 0x1F`: all labels of the producer
  * together, a key that no message has.

@@ -35,7 +35,8 @@
 #include "base/text.h"
 #include "core/pipeline/job.h"
 
-#define KEY_PART_BYTES 128
+#define KEY_PART_BYTES   128
+#define KEY_LONGEST_NAME 1024 /* a longer text is taken for data, and is not shortened to a label */
 
 /* How much of a body is searched. KEY_AUTO searches the JSON body of every job that has no well-known header,
  * so its limits are tighter. */
@@ -72,6 +73,11 @@ struct key_part {
 /* Returns the first usable text of the sources: 1 to KEY_PART_BYTES bytes without control characters. The text
  * points into the job or into `scratch`. */
 struct key_part key_source_first(const struct key_source *sources, size_t n, const struct job *job,
+                                 char scratch[JOB_SCRATCH_BYTES]);
+
+/* The same, but without a usable text it shortens the first one that is only too long, to its beginning, its end and a hash. A later
+ * source that fits still wins, because stored keys were made from that one. */
+struct key_part key_source_label(const struct key_source *sources, size_t n, const struct job *job,
                                  char scratch[JOB_SCRATCH_BYTES]);
 
 /* Reads a size: a finite, non-negative number of at most 32 characters. */

@@ -58,7 +58,7 @@ static struct text next_piece(struct text rest, bool *id)
     return piece;
 }
 
-struct text routing_key_without_ids(struct text key, char out[ROUTING_KEY_KIND_BYTES])
+struct text routing_key_without_ids(struct text key, char *out, size_t size)
 {
     size_t n = 0;
     bool has_word = false;
@@ -68,7 +68,7 @@ struct text routing_key_without_ids(struct text key, char out[ROUTING_KEY_KIND_B
         at += piece.n;
         if (id)
             piece = text_of("*");
-        if (piece.n > ROUTING_KEY_KIND_BYTES - n)
+        if (piece.n > size - n)
             return (struct text){NULL, 0};
         has_word = has_word || is_word(piece.p[0]);
         memcpy(out + n, piece.p, piece.n);

@@ -4,16 +4,14 @@
 
 #include "base/text.h"
 
-#define ROUTING_KEY_KIND_BYTES 128
-
 /*
  * Writes the routing key to `out` with a '*' in place of each id, and returns the result. An id is a UUID, or
  * a run of letters and digits that is one of these:
  *   - a number
  *   - at least 8 hexadecimal digits, one of them a decimal digit
  *   - at least 16 characters with digits in three or more places, such as a ULID
- * Returns {NULL, 0} if the routing key has only ids and punctuation, or if the result is too long.
+ * Returns {NULL, 0} if the routing key has only ids and punctuation, or if the result has more than `size` bytes.
  */
-struct text routing_key_without_ids(struct text key, char out[ROUTING_KEY_KIND_BYTES]);
+struct text routing_key_without_ids(struct text key, char *out, size_t size);
 
 #endif

@@ -39,7 +39,7 @@ static size_t find_message(struct text body)
     return body.n;
 }
 
-struct text symfony_message_class(struct text body, char out[SYMFONY_CLASS_BYTES])
+struct text symfony_message_class(struct text body, char *out, size_t size)
 {
     const struct text absent = {NULL, 0};
     if (!text_begins_with(body, envelope))
@@ -54,7 +54,7 @@ struct text symfony_message_class(struct text body, char out[SYMFONY_CLASS_BYTES
     for (at += 3; at + 1 < body.n; at++) {
         if (body.p[at] == '\\' && body.p[++at] != '\\')
             return body.p[at] == '"' ? (struct text){out, n} : absent;
-        if (n == SYMFONY_CLASS_BYTES)
+        if (n == size)
             break;
         out[n++] = body.p[at];
     }

@@ -5,12 +5,11 @@
 #include "base/text.h"
 #include "core/pipeline/job.h"
 
-#define SYMFONY_BODY_BYTES  16384 /* the message follows the stamps, which grow with each retry */
-#define SYMFONY_CLASS_BYTES 128
+#define SYMFONY_BODY_BYTES 16384 /* the message follows the stamps, which grow with each retry */
 
 /* Writes the class name to `out` and returns it. Returns {NULL, 0} if the body is not a Symfony envelope,
- * or if the name is too long or does not end within the first SYMFONY_BODY_BYTES. */
-struct text symfony_message_class(struct text body, char out[SYMFONY_CLASS_BYTES]);
+ * or if the name has more than `size` bytes or does not end within the first SYMFONY_BODY_BYTES. */
+struct text symfony_message_class(struct text body, char *out, size_t size);
 
 /* Whether Symfony Messenger has sent the job, with either of its serializers. */
 bool symfony_is_sender(const struct job *job);

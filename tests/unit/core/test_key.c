@@ -1,6 +1,7 @@
 #include "core/pipeline/key.h"
 
 #include "base/err.h"
+#include "base/utf8.h"
 #include "lib/testmain.h"
 
 #include <stdio.h>
@@ -56,13 +57,10 @@ START_TEST(first_usable_source_wins)
 }
 END_TEST
 
-/* A label over 128 bytes or with a control character leaves the producer alone (facts, difference
- * 4). */
 START_TEST(bad_label_leaves_the_producer)
 {
-    char big[130];
-    memset(big, 'x', 129);
-    big[129] = '\0';
+    char big[KEY_LONGEST_NAME + 2] = "";
+    memset(big, 'x', KEY_LONGEST_NAME + 1);
     struct headers h[] = {{"job_type", big}, {NULL, NULL}};
     struct job job = {.app_id = text_of("a"), .message = h, .header = header};
     ck_assert_str_eq(printed(&defaults, &job), "a");
@@ -70,6 +68,42 @@ START_TEST(bad_label_leaves_the_producer)
     ck_assert_uint_eq(strlen(printed(&defaults, &job)), 2 + 128);
     big[5] = '\n';
     ck_assert_str_eq(printed(&defaults, &job), "a");
+    big[128] = 'x';
+    big[129] = '\0';
+    ck_assert_str_eq(printed(&defaults, &job), "a");
+}
+END_TEST
+
+#define TEN    "abcdefghi."
+#define FIFTY  TEN TEN TEN TEN TEN
+#define UMLAUT "ääääääääää"
+
+/* Snapshots store the shortened label, so it must never change. */
+START_TEST(a_long_label_is_shortened_and_stays_distinct)
+{
+    struct headers h[] = {{"task", FIFTY FIFTY "daily." FIFTY "send"}, {NULL, NULL}};
+    struct job job = {.app_id = text_of("a"), .message = h, .header = header};
+    const char *daily = "a/" FIFTY "abcdef...cdefghi." TEN TEN "send~5183544e";
+    ck_assert_str_eq(printed(&defaults, &job), daily);
+    h[0].value = FIFTY FIFTY "weekly." FIFTY "send";
+    ck_assert_str_ne(printed(&defaults, &job), daily);
+
+    char scratch[JOB_SCRATCH_BYTES];
+    h[0].value = "x" UMLAUT UMLAUT UMLAUT UMLAUT UMLAUT UMLAUT UMLAUT "x";
+    struct text label = key_source_label(defaults.label, defaults.n_label, &job, scratch).text;
+    ck_assert(label.n > 0 && utf8_is_valid(label));
+}
+END_TEST
+
+/* Earlier releases passed over a long text, and have stored what they learned under these keys. */
+START_TEST(a_source_that_fits_wins_over_a_long_one)
+{
+    struct headers h[] = {{"task", FIFTY FIFTY FIFTY}, {NULL, NULL}};
+    struct job job = {.user_id = text_of(FIFTY FIFTY FIFTY),
+                      .type = text_of("mail"),
+                      .message = h,
+                      .header = header};
+    ck_assert_str_eq(printed(&defaults, &job), "-/mail");
 }
 END_TEST
 
@@ -213,9 +247,16 @@ END_TEST
 
 Suite *suite(void)
 {
-    const TTest *const tests[] = {
-        first_usable_source_wins, bad_label_leaves_the_producer, separator_cannot_be_forged,
-        over_256_bytes_is_no_key, size_bin_and_its_parent,       a_family_is_found_again,
-        printed_form_round_trips, other_text_is_no_key,          NULL};
+    const TTest *const tests[] = {first_usable_source_wins,
+                                  bad_label_leaves_the_producer,
+                                  a_long_label_is_shortened_and_stays_distinct,
+                                  a_source_that_fits_wins_over_a_long_one,
+                                  separator_cannot_be_forged,
+                                  over_256_bytes_is_no_key,
+                                  size_bin_and_its_parent,
+                                  a_family_is_found_again,
+                                  printed_form_round_trips,
+                                  other_text_is_no_key,
+                                  NULL};
     return suite_of("key", tests);
 }

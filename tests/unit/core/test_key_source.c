@@ -244,6 +244,29 @@ START_TEST(auto_reads_only_the_first_members)
 }
 END_TEST
 
+#define FORTY "abcdefghi.abcdefghi.abcdefghi.abcdefghi."
+#define LONG  FORTY FORTY FORTY FORTY
+
+START_TEST(every_source_can_give_a_long_name)
+{
+    static const struct example examples[] = {
+        {.headers = {"__TypeId__", "a\\" LONG}},
+        {.type = "a\\" LONG},
+        {.body = "{\"job_class\":\"a\\\\" LONG "\",\"type\":{}}"},
+        {.body = ENVELOPE MESSAGE "O:162:\\\"a\\\\" LONG "\\\":0:{}}"},
+        {.exchange = "x", .routing_key = "a\\" LONG},
+    };
+    char scratch[ARRAY_SIZE(examples)][JOB_SCRATCH_BYTES];
+    struct text labels[ARRAY_SIZE(examples)];
+    for (size_t i = 0; i < ARRAY_SIZE(examples); i++) {
+        struct job job = job_of(&examples[i]);
+        labels[i] =
+            key_source_label(&(struct key_source){KEY_AUTO, NULL}, 1, &job, scratch[i]).text;
+        ck_assert(text_begins_with(labels[i], "a\\" FORTY) && text_equal(labels[i], labels[0]));
+    }
+}
+END_TEST
+
 START_TEST(headers_are_walked_once)
 {
     struct example e = {.headers = {"a", "x", "b", "y"}};
@@ -282,6 +305,7 @@ Suite *suite(void)
                                   a_path_selects_members_and_elements,
                                   reading_a_body_is_bounded,
                                   auto_reads_only_the_first_members,
+                                  every_source_can_give_a_long_name,
                                   headers_are_walked_once,
                                   symfony_is_recognised_with_each_of_its_serializers,
                                   NULL};
