@@ -29,7 +29,7 @@ void cli_format_below(double ms, char out[32]);
 
 /* These print as cli_print_text does, in at most `width` columns, which must be 4 or more. */
 
-/* Cuts a longer text with "...". Returns the number of columns. */
+/* Replaces the middle of a longer text by "...", because names often differ only at their ends. Returns the number of columns. */
 size_t cli_print_within(const char *text, size_t width);
 /* The same, and fills the column with spaces. */
 void cli_print_column(const char *text, size_t width);

@@ -1,4 +1,5 @@
 /* Texts for people. */
+#include "base/num.h"
 #include "base/utf8.h"
 #include "cli/common/cli.h"
 
@@ -93,10 +94,22 @@ static size_t fitting(const char *text, size_t width)
     return i;
 }
 
+/* The longest end of `text` that cli_print_text prints in at most `width` columns. */
+static const char *fitting_end(const char *text, size_t width)
+{
+    const char *end = text + strlen(text);
+    while (text + fitting(text, width) < end)
+        text += maximum(printable((const unsigned char *)text, (size_t)(end - text)), 1);
+    return text;
+}
+
 size_t cli_print_within(const char *text, size_t width)
 {
     size_t n = strlen(text);
-    return cli_print_text(text, n, fitting(text, width) == n ? n : fitting(text, width - 3));
+    if (fitting(text, width) == n)
+        return cli_print_text(text, n, n);
+    size_t columns = cli_print_text(text, n, fitting(text, (width - 3) / 3));
+    return columns + cli_print_string(fitting_end(text, width - columns), SIZE_MAX);
 }
 
 void cli_print_column(const char *text, size_t width)

@@ -61,8 +61,11 @@ const char *key_name_shown(const char *name)
     if (strncmp(name, KEY_NAME_NO_PRODUCER, n) != 0)
         return name;
     const char *kind = name + n;
-    return kind[0] == '\0' || strcmp(kind, "-") == 0 || kind[strcspn(kind, "/%")] != '\0' ? name
-                                                                                          : kind;
+    struct text rest = text_of(kind);
+    for (size_t at = 0; at < rest.n; at++)
+        if (is_escape_at(rest, at) || is_size_bin_at(rest, at))
+            return name;
+    return rest.n == 0 || text_is(rest, "-") ? name : kind;
 }
 
 int key_name_parse(struct text name, bool families, struct key *out)

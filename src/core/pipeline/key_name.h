@@ -19,7 +19,7 @@ size_t key_name_print(const struct key *k, char out[KEY_PRINT_BYTES]);
 #define KEY_NAME_NO_PRODUCER "-/"
 
 /* Returns the end of `name` that sentences and tables show: `export` for `-/export`. JSON, metrics and the log have the whole
- * name. The prefix stays if a command would misread the rest, which is when that has a '/' or a '%', or is "-". */
+ * name. The prefix stays if a command would misread the rest, which is when that has an escape or a size bin, or is "-". */
 const char *key_name_shown(const char *name);
 
 /* Reads a name, or the fully encoded form of key_print. Returns 0 or ERR_INVALID, like key_parse. */

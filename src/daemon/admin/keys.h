@@ -6,8 +6,8 @@
  * its latest 1,000 to 2,000 jobs, to within 13 %. `mean_ms` is exact, but `median_ms` and `tail_ms` are guesses inside a wide bin, so the
  * page and the commands show the bins' ends, `median_below_ms` and `tail_below_ms`.
  *
- * The page and the commands show a kind without a producer as `export`, where JSON, the metrics and the log have `-/export`. The prefix
- * stays before a name with a `/` or a `%`, which a command would otherwise misread.
+ * The page and the commands show a kind without a producer as `export`, where JSON, the metrics and the log have `-/export`. So
+ * /why reads `a/b` as a kind with a slash in it, unless it has seen the kind `b` of the producer `a`.
  */
 #ifndef HARBINGER_DAEMON_ADMIN_KEYS_H
 #define HARBINGER_DAEMON_ADMIN_KEYS_H

@@ -50,9 +50,12 @@ END_TEST
 
 START_TEST(a_missing_producer_is_shown_only_where_the_kind_would_be_misread)
 {
-    static const char *const whole[] = {"",      "-",       "-/",       "-/-",       "-//s3",
-                                        "-/a/b", "-/%2541", "-/job/s3", "shop/mail", "-a/b"};
-    ck_assert_str_eq(key_name_shown("-/shop.mail"), "shop.mail");
+    static const char *const whole[] = {"",        "-",        "-/",        "-/-", "-//s3",
+                                        "-/%2541", "-/job/s3", "shop/mail", "-a/b"};
+    static const char *const bare[] = {"-/shop.mail", "-/reports/sales", "-/sale 50%",
+                                       "-//api/s3x"};
+    for (size_t i = 0; i < ARRAY_SIZE(bare); i++)
+        ck_assert_str_eq(key_name_shown(bare[i]), bare[i] + 2);
     for (size_t i = 0; i < ARRAY_SIZE(whole); i++)
         ck_assert_str_eq(key_name_shown(whole[i]), whole[i]);
 }
