@@ -1,4 +1,6 @@
 /* harbinger why KEY: what would happen to its next message, in sentences. */
+#include "base/num.h"
+#include "base/text.h"
 #include "cli/common/answer.h"
 #include "cli/common/cli.h"
 #include "cli/common/served_queues.h"
@@ -260,15 +262,63 @@ static int ask_all(const struct args *w, const json_t *queues, const char *path,
     return code;
 }
 
+/* ---- a key that no queue has seen ---- */
+
+enum { MOST_SUGGESTED = 5, MOST_TYPOS = 2 };
+
+static bool resembles(const char *typed, const char *name)
+{
+    const char *slash = strchr(name, '/');
+    size_t n_typos = minimum(text_distance(text_of(typed), name),
+                             text_distance(text_of(typed), slash != NULL ? slash + 1 : name));
+    return strstr(name, typed) != NULL || n_typos <= minimum(MOST_TYPOS, strlen(typed) / 3);
+}
+
+/* Returns an object whose members are the names that resemble `typed`. Those with the most work come first. */
+static json_t *find_similar(const struct args *w, const json_t *queues, const char *typed)
+{
+    json_t *names = json_object();
+    int code = CLI_OK;
+    for (size_t i = 0; i < json_array_size(queues) && code == CLI_OK; i++) {
+        json_t *answer = served_queue_get(w, json_array_get(queues, i), "/keys", &code);
+        const json_t *keys = json_object_get(answer, "keys");
+        for (size_t k = 0; k < json_array_size(keys); k++) {
+            const json_t *key = json_array_get(keys, k);
+            if (!http_is_family(key) && resembles(typed, http_key_name(key)) &&
+                json_object_size(names) < MOST_SUGGESTED)
+                (void)json_object_set_new(names, http_key_name(key), json_null());
+        }
+        json_decref(answer);
+    }
+    return names;
+}
+
+static void say_unknown(const struct args *w, const json_t *queues, const char *typed)
+{
+    json_t *names = find_similar(w, queues, typed);
+    if (json_array_size(queues) > 1)
+        fprintf(stderr, "harbinger: none of the %zu queues has seen '", json_array_size(queues));
+    else
+        fputs("harbinger: the queue has not seen '", stderr);
+    cli_write_text(stderr, typed, strlen(typed), SIZE_MAX);
+    fputs(json_object_size(names) > 0 ? "'; did you mean:\n"
+                                      : "'; 'harbinger keys' lists the known kinds\n",
+          stderr);
+    for (void *i = json_object_iter(names); i != NULL; i = json_object_iter_next(names, i)) {
+        const char *name = json_object_iter_key(i);
+        fputs("  ", stderr);
+        cli_write_text(stderr, name, strlen(name), SIZE_MAX);
+        fputs("\n", stderr);
+    }
+    json_decref(names);
+}
+
+/* ---- the command ---- */
+
 /* The JSON's top level is the first answer, as if there were only one queue. */
 static void print_answers(const struct args *w, const json_t *queues, json_t *answers)
 {
     bool are_several = json_array_size(queues) > 1;
-    if (are_several && !has_seen_key(json_array_get(answers, 0))) {
-        fprintf(stderr, "harbinger: none of the %zu queues has seen this key\n",
-                json_array_size(queues));
-        served_queues_name_others(queues);
-    }
     if (args_given(w, "json")) {
         json_t *first = json_copy(json_array_get(answers, 0));
         if (are_several)
@@ -287,6 +337,20 @@ static void print_answers(const struct args *w, const json_t *queues, json_t *an
     }
 }
 
+/* A whole key has an answer before its first job. An unknown single word has none, because it would be read as a producer. */
+static int respond(const struct args *w, const json_t *queues, json_t *answers)
+{
+    const char *typed = w->operands[0];
+    if (!has_seen_key(json_array_get(answers, 0))) {
+        say_unknown(w, queues, typed);
+        if (strchr(typed, '/') == NULL && !args_given(w, "json"))
+            return CLI_NOT_FOUND;
+        served_queues_name_others(queues);
+    }
+    print_answers(w, queues, answers);
+    return CLI_OK;
+}
+
 int cli_why(struct args *w)
 {
     char path[4096];
@@ -302,7 +366,7 @@ int cli_why(struct args *w)
     if (code == CLI_OK)
         code = ask_all(w, queues, path, answers);
     if (code == CLI_OK)
-        print_answers(w, queues, answers);
+        code = respond(w, queues, answers);
     json_decref(answers);
     json_decref(queues);
     return code;
