@@ -69,7 +69,8 @@ def kinds_are_listed_before_any_duration_is_known():
         assert re.search(r"^Billing::InvoiceJob +0 +- +- .* \d+ \w+$", table, re.M), table
         assert "\n(unnamed jobs) " in table, table
         assert max(map(len, table.splitlines())) <= 80, table
-        for typed, name in (("-/größe/ändern",) * 2, ("Billing::InvoiceJob",) * 2, ("-/App%5CPing", "App\\Ping")):
+        for typed, name in (("-/größe/ändern", "größe/ändern"), ("größe/ändern",) * 2, ("Billing::InvoiceJob",) * 2,
+                            ("-/App%5CPing", "App\\Ping")):
             said = _cli(daemon, "why", typed)
             assert said.startswith(f"{name}: ") and "\nsource      " in said and "none yet" in said, said
     _with_each_backend(test)
