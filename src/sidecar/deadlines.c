@@ -1,5 +1,6 @@
 /* Gathers the facts for core/pipeline/deadlines.h and core/forward/leaving.c, and tells the operator when deadlines hold the order back. */
 #include "base/num.h"
+#include "config/work_queue.h"
 #include "core/predict/hindsight.h"
 #include "sidecar/sidecar_internal.h"
 
@@ -10,6 +11,16 @@ static mono_t ttl_of_intake(const struct sidecar *s)
 {
     struct queue_number ms = queue_ttl_ms(facts_of(&s->queue));
     return ms.is_set && ms.value < MONO_NEVER / MONO_MS ? (mono_t)ms.value * MONO_MS : MONO_NEVER;
+}
+
+/* Only a quorum queue of RabbitMQ 4.0 to 4.2 both lets a job overtake and counts its nacks. */
+static mono_t patience_of_work_queue(const struct sidecar *s)
+{
+    const struct work_view *v = &s->rules.view;
+    int64_t limit = work_delivery_limit(v->work, v->version);
+    bool drops_requeued_jobs = limit != WORK_NO_LIMIT && !work_queue_sends_back(v) &&
+                               queue_priorities_of(v->work, v->version).kind == PRIORITIES_TWO;
+    return drops_requeued_jobs ? reprieve_patience((uint64_t)limit + 1) : 0;
 }
 
 void sidecar_gather_deadlines(const struct sidecar *s, struct forward_backlog *b, mono_t now)
@@ -37,6 +48,7 @@ void sidecar_follow_deadlines(struct sidecar *s, mono_t now)
     struct deadlines_facts facts = {
         .slots = (uint32_t)maximum(s->sorting.crew.slots, depth.consumers),
         .queue_ttl = ttl_of_intake(s),
+        .patience = patience_of_work_queue(s),
         .has_inherited = s->decision.pass.n_inherited > 0 || peers.are_unheard,
         .n_peers = peers.n,
         .peers = peers.deadlines};
@@ -66,9 +78,12 @@ static const char *why_in_order(const struct sidecar *s, mono_t now)
         return NULL;
     if (deadlines_are_unseen(&s->deadlines.rule))
         return "jobs that an earlier daemon has forwarded still wait, and may have deadlines";
-    return deadlines_are_tight(&s->deadlines.rule, now)
+    if (!deadlines_are_tight(&s->deadlines.rule, now))
+        return NULL;
+    return deadlines_are_pending(&s->deadlines.rule, now)
                ? "waiting jobs could expire if others overtook them"
-               : NULL;
+               : "a job that overtook this backlog and was then requeued could reach the delivery "
+                 "limit";
 }
 
 void sidecar_tick_deadlines(struct sidecar *s, mono_t now)

@@ -1,14 +1,16 @@
 #include "core/forward/reprieve.h"
 
+#include "base/num.h"
+
 /* The longest hold of deploy/clients/CONTRACT.md, rule 12. */
 #define HOLD (30 * MONO_S)
 /* A job's last return comes when the backlog has ended, or at the end of that hold. */
 #define LINGERS_FOR (2 * HOLD)
 
 /* The first failure is passed on at once, and the last delivery is needed to run the job. */
-static bool is_long(mono_t backlog_for, uint64_t n_deliveries)
+mono_t reprieve_patience(uint64_t n_deliveries)
 {
-    return (uint64_t)(backlog_for / (HOLD / 2)) + 2 >= n_deliveries;
+    return mono_max((mono_t)minimum(without(n_deliveries, 2), MONO_NEVER / HOLD) * HOLD, 1);
 }
 
 void reprieve_counted(struct reprieve *r, uint64_t n_waiting, mono_t now)
@@ -31,7 +33,8 @@ void reprieve_counted(struct reprieve *r, uint64_t n_waiting, mono_t now)
 
 bool reprieve_grant(struct reprieve *r, struct reprieve_job job, mono_t now)
 {
-    bool is_granted = now < r->forgets_at && is_long(r->backlog_for, job.n_deliveries) &&
+    bool is_granted = now < r->forgets_at &&
+                      r->backlog_for >= reprieve_patience(job.n_deliveries) / 2 &&
                       (job.has_overtaken || r->has_granted || job.has_replicas);
     r->has_granted = r->has_granted || is_granted;
     return is_granted;

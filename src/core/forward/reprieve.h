@@ -11,7 +11,8 @@
  * and are assumed.
  *
  * A job that always fails looks the same, and gets twice its deliveries during a long backlog. A work queue without the way back
- * (config/work_queue.h) ends its jobs itself, so none of them can be reprieved.
+ * (config/work_queue.h) ends its jobs itself, so none of them can be reprieved. There jobs overtake only in a backlog that is far shorter
+ * than their holds (core/pipeline/deadlines.h).
  */
 #ifndef HARBINGER_CORE_FORWARD_REPRIEVE_H
 #define HARBINGER_CORE_FORWARD_REPRIEVE_H
@@ -35,6 +36,9 @@ struct reprieve_job {
     bool has_overtaken;
     bool has_replicas; /* the daemon has */
 };
+
+/* How long a job with so many deliveries can be set aside. It is positive. */
+mono_t reprieve_patience(uint64_t n_deliveries);
 
 /* Takes each count of the work queue. */
 void reprieve_counted(struct reprieve *r, uint64_t n_waiting, mono_t now);

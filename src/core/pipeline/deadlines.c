@@ -179,10 +179,23 @@ static double drain_ms(const struct deadlines *d, const struct deadlines_stretch
     return turn_ms(d, all, now) + work_of_all_ms(d, all) / fmax(slots, 1);
 }
 
-static bool is_tight(const struct deadlines *d, const struct deadlines_stretch *all, mono_t now)
+static bool may_expire(const struct deadlines *d, const struct deadlines_stretch *all, mono_t now)
 {
     return now < all->behind.gone_at &&
            drain_ms(d, all, now) > mono_to_ms(all->behind.tight_at - now);
+}
+
+static bool may_outlast_patience(const struct deadlines *d, const struct deadlines_stretch *all,
+                                 mono_t now)
+{
+    mono_t since = d->stretches[0].began_at, tight_at = since + d->facts.patience / DEADLINES_PARTS;
+    return d->facts.patience > 0 &&
+           (since == 0 || drain_ms(d, all, now) > mono_to_ms(tight_at - now));
+}
+
+static bool is_tight(const struct deadlines *d, const struct deadlines_stretch *all, mono_t now)
+{
+    return may_expire(d, all, now) || may_outlast_patience(d, all, now);
 }
 
 bool deadlines_are_unseen(const struct deadlines *d)
@@ -211,7 +224,8 @@ bool deadlines_are_surely_tight(const struct deadlines *d, mono_t now)
 {
     struct deadlines_stretch all = sum_of(d, now);
     all.n_unknown = 0;
-    return all.behind.tight_at != 0 && is_tight(d, &all, now);
+    return (all.behind.tight_at != 0 && may_expire(d, &all, now)) ||
+           (d->stretches[0].began_at != 0 && may_outlast_patience(d, &all, now));
 }
 
 bool deadlines_are_exposed(const struct deadlines *d, uint64_t n_waiting, double longest_ms,

@@ -10,6 +10,9 @@
  * So a job that has been overtaken starts in time unless the queue drains four times slower than expected. A job of a kind without
  * durations is taken to keep one slot for ever.
  *
+ * A job that has overtaken may be requeued until an older one has run, which can use up its deliveries. If nothing can give it more
+ * (core/forward/reprieve.h), the work queue has a *patience*. Every waiting job is then tight past a quarter of that time.
+ *
  * The module does not follow single jobs. It sums them up in a few *stretches* of consecutive jobs. The last level is served in order,
  * so the report of one of its jobs shows that all earlier stretches have started. Every error is on the safe side: a stretch is as tight
  * as its tightest job, and counts in full until all of it has started.
@@ -40,6 +43,7 @@ struct deadlines_news {
 struct deadlines_facts {
     uint32_t slots;   /* of all workers */
     mono_t queue_ttl; /* MONO_NEVER for none */
+    mono_t patience;  /* 0 if a job may wait for an older one for any time */
     bool has_inherited;
     uint32_t n_peers;
     struct deadlines_news peers;

@@ -2,7 +2,7 @@
 
 Reports teach the daemon, and no job expires during a test, so no duration decides.
 """
-from rig import WORK, Application, equal, harness, side_by_side, wait_until
+from rig import QUORUM, WORK, Application, equal, harness, side_by_side, wait_until
 
 AN_HOUR_MS = 3_600_000
 LIVES = (({"x-message-ttl": AN_HOUR_MS}, {}), ({}, {"expiration": str(AN_HOUR_MS)}))
@@ -11,12 +11,12 @@ BODIES = [str(number).encode() for number in range(60)]
 
 def _assert_healthy(app):
     """The check points out any TTL or limit that drops jobs, whatever the sidecar does."""
-    equal([problem for problem in app.daemon.status()["problems"] if problem["problem"] != "finding"], [])
-    warnings = [line for line in app.daemon.log().splitlines() if "level=warning event=work." in line]
-    equal([line for line in warnings if "intake_workers" not in line], [])
+    problems = [problem for problem in app.daemon.status()["problems"] if problem["problem"] != "finding"]
+    warnings = [line for line in app.daemon.log().splitlines() if "level=warning event=work." in line and "intake_workers" not in line]
+    equal([one for one in (*problems, *warnings) if "too few priorities" not in str(one)], [])
 
 
-def _order(arguments, properties, long_ms, is_held_back):
+def _order(arguments, properties, long_ms, is_held_back, why="could expire"):
     with Application() as app:
         app.declare_intake(arguments)
         app.start_daemon(is_managed=True)
@@ -27,7 +27,7 @@ def _order(arguments, properties, long_ms, is_held_back):
         for number, body in enumerate(BODIES):
             app.publish([body], type="short" if number % 3 else "long", **properties)
         if is_held_back:
-            wait_until(lambda: "could expire" in app.daemon.status()["work"]["in_order"], what=app.daemon.status)
+            wait_until(lambda: why in app.daemon.status()["work"]["in_order"], what=app.daemon.status)
         _assert_healthy(app)
         bodies = [body for _, _, body in harness.get_all(app.v.channel, WORK)]
         equal(sorted(bodies), sorted(BODIES))
@@ -36,6 +36,15 @@ def _order(arguments, properties, long_ms, is_held_back):
 
 def short_jobs_overtake_only_while_the_backlog_is_far_from_the_deadline():
     side_by_side([(_order, *life, long_ms, long_ms > 1000) for life in LIVES for long_ms in (1000, AN_HOUR_MS // 2)])
+
+
+def short_jobs_do_not_overtake_a_backlog_in_which_requeues_could_use_up_their_deliveries():
+    """A work queue with a length limit has no way back, so it cannot give a job a second set. The other one can."""
+    if not (4, 0) <= harness.rabbitmq_version() < (4, 3):
+        raise harness.Skip("only RabbitMQ 4.0 to 4.2 let a job overtake and count its nacks")
+    bounded = {**QUORUM, "x-max-length": 1_000_000, "x-overflow": "reject-publish"}
+    side_by_side([(_order, bounded, {}, 1000, False), (_order, bounded, {}, 600_000, True, "delivery limit"),
+                  (_order, QUORUM, {}, 600_000, False)])
 
 
 def _leaves(arguments, properties, obstacle):

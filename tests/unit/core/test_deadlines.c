@@ -186,19 +186,37 @@ START_TEST(a_new_replica_learns_the_age_of_the_backlog_from_the_others)
 }
 END_TEST
 
+START_TEST(jobs_overtake_only_while_the_backlog_fits_into_a_quarter_of_the_patience)
+{
+    struct flow f = idle();
+    f.facts.patience = 4 * MINUTE;
+    add_backlog(&f, 50); /* 2 s until a worker is free, and 50 s for the work */
+    ck_assert_int_eq(choose(&f, mail), DEADLINES_ANY);
+    f.now += 10 * MONO_S;
+    ck_assert_int_eq(choose(&f, mail), DEADLINES_LAST);
+    ck_assert_int_eq(choose(&f, expiring_export), DEADLINES_LAST);
+    ck_assert(deadlines_are_surely_tight(&f.d, f.now) && !deadlines_are_pending(&f.d, f.now));
+
+    deadlines_reported(&f.d, publish(&f, mail, DEADLINES_FIRST), f.now);
+    ck_assert_int_eq(choose(&f, mail), DEADLINES_ANY);
+}
+END_TEST
+
 Suite *suite(void)
 {
-    const TTest *const tests[] = {mails_overtake_until_a_quarter_of_the_life_is_used,
-                                  age_makes_a_job_tight_and_its_expiry_ends_that,
-                                  a_later_report_of_the_last_level_shows_that_a_job_has_started,
-                                  a_tight_job_goes_first_and_holds_nothing_back,
-                                  a_job_that_could_expire_at_the_head_does_not_jump_there,
-                                  each_unknown_job_takes_a_slot_for_ever,
-                                  without_deadlines_nothing_is_held_back,
-                                  inherited_jobs_are_tight_until_they_have_started,
-                                  a_new_deadline_goes_first_until_the_replicas_can_have_heard_of_it,
-                                  the_jobs_of_a_replica_stay_tight_when_it_has_left,
-                                  a_new_replica_learns_the_age_of_the_backlog_from_the_others,
-                                  NULL};
+    const TTest *const tests[] = {
+        mails_overtake_until_a_quarter_of_the_life_is_used,
+        age_makes_a_job_tight_and_its_expiry_ends_that,
+        a_later_report_of_the_last_level_shows_that_a_job_has_started,
+        a_tight_job_goes_first_and_holds_nothing_back,
+        a_job_that_could_expire_at_the_head_does_not_jump_there,
+        each_unknown_job_takes_a_slot_for_ever,
+        without_deadlines_nothing_is_held_back,
+        inherited_jobs_are_tight_until_they_have_started,
+        a_new_deadline_goes_first_until_the_replicas_can_have_heard_of_it,
+        the_jobs_of_a_replica_stay_tight_when_it_has_left,
+        a_new_replica_learns_the_age_of_the_backlog_from_the_others,
+        jobs_overtake_only_while_the_backlog_fits_into_a_quarter_of_the_patience,
+        NULL};
     return suite_of("deadlines", tests);
 }
