@@ -126,7 +126,7 @@ static bool is_hindered(struct world *w, const struct replica *r)
                   (r->is_drained || r->on[FAULT_RULE] || r->on[FAULT_SHADOW] || r->on[FAULT_PAUSE]);
     bool is_deserted = r->n_waiting > 0 && r->n_running == 0 && !has_any_worker(w, r) &&
                        is_recent(w, w->disturbed_at, w->options.idle_after);
-    mono_t noticed_after = NOTICED_AFTER + 15 * MONO_S; /* an idle queue is counted that rarely */
+    mono_t noticed_after = NOTICED_AFTER + (w->options.has_few_queues ? 0 : 15 * MONO_S);
     if (!r->is_running)
         return false;
     return r->frozen_until > w->now || is_unheard(w, r) || drains || is_deserted ||

@@ -115,12 +115,13 @@ static void make_options(struct world *w)
     o->per_worker = world_chance(w, 30) ? 4 : 32;
     o->idle_after = world_chance(w, 95) ? 5 * MONO_S : 0;
     o->always = world_chance(w, 3);
-    world_skip_draw(w);
+    o->has_few_queues = !world_chance(w, 15);
     w->window_bytes = world_chance(w, 10) ? SMALL_WINDOW : 1 << 20;
     TRACE(w,
-          "OPTIONS replicas=%u window=%u deep=%u per_worker=%u bytes=%u idle_after=%ds always=%d",
+          "OPTIONS replicas=%u window=%u deep=%u per_worker=%u bytes=%u idle_after=%ds always=%d "
+          "few_queues=%d",
           w->n_replicas, o->window, o->deep_window, o->per_worker, (unsigned)w->window_bytes,
-          (int)(o->idle_after / MONO_S), o->always);
+          (int)(o->idle_after / MONO_S), o->always, o->has_few_queues);
 }
 
 /* ---- workers ---- */

@@ -6,9 +6,9 @@
  * whole second exceeds the highest figure of that second.
  *
  * The daemon polls the count once a second, so it misses a tool that consumes for less than 2 s or uses basic.get. An idle
- * queue is polled every 15 s, and a stall can be noticed that much later. No consumer counts as foreign during an
- * alarm. A poll counts as a use of a classic queue, so one that is known to expire is not polled while it has no workers, and its
- * backlog then comes from the management API.
+ * queue is polled every 15 s if it has no workers or is one of many, and a stall can be noticed that much later. No consumer counts
+ * as foreign during an alarm. A poll counts as a use of a classic queue, so one that is known to expire is not polled while it has
+ * no workers, and its backlog then comes from the management API.
  *
  * The consumers that this daemon has lost with a node are known too, its own and its workers' (core/stale_consumers), and the other
  * replicas are told of them. They must be recognised within 30 s of the lost connection. The deduction ends when the count has

@@ -148,6 +148,18 @@ START_TEST(it_sleeps_after_idle_after_without_workers)
 }
 END_TEST
 
+/* A standby consumer at RabbitMQ would get the next burst, although a worker of the proxy is free. */
+START_TEST(an_idle_queue_of_a_few_notices_a_foreign_consumer_within_seconds)
+{
+    begin();
+    options.has_few_queues = true;
+    limit_for(1);
+    ck_assert_int_eq(after_ms(20000)->state, HOLD_HOLDING);
+    n_foreign = 1;
+    ck_assert_int_eq(after_ms(2500)->obstacle, HOLD_FOREIGN);
+}
+END_TEST
+
 START_TEST(jobs_that_go_back_after_the_last_worker_are_counted_soon)
 {
     begin();
@@ -1365,6 +1377,7 @@ Suite *suite(void)
         idle_workers_are_no_stall_while_paused_jobs_are_put_aside,
         during_a_pause_it_sleeps_only_when_a_job_could_start_or_a_replica_has_workers,
         jobs_that_go_back_after_the_last_worker_are_counted_soon,
+        an_idle_queue_of_a_few_notices_a_foreign_consumer_within_seconds,
         a_new_pause_wakes_it_until_a_job_could_start,
         a_pause_does_not_wake_it_without_a_lane_or_if_the_queue_expires,
         the_intake_of_another_replica_is_no_worker,
