@@ -6,13 +6,14 @@
  * The sidecar has only the jobs that it is forwarding, so a fault costs only those a delivery. A forwarded job is a new
  * message, whose count starts at 0 and falls under the work queue's limit.
  *
- * A new process cannot tell that a job has been returned without taking it, so each crash of a loop can strike the same job. It
- * takes such jobs first and one at a time, so the crash must come within the round trip in which the job is forwarded.
+ * A new process cannot tell that a job has been returned without taking it, and that job may be what kills it. Returned jobs come
+ * first, so a process keeps a *crash mark* until it is past them (sidecar/crash_mark.h). One that finds the mark steps aside until the
+ * workers have emptied the intake. So a crash loop costs a job at most two deliveries for each replica.
  *
- * The limit must be at least 10, and above the number of replicas. Otherwise the sidecar stops forwarding, with the obstacle
+ * The limit must be at least 10, and twice the number of replicas. Otherwise the sidecar stops forwarding, with the obstacle
  * `delivery_limit`. It goes on if some workers consume only the work queue, because those workers would get no jobs otherwise.
  *
- * A limit is *low* if even a rollout could use it up: it is below 3, or not above the number of replicas. The sidecar then logs
+ * A limit is *low* if it is below 3, or below twice the number of replicas. The sidecar then logs
  * `intake.limited`, takes at most 16 jobs at a time, and none while the work queue is known to be full. That is not done above
  * such a limit, because it cancels subscriptions, whose jobs a quorum queue strands if the node then fails.
  */
@@ -22,6 +23,20 @@
 #define TOO_MANY_FOR   (60 * MONO_S) /* longer than a replica's restart */
 
 enum { LOW_LIMIT = 2 };
+
+/* A busy quorum queue answers with zeros, also for its consumers. */
+static bool is_past_returns(const struct forward_facts *f)
+{
+    const struct forward_intake *i = &f->intake;
+    bool is_empty = f->has_new_count && i->ready == 0 && i->consumers > 0;
+    return i->is_classic || (!i->has_returned && (is_empty || i->has_taken_new_job));
+}
+
+bool forward_needs_crash_mark(const struct forward *state, const struct forward_decision *d)
+{
+    const struct forward_deliveries *deliveries = &state->deliveries;
+    return deliveries->may_crash_again || (!deliveries->is_past_returns && d->limit > 0);
+}
 
 void forward_follow_deliveries(struct forward_deliveries *d, const struct forward_facts *f,
                                mono_t now)
@@ -33,10 +48,13 @@ void forward_follow_deliveries(struct forward_deliveries *d, const struct forwar
         d->too_many_until = 0;
     d->limit = limit;
 
-    if (f->replicas.n + 1 < limit)
+    if (f->replicas.n + 1 <= limit / 2)
         d->enough_at = now;
     else if (now - d->enough_at >= TOO_MANY_AFTER || now - d->started_at < TOO_MANY_AFTER)
         d->too_many_until = now + TOO_MANY_FOR;
     d->delivery_limit_is_low = limit <= LOW_LIMIT || now < d->too_many_until;
-    d->is_unsafe = d->delivery_limit_is_low || limit < FORWARD_LEAST_DELIVERY_LIMIT;
+    d->is_past_returns = d->is_past_returns || is_past_returns(f);
+    d->may_crash_again = f->has_found_crash_mark && !d->is_past_returns;
+    d->is_unsafe =
+        d->delivery_limit_is_low || limit < FORWARD_LEAST_DELIVERY_LIMIT || d->may_crash_again;
 }

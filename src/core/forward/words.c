@@ -43,7 +43,10 @@ static const char *why(enum forward_obstacle obstacle, const struct forward_subj
         return "the queue has a single active consumer, and workers of two queues would run its "
                "jobs out of order";
     case FORWARD_DELIVERY_LIMIT:
-        return "the queue's delivery limit is so low that crashes of Harbinger could drop a job";
+        return s->may_crash_again ? "Harbinger has crashed as it took the queue's oldest jobs, and "
+                                    "more crashes could use up their deliveries"
+                                  : "the queue's delivery limit is so low that crashes of "
+                                    "Harbinger could drop a job";
     case FORWARD_NO_PRIORITIES:
         return "a quorum queue has no priorities before RabbitMQ 4.0, so forwarding would gain "
                "nothing";
@@ -105,8 +108,12 @@ void forward_words(enum forward_obstacle obstacle, const struct forward_subject 
     else if (obstacle == FORWARD_SINGLE_ACTIVE)
         fix = "remove the queue from Harbinger's configuration, because its jobs must keep their "
               "order";
+    else if (obstacle == FORWARD_DELIVERY_LIMIT && subject->may_crash_again)
+        fix = "find the cause, such as a job that is too large for Harbinger's memory. Harbinger "
+              "resumes when the workers have emptied the queue";
     else if (obstacle == FORWARD_DELIVERY_LIMIT)
-        fix = "raise the delivery limit to 10 or more, and above the number of replicas";
+        fix =
+            "raise the delivery limit to 10 or more, and to at least twice the number of replicas";
     else if (obstacle == FORWARD_NO_PRIORITIES)
         fix = "upgrade RabbitMQ, or use the proxy, or set work.type: classic (not replicated) and "
               "replace the work queue";

@@ -10,6 +10,7 @@ struct forward_subject {
     const char *loss, *loss_fix; /* how the work queue drops jobs; only for FORWARD_WORK_DROPS */
     const char *policy_fix;      /* only for FORWARD_UNSEEN_POLICIES */
     const char *stray;    /* names a worker that consumes only the intake; may be NULL or "" */
+    bool may_crash_again; /* only for FORWARD_DELIVERY_LIMIT */
     bool may_be_replicas; /* the intake's other consumers may be replicas that are not known */
 };
 

@@ -264,6 +264,7 @@ struct intake_view intake_view(const struct intake *i)
         .is_full = intake_is_full(i),
         .is_frozen = i->order.is_frozen,
         .is_off_limits = i->queue.off_limits,
+        .expects_returns = i->expects_returns,
         .leaves_returns = intake_leaves_returns(i),
         .keeps_spent = i->kept_at != 0 && clock_now() - i->kept_at < MONO_S,
         .suspended = i->redeliveries.n_suspended,

@@ -4,9 +4,12 @@ A test marked with `like_plain_rabbitmq` runs on plain RabbitMQ first, and must 
 """
 import collections
 import contextlib
+import os
+import tempfile
 
 import pika
-from rig import CLASSIC, INTAKE, QUORUM, WORK, Application, equal, forwarded_kinds, harness, like_plain_rabbitmq
+from generated.link import Link
+from rig import CLASSIC, INTAKE, QUORUM, WORK, Application, equal, forwarded_kinds, harness, like_plain_rabbitmq, wait_until
 
 TO_DLX = {"dead-letter-exchange": "dlx"}
 OWN_QUEUES = rf"(harbinger\.work\.)?{INTAKE}"
@@ -186,6 +189,39 @@ def a_job_that_has_spent_its_deliveries_before_its_turn_gets_a_second_set_and_ke
         assert (update.properties.priority or 0) <= 4, "the update overtakes again"
         worker.finish(update)
         equal(_fail_until_dead(app, worker), (11, [("export", "order", INTAKE, "delivery_limit", 1)]))
+
+
+def a_crash_loop_costs_a_job_two_deliveries():
+    """Each daemon dies as it forwards the job, and the worker is too busy to save that."""
+    kind, = forwarded_kinds([QUORUM])
+    with tempfile.TemporaryDirectory() as folder, Link(harness.amqp_port()) as link, Application(kind=kind) as app:
+        _declare(app, {"x-delivery-limit": 10})
+        settings = {"amqp.uri": app.v.uri(port=link.port), "snapshot.path": f"{folder}/snapshot"}
+        app.start_daemon(settings)
+        worker = app.start_worker()
+        app.stop_daemon()
+        app.enqueue(["in hand"])
+        in_hand = worker.take()
+        link.hold_at(b"deadly", 1)
+        app.start_daemon(settings)
+        equal(app.await_decision(), "", "the obstacle")
+        app.enqueue(["deadly"])
+
+        def has_stepped_aside():
+            return app.daemon.status()["work"]["obstacle"] == "delivery_limit"
+
+        while wait_until(lambda: link.is_holding or has_stepped_aside(), what="the job's next delivery") and link.is_holding:
+            app.kill_daemon()
+            link.is_holding = False
+            app.start_daemon(settings)
+            equal(app.v.unsettled(INTAKE), 2, "the jobs that are left")
+        assert "has crashed" in app.daemon.status()["work"]["why"], app.daemon.status()
+        worker.finish(in_hand)
+        job = worker.take()
+        equal((job.body, job.properties.headers["x-delivery-count"]), (b"deadly", 2))
+        worker.finish(job)
+        app.await_obstacle("")
+        assert not os.path.exists(f"{folder}/snapshot.starting")
 
 
 def a_hidden_delivery_limit_above_the_default_ends_no_job_early():

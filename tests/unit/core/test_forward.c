@@ -662,19 +662,51 @@ START_TEST(too_many_replicas_step_aside_unless_one_has_only_crashed)
     struct replica r = forwarding_to(2);
     r.facts.intake.has_delivery_limit = true;
     r.facts.intake.delivery_limit = 10;
-    r.facts.replicas.n = 8;
+    r.facts.replicas.n = 4;
     pass(&r, 10);
-    r.facts.replicas.n = 9;
+    r.facts.replicas.n = 5;
     pass(&r, 6);
     ck_assert(forwards_all(&r));
     pass(&r, 2);
     ck_assert(is_stopped_by(&r, FORWARD_DELIVERY_LIMIT));
-    r.facts.replicas.n = 8;
+    r.facts.replicas.n = 4;
     pass(&r, 50);
     ck_assert(is_stopped_by(&r, FORWARD_DELIVERY_LIMIT));
     r.facts.intake.delivery_limit = 11;
     pass(&r, 4);
     ck_assert(forwards_all(&r));
+}
+END_TEST
+
+START_TEST(the_crash_mark_lasts_until_the_returned_jobs_are_forwarded)
+{
+    struct replica r = replica_with(2, 0);
+    r.facts.intake.ready = 50;
+    pass(&r, 3);
+    ck_assert(!forward_needs_crash_mark(&r.state, &r.d));
+    set_consumers(&r, 2, 2);
+    pass(&r, 4);
+    ck_assert(forwards_all(&r) && forward_needs_crash_mark(&r.state, &r.d));
+    r.facts.intake.has_returned = r.facts.intake.has_taken_new_job = true;
+    count(&r);
+    ck_assert(forward_needs_crash_mark(&r.state, &r.d));
+    r.facts.intake.has_returned = false;
+    count(&r);
+    ck_assert(!forward_needs_crash_mark(&r.state, &r.d));
+}
+END_TEST
+
+START_TEST(a_process_that_finds_the_crash_mark_waits_for_an_empty_intake)
+{
+    struct replica r = replica_with(2, 2);
+    r.facts.has_found_crash_mark = true;
+    r.facts.intake.ready = 1;
+    pass(&r, 100);
+    ck_assert(is_stopped_by(&r, FORWARD_DELIVERY_LIMIT) && r.n_stops == 0);
+    ck_assert(forward_needs_crash_mark(&r.state, &r.d));
+    r.facts.intake.ready = 0;
+    pass(&r, 4);
+    ck_assert(forwards_all(&r) && !forward_needs_crash_mark(&r.state, &r.d));
 }
 END_TEST
 
@@ -975,6 +1007,8 @@ Suite *suite(void)
         a_lost_subscription_waits_for_a_probe_and_for_room,
         a_work_queue_that_others_fill_further_has_room_once_it_shrinks,
         too_many_replicas_step_aside_unless_one_has_only_crashed,
+        the_crash_mark_lasts_until_the_returned_jobs_are_forwarded,
+        a_process_that_finds_the_crash_mark_waits_for_an_empty_intake,
         a_low_limit_starves_no_worker_of_only_the_work_queue,
         jobs_stay_in_the_intake_while_the_work_queue_would_drop_them,
         too_few_workers_do_not_keep_a_work_queue_that_drops_jobs_open,
