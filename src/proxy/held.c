@@ -168,6 +168,7 @@ static int submit(struct backend *backend, struct delivery *d, const struct job 
         p->held.refused = true;
         return r;
     }
+    job_source_note_expiration(&p->source, &d->message);
     d->cookie = m.message;
     p->held.n_deliveries++;
     hb_broker_set_failed_attempts(broker_of(p), m.message, d->failures);

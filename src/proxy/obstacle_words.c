@@ -30,7 +30,7 @@ struct obstacle_words obstacle_words_usual(enum hold_obstacle obstacle)
         [HOLD_REPLICA] = {"another replica passes its workers to RabbitMQ",
                           .fix = "its /status says why"},
         [HOLD_IDLE] = {"no workers"},
-        [HOLD_OLD_BACKLOG] = {"jobs have waited for an unknown part of the queue's TTL",
+        [HOLD_OLD_BACKLOG] = {"jobs have waited for an unknown part of their TTL",
                               .fix = "Harbinger will hold the jobs once this backlog is done"},
     };
     return words[obstacle];

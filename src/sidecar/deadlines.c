@@ -2,6 +2,7 @@
 #include "base/num.h"
 #include "config/work_queue.h"
 #include "core/predict/hindsight.h"
+#include "queue/intake/message_job.h"
 #include "sidecar/sidecar_internal.h"
 
 /* A queue whose backlog hovers at the bound would otherwise fill the log. */
@@ -55,18 +56,11 @@ void sidecar_follow_deadlines(struct sidecar *s, mono_t now)
     deadlines_follow(&s->deadlines.rule, &facts, now);
 }
 
-/* A Celery task also has its deadline as a date, which its worker checks. */
-static bool is_checked_by_worker(const struct message *m)
-{
-    struct props props = message_props(m);
-    return props_header_text(&props, text_of("task")).n > 0 &&
-           props_header_text(&props, text_of("expires")).n > 0;
-}
-
 bool sidecar_meets_old_job(struct sidecar *s, const struct delivery *d, mono_t now)
 {
     if (s->decision.safe_life == 0 || !delivery_has_expiration(d) ||
-        delivery_lives_for(d, now) >= s->decision.safe_life || is_checked_by_worker(&d->message))
+        delivery_lives_for(d, now) >= s->decision.safe_life ||
+        message_deadline_is_checked(&d->message))
         return false;
     s->deadlines.has_met_old_job = true;
     return true;

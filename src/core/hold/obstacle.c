@@ -27,8 +27,8 @@
  *   replica     Another replica passes its workers, which would starve if this one held the backlog. At once.
  *   removed     A reload has removed the queue. At once.
  *   idle        There has been no worker for intake.idle_after.
- *   old_backlog The queue has a TTL, and the jobs that wait in RabbitMQ may be older than a twentieth of it. Holding does not begin,
- *               unless a kind is limited or paused.
+ *   old_backlog The queue or its recent jobs have a TTL, and the jobs that wait in RabbitMQ may be older than a twentieth of it.
+ *               Holding does not begin, unless a kind is limited or paused.
  *   stopping    The daemon is stopping.
  *
  * intake.hold: always overrides shadow, foreign, replica and old_backlog. A replica does not stop holding for lack of workers with that option or

@@ -60,3 +60,10 @@ struct job message_job(const struct message *m, const char *queue, const char *w
         .next_header = job_next_header,
     };
 }
+
+bool message_deadline_is_checked(const struct message *m)
+{
+    struct props props = message_props(m);
+    return props_header_text(&props, text_of("task")).n > 0 &&
+           props_header_text(&props, text_of("expires")).n > 0;
+}

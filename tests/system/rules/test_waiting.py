@@ -1,4 +1,6 @@
 """The rules for waiting jobs also cover those that wait in Harbinger: TTL, length limits, priorities and purges."""
+import time
+
 from stage import CLASSIC, QUORUM, everywhere, harness, proxied, refusal
 from harness import equal, wait_until
 
@@ -38,6 +40,26 @@ def a_backlog_from_before_the_start_is_left_to_rabbitmq_which_knows_its_age(stag
     wait_until(lambda: stage.daemon.status()["hold"]["obstacle"] == "old_backlog" and stage.ready() == len(STALE) - 1,
                what=stage.daemon.log)
     equal(stage.daemon.status()["problems"], [], "problems")
+    equal([job.ack(), *worker.work(len(STALE) - 1)], STALE)
+    stage.daemon.wait_serving()
+
+
+@proxied()
+def jobs_with_an_expiration_that_have_waited_for_a_worker_are_left_to_rabbitmq(stage):
+    stage.declare()
+    stage.start({"intake.idle_after": "1s"})
+    worker = stage.worker()
+    stage.publish(["brief"], expiration="60000")
+    worker.take().ack()
+    worker.close()
+    wait_until(lambda: stage.daemon.status()["hold"]["obstacle"] == "idle" and stage.daemon.status()["hold"]["state"] == "passing",
+               what=stage.daemon.log)
+    stage.publish(STALE, expiration="3600000")
+    time.sleep(4)  # The backlog must be older than a twentieth of the first job's life.
+    worker = stage.worker()
+    job = worker.take()
+    wait_until(lambda: stage.daemon.status()["hold"]["obstacle"] == "old_backlog" and stage.ready() == len(STALE) - 1,
+               what=stage.daemon.log)
     equal([job.ack(), *worker.work(len(STALE) - 1)], STALE)
     stage.daemon.wait_serving()
 
