@@ -7,6 +7,7 @@
     crew.py         starts the workers of each library
     celery_app.py   the Celery worker
     remote.py       Celery's remote control
+    site.py         a run's queues, producer and daemon
     play.py         plays a scenario on plain RabbitMQ or with the sidecar
     promises.py     counts in the two records, and has the table of the differences that remain
 

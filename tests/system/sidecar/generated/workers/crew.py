@@ -1,6 +1,7 @@
 """Starts the workers of each library. A worker's handlers call perform(name), which says how the job ends.
 
-`driver` is as in tests/workers/contract/drivers.py. A worker has `process` and output(). Use it with `with`.
+`driver` is as in tests/workers/contract/drivers.py. A worker has `process`, output() and retire(), which ends it cleanly once
+its running jobs have ended. Use it with `with`, which kills it.
 """
 import concurrent.futures
 import contextlib
@@ -70,6 +71,10 @@ class CeleryWorker(contextlib.ExitStack):
             os.killpg(self.process.pid, signal.SIGKILL)
         self.process.wait()
 
+    def retire(self):
+        self.process.terminate()
+        self.process.wait(120)
+
     def output(self):
         return (self._folder / "log").read_text(encoding="utf-8", errors="replace").splitlines()
 
@@ -85,13 +90,14 @@ class PuppetWorker(contextlib.ExitStack):
         self._perform, self._lock = perform, threading.Lock()
         self._slots = concurrent.futures.ThreadPoolExecutor(scenario.slots)
         self.callback(self._slots.shutdown, wait=False, cancel_futures=True)
-        intake, = scenario.intakes
         settings = {"prefetch": "auto"} if scenario.prefetch == "auto" else {}
-        self._puppet = self.enter_context(Puppet(driver.plain if is_plain else driver.packaged, queues=intake, **settings))
+        command = driver.plain if is_plain else driver.packaged
+        self._puppet = self.enter_context(Puppet(command, queues=",".join(scenario.intakes), **settings))
         self.process = self._puppet.process
         self._puppet.connect(uri)
         self._puppet.do("qos", scenario.own_prefetch)
-        self._puppet.do("consume", intake, *["block"] * (scenario.pool == "serial"))
+        for intake in scenario.intakes:
+            self._puppet.do("consume", intake, *["block"] * (scenario.pool == "serial"))
         threading.Thread(target=self._dispatch, daemon=True).start()
 
     def _dispatch(self):
@@ -107,8 +113,15 @@ class PuppetWorker(contextlib.ExitStack):
         with self._lock:
             self._puppet.do(command)
 
+    def retire(self):
+        self._slots.shutdown(cancel_futures=True)
+        self._puppet.end()
+
     def output(self):
         return self._puppet.stderr
+
+
+Worker = CeleryWorker | PuppetWorker
 
 
 def start(scenario, *arguments):

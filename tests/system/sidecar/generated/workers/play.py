@@ -13,17 +13,14 @@ An operator's commands come between the two. A sick worker shows itself after th
 import datetime
 import functools
 import json
-import pathlib
-import subprocess
-import tempfile
 import time
 
-import pika
-from rig import Application, equal, harness, wait_until
+from rig import harness, wait_until
 
 from . import crew, jobs, promises
 from .floor import Floor
 from .remote import QUESTIONS, Remote
+from .site import Site
 from .tap import Tap
 
 DELAY_S = 0.05  # of the slower link, in each direction
@@ -37,15 +34,13 @@ class Stalled(Exception):
     """The run cannot go on. What it has recorded so far is still judged."""
 
 
-class Run(Application):
+class Run(Site):
     """`driver` starts the library's worker, as in tests/workers/contract/drivers.py."""
 
     def __init__(self, scenario, driver, is_plain):
-        super().__init__(is_plain)
-        self.scenario, self.driver, self.plan = scenario, driver, jobs.plan(scenario)
-        self.queues = [self.with_queue(intake) for intake in scenario.intakes]
-        self.folder = pathlib.Path(self.enter_context(tempfile.TemporaryDirectory(prefix="harbinger-generated.")))
-        self.floor, self.workers, self.taps, self.all_daemons = Floor(), [], [], []
+        super().__init__(scenario, is_plain)
+        self.driver, self.plan = driver, jobs.plan(scenario)
+        self.floor, self.workers, self.taps = Floor(), [], []
         self.producer = None  # as the daemon's keys name it
         self.gain = ""  # what `harbinger gain` has said, once the daemon had the problem large_prefetch
         self.callback(self.floor.set_gate, True)
@@ -59,21 +54,6 @@ class Run(Application):
         return "".join(daemon.log() for daemon in self.all_daemons) + f"{workers}{self.gain}the record: {record}\n"
 
     # ---- the daemon
-
-    def harbinger(self, *words):
-        done = subprocess.run([harness.BUILD / "src/cli/harbinger", *words], cwd=self.folder, capture_output=True, text=True,
-                              timeout=120, check=False)
-        equal(done.returncode, 0, f"the exit code of {words[0]}, which says {done.stdout}{done.stderr}")
-        return done.stdout
-
-    def start_sidecar(self):
-        if not self.is_plain:
-            settings = {"mode": "predictive", "intake.ignore_rules": None, "snapshot.path": self.folder / "snapshot"}
-            self.all_daemons.append(self.start_daemon(settings, config=self.folder / "harbinger.yaml"))
-
-    def await_forwarding(self):
-        for queue in self.queues:
-            equal(queue.await_decision(), "", f"the obstacle of {queue.intake}")
 
     def report(self, lessons, n_each):
         """A lesson is a kind and the members that name its job. Returns when each queue has learned `n_each` more durations."""
@@ -105,9 +85,8 @@ class Run(Application):
         return {problem["problem"] for queue in self.queues for status in queue.statuses() for problem in status["problems"]}
 
     def is_prefetch_named(self):
-        address = self.daemon.log().rpartition("event=http.up address=")[2].split()[0]
         if "large_prefetch" in self.problems():
-            self.gain = self.harbinger("gain", "--http", address)
+            self.gain = self.ask("gain")
         return "prefetch" in self.gain
 
     # ---- workers
@@ -120,12 +99,7 @@ class Run(Application):
         self.taps.append(tap)
         self.workers.append(self.enter_context(crew.start(self.scenario, self.driver, self.is_plain, self.v.uri(port=tap.port),
                                                           functools.partial(self.floor.perform, number))))
-
-        def has_subscribed():
-            consumers = queue.consumers()
-            return consumers.n_intake_workers > number and (self.is_plain or consumers.n_work_workers > number)
-        for queue in self.queues:
-            wait_until(has_subscribed, 120, lambda: f"the worker's consumers: {self.workers[number].output()[-9:]}")
+        self.await_workers(number + 1, self.workers[number])
         self.await_forwarding()
 
     def await_full_slots(self):
@@ -150,14 +124,11 @@ class Run(Application):
     # ---- jobs
 
     def send(self, job):
-        body, properties = job.name, {"message_id": job.name, "type": job.kind, "delivery_mode": 2}
-        if self.scenario.library == "celery":
-            body, headers = "[[], {}, {}]", {"task": job.kind, "id": job.name}
-            if job.kind in jobs.COUNTDOWNS and job.name != "lesson":
-                due = datetime.datetime.now(datetime.timezone.utc) + datetime.timedelta(seconds=jobs.COUNTDOWNS[job.kind])
-                headers["eta"] = due.isoformat()
-            properties.update(content_type="application/json", content_encoding="utf-8", correlation_id=job.name, headers=headers)
-        self.v.channel.basic_publish("", job.queue, body, pika.BasicProperties(**properties))
+        headers = {}
+        if job.kind in jobs.COUNTDOWNS and job.name != "lesson":
+            due = datetime.datetime.now(datetime.timezone.utc) + datetime.timedelta(seconds=jobs.COUNTDOWNS[job.kind])
+            headers["eta"] = due.isoformat()
+        self.send_job(job.name, job.kind, job.queue, headers)
 
     def submit(self, backlog):
         for job in backlog:
@@ -184,23 +155,16 @@ class Run(Application):
             raise Stalled(f"{len(left)} jobs did not run, and RabbitMQ has {self.n_in_queues()}: "
                           f"{' '.join(job.name for job in left[:5])}")
 
-    def n_in_queues(self):
-        return sum(harness.message_count(name, self.v.name) for queue in self.queues for name in (queue.intake, queue.work))
-
     # ---- the story
 
     def begin(self):
         if self.scenario.queue == "default-quorum":
             harness.evaluate(f'ok = rabbit_vhost:update_metadata(<<"{self.v.name}">>, #{{default_queue_type => <<"quorum">>}}, '
                              '<<"test">>).')
-        for intake in self.scenario.intakes:
-            self.v.declare(intake, crew.queue_arguments(self.scenario))
-        if self.scenario.library == "celery":  # as earlier workers have left it
-            self.v.channel.exchange_declare("celeryev", "topic", durable=True)
+        self.declare_queues()
         if not self.is_plain:
-            self.harbinger("init", "--backend", "sidecar", "--uri", self.v.uri(),
-                           "--management", f"http://127.0.0.1:{harness.management_port()}",
-                           *(f"--queue={name}" for name in self.scenario.intakes))
+            self.write_configuration(harness.amqp_port(), harness.management_port())
+            self.write_mode("predictive")
             self.start_sidecar()
             self.teach()
         self.submit(self.plan.waiting)
