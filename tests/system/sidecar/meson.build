@@ -28,5 +28,7 @@ foreach name, options : {'generated': ['--only', 'rules', '--at-once', '7'],
       '--conf', 'collect_statistics_interval = 1000', python.full_path(), files('test_generated.py')] + options,
     suite: ['clients', 'sidecar'], protocol: 'tap', env: live_env, timeout: 600, priority: 2, depends: [harbinger_cli, harbingerd])
 endforeach
-test('generator', needs, args: ['rabbitmq', python.full_path(), files('test_generator.py')],
-  suite: 'script', protocol: 'tap', env: live_env, timeout: 60)
+foreach name : ['figures_judge', 'generator']
+  test(name, needs, args: ['rabbitmq', python.full_path(), files('test_@0@.py'.format(name))],
+    suite: 'script', protocol: 'tap', env: live_env, timeout: 60)
+endforeach

@@ -44,12 +44,13 @@ import packaged  # noqa: E402
 import scripted  # noqa: E402
 from harness import equal, wait_until  # noqa: E402
 from later_rabbit import LaterRabbit  # noqa: E402
+from proxy import Proxy  # noqa: E402
 from puppet import Puppet  # noqa: E402
 from vhost import INTAKE, PARKED, QUORUM, RELEASED_PERMISSIONS, WORK, Vhost, erlang  # noqa: E402
 
 __all__ = ["CLASSIC", "INTAKE", "KINDS", "PARKED", "QUORUM", "RELEASED_PERMISSIONS", "WORK", "Application", "DeadLetter",
-           "LaterRabbit", "Puppet", "Vhost", "Worker", "drivers", "equal", "erlang", "evaluate", "forwarded_kinds", "harness",
-           "like_plain_rabbitmq", "packaged", "side_by_side", "wait_until"]
+           "LaterRabbit", "Proxy", "Puppet", "Vhost", "Worker", "drivers", "equal", "erlang", "evaluate", "forwarded_kinds",
+           "harness", "like_plain_rabbitmq", "packaged", "side_by_side", "wait_until"]
 
 CLASSIC: dict = {}
 KINDS = (CLASSIC, QUORUM)

@@ -1,10 +1,10 @@
 """Plays generated scenarios on plain RabbitMQ and with the sidecar, and compares the two.
 
 The set `rules` varies the queue's rules, and compares each job's fate and properties. The set `workers` varies the workers, and
-counts what they hold and start.
+counts what they hold and start. The set `figures` compares what Harbinger says with a ledger that the jobs write.
 
-Without arguments it plays a fixed sample. A failure prints the command that repeats its scenario. The node needs the plugin
-rabbitmq_management; the script `compare` beside this file starts one.
+Without arguments it plays a fixed sample of the first two sets. A failure prints the command that repeats its scenario. The node
+needs the plugin rabbitmq_management; the script `compare` beside this file starts one.
 """
 import argparse
 import concurrent.futures
@@ -21,9 +21,11 @@ import traceback
 
 from generated import broker, differences, play, scenarios
 from generated.comparison import Comparison
+from generated.figures import judge, play as figures_play, scenarios as figures
 from generated.workers import play as workers_play, promises, scenarios as workers
 from rig import drivers, harness
 
+SETS = {"rules": scenarios, "workers": workers, "figures": figures}
 SAMPLE_SEED = 1
 MOST_FINDINGS = 12  # that are printed for a scenario
 MOST_MIB = 256  # eight times intake.window_bytes
@@ -87,11 +89,24 @@ def compare_workers(scenario, driver):
     return found
 
 
-def verdict(scenario, libraries):
+def compare_figures(scenario, driver, grades):
+    """Does what compare_rules does, and adds the grade of each figure to the list `grades`."""
+    with figures_play.Story(scenario, driver) as story:
+        own = judge.grade_all(story.play())
+        log = story.log()
+    grades += own
+    found = [str(grade) for grade in own if grade.word == "wrong"]
+    if found:
+        print(f"# the logs of {scenario}:\n{log}", file=sys.stderr, flush=True)
+    return found
+
+
+def verdict(scenario, libraries, grades):
     """The scenario's lines in TAP, with {} in place of its number."""
     started = time.monotonic()
     try:
-        compare = compare_workers if isinstance(scenario, workers.Scenario) else compare_rules
+        compare = {scenarios.Scenario: compare_rules, workers.Scenario: compare_workers,
+                   figures.Scenario: functools.partial(compare_figures, grades=grades)}[type(scenario)]
         found = compare(scenario, libraries.driver(scenario.library))
     except harness.Skip as reason:
         return [f"ok {{}} {scenario} # SKIP {reason}"]
@@ -109,25 +124,26 @@ def verdict(scenario, libraries):
 
 def generate(seed, only):
     """The whole set of this seed, or the sample if it is None."""
-    if seed is None:
-        of_rules, of_workers = scenarios.sample(SAMPLE_SEED), workers.sample(SAMPLE_SEED)
-    else:
-        of_rules, of_workers = scenarios.whole(seed), workers.whole(seed)
-    return of_rules * (only != "workers") + of_workers * (only != "rules")
+    if seed is None and only == "figures":
+        sys.exit("the set `figures` has no sample: add --whole SEED")
+    return [scenario for name, module in SETS.items() if only in (None, name) and (seed is not None or module is not figures)
+            for scenario in (module.sample(SAMPLE_SEED) if seed is None else module.whole(seed))]
 
 
 def chosen():
     """The scenarios that the command line asks for, and how many to play at once."""
     def scenario(text):
         try:
-            return (workers if text.split(",")[0] in workers.LIBRARIES else scenarios).parse(text)
+            first = text.split(",")[0]
+            return (workers if first in workers.LIBRARIES else figures if first in figures.PRODUCERS else scenarios).parse(text)
         except ValueError as error:
             raise argparse.ArgumentTypeError(str(error)) from error
 
     parser = argparse.ArgumentParser(prog="compare", description=__doc__)
     parser.add_argument("scenarios", nargs="*", type=scenario, metavar="SCENARIO",
-                        help=f"a value of each row: {','.join(scenarios.ROWS)}; or {','.join(workers.CELERY.rows)}")
-    parser.add_argument("--only", choices=("rules", "workers"), help="leave the other set out")
+                        help=f"a value of each row: {','.join(scenarios.ROWS)}; or {','.join(workers.CELERY.rows)}; "
+                             f"or {','.join(figures.TABLE.rows)}")
+    parser.add_argument("--only", choices=SETS, help="leave the other sets out")
     parser.add_argument("--whole", type=int, metavar="SEED", help="play the whole set, as this seed generates it")
     parser.add_argument("--list", action="store_true", help="print the scenarios, and play none")
     parser.add_argument("--at-once", type=int, default=12, metavar="N", help="play so many side by side (default: %(default)s)")
@@ -146,17 +162,19 @@ def main():
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # by an exception, so that all is cleaned up
     broker.hurry_the_node()
     print(f"1..{len(todo)}", flush=True)
-    n_failed = 0
+    n_failed, grades = 0, []
     with Libraries() as libraries, contextlib.ExitStack() as stack:
-        if any(isinstance(scenario, workers.Scenario) for scenario in todo):
+        if not all(isinstance(scenario, scenarios.Scenario) for scenario in todo):
             stack.enter_context(harness.permitted("global_qos"))  # each scenario's tap can deny it
         pool = concurrent.futures.ThreadPoolExecutor(at_once)
         stack.callback(pool.shutdown, cancel_futures=True)
-        futures = [pool.submit(verdict, scenario, libraries) for scenario in todo]
+        futures = [pool.submit(verdict, scenario, libraries, grades) for scenario in todo]
         for number, future in enumerate(concurrent.futures.as_completed(futures), 1):
             result, *comments = future.result()
             n_failed += result.startswith("not")
             print(result.replace("{}", str(number), 1), *comments, sep="\n", flush=True)
+    for line in judge.shares(grades):
+        print(f"# {line}")
     sys.exit(1 if n_failed else 0)
 
 

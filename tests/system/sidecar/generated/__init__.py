@@ -13,6 +13,7 @@
     fates.py         what that table allows in a job's runs and its end
     values.py        what it allows in a job's properties and headers
     workers/         the same for the rows about workers
+    figures/         compares what Harbinger says of the jobs with what really happens to them
 
 The handlers wait at a gate while a backlog is published, so counts decide and no duration does. ../compare plays the scenarios:
 
@@ -21,5 +22,5 @@ The handlers wait at a gate while a backlog is published, so counts decide and n
     compare classic,no-priorities,topic,long-ttl,own-policy,before,none,argument,pika,republish,nothing,shadow
     compare celery,threads,late,4,2,quorum,eta,restart
 
-A failure prints one of the last two forms, which repeats its scenario.
+A failure prints a form like the last two, which repeats its scenario.
 """

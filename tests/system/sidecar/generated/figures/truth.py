@@ -1,0 +1,134 @@
+"""The true values of the backlog's figures, from the ledger. The module is pure.
+
+Workers report once a second, and the daemon counts once a second. So a figure may describe any moment from LAG_S before the
+question until its answer, and its truth is the range of the values in that time. If the machine has stalled, that time is longer.
+"""
+import collections
+import math
+import typing
+
+from ..workers.scenarios import SLOTS
+from .ledger import Entry
+from .record import Answer, Record
+
+LAG_S, STEP_S = 2, 0.2
+
+
+class Range(typing.NamedTuple):
+    low: float
+    high: float
+
+    def __str__(self) -> str:
+        return f"{self.low:.1f} to {self.high:.1f}"
+
+
+def hull(ranges: typing.Iterable[Range]) -> Range:
+    lows, highs = zip(*ranges)
+    return Range(min(lows), max(highs))
+
+
+def _exactly(value: float) -> Range:
+    return Range(value, value)
+
+
+def lag_s(record: Record, answer: Answer) -> float:
+    """A job that has slept too long shows for how long the machine has stalled."""
+    return LAG_S + max((ended_at - began_at - entry.job.seconds for entry in record.own
+                        for began_at, ended_at, is_whole in entry.attempts
+                        if is_whole and answer.asked_at - LAG_S < ended_at and began_at < answer.asked_at), default=0)
+
+
+def times_of_leaving(record: Record) -> dict[str, float]:
+    """When each job has stopped waiting, at the latest. RabbitMQ counts an expired job until it reaches the queue's head,
+    which it has passed when a later job of its kind starts."""
+    left_by: dict[str, float] = {}
+    last_start = max(entry.began_at for entry in record.own if entry.has_run)
+    next_start: dict[tuple[str, str], float] = collections.defaultdict(lambda: last_start)
+    for entry in reversed(record.own):
+        line = entry.job.queue, entry.job.kind
+        if entry.has_run:
+            next_start[line] = entry.began_at
+        left_by[entry.job.name] = entry.began_at if entry.has_run else max(next_start[line], entry.expires_at)
+    return left_by
+
+
+class Moment:
+    """The jobs of a queue, or of one of its kinds, at one time. Each public method is the truth of a figure.
+
+    `_alive` has the jobs that wait and can still run, and `_queued` also the expired ones that RabbitMQ may still have.
+    """
+
+    def __init__(self, record: Record, entries: list[Entry], left_by: dict[str, float], now: float) -> None:
+        self._record, self._now = record, now
+        self._entries = [entry for entry in entries if entry.sent_at <= now]
+        self._queued = [entry for entry in self._entries if now < left_by[entry.job.name] and not entry.runs_at(now)]
+        self._alive = [entry for entry in self._queued if entry.has_run or now < entry.expires_at]
+        self._left_by = left_by
+
+    def waiting(self) -> Range:
+        return Range(len(self._alive), len(self._queued))
+
+    def backlog(self) -> Range:
+        """It leaves out the jobs in the worker's prefetch. The package keeps that within two for each slot."""
+        return Range(max(len(self._alive) - 2 * SLOTS, 0), len(self._queued))
+
+    def running(self) -> Range:
+        return _exactly(sum(entry.runs_at(self._now) for entry in self._entries))
+
+    def busy(self) -> Range:
+        return _exactly(sum(entry.runs_at(self._now) for entry in self._record.own))
+
+    def slots(self) -> Range:
+        is_away = any(name in ("leave", "outage") and began_at < self._now < ended_at
+                      for name, began_at, ended_at in self._record.events)
+        return _exactly(0 if is_away else SLOTS)
+
+    def oldest(self) -> Range:
+        return Range(*(self._now - entries[0].sent_at if entries else 0 for entries in (self._alive, self._queued)))
+
+    def work(self) -> Range:
+        """A job that is going to expire may count or not."""
+        return Range(sum(entry.ended_at - entry.began_at for entry in self._alive if entry.has_run),
+                     sum(entry.ended_at - entry.began_at if entry.has_run else entry.job.seconds for entry in self._queued))
+
+    def failures(self) -> Range:
+        """Since the daemon's start."""
+        since = max((event.ended_at for event in self._record.events_before(self._now) if event.name == "restart"), default=0)
+        return _exactly(sum(entry.job.fails and since < entry.ended_at <= self._now for entry in self._entries))
+
+    def expired(self) -> Range:
+        """In the work queue. Around an event, a job can expire in the intake instead."""
+        since = max((event.ended_at + LAG_S for event in self._record.events_before(self._now)), default=-math.inf)
+        dead = [entry for entry in self._entries if not entry.has_run and entry.expires_at <= self._now]
+        return Range(sum(since < entry.sent_at and self._left_by[entry.job.name] <= self._now for entry in dead), len(dead))
+
+    def done_in(self) -> Range:
+        """The forecast assumes that no other job arrives, so the time that such jobs have taken may count or not. If an event
+        comes first, the ledger does not show what would have happened, and the range has no upper end."""
+        if not self._queued:
+            return _exactly(0)
+        done_at = max(entry.ended_at if entry.has_run else self._left_by[entry.job.name] for entry in self._queued)
+        if any(self._now < event.began_at < done_at for event in self._record.events):
+            return Range(min(len(self._alive), STEP_S), math.inf)
+        last = max((entry for entry in self._alive if entry.has_run), key=lambda entry: entry.ended_at, default=None)
+        if not last:
+            return Range(0, done_at - self._now)
+        of_later_jobs = sum(entry.ended_at - entry.began_at for entry in self._record.own
+                            if self._now < entry.sent_at and entry.began_at < last.began_at)
+        return Range(max(last.ended_at - self._now - of_later_jobs / SLOTS, last.ended_at - last.began_at), done_at - self._now)
+
+
+class Truths:
+    """Those for one answer."""
+
+    def __init__(self, record: Record, answer: Answer) -> None:
+        self._record, self._left_by = record, times_of_leaving(record)
+        n_steps = math.ceil((answer.answered_at - answer.asked_at + lag_s(record, answer)) / STEP_S)
+        self._times = [answer.answered_at - step * STEP_S for step in range(n_steps + 1)]
+        self._moments: dict[tuple[str, str], list[Moment]] = {}
+
+    def of(self, what: str, queue: str, kind: str) -> Range:
+        if (queue, kind) not in self._moments:
+            entries = [entry for entry in self._record.own if entry.job.queue == queue and kind in ("", entry.job.kind)]
+            self._moments[queue, kind] = [Moment(self._record, entries, self._left_by, now) for now in self._times]
+        return hull(getattr(moment, what)() for moment in self._moments[queue, kind])
