@@ -54,6 +54,20 @@ void answer_print_name(const json_t *queue)
     answer_write_name(stdout, answer_text(queue, "queue"), answer_text(queue, "vhost"));
 }
 
+const char *answer_format_figure(const json_t *o, const char *member, char out[32])
+{
+    static const char *const marks[][2] = {
+        {"at_least", ">"}, {"at_most", "<"}, {"unknown", ""}, {0}};
+    const json_t *inexact = json_object_get(json_object_get(o, "inexact"), member);
+    char text[32] = "-";
+    if (json_is_number(json_object_get(o, member)) && strstr(member, "_ms") != NULL)
+        cli_format_ms(answer_number(o, member), text);
+    else if (json_is_number(json_object_get(o, member)))
+        snprintf(text, sizeof text, "%.0f", answer_number(o, member));
+    snprintf(out, 32, "%.1s%.30s", answer_words(marks, answer_text(inexact, "is")), text);
+    return out;
+}
+
 void answer_print_time(const json_t *key, const char *member)
 {
     char text[32] = "-";

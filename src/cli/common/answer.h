@@ -25,6 +25,10 @@ void answer_write_name(FILE *f, const char *name, const char *vhost);
 /* The same for an element, on standard output. */
 void answer_print_name(const json_t *queue);
 
+/* Writes a member that may be named in `inexact`: "66", ">66" for at least, "<66" for at most, or "-". It is a time if its name ends with
+ * _ms. Returns `out`. */
+const char *answer_format_figure(const json_t *o, const char *member, char out[32]);
+
 /* Prints a time of an element of /keys in 8 columns, or "-" if it is null or `key` is NULL. */
 void answer_print_time(const json_t *key, const char *member);
 /* The same for its mean and p99 duration. Without samples they are 0 in the answer, and are printed as "-". */

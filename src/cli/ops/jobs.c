@@ -29,22 +29,14 @@ static bool is_of_sidecar(const json_t *q)
     return json_is_object(json_object_get(q, "work"));
 }
 
-static const char *time_of(const json_t *o, const char *member, char out[32])
-{
-    if (!has(o, member))
-        return "-";
-    cli_format_ms(answer_number(o, member), out);
-    return out;
-}
-
 static void print_waiting(const json_t *row)
 {
-    char oldest[32], work[32], done[32];
-    double n = answer_number(row, "waiting");
+    char waiting[32], oldest[32], work[32], done[32];
     bool is_paused = has(row, "limit") && answer_number(row, "limit") == 0;
-    printf(" %8.0f %9s %9s %9s", n, time_of(row, "oldest_ms", oldest),
-           n > 0 ? time_of(row, "work_ms", work) : "-",
-           is_paused ? "paused" : time_of(row, "done_in_ms", done));
+    printf(" %8s %9s %9s %9s", answer_format_figure(row, "waiting", waiting),
+           answer_format_figure(row, "oldest_ms", oldest),
+           answer_number(row, "waiting") > 0 ? answer_format_figure(row, "work_ms", work) : "-",
+           is_paused ? "paused" : answer_format_figure(row, "done_in_ms", done));
     if (has(row, "running"))
         printf(" %8.0f", answer_number(row, "running"));
     puts("");
@@ -95,8 +87,8 @@ static void print_running(const json_t *q, size_t limit)
         cli_print_column(http_key_name(job), JOB_WIDTH);
         fputs(" ", stdout);
         cli_print_column(answer_text(job, "worker"), WORKER_WIDTH);
-        printf(" %9s %9s%s", time_of(job, "elapsed_ms", elapsed),
-               time_of(job, "estimate_ms", estimate),
+        printf(" %9s %9s%s", answer_format_figure(job, "elapsed_ms", elapsed),
+               answer_format_figure(job, "estimate_ms", estimate),
                json_is_true(json_object_get(job, "overdue")) ? "  overdue" : "");
         answer_print_text("\n  id ", job, "id");
         puts("");
@@ -155,29 +147,40 @@ static void print_failures(const json_t *q, size_t limit)
 
 static void print_slots(const json_t *q)
 {
+    char busy[32], slots[32];
     if (answer_number(q, "slots") > 0)
-        printf("\nWorker slots: %.0f of %.0f busy", answer_number(q, "running_jobs"),
-               answer_number(q, "slots"));
+        printf("Worker slots: %s of %s busy", answer_format_figure(q, "busy_slots", busy),
+               answer_format_figure(q, "slots", slots));
     else
-        fputs("\nWorker slots: 0 known", stdout);
+        fputs("Worker slots: 0 known", stdout);
     printf(", %.0f wanted.\n", ceil(answer_number(q, "wanted_slots")));
+}
+
+static void print_backlog(const json_t *q)
+{
+    char text[32];
+    bool is_bound = json_object_get(json_object_get(q, "inexact"), "done_in_ms") != NULL;
+    if (!has(q, "waiting_jobs")) {
+        puts("The backlog is not known.");
+        return;
+    }
+    printf("%s waiting", answer_format_figure(q, "waiting_jobs", text));
+    printf(", %s running", answer_format_figure(q, "running_jobs", text));
+    if (answer_number(q, "scheduled_jobs") > 0)
+        printf(", %.0f with an ETA", answer_number(q, "scheduled_jobs"));
+    if (answer_number(q, "waiting_work_ms") > 0)
+        printf("; %s of work", answer_format_figure(q, "waiting_work_ms", text));
+    if (answer_number(q, "done_in_ms") > 0)
+        printf(", done in %s%s", is_bound ? "" : "about ",
+               answer_format_figure(q, "done_in_ms", text));
+    puts("");
 }
 
 static void print_totals(const json_t *q)
 {
-    char text[32];
-    printf("%.0f waiting, %.0f running", answer_number(q, "waiting_jobs"),
-           answer_number(q, "running_jobs"));
-    if (answer_number(q, "scheduled_jobs") > 0)
-        printf(", %.0f with an ETA", answer_number(q, "scheduled_jobs"));
-    if (answer_number(q, "waiting_work_ms") > 0)
-        printf("; %s of work", time_of(q, "waiting_work_ms", text));
-    if (answer_number(q, "done_in_ms") > 0)
-        printf(", done in about %s", time_of(q, "done_in_ms", text));
+    print_backlog(q);
     if (has(q, "wanted_slots"))
         print_slots(q);
-    else
-        puts("\nRabbitMQ has not counted its jobs, so these figures may be too low.");
     if (answer_number(q, "replicas") > 1)
         printf("These totals cover %.0f replicas. The %s this one's jobs.\n",
                answer_number(q, "replicas"), is_of_sidecar(q) ? "kinds count" : "tables list");
@@ -197,10 +200,36 @@ static void print_labelled(const char *label, const char *text)
     cli_print_paragraph(text, WIDTH);
 }
 
+/* Adds each reason of the row's bounds and gaps to `whys`, which is a set. */
+static void collect_reasons(json_t *whys, const json_t *row)
+{
+    const char *member;
+    json_t *inexact;
+    json_object_foreach(json_object_get(row, "inexact"), member, inexact)(void)
+        json_object_set_new(whys, answer_text(inexact, "why"), json_null());
+}
+
+static void print_reasons(const json_t *q, size_t limit)
+{
+    const json_t *kinds = json_object_get(q, "kinds"), *piles = json_object_get(q, "elsewhere");
+    json_t *whys = json_object(), *unused;
+    const char *why;
+    collect_reasons(whys, q);
+    for (size_t i = 0; i < json_array_size(kinds) && i < limit; i++)
+        collect_reasons(whys, json_array_get(kinds, i));
+    for (size_t i = 0; i < json_array_size(piles); i++)
+        collect_reasons(whys, json_array_get(piles, i));
+    if (json_object_size(whys) > 0)
+        puts("\nSome figures are bounds (> and <) or missing (-), because:");
+    json_object_foreach(whys, why, unused) print_labelled("  ", why);
+    json_decref(whys);
+}
+
 static void print_obstacle(const json_t *work)
 {
     print_labelled("Not forwarding: ", answer_text(work, "why"));
     print_labelled("Fix: ", answer_text(work, "fix"));
+    print_labelled("The backlog is not sorted again: ", answer_text(work, "unsorted"));
 }
 
 static void print_queue(const json_t *q, size_t limit)
@@ -212,6 +241,7 @@ static void print_queue(const json_t *q, size_t limit)
     print_totals(q);
     print_failures(q, limit);
     print_kinds(q, limit);
+    print_reasons(q, limit);
     print_running(q, limit);
     print_workers(q, limit);
 }

@@ -285,6 +285,18 @@ struct crew_totals crew_count_end(const struct crew_count *count)
     return crew_totals(c);
 }
 
+static void add_load(struct crew_totals *sum, const struct crew_worker *w, uint32_t slots)
+{
+    uint32_t elsewhere = (uint32_t)minimum(w->counts.busy_elsewhere, slots - w->n_running);
+    sum->elsewhere += elsewhere;
+    sum->shared += w->pid != 0 ? elsewhere : 0;
+    if (!w->counts.has_prefetch || w->counts.slots == 0)
+        return;
+    uint32_t prefetch = (uint32_t)without(w->counts.prefetch, slots - elsewhere);
+    sum->prefetch += prefetch;
+    sum->prefetch_of_busy += w->n_running + elsewhere == slots ? prefetch : 0;
+}
+
 struct crew_totals crew_totals(const struct crew *c)
 {
     struct crew_totals sum = {0};
@@ -295,11 +307,13 @@ struct crew_totals crew_totals(const struct crew *c)
         uint32_t slots = clamped(maximum(maximum(w->counts.slots, w->n_running), 1));
         sum.workers++;
         sum.may_have_more = sum.may_have_more || !w->has_status || w->counts.slots == 0;
+        sum.hides_prefetch = sum.hides_prefetch || !w->counts.has_prefetch;
         sum.consumers += consumers_of(w);
         sum.packaged += w->has_status ? consumers_of(w) : 0;
         sum.slots += slots;
         sum.running += w->n_running;
         sum.hidden_slots += w->counts.has_busy ? 0 : slots - w->n_running;
+        add_load(&sum, w, slots);
     }
     return sum;
 }

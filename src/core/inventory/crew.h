@@ -86,6 +86,13 @@ struct crew_totals {
     uint32_t running;
     uint32_t hidden_slots; /* of which their workers do not tell whether they are busy */
     bool may_have_more;    /* slots, because a worker has not told its own */
+    bool hides_prefetch;   /* a worker has not told it */
+
+    uint32_t
+        elsewhere; /* slots that do not run the queue's jobs while their workers run those of other queues */
+    uint32_t shared; /* those of them that are in one pool for all queues, as Celery's are */
+    /* The jobs that the workers take beyond their slots, and the part of the workers whose slots are all busy. */
+    uint32_t prefetch, prefetch_of_busy;
 };
 
 /* A count adds the running jobs to an inventory, which then borrows from the crew. */

@@ -1,5 +1,8 @@
 #include "core/inventory/forecast.h"
 
+#include "base/num.h"
+#include "core/predict/mean_job.h"
+
 #include <math.h>
 #include <stdlib.h>
 
@@ -63,7 +66,9 @@ struct demand forecast_own_demand(const struct inventory *inv)
 /* ---- the pace ---- */
 
 #define LEAST_BUSY 0.75
-enum { PACE_JOBS = 512 };
+/* The pace is that of the latest seconds, or of so many of the longest jobs. */
+#define PACE_OVER_MS 20000.0
+enum { PACE_OVER_JOBS = 10 };
 
 static double slots_within_limits(const struct inventory *inv, struct demand total)
 {
@@ -73,63 +78,269 @@ static double slots_within_limits(const struct inventory *inv, struct demand tot
     return n;
 }
 
-/* The span reaches from the first start to the last end of the jobs that have run since the oldest waiting one came. Not every
- * running job is seen, so each slot is granted a mean job beyond the work that is known. A job that was not timed counts as a
- * mean one. */
-bool forecast_has_slots(const struct inventory *inv, struct demand total, double slots)
+static double longest_ms(const struct inventory *inv)
 {
-    mono_t since = inventory_oldest_at(inv), first = MONO_NEVER, last = 0;
-    double busy_ms = slots * inv->mean_job.work_ms;
+    double ms = 0;
+    FOR_EACH_KIND (k, inv)
+        if (k->n_unreported > 0 || k->waiting > 0)
+            ms = fmax(ms, cost_of(inv, k).work_ms);
+    return ms;
+}
+
+/* The jobs that have ended after some time, from the first start to the last end. */
+struct span {
+    mono_t first, last;
+    double busy_ms, n_jobs;
+};
+
+/* A job that was not timed counts as a mean one. */
+static struct span span_since(const struct inventory *inv, mono_t since)
+{
+    struct span s = {.first = MONO_NEVER};
     const struct recorded_job *j;
-    for (uint64_t number = waits_last(inv->waits), n = 0;
-         since != MONO_NEVER && (j = waits_job(inv->waits, number)) != NULL; number--) {
+    for (uint64_t n = waits_last(inv->waits); (j = waits_job(inv->waits, n)) != NULL; n--) {
         if ((j->duration_ms < 0 && j->state != RECORDED_FINISHED) || j->ended_at <= since)
             continue;
         double ms = j->duration_ms >= 0 ? (double)j->duration_ms : inv->mean_job.work_ms;
         mono_t start = mono_max(j->ended_at - (mono_t)(ms * MONO_MS), since);
-        first = mono_min(first, start);
-        last = mono_max(last, j->ended_at);
-        busy_ms += mono_to_ms(j->ended_at - start);
-        if (++n == PACE_JOBS) /* the span is long enough, but overtaken jobs have run in it too */
-            since = first;
+        s.first = mono_min(s.first, start);
+        s.last = mono_max(s.last, j->ended_at);
+        s.busy_ms += mono_to_ms(j->ended_at - start);
+        s.n_jobs++;
     }
-    if (last == 0)
-        return true;
+    return s;
+}
+
+/* Not every running job is seen, so unless the workers are known to be shared, each slot is granted a mean job beyond the work that is
+ * known. If they are, the time before the first start and after the last end was spent elsewhere too. */
+double forecast_pace(const struct inventory *inv, struct demand total, double slots,
+                     mono_t staffed_at, bool is_shared)
+{
+    double over_ms = fmax(PACE_OVER_MS, PACE_OVER_JOBS * longest_ms(inv));
+    mono_t since = mono_max(mono_max(inventory_oldest_at(inv), staffed_at),
+                            inv->now - (mono_t)(over_ms * MONO_MS));
+    struct span s = span_since(inv, since);
+    if (s.n_jobs <= (is_shared ? 2 * slots : 0))
+        return is_shared ? FORECAST_NO_PACE : 1;
+    if (is_shared) {
+        s.first = since;
+        s.last = mono_max(s.last, inv->now - INVENTORY_REPORTS_LAG);
+    }
     for (size_t i = 0; i < inv->n_listed; i++)
-        busy_ms += fmax(mono_to_ms(last - mono_max(inv->running[i].started_at, first)), 0);
-    return busy_ms >=
-           LEAST_BUSY * fmin(slots, slots_within_limits(inv, total)) * mono_to_ms(last - first);
+        s.busy_ms += fmax(mono_to_ms(s.last - mono_max(inv->running[i].started_at, s.first)), 0);
+    double granted_ms = is_shared ? 0 : slots * inv->mean_job.work_ms;
+    double all_ms = fmin(slots, slots_within_limits(inv, total)) * mono_to_ms(s.last - s.first);
+    if (s.busy_ms + granted_ms >= LEAST_BUSY * all_ms)
+        return 1;
+    return s.busy_ms > 0 ? s.busy_ms / all_ms : FORECAST_NO_PACE;
+}
+
+/* ---- the work ---- */
+
+/* The recent durations between these quantiles are the usual ones. */
+#define USUAL_FROM 0.05
+#define USUAL_TO   0.95
+/* Two means agree within this factor. */
+#define AGREE 1.4
+
+/* A job of an unseen kind counts as a mean one. That holds if the usual durations are alike, or if the jobs that have come just before it
+ * in the same backlog have had that mean, which `sample_ms` gives unless it is negative. */
+static struct figure_range unseen_job_ms(const struct inventory *inv, double sample_ms)
+{
+    double mean_ms = inv->mean_job.work_ms;
+    struct figure_range r = figure_range_at(mean_ms);
+    if (!inv->knows_durations) {
+        figure_widen(&r, 0, HUGE_VAL, FIGURE_NO_DURATIONS);
+        return r;
+    }
+    double shortest_ms = predictor_job_quantile_ms(inv->predictor, USUAL_FROM);
+    bool are_alike = shortest_ms * AGREE >= mean_ms &&
+                     predictor_job_quantile_ms(inv->predictor, USUAL_TO) <= mean_ms * AGREE;
+    bool holds =
+        sample_ms < 0 ? are_alike : sample_ms * AGREE >= mean_ms && sample_ms <= mean_ms * AGREE;
+    if (!holds)
+        figure_widen(&r, fmin(sample_ms < 0 ? shortest_ms : sample_ms, mean_ms), HUGE_VAL,
+                     FIGURE_UNSEEN_JOBS);
+    return r;
+}
+
+/* `r` counts so many jobs at their estimate already. */
+static void allow_for(struct figure_range *r, double n_jobs, struct figure_range each)
+{
+    if (n_jobs >= 0.5 && !figure_is_narrow(each))
+        figure_widen(r, fmax(r->low - n_jobs * (each.value - each.low), 0), HUGE_VAL, each.reason);
+}
+
+static struct figure_range job_ms(const struct inventory *inv, const struct inventory_kind *k)
+{
+    struct figure_range r = figure_range_at(cost_of(inv, k).work_ms);
+    if (k->estimate_ms < 0)
+        figure_widen(&r, k->least_ms, HUGE_VAL, FIGURE_NO_DURATIONS);
+    return r;
+}
+
+/* Sets the piles' work, and returns that of the whole backlog. A few unseen jobs among many others are taken for mean ones. */
+static struct figure_range weigh_backlog(struct inventory *inv, struct demand total)
+{
+    struct figure_range all = figure_range_at(total.work_ms);
+    for (size_t i = 0; i < INVENTORY_PLACES; i++) {
+        struct inventory_pile *p = &inv->piles[i];
+        bool has_sample = i == INVENTORY_INTAKE && p->n_unseen > 0;
+        struct figure_range each = unseen_job_ms(inv, has_sample ? inventory_sample_ms(inv) : -1);
+        struct figure_range own = figure_range_at(p->demand.work_ms);
+        allow_for(&own, p->n_unseen, each);
+        p->figures.work_ms = figure_of(own);
+        if (p->n_unseen > INVENTORY_FEW * total.waiting)
+            allow_for(&all, p->n_unseen, each);
+    }
+    FOR_EACH_KIND (k, inv)
+        if (k->limit > 0)
+            allow_for(&all, k->waiting, job_ms(inv, k));
+    return all;
 }
 
 /* ---- the finish ---- */
 
-/* A kind is done when the work before it and its own have gone through the slots, but not before its own limit allows, and not
- * sooner than one of its jobs takes. */
-static double done_in_ms(const struct inventory *inv, const struct inventory_kind *kind,
-                         struct forecast_workers workers)
+struct finish {
+    const struct inventory *inv;
+    struct forecast_facts facts;
+    double left_ms[INVENTORY_RUNNING]; /* of the running jobs, rising */
+    double n_open_ended;               /* running jobs whose end cannot be told */
+    double longest_ms, shortest_ms;    /* of the waiting kinds */
+    bool has_piles;                    /* with jobs that may be of any kind */
+    struct figure_range work;          /* of the whole backlog */
+};
+
+static void note_running(struct finish *f)
 {
-    double each_ms = cost_of(inv, kind).work_ms, work_ms = 0;
-    if (kind->waiting <= 0 || kind->limit == 0 || workers.own_slots <= 0)
-        return -1;
-    FOR_EACH_KIND (k, inv) {
-        double ms = cost_of(inv, k).work_ms;
-        if (k->limit > 0 && (!workers.shortest_first || ms <= each_ms))
-            work_ms += k->waiting * ms;
+    const struct inventory *inv = f->inv;
+    for (size_t i = 0; i < inv->n_listed; i++) {
+        const struct inventory_running *r = &inv->running[i];
+        f->left_ms[i] = fmax(r->estimate_ms - mono_to_ms(inv->now - r->started_at), 0);
+        f->n_open_ended += r->is_overdue || r->estimate_ms < 0;
     }
-    double limited_ms =
-        kind->limit != INVENTORY_NO_LIMIT ? group_of(inv, kind).work_ms / kind->limit : 0;
-    return fmax(fmax(work_ms / workers.own_slots, limited_ms), each_ms);
+    qsort(f->left_ms, inv->n_listed, sizeof *f->left_ms, num_compare_doubles);
 }
 
-double forecast_finish(struct inventory *inv, struct demand total, struct forecast_workers workers)
+/* When the slots have done this work. Each of them joins in as its running job ends. */
+static double served_in_ms(const struct finish *f, double slots, double work_ms)
 {
-    double last_ms = workers.all_slots > 0 ? total.work_ms / workers.all_slots : -1;
-    for (struct inventory_kind *k = inv->kinds; k < inv->kinds + inv->n_kinds; k++) {
-        k->done_in_ms = inv->knows_durations ? done_in_ms(inv, k, workers) : -1;
-        last_ms = fmax(last_ms, k->done_in_ms);
+    size_t n = f->inv->n_listed;
+    double n_free = fmax(slots - (double)n, 0), sum_ms = work_ms;
+    for (size_t i = 0; i < n && (n_free < 1 || f->left_ms[i] * n_free < sum_ms); i++) {
+        sum_ms += f->left_ms[i];
+        n_free++;
     }
-    return total.work_ms <= 0 ? 0 : inv->knows_durations ? last_ms : -1;
+    return sum_ms / n_free;
 }
+
+/* A kind is not done before its own limit allows, nor before one of its jobs has run. */
+static double soonest_ms(const struct finish *f, const struct inventory_kind *k)
+{
+    double limited_ms = k->limit != INVENTORY_NO_LIMIT ? group_of(f->inv, k).work_ms / k->limit : 0;
+    return fmax(limited_ms, served_in_ms(f, f->facts.all_slots, 0) + job_ms(f->inv, k).low);
+}
+
+/* When this work is done, although not before `floor_ms`. */
+static struct figure_range time_for(const struct finish *f, double slots, struct figure_range work,
+                                    double floor_ms)
+{
+    struct figure_range r = {fmax(served_in_ms(f, slots, work.low), floor_ms),
+                             fmax(served_in_ms(f, slots, work.value), floor_ms),
+                             fmax(served_in_ms(f, slots, work.high), floor_ms), work.reason};
+    double unlisted_ms =
+        f->facts.n_uncounted > 0 || f->facts.hides_running
+            ? (f->facts.n_uncounted / slots + f->facts.hides_running) * f->longest_ms
+            : 0;
+    figure_widen(&r, r.low, r.high + unlisted_ms, FIGURE_INSIDE_WORKERS);
+    figure_widen(&r, r.low, f->facts.pace > 0 ? r.high / f->facts.pace : HUGE_VAL,
+                 FIGURE_SHARED_WORKERS);
+    if (f->n_open_ended > (1 - LEAST_BUSY) * slots)
+        figure_widen(&r, r.low, HUGE_VAL, FIGURE_OPEN_ENDED);
+    if (f->facts.may_expire)
+        figure_widen(&r, 0, r.high, FIGURE_EXPIRING);
+    return r;
+}
+
+static bool is_served(const struct inventory_kind *k)
+{
+    return k->waiting >= 0.5 && k->limit > 0;
+}
+
+/* The work that is done by the time that the kind is. Whatever the order, that includes its own, and is at most all. */
+static struct figure_range work_until_done(const struct finish *f, const struct inventory_kind *k)
+{
+    double own_ms = k->waiting * job_ms(f->inv, k).low, all_ms = f->work.high;
+    struct figure_range r = figure_range_at(k->in_line_ms >= 0 ? k->in_line_ms : own_ms);
+    bool is_first = f->facts.favours_short && cost_of(f->inv, k).work_ms <= f->shortest_ms;
+    if (k->in_line_ms < 0)
+        figure_widen(&r, own_ms, all_ms, FIGURE_LOOSE_ORDER);
+    if (is_first && !figure_is_narrow(r))
+        r.high = HUGE_VAL;
+    double prefetched_ms = f->facts.n_prefetched * f->longest_ms;
+    figure_widen(&r, r.low, fmin(r.high + prefetched_ms, all_ms), FIGURE_INSIDE_WORKERS);
+    if (f->facts.will_sort)
+        figure_widen(&r, own_ms, all_ms, FIGURE_SORTING);
+    if (f->has_piles)
+        figure_widen(&r, r.low, all_ms, FIGURE_UNSEEN_JOBS);
+    if (!isfinite(all_ms))
+        r = (struct figure_range){r.low, r.value, HUGE_VAL, f->work.reason};
+    return r;
+}
+
+static struct figure done_in_ms(const struct finish *f, const struct inventory_kind *k)
+{
+    if (k->waiting < 0.5)
+        return figure_right(-1);
+    if (k->limit == 0 || f->facts.own_slots <= 0)
+        return figure_unknown(k->limit == 0 ? FIGURE_PAUSED : FIGURE_NO_WORKERS);
+    double slots = f->has_piles ? f->facts.all_slots : f->facts.own_slots;
+    return figure_of(time_for(f, slots, work_until_done(f, k), soonest_ms(f, k)));
+}
+
+/* A kind's work is as sure as its count, which tally_waiting has given. */
+static struct figure work_of(const struct inventory *inv, const struct inventory_kind *k)
+{
+    struct figure_range r = figure_range_at(k->waiting * cost_of(inv, k).work_ms);
+    allow_for(&r, k->waiting, job_ms(inv, k));
+    if (k->figures.waiting.is != FIGURE_RIGHT)
+        figure_widen(&r, r.low, HUGE_VAL, k->figures.waiting.reason);
+    return figure_of(r);
+}
+
+void forecast_finish(struct inventory *inv, struct demand total, struct forecast_facts facts)
+{
+    struct finish f = {.inv = inv,
+                       .facts = facts,
+                       .longest_ms = longest_ms(inv),
+                       .shortest_ms = HUGE_VAL,
+                       .has_piles = inventory_n_piled(inv, total) >= 0.5,
+                       .work = weigh_backlog(inv, total)};
+    double floor_ms = 0;
+    note_running(&f);
+    if (inv->figures.waiting.reason == FIGURE_UNCOUNTED)
+        figure_widen(&f.work, f.work.low, HUGE_VAL, FIGURE_UNCOUNTED);
+    FOR_EACH_KIND (k, inv) {
+        if (is_served(k) && facts.all_slots > 0) {
+            f.shortest_ms = fmin(f.shortest_ms, cost_of(inv, k).work_ms);
+            floor_ms = fmax(floor_ms, soonest_ms(&f, k));
+        }
+    }
+    for (struct inventory_kind *k = inv->kinds; k < inv->kinds + inv->n_kinds; k++) {
+        k->figures.work_ms = work_of(inv, k);
+        k->figures.done_in_ms = done_in_ms(&f, k);
+    }
+    struct figure_range work = f.work;
+    figure_widen(&work, work.low, work.high + facts.n_uncounted * f.longest_ms,
+                 FIGURE_INSIDE_WORKERS);
+    inv->figures.work_ms = figure_of(work);
+    inv->figures.done_in_ms = f.work.high <= 0 ? figure_right(0)
+                              : facts.all_slots <= 0
+                                  ? figure_unknown(FIGURE_NO_WORKERS)
+                                  : figure_of(time_for(&f, facts.all_slots, f.work, floor_ms));
+}
+
+/* ---- the ranks ---- */
 
 static int by_work(const void *a, const void *b)
 {
@@ -146,7 +357,7 @@ size_t forecast_rank_kinds(struct inventory *inv, const struct inventory_kind *o
 {
     size_t n = 0;
     for (struct inventory_kind *k = inv->kinds; k < inv->kinds + inv->n_kinds; k++) {
-        k->work_ms = inv->knows_durations ? k->waiting * cost_of(inv, k).work_ms : -1;
+        k->work_ms = k->waiting * cost_of(inv, k).work_ms;
         if (k->waiting >= 0.5 || k->running > 0)
             out[n++] = k;
     }

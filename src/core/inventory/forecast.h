@@ -8,20 +8,33 @@
  * and limited ones for no more than their limit. */
 struct demand forecast_own_demand(const struct inventory *inv);
 
-struct forecast_workers {
+#define FORECAST_NO_PACE (-1.0)
+
+/*
+ * The share of these slots' time that the queue's jobs have lately had. It is 1 unless that is well below the whole, as when the workers
+ * also serve other queues. Only the time after `staffed_at` counts, in which the workers have stayed the same.
+ *
+ * `is_shared` says that they run other jobs now. Without enough evidence, the result is then FORECAST_NO_PACE, and otherwise 1.
+ */
+double forecast_pace(const struct inventory *inv, struct demand total, double slots,
+                     mono_t staffed_at, bool is_shared);
+
+struct forecast_facts {
     double own_slots, all_slots; /* of this daemon's workers, and of those of all replicas */
-    bool shortest_first;
+    double pace;                 /* as forecast_pace gives it */
+    double n_prefetched;         /* jobs inside the workers, which nothing overtakes */
+    double n_uncounted;          /* further ones that may be there */
+    bool hides_running;          /* some workers do not tell what they run */
+    bool
+        favours_short; /* without a known order; the shortest kind is then done long before the last */
+    bool will_sort;    /* the kinds' places in the line may change */
+    bool may_expire;
 };
 
-/* Whether the jobs of the present backlog have kept these slots busy. A forecast would be too early otherwise, as when the
- * workers also serve other queues. */
-bool forecast_has_slots(const struct inventory *inv, struct demand total, double slots);
+/* Sets `work_ms` and `done_in_ms` in the figures of the inventory and its kinds, and `work_ms` in those of its piles. */
+void forecast_finish(struct inventory *inv, struct demand total, struct forecast_facts facts);
 
-/* Sets the kinds' done_in_ms. Returns the time until all of `total` is done. It is negative if that cannot be told,
- * because no duration is known or no worker is there. */
-double forecast_finish(struct inventory *inv, struct demand total, struct forecast_workers workers);
-
-/* Sets the kinds' work_ms. Lists the kinds that have jobs, those with the most waiting work first, and returns their number. */
+/* Lists the kinds that have jobs, those with the most waiting work first, and returns their number. */
 size_t forecast_rank_kinds(struct inventory *inv,
                            const struct inventory_kind *out[INVENTORY_KINDS]);
 

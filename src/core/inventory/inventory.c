@@ -17,8 +17,7 @@
 #define REPORT_WITHIN_MS       60000.0
 #define FIRST_REPORT_WITHIN_MS 3600000.0
 
-/* By then most reports of the jobs that ran at a moment have come. */
-#define REPORTS_LAG (2 * MONO_S)
+enum { LEAST_SAMPLE = 8, MOST_SAMPLE = 256, MOST_LANES = 64 };
 
 /* The concurrency is sampled in the middle of every few of the latest jobs that have ended. */
 enum { CONCURRENCY_JOBS = 512, CONCURRENCY_STEP = 8 };
@@ -48,6 +47,7 @@ static struct inventory_kind new_kind(const struct inventory *inv, struct hb_key
                                   .unreported_since = MONO_NEVER,
                                   .estimate_ms = -1,
                                   .own_ms = -1,
+                                  .in_line_ms = -1,
                                   .overdue_ms = HUGE_VAL,
                                   .limit = INVENTORY_NO_LIMIT};
     struct hb_key_info info;
@@ -90,7 +90,7 @@ static double value_ms(struct inventory *inv, struct hb_key key)
 
 /* In a backlog the long values of a split kind are left, so the kind's mean would understate their work. */
 static void count_waiting(struct inventory *inv, struct inventory_kind *kind, double its_value_ms,
-                          mono_t since)
+                          mono_t since, double weight)
 {
     if (kind != NULL && its_value_ms >= 0)
         kind->estimate_ms += (its_value_ms - kind->estimate_ms) / ++kind->n_split;
@@ -98,9 +98,9 @@ static void count_waiting(struct inventory *inv, struct inventory_kind *kind, do
     *oldest_at = mono_min(*oldest_at, since);
     inv->oldest_at = mono_min(inv->oldest_at, since);
     if (kind != NULL)
-        kind->waiting++;
+        kind->waiting += weight;
     else
-        inventory_add_pile(inv, INVENTORY_HERE, demand_of_waiting(1, inv->mean_job));
+        inventory_add_pile(inv, INVENTORY_HERE, demand_of_waiting(weight, inv->mean_job));
 }
 
 /* The record also knows how long the job has waited in RabbitMQ. */
@@ -111,7 +111,7 @@ void inventory_add_waiting(struct inventory *inv, const struct inventory_job *jo
     if (kind != NULL && job->delivered_at > 0)
         kind->n_may_run += mono_to_ms(inv->now - job->delivered_at) >= GUESSED_JOB_MS;
     count_waiting(inv, kind, value_ms(inv, job->key),
-                  recorded != NULL ? mono_min(recorded->arrived_at, job->since) : job->since);
+                  recorded != NULL ? mono_min(recorded->arrived_at, job->since) : job->since, 1);
 }
 
 void inventory_add_pile(struct inventory *inv, enum inventory_place place, struct demand demand)
@@ -119,9 +119,57 @@ void inventory_add_pile(struct inventory *inv, enum inventory_place place, struc
     demand_add(&inv->piles[place].demand, demand);
 }
 
+struct demand inventory_add_unseen(struct inventory *inv, enum inventory_place place, double n_jobs)
+{
+    struct demand demand = demand_of_waiting(n_jobs, inv->mean_job);
+    inventory_add_pile(inv, place, demand);
+    inv->piles[place].n_unseen += n_jobs;
+    return demand;
+}
+
 mono_t inventory_oldest_at(const struct inventory *inv)
 {
-    return mono_min(inv->oldest_at, inv->piles[INVENTORY_INTAKE].oldest_at);
+    mono_t at = inv->oldest_at;
+    for (const struct inventory_pile *p = inv->piles; p < inv->piles + INVENTORY_PLACES; p++)
+        at = p->demand.waiting > 0 ? mono_min(at, p->oldest_at) : at;
+    return at;
+}
+
+double inventory_n_piled(const struct inventory *inv, struct demand total)
+{
+    double n = 0;
+    for (size_t i = 0; i < INVENTORY_PLACES; i++)
+        if (i != INVENTORY_HERE || inv->piles[i].demand.waiting > INVENTORY_FEW * total.waiting)
+            n += inv->piles[i].demand.waiting;
+    return n;
+}
+
+/* Returns the mean duration of a recorded job's value key, or a negative number. */
+static double recorded_value_ms(struct inventory *inv, const struct recorded_job *j)
+{
+    char raw[HB_KEY_MAX];
+    struct hb_key key = waits_key(inv->waits, j);
+    memcpy(raw, key.p, key.n);
+    return value_ms(inv, (struct hb_key){raw, value_key_append(raw, key.n, j->value_hash)});
+}
+
+double inventory_sample_ms(struct inventory *inv)
+{
+    const struct recorded_job *j;
+    double sum_ms = 0, n = 0;
+    for (uint64_t number = waits_last(inv->waits);
+         n < MOST_SAMPLE && (j = waits_job(inv->waits, number)) != NULL &&
+         j->arrived_at >= waits_emptied_at(inv->waits);
+         number--) {
+        const struct inventory_kind *kind =
+            j->kind != KINDS_NONE ? kind_of(inv, waits_key(inv->waits, j)) : NULL;
+        if (kind == NULL || kind->own_ms < 0)
+            break;
+        double its_value_ms = recorded_value_ms(inv, j);
+        sum_ms += its_value_ms >= 0 ? its_value_ms : kind->own_ms;
+        n++;
+    }
+    return n >= LEAST_SAMPLE ? sum_ms / n : -1;
 }
 
 /* ---- running jobs ---- */
@@ -188,61 +236,163 @@ static bool ran_at(const struct recorded_job *j, mono_t at)
            mono_to_ms(j->ended_at - at) <= (double)j->duration_ms;
 }
 
-/* Of the jobs that have ended, the one with the last place. The walk goes back in time, so it is newer than the current job. */
-struct follower {
+/* The jobs of one place, which the work queue serves in their order. */
+struct lane {
     int place;
-    mono_t ended_at;
+    mono_t ended_at; /* the first end of a job that the walk has met, or MONO_NEVER */
+    double work_ms;  /* of the waiting jobs that it has met */
 };
 
-static void note_end(struct follower *f, const struct recorded_job *j)
+/* A walk over the record, back in time. So the jobs that it has met are behind the current one in their lane. */
+struct walk {
+    struct inventory *inv;
+    const struct inventory_order *order;
+    double share;  /* of the jobs that may be in the work queue, which count as waiting */
+    double n_left; /* so many of the others do too */
+    struct lane lanes[MOST_LANES];
+    size_t n_lanes;
+    bool has_more_lanes;
+};
+
+/* Lower places go first. The last lane takes the jobs for which there is no room. */
+static struct lane *lane_of(struct walk *w, const struct recorded_job *j)
 {
-    int place = recorded_place(j);
-    bool has_run = j->state == RECORDED_FINISHED || j->state == RECORDED_FAILED;
-    if (has_run && (place > f->place || (place == f->place && j->ended_at < f->ended_at)))
-        *f = (struct follower){place, j->ended_at};
+    struct recorded_job served = *j;
+    served.level = (uint8_t)(UINT8_MAX - w->order->priorities[j->level % HB_LEVELS_MAX]);
+    int place = recorded_place(&served);
+    for (size_t i = 0; i < w->n_lanes; i++)
+        if (w->lanes[i].place == place)
+            return &w->lanes[i];
+    w->has_more_lanes = w->has_more_lanes || w->n_lanes == MOST_LANES;
+    if (w->n_lanes < MOST_LANES)
+        w->lanes[w->n_lanes++] = (struct lane){place, MONO_NEVER};
+    return &w->lanes[w->n_lanes - 1];
 }
 
 /* A report can be lost, as in a purge. But a job has left the work queue once that has been empty, or has served a job from behind it.
  * Returns MONO_NEVER if it may still be there. */
-static mono_t left_by(const struct recorded_job *j, struct follower f)
+static mono_t left_by(const struct walk *w, const struct recorded_job *j, const struct lane *own)
 {
-    mono_t drained_at = j->left_after_ms > 0
-                            ? j->arrived_at + (mono_t)((double)j->left_after_ms * (double)MONO_MS)
-                            : MONO_NEVER;
-    return f.place >= recorded_place(j) ? mono_min(drained_at, f.ended_at) : drained_at;
+    mono_t at = j->left_after_ms > 0
+                    ? j->arrived_at + (mono_t)((double)j->left_after_ms * (double)MONO_MS)
+                    : MONO_NEVER;
+    for (const struct lane *l = w->lanes; l < w->lanes + w->n_lanes && !w->has_more_lanes; l++)
+        if (l == own || (l->place > own->place && !w->order->takes_turns))
+            at = mono_min(at, l->ended_at);
+    return at;
 }
 
-/* A job that has left may be running, so it counts for a while, but not as an old one. Any other has started by the end of the latest
- * backlog, or at its arrival if that came later. */
-static void add_open(struct inventory *inv, const struct recorded_job *j, mono_t left_at)
+/* A job that has left may be running, so it counts for a while. Any other has started by the end of the latest backlog, or at its arrival
+ * if that came later. */
+static bool is_given_up(const struct inventory *inv, const struct recorded_job *j, mono_t left_at,
+                        double estimate_ms)
 {
-    char raw[HB_KEY_MAX];
-    struct hb_key key = waits_key(inv->waits, j);
-    struct inventory_kind *kind = kind_of(inv, key);
-    memcpy(raw, key.p, key.n);
-    double its_value_ms =
-        value_ms(inv, (struct hb_key){raw, value_key_append(raw, key.n, j->value_hash)});
-    double ms = kind != NULL ? fmax(kind->own_ms, its_value_ms) : -1;
-    double patience_ms = ms >= 0 ? REPORT_WITHIN_MS + 10 * ms : FIRST_REPORT_WITHIN_MS;
+    double patience_ms =
+        estimate_ms >= 0 ? REPORT_WITHIN_MS + 10 * estimate_ms : FIRST_REPORT_WITHIN_MS;
     mono_t started_by = mono_min(left_at, mono_max(j->arrived_at, waits_backlog_at(inv->waits)));
-    if (mono_to_ms(inv->now - started_by) > patience_ms)
-        return;
-    count_waiting(inv, kind, its_value_ms, left_at == MONO_NEVER ? j->arrived_at : inv->now);
-    if (kind != NULL)
-        kind->unreported_since = mono_min(kind->unreported_since, j->arrived_at);
+    return mono_to_ms(inv->now - started_by) > patience_ms;
 }
 
-void inventory_add_unreported(struct inventory *inv)
+/* Until the walk ends, in_line_ms has only the work behind the kind's last job in its lane. */
+static void note_in_line(struct inventory_kind *kind, struct lane *lane, double work_ms)
 {
-    const struct recorded_job *j;
-    struct follower follower = {0};
-    inv->n_running = 0;
-    for (uint64_t n = waits_last(inv->waits); (j = waits_job(inv->waits, n)) != NULL; n--) {
-        inv->n_running += ran_at(j, inv->now - REPORTS_LAG);
-        if (is_open(j) && !runs(inv, n))
-            add_open(inv, j, left_by(j, follower));
-        note_end(&follower, j);
+    if (lane->place > kind->last_place) {
+        kind->last_place = lane->place;
+        kind->in_line_ms = lane->work_ms;
     }
+    lane->work_ms += work_ms;
+}
+
+static void add_open(struct walk *w, const struct recorded_job *j)
+{
+    struct inventory *inv = w->inv;
+    struct inventory_kind *kind = kind_of(inv, waits_key(inv->waits, j));
+    struct lane *lane = lane_of(w, j);
+    double its_value_ms = recorded_value_ms(inv, j), own_ms = kind != NULL ? kind->own_ms : -1;
+    mono_t left_at = left_by(w, j, lane);
+    if (is_given_up(inv, j, left_at, fmax(own_ms, its_value_ms)))
+        return;
+    double weight = left_at == MONO_NEVER ? w->share : fmin(w->n_left, 1);
+    if (left_at != MONO_NEVER) {
+        inv->unreported.n_left++;
+        w->n_left -= weight;
+    }
+    if (weight > 0)
+        count_waiting(inv, kind, its_value_ms, j->arrived_at, weight);
+    if (kind == NULL)
+        return;
+    kind->n_unreported++;
+    kind->unreported_since = mono_min(kind->unreported_since, j->arrived_at);
+    if (weight > 0)
+        note_in_line(kind, lane, weight * fmax(its_value_ms >= 0 ? its_value_ms : own_ms, 0));
+}
+
+static void walk_record(struct walk *w)
+{
+    struct inventory *inv = w->inv;
+    const struct recorded_job *j;
+    inv->n_running = 0;
+    inv->unreported = (struct inventory_unreported){0};
+    for (uint64_t n = waits_last(inv->waits); (j = waits_job(inv->waits, n)) != NULL; n--) {
+        inv->n_running += ran_at(j, inv->now - INVENTORY_REPORTS_LAG);
+        if (is_open(j) && !runs(inv, n))
+            add_open(w, j);
+        if (j->state != RECORDED_FINISHED && j->state != RECORDED_FAILED)
+            continue;
+        struct lane *lane = lane_of(w, j);
+        lane->ended_at = mono_min(lane->ended_at, j->ended_at);
+        inv->unreported.n_ended_since += j->ended_at > w->order->counted_at;
+    }
+}
+
+void inventory_add_unreported(struct inventory *inv, const struct inventory_order *order)
+{
+    walk_record(&(struct walk){.inv = inv, .order = order, .share = 1, .n_left = HUGE_VAL});
+}
+
+/* Returns the number of jobs that it had. */
+static double forget_waiting(struct inventory *inv)
+{
+    double n = inv->piles[INVENTORY_HERE].demand.waiting;
+    for (struct inventory_kind *k = inv->kinds; k < inv->kinds + inv->n_kinds; k++) {
+        n += k->waiting;
+        k->waiting = 0;
+        k->n_unreported = k->n_split = 0;
+        k->last_place = 0;
+        k->estimate_ms = k->own_ms;
+        k->oldest_at = MONO_NEVER;
+    }
+    inv->piles[INVENTORY_HERE] = (struct inventory_pile){.oldest_at = MONO_NEVER};
+    inv->oldest_at = MONO_NEVER;
+    inv->n_value_lookups = 0;
+    return n;
+}
+
+static void sum_up_lanes(const struct walk *w)
+{
+    size_t n_with_work = 0;
+    for (const struct lane *l = w->lanes; l < w->lanes + w->n_lanes; l++)
+        n_with_work += l->work_ms > 0;
+    bool is_known = !w->has_more_lanes && (!w->order->takes_turns || n_with_work <= 1);
+    for (struct inventory_kind *k = w->inv->kinds; k < w->inv->kinds + w->inv->n_kinds; k++) {
+        double ms = -k->in_line_ms;
+        for (const struct lane *l = w->lanes; l < w->lanes + w->n_lanes; l++)
+            ms += l->place <= k->last_place ? l->work_ms : 0;
+        k->in_line_ms = is_known && k->last_place > 0 ? fmax(ms, 0) : -1;
+    }
+}
+
+void inventory_line_up(struct inventory *inv, const struct inventory_order *order, double n_waiting,
+                       double most_left)
+{
+    double n_queued = forget_waiting(inv) - inv->unreported.n_left;
+    struct walk w = {.inv = inv,
+                     .order = order,
+                     .share = n_queued > n_waiting ? n_waiting / n_queued : 1,
+                     .n_left = fmin(fmax(n_waiting - n_queued, 0), most_left)};
+    walk_record(&w);
+    sum_up_lanes(&w);
+    inv->piles[INVENTORY_HERE].demand = (struct demand){0};
 }
 
 /* ---- slots ---- */

@@ -1,6 +1,6 @@
 /*
  * An inventory of one queue's jobs at one moment: what waits, by kind, and what runs. It is taken when someone asks, so jobs
- * cost nothing meanwhile. Everyone who has jobs adds them, and forecast.h then sums them up.
+ * cost nothing meanwhile. Everyone who has jobs adds them, and tally.h and forecast.h then sum them up.
  *
  * Keys and names are borrowed, so an inventory is valid only until the next event. Its size is fixed. The module is pure.
  */
@@ -8,19 +8,30 @@
 #define HARBINGER_CORE_INVENTORY_INVENTORY_H
 
 #include "base/text.h"
+#include "core/inventory/figure.h"
 #include "core/replica/demand.h"
 #include "core/waits/waits.h"
 
 enum { INVENTORY_KINDS = 512, INVENTORY_RUNNING = 100 };
 
 #define INVENTORY_NO_LIMIT UINT32_MAX
+/* By then most reports of the jobs that ran at a moment have come. */
+#define INVENTORY_REPORTS_LAG (2 * MONO_S)
+/* This share of a backlog changes none of its figures. */
+#define INVENTORY_FEW 0.05
+
+/* What is shown of some waiting jobs. */
+struct inventory_figures {
+    struct figure waiting, oldest_ms, work_ms, done_in_ms;
+};
 
 struct inventory_kind {
     struct hb_key key;
     double waiting; /* a fraction if it is an estimate */
     uint32_t running;
-    mono_t oldest_at; /* of the waiting jobs, or MONO_NEVER */
-    double own_ms;    /* the mean duration; negative if it is not known */
+    uint32_t n_unreported; /* forwarded jobs, whether or not they still wait */
+    mono_t oldest_at;      /* of the waiting jobs, or MONO_NEVER */
+    double own_ms;         /* the mean duration; negative if it is not known */
     /* The same, or the mean over the n_split waiting jobs whose value keys are known. */
     double estimate_ms;
     uint32_t n_split;
@@ -35,8 +46,12 @@ struct inventory_kind {
     uint32_t limit;
     const void *limit_group;
 
-    /* forecast.h sets these. Each is negative if it is not known. */
-    double work_ms, done_in_ms;
+    /* The work of its last waiting job and of all before that; negative unless inventory_line_up knows their order. */
+    double in_line_ms;
+    int last_place; /* of that job */
+
+    double work_ms; /* by which forecast_rank_kinds ranks it */
+    struct inventory_figures figures;
 };
 
 /* Where jobs wait whose kinds are not known. */
@@ -51,7 +66,9 @@ enum inventory_place {
 
 struct inventory_pile {
     struct demand demand;
+    double n_unseen;  /* of its jobs; they count as mean ones */
     mono_t oldest_at; /* MONO_NEVER if it is not known */
+    struct inventory_figures figures;
 };
 
 struct inventory_running {
@@ -62,6 +79,20 @@ struct inventory_running {
     mono_t started_at;
     double estimate_ms; /* negative if it is not known */
     bool is_overdue;
+};
+
+/* How a work queue serves its jobs. */
+struct inventory_order {
+    uint8_t priorities
+        [HB_LEVELS_MAX]; /* by level; higher ones go first, and equal ones in their order of arrival */
+    bool takes_turns;    /* a lower priority gets some deliveries too */
+    mono_t counted_at; /* its ready jobs */
+};
+
+/* The forwarded jobs without a report that have not been added as running. */
+struct inventory_unreported {
+    double n_left;        /* of them, which are known to have left the work queue */
+    double n_ended_since; /* other jobs, whose reports have come since the count */
 };
 
 struct inventory {
@@ -87,6 +118,9 @@ struct inventory {
     double overdue_for_ms;             /* the longest that one of them has been overdue */
     uint8_t runs[WAITS_MOST_JOBS / 8]; /* a bit for each running job that the record has as open */
     uint32_t n_open_running;           /* the number of those bits */
+
+    struct inventory_unreported unreported;
+    struct inventory_figures figures; /* of the whole queue */
 };
 
 struct inventory_job {
@@ -105,13 +139,24 @@ void inventory_add_waiting(struct inventory *inv, const struct inventory_job *jo
 void inventory_add_running(struct inventory *inv, const struct inventory_job *job,
                            const char *worker, bool is_exact);
 void inventory_add_pile(struct inventory *inv, enum inventory_place place, struct demand demand);
+/* Adds so many mean jobs, and returns their demand. */
+struct demand inventory_add_unseen(struct inventory *inv, enum inventory_place place,
+                                   double n_jobs);
 
 /* For jobs that were forwarded to a work queue: adds those without a report as waiting, unless they have been added as running.
  * It replaces n_running by what the reports prove, which is the figure that replicas can add up. See demand_of_work_queue. */
-void inventory_add_unreported(struct inventory *inv);
+void inventory_add_unreported(struct inventory *inv, const struct inventory_order *order);
+/* Call it afterwards, if only `n_waiting` of those jobs wait. It corrects the kinds, and empties INVENTORY_HERE. The jobs that are known to
+ * have left the work queue make up at most `most_left` of them. */
+void inventory_line_up(struct inventory *inv, const struct inventory_order *order, double n_waiting,
+                       double most_left);
 
-/* The arrival of the oldest job that waits here or in the intake, or MONO_NEVER. */
+/* The arrival of the oldest waiting job, as far as that is known, or MONO_NEVER. */
 mono_t inventory_oldest_at(const struct inventory *inv);
+/* The waiting jobs that are in no kind. A few that are on their way into the daemon do not count. */
+double inventory_n_piled(const struct inventory *inv, struct demand total);
+/* The mean estimate of the latest jobs that have come out of the present backlog. It is negative if those are too few. */
+double inventory_sample_ms(struct inventory *inv);
 
 /* The most jobs that are seen to have run at once in the last minutes. It shows the slots of workers whose acks do not. */
 uint32_t inventory_recent_concurrency(const struct inventory *inv);

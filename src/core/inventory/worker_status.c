@@ -128,6 +128,8 @@ bool worker_status_read(struct text json, struct worker_queue queue, struct work
         struct text name = string_of(entry, "queue", scratch, sizeof scratch);
         if (name.n > 0 && (text_is(name, queue.intake) || text_is(name, queue.work)))
             read_entry(entry, out);
+        else
+            (void)add_count(entry, "busy", &out->counts.busy_elsewhere);
     }
     out->rests = out->serves && out->counts.busy == 0 && out->n_jobs == 0 &&
                  text_is(value_of(json, "rests"), "true");

@@ -34,7 +34,8 @@ struct worker_counts {
     uint32_t slots; /* 0 if it is not known */
     uint32_t consumers;
     uint32_t busy;
-    uint32_t prefetch; /* the most jobs that it takes now, with the running ones */
+    uint32_t busy_elsewhere; /* the jobs that it runs for its other queues */
+    uint32_t prefetch;       /* the most jobs that it takes now, with the running ones */
     bool has_busy, has_prefetch;
     bool shares_time; /* between its queues, by the jobs' estimates */
 };

@@ -49,6 +49,11 @@ double predictor_mean_job_ms(const struct hb_predictor *p, double most_ms)
     return p->pooled->total <= 0 ? -1 : beyond > 0 ? cut_sum / p->pooled->total : mean_ms;
 }
 
+double predictor_job_quantile_ms(const struct hb_predictor *p, double share)
+{
+    return histogram_quantile(p->layout, p->pooled, share);
+}
+
 double predictor_bin_end_ms(const struct hb_predictor *p, double quantile_ms)
 {
     for (unsigned i = 1; i < p->layout->bins; i++)

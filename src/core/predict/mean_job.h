@@ -6,5 +6,7 @@
 
 /* The mean of the recent durations of all keys, of which none counts for more than `most_ms`. It is negative if none is known. */
 double predictor_mean_job_ms(const struct hb_predictor *p, double most_ms);
+/* A quantile of the same durations, of which there must be some. */
+double predictor_job_quantile_ms(const struct hb_predictor *p, double share);
 
 #endif

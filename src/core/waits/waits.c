@@ -21,7 +21,6 @@ enum {
 
 /* After a worker's event, an ack without a duration is expected to be followed by one for this long. */
 #define EVENTS_EXPECTED_FOR (60 * MONO_S)
-#define COUNTS_LAST_FOR     (3 * MONO_S)
 
 const char *const waits_size_names[WAITS_SIZES] = {"0-100ms", "100ms-1s", "1s-10s", "10s+",
                                                    "unknown"};
@@ -431,7 +430,7 @@ void waits_staffed(struct waits *w, uint32_t slots, uint32_t idle, mono_t now)
  */
 void waits_counted(struct waits *w, uint64_t n_upstream, mono_t now)
 {
-    w->counted_until = now + COUNTS_LAST_FOR;
+    w->counted_until = now + WAITS_COUNTS_LAST_FOR;
     if (w->tables == NULL && (n_upstream == 0 || !make_tables(w, now)))
         return;
     struct marks *marks = &w->tables->upstream;
@@ -445,6 +444,21 @@ void waits_counted(struct waits *w, uint64_t n_upstream, mono_t now)
     w->n_gone += gone;
     w->n_missing = missing - gone;
     marks_add(marks, arrived + gone + n_upstream, now);
+}
+
+void waits_counted_exactly(struct waits *w, uint64_t n_upstream, mono_t now)
+{
+    w->n_missing = UINT64_MAX;
+    waits_counted(w, n_upstream, now);
+}
+
+void waits_moved_upstream(struct waits *w, uint64_t n_jobs, mono_t now)
+{
+    if (w->tables == NULL || w->last_seen_at == 0)
+        return;
+    w->counted_until = now + WAITS_COUNTS_LAST_FOR;
+    w->tables->upstream.n = 0;
+    marks_add(&w->tables->upstream, w->last + w->n_gone + n_jobs, w->last_seen_at);
 }
 
 /* ---- what was measured ---- */
@@ -489,6 +503,11 @@ mono_t waits_oldest_upstream(const struct waits *w)
 mono_t waits_backlog_at(const struct waits *w)
 {
     return w->backlog_at;
+}
+
+mono_t waits_emptied_at(const struct waits *w)
+{
+    return w->emptied_at;
 }
 
 const struct kinds *waits_kinds(const struct waits *w)

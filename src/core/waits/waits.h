@@ -21,6 +21,9 @@
 
 enum { WAITS_LEAST_JOBS = 512, WAITS_MOST_JOBS = 65536, WAITS_MOST_QUEUES = 16 };
 
+/* See waits_counted. */
+#define WAITS_COUNTS_LAST_FOR (3 * MONO_S)
+
 struct waits;
 
 /* Returns NULL if memory is short. The predictor is borrowed. */
@@ -85,6 +88,10 @@ void waits_staffed(struct waits *w, uint32_t slots, uint32_t idle, mono_t now);
 /* While jobs are passed, they arrive only when a worker gets them. Call it with each count of those that wait in RabbitMQ,
  * at least once a second. It then takes the place of `n_upstream`. */
 void waits_counted(struct waits *w, uint64_t n_upstream, mono_t now);
+/* The same if no delivery can be on its way, so that the jobs which are missing have gone. */
+void waits_counted_exactly(struct waits *w, uint64_t n_upstream, mono_t now);
+/* So many jobs have gone back from the work queue to the empty intake, and will arrive again. None is younger than the latest one. */
+void waits_moved_upstream(struct waits *w, uint64_t n_jobs, mono_t now);
 
 /* ---- what was measured ---- */
 
@@ -116,6 +123,8 @@ size_t waits_commonest(const struct waits *w, const struct kind **out, size_t mo
 mono_t waits_oldest_upstream(const struct waits *w);
 /* The latest tick with a backlog, or 0. */
 mono_t waits_backlog_at(const struct waits *w);
+/* The latest tick without one, or else the first. */
+mono_t waits_emptied_at(const struct waits *w);
 
 /* In the series, a job is short if it takes less than this: the mean of the recent durations. */
 double waits_short_below_ms(const struct waits *w);

@@ -12,6 +12,41 @@ json_t *ms_json(double ms)
     return ms >= 0 ? json_real(round(ms * 1000) / 1000) : json_null();
 }
 
+json_t *figure_json(struct named_figure f)
+{
+    if (f.figure.value < 0 || strstr(f.member, "_ms") != NULL)
+        return ms_json(f.figure.value);
+    return json_integer(llround(f.figure.value));
+}
+
+void set_member(json_t **object, const char *member, json_t *value)
+{
+    if (json_object_set_new(*object, member, value) < 0) {
+        json_decref(*object);
+        *object = NULL;
+    }
+}
+
+json_t *inexact_json(const struct named_figure *figures, size_t n)
+{
+    json_t *all = json_object();
+    for (const struct named_figure *f = figures; f < figures + n; f++)
+        if (f->figure.is != FIGURE_RIGHT)
+            set_member(&all, f->member,
+                       json_pack("{s:s, s:s, s:s}", "is", figure_is_name(f->figure.is), "reason",
+                                 figure_reason_name(f->figure.reason), "why",
+                                 figure_reason_words(f->figure.reason)));
+    return all;
+}
+
+json_t *with_figures(json_t *row, const struct named_figure *figures, size_t n)
+{
+    for (size_t i = 0; i < n; i++)
+        set_member(&row, figures[i].member, figure_json(figures[i]));
+    set_member(&row, "inexact", inexact_json(figures, n));
+    return row;
+}
+
 const char *key_text(struct hb_key key, key_printer *print, char out[KEY_PRINT_BYTES])
 {
     struct key k = {.n = key.n <= KEY_MAX_BYTES ? key.n : 0};

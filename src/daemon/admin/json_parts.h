@@ -2,6 +2,7 @@
 #ifndef HARBINGER_DAEMON_ADMIN_JSON_PARTS_H
 #define HARBINGER_DAEMON_ADMIN_JSON_PARTS_H
 
+#include "core/inventory/figure.h"
 #include "core/pipeline/key_name.h"
 #include "core/pipeline/pipeline.h"
 #include "core/waits/kinds.h"
@@ -13,8 +14,22 @@
 /* A negative time is not known, and becomes null. */
 json_t *ms_json(double ms);
 
+/* A figure of the name `member`, which ends with _ms for a time and is a count otherwise. */
+struct named_figure {
+    const char *member;
+    struct figure figure;
+};
+
+json_t *figure_json(struct named_figure f);
+/* The member `inexact`, which describes those of the figures that are bounds or unknown. */
+json_t *inexact_json(const struct named_figure *figures, size_t n);
+/* Adds the figures and `inexact` to a row. It takes the reference, and returns the row. */
+json_t *with_figures(json_t *row, const struct named_figure *figures, size_t n);
+
 /* Appends to an array, and takes the reference to `row`. After a failure, *all is NULL. */
 void rows_append(json_t **all, json_t *row);
+/* The same for a member of an object. */
+void set_member(json_t **object, const char *member, json_t *value);
 
 /* key_print or key_name_print. */
 typedef size_t key_printer(const struct key *k, char out[KEY_PRINT_BYTES]);

@@ -30,6 +30,9 @@ json_t *stats_work(const struct work_stats *work);
 /* stats_jobs.c */
 
 extern const struct stat_axis stats_orders;
+void stats_inexact_metrics(const struct stats *s, struct metrics *m);
+/* The member `inexact` of an object that has the backlog. */
+json_t *stats_inexact(const struct stats *s);
 void stats_kind_waiting(const struct stats *s, struct metrics *m);
 void stats_kind_oldest(const struct stats *s, struct metrics *m);
 void stats_kind_wait_median(const struct stats *s, struct metrics *m);

@@ -15,7 +15,7 @@ struct stat_axis {
     size_t first;
 };
 
-enum stat_kind { STAT_NONE, STAT_BOOL, STAT_COUNT, STAT_REAL, STAT_TEXT };
+enum stat_kind { STAT_NONE, STAT_BOOL, STAT_COUNT, STAT_REAL, STAT_TEXT, STAT_FIGURE };
 
 /* Where a value is in struct stats. */
 struct stat_field {

@@ -6,6 +6,8 @@ import time
 import pika
 from stock import JOBS, Group, counts, equal, harness, jobs, meet, printed, teach, wait_for, wait_slots, wait_until
 
+from proxy import Proxy
+
 WORK = harness.WORK
 
 
@@ -20,6 +22,10 @@ def _waiting(daemon):
 
 def _done_in(daemon):
     return {kind["name"]: kind["done_in_ms"] for kind in jobs(daemon)["kinds"]}
+
+
+def _marks(row):
+    return {member: (mark["is"], mark["reason"]) for member, mark in row["inexact"].items()}
 
 
 def _consume(group, prefetch):
@@ -120,6 +126,85 @@ def short_jobs_are_done_first_only_with_strict_priorities():
             wait_until(lambda: len(done_in := _done_in(daemon)) == 2 and all(done_in.values()), what=lambda: jobs(daemon))
             done_in = _done_in(daemon)
             equal(done_in["p/short"] < done_in["p/long"], is_strict, f"{work_type}: {done_in}")
+
+
+def a_job_keeps_the_age_that_it_has_got_without_workers():
+    with Group() as group:
+        daemon = group.daemon(backend="sidecar")
+        teach(group, daemon)
+        wait_for(daemon, "backlog", 0)
+        counted_at = daemon.status()["uptime_s"]
+        wait_for(daemon, "uptime_s", lambda uptime: uptime > counted_at + 2)  # two ticks have seen the queue empty
+        group.publish(12, "short")
+        wait_until(lambda: (jobs(daemon)["oldest_ms"] or 0) > 2000, what=lambda: jobs(daemon))
+        equal(_marks(jobs(daemon))["done_in_ms"], ("unknown", "no_workers"))
+        _consume(group, 1)
+        wait_until(lambda: counts(daemon) == {"p/short": (11, None)}, what=lambda: jobs(daemon))
+        now = jobs(daemon)
+        assert now["kinds"][0]["oldest_ms"] == now["oldest_ms"] > 2000 and "oldest_ms" not in _marks(now), now
+        assert daemon.metrics()["harbinger_oldest_wait_seconds"] > 2
+
+
+def after_a_restart_the_age_and_the_finish_are_lower_bounds():
+    with Group() as group:
+        daemon = group.daemon({"snapshot.path": str(group.folder / "snapshot")}, backend="sidecar")
+        teach(group, daemon)
+        _consume(group, 1)
+        group.publish(12, "long")
+        wait_until(lambda: counts(daemon) == {"p/long": (11, None)}, what=lambda: jobs(daemon))
+        equal(daemon.stop(), 0)
+        daemon.start()
+        wait_until(lambda: counts(daemon) == {"work_queue": 11} and jobs(daemon)["oldest_ms"], what=lambda: jobs(daemon))
+        equal(_marks(jobs(daemon)), dict.fromkeys(["oldest_ms", "waiting_work_ms", "done_in_ms"], ("at_least", "unseen_jobs")))
+        assert jobs(daemon)["done_in_ms"] <= 11 * 30000, jobs(daemon)
+        equal(daemon.metrics()['harbinger_inexact{metric="harbinger_oldest_wait_seconds",is="at_least",reason="unseen_jobs"}'], 1)
+        assert re.search(r"done in >.*^  jobs wait whose kinds this daemon has not seen$", printed(daemon), re.M | re.S), printed(daemon)
+
+
+def a_backlog_that_cannot_be_sorted_is_done_in_its_present_order():
+    with Group() as group:
+        daemon = group.daemon(backend="sidecar")
+        _consume(group, 1)
+        for kind in ["long", "short"] * 20:
+            group.publish(1, kind)
+        wait_until(lambda: jobs(daemon)["waiting_jobs"] == 39 and not jobs(daemon)["elsewhere"], what=lambda: jobs(daemon))
+        teach(group, daemon, {"short": 40, "long": 30000})
+        wait_until(lambda: jobs(daemon)["work"]["unsorted"], what=lambda: jobs(daemon))
+        equal(jobs(daemon)["ordered"], False)
+        assert _done_in(daemon)["p/short"] > 15 * 30000, jobs(daemon)
+
+
+def slots_that_run_another_queues_jobs_are_busy_and_prefetched_jobs_wait():
+    with Group() as group:
+        daemon = group.daemon(backend="sidecar")
+        teach(group, daemon)
+        _consume(group, 3)
+        group.publish(12, "short")
+        entries = [{"queue": JOBS, "slots": 3, "prefetch": 3, "busy": 1}, {"queue": "other", "slots": 3, "busy": 2}]
+        wait_until(lambda: _tell(group, "w", entries) or (jobs(daemon)["slots"], jobs(daemon)["waiting_jobs"], daemon.status()["backlog"])
+                   == (3, 11, 9), what=lambda: jobs(daemon))
+        now = jobs(daemon)
+        equal((now["running_jobs"], now["busy_slots"], _marks(now)["done_in_ms"]), (1, 3, ("at_least", "shared_workers")))
+        assert "Worker slots: 3 of 3 busy" in printed(daemon), printed(daemon)
+
+
+def the_backlog_is_unknown_while_rabbitmq_does_not_answer():
+    with Group() as group, Proxy(harness.amqp_port()) as link:
+        daemon = group.daemon(backend="sidecar", uri=group.vhost.uri(port=link.port))
+        _consume(group, 1)
+        group.publish(12, "short")
+        wait_until(lambda: counts(daemon) == {"p/short": (11, None)}, what=lambda: jobs(daemon))
+        link("hold all down")
+        wait_for(daemon, "backlog", None)
+        now, metrics = jobs(daemon), daemon.metrics()
+        equal((now["waiting_jobs"], now["done_in_ms"], now["kinds"]), (None, None, []))
+        equal({_marks(now)["waiting_jobs"], _marks(daemon.status())["backlog"]}, {("unknown", "no_answer")})
+        equal(json.loads(daemon.http("/overview")[1])["queues"][0]["backlog"], None)
+        assert "harbinger_backlog_jobs" not in metrics
+        equal(metrics['harbinger_inexact{metric="harbinger_backlog_jobs",is="unknown",reason="no_answer"}'], 1)
+        assert "The backlog is not known." in printed(daemon) and "RabbitMQ does not answer" in printed(daemon), printed(daemon)
+        link("resume all down")
+        wait_for(daemon, "backlog", 11)
 
 
 def replicas_pass_statuses_on_and_ignore_those_that_may_be_stale():

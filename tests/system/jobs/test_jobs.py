@@ -23,14 +23,16 @@ def it_lists_the_waiting_work_by_kind_and_says_when_it_is_done():
         group.publish(5, "short")
         wait_counts(daemon, {"p/long": (4, 1), "p/short": (5, 0)})
         now = jobs(daemon)
-        equal([(kind["name"], kind["work_ms"], kind["done_in_ms"]) for kind in now["kinds"]],
-              [("p/long", 120000, 150000), ("p/short", 30000, 30000)])
-        equal([now[name] for name in ("ordered", "slots", "waiting_work_ms", "done_in_ms")], [True, 1, 150000, 150000])
+        left = 30000 - now["running"][0]["elapsed_ms"]
+        equal([(kind["name"], kind["work_ms"], round(kind["done_in_ms"] - left)) for kind in now["kinds"]],
+              [("p/long", 120000, 120000), ("p/short", 30000, 30000)])
+        equal(now["kinds"][1]["inexact"]["done_in_ms"]["is"], "at_least", "long jobs get their turns in between")
+        equal([now["ordered"], now["slots"], now["waiting_work_ms"], round(now["done_in_ms"] - left)], [True, 1, 150000, 150000])
         assert now["kinds"][0]["oldest_ms"] >= now["kinds"][1]["oldest_ms"] > 0, now
         text = printed(daemon)
-        for line in (r"9 waiting, 1 running; 2 min of work, done in about 2 min",
+        for line in (r"9 waiting, 1 running; 2 min of work, done in about [23] min",
                      r"Worker slots: 1 of 1 busy, 4 wanted\.",
-                     r"p/short +5 .* 30\.0 s +30\.0 s +0", r"p/long +127\.0\.0\.1:\d+ .* 30\.0 s"):
+                     r"p/short +5 .* 30\.0 s +>\S+ (s|min) +0", r"p/long +127\.0\.0\.1:\d+ .* 30\.0 s"):
             assert re.search(f"^{line}$", text, re.MULTILINE), f"{line} in {text}"
         assert "secret" not in text + printed(daemon, "--json")
         equal(daemon.metrics()['harbinger_kind_waiting_jobs{kind="p/short"}'], 5)

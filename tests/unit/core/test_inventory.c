@@ -1,7 +1,9 @@
 #include "core/inventory/forecast.h"
 
+#include "core/inventory/tally.h"
 #include "lib/testmain.h"
 
+#include <math.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -10,6 +12,7 @@
 static struct hb_predictor *predictor;
 static struct waits *w;
 static struct inventory inv;
+static struct inventory_order order;
 
 static struct hb_key key_for(const char *name)
 {
@@ -29,6 +32,7 @@ static void begin(void)
     predictor = hb_predictor_new(&o);
     w = waits_new(predictor, (struct hash_seed){1, 2});
     ck_assert_ptr_nonnull(w);
+    order = (struct inventory_order){.priorities = {2, 1, 0}};
 }
 
 static void take(mono_t now)
@@ -58,6 +62,42 @@ static void expect_slots(double wanted, double tolerance)
     ck_assert_double_eq_tol(demand_wanted_slots(forecast_own_demand(&inv)), wanted, tolerance);
 }
 
+static struct demand total(void)
+{
+    struct demand all = forecast_own_demand(&inv);
+    for (size_t i = INVENTORY_INTAKE; i < INVENTORY_PLACES; i++)
+        demand_add(&all, inv.piles[i].demand);
+    return all;
+}
+
+static void sum_up(struct forecast_facts facts)
+{
+    tally_waiting(&inv, total(), (struct tally_doubts){0});
+    forecast_finish(&inv, total(), facts);
+}
+
+static struct forecast_facts with_slots(double slots)
+{
+    return (struct forecast_facts){.own_slots = slots, .all_slots = slots, .pace = 1};
+}
+
+static const struct inventory_figures *figures_of(const char *name)
+{
+    size_t i = 0;
+    while (i < inv.n_kinds && !text_is((struct text){inv.kinds[i].key.p, inv.kinds[i].key.n}, name))
+        i++;
+    ck_assert_uint_lt(i, inv.n_kinds);
+    return &inv.kinds[i].figures;
+}
+
+#define EXPECT(figure, wanted_is, wanted, wanted_reason)                                       \
+    do {                                                                                       \
+        ck_assert_int_eq((figure).is, wanted_is);                                              \
+        ck_assert_double_eq_tol((figure).value, wanted, 0.01 * fabs((double)(wanted)) + 1e-9); \
+        ck_assert_int_eq((figure).reason, wanted_reason);                                      \
+    } while (0)
+#define EXPECT_RIGHT(figure, wanted) EXPECT(figure, FIGURE_RIGHT, wanted, FIGURE_NO_REASON)
+
 START_TEST(an_unknown_job_is_a_mean_job_and_each_duration_is_cut_before_the_mean)
 {
     begin();
@@ -85,14 +125,13 @@ START_TEST(kinds_share_their_limit)
         inv.kinds[i].limit_group = "x";
     }
     expect_slots(4, 1e-9);
-    struct forecast_workers workers = {100, 100, true};
-    ck_assert_double_eq_tol(forecast_finish(&inv, forecast_own_demand(&inv), workers),
-                            40 * 30000.0 / 4, 1e-3);
+    sum_up(with_slots(100));
+    EXPECT_RIGHT(inv.figures.done_in_ms, 40 * 30000.0 / 4);
     end();
 }
 END_TEST
 
-START_TEST(a_short_kind_is_done_first_only_if_it_goes_first)
+START_TEST(without_a_known_order_a_kind_is_done_between_its_own_work_and_all)
 {
     begin();
     teach("short", 1000, 5);
@@ -100,13 +139,15 @@ START_TEST(a_short_kind_is_done_first_only_if_it_goes_first)
     take(AT(100));
     add_waiting("long", 10);
     add_waiting("short", 20);
-    struct demand all = forecast_own_demand(&inv);
-    ck_assert_double_eq_tol(forecast_finish(&inv, all, (struct forecast_workers){2, 2, true}),
-                            60000, 1e-3);
-    ck_assert_double_eq_tol(inv.kinds[1].done_in_ms, 10000, 1e-3);
-    (void)forecast_finish(&inv, all, (struct forecast_workers){2, 2, false});
-    ck_assert_double_eq_tol(inv.kinds[1].done_in_ms, 60000, 1e-3);
-    ck_assert(forecast_finish(&inv, all, (struct forecast_workers){0}) < 0);
+    struct forecast_facts facts = with_slots(2);
+    sum_up(facts);
+    EXPECT_RIGHT(inv.figures.done_in_ms, 60000);
+    EXPECT(figures_of("short")->done_in_ms, FIGURE_AT_MOST, 60000, FIGURE_LOOSE_ORDER);
+    facts.favours_short = true;
+    sum_up(facts);
+    EXPECT(figures_of("short")->done_in_ms, FIGURE_AT_LEAST, 10000, FIGURE_LOOSE_ORDER);
+    sum_up(with_slots(0));
+    EXPECT(inv.figures.done_in_ms, FIGURE_UNKNOWN, -1, FIGURE_NO_WORKERS);
     end();
 }
 END_TEST
@@ -144,7 +185,7 @@ static void forward(const char *name, unsigned n, mono_t now)
 static struct demand behind_work_queue(uint32_t waiting, uint32_t consumers, mono_t now)
 {
     take(now);
-    inventory_add_unreported(&inv);
+    inventory_add_unreported(&inv, &order);
     struct demand_work_queue counted = {waiting, consumers, inventory_recent_concurrency(&inv)};
     for (size_t i = 0; i < inv.n_kinds; i++)
         counted.unknown += inv.kinds[i].estimate_ms < 0 ? inv.kinds[i].waiting : 0;
@@ -175,6 +216,7 @@ static mono_t oldest_at(mono_t now)
 {
     waits_tick(w, 1, 0, now);
     (void)behind_work_queue(1, 1, now);
+    inventory_line_up(&inv, &order, 1, 0);
     return inventory_oldest_at(&inv);
 }
 
@@ -214,7 +256,7 @@ START_TEST(in_a_queue_that_never_empties_a_lost_job_goes_with_the_one_behind_it)
     waits_finished(w, 3, 200, AT(50));
     ck_assert_int_eq(oldest_at(AT(51)), AT(30));
     ck_assert_int_eq(oldest_at(AT(200)), AT(30));
-    ck_assert_double_eq(forecast_own_demand(&inv).waiting, 1);
+    ck_assert_double_eq(inv.unreported.n_left, 0);
     end();
 }
 END_TEST
@@ -262,8 +304,13 @@ START_TEST(jobs_that_have_run_side_by_side_show_the_slots_for_a_while)
 }
 END_TEST
 
+static double pace_since(mono_t staffed_at, double slots, bool is_shared)
+{
+    return forecast_pace(&inv, total(), slots, staffed_at, is_shared);
+}
+
 /* Ten jobs of a second have ended, one in every `period` seconds, while others waited. The first `timed` have a duration. */
-static bool has_slots(int period, int timed, double slots, uint32_t limit)
+static double pace(int period, int timed, double slots, uint32_t limit)
 {
     begin();
     teach("job", 1000, 5);
@@ -271,20 +318,20 @@ static bool has_slots(int period, int timed, double slots, uint32_t limit)
     for (int job = 1; job <= 10; job++)
         waits_finished(w, (uint64_t)job, job <= timed ? 1000 : -1,
                        AT(1 + (job - 1) * (mono_t)period));
-    take(AT(100));
+    take(AT(1 + 9 * (mono_t)period));
     add_waiting("job", 20);
     inv.kinds[0].limit = limit;
-    bool has = forecast_has_slots(&inv, forecast_own_demand(&inv), slots);
+    double share = pace_since(0, slots, false);
     end();
-    return has;
+    return share;
 }
 
-START_TEST(there_is_no_forecast_while_the_workers_spend_their_time_elsewhere)
+START_TEST(the_pace_is_the_share_of_the_time_that_the_workers_spend_on_the_queue)
 {
-    ck_assert(has_slots(1, 10, 1, INVENTORY_NO_LIMIT));
-    ck_assert(!has_slots(3, 10, 1, INVENTORY_NO_LIMIT));
-    ck_assert(!has_slots(1, 10, 2, INVENTORY_NO_LIMIT));
-    ck_assert(has_slots(1, 10, 2, 1));
+    ck_assert_double_eq(pace(1, 10, 1, INVENTORY_NO_LIMIT), 1);
+    ck_assert_double_eq_tol(pace(3, 10, 1, INVENTORY_NO_LIMIT), 1.0 / 3, 0.05);
+    ck_assert_double_eq_tol(pace(1, 10, 2, INVENTORY_NO_LIMIT), 0.5, 0.05);
+    ck_assert_double_eq(pace(1, 10, 2, 1), 1);
 }
 END_TEST
 
@@ -300,8 +347,8 @@ START_TEST(overtaken_jobs_count_as_the_workers_time)
         waits_finished(w, 101 + (uint64_t)job, 10, AT(job / 10) + 10 * MONO_MS * (1 + job % 10));
     take(AT(100));
     add_waiting("long", 20);
-    ck_assert(forecast_has_slots(&inv, forecast_own_demand(&inv), 1));
-    ck_assert(!forecast_has_slots(&inv, forecast_own_demand(&inv), 2));
+    ck_assert_double_eq(pace_since(0, 1, false), 1);
+    ck_assert_double_eq_tol(pace_since(0, 2, false), 0.5, 0.01);
     end();
 }
 END_TEST
@@ -309,8 +356,8 @@ END_TEST
 /* The proxy does not time a job that may have waited behind one of another queue. */
 START_TEST(jobs_without_a_duration_show_the_pace_too)
 {
-    ck_assert(has_slots(1, 1, 1, INVENTORY_NO_LIMIT));
-    ck_assert(!has_slots(3, 1, 1, INVENTORY_NO_LIMIT));
+    ck_assert_double_eq(pace(1, 1, 1, INVENTORY_NO_LIMIT), 1);
+    ck_assert_double_eq_tol(pace(3, 1, 1, INVENTORY_NO_LIMIT), 1.0 / 3, 0.05);
 }
 END_TEST
 
@@ -322,19 +369,187 @@ START_TEST(the_backlog_begins_with_its_oldest_job_wherever_that_waits)
     forward("job", 10, AT(0));
     for (int job = 1; job <= 10; job++)
         waits_finished(w, (uint64_t)job, 1000, AT(job * (mono_t)3));
-    take(AT(100));
+    take(AT(30));
     ck_assert_int_eq(inventory_oldest_at(&inv), MONO_NEVER);
     for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
         (void)snprintf(names[i], sizeof names[i], "k%zu", i);
-        inventory_add_waiting(&inv, &(struct inventory_job){0, key_for(names[i]), AT(90)});
+        inventory_add_waiting(&inv, &(struct inventory_job){0, key_for(names[i]), AT(29)});
     }
-    ck_assert(forecast_has_slots(&inv, forecast_own_demand(&inv), 1));
+    ck_assert_double_eq(pace_since(0, 1, false), 1);
 
     add_waiting("beyond the table of kinds", 1);
     ck_assert_int_eq(inventory_oldest_at(&inv), AT(0));
-    ck_assert(!forecast_has_slots(&inv, forecast_own_demand(&inv), 1));
+    ck_assert_double_lt(pace_since(0, 1, false), 0.5);
+    (void)inventory_add_unseen(&inv, INVENTORY_INTAKE, 1);
     inv.piles[INVENTORY_INTAKE].oldest_at = AT(-5);
     ck_assert_int_eq(inventory_oldest_at(&inv), AT(-5));
+    end();
+}
+END_TEST
+
+/* The workers were away from the fifth second to the fifteenth. */
+START_TEST(the_time_without_workers_is_no_part_of_the_pace)
+{
+    begin();
+    teach("job", 1000, 5);
+    forward("job", 10, AT(0));
+    for (int job = 1; job <= 10; job++)
+        waits_finished(w, (uint64_t)job, 1000, AT(job <= 5 ? job : job + 10));
+    take(AT(20));
+    add_waiting("job", 20);
+    ck_assert_double_eq(pace_since(0, 1, false), 0.5);
+    ck_assert_double_eq(pace_since(AT(15), 1, false), 1);
+    end();
+}
+END_TEST
+
+START_TEST(workers_that_run_other_jobs_give_bounds)
+{
+    begin();
+    teach("job", 1000, 5);
+    forward("job", 10, AT(0));
+    for (int job = 1; job <= 10; job++)
+        waits_finished(w, (uint64_t)job, 1000, AT(job));
+    take(AT(10));
+    add_waiting("job", 30);
+    struct forecast_facts facts = with_slots(3);
+    facts.pace = pace_since(0, 3, true);
+    sum_up(facts);
+    EXPECT(inv.figures.done_in_ms, FIGURE_AT_MOST, 30000, FIGURE_SHARED_WORKERS);
+    facts.pace = pace_since(AT(9), 3, true);
+    sum_up(facts);
+    EXPECT(inv.figures.done_in_ms, FIGURE_AT_LEAST, 10000, FIGURE_SHARED_WORKERS);
+    end();
+}
+END_TEST
+
+START_TEST(running_jobs_delay_the_waiting_ones)
+{
+    begin();
+    teach("short", 1000, 5);
+    teach("long", 60000, 5);
+    take(AT(100));
+    add_waiting("short", 10);
+    add_running("long", AT(90), true);
+    add_running("long", AT(60), true);
+    sum_up(with_slots(2));
+    EXPECT_RIGHT(inv.figures.done_in_ms, 20000 + 10000);
+    sum_up(with_slots(3));
+    EXPECT_RIGHT(inv.figures.done_in_ms, 10000);
+    add_running("new", AT(99), true);
+    sum_up(with_slots(3));
+    EXPECT(inv.figures.done_in_ms, FIGURE_AT_LEAST, 10000, FIGURE_OPEN_ENDED);
+    end();
+}
+END_TEST
+
+static void line_up(double n_waiting, struct forecast_facts facts)
+{
+    take(AT(100));
+    inventory_add_unreported(&inv, &order);
+    inventory_line_up(&inv, &order, n_waiting, HUGE_VAL);
+    sum_up(facts);
+}
+
+/* The backlog was forwarded in its order of arrival, and then a new kind has overtaken it. */
+START_TEST(a_kind_is_done_when_its_last_job_has_had_its_turn)
+{
+    begin();
+    teach("export", 2000, 5);
+    teach("mail", 40, 5);
+    teach("code", 100, 5);
+    for (int i = 0; i < 20; i++) {
+        forward_at_level("export", 2, AT(90));
+        if (i < 10)
+            forward_at_level("mail", 2, AT(90));
+    }
+    forward_at_level("code", 0, AT(95));
+    line_up(31, with_slots(1));
+    EXPECT_RIGHT(figures_of("code")->done_in_ms, 100);
+    EXPECT_RIGHT(figures_of("mail")->done_in_ms, 100 + 10 * 2040);
+    EXPECT_RIGHT(figures_of("export")->done_in_ms, 40500);
+
+    struct forecast_facts sorts = with_slots(1);
+    sorts.will_sort = true;
+    line_up(31, sorts);
+    EXPECT(figures_of("mail")->done_in_ms, FIGURE_AT_MOST, 40500, FIGURE_SORTING);
+    order.takes_turns = true;
+    line_up(31, with_slots(1));
+    EXPECT(figures_of("code")->done_in_ms, FIGURE_AT_MOST, 40500, FIGURE_LOOSE_ORDER);
+    order = (struct inventory_order){0};
+    line_up(31, with_slots(1));
+    EXPECT_RIGHT(figures_of("code")->done_in_ms, 40500);
+    end();
+}
+END_TEST
+
+START_TEST(jobs_that_have_left_the_work_queue_wait_only_inside_a_worker)
+{
+    begin();
+    teach("lost", 1000, 5);
+    teach("job", 1000, 5);
+    forward("lost", 2, AT(80));
+    waits_drained(w, 0, AT(81));
+    forward("job", 10, AT(90));
+    line_up(10, with_slots(1));
+    EXPECT_RIGHT(figures_of("lost")->waiting, 0);
+    EXPECT_RIGHT(figures_of("job")->waiting, 10);
+    EXPECT_RIGHT(inv.figures.oldest_ms, 10000);
+    line_up(12, with_slots(1));
+    EXPECT_RIGHT(figures_of("lost")->waiting, 2);
+    EXPECT_RIGHT(inv.figures.oldest_ms, 20000);
+    end();
+}
+END_TEST
+
+static void leave_unseen(enum inventory_place place)
+{
+    take(AT(100));
+    (void)inventory_add_unseen(&inv, place, 48);
+    sum_up(with_slots(4));
+}
+
+START_TEST(jobs_of_unseen_kinds_are_mean_ones_only_if_something_shows_that)
+{
+    begin();
+    leave_unseen(INVENTORY_WORK_QUEUE);
+    EXPECT(inv.figures.done_in_ms, FIGURE_UNKNOWN, -1, FIGURE_NO_DURATIONS);
+    teach("export", 3000, 10);
+    leave_unseen(INVENTORY_WORK_QUEUE);
+    EXPECT_RIGHT(inv.figures.done_in_ms, 36000);
+    teach("mail", 40, 30);
+    leave_unseen(INVENTORY_WORK_QUEUE);
+    ck_assert(inv.figures.done_in_ms.is == FIGURE_AT_LEAST &&
+              inv.figures.work_ms.is == FIGURE_AT_LEAST);
+    ck_assert_double_eq_tol(inv.figures.done_in_ms.value, 480, 200); /* within a bin of 40 ms */
+
+    forward("export", 10, AT(90));
+    leave_unseen(INVENTORY_INTAKE);
+    EXPECT(inv.figures.done_in_ms, FIGURE_AT_LEAST, 48 * 780 / 4, FIGURE_UNSEEN_JOBS);
+    forward("mail", 30, AT(91));
+    leave_unseen(INVENTORY_INTAKE);
+    EXPECT_RIGHT(inv.figures.done_in_ms, 48 * 780 / 4);
+    end();
+}
+END_TEST
+
+START_TEST(an_age_is_a_bound_if_an_older_job_may_be_out_of_sight)
+{
+    begin();
+    take(AT(100));
+    tally_waiting(&inv, total(), (struct tally_doubts){.unwatched_until = AT(0)});
+    EXPECT_RIGHT(inv.figures.oldest_ms, -1);
+    add_waiting("job", 10);
+    tally_waiting(&inv, total(), (struct tally_doubts){.unwatched_until = AT(0)});
+    EXPECT(inv.figures.oldest_ms, FIGURE_AT_LEAST, 100000, FIGURE_UNWATCHED);
+    (void)inventory_add_unseen(&inv, INVENTORY_INTAKE, 5);
+    tally_waiting(&inv, total(), (struct tally_doubts){.unwatched_until = AT(-1)});
+    EXPECT_RIGHT(figures_of("job")->oldest_ms, 100000);
+    EXPECT(figures_of("job")->waiting, FIGURE_AT_LEAST, 10, FIGURE_UNSEEN_JOBS);
+    (void)inventory_add_unseen(&inv, INVENTORY_WORK_QUEUE, 5);
+    tally_waiting(&inv, total(), (struct tally_doubts){.unwatched_until = AT(-1)});
+    EXPECT(inv.figures.oldest_ms, FIGURE_AT_LEAST, 100000, FIGURE_UNSEEN_JOBS);
+    EXPECT_RIGHT(inv.figures.waiting, 20);
     end();
 }
 END_TEST
@@ -377,11 +592,18 @@ Suite *suite(void)
         an_unknown_job_is_a_mean_job_and_each_duration_is_cut_before_the_mean,
         kinds_share_their_limit,
         consumers_that_only_add_prefetch_are_not_slots,
-        there_is_no_forecast_while_the_workers_spend_their_time_elsewhere,
+        the_pace_is_the_share_of_the_time_that_the_workers_spend_on_the_queue,
+        the_time_without_workers_is_no_part_of_the_pace,
+        workers_that_run_other_jobs_give_bounds,
+        running_jobs_delay_the_waiting_ones,
+        a_kind_is_done_when_its_last_job_has_had_its_turn,
+        jobs_that_have_left_the_work_queue_wait_only_inside_a_worker,
+        jobs_of_unseen_kinds_are_mean_ones_only_if_something_shows_that,
+        an_age_is_a_bound_if_an_older_job_may_be_out_of_sight,
         unreported_jobs_of_a_new_kind_run_unless_they_are_too_many_for_the_consumers,
         an_unknown_kind_takes_as_long_as_its_jobs_have_run_and_may_run_inside_a_worker,
         jobs_that_have_run_side_by_side_show_the_slots_for_a_while,
-        a_short_kind_is_done_first_only_if_it_goes_first,
+        without_a_known_order_a_kind_is_done_between_its_own_work_and_all,
         jobs_beyond_the_tables_are_still_counted_and_overdue_ones_stay_listed,
         a_work_queue_is_counted_by_rabbitmq_and_lost_reports_do_not_keep_workers,
         purged_jobs_are_not_the_oldest_of_the_next_backlog,

@@ -29,46 +29,47 @@ static struct claim exactly(double value)
 
 /* ---- the backlog ---- */
 
-static struct claim age_of(mono_t since, mono_t now)
+/* A figure that does not apply, such as the age of no job, counts as 0. */
+static struct claim claim_of(struct figure f, double value)
 {
-    return since == MONO_NEVER ? (struct claim){CLAIM_BLANK}
-                               : exactly(mono_to_ms(now - since) / 1000);
+    static const enum claim_is marks[] = {[FIGURE_RIGHT] = CLAIM_EXACT,
+                                          [FIGURE_AT_LEAST] = CLAIM_AT_LEAST,
+                                          [FIGURE_AT_MOST] = CLAIM_AT_MOST,
+                                          [FIGURE_UNKNOWN] = CLAIM_ABSENT};
+    bool lacks_reason = f.is != FIGURE_RIGHT && f.reason == FIGURE_NO_REASON;
+    return (struct claim){lacks_reason ? CLAIM_BLANK : marks[f.is], fmax(value, 0)};
 }
 
-static struct claim done_in(const struct stock *s, double ms)
+static struct claim count_of(struct figure f)
 {
-    bool has_reason = s->slots <= 0 || !s->inventory.knows_durations;
-    return ms >= 0 ? exactly(ms / 1000) : (struct claim){has_reason ? CLAIM_ABSENT : CLAIM_BLANK};
+    return claim_of(f, round(f.value));
 }
 
+static void read_row(const struct inventory_figures *f, enum row row, struct backlog_claims *c)
+{
+    c->waiting[row] = count_of(f->waiting);
+    c->oldest[row] = claim_of(f->oldest_ms, f->oldest_ms.value / 1000);
+    c->done_in[row] = claim_of(f->done_in_ms, f->done_in_ms.value / 1000);
+}
+
+/* A kind without a row has no waiting jobs, unless the table says that it lacks some. */
 struct backlog_claims read_backlog(const struct queue *q, mono_t now)
 {
-    static struct stock stock;
-    struct stock *s = &stock;
+    static struct stock s;
     const struct inventory_kind *kinds[INVENTORY_KINDS];
-    stock_take(s, q, now);
-    double ms = stock_forecast(s), elsewhere = 0;
-    size_t n = forecast_rank_kinds(&s->inventory, kinds);
-    struct backlog_claims c = {.slots = exactly(round(s->slots)),
-                               .busy = exactly(round(s->total.running))};
+    stock_take(&s, q, now);
+    stock_forecast(&s);
+    struct backlog_claims c = {.slots = count_of(s.figures.slots),
+                               .busy = count_of(s.figures.busy)};
+    bool lacks_kinds = s.inventory.figures.waiting.is != FIGURE_RIGHT;
     for (size_t i = 0; i < INVENTORY_PLACES; i++)
-        elsewhere += round(s->inventory.piles[i].demand.waiting);
-    c.waiting[ROW_ALL] = exactly(round(s->total.waiting));
-    c.oldest[ROW_ALL] =
-        s->total.waiting < 0.5 ? exactly(0) : age_of(inventory_oldest_at(&s->inventory), now);
-    c.done_in[ROW_ALL] = done_in(s, ms);
-    for (enum row row = ROW_SHORT; row < ROW_SLOW && elsewhere > 0; row++)
+        lacks_kinds = lacks_kinds || s.inventory.piles[i].demand.waiting >= 0.5;
+    for (enum row row = ROW_SHORT; row < ROW_SLOW && lacks_kinds; row++)
         c.waiting[row] = c.oldest[row] = c.done_in[row] = (struct claim){CLAIM_ABSENT};
-    for (size_t i = 0; i < n; i++) {
-        const struct inventory_kind *k = kinds[i];
-        enum row row = row_named(k->key);
-        if (k->waiting <= 0)
-            continue;
-        c.waiting[row] =
-            (struct claim){elsewhere > 0 ? CLAIM_AT_LEAST : CLAIM_EXACT, round(k->waiting)};
-        c.oldest[row] = age_of(k->oldest_at, now);
-        c.done_in[row] = done_in(s, k->done_in_ms);
-    }
+    read_row(&s.inventory.figures, ROW_ALL, &c);
+    for (size_t i = forecast_rank_kinds(&s.inventory, kinds); i-- > 0;)
+        if (kinds[i]->waiting >= 0.5)
+            read_row(&kinds[i]->figures, row_named(kinds[i]->key), &c);
     return c;
 }
 
