@@ -7,7 +7,6 @@
 #include "sim/sidecar/site.h"
 
 #include <limits.h>
-#include <stdio.h>
 
 #define SETTLED            (START + 8 * MONO_S)
 #define STOP_TAKES         (3 * MONO_S)
@@ -194,14 +193,6 @@ void expiry_make_story(struct world *w)
           (int)(x->lives[MIDDLE] / MONO_MS), (int)(x->lives[LONG] / MONO_MS));
 }
 
-static void set_expiration(struct world *w, struct task *t, mono_t life)
-{
-    char ms[24];
-    (void)snprintf(ms, sizeof ms, "%lld", (long long)(life / MONO_MS));
-    t->content = *content_edit(w, &t->content,
-                               &(struct props_edit){.priority = -1, .expiration = text_of(ms)});
-}
-
 void expiry_complete_jobs(struct world *w)
 {
     const struct expiry *x = &w->site->expiry;
@@ -213,7 +204,7 @@ void expiry_complete_jobs(struct world *w)
             t->takes = t->takes / MONO_US * x->percent / 100 * MONO_US;
         w->longest_job = mono_max(w->longest_job, t->takes);
         if (x->lives[kind_of(t)] > 0 && (t->due_at >= x->from || x->keeps_gain))
-            set_expiration(w, t, x->lives[kind_of(t)]);
+            content_set_expiration(w, t, x->lives[kind_of(t)]);
     }
 }
 
