@@ -7,7 +7,7 @@ from generated.figures import jobs, judge, pace, scenarios
 from generated.figures.ledger import Attempt, Entry
 from generated.figures.record import Answer, Event, Record
 from generated.figures.said import Figure
-from generated.figures.truth import Range
+from generated.figures.truth import Range, Truths
 from rig import equal, harness
 
 CALM = scenarios.parse("bursty,usual,pika,1,stay,runs,up,predictive")
@@ -24,17 +24,24 @@ def _entries(kinds: list[str], customer: str = "") -> list[Entry]:
     return entries
 
 
+def _mails(every_s: int = 1) -> list[Entry]:
+    """All are sent at 0. Each of three slots begins one so often, until 100 s, and each takes 1 s."""
+    return [Entry(jobs.Job("mail", 1, name=f"{start}.{slot}", queue="jobs0"), 0, [Attempt(start, start + 1, True)])
+            for start in range(0, 100, every_s) for slot in range(3)]
+
+
 def _words(record: Record) -> dict[str, str]:
     return {f"{grade.figure.name} {grade.figure.kind}".strip(): grade.word for grade in judge.grade_all(record)}
 
 
 def _of_jobs(events: list[Event], **changes: typing.Any) -> dict[str, str]:
-    """At 50 s, half of 100 mails wait."""
-    answer = {"queue": "jobs0", "waiting_jobs": 50, "running_jobs": 1, "busy_slots": 1, "slots": 3, "oldest_ms": 50e3,
-              "waiting_work_ms": 50e3, "done_in_ms": 50e3, "inexact": {}, "elsewhere": [], "failed_kinds": [],
-              "kinds": [{"name": "mail", "waiting": 50, "oldest_ms": 50e3, "work_ms": 50e3, "done_in_ms": 50e3, "inexact": {}}]}
+    """At 50 s, half of the mails wait."""
+    times = {"oldest_ms": 50e3, "done_in_ms": 50e3, "inexact": {}}
+    answer = {"queue": "jobs0", "waiting_jobs": 150, "running_jobs": 3, "busy_slots": 3, "slots": 3, "waiting_work_ms": 150e3,
+              "elsewhere": [], "failed_kinds": [], **times,
+              "kinds": [{"name": "-/mail", "waiting": 150, "work_ms": 150e3, **times}]}
     text = json.dumps({"queues": [answer | changes]})
-    return _words(Record(CALM, _entries(["mail"] * 100), [], events, [Answer("jobs", text, 50, 50, "")]))
+    return _words(Record(CALM, _mails(), [], events, [Answer("jobs", text, 50, 50, "")]))
 
 
 def _of_gain(scenario: scenarios.Scenario = CALM, **changes: typing.Any) -> dict[str, str]:
@@ -78,7 +85,7 @@ def a_bound_must_hold_and_have_a_reason() -> None:
 
 def a_backlog_is_compared_with_the_ledger() -> None:
     equal((len(_of_jobs([])), _not_right(_of_jobs([]))), (11, {}))
-    for member, value in dict(waiting_jobs=0, oldest_ms=5e3, done_in_ms=1e3, waiting_work_ms=99e3, busy_slots=3).items():
+    for member, value in dict(waiting_jobs=0, oldest_ms=5e3, done_in_ms=1e3, waiting_work_ms=9e3, busy_slots=1).items():
         equal(_not_right(_of_jobs([], **{member: value})), {member: "wrong"})
     equal(_not_right(_of_jobs([], kinds=[])), {"kinds.waiting mail": "wrong"})
 
@@ -94,11 +101,16 @@ def a_forecast_that_a_later_event_spoils_gets_no_grade() -> None:
     assert "done_in_ms" not in _of_jobs([Event("leave", 60, 70)], done_in_ms=1e3)
 
 
+def a_slot_that_was_slow_between_jobs_lets_the_work_count_either_way() -> None:
+    truths = Truths(Record(CALM, _mails(every_s=2), [], [], []), Answer("jobs", "", 20.5, 20.5, ""))
+    equal((truths.lag_s, truths.of("work", "jobs0", ""), truths.of("running", "jobs0", "")), (3, Range(117, 246), Range(0, 3)))
+
+
 def a_metric_has_its_mark_in_another_metric() -> None:
     text = ('harbinger_backlog_jobs{queue="jobs0"} 0\nharbinger_oldest_wait_seconds{queue="jobs0"} 5\n'
-            'harbinger_waiting_work_seconds{queue="jobs0"} 50\nharbinger_work_expired_total{queue="jobs0"} 0\n'
+            'harbinger_waiting_work_seconds{queue="jobs0"} 150\nharbinger_work_expired_total{queue="jobs0"} 0\n'
             'harbinger_inexact{queue="jobs0",metric="harbinger_oldest_wait_seconds",is="at_least",reason="unseen"} 1\n')
-    equal(_words(Record(CALM, _entries(["mail"] * 100), [], [], [Answer("metrics", text, 50, 50, "")])),
+    equal(_words(Record(CALM, _mails(), [], [], [Answer("metrics", text, 50, 50, "")])),
           {"harbinger_backlog_jobs": "wrong", "harbinger_oldest_wait_seconds": "bounded", "harbinger_running_jobs": "wrong",
            "harbinger_waiting_work_seconds": "right"})
 

@@ -13,7 +13,7 @@ from .ledger import Entry
 from .pace import at_pace_of
 from .record import Answer, Record
 from .said import Comparison, Row
-from .truth import Range, hull, lag_s, times_of_leaving
+from .truth import Range, Truths, hull
 
 
 class Means(typing.NamedTuple):
@@ -30,7 +30,8 @@ class Latencies:
     """Those for one comparison."""
 
     def __init__(self, record: Record, answer: Answer, comparison: Comparison) -> None:
-        self._record, self._comparison, self._lag_s = record, comparison, lag_s(record, answer)
+        truths = Truths(record, answer)
+        self._record, self._comparison, self._lag_s, self._left_by = record, comparison, truths.lag_s, truths.left_by
         self._horizons = answer.asked_at - comparison.age_s - self._lag_s, answer.answered_at - comparison.age_s
         self._events = record.events_before(answer.answered_at)
         controls = [record.control]
@@ -58,8 +59,8 @@ class Latencies:
                            lambda entry: entry.job.fails and entry.ended_at < last)
 
     def n_expired(self) -> Range:
-        left_by, (first, last) = times_of_leaving(self._record), self._horizons
-        return self._count(lambda entry: not entry.has_run and left_by[entry.job.name] < first,
+        first, last = self._horizons
+        return self._count(lambda entry: not entry.has_run and self._left_by[entry.job.name] < first,
                            lambda entry: not entry.has_run and entry.expires_at < last)
 
     def _samples(self, horizon: float) -> list[list[Entry]]:

@@ -30,5 +30,10 @@ class Record:
     events: list[Event]
     answers: list[Answer]
 
+    def lacks_worker(self, since: float, until: float) -> bool:
+        """Whether the worker may be away at some time in between."""
+        return any(name in ("leave", "outage") and began_at < until and since < ended_at
+                   for name, began_at, ended_at in self.events)
+
     def events_before(self, moment: float) -> list[Event]:
         return [event for event in self.events if event.began_at < moment]

@@ -33,13 +33,17 @@ def kind_of(name: str) -> str:
     return name.rpartition("/")[2]
 
 
+def _mark(inexact: Json) -> tuple[str, str]:
+    return inexact.get("is", ""), inexact.get("why", "")
+
+
 def _members(row: Json, members: dict[str, str], queue: str, kind: str = "") -> typing.Iterator[Figure]:
     for member, what in members.items():
         value, inexact = row[member], row["inexact"].get(member, {})
         if value is not None and member.endswith("_ms"):
             value /= 1000
         name = f"kinds.{member}" if kind else member
-        yield Figure(what, name, queue, kind, value, inexact.get("is", ""), inexact.get("why", ""))
+        yield Figure(what, name, queue, kind, value, *_mark(inexact))
 
 
 def of_jobs(text: str, kinds: list[str]) -> typing.Iterator[Figure]:
@@ -52,10 +56,12 @@ def of_jobs(text: str, kinds: list[str]) -> typing.Iterator[Figure]:
                 yield from _members(rows[kind], _OF_KIND, queue, kind)
             elif not answer["elsewhere"] and "waiting_jobs" not in answer["inexact"]:
                 yield Figure("waiting", "kinds.waiting", queue, kind, 0)
-        for row in answer["failed_kinds"]:
-            yield Figure("failures", "failed_kinds.failures", queue, kind_of(row["name"]), row["failures"])
-        if not answer["failed_kinds"] and "broken" in kinds:
-            yield Figure("failures", "failed_kinds.failures", queue, "broken", 0)
+        failed = {kind_of(row["name"]): row for row in answer["failed_kinds"]}
+        for kind in kinds:
+            row = failed.get(kind, {"failures": 0})
+            inexact = row.get("inexact", {}).get("failures") or answer["inexact"].get("failed_kinds", {})
+            if kind in failed or kind == "broken":
+                yield Figure("failures", "failed_kinds.failures", queue, kind, row["failures"], *_mark(inexact))
 
 
 def of_metrics(text: str, queues: list[str]) -> typing.Iterator[Figure]:

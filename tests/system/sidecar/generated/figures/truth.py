@@ -8,6 +8,7 @@ import math
 import typing
 
 from ..workers.scenarios import SLOTS
+from .delays import Delays
 from .ledger import Entry
 from .record import Answer, Record
 
@@ -31,14 +32,7 @@ def _exactly(value: float) -> Range:
     return Range(value, value)
 
 
-def lag_s(record: Record, answer: Answer) -> float:
-    """A job that has slept too long shows for how long the machine has stalled."""
-    return LAG_S + max((ended_at - began_at - entry.job.seconds for entry in record.own
-                        for began_at, ended_at, is_whole in entry.attempts
-                        if is_whole and answer.asked_at - LAG_S < ended_at and began_at < answer.asked_at), default=0)
-
-
-def times_of_leaving(record: Record) -> dict[str, float]:
+def _left_by(record: Record) -> dict[str, float]:
     """When each job has stopped waiting, at the latest. RabbitMQ counts an expired job until it reaches the queue's head,
     which it has passed when a later job of its kind starts."""
     left_by: dict[str, float] = {}
@@ -55,15 +49,17 @@ def times_of_leaving(record: Record) -> dict[str, float]:
 class Moment:
     """The jobs of a queue, or of one of its kinds, at one time. Each public method is the truth of a figure.
 
-    `_alive` has the jobs that wait and can still run, and `_queued` also the expired ones that RabbitMQ may still have.
+    `_alive` has the jobs that surely wait. `_queued` also has those that a slot is just taking, and the expired ones that
+    RabbitMQ may still have.
     """
 
-    def __init__(self, record: Record, entries: list[Entry], left_by: dict[str, float], now: float) -> None:
-        self._record, self._now = record, now
+    def __init__(self, truths: "Truths", entries: list[Entry], now: float) -> None:
+        self._record, self._left_by, self._delays, self._delay_s = truths.record, truths.left_by, truths.delays, truths.delay_s
+        self._now = now
         self._entries = [entry for entry in entries if entry.sent_at <= now]
-        self._queued = [entry for entry in self._entries if now < left_by[entry.job.name] and not entry.runs_at(now)]
-        self._alive = [entry for entry in self._queued if entry.has_run or now < entry.expires_at]
-        self._left_by = left_by
+        self._queued = [entry for entry in self._entries if now < self._left_by[entry.job.name] and not entry.runs_at(now)]
+        self._alive = [entry for entry in self._queued
+                       if (entry.has_run or now < entry.expires_at) and not self._delays.may_run_at(entry, now)]
 
     def waiting(self) -> Range:
         return Range(len(self._alive), len(self._queued))
@@ -72,24 +68,27 @@ class Moment:
         """It leaves out the jobs in the worker's prefetch. The package keeps that within two for each slot."""
         return Range(max(len(self._alive) - 2 * SLOTS, 0), len(self._queued))
 
+    def _n_running(self, entries: list[Entry]) -> Range:
+        near = [entry for entry in entries if self._delays.may_run_at(entry, self._now)]
+        n_sure = sum(entry.runs_at(self._now) for entry in near)
+        return Range(n_sure, max(n_sure, min(len(near), SLOTS)))
+
     def running(self) -> Range:
-        return _exactly(sum(entry.runs_at(self._now) for entry in self._entries))
+        return self._n_running(self._entries)
 
     def busy(self) -> Range:
-        return _exactly(sum(entry.runs_at(self._now) for entry in self._record.own))
+        return self._n_running(self._record.own)
 
     def slots(self) -> Range:
-        is_away = any(name in ("leave", "outage") and began_at < self._now < ended_at
-                      for name, began_at, ended_at in self._record.events)
-        return _exactly(0 if is_away else SLOTS)
+        return _exactly(0 if self._record.lacks_worker(self._now, self._now) else SLOTS)
 
     def oldest(self) -> Range:
         return Range(*(self._now - entries[0].sent_at if entries else 0 for entries in (self._alive, self._queued)))
 
     def work(self) -> Range:
         """A job that is going to expire may count or not."""
-        return Range(sum(entry.ended_at - entry.began_at for entry in self._alive if entry.has_run),
-                     sum(entry.ended_at - entry.began_at if entry.has_run else entry.job.seconds for entry in self._queued))
+        return Range(sum(entry.job.seconds for entry in self._alive if entry.has_run),
+                     sum(entry.job.seconds + self._delay_s for entry in self._queued))
 
     def failures(self) -> Range:
         """Since the daemon's start."""
@@ -113,22 +112,26 @@ class Moment:
         last = max((entry for entry in self._alive if entry.has_run), key=lambda entry: entry.ended_at, default=None)
         if not last:
             return Range(0, done_at - self._now)
-        of_later_jobs = sum(entry.ended_at - entry.began_at for entry in self._record.own
-                            if self._now < entry.sent_at and entry.began_at < last.began_at)
-        return Range(max(last.ended_at - self._now - of_later_jobs / SLOTS, last.ended_at - last.began_at), done_at - self._now)
+        ahead = [entry for entry in self._record.own if self._now < entry.ended_at and entry.began_at < last.began_at]
+        lost_s = sum(self._delays.of(entry) + entry.job.seconds * (self._now < entry.sent_at) for entry in ahead)
+        feared_s = sum(self._delay_s - self._delays.of(entry) for entry in ahead)
+        return Range(max(last.began_at - self._now - lost_s / SLOTS, 0) + last.job.seconds,
+                     done_at - self._now + max(feared_s, 0) / SLOTS)
 
 
 class Truths:
     """Those for one answer."""
 
     def __init__(self, record: Record, answer: Answer) -> None:
-        self._record, self._left_by = record, times_of_leaving(record)
-        n_steps = math.ceil((answer.answered_at - answer.asked_at + lag_s(record, answer)) / STEP_S)
+        self.record, self.left_by, self.delays = record, _left_by(record), Delays(record)
+        self.delay_s = self.delays.per_job(answer.answered_at)
+        self.lag_s = LAG_S + self.delays.longest(answer.asked_at - LAG_S, answer.asked_at)
+        n_steps = math.ceil((answer.answered_at - answer.asked_at + self.lag_s) / STEP_S)
         self._times = [answer.answered_at - step * STEP_S for step in range(n_steps + 1)]
         self._moments: dict[tuple[str, str], list[Moment]] = {}
 
     def of(self, what: str, queue: str, kind: str) -> Range:
         if (queue, kind) not in self._moments:
-            entries = [entry for entry in self._record.own if entry.job.queue == queue and kind in ("", entry.job.kind)]
-            self._moments[queue, kind] = [Moment(self._record, entries, self._left_by, now) for now in self._times]
+            entries = [entry for entry in self.record.own if entry.job.queue == queue and kind in ("", entry.job.kind)]
+            self._moments[queue, kind] = [Moment(self, entries, now) for now in self._times]
         return hull(getattr(moment, what)() for moment in self._moments[queue, kind])
