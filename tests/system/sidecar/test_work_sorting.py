@@ -161,7 +161,8 @@ def _stays(reason, arguments=None, queues=(), **properties):
 
 def gain_says_why_a_backlog_stays_as_it_is():
     side_by_side([(lambda: _stays("length limit", {"x-max-length": 1000, "x-overflow": "reject-publish"}),),
-                  (lambda: _stays("length limit", {"x-max-length-bytes": 2**30}, [WORK]),),  # the prefetch begins at 1
+                  (lambda: _stays("length limit", {"x-max-length-bytes": 2**30, "x-overflow": "reject-publish"},
+                                  [WORK]),),  # the prefetch begins at 1
                   (lambda: _stays("only the work queue", queues=[WORK]),)])
 
 
