@@ -1,5 +1,6 @@
 /*
  *   waiting <-> counting -> probing -> taking -> recounting -> publishing -> counting ...
+ *                                                  <-> holding
  *
  * From any of these, a subscription ends through
  *
@@ -37,6 +38,10 @@
 #define COUNT_FRESH_FOR (20 * MONO_MS)
 /* A busy intake has room only for moments, so it is counted as often as after so short a wait. */
 #define BUSY_IDLE_FOR (160 * MONO_MS)
+/* The counts miss those moments while jobs come just as others leave, so it stays busy for so long after a change. */
+#define STAYS_BUSY_FOR (5 * MONO_S)
+/* Such a moment can be over before the jobs are here. They then wait so long for the next one, which saves their requeue. */
+#define HOLDS_FOR (2 * MONO_S)
 /* Jobs that are not delivered for so long have expired, or were purged or fetched. */
 #define SILENCE_FOR (5 * MONO_S)
 /* A quorum queue counts a cancelled consumer until it has applied its acks. One that stays for
@@ -56,6 +61,7 @@ enum restore_phase {
     PROBING,    /* the canary is under way */
     TAKING,     /* deliveries are under way */
     RECOUNTING, /* the intake, now that the jobs are here */
+    HOLDING,    /* the pause before it is counted again, because its room has gone */
     PUBLISHING,
     CANCELLING,
     REPLACING, /* jobs that must not be requeued are copied to the work queue's tail */
@@ -422,6 +428,12 @@ static void yield_to_consumer(struct restore *r)
     r->due_at = r->entered_at + (mono_t)(random_seed() % LONGEST_YIELD_MS) * MONO_MS;
 }
 
+static void await_room(struct restore *r)
+{
+    mono_t busy_at = mono_min(r->changed_at + STAYS_BUSY_FOR, clock_now());
+    pause_in(r, WAITING, mono_max(r->moved_at, busy_at - BUSY_IDLE_FOR));
+}
+
 static void plan_batch(struct restore *r, const struct restore_reader_view *v)
 {
     struct restore_room room = room_now(r);
@@ -441,7 +453,7 @@ static void plan_batch(struct restore *r, const struct restore_reader_view *v)
     else if (r->must_yield)
         yield_to_consumer(r);
     else if (r->prefetch == 0)
-        pause_in(r, WAITING, mono_max(r->moved_at, r->changed_at - BUSY_IDLE_FOR));
+        await_room(r);
     else
         enter(r, PROBING);
 }
@@ -518,6 +530,16 @@ static void take_batch(struct restore *r, const struct restore_reader_view *v)
     enter(r, RECOUNTING);
 }
 
+static void publish_or_hold(struct restore *r, const struct restore_reader_view *v)
+{
+    bool may_hold = !r->o.is_command && reads_work_queue(r) && !is_ending(r) &&
+                    clock_now() - v->heard_at < HOLDS_FOR;
+    if (may_hold && room_now(r).n_fitting == 0)
+        pause_in(r, HOLDING, clock_now() - BUSY_IDLE_FOR);
+    else
+        publish_batch(r);
+}
+
 static void settle_jobs(struct restore *r)
 {
     restore_reader_acknowledge(r->reader);
@@ -564,7 +586,11 @@ static void step(struct restore *r)
     case COUNTING: plan_batch(r, &v); break;
     case PROBING: probe(r, &v); break;
     case TAKING: take_batch(r, &v); break;
-    case RECOUNTING: publish_batch(r); break;
+    case RECOUNTING: publish_or_hold(r, &v); break;
+    case HOLDING:
+        count_intake(r);
+        enter(r, RECOUNTING);
+        break;
     case PUBLISHING:
         if (is_ending(r))
             unsubscribe(r);
@@ -609,7 +635,7 @@ static void on_timer(evutil_socket_t fd, short what, void *ctx)
     if (r->phase == ENDED) {
         release(r);
         r->o.on_end(r->o.ctx);
-    } else if (r->phase == WAITING || r->phase == LINGERING) {
+    } else if (r->phase == WAITING || r->phase == HOLDING || r->phase == LINGERING) {
         timer_in(r->timer, mono_max(r->due_at - mono_min(r->due_at, clock_now()), MONO_MS));
     } else if (r->phase != before) {
         wake(r);
