@@ -10,7 +10,8 @@
  *   - Jobs with a deadline wait in the work queue. Workers take from both queues in turn, so the backlog would overtake those jobs, and
  *     a late job is better than a lost one.
  *
- * A job's own expiration shows only when the sidecar has taken the job. The jobs that it has by then are requeued.
+ * A job's own expiration shows only when the sidecar has taken the job. The jobs that it has by then are requeued. The other
+ * replicas then take none, because a quorum queue would put a job that they requeue behind all of those.
  */
 #include "base/num.h"
 #include "core/forward/forward_internal.h"
@@ -84,7 +85,8 @@ enum forward_obstacle forward_decide_leaving(struct forward *state, const struct
     mono_t life = f->backlog.has_deadlines && f->work.ready > 0 ? 0 : safe_life(l, f);
     /* A requeue costs a job a delivery. */
     d->safe_life = d->delivery_limit_is_low ? 0 : life;
-    if (l->met_at != 0 || (f->backlog.has_ttl && f->backlog.ttl < life && !f->intake.is_subscribed))
-        return FORWARD_OLD_BACKLOG;
-    return FORWARD_NO_OBSTACLE;
+    bool is_known_old =
+        (f->backlog.has_ttl && f->backlog.ttl < life) || (f->replicas.has_met_old_job && life > 0);
+    return l->met_at != 0 || (is_known_old && !f->intake.is_subscribed) ? FORWARD_OLD_BACKLOG
+                                                                        : FORWARD_NO_OBSTACLE;
 }

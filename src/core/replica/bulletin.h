@@ -16,7 +16,7 @@
  *   4 demand    f64 running, waiting, work_ms, slots
  *   5 fields    the bytes of fields_encode, with the choices only beside a summary
  *   6 sidecar   u32 consumers at the intake  u8 flags (1 restoring, 2 reserved, 4 objects to a pass,
- *               8 knows the backlog, 16 times the phase of its pass)
+ *               8 knows the backlog, 16 times the phase of its pass, 64 has met an old job)
  *               u32 shortest_ms, work_ms, age_ms, which may be missing
  *   7 worker    a worker's status, as it came through the reports queue
  *

@@ -118,15 +118,18 @@ END_TEST
 
 START_TEST(an_announcement_tells_of_a_pass_in_further_flags)
 {
-    struct forward_announcement a = {
-        .phase = FORWARD_MOVING, .has_objection = true, .knows_backlog = true};
+    struct forward_announcement a = {.phase = FORWARD_MOVING,
+                                     .has_objection = true,
+                                     .knows_backlog = true,
+                                     .has_met_old_job = true};
     struct heard heard = {0};
     struct buf b = begin();
     ck_assert_int_eq(bulletin_put_sidecar(&b, a), 0);
-    ck_assert_int_eq(b.p[b.n - 1], 2 * 16 + 4 + 8);
+    ck_assert_int_eq(b.p[b.n - 1], 64 + 2 * 16 + 4 + 8);
     ck_assert_int_eq(hear(&b, b.n, &heard), 0);
     ck_assert(heard.sidecar.phase == FORWARD_MOVING && heard.sidecar.has_objection &&
-              heard.sidecar.knows_backlog && !heard.sidecar.is_restoring);
+              heard.sidecar.knows_backlog && heard.sidecar.has_met_old_job &&
+              !heard.sidecar.is_restoring);
     buf_fini(&b);
 }
 END_TEST

@@ -750,6 +750,20 @@ START_TEST(a_queue_that_drops_its_head_is_left_alone_unless_a_worker_would_starv
 }
 END_TEST
 
+START_TEST(an_unheard_replica_does_not_leave_workers_idle_under_drop_head)
+{
+    struct replica heard = replica_with(0, 2);
+    heard.facts.intake.drops_head = true;
+    pass(&heard, 5);
+    set_consumers(&heard, 2, 2);
+    struct replica unheard = heard;
+    unheard.facts.replicas.are_unheard = true;
+    pass(&heard, 10);
+    pass(&unheard, 10);
+    ck_assert(is_stopped_by(&heard, FORWARD_DROP_HEAD) && forwards_all(&unheard));
+}
+END_TEST
+
 START_TEST(dead_jobs_are_diverted_before_the_intake_is_left_to_workers_without_the_package)
 {
     struct replica r = forwarding_to(2);
@@ -1017,6 +1031,7 @@ Suite *suite(void)
         the_detour_ends_before_the_first_job_is_forwarded_again,
         a_work_queue_without_priorities_gets_jobs_only_for_its_own_workers,
         a_queue_that_drops_its_head_is_left_alone_unless_a_worker_would_starve,
+        an_unheard_replica_does_not_leave_workers_idle_under_drop_head,
         one_count_does_not_open_a_work_queue_that_drops_jobs,
         nothing_is_forwarded_until_the_policies_are_known,
         unseen_policies_stop_the_forwarding_unless_a_worker_would_starve,

@@ -123,13 +123,27 @@ START_TEST(an_old_job_with_an_expiration_is_requeued)
 }
 END_TEST
 
+START_TEST(no_job_is_taken_from_a_backlog_in_which_another_replica_has_met_an_old_one)
+{
+    struct replica r = replica_with((struct forward_backlog){0}, 10);
+    r.facts.replicas = (struct forward_replicas){.n = 1, .has_met_old_job = true};
+    pass(&r, 1);
+    ck_assert(leaves_for(&r, FORWARD_OLD_BACKLOG));
+    r.facts.intake.ready = 0;
+    pass(&r, 1);
+    ck_assert(forwards(&r));
+}
+END_TEST
+
 Suite *suite(void)
 {
-    const TTest *const tests[] = {no_backlog_is_left_while_a_worker_would_starve,
-                                  a_backlog_of_unknown_age_is_left_under_a_ttl,
-                                  it_is_forwarded_if_it_would_overtake_jobs_with_deadlines,
-                                  a_backlog_of_known_age_is_forwarded_if_its_life_is_ample,
-                                  an_old_job_with_an_expiration_is_requeued,
-                                  NULL};
+    const TTest *const tests[] = {
+        no_backlog_is_left_while_a_worker_would_starve,
+        a_backlog_of_unknown_age_is_left_under_a_ttl,
+        it_is_forwarded_if_it_would_overtake_jobs_with_deadlines,
+        a_backlog_of_known_age_is_forwarded_if_its_life_is_ample,
+        an_old_job_with_an_expiration_is_requeued,
+        no_job_is_taken_from_a_backlog_in_which_another_replica_has_met_an_old_one,
+        NULL};
     return suite_of("leaving", tests);
 }
