@@ -25,7 +25,8 @@ def _order(arguments, properties, long_ms, is_held_back, why="could expire"):
         app.teach({"-/short": 10, "-/long": long_ms})
         wait_until(lambda: app.daemon.status()["reports"]["learned"] == 40, what=app.daemon.status)
         for number, body in enumerate(BODIES):
-            app.publish([body], type="short" if number % 3 else "long", **properties)
+            app.enqueue([body], type="short" if number % 3 else "long", **properties)
+        app.await_forwarded()
         if is_held_back:
             wait_until(lambda: why in app.daemon.status()["work"]["in_order"], what=app.daemon.status)
         _assert_healthy(app)
@@ -42,7 +43,7 @@ def short_jobs_do_not_overtake_a_backlog_in_which_requeues_could_use_up_their_de
     """A work queue with a length limit has no way back, so it cannot give a job a second set. The other one can."""
     if not (4, 0) <= harness.rabbitmq_version() < (4, 3):
         raise harness.Skip("only RabbitMQ 4.0 to 4.2 let a job overtake and count its nacks")
-    bounded = {**QUORUM, "x-max-length": 1_000_000, "x-overflow": "reject-publish"}
+    bounded = {**QUORUM, "x-delivery-limit": 100, "x-max-length": 1_000_000, "x-overflow": "reject-publish"}
     side_by_side([(_order, bounded, {}, 1000, False), (_order, bounded, {}, 600_000, True, "delivery limit"),
                   (_order, QUORUM, {}, 600_000, False)])
 
