@@ -9,7 +9,6 @@ import typing
 from ..workers.scenarios import SLOTS
 from .scenarios import EVENTS, Scenario
 
-WARM_UP_S = {"1": 16, "3": 30}  # by the number of queues, because each learns by itself
 WARM_UP_LOAD = 0.85
 CALM_S = 10  # of load before the first event, and again after the last
 BACKLOG_S = 18  # for which the worker is still busy when the load ends
@@ -54,6 +53,11 @@ class Plan(typing.NamedTuple):
     ends_at: float
 
 
+def warm_up_s(scenario: Scenario) -> float:
+    """Each queue learns by itself, and a field takes longer to find than a kind's duration."""
+    return (16 if scenario.queues == "1" else 30) * (1.5 if scenario.kinds == "split" else 1)
+
+
 def _stream(mix: list[Job], queues: list[str], prefix: str, rng: random.Random) -> typing.Iterator[Job]:
     """Shuffles the mix again and again. All names are equally long, so that no body's length tells a duration."""
     numbers = itertools.count()
@@ -73,16 +77,16 @@ def _spread(stream: typing.Iterator[Job], work_s: float, begins_at: float, secon
 
 def plan(scenario: Scenario) -> Plan:
     """It is the same for both runs."""
-    rng, queues, warm_up_s = random.Random(str(scenario)), scenario.crew.intakes, WARM_UP_S[scenario.queues]
+    rng, queues, load_at = random.Random(str(scenario)), scenario.crew.intakes, warm_up_s(scenario)
     lessons = _stream(_WARM_UP_MIXES[scenario.kinds], queues, "w", rng)
-    timed = _spread(lessons, WARM_UP_LOAD * warm_up_s, 0, warm_up_s)
+    timed = _spread(lessons, WARM_UP_LOAD * load_at, 0, load_at)
     load = _stream(_MIXES[scenario.kinds], queues[:1] + queues, "j", rng)  # the first queue is the busiest
     seconds = 2 * CALM_S + sum(EVENTS[name].seconds for name in scenario.events)
     work_s = seconds - sum(EVENTS[name].idle_s for name in scenario.events) + BACKLOG_S
     if scenario.producers == "steady":
-        timed += _spread(load, work_s, warm_up_s, seconds)
+        timed += _spread(load, work_s, load_at, seconds)
     elif scenario.producers == "bursty":
         n_bursts = max(round(seconds / BETWEEN_BURSTS_S), 2)
         for number in range(n_bursts):
-            timed += _spread(load, work_s / n_bursts, warm_up_s + seconds * number / n_bursts, 0)
-    return Plan(timed, load if scenario.producers == "waiting" else None, warm_up_s + seconds)
+            timed += _spread(load, work_s / n_bursts, load_at + seconds * number / n_bursts, 0)
+    return Plan(timed, load if scenario.producers == "waiting" else None, load_at + seconds)

@@ -70,7 +70,7 @@ def _figures_of(comparison: Comparison, latencies: Latencies, is_forecast: bool)
     queues = "+".join(comparison.queues)
     for name, count, truth in (("failed", comparison.n_failed, latencies.n_failed()),
                                ("expired", comparison.n_expired, latencies.n_expired())):
-        if count or truth.high:
+        if count or (truth.high and comparison.n_jobs):
             yield Figure(name, name, queues, "", count), truth
     if comparison.rows:
         yield Figure("jobs", "jobs", queues, "", comparison.n_jobs), latencies.n_jobs()

@@ -150,7 +150,7 @@ class Story(contextlib.ExitStack):
     def play(self) -> Record:
         self._in_both(Run.begin)
         producers = [self._threads.submit(run.producer.produce) for run in self._runs]
-        self._look("under load", jobs.WARM_UP_S[self._scenario.queues] + jobs.CALM_S - 1)
+        self._look("under load", jobs.warm_up_s(self._scenario) + jobs.CALM_S - 1)
         for name in self._scenario.events:
             self._strike(name)
         self._look("late in the load", jobs.CALM_S - 1)

@@ -96,10 +96,10 @@ class Moment:
         return _exactly(sum(entry.job.fails and since < entry.ended_at <= self._now for entry in self._entries))
 
     def expired(self) -> Range:
-        """In the work queue. Around an event, a job can expire in the intake instead."""
-        since = max((event.ended_at + LAG_S for event in self._record.events_before(self._now)), default=-math.inf)
+        """In the work queue. After an event the daemon may leave such jobs in the intake, which the ledger does not show."""
         dead = [entry for entry in self._entries if not entry.has_run and entry.expires_at <= self._now]
-        return Range(sum(since < entry.sent_at and self._left_by[entry.job.name] <= self._now for entry in dead), len(dead))
+        n_gone = sum(self._left_by[entry.job.name] <= self._now for entry in dead)
+        return Range(0 if self._record.events_before(self._now) else n_gone, len(dead))
 
     def done_in(self) -> Range:
         """The forecast assumes that no other job arrives, so the time that such jobs have taken may count or not. If an event
