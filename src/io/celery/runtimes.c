@@ -29,8 +29,9 @@ struct runtimes_entry {
     double started_s; /* by the clock of the worker below; 0 once that attempt has failed */
     char worker[WORKER_NAME_BYTES];
     uint16_t n_attempts; /* that were put and have not failed; a retry may go to another table */
-    uint16_t n;
-    char lesson[RUNTIMES_LESSON_MAX];
+    uint16_t n, n_earlier;
+    char lesson
+        [RUNTIMES_LESSON_MAX]; /* the latest attempt's, and then an earlier one's that has no outcome yet */
 };
 
 void runtimes_fini(struct runtimes *r)
@@ -112,6 +113,15 @@ static uint64_t number_of(const struct runtimes *r, struct text task_id)
     return hash != 0 ? hash : 1;
 }
 
+/* A task sends its retry before its worker tells of the failure, so that event often concerns the attempt before the latest. */
+static void set_lesson(struct runtimes_entry *e, struct text lesson, bool keeps_earlier)
+{
+    e->n_earlier = keeps_earlier && lesson.n + e->n <= sizeof e->lesson ? e->n : 0;
+    memmove(e->lesson + lesson.n, e->lesson, e->n_earlier);
+    e->n = (uint16_t)lesson.n;
+    memcpy(e->lesson, lesson.p, lesson.n);
+}
+
 /* A task that is delivered again is being retried, so its earlier attempt is over. */
 static uint64_t put(struct runtimes *r, struct text task_id, const struct runtimes_delivery *d,
                     void *owner)
@@ -129,6 +139,7 @@ static uint64_t put(struct runtimes *r, struct text task_id, const struct runtim
     if (e == NULL)
         return task;
     stop(r, e);
+    set_lesson(e, lesson, e->id == task && e->n_attempts > 0 && e->owner == owner);
     e->n_attempts = (uint16_t)(e->id == task ? e->n_attempts + 1 : 1);
     e->started_s = e->id == task ? e->started_s : 0;
     e->id = task;
@@ -136,8 +147,6 @@ static uint64_t put(struct runtimes *r, struct text task_id, const struct runtim
     e->job = d->id;
     e->expected = d->expected;
     e->owner = owner;
-    e->n = (uint16_t)lesson.n;
-    memcpy(e->lesson, lesson.p, lesson.n);
     return task;
 }
 
@@ -299,6 +308,9 @@ static void tell_setback(struct runtimes_entry *e, enum event event, const json_
                          const struct runtimes_sender *from)
 {
     struct text lesson = {e->lesson, e->n};
+    if (event == EVENT_RETRIED && e->n_earlier > 0)
+        lesson = (struct text){e->lesson + e->n, e->n_earlier};
+    e->n_earlier = 0;
     bool polls = event == EVENT_RETRIED && is_poll(json);
     double ms = attempt_ms(e, json);
     if (ms >= 0)
@@ -336,6 +348,9 @@ static bool read_event(struct runtimes *r, const json_t *json, const struct runt
         tell_setback(e, event, json, from);
     if (event == EVENT_RETRIED && e->n_attempts > 0)
         e->n_attempts--;
+    if (event == EVENT_REVOKED && from->expired != NULL &&
+        json_is_true(json_object_get(json, "expired")))
+        from->expired(from->ctx, (struct text){e->lesson, e->n});
     const json_t *runtime = json_object_get(json, "runtime");
     double ms = json_is_number(runtime) ? json_number_value(runtime) * 1000 : -1;
     if (event != EVENT_SUCCEEDED || !isfinite(ms) || ms < 0)

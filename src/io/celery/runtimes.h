@@ -110,6 +110,8 @@ struct runtimes_sender {
      * may_tell. `started` hears of each start, and whether that is of an attempt that was put here. */
     void *worker;
     void (*started)(void *ctx, bool is_known);
+    /* A worker has dropped a remembered task, because its `expires` had passed. May be NULL. */
+    void (*expired)(void *ctx, struct text lesson);
 };
 
 /* Parses one event or a list of events. Calls `learn` for each remembered task that has succeeded, forgets that

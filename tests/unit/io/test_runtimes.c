@@ -282,6 +282,40 @@ START_TEST(a_retry_without_an_exception_is_a_poll)
 }
 END_TEST
 
+static void copy_lesson(void *ctx, struct text lesson)
+{
+    (void)snprintf(ctx, 16, "%.*s", (int)lesson.n, lesson.p);
+}
+
+static void copy_failed_lesson(void *ctx, void *owner, struct text lesson, bool is_final, double ms)
+{
+    copy_lesson(ctx, lesson);
+}
+
+static void check_told(struct runtimes *r, const char *event, const char *lesson)
+{
+    char told[16] = "";
+    runtimes_match(
+        r, text_of(event),
+        &(struct runtimes_sender){told, .failed = copy_failed_lesson, .expired = copy_lesson});
+    ck_assert_str_eq(told, lesson);
+}
+
+START_TEST(an_outcome_goes_to_its_own_attempt_even_if_the_retry_has_come_first)
+{
+    static const char retried[] = "{\"type\":\"task-retried\",\"uuid\":\"t\"}";
+    struct runtimes r = {.seed = {1, 2}};
+    ck_assert(runtimes_put(&r, text_of("t"), text_of("first")));
+    ck_assert(runtimes_put(&r, text_of("t"), text_of("second")));
+    check_told(&r, retried, "first");
+    check_told(&r, retried, "second");
+    ck_assert(runtimes_put(&r, text_of("t"), text_of("third")));
+    check_told(&r, "{\"type\":\"task-revoked\",\"uuid\":\"t\",\"expired\":false}", "");
+    check_told(&r, "{\"type\":\"task-revoked\",\"uuid\":\"t\",\"expired\":true}", "third");
+    runtimes_fini(&r);
+}
+END_TEST
+
 static void note_duration(void *ctx, void *owner, struct text lesson, bool is_final, double ms)
 {
     *(double *)ctx = ms;
@@ -343,17 +377,19 @@ END_TEST
 
 Suite *suite(void)
 {
-    const TTest *const tests[] = {a_task_is_learned_once,
-                                  failures_and_retries_of_known_tasks_are_told,
-                                  a_failure_lasts_from_its_own_start,
-                                  a_retry_without_an_exception_is_a_poll,
-                                  a_task_ends_once_wherever_its_ack_falls_between_its_events,
-                                  a_retry_a_revocation_and_a_closed_connection_end_a_followed_task,
-                                  a_task_is_lost_without_signs_of_life,
-                                  tasks_that_workers_have_at_once_do_not_displace_each_other,
-                                  two_heartbeats_end_a_task_that_has_no_last_event,
-                                  a_task_runs_until_its_own_worker_ends_it_or_is_gone,
-                                  the_oldest_tasks_of_a_deep_backlog_are_still_sampled,
-                                  NULL};
+    const TTest *const tests[] = {
+        a_task_is_learned_once,
+        failures_and_retries_of_known_tasks_are_told,
+        an_outcome_goes_to_its_own_attempt_even_if_the_retry_has_come_first,
+        a_failure_lasts_from_its_own_start,
+        a_retry_without_an_exception_is_a_poll,
+        a_task_ends_once_wherever_its_ack_falls_between_its_events,
+        a_retry_a_revocation_and_a_closed_connection_end_a_followed_task,
+        a_task_is_lost_without_signs_of_life,
+        tasks_that_workers_have_at_once_do_not_displace_each_other,
+        two_heartbeats_end_a_task_that_has_no_last_event,
+        a_task_runs_until_its_own_worker_ends_it_or_is_gone,
+        the_oldest_tasks_of_a_deep_backlog_are_still_sampled,
+        NULL};
     return suite_of("runtimes", tests);
 }
