@@ -2,6 +2,7 @@
  * The words of each problem. A finder uses them as they are, or replaces a sentence by one that knows more, such as the name of a
  * kind or RabbitMQ's answer. The manual's table of problems is generated from them (tests/repo/docs/problem-table).
  */
+#include "core/pipeline/tiny.h"
 #include "core/waits/prefetched.h"
 #include "queue/problems.h"
 #include "queue/replicas/replicas.h"
@@ -42,6 +43,8 @@ static const struct problem usual[PROBLEM_IDS] = {
           "run `harbinger check` for the fix", CHECK),
     WORDS(LIMITED, "Harbinger takes no job, because it could not forward it or the delivery limit is too low",
           "remove that cause", CHECK),
+    WORDS(TINY_JOBS, "all jobs are so short that ordering gains less than the work queue costs",
+          TINY_FIX, KEYS),
     WORDS(ONE_KEY, "all jobs have the same key",
           "set key.label to a header or field that names each job's kind, or let the producers "
           "set the property 'type'", KEYS),

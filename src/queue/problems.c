@@ -28,6 +28,8 @@ static const struct problem_kind kinds[PROBLEM_IDS] = {
     [PROBLEM_NO_REPORTS] = {"no_reports", .is_advice = true},
     [PROBLEM_TOPOLOGY] = {"topology", .is_advice = true},
     [PROBLEM_LIMITED] = {"limited", .is_advice = true},
+    [PROBLEM_TINY_JOBS] = {"tiny_jobs", .is_advice = true, .is_only_logged_here = true,
+                           .hides = BIT(ONE_KEY)},
     [PROBLEM_ONE_KEY] = {"one_key", .is_advice = true},
     [PROBLEM_LARGE_PREFETCH] = {"large_prefetch", .is_advice = true},
     [PROBLEM_SHARED_WORK_QUEUE] = {"shared_work_queue", .is_advice = true},

@@ -28,6 +28,7 @@ struct work_stats sidecar_stats(const struct sidecar *s)
     work.state = sm_name(&s->breaker.sm);
     work.reason = sidecar_failure(s);
     work.failing = work.reason[0] != '\0';
+    work.expired += celery_events_stats(s->celery_events).expired;
     work.pauses = s->breaker.n_pauses;
     work.without_headers += parking.without_headers;
     work.n_resend = list_length(&s->resend);
@@ -129,12 +130,28 @@ void sidecar_add_problems(const struct queue *q, struct problems *out)
         problems_hide(out, PROBLEM_FINDING, JUDGE_NO_CONSUMER);
 }
 
+/* The statuses account for all slots only if RabbitMQ counts just their consumers. Other replicas' jobs would take a share of them. */
+static void measure_crew(const struct sidecar *s, const struct work_stats *work,
+                         struct meter_facts *out)
+{
+    struct crew_totals crew = crew_totals(s->crew);
+    uint32_t consumers = work->depth_known ? work->depth.consumers : 0;
+    bool is_complete = crew.consumers == consumers && !crew.may_have_more;
+    out->slots = is_complete && replica_queue_stats(s->queue.replicas).peers == 0 ? crew.slots : 0;
+    out->hides_prefetch = consumers > 0 ? crew.hides_prefetch || consumers > crew.consumers
+                                        : s->queue.meter.hides_prefetch;
+}
+
 void sidecar_measure(const struct queue *q, struct meter_facts *out, mono_t now)
 {
     const struct sidecar *s = sidecar_of(q);
     struct work_stats work = sidecar_stats(s);
     out->is_bypassed = forward_is_bypassed(work.obstacle);
     out->fleet = crew_fleet(s->crew, q->meter.fleet);
+    out->may_own_slots = !crew_is_celery(s->crew, !q->meter.may_own_slots);
+    out->is_uncounted = !work.depth_known || queue_is_unanswered(q);
+    out->n_inherited = s->decision.pass.n_inherited;
+    measure_crew(s, &work, out);
     out->shares_time = crew_shares_time(s->crew, q->meter.shares_time);
     out->held_per_slot = crew_held_per_slot(s->crew, q->meter.held_per_slot);
     out->has_tiers = work.has_tiers;

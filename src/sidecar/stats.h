@@ -24,7 +24,7 @@ struct work_stats {
     uint64_t published;      /* including repeats */
     uint64_t confirmed, returned, nacked, lost;
     uint64_t without_headers; /* sent without Harbinger's headers, which did not fit the frame */
-    uint64_t expired;         /* their TTL passed while they waited to be published again */
+    uint64_t expired;         /* after the sidecar had taken them, and before a worker ran them */
     uint64_t pauses;
     size_t n_resend;   /* wait to be published again */
     size_t n_suspects; /* wait to be published one by one, or to be parked */

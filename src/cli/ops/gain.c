@@ -85,7 +85,7 @@ static void print_slow_part(const json_t *slow)
     puts("");
 }
 
-static void print_kinds(const json_t *kinds, size_t limit)
+static void print_kinds(const json_t *kinds, size_t limit, bool names_queues)
 {
     printf("\n%-*s %6s %-26s %18s\n", NAME_WIDTH, "", "", "  ----- mean latency -----",
            "-- longest wait --");
@@ -94,6 +94,8 @@ static void print_kinds(const json_t *kinds, size_t limit)
     for (size_t i = 0; i < json_array_size(kinds) && i < limit; i++) {
         const json_t *k = json_array_get(kinds, i);
         print_kind(key_name_shown(answer_text(k, "name")), k);
+        if (names_queues)
+            answer_print_text("\n  in the queue ", k, "queue");
         answer_print_field("\n  split by ", json_object_get(k, "field"));
         puts("");
         if (json_is_object(json_object_get(k, "slow")))
@@ -159,7 +161,7 @@ static void print_queue(const json_t *q, size_t limit)
     if (json_is_object(json_object_get(q, "fifo"))) {
         print_sample(q);
         print_figures(q);
-        print_kinds(json_object_get(q, "kinds"), limit);
+        print_kinds(json_object_get(q, "kinds"), limit, answer_number(q, "compared_queues") > 1);
         if (json_is_object(json_object_get(q, "reserve")))
             print_reserve(json_object_get(q, "reserve"));
         puts("");

@@ -47,6 +47,7 @@ struct study {
     struct steps steps[N_STEPS];
     mono_t *in_period, *in_all; /* by the number of running jobs: for how long others queued */
     unsigned peak;
+    mono_t rest;     /* each run's duration includes it */
     bool prefetches; /* a job may wait behind each running one, which FIFO must not inherit */
     /* Of the periods in which jobs queued throughout: the idle time of all workers, and the jobs that started. */
     double idle;
@@ -64,7 +65,7 @@ static void add_runs(struct study *s, const struct timeline_job *j, mono_t start
 {
     struct run last = {.arrived_at = j->arrived_at,
                        .started_at = started_at,
-                       .duration = j->duration,
+                       .duration = j->duration + s->rest,
                        .number = j->number};
     if (j->paused_for > 0) {
         s->runs[s->n_runs++] = (struct run){.arrived_at = j->arrived_at,
@@ -338,13 +339,14 @@ static bool is_reordered(struct study *s, const struct pool *p, const struct tim
 }
 
 int pool_infer(struct pool *p, const struct timeline *t, const struct staffing *staffing,
-               bool is_sidecar)
+               bool is_sidecar, mono_t rest)
 {
     size_t room = t->n + 1;
     for (size_t i = 0; i < t->n; i++)
         room += t->jobs[i].paused_for > 0;
     mono_t *times = calloc((N_STEPS + 2) * room, sizeof *times);
     struct study s = {.runs = malloc(room * sizeof *s.runs),
+                      .rest = rest,
                       .prefetches = is_sidecar && t->measured == GAIN_HARBINGER};
     bool has_memory = times != NULL && s.runs != NULL;
     if (has_memory) {
@@ -356,6 +358,7 @@ int pool_infer(struct pool *p, const struct timeline *t, const struct staffing *
         if (t->measured == GAIN_HARBINGER)
             add_idle_time(p, staffing, &s);
         p->is_reordered = is_reordered(&s, p, t);
+        p->gap += rest;
     }
     free(times);
     free(s.runs);

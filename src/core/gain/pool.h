@@ -15,7 +15,7 @@
  * workers or a longer gap, and so blame FIFO for it too. The staffing tells the two apart. This also covers
  * the slots that a reserve keeps for short jobs.
  *
- * The sidecar has no staffing, but its workers prefetch: a job can wait behind a running one while other workers idle. So in its
+ * The sidecar's staffing has no idle time, but it can show that each slot rests after a job (slots.h). Its workers also prefetch: a job can wait behind a running one while other workers idle. So in its
  * order, jobs count as queueing only while they outnumber the running ones, and the gap is the one observed in those periods.
  */
 #ifndef HARBINGER_CORE_GAIN_POOL_H
@@ -36,9 +36,9 @@ struct pool {
         is_reordered; /* on this pool, the measured order and that of arrival give different waits */
 };
 
-/* The timeline must have a job that has started. Returns 0 or ERR_NOMEM. */
+/* The timeline must have a job that has started. The gap includes `rest`. Returns 0 or ERR_NOMEM. */
 int pool_infer(struct pool *p, const struct timeline *t, const struct staffing *staffing,
-               bool is_sidecar) MUST_CHECK;
+               bool is_sidecar, mono_t rest) MUST_CHECK;
 
 /* The number of workers at a time. *until is the next time at which it may change, or MONO_NEVER. */
 unsigned pool_workers_at(const struct pool *p, mono_t at, mono_t *until);

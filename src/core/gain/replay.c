@@ -37,6 +37,7 @@ struct gain_arrival {
 struct gain_line {
     struct pipeline *pipeline;
     struct scheduler *scheduler;
+    struct deadlines deadlines;
     size_t oldest,
         oldest_high; /* no such job of this line waits before these places in `arrived` */
     size_t n_delivered;
@@ -56,7 +57,7 @@ struct replay {
     const struct gain_options *options;
     enum gain_order order;
     int reserve;
-    bool has_withheld;
+    bool has_withheld, keeps_deadlines;
     struct pipeline_rules rules;
     struct gain_line lines[WAITS_MOST_QUEUES];
     size_t n_lines;
@@ -213,6 +214,14 @@ static struct gain_attempt *pull(struct replay *r, struct gain_line *l, mono_t n
     return a;
 }
 
+static void follow_deadlines(struct gain_line *l, unsigned workers, mono_t now)
+{
+    deadlines_follow(&l->deadlines,
+                     &(struct deadlines_facts){.slots = workers, .queue_ttl = MONO_NEVER}, now);
+    if (l->n_waiting == l->n_held)
+        deadlines_drained(&l->deadlines, 0, now);
+}
+
 static int arrive(struct replay *r, mono_t now)
 {
     struct gain_arrival *next = (struct gain_arrival *)r->coming.top;
@@ -225,8 +234,11 @@ static int arrive(struct replay *r, mono_t now)
     (void)snprintf(tenant, sizeof tenant, "%x", (unsigned)r->record->jobs[j->number].tenant);
     job.user_id = text_of(tenant);
     job.rank = j->rank;
-    struct scheduler_message m = {.job = &job, .owner = j, .rank = rank_of(r, j, &job, now)};
+    job.lives_for = j->life;
     struct gain_line *l = line_of(r, j);
+    if (r->keeps_deadlines)
+        follow_deadlines(l, r->pool->usual, now);
+    struct scheduler_message m = {.job = &job, .owner = j, .rank = rank_of(r, j, &job, now)};
     l->n_waiting++;
     l->backlog += j->duration;
     l->used = mono_max(l->used, r->used);
@@ -399,6 +411,9 @@ static int make_line(struct replay *r, struct gain_line *l, const struct buf *sn
         return ERR_NOMEM;
     if (o->is_sidecar)
         hindsight_forget_singles(pipeline_predictor(l->pipeline));
+    deadlines_init(&l->deadlines);
+    if (r->keeps_deadlines)
+        pipeline_keep_deadlines(l->pipeline, &l->deadlines);
     struct scheduler_options scheduler = {.pipeline = l->pipeline,
                                           .broker = broker_options_of(r, o)};
     l->scheduler = scheduler_new(&scheduler, &err);
@@ -425,6 +440,8 @@ static int make_parts(struct replay *r, const struct gain_options *o)
     if (r->attempts == NULL || r->arrivals == NULL || r->arrived == NULL)
         return ERR_NOMEM;
     plan_arrivals(r);
+    for (size_t i = 0; r->order != GAIN_FIFO && i < r->timeline->n; i++)
+        r->keeps_deadlines |= r->timeline->jobs[i].life != MONO_NEVER;
     r->n_lines = maximum(r->record->n_queues, 1);
     for (size_t i = 0; i < r->n_lines; i++) {
         int result = make_line(r, &r->lines[i], &r->record->snapshots[i]);

@@ -12,16 +12,20 @@
  * The sidecar's workers take jobs before they can start them. The replay keeps those of each queue in one line, in the order of
  * their delivery. Their number is each worker's prefetch minus its slots, by the present statuses, or by the last ones if no worker is
  * left. A worker whose status has no prefetch is taken to hold no waiting job.
+ *
+ * The jobs' deadlines hold the sidecar's order back as they do in the daemon, but no job expires in a replay.
  */
 #ifndef HARBINGER_CORE_GAIN_REPLAY_H
 #define HARBINGER_CORE_GAIN_REPLAY_H
 
 #include "core/gain/pool.h"
+#include "core/gain/slots.h"
 #include "core/gain/workflows.h"
 
 struct replay_input {
     struct timeline *timeline;
     const struct waits_record *record;
+    struct slots slots;
     struct pool pool;
     struct workflows workflows;
 };

@@ -2,6 +2,7 @@
 
 #include "base/err.h"
 #include "base/text.h"
+#include "core/gain/doubt.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -10,6 +11,9 @@
 
 /* Without a counter in its result backend, Celery polls a chord's members with this task, which then sends the callback. */
 #define CHORD_POLLER "celery.chord_unlock"
+/* The names of Airflow 2 and 3 for the one task that runs all of theirs. */
+#define AIRFLOW_2_TASK "celery_executor"
+#define AIRFLOW_3_TASK "execute_workload"
 
 /* A job's task or group, with the job's index in the low half. Sorted, the jobs of one name are adjacent and in order. */
 typedef uint64_t named_job;
@@ -89,11 +93,11 @@ static bool is_attempt(const struct finder *f, uint32_t job, uint32_t sender)
     return lineage_of(f, job)->task == lineage_of(f, sender)->task;
 }
 
-static bool polls_chord(const struct finder *f, uint32_t job)
+static bool is_named(const struct finder *f, uint32_t job, const char *name)
 {
     uint16_t kind = f->timeline->jobs[job].kind;
-    return kind != KINDS_NONE && memmem(f->record->keys[kind].raw, f->record->keys[kind].n,
-                                        CHORD_POLLER, strlen(CHORD_POLLER)) != NULL;
+    return kind != KINDS_NONE &&
+           memmem(f->record->keys[kind].raw, f->record->keys[kind].n, name, strlen(name)) != NULL;
 }
 
 static size_t first_member(const struct finder *f, uint32_t job)
@@ -104,7 +108,7 @@ static size_t first_member(const struct finder *f, uint32_t job)
 /* A first task that has run elsewhere does not depend on the order here. A later one may. */
 static void find_sender(struct finder *f, uint32_t job)
 {
-    const struct timeline_job *j = &f->timeline->jobs[job];
+    struct timeline_job *j = &f->timeline->jobs[job];
     const struct lineage *l = lineage_of(f, job);
     uint32_t sender = latest_before(f, l->task, job);
     if (sender == NO_JOB)
@@ -112,15 +116,50 @@ static void find_sender(struct finder *f, uint32_t job)
     bool is_placed = sender != NO_JOB && start_of(f, sender) != MONO_NEVER;
     f->senders[job] = is_placed ? sender : NO_JOB;
     if (!is_placed) {
-        f->found->n_unplaced +=
-            j->is_compared && l->parent != 0 && !f->record->jobs[j->number].is_sent_by_root;
+        j->is_unplaced = l->parent != 0
+                             ? !f->record->jobs[j->number].is_sent_by_root
+                             : is_named(f, job, AIRFLOW_2_TASK) || is_named(f, job, AIRFLOW_3_TASK);
     } else if (!is_attempt(f, job, sender)) {
-        f->found->n_sent++;
-        f->found->n_unplaced += polls_chord(f, sender);
+        j->is_step = true;
+        j->is_unplaced = is_named(f, sender, CHORD_POLLER);
         if (lineage_of(f, sender)->group != 0)
             f->n_children[first_member(f, sender)]++;
     }
+    f->found->n_sent += j->is_step;
+    f->found->n_unplaced += j->is_compared && j->is_unplaced;
 }
+
+/* ---- retries ---- */
+
+static bool is_scheduled(const struct finder *f, uint32_t job)
+{
+    return f->record->jobs[f->timeline->jobs[job].number].is_scheduled;
+}
+
+static bool is_retry(const struct finder *f, uint32_t job)
+{
+    uint32_t sender = f->senders[job];
+    return sender != NO_JOB && is_attempt(f, job, sender) &&
+           f->record->jobs[f->timeline->jobs[sender].number].state == RECORDED_FAILED;
+}
+
+/* Going back in time, each attempt inherits the task's outcome. */
+static void count_retried_once(struct finder *f)
+{
+    struct timeline *t = f->timeline;
+    for (uint32_t job = (uint32_t)t->n; job-- > 0;) {
+        if (!is_retry(f, job) || !t->jobs[f->senders[job]].has_failed)
+            continue;
+        struct timeline_job *failed = &t->jobs[f->senders[job]];
+        failed->has_failed = t->jobs[job].has_failed;
+        failed->is_compared =
+            !failed->has_failed && is_scheduled(f, job) && !is_scheduled(f, f->senders[job]);
+        t->n_finished += failed->is_compared;
+        t->n_failed -= t->n_failed > 0;
+    }
+}
+
+/* ---- links ---- */
 
 /* The first job of a workflow stands for it. */
 static uint32_t workflow_of(struct timeline *t, uint32_t job)
@@ -173,7 +212,10 @@ static void link_all(struct finder *f)
     for (uint32_t job = 0; job < t->n; job++) {
         t->jobs[job].workflow = job;
         find_sender(f, job);
+        bool follows_at_once = is_retry(f, job) && !is_scheduled(f, f->senders[job]);
+        t->jobs[job].first_attempt = follows_at_once ? t->jobs[f->senders[job]].first_attempt : job;
     }
+    count_retried_once(f);
     for (uint32_t job = 0; job < t->n; job++)
         if (f->senders[job] != NO_JOB)
             link_job(f, job);
@@ -187,9 +229,9 @@ static void link_all(struct finder *f)
 
 int workflows_find(struct workflows *w, struct timeline *t, const struct waits_record *record)
 {
-    *w = (struct workflows){.links = calloc(2 * t->n, sizeof *w->links)};
-    named_job *names = calloc(2 * t->n, sizeof *names);
-    uint32_t *numbers = calloc(2 * t->n, sizeof *numbers);
+    *w = (struct workflows){.links = calloc(2 * t->n + 1, sizeof *w->links)};
+    named_job *names = calloc(2 * t->n + 1, sizeof *names);
+    uint32_t *numbers = calloc(2 * t->n + 1, sizeof *numbers);
     bool has_memory = w->links != NULL && names != NULL && numbers != NULL;
     if (has_memory)
         link_all(&(struct finder){.found = w,
@@ -218,10 +260,10 @@ static size_t list_times(const struct timeline *t, enum gain_order order, mono_t
     size_t n = 0;
     memset(times, 0, t->n * sizeof *times);
     for (const struct timeline_job *j = t->jobs; j < t->jobs + t->n; j++)
-        if (j->is_compared && j->n_senders > 0)
+        if (j->is_compared && j->is_step)
             times[j->workflow] = 1;
     for (const struct timeline_job *j = t->jobs; j < t->jobs + t->n; j++) {
-        mono_t ends_at = mono_min(mono_add(j->started_at[order], j->duration), t->horizon);
+        mono_t ends_at = mono_min(timeline_end(j, order), t->horizon);
         if (times[j->workflow] > 0)
             times[j->workflow] =
                 mono_max(times[j->workflow], ends_at - t->jobs[j->workflow].arrived_at);
@@ -232,7 +274,9 @@ static size_t list_times(const struct timeline *t, enum gain_order order, mono_t
     return n;
 }
 
-int workflows_sum_up(const struct timeline *t, struct gain_workflows *out)
+/* The last poll of a chord and its callback would pass for the whole chord. */
+int workflows_sum_up(const struct workflows *w, const struct timeline *t,
+                     struct gain_workflows *out)
 {
     mono_t *times = malloc(t->n * sizeof *times);
     if (times == NULL)
@@ -242,5 +286,7 @@ int workflows_sum_up(const struct timeline *t, struct gain_workflows *out)
         out->by[order] = timeline_figures(times, out->n);
     }
     free(times);
+    if (out->n > 0 && doubt_is_many(w->n_unplaced, out->n))
+        *out = (struct gain_workflows){.are_unknown = true};
     return 0;
 }

@@ -5,15 +5,16 @@
  * else its sender, by the time that was measured from that job's start. A chord's callback names only the member that ended
  * last, and follows the ends of all members.
  *
- * Jobs that are linked in this way are a *workflow*. It lasts from its first arrival to its last end.
+ * A job that another task has sent is a *step*, and the jobs that are linked to a step are a *workflow*. It lasts from its first arrival
+ * to its last end.
  *
- * The replay cannot place a step whose sender has run where this daemon cannot see it: on other workers, behind another replica, or
- * behind a chord that Celery has to poll. If a fifth of the jobs are such steps, or many workflows are unfinished, the verdict says not
- * to rely on the comparison.
+ * A task that is retried is compared once, from the arrival of its first attempt to the end of its last. The time of a retry with a
+ * countdown says nothing about the order, so the comparison then ends with the attempt before it.
  *
- * Other producers do not say what a job has waited for, so the replay keeps its time of arrival. The gain is then too high if a producer
- * sends its next job only when the previous one has ended. In one run with Airflow, which does that with the tasks of a DAG, the
- * comparison claimed 35 % where a plain queue beside it showed 13 %.
+ * A step is *unplaced* if its sender has run where this daemon cannot see it: on other workers, behind another replica, or behind a chord
+ * that Celery has to poll. So is each task of Airflow, whose scheduler sends the next one when the previous ones have ended. In one run, a
+ * replay of those claimed 35 % where a plain queue beside it showed 13 %. Other producers do not say what a job has waited for, so the
+ * replay keeps its time of arrival, unless doubt.h sees from the times that this is wrong.
  */
 #ifndef HARBINGER_CORE_GAIN_WORKFLOWS_H
 #define HARBINGER_CORE_GAIN_WORKFLOWS_H
@@ -29,16 +30,18 @@ struct job_link {
 struct workflows {
     struct job_link *links; /* by `from` */
     size_t n_links;
-    size_t n_sent;     /* the jobs that links lead to, without further attempts */
+    size_t n_sent;     /* the steps */
     size_t n_unplaced; /* jobs whose arrival may depend on the order in a way that no link shows */
 };
 
-/* Sets each job's `first_link`, `n_senders` and `workflow`. Returns 0 or ERR_NOMEM. Call workflows_fini in either case. */
+/* Sets the members of each job that refer to this header, and counts each retried task once.
+ * Returns 0 or ERR_NOMEM. Call workflows_fini in either case. */
 int workflows_find(struct workflows *w, struct timeline *t,
                    const struct waits_record *record) MUST_CHECK;
 void workflows_fini(struct workflows *w);
 
 /* Sums up the workflows of the replayed timeline, which must still be in the order of arrival. Returns 0 or ERR_NOMEM. */
-int workflows_sum_up(const struct timeline *t, struct gain_workflows *out) MUST_CHECK;
+int workflows_sum_up(const struct workflows *w, const struct timeline *t,
+                     struct gain_workflows *out) MUST_CHECK;
 
 #endif

@@ -82,11 +82,20 @@ uint64_t crew_fleet(const struct crew *c, uint64_t previous)
         const struct crew_worker *w = c->v[i];
         if (!w->serves && !w->has_tasks)
             continue;
-        if (w->pid == 0)
-            return 0;
         fleet += hash_bytes(&(struct hash_seed){w->pid, 0}, w->name, text_of(w->name).n);
     }
     return fleet != 0 ? fleet : previous;
+}
+
+bool crew_is_celery(const struct crew *c, bool previous)
+{
+    bool has_worker = false;
+    for (size_t i = 0; i < c->n; i++) {
+        if (c->v[i]->serves && c->v[i]->pid == 0)
+            return false;
+        has_worker = has_worker || c->v[i]->serves || c->v[i]->has_tasks;
+    }
+    return has_worker || previous;
 }
 
 bool crew_shares_time(const struct crew *c, bool previous)

@@ -68,9 +68,10 @@ void crew_tick(struct crew *c, mono_t now);
 /* RabbitMQ has just counted the work queue's consumers. A worker that rests is silent, so only this shows that it has gone. */
 void crew_take_count(struct crew *c, uint32_t consumers, mono_t now);
 
-/* A number that is the same for queues that share all their workers' slots. It is 0 unless all workers are Celery's, because
- * others may have slots for each queue. A crew without workers keeps `previous`, as its jobs are still on record. */
+/* A number that is the same for queues with the same workers. A crew without workers keeps `previous`, as its jobs are still on record. */
 uint64_t crew_fleet(const struct crew *c, uint64_t previous);
+/* Whether all of them are Celery's, whose queues share the slots. A crew without workers keeps `previous`. */
+bool crew_is_celery(const struct crew *c, bool previous);
 /* Whether all of them give their queues equal time, and not equal turns. A crew without workers keeps `previous`. */
 bool crew_shares_time(const struct crew *c, bool previous);
 /* The jobs that can wait inside the workers, divided by all their slots. A worker that does not tell its prefetch and its slots is taken

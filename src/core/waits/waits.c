@@ -164,6 +164,25 @@ static void take_checkpoint(struct waits *w, mono_t now)
         buf_reset(&w->newer.snapshot);
 }
 
+/* Once a job of the lowest priority has run, all earlier ones have started. */
+static bool is_past(const struct recorded_job *j)
+{
+    bool has_run = j->state == RECORDED_FINISHED || j->state == RECORDED_FAILED;
+    return j->left_after_ms > 0 || (has_run && j->rank == 0);
+}
+
+void waits_keep_waiting(struct waits *w, mono_t now)
+{
+    uint64_t first = 0;
+    for (uint64_t job = w->last; job >= w->first && !is_past(job_at(w, job)); job--)
+        first = job_at(w, job)->state == RECORDED_OPEN ? job : first;
+    if (first == 0)
+        return;
+    take_checkpoint(w, now);
+    w->newer.job = first;
+    w->n_before = first - 1;
+}
+
 /* ---- events ---- */
 
 static mono_t first_arrival(const struct waits *w, uint64_t job, mono_t at)
@@ -202,6 +221,7 @@ void waits_arrived(struct waits *w, const struct waits_arrival *a, mono_t now)
         .rank = a->rank,
         .is_scheduled = a->is_scheduled,
         .due_in_ms = a->due_in_ms,
+        .life_ms = a->life_ms,
         .is_passed = a->is_passed,
         .is_sent_by_root = a->is_sent_by_root,
         .continues_loop = a->continues_loop,
@@ -366,8 +386,10 @@ void waits_withdraw_all(struct waits *w)
 
 void waits_dropped(struct waits *w, uint64_t job)
 {
-    const struct recorded_job *j = job_at(w, job);
+    struct recorded_job *j = job_at(w, job);
     struct kind *kind = j != NULL && j->state != RECORDED_OPEN ? kind_at(w, j->kind) : NULL;
+    if (j != NULL && j->state == RECORDED_OPEN)
+        j->has_expired = true;
     if (kind != NULL)
         kind->n_retries -= kind->n_retries > 0;
     waits_withdrawn(w, job);

@@ -34,6 +34,9 @@ void waits_free(struct waits *w);
 void waits_set_limit(struct waits *w, size_t n_jobs);
 /* The order of service has changed, so a replay must not include earlier jobs. */
 void waits_start_over(struct waits *w);
+/* Call it right afterwards if the order was that of arrival. The new record then begins with the jobs that still wait, because the
+ * new order decides how long they do. */
+void waits_keep_waiting(struct waits *w, mono_t now);
 
 /* ---- events ---- */
 
@@ -50,6 +53,7 @@ struct waits_arrival {
     uint8_t tier;         /* within a rank, higher tiers go first (core/pipeline/tiers.h) */
     uint8_t rank;         /* its producer's priority; higher ranks go first in any order */
     float due_in_ms;      /* after `at`, if it is scheduled */
+    float life_ms;        /* it expires if it waits for longer; 0 if it cannot */
     bool is_scheduled;    /* it is meant to run later, so its time until then is no wait */
     bool is_passed;       /* RabbitMQ has served it, in its own order */
     bool continues_loop;  /* see core/pipeline/loops.h */
@@ -66,7 +70,7 @@ void waits_finished(struct waits *w, uint64_t job, double duration_ms, mono_t no
 void waits_failed(struct waits *w, uint64_t job, double duration_ms, mono_t now);
 /* An attempt that has counted as finished has only asked to be run again. `job` may be any attempt of that task. */
 void waits_polled(struct waits *w, uint64_t job);
-/* The job has left without success. If a worker has run it, that attempt was its last. */
+/* The job has left without success. If a worker has run it, that attempt was its last, and otherwise it has expired. */
 void waits_dropped(struct waits *w, uint64_t job);
 /* The job has gone back to RabbitMQ. The call does nothing if a worker has run it. */
 void waits_withdrawn(struct waits *w, uint64_t job);
@@ -141,6 +145,7 @@ struct recorded_job {
     float duration_ms;   /* negative if it is not known */
     float failed_ms;     /* the durations of the attempts before the latest one */
     float due_in_ms;     /* after its arrival; 0 unless it is scheduled and that is known */
+    float life_ms;       /* as in struct waits_arrival */
     float paused_ms;     /* the time between its attempts */
     float left_after_ms; /* its arrival, at the latest; 0 unless waits_drained has told of it */
     uint32_t value_hash; /* of a value key, whose kind is `kind`; else 0 */
@@ -152,6 +157,7 @@ struct recorded_job {
     unsigned state : 2; /* enum recorded_state */
     unsigned queue : 8; /* in a record of several queues: below its n_queues */
     bool is_scheduled : 1, is_passed : 1, is_sent_by_root : 1, continues_loop : 1;
+    bool has_expired : 1;
     bool is_counted : 1; /* it is in the histograms */
 };
 

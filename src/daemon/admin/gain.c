@@ -27,21 +27,30 @@ static json_t *slow_part_json(const struct gain_kind *kind)
                      "harbinger", figures_json(&kind->slow.by[GAIN_HARBINGER]));
 }
 
-static json_t *kind_json(struct pipeline *pl, const struct gain_kind *kind)
+/* The kind's queue may have left the configuration since the replay. */
+static json_t *split_json(const struct daemon *d, const char *vhost, const struct gain_kind *kind)
 {
-    struct hb_key key = {kind->key.raw, kind->key.n};
-    return json_pack("{s:o, s:o, s:I, s:o, s:o, s:o, s:o}", "key", key_json(key, key_print), "name",
-                     key_json(key, key_name_print), "jobs", (json_int_t)kind->n_jobs, "fifo",
-                     figures_json(&kind->by[GAIN_FIFO]), "harbinger",
-                     figures_json(&kind->by[GAIN_HARBINGER]), "field", chosen_field_json(pl, key),
-                     "slow", slow_part_json(kind));
+    struct member *of;
+    return roster_find(&d->roster, vhost, kind->queue, &of) > 0
+               ? chosen_field_json(of->queue->pipeline, (struct hb_key){kind->key.raw, kind->key.n})
+               : json_null();
 }
 
-static json_t *kinds_json(struct pipeline *pl, const struct gain *g)
+static json_t *kind_json(const struct daemon *d, const char *vhost, const struct gain_kind *kind)
+{
+    struct hb_key key = {kind->key.raw, kind->key.n};
+    return json_pack("{s:o, s:o, s:o, s:I, s:o, s:o, s:o, s:o}", "key", key_json(key, key_print),
+                     "name", key_json(key, key_name_print), "queue", text_json(kind->queue), "jobs",
+                     (json_int_t)kind->n_jobs, "fifo", figures_json(&kind->by[GAIN_FIFO]),
+                     "harbinger", figures_json(&kind->by[GAIN_HARBINGER]), "field",
+                     split_json(d, vhost, kind), "slow", slow_part_json(kind));
+}
+
+static json_t *kinds_json(const struct daemon *d, const char *vhost, const struct gain *g)
 {
     json_t *kinds = json_array();
     for (size_t i = 0; i < g->n_kinds; i++)
-        rows_append(&kinds, kind_json(pl, &g->kinds[i]));
+        rows_append(&kinds, kind_json(d, vhost, &g->kinds[i]));
     return kinds;
 }
 
@@ -103,7 +112,7 @@ static json_t *sentence_json(const struct meter *meter, const struct work_stats 
     return text_json(text);
 }
 
-/* `g` is NULL if there are no figures. */
+/* `g` is NULL if there is no comparison. */
 static json_t *notes_json(const struct gain *g, const struct work_stats *work)
 {
     char own[GAIN_VERDICT_BYTES] = "", notes[2 * GAIN_VERDICT_BYTES];
@@ -119,16 +128,17 @@ static json_t *notes_json(const struct gain *g, const struct work_stats *work)
     return text_json(notes);
 }
 
-static json_t *queue_json(struct member *m, struct replays *replays, mono_t max_age)
+static json_t *queue_json(const struct daemon *d, struct member *m, mono_t max_age)
 {
     struct meter *meter = &m->queue->meter;
-    bool is_pending = meter_refresh(meter, replays, max_age, clock_now());
+    bool is_pending = meter_refresh(meter, d->replays, max_age, clock_now());
     const struct replay_order *o = &meter->order;
     const struct gain *g = &o->gain;
     struct work_stats work = stats_work_of(m);
-    bool has_figures = meter_gain(meter) != NULL && !forward_is_bypassed(work.obstacle);
+    bool has_compared = o->has_ended && o->result == 0 && !forward_is_bypassed(work.obstacle);
+    bool has_figures = has_compared && meter_gain(meter) != NULL;
     return json_pack("{s:o, s:o, s:s, s:b, s:o, s:I, s:I, s:o, s:I, s:s, s:o, s:o, s:o, s:o, s:f, "
-                     "s:o, s:I, s:o, s:o, s:f}",
+                     "s:o, s:I, s:o, s:o, s:f, s:I, s:I, s:I, s:b}",
                      "vhost", text_json(m->conf.vhost), "queue", text_json(m->conf.intake.queue),
                      "mode", stats_mode_name(m->conf.mode), "pending", is_pending, "age_ms",
                      ms_json(o->has_ended ? mono_to_ms(clock_now() - o->taken_at) : -1), "jobs",
@@ -137,13 +147,15 @@ static json_t *queue_json(struct member *m, struct replays *replays, mono_t max_
                      meter_measured(meter) == GAIN_FIFO ? "fifo" : "harbinger", "fifo",
                      has_figures ? figures_json(&g->by[GAIN_FIFO]) : json_null(), "harbinger",
                      has_figures ? figures_json(&g->by[GAIN_HARBINGER]) : json_null(), "kinds",
-                     has_figures ? kinds_json(meter->pipeline, g) : json_array(), "verdict",
+                     has_figures ? kinds_json(d, m->conf.vhost, g) : json_array(), "verdict",
                      sentence_json(meter, &work), "idle_share", round(g->idle_share * 1000) / 1000,
                      "reserve", has_figures ? reserve_json(&g->reserve) : json_null(),
                      "compared_queues", (json_int_t)maximum(g->n_queues, 1), "workflows",
                      has_figures ? workflows_json(&g->workflows) : json_null(), "notes",
-                     notes_json(has_figures ? g : NULL, &work), "held_per_slot",
-                     round(g->held_per_slot * 100) / 100);
+                     notes_json(has_compared ? g : NULL, &work), "held_per_slot",
+                     round(g->held_per_slot * 100) / 100, "failed", (json_int_t)g->n_failed,
+                     "expired", (json_int_t)g->n_expired, "unreported", (json_int_t)g->n_lost,
+                     "upper_bound", has_figures && g->is_upper_bound);
 }
 
 struct replays *gain_replays(struct daemon *d)
@@ -160,7 +172,7 @@ json_t *gain_page(struct daemon *d, struct member *only, mono_t max_age)
     json_t *queues = json_array();
     FOR_EACH_MEMBER (m, &d->roster)
         if (only == NULL || m == only)
-            rows_append(&queues, queue_json(m, d->replays, max_age));
+            rows_append(&queues, queue_json(d, m, max_age));
     return json_pack("{s:o}", "queues", queues);
 }
 

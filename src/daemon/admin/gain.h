@@ -7,11 +7,14 @@
  *   verdict, notes       the finding in words, and further sentences or an empty string
  *   measured             "fifo" or "harbinger"; the other order was replayed
  *   fifo, harbinger      mean_ms, median_ms and p99_ms of the latency, and longest_wait_ms; or null
- *   kinds                up to 100, each with key, name, jobs, field, fifo, harbinger and slow. The last is null unless the kind is
- *                        split, and has above_ms, jobs, fifo and harbinger for its jobs that take longer than that.
+ *   kinds                up to 100, each with key, name, queue, jobs, field, fifo, harbinger and slow. The last is null unless the kind
+ *                        is split, and has above_ms, jobs, fifo and harbinger for its jobs that take longer than that.
  *   workflows            null, or count, fifo and harbinger; the last two have mean_ms, median_ms and p99_ms
  *   jobs, unfinished, span_ms, workers, compared_queues
  *                        what the comparison covers
+ *   failed, expired, unreported
+ *                        the jobs that it leaves out
+ *   upper_bound          whether each true cut is at most the figure; the notes say why
  *   idle_share           the share of the workers' time that was spent idle while jobs waited
  *   held_per_slot        the jobs that the replay lets wait in the workers' prefetch, for each slot; 0 with the proxy
  *   reserve              null, or setting, configured, has_effect, short_below_ms, short and long; the last two have jobs,

@@ -110,7 +110,7 @@ def _check_waits(daemon: Daemon, n_jobs: int) -> None:
     assert re.search(rf"^shop/short .* {median} +\d+ \w+$", _cli(daemon, "keys", "--sort", "wait"), re.M)
     picture = _cli(daemon, "status")
     assert re.search(r"^shop/short .* %( +[\d.]+)( +<?[\d.]+ m?s){4} +\d+$", picture, re.M), picture
-    assert "\nshop/Billing::VeryLon... " in picture and max(map(len, picture.splitlines())) <= 80, picture
+    assert "\nshop/Bi...ongVeryLong<b> " in picture and max(map(len, picture.splitlines())) <= 80, picture
 
 
 def shadow_mode_foretells_and_predictive_mode_looks_back() -> None:
@@ -134,7 +134,7 @@ def shadow_mode_foretells_and_predictive_mode_looks_back() -> None:
                 _check_gain(daemon, "harbinger", len(backlog))
 
 
-def the_jobs_that_waited_when_ordering_was_turned_on_are_named() -> None:
+def the_jobs_that_waited_when_ordering_was_turned_on_are_compared_too() -> None:
     with Vhost() as v, tempfile.NamedTemporaryFile("w", suffix=".yaml", encoding="utf-8", buffering=1) as config:
         config.write("mode: shadow\n")
         with Daemon(BACKENDS[0], uri=v.uri(), config=config.name, queue=INTAKE) as daemon, _worker(v, daemon) as channel:
@@ -149,8 +149,23 @@ def the_jobs_that_waited_when_ordering_was_turned_on_are_named() -> None:
             harness.wait_until(lambda: daemon.status()["mode"] == "predictive", 20, "the reload")
             _clear_backlog(v, daemon, channel, [LONG] * 3 + ["short"] * 27, n_earlier=40)
             [queue] = _gain(daemon)
-            equal(queue["jobs"], 30)
-            assert re.search(r"leaves out the (39|40) jobs that were waiting when the mode changed", queue["notes"]), queue
+            equal(queue["jobs"], 70)
+
+
+def expired_jobs_are_counted() -> None:
+    with Vhost() as v, Daemon(BACKENDS[0], uri=v.uri()) as daemon, _worker(v, daemon) as channel:
+        _clear_backlog(v, daemon, channel, ["short"])  # the worker stays subscribed, and will hold the next job
+        _publish(v, ["short"])
+        for _ in range(10):
+            v.channel.basic_publish("", INTAKE, b"", pika.BasicProperties(type="short", expiration="1000"))
+        harness.wait_until(lambda: _count_expired(daemon) == 10, what=daemon.metrics)
+        [queue] = _gain(daemon)
+        equal((queue["expired"], queue["fifo"]), (daemon.status()["work"]["expired"], None))
+        assert " expired." in _cli(daemon, "gain")
+
+
+def _count_expired(daemon: Daemon) -> float:
+    return sum(daemon.metrics()[f"harbinger_{place}_expired_total"] for place in ("intake", "work"))
 
 
 def there_is_no_figure_while_a_worker_bypasses_the_proxy() -> None:

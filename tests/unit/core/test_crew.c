@@ -236,8 +236,9 @@ START_TEST(queues_are_a_fleet_if_they_have_the_same_celery_workers)
     ck_assert_uint_eq(crew_fleet(crew, 5), crew_fleet(other, 6));
     second->serves = true;
     ck_assert_uint_ne(crew_fleet(crew, 0), crew_fleet(other, 0));
+    ck_assert(crew_is_celery(crew, false));
     ck_assert(hear(ENTRY("'slots':1"), AT(0)));
-    ck_assert_uint_eq(crew_fleet(crew, 5), 0);
+    ck_assert(!crew_is_celery(crew, true));
     crew_free(other);
     end();
 }

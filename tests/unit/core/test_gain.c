@@ -782,7 +782,6 @@ START_TEST(the_verdict_says_why_there_is_no_gain)
 }
 END_TEST
 
-/* Whatever the times and states are, the replay ends and its figures are in order. */
 /* One worker runs 40 quick reports before the 10 slow ones that had come first. Then 6 jobs fail, and 7 get no report. */
 START_TEST(the_slow_part_of_a_split_kind_pays_and_the_left_out_jobs_are_counted)
 {
@@ -818,6 +817,34 @@ START_TEST(the_slow_part_of_a_split_kind_pays_and_the_left_out_jobs_are_counted)
 }
 END_TEST
 
+/* Of 16 jobs, 5 are told to have expired, and 5 more have left without a report after their deadline. */
+START_TEST(expired_jobs_are_counted_even_without_figures)
+{
+    struct recorded_job jobs[16];
+    for (unsigned i = 0; i < ARRAY_SIZE(jobs); i++)
+        jobs[i] =
+            (struct recorded_job){.arrived_at = BEGIN,
+                                  .ended_at = i < 6 ? BEGIN + (i + 1) * MONO_S : RECORDED_NEVER,
+                                  .duration_ms = i < 6 ? 1000 : -1,
+                                  .life_ms = 5500,
+                                  .left_after_ms = 6000,
+                                  .kind = KINDS_NONE,
+                                  .has_expired = i >= 11,
+                                  .state = i < 6    ? RECORDED_FINISHED
+                                           : i < 11 ? RECORDED_OPEN
+                                                    : RECORDED_DROPPED};
+    struct waits_record record = {jobs, ARRAY_SIZE(jobs), .taken_at = BEGIN + 10 * MONO_S};
+    struct gain_options o = options_for(GAIN_HARBINGER);
+    struct gain g;
+    char notes[GAIN_VERDICT_BYTES];
+    ck_assert_int_eq(gain_compute(&record, &o, &g), 0);
+    gain_notes(&g, notes);
+    ck_assert_str_eq(notes, "10 jobs have expired.");
+    gain_fini(&g);
+}
+END_TEST
+
+/* Whatever the times and states are, the replay ends and its figures are in order. */
 START_TEST(any_record_gives_sound_figures)
 {
     static struct recorded_job jobs[200];
@@ -847,6 +874,8 @@ START_TEST(any_record_gives_sound_figures)
                                       seed % 4 < 2};
         struct gain_options o = options_for(seed % 2 ? GAIN_FIFO : GAIN_HARBINGER);
         struct gain g;
+        o.is_sidecar = seed % 5 < 2;
+        staffing_note(&record.staffing, (uint32_t)seed % 7, 0, BEGIN);
         ck_assert_int_eq(gain_compute(&record, &o, &g), 0);
         ck_assert(gain_has_figures(&g) && g.workers >= 1);
         for (const struct gain_figures *f = g.by; f < g.by + GAIN_ORDERS; f++)
@@ -983,6 +1012,7 @@ Suite *suite(void)
         reordering_within_a_kind_is_no_rate_limit,
         the_notes_tell_of_a_longer_tail_whatever_the_mean_does,
         the_verdict_says_why_there_is_no_gain,
+        expired_jobs_are_counted_even_without_figures,
         any_record_gives_sound_figures,
         the_slow_part_of_a_split_kind_pays_and_the_left_out_jobs_are_counted,
         queues_with_the_same_workers_are_compared_together,

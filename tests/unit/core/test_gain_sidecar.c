@@ -17,6 +17,7 @@ struct planned {
     unsigned at_ms, ms, queue;
     const char *kind, *tenant;
     unsigned fails_after_ms; /* its first attempt does, and it goes to the back of its priority */
+    unsigned life_ms;        /* 0 for none; it does not expire in the model */
     uint64_t number;         /* in the record; 0 until it has arrived */
     bool has_failed;
 };
@@ -25,12 +26,14 @@ struct work_queue {
     struct pipeline *pipeline;
     struct scheduler *scheduler;
     struct waits *waits;
+    struct deadlines deadlines;
 };
 
 struct worker {
     struct hb_delivery held[MOST_PREFETCH]; /* the first one runs */
     unsigned n_held;
     mono_t ends_at; /* 0 until that has started */
+    mono_t rests_until;
 };
 
 static struct world {
@@ -38,7 +41,10 @@ static struct world {
     size_t n_jobs, n_done;
     unsigned prefetch, n_compared; /* gain sees only the first queues */
     unsigned
-        n_callers; /* each waits for its job's end before it sends another; 0 if nobody waits */
+        n_callers;     /* each waits for its job's end before it sends another; 0 if nobody waits */
+    unsigned rest_ms;  /* a worker pauses for so long after each job */
+    unsigned delay_ms; /* a report comes up to so much later */
+    bool tells_slots;
     const char *watched; /* a key */
     struct gain_options options;
     struct work_queue queues[N_QUEUES];
@@ -66,6 +72,7 @@ static void on_arrived(void *ctx, struct witness_id id, const struct job *job,
     struct waits_arrival a = {.key = {d->key.raw, d->key.n},
                               .at = at,
                               .level = d->level,
+                              .life_ms = (float)j->life_ms,
                               .tier = d->fair.tier,
                               .tenant = (uint16_t)pipeline_tenant_hash(q->pipeline, job)};
     if (j->has_failed)
@@ -95,6 +102,8 @@ static void begin(void)
         q->scheduler = scheduler_new(
             &(struct scheduler_options){.pipeline = q->pipeline, .broker = o->broker}, &err);
         ck_assert_msg(q->scheduler != NULL, "%s", err.msg);
+        deadlines_init(&q->deadlines);
+        pipeline_keep_deadlines(q->pipeline, &q->deadlines);
         q->waits = waits_new(pipeline_predictor(q->pipeline), (struct hash_seed){1, 2});
         pipeline_set_meter(q->pipeline, &(struct witness){.arrived = on_arrived});
     }
@@ -111,7 +120,12 @@ static void end(void)
 
 static void publish(struct planned *j)
 {
-    struct job job = {.type = text_of(j->kind), .user_id = text_of(j->tenant), .message = j};
+    struct job job = {.type = text_of(j->kind),
+                      .user_id = text_of(j->tenant),
+                      .message = j,
+                      .lives_for = j->life_ms * MONO_MS};
+    deadlines_follow(&world.queues[j->queue].deadlines,
+                     &(struct deadlines_facts){N_WORKERS, MONO_NEVER}, world.now);
     struct scheduler_message m = {.job = &job, .owner = j};
     ck_assert_int_eq(scheduler_submit(world.queues[j->queue].scheduler, &m, world.now),
                      HB_BROKER_OK);
@@ -122,7 +136,8 @@ static void deliver(void)
 {
     for (unsigned held = 0; held < world.prefetch; held++)
         for (struct worker *w = world.workers; w < world.workers + N_WORKERS; w++)
-            for (unsigned i = 0; i < N_QUEUES && w->n_held == held; i++) {
+            for (unsigned i = 0; i < N_QUEUES && w->n_held == held && world.now >= w->rests_until;
+                 i++) {
                 world.turn += i == 0 && world.luck != NULL ? rng_next(world.luck) % N_QUEUES : 0;
                 struct hb_broker *b =
                     scheduler_broker(world.queues[world.turn++ % N_QUEUES].scheduler);
@@ -145,12 +160,14 @@ static void work(struct worker *w)
     ck_assert_int_eq(hb_broker_ack(scheduler_broker(q->scheduler), &ack, world.now), HB_BROKER_OK);
     memmove(w->held, w->held + 1, --w->n_held * sizeof *w->held);
     w->ends_at = 0;
+    w->rests_until = world.now + world.rest_ms * MONO_MS;
     j->has_failed = fails;
     if (fails) {
         waits_failed(q->waits, j->number, ms, world.now);
         publish(j);
     } else {
-        waits_finished(q->waits, j->number, ms, world.now);
+        waits_finished(q->waits, j->number, ms,
+                       world.now + (mono_t)(j->number * 7 % (world.delay_ms + 1)) * MONO_MS);
         world.n_done++;
     }
 }
@@ -178,6 +195,7 @@ struct said {
     double all_ms[GAIN_ORDERS], watched_ms[GAIN_ORDERS];
     unsigned workers;
     bool seems_rate_limited, is_doubted;
+    size_t n_queues, n_kinds;
     double unlucky_rise;
     enum gain_finding finding;
     char notes[GAIN_VERDICT_BYTES], verdict[GAIN_VERDICT_BYTES];
@@ -188,6 +206,8 @@ static struct said said_by(const struct gain *g)
     struct said s = {.workers = g->workers,
                      .seems_rate_limited = g->doubt == GAIN_RATE_LIMITED,
                      .is_doubted = gain_is_doubted(g),
+                     .n_queues = g->n_queues,
+                     .n_kinds = g->n_kinds,
                      .unlucky_rise = g->unlucky_rise,
                      .finding = g->finding};
     gain_verdict(g, s.verdict);
@@ -210,11 +230,13 @@ static struct said play(enum gain_order order)
         pipeline_set_rules(q->pipeline, &rules);
         ck_assert_int_eq(pipeline_allow_tiers(q->pipeline, true), 0);
         waits_start_over(q->waits);
+        deadlines_drained(&q->deadlines, 0, world.now);
     }
     for (unsigned ms = 0, next = 0; world.n_done < world.n_jobs; ms++, world.now += TICK) {
         while (next < world.n_jobs && world.jobs[next].at_ms <= ms &&
                (world.n_callers == 0 || next < world.n_done + world.n_callers))
             publish(&world.jobs[next++]);
+        waits_staffed(world.queues->waits, world.tells_slots ? N_WORKERS : 0, 0, world.now);
         deliver();
         for (struct worker *w = world.workers; w < world.workers + N_WORKERS; w++)
             if (w->n_held > 0)
@@ -496,8 +518,7 @@ START_TEST(a_stream_that_passes_a_burst_is_not_taken_for_waiting_callers)
         plan(&rng, 0, "long", 3000);
     for (unsigned i = 0; i < 1500; i++)
         plan(&rng, 15 * i, "short", 50);
-    ck_assert(!play(GAIN_FIFO).is_doubted);
-    ck_assert(!play(GAIN_HARBINGER).is_doubted);
+    check_both_modes(15);
     end();
 }
 END_TEST
@@ -510,6 +531,147 @@ START_TEST(a_rare_kind_that_passes_a_flood_has_its_own_figures)
     for (unsigned i = 0; i < 603; i++)
         plan(&rng, i < 600 ? 0 : 500 * (i - 599), i < 600 ? "flood" : "rare", i < 600 ? 200 : 20);
     ck_assert_double_lt(check_both_modes(15), -90);
+    end();
+}
+END_TEST
+
+static void plan_mixed_burst(struct rng *rng, unsigned at_ms, unsigned n_jobs)
+{
+    for (unsigned i = 0; i < n_jobs; i++)
+        plan(rng, at_ms + i, i % 5 == 2 ? "long" : "short", i % 5 == 2 ? 1000 : 20);
+}
+
+/* Celery's max_tasks_per_child = 1 costs each job a second, so a short job is half as long as a long one. */
+START_TEST(a_pause_after_each_job_moves_with_the_job)
+{
+    for (uint64_t seed = 1; seed <= 5; seed++) {
+        struct rng rng = {seed};
+        begin();
+        world.rest_ms = 1000;
+        world.tells_slots = true;
+        world.watched = "-\037short";
+        plan_mixed_burst(&rng, 0, 40 * (unsigned)seed);
+        check_both_modes(10);
+        end();
+    }
+}
+END_TEST
+
+static void plan_two_queues(struct rng *rng)
+{
+    world.tells_slots = true;
+    for (unsigned i = 0; i < 300; i++) {
+        plan(rng, i, i % 5 == 2 ? "long" : "short", i % 5 == 2 ? 1000 : 10);
+        plan(rng, i, i % 7 == 2 ? "other" : "short", i % 7 == 2 ? 2000 : 10)->queue = 1;
+    }
+}
+
+START_TEST(a_queue_that_the_record_lacks_is_a_doubt_if_the_slots_are_known)
+{
+    begin();
+    plan_two_queues(&(struct rng){1});
+    for (unsigned order = 0; order < GAIN_ORDERS; order++) {
+        struct said s = play(order);
+        ck_assert_msg(strstr(s.verdict, "other queues") != NULL, "%s", s.verdict);
+    }
+    end();
+}
+END_TEST
+
+START_TEST(the_queues_of_any_worker_are_compared_together_once_they_have_competed)
+{
+    begin();
+    plan_two_queues(&(struct rng){1});
+    world.n_compared = 2;
+    world.options.may_own_slots = true;
+    strcpy(world.options.queues[0], "first");
+    strcpy(world.options.queues[1], "second");
+    check_both_modes(10);
+    struct said s = play(GAIN_HARBINGER);
+    ck_assert_msg(s.n_queues == 2 && strstr(s.verdict, " in the queue ") != NULL, "%s", s.verdict);
+    for (struct planned *j = world.jobs; j < world.jobs + world.n_jobs; j++)
+        j->queue = 0;
+    ck_assert_uint_eq(play(GAIN_HARBINGER).n_queues, 1);
+    end();
+}
+END_TEST
+
+START_TEST(a_kind_that_ran_only_before_the_backlog_pays_nothing)
+{
+    struct rng rng = {1};
+    begin();
+    world.delay_ms = 30;
+    world.watched = "-\037early";
+    for (unsigned i = 0; i < 30; i++)
+        plan(&rng, 200 * i, "early", 20);
+    plan_mixed_burst(&rng, 10000, 200);
+    ck_assert_double_eq_tol(check_both_modes(10), 0, 5);
+    end();
+}
+END_TEST
+
+/* The backlog takes 11 s. A life of 20 s is too short to let other jobs overtake, and one of an hour is not. */
+START_TEST(the_forecast_knows_that_deadlines_hold_the_order_back)
+{
+    for (unsigned life_ms = 20000; life_ms <= 3600000; life_ms *= 180) {
+        begin();
+        plan_mixed_burst(&(struct rng){1}, 0, 200);
+        for (struct planned *j = world.jobs; j < world.jobs + world.n_jobs; j++)
+            j->life_ms = life_ms;
+        check_both_modes(10);
+        end();
+    }
+}
+END_TEST
+
+/* On a plain queue, these jobs would not have run at all. */
+START_TEST(jobs_that_would_expire_in_one_order_have_no_figures)
+{
+    for (unsigned n_urgent = 3; n_urgent <= 30; n_urgent *= 10) {
+        struct rng rng = {1};
+        begin();
+        plan_mixed_burst(&rng, 0, 400);
+        for (unsigned i = 0; i < n_urgent; i++)
+            plan(&rng, 500 + 37 * i, "urgent", 20)->life_ms = 10000;
+        (void)play(GAIN_FIFO);
+        struct said s = play(GAIN_HARBINGER);
+        if (n_urgent == 3)
+            ck_assert_msg(s.n_kinds == 2 && strstr(s.notes, "has no row") != NULL, "%s %s", s.notes,
+                          s.verdict);
+        else
+            ck_assert_msg(strstr(s.verdict, "many jobs expire") != NULL, "%s", s.verdict);
+        end();
+    }
+}
+END_TEST
+
+START_TEST(a_queue_of_tiny_jobs_is_better_off_without_the_sidecar)
+{
+    struct rng rng = {1};
+    begin();
+    world.delay_ms = 5;
+    for (unsigned i = 0; i < 2000; i++)
+        plan(&rng, i / 2, i % 2 ? "long" : "short", i % 2 ? 5 : 3);
+    for (unsigned order = 0; order < GAIN_ORDERS; order++) {
+        struct said s = play(order);
+        ck_assert_msg(strstr(s.verdict, "remove the queue") != NULL, "%s", s.verdict);
+    }
+    world.options.shares_time = true;
+    ck_assert_int_ne(play(GAIN_HARBINGER).finding, GAIN_TINY);
+    end();
+}
+END_TEST
+
+START_TEST(a_forecast_is_a_bound_if_a_worker_hides_its_prefetch)
+{
+    begin();
+    plan_burst(100, 10);
+    world.options.held_per_slot = 0;
+    world.options.hides_prefetch = true;
+    struct said fifo = play(GAIN_FIFO), ordered = play(GAIN_HARBINGER);
+    ck_assert_msg(strstr(fifo.verdict, "by at most") != NULL, "%s", fifo.verdict);
+    ck_assert_double_lt(change(fifo.all_ms, fifo.all_ms), change(fifo.all_ms, ordered.all_ms));
+    ck_assert_ptr_null(strstr(ordered.verdict, "at most"));
     end();
 }
 END_TEST
@@ -531,6 +693,14 @@ Suite *suite(void)
         no_cut_is_claimed_for_callers_that_wait_for_their_results,
         a_stream_that_passes_a_burst_is_not_taken_for_waiting_callers,
         a_rare_kind_that_passes_a_flood_has_its_own_figures,
+        a_pause_after_each_job_moves_with_the_job,
+        a_queue_that_the_record_lacks_is_a_doubt_if_the_slots_are_known,
+        the_queues_of_any_worker_are_compared_together_once_they_have_competed,
+        a_kind_that_ran_only_before_the_backlog_pays_nothing,
+        the_forecast_knows_that_deadlines_hold_the_order_back,
+        jobs_that_would_expire_in_one_order_have_no_figures,
+        a_queue_of_tiny_jobs_is_better_off_without_the_sidecar,
+        a_forecast_is_a_bound_if_a_worker_hides_its_prefetch,
         NULL};
     return suite_of("gain_sidecar", tests);
 }

@@ -17,6 +17,8 @@ struct task {
     unsigned at_ms;        /* of a task that the producer sends */
     unsigned after, n_all; /* it is sent when so many tasks, from this index on, have ended */
     uint32_t group;
+    bool is_retried; /* it fails, and the next task is its retry */
+    bool is_scheduled;
 
     /* of the current run */
     unsigned n_awaited, sent_ms, parent;
@@ -34,6 +36,7 @@ static struct world {
     struct rng rng;
     unsigned stop_ms;   /* 0 plays all tasks */
     bool hides_parents; /* they have run behind another daemon */
+    bool hides_lineage; /* the producer is not Celery */
     bool acks_first;    /* so each report has a duration of nearly 0, at the task's start */
     struct pipeline *pipeline;
     struct scheduler *scheduler;
@@ -97,6 +100,26 @@ static void independent(void)
         add(i == 0, 0, 0);
 }
 
+/* The last poll is taken to come just as the last member ends. */
+static void polled_chord(void)
+{
+    unsigned first = world.n_tasks;
+    for (unsigned i = 0; i < 20; i++)
+        world.tasks[add(i == 0, 0, 0)].group = 1 + first;
+    unsigned poll = add(false, first, 20);
+    world.tasks[poll].kind = "celery.chord_unlock";
+    world.tasks[poll].is_scheduled = true;
+    world.tasks[add(false, poll, 1)].kind = "callback";
+}
+
+static void retried(void)
+{
+    add(false, 0, 0);
+    unsigned first = add(world.n_flows % 2, 0, 0);
+    world.tasks[first].is_retried = true;
+    add(world.n_flows % 2, first, 1);
+}
+
 static void (*const shapes[])(void) = {chain, chord_with_long_member, chord_with_long_callback,
                                        fan_out};
 
@@ -123,6 +146,14 @@ static void on_arrived(void *ctx, struct witness_id id, const struct job *job,
         .level = d->level,
         .is_sent_by_root = t->n_all > 0 && world.tasks[t->parent].n_all == 0,
         .lineage = {.task = 1 + (uint32_t)(t - world.tasks), .parent = parent, .group = t->group}};
+    a.is_scheduled = t->is_scheduled;
+    a.due_in_ms = t->is_scheduled;
+    if (t->n_all > 0 && world.tasks[t->parent].is_retried)
+        a.lineage = (struct lineage){.task = parent};
+    if (strcmp(t->kind, "celery.chord_unlock") == 0)
+        a.lineage.parent = 0;
+    if (world.hides_lineage)
+        a.lineage = (struct lineage){0};
     waits_arrived(world.waits, &a, at);
     t->number = waits_last(world.waits);
 }
@@ -141,7 +172,8 @@ static void report(const struct worker *w, double ms)
     struct hb_settlement ack = {
         .id = w->delivery.id, .token = w->delivery.token, .duration_ms = ms};
     ck_assert_int_eq(hb_broker_ack(scheduler_broker(world.scheduler), &ack, now()), HB_BROKER_OK);
-    waits_finished(world.waits, ((const struct task *)w->delivery.owner)->number, ms, now());
+    const struct task *t = w->delivery.owner;
+    (t->is_retried ? waits_failed : waits_finished)(world.waits, t->number, ms, now());
 }
 
 static void end(struct worker *w)
@@ -316,6 +348,50 @@ START_TEST(workers_that_ack_first_get_no_claim_of_a_cut)
 }
 END_TEST
 
+START_TEST(a_chord_that_celery_polls_has_no_time_and_its_callback_no_row)
+{
+    char notes[GAIN_VERDICT_BYTES];
+    plan(polled_chord, 1);
+    struct gain g = play(GAIN_FIFO);
+    gain_notes(&g, notes);
+    ck_assert(g.doubt == GAIN_NO_DOUBT && g.workflows.n == 0 && g.n_unlisted == 1);
+    ck_assert_msg(strstr(notes, "whole workflows are unknown") != NULL, "%s", notes);
+}
+END_TEST
+
+START_TEST(a_retried_task_is_one_job_and_no_workflow)
+{
+    for (int has_countdown = 0; has_countdown <= 1; has_countdown++) {
+        plan(retried, 1);
+        for (unsigned i = 1; i < world.n_tasks; i++)
+            world.tasks[i].is_scheduled = has_countdown && world.tasks[i - 1].is_retried;
+        const struct gain runs[] = {play(GAIN_FIFO), play(GAIN_HARBINGER)};
+        for (const struct gain *g = runs; g < runs + 2; g++) {
+            ck_assert_uint_eq(g->n_jobs, (size_t)2 * N_FLOWS);
+            ck_assert(g->n_failed == 0 && g->workflows.n == 0 && g->doubt == GAIN_NO_DOUBT);
+            ck_assert_double_eq_tol(change(g->by, g->by), change(runs[0].by, runs[1].by), 5);
+        }
+    }
+}
+END_TEST
+
+/* The backlog grows and shrinks, so its size does not show that the arrivals depend on the order. */
+START_TEST(steps_that_do_not_name_their_senders_are_a_doubt)
+{
+    for (unsigned order = 0; order < GAIN_ORDERS; order++) {
+        plan(chain, 1);
+        world.hides_lineage = true;
+        struct gain g = play(order);
+        check_verdict(&g, "new jobs come as others end");
+    }
+    plan(independent, 1);
+    for (unsigned i = 0; i < world.n_tasks; i++)
+        world.tasks[i].kind = "airflow.executors.celery_executor.execute_command";
+    struct gain g = play(GAIN_FIFO);
+    check_verdict(&g, "many jobs are steps of workflows");
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {each_order_tells_the_other_for_tasks_and_workflows,
@@ -323,6 +399,9 @@ Suite *suite(void)
                                   steps_that_ran_elsewhere_are_a_doubt_unless_they_were_the_first,
                                   in_the_middle_of_a_backlog_it_is_near_or_in_doubt,
                                   workers_that_ack_first_get_no_claim_of_a_cut,
+                                  a_chord_that_celery_polls_has_no_time_and_its_callback_no_row,
+                                  a_retried_task_is_one_job_and_no_workflow,
+                                  steps_that_do_not_name_their_senders_are_a_doubt,
                                   NULL};
     return suite_of("gain_workflows", tests);
 }

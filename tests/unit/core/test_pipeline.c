@@ -445,6 +445,22 @@ static struct pipeline_advice pass_minute(struct pipeline *f, mono_t *now, const
     return advice;
 }
 
+START_TEST(tiny_jobs_are_named_after_ten_fast_minutes_in_a_row)
+{
+    struct pipeline_options o = options(PIPELINE_SHADOW);
+    struct pipeline *f = pipeline_new(&o, NULL);
+    mono_t now = 1;
+    teach(f, now);
+    for (int minute = 1; minute <= 10; minute++)
+        ck_assert_int_eq(pass_minute(f, &now, "fast", 3000).tiny_jobs, minute == 10);
+    submit(f, &(struct fake){0}, "slow", now);
+    ck_assert(!pass_minute(f, &now, "fast", 3000).tiny_jobs);
+    for (int minute = 1; minute <= 10; minute++)
+        ck_assert(!pass_minute(f, &now, "fast", 2999).tiny_jobs);
+    pipeline_free(f);
+}
+END_TEST
+
 /* Idle minutes show nothing, so they do not count towards the hour. */
 START_TEST(a_batch_of_one_kind_is_a_single_key_only_after_an_hour_of_jobs)
 {
@@ -621,6 +637,7 @@ Suite *suite(void)
                                   an_outage_moves_a_key_and_rare_timeouts_do_not,
                                   refused_messages_do_not_count,
                                   producer_priority_is_respected_by_rule,
+                                  tiny_jobs_are_named_after_ten_fast_minutes_in_a_row,
                                   a_batch_of_one_kind_is_a_single_key_only_after_an_hour_of_jobs,
                                   workers_that_have_reported_are_missed_only_after_ten_busy_minutes,
                                   advice_names_missing_reports_and_a_single_key,

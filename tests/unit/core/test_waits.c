@@ -232,6 +232,25 @@ START_TEST(a_record_that_starts_over_is_whole_until_it_forgets_a_job)
 }
 END_TEST
 
+START_TEST(a_new_record_can_keep_the_jobs_that_still_wait)
+{
+    struct waits_record r;
+    begin();
+    for (mono_t i = 0; i < 10; i++)
+        arrive("a", AT(i));
+    waits_finished(w, 2, 1, AT(10)); /* the first job's report is lost */
+    waits_dropped(w, 5);
+    waits_start_over(w);
+    waits_keep_waiting(w, AT(10));
+    arrive("a", AT(11));
+    ck_assert_int_eq(waits_copy_record(w, AT(12), &r), 0);
+    ck_assert(r.n_jobs == 9 && r.jobs[0].arrived_at == AT(2) && r.whole_since == 0);
+    ck_assert(r.jobs[2].has_expired && !r.jobs[1].has_expired);
+    waits_record_fini(&r);
+    end();
+}
+END_TEST
+
 START_TEST(the_series_keeps_an_hour_of_short_and_long_jobs)
 {
     mono_t at;
@@ -295,6 +314,7 @@ Suite *suite(void)
                                   jobs_that_leave_rabbitmq_otherwise_do_not_age_later_ones,
                                   the_record_and_its_kinds_are_bounded,
                                   a_record_that_starts_over_is_whole_until_it_forgets_a_job,
+                                  a_new_record_can_keep_the_jobs_that_still_wait,
                                   the_series_keeps_an_hour_of_short_and_long_jobs,
                                   quantiles_are_close_and_old_times_fade,
                                   marks_stay_close_over_a_day,

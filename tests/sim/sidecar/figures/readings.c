@@ -75,9 +75,10 @@ struct backlog_claims read_backlog(const struct queue *q, mono_t now)
 
 /* ---- the gain ---- */
 
-static struct claim change_of(const struct gain_figures by[GAIN_ORDERS])
+static struct claim change_of(const struct gain *g, const struct gain_figures by[GAIN_ORDERS])
 {
-    return exactly(100 * (by[GAIN_HARBINGER].mean_ms / by[GAIN_FIFO].mean_ms - 1));
+    double change = 100 * (by[GAIN_HARBINGER].mean_ms / by[GAIN_FIFO].mean_ms - 1);
+    return (struct claim){g->is_upper_bound && change < 0 ? CLAIM_AT_LEAST : CLAIM_EXACT, change};
 }
 
 /* This stands for queue/gain/replays.c, which needs a thread. */
@@ -100,16 +101,16 @@ struct gain_claims read_gain(struct queue *q)
     const struct gain *g = meter_gain(&q->meter);
     struct gain_claims c = {.is_forecast = meter_measured(&q->meter) == GAIN_FIFO};
     for (enum row row = 0; row < N_ROWS; row++)
-        c.change[row].is = g != NULL ? CLAIM_BLANK : CLAIM_ABSENT;
-    c.expired = g != NULL ? exactly((double)g->n_lost) : (struct claim){CLAIM_ABSENT};
+        c.change[row].is = g != NULL && g->n_unlisted == 0 ? CLAIM_BLANK : CLAIM_ABSENT;
+    c.expired = exactly((double)q->meter.order.gain.n_expired);
     if (g == NULL)
         return c;
-    c.change[ROW_ALL] = change_of(g->by);
+    c.change[ROW_ALL] = change_of(g, g->by);
     for (const struct gain_kind *k = g->kinds; k < g->kinds + g->n_kinds; k++) {
         enum row row = row_named((struct hb_key){k->key.raw, k->key.n});
-        c.change[row] = change_of(k->by);
+        c.change[row] = change_of(g, k->by);
         if (row == ROW_SPLIT)
-            c.change[ROW_SLOW] = change_of(k->slow.n_jobs > 0 ? k->slow.by : k->by);
+            c.change[ROW_SLOW] = change_of(g, k->slow.n_jobs > 0 ? k->slow.by : k->by);
     }
     return c;
 }

@@ -1,0 +1,29 @@
+/*
+ * Finds out whether the replay may be far off. It keeps each job's duration and its time of arrival, and the workers' time. So a comparison
+ * is in doubt if another order would change one of those, or would change which jobs run at all. The first of these reasons is given:
+ *
+ *   expiring         A twentieth of the jobs have expired, or would in one of the orders.
+ *   missed backlog   A tenth as many jobs have waited through a restart, an outage of RabbitMQ or a return to shadow mode.
+ *   durations unseen A fifth of the jobs still wait, and none of their like has finished.
+ *   rate limited     Much of the wait is that of jobs which have started with pauses between them.
+ *   unseen work      A third of the latency was spent waiting for slots that ran no recorded job (slots.h).
+ *   senders unseen   A fifth of the jobs are steps of workflows that the replay cannot place (workflows.h).
+ *   unfinished       A fifth of the jobs are steps of workflows, and a fifth have not finished.
+ *   callers wait     The backlog has kept its size while all its jobs were replaced, or most arrivals coincide with another job's end.
+ */
+#ifndef HARBINGER_CORE_GAIN_DOUBT_H
+#define HARBINGER_CORE_GAIN_DOUBT_H
+
+#include "core/gain/replay.h"
+
+/* Whether `n` of `all` jobs are enough to make their figures unreliable. */
+static inline bool doubt_is_many(size_t n, size_t all)
+{
+    return n * 5 >= all;
+}
+
+/* Sets g->doubt from both orders of the timeline, which cannot be replayed afterwards. Returns 0 or ERR_NOMEM. */
+int doubt_find(const struct replay_input *in, const struct gain_options *o,
+               struct gain *g) MUST_CHECK;
+
+#endif
