@@ -25,6 +25,9 @@ enum { CAP_EVERY = 256, CAP_EVERY_AT_FIRST = 32 };
  * that of the work: shares grow by this power of the size. */
 #define SHARE_POWER 0.3
 
+/* A kind's estimate can drift to this part of a class's edge before the accounts follow. */
+#define DRIFT 0.9
+
 static double lower_edge(double class)
 {
     return pow(CLASS_RATIO, class - 1);
@@ -89,9 +92,16 @@ static unsigned highest_with(const double *work, double share)
     return cap;
 }
 
+/* Whether a gap in the sizes begins at most one class below the cap. The jobs of that class are then likely to be of a kind at the cap's
+ * edge, whose estimate has been on both sides. Without a gap they are other kinds, which gain much by overtaking. */
+static bool is_above_gap(const struct accounting *a)
+{
+    return a->cap >= 2 && a->arrivals[a->cap - 2] < 1;
+}
+
 static bool caps_most(const struct accounting *a)
 {
-    return sum(a->arrivals, a->cap) > sum(a->arrivals, 0) / 2;
+    return sum(a->arrivals, a->cap - is_above_gap(a)) > sum(a->arrivals, 0) / 2;
 }
 
 /* Sizes come in lumps: where the long messages of two kinds hold just less than the share, the short
@@ -215,7 +225,7 @@ void accounting_boundaries(const struct accounting *a, unsigned levels, double *
     for (unsigned i = 0; i + 1 < n; i++)
         at[i] = lower_edge(class_after(a, all * (i + 1) / n));
     if (n > 0)
-        at[n - 1] = a->cap > 0 ? lower_edge(a->cap) : LOWEST_MS * n;
+        at[n - 1] = a->cap > 0 ? lower_edge(a->cap) * (is_above_gap(a) ? DRIFT : 1) : LOWEST_MS * n;
     make_rise(at, n);
 }
 

@@ -52,8 +52,8 @@ void accounting_learned(struct accounting *a, double estimate_ms, double duratio
 
 /*
  * Boundaries for `levels` levels, levels - 1 of them, strictly rising and above 0: the last level
- * begins at the cap, those before it share the classes below the cap in about equal parts, larger classes
- * counting for more. With HB_SIZE_CLASSES levels or more, each class below the cap is a level.
+ * begins at the cap, or a tenth below it if a gap in the sizes follows. Those before it share the classes below the cap
+ * in about equal parts, larger classes counting for more. With HB_SIZE_CLASSES levels or more, each class below the cap is a level.
  */
 void accounting_boundaries(const struct accounting *a, unsigned levels, double *at);
 

@@ -260,7 +260,38 @@ START_TEST(two_kinds_below_the_cap_get_a_level_each)
 }
 END_TEST
 
-/* Whatever came: boundaries rise strictly from above 0, and the last is the cap's edge. */
+START_TEST(a_capped_kind_keeps_the_last_level_when_its_estimate_drifts_below_the_cap)
+{
+    struct accounting a;
+    double at[2], edge_ms = hb_size_class_from(19);
+    accounting_init(&a, 1.5);
+    arrive(&a, 30, 200);
+    arrive(&a, 1.02 * edge_ms, 56);
+    ck_assert_uint_eq(a.cap, 19);
+    accounting_boundaries(&a, 3, at);
+    ck_assert_double_lt(at[1], 0.95 * edge_ms);
+    ck_assert_double_gt(at[1], edge_ms / 1.2);
+
+    arrive(&a, edge_ms / 2, 1); /* the sizes have no gap any more */
+    accounting_boundaries(&a, 3, at);
+    ck_assert_double_eq(at[1], edge_ms);
+}
+END_TEST
+
+/* The long jobs hold 60 % of the work, and the short ones above the edge would make up the share. */
+START_TEST(a_short_kind_on_both_sides_of_an_edge_is_not_capped)
+{
+    struct accounting a;
+    accounting_init(&a, 1.5);
+    a.arrivals[8] = 180;
+    a.arrivals[9] = 90;
+    a.arrivals[18] = 8;
+    accounting_find_cap(&a);
+    ck_assert_uint_eq(a.cap, 18);
+}
+END_TEST
+
+/* Whatever came: boundaries rise strictly from above 0, and the last is at the cap's edge, or a tenth below it. */
 START_TEST(boundaries_always_rise)
 {
     struct rng rng = {9};
@@ -276,8 +307,10 @@ START_TEST(boundaries_always_rise)
         accounting_find_cap(&a);
         accounting_boundaries(&a, levels, at);
         ck_assert(boundaries_rise(at, levels - 1));
+        double part = a.cap > 1 && a.arrivals[a.cap - 2] == 0 ? 0.9 : 1;
         if (levels > 1 && levels < HB_SIZE_CLASSES && a.cap > 0)
-            ck_assert_double_eq_tol(at[levels - 2], pow(1.5, a.cap - 1.0), 1e-6 * at[levels - 2]);
+            ck_assert_double_eq_tol(at[levels - 2], part * pow(1.5, a.cap - 1.0),
+                                    1e-6 * at[levels - 2]);
         if (levels >= HB_SIZE_CLASSES && a.cap > 1)
             ck_assert_double_eq_tol(at[a.cap - 1], pow(1.5, a.cap - 1.0), 1e-9);
     }
@@ -489,27 +522,30 @@ END_TEST
 
 Suite *suite(void)
 {
-    const TTest *const tests[] = {the_nearest_that_is_known,
-                                  a_family_is_as_its_latest_five,
-                                  no_key_is_refused,
-                                  a_lease_that_ran_out_counts_as_two,
-                                  size_classes,
-                                  the_cap_leaves_the_share,
-                                  two_kinds_are_told_apart,
-                                  a_ratio_below_the_defaults_never_raises_the_cap,
-                                  a_class_costs_what_it_took,
-                                  two_kinds_below_the_cap_get_a_level_each,
-                                  boundaries_always_rise,
-                                  the_first_long_jobs_raise_the_cap_above_the_short_ones,
-                                  the_dial_knows_skill,
-                                  a_run_of_one_key_does_not_lower_the_dial,
-                                  a_least_dial_keeps_all_in_the_last_level,
-                                  only_clear_differences_earn_trust_early,
-                                  a_low_dial_is_no_drift,
-                                  nonsense_spoils_no_account,
-                                  forged_accounts_stay_numbers,
-                                  an_explanation_is_what_a_prediction_says,
-                                  no_workload,
-                                  NULL};
+    const TTest *const tests[] = {
+        the_nearest_that_is_known,
+        a_family_is_as_its_latest_five,
+        no_key_is_refused,
+        a_lease_that_ran_out_counts_as_two,
+        size_classes,
+        the_cap_leaves_the_share,
+        two_kinds_are_told_apart,
+        a_ratio_below_the_defaults_never_raises_the_cap,
+        a_class_costs_what_it_took,
+        two_kinds_below_the_cap_get_a_level_each,
+        a_capped_kind_keeps_the_last_level_when_its_estimate_drifts_below_the_cap,
+        a_short_kind_on_both_sides_of_an_edge_is_not_capped,
+        boundaries_always_rise,
+        the_first_long_jobs_raise_the_cap_above_the_short_ones,
+        the_dial_knows_skill,
+        a_run_of_one_key_does_not_lower_the_dial,
+        a_least_dial_keeps_all_in_the_last_level,
+        only_clear_differences_earn_trust_early,
+        a_low_dial_is_no_drift,
+        nonsense_spoils_no_account,
+        forged_accounts_stay_numbers,
+        an_explanation_is_what_a_prediction_says,
+        no_workload,
+        NULL};
     return suite_of("sept_rule", tests);
 }
