@@ -6,8 +6,9 @@
  * That reorders the short jobs, so it is done only while a long job may wait. The normal priority is served in order, so the
  * report of the newest long job, or of the newest job with that priority, shows that none does.
  *
- * Credit is saved up to 32, and a short job that cannot pay gets the last level. Jobs whose priority comes from their producer or from
- * work.priorities are exempt.
+ * Credit is saved up to 32, and a short job that cannot pay gets the last level. It lapses when no long job waits, because savings from a
+ * calm would give the high priority to most of the next burst. Jobs whose priority comes from their producer or from work.priorities
+ * are exempt.
  *
  * Pure.
  */
@@ -17,9 +18,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* A zeroed struct has the most credit. */
+/* It starts zeroed. */
 struct credit {
-    unsigned spent;
+    unsigned saved;
     uint64_t n_published; /* the owner counts them; the next job's number is one more */
     uint64_t newest_long; /* 0 if no long job waits */
     uint64_t newest_normal;

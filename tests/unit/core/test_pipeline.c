@@ -585,13 +585,13 @@ START_TEST(the_high_priority_is_rationed_only_while_a_long_job_may_wait)
     ck_assert_uint_eq(n_admitted(p, &last, true, 1), 1);
     report(p, first_long.id, first_long.key, 900, 0);
     report(p, last.id, last.key, 1, 0);
-    ck_assert_uint_eq(n_admitted(p, &last, true, 99), 64);
+    ck_assert_uint_eq(n_admitted(p, &last, true, 99), 50);
     report(p, last_long.id, last_long.key, 900, 0);
     ck_assert_uint_eq(n_admitted(p, &last, true, 100), 100);
 
-    /* This long job's report is lost. */
+    /* The calm has saved no credit. This long job's report is lost. */
     ck_assert_uint_eq(n_admitted(p, &last_long, false, 1), 0);
-    ck_assert_uint_eq(n_admitted(p, &last, true, 32), 31);
+    ck_assert_uint_eq(n_admitted(p, &last, true, 32), 16);
     report(p, last.id, last.key, 1, 0);
     ck_assert_uint_eq(n_admitted(p, &last, true, 100), 100);
     pipeline_free(p);
