@@ -19,7 +19,8 @@
  *   - For the second, which is Symfony Messenger's, no consumer has had the job, and Harbinger sees none of those limits either.
  *   - For the third, the job's delivery count is 3 or has reached the limit. A policy may have lowered the limit just now, so 3
  *     is assumed. Unless only this daemon's workers have returned the job, it is replaced when it arrives, or when its worker
- *     returns it. It is not copied under a length limit while jobs are ready.
+ *     returns it. It is not copied under a length limit while jobs are ready. A sidecar that sees the policies assumes 10, which is
+ *     the least that it needs.
  *
  * intake.give_back: copy copies every job that no consumer has had, and `requeue` copies none. Jobs are requeued after all if
  * RabbitMQ refuses a copy or has an alarm, or if they exceed intake.window_bytes. Under the obstacle `rule`, only the third case
