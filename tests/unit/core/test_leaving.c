@@ -82,7 +82,7 @@ START_TEST(it_is_forwarded_if_it_would_overtake_jobs_with_deadlines)
     struct replica r = replica_with(
         (struct forward_backlog){.has_ttl = true, .ttl = HOUR, .has_deadlines = true}, 10);
     r.facts.work.ready = 10;
-    pass(&r, 1);
+    pass(&r, 2); /* it first listens for other replicas */
     ck_assert(forwards(&r));
 }
 END_TEST
