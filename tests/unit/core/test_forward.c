@@ -619,6 +619,35 @@ START_TEST(a_returned_job_that_fills_the_work_queue_ends_the_subscription)
 }
 END_TEST
 
+START_TEST(a_new_process_takes_several_jobs_at_once_only_from_an_empty_intake)
+{
+    struct replica empty = replica_with(1, 1), backlog = empty, limited = empty;
+    backlog.facts.intake.ready = 1;
+    limited.facts.work.limit = 100;
+    count(&empty);
+    count(&backlog);
+    count(&limited);
+    ck_assert(forwards_all(&empty) && empty.d.lean == 16);
+    ck_assert(forwards_all(&backlog) && backlog.d.lean == 1);
+    ck_assert(forwards_all(&limited) && limited.d.lean == 1);
+}
+END_TEST
+
+START_TEST(a_new_process_that_finds_jobs_in_both_queues_listens_for_a_pass_first)
+{
+    struct replica alone = replica_with(2, 2);
+    alone.facts.intake.ready = alone.facts.work.ready = 10;
+    count(&alone);
+    count(&alone);
+    ck_assert(is_stopped_by(&alone, FORWARD_UNCOUNTED));
+    struct replica joined = alone;
+    joined.facts.replicas = (struct forward_replicas){.n = 1, .phase = FORWARD_MOVING};
+    count(&alone);
+    count(&joined);
+    ck_assert(forwards_all(&alone) && is_stopped_by(&joined, FORWARD_NO_OBSTACLE));
+}
+END_TEST
+
 START_TEST(a_lost_subscription_waits_for_a_probe_and_for_room)
 {
     struct replica r = forwarding_to(1);
@@ -1018,6 +1047,8 @@ Suite *suite(void)
         only_a_refusal_requeues_the_jobs_that_were_taken,
         a_replica_that_starts_behind_a_full_work_queue_takes_nothing_and_is_ready,
         a_returned_job_that_fills_the_work_queue_ends_the_subscription,
+        a_new_process_takes_several_jobs_at_once_only_from_an_empty_intake,
+        a_new_process_that_finds_jobs_in_both_queues_listens_for_a_pass_first,
         a_lost_subscription_waits_for_a_probe_and_for_room,
         a_work_queue_that_others_fill_further_has_room_once_it_shrinks,
         too_many_replicas_step_aside_unless_one_has_only_crashed,
