@@ -12,6 +12,14 @@ int64_t work_delivery_limit(const struct queue_facts *q, struct server_version v
     return has_one ? (int64_t)limit.returns : WORK_NO_LIMIT;
 }
 
+bool work_has_lower_limit(const struct work_view *v)
+{
+    int64_t intake = work_delivery_limit(v->intake, v->version);
+    int64_t work = work_delivery_limit(v->work, v->version);
+    return v->intake->type != TOPOLOGY_UNKNOWN && work != WORK_NO_LIMIT &&
+           (intake == WORK_NO_LIMIT || work < intake);
+}
+
 /* RabbitMQ cuts a long name short in the refusal from which it is learned. The comparison then never
  * ends with an accepted declaration, so the name counts only if one was accepted. */
 bool work_knows_exchange(const struct queue_facts *q)
@@ -151,16 +159,14 @@ bool work_needs_detour(const struct work_view *v)
            (work_knows_exchange(v->intake) || v->intake->policies_known);
 }
 
-/* A job that meets a limit of only the work queue is alive (queue/intake/dead_jobs.h), and the detour cannot keep a dead letter that
- * its target refuses. */
-bool work_suits_detour(const struct work_view *v)
+/* A job that meets a limit of only the work queue is alive (queue/intake/dead_jobs.h), but it takes a worker's requeue to meet one.
+ * The detour cannot keep a dead letter that its target refuses. */
+bool work_suits_detour(const struct work_view *v, bool has_workers)
 {
-    int64_t limit = work_delivery_limit(v->work, v->version);
     bool has_own_limit =
-        (limit != WORK_NO_LIMIT && limit != work_delivery_limit(v->intake, v->version)) ||
-        (queue_is_bounded(v->work) && v->work->drops_head);
-    return work_queue_sends_back(v) && queue_rules_are_current(v->intake) && !has_own_limit &&
-           !v->intake->keeps_dead_letters;
+        work_has_lower_limit(v) || (queue_is_bounded(v->work) && v->work->drops_head);
+    return work_queue_sends_back(v) && queue_rules_are_current(v->intake) &&
+           !(has_own_limit && has_workers) && !v->intake->keeps_dead_letters;
 }
 
 void work_detour_shape(const struct work_view *v, struct shape *shape)

@@ -52,6 +52,9 @@ enum { WORK_NO_LIMIT = -1 };
  * queue inherits its harm. */
 int64_t work_delivery_limit(const struct queue_facts *q, struct server_version v);
 
+/* Whether the work queue's delivery limit is known to end a job earlier than the intake would. */
+bool work_has_lower_limit(const struct work_view *v);
+
 /* Whether the queue has a dead-letter exchange whose whole name is known. */
 bool work_knows_exchange(const struct queue_facts *q);
 
@@ -70,8 +73,8 @@ bool work_queue_sends_back(const struct work_view *v);
  * the intake has room. */
 bool work_needs_detour(const struct work_view *v);
 
-/* Whether the detour would end every dead job as the intake does. */
-bool work_suits_detour(const struct work_view *v);
+/* Whether the detour would end every dead job as the intake does. `has_workers` is about the work queue. */
+bool work_suits_detour(const struct work_view *v, bool has_workers);
 
 /* Adds the arguments of a queue that passes each job on at once to where the intake sends its dead letters. */
 void work_detour_shape(const struct work_view *v, struct shape *shape);

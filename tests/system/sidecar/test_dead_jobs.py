@@ -336,6 +336,23 @@ def a_worker_without_the_package_gets_no_dead_job(app):
     return _bodies(app.dead_letters(1, rolled_back[0])), rolled_back[1].bodies()
 
 
+def a_worker_without_the_package_gets_no_dead_job_after_the_delivery_limit_was_raised():
+    kind, = forwarded_kinds([QUORUM])
+    with Application(kind=kind) as app:
+        _declare(app)
+        app.v.policy(INTAKE, {**TO_DLX, "delivery-limit": 10})
+        app.start_daemon(is_managed=True)
+        leaving = app.start_worker()
+        app.publish(["job"], **ORDER)
+        app.v.policy(INTAKE, {**TO_DLX, "delivery-limit": 50})
+        app.await_policy("50")
+        app.stop_worker(leaving)
+        rolled_back = app.subscribe(INTAKE)
+        app.await_way_back(detour="dlx")
+        app.v.channel.basic_reject(app.v.get(WORK)[0].delivery_tag, requeue=False)
+        equal(_bodies(app.dead_letters(1, rolled_back)), [("job", "order")])
+
+
 @like_plain_rabbitmq
 def the_way_back_returns_with_a_deleted_intake(app):
     _declare(app)
