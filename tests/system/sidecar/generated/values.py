@@ -8,7 +8,7 @@ from .scenarios import LENGTH_RULES
 
 _DEATHS = "header x-death"
 _SUMMARIES = ("header x-first-death-", "header x-last-death-")
-_OWN_QUEUES = (INTAKE, WORK, f"harbinger.back.{INTAKE}")  # and whatever else begins like the last
+_OWN_QUEUES = (INTAKE, WORK, f"harbinger.back.{INTAKE}", f"harbinger.back.amq.{INTAKE}")  # the last two are the detour
 _OWN_EXCHANGES = (f"harbinger.to.{WORK}", f"harbinger.back.{INTAKE}", f"harbinger.copies.{INTAKE}")
 _LEVELS = 3
 _QUORUM_DEFAULT_PRIORITY, _QUORUM_HIGH_PRIORITY = 4, 5
@@ -32,7 +32,7 @@ def _has_sound_history(c, d):
         return d.sidecar in (*merged[part], *(death[part] for death in deaths))
     keys = [[key] for key in (*c.dead_keys, *[INTAKE] * c.sidecar.was_restored)] + [death["routing-keys"] for death in plains]
     queues = (*_OWN_QUEUES, *(death["queue"] for death in plains))
-    return all(death["queue"].startswith(queues) and death["routing-keys"] in keys for death in deaths)
+    return all(death["queue"] in queues and death["routing-keys"] in keys for death in deaths)
 
 
 def _has_true_reason(c, d):
