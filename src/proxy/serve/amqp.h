@@ -39,7 +39,7 @@ struct serve_amqp;
 int serve_amqp_listen(struct listeners *l, struct err *err) MUST_CHECK;
 
 /* Serves a source's jobs there. Returns 0 or a negative code. */
-int serve_amqp_new(struct listeners *l, const struct job_source *source,
+int serve_amqp_new(struct listeners *l, struct job_source *source,
                    struct serve_amqp **out) MUST_CHECK;
 /* Call it when its queue has left the server, or the server is freed. NULL does nothing. */
 void serve_amqp_free(struct serve_amqp *w);
