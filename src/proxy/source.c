@@ -86,9 +86,13 @@ static void describe(void *ctx, struct proxy_intake *out)
 
 static void hold(void *ctx, struct rpc_hold *out)
 {
-    const struct steering *s = &((const struct proxy *)ctx)->steering;
+    const struct proxy *p = ctx;
+    const struct steering *s = &p->steering;
+    struct problems problems;
+    queue_list_problems(&p->queue, &problems);
     *out = (struct rpc_hold){hold_state_name(s->hold.decision.state),
-                             hold_obstacle_name(s->hold.decision.obstacle), s->reason};
+                             hold_obstacle_name(s->hold.decision.obstacle), s->reason,
+                             queue_summarize(&p->queue, &problems).state};
 }
 
 /* Where the queue's order counts, no job may overtake one that a worker has just returned. */

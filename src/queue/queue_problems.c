@@ -1,4 +1,4 @@
-/* Gathers a queue's problems from its parts and its backend. */
+/* Gathers a queue's problems, and the facts for its state, from its parts and its backend. */
 #include "queue/queue_impl.h"
 
 #include <string.h>
@@ -41,6 +41,26 @@ void queue_list_problems(const struct queue *q, struct problems *out)
         problems_add(out, &(struct problem){PROBLEM_LIMITED, q->limited, q->limited_fix,
                                             .remedy = REMEDY_CHECK});
     q->ops->add_problems(q, out);
+}
+
+struct summary queue_summarize(const struct queue *q, const struct problems *problems)
+{
+    const struct problem_kind *worst = problems_condition(problems);
+    struct summary_facts facts = {
+        .is_node_down = worst == problem_kind(PROBLEM_NODE_DOWN),
+        .not_ready = queue_not_ready(q),
+        .is_unanswered = queue_is_unanswered(q),
+        .has_backlog = queue_backlog(q) > 0,
+        .condition = worst != NULL ? worst->condition : NULL,
+        .is_outage = worst != NULL && worst->is_outage,
+        .is_shadow = q->options.conf->mode == CONF_MODE_SHADOW,
+        .is_static = q->options.conf->mode == CONF_MODE_STATIC,
+        .cause = {"", "", ""},
+        .in_order = "",
+        .unsorted = "",
+    };
+    q->ops->summarize(q, &facts);
+    return summary_decide(&facts);
 }
 
 void queue_log_problems(struct queue *q)

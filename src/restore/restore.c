@@ -698,6 +698,11 @@ void restore_free(struct restore *r)
     free(r);
 }
 
+bool restore_lacks_room(const struct restore *r)
+{
+    return room_now(r).n_to_take == 0;
+}
+
 struct restore_outcome restore_outcome(const struct restore *r)
 {
     return r->outcome;

@@ -71,6 +71,7 @@ unit_tests = {
     'prefetched': waits_dep,
     'inventory': inventory_dep,
     'health': inventory_dep,
+    'summary': inventory_dep,
     'audience': inventory_dep,
     'crew': inventory_dep,
     'gain': gain_dep,

@@ -66,6 +66,7 @@ static int print_json(const HarbingerRpc__StatsResponse *s)
                   (int)s->draining, "levels", levels, "totals", totals, "amqp_connections",
                   (json_int_t)s->amqp_connections, "amqp_clients", clients);
     json_object_set_new(all, "queues", server_queues(s));
+    json_object_set_new(all, "summary", json_pack("{s:s}", "state", s->state));
     json_object_set_new(all, "hold",
                         json_pack("{s:s, s:s, s:s}", "state", s->hold_state, "obstacle",
                                   s->hold_obstacle, "reason", s->hold_reason));
@@ -143,7 +144,8 @@ static int print_table(const struct server *server, const HarbingerRpc__StatsRes
     printf("%s: %" PRIu64 " waiting, %" PRIu64 " in flight, %" PRIu64 " dead%s\n",
            server->client.address, s->waiting, s->in_flight, s->dead,
            s->draining ? ", draining" : "");
-    print_line("state    ", s->hold_state, s->hold_obstacle);
+    print_line("state    ", s->state, "");
+    print_line("proxy    ", s->hold_state, s->hold_obstacle);
     print_line("because  ", s->hold_reason, "");
     puts("");
     printf("%5s %10s %10s %10s %12s %10s %12s\n", "level", "waiting", "promoted", "oldest", "pulls",

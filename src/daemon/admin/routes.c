@@ -116,6 +116,7 @@ static int fill_status(void *ctx, struct text query, struct buf *body)
         return refused;
     struct stats s;
     stats_collect(ctx, c.member, &s);
+    s.is_queue_named = c.named != NULL;
     return reply(body, 200, stats_json(&s, ""));
 }
 

@@ -22,8 +22,10 @@ json_t *stats_tenants(const struct stats *s);
 json_t *stats_limits(const struct stats *s);
 json_t *stats_budget(const struct stats *s);
 
-/* A queue's state and obstacle, for the lists of queues. */
-json_t *stats_hold(const struct stats *s);
+/* The queue's state. */
+json_t *stats_summary(const struct stats *s);
+/* A count that only RabbitMQ can give, or null while it does not answer. */
+json_t *stats_counted(const struct stats *s, uint64_t n);
 /* The sidecar's decision, or null with the proxy. */
 json_t *stats_work(const struct work_stats *work);
 

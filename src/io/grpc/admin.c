@@ -273,6 +273,7 @@ void rpc_stats_now(struct rpc_call *c, const ProtobufCMessage *m)
         r.hold_state = (char *)hold.state;
         r.hold_obstacle = (char *)hold.obstacle;
         r.hold_reason = reason;
+        r.state = (char *)hold.queue_state;
     }
     r.draining = s->host.draining(s->host.ctx);
     r.n_levels = hb_broker_options(c->queue->service.broker)->levels;

@@ -38,6 +38,7 @@ void rpc_receipt_settle(struct rpc_receipt *r, int status, const char *text);
 /* The texts are valid until the next event. */
 struct rpc_hold {
     const char *state, *obstacle, *reason;
+    const char *queue_state;
 };
 
 /* What a delivery carries to its consumer. */

@@ -163,7 +163,7 @@ static uint64_t learned(void *ctx)
 static struct rpc_hold hold(void *ctx)
 {
     const struct serve_grpc *w = ctx;
-    struct rpc_hold out = {"", "", ""};
+    struct rpc_hold out = {"", "", "", ""};
     if (w->source->hold != NULL)
         w->source->hold(w->source->ctx, &out);
     return out;

@@ -57,12 +57,24 @@ class Page:
     def run(self, script, *arguments):
         return self.driver.execute_script(script, *arguments)
 
+    def refresh(self) -> None:
+        """Makes the page ask the daemon now, unless it is doing so."""
+        self.run("dispatchEvent(new Event('hashchange'))")
+
+    def press(self, keys: str) -> None:
+        for key in keys:
+            self.driver.switch_to.active_element.send_keys(key)
+
+    def focused(self) -> str:
+        return str(self.run("return document.activeElement.textContent"))
+
     def find(self, selector):
         return self.driver.find_element("css selector", selector)
 
     def text(self, selector):
-        """What a person sees of the element; "" if it is hidden."""
-        return self.run("const e = document.querySelector(arguments[0]); return e.checkVisibility() ? e.innerText : ''", selector)
+        """What a person sees of the element; "" if it is hidden or missing."""
+        return self.run("const e = document.querySelector(arguments[0]); return e?.checkVisibility() ? e.innerText : ''",
+                        selector)
 
     def wait_text(self, selector, wanted):
         harness.wait_until(lambda: wanted in self.text(selector), what=lambda: f"{wanted!r} in {self.text(selector)!r}")

@@ -1,6 +1,7 @@
-"""The verdict on a queue's health in /status, the metrics, the commands and the page. Its times are tested in unit/core."""
+"""A queue's state and health in /status, the metrics, the commands and the page. The times are tested in unit/core."""
 import json
 import pathlib
+import re
 import subprocess
 from typing import Any
 
@@ -9,6 +10,8 @@ from browser import Page
 from secured import harness, url_of
 
 from group import JOBS, Group, value, wait_for
+from proxy import Proxy
+from scripted import Worker
 from workers import free_address
 
 equal, wait_until = harness.equal, harness.wait_until
@@ -19,12 +22,12 @@ ODD_ID = b"<b>7\x1b[2J\xff" + b"x" * 100
 
 # The daemon's answer gets a verdict that would take a quarter of an hour to come about.
 WITH_PROBLEM = """
-const [problem, condition] = arguments, real = window.realFetch ||= window.fetch.bind(window);
+const [state] = arguments, real = window.realFetch ||= window.fetch.bind(window);
 window.fetch = async (url, options) => {
   const answer = await real(url, options);
   if (!String(url).includes("overview")) return answer;
   const overview = await answer.json();
-  Object.assign(overview.queues[0], {problem, condition, backlog: 12345, oldest_ms: 130000});
+  Object.assign(overview.queues[0], {backlog: 12345, oldest_ms: 130000}).summary.state = state;
   return Response.json(overview);
 };
 dispatchEvent(new Event("hashchange"));
@@ -42,8 +45,8 @@ class Scene(Group):  # type: ignore[misc]
         (self.folder / "clock").write_text("+0", encoding="ascii")
         return {**harness.preload(library), "FAKETIME_TIMESTAMP_FILE": str(self.folder / "clock"), "FAKETIME_NO_CACHE": "1"}
 
-    def start(self, settings: dict[str, Any], backend: str = "proxy") -> Any:
-        self.harbinger = self.daemon({"amqp.heartbeat": "1h", **settings}, backend, env=self.clock())
+    def start(self, settings: dict[str, Any], backend: str = "proxy", uri: str | None = None) -> Any:
+        self.harbinger = self.daemon({"amqp.heartbeat": "1h", **settings}, backend, uri=uri, env=self.clock())
         return self.harbinger
 
     def start_with_glob(self, glob: str) -> Any:
@@ -53,11 +56,14 @@ class Scene(Group):  # type: ignore[misc]
         self.harbinger = self.enter_context(harness.Daemon(settings, uri=self.vhost.uri(), env=self.clock(), config=config))
         return self.harbinger
 
-    def skip_a_little(self, seconds: int = STEP_S) -> None:
-        """After each step the daemon counts the jobs again, and the next one must not make RabbitMQ's answer seem late."""
+    def skip(self, seconds: int) -> None:
         self.skipped_s += seconds
         (self.folder / "next").write_text(f"+{self.skipped_s}", encoding="ascii")
         (self.folder / "next").replace(self.folder / "clock")
+
+    def skip_a_little(self, seconds: int = STEP_S) -> None:
+        """After each step the daemon counts the jobs again, and the next one must not make RabbitMQ's answer seem late."""
+        self.skip(seconds)
         wait_until(lambda: self.harbinger.http("/scale")[0] == 200, what="a count of the jobs")
         self.ready()  # a round trip to the same queue
 
@@ -72,8 +78,71 @@ class Scene(Group):  # type: ignore[misc]
         words = [harness.BUILD / "src/cli/harbinger", *command, "--http", url_of(self.harbinger)]
         return subprocess.run(words, capture_output=True, text=True, check=True).stdout
 
+    def wait_state(self, page: Page, state: str, colour: str) -> str:
+        """The lists and the details of `status` and of the page must agree. Returns the text of `status`."""
+        wait_for(self.harbinger, "summary.state", state)
+        page.refresh()
+        for place in "#queues", "#state":
+            page.wait_text(f"{place} .pill.{colour}", state)
+        equal(page.text("#health .good, #queues .good.pill"), "", "what is green")
+        said = self.cli("status")
+        equal(re.findall(rf"^{JOBS} +\S+ +([a-z ]+?)  ", said, re.M) + re.findall(r"^state +([a-z ]+)\.", said, re.M),
+              [state] * 2, said)
+        return said
+
     def failures(self) -> dict[str, tuple[int | None, int | None]]:
         return {row["name"]: (row["failures"], row["retries"]) for row in json.loads(self.harbinger.http("/keys")[1])["keys"]}
+
+
+def the_state_follows_the_workers_before_any_alert() -> None:
+    for backend in "sidecar", "proxy":
+        with Scene() as scene, Page(scene.start({}, backend)) as page:
+            said = scene.wait_state(page, "no workers", "muted")
+            assert not re.search("learning|not ordering", said + page.text("main")), said
+            worker = Worker(harness.connect(scene.vhost.uri()).channel(), [harness.WORK]) if backend == "sidecar" \
+                else scene.worker(scene.harbinger)
+            wait_for(scene.harbinger, "summary.state", "learning" if backend == "sidecar" else "ordering")
+            scene.publish(20)
+            worker.take()
+            worker.close()
+            scene.skip_a_little()
+            said = scene.wait_state(page, "no workers", "warn")
+            equal(page.text("#health .warn"), "1 queue: no workers")
+            if backend == "sidecar":
+                assert "\nfix         start workers" in said and "Fix: start workers" in page.text("#state"), said
+                page.check_looks("workers-stopped")
+
+
+def a_restore_without_room_is_not_said_to_move_jobs() -> None:
+    with Scene({"x-max-length": 2, "x-overflow": "reject-publish"}) as scene:
+        scene.vhost.declare(harness.WORK, {"x-max-priority": 2})
+        scene.publish(20, queue=harness.WORK)
+        with Worker(harness.connect(scene.vhost.uri()).channel(), [JOBS]):
+            daemon = scene.start({}, "sidecar")
+            wait_until(lambda: scene.skip_a_little() or scene.ready() > 0, what="a restored job that waits")
+        with Page(daemon) as page:
+            wait_for(daemon, "summary.text", lambda text: "stay there until workers" in text)
+            assert "moving" not in scene.wait_state(page, "no workers", "warn") + page.text("#state")
+            assert value(daemon, "work.restoring") and scene.ready(harness.WORK) > 15
+
+
+def a_silent_rabbitmq_has_no_backlog_of_zero() -> None:
+    with Proxy(harness.amqp_port()) as link, Scene() as scene:
+        scene.publish(96)
+        with Page(scene.start({}, "sidecar", scene.vhost.uri(port=link.port))) as page:
+            backlog, oldest = page.wait_row("#queues", JOBS, "Backlog", "Oldest")
+            assert backlog == "96" and oldest.startswith("≥"), (backlog, oldest)
+            page.wait_text("#queues + .note", "Oldest: ")
+            link("hold all both")
+            wait_until(lambda: scene.skip(1) or value(scene.harbinger, "backlog") is None, what="an unknown backlog")
+            said = scene.wait_state(page, "no answer", "bad")
+            assert "\nbacklog     not known: " in said and re.search(r"no answer +\S+ +- +-$", said, re.M), said
+            equal([page.column("#queues", column) for column in (3, 4, 5)], [["–"]] * 3, "backlog, oldest and workers")
+            assert "Backlog, Oldest: " in page.text("#queues + .note") and "Not known: " in page.text("#waiting")
+            assert not re.search(r"96|No job (waits|runs)", page.text("#tiles") + page.text(".pair.even")), page.text("#detail")
+            page.check_looks("no-answer")
+            link("resume all both")
+            page.wait_column("#queues", ["96"], 3)
 
 
 def jobs_without_a_worker_are_an_outage_until_one_comes() -> None:
@@ -116,7 +185,7 @@ def _see_one_warning(scene: Scene) -> None:
 def _see_the_outage_on_the_page(daemon: Any) -> None:
     with Page(daemon) as page:
         page.wait_text("#warnings", "there is no worker")
-        equal((page.text("#health"), page.text("#pause")), ("1 queue with problems", "Stop refreshing"))
+        equal((page.text("#health"), page.text("#pause")), ("1 queue: no workers", "Stop refreshing"))
         page.check_looks("no_workers")
         page.resize(375)
         equal(page.text("#queues thead").split(), ["Queue", "State", "Backlog", "Oldest", "Workers"], "on a phone")
@@ -124,10 +193,10 @@ def _see_the_outage_on_the_page(daemon: Any) -> None:
         pills = {"failing": "jobs fail", "growing": "growing", "unordered": "unordered", "hung": "job hangs",
                  "node_down": "node down", "no_workers": "no workers"}
         equal({"problems", *pills}, set(value(daemon, "health")))
-        for problem, pill in pills.items():
-            page.run(WITH_PROBLEM, problem, pill)
+        for pill in *pills.values(), "not ordering":
+            page.run(WITH_PROBLEM, pill)
             page.wait_column("#queues", [pill], 2)
-            equal(page.text("#health .bad, #health .warn"), "1 queue with problems")
+            equal(page.text("#health .bad"), f"1 queue: {pill}")
             assert page.run("const e = document.querySelector('#queues'); return e.scrollWidth <= e.clientWidth"), pill
 
 
@@ -200,7 +269,7 @@ def a_kind_that_workers_reject_is_named() -> None:
                 continue
             with Page(daemon) as page:
                 page.wait_text("#warnings", "the kind p/charge keeps failing")
-                assert "`" not in page.text("#warnings") + page.text("#hold")
+                assert "`" not in page.text("#warnings") + page.text("#state")
                 page.sort("#kinds", "Failures")
                 equal([page.column("#kinds", column) for column in (0, 2, 3)], [["p/charge", "p/mail"], ["42", "0"], ["2", "0"]])
                 page.check_looks("failing")

@@ -31,7 +31,7 @@ def a_daemon_without_queues_says_so():
 def a_queue_without_jobs_says_so_with_both_backends():
     for backend in "proxy", "sidecar":
         with Group() as group, Page(group.daemon(backend=backend)) as page:
-            page.wait_text("#queue-facts", f" · {backend} · ")
+            page.wait_text("#queue-facts", f" · {backend} ")
             page.wait_text("#kinds", "No job has arrived yet")
             page.wait_text("#waits-chart", "Nothing has been measured yet")
             if backend == "proxy":
@@ -60,10 +60,10 @@ def it_shows_the_backlog_the_workers_sortable_kinds_and_a_bypass():
             equal(page.column("#kinds"), ["p/a"])
             asked = page.run("return performance.getEntriesByType('resource').map(e => new URL(e.name).origin + '/')")
             equal(set(asked), {page.url}, "the servers that the page has asked")
-            assert page.text("#hold").startswith("holding")
+            assert page.text("#state").startswith("ordering") and "proxy (holding)" in page.text("#queue-facts")
             group.vhost.cli("bypass", JOBS, settings={"backend": "proxy", **harness.listing(JOBS)})
-            page.wait_text("#hold", "passing")
-            page.wait_text("#hold", "Obstacle: bypass")
+            page.wait_text("#queue-facts", "proxy (passing)")
+            page.wait_text("#state", "Obstacle: bypass")
             page.wait_text("#warnings", "harbinger bypass QUEUE --off")
             equal(page.text("#warnings .command"), f"harbinger bypass --off -c /dev/null --vhost {group.vhost.name} {JOBS}")
             for column, wanted in (2, "bypassed"), (3, "6"), (5, "1"):  # a passed worker gets its prefetch anew
@@ -89,8 +89,7 @@ def it_shows_what_waits_what_is_overdue_and_how_many_slots_are_wanted():
             equal((page.column("#running", 1), page.column("#workers")),
                   (["<b>worker-1", "<b>worker-0"], ["<b>worker-0", "<b>worker-1"]))
             assert "2 of 2 busy, 11 wanted" in page.text("#tiles") and "5.6 min" in page.text("#tiles"), page.text("#tiles")
-            assert "Ordering:" in page.text("#hold")
-            assert page.text("#queue-facts").endswith(" · proxy · ordering"), page.text("#queue-facts")
+            equal((page.text("#health .good"), page.text("#state .good")), ("ready", "ordering"))
             page.check_looks("jobs")
 
 
@@ -113,13 +112,13 @@ def the_command_beside_a_warning_works_in_a_shell_whatever_the_queue_is_called()
 def a_comparison_has_one_unit_and_a_kind_no_missing_producer():
     pairs = {(120000, 118000): ["120 s", "118 s"], (8180, 60.3): ["8.18 s", "0.06 s"], (900, 0.5): ["900 ms", "0.5 ms"],
              (7200e3, 180e3): ["120 min", "3 min"], (600e3, 2): ["600 s", "0.002 s"], (40, None): ["40 ms", "–"]}
-    whole = ["-", "-/", "-/-", "-/a/b", "-/%2541", "shop/mail"]
+    bare, whole = ["mail", "a/b", "sale 50%"], ["-", "-/", "-/-", "-/job/s3", "-/%2541", "shop/mail"]
     with Group() as group, Page(group.daemon()) as page:
         def call(module, function, *arguments):
             return page.run(f"return import('{page.url}web/{module}').then(m => m.{function}(...arguments))", *arguments)
         for pair, wanted in pairs.items():
             equal([call("format.js", "durationBeside", *order) for order in (pair, pair[::-1])], wanted)
-        equal([call("dom.js", "shownKind", name) for name in ("-/mail", *whole)], ["mail", *whole])
+        equal([call("dom.js", "shownKind", name) for name in (*(f"-/{kind}" for kind in bare), *whole)], bare + whole)
 
 
 def names_stay_text():
@@ -133,7 +132,7 @@ def names_stay_text():
         worker.run(len(ODD_NAMES))
         with Page(daemon) as page:
             page.wait_text("#queues", "<b>")
-            page.find("#queues a[title^='<b>']").click()
+            page.find("#queues a[href*='%3Cb%3E']").click()
             page.wait_text("#queue-name", ODD_QUEUE.replace("\u202e", "\\u202e"))
             page.wait_text("#kinds", "<img src=x onerror=document.title=1>")
             page.wait_text("#kinds", "<script>document.title=1<")

@@ -31,7 +31,7 @@ def it_draws_the_waits_and_the_gain_of_jobs_that_ran():
             page.wait_text("#gain-note", "FIFO column was measured")
             equal(page.column("#gain"), ["Mean latency", "Median latency", "p99 latency", "Longest wait"])
             assert "predicted:" in page.text("#queues"), page.text("#queues")
-            assert page.text("#queue-facts").endswith(" · shadow mode"), page.text("#queue-facts")
+            assert page.text("#state").startswith("shadow "), page.text("#state")
             assert "Short" in page.text("#waits-chart") and "Waiting jobs" in page.text("#backlog-chart")
             assert "–" not in page.column("#kinds", 9) + page.column("#kinds", 11), page.text("#kinds")
             page.check_looks("shadow")

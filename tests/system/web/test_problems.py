@@ -23,23 +23,24 @@ def _logged(daemon, queue):
 def _expect(daemon, of_queue, of_daemon=()):
     def names(member):
         return [one["problem"] for one in daemon.status()[member]]
-    wait_until(lambda: (names("problems"), names("daemon_problems")) == (of_queue, list(of_daemon)), what=daemon.status)
+    wait_until(lambda: (names("problems"), names("daemon_problems")) == ([*of_queue, *of_daemon], list(of_daemon)),
+               what=daemon.status)
     for queue, wanted in (JOBS, of_queue), ("", of_daemon):
         wait_until(lambda: _logged(daemon, queue) == (sorted(wanted), len(wanted)), what=daemon.log)
 
     status, overview, metrics = daemon.status(), json.loads(daemon.http("/overview")[1]), daemon.metrics()
-    listed = [(one["what"], one["fix"], one["command"]) for one in status["daemon_problems"] + status["problems"]]
+    listed = [(one["what"], one["fix"], one["command"]) for one in status["problems"]]
     assert all(map(all, listed)), listed
-    equal([(one["what"], one["fix"], one["command"]) for one in overview["warnings"]], listed, "the page")
+    equal(sorted((one["what"], one["fix"], one["command"]) for one in overview["warnings"]), sorted(listed), "the page")
     equal([status["queues"][0]["warnings"], overview["queues"][0]["warnings"], metrics["harbinger_problems"]],
           [len(of_queue)] * 3)
     equal(metrics["harbinger_daemon_problems"], len(of_daemon))
-    equal(status["queues"][0]["condition"], overview["queues"][0]["condition"])
+    equal([status["queues"][0]["summary"], overview["queues"][0]["summary"]], [status["summary"]] * 2)
     top = subprocess.check_output([harness.BUILD / "src/cli/harbinger", "status", "--http", url_of(daemon)], text=True)
     equal(len(re.findall("^problem ", top, re.M)), len(listed), top)
     for what, fix, _ in listed:
         assert "".join(f"problem {what} fix {fix}".split()) in "".join(top.split()), top
-    return status["queues"][0]["condition"]
+    return status["summary"]["state"] if status["summary"]["tone"] in ("warning", "bad") else None
 
 
 def _reload(daemon, config, text):

@@ -1,20 +1,23 @@
 // Polls the daemon and draws the page. One request is under way at a time, and none while the tab is hidden.
 import { get, hasToken, queryOf, Refusal, setToken } from "./api.js";
 import { showDetail } from "./detail.js";
-import { byId, fill } from "./dom.js";
+import { byId, fill, keepFocus, visible } from "./dom.js";
 import { showHealth, showSummary } from "./summary.js";
 
 const OVERVIEW_EVERY_MS = 2000;
 const MANY_QUEUES = 50;
 const OVERVIEW_OF_MANY_EVERY_MS = 5000;
 const HISTORY_EVERY_MS = 10000; // the daemon adds a point to the charts this often
-const ALL_GAINS_EVERY_MS = 60000; // the daemon replays the jobs of every queue for this
+const GAIN_EVERY_MS = 10000;
+const GAIN_EVERY_MS_PER_QUEUE = 300; // the daemon replays each queue's jobs, so the page asks less often for many
 const MAX_KINDS = 200;
 const RATE_S = 10; // jobs of a few seconds end in bursts, so rates are taken over this long
 const ZERO_RATE_S = 5; // a counter must stand still for this long before its rate is called 0
 
 /** The query that names the chosen queue, or "". */
 let chosen = "";
+/** A sentence if the address names a queue that the daemon cannot show, or "". */
+let badAddress = "";
 let isPaused = false;
 let isBusy = false;
 let timer = 0;
@@ -26,8 +29,9 @@ let earlier = [];
 /** @type {Map<string, {rate: number | null, endRate: number | null}>} */
 let rates = new Map();
 /** @type {Map<string, Gain>} */
-let gains = new Map();
-let gainsAt = -Infinity;
+const gains = new Map();
+/** @type {Map<string, number>} When the gain that a query names is to be renewed. "" names all queues. */
+const gainDueAt = new Map();
 /** @type {{of: string, at: number, keys: Keys, waits: Waits} | undefined} */
 let past;
 /** @type {Map<string, string>} A sentence for each route whose latest request was refused. */
@@ -67,23 +71,34 @@ async function getOverview(query) {
   }
 }
 
-/** The queue that the address names, or else the one that was chosen before. */
-function wanted() {
+/** The queue that the address names. It may leave the vhost out. */
+function addressed() {
   const named = new URLSearchParams(location.hash.slice(1));
-  const [vhost, queue] = [named.get("vhost"), named.get("queue")];
-  return vhost !== null && queue !== null ? queryOf({ vhost, queue }) : chosen;
+  return { vhost: named.get("vhost"), queue: named.get("queue") };
 }
 
-/** Without a valid choice, the page shows the queue with the largest backlog. */
+/**
+ * @param {Overview} overview
+ * @param {string} queue
+ * @param {string | null} vhost
+ */
+function notFound({ queues }, queue, vhost) {
+  const howMany = vhost === null && queues.some(one => one.queue === queue) ? "more than one" : "no";
+  return visible(`This daemon has ${howMany} queue '${queue}'${vhost === null ? "" : ` in vhost '${vhost}'`}. Choose one in the table.`);
+}
+
+/** If the address names no queue, the page keeps its choice, or else shows the queue with the largest backlog. */
 async function updateOverview() {
-  let query = wanted();
+  const { vhost, queue } = addressed();
+  const query = queue === null ? chosen : vhost === null ? `queue=${encodeURIComponent(queue)}` : queryOf({ vhost, queue });
   let overview = await getOverview(query);
-  if (overview.detail === null && overview.queues.length > 0) {
-    query = queryOf(overview.queues.reduce((most, queue) => queue.backlog > most.backlog ? queue : most));
-    history.replaceState(null, "", `#${query}`);
-    overview = await getOverview(query);
+  if (queue === null && overview.detail === null && overview.queues.length > 0) {
+    const largest = queryOf(overview.queues.reduce((most, one) => (one.backlog ?? 0) > (most.backlog ?? 0) ? one : most));
+    history.replaceState(null, "", `#${largest}`);
+    overview = await getOverview(largest);
   }
-  chosen = overview.detail === null ? "" : query;
+  chosen = overview.detail === null ? "" : queryOf(overview.detail.jobs);
+  badAddress = queue === null || chosen !== "" ? "" : notFound(overview, queue, vhost);
   updateRates(overview);
   latest = { overview, time: new Date() };
 }
@@ -107,38 +122,40 @@ async function getPart(route, query, empty) {
   }
 }
 
-/** @param {string} query */
-async function getGains(query) {
-  const answer = await getPart("gain", query, { queues: /** @type {Gain[]} */ ([]) });
-  return new Map(answer.queues.map(gain => [queryOf(gain), gain]));
-}
-
-/**
- * The first request for a queue's gain only starts the replay, so the page asks again at its next refresh.
- * @param {Gain | undefined} gain
- */
-function isAwaited(gain) {
-  return gain !== undefined && gain.age_ms === null;
-}
-
 async function updateHistory() {
   const now = performance.now();
-  const isFresh = past && past.of === chosen && now - past.at < HISTORY_EVERY_MS && !isAwaited(gains.get(chosen));
+  const isFresh = past && past.of === chosen && now - past.at < HISTORY_EVERY_MS;
   const hasFirstJobs = past?.keys.total === 0 && !refused.has("keys") && Boolean(latest?.overview.detail?.jobs.kinds.length);
   if (chosen === "" || (isFresh && !hasFirstJobs)) return;
   const keys = await getPart("keys", `limit=${MAX_KINDS}&${chosen}`, { total: 0, keys: [] });
   const waits = await getPart("waits", chosen, { short_up_to_ms: null, points: [] });
-  gains = new Map([...gains, ...await getGains(chosen)]);
   past = { of: chosen, at: now, keys, waits };
+}
+
+/**
+ * A request only starts a replay, and gets the result of the previous one. So the page fetches the new result at its next refresh.
+ * @param {string} query
+ * @param {number} everyMs
+ */
+async function updateGains(query, everyMs) {
+  if (performance.now() < (gainDueAt.get(query) ?? 0)) return;
+  const { queues } = await getPart("gain", `max_age_ms=${everyMs}&${query}`, { queues: /** @type {Gain[]} */ ([]) });
+  if (query === "") gains.clear();
+  for (const gain of queues) gains.set(queryOf(gain), gain);
+  if (!queues.some(gain => gain.pending)) gainDueAt.set(query, performance.now() + everyMs);
 }
 
 /** @param {number} nQueues */
 async function updateAllGains(nQueues) {
-  const isFresh = performance.now() - gainsAt < ALL_GAINS_EVERY_MS && ![...gains.values()].some(isAwaited);
-  if (nQueues < 2 || isFresh) return;
-  gains = await getGains("");
-  gainsAt = performance.now();
-  draw();
+  const everyMs = Math.max(GAIN_EVERY_MS, nQueues * GAIN_EVERY_MS_PER_QUEUE);
+  if (everyMs > GAIN_EVERY_MS && chosen !== "") await updateGains(chosen, GAIN_EVERY_MS);
+  await updateGains("", everyMs);
+}
+
+function showPause() {
+  if (!isPaused || !latest) return;
+  showHealth(`figures from ${latest.time.toLocaleTimeString()}`, "muted");
+  byId("main").classList.add("paused");
 }
 
 function draw() {
@@ -150,13 +167,15 @@ function draw() {
   });
   const row = rows.find(one => one.isChosen);
   byId("login").hidden = true;
-  byId("trouble").hidden = refused.size === 0;
-  fill(byId("trouble"), [...refused.values()].join(" "));
+  const trouble = [badAddress, ...refused.values()].join(" ").trim();
+  byId("trouble").hidden = trouble === "";
+  fill(byId("trouble"), trouble);
   byId("main").hidden = false;
-  byId("main").classList.remove("stale");
+  byId("main").classList.remove("stale", "paused");
   byId("detail").hidden = !row;
-  showSummary(overview, rows);
+  keepFocus(() => showSummary(overview, rows));
   if (row && overview.detail && past) showDetail(row, overview.detail, past);
+  showPause();
 }
 
 function askForToken() {
@@ -187,9 +206,9 @@ async function refresh() {
   try {
     await updateOverview();
     await updateHistory();
-    draw();
     nQueues = latest ? latest.overview.queues.length : 0;
     await updateAllGains(nQueues);
+    draw();
   } catch (error) {
     if (error instanceof Refusal && error.status === 401) {
       askForToken();
@@ -200,7 +219,7 @@ async function refresh() {
   } finally {
     isBusy = false;
   }
-  if (location.hash !== address && wanted() !== chosen) timer = setTimeout(refresh, 0); // a click came meanwhile
+  if (location.hash !== address && location.hash !== `#${chosen}`) timer = setTimeout(refresh, 0); // a click came meanwhile
   else if (!isPaused) timer = setTimeout(refresh, nQueues > MANY_QUEUES ? OVERVIEW_OF_MANY_EVERY_MS : OVERVIEW_EVERY_MS);
 }
 
@@ -215,6 +234,7 @@ byId("login").addEventListener("submit", event => {
 byId("pause").addEventListener("click", () => {
   isPaused = !isPaused;
   fill(byId("pause"), isPaused ? "Refresh again" : "Stop refreshing");
+  showPause();
   if (isPaused) clearTimeout(timer);
   else refresh();
 });

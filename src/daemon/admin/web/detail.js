@@ -4,7 +4,7 @@ import { byId, element, fill, kindName, name, prose, shownKind, visible } from "
 import { showFairness } from "./fairness.js";
 import { ago, below, change, changeOf, count, counted, duration, durationBeside, NONE, percent, rate } from "./format.js";
 import { jobTiles, showJobs } from "./jobs.js";
-import { alarming } from "./summary.js";
+import { alarming, meanChange, statePill } from "./summary.js";
 import { numbers, Table } from "./table.js";
 
 /** @typedef {import("./summary.js").QueueRow} QueueRow */
@@ -67,7 +67,7 @@ const kindColumns = [
 /** @param {Consumer} worker */
 function workerName(worker) {
   const shown = name(worker.name || worker.peer);
-  if (worker.name) shown.title += ` at ${worker.peer}`;
+  if (worker.name) shown.title = `at ${worker.peer}`;
   return shown;
 }
 
@@ -111,45 +111,23 @@ const reasons = new Table(byId("parked"), parkedColumns, { sortedBy: "Jobs" });
  */
 function showTiles(queue, detail) {
   const isForecast = queue.gain !== undefined && queue.gain.measured === "fifo";
-  /** @type {[string, Node | string][]} */
+  /** @type {Tile[]} */
   const tiles = [
-    [isForecast ? "Mean latency, predicted" : "Mean latency vs FIFO", change(changeOf(queue.gain))],
+    [isForecast ? "Mean latency, predicted" : "Mean latency vs FIFO", meanChange(queue.gain)],
     ["Arrivals per second", rate(queue.rate)],
     ...jobTiles(detail.jobs),
   ];
-  fill(byId("tiles"), ...tiles.map(([title, value]) => element("div", "", element("dt", "", title), element("dd", "", value))));
+  fill(byId("tiles"), ...tiles.map(([title, value, doubt]) => element("div", "", element("dt", "", title), element("dd", "", value),
+    doubt ? element("dd", "note", ...prose(doubt.why)) : "")));
 }
 
-/** @type {Record<string, string>} */
-const HOLD_STATES = {
-  passing: "Not ordering: waiting jobs are in RabbitMQ, in their order.",
-  joining: "Not ordering yet: Harbinger is about to take the waiting jobs.",
-  holding: "Ordering: Harbinger holds the waiting jobs, and picks the next one.",
-  leaving: "Not ordering: Harbinger gives the waiting jobs up.",
-};
-
-/** @param {Queue} queue */
-function showForwarding({ ready, mode, work }) {
-  if (ready && work && work.obstacle !== "") {
-    fill(byId("hold"), element("span", `pill ${work.unordered ? "warn" : "muted"}`, "waiting"),
-      " Not forwarding: new jobs stay in the intake.",
-      work.restoring ? " Those in the work queue are moving back to it." : "",
-      " Obstacle: ", element("code", "", work.obstacle), " – ", ...prose(work.why));
-    return;
-  }
-  const [text, tone, sentence] = !ready ? ["not ready", "bad", "Not ordering: see the warnings above."] :
-    mode === "shadow" ? ["shadow", "muted", "Not ordering: in shadow mode all jobs get one priority. Set mode: predictive."] :
-      work?.learning ? ["learning", "muted", "Jobs keep their order until the estimates have proved right."] :
-        work?.sorting ? ["sorting", "good", "Sorting the backlog again by what Harbinger has learned. The workers go on meanwhile."] :
-          ["forwarding", "good", "Ordering: Harbinger gives each job a priority, and RabbitMQ sorts the work queue."];
-  fill(byId("hold"), element("span", `pill ${tone}`, text), ` ${sentence}`);
-}
-
-/** @param {Hold} hold */
-function showHold({ state, obstacle, reason, unordered }) {
-  const tone = unordered ? "warn" : state === "holding" ? "good" : "muted";
-  const why = obstacle === "" ? [] : [" Obstacle: ", element("code", "", obstacle), reason === "" ? "." : " – ", ...prose(reason)];
-  fill(byId("hold"), element("span", `pill ${tone}`, state), ` ${HOLD_STATES[state] || ""}`, ...why);
+/** @param {Summary} summary */
+function showState(summary) {
+  const { text, obstacle, why, fix } = summary;
+  const cause = obstacle === "" ? [element("b", "", "Reason: ")] : [element("b", "", "Obstacle: "), element("code", "", obstacle), " – "];
+  fill(byId("state"), element("p", "", statePill(summary), " ", ...prose(text)),
+    why === "" ? "" : element("p", "muted", ...cause, ...prose(why)),
+    fix === "" ? "" : element("p", "muted", element("b", "", "Fix: "), ...prose(fix)));
 }
 
 /** @param {Gain | undefined} gain */
@@ -159,7 +137,7 @@ function showGain(gain) {
   fill(byId("verdict"), ...verdict.map(part => typeof part === "string" ? part.replace(/(\d) (%|(?:ms|s|min)\b)/g, "$1\u00a0$2") : part));
   if (!gain || !gain.fifo || !gain.harbinger) {
     figures.show([], "");
-    fill(byId("gain-note"));
+    fill(byId("gain-note"), ...prose(gain?.notes ?? ""));
     return;
   }
   /** @type {FigureRow[]} */
@@ -180,7 +158,8 @@ function showKinds(keys, ageMs, gain) {
   const workOf = (/** @type {Kind} */ kind) => kind.samples * (kind.mean_ms || 0);
   const work = own.reduce((sum, kind) => sum + workOf(kind), 0);
   const shareOf = (/** @type {Kind} */ kind) => work > 0 && kind.samples > 0 ? workOf(kind) / work : null;
-  const gains = new Map((gain ? gain.kinds : []).map(kind => [kind.key, kind]));
+  // Queues that share their workers are compared together, and can have the same kinds.
+  const gains = new Map(gain?.kinds.filter(kind => kind.queue === gain.queue).map(kind => [kind.key, kind]));
   const changeFor = (/** @type {Kind} */ kind) => // a gain on the few jobs that succeed would mislead
     2 * (kind.failures || 0) >= kind.jobs ? null : changeOf(gains.get(kind.key));
   const lastFailureOf = (/** @type {Kind} */ kind) => kind.last_failure_ms === null ? null : kind.last_failure_ms + ageMs;
@@ -196,7 +175,7 @@ function showKinds(keys, ageMs, gain) {
  */
 function showWorkers(queue, detail) {
   const { workers: listed, unlisted_consumers: others } = detail.jobs;
-  const areOutOfSight = queue.backend === "sidecar" || (queue.passed_through && queue.workers > 0);
+  const areOutOfSight = queue.backend === "sidecar" || (queue.passed_through && queue.workers !== 0);
   byId("workers-card").hidden = areOutOfSight && (listed || detail.workers).length === 0;
   byId("workers").hidden = listed !== null;
   byId("crew").hidden = listed === null;
@@ -224,28 +203,15 @@ function showParked({ parked }) {
 }
 
 /**
- * @param {Queue} queue
- * @param {Detail} detail
- */
-function activityOf({ ready, mode, work, hold }, { policy }) {
-  if (mode === "shadow") return "shadow mode";
-  if (!ready || work?.obstacle || !["", "holding"].includes(hold.state)) return "not ordering";
-  if (work?.learning) return "learning";
-  if (work?.sorting) return "sorting";
-  if (mode === "static") return "ordering by static levels";
-  return policy === "paper" ? "ordering by policy paper" : "ordering";
-}
-
-/**
  * @param {QueueRow} queue
  * @param {Detail} detail
  * @param {{at: number, keys: Keys, waits: Waits}} history
  */
 export function showDetail(queue, detail, { at, keys, waits }) {
   fill(byId("queue-name"), visible(queue.queue));
-  fill(byId("queue-facts"), `vhost ${visible(queue.vhost)} · ${queue.backend} · ${activityOf(queue, detail)}`);
-  if (queue.hold.state === "") showForwarding(queue);
-  else showHold(queue.hold);
+  const backend = queue.hold_state === "" ? queue.backend : `${queue.backend} (${queue.hold_state})`;
+  fill(byId("queue-facts"), `vhost ${visible(queue.vhost)} · ${backend} · mode ${queue.mode} · policy ${detail.policy}`);
+  showState(queue.summary);
   showTiles(queue, detail);
   showJobs(detail.jobs);
   showGain(queue.gain);

@@ -32,6 +32,18 @@ export function fill(parent, ...children) {
 }
 
 /**
+ * Runs `change`, which may replace or move the link that has the keyboard's focus, and gives the focus back to that link.
+ * @param {() => void} change
+ */
+export function keepFocus(change) {
+  const link = document.activeElement;
+  const list = link instanceof HTMLAnchorElement ? link.closest("[id]") : null;
+  change();
+  const again = [...list?.querySelectorAll("a") ?? []].find(one => one.getAttribute("href") === link?.getAttribute("href"));
+  again?.focus({ preventScroll: true });
+}
+
+/**
  * Spells out control characters and those that change the direction of text.
  * @param {string} text
  */
@@ -40,13 +52,12 @@ export function visible(text) {
 }
 
 /**
- * A name from outside. It is cut to fit, and its tooltip has all of it.
+ * A name from outside. A long one wraps, because names often differ only at their ends.
  * @param {string} text
  * @param {string} [href]
  */
 export function name(text, href) {
   const made = element(href === undefined ? "span" : "a", "name", visible(text));
-  made.title = visible(text);
   if (href !== undefined) made.setAttribute("href", href);
   return made;
 }
@@ -56,7 +67,7 @@ export function name(text, href) {
  * @param {string} text a key's name
  */
 export function shownKind(text) {
-  return text.replace(/^-\/(?!-$)(?=[^/%]+$)/, "");
+  return text.replace(/^-\/(?!-?$)(?!.*(%[\dA-Fa-f]{2}|\/s\d+$))/s, "");
 }
 
 /**

@@ -13,7 +13,7 @@ export function count(n) {
 }
 
 /**
- * @param {number} n
+ * @param {number | null} n
  * @param {string} noun
  */
 export function counted(n, noun) {
@@ -63,6 +63,15 @@ export function below(ms) {
   const [length, unit] = unitFor(ms);
   const step = 10 ** (Math.floor(Math.log10(ms / length)) - 1);
   return `< ${short.format(Math.ceil(ms / length / step) * step)} ${unit}`;
+}
+
+/**
+ * Puts a sign before a figure that is only a bound.
+ * @param {string} text
+ * @param {Doubt | undefined} doubt
+ */
+export function marked(text, doubt) {
+  return doubt?.is === "at_least" ? `≥\u00a0${text}` : doubt?.is === "at_most" ? `≤\u00a0${text}` : text;
 }
 
 /** @param {number | null} ms */

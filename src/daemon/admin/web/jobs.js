@@ -1,7 +1,7 @@
 // The chosen queue's waiting and running jobs.
 import { byId, element, fill, kindName, name, shownKind } from "./dom.js";
-import { count, counted, duration, durationBeside, NONE } from "./format.js";
-import { numbers, Table } from "./table.js";
+import { count, counted, duration, durationBeside, marked } from "./format.js";
+import { inexactNumbers, numbers, Table } from "./table.js";
 
 /** @typedef {Partial<WaitingKind> & Waiting & {place?: string}} WaitingRow */
 
@@ -27,14 +27,18 @@ function ifWaiting(ms, row) {
   return row.waiting > 0 && typeof ms === "number" ? ms : null;
 }
 
+/** @type {import("./table.js").Column<WaitingRow>} */
+const doneIn = inexactNumbers("Done in", "done_in_ms", row => ifWaiting(row.done_in_ms, row), duration,
+  { minor: true, help: "If no other jobs arrive" });
+
 /** @type {import("./table.js").Column<WaitingRow>[]} */
 const waitingColumns = [
   { title: "Kind", sortBy: row => row.name ? shownKind(row.name) : null, show: title },
-  numbers("Waiting", row => row.waiting, count),
-  numbers("Oldest", row => row.oldest_ms, duration, { help: "How long the oldest waiting job has waited" }),
-  numbers("Work", row => ifWaiting(row.work_ms, row), duration, { minor: true, help: "Expected duration of the waiting jobs, added up" }),
-  { title: "Done in", sortBy: row => ifWaiting(row.done_in_ms, row), style: "number minor", help: "If no other jobs arrive",
-    show: row => row.limit === 0 ? element("span", "warn", "paused") : duration(ifWaiting(row.done_in_ms, row)) },
+  inexactNumbers("Waiting", "waiting", row => row.waiting, count),
+  inexactNumbers("Oldest", "oldest_ms", row => row.oldest_ms, duration, { help: "How long the oldest waiting job has waited" }),
+  inexactNumbers("Work", "work_ms", row => ifWaiting(row.work_ms, row), duration,
+    { minor: true, help: "Expected duration of the waiting jobs, added up" }),
+  { ...doneIn, show: row => row.limit === 0 ? element("span", "warn", "paused") : doneIn.show(row) },
   numbers("Running", row => typeof row.running === "number" ? row.running : null, count, { minor: true, optional: true }),
 ];
 
@@ -78,39 +82,60 @@ function waitingNote(jobs) {
  */
 function runningNote(jobs, nListed) {
   if (jobs.unlisted_consumers > 0) return `The jobs of ${counted(jobs.unlisted_consumers, "other consumer")} cannot be listed.`;
-  return jobs.work !== null && nListed < jobs.running_jobs ? "A job is listed once it has run for a second or two." : "";
+  return jobs.work !== null && nListed < (jobs.running_jobs ?? 0) ? "A job is listed once it has run for a second or two." : "";
+}
+
+/** @param {Jobs} jobs */
+function slotsOf({ slots, busy_slots: busy, wanted_slots: wantedSlots, inexact }) {
+  if (busy === null) return count(busy);
+  const wanted = Math.ceil(wantedSlots ?? 0);
+  const shown = element("span", "", slots > 0 ? `${marked(count(busy), inexact.busy_slots)} of ${marked(count(slots), inexact.slots)}` : "0",
+    element("small", "muted", slots > 0 ? " busy" : " known"),
+    wantedSlots === null ? "" :
+      element("small", wanted > slots ? "warn" : "muted", `, ${marked(count(wanted), inexact.wanted_slots)} wanted`));
+  shown.title = "A slot is room for one running job. Wanted are the running jobs, " +
+    "plus the slots that would start every waiting job within a minute";
+  return shown;
 }
 
 /**
  * The tiles about the backlog and the workers.
  * @param {Jobs} jobs
- * @returns {[string, Node | string][]}
+ * @returns {Tile[]}
  */
 export function jobTiles(jobs) {
-  const wanted = jobs.wanted_slots === null ? null : Math.ceil(jobs.wanted_slots);
-  const slots = element("span", "", jobs.slots > 0 ? `${count(jobs.running_jobs)} of ${count(jobs.slots)}` : "0",
-    element("small", "muted", jobs.slots > 0 ? " busy" : " known"),
-    wanted === null ? "" : element("small", wanted > jobs.slots ? "warn" : "muted", `, ${count(wanted)} wanted`));
-  slots.title = "A slot is room for one running job. Wanted are the running jobs, " +
-    "plus the slots that would start every waiting job within a minute";
+  const { inexact } = jobs;
+  const doneInMs = jobs.waiting_jobs && jobs.done_in_ms || null;
   return [
-    ["Waiting jobs", count(jobs.waiting_jobs)],
-    ["Backlog done in", jobs.waiting_jobs > 0 && jobs.done_in_ms ? duration(jobs.done_in_ms) : NONE],
-    ["Worker slots", slots],
+    ["Waiting jobs", marked(count(jobs.waiting_jobs), inexact.waiting_jobs), inexact.waiting_jobs],
+    ["Backlog done in", marked(duration(doneInMs), inexact.done_in_ms), inexact.done_in_ms],
+    ["Worker slots", slotsOf(jobs), inexact.busy_slots ?? inexact.slots ?? inexact.wanted_slots],
   ];
+}
+
+/** @param {Doubt} doubt */
+function unknown({ why }) {
+  return `Not known: ${why}.`;
+}
+
+/** @param {Jobs} jobs */
+function ifNoneIsListed({ running_jobs: n, work, inexact }) {
+  if (n === null) return unknown(inexact.running_jobs);
+  return work === null ? "No job runs at this daemon's workers." : n > 0 ? "" : "No job runs.";
 }
 
 /** @param {Jobs} jobs */
 export function showJobs(jobs) {
+  const { inexact } = jobs;
   const listed = jobs.running || [];
   const nOverdue = listed.filter(job => job.overdue).length;
-  waiting.show([...jobs.kinds, ...jobs.elsewhere], "No job waits.");
-  fill(byId("waiting-count"), jobs.waiting_work_ms ? `${duration(jobs.waiting_work_ms)} of work` : "");
+  waiting.show([...jobs.kinds, ...jobs.elsewhere], jobs.waiting_jobs === null ? unknown(inexact.waiting_jobs) : "No job waits.");
+  fill(byId("waiting-count"), jobs.waiting_work_ms ? `${marked(duration(jobs.waiting_work_ms), inexact.waiting_work_ms)} of work` : "");
   fill(byId("waiting-note"), waitingNote(jobs));
   byId("running-card").hidden = jobs.running === null;
-  running.show(listed, jobs.work === null ? "No job runs at this daemon's workers." : jobs.running_jobs > 0 ? "" : "No job runs.");
+  running.show(listed, ifNoneIsListed(jobs));
   fill(byId("running-note"), runningNote(jobs, listed.length));
-  fill(byId("running-count"), count(jobs.running_jobs),
-    listed.length > 0 && listed.length < jobs.running_jobs ? `, ${count(listed.length)} of them listed` : "",
+  fill(byId("running-count"), marked(count(jobs.running_jobs), inexact.running_jobs),
+    listed.length > 0 && listed.length < (jobs.running_jobs ?? 0) ? `, ${count(listed.length)} of them listed` : "",
     nOverdue > 0 ? element("span", "bad", `, ${count(nOverdue)} overdue`) : "");
 }

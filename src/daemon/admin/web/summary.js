@@ -2,23 +2,28 @@
 import { queryOf } from "./api.js";
 import { byId, element, fill, name, prose, visible } from "./dom.js";
 import { ago, change, changeOf, count, counted, duration, rate, uptime } from "./format.js";
-import { numbers, Table } from "./table.js";
+import { inexactNumbers, numbers, Table } from "./table.js";
 
 /** @typedef {Queue & {rate: number | null, endRate: number | null, gain: Gain | undefined, isChosen: boolean}} QueueRow */
 
-/** @param {Queue} queue */
-function stateOf(queue) {
-  if (queue.condition !== null) return { text: queue.condition, tone: queue.outage ? "bad" : "warn" };
-  if (queue.work?.learning) return { text: "learning", tone: "muted" };
-  if (queue.work?.sorting) return { text: "sorting", tone: "good" };
-  return queue.mode === "predictive" ? { text: "ordering", tone: "good" } : { text: queue.mode, tone: "muted" };
+/** The class of each tone. The worst comes last. */
+const TONES = { good: "good", neutral: "muted", warning: "warn", bad: "bad" };
+
+/** @param {Summary} summary */
+export function statePill({ state, tone }) {
+  return element("span", `pill ${TONES[tone]}`, state);
+}
+
+/** @param {Gain | undefined} gain */
+export function meanChange(gain) {
+  const share = changeOf(gain);
+  return element("span", "", gain?.upper_bound && share !== null ? element("small", "muted", "at best ") : "", change(share));
 }
 
 /** @param {QueueRow} row */
 function gainOf({ gain }) {
-  const share = changeOf(gain);
-  const isForecast = gain !== undefined && share !== null && gain.measured === "fifo";
-  return element("span", "", isForecast ? element("span", "muted", "predicted: ") : "", change(share));
+  const isForecast = changeOf(gain) !== null && gain?.measured === "fifo";
+  return element("span", "", isForecast ? element("span", "muted", "predicted: ") : "", meanChange(gain));
 }
 
 /** @param {number | null} n */
@@ -30,9 +35,9 @@ export function alarming(n) {
 const columns = [
   { title: "Queue", sortBy: row => row.queue, show: row => name(row.queue, `#${queryOf(row)}`) },
   { title: "Vhost", sortBy: row => row.vhost, show: row => name(row.vhost), style: "minor" },
-  { title: "State", sortBy: row => stateOf(row).text, show: row => element("span", `pill ${stateOf(row).tone}`, stateOf(row).text) },
-  numbers("Backlog", row => row.backlog, count, { help: "Jobs that wait for a worker" }),
-  numbers("Oldest", row => row.oldest_ms, duration, { help: "How long the oldest waiting job has waited" }),
+  { title: "State", sortBy: row => row.summary.state, show: row => statePill(row.summary) },
+  inexactNumbers("Backlog", "backlog", row => row.backlog, count, { help: "Jobs that wait for a worker" }),
+  inexactNumbers("Oldest", "oldest_ms", row => row.oldest_ms, duration, { help: "How long the oldest waiting job has waited" }),
   numbers("Workers", row => row.workers, count, { help: "AMQP consumers; a worker that the sidecar lists counts once" }),
   numbers("In/s", row => row.rate, rate, { minor: true, help: "Arrivals" }),
   numbers("Done/s", row => row.endRate, rate, { minor: true, help: "Jobs that end, with or without success" }),
@@ -47,7 +52,7 @@ const columns = [
 
 const queues = new Table(byId("queues"), columns, {
   sortedBy: "Backlog",
-  filter: { input: byId("queues-filter"), text: row => `${row.queue} ${row.vhost} ${stateOf(row).text}` },
+  filter: { input: byId("queues-filter"), text: row => `${row.queue} ${row.vhost} ${row.summary.state}` },
   isCurrent: row => row.isChosen,
 });
 
@@ -77,23 +82,40 @@ export function showHealth(text, tone) {
 }
 
 /**
+ * The header has the colour of the worst queue, and names its state if that needs attention.
+ * @param {Overview} overview
+ */
+function showWorstState({ ready, queues: all }) {
+  const rank = (/** @type {Summary} */ { tone }) => Object.keys(TONES).indexOf(tone);
+  const [worst] = all.map(queue => queue.summary).sort((a, b) => rank(b) - rank(a));
+  const tone = worst?.tone ?? "good";
+  const n = all.filter(queue => queue.summary.state === worst.state).length;
+  byId("warnings-card").classList.toggle("urgent", tone === "bad");
+  if (!ready) showHealth("not ready", "bad");
+  else showHealth(tone === "good" || tone === "neutral" ? "ready" : `${counted(n, "queue")}: ${worst.state}`, TONES[tone]);
+}
+
+/**
+ * The sum is a lower bound unless every backlog is exact. There is none if that bound would say nothing, or be wrong.
+ * @param {Queue[]} all
+ */
+function totalBacklog(all) {
+  const sum = all.reduce((jobs, queue) => jobs + (queue.backlog ?? 0), 0);
+  const doubts = all.flatMap(queue => queue.inexact.backlog ?? []);
+  if (doubts.some(doubt => sum === 0 || doubt.is === "at_most")) return "";
+  return `, with ${doubts.length > 0 ? "at least " : ""}${counted(sum, "waiting job")}`;
+}
+
+/**
  * @param {Overview} overview
  * @param {QueueRow[]} rows
  */
 export function showSummary(overview, rows) {
-  const down = rows.filter(row => !row.ready).length;
-  const troubled = rows.filter(row => row.problem !== null || row.work?.obstacle === "intake_workers");
-  const isBad = troubled.some(row => stateOf(row).tone === "bad");
-  byId("warnings-card").classList.toggle("urgent", isBad);
-  if (!overview.ready) showHealth("not ready", "bad");
-  else if (down > 0) showHealth(`${counted(down, "queue")} not ready`, "warn");
-  else if (troubled.length > 0) showHealth(`${counted(troubled.length, "queue")} with problems`, isBad ? "bad" : "warn");
-  else showHealth("ready", "good");
+  showWorstState(overview);
   const instance = visible(overview.instance);
   document.title = `Harbinger · ${instance}`;
   fill(byId("daemon"), `${instance} · version ${overview.version} · up ${uptime(overview.uptime_s)}`);
   showWarnings(overview);
-  const backlog = rows.reduce((sum, row) => sum + row.backlog, 0);
-  fill(byId("queues-count"), rows.length > 1 ? `${count(rows.length)}, with ${counted(backlog, "waiting job")}` : "");
+  fill(byId("queues-count"), rows.length > 1 ? count(rows.length) + totalBacklog(rows) : "");
   queues.show(rows, "No queue yet. A queue that matches the configuration appears when a worker consumes it through Harbinger.");
 }

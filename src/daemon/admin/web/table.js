@@ -1,5 +1,6 @@
 // A table that can be sorted and filtered. A refresh reuses its rows, so the scroll position stays.
-import { element, fill } from "./dom.js";
+import { element, fill, prose } from "./dom.js";
+import { marked } from "./format.js";
 
 /**
  * @template Row
@@ -10,7 +11,10 @@ import { element, fill } from "./dom.js";
  * @property {string} [style] "number" aligns right and sorts largest first; "minor" is hidden on narrow screens
  * @property {string} [help]
  * @property {boolean} [optional] the column is hidden while `sortBy` gives null for every row
+ * @property {(row: Row) => Doubt | undefined} [doubt] a note below the table says why the value is a bound or absent
  */
+
+/** @typedef {{minor?: boolean, help?: string, optional?: boolean}} NumberOptions */
 
 const collator = new Intl.Collator("en", { numeric: true });
 
@@ -47,7 +51,9 @@ export class Table {
     this.body = element("tbody", "");
     this.table = element("table", "", element("thead", "", element("tr", "", ...this.heads)), this.body);
     this.empty = element("p", "empty");
+    this.doubts = element("p", "note");
     parent.append(this.table, this.empty);
+    if (columns.some(column => column.doubt)) parent.after(this.doubts);
     if (options.filter) options.filter.input.addEventListener("input", () => this.draw());
     if (options.sortedBy) this.sort(columns.findIndex(column => column.title === options.sortedBy));
   }
@@ -86,10 +92,23 @@ export class Table {
 
   visibleRows() {
     const filter = this.options.filter;
-    const wanted = filter && filter.input instanceof HTMLInputElement ? filter.input.value.toLowerCase() : "";
+    const wanted = filter && filter.input instanceof HTMLInputElement ? filter.input.value.trim().toLowerCase() : "";
     const rows = this.rows.filter(row => !filter || filter.text(row).toLowerCase().includes(wanted));
     const sortBy = this.sorted >= 0 && this.columns[this.sorted].sortBy;
     return sortBy ? rows.sort((a, b) => compare(sortBy(a), sortBy(b), this.direction)) : rows;
+  }
+
+  /**
+   * One sentence for each reason, after the titles of the columns that it concerns.
+   * @param {Row[]} rows
+   */
+  explainDoubts(rows) {
+    /** @type {Map<string, Set<string>>} */
+    const titles = new Map();
+    for (const { title, doubt } of this.columns) {
+      for (const { why } of rows.flatMap(row => doubt?.(row) ?? [])) titles.set(why, new Set(titles.get(why)).add(title));
+    }
+    fill(this.doubts, ...prose([...titles].map(([why, all]) => `${[...all].join(", ")}: ${why}.`).join(" ")));
   }
 
   draw() {
@@ -110,6 +129,7 @@ export class Table {
     });
     if (filter) filter.input.hidden = this.rows.length < 2 && rows.length === this.rows.length;
     this.table.hidden = rows.length === 0;
+    this.explainDoubts(rows);
     fill(this.empty, this.rows.length > 0 ? "Nothing matches the filter." : this.ifEmpty);
     this.empty.hidden = rows.length > 0 || this.empty.textContent === "";
   }
@@ -121,9 +141,24 @@ export class Table {
  * @param {string} title
  * @param {(row: Row) => number | null} value
  * @param {(value: number | null) => Node | string} format
- * @param {{minor?: boolean, help?: string, optional?: boolean}} options
+ * @param {NumberOptions} options
  * @returns {Column<Row>}
  */
 export function numbers(title, value, format, { minor = false, help = "", optional = false } = {}) {
   return { title, sortBy: value, show: row => format(value(row)), style: minor ? "number minor" : "number", help, optional };
+}
+
+/**
+ * A column of numbers that the daemon may mark as bounds, or leave out with a reason.
+ * @template {Inexact} Row
+ * @param {string} title
+ * @param {string} member the number's name in `inexact`
+ * @param {(row: Row) => number | null} value
+ * @param {(value: number | null) => string} format
+ * @param {NumberOptions} options
+ * @returns {Column<Row>}
+ */
+export function inexactNumbers(title, member, value, format, options = {}) {
+  const doubt = (/** @type {Row} */ row) => row.inexact[member];
+  return { ...numbers(title, value, format, options), doubt, show: row => marked(format(value(row)), doubt(row)) };
 }

@@ -15,24 +15,25 @@ interface Overview {
   detail: Detail | null;
 }
 
-interface Queue extends QueueName {
+/** It names the object's numbers that are only bounds, or are null for a reason. */
+interface Inexact { inexact: Record<string, Doubt> }
+interface Doubt { is: "at_least" | "at_most" | "unknown"; why: string }
+
+/** A title, a value, and why the value is not exact. */
+type Tile = [string, Node | string, Doubt?];
+
+interface Queue extends QueueName, Inexact {
   backend: string;
   mode: string;
-  ready: boolean;
   passed_through: boolean;
-  hold: Hold;
-  /** Null with the proxy. */
-  work: Work | null;
-  /** The most urgent problem in the verdict on its health. */
-  problem: string | null;
-  /** Its state in a word or two, unless its mode is all there is to say. `outage` means that jobs do not get done. */
-  condition: string | null;
-  outage: boolean;
+  /** "" with the sidecar. */
+  hold_state: string;
+  summary: Summary;
   received: number;
   ended: number | null;
   oldest_ms: number | null;
-  backlog: number;
-  workers: number;
+  backlog: number | null;
+  workers: number | null;
   failures: number;
   /** The age of the latest one. */
   last_failure_ms: number | null;
@@ -40,11 +41,8 @@ interface Queue extends QueueName {
   warnings: number;
 }
 
-/** `state` is "" with `backend: sidecar`. `unordered` means that the operator should hear of the obstacle. */
-interface Hold { state: string; obstacle: string; reason: string; unordered: boolean }
-
-/** The sidecar's decision. The texts are "" while it forwards. */
-interface Work { obstacle: string; why: string; fix: string; unordered: boolean; restoring: boolean; learning: boolean; sorting: boolean }
+/** See core/inventory/summary.h. */
+interface Summary { state: string; tone: "good" | "neutral" | "warning" | "bad"; text: string; obstacle: string; why: string; fix: string }
 
 /** `vhost` and `queue` name the first of the `queues` that have the warning. They are null for the daemon's own. */
 interface Warning { what: string; fix: string; command: string; vhost: string | null; queue: string | null; queues: number }
@@ -60,11 +58,12 @@ interface Detail {
 }
 
 /** An element of `queues` in GET /jobs. `running` is null if the sidecar hears from no worker. */
-interface Jobs {
+interface Jobs extends QueueName, Inexact {
   wanted_slots: number | null;
   slots: number;
-  running_jobs: number;
-  waiting_jobs: number;
+  busy_slots: number | null;
+  running_jobs: number | null;
+  waiting_jobs: number | null;
   scheduled_jobs: number;
   waiting_work_ms: number | null;
   done_in_ms: number | null;
@@ -75,12 +74,13 @@ interface Jobs {
   /** The sidecar's. Null with the proxy, and whenever `running` is. */
   workers: CrewWorker[] | null;
   unlisted_consumers: number;
-  work: Work | null;
+  /** Null with the proxy. */
+  work: object | null;
 }
 
 interface CrewWorker { name: string; slots: number | null; running: number | null; prefetch: number | null }
 
-interface Waiting { waiting: number; oldest_ms: number | null; work_ms: number | null }
+interface Waiting extends Inexact { waiting: number; oldest_ms: number | null; work_ms: number | null }
 interface WaitingKind extends Waiting { key: string; name: string; running: number | null; done_in_ms: number | null; limit: number | null }
 interface RunningJob {
   key: string;
@@ -112,12 +112,14 @@ interface Consumer {
 
 /** An element of `queues` in GET /gain */
 interface Gain extends QueueName, Comparison {
-  /** Null until the first replay has ended. */
-  age_ms: number | null;
+  /** A newer comparison is under way. */
+  pending: boolean;
   jobs: number;
   workers: number;
   measured: "fifo" | "harbinger";
-  kinds: (Comparison & { key: string })[];
+  /** The real gain may be smaller. */
+  upper_bound: boolean;
+  kinds: (Comparison & { key: string; queue: string })[];
   workflows: Comparison | null;
   verdict: string;
   notes: string;
@@ -152,5 +154,5 @@ interface Field { name: string; explains: number; shortest_ms: number; longest_m
 
 /** GET /waits */
 interface Waits { short_up_to_ms: number | null; points: WaitPoint[] }
-interface WaitPoint { at: number; backlog: number; short: WaitFigures; long: WaitFigures }
+interface WaitPoint { at: number; backlog: number | null; short: WaitFigures; long: WaitFigures }
 interface WaitFigures { jobs: number; median_ms: number | null; p99_ms: number | null }
