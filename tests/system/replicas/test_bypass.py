@@ -198,7 +198,7 @@ def check_and_status_name_the_workers_that_have_gone_past_the_proxy():
         for option, server in ("--http", "http"), ("--connect", "rpc"):
             address = re.search(rf"event={server}.up address=(\S+)", daemon.log()).group(1)
             said = subprocess.check_output([harness.BUILD / "src/cli/harbinger", "status", option, address], text=True)
-            assert re.search(r"state +passing, obstacle foreign", said), said
+            assert re.search(r"(?s)state +passed on.*obstacle +foreign", said) and "passing" in said, said
 
 
 harness.main(globals())
