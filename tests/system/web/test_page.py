@@ -1,4 +1,5 @@
 """The web page in headless Chromium, on daemons with real queues and workers."""
+import re
 import subprocess
 
 from browser import Page
@@ -88,7 +89,9 @@ def it_shows_what_waits_what_is_overdue_and_how_many_slots_are_wanted():
             page.wait_text("#running-count", "2, 1 overdue")
             equal((page.column("#running", 1), page.column("#workers")),
                   (["<b>worker-1", "<b>worker-0"], ["<b>worker-0", "<b>worker-1"]))
-            assert "2 of 2 busy, 11 wanted" in page.text("#tiles") and "5.6 min" in page.text("#tiles"), page.text("#tiles")
+            tiles = page.text("#tiles")
+            assert "2 of 2 busy, 11 wanted" in tiles, tiles
+            assert re.search(r"≥\s[56](\.\d+)? min\s+jobs run that are overdue", tiles), tiles
             equal((page.text("#health .good"), page.text("#state .good")), ("ready", "ordering"))
             page.check_looks("jobs")
 

@@ -42,7 +42,7 @@ def _choose(page: Page, name: str) -> None:
 
 
 def _changes_of_ping(site: Site) -> dict[str, float]:
-    """In per cent, for each queue, from a comparison of all jobs so far."""
+    """In per cent, for each queue. The daemon rests between two replays, so a later answer may cover more jobs."""
     def latest() -> Any:
         answers = json.loads(site.daemon.http("/gain?max_age_ms=0")[1])["queues"]
         return all(not one["pending"] and one["unfinished"] == 0 for one in answers) and answers
@@ -52,7 +52,7 @@ def _changes_of_ping(site: Site) -> dict[str, float]:
 
 
 def each_queue_has_its_own_gain_of_a_common_kind() -> None:
-    def play() -> dict[str, float] | None:
+    def play() -> bool:
         """Only in the first queue does `ping` arrive behind long jobs."""
         publish(site.home, QUEUES[0], ["0.05"] * 6, type="export")
         for name in QUEUES:
@@ -62,22 +62,27 @@ def each_queue_has_its_own_gain_of_a_common_kind() -> None:
             time.sleep(float(job[2]))
             worker.finish(job)
         changes = _changes_of_ping(site)
-        return changes if len(changes) == 3 and max(changes.values()) - min(changes.values()) > 10 else None
+        return len(changes) == 3 and max(changes.values()) - min(changes.values()) > 10
+
+    def shows_own_gain() -> bool:
+        page.run("later += 11000")
+        page.refresh()
+        shown, = page.wait_row("#kinds", "ping", "vs FIFO")
+        return abs(int(shown.rstrip(" %").replace("−", "-")) - _changes_of_ping(site)[name]) <= 0.5
 
     with Site() as site:
         worker = _start_three(site)
         with Page(site.daemon) as page:
             page.wait_text("#verdict", "has 0")
             page.run(FREEZE)
-            changes = wait_until(play, 120, "a gain that differs between the queues")
+            wait_until(play, 120, "a gain that differs between the queues")
             page.run("later = 11000")
             page.refresh()
             for name in QUEUES:
                 page.wait_row("#queues", name, "vs FIFO")
             for name in QUEUES:
                 _choose(page, name)
-                shown, = page.wait_row("#kinds", "ping", "vs FIFO")
-                assert abs(int(shown.rstrip(" %").replace("−", "-")) - changes[name]) <= 0.5, (name, shown, changes)
+                wait_until(shows_own_gain, what=lambda: f"{_changes_of_ping(site)} for {name}: {page.text('#kinds')}")
             page.check_looks("three-queues")
 
 

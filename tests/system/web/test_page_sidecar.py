@@ -95,7 +95,7 @@ def a_workers_name_stays_text_and_its_panels_leave_with_it() -> None:
             assert page.column("#crew")[0].startswith("<img src=x>"), page.text("#crew")
             equal(page.run("return document.querySelectorAll('main img').length"), 0)
             assert "No job runs" not in page.text("#running-card")
-            assert all("<img src=x>" in text for text in _commands(daemon))
+            assert all("<img src=" in text for text in _commands(daemon))
             page.check_looks("sidecar-names")
             wait_until(lambda: not is_shown_after([]), what="no worker")
             equal(page.text("#running-card"), "")

@@ -89,7 +89,8 @@ function runningNote(jobs, nListed) {
 function slotsOf({ slots, busy_slots: busy, wanted_slots: wantedSlots, inexact }) {
   if (busy === null) return count(busy);
   const wanted = Math.ceil(wantedSlots ?? 0);
-  const shown = element("span", "", slots > 0 ? `${marked(count(busy), inexact.busy_slots)} of ${marked(count(slots), inexact.slots)}` : "0",
+  const share = `${marked(count(busy), inexact.busy_slots)} of ${marked(count(slots), inexact.slots)}`;
+  const shown = element("span", "", slots > 0 ? share : "0",
     element("small", "muted", slots > 0 ? " busy" : " known"),
     wantedSlots === null ? "" :
       element("small", wanted > slots ? "warn" : "muted", `, ${marked(count(wanted), inexact.wanted_slots)} wanted`));
