@@ -18,6 +18,8 @@ enum forward_obstacle forward_risk(const struct forward_facts *f);
 void forward_follow_consumers(struct forward *state, const struct forward_facts *f, mono_t now);
 /* As `diverts` in struct forward_decision. Call it after forward_follow_consumers. */
 bool forward_should_divert(const struct forward_consumers *c, const struct forward_facts *f);
+/* Whether the verdict still takes consumers for those of a silent replica, which RabbitMQ must have dropped by now. */
+bool forward_deducts_too_long(const struct forward_consumers *c, mono_t now);
 /* Whether jobs may be forwarded under this verdict on the consumers. */
 bool forward_verdict_allows(enum forward_obstacle verdict, const struct forward_facts *f);
 

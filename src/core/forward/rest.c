@@ -47,6 +47,7 @@ void forward_decide_rest(struct forward *state, const struct forward_facts *f, m
     struct forward_rest *r = &state->rest;
     struct forward_census census = census_of(f);
     if (!may_rest(f, d) || state->consumers.differs_since != 0 ||
+        forward_deducts_too_long(&state->consumers, now) ||
         memcmp(&census, &r->census, sizeof census) != 0)
         r->active_at = now;
     r->census = census;
