@@ -12,7 +12,8 @@ BODIES = [str(number).encode() for number in range(60)]
 def _assert_healthy(app):
     """The check points out any TTL or limit that drops jobs, whatever the sidecar does."""
     problems = [problem for problem in app.daemon.status()["problems"] if problem["problem"] != "finding"]
-    warnings = [line for line in app.daemon.log().splitlines() if "level=warning event=work." in line and "intake_workers" not in line]
+    warnings = [line for line in app.daemon.log().splitlines() if "level=warning event=work." in line
+                and "intake_workers" not in line]
     equal([one for one in (*problems, *warnings) if "too few priorities" not in str(one)], [])
 
 
