@@ -249,7 +249,17 @@ static void fit_gap(const struct study *s, struct pool *p, double measured)
     p->gap = low;
 }
 
-static void infer(struct pool *p, struct study *s, const struct timeline *t)
+/* Rests vary in length, and a long one would look like a worker that has left. */
+static void use_told_slots(struct pool *p, const struct staffing *staffing)
+{
+    for (mono_t i = 0, at = p->begins_at; i < POOL_PERIODS; i++, at += p->period) {
+        uint32_t slots = staffing_slots(staffing, at, at + p->period);
+        p->workers[i] = slots > 0 ? (int32_t)slots : p->workers[i];
+    }
+}
+
+static void infer(struct pool *p, struct study *s, const struct timeline *t,
+                  const struct staffing *staffing)
 {
     collect_runs(s, t);
     *p = (struct pool){.begins_at = t->jobs[0].arrived_at, .transit = find_transit(s)};
@@ -258,12 +268,14 @@ static void infer(struct pool *p, struct study *s, const struct timeline *t)
     for (mono_t i = 0; i < POOL_PERIODS; i++)
         p->workers[i] =
             study_period(s, p->begins_at + i * p->period, p->begins_at + (i + 1) * p->period);
+    if (s->rest > 0)
+        use_told_slots(p, staffing);
     double measured = 0;
     for (size_t i = 0; i < s->n_runs; i++)
         measured += (double)(s->runs[i].started_at - s->runs[i].arrived_at);
     fit_usual(s, p, measured);
     fit_gap(s, p, measured);
-    if (t->measured == GAIN_HARBINGER && s->n_starts >= LEAST_STARTS)
+    if (t->measured == GAIN_HARBINGER && s->n_starts >= LEAST_STARTS && s->rest == 0)
         p->gap = mono_max(s->prefetches ? 0 : p->gap, (mono_t)(s->idle / (double)s->n_starts));
 }
 
@@ -354,7 +366,7 @@ int pool_infer(struct pool *p, const struct timeline *t, const struct staffing *
             s.steps[i].times = times + i * room;
         s.in_period = times + N_STEPS * room;
         s.in_all = s.in_period + room;
-        infer(p, &s, t);
+        infer(p, &s, t, staffing);
         if (t->measured == GAIN_HARBINGER)
             add_idle_time(p, staffing, &s);
         p->is_reordered = is_reordered(&s, p, t);

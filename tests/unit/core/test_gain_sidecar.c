@@ -42,7 +42,7 @@ static struct world {
     unsigned prefetch, n_compared; /* gain sees only the first queues */
     unsigned
         n_callers;     /* each waits for its job's end before it sends another; 0 if nobody waits */
-    unsigned rest_ms;  /* a worker pauses for so long after each job */
+    unsigned rest_ms;  /* a worker pauses for about so long after each job */
     unsigned delay_ms; /* a report comes up to so much later */
     bool tells_slots;
     const char *watched; /* a key */
@@ -160,7 +160,8 @@ static void work(struct worker *w)
     ck_assert_int_eq(hb_broker_ack(scheduler_broker(q->scheduler), &ack, world.now), HB_BROKER_OK);
     memmove(w->held, w->held + 1, --w->n_held * sizeof *w->held);
     w->ends_at = 0;
-    w->rests_until = world.now + world.rest_ms * MONO_MS;
+    w->rests_until =
+        world.now + (mono_t)(world.rest_ms * (60 + world.n_done * 37 % 100) / 100) * MONO_MS;
     j->has_failed = fails;
     if (fails) {
         waits_failed(q->waits, j->number, ms, world.now);
