@@ -96,7 +96,7 @@ static struct job job_of(struct replay *r, const struct timeline_job *j)
     if (j->kind != KINDS_NONE)
         key = (struct text){r->record->keys[j->kind].raw, r->record->keys[j->kind].n};
     struct job job = {.app_id = key_cut_part(&key),
-                      .value_hash = r->record->jobs[j->number].value_hash,
+                      .value_hash = j->value_hash,
                       .continues_loop = r->record->jobs[j->number].continues_loop};
     job.type = key_cut_part(&key);
     struct text bin = key_cut_part(&key);

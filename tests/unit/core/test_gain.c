@@ -817,6 +817,42 @@ START_TEST(the_slow_part_of_a_split_kind_pays_and_the_left_out_jobs_are_counted)
 }
 END_TEST
 
+/* One worker serves a burst of one kind in its order, and every fifth job is slow. The jobs before `first_valued` have no value. */
+static struct gain split_burst(unsigned first_valued, unsigned n_ended)
+{
+    struct recorded_job jobs[200];
+    struct recorded_key key = {8, "-\037report"};
+    mono_t now = BEGIN;
+    for (unsigned i = 0; i < ARRAY_SIZE(jobs); i++) {
+        unsigned ms = i % 5 == 0 ? 2000 : 100;
+        now += i < n_ended ? ms * MONO_MS : 0;
+        jobs[i] = (struct recorded_job){.arrived_at = BEGIN,
+                                        .ended_at = i < n_ended ? now : RECORDED_NEVER,
+                                        .duration_ms = i < n_ended ? (float)ms : -1,
+                                        .value_hash = i >= first_valued ? ms : 0,
+                                        .state = i < n_ended ? RECORDED_FINISHED : RECORDED_OPEN};
+    }
+    struct waits_record record = {jobs, ARRAY_SIZE(jobs), &key,
+                                  1,    .taken_at = now,  .has_backlog = true};
+    struct gain_options o = options_for(GAIN_FIFO);
+    struct gain g;
+    ck_assert_int_eq(gain_compute(&record, &o, &g), 0);
+    return g;
+}
+
+START_TEST(a_split_kind_is_foretold_by_value_for_early_and_for_waiting_jobs)
+{
+    struct gain all = split_burst(0, 200), late = split_burst(150, 200),
+                midway = split_burst(0, 100);
+    ck_assert_double_lt(ratio_of(&all), 0.6);
+    ck_assert_double_eq_tol(ratio_of(&late), ratio_of(&all), 0.02);
+    ck_assert_uint_eq(midway.kinds->slow.n_jobs, 40);
+    gain_fini(&all);
+    gain_fini(&late);
+    gain_fini(&midway);
+}
+END_TEST
+
 /* Of 16 jobs, 5 are told to have expired, and 5 more have left without a report after their deadline. */
 START_TEST(expired_jobs_are_counted_even_without_figures)
 {
@@ -1012,6 +1048,7 @@ Suite *suite(void)
         reordering_within_a_kind_is_no_rate_limit,
         the_notes_tell_of_a_longer_tail_whatever_the_mean_does,
         the_verdict_says_why_there_is_no_gain,
+        a_split_kind_is_foretold_by_value_for_early_and_for_waiting_jobs,
         expired_jobs_are_counted_even_without_figures,
         any_record_gives_sound_figures,
         the_slow_part_of_a_split_kind_pays_and_the_left_out_jobs_are_counted,
