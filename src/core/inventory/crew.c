@@ -17,6 +17,8 @@
 /* RabbitMQ's count has a new worker's consumers by then. */
 #define COUNTED_AFTER (2 * MONO_S)
 
+#define SHARED_FOR (20 * MONO_S)
+
 #define RESTS MONO_NEVER /* as `silent_at` */
 
 /* ---- the list ---- */
@@ -191,6 +193,8 @@ void crew_take_status(struct crew_worker *w, const struct worker_status *status,
     w->counts = status->counts;
     w->has_status = true;
     w->status_at = now;
+    if (w->counts.busy_elsewhere > 0)
+        w->shared_until = now + SHARED_FOR;
     w->silent_at = status->rests ? RESTS : now + (w->serves ? CREW_SILENT_AFTER : RELAYED_WITHIN);
 }
 
@@ -298,10 +302,14 @@ static void add_load(struct crew_totals *sum, const struct crew_worker *w, uint3
 {
     uint32_t elsewhere = (uint32_t)minimum(w->counts.busy_elsewhere, slots - w->n_running);
     sum->elsewhere += elsewhere;
-    sum->shared += w->pid != 0 ? elsewhere : 0;
+    sum->is_shared = sum->is_shared || w->status_at < w->shared_until;
+    sum->pooled += w->pid != 0 ? elsewhere : 0;
     if (!w->counts.has_prefetch || w->counts.slots == 0)
         return;
     uint32_t prefetch = (uint32_t)without(w->counts.prefetch, slots - elsewhere);
+    bool guesses = w->pid == 0 && w->counts.prefetch > slots;
+    sum->guesses_slots = sum->guesses_slots || guesses;
+    sum->guesses_pool = sum->guesses_pool || (guesses && slots > 1);
     sum->prefetch += prefetch;
     sum->prefetch_of_busy += w->n_running + elsewhere == slots ? prefetch : 0;
 }

@@ -25,6 +25,7 @@ struct crew_worker {
 
     bool has_status;
     mono_t status_at;
+    mono_t shared_until; /* it has lately run the jobs of other queues */
     struct worker_job *jobs;
     size_t n_jobs;
 
@@ -89,9 +90,12 @@ struct crew_totals {
     bool may_have_more;    /* slots, because a worker has not told its own */
     bool hides_prefetch;   /* a worker has not told it */
 
-    uint32_t
-        elsewhere; /* slots that do not run the queue's jobs while their workers run those of other queues */
-    uint32_t shared; /* those of them that are in one pool for all queues, as Celery's are */
+    /* The slots that run none of the queue's jobs while their workers run those of other queues, and the part of them that is known to
+     * be in one pool for all queues, as Celery's are. */
+    uint32_t elsewhere, pooled;
+    bool guesses_slots,
+        guesses_pool; /* a worker infers its slots from its acks and takes more jobs; it has shown several */
+    bool is_shared; /* a worker has lately run such jobs */
     /* The jobs that the workers take beyond their slots, and the part of the workers whose slots are all busy. */
     uint32_t prefetch, prefetch_of_busy;
 };

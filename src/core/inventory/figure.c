@@ -17,7 +17,8 @@ struct figure figure_unknown(enum figure_reason reason)
 
 struct figure figure_at_least(double value, enum figure_reason reason)
 {
-    return value >= 0.5 ? (struct figure){value, FIGURE_AT_LEAST, reason} : figure_unknown(reason);
+    bool is_void = value < 0.5 && (reason == FIGURE_UNCOUNTED || reason == FIGURE_NO_DURATIONS);
+    return is_void ? figure_unknown(reason) : (struct figure){value, FIGURE_AT_LEAST, reason};
 }
 
 struct figure figure_at_most(double value, enum figure_reason reason)
@@ -63,16 +64,23 @@ static const struct {
     [FIGURE_UNWATCHED] = {"unwatched", "the daemon has not seen when the oldest jobs arrived"},
     [FIGURE_UNSEEN_JOBS] = {"unseen_jobs", "jobs wait whose kinds this daemon has not seen"},
     [FIGURE_NO_DURATIONS] = {"no_durations", "jobs wait whose kinds have no known duration yet"},
+    [FIGURE_VARYING] = {"varying", "durations vary too much for a closer estimate"},
     [FIGURE_NO_WORKERS] = {"no_workers", "the queue has no worker"},
+    [FIGURE_LEAVING_WORKERS] = {"leaving_workers",
+                                "a worker is still listed, but no longer consumes"},
     [FIGURE_INSIDE_WORKERS] = {"inside_workers",
-                               "the workers do not tell which jobs they have prefetched or begun"},
+                               "it is not known which jobs the workers have prefetched or begun"},
     [FIGURE_SHARED_WORKERS] =
         {"shared_workers", "the workers spend part of their time on other queues or between jobs"},
     [FIGURE_OPEN_ENDED] = {"open_ended", "jobs run that are overdue or have no known duration"},
     [FIGURE_LOOSE_ORDER] = {"loose_order", "long and short jobs take turns"},
-    [FIGURE_SORTING] = {"sorting", "the backlog is due to be sorted again"},
+    [FIGURE_SORTING] = {"sorting", "the backlog may be sorted again"},
     [FIGURE_EXPIRING] = {"expiring", "jobs may expire before their turn"},
     [FIGURE_PAUSED] = {"paused", "a kind is paused"},
+    [FIGURE_GUESSED_SLOTS] = {"guessed_slots",
+                              "a worker may run more jobs at once than it has shown so far"},
+    [FIGURE_OTHER_FAILURES] = {"other_failures",
+                               "jobs have failed of which this daemon has no record"},
 };
 
 const char *figure_is_name(enum figure_is is)

@@ -17,7 +17,9 @@ enum figure_reason {
     FIGURE_UNWATCHED,
     FIGURE_UNSEEN_JOBS,
     FIGURE_NO_DURATIONS,
+    FIGURE_VARYING,
     FIGURE_NO_WORKERS,
+    FIGURE_LEAVING_WORKERS,
     FIGURE_INSIDE_WORKERS,
     FIGURE_SHARED_WORKERS,
     FIGURE_OPEN_ENDED,
@@ -25,6 +27,8 @@ enum figure_reason {
     FIGURE_SORTING,
     FIGURE_EXPIRING,
     FIGURE_PAUSED,
+    FIGURE_GUESSED_SLOTS,
+    FIGURE_OTHER_FAILURES,
     FIGURE_REASONS
 };
 
@@ -37,7 +41,7 @@ struct figure {
 
 struct figure figure_right(double value);
 struct figure figure_unknown(enum figure_reason reason);
-/* At least 0 says nothing, so that is unknown. */
+/* Without a count or a duration, at least 0 says nothing, so that is unknown. */
 struct figure figure_at_least(double value, enum figure_reason reason);
 struct figure figure_at_most(double value, enum figure_reason reason);
 

@@ -65,7 +65,10 @@ struct demand forecast_own_demand(const struct inventory *inv)
 
 /* ---- the pace ---- */
 
-#define LEAST_BUSY 0.75
+#define LEAST_BUSY           0.75
+#define LEAST_BUSY_IF_SHARED 0.9
+/* A measured pace varies by about this factor. */
+#define PACE_MARGIN 1.2
 /* The pace is that of the latest seconds, or of so many of the longest jobs. */
 #define PACE_OVER_MS 20000.0
 enum { PACE_OVER_JOBS = 10 };
@@ -130,9 +133,10 @@ double forecast_pace(const struct inventory *inv, struct demand total, double sl
         s.busy_ms += fmax(mono_to_ms(s.last - mono_max(inv->running[i].started_at, s.first)), 0);
     double granted_ms = is_shared ? 0 : slots * inv->mean_job.work_ms;
     double all_ms = fmin(slots, slots_within_limits(inv, total)) * mono_to_ms(s.last - s.first);
-    if (s.busy_ms + granted_ms >= LEAST_BUSY * all_ms)
+    if (s.busy_ms + granted_ms >= (is_shared ? LEAST_BUSY_IF_SHARED : LEAST_BUSY) * all_ms)
         return 1;
-    return s.busy_ms > 0 ? s.busy_ms / all_ms : FORECAST_NO_PACE;
+    return s.busy_ms > 0 && !is_shared ? 1 / (1 + PACE_MARGIN * (all_ms / s.busy_ms - 1))
+                                       : FORECAST_NO_PACE;
 }
 
 /* ---- the work ---- */
@@ -142,6 +146,8 @@ double forecast_pace(const struct inventory *inv, struct demand total, double sl
 #define USUAL_TO   0.95
 /* Two means agree within this factor. */
 #define AGREE 1.4
+/* A sum of durations is off by at most so many standard deviations. */
+#define DEVIATIONS 2
 
 /* A job of an unseen kind counts as a mean one. That holds if the usual durations are alike, or if the jobs that have come just before it
  * in the same backlog have had that mean, which `sample_ms` gives unless it is negative. */
@@ -179,6 +185,21 @@ static struct figure_range job_ms(const struct inventory *inv, const struct inve
     return r;
 }
 
+/* The variance of the kind's work, from that of its mean and that of its jobs. A job whose value key tells its duration adds none. */
+static double variance_of(const struct inventory_kind *k)
+{
+    double n =
+        k->n_weighed > 0 ? k->waiting * (1 - (double)k->n_valued / k->n_weighed) : k->waiting;
+    return k->n_samples > 0 ? pow(k->spread * k->own_ms, 2) * (n + n * n / k->n_samples) : 0;
+}
+
+static void allow_for_chance(struct figure_range *r, double variance)
+{
+    double error_ms = DEVIATIONS * sqrt(variance);
+    if (error_ms > (AGREE - 1) * r->value)
+        figure_widen(r, fmax(r->low - error_ms, 0), r->high + error_ms, FIGURE_VARYING);
+}
+
 /* Sets the piles' work, and returns that of the whole backlog. A few unseen jobs among many others are taken for mean ones. */
 static struct figure_range weigh_backlog(struct inventory *inv, struct demand total)
 {
@@ -193,9 +214,14 @@ static struct figure_range weigh_backlog(struct inventory *inv, struct demand to
         if (p->n_unseen > INVENTORY_FEW * total.waiting)
             allow_for(&all, p->n_unseen, each);
     }
-    FOR_EACH_KIND (k, inv)
-        if (k->limit > 0)
+    double variance = 0;
+    FOR_EACH_KIND (k, inv) {
+        if (k->limit > 0) {
             allow_for(&all, k->waiting, job_ms(inv, k));
+            variance += variance_of(k);
+        }
+    }
+    allow_for_chance(&all, variance);
     return all;
 }
 
@@ -207,6 +233,7 @@ struct finish {
     double left_ms[INVENTORY_RUNNING]; /* of the running jobs, rising */
     double n_open_ended;               /* running jobs whose end cannot be told */
     double longest_ms, shortest_ms;    /* of the waiting kinds */
+    double expiring_ms;                /* see the function of that name */
     bool has_piles;                    /* with jobs that may be of any kind */
     struct figure_range work;          /* of the whole backlog */
 };
@@ -257,9 +284,19 @@ static struct figure_range time_for(const struct finish *f, double slots, struct
                  FIGURE_SHARED_WORKERS);
     if (f->n_open_ended > (1 - LEAST_BUSY) * slots)
         figure_widen(&r, r.low, HUGE_VAL, FIGURE_OPEN_ENDED);
-    if (f->facts.may_expire)
-        figure_widen(&r, 0, r.high, FIGURE_EXPIRING);
+    if (f->facts.has_leavers)
+        figure_widen(&r, r.low, HUGE_VAL, FIGURE_LEAVING_WORKERS);
     return r;
+}
+
+/* The kind's work if one of its jobs may expire before the backlog is done, and otherwise 0. */
+static double expiring_ms(const struct finish *f, const struct inventory_kind *k)
+{
+    bool may_expire =
+        k->expires_at != MONO_NEVER &&
+        mono_to_ms(k->expires_at - f->inv->now) * f->facts.all_slots * fmax(f->facts.pace, 0) <
+            f->work.high;
+    return may_expire ? k->waiting * job_ms(f->inv, k).low : 0;
 }
 
 static bool is_served(const struct inventory_kind *k)
@@ -273,6 +310,7 @@ static struct figure_range work_until_done(const struct finish *f, const struct 
     double own_ms = k->waiting * job_ms(f->inv, k).low, all_ms = f->work.high;
     struct figure_range r = figure_range_at(k->in_line_ms >= 0 ? k->in_line_ms : own_ms);
     bool is_first = f->facts.favours_short && cost_of(f->inv, k).work_ms <= f->shortest_ms;
+    allow_for_chance(&r, variance_of(k));
     if (k->in_line_ms < 0)
         figure_widen(&r, own_ms, all_ms, FIGURE_LOOSE_ORDER);
     if (is_first && !figure_is_narrow(r))
@@ -281,6 +319,8 @@ static struct figure_range work_until_done(const struct finish *f, const struct 
     figure_widen(&r, r.low, fmin(r.high + prefetched_ms, all_ms), FIGURE_INSIDE_WORKERS);
     if (f->facts.will_sort)
         figure_widen(&r, own_ms, all_ms, FIGURE_SORTING);
+    figure_widen(&r, fmax(r.low - f->expiring_ms, own_ms - expiring_ms(f, k)), r.high,
+                 FIGURE_EXPIRING);
     if (f->has_piles)
         figure_widen(&r, r.low, all_ms, FIGURE_UNSEEN_JOBS);
     if (!isfinite(all_ms))
@@ -291,7 +331,7 @@ static struct figure_range work_until_done(const struct finish *f, const struct 
 static struct figure done_in_ms(const struct finish *f, const struct inventory_kind *k)
 {
     if (k->waiting < 0.5)
-        return figure_right(-1);
+        return k->figures.oldest_ms; /* there is none, for the same reason */
     if (k->limit == 0 || f->facts.own_slots <= 0)
         return figure_unknown(k->limit == 0 ? FIGURE_PAUSED : FIGURE_NO_WORKERS);
     double slots = f->has_piles ? f->facts.all_slots : f->facts.own_slots;
@@ -303,8 +343,12 @@ static struct figure work_of(const struct inventory *inv, const struct inventory
 {
     struct figure_range r = figure_range_at(k->waiting * cost_of(inv, k).work_ms);
     allow_for(&r, k->waiting, job_ms(inv, k));
-    if (k->figures.waiting.is != FIGURE_RIGHT)
-        figure_widen(&r, r.low, HUGE_VAL, k->figures.waiting.reason);
+    allow_for_chance(&r, variance_of(k));
+    struct figure n = k->figures.waiting;
+    if (n.is == FIGURE_AT_MOST)
+        figure_widen(&r, 0, r.high + (n.value - k->waiting) * cost_of(inv, k).work_ms, n.reason);
+    else if (n.is != FIGURE_RIGHT)
+        figure_widen(&r, fmin(r.low, fmax(n.value, 0) * job_ms(inv, k).low), HUGE_VAL, n.reason);
     return figure_of(r);
 }
 
@@ -324,6 +368,7 @@ void forecast_finish(struct inventory *inv, struct demand total, struct forecast
         if (is_served(k) && facts.all_slots > 0) {
             f.shortest_ms = fmin(f.shortest_ms, cost_of(inv, k).work_ms);
             floor_ms = fmax(floor_ms, soonest_ms(&f, k));
+            f.expiring_ms += expiring_ms(&f, k);
         }
     }
     for (struct inventory_kind *k = inv->kinds; k < inv->kinds + inv->n_kinds; k++) {
@@ -334,6 +379,7 @@ void forecast_finish(struct inventory *inv, struct demand total, struct forecast
     figure_widen(&work, work.low, work.high + facts.n_uncounted * f.longest_ms,
                  FIGURE_INSIDE_WORKERS);
     inv->figures.work_ms = figure_of(work);
+    figure_widen(&f.work, fmax(f.work.low - f.expiring_ms, 0), f.work.high, FIGURE_EXPIRING);
     inv->figures.done_in_ms = f.work.high <= 0 ? figure_right(0)
                               : facts.all_slots <= 0
                                   ? figure_unknown(FIGURE_NO_WORKERS)

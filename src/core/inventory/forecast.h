@@ -12,9 +12,10 @@ struct demand forecast_own_demand(const struct inventory *inv);
 
 /*
  * The share of these slots' time that the queue's jobs have lately had. It is 1 unless that is well below the whole, as when the workers
- * also serve other queues. Only the time after `staffed_at` counts, in which the workers have stayed the same.
+ * also serve other queues, and then errs low. Only the time after `staffed_at` counts, in which the workers have stayed the same.
  *
- * `is_shared` says that they run other jobs now. Without enough evidence, the result is then FORECAST_NO_PACE, and otherwise 1.
+ * `is_shared` says that they have lately run other jobs. Their share then depends on those, so unless it is whole, the result is
+ * FORECAST_NO_PACE.
  */
 double forecast_pace(const struct inventory *inv, struct demand total, double slots,
                      mono_t staffed_at, bool is_shared);
@@ -28,7 +29,7 @@ struct forecast_facts {
     bool
         favours_short; /* without a known order; the shortest kind is then done long before the last */
     bool will_sort;    /* the kinds' places in the line may change */
-    bool may_expire;
+    bool has_leavers; /* some of the slots may be gone */
 };
 
 /* Sets `work_ms` and `done_in_ms` in the figures of the inventory and its kinds, and `work_ms` in those of its piles. */

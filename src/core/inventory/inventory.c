@@ -17,7 +17,7 @@
 #define REPORT_WITHIN_MS       60000.0
 #define FIRST_REPORT_WITHIN_MS 3600000.0
 
-enum { LEAST_SAMPLE = 8, MOST_SAMPLE = 256, MOST_LANES = 64 };
+enum { LEAST_SAMPLE = 8, MOST_SAMPLE = 256 };
 
 /* The concurrency is sampled in the middle of every few of the latest jobs that have ended. */
 enum { CONCURRENCY_JOBS = 512, CONCURRENCY_STEP = 8 };
@@ -48,11 +48,15 @@ static struct inventory_kind new_kind(const struct inventory *inv, struct hb_key
                                   .estimate_ms = -1,
                                   .own_ms = -1,
                                   .in_line_ms = -1,
+                                  .expires_at = MONO_NEVER,
                                   .overdue_ms = HUGE_VAL,
                                   .limit = INVENTORY_NO_LIMIT};
     struct hb_key_info info;
     if (hb_predictor_explain(inv->predictor, key, inv->now, &info) && info.n > 0) {
+        double tail = info.mean_ms > 0 ? fmax(info.tail_ms / info.mean_ms - 1, 0) : 0;
         kind.estimate_ms = kind.own_ms = info.mean_ms;
+        kind.n_samples = (double)info.n;
+        kind.spread = fmin(tail / 2, sqrt(tail));
         if (info.n >= OVERDUE_SAMPLES)
             kind.overdue_ms =
                 fmax(fmax(OVERDUE_FACTOR * info.mean_ms, info.tail_ms), OVERDUE_LEAST_MS);
@@ -79,10 +83,11 @@ static struct inventory_kind *kind_of(struct inventory *inv, struct hb_key of_jo
 
 /* ---- waiting jobs ---- */
 
+enum { MOST_LOOKUPS = 4096 };
+
 /* Returns the mean duration of a value key, or a negative number. */
 static double value_ms(struct inventory *inv, struct hb_key key)
 {
-    enum { MOST_LOOKUPS = 4096 };
     return value_key_hash(key) != 0 && inv->n_value_lookups++ < MOST_LOOKUPS
                ? new_kind(inv, key).own_ms
                : -1;
@@ -92,8 +97,11 @@ static double value_ms(struct inventory *inv, struct hb_key key)
 static void count_waiting(struct inventory *inv, struct inventory_kind *kind, double its_value_ms,
                           mono_t since, double weight)
 {
-    if (kind != NULL && its_value_ms >= 0)
-        kind->estimate_ms += (its_value_ms - kind->estimate_ms) / ++kind->n_split;
+    double ms = its_value_ms >= 0 || kind == NULL ? its_value_ms : kind->own_ms;
+    if (kind != NULL && ms >= 0 && inv->n_value_lookups <= MOST_LOOKUPS) {
+        kind->estimate_ms += (ms - kind->estimate_ms) / ++kind->n_weighed;
+        kind->n_valued += its_value_ms >= 0;
+    }
     mono_t *oldest_at = kind != NULL ? &kind->oldest_at : &inv->piles[INVENTORY_HERE].oldest_at;
     *oldest_at = mono_min(*oldest_at, since);
     inv->oldest_at = mono_min(inv->oldest_at, since);
@@ -236,48 +244,49 @@ static bool ran_at(const struct recorded_job *j, mono_t at)
            mono_to_ms(j->ended_at - at) <= (double)j->duration_ms;
 }
 
-/* The jobs of one place, which the work queue serves in their order. */
-struct lane {
-    int place;
-    mono_t ended_at; /* the first end of a job that the walk has met, or MONO_NEVER */
-    double work_ms;  /* of the waiting jobs that it has met */
-};
-
 /* A walk over the record, back in time. So the jobs that it has met are behind the current one in their lane. */
 struct walk {
     struct inventory *inv;
     const struct inventory_order *order;
     double share;  /* of the jobs that may be in the work queue, which count as waiting */
     double n_left; /* so many of the others do too */
-    struct lane lanes[MOST_LANES];
-    size_t n_lanes;
-    bool has_more_lanes;
+    bool trusts_passed;
 };
 
-/* Lower places go first. The last lane takes the jobs for which there is no room. */
-static struct lane *lane_of(struct walk *w, const struct recorded_job *j)
+#define FOR_EACH_LANE(l, inv) \
+    for (struct inventory_lane * (l) = (inv)->lanes; (l) < (inv)->lanes + (inv)->n_lanes; (l)++)
+
+/* Lower places go first. */
+static struct inventory_lane *lane_of(const struct walk *w, const struct recorded_job *j)
 {
+    struct inventory *inv = w->inv;
     struct recorded_job served = *j;
     served.level = (uint8_t)(UINT8_MAX - w->order->priorities[j->level % HB_LEVELS_MAX]);
     int place = recorded_place(&served);
-    for (size_t i = 0; i < w->n_lanes; i++)
-        if (w->lanes[i].place == place)
-            return &w->lanes[i];
-    w->has_more_lanes = w->has_more_lanes || w->n_lanes == MOST_LANES;
-    if (w->n_lanes < MOST_LANES)
-        w->lanes[w->n_lanes++] = (struct lane){place, MONO_NEVER};
-    return &w->lanes[w->n_lanes - 1];
+    FOR_EACH_LANE (l, inv)
+        if (l->place == place)
+            return l;
+    inv->has_more_lanes = inv->has_more_lanes || inv->n_lanes == INVENTORY_LANES;
+    if (!inv->has_more_lanes)
+        inv->lanes[inv->n_lanes++] = (struct inventory_lane){place, MONO_NEVER};
+    return &inv->lanes[inv->n_lanes - 1];
 }
 
 /* A report can be lost, as in a purge. But a job has left the work queue once that has been empty, or has served a job from behind it.
- * Returns MONO_NEVER if it may still be there. */
-static mono_t left_by(const struct walk *w, const struct recorded_job *j, const struct lane *own)
+ * These two return MONO_NEVER if that has not happened. */
+static mono_t drained_by(const struct recorded_job *j)
 {
-    mono_t at = j->left_after_ms > 0
-                    ? j->arrived_at + (mono_t)((double)j->left_after_ms * (double)MONO_MS)
-                    : MONO_NEVER;
-    for (const struct lane *l = w->lanes; l < w->lanes + w->n_lanes && !w->has_more_lanes; l++)
-        if (l == own || (l->place > own->place && !w->order->takes_turns))
+    return j->left_after_ms > 0
+               ? j->arrived_at + (mono_t)((double)j->left_after_ms * (double)MONO_MS)
+               : MONO_NEVER;
+}
+
+static mono_t passed_by(const struct walk *w, const struct inventory_lane *own)
+{
+    mono_t at = MONO_NEVER;
+    FOR_EACH_LANE (l, w->inv)
+        if (!w->inv->has_more_lanes &&
+            (l == own || (l->place > own->place && !w->order->takes_turns)))
             at = mono_min(at, l->ended_at);
     return at;
 }
@@ -294,7 +303,7 @@ static bool is_given_up(const struct inventory *inv, const struct recorded_job *
 }
 
 /* Until the walk ends, in_line_ms has only the work behind the kind's last job in its lane. */
-static void note_in_line(struct inventory_kind *kind, struct lane *lane, double work_ms)
+static void note_in_line(struct inventory_kind *kind, struct inventory_lane *lane, double work_ms)
 {
     if (lane->place > kind->last_place) {
         kind->last_place = lane->place;
@@ -303,28 +312,44 @@ static void note_in_line(struct inventory_kind *kind, struct lane *lane, double 
     lane->work_ms += work_ms;
 }
 
+/* How much of a waiting job one is that has left the work queue. */
+static double weigh_left(struct walk *w, bool is_passed)
+{
+    double weight = is_passed && !w->trusts_passed ? 0 : fmin(w->n_left, 1);
+    w->inv->unreported.n_left++;
+    w->inv->unreported.n_passed += is_passed;
+    w->n_left -= weight;
+    return weight;
+}
+
+static mono_t expiry_of(const struct recorded_job *j)
+{
+    return j->life_ms > 0 ? j->arrived_at + (mono_t)((double)j->life_ms * MONO_MS) : MONO_NEVER;
+}
+
 static void add_open(struct walk *w, const struct recorded_job *j)
 {
     struct inventory *inv = w->inv;
     struct inventory_kind *kind = kind_of(inv, waits_key(inv->waits, j));
-    struct lane *lane = lane_of(w, j);
+    struct inventory_lane *lane = lane_of(w, j);
     double its_value_ms = recorded_value_ms(inv, j), own_ms = kind != NULL ? kind->own_ms : -1;
-    mono_t left_at = left_by(w, j, lane);
+    mono_t passed_at = passed_by(w, lane), left_at = mono_min(drained_by(j), passed_at);
     if (is_given_up(inv, j, left_at, fmax(own_ms, its_value_ms)))
         return;
-    double weight = left_at == MONO_NEVER ? w->share : fmin(w->n_left, 1);
-    if (left_at != MONO_NEVER) {
-        inv->unreported.n_left++;
-        w->n_left -= weight;
-    }
+    double weight = left_at == MONO_NEVER ? w->share : weigh_left(w, passed_at != MONO_NEVER);
+    bool has_expired = expiry_of(j) <= inv->now;
+    inv->has_expired = inv->has_expired || (has_expired && weight > 0);
     if (weight > 0)
-        count_waiting(inv, kind, its_value_ms, j->arrived_at, weight);
+        count_waiting(inv, kind, its_value_ms, has_expired ? inv->now : j->arrived_at, weight);
     if (kind == NULL)
         return;
     kind->n_unreported++;
     kind->unreported_since = mono_min(kind->unreported_since, j->arrived_at);
-    if (weight > 0)
-        note_in_line(kind, lane, weight * fmax(its_value_ms >= 0 ? its_value_ms : own_ms, 0));
+    if (weight <= 0)
+        return;
+    kind->n_possible++;
+    kind->expires_at = mono_min(kind->expires_at, expiry_of(j));
+    note_in_line(kind, lane, weight * fmax(its_value_ms >= 0 ? its_value_ms : own_ms, 0));
 }
 
 static void walk_record(struct walk *w)
@@ -333,13 +358,15 @@ static void walk_record(struct walk *w)
     const struct recorded_job *j;
     inv->n_running = 0;
     inv->unreported = (struct inventory_unreported){0};
+    inv->n_lanes = 0;
+    inv->has_more_lanes = inv->has_expired = false;
     for (uint64_t n = waits_last(inv->waits); (j = waits_job(inv->waits, n)) != NULL; n--) {
         inv->n_running += ran_at(j, inv->now - INVENTORY_REPORTS_LAG);
         if (is_open(j) && !runs(inv, n))
             add_open(w, j);
         if (j->state != RECORDED_FINISHED && j->state != RECORDED_FAILED)
             continue;
-        struct lane *lane = lane_of(w, j);
+        struct inventory_lane *lane = lane_of(w, j);
         lane->ended_at = mono_min(lane->ended_at, j->ended_at);
         inv->unreported.n_ended_since += j->ended_at > w->order->counted_at;
     }
@@ -347,7 +374,8 @@ static void walk_record(struct walk *w)
 
 void inventory_add_unreported(struct inventory *inv, const struct inventory_order *order)
 {
-    walk_record(&(struct walk){.inv = inv, .order = order, .share = 1, .n_left = HUGE_VAL});
+    walk_record(&(struct walk){
+        .inv = inv, .order = order, .share = 1, .n_left = HUGE_VAL, .trusts_passed = true});
 }
 
 /* Returns the number of jobs that it had. */
@@ -357,10 +385,10 @@ static double forget_waiting(struct inventory *inv)
     for (struct inventory_kind *k = inv->kinds; k < inv->kinds + inv->n_kinds; k++) {
         n += k->waiting;
         k->waiting = 0;
-        k->n_unreported = k->n_split = 0;
+        k->n_unreported = k->n_possible = k->n_weighed = k->n_valued = 0;
         k->last_place = 0;
         k->estimate_ms = k->own_ms;
-        k->oldest_at = MONO_NEVER;
+        k->oldest_at = k->expires_at = MONO_NEVER;
     }
     inv->piles[INVENTORY_HERE] = (struct inventory_pile){.oldest_at = MONO_NEVER};
     inv->oldest_at = MONO_NEVER;
@@ -368,30 +396,31 @@ static double forget_waiting(struct inventory *inv)
     return n;
 }
 
-static void sum_up_lanes(const struct walk *w)
+static void sum_up_lanes(struct inventory *inv, const struct inventory_order *order)
 {
     size_t n_with_work = 0;
-    for (const struct lane *l = w->lanes; l < w->lanes + w->n_lanes; l++)
+    FOR_EACH_LANE (l, inv)
         n_with_work += l->work_ms > 0;
-    bool is_known = !w->has_more_lanes && (!w->order->takes_turns || n_with_work <= 1);
-    for (struct inventory_kind *k = w->inv->kinds; k < w->inv->kinds + w->inv->n_kinds; k++) {
+    bool is_known = !inv->has_more_lanes && (!order->takes_turns || n_with_work <= 1);
+    for (struct inventory_kind *k = inv->kinds; k < inv->kinds + inv->n_kinds; k++) {
         double ms = -k->in_line_ms;
-        for (const struct lane *l = w->lanes; l < w->lanes + w->n_lanes; l++)
+        FOR_EACH_LANE (l, inv)
             ms += l->place <= k->last_place ? l->work_ms : 0;
         k->in_line_ms = is_known && k->last_place > 0 ? fmax(ms, 0) : -1;
     }
 }
 
-void inventory_line_up(struct inventory *inv, const struct inventory_order *order, double n_waiting,
-                       double most_left)
+void inventory_line_up(struct inventory *inv, const struct inventory_order *order,
+                       struct inventory_line line)
 {
     double n_queued = forget_waiting(inv) - inv->unreported.n_left;
-    struct walk w = {.inv = inv,
-                     .order = order,
-                     .share = n_queued > n_waiting ? n_waiting / n_queued : 1,
-                     .n_left = fmin(fmax(n_waiting - n_queued, 0), most_left)};
-    walk_record(&w);
-    sum_up_lanes(&w);
+    walk_record(&(struct walk){.inv = inv,
+                               .order = order,
+                               .share = n_queued > line.n_waiting ? line.n_waiting / n_queued : 1,
+                               .n_left = line.trusts_left ? fmax(line.n_waiting - n_queued, 0) : 0,
+                               .trusts_passed = line.trusts_passed});
+    inv->unreported.n_begun = fmax(n_queued - line.n_waiting, 0);
+    sum_up_lanes(inv, order);
     inv->piles[INVENTORY_HERE].demand = (struct demand){0};
 }
 

@@ -12,7 +12,7 @@
 #include "core/replica/demand.h"
 #include "core/waits/waits.h"
 
-enum { INVENTORY_KINDS = 512, INVENTORY_RUNNING = 100 };
+enum { INVENTORY_KINDS = 512, INVENTORY_RUNNING = 100, INVENTORY_LANES = 64 };
 
 #define INVENTORY_NO_LIMIT UINT32_MAX
 /* By then most reports of the jobs that ran at a moment have come. */
@@ -30,11 +30,14 @@ struct inventory_kind {
     double waiting; /* a fraction if it is an estimate */
     uint32_t running;
     uint32_t n_unreported; /* forwarded jobs, whether or not they still wait */
+    uint32_t n_possible;   /* those of them that may wait */
     mono_t oldest_at;      /* of the waiting jobs, or MONO_NEVER */
     double own_ms;         /* the mean duration; negative if it is not known */
-    /* The same, or the mean over the n_split waiting jobs whose value keys are known. */
+    /* The mean over n_weighed of the waiting jobs, of which n_valued have a value key with a duration of its own. */
     double estimate_ms;
-    uint32_t n_split;
+    uint32_t n_weighed, n_valued;
+    double n_samples,
+        spread; /* of its durations: their standard deviation is about `spread` times own_ms */
     /* These stand in while its duration is not known. */
     double least_ms; /* the age of its oldest running job */
     mono_t
@@ -48,7 +51,8 @@ struct inventory_kind {
 
     /* The work of its last waiting job and of all before that; negative unless inventory_line_up knows their order. */
     double in_line_ms;
-    int last_place; /* of that job */
+    int last_place;    /* of that job */
+    mono_t expires_at; /* the first of its waiting jobs that can, or MONO_NEVER */
 
     double work_ms; /* by which forecast_rank_kinds ranks it */
     struct inventory_figures figures;
@@ -89,9 +93,18 @@ struct inventory_order {
     mono_t counted_at; /* its ready jobs */
 };
 
+/* The jobs of one place in the work queue, which serves them in their order. Only inventory.c uses it. */
+struct inventory_lane {
+    int place;
+    mono_t ended_at; /* the first end of a job that a walk has met, or MONO_NEVER */
+    double work_ms;  /* of the waiting jobs that it has met */
+};
+
 /* The forwarded jobs without a report that have not been added as running. */
 struct inventory_unreported {
-    double n_left;        /* of them, which are known to have left the work queue */
+    double n_left;   /* of them, which are known to have left the work queue */
+    double n_passed; /* of those, by a job from behind them that has ended */
+    double n_begun;  /* of the others, which inventory_line_up cannot tell from the waiting ones */
     double n_ended_since; /* other jobs, whose reports have come since the count */
 };
 
@@ -120,6 +133,11 @@ struct inventory {
     uint32_t n_open_running;           /* the number of those bits */
 
     struct inventory_unreported unreported;
+    bool has_expired; /* jobs that RabbitMQ may or may not have dropped yet; they have no age */
+    struct inventory_lane
+        lanes[INVENTORY_LANES]; /* the last one also takes the jobs for which there is no room */
+    size_t n_lanes;
+    bool has_more_lanes;
     struct inventory_figures figures; /* of the whole queue */
 };
 
@@ -146,10 +164,16 @@ struct demand inventory_add_unseen(struct inventory *inv, enum inventory_place p
 /* For jobs that were forwarded to a work queue: adds those without a report as waiting, unless they have been added as running.
  * It replaces n_running by what the reports prove, which is the figure that replicas can add up. See demand_of_work_queue. */
 void inventory_add_unreported(struct inventory *inv, const struct inventory_order *order);
-/* Call it afterwards, if only `n_waiting` of those jobs wait. It corrects the kinds, and empties INVENTORY_HERE. The jobs that are known to
- * have left the work queue make up at most `most_left` of them. */
-void inventory_line_up(struct inventory *inv, const struct inventory_order *order, double n_waiting,
-                       double most_left);
+
+struct inventory_line {
+    double n_waiting; /* of the unreported jobs */
+    /* Whether those that have left the work queue may wait inside a worker, and whether they may although a later job has ended. */
+    bool trusts_left, trusts_passed;
+};
+
+/* Call it after inventory_add_unreported. It corrects the kinds, and empties INVENTORY_HERE. */
+void inventory_line_up(struct inventory *inv, const struct inventory_order *order,
+                       struct inventory_line line);
 
 /* The arrival of the oldest waiting job, as far as that is known, or MONO_NEVER. */
 mono_t inventory_oldest_at(const struct inventory *inv);

@@ -7,6 +7,7 @@
 struct tally_doubts {
     mono_t unwatched_until; /* a job that seems to have arrived by then may be older */
     double n_prefetched;    /* jobs that may wait inside the workers, and are not counted */
+    bool may_hide_older;    /* those may be older than the others */
     bool is_sorting;        /* jobs are on their way to the intake and back */
     bool is_uncounted;      /* RabbitMQ may have more */
 };

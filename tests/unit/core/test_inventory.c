@@ -216,7 +216,7 @@ static mono_t oldest_at(mono_t now)
 {
     waits_tick(w, 1, 0, now);
     (void)behind_work_queue(1, 1, now);
-    inventory_line_up(&inv, &order, 1, 0);
+    inventory_line_up(&inv, &order, (struct inventory_line){.n_waiting = 1});
     return inventory_oldest_at(&inv);
 }
 
@@ -329,8 +329,8 @@ static double pace(int period, int timed, double slots, uint32_t limit)
 START_TEST(the_pace_is_the_share_of_the_time_that_the_workers_spend_on_the_queue)
 {
     ck_assert_double_eq(pace(1, 10, 1, INVENTORY_NO_LIMIT), 1);
-    ck_assert_double_eq_tol(pace(3, 10, 1, INVENTORY_NO_LIMIT), 1.0 / 3, 0.05);
-    ck_assert_double_eq_tol(pace(1, 10, 2, INVENTORY_NO_LIMIT), 0.5, 0.05);
+    ck_assert_double_eq_tol(pace(3, 10, 1, INVENTORY_NO_LIMIT), 0.3, 0.05);
+    ck_assert_double_eq_tol(pace(1, 10, 2, INVENTORY_NO_LIMIT), 0.45, 0.05);
     ck_assert_double_eq(pace(1, 10, 2, 1), 1);
 }
 END_TEST
@@ -348,7 +348,7 @@ START_TEST(overtaken_jobs_count_as_the_workers_time)
     take(AT(100));
     add_waiting("long", 20);
     ck_assert_double_eq(pace_since(0, 1, false), 1);
-    ck_assert_double_eq_tol(pace_since(0, 2, false), 0.5, 0.01);
+    ck_assert_double_eq_tol(pace_since(0, 2, false), 0.45, 0.01);
     end();
 }
 END_TEST
@@ -357,7 +357,7 @@ END_TEST
 START_TEST(jobs_without_a_duration_show_the_pace_too)
 {
     ck_assert_double_eq(pace(1, 1, 1, INVENTORY_NO_LIMIT), 1);
-    ck_assert_double_eq_tol(pace(3, 1, 1, INVENTORY_NO_LIMIT), 1.0 / 3, 0.05);
+    ck_assert_double_eq_tol(pace(3, 1, 1, INVENTORY_NO_LIMIT), 0.3, 0.05);
 }
 END_TEST
 
@@ -397,7 +397,7 @@ START_TEST(the_time_without_workers_is_no_part_of_the_pace)
         waits_finished(w, (uint64_t)job, 1000, AT(job <= 5 ? job : job + 10));
     take(AT(20));
     add_waiting("job", 20);
-    ck_assert_double_eq(pace_since(0, 1, false), 0.5);
+    ck_assert_double_lt(pace_since(0, 1, false), 0.5);
     ck_assert_double_eq(pace_since(AT(15), 1, false), 1);
     end();
 }
@@ -413,10 +413,10 @@ START_TEST(workers_that_run_other_jobs_give_bounds)
     take(AT(10));
     add_waiting("job", 30);
     struct forecast_facts facts = with_slots(3);
-    facts.pace = pace_since(0, 3, true);
+    facts.pace = pace_since(0, 3, false);
     sum_up(facts);
-    EXPECT(inv.figures.done_in_ms, FIGURE_AT_MOST, 30000, FIGURE_SHARED_WORKERS);
-    facts.pace = pace_since(AT(9), 3, true);
+    EXPECT(inv.figures.done_in_ms, FIGURE_AT_MOST, 10000 + 1.2 * 20000, FIGURE_SHARED_WORKERS);
+    facts.pace = pace_since(0, 3, true);
     sum_up(facts);
     EXPECT(inv.figures.done_in_ms, FIGURE_AT_LEAST, 10000, FIGURE_SHARED_WORKERS);
     end();
@@ -447,7 +447,7 @@ static void line_up(double n_waiting, struct forecast_facts facts)
 {
     take(AT(100));
     inventory_add_unreported(&inv, &order);
-    inventory_line_up(&inv, &order, n_waiting, HUGE_VAL);
+    inventory_line_up(&inv, &order, (struct inventory_line){n_waiting, true, false});
     sum_up(facts);
 }
 
@@ -498,6 +498,58 @@ START_TEST(jobs_that_have_left_the_work_queue_wait_only_inside_a_worker)
     line_up(12, with_slots(1));
     EXPECT_RIGHT(figures_of("lost")->waiting, 2);
     EXPECT_RIGHT(inv.figures.oldest_ms, 20000);
+    waits_finished(w, 3, 1000, AT(99));
+    line_up(11, with_slots(1));
+    EXPECT_RIGHT(figures_of("lost")->waiting, 0);
+    end();
+}
+END_TEST
+
+START_TEST(a_small_kind_has_only_a_bound_if_its_jobs_may_have_just_begun)
+{
+    begin();
+    teach("export", 2000, 5);
+    teach("mail", 40, 5);
+    forward("export", 97, AT(90));
+    forward("mail", 3, AT(90));
+    line_up(97, with_slots(3));
+    EXPECT(figures_of("mail")->waiting, FIGURE_AT_MOST, 3, FIGURE_INSIDE_WORKERS);
+    EXPECT_RIGHT(figures_of("export")->waiting, 94);
+    end();
+}
+END_TEST
+
+START_TEST(a_backlog_may_be_done_sooner_if_its_jobs_can_expire_by_then)
+{
+    for (int life_s = 50; life_s <= 500; life_s *= 10) {
+        begin();
+        teach("job", 2000, 5);
+        struct waits_arrival a = {
+            .key = key_for("job"), .at = AT(90), .life_ms = 1000.0F * (float)life_s};
+        for (int i = 0; i < 30; i++)
+            waits_arrived(w, &a, AT(90));
+        line_up(30, with_slots(1));
+        EXPECT(inv.figures.done_in_ms, life_s == 50 ? FIGURE_AT_MOST : FIGURE_RIGHT, 60000,
+               life_s == 50 ? FIGURE_EXPIRING : FIGURE_NO_REASON);
+        end();
+    }
+}
+END_TEST
+
+START_TEST(a_few_jobs_of_a_kind_with_a_wide_spread_have_only_a_bound)
+{
+    begin();
+    for (int i = 0; i < 100; i++) {
+        teach("bill", 100, 3);
+        teach("bill", 10000, 1);
+    }
+    take(AT(100));
+    add_waiting("bill", 4);
+    sum_up(with_slots(1));
+    ck_assert(inv.figures.done_in_ms.is == FIGURE_AT_MOST && inv.figures.done_in_ms.value > 20200);
+    add_waiting("bill", 1000);
+    sum_up(with_slots(1));
+    ck_assert_int_eq(inv.figures.done_in_ms.is, FIGURE_RIGHT);
     end();
 }
 END_TEST
@@ -596,6 +648,9 @@ Suite *suite(void)
         the_time_without_workers_is_no_part_of_the_pace,
         workers_that_run_other_jobs_give_bounds,
         running_jobs_delay_the_waiting_ones,
+        a_few_jobs_of_a_kind_with_a_wide_spread_have_only_a_bound,
+        a_small_kind_has_only_a_bound_if_its_jobs_may_have_just_begun,
+        a_backlog_may_be_done_sooner_if_its_jobs_can_expire_by_then,
         a_kind_is_done_when_its_last_job_has_had_its_turn,
         jobs_that_have_left_the_work_queue_wait_only_inside_a_worker,
         jobs_of_unseen_kinds_are_mean_ones_only_if_something_shows_that,
