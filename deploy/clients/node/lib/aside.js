@@ -63,7 +63,7 @@ class Aside {
       this.#repeats = 0;
       return undefined;
     }
-    this.#repeats = this.#hasHadTurn(place) ? this.#repeats + 1 : 0;
+    this.#repeats = this.#hasHadTurn(place) && !returns ? this.#repeats + 1 : 0;
     if (this.#repeats === MAX_REPEATS) this.#turns = [];
     if (!fields.redelivered) return undefined;
     return { tag: fields.deliveryTag, consumer: fields.consumerTag, place, arrivedAt: now, isCounted: Boolean(returns) };

@@ -73,12 +73,13 @@ class Aside:
             self._note_turn(place)
             self._n_repeats = 0
             return None
-        self._n_repeats = self._n_repeats + 1 if self._has_had_turn(place) else 0
+        is_counted = bool(headers.get("x-delivery-count"))
+        self._n_repeats = self._n_repeats + 1 if self._has_had_turn(place) and not is_counted else 0
         if self._n_repeats == _MAX_REPEATS:
             self._turns.clear()
         if not delivery.is_redelivered:
             return None
-        return Candidate(delivery.tag, delivery.twin_tag, place, now, bool(headers.get("x-delivery-count")))
+        return Candidate(delivery.tag, delivery.twin_tag, place, now, is_counted)
 
     def admits(self, job: Candidate) -> bool:
         return len(self) < MAX_JOBS and not self._has_had_turn(job.place)

@@ -70,7 +70,7 @@ final class Aside {
             repeats = 0;
             return null;
         }
-        repeats = hasHadTurn(place) ? repeats + 1 : 0;
+        repeats = hasHadTurn(place) && !facts.counted ? repeats + 1 : 0;
         if (repeats == MAX_REPEATS) {
             turns.clear();
         }
