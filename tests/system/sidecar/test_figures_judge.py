@@ -126,7 +126,11 @@ def gain_is_compared_with_the_control() -> None:
 def a_slow_control_keeps_its_order_at_the_other_pace() -> None:
     slow = [Entry(entry.job, 0, [Attempt(5 + 2 * entry.began_at, 5 + 2 * entry.ended_at, True)])
             for entry in _entries(["export", "mail", "mail"])]
-    equal([round(entry.ended_at, 3) for entry in pace.at_pace_of(_entries(["mail", "mail", "export"]), slow)], [9, 10, 11])
+    slow[2].sent_at = slow[0].ended_at
+    for have_callers, sent_at in (False, 0), (True, 9):
+        paced = pace.at_pace_of(_entries(["mail", "mail", "export"]), slow, have_callers)
+        equal([round(entry.ended_at, 3) for entry in paced], [9, 10, 11])
+        equal(round(paced[2].sent_at, 3), sent_at)
 
 
 def gain_may_decline_only_if_callers_wait_or_after_an_event() -> None:

@@ -30,6 +30,10 @@ class Job(typing.NamedTuple):
         return self.kind == "broken"
 
     @property
+    def is_of_warm_up(self) -> bool:
+        return self.name.startswith("w")
+
+    @property
     def is_slow_part(self) -> bool:
         return self.customer == "acme"
 

@@ -34,9 +34,7 @@ class Latencies:
         self._record, self._comparison, self._lag_s, self._left_by = record, comparison, truths.lag_s, truths.left_by
         self._horizons = answer.asked_at - comparison.age_s - self._lag_s, answer.answered_at - comparison.age_s
         self._events = record.events_before(answer.answered_at)
-        controls = [record.control]
-        if record.scenario.producers != "waiting":
-            controls.append(at_pace_of(record.own, record.control))
+        controls = record.control, at_pace_of(record.own, record.control, have_callers=record.scenario.producers == "waiting")
         self._readings = [(horizon, sample, self._counterparts(sample, control, horizon)) for horizon in self._horizons
                           for sample in self._samples(horizon) if sample for control in controls]
 

@@ -27,14 +27,20 @@ def _interpolate(xs: list[float], ys: list[float], x: float) -> float:
     return ys[after - 1] + (ys[after] - ys[after - 1]) * (x - xs[after - 1]) / (xs[after] - xs[after - 1])
 
 
-def at_pace_of(model: list[Entry], entries: list[Entry]) -> list[Entry]:
-    """Both runs must have the same jobs, in the same order of sending."""
+def at_pace_of(model: list[Entry], entries: list[Entry], have_callers: bool) -> list[Entry]:
+    """A job is sent when the model has sent it. But a caller sends when another job ends, so that time moves like the ends."""
     (times, progress), (model_times, model_progress) = _progress(entries), _progress(model)
+    sent_in_model = {entry.job.name: entry.sent_at for entry in model}
 
-    def moved(entry: Entry, sent_at: float) -> Entry:
+    def moved(moment: float) -> float:
+        done = _interpolate(times, progress, moment) - 1e-6  # so that rounding cannot move an end behind a pause
+        return _interpolate(model_progress, model_times, done)
+
+    def paced(entry: Entry) -> Entry:
+        job = entry.job
+        sent_at = moved(entry.sent_at) if have_callers and not job.is_of_warm_up else sent_in_model[job.name]
         if not entry.has_run:
-            return Entry(entry.job, sent_at)
-        done = _interpolate(times, progress, entry.ended_at) - 1e-6  # so that rounding cannot move an end behind a pause
-        ended_at = max(_interpolate(model_progress, model_times, done), sent_at + entry.job.seconds)
-        return Entry(entry.job, sent_at, [Attempt(ended_at - entry.job.seconds, ended_at, is_whole=True)])
-    return [moved(entry, twin.sent_at) for entry, twin in zip(entries, model, strict=True)]
+            return Entry(job, sent_at)
+        ended_at = max(moved(entry.ended_at), sent_at + job.seconds)
+        return Entry(job, sent_at, [Attempt(ended_at - job.seconds, ended_at, is_whole=True)])
+    return list(map(paced, entries[:len(model)]))
