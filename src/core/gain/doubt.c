@@ -111,6 +111,23 @@ static bool follow_ends(const struct arrivals *a)
     return n_near >= GAIN_LEAST_JOBS && doubt_is_many(n_near, t->n) && 2 * n_near >= n_queued;
 }
 
+/* Callers that need a moment for their next job miss the ends, but each of their jobs still replaces one that has ended. By chance, about
+ * one arrival in ten finds as many jobs as the two before it. */
+static bool replace_ended_jobs(const struct arrivals *a)
+{
+    const struct timeline *t = a->timeline;
+    size_t n_queued = 0, n_same = 0;
+    for (size_t i = 2; i < t->n; i++) {
+        const struct timeline_job *j = &t->jobs[i];
+        size_t n = a->n_found[i];
+        if (n < a->n_workers || j->n_senders > 0 || !j->is_compared)
+            continue;
+        n_queued++;
+        n_same += n == a->n_found[i - 1] && n == a->n_found[i - 2] && !is_periodic(j);
+    }
+    return n_same >= GAIN_LEAST_JOBS && doubt_is_many(n_same, t->n) && 3 * n_same >= n_queued;
+}
+
 static int find_waiting_callers(const struct timeline *t, unsigned n_workers, bool *out)
 {
     struct arrivals a = {t, n_workers, calloc(t->n, sizeof *a.ends),
@@ -125,7 +142,7 @@ static int find_waiting_callers(const struct timeline *t, unsigned n_workers, bo
                 n_ended++;
             a.n_found[i] = i - n_ended;
         }
-        *out = keep_the_size(&a) || follow_ends(&a);
+        *out = keep_the_size(&a) || follow_ends(&a) || replace_ended_jobs(&a);
     }
     free(a.ends);
     free(a.n_found);

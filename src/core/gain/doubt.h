@@ -9,7 +9,7 @@
  *   unseen work      A third of the latency was spent waiting for slots that ran no recorded job (slots.h).
  *   senders unseen   A fifth of the jobs are steps of workflows that the replay cannot place (workflows.h).
  *   unfinished       A fifth of the jobs are steps of workflows, and a fifth have not finished.
- *   callers wait     The backlog has kept its size while all its jobs were replaced, or most arrivals coincide with another job's end.
+ *   callers wait     The backlog has kept its size while all its jobs were replaced, or many arrivals follow another job's end.
  */
 #ifndef HARBINGER_CORE_GAIN_DOUBT_H
 #define HARBINGER_CORE_GAIN_DOUBT_H
