@@ -150,6 +150,7 @@ void sidecar_measure(const struct queue *q, struct meter_facts *out, mono_t now)
     out->fleet = crew_fleet(s->crew, q->meter.fleet);
     out->may_own_slots = !crew_is_celery(s->crew, !q->meter.may_own_slots);
     out->is_uncounted = !work.depth_known || queue_is_unanswered(q);
+    out->is_deserted = work.obstacle == FORWARD_NO_WORKERS;
     out->n_inherited = s->decision.pass.n_inherited;
     measure_crew(s, &work, out);
     out->shares_time = crew_shares_time(s->crew, q->meter.shares_time);

@@ -152,7 +152,8 @@ static int find_waiting_callers(const struct timeline *t, unsigned n_workers, bo
 /* ---- all of them ---- */
 
 #define UNSEEN_SHARE 0.33
-enum { MISSED_ONE_IN = 10 };
+/* The jobs that an ordered queue leaves waiting are its longest, so a few of them delay many others. */
+enum { MISSED_ONE_IN = 40 };
 
 /* The record lacks the jobs that unfinished workflows have yet to send, and the other order may have run those already. */
 static enum gain_doubt first_doubt(const struct replay_input *in, const struct gain_options *o,

@@ -3,7 +3,7 @@
  * is in doubt if another order would change one of those, or would change which jobs run at all. The first of these reasons is given:
  *
  *   expiring         A twentieth of the jobs have expired, or would in one of the orders.
- *   missed backlog   A tenth as many jobs have waited through a restart, an outage of RabbitMQ or a return to shadow mode.
+ *   missed backlog   A fortieth as many jobs have waited through a restart, an outage of RabbitMQ or of all workers, or a return to shadow mode.
  *   durations unseen A fifth of the jobs still wait, and none of their like has finished.
  *   rate limited     Much of the wait is that of jobs which have started with pauses between them.
  *   unseen work      A third of the latency was spent waiting for slots that ran no recorded job (slots.h).
