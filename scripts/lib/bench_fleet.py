@@ -105,8 +105,8 @@ def started_daemon(names: list[str]) -> Iterator[harness.Daemon]:
 def started_workers(names: list[str], workers: int, has_package: bool) -> Iterator["subprocess.Popen[str]"]:
     modules = harness.node_modules("deploy/examples/node", "node") / "node_modules"
     package = ["--require", str(ROOT / "deploy/clients/node/register.js")] if has_package else []
-    command = ["/usr/bin/node", *package, str(ROOT / "scripts/lib/bench_fleet_workers.js"), harness.AMQP, PREFIX, str(len(names)),
-               str(workers)]
+    command = [harness.nodejs(), *package, str(ROOT / "scripts/lib/bench_fleet_workers.js"), harness.AMQP, PREFIX,
+               str(len(names)), str(workers)]
     env = {**os.environ, "NODE_PATH": str(modules), "HARBINGER_WORKER_QUEUES": ",".join(names)}
     with subprocess.Popen(command, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
         try:

@@ -94,7 +94,7 @@ class Site(contextlib.ExitStack):
         variables = {} if self.is_proxy else self._copy_package(program)
         shutil.copytree(HERE / "upgraded", self.folder, dirs_exist_ok=True)
         (self.folder / "started").touch()
-        command = ["/usr/bin/node" if program.endswith(".mjs") else sys.executable, program, uri, INTAKE]
+        command = [harness.nodejs() if program.endswith(".mjs") else sys.executable, program, uri, INTAKE]
         self.worker = self.enter_context(subprocess.Popen(command, cwd=self.folder, env={**os.environ, **variables},
                                                           stdout=sys.stderr, start_new_session=True))
         self.callback(self._kill_worker)

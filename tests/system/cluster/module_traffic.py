@@ -75,7 +75,7 @@ async function serve(connection) {
 def _program(module):
     """The command, and the folder in which it finds its libraries."""
     if module == "node":
-        return ["/usr/bin/node", "-e", NODE], harness.node_modules("deploy/examples/node", "node")
+        return [harness.nodejs(), "-e", NODE], harness.node_modules("deploy/examples/node", "node")
     return ["/usr/bin/python3", "-B", "-W", "ignore", "-c", {"pika": PIKA, "celery": CELERY}[module]], None
 
 

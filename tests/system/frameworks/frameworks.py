@@ -115,7 +115,7 @@ def go_program():
 
 
 def _nestjs():
-    return _with_roles("/usr/bin/node", harness.node_modules("tests/system/frameworks/nestjs", "nestjs") / "app.js")
+    return _with_roles(harness.nodejs(), harness.node_modules("tests/system/frameworks/nestjs", "nestjs") / "app.js")
 
 
 FRAMEWORKS = (

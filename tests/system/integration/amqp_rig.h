@@ -12,7 +12,6 @@
 
 #include <event2/event.h>
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

@@ -11,7 +11,7 @@ def _through(v, to, source):
     if harness.rabbitmq_major() < 4:
         raise harness.Skip("RabbitMQ speaks AMQP 1.0 without a plugin from 4.0 on")
     folder = harness.node_modules("tests/system/integration/amqp10", "amqp10")
-    command = ["/usr/bin/node", str(folder / "main.js"), str(harness.amqp_port()), v.name, to, source]
+    command = [harness.nodejs(), str(folder / "main.js"), str(harness.amqp_port()), v.name, to, source]
     return json.loads(subprocess.run(command, stdout=subprocess.PIPE, text=True, timeout=60, check=True).stdout)
 
 

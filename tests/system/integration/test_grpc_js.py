@@ -14,7 +14,7 @@ def main():
     folder = harness.node_modules("tests/system/integration/grpc_js", "grpc_js")
     environment = {**os.environ, "HARBINGER_RPC_SERVER": SERVER, "HARBINGER_PROTO": str(harness.ROOT / "src/io/grpc")}
     sys.stderr.flush()
-    os.execve("/usr/bin/node", ["node", str(folder / "main.js"), *sys.argv[1:]], environment)
+    os.execve(harness.nodejs(), ["node", str(folder / "main.js"), *sys.argv[1:]], environment)
 
 
 if __name__ == "__main__":

@@ -61,7 +61,7 @@ def python_worker_teaches_the_daemon():
 
 def node_worker_teaches_the_daemon():
     folder = harness.node_modules("deploy/examples/node", "node")
-    _teaches_the_daemon_two_kinds_of_jobs(["/usr/bin/node", str(folder / "worker.mjs")])
+    _teaches_the_daemon_two_kinds_of_jobs([harness.nodejs(), str(folder / "worker.mjs")])
 
 
 def c_worker_teaches_the_daemon():

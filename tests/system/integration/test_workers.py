@@ -25,7 +25,7 @@ def _python():
 
 
 def _node():
-    return ["/usr/bin/node", str(harness.node_modules("deploy/examples/node", "node") / "worker.mjs")]
+    return [harness.nodejs(), str(harness.node_modules("deploy/examples/node", "node") / "worker.mjs")]
 
 
 def _c():

@@ -51,7 +51,7 @@ def celery(folder):
 def _amqplib(folder):
     shutil.copytree(harness.node_modules("deploy/examples/node", "node") / "node_modules", folder / "node_modules")
     shutil.copytree(CLIENTS / "node", folder / "node_modules/harbinger-worker", ignore=shutil.ignore_patterns("node_modules"))
-    node, puppet = ["env", f"--chdir={folder}", "/usr/bin/node"], shutil.copy(PUPPETS / "amqplib_puppet.js", folder)
+    node, puppet = ["env", f"--chdir={folder}", harness.nodejs()], shutil.copy(PUPPETS / "amqplib_puppet.js", folder)
     return Driver([*node, puppet], [*node, "--require", "harbinger-worker/register", puppet], has_transactions=False)
 
 

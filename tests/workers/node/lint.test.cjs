@@ -16,7 +16,7 @@ test('eslint accepts the package and its tests', () => {
   check('eslint', '--max-warnings=0', `--config=${__dirname}/eslint.config.cjs`, PACKAGE, __dirname);
 });
 
-test("tsc accepts the package's types, with the API of Node 18", () => {
-  check('tsc', '--allowJs', '--checkJs', '--noEmit', '--strict', '--target', 'es2022', '--lib', 'es2022', '--module', 'node16',
+test("tsc accepts the package's types, with the API of Node 26", () => {
+  check('tsc', '--allowJs', '--checkJs', '--noEmit', '--strict', '--target', 'es2025', '--lib', 'es2025', '--module', 'nodenext',
     '--typeRoots', `${process.env.NODE_PATH}/@types`, '--types', 'node', `${PACKAGE}/index.js`, `${PACKAGE}/register.js`);
 });

@@ -23,7 +23,7 @@ const ES_MODULE = "import { connect } from 'amqplib';";
 const root = fs.mkdtempSync(path.join(os.tmpdir(), 'harbinger-node.'));
 const app = `${root}/app`;
 process.on('exit', () => fs.rmSync(root, { recursive: true }));
-execFileSync('/usr/bin/npm', ['install', '--offline', '--install-links', '--no-audit', '--prefix', root,
+execFileSync(`${__dirname}/../../../scripts/lib/npm`, ['install', '--offline', '--install-links', '--no-audit', '--prefix', root,
   path.join(__dirname, '../../../deploy/clients/node')]);
 copyAmqplib('amqplib');
 

@@ -148,4 +148,4 @@ class Aside {
   }
 }
 
-module.exports = { Aside };
+exports.Aside = Aside;

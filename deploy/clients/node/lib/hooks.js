@@ -138,4 +138,4 @@ function installHooks(settings) {
   watchSockets(tls, 'secureConnect', settings);
 }
 
-module.exports = { installHooks };
+exports.installHooks = installHooks;

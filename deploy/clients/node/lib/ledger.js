@@ -383,4 +383,4 @@ class Ledger {
   }
 }
 
-module.exports = { Ledger };
+exports.Ledger = Ledger;

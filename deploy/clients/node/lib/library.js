@@ -128,4 +128,9 @@ async function openChannel(library, connection, onError) {
   return channel;
 }
 
-module.exports = { cancelsOnTimeout, findManifests, isOpen, loadLibrary, openChannel, writeBuffered };
+exports.cancelsOnTimeout = cancelsOnTimeout;
+exports.findManifests = findManifests;
+exports.isOpen = isOpen;
+exports.loadLibrary = loadLibrary;
+exports.openChannel = openChannel;
+exports.writeBuffered = writeBuffered;

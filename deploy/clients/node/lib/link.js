@@ -154,4 +154,4 @@ class Link extends EventEmitter {
   }
 }
 
-module.exports = { Link };
+exports.Link = Link;

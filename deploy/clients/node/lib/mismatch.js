@@ -30,4 +30,4 @@ function noteConsumer(queue, settings) {
   queues.add(queue);
 }
 
-module.exports = { noteConsumer };
+exports.noteConsumer = noteConsumer;

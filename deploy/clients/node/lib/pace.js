@@ -109,4 +109,5 @@ class Pace {
   }
 }
 
-module.exports = { Pace, Trip };
+exports.Pace = Pace;
+exports.Trip = Trip;

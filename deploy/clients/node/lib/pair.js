@@ -242,4 +242,6 @@ class Pair {
   }
 }
 
-module.exports = { GLOBAL_PREFETCH, Pair, limited };
+exports.GLOBAL_PREFETCH = GLOBAL_PREFETCH;
+exports.Pair = Pair;
+exports.limited = limited;

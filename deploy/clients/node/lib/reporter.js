@@ -215,4 +215,4 @@ class Reporter {
   }
 }
 
-module.exports = { Reporter };
+exports.Reporter = Reporter;

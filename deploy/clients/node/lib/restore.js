@@ -209,4 +209,6 @@ function restoreReturned(message, route) {
   restoreDeaths(message, route);
 }
 
-module.exports = { isDead, restoreForwarded, restoreReturned };
+exports.isDead = isDead;
+exports.restoreForwarded = restoreForwarded;
+exports.restoreReturned = restoreReturned;

@@ -53,4 +53,4 @@ class Returns {
   }
 }
 
-module.exports = { Returns };
+exports.Returns = Returns;

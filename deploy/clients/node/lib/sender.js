@@ -134,4 +134,5 @@ class Sender {
   }
 }
 
-module.exports = { Sender, before };
+exports.Sender = Sender;
+exports.before = before;

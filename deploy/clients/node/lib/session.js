@@ -101,4 +101,4 @@ class Session {
   }
 }
 
-module.exports = { Session };
+exports.Session = Session;

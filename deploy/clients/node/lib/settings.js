@@ -96,4 +96,4 @@ function parseSettings(options, environment) {
   return { workQueues: read('queues', parseQueues), prefetch: read('prefetch', parsePrefetch), reports: read('reports', parseReports) };
 }
 
-module.exports = { parseSettings };
+exports.parseSettings = parseSettings;

@@ -120,4 +120,4 @@ class Status {
   }
 }
 
-module.exports = { Status };
+exports.Status = Status;

@@ -327,4 +327,4 @@ class ChannelTap {
   }
 }
 
-module.exports = { ChannelTap };
+exports.ChannelTap = ChannelTap;

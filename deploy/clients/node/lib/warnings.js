@@ -25,4 +25,6 @@ function warnUnordered(queues, reason) {
 /** The listener or callback for a failure that is noticed elsewhere. */
 function ignore() {}
 
-module.exports = { ignore, warnOnce, warnUnordered };
+exports.ignore = ignore;
+exports.warnOnce = warnOnce;
+exports.warnUnordered = warnUnordered;
