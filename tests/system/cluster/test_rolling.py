@@ -105,7 +105,8 @@ class System:
             if not all(worker.holds_a_job() for worker in queue.workers) or not all(one["ready"] for one in summaries):
                 return False
             return queue.spec.backend == "sidecar" or (
-                not any(one["passed_through"] for one in summaries) and any(one["waiting"] or one["backlog"] for one in summaries))
+                not any(one["passed_through"] for one in summaries)
+                and any(one["waiting"] or one["backlog"] for one in summaries))
         summaries = self.summaries()
         return [queue for queue in self.queues if not is_loaded(queue, summaries[queue.name])]
 

@@ -158,7 +158,8 @@ def after_a_restart_the_age_and_the_finish_are_lower_bounds():
         equal(_marks(jobs(daemon)), dict.fromkeys(["oldest_ms", "waiting_work_ms", "done_in_ms"], ("at_least", "unseen_jobs")))
         assert jobs(daemon)["done_in_ms"] <= 11 * 30000, jobs(daemon)
         equal(daemon.metrics()['harbinger_inexact{metric="harbinger_oldest_wait_seconds",is="at_least",reason="unseen_jobs"}'], 1)
-        assert re.search(r"done in >.*^  jobs wait whose kinds this daemon has not seen$", printed(daemon), re.M | re.S), printed(daemon)
+        text = printed(daemon)
+        assert re.search(r"done in >.*^  jobs wait whose kinds this daemon has not seen$", text, re.M | re.S), text
 
 
 def a_backlog_that_cannot_be_sorted_is_done_in_its_present_order():
@@ -181,8 +182,9 @@ def slots_that_run_another_queues_jobs_are_busy_and_prefetched_jobs_wait():
         _consume(group, 3)
         group.publish(12, "short")
         entries = [{"queue": JOBS, "slots": 3, "prefetch": 3, "busy": 1}, {"queue": "other", "slots": 3, "busy": 2}]
-        wait_until(lambda: _tell(group, "w", entries) or (jobs(daemon)["slots"], jobs(daemon)["waiting_jobs"], daemon.status()["backlog"])
-                   == (3, 11, 9), what=lambda: jobs(daemon))
+        wait_until(lambda: _tell(group, "w", entries)
+                   or (jobs(daemon)["slots"], jobs(daemon)["waiting_jobs"], daemon.status()["backlog"]) == (3, 11, 9),
+                   what=lambda: jobs(daemon))
         now = jobs(daemon)
         equal((now["running_jobs"], now["busy_slots"], _marks(now)["done_in_ms"]), (1, 3, ("at_least", "shared_workers")))
         assert "Worker slots: 3 of 3 busy" in printed(daemon), printed(daemon)

@@ -52,8 +52,8 @@ def jobs_with_an_expiration_that_have_waited_for_a_worker_are_left_to_rabbitmq(s
     stage.publish(["brief"], expiration="60000")
     worker.take().ack()
     worker.close()
-    wait_until(lambda: stage.daemon.status()["hold"]["obstacle"] == "idle" and stage.daemon.status()["hold"]["state"] == "passing",
-               what=stage.daemon.log)
+    wait_until(lambda: stage.daemon.status()["hold"]["obstacle"] == "idle"
+               and stage.daemon.status()["hold"]["state"] == "passing", what=stage.daemon.log)
     stage.publish(STALE, expiration="3600000")
     time.sleep(4)  # The backlog must be older than a twentieth of the first job's life.
     worker = stage.worker()

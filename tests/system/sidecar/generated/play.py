@@ -350,7 +350,7 @@ class Run(Broker):
             self.replace_worker()
 
     def begin(self):
-        """A new work queue must be fit for use, unless the rules forbid forwarding, or a policy applies to it and not to the intake."""
+        """A new work queue must be fit for use, unless the rules forbid forwarding, or it has a policy that the intake lacks."""
         self.declare()
         self.loop.begin()
         if not self.is_plain:
