@@ -1,8 +1,9 @@
-"""hide_packages.py MIRROR BUILD-DIR PACKAGE...: marks the files that a minimal Debian with only these packages would lack.
+"""hide_packages.py MIRROR BUILD-DIR COMPILER PACKAGE...: marks the files that a minimal Debian with these packages would lack.
 
 Such a system has Debian's required packages, the named ones, and whatever they depend on. For each other file or folder in /usr,
 /opt, ~/.local and scripts/lib/cache-folder, MIRROR gets an empty file of the same path.
-tests/lib/hidefiles.c reads these markers. The checkout, BUILD-DIR and the temporary folder stay visible wherever they are.
+tests/lib/hidefiles.c reads these markers. The checkout, BUILD-DIR, the compiler and the temporary folder
+stay visible wherever they are.
 
 The exit status is 1 if a package is not installed, or if the build has included a header that is now hidden.
 """
@@ -93,10 +94,14 @@ def hidden_headers(build: str, hidden: set[str]) -> list[str]:
 
 
 def main(arguments: list[str]) -> None:
-    if len(arguments) < 3:
+    if len(arguments) < 4:
         sys.exit(__doc__)
-    mirror, build, *packages = arguments
+    mirror, build, compiler, *packages = arguments
     kept = {resolve(folder) for folder in (str(ROOT), build, mirror, tempfile.gettempdir())}
+    if compiler.startswith("/usr/bin/"):
+        packages.append(os.path.basename(compiler))
+    else:  # a GCC from elsewhere has its own headers in PREFIX/lib/gcc/TARGET/VERSION/include
+        kept |= {compiler, str(pathlib.Path(resolve(*output(compiler, "-print-file-name=include"))).parents[4])}
     visible = files_of(minimal_system(packages)) | kept | {str(path) for folder in kept for path in pathlib.Path(folder).parents}
     trees = ["/usr", "/opt", os.path.expanduser("~/.local"), *output(str(ROOT / "scripts/lib/cache-folder"))]
     hidden: set[str] = set()

@@ -21,8 +21,8 @@ def lines(program, inputs):
     with tempfile.TemporaryDirectory() as name:
         raw, counts = pathlib.Path(name, "raw"), pathlib.Path(name, "counts")
         subprocess.run([program, inputs], check=True, env={**os.environ, "LLVM_PROFILE_FILE": str(raw)})
-        subprocess.run(["llvm-profdata", "merge", "-o", counts, raw], check=True)
-        text = subprocess.run(["llvm-cov", "export", "-summary-only", f"-instr-profile={counts}", program], check=True,
+        subprocess.run(["llvm-profdata-22", "merge", "-o", counts, raw], check=True)
+        text = subprocess.run(["llvm-cov-22", "export", "-summary-only", f"-instr-profile={counts}", program], check=True,
                               stdout=subprocess.PIPE).stdout
     return {file["filename"].split("/src/")[-1]: file["summary"]["lines"]["percent"]
             for file in json.loads(text)["data"][0]["files"]}

@@ -2,8 +2,6 @@
 
 #include "base/err.h"
 
-#include <stdbool.h>
-
 #define US_PER_S INT64_C(1000000)
 
 static bool is_digit(char c)

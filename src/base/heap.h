@@ -5,7 +5,6 @@
 #ifndef HARBINGER_BASE_HEAP_H
 #define HARBINGER_BASE_HEAP_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct heap_node {

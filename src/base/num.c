@@ -4,6 +4,7 @@
 
 #include <inttypes.h>
 #include <math.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -57,8 +58,7 @@ int num_parse_u64(const char *text, size_t n, uint64_t *out)
     for (size_t i = 0; i < n; i++) {
         if (text[i] < '0' || text[i] > '9')
             return ERR_INVALID;
-        if (__builtin_mul_overflow(v, (uint64_t)10, &v) ||
-            __builtin_add_overflow(v, (uint64_t)(text[i] - '0'), &v))
+        if (ckd_mul(&v, v, 10) || ckd_add(&v, v, text[i] - '0'))
             return ERR_INVALID;
     }
     *out = v;
@@ -129,7 +129,7 @@ int num_parse_size(const char *text, size_t n, uint64_t *out_bytes)
     }
     const struct num_unit *u =
         unit_find(size_units, ARRAY_SIZE(size_units), text + digits, n - digits);
-    if (u == NULL || __builtin_mul_overflow(v, u->factor, &v))
+    if (u == NULL || ckd_mul(&v, v, u->factor))
         return ERR_INVALID;
     *out_bytes = v;
     return 0;

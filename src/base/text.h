@@ -3,7 +3,6 @@
 #ifndef HARBINGER_BASE_TEXT_H
 #define HARBINGER_BASE_TEXT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <string.h>
 

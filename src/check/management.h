@@ -11,7 +11,6 @@
 #include "config/conf.h"
 
 #include <jansson.h>
-#include <stdbool.h>
 
 struct event_base;
 struct management;

@@ -14,7 +14,6 @@
 #include "io/amqp/queue_facts.h"
 
 #include <jansson.h>
-#include <stdbool.h>
 
 /* It holds a reference to each JSON value. All zero when nothing is known. */
 struct settings {

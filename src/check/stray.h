@@ -9,7 +9,6 @@
 #define HARBINGER_CHECK_STRAY_H
 
 #include <jansson.h>
-#include <stdbool.h>
 
 /* The words share a replica's answer with the obstacle's fix, so they name one stray, and count the others. */
 enum { STRAY_WORDS_BYTES = 288 };

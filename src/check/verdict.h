@@ -17,7 +17,6 @@
 #include "base/compiler.h"
 
 #include <jansson.h>
-#include <stdbool.h>
 
 /* The arrays belong to the verdict. */
 struct verdict {

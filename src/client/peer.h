@@ -15,7 +15,6 @@
 #include <harbinger/client.h>
 
 #include <protobuf-c/protobuf-c.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 struct peer;

@@ -45,7 +45,6 @@
 #include "io/amqp/queue_facts.h"
 #include "io/amqp/props.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* What the rules of the work queue follow from. All of it is borrowed. */

@@ -9,7 +9,6 @@
 #include "base/log.h"
 #include "base/mono.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define LOGFILE_BURST  20

@@ -14,7 +14,6 @@
 
 #include <getopt.h>
 #include <limits.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -191,7 +190,7 @@ static struct takeover_plan plan_takeover(const struct arguments *a,
                                           char *out[MAX_SUCCESSOR_ARGUMENTS])
 {
     static char config[] = "--config", set[] = "--set", fd[] = "--takeover-fd=3";
-    _Static_assert(SPAWN_FD == 3, "the argument names it");
+    static_assert(SPAWN_FD == 3, "the argument names it");
     size_t n = 0;
     out[n++] = a->name;
     if (a->config != NULL) {

@@ -2,8 +2,6 @@
 
 #include "base/num.h"
 
-#include <stdbool.h>
-
 /* What an idle queue wants, so that its first jobs need not wait for the next round. */
 #define LEAST_WISH (UINT64_C(256) << 10)
 

@@ -1,6 +1,5 @@
 #include "daemon/named_log.h"
 
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 

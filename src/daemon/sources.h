@@ -14,8 +14,6 @@
 
 #include "config/conf.h"
 
-#include <stdbool.h>
-
 #define SOURCES_LOCAL_PATH "./harbinger.yaml"
 
 /* Whether SOURCES_LOCAL_PATH exists and meets those conditions. */

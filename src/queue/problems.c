@@ -6,7 +6,7 @@
 #include <string.h>
 
 #define BIT(id) (UINT32_C(1) << PROBLEM_##id)
-_Static_assert(PROBLEM_IDS <= 32, "`hides` has a bit for each id");
+static_assert(PROBLEM_IDS <= 32, "`hides` has a bit for each id");
 
 /* The verdict on health has no log events of its own. */
 #define HEALTH .is_advice = true, .is_only_logged_here = true

@@ -10,7 +10,6 @@
 
 #include "base/log.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The most urgent comes first. */

@@ -27,7 +27,6 @@
 #include "base/mono.h"
 #include "io/amqp/queue_facts.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* After so long without a moved job, the daemon uses some of the producers' headroom. */

@@ -10,8 +10,6 @@
 
 #include "base/compiler.h"
 
-#include <stdbool.h>
-
 struct crash_mark {
     char *path;     /* NULL without a snapshot */
     bool was_found; /* at the start */

@@ -23,7 +23,7 @@ enum { PREFETCH = 100, QUEUE_MAX_BYTES = 16 << 20 };
 static const char *const all_keys[] = {
     RUNTIMES_KEY_BATCH, "task.succeeded", "task.started", "task.failed", "task.retried",
     "task.rejected",    "task.revoked",   KEY_HEARTBEAT,  KEY_OFFLINE,   NULL};
-_Static_assert(sizeof all_keys <= sizeof((struct inbox_options *)0)->keys, "the inbox has room");
+static_assert(sizeof all_keys <= sizeof((struct inbox_options *)0)->keys, "the inbox has room");
 
 struct event_inbox {
     struct list node;

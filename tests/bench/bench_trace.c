@@ -10,7 +10,6 @@
 #include "lab/trace/set.h"
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

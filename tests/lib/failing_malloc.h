@@ -7,7 +7,6 @@
 #ifndef HARBINGER_TESTS_FAILING_MALLOC_H
 #define HARBINGER_TESTS_FAILING_MALLOC_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 static long countdown = -1; /* that many allocations succeed, then one fails; -1: none fails */

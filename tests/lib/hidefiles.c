@@ -11,7 +11,6 @@
 #include <limits.h>
 #include <spawn.h>
 #include <stdarg.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -70,7 +69,7 @@ __attribute__((constructor)) static void start(void)
 /* The build hides what is not marked. A label gives the symbol its name, because the C library's headers may rename a function. */
 #define EXPORT(type, name, parameters) \
     __attribute__((visibility("default"))) type hiding_##name parameters __asm__(#name)
-#define NEXT(name) ((__typeof__(&hiding_##name))dlsym(RTLD_NEXT, #name))
+#define NEXT(name) ((typeof(&hiding_##name))dlsym(RTLD_NEXT, #name))
 
 #define WRAP(type, name, parameters, arguments, folder, failure)           \
     EXPORT(type, name, parameters);                                        \

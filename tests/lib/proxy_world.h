@@ -15,7 +15,6 @@
 #include "io/proxy/session.h"
 #include "io/proxy/split.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

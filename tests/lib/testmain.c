@@ -1,6 +1,5 @@
 #include "lib/testmain.h"
 
-#include <stdbool.h>
 #include <stdlib.h>
 
 void mark_line(const char *file, int line)

@@ -2,7 +2,6 @@
 #ifndef HARBINGER_TESTS_WORKER_MODEL_H
 #define HARBINGER_TESTS_WORKER_MODEL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum model_acks {

@@ -15,7 +15,6 @@
 #include "io/net/tls.h"
 
 #include <event2/event.h>
-#include <stdbool.h>
 
 /* The rows of a command that reads the configuration. */
 #define RABBIT_OPTIONS                                                                             \

@@ -17,7 +17,7 @@ enum { QUEUE_MAX_BYTES = 64 << 20 };
 /* When no daemon is known, one with a reports queue of its own may still answer. */
 #define UNKNOWN_WITHIN (1 * MONO_S)
 
-_Static_assert(ANSWER_WITHIN > ROLL_OBEY_WITHIN, "an order expires before the caller gives up");
+static_assert(ANSWER_WITHIN > ROLL_OBEY_WITHIN, "an order expires before the caller gives up");
 
 static bool have_all_answered(const struct caller *c)
 {

@@ -5,8 +5,6 @@
 
 #include "base/buf.h"
 
-#include <stdbool.h>
-
 /* Remembers the first failure, so that the text can be written without a check after each line. */
 struct init_writer {
     struct buf *out;

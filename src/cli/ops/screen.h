@@ -5,7 +5,6 @@
 #ifndef HARBINGER_CLI_OPS_SCREEN_H
 #define HARBINGER_CLI_OPS_SCREEN_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <termios.h>
 

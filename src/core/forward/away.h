@@ -13,8 +13,6 @@
 
 #include "base/mono.h"
 
-#include <stdbool.h>
-
 struct forward_signs {
     bool count_says_away; /* RabbitMQ has refused the latest count for that reason */
     bool check_says_away; /* the latest check of the topology, which may be outdated */

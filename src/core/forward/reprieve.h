@@ -19,7 +19,6 @@
 
 #include "base/mono.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* It starts zeroed. */

@@ -23,7 +23,6 @@
 
 #include "base/mono.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define HEADCOUNT_LASTS (1 * MONO_S)

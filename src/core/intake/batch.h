@@ -11,7 +11,6 @@
 
 #include "base/mono.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

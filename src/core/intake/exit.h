@@ -47,8 +47,6 @@
 #ifndef HARBINGER_CORE_INTAKE_EXIT_H
 #define HARBINGER_CORE_INTAKE_EXIT_H
 
-#include <stdbool.h>
-
 enum delivery_reason {
     END_DONE,       /* it has run, or RabbitMQ has confirmed it in another queue */
     END_REJECTED,   /* it is for the queue's dead-letter exchange */

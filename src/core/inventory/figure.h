@@ -6,8 +6,6 @@
 #ifndef HARBINGER_CORE_INVENTORY_FIGURE_H
 #define HARBINGER_CORE_INVENTORY_FIGURE_H
 
-#include <stdbool.h>
-
 enum figure_is { FIGURE_RIGHT, FIGURE_AT_LEAST, FIGURE_AT_MOST, FIGURE_UNKNOWN };
 
 enum figure_reason {

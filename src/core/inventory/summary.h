@@ -9,8 +9,6 @@
 #ifndef HARBINGER_CORE_INVENTORY_SUMMARY_H
 #define HARBINGER_CORE_INVENTORY_SUMMARY_H
 
-#include <stdbool.h>
-
 /* Why jobs do not flow, or are not ordered. Each text may be "". */
 struct summary_cause {
     const char *obstacle; /* its public name */

@@ -15,7 +15,6 @@
 #ifndef HARBINGER_CORE_PIPELINE_CREDIT_H
 #define HARBINGER_CORE_PIPELINE_CREDIT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* It starts zeroed. */

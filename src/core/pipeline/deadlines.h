@@ -28,7 +28,6 @@
 #include "base/mono.h"
 #include "base/num.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { DEADLINES_PARTS = 4, DEADLINES_STRETCHES = 16 };

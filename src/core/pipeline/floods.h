@@ -30,7 +30,6 @@
 #include "base/compiler.h"
 #include "base/mono.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { FLOODS_JOBS = 1 << 16 }; /* the levels of so many of the latest jobs are remembered */

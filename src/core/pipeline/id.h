@@ -10,7 +10,6 @@
 #include "base/compiler.h"
 #include "base/text.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define ID_PRINT_BYTES 64 /* with the terminating NUL */

@@ -10,8 +10,6 @@
 
 #include "base/text.h"
 
-#include <stdbool.h>
-
 #define JSON_SCAN_DEPTH      32  /* the scan ends at a value with more levels of nesting */
 #define JSON_SCAN_TEXT_BYTES 128 /* the longest text that is returned */
 

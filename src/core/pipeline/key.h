@@ -23,7 +23,6 @@
 #include "core/pipeline/job.h"
 #include "core/pipeline/key_source.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #define KEY_MAX_BYTES   256

@@ -10,7 +10,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-_Static_assert(JOB_SCRATCH_BYTES >= KEY_PART_BYTES, "a part fits");
+static_assert(JOB_SCRATCH_BYTES >= KEY_PART_BYTES, "a part fits");
 
 #define NAME(literal)                \
     {                                \

@@ -4,11 +4,11 @@
 
 enum { ESCAPED = 6 }; /* the most bytes that stand for one */
 
-_Static_assert(RECORDING_LINE_BYTES >=
-                   512 + ESCAPED * (2 * RECORDING_NAME_BYTES + KEY_MAX_BYTES) +
-                       RECORDING_MAX_FIELDS *
-                           (32 + ESCAPED * (RECORDING_NAME_BYTES + KEY_PART_BYTES)),
-               "the longest line fits");
+static_assert(RECORDING_LINE_BYTES >=
+                  512 + ESCAPED * (2 * RECORDING_NAME_BYTES + KEY_MAX_BYTES) +
+                      RECORDING_MAX_FIELDS *
+                          (32 + ESCAPED * (RECORDING_NAME_BYTES + KEY_PART_BYTES)),
+              "the longest line fits");
 
 static const char hex[] = "0123456789abcdef";
 

@@ -13,7 +13,6 @@
 
 #include "base/text.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* Of a body: some 4,000 reports. They are parsed and learned in one turn of the loop, deliveries

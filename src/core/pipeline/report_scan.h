@@ -9,8 +9,6 @@
 
 #include "base/text.h"
 
-#include <stdbool.h>
-
 /* The members as they are written, strings without their quotes. An absent one is {NULL, 0}. */
 struct report_members {
     struct text id, key, outcome, queue, duration_ms, ended_ago_ms;

@@ -20,7 +20,7 @@ struct tiers_entry {
     bool is_outstanding;
 };
 
-_Static_assert(TIERS_JOBS == UINT16_MAX + 1, "a job's place in the ring is its number's low bits");
+static_assert(TIERS_JOBS == UINT16_MAX + 1, "a job's place in the ring is its number's low bits");
 
 /* The outstanding jobs of one priority, oldest first. */
 struct tiers_line {

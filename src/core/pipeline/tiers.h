@@ -49,7 +49,6 @@
 #include "base/compiler.h"
 #include "base/mono.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Without fair share, all jobs have the bottom tier. */

@@ -6,7 +6,6 @@
 #define HARBINGER_CORE_PIPELINE_TINY_H
 
 #include <math.h>
-#include <stdbool.h>
 
 /* From this rate on, the hop's cost matters. */
 enum { TINY_JOBS_PER_S = 50 };

@@ -12,8 +12,6 @@
 
 #include "core/policy/line.h"
 
-#include <stdbool.h>
-
 #define LEVELS_MAX       255
 #define LEVELS_WORD_BITS 64
 

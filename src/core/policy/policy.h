@@ -23,7 +23,6 @@
 
 #include <harbinger/predictor.h>
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

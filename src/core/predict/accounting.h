@@ -22,7 +22,6 @@
 #include "harbinger/predictor.h"
 #include "harbinger/workload.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct accounting {

@@ -26,7 +26,6 @@
 
 #include "base/rng.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* To compare with: many enough for all common kinds of jobs, and recent enough to be of the same times. */

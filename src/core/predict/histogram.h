@@ -15,7 +15,6 @@
 
 #include "base/mono.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -52,7 +51,7 @@ struct histogram {
     double w[];
 };
 
-_Static_assert(sizeof(struct histogram) == HISTOGRAM_GROUP * sizeof(double), "one cache line");
+static_assert(sizeof(struct histogram) == HISTOGRAM_GROUP * sizeof(double), "one cache line");
 
 /* Returned to the caller, free with histogram_layout_free; NULL when memory is short. Needs
  * bins in 8..1024 and 0 < min_ms < max_ms. */

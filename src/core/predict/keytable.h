@@ -36,7 +36,7 @@ struct keytable_entry {
     } key;
 };
 
-_Static_assert(sizeof(struct keytable_entry) == 64, "an entry is one cache line");
+static_assert(sizeof(struct keytable_entry) == 64, "an entry is one cache line");
 
 struct keytable;
 

@@ -18,8 +18,8 @@ enum {
     STRANGE = 128
 };
 
-_Static_assert(REPLICA_MAX_PEERS < UINT8_MAX && 16 * REPLICA_MAX_PEERS + 1024 < ROLL_CALL_MAX_BYTES,
-               "a call can address all replicas");
+static_assert(REPLICA_MAX_PEERS < UINT8_MAX && 16 * REPLICA_MAX_PEERS + 1024 < ROLL_CALL_MAX_BYTES,
+              "a call can address all replicas");
 
 static bool has_addressees(uint64_t order)
 {

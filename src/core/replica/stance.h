@@ -2,7 +2,6 @@
 #ifndef HARBINGER_CORE_REPLICA_STANCE_H
 #define HARBINGER_CORE_REPLICA_STANCE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct replica_stance {

@@ -18,7 +18,6 @@
 
 #include "base/mono.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* All zero is a new consumer. */

@@ -21,7 +21,6 @@
 
 #include "base/mono.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum {

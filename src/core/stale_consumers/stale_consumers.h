@@ -23,7 +23,6 @@
 
 #include "base/mono.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct stale_consumers_facts {

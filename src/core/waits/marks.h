@@ -7,7 +7,6 @@
 
 #include "base/mono.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { MARKS_MAX = 256 };

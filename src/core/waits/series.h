@@ -4,7 +4,6 @@
 
 #include "core/waits/spread.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #define SERIES_STEP (10 * MONO_S)

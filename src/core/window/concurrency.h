@@ -24,7 +24,6 @@
 #include "base/list.h"
 #include "base/mono.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { CONCURRENCY_KINDS = 16, CONCURRENCY_RANK_SCAN = 1024 };

@@ -12,8 +12,6 @@
 #include "base/text.h"
 #include "io/amqp/link.h"
 
-#include <stdbool.h>
-
 struct canary;
 
 /* The link is borrowed. `on_clear` is called when it is worth asking again. Returns 0 or ERR_NOMEM. */

@@ -23,7 +23,6 @@
 #include "io/amqp/message.h"
 #include "base/mono.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

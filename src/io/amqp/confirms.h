@@ -12,7 +12,6 @@
 #include "base/compiler.h"
 #include "base/list.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

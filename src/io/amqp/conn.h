@@ -31,7 +31,6 @@
 #include "io/amqp/loss.h"
 #include "io/amqp/server_version.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -34,7 +34,6 @@
 #include "io/amqp/settle.h"
 #include "io/amqp/subscriptions.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

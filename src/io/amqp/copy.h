@@ -28,7 +28,6 @@
 #include "io/amqp/message.h"
 #include "io/amqp/queue_facts.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define COPY_PREFIX "x-harbinger-copy"

@@ -9,7 +9,6 @@
 #include "base/compiler.h"
 #include "base/text.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* One entry of a header table. `value` is the content without its length prefix for S, x, A and F,

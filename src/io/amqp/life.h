@@ -7,8 +7,6 @@
 #ifndef HARBINGER_IO_AMQP_LIFE_H
 #define HARBINGER_IO_AMQP_LIFE_H
 
-#include <stdbool.h>
-
 struct life {
     unsigned depth;
     bool dead;

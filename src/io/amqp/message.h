@@ -6,7 +6,6 @@
 #include "base/text.h"
 #include "io/amqp/props.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -17,7 +17,6 @@
 #include "base/text.h"
 #include "io/amqp/header.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -45,7 +45,6 @@
 #include "io/amqp/link.h"
 #include "io/amqp/loss.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -21,7 +21,6 @@
 #include "io/amqp/server_version.h"
 #include "io/amqp/shape.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Unknown: the queue could not be asked (no configure permission, `topology: off`), or its type comes

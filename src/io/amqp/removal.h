@@ -10,7 +10,6 @@
 #include "base/compiler.h"
 #include "io/amqp/link.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct removal;

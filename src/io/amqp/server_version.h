@@ -40,7 +40,6 @@
 
 #include "base/text.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* All zero when the version is unknown. */

@@ -14,7 +14,6 @@
 #include "base/compiler.h"
 #include "base/text.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -17,7 +17,6 @@
 #ifndef HARBINGER_IO_AMQP_SUBSCRIPTIONS_H
 #define HARBINGER_IO_AMQP_SUBSCRIPTIONS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { SUBSCRIPTIONS_MAX = 24 };

@@ -39,7 +39,6 @@
 #include "io/amqp/queue_facts.h"
 #include "io/amqp/shape.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

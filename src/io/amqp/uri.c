@@ -3,7 +3,6 @@
 #include "base/num.h"
 #include "base/text.h"
 
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>

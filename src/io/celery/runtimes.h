@@ -27,7 +27,6 @@
 #include "base/mono.h"
 #include "base/text.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum {

@@ -1,6 +1,5 @@
 #include "io/grpc/arena.h"
 
-#include <stdalign.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdlib.h>

@@ -10,7 +10,6 @@
 #include "base/mono.h"
 #include "base/text.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

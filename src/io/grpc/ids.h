@@ -10,7 +10,6 @@
 
 #include "base/text.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define IDS_BYTES     40  /* with the terminating NUL */

@@ -9,7 +9,6 @@
 #include "base/compiler.h"
 #include "base/text.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Field numbers and types as a tag byte; numbers up to 15. */

@@ -17,7 +17,6 @@
 #include <nghttp2/nghttp2.h>
 #include <openssl/ssl.h>
 #include <protobuf-c/protobuf-c.h>
-#include <stdbool.h>
 
 struct rpc_call;
 

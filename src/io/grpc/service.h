@@ -14,7 +14,6 @@
 
 #include <harbinger/broker.h>
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct rpc_submission {

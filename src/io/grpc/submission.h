@@ -6,7 +6,6 @@
 #include "base/compiler.h"
 #include "base/text.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct submission {

@@ -8,7 +8,6 @@
 
 #include <event2/listener.h>
 #include <netinet/in.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/socket.h>

@@ -5,8 +5,6 @@
 #include "base/compiler.h"
 #include "base/text.h"
 
-#include <stdbool.h>
-
 /* Both parts point into the string that was split, and either may be empty. */
 struct hostport {
     struct text host; /* without its brackets; not NUL-terminated */

@@ -12,7 +12,6 @@
 #include "base/err.h"
 
 #include <event2/listener.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 enum { PORTS_MAX = 8, PORT_NAME_BYTES = 112 };

@@ -13,7 +13,6 @@
 
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
-#include <stdbool.h>
 
 /* ---- the end that is connected to ---- */
 

@@ -8,7 +8,6 @@
 #include "base/compiler.h"
 
 #include <openssl/ssl.h>
-#include <stdbool.h>
 
 /* Creates a context for TLS 1.2 or later on non-blocking sockets. Returns NULL when out of memory. */
 SSL_CTX *tls_setup_context(const SSL_METHOD *method) MUST_CHECK;

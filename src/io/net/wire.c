@@ -4,7 +4,6 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <openssl/err.h>
-#include <stdbool.h>
 #include <sys/socket.h>
 #include <unistd.h>
 

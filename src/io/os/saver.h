@@ -8,7 +8,6 @@
 #include "base/compiler.h"
 #include "base/err.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct saver;

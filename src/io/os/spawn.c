@@ -3,14 +3,13 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
-#include <stdbool.h>
 #include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 /* The parent has threads, so only async-signal-safe functions may be called here. */
-static _Noreturn void execute(const char *program, char *const *arguments, char *const *environment,
-                              int fd)
+[[noreturn]] static void execute(const char *program, char *const *arguments,
+                                 char *const *environment, int fd)
 {
     static const char failed[] = ": cannot be executed\n";
     sigset_t none;

@@ -8,8 +8,6 @@
 
 #include "base/mono.h"
 
-#include <stdbool.h>
-
 /* Lines of VARIABLE=VALUE: "READY=1", "STOPPING=1", "STATUS=words", "WATCHDOG=1". */
 void sd_notify_state(const char *state);
 

@@ -8,7 +8,6 @@
 #include "base/mono.h"
 
 #include <event2/event.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 /* Returns a stopped timer, which the caller owns, or NULL if memory is short. */

@@ -6,7 +6,6 @@
 #include "base/text.h"
 #include "io/amqp/wire.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

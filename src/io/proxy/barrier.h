@@ -19,7 +19,6 @@
 #include "base/compiler.h"
 #include "io/proxy/service.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct proxy_consumer;

@@ -28,7 +28,6 @@
 #include "io/proxy/session.h"
 #include "io/proxy/tags.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

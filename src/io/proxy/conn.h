@@ -20,7 +20,6 @@
 #include <event2/event.h>
 #include <event2/listener.h>
 #include <openssl/ssl.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 struct proxy_conn {

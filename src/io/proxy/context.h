@@ -10,7 +10,6 @@
 #include "io/proxy/service.h"
 #include "io/proxy/queue.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { PROXY_NAME_BUCKETS = 1024 };
@@ -86,7 +85,7 @@ mono_t proxy_context_end_purges(struct proxy_context *w);
 /* Decides what was returned long enough ago. The time of the next decision; MONO_NEVER. */
 mono_t proxy_context_end_returns(struct proxy_context *w);
 
-_Static_assert((int)PROXY_LESSON_MAX <= (int)RUNTIMES_LESSON_MAX, "each lesson can be remembered");
+static_assert((int)PROXY_LESSON_MAX <= (int)RUNTIMES_LESSON_MAX, "each lesson can be remembered");
 
 /* As runtimes_remember. */
 static inline uint64_t proxy_context_remember(struct proxy_context *w,

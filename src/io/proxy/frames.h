@@ -9,7 +9,6 @@
 #include "io/proxy/service.h"
 #include "io/proxy/split.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Where a delivery goes and what it is called there. */

@@ -19,7 +19,6 @@
 #include "base/text.h"
 #include "io/net/address.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 
 enum {

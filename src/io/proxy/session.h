@@ -22,7 +22,6 @@
 #include "io/proxy/server.h"
 #include "io/proxy/split.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -11,7 +11,6 @@
 #include "base/buf.h"
 #include "base/compiler.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

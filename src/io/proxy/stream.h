@@ -6,7 +6,6 @@
 #include "io/net/wire.h"
 
 #include <openssl/ssl.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <sys/types.h>
 

@@ -7,8 +7,6 @@
 #include "lab/loadgen/jobs.h"
 #include "lab/loadgen/ledger.h"
 
-#include <stdbool.h>
-
 struct worker {
     struct ledger *ledger;
     const struct live_job *jobs; /* as many as the ledger has entries */

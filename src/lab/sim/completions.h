@@ -8,7 +8,6 @@
 #include "base/compiler.h"
 #include "base/mono.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct completion {

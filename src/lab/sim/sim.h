@@ -30,7 +30,6 @@
 #include <harbinger/broker.h>
 #include <harbinger/predictor.h>
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

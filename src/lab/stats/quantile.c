@@ -2,7 +2,6 @@
 
 #include <assert.h>
 #include <math.h>
-#include <stdbool.h>
 
 enum { SMALL = 24, ROUNDS_MAX = 64, TOP_BIT = 63 };
 

@@ -24,8 +24,6 @@
 #include "lab/trace/set.h"
 #include "lab/trace/value.h"
 
-#include <stdbool.h>
-
 enum {
     CONVERT_ROW_BYTES = 16 * 1024 * 1024, /* of a line, a table's row or a JSON object */
     CONVERT_JOBS_MAX = 250 * 1000 * 1000,

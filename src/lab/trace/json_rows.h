@@ -14,7 +14,6 @@
 #include "lab/trace/input.h"
 
 #include <jansson.h>
-#include <stdbool.h>
 
 enum { JSON_ROWS_DEPTH = 200, JSON_ROWS_ENVELOPES = 8 };
 

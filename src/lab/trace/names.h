@@ -8,7 +8,6 @@
 #include "base/hash.h"
 #include "base/text.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct names_block;

@@ -15,7 +15,6 @@
 #ifndef HARBINGER_LAB_TRACE_PLAUSIBLE_H
 #define HARBINGER_LAB_TRACE_PLAUSIBLE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { PLAUSIBLE_UNITS = 7, PLAUSIBLE_OCTAVES = 64 };

@@ -13,7 +13,6 @@
 #include "base/err.h"
 #include "base/text.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* name, whether such a row is bad (a rule leaves the others out), words */

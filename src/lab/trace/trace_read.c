@@ -4,7 +4,6 @@
 #include "lab/trace/trace.h"
 
 #include <inttypes.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 #include <zlib.h>

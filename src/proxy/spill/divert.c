@@ -26,7 +26,7 @@
  * spill_clear_overflow asks again about every job that has no place, whatever kept it from leaving. Only a job with a delivery
  * count always stays, and starts first. */
 enum { IN_WINDOW = SPILL_LANES };
-_Static_assert((int)IN_WINDOW < (int)INTAKE_TALLIES, "the intake has room for each tally");
+static_assert((int)IN_WINDOW < (int)INTAKE_TALLIES, "the intake has room for each tally");
 
 static const struct store_lane *stored(const struct lane *lane)
 {

@@ -19,9 +19,8 @@
 
 enum { LANE_BYTES_DIVISOR = 8, LEAST_LANE_BYTES = 4096 };
 
-#define FOR_EACH_READER(lane, s)                                                             \
-    for (__typeof__ (&(s)->lanes[0])(lane) = (s)->lanes; (lane) < (s)->lanes + SPILL_QUEUES; \
-         (lane)++)                                                                           \
+#define FOR_EACH_READER(lane, s)                                                                   \
+    for (typeof (&(s)->lanes[0])(lane) = (s)->lanes; (lane) < (s)->lanes + SPILL_QUEUES; (lane)++) \
         if ((lane)->reader != NULL)
 
 static uint64_t stored_in(const struct spill *s, unsigned lane)

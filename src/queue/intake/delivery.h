@@ -14,7 +14,6 @@
 #include "io/amqp/consumer.h"
 #include "io/amqp/message.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct intake_channel;

@@ -17,7 +17,6 @@
 #include "base/list.h"
 #include "queue/intake/delivery.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -1,5 +1,6 @@
 #!/bin/sh
 # headers.sh ROOT GENERATED COMPILER...: each header compiles alone, twice in a row (its guard works), without a warning.
+# The public headers must also serve programs in C17.
 set -eu
 cd "$1"
 generated=$2
@@ -19,8 +20,9 @@ n=0 failed=0
 for header; do
     n=$((n + 1))
     name=${header#*/}
+    case $header in include/*) standard=c17 ;; *) standard=c23 ;; esac
     if printf '#include "%s"\n#include "%s"\n' "$name" "$name" |
-        $command -std=c17 -D_GNU_SOURCE -Isrc -Iinclude -I"$generated" -Wall -Wextra -Wno-unused-parameter -Werror \
+        $command -std=$standard -D_GNU_SOURCE -Isrc -Iinclude -I"$generated" -Wall -Wextra -Wno-unused-parameter -Werror \
             -fsyntax-only -x c - > /dev/null 2>&1; then
         echo "ok $n - $name"
     else

@@ -19,7 +19,7 @@ REDUNDANT_C = "static inline int same(int a) { return a == a; }\n"
 @contextlib.contextmanager
 def _tree(files, exempt=()):
     """A project without git, as from an archive."""
-    for tool in "flake8", "mypy", "clang-tidy", "eslint", "tsc", "shellcheck", "checkstyle", "go", "gofmt":
+    for tool in "flake8", "mypy", "clang-tidy-22", "eslint", "tsc", "shellcheck", "checkstyle", "go", "gofmt":
         if not shutil.which(tool, path="/usr/bin"):
             raise harness.Missing(f"{tool} is not installed")
     with tempfile.TemporaryDirectory() as folder:
@@ -50,8 +50,8 @@ def each_tool_checks_its_own_files():
     with _tree(files) as root:
         status, output, failures = _check(root)
     equal((status, failures), (1, {"flake8 fails on tests/unused.py", "flake8 fails on tests/too_long.py",
-                                   "mypy fails on scripts/untyped", "clang-tidy fails on tests/redundant.c",
-                                   "clang-tidy fails on tests/uses_new.c"}), output)
+                                   "mypy fails on scripts/untyped", "clang-tidy-22 fails on tests/redundant.c",
+                                   "clang-tidy-22 fails on tests/uses_new.c"}), output)
 
 
 def the_scripts_of_the_page_are_linted_and_type_checked():

@@ -3,8 +3,6 @@
 #include "base/rng.h"
 #include "lib/testmain.h"
 
-#include <stdbool.h>
-
 enum { KEYS = 6, VALUES = 5 };
 
 static char values[VALUES];

@@ -652,7 +652,7 @@ START_TEST(a_queue_of_tiny_jobs_is_better_off_without_the_sidecar)
     begin();
     world.delay_ms = 5;
     for (unsigned i = 0; i < 2000; i++)
-        plan(&rng, i / 2, i % 2 ? "long" : "short", i % 2 ? 5 : 3);
+        plan(&rng, floor(i / 2.0), i % 2 ? "long" : "short", i % 2 ? 5 : 3);
     for (unsigned order = 0; order < GAIN_ORDERS; order++) {
         struct said s = play(order);
         ck_assert_msg(strstr(s.verdict, "remove the queue") != NULL, "%s", s.verdict);

@@ -577,10 +577,10 @@ START_TEST(jobs_of_unseen_kinds_are_mean_ones_only_if_something_shows_that)
 
     forward("export", 10, AT(90));
     leave_unseen(INVENTORY_INTAKE);
-    EXPECT(inv.figures.done_in_ms, FIGURE_AT_LEAST, 48 * 780 / 4, FIGURE_UNSEEN_JOBS);
+    EXPECT(inv.figures.done_in_ms, FIGURE_AT_LEAST, 48 * 780 / 4.0, FIGURE_UNSEEN_JOBS);
     forward("mail", 30, AT(91));
     leave_unseen(INVENTORY_INTAKE);
-    EXPECT_RIGHT(inv.figures.done_in_ms, 48 * 780 / 4);
+    EXPECT_RIGHT(inv.figures.done_in_ms, 48 * 780 / 4.0);
     end();
 }
 END_TEST

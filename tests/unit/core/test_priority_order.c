@@ -41,9 +41,11 @@ struct sidecar {
 
 static void plan(struct flow *f, mono_t at, const char *kind, double ms)
 {
-    if ((f->n & (f->n - 1)) == 0)
-        f->jobs = realloc(f->jobs, (2 * f->n + 1) * sizeof *f->jobs);
-    ck_assert_ptr_nonnull(f->jobs);
+    if ((f->n & (f->n - 1)) == 0) {
+        struct planned *grown = realloc(f->jobs, (2 * f->n + 1) * sizeof *f->jobs);
+        ck_assert_ptr_nonnull(grown);
+        f->jobs = grown;
+    }
     struct planned *j = &f->jobs[f->n++];
     *j = (struct planned){.at = at, .ms = ms};
     snprintf(j->kind, sizeof j->kind, "%s", kind);

@@ -4,8 +4,6 @@
 #include "base/rng.h"
 #include "lib/testmain.h"
 
-#include <stdbool.h>
-
 static void add(struct tags *t, uint64_t client, enum tag_kind kind)
 {
     ck_assert_int_eq(tags_append(t, &(struct tag){.client = client, .kind = kind, .id = client}),

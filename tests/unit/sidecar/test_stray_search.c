@@ -20,8 +20,8 @@ static struct management_call call;
 static struct stray_search search;
 static struct conf conf;
 
-__typeof__(management_ask) __wrap_management_ask;
-__typeof__(management_call_free) __wrap_management_call_free;
+typeof(management_ask) __wrap_management_ask;
+typeof(management_call_free) __wrap_management_call_free;
 
 int __wrap_management_ask(struct management *m, const struct management_path *path,
                           void (*done)(void *ctx, const struct management_answer *a), void *ctx,
