@@ -33,7 +33,7 @@
     {"separator", "CHARACTER", "the field separator; write a tab as 'tab' [detected]"}, \
     {"decimal", "MARK", "the decimal mark: 'point' or 'comma' [detected]"}, \
     {"date-order", "ORDER", "how to read dates such as 1/12/2026: 'dmy' or 'mdy' [detected]"}, \
-    {"encoding", "NAME", "the text encoding, as iconv names it [UTF-8, UTF-16, UTF-32 or Windows-1252]"}, \
+    {"encoding", "NAME", "the text encoding, as iconv names it [UTF-8, UTF-16, UTF-32 or Latin-1]"}, \
     {"force", NULL, "accept a result that is not plausible"}, \
     {"strict", NULL, "stop at the first bad row"}
 /* clang-format on */

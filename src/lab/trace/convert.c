@@ -401,10 +401,9 @@ static int syntax_of(struct conversion *c, struct text sample)
     return (int)syntax;
 }
 
-static int read_rows(struct conversion *c)
+static int read_syntax(struct conversion *c, struct text sample)
 {
-    struct text sample;
-    int r = unwrap(c, &sample), syntax = r < 0 ? r : syntax_of(c, sample);
+    int syntax = syntax_of(c, sample);
     switch (syntax) {
     case CONVERT_TABLE: return convert_table(c);
     case CONVERT_SWF: return convert_swf(c);
@@ -413,6 +412,20 @@ static int read_rows(struct conversion *c)
     case CONVERT_WORKER_LOG: return convert_worker_log(c, sample);
     default: return syntax;
     }
+}
+
+static int read_rows(struct conversion *c)
+{
+    struct text sample;
+    int r = unwrap(c, &sample);
+    if (r < 0)
+        return r;
+    bool has_nul = sample.n > 0 && memchr(sample.p, '\0', sample.n) != NULL;
+    r = read_syntax(c, sample);
+    if (r == ERR_INVALID && has_nul && c->options->encoding == NULL)
+        conversion_note(c, "if this is text without a byte order mark, name its encoding, as in "
+                           "--encoding utf-16le");
+    return r;
 }
 
 static int check_plausible(struct conversion *c)

@@ -1,97 +1,61 @@
 #include "lab/trace/decode.h"
 
 #include "base/num.h"
-#include "base/utf8.h"
 
 #include <iconv.h>
 #include <inttypes.h>
+#include <magic.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
-enum { LOOK_AHEAD = 4096, CHARACTER_BYTES = 8 };
+enum { LOOK_AHEAD = 4096, SAMPLE_BYTES = 64 * 1024 };
 
 enum line_ends { ENDS_UNKNOWN, ENDS_LF, ENDS_CR };
 
 struct decoder {
     struct input *raw;
-    const char *encoding; /* NULL: UTF-8, with `iconv` for the bytes that are not */
+    char encoding[64];
     iconv_t iconv;
-    bool has_iconv;
     enum line_ends ends;
     bool after_cr;
 };
 
-/* Bytes on their way from the raw input to the caller, in the types of iconv(). */
-struct flow {
-    char *from, *to;
-    size_t left, room;
-};
-
-static const char *detect(const uint8_t *p, int64_t n)
+/* Asks libmagic for the encoding of the input's beginning. Encodings need none of its database. */
+static int ask_encoding(struct decoder *d, struct err *e)
 {
-    if (n >= 4 && (memcmp(p, "\xff\xfe\0\0", 4) == 0 || memcmp(p, "\0\0\xfe\xff", 4) == 0))
-        return "UTF-32";
-    if (n >= 2 && (memcmp(p, "\xff\xfe", 2) == 0 || memcmp(p, "\xfe\xff", 2) == 0))
-        return "UTF-16";
-    if (n >= 4 && p[0] != 0 && p[1] == 0 && p[2] != 0 && p[3] == 0)
-        return "UTF-16LE";
-    if (n >= 4 && p[0] == 0 && p[1] != 0 && p[2] == 0 && p[3] != 0)
-        return "UTF-16BE";
-    return NULL;
+    const uint8_t *p;
+    int64_t got = input_ahead(d->raw, SAMPLE_BYTES + 1, &p, e);
+    if (got < 0)
+        return (int)got;
+    size_t n = minimum((size_t)got, SAMPLE_BYTES);
+    while (n > 0 && n < (size_t)got && p[n] >= 0x80) /* half a character would look like Latin-1 */
+        n--;
+    magic_t magic = magic_open(MAGIC_MIME_ENCODING | MAGIC_NO_CHECK_SOFT | MAGIC_NO_CHECK_CDF);
+    const char *name =
+        magic != NULL && magic_load(magic, "/dev/null") == 0 ? magic_buffer(magic, p, n) : NULL;
+    bool is_known =
+        name != NULL && (strncmp(name, "utf-", 4) == 0 || strncmp(name, "iso-", 4) == 0);
+    snprintf(d->encoding, sizeof d->encoding, "%s", is_known ? name : "utf-8");
+    if (magic != NULL)
+        magic_close(magic);
+    return 0;
 }
 
-static bool open_iconv(struct decoder *d, const char *encoding)
+/* Removes byte order marks in place, also those between files that were joined. Returns the new length. */
+static size_t drop_marks(uint8_t *p, size_t n)
 {
-    d->iconv = iconv_open("UTF-8", encoding);
-    d->has_iconv = (intptr_t)d->iconv != -1;
-    return d->has_iconv;
-}
-
-static void pass(struct flow *f, size_t n_read, const char *bytes, size_t n)
-{
-    memcpy(f->to, bytes, n);
-    *f = (struct flow){f->from + n_read, f->to + n, f->left - n_read, f->room - n};
-}
-
-static void pass_legacy_byte(struct decoder *d, struct flow *f)
-{
-    size_t one = 1;
-    if ((d->has_iconv || open_iconv(d, "WINDOWS-1252")) &&
-        iconv(d->iconv, &f->from, &one, &f->to, &f->room) != (size_t)-1) {
-        f->left--;
-        return;
-    }
-    /* Windows-1252 lacks five bytes. As Latin-1 they keep different keys apart. */
-    unsigned byte = (unsigned char)*f->from;
-    const char latin[] = {(char)(0xc0 | byte >> 6), (char)(0x80 | (byte & 0x3f))};
-    pass(f, 1, latin, sizeof latin);
-}
-
-/* The number of ASCII bytes at the front. */
-static size_t n_ascii(const char *p, size_t most)
-{
-    size_t n = 0;
-    for (uint64_t word; n + sizeof word <= most; n += sizeof word) {
-        memcpy(&word, p + n, sizeof word);
-        if ((word & UINT64_C(0x8080808080808080)) != 0)
-            break;
-    }
-    while (n < most && (unsigned char)p[n] < 0x80)
-        n++;
-    return n;
-}
-
-/* Unless these are the last bytes, it stops before a character that may be incomplete. */
-static void pass_utf8(struct decoder *d, struct flow *f, bool last)
-{
-    while (f->left > (last ? 0 : CHARACTER_BYTES) && f->room > CHARACTER_BYTES) {
-        size_t n = n_ascii(f->from, minimum(f->left, f->room));
-        if (n == 0 && f->left >= 3 && memcmp(f->from, "\xef\xbb\xbf", 3) == 0)
-            pass(f, 3, "", 0);
-        else if (n > 0 || (n = utf8_bytes(f->from, f->left)) > 0)
-            pass(f, n, f->from, n);
+    static const char mark[] = "\xef\xbb\xbf";
+    if (memmem(p, n, mark, 3) == NULL)
+        return n;
+    size_t kept = 0;
+    for (size_t i = 0; i < n; i++) {
+        if (n - i >= 3 && memcmp(p + i, mark, 3) == 0)
+            i += 2;
         else
-            pass_legacy_byte(d, f);
+            p[kept++] = p[i];
     }
+    return kept;
 }
 
 /* Rewrites the line ends of a file with lone CRs, in place. Returns the new length. */
@@ -124,19 +88,18 @@ static int64_t decode_read(void *ctx, uint8_t *out, size_t room, struct err *e)
         int64_t n = input_ahead(d->raw, LOOK_AHEAD, &p, e);
         if (n <= 0)
             return n;
-        struct flow f = {.to = (char *)out, .left = (size_t)n, .room = room};
-        memcpy(&f.from, &p, sizeof p); /* iconv() does not write to it, but takes no const */
-        if (d->encoding == NULL)
-            pass_utf8(d, &f, n < LOOK_AHEAD);
-        else
-            (void)iconv(d->iconv, &f.from, &f.left, &f.to, &f.room);
-        if (f.left == (size_t)n)
-            return err_set(e, ERR_INVALID,
-                           "%s: byte %" PRIu64
-                           " is not %s; name the right encoding with --encoding",
-                           input_name(d->raw), input_offset(d->raw), d->encoding);
-        input_skip(d->raw, (size_t)n - f.left);
-        made = mend_line_ends(d, out, room - f.room);
+        char *from, *to = (char *)out;
+        size_t left = (size_t)n, space = room;
+        memcpy(&from, &p, sizeof p); /* iconv() does not write to it, but takes no const */
+        (void)iconv(d->iconv, &from, &left, &to, &space);
+        if (left == (size_t)n)
+            return err_set(
+                e, ERR_INVALID,
+                "%s: byte %" PRIu64
+                " is not %s; save the file as UTF-8, or name its encoding with --encoding",
+                input_name(d->raw), input_offset(d->raw), d->encoding);
+        input_skip(d->raw, (size_t)n - left);
+        made = mend_line_ends(d, out, drop_marks(out, room - space));
     }
     return (int64_t)made;
 }
@@ -144,29 +107,29 @@ static int64_t decode_read(void *ctx, uint8_t *out, size_t room, struct err *e)
 static void decode_close(void *ctx)
 {
     struct decoder *d = ctx;
-    if (d->has_iconv)
+    if ((intptr_t)d->iconv != -1)
         iconv_close(d->iconv);
     free(d);
 }
 
 int decode_open(struct input **out, struct input *raw, const char *encoding, struct err *e)
 {
-    const uint8_t *p;
-    int64_t n = input_ahead(raw, 4, &p, e);
-    if (n < 0)
-        return (int)n;
     struct decoder *d = calloc(1, sizeof *d);
     if (d == NULL)
         return err_set(e, ERR_NOMEM, "%s: out of memory", input_name(raw));
     d->raw = raw;
-    d->encoding = encoding != NULL ? encoding : detect(p, n);
-    if (n >= 3 && memcmp(p, "\xef\xbb\xbf", 3) == 0)
-        input_skip(raw, 3);
-    const struct input_source source = {decode_read, decode_close, d};
-    int r = d->encoding == NULL || open_iconv(d, d->encoding)
-                ? input_open_source(out, input_name(raw), &source, e)
-                : err_set(e, ERR_INVALID, "there is no encoding '%s'; `iconv -l` lists them",
-                          d->encoding);
+    int r = 0;
+    if (encoding == NULL)
+        r = ask_encoding(d, e);
+    else
+        snprintf(d->encoding, sizeof d->encoding, "%s", encoding);
+    d->iconv = iconv_open("UTF-8", d->encoding);
+    if (r == 0 && (intptr_t)d->iconv == -1)
+        r = err_set(e, ERR_INVALID, "there is no encoding '%s'; `iconv -l` lists them",
+                    d->encoding);
+    if (r == 0)
+        r = input_open_source(out, input_name(raw),
+                              &(struct input_source){decode_read, decode_close, d}, e);
     if (r < 0)
         decode_close(d);
     return r;

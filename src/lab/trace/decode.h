@@ -1,7 +1,10 @@
 /*
- * A text file as UTF-8, however it was saved. UTF-16 and UTF-32 are recognised by their byte order mark, and UTF-16
- * also by its NUL bytes. In any other file, a byte that is not UTF-8 is read as Windows-1252. Byte order marks are
- * dropped. If the first line ends in a lone CR, every CR ends a line.
+ * A text file as UTF-8, however it was saved. libmagic names the encoding from the first 64 KiB, and iconv converts it.
+ * libmagic knows UTF-8, Latin-1, and UTF-16 and UTF-32 with a byte order mark. It goes by rules, whereas a statistical
+ * detector takes UTF-8 with a single accent for a legacy encoding. A file that it does not name, such as one that begins
+ * in ASCII, has to be UTF-8.
+ *
+ * Byte order marks are dropped. If the first line ends in a lone CR, every CR ends a line.
  */
 #ifndef HARBINGER_LAB_TRACE_DECODE_H
 #define HARBINGER_LAB_TRACE_DECODE_H

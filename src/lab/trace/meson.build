@@ -5,5 +5,5 @@ trace_lib = static_library('trace',
   'aligned.c', 'detect.c', 'logfmt.c', 'plausible.c', 'unwrap.c', 'wrapper.c',
   'export_json.c', 'export_table.c', 'log_pairs.c', 'log_parts.c', 'log_record.c', 'log_sort.c',
   'digests.c', 'row_copies.c', 'trace_read.c', 'trace_write.c',
-  dependencies: [predict_dep, dep_jansson, dep_zlib])
-trace_dep = declare_dependency(link_with: trace_lib, dependencies: [predict_dep, dep_jansson, dep_zlib])
+  dependencies: [predict_dep, dep_jansson, dep_magic, dep_zlib])
+trace_dep = declare_dependency(link_with: trace_lib, dependencies: [predict_dep, dep_jansson, dep_magic, dep_zlib])

@@ -212,12 +212,54 @@ START_TEST(encodings_are_detected)
     expect("\xef\xbb\xbf" HEAD "gr\xc3\xbc\xc3\x9f,0,1\n", want, 0);
     for (size_t i = 0; i + 1 < sizeof latin; i++)
         wide[2 + 2 * i] = latin[i];
-    for (size_t skip = 0; skip <= 2; skip += 2) {
-        ck_assert_int_eq(read_bytes(wide + skip, sizeof wide - skip), 0);
-        ck_assert_str_eq(jobs, want);
-    }
+    ck_assert_int_eq(read_bytes(wide, sizeof wide), 0);
+    ck_assert_str_eq(jobs, want);
+
+    ck_assert_int_eq(read_bytes(wide + 2, sizeof wide - 2), ERR_INVALID);
+    ck_assert_ptr_nonnull(strstr(error.msg, "--encoding"));
+    ck_assert_int_eq(read_bytes(wide + 2, 2 * strlen(HEAD)), ERR_INVALID); /* no accent */
+    ck_assert_ptr_nonnull(strstr(notes, "--encoding utf-16le"));
+    options.encoding = "utf-16le";
+    ck_assert_int_eq(read_bytes(wide + 2, sizeof wide - 2), 0);
+    ck_assert_str_eq(jobs, want);
+
     options.encoding = "UTF-8";
-    expect_refusal(latin, "byte 24 is not UTF-8; name the right encoding with --encoding");
+    expect_refusal(latin, "byte 24 is not UTF-8");
+}
+END_TEST
+
+START_TEST(an_encoding_that_cannot_be_told_must_be_named)
+{
+    static const char euro[] = HEAD "pay\x80,0,1\n";
+    reset();
+    expect_refusal(euro, "byte 25 is not utf-8; save the file as UTF-8, or name its encoding with "
+                         "--encoding");
+    options.encoding = "windows-1252";
+    expect(euro, "0 1000000 pay\xe2\x82\xac\n", 0);
+    options.encoding = "runes";
+    expect_refusal(euro, "there is no encoding 'runes'");
+}
+END_TEST
+
+START_TEST(joined_files_may_each_have_a_byte_order_mark)
+{
+    reset();
+    expect("\xef\xbb\xbf" MAIL "\n\xef\xbb\xbf" REPORT "\n", TWO_JOBS, 0);
+}
+END_TEST
+
+/* The encoding is told from the first 64 KiB. The first accent comes before their end, across it, or after it. */
+START_TEST(a_late_accent_is_utf8)
+{
+    static char log[70000];
+    reset();
+    for (size_t at = 65530; at < 65540; at++) {
+        memset(log, '\n', at);
+        memcpy(log, HEAD, strlen(HEAD));
+        strcpy(log + at, "\xe2\x82\xac,0,1\n");
+        ck_assert_int_eq(read_bytes(log, strlen(log)), 0);
+        ck_assert_str_eq(jobs, "0 1000000 \xe2\x82\xac\n");
+    }
 }
 END_TEST
 
@@ -959,6 +1001,9 @@ Suite *suite(void)
                                   a_quoted_cell_may_span_lines,
                                   a_row_without_a_key_or_a_size_is_a_job,
                                   encodings_are_detected,
+                                  an_encoding_that_cannot_be_told_must_be_named,
+                                  joined_files_may_each_have_a_byte_order_mark,
+                                  a_late_accent_is_utf8,
                                   json_comes_in_lines_arrays_and_maps,
                                   flower_failures_are_jobs,
                                   symfony_logs_are_read,
