@@ -6,6 +6,9 @@
  *
  * The task events are not asked for until a Celery task has been forwarded. A missing exchange or permission closes only the
  * inbox's channel. RabbitMQ logs each refusal, so retries back off and wait until a queue wants the events again.
+ *
+ * While the inbox's node is down, RabbitMQ 4.2 nacks the confirmed events that are routed to it. It does so for any classic queue on
+ * that node, even an exclusive or a transient one, whereas 3.10 confirms them.
  */
 #ifndef HARBINGER_SIDECAR_EVENT_INBOX_H
 #define HARBINGER_SIDECAR_EVENT_INBOX_H

@@ -2,7 +2,7 @@
  * RabbitMQ's version, as it announces it in connection.start. Pure.
  *
  * Both backends adapt to the version of the node that the daemon is connected to. During a rolling upgrade, other nodes
- * may still behave as before. The versions differ as follows; docs/results.md says which of them the tests have run on.
+ * may still behave as before. The versions differ as follows; docs/getting-started.md says which of them the tests have run on.
  *
  *                                     3.10 to 3.13             4.0 to 4.2                 4.3
  *   a quorum queue's
@@ -33,7 +33,7 @@
  * unacknowledged, but `list_channels` shows no channel that holds it. An election releases it: bring the node back, and
  * run `rabbitmq-upgrade drain` and `rabbitmq-upgrade revive` on the leader's node.
  *
- * What all versions have in common is in docs/protocol.md, "What RabbitMQ does".
+ * What all versions have in common is in DESIGN.md, "What RabbitMQ does".
  */
 #ifndef HARBINGER_IO_AMQP_SERVER_VERSION_H
 #define HARBINGER_IO_AMQP_SERVER_VERSION_H
