@@ -8,9 +8,10 @@ One job in four takes 200 ms and the others 5 ms. After a warm-up that is not co
 published at once. Latency runs from just before the publish to the end of the job. Throughput is the number of jobs divided
 by the time from the first publish to the last end. The arms celery-limit-* add a few tasks with a `rate_limit`. In
 celery-queues-*, the worker consumes one queue of short jobs and two of long ones.
-The warm-up of celery-autoscale sends one job at a time, so its pool has to grow during the backlog. Through the proxy,
-celery-queues-late-acks gains nothing if its late acks are not detected within the warm-up. laravel-loop sleeps for 3 s whenever it
-finds no delivery, and can lose one such sleep before the proxy recognises it.
+The warm-up of celery-autoscale sends one job at a time, so its pool has to grow during the backlog.
+
+Through the proxy, celery-queues-late-acks gains nothing if its late acks are not detected within the warm-up.
+laravel-loop sleeps for 3 s whenever it finds no delivery, and can lose one such sleep before the proxy recognises it.
 
 Behind the sidecar, Python's workers load the package by themselves, NestJS starts with `--require harbinger-worker/register`,
 and Java gets the package's connection factory. --no-settings leaves out the rows' own settings, and plain RabbitMQ always runs

@@ -2,9 +2,9 @@
 """chain_logs.py HARBINGER [--table]: simulates key.chain on published job logs, and checks it against FIFO.
 
 HARBINGER_TRACES names the folder with the logs, by default ../shared/traces.
-With --table, the script also runs the arms without the chain, and prints each mean latency against FIFO's, averaged over 16 and 64
-workers and three loads. A job's size is the run time that its user requested. A cold burst is 4,000 jobs that arrive at once, before
-anything is learned. The simulator makes no pass, so its sidecar gains nothing there.
+With --table, the script also runs the arms without the chain. It prints each mean latency against FIFO's, averaged over
+16 and 64 workers and three loads. A job's size is the run time that its user requested. A cold burst is 4,000 jobs that
+arrive at once, before anything is learned. The simulator makes no pass, so its sidecar gains nothing there.
 """
 import csv
 import gzip
