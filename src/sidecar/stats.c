@@ -130,6 +130,8 @@ void sidecar_add_problems(const struct queue *q, struct problems *out)
         problems_hide(out, PROBLEM_FINDING, JUDGE_NO_CONSUMER);
 }
 
+#define STATUS_LATE_AFTER (3 * MONO_S)
+
 /* The statuses account for all slots only if RabbitMQ counts just their consumers. Other replicas' jobs would take a share of them. */
 static void measure_crew(const struct sidecar *s, const struct work_stats *work,
                          struct meter_facts *out)
@@ -138,8 +140,35 @@ static void measure_crew(const struct sidecar *s, const struct work_stats *work,
     uint32_t consumers = work->depth_known ? work->depth.consumers : 0;
     bool is_complete = crew.consumers == consumers && !crew.may_have_more;
     out->slots = is_complete && replica_queue_stats(s->queue.replicas).peers == 0 ? crew.slots : 0;
+    out->has_pools = crew.workers > 0 ? crew.slots > crew.workers : s->queue.meter.has_pools;
+    out->is_shared = crew.is_shared;
     out->hides_prefetch = consumers > 0 ? crew.hides_prefetch || consumers > crew.consumers
                                         : s->queue.meter.hides_prefetch;
+}
+
+/* A worker that has died sends no last status, so it stays listed for a while. */
+static void measure_jobs_in_workers(const struct sidecar *s, const struct work_stats *work,
+                                    mono_t now)
+{
+    struct waits *waits = s->queue.meter.waits;
+    struct waits_running running[WAITS_MOST_RUNNING];
+    uint64_t instance = pipeline_instance(s->queue.pipeline);
+    bool lacks_consumers =
+        work->depth_known && work->depth.consumers < crew_totals(s->crew).consumers;
+    size_t n = 0;
+    for (size_t i = 0; i < s->crew->n; i++) {
+        const struct crew_worker *w = s->crew->v[i];
+        if (w->serves && w->has_status && now - w->status_at >= STATUS_LATE_AFTER) {
+            if (lacks_consumers && w->counts.busy > 0)
+                waits_lose_worker(waits);
+            continue;
+        }
+        for (size_t k = 0; k < w->n_jobs && n < WAITS_MOST_RUNNING; k++)
+            if (w->jobs[k].id.instance == instance)
+                running[n++] = (struct waits_running){w->jobs[k].id.sequence,
+                                                      w->status_at - w->jobs[k].running_for};
+    }
+    waits_set_running(waits, running, n);
 }
 
 void sidecar_measure(const struct queue *q, struct meter_facts *out, mono_t now)
@@ -149,10 +178,12 @@ void sidecar_measure(const struct queue *q, struct meter_facts *out, mono_t now)
     out->is_bypassed = forward_is_bypassed(work.obstacle);
     out->fleet = crew_fleet(s->crew, q->meter.fleet);
     out->may_own_slots = !crew_is_celery(s->crew, !q->meter.may_own_slots);
-    out->is_uncounted = !work.depth_known || queue_is_unanswered(q);
+    out->is_uncounted = !sidecar_sight(q).is_counted || queue_is_unanswered(q);
     out->is_deserted = work.obstacle == FORWARD_NO_WORKERS;
+    out->is_stranded = s->restoring.run != NULL || (out->is_deserted && work.depth.waiting > 0);
     out->n_inherited = s->decision.pass.n_inherited;
     measure_crew(s, &work, out);
+    measure_jobs_in_workers(s, &work, now);
     out->shares_time = crew_shares_time(s->crew, q->meter.shares_time);
     out->held_per_slot = crew_held_per_slot(s->crew, q->meter.held_per_slot);
     out->has_tiers = work.has_tiers;

@@ -70,10 +70,18 @@ static void print_kind(const char *name, const json_t *k)
 {
     struct time_pair mean = times_of(k, "fifo", "harbinger", "mean_ms");
     struct time_pair wait = times_of(k, "fifo", "harbinger", "longest_wait_ms");
+    const json_t *luck = json_object_get(k, "luck");
     cli_print_column(name, NAME_WIDTH);
     printf(" %6.0f %8s %9s", answer_number(k, "jobs"), mean.from, mean.to);
-    print_change(k, "fifo", "harbinger", "mean_ms");
+    if (json_is_object(luck))
+        printf(" %7s", "varies");
+    else
+        print_change(k, "fifo", "harbinger", "mean_ms");
     printf(" %8s %9s", wait.from, wait.to);
+    if (json_is_object(luck))
+        printf("\n  changes by %+.0f to %+.0f %%",
+               round(100 * json_number_value(json_object_get(luck, "least"))) + 0.0,
+               round(100 * json_number_value(json_object_get(luck, "most"))) + 0.0);
 }
 
 static void print_slow_part(const json_t *slow)

@@ -3,18 +3,52 @@
 #include "base/err.h"
 #include "base/num.h"
 
+#include <math.h>
 #include <stdlib.h>
 
 /* ---- expiry ---- */
 
 enum { EXPIRING_ONE_IN = 20 };
 
+bool doubt_do_many_expire(size_t n, size_t all)
+{
+    return n * EXPIRING_ONE_IN >= all;
+}
+
 static bool many_expire(const struct timeline *t, size_t n_jobs)
 {
     size_t n = t->n_expired;
     for (const struct timeline_job *j = t->jobs; j < t->jobs + t->n; j++)
         n += j->is_compared && timeline_may_expire(t, j);
-    return n * EXPIRING_ONE_IN >= n_jobs;
+    return doubt_do_many_expire(n, n_jobs);
+}
+
+/* ---- missed jobs ---- */
+
+#define HEAVY_SHARE 0.1
+/* The jobs that an ordered queue leaves waiting are its longest, so a few of them delay many others. */
+enum { MISSED_ONE_IN = 40 };
+
+void doubt_weigh_missed(struct doubt_weight *w, const struct timeline *t,
+                        const struct timeline_job *j)
+{
+    double latency = (double)(mono_min(timeline_end(j, t->measured), t->ends_at) - j->arrived_at);
+    w->all += latency;
+    w->missed += j->is_missed ? latency : j->is_delayed ? fmin(latency, (double)t->delay) : 0;
+}
+
+bool doubt_is_heavy(struct doubt_weight w)
+{
+    return w.missed > HEAVY_SHARE * w.all;
+}
+
+static bool misses_backlog(const struct timeline *t, uint64_t n_unrecorded, size_t n_jobs)
+{
+    struct doubt_weight weight = {0};
+    for (const struct timeline_job *j = t->jobs; j < t->jobs + t->n; j++)
+        if (j->is_compared)
+            doubt_weigh_missed(&weight, t, j);
+    return (n_unrecorded + t->n_missed) * MISSED_ONE_IN >= n_jobs || doubt_is_heavy(weight);
 }
 
 /* ---- rate limits ---- */
@@ -59,22 +93,24 @@ static bool seems_rate_limited(const struct timeline *t, mono_t rest)
 #define SAME_PERIOD \
     0.05 /* two times between arrivals that differ by a smaller share are a timer's */
 
+/* The workers report an end a moment after a caller has seen it, so the count varies by so many jobs. */
+enum { CEILING_JOBS = 3 };
+
 /* What the arrivals have found in the measured order. */
 struct arrivals {
     const struct timeline *timeline;
     unsigned n_workers;
     mono_t *ends;    /* sorted */
     size_t *n_found; /* for each job, the earlier ones that had not ended */
+    size_t largest;  /* of those numbers */
 };
 
 /* A stream of short jobs that passes a burst keeps the size too, but it does not replace the burst. */
 static bool keep_the_size(const struct arrivals *a)
 {
     const struct timeline *t = a->timeline;
-    size_t largest = 0, n_near = 0;
+    size_t largest = a->largest, n_near = 0;
     mono_t replaced_at = 0;
-    for (size_t i = 0; i < t->n; i++)
-        largest = maximum(largest, a->n_found[i]);
     for (size_t i = 0; i < t->n; i++) {
         n_near += (double)a->n_found[i] >= NEAR_LARGEST * (double)largest;
         replaced_at =
@@ -91,47 +127,89 @@ static bool is_periodic(const struct timeline_job *j)
     return (double)llabs(period - before) <= SAME_PERIOD * (double)period;
 }
 
+/* The arrivals that have had to queue, and those of them that show a sign of waiting callers. Each counts by the jobs that it has
+ * found, so that a calm time before the backlog hides nothing. */
+struct signs {
+    size_t n;
+    double weight, queued;
+};
+
+static void note_sign(struct signs *s, size_t n_found, bool is_sign)
+{
+    s->n += is_sign;
+    s->weight += is_sign ? (double)n_found : 0;
+    s->queued += (double)n_found;
+}
+
+static bool are_common(struct signs s, double share)
+{
+    return s.n >= GAIN_LEAST_JOBS && s.weight >= share * s.queued;
+}
+
+static bool has_queued(const struct arrivals *a, size_t i)
+{
+    const struct timeline_job *j = &a->timeline->jobs[i];
+    return a->n_found[i] >= a->n_workers && j->n_senders == 0 && j->is_compared;
+}
+
 /* By chance, a fifth of the arrivals are near an end. A report can be on either side of the arrival that its job has caused. */
 static bool follow_ends(const struct arrivals *a)
 {
-    const struct timeline *t = a->timeline;
-    size_t n_queued = 0, n_near = 0;
-    for (size_t i = 2; i < t->n; i++) {
-        const struct timeline_job *j = &t->jobs[i];
+    struct signs near = {0};
+    for (size_t i = 2; i < a->timeline->n; i++) {
+        const struct timeline_job *j = &a->timeline->jobs[i];
         size_t n_ended = i - a->n_found[i];
-        if (a->n_found[i] < a->n_workers || n_ended == 0 || a->ends[n_ended] == MONO_NEVER ||
-            j->n_senders > 0 || !j->is_compared)
+        if (!has_queued(a, i) || n_ended == 0 || a->ends[n_ended] == MONO_NEVER)
             continue;
         mono_t before = a->ends[n_ended - 1], after = a->ends[n_ended];
         mono_t distance = mono_min(j->arrived_at - before, after - j->arrived_at);
-        n_queued++;
-        n_near += (double)distance < NEAR_END * (double)(after - before) && !is_periodic(j) &&
-                  distance < j->arrived_at - j[-1].arrived_at;
+        note_sign(&near, a->n_found[i],
+                  (double)distance < NEAR_END * (double)(after - before) && !is_periodic(j) &&
+                      distance < j->arrived_at - j[-1].arrived_at);
     }
-    return n_near >= GAIN_LEAST_JOBS && doubt_is_many(n_near, t->n) && 2 * n_near >= n_queued;
+    return are_common(near, 0.5);
 }
 
 /* Callers that need a moment for their next job miss the ends, but each of their jobs still replaces one that has ended. By chance, about
  * one arrival in ten finds as many jobs as the two before it. */
 static bool replace_ended_jobs(const struct arrivals *a)
 {
-    const struct timeline *t = a->timeline;
-    size_t n_queued = 0, n_same = 0;
-    for (size_t i = 2; i < t->n; i++) {
-        const struct timeline_job *j = &t->jobs[i];
+    struct signs same = {0};
+    for (size_t i = 2; i < a->timeline->n; i++) {
         size_t n = a->n_found[i];
-        if (n < a->n_workers || j->n_senders > 0 || !j->is_compared)
-            continue;
-        n_queued++;
-        n_same += n == a->n_found[i - 1] && n == a->n_found[i - 2] && !is_periodic(j);
+        if (has_queued(a, i))
+            note_sign(&same, n,
+                      n == a->n_found[i - 1] && n == a->n_found[i - 2] &&
+                          !is_periodic(&a->timeline->jobs[i]));
     }
-    return n_same >= GAIN_LEAST_JOBS && doubt_is_many(n_same, t->n) && 3 * n_same >= n_queued;
+    return are_common(same, 0.33);
+}
+
+static bool stay_below(const struct arrivals *a, size_t ceiling)
+{
+    struct signs near = {0};
+    for (size_t i = 2; i < a->timeline->n; i++)
+        if (has_queued(a, i))
+            note_sign(&near, a->n_found[i],
+                      a->n_found[i] <= ceiling && a->n_found[i] + CEILING_JOBS > ceiling &&
+                          !is_periodic(&a->timeline->jobs[i]));
+    return are_common(near, 0.6);
+}
+
+/* The backlog stays just below the callers' number, although a few other jobs can lift its peak. Without callers it is only rarely
+ * near that peak. */
+static bool hit_a_ceiling(const struct arrivals *a)
+{
+    for (size_t i = 0; i <= CEILING_JOBS && a->largest >= a->n_workers + 2 * CEILING_JOBS + i; i++)
+        if (stay_below(a, a->largest - i))
+            return true;
+    return false;
 }
 
 static int find_waiting_callers(const struct timeline *t, unsigned n_workers, bool *out)
 {
     struct arrivals a = {t, n_workers, calloc(t->n, sizeof *a.ends),
-                         calloc(t->n, sizeof *a.n_found)};
+                         calloc(t->n, sizeof *a.n_found), 0};
     bool has_memory = a.ends != NULL && a.n_found != NULL;
     if (has_memory) {
         for (size_t i = 0; i < t->n; i++)
@@ -141,8 +219,9 @@ static int find_waiting_callers(const struct timeline *t, unsigned n_workers, bo
             while (n_ended < i && a.ends[n_ended] <= t->jobs[i].arrived_at)
                 n_ended++;
             a.n_found[i] = i - n_ended;
+            a.largest = maximum(a.largest, a.n_found[i]);
         }
-        *out = keep_the_size(&a) || follow_ends(&a) || replace_ended_jobs(&a);
+        *out = keep_the_size(&a) || follow_ends(&a) || replace_ended_jobs(&a) || hit_a_ceiling(&a);
     }
     free(a.ends);
     free(a.n_found);
@@ -152,8 +231,13 @@ static int find_waiting_callers(const struct timeline *t, unsigned n_workers, bo
 /* ---- all of them ---- */
 
 #define UNSEEN_SHARE 0.33
-/* The jobs that an ordered queue leaves waiting are its longest, so a few of them delay many others. */
-enum { MISSED_ONE_IN = 40 };
+
+/* The jobs of a second queue pass for a rest after each job. But they take the slots at times that depend on the order. */
+static bool has_unseen_work(const struct replay_input *in, const struct gain_options *o)
+{
+    return in->slots.unseen_share >= UNSEEN_SHARE ||
+           (o->has_other_queues && in->record->n_queues <= 1 && slots_seem_shared(&in->slots));
+}
 
 /* The record lacks the jobs that unfinished workflows have yet to send, and the other order may have run those already. */
 static enum gain_doubt first_doubt(const struct replay_input *in, const struct gain_options *o,
@@ -161,13 +245,13 @@ static enum gain_doubt first_doubt(const struct replay_input *in, const struct g
 {
     if (many_expire(in->timeline, n_jobs))
         return GAIN_EXPIRING;
-    if (o->n_missed * MISSED_ONE_IN >= n_jobs)
+    if (misses_backlog(in->timeline, o->n_unrecorded, n_jobs))
         return GAIN_MISSED_BACKLOG;
     if (doubt_is_many(in->timeline->n_guessed, n_jobs))
         return GAIN_DURATIONS_UNSEEN;
     if (seems_rate_limited(in->timeline, in->slots.rest))
         return GAIN_RATE_LIMITED;
-    if (in->slots.unseen_share >= UNSEEN_SHARE)
+    if (has_unseen_work(in, o))
         return GAIN_UNSEEN_WORK;
     if (doubt_is_many(in->workflows.n_unplaced, n_jobs))
         return GAIN_SENDERS_UNSEEN;

@@ -14,9 +14,10 @@
 #define TOLERANCE       1.1           /* of the total wait, before more workers are assumed */
 #define SAME_WAIT       0.03          /* two total waits that differ by a smaller share are equal */
 #define FAR_SHARE       0.33 /* of the longest latency; a job that has moved by more was reordered */
+#define MOVED_SHARE     0.08 /* the same of a kind's latency */
 #define LEAST_IDLE      0.01 /* a smaller share of idle time corrects nothing */
 
-enum { GAP_STEPS = 14, LEAST_STARTS = 100 };
+enum { GAP_STEPS = 14, LEAST_STARTS = 100, KIND_PLACES = 512 };
 
 unsigned pool_workers_at(const struct pool *p, mono_t at, mono_t *until)
 {
@@ -31,6 +32,7 @@ struct run {
     mono_t arrived_at, started_at, duration, free_at;
     mono_t measured_free_at; /* `free_at` in the measured order */
     uint32_t number;
+    uint16_t kind;
 };
 
 /* Sorted times at which a count goes up or down by one. */
@@ -66,12 +68,14 @@ static void add_runs(struct study *s, const struct timeline_job *j, mono_t start
     struct run last = {.arrived_at = j->arrived_at,
                        .started_at = started_at,
                        .duration = j->duration + s->rest,
-                       .number = j->number};
+                       .number = j->number,
+                       .kind = j->kind};
     if (j->paused_for > 0) {
         s->runs[s->n_runs++] = (struct run){.arrived_at = j->arrived_at,
                                             .started_at = started_at - j->paused_for,
                                             .duration = j->failed_for,
-                                            .number = j->number};
+                                            .number = j->number,
+                                            .kind = j->kind};
         last.started_at += j->failed_for;
         last.duration -= j->failed_for;
         last.arrived_at = last.started_at - j->paused_for;
@@ -258,6 +262,14 @@ static void use_told_slots(struct pool *p, const struct staffing *staffing)
     }
 }
 
+/* Until the first start, the workers were away, or had jobs from before the record. */
+static void await_first_start(struct pool *p, const struct study *s)
+{
+    mono_t n = (s->runs[0].started_at - p->transit - p->begins_at) / p->period;
+    for (mono_t i = 0; i < n && i < POOL_PERIODS; i++)
+        p->workers[i] = 0;
+}
+
 static void infer(struct pool *p, struct study *s, const struct timeline *t,
                   const struct staffing *staffing)
 {
@@ -270,6 +282,7 @@ static void infer(struct pool *p, struct study *s, const struct timeline *t,
             study_period(s, p->begins_at + i * p->period, p->begins_at + (i + 1) * p->period);
     if (s->rest > 0)
         use_told_slots(p, staffing);
+    await_first_start(p, s);
     double measured = 0;
     for (size_t i = 0; i < s->n_runs; i++)
         measured += (double)(s->runs[i].started_at - s->runs[i].arrived_at);
@@ -293,6 +306,13 @@ static mono_t usual_handover(const struct study *s)
     }
     timeline_sort_times(times, n);
     return n > 0 ? times[n / 2] : MONO_NEVER;
+}
+
+/* Where few jobs have queued, a single worker that was missing for a while would pass for a long gap after every job. */
+static void limit_gap(struct pool *p, const struct study *s)
+{
+    mono_t handover = usual_handover(s);
+    p->gap = mono_min(p->gap, mono_add(mono_add(handover, handover), JITTER));
 }
 
 /* Gives the workers back the time for which they sat idle. The fitted gap explains the waits that this time has caused,
@@ -324,7 +344,21 @@ static int by_arrival(const void *a, const void *b)
     return (x->number > y->number) - (x->number < y->number);
 }
 
-/* A rare kind can pass the whole backlog, or be passed by it, without changing the total wait. */
+/* A rare kind can pass the whole backlog, or be passed by it, without changing the total wait. Kinds that share a place count as one. */
+static bool has_moved_a_kind(const struct study *s)
+{
+    double latency[KIND_PLACES] = {0}, moved[KIND_PLACES] = {0};
+    for (const struct run *r = s->runs; r < s->runs + s->n_runs; r++) {
+        latency[r->kind % KIND_PLACES] += (double)(r->free_at - r->arrived_at);
+        moved[r->kind % KIND_PLACES] += (double)(r->free_at - r->measured_free_at);
+    }
+    for (size_t i = 0; i < KIND_PLACES; i++)
+        if (fabs(moved[i]) > MOVED_SHARE * latency[i])
+            return true;
+    return false;
+}
+
+/* So can a single job, such as a slow one of a split kind. */
 static bool has_moved_far(const struct study *s)
 {
     mono_t longest = 0, farthest = 0;
@@ -347,7 +381,7 @@ static bool is_reordered(struct study *s, const struct pool *p, const struct tim
     for (const struct timeline_job *j = t->jobs; j < t->jobs + t->n; j++)
         n_overtaken += j->started_at[t->measured] == MONO_NEVER && j->arrived_at <= latest;
     return n_overtaken > p->usual || fabs(total_wait(s, p) - measured) > SAME_WAIT * measured ||
-           has_moved_far(s);
+           has_moved_a_kind(s) || has_moved_far(s);
 }
 
 int pool_infer(struct pool *p, const struct timeline *t, const struct staffing *staffing,
@@ -367,6 +401,8 @@ int pool_infer(struct pool *p, const struct timeline *t, const struct staffing *
         s.in_period = times + N_STEPS * room;
         s.in_all = s.in_period + room;
         infer(p, &s, t, staffing);
+        if (is_sidecar && s.n_starts < LEAST_STARTS && rest == 0)
+            limit_gap(p, &s);
         if (t->measured == GAIN_HARBINGER)
             add_idle_time(p, staffing, &s);
         p->is_reordered = is_reordered(&s, p, t);

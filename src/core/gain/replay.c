@@ -23,6 +23,7 @@ struct gain_attempt {
     mono_t free_at;
     uint64_t id, token;
     struct gain_attempt *next_held;
+    size_t delivery;     /* counts the jobs that the workers have prefetched */
     bool waits, is_high; /* in a work queue with two priorities */
 };
 
@@ -43,7 +44,7 @@ struct gain_line {
     size_t n_delivered;
     size_t n_waiting;
     struct gain_attempt *first_held, *last_held; /* the waiting jobs that workers have prefetched */
-    size_t n_held;
+    size_t n_held, n_running;
     mono_t used;    /* worker time, or the number of jobs if the lines take turns */
     mono_t backlog; /* the durations of the jobs that wait */
     mono_t ceded;   /* as in struct sharing */
@@ -58,6 +59,7 @@ struct replay {
     enum gain_order order;
     int reserve;
     bool has_withheld, keeps_deadlines;
+    bool has_one_line; /* the workers start the jobs of all queues in the order of their delivery */
     struct pipeline_rules rules;
     struct gain_line lines[WAITS_MOST_QUEUES];
     size_t n_lines;
@@ -69,7 +71,7 @@ struct replay {
     struct heap coming, busy;
     unsigned n_busy;
     double owed; /* worker time that jobs have taken beyond the pool's */
-    size_t n_arrived, n_started;
+    size_t n_arrived, n_started, n_held, n_prefetched;
 };
 
 static bool is_free_before(const struct heap_node *a, const struct heap_node *b)
@@ -108,22 +110,35 @@ static struct job job_of(struct replay *r, const struct timeline_job *j)
     return job;
 }
 
-/* A job must be waiting. */
+static bool takes_turns(const struct replay *r)
+{
+    return r->order == GAIN_FIFO || gain_takes_turns(r->options);
+}
+
+/* Whether RabbitMQ has a job of this line that may be next. */
+static bool has_turn(const struct replay *r, const struct gain_line *l)
+{
+    return l->n_waiting > (r->has_one_line ? l->n_held : 0);
+}
+
+/* A line must have a turn. */
 static struct gain_line *random_line(struct replay *r)
 {
     for (;;) {
         struct gain_line *l = &r->lines[rng_next(&r->luck) % ARRAY_SIZE(r->lines)];
-        if (l->n_waiting > 0)
+        if (has_turn(r, l))
             return l;
     }
 }
 
-/* A job must be waiting. */
+/* A line must have a turn. */
 static struct gain_line *next_line(struct replay *r)
 {
     struct gain_line *next = r->lines;
+    if (r->options->draw != 0)
+        return random_line(r);
     for (struct gain_line *l = r->lines + 1; l < r->lines + r->n_lines; l++)
-        if (l->n_waiting > 0 && (next->n_waiting == 0 || l->used < next->used))
+        if (has_turn(r, l) && (!has_turn(r, next) || l->used < next->used))
             next = l;
     return next;
 }
@@ -282,6 +297,7 @@ static void end(struct replay *r, mono_t now)
         .id = a->id, .token = a->token, .duration_ms = mono_to_ms(j->duration)};
     heap_remove(&r->busy, &a->node, is_free_before);
     r->n_busy--;
+    line_of(r, j)->n_running--;
     (void)hb_broker_ack(scheduler_broker(line_of(r, j)->scheduler), &s, now);
 }
 
@@ -295,45 +311,95 @@ static struct gain_attempt *deliver(struct replay *r, struct gain_line *l, mono_
     return a;
 }
 
-/* RabbitMQ delivers a job as soon as a worker has room, so the first jobs of a burst keep their order. */
-static void fill_prefetch(struct replay *r, unsigned workers, mono_t now)
+static void use_turn(struct replay *r, struct gain_line *l, mono_t cost)
 {
-    double room = round(r->options->held_per_slot * workers);
-    for (struct gain_line *l = r->lines; room > 0 && l < r->lines + r->n_lines; l++) {
-        struct gain_attempt *a;
-        while (l->n_held < l->n_waiting && (double)(l->n_held + r->n_busy) < room + workers &&
-               (a = deliver(r, l, now)) != NULL) {
-            *(l->n_held++ > 0 ? &l->last_held->next_held : &l->first_held) = a;
-            l->last_held = a;
-        }
+    r->used = l->used;
+    l->used += cost;
+}
+
+/* Returns false if the reserve keeps the job back. */
+static bool prefetch(struct replay *r, struct gain_line *l, mono_t now)
+{
+    struct gain_attempt *a = deliver(r, l, now);
+    if (a == NULL)
+        return false;
+    a->delivery = r->n_prefetched++;
+    *(l->n_held++ > 0 ? &l->last_held->next_held : &l->first_held) = a;
+    l->last_held = a;
+    r->n_held++;
+    return true;
+}
+
+/* Celery's queues take turns at the room in one prefetch. Those of a worker with one slot have a prefetch each, but also get equal turns,
+ * because each job waits for one of every other queue. */
+static void fill_by_turns(struct replay *r, double limit, mono_t now)
+{
+    while (r->n_started + r->n_held < r->n_arrived) {
+        struct gain_line *l = next_line(r);
+        size_t n_taken =
+            r->options->may_own_slots ? l->n_held + l->n_running : r->n_held + r->n_busy;
+        if ((double)n_taken >= limit || !prefetch(r, l, now))
+            return;
+        use_turn(r, l, 1);
     }
 }
 
-static struct gain_attempt *take_held(struct gain_line *l)
+/* RabbitMQ delivers a job as soon as a worker has room, so the first jobs of a burst keep their order. Other workers than Celery's have a
+ * prefetch for each queue, so they hold more jobs the more queues have a backlog. */
+static void fill_prefetch(struct replay *r, unsigned workers, mono_t now)
+{
+    double room = round(r->options->held_per_slot * workers);
+    if (r->has_one_line && (!r->options->may_own_slots || !r->options->has_pools)) {
+        fill_by_turns(r, room + workers, now);
+        return;
+    }
+    for (struct gain_line *l = r->lines; l < r->lines + r->n_lines; l++) {
+        size_t n_running = r->has_one_line ? l->n_running : r->n_busy;
+        while ((room > 0 || r->has_one_line) && l->n_held < l->n_waiting &&
+               (double)(l->n_held + n_running) < room + workers && prefetch(r, l, now))
+            continue;
+    }
+}
+
+static struct gain_attempt *take_held(struct replay *r, struct gain_line *l)
 {
     struct gain_attempt *a = l->first_held;
     l->first_held = a->next_held;
     l->n_held--;
+    r->n_held--;
     return a;
+}
+
+/* Returns NULL if no job is held. */
+static struct gain_line *line_held_longest(struct replay *r)
+{
+    struct gain_line *first = NULL;
+    for (struct gain_line *l = r->lines; l < r->lines + r->n_lines; l++)
+        if (l->n_held > 0 &&
+            (first == NULL || l->first_held->delivery < first->first_held->delivery))
+            first = l;
+    return first;
 }
 
 /* Returns false if the reserve keeps the worker idle. */
 static bool start(struct replay *r, mono_t now)
 {
-    struct gain_line *l = r->options->draw != 0 ? random_line(r) : next_line(r);
-    struct gain_attempt *a = l->n_held > 0 ? take_held(l) : deliver(r, l, now);
+    struct gain_line *l = r->has_one_line ? line_held_longest(r) : next_line(r);
+    if (l == NULL)
+        return false;
+    struct gain_attempt *a = l->n_held > 0 ? take_held(r, l) : deliver(r, l, now);
     if (a == NULL)
         return false;
     struct timeline_job *j = &r->timeline->jobs[a - r->attempts];
     j->started_at[r->order] = now;
     send_successors(r, j, now);
-    r->used = l->used;
-    bool takes_turns = r->order == GAIN_FIFO || gain_takes_turns(r->options);
-    l->used += takes_turns ? 1 : j->duration + surcharge(r, l);
+    if (!r->has_one_line)
+        use_turn(r, l, takes_turns(r) ? 1 : j->duration + surcharge(r, l));
     take_from(r, l, j->duration);
     a->free_at = now + j->duration + r->pool->gap;
     heap_add(&r->busy, &a->node, is_free_before);
     r->n_busy++;
+    l->n_running++;
     r->n_started++;
     return true;
 }
@@ -365,6 +431,8 @@ static int step(struct replay *r, mono_t *now)
         fill_prefetch(r, workers, *now);
     for (size_t i = 0; i < r->n_lines; i++)
         (void)hb_broker_tick(scheduler_broker(r->lines[i].scheduler), *now);
+    if (result == 0 && r->has_one_line)
+        fill_prefetch(r, workers, *now);
     while (result == 0 && r->owed <= 0 && r->n_busy < workers && r->n_started < r->n_arrived) {
         if (start(r, *now))
             continue;
@@ -443,6 +511,7 @@ static int make_parts(struct replay *r, const struct gain_options *o)
     for (size_t i = 0; r->order != GAIN_FIFO && i < r->timeline->n; i++)
         r->keeps_deadlines |= r->timeline->jobs[i].life != MONO_NEVER;
     r->n_lines = maximum(r->record->n_queues, 1);
+    r->has_one_line = o->is_sidecar && r->n_lines > 1 && takes_turns(r);
     for (size_t i = 0; i < r->n_lines; i++) {
         int result = make_line(r, &r->lines[i], &r->record->snapshots[i]);
         if (result < 0)

@@ -6,12 +6,12 @@
  *
  * The queues of a record share the workers, but each has its own predictor. RabbitMQ lets them take turns, so they do in FIFO.
  * The proxy and Celery's module give them equal shares of worker time, unless one claims turns (core/window/sharing.h). Where the
- * queues get turns in Harbinger's order too, chance decides whose long jobs go first, and a note gives the worst of up to 16 replays
- * with random turns.
+ * queues take turns at Celery's common prefetch, chance decides whose long jobs go first, so gain.c makes up to 16 more replays with
+ * random turns. Other workers are taken to have a prefetch for each queue, which is the default of every library.
  *
- * The sidecar's workers take jobs before they can start them. The replay keeps those of each queue in one line, in the order of
- * their delivery. Their number is each worker's prefetch minus its slots, by the present statuses, or by the last ones if no worker is
- * left. A worker whose status has no prefetch is taken to hold no waiting job.
+ * The sidecar's workers take jobs before they can start them. The replay keeps those in one line, in the order of their delivery, or in
+ * one for each queue if the workers share their time. Their number is each worker's prefetch minus its slots, by the present statuses,
+ * or by the last ones if no worker is left. A worker whose status has no prefetch is taken to hold no waiting job.
  *
  * The jobs' deadlines hold the sidecar's order back as they do in the daemon, but no job expires in a replay.
  */

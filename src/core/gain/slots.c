@@ -7,6 +7,8 @@
 
 enum { LEAST_HANDOVERS = 10 };
 
+#define SHARED_FROM 0.1 /* of the latency */
+
 /* By chance, a start follows the latest end of N resting slots by about a rest over 2 N. */
 enum { CHANCE_MARGIN = 8 };
 
@@ -112,4 +114,9 @@ int slots_study(struct slots *out, const struct timeline *t, const struct staffi
     out->unseen_share = find_unseen_share(&s, out->rest, held_per_slot);
     free(times);
     return 0;
+}
+
+bool slots_seem_shared(const struct slots *s)
+{
+    return s->rest > 0 || s->unseen_share >= SHARED_FROM;
 }

@@ -26,4 +26,7 @@ struct slots {
 int slots_study(struct slots *out, const struct timeline *t, const struct staffing *staffing,
                 double held_per_slot) MUST_CHECK;
 
+/* Whether the jobs have waited for slots that none of them had. */
+bool slots_seem_shared(const struct slots *s);
+
 #endif

@@ -40,6 +40,8 @@ struct tables {
     struct marks arrivals; /* for jobs that wait for longer than the ring remembers them */
     struct marks upstream; /* when the jobs that are still in RabbitMQ got there */
     struct staffing staffing;
+    struct waits_running running[WAITS_MOST_RUNNING];
+    size_t n_running;
 };
 
 struct waits {
@@ -61,6 +63,10 @@ struct waits {
     /* The counts of RabbitMQ. The marks in `upstream` count the jobs that have left it in other ways too. */
     mono_t counted_until, last_seen_at;
     uint64_t n_gone, n_missing;
+
+    mono_t kept_at; /* see waits_keep_waiting */
+    bool has_counted, is_delaying;
+    uint64_t last_missed; /* the jobs up to this number arrive as missed ones */
 
     mono_t events_until;
     double mean_ms;
@@ -171,13 +177,35 @@ static bool is_past(const struct recorded_job *j)
     return j->left_after_ms > 0 || (has_run && j->rank == 0);
 }
 
+static bool is_told_running(const struct waits *w, uint64_t job)
+{
+    for (size_t i = 0; i < w->tables->n_running; i++)
+        if (w->tables->running[i].job == job)
+            return true;
+    return false;
+}
+
+/* Whether the job still has a worker, or had one during the present backlog. */
+static bool is_in_the_way(const struct waits *w, uint64_t job)
+{
+    const struct recorded_job *j = job_at(w, job);
+    if (j->state == RECORDED_OPEN)
+        return is_told_running(w, job);
+    return w->has_backlog && j->ended_at != RECORDED_NEVER && j->ended_at >= w->emptied_at;
+}
+
+/* The earlier jobs must leave room in the ring, or the next arrivals would push the record's beginning out. */
 void waits_keep_waiting(struct waits *w, mono_t now)
 {
     uint64_t first = 0;
     for (uint64_t job = w->last; job >= w->first && !is_past(job_at(w, job)); job--)
         first = job_at(w, job)->state == RECORDED_OPEN ? job : first;
+    for (uint64_t job = w->last; job >= w->first && w->last - job < w->limit / 4; job--)
+        if ((first == 0 || job < first) && is_in_the_way(w, job))
+            first = job;
     if (first == 0)
         return;
+    w->kept_at = now;
     take_checkpoint(w, now);
     w->newer.job = first;
     w->n_before = first - 1;
@@ -223,6 +251,8 @@ void waits_arrived(struct waits *w, const struct waits_arrival *a, mono_t now)
         .due_in_ms = a->due_in_ms,
         .life_ms = a->life_ms,
         .is_passed = a->is_passed,
+        .is_missed = w->last <= w->last_missed,
+        .is_delayed = w->is_delaying,
         .is_sent_by_root = a->is_sent_by_root,
         .continues_loop = a->continues_loop,
         .lineage = a->lineage,
@@ -408,6 +438,7 @@ void waits_tick(struct waits *w, uint64_t backlog, uint64_t n_upstream, mono_t n
         w->emptied_at = now;
     if (backlog > 0)
         w->backlog_at = now;
+    w->is_delaying = w->is_delaying && backlog > 0;
     if (w->tables == NULL && (backlog == 0 || !make_tables(w, now)))
         return;
     w->version += w->has_backlog || backlog > 0; /* the waiting jobs have got older */
@@ -435,6 +466,37 @@ void waits_drained(struct waits *w, uint64_t n_left, mono_t now)
     }
 }
 
+void waits_lose_sight(struct waits *w)
+{
+    for (uint64_t job = w->first; job <= w->last; job++)
+        job_at(w, job)->is_missed |= job_at(w, job)->state == RECORDED_OPEN;
+    w->last_missed = UINT64_MAX;
+    w->version++;
+}
+
+void waits_regain_sight(struct waits *w, uint64_t n_upstream)
+{
+    if (!w->has_counted || w->last_missed == UINT64_MAX)
+        w->last_missed = w->last + n_upstream;
+    w->has_counted = true;
+}
+
+void waits_lose_worker(struct waits *w)
+{
+    for (uint64_t job = w->first; job <= w->last && !w->is_delaying; job++)
+        job_at(w, job)->is_delayed |= job_at(w, job)->state == RECORDED_OPEN;
+    w->is_delaying = true;
+}
+
+void waits_set_running(struct waits *w, const struct waits_running *jobs, size_t n)
+{
+    if (w->tables == NULL)
+        return;
+    w->tables->n_running = minimum(n, WAITS_MOST_RUNNING);
+    memcpy(w->tables->running, jobs, w->tables->n_running * sizeof *jobs);
+    w->version += n > 0;
+}
+
 void waits_staffed(struct waits *w, uint32_t slots, uint32_t idle, mono_t now)
 {
     if (w->tables != NULL)
@@ -453,6 +515,8 @@ void waits_staffed(struct waits *w, uint32_t slots, uint32_t idle, mono_t now)
 void waits_counted(struct waits *w, uint64_t n_upstream, mono_t now)
 {
     w->counted_until = now + WAITS_COUNTS_LAST_FOR;
+    if (!w->has_counted)
+        waits_regain_sight(w, n_upstream);
     if (w->tables == NULL && (n_upstream == 0 || !make_tables(w, now)))
         return;
     struct marks *marks = &w->tables->upstream;
@@ -598,11 +662,39 @@ static int copy_keys(const struct kinds *kinds, struct waits_record *out)
     return 0;
 }
 
+static void mark_running(const struct waits *w, uint64_t first, struct waits_record *out)
+{
+    for (const struct waits_running *r = w->tables->running;
+         r < w->tables->running + w->tables->n_running; r++) {
+        struct recorded_job *j =
+            r->job >= first && r->job <= w->last ? &out->jobs[r->job - first] : NULL;
+        if (j == NULL || j->state != RECORDED_OPEN)
+            continue;
+        j->is_running = true;
+        j->duration_ms =
+            (float)fmax(mono_to_ms(out->taken_at - mono_max(r->since, j->arrived_at)), 0);
+    }
+}
+
+/* A job that had ended when the order changed is only load, and one that had outlived its deadline says nothing about the new order. */
+static void mark_earlier_order(mono_t changed_at, struct waits_record *out)
+{
+    for (struct recorded_job *j = out->jobs;
+         j < out->jobs + out->n_jobs && j->arrived_at < changed_at; j++) {
+        bool has_run = j->is_running || j->ended_at != RECORDED_NEVER;
+        bool has_outlived =
+            j->life_ms > 0 && (double)j->life_ms < mono_to_ms(changed_at - j->arrived_at);
+        j->is_passed |= has_run ? j->ended_at < changed_at : has_outlived;
+    }
+}
+
 /* If the ring has shrunk, it may have lost the jobs of both checkpoints. The newer snapshot is then a little old. */
 int waits_copy_record(const struct waits *w, mono_t now, struct waits_record *out)
 {
     const struct checkpoint *from = w->older.job >= w->first ? &w->older : &w->newer;
-    *out = (struct waits_record){.n_queues = 1, .taken_at = now, .has_backlog = w->has_backlog};
+    *out = (struct waits_record){.n_queues = 1,
+                                 .taken_at = now,
+                                 .has_backlog = w->has_backlog || w->last_missed == UINT64_MAX};
     if (from->job == 0)
         return 0;
     out->staffing = w->tables->staffing;
@@ -612,6 +704,8 @@ int waits_copy_record(const struct waits *w, mono_t now, struct waits_record *ou
         return ERR_NOMEM;
     for (uint64_t job = first; job <= w->last; job++)
         out->jobs[out->n_jobs++] = w->ring[job & (w->room - 1)];
+    mark_running(w, first, out);
+    mark_earlier_order(w->kept_at, out);
     if (first > w->n_before + 1 && out->n_jobs > 0)
         out->whole_since = w->ring[first & (w->room - 1)].arrived_at;
     return from->snapshot.n > 0 ? buf_append(&out->snapshots[0], from->snapshot.p, from->snapshot.n)

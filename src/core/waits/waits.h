@@ -19,7 +19,12 @@
 #include "core/waits/series.h"
 #include "core/waits/staffing.h"
 
-enum { WAITS_LEAST_JOBS = 512, WAITS_MOST_JOBS = 65536, WAITS_MOST_QUEUES = 16 };
+enum {
+    WAITS_LEAST_JOBS = 512,
+    WAITS_MOST_JOBS = 65536,
+    WAITS_MOST_QUEUES = 16,
+    WAITS_MOST_RUNNING = 128
+};
 
 /* See waits_counted. */
 #define WAITS_COUNTS_LAST_FOR (3 * MONO_S)
@@ -35,7 +40,7 @@ void waits_set_limit(struct waits *w, size_t n_jobs);
 /* The order of service has changed, so a replay must not include earlier jobs. */
 void waits_start_over(struct waits *w);
 /* Call it right afterwards if the order was that of arrival. The new record then begins with the jobs that still wait, because the
- * new order decides how long they do. */
+ * new order decides how long they do. It also has those that they have waited for, as passed ones. */
 void waits_keep_waiting(struct waits *w, mono_t now);
 
 /* ---- events ---- */
@@ -85,6 +90,23 @@ void waits_tick(struct waits *w, uint64_t backlog, uint64_t n_upstream, mono_t n
 
 /* A count has found the work queue empty, so all but the latest `n_left` jobs have left it, with or without a report. */
 void waits_drained(struct waits *w, uint64_t n_left, mono_t now);
+
+/* A job is *missed* if the daemon could not follow it for some time, so that its arrival or its end may be recorded too late. The first
+ * call says that of the open jobs, and of all that arrive until the second. That one adds the `n_upstream` jobs that wait in RabbitMQ.
+ * Those that the very first count finds there are missed too. */
+void waits_lose_sight(struct waits *w);
+void waits_regain_sight(struct waits *w, uint64_t n_upstream);
+
+/* A worker has died, so the job that it had starts again. The jobs that are open or arrive before the backlog is gone are *delayed*. */
+void waits_lose_worker(struct waits *w);
+
+struct waits_running {
+    uint64_t job;
+    mono_t since;
+};
+
+/* These jobs run now, as far as the workers have told. Only the first WAITS_MOST_RUNNING count. */
+void waits_set_running(struct waits *w, const struct waits_running *jobs, size_t n);
 
 /* Call it once a second. See staffing.h. */
 void waits_staffed(struct waits *w, uint32_t slots, uint32_t idle, mono_t now);
@@ -159,6 +181,9 @@ struct recorded_job {
     bool is_scheduled : 1, is_passed : 1, is_sent_by_root : 1, continues_loop : 1;
     bool has_expired : 1;
     bool is_counted : 1; /* it is in the histograms */
+    bool is_missed : 1;  /* see waits_lose_sight */
+    bool is_delayed : 1; /* see waits_lose_worker */
+    bool is_running : 1; /* only in a copy, where `duration_ms` then tells for how long */
 };
 
 /* A priority queue serves lower places first, and the jobs of one place in their order. It is at least 1. */
@@ -191,7 +216,7 @@ struct waits_record {
     /* Of each queue's predictor before the first job, with the context "". They may be empty. */
     struct buf snapshots[WAITS_MOST_QUEUES];
     mono_t taken_at;
-    bool has_backlog; /* jobs were waiting at the latest tick */
+    bool has_backlog; /* jobs were waiting at the latest tick, or may have been */
     struct staffing staffing;
 };
 

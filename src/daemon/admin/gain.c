@@ -18,13 +18,22 @@ static json_t *figures_json(const struct gain_figures *f)
                      ms_json(f->longest_wait_ms));
 }
 
+static json_t *luck_json(struct gain_luck l)
+{
+    if (!gain_is_luck(l))
+        return json_null();
+    return json_pack("{s:f, s:f}", "least", round(l.least * 1000) / 1000, "most",
+                     round(l.most * 1000) / 1000);
+}
+
 static json_t *slow_part_json(const struct gain_kind *kind)
 {
     if (kind->slow.n_jobs == 0)
         return json_null();
-    return json_pack("{s:I, s:o, s:o, s:o}", "jobs", (json_int_t)kind->slow.n_jobs, "above_ms",
+    return json_pack("{s:I, s:o, s:o, s:o, s:o}", "jobs", (json_int_t)kind->slow.n_jobs, "above_ms",
                      ms_json(kind->slow.above_ms), "fifo", figures_json(&kind->slow.by[GAIN_FIFO]),
-                     "harbinger", figures_json(&kind->slow.by[GAIN_HARBINGER]));
+                     "harbinger", figures_json(&kind->slow.by[GAIN_HARBINGER]), "luck",
+                     luck_json(kind->slow.luck));
 }
 
 /* The kind's queue may have left the configuration since the replay. */
@@ -39,11 +48,12 @@ static json_t *split_json(const struct daemon *d, const char *vhost, const struc
 static json_t *kind_json(const struct daemon *d, const char *vhost, const struct gain_kind *kind)
 {
     struct hb_key key = {kind->key.raw, kind->key.n};
-    return json_pack("{s:o, s:o, s:o, s:I, s:o, s:o, s:o, s:o}", "key", key_json(key, key_print),
-                     "name", key_json(key, key_name_print), "queue", text_json(kind->queue), "jobs",
-                     (json_int_t)kind->n_jobs, "fifo", figures_json(&kind->by[GAIN_FIFO]),
-                     "harbinger", figures_json(&kind->by[GAIN_HARBINGER]), "field",
-                     split_json(d, vhost, kind), "slow", slow_part_json(kind));
+    return json_pack("{s:o, s:o, s:o, s:I, s:o, s:o, s:o, s:o, s:o}", "key",
+                     key_json(key, key_print), "name", key_json(key, key_name_print), "queue",
+                     text_json(kind->queue), "jobs", (json_int_t)kind->n_jobs, "fifo",
+                     figures_json(&kind->by[GAIN_FIFO]), "harbinger",
+                     figures_json(&kind->by[GAIN_HARBINGER]), "field", split_json(d, vhost, kind),
+                     "slow", slow_part_json(kind), "luck", luck_json(kind->luck));
 }
 
 static json_t *kinds_json(const struct daemon *d, const char *vhost, const struct gain *g)
@@ -138,7 +148,7 @@ static json_t *queue_json(const struct daemon *d, struct member *m, mono_t max_a
     bool has_compared = o->has_ended && o->result == 0 && !forward_is_bypassed(work.obstacle);
     bool has_figures = has_compared && meter_gain(meter) != NULL;
     return json_pack("{s:o, s:o, s:s, s:b, s:o, s:I, s:I, s:o, s:I, s:s, s:o, s:o, s:o, s:o, s:f, "
-                     "s:o, s:I, s:o, s:o, s:f, s:I, s:I, s:I, s:b}",
+                     "s:o, s:I, s:o, s:o, s:f, s:I, s:I, s:I, s:b, s:b}",
                      "vhost", text_json(m->conf.vhost), "queue", text_json(m->conf.intake.queue),
                      "mode", stats_mode_name(m->conf.mode), "pending", is_pending, "age_ms",
                      ms_json(o->has_ended ? mono_to_ms(clock_now() - o->taken_at) : -1), "jobs",
@@ -155,7 +165,8 @@ static json_t *queue_json(const struct daemon *d, struct member *m, mono_t max_a
                      notes_json(has_compared ? g : NULL, &work), "held_per_slot",
                      round(g->held_per_slot * 100) / 100, "failed", (json_int_t)g->n_failed,
                      "expired", (json_int_t)g->n_expired, "unreported", (json_int_t)g->n_lost,
-                     "upper_bound", has_figures && g->is_upper_bound);
+                     "upper_bound", has_figures && g->is_upper_bound, "expired_at_least",
+                     g->may_have_more_expired);
 }
 
 struct replays *gain_replays(struct daemon *d)

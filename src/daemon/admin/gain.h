@@ -9,11 +9,14 @@
  *   fifo, harbinger      mean_ms, median_ms and p99_ms of the latency, and longest_wait_ms; or null
  *   kinds                up to 100, each with key, name, queue, jobs, field, fifo, harbinger and slow. The last is null unless the kind
  *                        is split, and has above_ms, jobs, fifo and harbinger for its jobs that take longer than that.
+ *                        Both also have `luck`. It is null unless chance decides the change of the mean latency, which then lies
+ *                        between its members `least` and `most`. They are shares.
  *   workflows            null, or count, fifo and harbinger; the last two have mean_ms, median_ms and p99_ms
  *   jobs, unfinished, span_ms, workers, compared_queues
  *                        what the comparison covers
  *   failed, expired, unreported
  *                        the jobs that it leaves out
+ *   expired_at_least     whether more jobs may have expired unseen, in the intake or during an outage
  *   upper_bound          whether each true cut is at most the figure; the notes say why
  *   idle_share           the share of the workers' time that was spent idle while jobs waited
  *   held_per_slot        the jobs that the replay lets wait in the workers' prefetch, for each slot; 0 with the proxy

@@ -607,11 +607,11 @@ END_TEST
 START_TEST(a_verdict_on_two_priorities_says_what_gains_more)
 {
     char verdict[GAIN_VERDICT_BYTES];
-    struct gain_kind payer = {.key = {.n = 100}, .by = {{.mean_ms = 1}, {.mean_ms = 100}}};
+    struct gain_kind payer = {
+        .key = {.n = 100}, .by = {{.mean_ms = 1}, {.mean_ms = 100}}, .luck = {0, 200}};
     memset(payer.key.raw, 'k', payer.key.n);
     struct gain g = {.has_two_priorities = true,
                      .is_sidecar = true,
-                     .unlucky_rise = 200,
                      .by = {{.mean_ms = 900, .p99_ms = 1000}, {.mean_ms = 500, .p99_ms = 9000}},
                      .kinds = &payer,
                      .n_kinds = 1};

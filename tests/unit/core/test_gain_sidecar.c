@@ -1,6 +1,7 @@
 /* Plays the same jobs through a model of the sidecar in both modes, and holds what `gain` says of each run against the other. */
 #include "core/gain/gain.h"
 
+#include "base/num.h"
 #include "base/rng.h"
 #include "core/broker/owner.h"
 #include "core/pipeline/scheduler.h"
@@ -131,9 +132,28 @@ static void publish(struct planned *j)
                      HB_BROKER_OK);
 }
 
+/* Other workers than Celery's have a consumer with its own prefetch for each queue. */
+static void deliver_to_consumers(void)
+{
+    for (struct worker *w = world.workers; w < world.workers + N_WORKERS; w++)
+        for (unsigned queue = 0; queue < N_QUEUES; queue++) {
+            struct hb_broker *b = scheduler_broker(world.queues[queue].scheduler);
+            unsigned n = 0;
+            for (unsigned i = 0; i < w->n_held; i++)
+                n += ((const struct planned *)w->held[i].owner)->queue == queue;
+            if (n < world.prefetch)
+                w->n_held +=
+                    hb_broker_pull_unleased(b, 0, world.now, &w->held[w->n_held]) == HB_BROKER_OK;
+        }
+}
+
 /* The queues take turns, and an idle worker comes before a busy one. */
 static void deliver(void)
 {
+    if (world.options.may_own_slots) {
+        deliver_to_consumers();
+        return;
+    }
     for (unsigned held = 0; held < world.prefetch; held++)
         for (struct worker *w = world.workers; w < world.workers + N_WORKERS; w++)
             for (unsigned i = 0; i < N_QUEUES && w->n_held == held && world.now >= w->rests_until;
@@ -197,7 +217,7 @@ struct said {
     unsigned workers;
     bool seems_rate_limited, is_doubted;
     size_t n_queues, n_kinds;
-    double unlucky_rise;
+    struct gain_luck watched_luck;
     enum gain_finding finding;
     char notes[GAIN_VERDICT_BYTES], verdict[GAIN_VERDICT_BYTES];
 };
@@ -209,15 +229,16 @@ static struct said said_by(const struct gain *g)
                      .is_doubted = gain_is_doubted(g),
                      .n_queues = g->n_queues,
                      .n_kinds = g->n_kinds,
-                     .unlucky_rise = g->unlucky_rise,
                      .finding = g->finding};
     gain_verdict(g, s.verdict);
     gain_notes(g, s.notes);
     for (unsigned order = 0; order < GAIN_ORDERS; order++) {
         s.all_ms[order] = g->by[order].mean_ms;
         for (const struct gain_kind *k = g->kinds; k < g->kinds + g->n_kinds; k++)
-            if (text_is((struct text){k->key.raw, k->key.n}, world.watched))
+            if (text_is((struct text){k->key.raw, k->key.n}, world.watched)) {
                 s.watched_ms[order] = k->by[order].mean_ms;
+                s.watched_luck = k->luck;
+            }
     }
     return s;
 }
@@ -321,8 +342,10 @@ START_TEST(the_forecast_tells_what_random_turns_can_cost)
         most = fmax(most, change(fifo.watched_ms, ordered.watched_ms));
     }
     ck_assert_double_gt(most, change(fifo.watched_ms, fifo.watched_ms) + 30);
-    ck_assert_double_eq_tol(100 * fifo.unlucky_rise, most, 10);
-    ck_assert_ptr_nonnull(strstr(fifo.notes, "with bad luck a kind would pay"));
+    ck_assert_double_eq_tol(100 * fifo.watched_luck.most, most, 10);
+    ck_assert(gain_is_luck(fifo.watched_luck));
+    ck_assert_ptr_nonnull(strstr(fifo.notes, "changes are ranges"));
+    ck_assert_msg(strstr(fifo.verdict, "the most, with up to") != NULL, "%s", fifo.verdict);
     end();
 }
 END_TEST
@@ -511,6 +534,22 @@ START_TEST(no_cut_is_claimed_for_callers_that_wait_for_their_results)
 END_TEST
 
 /* The backlog hardly shrinks while the stream takes most of the workers' time. */
+START_TEST(a_calm_time_does_not_hide_callers_that_wait)
+{
+    struct rng rng = {1};
+    begin();
+    world.n_callers = 15;
+    world.delay_ms = 30;
+    for (unsigned i = 0; i < 460; i++)
+        plan(&rng, 300 * minimum(i, 400), i % 5 == 2 ? "long" : "short", i % 5 == 2 ? 1000 : 100);
+    for (unsigned order = 0; order < GAIN_ORDERS; order++) {
+        struct said s = play(order);
+        ck_assert_msg(strstr(s.verdict, "callers wait") != NULL, "%s", s.verdict);
+    }
+    end();
+}
+END_TEST
+
 START_TEST(a_stream_that_passes_a_burst_is_not_taken_for_waiting_callers)
 {
     struct rng rng = {1};
@@ -593,6 +632,24 @@ START_TEST(the_queues_of_any_worker_are_compared_together_once_they_have_compete
     for (struct planned *j = world.jobs; j < world.jobs + world.n_jobs; j++)
         j->queue = 0;
     ck_assert_uint_eq(play(GAIN_HARBINGER).n_queues, 1);
+    end();
+}
+END_TEST
+
+/* A short job waits inside the worker for the other queue's job, however early RabbitMQ delivers it. */
+START_TEST(a_prefetch_for_each_queue_is_one_line_in_the_worker)
+{
+    struct rng rng = {1};
+    begin();
+    world.tells_slots = world.options.may_own_slots = true;
+    world.n_compared = 2;
+    world.watched = "-\037rare";
+    for (unsigned i = 0; i < 100; i++)
+        plan(&rng, i, "other", 1000)->queue = 1;
+    for (unsigned i = 0; i < 60; i++)
+        plan(&rng, 100 + 300 * i, i % 6 == 5 ? "rare" : "long", i % 6 == 5 ? 10 : 1000);
+    ck_assert_double_lt(check_both_modes(10), -30);
+    ck_assert(!gain_is_luck(play(GAIN_HARBINGER).watched_luck));
     end();
 }
 END_TEST
@@ -692,11 +749,13 @@ Suite *suite(void)
         a_prefetch_is_not_blamed_if_there_is_nothing_to_gain,
         a_prefetch_is_named_if_it_has_kept_the_order_of_arrival,
         no_cut_is_claimed_for_callers_that_wait_for_their_results,
+        a_calm_time_does_not_hide_callers_that_wait,
         a_stream_that_passes_a_burst_is_not_taken_for_waiting_callers,
         a_rare_kind_that_passes_a_flood_has_its_own_figures,
         a_pause_after_each_job_moves_with_the_job,
         a_queue_that_the_record_lacks_is_a_doubt_if_the_slots_are_known,
         the_queues_of_any_worker_are_compared_together_once_they_have_competed,
+        a_prefetch_for_each_queue_is_one_line_in_the_worker,
         a_kind_that_ran_only_before_the_backlog_pays_nothing,
         the_forecast_knows_that_deadlines_hold_the_order_back,
         jobs_that_would_expire_in_one_order_have_no_figures,

@@ -251,6 +251,78 @@ START_TEST(a_new_record_can_keep_the_jobs_that_still_wait)
 }
 END_TEST
 
+/* Returns a letter for each recorded job: missed, delayed, running, passed, or a dot. */
+static const char *flags_at(mono_t now)
+{
+    static char flags[16];
+    struct waits_record r;
+    ck_assert_int_eq(waits_copy_record(w, now, &r), 0);
+    for (size_t i = 0; i < r.n_jobs; i++) {
+        const struct recorded_job *j = &r.jobs[i];
+        flags[i] = j->is_missed    ? 'm'
+                   : j->is_delayed ? 'd'
+                   : j->is_running ? 'r'
+                   : j->is_passed  ? 'p'
+                                   : '.';
+    }
+    flags[r.n_jobs] = '\0';
+    waits_record_fini(&r);
+    return flags;
+}
+
+START_TEST(the_jobs_of_the_first_count_and_of_an_outage_are_missed)
+{
+    begin();
+    waits_counted(w, 1, AT(0));
+    waits_regain_sight(w, 5);
+    for (mono_t ms = 1; ms <= 3; ms++)
+        arrive("a", AT(ms));
+    waits_finished(w, 2, 1, AT(10));
+    ck_assert_str_eq(flags_at(AT(10)), "m..");
+    waits_lose_sight(w);
+    arrive("a", AT(20));
+    waits_regain_sight(w, 1);
+    arrive("a", AT(21));
+    arrive("a", AT(22));
+    ck_assert_str_eq(flags_at(AT(30)), "m.mmm.");
+    end();
+}
+END_TEST
+
+START_TEST(a_lost_worker_delays_the_jobs_until_the_backlog_is_gone)
+{
+    begin();
+    arrive("a", AT(0));
+    arrive("a", AT(1));
+    waits_finished(w, 1, 1, AT(2));
+    waits_lose_worker(w);
+    waits_tick(w, 1, 0, AT(1000));
+    arrive("a", AT(1001));
+    waits_tick(w, 0, 0, AT(2000));
+    arrive("a", AT(2001));
+    ck_assert_str_eq(flags_at(AT(3000)), ".dd.");
+    end();
+}
+END_TEST
+
+START_TEST(a_new_record_keeps_as_load_what_its_jobs_have_waited_for)
+{
+    begin();
+    arrive("a", AT(0));
+    waits_finished(w, 1, 1, AT(1));
+    waits_tick(w, 0, 0, AT(1000));
+    for (mono_t ms = 1001; ms <= 1003; ms++)
+        arrive("a", AT(ms));
+    waits_finished(w, 3, 1, AT(1500));
+    waits_set_running(w, &(struct waits_running){2, AT(1001)}, 1);
+    waits_tick(w, 1, 0, AT(2000));
+    waits_start_over(w);
+    waits_keep_waiting(w, AT(2100));
+    ck_assert_str_eq(flags_at(AT(2200)), "rp.");
+    end();
+}
+END_TEST
+
 START_TEST(the_series_keeps_an_hour_of_short_and_long_jobs)
 {
     mono_t at;
@@ -315,6 +387,9 @@ Suite *suite(void)
                                   the_record_and_its_kinds_are_bounded,
                                   a_record_that_starts_over_is_whole_until_it_forgets_a_job,
                                   a_new_record_can_keep_the_jobs_that_still_wait,
+                                  the_jobs_of_the_first_count_and_of_an_outage_are_missed,
+                                  a_lost_worker_delays_the_jobs_until_the_backlog_is_gone,
+                                  a_new_record_keeps_as_load_what_its_jobs_have_waited_for,
                                   the_series_keeps_an_hour_of_short_and_long_jobs,
                                   quantiles_are_close_and_old_times_fade,
                                   marks_stay_close_over_a_day,

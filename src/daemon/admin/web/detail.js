@@ -9,7 +9,7 @@ import { numbers, Table } from "./table.js";
 
 /** @typedef {import("./summary.js").QueueRow} QueueRow */
 /** @typedef {{title: string, figure: keyof Figures, of: Comparison}} FigureRow */
-/** @typedef {Kind & {share: number | null, change: number | null}} KindRow */
+/** @typedef {Kind & {share: number | null, change: number | null, luck: Luck | null}} KindRow */
 
 /** @type {[string, keyof Figures][]} */
 const FIGURES = [["Mean latency", "mean_ms"], ["Median latency", "median_ms"], ["p99 latency", "p99_ms"],
@@ -61,7 +61,8 @@ const kindColumns = [
     help: "Durations are counted in wide bins, so only a bound is known" },
   numbers("Wait", row => row.wait_median_ms, duration, { help: "Median wait for a worker, to within 13 %" }),
   numbers("p99 wait", row => row.wait_p99_ms, duration, { minor: true }),
-  numbers("vs FIFO", row => row.change, change, { minor: true, help: "How Harbinger changes the mean latency; negative is faster" }),
+  { title: "vs FIFO", sortBy: row => row.change, show: changeOfKind, style: "number minor",
+    help: "How Harbinger changes the mean latency; negative is faster" },
 ];
 
 /** @param {Consumer} worker */
@@ -121,6 +122,11 @@ function showTiles(queue, detail) {
     doubt ? element("dd", "note", ...prose(doubt.why)) : "")));
 }
 
+/** @param {KindRow} row */
+function changeOfKind({ change: share, luck }) {
+  return luck && share !== null ? element("span", "", change(luck.least), " to ", change(luck.most)) : change(share);
+}
+
 /** @param {Summary} summary */
 function showState(summary) {
   const { text, obstacle, why, fix } = summary;
@@ -163,8 +169,8 @@ function showKinds(keys, ageMs, gain) {
   const changeFor = (/** @type {Kind} */ kind) => // a gain on the few jobs that succeed would mislead
     2 * (kind.failures || 0) >= kind.jobs ? null : changeOf(gains.get(kind.key));
   const lastFailureOf = (/** @type {Kind} */ kind) => kind.last_failure_ms === null ? null : kind.last_failure_ms + ageMs;
-  kinds.show(own.map(kind => ({ ...kind, share: shareOf(kind), change: changeFor(kind), last_failure_ms: lastFailureOf(kind) })),
-    "No job has arrived yet.");
+  kinds.show(own.map(kind => ({ ...kind, share: shareOf(kind), change: changeFor(kind), luck: gains.get(kind.key)?.luck ?? null,
+    last_failure_ms: lastFailureOf(kind) })), "No job has arrived yet.");
   const isCut = keys.total > keys.keys.length;
   fill(byId("kinds-count"), isCut ? `the ${count(own.length)} with the most work` : own.length > 0 ? count(own.length) : "");
 }

@@ -119,12 +119,14 @@ interface Gain extends QueueName, Comparison {
   measured: "fifo" | "harbinger";
   /** The real gain may be smaller. */
   upper_bound: boolean;
-  kinds: (Comparison & { key: string; queue: string })[];
+  kinds: (Comparison & { key: string; queue: string; luck: Luck | null })[];
   workflows: Comparison | null;
   verdict: string;
   notes: string;
 }
 
+/** The range of a change that chance decides. */
+interface Luck { least: number; most: number }
 interface Comparison { fifo: Figures | null; harbinger: Figures | null }
 interface Figures { mean_ms: number; median_ms: number; p99_ms: number; longest_wait_ms: number }
 
