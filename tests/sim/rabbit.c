@@ -78,6 +78,8 @@ static void dead_letter(struct world *w, struct entry e, enum cause cause)
     static const char *const words[] = {"rejected", "expired", "delivery limit",
                                         "the queue is full"};
     TRACE(w, "RabbitMQ: job %d is dead: %s", NUMBER(w, tasks, e.task), words[cause]);
+    if (cause == CAUSE_EXPIRED && e.task->expired_at == 0)
+        e.task->expired_at = w->now;
     if (e.queue->on_dead != NULL) {
         e.queue->on_dead(w, e, cause);
         return;

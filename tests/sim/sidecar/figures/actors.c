@@ -119,14 +119,21 @@ static void tell_statuses(struct world *w, const struct action *e)
 
 /* ---- the daemon ---- */
 
-static void save(struct world *w, const struct action *e)
+struct text actors_lessons;
+
+struct text actors_take_snapshot(struct world *w)
 {
     struct buf bytes = {0};
     if (saved_encode(process_of(w, w->replicas)->queue->pipeline, "", w->now, &bytes) < 0)
         abort();
-    w->site->book->saved =
-        (struct text){memcpy(world_alloc(w, bytes.n), bytes.p, bytes.n), bytes.n};
+    struct text saved = {memcpy(world_alloc(w, bytes.n), bytes.p, bytes.n), bytes.n};
     buf_fini(&bytes);
+    return saved;
+}
+
+static void save(struct world *w, const struct action *e)
+{
+    w->site->book->saved = actors_take_snapshot(w);
 }
 
 void actors_plan_snapshot(struct world *w, mono_t at)
@@ -142,8 +149,9 @@ void actors_on_start(struct world *w, struct replica *r)
     struct snapshot_loaded loaded;
     struct err err = {0};
     b->started_at = b->compares_from = w->now;
-    if (b->saved.n > 0 &&
-        saved_decode(process_of(w, r)->queue->pipeline, "", w->now, b->saved, &loaded, &err) < 0)
+    struct text saved = w->plant == &figures_always_order ? actors_lessons : b->saved;
+    if (saved.n > 0 &&
+        saved_decode(process_of(w, r)->queue->pipeline, "", w->now, saved, &loaded, &err) < 0)
         abort();
 }
 

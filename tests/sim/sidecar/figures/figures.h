@@ -59,6 +59,7 @@ struct gain_claims {
     bool is_forecast;
     struct claim change[N_ROWS]; /* of the mean latency, in percent */
     struct claim expired;
+    struct text lessons; /* of a forecast: what the daemon knows, as a snapshot */
 };
 
 /* ---- what really happens ---- */
@@ -152,6 +153,10 @@ void figures_complete_story(struct world *w);
 extern const struct plant figures_always_order;
 
 /* actors.c */
+/* What the daemon has learned, in memory that the world owns. */
+struct text actors_take_snapshot(struct world *w);
+/* The daemon of the plant figures_always_order starts with this snapshot. */
+extern struct text actors_lessons;
 void actors_plan(struct world *w);
 void actors_plan_outage(struct world *w, bool is_killed);
 void actors_plan_snapshot(struct world *w, mono_t at);
@@ -173,7 +178,7 @@ bool ledger_done_in(const struct world *w, const struct moment *m, enum row row,
 
 /* readings.c */
 struct backlog_claims read_backlog(const struct queue *q, mono_t now);
-struct gain_claims read_gain(struct queue *q);
+struct gain_claims read_gain(struct world *w, struct queue *q);
 
 /* verdicts.c */
 void check_figures(struct world *w, const struct world *plain);

@@ -175,7 +175,7 @@ static void read_figures(struct world *w, const enum place places[STORY_JOBS])
     for (unsigned k = 0; k < MAX_WORKERS; k++)
         m->n_workers += w->site->members[k].role != ROLE_NONE;
     if (m->has_gain)
-        m->gain = read_gain(q);
+        m->gain = read_gain(w, q);
     b->reads_at = is_last ? MONO_NEVER : w->now + b->reads_every;
 }
 

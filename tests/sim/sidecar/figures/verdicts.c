@@ -220,6 +220,16 @@ static bool must_have_gain(const struct world *w, const struct moment *m)
     return b->n_callers == 0 && b->life == 0 && b->other_job == 0;
 }
 
+/* The career of an expired job ends only when it has come back from the work queue. */
+static unsigned count_dying(const struct world *w, const struct moment *m)
+{
+    unsigned n = 0;
+    for (unsigned i = 0; i < w->n_tasks; i++)
+        n += w->tasks[i].expired_at != 0 && w->tasks[i].expired_at <= m->at &&
+             w->site->book->careers[i].ended_at > m->at;
+    return n;
+}
+
 static void judge_gain(struct world *w, struct runs runs, const struct moment *m)
 {
     enum subject subject = m->gain.is_forecast ? OF_FORECAST : OF_GAIN;
@@ -230,8 +240,9 @@ static void judge_gain(struct world *w, struct runs runs, const struct moment *m
             judge(w, m,
                   (struct question){subject, row, m->gain.change[row], truth, 1, GAIN_POINTS,
                                     may_be_absent});
-    truth = (struct range){latencies_in(w, w, m, ROW_ALL, SINCE_CAME).n_expired,
-                           latencies_in(w, w, m, ROW_ALL, SINCE_ENDED).n_expired};
+    truth =
+        (struct range){latencies_in(w, w, m, ROW_ALL, SINCE_CAME).n_expired,
+                       latencies_in(w, w, m, ROW_ALL, SINCE_ENDED).n_expired + count_dying(w, m)};
     if (truth.most > 0)
         judge(
             w, m,
@@ -240,24 +251,28 @@ static void judge_gain(struct world *w, struct runs runs, const struct moment *m
 
 /* ---- a seed, and all seeds ---- */
 
-/* A measured gain is compared with the plain run. A forecast needs a third run, in which the daemon orders the jobs. */
-void check_figures(struct world *w, const struct world *plain)
+/* A forecast tells what the same jobs would gain next time. So it needs a third run, in which a daemon that knows as much orders them. */
+static void judge_forecast(struct world *w, const struct moment *m)
 {
     static struct world twin;
+    actors_lessons = m->gain.lessons;
+    world_play(&twin, w->seed, &figures_always_order, NULL, false);
+    judge_gain(w, (struct runs){w, &twin}, m);
+    if (twin.broken != INVARIANT_NONE)
+        world_fail(w, twin.broken, "in the ordered run, %s", twin.breaches[twin.broken].complaint);
+}
+
+/* A measured gain is compared with the plain run. */
+void check_figures(struct world *w, const struct world *plain)
+{
     const struct book *b = w->site->book;
-    bool has_twin = false;
     for (const struct moment *m = b->moments; m < b->moments + b->n_moments; m++) {
         judge_backlog(w, m);
-        if (m->gain.is_forecast && !has_twin) {
-            world_play(&twin, w->seed, &figures_always_order, NULL, false);
-            has_twin = true;
-        }
-        if (m->has_gain)
-            judge_gain(w, m->gain.is_forecast ? (struct runs){w, &twin} : (struct runs){plain, w},
-                       m);
+        if (m->has_gain && m->gain.is_forecast)
+            judge_forecast(w, m);
+        else if (m->has_gain)
+            judge_gain(w, (struct runs){plain, w}, m);
     }
-    if (has_twin && twin.broken != INVARIANT_NONE)
-        world_fail(w, twin.broken, "in the ordered run, %s", twin.breaches[twin.broken].complaint);
 }
 
 static void print_shares(const char *name, const uint64_t counts[N_CLASSES])
