@@ -44,13 +44,18 @@ def _of_jobs(events: list[Event], **changes: typing.Any) -> dict[str, str]:
     return _words(Record(CALM, _mails(), [], events, [Answer("jobs", text, 50, 50, "")]))
 
 
-def _of_gain(scenario: scenarios.Scenario = CALM, **changes: typing.Any) -> dict[str, str]:
+def _gain_record(scenario: scenarios.Scenario = CALM, **changes: typing.Any) -> Record:
     """Ten mails have overtaken an export. Their latency has gone from 14.5 s to 5.5 s, and its own from 9 s to 19 s."""
     ordered, fifo = _entries(["mail"] * 10 + ["export"], "acme"), _entries(["export"] + ["mail"] * 10, "acme")
     answer = {"queue": "jobs0", "compared_queues": 1, "jobs": 11, "failed": 0, "expired": 0, "upper_bound": False, "age_ms": 0,
-              "verdict": "a sentence", **_row("", 14, 6.7), "kinds": [_row("mail", 14.5, 5.5), _row("export", 9, 19)]}
+              "expired_at_least": False, "verdict": "a sentence",
+              **_row("", 14, 6.7), "kinds": [_row("mail", 14.5, 5.5), _row("export", 9, 19)]}
     own, control = (fifo, ordered) if scenario.mode == "shadow" else (ordered, fifo)
-    return _words(Record(scenario, own, control, [], [Answer("gain", json.dumps({"queues": [answer | changes]}), 30, 30, "")]))
+    return Record(scenario, own, control, [], [Answer("gain", json.dumps({"queues": [answer | changes]}), 30, 30, "")])
+
+
+def _of_gain(scenario: scenarios.Scenario = CALM, **changes: typing.Any) -> dict[str, str]:
+    return _words(_gain_record(scenario, **changes))
 
 
 def _row(name: str, fifo_s: float, ordered_s: float) -> dict[str, typing.Any]:
@@ -121,6 +126,17 @@ def gain_is_compared_with_the_control() -> None:
     equal(_not_right(_of_gain(kinds=[_row("mail", 1.45, 0.55)])), {"kinds.measured mail": "wrong"})
     equal(_not_right(_of_gain(jobs=8, expired=3)), {"jobs": "wrong", "expired": "wrong"})
     equal(_of_gain(kinds=[_row("export", 19, 19) | {"field": "customer", "slow": None}])["slow.change export"], "wrong")
+
+
+def both_ends_of_a_range_in_gain_must_hold() -> None:
+    """The export has paid 111 %."""
+    for least, most, words in (0.5, 1.5, {"bounded"}), (0.2, 0.9, {"bounded", "wrong"}), (1.3, 2, {"bounded", "wrong"}):
+        record = _gain_record(kinds=[_row("export", 19, 19) | {"luck": {"least": least, "most": most}}])
+        equal({grade.word for grade in judge.grade_all(record) if grade.figure.name == "kinds.change"}, words)
+
+
+def a_lower_bound_of_the_expired_jobs_may_not_be_too_high() -> None:
+    equal(_of_gain(expired=3, expired_at_least=True)["expired"], "wrong")
 
 
 def a_slow_control_keeps_its_order_at_the_other_pace() -> None:

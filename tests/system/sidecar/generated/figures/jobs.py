@@ -2,6 +2,7 @@
 
 A warm-up, which the worker can keep up with, lets the daemon learn. The load then builds a backlog that outlasts the events.
 """
+import collections
 import itertools
 import random
 import typing
@@ -59,7 +60,8 @@ class Plan(typing.NamedTuple):
 
 def warm_up_s(scenario: Scenario) -> float:
     """Each queue learns by itself, and a field takes longer to find than a kind's duration."""
-    return (16 if scenario.queues == "1" else 30) * (1.5 if scenario.kinds == "split" else 1)
+    usual_s, split_s = (16, 24) if scenario.queues == "1" else (30, 70)
+    return split_s if scenario.kinds == "split" else usual_s
 
 
 def _stream(mix: list[Job], queues: list[str], prefix: str, rng: random.Random) -> typing.Iterator[Job]:
@@ -69,6 +71,12 @@ def _stream(mix: list[Job], queues: list[str], prefix: str, rng: random.Random) 
         for job in rng.sample(mix, len(mix)):
             yield job._replace(seconds=job.seconds * rng.uniform(1 - SPREAD, 1 + SPREAD), name=f"{prefix}{next(numbers):04}",
                                queue=rng.choice(queues))
+
+
+def _dealt(stream: typing.Iterator[Job], queues: list[str]) -> typing.Iterator[Job]:
+    """Gives each queue its share of each kind. A forecast is for a daemon that knows the kinds, so the control must learn them all."""
+    turns: dict[tuple[str, bool], typing.Iterator[str]] = collections.defaultdict(lambda: itertools.cycle(queues))
+    return (job._replace(queue=next(turns[job.kind, job.is_slow_part])) for job in stream)
 
 
 def _spread(stream: typing.Iterator[Job], work_s: float, begins_at: float, seconds: float) -> list[tuple[float, Job]]:
@@ -82,7 +90,7 @@ def _spread(stream: typing.Iterator[Job], work_s: float, begins_at: float, secon
 def plan(scenario: Scenario) -> Plan:
     """It is the same for both runs."""
     rng, queues, load_at = random.Random(str(scenario)), scenario.crew.intakes, warm_up_s(scenario)
-    lessons = _stream(_WARM_UP_MIXES[scenario.kinds], queues, "w", rng)
+    lessons = _dealt(_stream(_WARM_UP_MIXES[scenario.kinds], queues, "w", rng), queues)
     timed = _spread(lessons, WARM_UP_LOAD * load_at, 0, load_at)
     load = _stream(_MIXES[scenario.kinds], queues[:1] + queues, "j", rng)  # the first queue is the busiest
     seconds = 2 * CALM_S + sum(EVENTS[name].seconds for name in scenario.events)

@@ -66,12 +66,22 @@ def _of_backlog(record: Record, answer: Answer) -> typing.Iterator[Grade]:
             yield Grade(word_for(figure, truth, is_steady), figure, truth, answer)
 
 
+def _claims(row: said.Row, comparison: Comparison) -> list[tuple[float, str, str]]:
+    """The row's change with its mark and reason. A range is two bounds."""
+    if comparison.is_upper_bound:
+        return [(row.luck[0] if row.luck else points(row), "at_least", comparison.verdict)]
+    if row.luck:
+        return [(row.luck[0], "at_least", "random turns"), (row.luck[1], "at_most", "random turns")]
+    return [(points(row), "", "")]
+
+
 def _figures_of(comparison: Comparison, latencies: Latencies, is_forecast: bool) -> typing.Iterator[tuple[Figure, Range]]:
     queues = "+".join(comparison.queues)
     for name, count, truth in (("failed", comparison.n_failed, latencies.n_failed()),
                                ("expired", comparison.n_expired, latencies.n_expired())):
         if count or (truth.high and comparison.n_jobs):
-            yield Figure(name, name, queues, "", count), truth
+            is_bound = name == "expired" and comparison.may_have_more_expired
+            yield Figure(name, name, queues, "", count, *(("at_least", "more may expire unseen") if is_bound else ())), truth
     if comparison.rows:
         yield Figure("jobs", "jobs", queues, "", comparison.n_jobs), latencies.n_jobs()
     else:
@@ -80,8 +90,8 @@ def _figures_of(comparison: Comparison, latencies: Latencies, is_forecast: bool)
         if means := latencies.means(row):
             part = "slow." if row.is_slow_part else "kinds." if row.kind else ""
             place = row.queue or queues, row.kind
-            bound = ("at_least", comparison.verdict) if comparison.is_upper_bound else ()
-            yield Figure("change", f"{part}change", *place, points(row), *bound), range_of(map(points, means))
+            for claim in _claims(row, comparison):
+                yield Figure("change", f"{part}change", *place, *claim), range_of(map(points, means))
             measured = "fifo_s" if is_forecast else "ordered_s"
             yield (Figure("latency", f"{part}measured", *place, getattr(row, measured)),
                    range_of(getattr(one, measured) for one in means))

@@ -87,6 +87,7 @@ class Row(typing.NamedTuple):
     is_slow_part: bool
     fifo_s: float
     ordered_s: float
+    luck: tuple[float, float] | None = None  # the least and the most change in percent, if the row gives those instead of one
 
 
 class Comparison(typing.NamedTuple):
@@ -95,6 +96,7 @@ class Comparison(typing.NamedTuple):
     n_jobs: int
     n_failed: int
     n_expired: int
+    may_have_more_expired: bool
     is_upper_bound: bool  # of the cut
     age_s: float
     rows: list[Row]
@@ -104,7 +106,8 @@ class Comparison(typing.NamedTuple):
 def _rows(answer: Json) -> typing.Iterator[Row]:
     """A split kind without a row for its slow part claims that this part fares like the rest."""
     def row(of: Json, queue: str = "", kind: str = "", is_slow_part: bool = False) -> Row:
-        return Row(queue, kind, is_slow_part, of["fifo"]["mean_ms"] / 1000, of["harbinger"]["mean_ms"] / 1000)
+        luck = (100 * of["luck"]["least"], 100 * of["luck"]["most"]) if of.get("luck") else None
+        return Row(queue, kind, is_slow_part, of["fifo"]["mean_ms"] / 1000, of["harbinger"]["mean_ms"] / 1000, luck)
 
     yield row(answer)
     for kind in answer["kinds"]:
@@ -120,5 +123,5 @@ def of_gain(text: str) -> typing.Iterator[Comparison]:
     are_together = answers[0]["compared_queues"] == len(answers)
     for answer in answers[:1] if are_together else answers:
         yield Comparison([one["queue"] for one in (answers if are_together else [answer])], answer["jobs"],
-                         answer["failed"], answer["expired"], answer["upper_bound"], (answer["age_ms"] or 0) / 1000,
-                         list(_rows(answer)) if answer["fifo"] else [], answer["verdict"])
+                         answer["failed"], answer["expired"], answer["expired_at_least"], answer["upper_bound"],
+                         (answer["age_ms"] or 0) / 1000, list(_rows(answer)) if answer["fifo"] else [], answer["verdict"])
