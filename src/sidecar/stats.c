@@ -1,4 +1,5 @@
 /* Answers questions about the sidecar's state. It changes nothing. */
+#include "base/num.h"
 #include "check/judge.h"
 #include "sidecar/sidecar_internal.h"
 
@@ -146,29 +147,39 @@ static void measure_crew(const struct sidecar *s, const struct work_stats *work,
                                         : s->queue.meter.hides_prefetch;
 }
 
-/* A worker that has died sends no last status, so it stays listed for a while. */
-static void measure_jobs_in_workers(const struct sidecar *s, const struct work_stats *work,
-                                    mono_t now)
+static bool is_late(const struct crew_worker *w, mono_t now)
 {
-    struct waits *waits = s->queue.meter.waits;
-    struct waits_running running[WAITS_MOST_RUNNING];
-    uint64_t instance = pipeline_instance(s->queue.pipeline);
-    bool lacks_consumers =
-        work->depth_known && work->depth.consumers < crew_totals(s->crew).consumers;
+    return w->serves && w->has_status && now - w->status_at >= STATUS_LATE_AFTER;
+}
+
+/* A worker that has died sends no last status, so it stays listed for a while. */
+static uint32_t count_dead_slots(const struct sidecar *s, const struct work_stats *work, mono_t now)
+{
+    uint64_t n_lost = 0;
+    if (!work->depth_known || work->depth.consumers >= crew_totals(s->crew).consumers)
+        return 0;
+    for (size_t i = 0; i < s->crew->n; i++)
+        n_lost += is_late(s->crew->v[i], now) ? s->crew->v[i]->counts.busy : 0;
+    return clamped(n_lost);
+}
+
+/* Without replicas, a job with another instance is from an earlier daemon. */
+static size_t list_running_jobs(const struct sidecar *s,
+                                struct waits_running running[WAITS_MOST_RUNNING], mono_t now)
+{
+    bool has_peers = replica_queue_stats(s->queue.replicas).peers > 0;
     size_t n = 0;
     for (size_t i = 0; i < s->crew->n; i++) {
         const struct crew_worker *w = s->crew->v[i];
-        if (w->serves && w->has_status && now - w->status_at >= STATUS_LATE_AFTER) {
-            if (lacks_consumers && w->counts.busy > 0)
-                waits_lose_worker(waits);
-            continue;
+        for (size_t k = 0; k < w->n_jobs && n < WAITS_MOST_RUNNING && !is_late(w, now); k++) {
+            const struct worker_job *j = &w->jobs[k];
+            bool is_own = j->id.instance == pipeline_instance(s->queue.pipeline);
+            if (is_own || !has_peers)
+                running[n++] = (struct waits_running){is_own ? j->id.sequence : 0,
+                                                      w->status_at - j->running_for};
         }
-        for (size_t k = 0; k < w->n_jobs && n < WAITS_MOST_RUNNING; k++)
-            if (w->jobs[k].id.instance == instance)
-                running[n++] = (struct waits_running){w->jobs[k].id.sequence,
-                                                      w->status_at - w->jobs[k].running_for};
     }
-    waits_set_running(waits, running, n);
+    return n;
 }
 
 void sidecar_measure(const struct queue *q, struct meter_facts *out, mono_t now)
@@ -183,7 +194,8 @@ void sidecar_measure(const struct queue *q, struct meter_facts *out, mono_t now)
     out->is_stranded = s->restoring.run != NULL || (out->is_deserted && work.depth.waiting > 0);
     out->n_inherited = s->decision.pass.n_inherited;
     measure_crew(s, &work, out);
-    measure_jobs_in_workers(s, &work, now);
+    out->n_dead_slots = count_dead_slots(s, &work, now);
+    out->n_running = list_running_jobs(s, out->running, now);
     out->shares_time = crew_shares_time(s->crew, q->meter.shares_time);
     out->held_per_slot = crew_held_per_slot(s->crew, q->meter.held_per_slot);
     out->has_tiers = work.has_tiers;

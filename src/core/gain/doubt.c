@@ -93,9 +93,6 @@ static bool seems_rate_limited(const struct timeline *t, mono_t rest)
 #define SAME_PERIOD \
     0.05 /* two times between arrivals that differ by a smaller share are a timer's */
 
-/* The workers report an end a moment after a caller has seen it, so the count varies by so many jobs. */
-enum { CEILING_JOBS = 3 };
-
 /* What the arrivals have found in the measured order. */
 struct arrivals {
     const struct timeline *timeline;
@@ -185,25 +182,40 @@ static bool replace_ended_jobs(const struct arrivals *a)
     return are_common(same, 0.33);
 }
 
-static bool stay_below(const struct arrivals *a, size_t ceiling)
+/* So many arrivals in a row have found backlogs that differ by at most `spread`. */
+struct plateau {
+    size_t n, spread;
+};
+
+static bool begins_plateau(const struct arrivals *a, size_t first, struct plateau p)
 {
-    struct signs near = {0};
-    for (size_t i = 2; i < a->timeline->n; i++)
-        if (has_queued(a, i))
-            note_sign(&near, a->n_found[i],
-                      a->n_found[i] <= ceiling && a->n_found[i] + CEILING_JOBS > ceiling &&
-                          !is_periodic(&a->timeline->jobs[i]));
-    return are_common(near, 0.6);
+    size_t least = SIZE_MAX, most = 0;
+    if (first + p.n > a->timeline->n)
+        return false;
+    for (size_t i = first; i < first + p.n; i++) {
+        least = minimum(least, a->n_found[i]);
+        most = maximum(most, a->n_found[i]);
+    }
+    return most - least <= p.spread && least > a->n_workers + 2;
 }
 
-/* The backlog stays just below the callers' number, although a few other jobs can lift its peak. Without callers it is only rarely
- * near that peak. */
-static bool hit_a_ceiling(const struct arrivals *a)
+static struct signs find_plateaus(const struct arrivals *a, struct plateau p)
 {
-    for (size_t i = 0; i <= CEILING_JOBS && a->largest >= a->n_workers + 2 * CEILING_JOBS + i; i++)
-        if (stay_below(a, a->largest - i))
-            return true;
-    return false;
+    struct signs level = {0};
+    for (size_t i = 2, until = 0; i < a->timeline->n; i++) {
+        until = begins_plateau(a, i, p) ? i + p.n : until;
+        if (has_queued(a, i))
+            note_sign(&level, a->n_found[i], i < until && !is_periodic(&a->timeline->jobs[i]));
+    }
+    return level;
+}
+
+/* Once the other jobs are gone, the backlog stays at the callers' number, give or take the reports that are on their way. Any other
+ * backlog drifts unless a timer feeds it, but near full load it can rest for a while. */
+static bool stay_level(const struct arrivals *a)
+{
+    return are_common(find_plateaus(a, (struct plateau){20, 2}), 0.4) ||
+           are_common(find_plateaus(a, (struct plateau){30, 1}), 0.15);
 }
 
 static int find_waiting_callers(const struct timeline *t, unsigned n_workers, bool *out)
@@ -221,7 +233,7 @@ static int find_waiting_callers(const struct timeline *t, unsigned n_workers, bo
             a.n_found[i] = i - n_ended;
             a.largest = maximum(a.largest, a.n_found[i]);
         }
-        *out = keep_the_size(&a) || follow_ends(&a) || replace_ended_jobs(&a) || hit_a_ceiling(&a);
+        *out = keep_the_size(&a) || follow_ends(&a) || replace_ended_jobs(&a) || stay_level(&a);
     }
     free(a.ends);
     free(a.n_found);

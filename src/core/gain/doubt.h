@@ -4,14 +4,14 @@
  *
  *   expiring         A twentieth of the jobs have expired, or would in one of the orders.
  *   missed backlog   A fortieth as many jobs have waited through a start, an outage of RabbitMQ or of all workers, or a return to shadow mode.
- *                    Fewer are enough if they have a tenth of the latency, or if a worker's death may explain as much.
+ *                    Fewer are enough if they have a tenth of the latency, or if lost slots may explain as much (waits_lose_slots).
  *   durations unseen A fifth of the jobs still wait, and none of their like has finished.
  *   rate limited     Much of the wait is that of jobs which have started with pauses between them.
  *   unseen work      A third of the latency was spent waiting for slots that ran no recorded job (slots.h). If the workers tell of
  *                    other queues, a tenth is enough, and so is a pause after each job.
  *   senders unseen   A fifth of the jobs are steps of workflows that the replay cannot place (workflows.h).
  *   unfinished       A fifth of the jobs are steps of workflows, and a fifth have not finished.
- *   callers wait     The backlog has kept its size while all its jobs were replaced, or has stayed at a ceiling, or many arrivals
+ *   callers wait     The backlog has kept its size while all its jobs were replaced, or has stayed level for long, or many arrivals
  *                    follow another job's end.
  */
 #ifndef HARBINGER_CORE_GAIN_DOUBT_H
@@ -28,7 +28,7 @@ static inline bool doubt_is_many(size_t n, size_t all)
 /* The same for jobs that expire, or may. Those have the longest waits, so fewer are enough. */
 bool doubt_do_many_expire(size_t n, size_t all);
 
-/* The measured latency of some jobs, and the part of it that an outage or a worker's death may have caused. */
+/* The measured latency of some jobs, and the part of it that an outage or lost slots may have caused. */
 struct doubt_weight {
     double all, missed;
 };

@@ -35,6 +35,7 @@ int waits_record_add(struct waits_record *r, const struct waits_record *other)
         r->keys[r->n_keys++] = other->keys[i];
     r->n_queues++;
     r->has_backlog = r->has_backlog || other->has_backlog;
+    r->n_lost_slots += other->n_lost_slots;
     r->whole_since = mono_max(r->whole_since, other->whole_since);
     for (size_t i = 0; i < r->n_jobs; i++)
         cut_off(&r->jobs[i], r->whole_since);

@@ -65,6 +65,7 @@ struct waits {
     uint64_t n_gone, n_missing;
 
     mono_t kept_at; /* see waits_keep_waiting */
+    uint32_t n_lost_slots;
     bool has_counted, is_delaying;
     uint64_t last_missed; /* the jobs up to this number arrive as missed ones */
 
@@ -155,6 +156,7 @@ void waits_start_over(struct waits *w)
 {
     w->older.job = w->newer.job = 0;
     w->n_before = w->last;
+    w->n_lost_slots = 0;
     w->version++;
 }
 
@@ -481,8 +483,11 @@ void waits_regain_sight(struct waits *w, uint64_t n_upstream)
     w->has_counted = true;
 }
 
-void waits_lose_worker(struct waits *w)
+void waits_lose_slots(struct waits *w, uint32_t n)
 {
+    if (n == 0)
+        return;
+    w->n_lost_slots = n > w->n_lost_slots ? n : w->n_lost_slots;
     for (uint64_t job = w->first; job <= w->last && !w->is_delaying; job++)
         job_at(w, job)->is_delayed |= job_at(w, job)->state == RECORDED_OPEN;
     w->is_delaying = true;
@@ -490,6 +495,10 @@ void waits_lose_worker(struct waits *w)
 
 void waits_set_running(struct waits *w, const struct waits_running *jobs, size_t n)
 {
+    uint32_t n_earlier = 0;
+    for (size_t i = 0; i < n; i++)
+        n_earlier += jobs[i].job <= w->n_before;
+    waits_lose_slots(w, n_earlier);
     if (w->tables == NULL)
         return;
     w->tables->n_running = minimum(n, WAITS_MOST_RUNNING);
@@ -698,6 +707,7 @@ int waits_copy_record(const struct waits *w, mono_t now, struct waits_record *ou
     if (from->job == 0)
         return 0;
     out->staffing = w->tables->staffing;
+    out->n_lost_slots = w->n_lost_slots;
     uint64_t first = maximum(from->job, w->first);
     out->jobs = malloc((w->last + 1 - first) * sizeof *out->jobs);
     if (out->jobs == NULL || copy_keys(&w->tables->kinds, out) < 0)

@@ -97,15 +97,17 @@ void waits_drained(struct waits *w, uint64_t n_left, mono_t now);
 void waits_lose_sight(struct waits *w);
 void waits_regain_sight(struct waits *w, uint64_t n_upstream);
 
-/* A worker has died, so the job that it had starts again. The jobs that are open or arrive before the backlog is gone are *delayed*. */
-void waits_lose_worker(struct waits *w);
+/* So many slots spend time on work that the record lacks, such as an attempt whose worker has died. The jobs that are open, or arrive
+ * before the backlog is gone, are *delayed*. */
+void waits_lose_slots(struct waits *w, uint32_t n);
 
 struct waits_running {
-    uint64_t job;
+    uint64_t job; /* 0 if an earlier daemon has forwarded it */
     mono_t since;
 };
 
-/* These jobs run now, as far as the workers have told. Only the first WAITS_MOST_RUNNING count. */
+/* These jobs run now, as far as the workers have told. Only the first WAITS_MOST_RUNNING count. The slots of those from before the
+ * record are lost. */
 void waits_set_running(struct waits *w, const struct waits_running *jobs, size_t n);
 
 /* Call it once a second. See staffing.h. */
@@ -182,7 +184,7 @@ struct recorded_job {
     bool has_expired : 1;
     bool is_counted : 1; /* it is in the histograms */
     bool is_missed : 1;  /* see waits_lose_sight */
-    bool is_delayed : 1; /* see waits_lose_worker */
+    bool is_delayed : 1; /* see waits_lose_slots */
     bool is_running : 1; /* only in a copy, where `duration_ms` then tells for how long */
 };
 
@@ -218,6 +220,7 @@ struct waits_record {
     mono_t taken_at;
     bool has_backlog; /* jobs were waiting at the latest tick, or may have been */
     struct staffing staffing;
+    uint32_t n_lost_slots; /* the most at once; see waits_lose_slots */
 };
 
 struct waits_fill {

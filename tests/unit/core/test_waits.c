@@ -295,12 +295,14 @@ START_TEST(a_lost_worker_delays_the_jobs_until_the_backlog_is_gone)
     arrive("a", AT(0));
     arrive("a", AT(1));
     waits_finished(w, 1, 1, AT(2));
-    waits_lose_worker(w);
+    waits_lose_slots(w, 1);
     waits_tick(w, 1, 0, AT(1000));
     arrive("a", AT(1001));
     waits_tick(w, 0, 0, AT(2000));
     arrive("a", AT(2001));
     ck_assert_str_eq(flags_at(AT(3000)), ".dd.");
+    waits_set_running(w, &(struct waits_running){0, AT(0)}, 1);
+    ck_assert_str_eq(flags_at(AT(3000)), ".ddd");
     end();
 }
 END_TEST
