@@ -214,7 +214,7 @@ static struct signs find_plateaus(const struct arrivals *a, struct plateau p)
  * backlog drifts unless a timer feeds it, but near full load it can rest for a while. */
 static bool stay_level(const struct arrivals *a)
 {
-    return are_common(find_plateaus(a, (struct plateau){20, 2}), 0.4) ||
+    return are_common(find_plateaus(a, (struct plateau){20, 2}), 0.6) ||
            are_common(find_plateaus(a, (struct plateau){30, 1}), 0.15);
 }
 
