@@ -4,6 +4,7 @@
 #include <math.h>
 
 #define SAMPLE_EVERY (250 * MONO_MS)
+#define ROUND_TRIP   (5 * MONO_MS)
 #define LAST_READ    (5 * MONO_S) /* after the last job's end */
 
 enum { GAIN_EVERY = 4 }; /* moments */
@@ -32,6 +33,18 @@ static void end_career(struct world *w, unsigned job, unsigned outcome)
         b->reads_at = w->now + LAST_READ;
 }
 
+/* The samples would miss the moment between two jobs, in which a worker may send its status. */
+static void note_gap(struct world *w)
+{
+    struct book *b = w->site->book;
+    if (b->other_job > 0 || b->n_samples == 0)
+        return;
+    double n_busy = 0, *least = &b->samples[(b->n_samples - 1) % RECENT_SAMPLES].busy.least;
+    for (unsigned k = 0; k < MAX_WORKERS; k++)
+        n_busy += ledger_is_running(w, k);
+    *least = fmin(*least, n_busy);
+}
+
 void ledger_note_end(struct world *w, const struct worker *k, const struct task *t,
                      enum settlement how)
 {
@@ -39,6 +52,7 @@ void ledger_note_end(struct world *w, const struct worker *k, const struct task 
     struct career *c = &w->site->book->careers[job];
     struct desk *desk = &w->site->book->desks[k - w->workers];
     desk->ended_at = w->now;
+    note_gap(w);
     if (c->outcome != CAREER_OPEN || c->n_attempts == MOST_ATTEMPTS)
         return;
     c->attempts[c->n_attempts++] = (struct attempt){entered_at(w, job), desk->begins_at, w->now};
@@ -146,9 +160,13 @@ static bool is_within(mono_t at, mono_t from, mono_t span)
     return at >= from && at < from + span;
 }
 
+/* While an ack and the next delivery are on their ways, that job neither waits nor runs. */
 static bool can_read(const struct world *w)
 {
     const struct book *b = w->site->book;
+    for (const struct desk *d = b->desks; d < b->desks + MAX_WORKERS; d++)
+        if (is_within(w->now, d->ended_at, ROUND_TRIP))
+            return false;
     for (const struct change *c = b->changes; c < b->changes + b->n_changes; c++)
         if (is_within(w->now, c->from, c->noticed_within) ||
             is_within(w->now, c->until, c->noticed_within))
@@ -235,7 +253,16 @@ static bool has_change_between(const struct book *b, mono_t from, mono_t until)
     return false;
 }
 
-/* Later jobs can make a waiting one expire, which would otherwise have run. The truth then lies between the two times. */
+static bool has_change_that_ends_between(const struct book *b, mono_t from, mono_t until)
+{
+    for (const struct change *c = b->changes; c < b->changes + b->n_changes; c++)
+        if (!c->is_burst && c->until > from && c->until < until)
+            return true;
+    return false;
+}
+
+/* Later jobs can make a waiting one expire, which would otherwise have run. The truth then lies between the two times. The end of a
+ * change brings workers back, of which no forecast can know. Without them the jobs would have taken longer. */
 bool ledger_done_in(const struct world *w, const struct moment *m, enum row row, struct range *out)
 {
     const struct book *b = w->site->book;
@@ -249,5 +276,7 @@ bool ledger_done_in(const struct world *w, const struct moment *m, enum row row,
                   (m->n_workers > 0 ? m->n_workers : w->n_workers);
     out->least = seconds(mono_max(last.ended_at - m->at - lost, 0));
     out->most = b->life != 0 ? seconds(last.ended_at - m->at) : out->least;
+    if (has_change_that_ends_between(b, m->at, last.ended_at))
+        out->most = HUGE_VAL;
     return !has_change_between(b, m->at, last.ended_at);
 }

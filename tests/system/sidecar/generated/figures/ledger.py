@@ -15,10 +15,11 @@ class Attempt(typing.NamedTuple):
 
 @dataclasses.dataclass
 class Entry:
-    """A job has a second attempt if its worker was killed before the ack."""
+    """A job has a second attempt if its worker was killed before the ack. RabbitMQ has got it within `sending_s` of `sent_at`."""
     job: Job
     sent_at: float
     attempts: list[Attempt] = dataclasses.field(default_factory=list)
+    sending_s: float = 0
 
     @property
     def has_run(self) -> bool:

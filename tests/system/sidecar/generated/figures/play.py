@@ -40,6 +40,7 @@ class Run(Site):
         entry = self.ledger.note_sent(job)
         self.send_job(job.name, job.kind, job.queue, {"customer": job.customer} if job.customer else {},
                       expiration=f"{1000 * job.life_s:.0f}" if job.life_s else None)
+        entry.sending_s = time.monotonic() - entry.sent_at
         return entry
 
     def begin(self) -> None:

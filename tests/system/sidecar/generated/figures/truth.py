@@ -49,8 +49,8 @@ def _left_by(record: Record) -> dict[str, float]:
 class Moment:
     """The jobs of a queue, or of one of its kinds, at one time. Each public method is the truth of a figure.
 
-    `_alive` has the jobs that surely wait. `_queued` also has those that a slot is just taking, and the expired ones that
-    RabbitMQ may still have.
+    `_alive` has the jobs that surely wait. `_queued` also has those that a slot is just taking, those that RabbitMQ has not
+    confirmed yet, and the expired ones that it may still have.
     """
 
     def __init__(self, truths: "Truths", entries: list[Entry], now: float) -> None:
@@ -58,8 +58,8 @@ class Moment:
         self._now = now
         self._entries = [entry for entry in entries if entry.sent_at <= now]
         self._queued = [entry for entry in self._entries if now < self._left_by[entry.job.name] and not entry.runs_at(now)]
-        self._alive = [entry for entry in self._queued
-                       if (entry.has_run or now < entry.expires_at) and not self._delays.may_run_at(entry, now)]
+        self._alive = [entry for entry in self._queued if entry.sent_at + entry.sending_s <= now
+                       and (entry.has_run or now < entry.expires_at) and not self._delays.may_run_at(entry, now)]
 
     def waiting(self) -> Range:
         return Range(len(self._alive), len(self._queued))
@@ -83,7 +83,8 @@ class Moment:
         return _exactly(0 if self._record.lacks_worker(self._now, self._now) else SLOTS)
 
     def oldest(self) -> Range:
-        return Range(*(self._now - entries[0].sent_at if entries else 0 for entries in (self._alive, self._queued)))
+        return Range(max((self._now - entry.sent_at - entry.sending_s for entry in self._alive), default=0),
+                     max((self._now - entry.sent_at for entry in self._queued), default=0))
 
     def work(self) -> Range:
         """A job that is going to expire may count or not."""
@@ -128,6 +129,8 @@ class Truths:
         self.lag_s = LAG_S + self.delays.longest(answer.asked_at - LAG_S, answer.asked_at)
         n_steps = math.ceil((answer.answered_at - answer.asked_at + self.lag_s) / STEP_S)
         self._times = [answer.answered_at - step * STEP_S for step in range(n_steps + 1)]
+        # The steps alone would miss the moments between two jobs of a slot.
+        self._times += [entry.ended_at for entry in record.own if self._times[-1] < entry.ended_at < answer.answered_at]
         self._moments: dict[tuple[str, str], list[Moment]] = {}
 
     def of(self, what: str, queue: str, kind: str) -> Range:
