@@ -128,15 +128,17 @@ static void print_workers(const json_t *q, size_t limit)
 static void print_failures(const json_t *q, size_t limit)
 {
     const json_t *kinds = json_object_get(q, "failed_kinds");
+    const char *mark = has(json_object_get(q, "inexact"), "failed_kinds") ? ">" : "";
     bool has_retries = has(json_array_get(kinds, 0), "retries");
     if (json_array_size(kinds) > 0)
         printf("\n%-*s %8s%s %12s %13s\n", KIND_WIDTH, "kind, since the start", "failures",
                has_retries ? "   retries" : "", "failed jobs", "last failure");
     for (size_t i = 0; i < json_array_size(kinds) && i < limit; i++) {
         const json_t *kind = json_array_get(kinds, i);
-        char share[32], last[32];
+        char count[32], share[32], last[32];
         cli_print_column(http_key_name(kind), KIND_WIDTH);
-        printf(" %8.0f", answer_number(kind, "failures"));
+        (void)snprintf(count, sizeof count, "%s%.0f", mark, answer_number(kind, "failures"));
+        printf(" %8s", count);
         if (has_retries)
             print_count(kind, "retries");
         printf(" %12s %13s\n", answer_format_failed_share(kind, share) ? share : "-",
@@ -205,8 +207,12 @@ static void collect_reasons(json_t *whys, const json_t *row)
 {
     const char *member;
     json_t *inexact;
-    json_object_foreach(json_object_get(row, "inexact"), member, inexact)(void)
-        json_object_set_new(whys, answer_text(inexact, "why"), json_null());
+    json_object_foreach(json_object_get(row, "inexact"), member, inexact)
+    {
+        const json_t *figure = json_object_get(row, member);
+        if (!json_is_array(figure) || json_array_size(figure) > 0) /* an empty table is not shown */
+            (void)json_object_set_new(whys, answer_text(inexact, "why"), json_null());
+    }
 }
 
 static void print_reasons(const json_t *q, size_t limit)

@@ -263,6 +263,13 @@ static bool has_ended(const struct inventory *inv, const struct inventory_job *j
            j->ended_at > job->since + (j->state == RECORDED_FINISHED ? -MONO_S : MONO_S);
 }
 
+static bool has_next_job(const struct inventory *inv)
+{
+    const struct recorded_job *latest = waits_job(inv->waits, waits_last(inv->waits));
+    mono_t arrived_at = latest != NULL && latest->state == RECORDED_OPEN ? latest->arrived_at : 0;
+    return inv->now - mono_max(waits_backlog_at(inv->waits), arrived_at) < 2 * MONO_S;
+}
+
 static void count_status(const struct crew_count *count, struct crew_worker *w)
 {
     uint32_t n_ended = 0;
@@ -280,10 +287,8 @@ static void count_status(const struct crew_count *count, struct crew_worker *w)
             w->n_running++;
         }
     }
-    /* Behind a backlog the next job has taken the slot, which only the events would show. */
-    bool has_backlog =
-        count->inventory->now - waits_backlog_at(count->inventory->waits) < 2 * MONO_S;
-    if (has_backlog && (!w->has_tasks || count->has_peers))
+    /* The next job may have taken the slot, which only the events would show. */
+    if (has_next_job(count->inventory) && (!w->has_tasks || count->has_peers))
         n_ended = 0;
     w->n_running = clamped(maximum(w->n_running, without(w->counts.busy, n_ended)));
 }
@@ -300,9 +305,13 @@ struct crew_totals crew_count_end(const struct crew_count *count)
 
 static void add_load(struct crew_totals *sum, const struct crew_worker *w, uint32_t slots)
 {
-    uint32_t elsewhere = (uint32_t)minimum(w->counts.busy_elsewhere, slots - w->n_running);
+    bool is_shared = w->status_at < w->shared_until;
+    /* The events tell that one of this queue's jobs has ended, but not that one of another queue has taken its slot. */
+    uint64_t n_freed = is_shared ? without(w->counts.busy, w->n_running) : 0;
+    uint32_t elsewhere =
+        (uint32_t)minimum(w->counts.busy_elsewhere + n_freed, slots - w->n_running);
     sum->elsewhere += elsewhere;
-    sum->is_shared = sum->is_shared || w->status_at < w->shared_until;
+    sum->is_shared = sum->is_shared || is_shared;
     sum->pooled += w->pid != 0 ? elsewhere : 0;
     if (!w->counts.has_prefetch || w->counts.slots == 0)
         return;

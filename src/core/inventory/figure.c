@@ -30,7 +30,7 @@ struct figure figure_at_most(double value, enum figure_reason reason)
 
 struct figure_range figure_range_at(double value)
 {
-    return (struct figure_range){value, value, value, FIGURE_NO_REASON};
+    return (struct figure_range){.low = value, .value = value, .high = value};
 }
 
 bool figure_is_narrow(struct figure_range r)
@@ -50,7 +50,8 @@ struct figure figure_of(struct figure_range r)
 {
     if (figure_is_narrow(r))
         return figure_right(r.value);
-    return isfinite(r.high) ? figure_at_most(r.high, r.reason) : figure_at_least(r.low, r.reason);
+    return isfinite(r.high) ? figure_at_most(r.high * (1 + r.margin), r.reason)
+                            : figure_at_least(r.low * (1 - r.margin), r.reason);
 }
 
 /* ---- names ---- */
@@ -64,6 +65,7 @@ static const struct {
     [FIGURE_UNWATCHED] = {"unwatched", "the daemon has not seen when the oldest jobs arrived"},
     [FIGURE_UNSEEN_JOBS] = {"unseen_jobs", "jobs wait whose kinds this daemon has not seen"},
     [FIGURE_NO_DURATIONS] = {"no_durations", "jobs wait whose kinds have no known duration yet"},
+    [FIGURE_FEW_DURATIONS] = {"few_durations", "jobs wait of whose kinds only a few have run"},
     [FIGURE_VARYING] = {"varying", "durations vary too much for a closer estimate"},
     [FIGURE_NO_WORKERS] = {"no_workers", "the queue has no worker"},
     [FIGURE_LEAVING_WORKERS] = {"leaving_workers",
@@ -80,7 +82,7 @@ static const struct {
     [FIGURE_GUESSED_SLOTS] = {"guessed_slots",
                               "a worker may run more jobs at once than it has shown so far"},
     [FIGURE_OTHER_FAILURES] = {"other_failures",
-                               "jobs have failed of which this daemon has no record"},
+                               "jobs may have failed of which this daemon has no record"},
 };
 
 const char *figure_is_name(enum figure_is is)

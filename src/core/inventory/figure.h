@@ -15,6 +15,7 @@ enum figure_reason {
     FIGURE_UNWATCHED,
     FIGURE_UNSEEN_JOBS,
     FIGURE_NO_DURATIONS,
+    FIGURE_FEW_DURATIONS,
     FIGURE_VARYING,
     FIGURE_NO_WORKERS,
     FIGURE_LEAVING_WORKERS,
@@ -47,6 +48,8 @@ struct figure figure_at_most(double value, enum figure_reason reason);
 struct figure_range {
     double low, value, high; /* `high` may be infinite */
     enum figure_reason reason;
+    double
+        margin; /* a share by which the limits may be off too; it is too small to make the range wide */
 };
 
 struct figure_range figure_range_at(double value);

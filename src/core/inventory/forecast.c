@@ -148,10 +148,17 @@ double forecast_pace(const struct inventory *inv, struct demand total, double sl
 #define AGREE 1.4
 /* A sum of durations is off by at most so many standard deviations. */
 #define DEVIATIONS 2
+/* Fewer durations may lack a kind's rare long ones. */
+enum { ENOUGH_SAMPLES = 20 };
+/* One duration may be above its kind's mean by this share. */
+#define ONE_SAMPLE_OFF 0.3
+/* A kind with this spread may have short and long parts. */
+#define WIDE_SPREAD 0.7
 
 /* A job of an unseen kind counts as a mean one. That holds if the usual durations are alike, or if the jobs that have come just before it
  * in the same backlog have had that mean, which `sample_ms` gives unless it is negative. */
-static struct figure_range unseen_job_ms(const struct inventory *inv, double sample_ms)
+static struct figure_range unseen_job_ms(const struct inventory *inv, double sample_ms,
+                                         bool is_sifted)
 {
     double mean_ms = inv->mean_job.work_ms;
     struct figure_range r = figure_range_at(mean_ms);
@@ -164,9 +171,9 @@ static struct figure_range unseen_job_ms(const struct inventory *inv, double sam
                      predictor_job_quantile_ms(inv->predictor, USUAL_TO) <= mean_ms * AGREE;
     bool holds =
         sample_ms < 0 ? are_alike : sample_ms * AGREE >= mean_ms && sample_ms <= mean_ms * AGREE;
-    if (!holds)
-        figure_widen(&r, fmin(sample_ms < 0 ? shortest_ms : sample_ms, mean_ms), HUGE_VAL,
-                     FIGURE_UNSEEN_JOBS);
+    if (!holds || is_sifted)
+        figure_widen(&r, fmin(sample_ms < 0 || is_sifted ? shortest_ms : sample_ms, mean_ms),
+                     HUGE_VAL, FIGURE_UNSEEN_JOBS);
     return r;
 }
 
@@ -177,11 +184,28 @@ static void allow_for(struct figure_range *r, double n_jobs, struct figure_range
         figure_widen(r, fmax(r->low - n_jobs * (each.value - each.low), 0), HUGE_VAL, each.reason);
 }
 
+static bool is_new(const struct inventory_kind *k)
+{
+    return k->n_samples < ENOUGH_SAMPLES && k->waiting > k->n_samples;
+}
+
+/* An earlier process may have split the kind, and served its short jobs first. Its waiting jobs are then unlike those that have run. */
+static bool may_be_sifted(const struct inventory_kind *k)
+{
+    return k->spread > WIDE_SPREAD && k->n_valued == 0 &&
+           k->figures.oldest_ms.is == FIGURE_AT_LEAST;
+}
+
 static struct figure_range job_ms(const struct inventory *inv, const struct inventory_kind *k)
 {
     struct figure_range r = figure_range_at(cost_of(inv, k).work_ms);
     if (k->estimate_ms < 0)
         figure_widen(&r, k->least_ms, HUGE_VAL, FIGURE_NO_DURATIONS);
+    else if (may_be_sifted(k))
+        figure_widen(&r, r.low / 2, HUGE_VAL, FIGURE_VARYING);
+    else if (is_new(k))
+        figure_widen(&r, r.low * (1 - ONE_SAMPLE_OFF / sqrt(k->n_samples)), HUGE_VAL,
+                     FIGURE_FEW_DURATIONS);
     return r;
 }
 
@@ -193,11 +217,44 @@ static double variance_of(const struct inventory_kind *k)
     return k->n_samples > 0 ? pow(k->spread * k->own_ms, 2) * (n + n * n / k->n_samples) : 0;
 }
 
-static void allow_for_chance(struct figure_range *r, double variance)
+/* By how much the work of some kinds may be off. */
+struct errors {
+    double variance;
+    double unvalued_ms; /* the values of a split kind that have not run yet may be its long ones */
+};
+
+static void add_errors(struct errors *e, const struct inventory_kind *k)
 {
-    double error_ms = DEVIATIONS * sqrt(variance);
-    if (error_ms > (AGREE - 1) * r->value)
-        figure_widen(r, fmax(r->low - error_ms, 0), r->high + error_ms, FIGURE_VARYING);
+    e->variance += variance_of(k);
+    if (k->n_valued > 0)
+        e->unvalued_ms +=
+            k->waiting * (1 - (double)k->n_valued / k->n_weighed) * fmax(k->tail_ms - k->own_ms, 0);
+}
+
+static struct errors errors_of(const struct inventory_kind *k)
+{
+    struct errors e = {0};
+    add_errors(&e, k);
+    return e;
+}
+
+static void allow_for_errors(struct figure_range *r, struct errors e)
+{
+    double chance_ms = DEVIATIONS * sqrt(e.variance);
+    if (chance_ms + e.unvalued_ms > (AGREE - 1) * r->value)
+        figure_widen(r, fmax(r->low - chance_ms, 0), r->high + chance_ms + e.unvalued_ms,
+                     FIGURE_VARYING);
+    else if (r->value > 0)
+        r->margin = fmax(chance_ms / r->value - INVENTORY_FEW, 0);
+}
+
+/* A job that has just begun is no waiting work. The finish is the same either way. */
+static void allow_for_count(struct figure_range *r, const struct inventory *inv,
+                            const struct inventory_kind *k)
+{
+    double ms = k->limit > 0 ? cost_of(inv, k).work_ms : 0;
+    figure_widen(r, fmax(r->low - (k->waiting - k->least) * ms, 0),
+                 r->high + (k->most - k->waiting) * ms, FIGURE_INSIDE_WORKERS);
 }
 
 /* Sets the piles' work, and returns that of the whole backlog. A few unseen jobs among many others are taken for mean ones. */
@@ -207,35 +264,40 @@ static struct figure_range weigh_backlog(struct inventory *inv, struct demand to
     for (size_t i = 0; i < INVENTORY_PLACES; i++) {
         struct inventory_pile *p = &inv->piles[i];
         bool has_sample = i == INVENTORY_INTAKE && p->n_unseen > 0;
-        struct figure_range each = unseen_job_ms(inv, has_sample ? inventory_sample_ms(inv) : -1);
+        struct figure_range each =
+            unseen_job_ms(inv, has_sample ? inventory_sample_ms(inv) : -1, p->is_sifted);
         struct figure_range own = figure_range_at(p->demand.work_ms);
         allow_for(&own, p->n_unseen, each);
         p->figures.work_ms = figure_of(own);
         if (p->n_unseen > INVENTORY_FEW * total.waiting)
             allow_for(&all, p->n_unseen, each);
     }
-    double variance = 0;
+    struct errors errors = {0};
     FOR_EACH_KIND (k, inv) {
         if (k->limit > 0) {
             allow_for(&all, k->waiting, job_ms(inv, k));
-            variance += variance_of(k);
+            add_errors(&errors, k);
         }
     }
-    allow_for_chance(&all, variance);
+    allow_for_errors(&all, errors);
     return all;
 }
 
 /* ---- the finish ---- */
 
+/* The share of its work that a job has left while it is too young to be listed. */
+#define UNLISTED_LEFT 0.7
+
 struct finish {
     const struct inventory *inv;
     struct forecast_facts facts;
     double left_ms[INVENTORY_RUNNING]; /* of the running jobs, rising */
-    double n_open_ended;               /* running jobs whose end cannot be told */
-    double longest_ms, shortest_ms;    /* of the waiting kinds */
-    double expiring_ms;                /* see the function of that name */
-    bool has_piles;                    /* with jobs that may be of any kind */
-    struct figure_range work;          /* of the whole backlog */
+    double unlisted_ms;             /* the same of those that are too young to be listed, in sum */
+    double n_open_ended;            /* running jobs whose end cannot be told */
+    double longest_ms, shortest_ms; /* of the waiting kinds */
+    double expiring_ms;             /* see the function of that name */
+    bool has_piles;                 /* with jobs that may be of any kind */
+    struct figure_range work;       /* of the whole backlog */
 };
 
 static void note_running(struct finish *f)
@@ -246,6 +308,9 @@ static void note_running(struct finish *f)
         f->left_ms[i] = fmax(r->estimate_ms - mono_to_ms(inv->now - r->started_at), 0);
         f->n_open_ended += r->is_overdue || r->estimate_ms < 0;
     }
+    struct inventory_unreported u = inv->unreported;
+    if (u.n_begun > 0)
+        f->unlisted_ms = UNLISTED_LEFT * u.begun_ms * fmin(f->facts.n_unlisted / u.n_begun, 1);
     qsort(f->left_ms, inv->n_listed, sizeof *f->left_ms, num_compare_doubles);
 }
 
@@ -274,16 +339,17 @@ static struct figure_range time_for(const struct finish *f, double slots, struct
 {
     struct figure_range r = {fmax(served_in_ms(f, slots, work.low), floor_ms),
                              fmax(served_in_ms(f, slots, work.value), floor_ms),
-                             fmax(served_in_ms(f, slots, work.high), floor_ms), work.reason};
-    double unlisted_ms =
-        f->facts.n_uncounted > 0 || f->facts.hides_running
-            ? (f->facts.n_uncounted / slots + f->facts.hides_running) * f->longest_ms
-            : 0;
-    figure_widen(&r, r.low, r.high + unlisted_ms, FIGURE_INSIDE_WORKERS);
+                             fmax(served_in_ms(f, slots, work.high), floor_ms), work.reason,
+                             work.margin};
+    double n_each = (f->facts.n_uncounted + f->facts.n_unlisted) / slots + f->facts.hides_running;
+    figure_widen(&r, r.low, r.high + n_each * f->longest_ms, FIGURE_INSIDE_WORKERS);
+    r.value += f->unlisted_ms / slots;
     figure_widen(&r, r.low, f->facts.pace > 0 ? r.high / f->facts.pace : HUGE_VAL,
                  FIGURE_SHARED_WORKERS);
     if (f->n_open_ended > (1 - LEAST_BUSY) * slots)
         figure_widen(&r, r.low, HUGE_VAL, FIGURE_OPEN_ENDED);
+    if (f->facts.guesses_slots)
+        figure_widen(&r, 0, r.high, FIGURE_GUESSED_SLOTS);
     if (f->facts.has_leavers)
         figure_widen(&r, r.low, HUGE_VAL, FIGURE_LEAVING_WORKERS);
     return r;
@@ -296,7 +362,7 @@ static double expiring_ms(const struct finish *f, const struct inventory_kind *k
         k->expires_at != MONO_NEVER &&
         mono_to_ms(k->expires_at - f->inv->now) * f->facts.all_slots * fmax(f->facts.pace, 0) <
             f->work.high;
-    return may_expire ? k->waiting * job_ms(f->inv, k).low : 0;
+    return may_expire ? k->waiting * job_ms(f->inv, k).value : 0;
 }
 
 static bool is_served(const struct inventory_kind *k)
@@ -304,38 +370,58 @@ static bool is_served(const struct inventory_kind *k)
     return k->waiting >= 0.5 && k->limit > 0;
 }
 
+/* `r` has this work of other kinds, which is as unsure as the whole backlog's. */
+static void allow_for_others(struct figure_range *r, struct figure_range all, double others_ms)
+{
+    if (others_ms < 1 || all.value <= 0)
+        return;
+    double share = fmin(others_ms / all.value, 1);
+    figure_widen(r, fmax(r->low - share * (all.value - all.low), 0),
+                 r->high + share * (all.high - all.value), all.reason);
+    r->margin = fmax(r->margin, share * all.margin);
+}
+
 /* The work that is done by the time that the kind is. Whatever the order, that includes its own, and is at most all. */
 static struct figure_range work_until_done(const struct finish *f, const struct inventory_kind *k)
 {
-    double own_ms = k->waiting * job_ms(f->inv, k).low, all_ms = f->work.high;
+    double own_ms = k->least * job_ms(f->inv, k).low, all_ms = f->work.high;
     struct figure_range r = figure_range_at(k->in_line_ms >= 0 ? k->in_line_ms : own_ms);
     bool is_first = f->facts.favours_short && cost_of(f->inv, k).work_ms <= f->shortest_ms;
-    allow_for_chance(&r, variance_of(k));
+    allow_for_errors(&r, errors_of(k));
     if (k->in_line_ms < 0)
         figure_widen(&r, own_ms, all_ms, FIGURE_LOOSE_ORDER);
+    else
+        allow_for_others(&r, f->work, k->in_line_ms - k->waiting * cost_of(f->inv, k).work_ms);
+    if (k->in_line_ms >= 0 && k->estimate_ms >= 0)
+        allow_for(&r, k->waiting, job_ms(f->inv, k));
     if (is_first && !figure_is_narrow(r))
         r.high = HUGE_VAL;
     double prefetched_ms = f->facts.n_prefetched * f->longest_ms;
     figure_widen(&r, r.low, fmin(r.high + prefetched_ms, all_ms), FIGURE_INSIDE_WORKERS);
     if (f->facts.will_sort)
         figure_widen(&r, own_ms, all_ms, FIGURE_SORTING);
-    figure_widen(&r, fmax(r.low - f->expiring_ms, own_ms - expiring_ms(f, k)), r.high,
+    figure_widen(&r, fmax(r.low - f->expiring_ms, fmax(own_ms - expiring_ms(f, k), 0)), r.high,
                  FIGURE_EXPIRING);
     if (f->has_piles)
         figure_widen(&r, r.low, all_ms, FIGURE_UNSEEN_JOBS);
     if (!isfinite(all_ms))
-        r = (struct figure_range){r.low, r.value, HUGE_VAL, f->work.reason};
+        r = (struct figure_range){r.low, r.value, HUGE_VAL, f->work.reason, r.margin};
+    else if (isfinite(r.high) && r.high >= all_ms)
+        r.margin = f->work.margin;
     return r;
 }
 
 static struct figure done_in_ms(const struct finish *f, const struct inventory_kind *k)
 {
-    if (k->waiting < 0.5)
+    if (k->most < 0.5)
         return k->figures.oldest_ms; /* there is none, for the same reason */
     if (k->limit == 0 || f->facts.own_slots <= 0)
         return figure_unknown(k->limit == 0 ? FIGURE_PAUSED : FIGURE_NO_WORKERS);
     double slots = f->has_piles ? f->facts.all_slots : f->facts.own_slots;
-    return figure_of(time_for(f, slots, work_until_done(f, k), soonest_ms(f, k)));
+    struct figure_range r = time_for(f, slots, work_until_done(f, k), soonest_ms(f, k));
+    if (k->least < 0.5)
+        figure_widen(&r, 0, r.high, FIGURE_INSIDE_WORKERS);
+    return figure_of(r);
 }
 
 /* A kind's work is as sure as its count, which tally_waiting has given. */
@@ -343,11 +429,10 @@ static struct figure work_of(const struct inventory *inv, const struct inventory
 {
     struct figure_range r = figure_range_at(k->waiting * cost_of(inv, k).work_ms);
     allow_for(&r, k->waiting, job_ms(inv, k));
-    allow_for_chance(&r, variance_of(k));
+    allow_for_errors(&r, errors_of(k));
+    allow_for_count(&r, inv, k);
     struct figure n = k->figures.waiting;
-    if (n.is == FIGURE_AT_MOST)
-        figure_widen(&r, 0, r.high + (n.value - k->waiting) * cost_of(inv, k).work_ms, n.reason);
-    else if (n.is != FIGURE_RIGHT)
+    if (n.is == FIGURE_AT_LEAST || n.is == FIGURE_UNKNOWN)
         figure_widen(&r, fmin(r.low, fmax(n.value, 0) * job_ms(inv, k).low), HUGE_VAL, n.reason);
     return figure_of(r);
 }
@@ -362,12 +447,15 @@ void forecast_finish(struct inventory *inv, struct demand total, struct forecast
                        .work = weigh_backlog(inv, total)};
     double floor_ms = 0;
     note_running(&f);
-    if (inv->figures.waiting.reason == FIGURE_UNCOUNTED)
-        figure_widen(&f.work, f.work.low, HUGE_VAL, FIGURE_UNCOUNTED);
+    enum figure_reason why_more = inv->figures.waiting.reason;
+    if (why_more == FIGURE_UNCOUNTED || why_more == FIGURE_SORTING)
+        figure_widen(&f.work, f.work.low, HUGE_VAL, why_more);
     FOR_EACH_KIND (k, inv) {
         if (is_served(k) && facts.all_slots > 0) {
             f.shortest_ms = fmin(f.shortest_ms, cost_of(inv, k).work_ms);
             floor_ms = fmax(floor_ms, soonest_ms(&f, k));
+            f.facts.will_sort =
+                f.facts.will_sort || (facts.may_sort && (is_new(k) || may_be_sifted(k)));
             f.expiring_ms += expiring_ms(&f, k);
         }
     }
@@ -376,11 +464,13 @@ void forecast_finish(struct inventory *inv, struct demand total, struct forecast
         k->figures.done_in_ms = done_in_ms(&f, k);
     }
     struct figure_range work = f.work;
+    FOR_EACH_KIND (k, inv)
+        allow_for_count(&work, inv, k);
     figure_widen(&work, work.low, work.high + facts.n_uncounted * f.longest_ms,
                  FIGURE_INSIDE_WORKERS);
     inv->figures.work_ms = figure_of(work);
     figure_widen(&f.work, fmax(f.work.low - f.expiring_ms, 0), f.work.high, FIGURE_EXPIRING);
-    inv->figures.done_in_ms = f.work.high <= 0 ? figure_right(0)
+    inv->figures.done_in_ms = work.high <= 0 ? figure_right(0)
                               : facts.all_slots <= 0
                                   ? figure_unknown(FIGURE_NO_WORKERS)
                                   : figure_of(time_for(&f, facts.all_slots, f.work, floor_ms));
@@ -404,7 +494,7 @@ size_t forecast_rank_kinds(struct inventory *inv, const struct inventory_kind *o
     size_t n = 0;
     for (struct inventory_kind *k = inv->kinds; k < inv->kinds + inv->n_kinds; k++) {
         k->work_ms = k->waiting * cost_of(inv, k).work_ms;
-        if (k->waiting >= 0.5 || k->running > 0)
+        if (fmax(k->waiting, k->figures.waiting.value) >= 0.5 || k->running > 0)
             out[n++] = k;
     }
     qsort((void *)out, n, sizeof(const struct inventory_kind *), by_work);

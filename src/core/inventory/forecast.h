@@ -25,11 +25,14 @@ struct forecast_facts {
     double pace;                 /* as forecast_pace gives it */
     double n_prefetched;         /* jobs inside the workers, which nothing overtakes */
     double n_uncounted;          /* further ones that may be there */
+    double n_unlisted;           /* running jobs that are too young to be listed */
     bool hides_running;          /* some workers do not tell what they run */
     bool
         favours_short; /* without a known order; the shortest kind is then done long before the last */
+    bool may_sort;     /* once more is known of the kinds */
     bool will_sort;    /* the kinds' places in the line may change */
-    bool has_leavers; /* some of the slots may be gone */
+    bool guesses_slots; /* nothing has shown how many some workers have */
+    bool has_leavers;   /* some of the slots may be gone */
 };
 
 /* Sets `work_ms` and `done_in_ms` in the figures of the inventory and its kinds, and `work_ms` in those of its piles. */

@@ -1,5 +1,6 @@
 #include "core/inventory/inventory.h"
 
+#include "base/num.h"
 #include "base/text.h"
 #include "core/predict/mean_job.h"
 #include "core/predict/value_key.h"
@@ -17,6 +18,9 @@
 #define REPORT_WITHIN_MS       60000.0
 #define FIRST_REPORT_WITHIN_MS 3600000.0
 
+/* Of a count that has been through a division. */
+#define ROUNDING 1e-6
+
 enum { LEAST_SAMPLE = 8, MOST_SAMPLE = 256 };
 
 /* The concurrency is sampled in the middle of every few of the latest jobs that have ended. */
@@ -26,8 +30,12 @@ enum { CONCURRENCY_JOBS = 512, CONCURRENCY_STEP = 8 };
 void inventory_init(struct inventory *inv, const struct hb_predictor *predictor,
                     const struct waits *waits, struct hash_seed seed, mono_t now)
 {
-    *inv = (struct inventory){
-        .predictor = predictor, .waits = waits, .seed = seed, .now = now, .oldest_at = MONO_NEVER};
+    *inv = (struct inventory){.predictor = predictor,
+                              .waits = waits,
+                              .seed = seed,
+                              .now = now,
+                              .oldest_at = MONO_NEVER,
+                              .sure_since = MONO_NEVER};
     double mean_ms = predictor_mean_job_ms(predictor, HUGE_VAL);
     inv->knows_durations = mean_ms >= 0;
     inv->mean_job = demand_cost_of(inv->knows_durations ? mean_ms : GUESSED_JOB_MS);
@@ -44,6 +52,7 @@ static struct inventory_kind new_kind(const struct inventory *inv, struct hb_key
 {
     struct inventory_kind kind = {.key = key,
                                   .oldest_at = MONO_NEVER,
+                                  .sure_since = MONO_NEVER,
                                   .unreported_since = MONO_NEVER,
                                   .estimate_ms = -1,
                                   .own_ms = -1,
@@ -55,6 +64,7 @@ static struct inventory_kind new_kind(const struct inventory *inv, struct hb_key
     if (hb_predictor_explain(inv->predictor, key, inv->now, &info) && info.n > 0) {
         double tail = info.mean_ms > 0 ? fmax(info.tail_ms / info.mean_ms - 1, 0) : 0;
         kind.estimate_ms = kind.own_ms = info.mean_ms;
+        kind.tail_ms = info.tail_ms;
         kind.n_samples = (double)info.n;
         kind.spread = fmin(tail / 2, sqrt(tail));
         if (info.n >= OVERDUE_SAMPLES)
@@ -111,6 +121,15 @@ static void count_waiting(struct inventory *inv, struct inventory_kind *kind, do
         inventory_add_pile(inv, INVENTORY_HERE, demand_of_waiting(weight, inv->mean_job));
 }
 
+static void note_sure(struct inventory *inv, struct inventory_kind *kind, mono_t since)
+{
+    inv->sure_since = mono_min(inv->sure_since, since);
+    if (kind == NULL)
+        return;
+    kind->n_sure++;
+    kind->sure_since = mono_min(kind->sure_since, since);
+}
+
 /* The record also knows how long the job has waited in RabbitMQ. */
 void inventory_add_waiting(struct inventory *inv, const struct inventory_job *job)
 {
@@ -118,8 +137,9 @@ void inventory_add_waiting(struct inventory *inv, const struct inventory_job *jo
     struct inventory_kind *kind = kind_of(inv, job->key);
     if (kind != NULL && job->delivered_at > 0)
         kind->n_may_run += mono_to_ms(inv->now - job->delivered_at) >= GUESSED_JOB_MS;
-    count_waiting(inv, kind, value_ms(inv, job->key),
-                  recorded != NULL ? mono_min(recorded->arrived_at, job->since) : job->since, 1);
+    mono_t since = recorded != NULL ? mono_min(recorded->arrived_at, job->since) : job->since;
+    count_waiting(inv, kind, value_ms(inv, job->key), since, 1);
+    note_sure(inv, kind, since);
 }
 
 void inventory_add_pile(struct inventory *inv, enum inventory_place place, struct demand demand)
@@ -248,9 +268,13 @@ static bool ran_at(const struct recorded_job *j, mono_t at)
 struct walk {
     struct inventory *inv;
     const struct inventory_order *order;
-    double share;  /* of the jobs that may be in the work queue, which count as waiting */
-    double n_left; /* so many of the others do too */
+    /* Of the jobs that may be in the work queue, so many at the head of each lane may have begun, and this share of those counts as
+     * waiting. `lengths` has the lanes' n_queued from the previous walk. */
+    double n_head, share;
+    uint32_t lengths[INVENTORY_LANES];
+    double n_left; /* so many of the others count as waiting too */
     bool trusts_passed;
+    bool is_settled; /* no further job may have begun */
 };
 
 #define FOR_EACH_LANE(l, inv) \
@@ -313,11 +337,13 @@ static void note_in_line(struct inventory_kind *kind, struct inventory_lane *lan
 }
 
 /* How much of a waiting job one is that has left the work queue. */
-static double weigh_left(struct walk *w, bool is_passed)
+static double weigh_left(struct walk *w, mono_t passed_at)
 {
+    bool is_passed = passed_at != MONO_NEVER;
     double weight = is_passed && !w->trusts_passed ? 0 : fmin(w->n_left, 1);
     w->inv->unreported.n_left++;
     w->inv->unreported.n_passed += is_passed;
+    w->inv->unreported.n_long_passed += passed_at < w->inv->now - INVENTORY_REPORTS_LAG;
     w->n_left -= weight;
     return weight;
 }
@@ -336,20 +362,27 @@ static void add_open(struct walk *w, const struct recorded_job *j)
     mono_t passed_at = passed_by(w, lane), left_at = mono_min(drained_by(j), passed_at);
     if (is_given_up(inv, j, left_at, fmax(own_ms, its_value_ms)))
         return;
-    double weight = left_at == MONO_NEVER ? w->share : weigh_left(w, passed_at != MONO_NEVER);
+    bool has_left = left_at != MONO_NEVER;
+    lane->n_queued += !has_left;
+    bool is_sure = !has_left && without(w->lengths[lane - inv->lanes], lane->n_queued) >= w->n_head;
+    double weight = has_left ? weigh_left(w, passed_at) : is_sure ? 1 : w->share;
     bool has_expired = expiry_of(j) <= inv->now;
     inv->has_expired = inv->has_expired || (has_expired && weight > 0);
     if (weight > 0)
         count_waiting(inv, kind, its_value_ms, has_expired ? inv->now : j->arrived_at, weight);
+    if (is_sure || (weight >= 1 && w->is_settled))
+        note_sure(inv, kind, has_expired ? inv->now : j->arrived_at);
     if (kind == NULL)
         return;
+    double ms = fmax(its_value_ms >= 0 ? its_value_ms : own_ms, 0);
+    inv->unreported.begun_ms += has_left ? 0 : (1 - weight) * ms;
     kind->n_unreported++;
     kind->unreported_since = mono_min(kind->unreported_since, j->arrived_at);
     if (weight <= 0)
         return;
     kind->n_possible++;
     kind->expires_at = mono_min(kind->expires_at, expiry_of(j));
-    note_in_line(kind, lane, weight * fmax(its_value_ms >= 0 ? its_value_ms : own_ms, 0));
+    note_in_line(kind, lane, weight * ms);
 }
 
 static void walk_record(struct walk *w)
@@ -374,8 +407,8 @@ static void walk_record(struct walk *w)
 
 void inventory_add_unreported(struct inventory *inv, const struct inventory_order *order)
 {
-    walk_record(&(struct walk){
-        .inv = inv, .order = order, .share = 1, .n_left = HUGE_VAL, .trusts_passed = true});
+    walk_record(
+        &(struct walk){.inv = inv, .order = order, .n_left = HUGE_VAL, .trusts_passed = true});
 }
 
 /* Returns the number of jobs that it had. */
@@ -385,13 +418,13 @@ static double forget_waiting(struct inventory *inv)
     for (struct inventory_kind *k = inv->kinds; k < inv->kinds + inv->n_kinds; k++) {
         n += k->waiting;
         k->waiting = 0;
-        k->n_unreported = k->n_possible = k->n_weighed = k->n_valued = 0;
+        k->n_unreported = k->n_possible = k->n_sure = k->n_weighed = k->n_valued = 0;
         k->last_place = 0;
         k->estimate_ms = k->own_ms;
-        k->oldest_at = k->expires_at = MONO_NEVER;
+        k->oldest_at = k->sure_since = k->expires_at = MONO_NEVER;
     }
     inv->piles[INVENTORY_HERE] = (struct inventory_pile){.oldest_at = MONO_NEVER};
-    inv->oldest_at = MONO_NEVER;
+    inv->oldest_at = inv->sure_since = MONO_NEVER;
     inv->n_value_lookups = 0;
     return n;
 }
@@ -414,12 +447,20 @@ void inventory_line_up(struct inventory *inv, const struct inventory_order *orde
                        struct inventory_line line)
 {
     double n_queued = forget_waiting(inv) - inv->unreported.n_left;
-    walk_record(&(struct walk){.inv = inv,
-                               .order = order,
-                               .share = n_queued > line.n_waiting ? line.n_waiting / n_queued : 1,
-                               .n_left = line.trusts_left ? fmax(line.n_waiting - n_queued, 0) : 0,
-                               .trusts_passed = line.trusts_passed});
-    inv->unreported.n_begun = fmax(n_queued - line.n_waiting, 0);
+    double n_begun = fmax(n_queued - line.n_waiting, 0), n_in_heads = 0;
+    struct walk w = {.inv = inv,
+                     .order = order,
+                     .n_head = ceil(n_begun + line.n_fewer - ROUNDING),
+                     .n_left = line.trusts_left ? fmax(line.n_waiting - n_queued, 0) : 0,
+                     .trusts_passed = line.trusts_passed,
+                     .is_settled = line.n_fewer <= 0};
+    FOR_EACH_LANE (l, inv) {
+        w.lengths[l - inv->lanes] = l->n_queued;
+        n_in_heads += fmin(l->n_queued, w.n_head);
+    }
+    w.share = n_in_heads > n_begun + ROUNDING ? 1 - n_begun / n_in_heads : 0;
+    walk_record(&w);
+    inv->unreported.n_begun = n_begun;
     sum_up_lanes(inv, order);
     inv->piles[INVENTORY_HERE].demand = (struct demand){0};
 }

@@ -31,13 +31,17 @@ struct inventory_kind {
     uint32_t running;
     uint32_t n_unreported; /* forwarded jobs, whether or not they still wait */
     uint32_t n_possible;   /* those of them that may wait */
+    uint32_t n_sure;       /* those that surely do */
     mono_t oldest_at;      /* of the waiting jobs, or MONO_NEVER */
+    mono_t sure_since;     /* the same of those that surely wait */
+    double least, most;    /* the limits of `waiting`, which tally_waiting sets */
     double own_ms;         /* the mean duration; negative if it is not known */
     /* The mean over n_weighed of the waiting jobs, of which n_valued have a value key with a duration of its own. */
     double estimate_ms;
     uint32_t n_weighed, n_valued;
     double n_samples,
-        spread; /* of its durations: their standard deviation is about `spread` times own_ms */
+        spread;     /* of its durations: their standard deviation is about `spread` times own_ms */
+    double tail_ms; /* nearly all of them are shorter */
     /* These stand in while its duration is not known. */
     double least_ms; /* the age of its oldest running job */
     mono_t
@@ -72,6 +76,8 @@ struct inventory_pile {
     struct demand demand;
     double n_unseen;  /* of its jobs; they count as mean ones */
     mono_t oldest_at; /* MONO_NEVER if it is not known */
+    bool
+        is_sifted; /* its short jobs have gone first, or some will expire, so it is unlike those that have run */
     struct inventory_figures figures;
 };
 
@@ -96,15 +102,18 @@ struct inventory_order {
 /* The jobs of one place in the work queue, which serves them in their order. Only inventory.c uses it. */
 struct inventory_lane {
     int place;
-    mono_t ended_at; /* the first end of a job that a walk has met, or MONO_NEVER */
-    double work_ms;  /* of the waiting jobs that it has met */
+    mono_t ended_at;   /* the first end of a job that a walk has met, or MONO_NEVER */
+    double work_ms;    /* of the waiting jobs that it has met */
+    uint32_t n_queued; /* the jobs that it has met, and that may still be in the work queue */
 };
 
 /* The forwarded jobs without a report that have not been added as running. */
 struct inventory_unreported {
-    double n_left;   /* of them, which are known to have left the work queue */
-    double n_passed; /* of those, by a job from behind them that has ended */
+    double n_left;        /* of them, which are known to have left the work queue */
+    double n_passed;      /* of those, by a job from behind them that has ended */
+    double n_long_passed; /* of those, so long ago that they would be listed if they ran */
     double n_begun;  /* of the others, which inventory_line_up cannot tell from the waiting ones */
+    double begun_ms; /* the work of those */
     double n_ended_since; /* other jobs, whose reports have come since the count */
 };
 
@@ -122,6 +131,7 @@ struct inventory {
     uint16_t places[2 * INVENTORY_KINDS]; /* by the key's hash: an index into `kinds` + 1, or 0 */
     struct inventory_pile piles[INVENTORY_PLACES];
     mono_t oldest_at;     /* of the jobs that were added one by one, or MONO_NEVER */
+    mono_t sure_since;    /* the same of those that surely wait */
     uint64_t n_scheduled; /* jobs that are meant to run later; they count nowhere else */
 
     /* The overdue jobs first, and then those that have run longest. */
@@ -167,11 +177,13 @@ void inventory_add_unreported(struct inventory *inv, const struct inventory_orde
 
 struct inventory_line {
     double n_waiting; /* of the unreported jobs */
+    double n_fewer;   /* so many of those may have begun too */
     /* Whether those that have left the work queue may wait inside a worker, and whether they may although a later job has ended. */
     bool trusts_left, trusts_passed;
 };
 
-/* Call it after inventory_add_unreported. It corrects the kinds, and empties INVENTORY_HERE. */
+/* Call it after inventory_add_unreported. It corrects the kinds, and empties INVENTORY_HERE. The jobs that have begun are among the
+ * first of their lanes, but nothing tells of which lanes. */
 void inventory_line_up(struct inventory *inv, const struct inventory_order *order,
                        struct inventory_line line);
 

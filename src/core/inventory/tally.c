@@ -2,6 +2,9 @@
 
 #include <math.h>
 
+/* A count is right if its limits are within this share of it. */
+#define CLOSE 0.08
+
 static bool has_jobs(const struct inventory_pile *p)
 {
     return p->demand.waiting >= 0.5;
@@ -13,16 +16,38 @@ static bool matters(double n_more, double n)
     return n_more >= 0.5 && n_more > INVENTORY_FEW * n;
 }
 
+/* An arrival is no earlier than `earliest`, and no later than `latest`. Any of the three may be MONO_NEVER, for no job. */
+struct arrival {
+    mono_t earliest, likely, latest;
+};
+
+static double age_ms(const struct inventory *inv, mono_t since)
+{
+    return since != MONO_NEVER ? mono_to_ms(mono_max(inv->now - since, 0)) : 0;
+}
+
 /* `doubt` is the reason why other jobs may be older, if there is one. */
-static struct figure age_of(const struct inventory *inv, mono_t since, mono_t unwatched_until,
+static struct figure age_of(const struct inventory *inv, struct arrival a, mono_t unwatched_until,
                             enum figure_reason doubt)
 {
-    if (doubt == FIGURE_NO_REASON && (since == MONO_NEVER || since <= unwatched_until))
+    if (doubt == FIGURE_NO_REASON && (a.earliest == MONO_NEVER || a.earliest <= unwatched_until))
         doubt = FIGURE_UNWATCHED;
-    if (since == MONO_NEVER)
-        return figure_at_least(0, doubt);
-    double ms = mono_to_ms(mono_max(inv->now - since, 0));
-    return doubt == FIGURE_NO_REASON ? figure_right(ms) : figure_at_least(ms, doubt);
+    if (doubt != FIGURE_NO_REASON)
+        return figure_at_least(age_ms(inv, a.latest), doubt);
+    struct figure_range r = figure_range_at(age_ms(inv, a.likely));
+    figure_widen(&r, age_ms(inv, a.latest), age_ms(inv, a.earliest), FIGURE_INSIDE_WORKERS);
+    return figure_of(r);
+}
+
+/* `doubt` is the reason why there may be more than `most`, if there is one. */
+static struct figure count_of(double least, double n, double most, enum figure_reason doubt)
+{
+    if (doubt != FIGURE_NO_REASON)
+        return figure_at_least(least, doubt);
+    double shown = round(n);
+    return round(most) - shown <= CLOSE * shown && shown - round(least) <= CLOSE * shown
+               ? figure_right(n)
+               : figure_at_most(most, FIGURE_INSIDE_WORKERS);
 }
 
 /* The jobs in the intake and those on their way from there have come after all others, unless a pass has moved them. */
@@ -35,6 +60,8 @@ static enum figure_reason why_others_may_be_older(const struct inventory *inv,
         return FIGURE_UNCOUNTED;
     if (doubts.may_hide_older)
         return FIGURE_INSIDE_WORKERS;
+    if (doubts.has_leavers && inv->n_listed > 0)
+        return FIGURE_LEAVING_WORKERS;
     if (inv->has_expired)
         return FIGURE_EXPIRING;
     bool has_others = has_jobs(&inv->piles[INVENTORY_WORK_QUEUE]) ||
@@ -44,52 +71,79 @@ static enum figure_reason why_others_may_be_older(const struct inventory *inv,
 }
 
 /* Any of the jobs that have just begun may be of this kind. */
-static struct figure count_of_kind(const struct inventory *inv, const struct inventory_kind *k,
-                                   struct demand total, struct tally_doubts doubts)
+static void limit_kind(const struct inventory *inv, struct inventory_kind *k, struct demand total,
+                       struct tally_doubts doubts)
 {
-    double most = fmax(fmin(k->n_possible, total.waiting), k->waiting);
-    double least = k->n_possible > 0
-                       ? fmin(fmax(k->n_possible - inv->unreported.n_begun, 0), k->waiting)
-                       : k->waiting;
-    double n_piled = inventory_n_piled(inv, total), slack = fmax(INVENTORY_FEW * k->waiting, 1);
-    if (matters(n_piled, k->waiting))
-        return figure_at_least(least, FIGURE_UNSEEN_JOBS);
-    if (matters(doubts.n_prefetched, total.waiting))
-        return figure_at_least(least, FIGURE_INSIDE_WORKERS);
-    bool is_close = most - k->waiting <= slack && k->waiting - least <= slack;
-    return is_close ? figure_right(k->waiting) : figure_at_most(most, FIGURE_INSIDE_WORKERS);
+    double n_untold = fmin(k->n_unreported, k->n_possible + doubts.n_more + doubts.n_swapped);
+    k->most = fmax(fmin(n_untold, total.waiting + doubts.n_more), k->waiting) +
+              (doubts.has_leavers ? k->running : 0);
+    k->least =
+        fmin(fmax(k->n_possible - inv->unreported.n_begun - doubts.n_fewer - doubts.n_swapped,
+                  k->n_sure),
+             k->waiting);
 }
 
-static struct figure age_of_kind(const struct inventory *inv, const struct inventory_kind *k,
-                                 struct tally_doubts doubts)
+static enum figure_reason why_more_may_wait(struct demand total, struct tally_doubts doubts)
 {
-    if (k->waiting >= 0.5)
-        return age_of(inv, k->oldest_at, doubts.unwatched_until,
-                      why_others_may_be_older(inv, doubts));
-    return k->figures.waiting.is == FIGURE_RIGHT ? figure_right(-1)
-                                                 : figure_unknown(k->figures.waiting.reason);
+    return doubts.is_sorting                             ? FIGURE_SORTING
+           : matters(doubts.n_prefetched, total.waiting) ? FIGURE_INSIDE_WORKERS
+                                                         : FIGURE_NO_REASON;
+}
+
+static struct arrival arrival_of_kind(const struct inventory_kind *k, struct tally_doubts doubts)
+{
+    return (struct arrival){doubts.n_more + doubts.n_swapped >= 0.5
+                                ? mono_min(k->unreported_since, k->oldest_at)
+                                : k->oldest_at,
+                            k->oldest_at, k->sure_since};
+}
+
+static void tally_kind(const struct inventory *inv, struct inventory_kind *k, struct demand total,
+                       struct tally_doubts doubts)
+{
+    limit_kind(inv, k, total, doubts);
+    struct figure n = count_of(k->least, k->waiting, k->most,
+                               matters(inventory_n_piled(inv, total), k->waiting)
+                                   ? FIGURE_UNSEEN_JOBS
+                                   : why_more_may_wait(total, doubts));
+    k->figures.waiting = n;
+    k->figures.oldest_ms = k->most >= 0.5
+                               ? age_of(inv, arrival_of_kind(k, doubts), doubts.unwatched_until,
+                                        why_others_may_be_older(inv, doubts))
+                           : n.is == FIGURE_RIGHT ? figure_right(-1)
+                                                  : figure_unknown(n.reason);
+}
+
+static void tally_pile(const struct inventory *inv, struct inventory_pile *p,
+                       struct tally_doubts doubts)
+{
+    struct arrival a = {p->oldest_at, p->oldest_at, p->oldest_at};
+    p->figures.waiting = figure_right(p->demand.waiting);
+    p->figures.oldest_ms = p->oldest_at == MONO_NEVER
+                               ? figure_unknown(FIGURE_UNWATCHED)
+                               : age_of(inv, a, doubts.unwatched_until,
+                                        doubts.is_sorting ? FIGURE_SORTING : FIGURE_NO_REASON);
 }
 
 void tally_waiting(struct inventory *inv, struct demand total, struct tally_doubts doubts)
 {
-    enum figure_reason doubt = why_others_may_be_older(inv, doubts);
+    struct arrival a = {inventory_oldest_at(inv), inventory_oldest_at(inv), inv->sure_since};
+    double most = total.waiting + doubts.n_more + (doubts.has_leavers ? inv->n_listed : 0);
     for (struct inventory_kind *k = inv->kinds; k < inv->kinds + inv->n_kinds; k++) {
-        k->figures.waiting = count_of_kind(inv, k, total, doubts);
-        k->figures.oldest_ms = age_of_kind(inv, k, doubts);
+        tally_kind(inv, k, total, doubts);
+        a.earliest = mono_min(a.earliest, arrival_of_kind(k, doubts).earliest);
     }
     for (struct inventory_pile *p = inv->piles; p < inv->piles + INVENTORY_PLACES; p++) {
-        p->figures.waiting = figure_right(p->demand.waiting);
-        p->figures.oldest_ms = p->oldest_at == MONO_NEVER
-                                   ? figure_unknown(FIGURE_UNWATCHED)
-                                   : age_of(inv, p->oldest_at, doubts.unwatched_until,
-                                            doubts.is_sorting ? FIGURE_SORTING : FIGURE_NO_REASON);
+        tally_pile(inv, p, doubts);
+        a.latest = has_jobs(p) ? mono_min(a.latest, p->oldest_at) : a.latest;
     }
-    inv->figures.waiting = doubts.is_uncounted ? figure_at_least(total.waiting, FIGURE_UNCOUNTED)
-                           : matters(doubts.n_prefetched, total.waiting)
-                               ? figure_at_least(total.waiting, FIGURE_INSIDE_WORKERS)
-                               : figure_right(total.waiting);
+    /* In a pass, both queues may have counted a job. */
+    double n_twice = doubts.is_sorting ? inv->piles[INVENTORY_INTAKE].demand.waiting : 0;
+    inv->figures.waiting = count_of(
+        fmax(total.waiting - doubts.n_fewer - doubts.n_swapped - n_twice, 0), total.waiting, most,
+        doubts.is_uncounted ? FIGURE_UNCOUNTED : why_more_may_wait(total, doubts));
     inv->figures.oldest_ms =
         total.waiting >= 0.5 || inv->figures.waiting.is != FIGURE_RIGHT
-            ? age_of(inv, inventory_oldest_at(inv), doubts.unwatched_until, doubt)
+            ? age_of(inv, a, doubts.unwatched_until, why_others_may_be_older(inv, doubts))
             : figure_right(-1);
 }

@@ -7,9 +7,14 @@
 struct tally_doubts {
     mono_t unwatched_until; /* a job that seems to have arrived by then may be older */
     double n_prefetched;    /* jobs that may wait inside the workers, and are not counted */
-    bool may_hide_older;    /* those may be older than the others */
-    bool is_sorting;        /* jobs are on their way to the intake and back */
-    bool is_uncounted;      /* RabbitMQ may have more */
+    /* The workers tell what they run only once a second. So many of the jobs that count as waiting may have begun, and so many of the
+     * unreported ones that do not may wait. */
+    double n_fewer, n_more;
+    double n_swapped; /* so many that seem to run may have been requeued, and others run instead */
+    bool has_leavers; /* the jobs that they are listed with may wait again */
+    bool may_hide_older; /* those may be older than the others */
+    bool is_sorting;     /* jobs are on their way to the intake and back */
+    bool is_uncounted;   /* RabbitMQ may have more */
 };
 
 /* Sets `waiting` and `oldest_ms` in the figures of the inventory, its kinds and its piles. */

@@ -547,6 +547,15 @@ void waits_counted_exactly(struct waits *w, uint64_t n_upstream, mono_t now)
     waits_counted(w, n_upstream, now);
 }
 
+bool waits_taken_upstream(struct waits *w, uint64_t n_jobs)
+{
+    const struct marks *marks = w->tables != NULL ? &w->tables->upstream : NULL;
+    uint64_t counted = marks != NULL && marks->n > 0 ? marks->v[marks->n - 1].count : 0;
+    uint64_t n_taken = minimum(n_jobs, without(counted, w->last + w->n_gone));
+    w->n_gone += n_taken;
+    return n_taken > 0;
+}
+
 void waits_moved_upstream(struct waits *w, uint64_t n_jobs, mono_t now)
 {
     if (w->tables == NULL || w->last_seen_at == 0)

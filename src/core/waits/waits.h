@@ -118,6 +118,9 @@ void waits_staffed(struct waits *w, uint32_t slots, uint32_t idle, mono_t now);
 void waits_counted(struct waits *w, uint64_t n_upstream, mono_t now);
 /* The same if no delivery can be on its way, so that the jobs which are missing have gone. */
 void waits_counted_exactly(struct waits *w, uint64_t n_upstream, mono_t now);
+/* Call it before a count. Other consumers may have taken so many of the jobs that the previous one has found, and new jobs can hide that.
+ * Returns whether there were any. The jobs that remain may then be older than they seem. */
+bool waits_taken_upstream(struct waits *w, uint64_t n_jobs);
 /* So many jobs have gone back from the work queue to the empty intake, and will arrive again. None is younger than the latest one. */
 void waits_moved_upstream(struct waits *w, uint64_t n_jobs, mono_t now);
 

@@ -155,7 +155,9 @@ def after_a_restart_the_age_and_the_finish_are_lower_bounds():
         equal(daemon.stop(), 0)
         daemon.start()
         wait_until(lambda: counts(daemon) == {"work_queue": 11} and jobs(daemon)["oldest_ms"], what=lambda: jobs(daemon))
-        equal(_marks(jobs(daemon)), dict.fromkeys(["oldest_ms", "waiting_work_ms", "done_in_ms"], ("at_least", "unseen_jobs")))
+        of_jobs = dict.fromkeys(["oldest_ms", "waiting_work_ms", "done_in_ms"], ("at_least", "unseen_jobs"))
+        of_silent_worker = dict.fromkeys(["running_jobs", "slots", "busy_slots"], ("at_least", "guessed_slots"))
+        equal(_marks(jobs(daemon)), of_jobs | of_silent_worker)
         assert jobs(daemon)["done_in_ms"] <= 11 * 30000, jobs(daemon)
         equal(daemon.metrics()['harbinger_inexact{metric="harbinger_oldest_wait_seconds",is="at_least",reason="unseen_jobs"}'], 1)
         text = printed(daemon)
@@ -183,10 +185,11 @@ def slots_that_run_another_queues_jobs_are_busy_and_prefetched_jobs_wait():
         group.publish(12, "short")
         entries = [{"queue": JOBS, "slots": 3, "prefetch": 3, "busy": 1}, {"queue": "other", "slots": 3, "busy": 2}]
         wait_until(lambda: _tell(group, "w", entries)
-                   or (jobs(daemon)["slots"], jobs(daemon)["waiting_jobs"], daemon.status()["backlog"]) == (3, 11, 9),
+                   or (jobs(daemon)["slots"], jobs(daemon)["waiting_jobs"], daemon.status()["backlog"]) == (3, 12, 9),
                    what=lambda: jobs(daemon))
         now = jobs(daemon)
         equal((now["running_jobs"], now["busy_slots"], _marks(now)["done_in_ms"]), (1, 3, ("at_least", "shared_workers")))
+        equal(_marks(now)["waiting_jobs"], ("at_most", "inside_workers"))  # the slot may have turned to the other queue
         assert "Worker slots: 3 of 3 busy" in printed(daemon), printed(daemon)
 
 

@@ -114,8 +114,8 @@ END_TEST
 START_TEST(kinds_share_their_limit)
 {
     begin();
-    teach("a/x", 30000, 5);
-    teach("b/x", 30000, 5);
+    teach("a/x", 30000, 20);
+    teach("b/x", 30000, 20);
     take(AT(100));
     add_waiting("a/x", 30);
     add_waiting("b/x", 10);
@@ -134,8 +134,8 @@ END_TEST
 START_TEST(without_a_known_order_a_kind_is_done_between_its_own_work_and_all)
 {
     begin();
-    teach("short", 1000, 5);
-    teach("long", 10000, 5);
+    teach("short", 1000, 20);
+    teach("long", 10000, 20);
     take(AT(100));
     add_waiting("long", 10);
     add_waiting("short", 20);
@@ -252,7 +252,9 @@ START_TEST(in_a_queue_that_never_empties_a_lost_job_goes_with_the_one_behind_it)
     forward_at_level("job", 2, AT(20));
     forward_at_level("job", 2, AT(30));
     waits_finished(w, 2, 200, AT(40));
-    ck_assert_int_eq(oldest_at(AT(41)), AT(0));
+    take(AT(41));
+    inventory_add_unreported(&inv, &order);
+    ck_assert_int_eq(inventory_oldest_at(&inv), AT(0));
     waits_finished(w, 3, 200, AT(50));
     ck_assert_int_eq(oldest_at(AT(51)), AT(30));
     ck_assert_int_eq(oldest_at(AT(200)), AT(30));
@@ -406,7 +408,7 @@ END_TEST
 START_TEST(workers_that_run_other_jobs_give_bounds)
 {
     begin();
-    teach("job", 1000, 5);
+    teach("job", 1000, 20);
     forward("job", 10, AT(0));
     for (int job = 1; job <= 10; job++)
         waits_finished(w, (uint64_t)job, 1000, AT(job));
@@ -426,8 +428,8 @@ END_TEST
 START_TEST(running_jobs_delay_the_waiting_ones)
 {
     begin();
-    teach("short", 1000, 5);
-    teach("long", 60000, 5);
+    teach("short", 1000, 200);
+    teach("long", 60000, 200);
     take(AT(100));
     add_waiting("short", 10);
     add_running("long", AT(90), true);
@@ -447,7 +449,8 @@ static void line_up(double n_waiting, struct forecast_facts facts)
 {
     take(AT(100));
     inventory_add_unreported(&inv, &order);
-    inventory_line_up(&inv, &order, (struct inventory_line){n_waiting, true, false});
+    inventory_line_up(&inv, &order,
+                      (struct inventory_line){.n_waiting = n_waiting, .trusts_left = true});
     sum_up(facts);
 }
 
@@ -455,9 +458,9 @@ static void line_up(double n_waiting, struct forecast_facts facts)
 START_TEST(a_kind_is_done_when_its_last_job_has_had_its_turn)
 {
     begin();
-    teach("export", 2000, 5);
-    teach("mail", 40, 5);
-    teach("code", 100, 5);
+    teach("export", 2000, 200);
+    teach("mail", 40, 200);
+    teach("code", 100, 200);
     for (int i = 0; i < 20; i++) {
         forward_at_level("export", 2, AT(90));
         if (i < 10)
@@ -510,11 +513,50 @@ START_TEST(a_small_kind_has_only_a_bound_if_its_jobs_may_have_just_begun)
     begin();
     teach("export", 2000, 5);
     teach("mail", 40, 5);
-    forward("export", 97, AT(90));
-    forward("mail", 3, AT(90));
+    for (int i = 0; i < 97; i++)
+        forward_at_level("export", 2, AT(90));
+    for (int i = 0; i < 3; i++)
+        forward_at_level("mail", 0, AT(90));
     line_up(97, with_slots(3));
     EXPECT(figures_of("mail")->waiting, FIGURE_AT_MOST, 3, FIGURE_INSIDE_WORKERS);
-    EXPECT_RIGHT(figures_of("export")->waiting, 94);
+    EXPECT(figures_of("mail")->oldest_ms, FIGURE_AT_MOST, 10000, FIGURE_INSIDE_WORKERS);
+    EXPECT_RIGHT(figures_of("export")->waiting, 95.5);
+    end();
+}
+END_TEST
+
+START_TEST(the_jobs_that_have_begun_are_the_first_of_their_lane)
+{
+    begin();
+    teach("export", 2000, 20);
+    teach("mail", 40, 20);
+    forward("export", 3, AT(50));
+    forward("mail", 2, AT(90));
+    line_up(2, with_slots(3));
+    EXPECT_RIGHT(figures_of("export")->waiting, 0);
+    EXPECT_RIGHT(figures_of("mail")->waiting, 2);
+    EXPECT_RIGHT(inv.figures.oldest_ms, 10000);
+    tally_waiting(&inv, total(), (struct tally_doubts){.n_more = 3});
+    EXPECT(inv.figures.waiting, FIGURE_AT_MOST, 5, FIGURE_INSIDE_WORKERS);
+    EXPECT(figures_of("export")->waiting, FIGURE_AT_MOST, 3, FIGURE_INSIDE_WORKERS);
+    EXPECT(inv.figures.oldest_ms, FIGURE_AT_MOST, 50000, FIGURE_INSIDE_WORKERS);
+    end();
+}
+END_TEST
+
+START_TEST(a_few_durations_give_only_a_bound_for_many_jobs)
+{
+    begin();
+    teach("job", 1000, 4);
+    take(AT(100));
+    add_waiting("job", 4);
+    sum_up(with_slots(1));
+    EXPECT_RIGHT(inv.figures.done_in_ms, 4000);
+    add_waiting("job", 96);
+    sum_up(with_slots(1));
+    struct figure done_in = inv.figures.done_in_ms;
+    ck_assert(done_in.is == FIGURE_AT_LEAST && done_in.reason == FIGURE_FEW_DURATIONS);
+    ck_assert(done_in.value > 75000 && done_in.value <= 85000);
     end();
 }
 END_TEST
@@ -523,7 +565,7 @@ START_TEST(a_backlog_may_be_done_sooner_if_its_jobs_can_expire_by_then)
 {
     for (int life_s = 50; life_s <= 500; life_s *= 10) {
         begin();
-        teach("job", 2000, 5);
+        teach("job", 2000, 20);
         struct waits_arrival a = {
             .key = key_for("job"), .at = AT(90), .life_ms = 1000.0F * (float)life_s};
         for (int i = 0; i < 30; i++)
@@ -650,6 +692,8 @@ Suite *suite(void)
         running_jobs_delay_the_waiting_ones,
         a_few_jobs_of_a_kind_with_a_wide_spread_have_only_a_bound,
         a_small_kind_has_only_a_bound_if_its_jobs_may_have_just_begun,
+        the_jobs_that_have_begun_are_the_first_of_their_lane,
+        a_few_durations_give_only_a_bound_for_many_jobs,
         a_backlog_may_be_done_sooner_if_its_jobs_can_expire_by_then,
         a_kind_is_done_when_its_last_job_has_had_its_turn,
         jobs_that_have_left_the_work_queue_wait_only_inside_a_worker,

@@ -68,7 +68,7 @@ struct backlog_claims read_backlog(const struct queue *q, mono_t now)
         c.waiting[row] = c.oldest[row] = c.done_in[row] = (struct claim){CLAIM_ABSENT};
     read_row(&s.inventory.figures, ROW_ALL, &c);
     for (size_t i = forecast_rank_kinds(&s.inventory, kinds); i-- > 0;)
-        if (kinds[i]->waiting >= 0.5)
+        if (fmax(kinds[i]->waiting, kinds[i]->figures.waiting.value) >= 0.5)
             read_row(&kinds[i]->figures, row_named(kinds[i]->key), &c);
     return c;
 }
