@@ -447,9 +447,14 @@ void forecast_finish(struct inventory *inv, struct demand total, struct forecast
                        .work = weigh_backlog(inv, total)};
     double floor_ms = 0;
     note_running(&f);
+    if (facts.n_uncounted > 0 && f.longest_ms == 0) /* no kind tells what those jobs are */
+        f.longest_ms =
+            inv->knows_durations ? predictor_job_quantile_ms(inv->predictor, USUAL_TO) : HUGE_VAL;
     enum figure_reason why_more = inv->figures.waiting.reason;
+    /* In a pass, both queues may have counted a job. */
+    double twice_ms = why_more == FIGURE_SORTING ? inv->piles[INVENTORY_INTAKE].demand.work_ms : 0;
     if (why_more == FIGURE_UNCOUNTED || why_more == FIGURE_SORTING)
-        figure_widen(&f.work, f.work.low, HUGE_VAL, why_more);
+        figure_widen(&f.work, fmax(f.work.low - twice_ms, 0), HUGE_VAL, why_more);
     FOR_EACH_KIND (k, inv) {
         if (is_served(k) && facts.all_slots > 0) {
             f.shortest_ms = fmin(f.shortest_ms, cost_of(inv, k).work_ms);

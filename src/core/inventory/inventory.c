@@ -381,6 +381,7 @@ static void add_open(struct walk *w, const struct recorded_job *j)
     if (weight <= 0)
         return;
     kind->n_possible++;
+    kind->n_expired += has_expired;
     kind->expires_at = mono_min(kind->expires_at, expiry_of(j));
     note_in_line(kind, lane, weight * ms);
 }
@@ -418,7 +419,7 @@ static double forget_waiting(struct inventory *inv)
     for (struct inventory_kind *k = inv->kinds; k < inv->kinds + inv->n_kinds; k++) {
         n += k->waiting;
         k->waiting = 0;
-        k->n_unreported = k->n_possible = k->n_sure = k->n_weighed = k->n_valued = 0;
+        k->n_unreported = k->n_possible = k->n_expired = k->n_sure = k->n_weighed = k->n_valued = 0;
         k->last_place = 0;
         k->estimate_ms = k->own_ms;
         k->oldest_at = k->sure_since = k->expires_at = MONO_NEVER;

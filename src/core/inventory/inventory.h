@@ -31,7 +31,8 @@ struct inventory_kind {
     uint32_t running;
     uint32_t n_unreported; /* forwarded jobs, whether or not they still wait */
     uint32_t n_possible;   /* those of them that may wait */
-    uint32_t n_sure;       /* those that surely do */
+    uint32_t n_expired;    /* of those, which RabbitMQ may have dropped */
+    uint32_t n_sure;       /* the jobs that have surely not begun */
     mono_t oldest_at;      /* of the waiting jobs, or MONO_NEVER */
     mono_t sure_since;     /* the same of those that surely wait */
     double least, most;    /* the limits of `waiting`, which tally_waiting sets */

@@ -81,6 +81,7 @@ static void limit_kind(const struct inventory *inv, struct inventory_kind *k, st
         fmin(fmax(k->n_possible - inv->unreported.n_begun - doubts.n_fewer - doubts.n_swapped,
                   k->n_sure),
              k->waiting);
+    k->least = fmax(k->least - k->n_expired, 0);
 }
 
 static enum figure_reason why_more_may_wait(struct demand total, struct tally_doubts doubts)
@@ -106,6 +107,8 @@ static void tally_kind(const struct inventory *inv, struct inventory_kind *k, st
                                matters(inventory_n_piled(inv, total), k->waiting)
                                    ? FIGURE_UNSEEN_JOBS
                                    : why_more_may_wait(total, doubts));
+    if (n.is == FIGURE_AT_MOST && k->n_expired > 0)
+        n.reason = FIGURE_EXPIRING;
     k->figures.waiting = n;
     k->figures.oldest_ms = k->most >= 0.5
                                ? age_of(inv, arrival_of_kind(k, doubts), doubts.unwatched_until,
