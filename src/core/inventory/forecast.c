@@ -148,6 +148,8 @@ double forecast_pace(const struct inventory *inv, struct demand total, double sl
 #define AGREE 1.4
 /* A sum of durations is off by at most so many standard deviations. */
 #define DEVIATIONS 2
+/* A bound may be off by this share. Even equal durations seem to vary nearly that much, because they are kept in bins. */
+#define BOUND_OFF 0.08
 /* Fewer durations may lack a kind's rare long ones. */
 enum { ENOUGH_SAMPLES = 20 };
 /* One duration may be above its kind's mean by this share. */
@@ -245,7 +247,7 @@ static void allow_for_errors(struct figure_range *r, struct errors e)
         figure_widen(r, fmax(r->low - chance_ms, 0), r->high + chance_ms + e.unvalued_ms,
                      FIGURE_VARYING);
     else if (r->value > 0)
-        r->margin = fmax(chance_ms / r->value - INVENTORY_FEW, 0);
+        r->margin = fmax(chance_ms / r->value - BOUND_OFF, 0);
 }
 
 /* A job that has just begun is no waiting work. The finish is the same either way. */

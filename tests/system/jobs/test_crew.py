@@ -156,8 +156,11 @@ def after_a_restart_the_age_and_the_finish_are_lower_bounds():
         daemon.start()
         wait_until(lambda: counts(daemon) == {"work_queue": 11} and jobs(daemon)["oldest_ms"], what=lambda: jobs(daemon))
         of_jobs = dict.fromkeys(["oldest_ms", "waiting_work_ms", "done_in_ms"], ("at_least", "unseen_jobs"))
+        of_jobs["failed_kinds"] = "at_least", "other_failures"
         of_silent_worker = dict.fromkeys(["running_jobs", "slots", "busy_slots"], ("at_least", "guessed_slots"))
-        equal(_marks(jobs(daemon)), of_jobs | of_silent_worker)
+        wait_until(lambda: _marks(jobs(daemon)) == of_jobs | of_silent_worker, what=lambda: jobs(daemon))
+        wait_until(lambda: _tell(group, "w", [{"queue": JOBS, "slots": 1, "prefetch": 1, "busy": 1}])
+                   or _marks(jobs(daemon)) == of_jobs, what=lambda: jobs(daemon))
         assert jobs(daemon)["done_in_ms"] <= 11 * 30000, jobs(daemon)
         equal(daemon.metrics()['harbinger_inexact{metric="harbinger_oldest_wait_seconds",is="at_least",reason="unseen_jobs"}'], 1)
         text = printed(daemon)
