@@ -10,6 +10,8 @@ from proxy import Proxy
 RELEASE_PERMISSIONS = ("^harbinger[.]", "^(harbinger[.]reports([.]jobs)?|amq[.]default)$",
                        "^(jobs|harbinger[.](parked|reports)([.]jobs)?)$")
 COPY = {"intake.give_back": "copy"}
+# The proxy would otherwise leave a backlog of expiring jobs to RabbitMQ, because it does not know their age.
+ALWAYS = {**HOLD_ALL, "intake.hold": "always"}
 HEADERS = {"job_type": "mail", "nested": {"a": [1, "b"]}, "CC": ["nowhere"]}
 
 
@@ -36,10 +38,10 @@ def _worker_sees_the_job_as_it_was_published(settings, returns):
                       expiration="600000", headers=HEADERS, message_id="m", priority=1)
         scene.wear(returns)
         if returns > 0:  # a spent job is copied when it arrives, and a stop could come before or after that
-            daemon = scene.daemon(settings=HOLD_ALL)
+            daemon = scene.daemon(settings=ALWAYS)
             wait_for(daemon, "the copy", lambda s: (s["republished"], s["received"], s["held"]) == (1, 2, 1))
             equal(daemon.stop(), 0, "exit code")
-        _, (method, properties, body) = _take_after_a_stop(scene, settings)
+        _, (method, properties, body) = _take_after_a_stop(scene, {**ALWAYS, **settings})
         equal((method.exchange, method.routing_key, method.redelivered), ("events", "order.paid", returns > 0), "the delivery")
         equal((properties.user_id, properties.expiration, properties.message_id, properties.priority, properties.delivery_mode),
               ("shop", "600000", "m", 1, 2), "the properties")
@@ -71,9 +73,9 @@ def a_job_that_crashes_have_spent_survives_the_loss_of_its_worker():
 def a_job_that_was_copied_before_crashes_spent_it_survives_the_loss_of_its_worker():
     with Scene() as scene:
         scene.publish(1, expiration="600000")  # so its copy has Harbinger's headers
-        hold_and_stop(scene, 1, COPY)
+        hold_and_stop(scene, 1, {**ALWAYS, **COPY})
         scene.wear(3)
-        daemon = scene.daemon(settings=HOLD_ALL)
+        daemon = scene.daemon(settings=ALWAYS)
         worker = worker_for_held(scene, daemon, 1)
         equal(count_of(worker.take()), 0, "the count")
         worker.close()
@@ -165,7 +167,7 @@ def a_misrouted_copy_that_a_passed_worker_rejects_is_parked():
 def a_copy_expires_when_the_job_would_have():
     with Scene() as scene:
         scene.publish(1, expiration="600000")
-        daemon = scene.daemon(settings={**HOLD_ALL, **COPY})
+        daemon = scene.daemon(settings={**ALWAYS, **COPY})
         wait_for(daemon, "the job held", lambda s: s["held"] == 1)
         time.sleep(0.3)
         equal(daemon.stop(), 0, "exit code")
@@ -177,7 +179,7 @@ def a_retry_with_the_headers_of_a_copy_does_not_look_old():
     """A worker at RabbitMQ gets the copy, and publishes it again when the first job's time is over."""
     with _behind_topic_exchanges() as scene:
         scene.publish(1, exchange="events", key="order.paid")
-        daemon = hold_and_stop(scene, 1, COPY)
+        daemon = hold_and_stop(scene, 1, {**ALWAYS, **COPY})
         headers = scene.take_all(1)[0][1].headers
         assert "x-harbinger-copy" in headers, headers
         # Earlier releases put the time of receipt into every copy.
