@@ -128,7 +128,7 @@ def promtool_takes_rules_and_expressions_and_the_alerts_fire():
 
 @harness.idle_workers()
 def no_metric_grows_with_what_producers_send():
-    """Two hundred keys add no series but the levels' boundaries and those of at most 20 kinds."""
+    """Two hundred keys add no series but the levels' boundaries, those of at most 20 kinds, and one mark for each inexact metric."""
     harness.delete_topology()
     with Daemon() as daemon:
         # Absent until RabbitMQ has said it, which is asked once a second.
@@ -142,7 +142,10 @@ def no_metric_grows_with_what_producers_send():
         per_kind = {series for series in new if series.startswith("harbinger_kind_")}  # these follow within a second
         names = [series.partition("{")[0] for series in per_kind]
         assert all(names.count(name) <= 20 for name in names), per_kind
-        assert new - per_kind <= {f'harbinger_boundary_seconds{{level="{level}"}}' for level in (1, 2)}, new
+        marks = {series for series in new if series.startswith("harbinger_inexact{")}
+        marked = [series.split('"')[1] for series in marks]
+        assert len(set(marked)) == len(marked) and set(marked) <= {series.partition("{")[0] for series in metrics}, marks
+        assert new - per_kind - marks <= {f'harbinger_boundary_seconds{{level="{level}"}}' for level in (1, 2)}, new
         equal(metrics["harbinger_job_duration_seconds_count"], 200, "durations counted")
         equal(round(metrics["harbinger_job_duration_seconds_sum"], 6), sum(range(200)) / 1000, "their sum")
         equal(metrics['harbinger_job_duration_seconds_bucket{le="0.01"}'], 11, "up to 10 ms")
