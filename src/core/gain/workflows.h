@@ -12,8 +12,8 @@
  * countdown says nothing about the order, so the comparison then ends with the attempt before it.
  *
  * A step is *unplaced* if its sender has run where this daemon cannot see it: on other workers, behind another replica, or behind a chord
- * that Celery has to poll. So is each task of Airflow, whose scheduler sends the next one when the previous ones have ended. In one run, a
- * replay of those claimed 35 % where a plain queue beside it showed 13 %. Other producers do not say what a job has waited for, so the
+ * that Celery has to poll. So is each task of Airflow, whose scheduler sends the next one when the previous ones have ended. A replay of
+ * such steps overstates the gain. Other producers do not say what a job has waited for, so the
  * replay keeps its time of arrival, unless doubt.h sees from the times that this is wrong.
  */
 #ifndef HARBINGER_CORE_GAIN_WORKFLOWS_H

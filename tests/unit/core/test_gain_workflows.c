@@ -305,6 +305,14 @@ START_TEST(the_verdict_says_that_whole_workflows_lose)
 }
 END_TEST
 
+START_TEST(a_doubt_does_not_hide_a_large_prefetch)
+{
+    struct gain g = {.finding = GAIN_SMALL, .doubt = GAIN_MISSED_BACKLOG, .held_per_slot = 19};
+    check_verdict(&g, "Do not rely on this comparison");
+    check_verdict(&g, "large prefetch, so set HARBINGER_WORKER_PREFETCH");
+}
+END_TEST
+
 START_TEST(steps_that_ran_elsewhere_are_a_doubt_unless_they_were_the_first)
 {
     plan(chain, 1);
@@ -396,6 +404,7 @@ Suite *suite(void)
 {
     const TTest *const tests[] = {each_order_tells_the_other_for_tasks_and_workflows,
                                   the_verdict_says_that_whole_workflows_lose,
+                                  a_doubt_does_not_hide_a_large_prefetch,
                                   steps_that_ran_elsewhere_are_a_doubt_unless_they_were_the_first,
                                   in_the_middle_of_a_backlog_it_is_near_or_in_doubt,
                                   workers_that_ack_first_get_no_claim_of_a_cut,
