@@ -12,6 +12,9 @@
 #define BACKLOGS    2
 #define GRACE_MS    2000
 
+/* A burst may still be arriving when its first job is reported. Any longer, and the long jobs of the flood itself would prolong it. */
+#define BURST_MS 500
+
 enum { MEAN_OF = 200 };
 
 struct stretch {
@@ -63,7 +66,7 @@ static void extend(const struct floods *f, struct stretch *s, struct floods_repo
     s->ahead_ms += r.duration_ms;
     s->own_ms += r.number != 0 ? r.duration_ms : 0;
     double age_ms = mono_to_ms(now - s->since);
-    if (age_ms <= GRACE_MS)
+    if (age_ms <= BURST_MS)
         s->backlog_ms = backlog_ms;
     s->has_lasted |= fmin(age_ms, s->ahead_ms) > LONG_JOBS * f->long_ms + GRACE_MS;
 }

@@ -12,7 +12,7 @@
  *   the stretch has lasted for twice a long job's estimate plus 2 s, and its jobs have taken at least as long
  *   this process's jobs in the stretch have taken twice the work of its waiting long jobs
  *
- * A *long job* is one that belongs in the last level. The second limit is fixed after the stretch's first 2 s, in which a burst can
+ * A *long job* is one that belongs in the last level. The second limit is fixed after the stretch's first 0.5 s, in which a burst can
  * arrive, so it does not grow as a flood goes on. The later levels therefore get 30 % of the work in every stretch that has ended, and the
  * current stretch admits new jobs for a limited time. The earlier levels stay open, so a few very short jobs still pass a flood of
  * longer ones.

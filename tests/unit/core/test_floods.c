@@ -88,8 +88,22 @@ END_TEST
 START_TEST(long_jobs_that_come_with_a_flood_do_not_prolong_it)
 {
     struct flow f = begin(0);
-    ck_assert_int_eq(seconds_until_barred(&f, MIDDLE, 1), 40); /* two come in the first 2 s */
-    ck_assert_int_eq(seconds_until_barred(&f, FIRST, 1), 40);
+    ck_assert_int_eq(seconds_until_barred(&f, MIDDLE, 1), 24);
+    ck_assert_int_eq(seconds_until_barred(&f, FIRST, 1), 24);
+    free(f.floods);
+}
+END_TEST
+
+START_TEST(a_burst_that_is_still_arriving_counts_as_the_backlog)
+{
+    struct flow f = begin(0);
+    struct floods_report brief = {publish(&f, FIRST, 1), FIRST, 1};
+    floods_reported(f.floods, brief, f.now);
+    for (int i = 0; i < 20; i++)
+        publish(&f, LAST, 10000);
+    brief.number = publish(&f, FIRST, 1);
+    floods_reported(f.floods, brief, f.now += 400 * MONO_MS);
+    ck_assert_int_eq(seconds_until_barred(&f, FIRST, 0), 400);
     free(f.floods);
 }
 END_TEST
@@ -151,6 +165,7 @@ Suite *suite(void)
         another_replicas_flood_bars_this_ones_jobs,
         a_deep_backlog_may_be_overtaken_for_longer,
         long_jobs_that_come_with_a_flood_do_not_prolong_it,
+        a_burst_that_is_still_arriving_counts_as_the_backlog,
         a_flood_is_admitted_again_when_later_levels_have_had_their_share,
         an_empty_queue_has_no_flood,
         a_job_counts_for_the_level_that_it_got_for_as_long_as_that_is_remembered,
