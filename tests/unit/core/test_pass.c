@@ -103,6 +103,18 @@ START_TEST(no_job_is_moved_before_all_that_were_taken_are_forwarded)
 }
 END_TEST
 
+/* The mover's consumer would pass for a worker, and hide that there is none. */
+START_TEST(no_job_is_moved_if_the_workers_have_just_left)
+{
+    struct replica r = with_misplaced_jobs();
+    run_until(&r, FORWARD_PAUSING);
+    r.intake_workers = r.facts.work.consumers = 0;
+    run(&r, 2);
+    ck_assert_uint_eq(r.n_moves, 0);
+    ck_assert(r.d.pass.phase == FORWARD_NO_PASS && r.d.obstacle == FORWARD_NO_WORKERS);
+}
+END_TEST
+
 START_TEST(the_pause_doubles_until_the_work_queue_has_been_empty)
 {
     struct replica r = with_misplaced_jobs();
@@ -272,6 +284,7 @@ Suite *suite(void)
     const TTest *const tests[] = {
         a_pass_must_save_a_fifth_and_twice_its_duration,
         no_job_is_moved_before_all_that_were_taken_are_forwarded,
+        no_job_is_moved_if_the_workers_have_just_left,
         the_pause_doubles_until_the_work_queue_has_been_empty,
         a_hindrance_is_told_only_while_a_pass_would_pay,
         a_new_limit_or_a_worker_of_only_the_work_queue_stops_the_mover,
