@@ -13,7 +13,7 @@
  * The limit must be at least 10, and twice the number of replicas. Otherwise the sidecar stops forwarding, with the obstacle
  * `delivery_limit`. It goes on if some workers consume only the work queue, because those workers would get no jobs otherwise.
  *
- * A limit is *low* if it is below 3, or below twice the number of replicas. The sidecar then logs
+ * A limit is *low* if even a rollout could use it up: it is below 3, or not above the number of replicas. The sidecar then logs
  * `intake.limited`, takes at most 16 jobs at a time, and none while the work queue is known to be full. That is not done above
  * such a limit, because it cancels subscriptions, whose jobs a quorum queue strands if the node then fails.
  */
@@ -38,6 +38,15 @@ bool forward_needs_crash_mark(const struct forward *state, const struct forward_
     return deliveries->may_crash_again || (!deliveries->is_past_returns && d->limit > 0);
 }
 
+static bool are_too_many(struct forward_crowd *crowd, bool fits, mono_t started_at, mono_t now)
+{
+    if (fits)
+        crowd->enough_at = now;
+    else if (now - crowd->enough_at >= TOO_MANY_AFTER || now - started_at < TOO_MANY_AFTER)
+        crowd->too_many_until = now + TOO_MANY_FOR;
+    return now < crowd->too_many_until;
+}
+
 void forward_follow_deliveries(struct forward_deliveries *d, const struct forward_facts *f,
                                mono_t now)
 {
@@ -45,16 +54,14 @@ void forward_follow_deliveries(struct forward_deliveries *d, const struct forwar
     if (d->started_at == 0)
         d->started_at = now;
     if (limit != d->limit)
-        d->too_many_until = 0;
+        d->for_rollout.too_many_until = d->for_crashes.too_many_until = 0;
     d->limit = limit;
 
-    if (f->replicas.n + 1 <= limit / 2)
-        d->enough_at = now;
-    else if (now - d->enough_at >= TOO_MANY_AFTER || now - d->started_at < TOO_MANY_AFTER)
-        d->too_many_until = now + TOO_MANY_FOR;
-    d->delivery_limit_is_low = limit <= LOW_LIMIT || now < d->too_many_until;
+    uint32_t n = f->replicas.n + 1;
+    bool fears_rollout = are_too_many(&d->for_rollout, n < limit, d->started_at, now);
+    bool fears_crashes = are_too_many(&d->for_crashes, n <= limit / 2, d->started_at, now);
+    d->delivery_limit_is_low = limit <= LOW_LIMIT || fears_rollout;
     d->is_past_returns = d->is_past_returns || is_past_returns(f);
     d->may_crash_again = f->has_found_crash_mark && !d->is_past_returns;
-    d->is_unsafe =
-        d->delivery_limit_is_low || limit < FORWARD_LEAST_DELIVERY_LIMIT || d->may_crash_again;
+    d->is_unsafe = fears_crashes || limit < FORWARD_LEAST_DELIVERY_LIMIT || d->may_crash_again;
 }
