@@ -685,7 +685,7 @@ static void mark_running(const struct waits *w, uint64_t first, struct waits_rec
     for (const struct waits_running *r = w->tables->running;
          r < w->tables->running + w->tables->n_running; r++) {
         struct recorded_job *j =
-            r->job >= first && r->job <= w->last ? &out->jobs[r->job - first] : NULL;
+            r->job >= first && r->job - first < out->n_jobs ? &out->jobs[r->job - first] : NULL;
         if (j == NULL || j->state != RECORDED_OPEN)
             continue;
         j->is_running = true;

@@ -254,9 +254,9 @@ START_TEST(a_late_accent_is_utf8)
     static char log[70000];
     reset();
     for (size_t at = 65530; at < 65540; at++) {
-        memset(log, '\n', at);
-        memcpy(log, HEAD, strlen(HEAD));
-        strcpy(log + at, "\xe2\x82\xac,0,1\n");
+        size_t n_head = (size_t)snprintf(log, sizeof log, "%s", HEAD);
+        memset(log + n_head, '\n', at - n_head);
+        snprintf(log + at, sizeof log - at, "\xe2\x82\xac,0,1\n");
         ck_assert_int_eq(read_bytes(log, strlen(log)), 0);
         ck_assert_str_eq(jobs, "0 1000000 \xe2\x82\xac\n");
     }

@@ -94,8 +94,8 @@ def delivery_limit(c, d):
 
 
 def delivery_counts(c, d):
-    """A count may start again, but never exceeds the job's deliveries. On RabbitMQ 4.3 these include a retry loop's earlier rounds,
-    which only the count on plain RabbitMQ shows."""
+    """A count may start again, but never exceeds the job's deliveries. On RabbitMQ 4.3 these include a retry loop's earlier
+    rounds, which only the count on plain RabbitMQ shows."""
     return (c.scenario.queue == "quorum" and d.field in ("header x-delivery-count", "header x-acquired-count")
             and (d.sidecar or 0) <= max(c.sidecar.fates[d.name].n_runs, d.plain or 0) + MOST_LOST_DELIVERIES)
 

@@ -74,7 +74,7 @@ def _stream(mix: list[Job], queues: list[str], prefix: str, rng: random.Random) 
 
 
 def _dealt(stream: typing.Iterator[Job], queues: list[str]) -> typing.Iterator[Job]:
-    """Gives each queue its share of each kind. A forecast is for a daemon that knows the kinds, so the control must learn them all."""
+    """Gives each queue its share of each kind. A forecast assumes known kinds, so the control must learn them all."""
     turns: dict[tuple[str, bool], typing.Iterator[str]] = collections.defaultdict(lambda: itertools.cycle(queues))
     return (job._replace(queue=next(turns[job.kind, job.is_slow_part])) for job in stream)
 
