@@ -103,10 +103,10 @@ def an_auto_delete_intake_keeps_its_consumer():
 
 
 def a_stop_waits_until_rabbitmq_has_confirmed_the_cancel():
-    """A delivery may be on its way until then."""
+    """A delivery may be on its way until then. A wider window would add a subscription, whose answer the link could hold too."""
     with Vhost() as v, Proxy(harness.amqp_port()) as link:
         v.declare(INTAKE, QUORUM)
-        with harness.Daemon(uri=v.uri(port=link.port)) as daemon:
+        with harness.Daemon({"intake.window": 1}, uri=v.uri(port=link.port)) as daemon:
             v.channel.basic_consume(WORK, lambda *_: None)
             _wait_subscribed(daemon)
             consume = link.links(daemon)["consume"]
