@@ -487,7 +487,7 @@ void waits_lose_slots(struct waits *w, uint32_t n)
 {
     if (n == 0)
         return;
-    w->n_lost_slots = n > w->n_lost_slots ? n : w->n_lost_slots;
+    w->n_lost_slots = (uint32_t)maximum(n, w->n_lost_slots);
     for (uint64_t job = w->first; job <= w->last && !w->is_delaying; job++)
         job_at(w, job)->is_delayed |= job_at(w, job)->state == RECORDED_OPEN;
     w->is_delaying = true;
@@ -496,8 +496,12 @@ void waits_lose_slots(struct waits *w, uint32_t n)
 void waits_set_running(struct waits *w, const struct waits_running *jobs, size_t n)
 {
     uint32_t n_earlier = 0;
-    for (size_t i = 0; i < n; i++)
-        n_earlier += jobs[i].job <= w->n_before;
+    for (size_t i = 0; i < n; i++) {
+        const struct recorded_job *j = job_at(w, jobs[i].job);
+        bool has_ended =
+            j != NULL && j->state != RECORDED_OPEN; /* a status is up to a second old */
+        n_earlier += jobs[i].job <= w->n_before && !has_ended;
+    }
     waits_lose_slots(w, n_earlier);
     if (w->tables == NULL)
         return;

@@ -307,6 +307,22 @@ START_TEST(a_lost_worker_delays_the_jobs_until_the_backlog_is_gone)
 }
 END_TEST
 
+START_TEST(a_job_of_an_earlier_record_takes_a_slot_only_until_its_report)
+{
+    begin();
+    arrive("a", AT(0));
+    arrive("a", AT(1));
+    waits_finished(w, 1, 500, AT(500));
+    waits_start_over(w);
+    arrive("a", AT(600));
+    waits_set_running(w, &(struct waits_running){1, AT(0)}, 1);
+    ck_assert_str_eq(flags_at(AT(700)), ".");
+    waits_set_running(w, &(struct waits_running){2, AT(1)}, 1);
+    ck_assert_str_eq(flags_at(AT(800)), "d");
+    end();
+}
+END_TEST
+
 START_TEST(a_new_record_keeps_as_load_what_its_jobs_have_waited_for)
 {
     begin();
@@ -391,6 +407,7 @@ Suite *suite(void)
                                   a_new_record_can_keep_the_jobs_that_still_wait,
                                   the_jobs_of_the_first_count_and_of_an_outage_are_missed,
                                   a_lost_worker_delays_the_jobs_until_the_backlog_is_gone,
+                                  a_job_of_an_earlier_record_takes_a_slot_only_until_its_report,
                                   a_new_record_keeps_as_load_what_its_jobs_have_waited_for,
                                   the_series_keeps_an_hour_of_short_and_long_jobs,
                                   quantiles_are_close_and_old_times_fade,
