@@ -7,29 +7,22 @@
  *   - AMQP does not show a queue's bytes, nor a job's size before its delivery. With
  *     max-length-bytes, only one job in an empty queue is known to fit.
  *
- * Producers publish between a count and the copies, so the daemon leaves them half of the capacity.
- * They may keep the intake above that mark for ever. The daemon then takes half of the free places
- * every few seconds, provided that workers are taking jobs.
+ * Producers publish between a count and the copies, and AMQP has no conditional publish. So the daemon
+ * leaves them half of the capacity. They may keep the intake above that mark for ever. The daemon then
+ * takes half of the free places every few seconds, provided that workers are taking jobs. Unless a full
+ * intake is known to refuse a copy, its last quarter does not count as free.
  *
- * Only a producer can show that an assumed capacity is too low, because a copy beyond it could drop
- * a job. So beside a backlog, each restored job needs a place that a worker has freed, and the
- * workers' pace is the best possible. The mover keeps that pace on *credit*: at the first count,
- * and whenever the intake outgrows its greatest length, a few jobs may fill the freed places at
- * once. That makes the next new job outgrow it again. One job is too few, because the length varies
- * by chance. At a hidden limit the credit runs out for good. The mover then leaves the last free
- * place to the producers, except for a rare test of whether the intake can grow.
+ * The daemon never tests whether an assumed capacity is too low, because the only sign of a hidden
+ * limit is a dropped job. So beside a backlog that stays near its greatest length, the jobs wait in the
+ * work queue until that backlog shrinks or the policies can be seen again.
  */
 #include "restore/room.h"
 
 #include "base/num.h"
 
-enum { CREDIT = 4 };
-
 void restore_gauge_count(struct restore_gauge *g, uint64_t ready)
 {
     g->has_shrunk = g->has_shrunk || ready < g->ready;
-    if (ready > g->deepest)
-        g->credit = CREDIT;
     g->ready = ready;
     g->deepest = maximum(g->deepest, ready);
     if (ready == 0) {
@@ -41,7 +34,6 @@ void restore_gauge_count(struct restore_gauge *g, uint64_t ready)
 void restore_gauge_publish(struct restore_gauge *g, uint64_t body_bytes)
 {
     g->has_shrunk = false;
-    g->credit = without(g->credit, 1);
     g->published_bytes += body_bytes;
 }
 
@@ -85,14 +77,13 @@ struct restore_room restore_room(const struct restore_gauge *g, mono_t idle_for)
     if (g->is_command)
         return room_for_command(g);
     uint64_t capacity = known_capacity(g);
+    bool may_drop = g->facts->drops_head || !queue_rules_are_current(g->facts);
+    uint64_t reserved = may_drop ? capacity / 4 : 0;
     struct restore_room room = {.n_to_take = without(capacity - capacity / 2, g->ready),
-                                .n_fitting = without(capacity, g->ready),
+                                .n_fitting = without(capacity - reserved, g->ready),
                                 .bytes = limit_of(g->facts->max_length_bytes)};
-    bool is_assumed =
-        !queue_rules_are_current(g->facts) && capacity < limit_of(g->facts->max_length) / 2;
-    bool may_fill = is_assumed && (g->credit > 0 || idle_for >= RESTORE_RETESTS_AFTER);
-    if (room.n_to_take == 0 && g->has_shrunk && (may_fill || idle_for >= RESTORE_STARVED_AFTER))
-        room.n_to_take = (room.n_fitting + may_fill) / 2;
+    if (room.n_to_take == 0 && g->has_shrunk && idle_for >= RESTORE_STARVED_AFTER)
+        room.n_to_take = room.n_fitting / 2;
     return room;
 }
 

@@ -11,15 +11,8 @@
  *   the intake has refused a copy           half of its length at that moment
  *   the intake has max-length-bytes         one job in an empty intake
  *
- * So with known policies and no limit, a backlog returns at once. Without them, restoring 200 jobs
- * beside a backlog takes at least as long as the workers need for 200 others. The daemon fills a freed place at once
- * while producers keep taking the intake beyond its greatest length. After four jobs without that sign, it fills half
- * of the free places every 3 s, and the last one only every 30 s. A restore that takes over a minute logs
- * `work.restore_slow`.
- *
- * Two risks remain. Restored jobs lengthen a backlog that producers keep up, and if it then reaches a limit with
- * drop-head, RabbitMQ drops the oldest jobs. And AMQP has no conditional publish, so a copy can drop a job if a
- * producer takes the last place at the same moment.
+ * So with known policies and no limit, a backlog returns at once. Without them, jobs return as the intake's own backlog
+ * shrinks. A restore that takes over a minute logs `work.restore_slow`.
  */
 #ifndef HARBINGER_RESTORE_ROOM_H
 #define HARBINGER_RESTORE_ROOM_H
@@ -31,8 +24,6 @@
 
 /* After so long without a moved job, the daemon uses some of the producers' headroom. */
 #define RESTORE_STARVED_AFTER (3 * MONO_S)
-/* After so long it also uses the last place of a capacity that is only assumed. */
-#define RESTORE_RETESTS_AFTER (30 * MONO_S)
 
 /* What a mover knows about the intake. */
 struct restore_gauge {
@@ -42,7 +33,6 @@ struct restore_gauge {
     uint64_t deepest;                               /* of all counts */
     bool has_shrunk;                                /* since the latest publish */
     uint64_t published_bytes;                       /* since it was last empty */
-    uint64_t credit;                                /* jobs that need not wait; see room.c */
     uint64_t ceiling;                               /* of the capacity, after a refusal; else 0 */
     bool was_empty;
 };

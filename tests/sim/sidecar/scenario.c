@@ -3,8 +3,8 @@
  * drawn before the run, so that the plain queue gets the same. Times are whole microseconds, as those of libevent's timers are.
  *
  * Some ranges have stories of their own. The seeds from FIRST_BACKLOG on restore beside a backlog. Those from FIRST_CROWDED on do so
- * below a hidden limit, where a copy can still push a job out, so no suite runs them. In those from FIRST_LIMITED on, a policy adds a
- * length limit later. Those from FIRST_MIXED on are about the order of jobs. From FIRST_WITH_KINDS on, the usual stories get two kinds of
+ * below a length limit that drops the oldest jobs. In those from FIRST_LIMITED on, a policy adds a length limit later.
+ * Those from FIRST_MIXED on are about the order of jobs. From FIRST_WITH_KINDS on, the usual stories get two kinds of
  * jobs and reports. From FIRST_LATE on, the daemons learn how to order a backlog only after they have forwarded it.
  * The seeds from FIRST_FLOODED on have the long floods of floods.c.
  * From FIRST_EXPIRING on, jobs can expire or be dropped (expiry.c).
@@ -15,6 +15,7 @@
  * - The policy changes the dead-letter exchange of an intake with a length limit, whose work queue has a copy of that exchange.
  * - A work queue that drops jobs holds some already, has workers of its own, or gets the jobs that are forwarded without any worker.
  * - A retry loop with both routing keys (config/route.h) meets a rollback, or a hidden limit of the work queue.
+ * - No daemon runs during a backlog in which the plain queue lets many jobs expire, and runs later ones.
  * - The daemons stop after a rollback without the management API, so the restore does not finish.
  */
 #include "sim/sidecar/figures/figures.h"
@@ -430,12 +431,22 @@ static void draining_backlog_at_limit(struct world *w)
     hide_limit(w, 100 + world_below(w, 100));
 }
 
-/* The restored jobs lengthen the backlog until it meets the limit. The product does not always survive that, because a new job
- * can take the last place between a count and a copy. */
+/* The limit leaves too little room for all jobs of the work queue. */
 static void steady_backlog_below_limit(struct world *w)
 {
     steady_backlog(w);
     hide_limit(w, 40 + world_below(w, 50));
+}
+
+/* The management API keeps working, and shows the limit, which comes with the rollback. */
+static void steady_backlog_below_known_limit(struct world *w)
+{
+    struct rulebook *b = &w->site->rules;
+    steady_backlog(w);
+    hide_limit(w, 0);
+    b->late_limit.at = b->unseen_from;
+    b->late_limit.max_length = 40 + world_below(w, 50);
+    b->unseen_from = 0;
 }
 
 /* ---- jobs that die ---- */
@@ -752,8 +763,10 @@ static const struct story backlogs[] = {
 };
 
 /* For those from FIRST_CROWDED on. */
-static const struct story crowded = {"a rollback beside a steady backlog below a hidden limit",
-                                     steady_backlog_below_limit};
+static const struct story crowded[] = {
+    {"a rollback beside a steady backlog below a known limit", steady_backlog_below_known_limit},
+    {"a rollback beside a steady backlog below a hidden limit", steady_backlog_below_limit},
+};
 
 /* For those from FIRST_LIMITED on. */
 static const struct story limited = {"a late length limit", late_limit};
@@ -833,7 +846,7 @@ void scenario_make(struct world *w, uint64_t seed)
     if (seed - FIRST_BACKLOG < SEEDS_IN_RANGE)
         story = &backlogs[seed % ARRAY_SIZE(backlogs)];
     if (seed - FIRST_CROWDED < SEEDS_IN_RANGE)
-        story = &crowded;
+        story = &crowded[seed % ARRAY_SIZE(crowded)];
     if (seed - FIRST_LIMITED < SEEDS_IN_RANGE)
         story = &limited;
     if (seed - FIRST_MIXED < SEEDS_IN_RANGE)

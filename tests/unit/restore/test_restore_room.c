@@ -33,7 +33,7 @@ START_TEST(an_unseen_policy_allows_only_a_depth_that_was_seen)
     ck_assert_uint_eq(room_at(&g, 1).n_fitting, 0);
     ck_assert_uint_eq(room_at(&g, 40).n_fitting, 0);
     ck_assert_uint_eq(room_at(&g, 5).n_to_take, 15);
-    ck_assert_uint_eq(room_at(&g, 5).n_fitting, 35);
+    ck_assert_uint_eq(room_at(&g, 5).n_fitting, 25);
 }
 END_TEST
 
@@ -50,7 +50,7 @@ START_TEST(a_refusal_halves_the_capacity_unless_the_queue_is_empty)
     struct restore_gauge g = {.facts = &(struct queue_facts){0}};
     restore_gauge_count(&g, 40);
     ck_assert(restore_gauge_refuse(&g));
-    ck_assert_uint_eq(room_at(&g, 0).n_fitting, 20);
+    ck_assert_uint_eq(room_at(&g, 0).n_fitting, 15);
     ck_assert(!restore_gauge_refuse(&g));
 }
 END_TEST
@@ -69,46 +69,21 @@ START_TEST(a_starved_mover_uses_headroom_only_while_workers_take_jobs)
 }
 END_TEST
 
-/* A worker takes a job, the mover may fill its place, and a producer adds one. Returns how many jobs the mover adds. */
-static uint64_t level_rounds(struct restore_gauge *g, unsigned n_rounds, uint64_t hidden_limit)
+START_TEST(no_copy_enters_the_last_quarter_of_a_queue_that_may_drop_jobs)
 {
-    uint64_t n_moved = 0;
-    for (unsigned i = 0; i < n_rounds; i++) {
-        uint64_t n = room_at(g, g->ready - 1).n_to_take;
-        ck_assert_uint_le(g->ready + n, g->deepest);
-        for (uint64_t k = 0; k < n; k++)
-            restore_gauge_publish(g, 0);
-        n_moved += n;
-        restore_gauge_count(g, minimum(g->ready + n + 1, hidden_limit));
+    const struct queue_facts queues[] = {
+        {.policies_known = true, .max_length = {true, 100}, .drops_head = true},
+        {.policies_known = true, .policy_sight = POLICIES_UNSEEN},
+    };
+    for (size_t i = 0; i < ARRAY_SIZE(queues); i++) {
+        struct restore_gauge g = {.facts = &queues[i]};
+        for (uint64_t ready = 100; ready >= 75; ready--) {
+            ck_assert_uint_eq(room_at(&g, ready).n_fitting, 0);
+            ck_assert_uint_eq(restore_room(&g, 3600 * MONO_S).n_to_take, 0);
+        }
+        ck_assert_uint_eq(room_at(&g, 65).n_fitting, 10);
+        ck_assert_uint_eq(restore_room(&g, RESTORE_STARVED_AFTER).n_to_take, 5);
     }
-    return n_moved;
-}
-
-START_TEST(a_level_backlog_with_unseen_policies_gets_a_job_for_each_that_leaves)
-{
-    struct restore_gauge g = {.facts = &(struct queue_facts){0}};
-    restore_gauge_count(&g, 20);
-    ck_assert_uint_eq(level_rounds(&g, 100, UINT64_MAX), 100);
-    ck_assert_uint_eq(room_at(&g, 119).n_to_take, 1);
-    restore_gauge_publish(&g, 0);
-    restore_gauge_count(&g, 120); /* the producer is late, which is no sign of a limit */
-    ck_assert_uint_eq(level_rounds(&g, 100, UINT64_MAX), 100);
-}
-END_TEST
-
-START_TEST(at_a_hidden_limit_the_mover_soon_leaves_the_last_place_to_the_producers)
-{
-    struct restore_gauge g = {.facts = &(struct queue_facts){0}};
-    restore_gauge_count(&g, 20);
-    ck_assert_uint_eq(level_rounds(&g, 100, 20), 4);
-    ck_assert_uint_eq(room_at(&g, 19).n_to_take, 0);
-    ck_assert_uint_eq(restore_room(&g, RESTORE_STARVED_AFTER).n_to_take, 0);
-    ck_assert_uint_eq(restore_room(&g, RESTORE_RETESTS_AFTER).n_to_take, 1);
-    restore_gauge_count(&g, 17);
-    ck_assert_uint_eq(restore_room(&g, RESTORE_STARVED_AFTER).n_to_take, 1);
-
-    restore_gauge_count(&g, 30); /* the limit has been raised */
-    ck_assert_uint_eq(level_rounds(&g, 100, 40), 10 + 4);
 }
 END_TEST
 
@@ -166,19 +141,17 @@ END_TEST
 
 Suite *suite(void)
 {
-    const TTest *const tests[] = {
-        a_queue_without_limits_takes_everything,
-        producers_keep_half_of_a_known_limit,
-        an_unseen_policy_allows_only_a_depth_that_was_seen,
-        policies_that_are_no_longer_seen_promise_no_room,
-        a_refusal_halves_the_capacity_unless_the_queue_is_empty,
-        a_starved_mover_uses_headroom_only_while_workers_take_jobs,
-        no_limit_is_exceeded_and_an_empty_queue_gets_a_job,
-        a_level_backlog_with_unseen_policies_gets_a_job_for_each_that_leaves,
-        at_a_hidden_limit_the_mover_soon_leaves_the_last_place_to_the_producers,
-        with_a_limit_in_bytes_the_daemon_waits_for_an_empty_queue,
-        a_command_counts_bytes_from_an_empty_queue,
-        pauses_grow_from_a_millisecond_to_a_second,
-        NULL};
+    const TTest *const tests[] = {a_queue_without_limits_takes_everything,
+                                  producers_keep_half_of_a_known_limit,
+                                  an_unseen_policy_allows_only_a_depth_that_was_seen,
+                                  policies_that_are_no_longer_seen_promise_no_room,
+                                  a_refusal_halves_the_capacity_unless_the_queue_is_empty,
+                                  a_starved_mover_uses_headroom_only_while_workers_take_jobs,
+                                  no_limit_is_exceeded_and_an_empty_queue_gets_a_job,
+                                  no_copy_enters_the_last_quarter_of_a_queue_that_may_drop_jobs,
+                                  with_a_limit_in_bytes_the_daemon_waits_for_an_empty_queue,
+                                  a_command_counts_bytes_from_an_empty_queue,
+                                  pauses_grow_from_a_millisecond_to_a_second,
+                                  NULL};
     return suite_of("restore_room", tests);
 }
