@@ -25,9 +25,10 @@ enum { NEGLIGIBLE_PART = 100 };
 
 /* ---- a backlog that has waited ---- */
 
+/* Replicas that start together subscribe before they have met an old job, so a new one does not rely on the others. */
 static bool is_attended(const struct forward *state, const struct forward_facts *f)
 {
-    return f->intake.is_subscribed || f->replicas.consumers > 0 ||
+    return f->intake.is_subscribed || (f->replicas.consumers > 0 && state->leaving.clear_at != 0) ||
            state->pass.phase != FORWARD_NO_PASS || f->replicas.phase != FORWARD_NO_PASS;
 }
 
@@ -68,11 +69,15 @@ static mono_t safe_life(const struct forward_leaving *l, const struct forward_fa
 
 /* ---- the decision ---- */
 
-/* A worker of only the work queue would starve. */
-static bool may_leave(const struct forward_consumers *c, const struct forward_facts *f)
+/* A worker of only the work queue would starve. A replica that has met an old job has ruled that out, and its cancelled consumers may
+ * still be announced, which hides as many workers. */
+static bool may_leave(const struct forward *state, const struct forward_facts *f)
 {
-    return c->verdict == FORWARD_NO_OBSTACLE && c->intake_workers > 0 &&
-           c->intake_workers >= f->work.consumers - f->backlog.is_moving;
+    const struct forward_consumers *c = &state->consumers;
+    bool is_told = f->replicas.has_met_old_job && state->leaving.met_at == 0;
+    bool all_reach_intake =
+        c->intake_workers > 0 && c->intake_workers >= f->work.consumers - f->backlog.is_moving;
+    return c->verdict == FORWARD_NO_OBSTACLE && (all_reach_intake || is_told);
 }
 
 enum forward_obstacle forward_decide_leaving(struct forward *state, const struct forward_facts *f,
@@ -80,7 +85,7 @@ enum forward_obstacle forward_decide_leaving(struct forward *state, const struct
 {
     struct forward_leaving *l = &state->leaving;
     follow_intake(state, f, now);
-    if (!may_leave(&state->consumers, f))
+    if (!may_leave(state, f))
         return FORWARD_NO_OBSTACLE;
     mono_t life = f->backlog.has_deadlines && f->work.ready > 0 ? 0 : safe_life(l, f);
     /* A requeue costs a job a delivery. */

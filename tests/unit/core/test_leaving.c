@@ -135,6 +135,16 @@ START_TEST(no_job_is_taken_from_a_backlog_in_which_another_replica_has_met_an_ol
 }
 END_TEST
 
+/* The count no longer shows the consumer that the other replica still announces. */
+START_TEST(a_new_replica_is_not_misled_by_one_that_has_just_met_an_old_job)
+{
+    struct replica r = replica_with((struct forward_backlog){0}, 10);
+    r.facts.replicas = (struct forward_replicas){.n = 1, .consumers = 1, .has_met_old_job = true};
+    pass(&r, 1);
+    ck_assert(leaves_for(&r, FORWARD_OLD_BACKLOG));
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {
@@ -144,6 +154,7 @@ Suite *suite(void)
         a_backlog_of_known_age_is_forwarded_if_its_life_is_ample,
         an_old_job_with_an_expiration_is_requeued,
         no_job_is_taken_from_a_backlog_in_which_another_replica_has_met_an_old_one,
+        a_new_replica_is_not_misled_by_one_that_has_just_met_an_old_job,
         NULL};
     return suite_of("leaving", tests);
 }
