@@ -59,12 +59,11 @@ static void detour_of_earlier_daemon(struct world *w, mono_t at)
 
 /* ---- a pass must gain ---- */
 
-/* In a quorum work queue without the way back, no job may overtake a backlog of over 140 s at the default delivery limit
- * (core/pipeline/deadlines.h). A single worker can need almost twice that time for this one. */
+/* The default delivery limit can rule the gain out (order.c). Twice that limit covers the longest backlog. */
 static void generous_limit(struct world *w, mono_t at)
 {
     limit_length(w, 8000000);
-    if (w->work->is_quorum)
+    if (w->work->is_quorum && world_chance(w, 30))
         w->rabbit.delivery_limit = 2 * DEFAULT_DELIVERY_LIMIT;
     w->site->moves.uses_default_exchange = true; /* the work queue has no way back */
     w->site->promise = promise_of_pass(at);

@@ -5,6 +5,8 @@
 #include <stdlib.h>
 
 #define GAIN_ERRS_BY 0.15
+#define ORDERS_UP_TO (140 * MONO_S)
+#define NO_SLOWER    1.01
 
 static double mean_latency_ms(const struct world *w, mono_t from)
 {
@@ -16,12 +18,27 @@ static double mean_latency_ms(const struct world *w, mono_t from)
     return mean_ms;
 }
 
-/* faster: the backlog's mean latency is at most the story's share of the plain queue's. */
+/*
+ * faster: the backlog's mean latency is at most the story's share of the plain queue's.
+ *
+ * - The manual says that ordering stops in a backlog of over 140 s, if a quorum work queue has a length limit and the default delivery
+ *   limit. Such a backlog need only be no slower.
+ */
+static double promised_ratio(const struct world *w, const struct world *plain, mono_t from)
+{
+    if (!w->work->is_quorum)
+        return w->site->promise.classic;
+    bool keeps_order = w->work->max_length > 0 &&
+                       w->work->delivery_limit == DEFAULT_DELIVERY_LIMIT &&
+                       plain->site->audit.progress_at - from > ORDERS_UP_TO;
+    return keeps_order ? NO_SLOWER : w->site->promise.quorum;
+}
+
 static void check_faster(struct world *w, const struct world *plain, mono_t from)
 {
     double ratio = mean_latency_ms(w, from) / mean_latency_ms(plain, from);
     TRACE(w, "the mean latency is %.2f of the plain queue's", ratio);
-    if (ratio > (w->work->is_quorum ? w->site->promise.quorum : w->site->promise.classic))
+    if (ratio > promised_ratio(w, plain, from))
         world_fail(w, INVARIANT_FASTER, "the mean latency is %.2f of the plain queue's", ratio);
 }
 
