@@ -11,6 +11,9 @@ enum { ANNOUNCED_LIVES = 64 };
 /* New jobs are taken to slow a backlog down by at most this factor, so one of a minute is not exposed under a TTL of an hour. */
 enum { MOST_SLOWDOWN = 12 };
 
+/* The jobs that are saved may delay a backlog by one part in so many, besides a part of one job. */
+enum { SAVED_PARTS = 100 };
+
 /* ---- stretches ---- */
 
 static struct deadlines_stretch empty_stretch(uint64_t newest, mono_t now)
@@ -249,6 +252,20 @@ static struct deadlines_stretch stretch_of(uint64_t number, struct deadlines_job
     return s;
 }
 
+static bool is_tight_at_once(const struct deadlines *d, const struct deadlines_stretch *before,
+                             struct deadlines_job job, mono_t now)
+{
+    return drain_ms(d, before, now) > mono_to_ms(job.lives_for / DEADLINES_PARTS);
+}
+
+static bool may_save(const struct deadlines *d, const struct deadlines_stretch *before,
+                     struct deadlines_job job)
+{
+    double work_ms = (d->saved_ms + fmax(job.expected_ms, 0)) * (d->facts.n_peers + 1);
+    return work_ms <= before->longest_ms * d->facts.slots / DEADLINES_PARTS +
+                          work_of_all_ms(d, before) / SAVED_PARTS;
+}
+
 enum deadlines_place deadlines_choose(const struct deadlines *d, struct deadlines_job job,
                                       mono_t now)
 {
@@ -258,13 +275,15 @@ enum deadlines_place deadlines_choose(const struct deadlines *d, struct deadline
         return DEADLINES_LAST;
     if (job.lives_for == MONO_NEVER)
         return DEADLINES_ANY;
+    bool is_tight_job = is_tight_at_once(d, &before, job, now);
+    if (is_tight_job && !may_save(d, &before, job))
+        return DEADLINES_LAST;
     /* Other replicas would let jobs overtake it, so the smaller margin at the head is the lesser risk. */
     if (is_unheard(d, job, now) && turn_ms(d, &before, now) < mono_to_ms(job.lives_for / 2))
         return DEADLINES_FIRST;
-    double may_wait_ms = mono_to_ms(job.lives_for / DEADLINES_PARTS);
-    if (turn_ms(d, &before, now) > may_wait_ms)
+    if (turn_ms(d, &before, now) > mono_to_ms(job.lives_for / DEADLINES_PARTS))
         return DEADLINES_LAST;
-    return drain_ms(d, &before, now) > may_wait_ms ? DEADLINES_FIRST : DEADLINES_ANY;
+    return is_tight_job ? DEADLINES_FIRST : DEADLINES_ANY;
 }
 
 /* ---- events ---- */
@@ -277,6 +296,10 @@ void deadlines_published(struct deadlines *d, uint64_t number, struct deadlines_
     if (job.lives_for != MONO_NEVER)
         s.any = (struct deadlines_span){mono_add(now, job.lives_for / DEADLINES_PARTS),
                                         mono_add(now, job.lives_for)};
+    if (place != DEADLINES_LAST && job.lives_for != MONO_NEVER) {
+        struct deadlines_stretch before = sum_of(d, now);
+        d->saved_ms += is_tight_at_once(d, &before, job, now) ? s.work_ms : 0;
+    }
     if (place != DEADLINES_FIRST)
         s.behind = s.any;
     if (place != DEADLINES_FIRST || (was_hurried && is_unheard(d, job, now)))
@@ -306,6 +329,7 @@ void deadlines_drained(struct deadlines *d, uint64_t n_left, mono_t now)
         retire_oldest(d, now);
     if (d->n == 0)
         push(d, empty_stretch(newest, now), now);
+    d->saved_ms = 0;
     d->knows_all = true;
     note_peers(d, now);
 }

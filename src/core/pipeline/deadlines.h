@@ -4,6 +4,8 @@
  *
  *   - While a tight job may wait, new jobs get the last level, so that nothing more overtakes it.
  *   - A new job that is tight itself gets the first level, where nothing overtakes it and it holds no other job back.
+ *     That may *save* a job which the plain queue drops, and its work then delays every later job until the queue is empty. So such
+ *     jobs go first only while they delay the backlog by at most a quarter of its longest job plus 1 %. The others get the last level.
  *   - A job that could expire before any worker is free gets the last level. A classic queue sets no timer for a job that a priority
  *     has put at its head, and would deliver it late.
  *
@@ -18,7 +20,8 @@
  * as its tightest job, and counts in full until all of it has started.
  *
  * Jobs that an earlier process has forwarded may have any deadline, so they count as tight. Those of other replicas count as having the
- * shortest life that is announced. A new deadline takes a moment to be heard, and until then its jobs get the first level.
+ * shortest life that is announced. A new deadline takes a moment to be heard, and until then its jobs get the first level, within
+ * the same limit.
  *
  * Pure.
  */
@@ -82,6 +85,7 @@ struct deadlines {
     unsigned n;                                              /* at least 1 */
     bool knows_all;                                          /* the inherited jobs have started */
     mono_t busy_until; /* the jobs that have started should have ended by then */
+    double saved_ms;   /* the work of the jobs that may have been saved since the queue was empty */
     mono_t announced;  /* the shortest life; 0 for none */
     mono_t announced_at, announced_until;
 };

@@ -88,16 +88,16 @@ static void give_life_near(struct world *w, mono_t wait)
               FORWARDING_LAGS + real * (80 + world_below(w, world_chance(w, 70) ? 80 : 600)) / 100);
 }
 
-/* One replica restarts or crashes, or all do so in turn or at once. */
-static void disturb(struct world *w, mono_t from, mono_t span)
+/* One replica restarts or crashes, or `most` do so in turn or at once. */
+static void disturb(struct world *w, unsigned most, mono_t from, mono_t span)
 {
-    if (world_chance(w, 35))
+    if (most == 0 || world_chance(w, 35))
         return;
     enum mishap kind = world_chance(w, 70) ? MISHAP_STOP : MISHAP_CRASH;
     mono_t at = from + world_ms(w, 0, (uint32_t)(span / MONO_MS));
     mono_t lasts = world_ms(w, 1, world_chance(w, 50) ? 1000 : (uint32_t)(2 * span / MONO_MS));
     mono_t apart = world_chance(w, 50) ? 0 : lasts + 5 * MONO_S;
-    unsigned n = world_chance(w, 30) ? 1 : w->n_replicas;
+    unsigned n = world_chance(w, 30) ? 1 : most;
     for (unsigned i = 0; i < n; i++, w->n_faults++)
         incident_plan(w, (struct incident){kind, &w->replicas[i], at + i * apart, lasts});
     if (n == w->n_replicas && (n == 1 || apart == 0))
@@ -115,7 +115,7 @@ static void stream_behind_burst(struct world *w)
     add(w, kind, n, at, 0);
     add(w, SHORT, 270, at + world_ms(w, 1, 500), stream * world_below(w, 250) / 100);
     give_life_near(w, wait);
-    disturb(w, at, wait);
+    disturb(w, w->n_replicas, at, wait);
 }
 
 static void mixed_bursts(struct world *w)
@@ -130,7 +130,24 @@ static void mixed_bursts(struct world *w)
         at += time_for(w, kind, n) / 100 * world_below(w, 100) / MONO_US * MONO_US + MONO_MS;
     }
     give_life_near(w, wait);
-    disturb(w, from, done_at - from);
+    disturb(w, w->n_replicas, from, done_at - from);
+}
+
+/* The plain queue drops the first of these bursts, and runs later ones. Each job that is saved takes time from those.
+ * One daemon keeps running, because without any, the workers take from both queues in turn and save jobs too. */
+static void bursts_behind_lasting_backlog(struct world *w)
+{
+    mono_t at = prepare(w);
+    enum size kind = world_chance(w, 60) ? MIDDLE : SHORT;
+    unsigned n_long = 10 + world_below(w, 20);
+    mono_t wait = time_for(w, LONG, n_long) * w->site->expiry.percent / 100;
+    add(w, LONG, n_long, at, 0);
+    for (unsigned i = 0; i < 8; i++)
+        add(w, kind, 1 + world_below(w, 38), at + world_ms(w, 1, (uint32_t)(wait / MONO_MS)),
+            world_chance(w, 50) ? 0 : world_ms(w, 0, 1000));
+    w->site->expiry.lives[kind] =
+        (FORWARDING_LAGS + wait * (30 + world_below(w, 90)) / 100) / MONO_MS * MONO_MS;
+    disturb(w, w->n_replicas - 1, at, wait);
 }
 
 /* Short jobs with a brief life arrive while every worker runs a long one. */
@@ -181,7 +198,7 @@ void expiry_make_story(struct world *w)
         {"a stream behind a burst that can expire", stream_behind_burst},
         {"bursts that can expire", mixed_bursts},
         {"lives of an hour", long_lives},
-        {"a stream behind a burst that can expire", stream_behind_burst},
+        {"bursts that can expire behind a backlog that cannot", bursts_behind_lasting_backlog},
         {"bursts that can expire", mixed_bursts},
         {"an overload under drop-head", overload_under_drop_head},
     };

@@ -102,6 +102,24 @@ START_TEST(a_tight_job_goes_first_and_holds_nothing_back)
 }
 END_TEST
 
+START_TEST(only_a_little_work_is_saved_until_the_queue_is_empty)
+{
+    for (uint32_t n_peers = 0; n_peers <= 1; n_peers++) {
+        struct flow f = idle();
+        f.facts.n_peers = n_peers;
+        for (unsigned round = 0; round < 2; round++) {
+            unsigned n = 0;
+            add_backlog(&f, 1000);
+            for (; choose(&f, expiring_export) == DEADLINES_FIRST; n++)
+                publish(&f, expiring_export, DEADLINES_LAST);
+            ck_assert_uint_eq(n, 10); /* 1 % of the backlog */
+            ck_assert_int_eq(choose(&f, expiring_export), DEADLINES_LAST);
+            deadlines_drained(&f.d, 0, f.now);
+        }
+    }
+}
+END_TEST
+
 START_TEST(a_job_that_could_expire_at_the_head_does_not_jump_there)
 {
     struct flow f = idle();
@@ -209,6 +227,7 @@ Suite *suite(void)
         age_makes_a_job_tight_and_its_expiry_ends_that,
         a_later_report_of_the_last_level_shows_that_a_job_has_started,
         a_tight_job_goes_first_and_holds_nothing_back,
+        only_a_little_work_is_saved_until_the_queue_is_empty,
         a_job_that_could_expire_at_the_head_does_not_jump_there,
         each_unknown_job_takes_a_slot_for_ever,
         without_deadlines_nothing_is_held_back,
