@@ -84,6 +84,21 @@ struct message *moved_message(const struct conf *conf, const struct message *m, 
     return restore_edited(m, address_of(conf, &props, move.way_back), &edit);
 }
 
+struct message *moved_aged(const struct message *m, uint64_t left_ms)
+{
+    char expiration[24], ttl[TTL_HEADER_BYTES];
+    snprintf(expiration, sizeof expiration, "%" PRIu64, left_ms);
+    struct header added = header_text(X_HARBINGER_TTL, ttl_header(m, text_of(expiration), ttl));
+    struct props_edit edit = {.priority = -1,
+                              .expiration = text_of(expiration),
+                              .strip = &added.name,
+                              .n_strip = 1,
+                              .add = &added,
+                              .n_add = added.value.p != NULL};
+    return restore_edited(m, (struct message_address){message_exchange(m), message_routing_key(m)},
+                          &edit);
+}
+
 int64_t moved_arrival_us(const struct message *m)
 {
     struct props props = message_props(m);

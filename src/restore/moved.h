@@ -48,6 +48,9 @@ struct move {
 struct message *moved_message(const struct conf *conf, const struct message *m,
                               struct move move) MUST_CHECK;
 
+/* Returns a result of moved_message that has only `left_ms` to live by now, or NULL if memory is short. */
+struct message *moved_aged(const struct message *m, uint64_t left_ms) MUST_CHECK;
+
 /* The time of arrival of a delivery from the intake, or 0 if no pass has moved it. */
 int64_t moved_arrival_us(const struct message *m);
 

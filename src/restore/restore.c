@@ -313,6 +313,7 @@ static void put(struct restore *r, const struct copier_item *item)
 
 static void publish_job(struct restore *r, struct restore_job *job)
 {
+    check(r, restore_job_age(job, clock_unix_ms()));
     struct copier_item item = {.message = job->message,
                                .history = job->history,
                                .queue_ttl_ms = r->o.intake->message_ttl_ms,

@@ -124,6 +124,20 @@ START_TEST(a_moved_job_has_the_rest_of_its_time_and_names_the_producers_expirati
 }
 END_TEST
 
+START_TEST(a_job_that_ages_in_the_mover_still_names_the_producers_expiration)
+{
+    struct message *m = forwarded("jobs", "60000", NULL);
+    struct message *moved = moved_message(&conf, m, (struct move){.left_ms = 500});
+    struct message *aged = moved_aged(moved, 0);
+    struct props props = message_props(aged);
+    ck_assert(text_is(props_text(&props, PROP_EXPIRATION), "0"));
+    ck_assert(text_is(ttl_of_producer(aged), "60000"));
+    message_free(aged);
+    message_free(moved);
+    message_free(m);
+}
+END_TEST
+
 START_TEST(a_job_stays_if_a_ttl_would_shorten_its_life_or_it_seems_to_have_expired)
 {
     const struct queue_facts none = {0}, minute = {.message_ttl_ms = {true, 60000}};
@@ -142,6 +156,7 @@ Suite *suite(void)
         a_job_that_would_change_or_count_as_dead_is_not_moved,
         headers_that_a_producer_could_have_written_never_take_the_way_back,
         a_moved_job_has_the_rest_of_its_time_and_names_the_producers_expiration,
+        a_job_that_ages_in_the_mover_still_names_the_producers_expiration,
         a_job_stays_if_a_ttl_would_shorten_its_life_or_it_seems_to_have_expired,
         a_moved_job_has_its_producers_priority_and_key,
         NULL};
