@@ -61,7 +61,7 @@ START_TEST(no_backlog_is_left_while_a_worker_would_starve)
 {
     struct replica r = replica_with((struct forward_backlog){.has_ttl = true, .ttl = HOUR}, 10);
     r.intake_workers = 1;
-    pass(&r, 1);
+    pass(&r, 2); /* the further consumer may be another replica's mover */
     ck_assert(forwards(&r) && r.d.safe_life == 0);
 }
 END_TEST
