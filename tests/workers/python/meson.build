@@ -8,3 +8,6 @@ test('worker-python-start-frameworks', python, args: files('test_start_framework
 
 test('worker-python-libraries', with_rabbit, args: ['--needs', 'aio_pika celery', python.full_path(), files('test_libraries.py')],
   suite: 'clients', protocol: 'tap', env: live_env, timeout: 180)
+
+test('worker-python-celery_status', needs, args: ['celery', python.full_path(), files('test_celery_status.py')],
+  suite: 'clients', protocol: 'tap', env: {'PYTHONDONTWRITEBYTECODE': '1'})

@@ -28,15 +28,15 @@ MAX_LISTED_TASKS = 32  # the running tasks that a heartbeat names
 
 def add_status(c: Any, intakes: Iterable[str], prefetch: Callable[[], int], shares_time: bool) -> None:
     """Celery's heartbeat names neither the queues nor the pool's size. A status in it needs no connection or permission."""
-    def publish(type: str, fields: dict[str, Any], *arguments: Any, **options: Any) -> Any:
+    def send(type: str, *arguments: Any, **fields: Any) -> Any:
         if type == "worker-heartbeat":
             try:
-                fields = {**fields, "harbinger": _worker_status(c, intakes, prefetch(), shares_time)}
+                fields["harbinger"] = _worker_status(c, intakes, prefetch(), shares_time)
             except Exception as error:  # a pool's threads can change the set of tasks meanwhile
                 logger.debug("This heartbeat has no status: %r", error)
-        return as_usual(type, fields, *arguments, **options)
+        return as_usual(type, *arguments, **fields)
 
-    as_usual, c.event_dispatcher.publish = c.event_dispatcher.publish, publish
+    as_usual, c.event_dispatcher.send = c.event_dispatcher.send, send
 
 
 def _worker_status(c: Any, intakes: Iterable[str], prefetch: int, shares_time: bool) -> dict[str, Any]:

@@ -24,7 +24,7 @@ WORKER_INTERNALS = {
     "amqp.abstract_channel:AbstractChannel": "_callbacks send_method",
     "amqp.channel:Channel": "callbacks no_ack_consumers",
     "celery.concurrency.base:BasePool": "num_processes is_green",
-    "celery.events.dispatcher:EventDispatcher": "publish send",
+    "celery.events.dispatcher:EventDispatcher": "send",
     "celery.worker.consumer.consumer:Consumer": "_limit_task add_task_queue call_soon cancel_task_queue connection_for_write "
                                                 "controller hub initial_prefetch_count prefetch_multiplier task_buckets",
     "celery.worker.consumer.events:Events": "start",
