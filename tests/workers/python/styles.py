@@ -10,11 +10,16 @@ import multiprocessing
 import sys
 import threading
 import time
+import warnings
+from typing import Any
 
 import pika
 from pika.adapters.asyncio_connection import AsyncioConnection
 
 URL, QUEUE, N_JOBS = sys.argv[2], sys.argv[3], int(sys.argv[4])
+
+# pika 1.5 says this of the adapters that most of these styles use.
+warnings.filterwarnings("ignore", ".* will be removed in Pika 2", DeprecationWarning, "__main__")
 
 
 def show(routing_key, body):
@@ -172,6 +177,26 @@ def handlers_in_a_thread():
                                        on_close_callback=lambda *_: connection.ioloop.stop())
     connection.ioloop.start()
     assert channels[0].most_held <= 2, f"the worker held {channels[0].most_held} jobs"
+
+
+def threaded_connection() -> None:
+    """It needs pika 1.5, and expects all jobs in the work queue."""
+    held, done = [], threading.Event()
+
+    def on_message(channel: Any, method: Any, _properties: Any, body: bytes) -> None:
+        show(method.routing_key, body)
+        time.sleep(0.05)  # for a wider prefetch to show
+        held.append(N_JOBS - len(held) - channel.queue_declare(f"harbinger.work.{QUEUE}", passive=True).method.message_count)
+        channel.basic_ack(method.delivery_tag)
+        if len(held) == N_JOBS:
+            done.set()
+
+    with pika.Connection(pika.URLParameters(URL)) as connection:
+        channel = connection.channel()
+        channel.basic_qos(prefetch_count=20)
+        channel.basic_consume(QUEUE, on_message)
+        done.wait()
+    assert max(held) <= 2, f"the worker held {held} jobs"
 
 
 def select_adapter():

@@ -77,8 +77,11 @@ def pikas_asynchronous_adapters_never_see_the_twin():
 
 
 def an_automatic_prefetch_stays_narrow_if_pika_runs_the_handlers_in_its_own_thread():
-    _play("handlers_in_a_thread", direct="", limit="auto",
-          first_line=f"import sys; sys.path.append({str(STYLES.parent)!r}); import threaded_pika")
+    if hasattr(pika, "Connection"):
+        _play("threaded_connection", direct="", limit="auto")
+    else:
+        _play("handlers_in_a_thread", direct="", limit="auto",
+              first_line=f"import sys; sys.path.append({str(STYLES.parent)!r}); import threaded_pika")
 
 
 def aio_pikas_iterators_are_served():
