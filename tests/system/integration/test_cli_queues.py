@@ -208,23 +208,44 @@ def the_queue_is_sent_over_http():
                   for path in ("/keys?limit=1000&", "/why?key=p%2Fl&", "/status?", "/status?", "/status?")])
 
 
-def a_key_without_samples_shows_its_wait_but_no_duration():
-    keys = [{"key": "p/new", "name": "p/new", "samples": 0, "mean_ms": 0, "tail_ms": 0, "wait_median_ms": 30},
-            {"key": "p/old", "name": "p/old", "samples": 7, "mean_ms": 10, "tail_ms": 20, "wait_median_ms": None}]
-
+def _printed(command: str, answer: dict[str, object]) -> str:
+    """What the command makes of this answer of the daemon."""
     class Handler(http.server.BaseHTTPRequestHandler):
         def do_GET(self):
             self.send_response(200)
             self.end_headers()
-            self.wfile.write(json.dumps({"keys": keys}).encode())
+            self.wfile.write(json.dumps(answer).encode())
 
         def log_message(self, *_):
             pass
 
     with http.server.HTTPServer(("127.0.0.1", 0), Handler) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
-        table = _run("keys", f"--http=127.0.0.1:{server.server_port}")
-        server.shutdown()
+        try:
+            return _run(command, f"--http=127.0.0.1:{server.server_port}")
+        finally:
+            server.shutdown()
+
+
+def gain_prints_a_range_where_chance_decides_a_kinds_change() -> None:
+    def row(luck: dict[str, float] | None, **members: object) -> dict[str, object]:
+        return {"jobs": 30, "fifo": {"mean_ms": 2000, "longest_wait_ms": 4000}, "luck": luck,
+                "harbinger": {"mean_ms": 3000, "longest_wait_ms": 8000}, **members}
+
+    kinds = [row({"least": -0.124, "most": 0.506}, name="-/export", queue="a",
+                 slow=row({"least": -0.002, "most": 0.8}, above_ms=1500)),
+             row(None, name="-/mail", queue="b")]
+    said = _printed("gain", {"queues": [row(None, vhost="/", queue="a", mode="shadow", compared_queues=2, kinds=kinds)]})
+    lines = [" ".join(line.split()) for line in said.partition("kind, by work")[2].strip().splitlines()[1:]]
+    equal(lines, ["export 30 2.0 s 3.0 s varies 4.0 s 8.0 s", "changes by -12 to +51 %", "in the queue a",
+                  "those above 1.5 s 30 2.0 s 3.0 s varies 4.0 s 8.0 s", "changes by +0 to +80 %",
+                  "mail 30 2.0 s 3.0 s +50 % 4.0 s 8.0 s", "in the queue b"])
+
+
+def a_key_without_samples_shows_its_wait_but_no_duration():
+    keys = [{"key": "p/new", "name": "p/new", "samples": 0, "mean_ms": 0, "tail_ms": 0, "wait_median_ms": 30},
+            {"key": "p/old", "name": "p/old", "samples": 7, "mean_ms": 10, "tail_ms": 20, "wait_median_ms": None}]
+    table = _printed("keys", {"keys": keys})
     assert re.search(r"^p/new +0 +- +- +30 ms ", table, re.M) and re.search(r"^p/old +7 +10 ms +20 ms +- ", table, re.M), table
 
 
