@@ -3,9 +3,10 @@
 
 #include <math.h>
 
-#define SAMPLE_EVERY (250 * MONO_MS)
-#define ROUND_TRIP   (5 * MONO_MS)
-#define LAST_READ    (5 * MONO_S) /* after the last job's end */
+#define SAMPLE_EVERY     (250 * MONO_MS)
+#define ROUND_TRIP       (5 * MONO_MS)
+#define FORWARDED_WITHIN (150 * MONO_MS) /* over the slowest links */
+#define LAST_READ        (5 * MONO_S)    /* after the last job's end */
 
 enum { GAIN_EVERY = 4 }; /* moments */
 
@@ -175,6 +176,15 @@ static bool can_read(const struct world *w)
            w->now >= b->started_at + LAST_READ && b->n_moments < MOST_MOMENTS;
 }
 
+/* A job is there until the daemon has acked it. */
+static bool has_jobs_in_intake(const struct world *w)
+{
+    for (unsigned i = 0; i < w->rabbit.n_live; i++)
+        if (w->rabbit.live[i]->session->channel != NULL && w->rabbit.live[i]->n_unacked > 0)
+            return true;
+    return w->rabbit.n_ready > 0;
+}
+
 static void read_figures(struct world *w, const enum place places[STORY_JOBS])
 {
     struct book *b = w->site->book;
@@ -184,7 +194,7 @@ static void read_figures(struct world *w, const enum place places[STORY_JOBS])
     *m = (struct moment){.at = w->now,
                          .backlog = read_backlog(q, w->now),
                          .recently = recent_truths(b),
-                         .has_unseen_jobs = w->rabbit.n_ready > 0,
+                         .has_unseen_jobs = has_jobs_in_intake(w),
                          .started_at = b->started_at,
                          .has_gain = is_last || b->n_moments % GAIN_EVERY == 0,
                          .compares_from = b->compares_from};
@@ -261,21 +271,39 @@ static bool has_change_that_ends_between(const struct book *b, mono_t from, mono
     return false;
 }
 
-/* Later jobs can make a waiting one expire, which would otherwise have run. The truth then lies between the two times. The end of a
- * change brings workers back, of which no forecast can know. Without them the jobs would have taken longer. */
+/* Of the row's jobs that waited at that moment and had come by that time. */
+static struct attempt last_attempt(const struct world *w, const struct moment *m, enum row row,
+                                   mono_t came_by)
+{
+    struct attempt last = {.began_at = m->at, .ended_at = m->at};
+    for (unsigned i = 0; i < w->n_tasks; i++) {
+        struct attempt a = next_attempt(&w->site->book->careers[i], m->at);
+        if (m->waits[i] && w->tasks[i].due_at <= came_by && is_in_row(&w->tasks[i], row) &&
+            a.ended_at > last.ended_at)
+            last = a;
+    }
+    return last;
+}
+
+static double seconds_without_later_jobs(const struct world *w, const struct moment *m,
+                                         struct attempt last)
+{
+    mono_t lost = work_of_later_jobs(w, m->at, last.began_at) /
+                  (m->n_workers > 0 ? m->n_workers : w->n_workers);
+    return seconds(mono_max(last.ended_at - m->at - lost, 0));
+}
+
+/* A job that is on its way to the daemon may count or not. Later jobs can make a waiting one expire, which would otherwise have run. The
+ * truth then lies between the two times. The end of a change brings workers back, of which no forecast can know. Without them the jobs
+ * would have taken longer. */
 bool ledger_done_in(const struct world *w, const struct moment *m, enum row row, struct range *out)
 {
     const struct book *b = w->site->book;
-    struct attempt last = {.began_at = m->at, .ended_at = m->at};
-    for (unsigned i = 0; i < w->n_tasks; i++) {
-        struct attempt a = next_attempt(&b->careers[i], m->at);
-        if (m->waits[i] && is_in_row(&w->tasks[i], row) && a.ended_at > last.ended_at)
-            last = a;
-    }
-    mono_t lost = work_of_later_jobs(w, m->at, last.began_at) /
-                  (m->n_workers > 0 ? m->n_workers : w->n_workers);
-    out->least = seconds(mono_max(last.ended_at - m->at - lost, 0));
-    out->most = b->life != 0 ? seconds(last.ended_at - m->at) : out->least;
+    struct attempt last = last_attempt(w, m, row, m->at);
+    double all_s = seconds_without_later_jobs(w, m, last);
+    out->least = fmin(
+        all_s, seconds_without_later_jobs(w, m, last_attempt(w, m, row, m->at - FORWARDED_WITHIN)));
+    out->most = b->life != 0 ? seconds(last.ended_at - m->at) : all_s;
     if (has_change_that_ends_between(b, m->at, last.ended_at))
         out->most = HUGE_VAL;
     return !has_change_between(b, m->at, last.ended_at);
