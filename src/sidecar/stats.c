@@ -36,7 +36,9 @@ struct work_stats sidecar_stats(const struct sidecar *s)
     work.n_suspects = list_length(&s->suspects) + parking.n_waiting;
     work.unconfirmed = sidecar_n_unconfirmed(s);
     work.depth_known = headroom_depth(s->headroom, &work.depth);
-    bool has_mover = s->sorting.run != NULL || s->sorting.others_phase == FORWARD_MOVING;
+    /* The latest count can have the mover's consumer after it has ended. */
+    bool has_mover = s->sorting.run != NULL || s->sorting.phase == FORWARD_FORWARDING ||
+                     s->sorting.others_phase == FORWARD_MOVING;
     work.depth.consumers -= has_mover && work.depth.consumers > s->decision.intake_workers;
     work.full = headroom_is_full(s->headroom);
     work.is_away = headroom_is_away(s->headroom);

@@ -189,6 +189,7 @@ void crew_take_status(struct crew_worker *w, const struct worker_status *status,
     w->n_jobs = w->jobs != NULL ? status->n_jobs : 0;
     if (w->jobs != NULL)
         memcpy(w->jobs, status->jobs, bytes);
+    w->is_leaving = status->serves ? status->counts.consumers == 0 : w->serves;
     w->serves = status->serves;
     w->counts = status->counts;
     w->has_status = true;
@@ -328,6 +329,7 @@ struct crew_totals crew_totals(const struct crew *c)
     struct crew_totals sum = {0};
     for (size_t i = 0; i < c->n; i++) {
         const struct crew_worker *w = c->v[i];
+        sum.has_leavers = sum.has_leavers || w->is_leaving;
         if (!w->serves)
             continue;
         uint32_t slots = clamped(maximum(maximum(w->counts.slots, w->n_running), 1));

@@ -24,6 +24,7 @@ struct crew_worker {
     struct worker_counts counts;
 
     bool has_status;
+    bool is_leaving; /* its status has no consumer, or is the first without the queue */
     mono_t status_at;
     mono_t shared_until; /* it has lately run the jobs of other queues */
     struct worker_job *jobs;
@@ -89,6 +90,7 @@ struct crew_totals {
     uint32_t hidden_slots; /* of which their workers do not tell whether they are busy */
     bool may_have_more;    /* slots, because a worker has not told its own */
     bool hides_prefetch;   /* a worker has not told it */
+    bool has_leavers;      /* RabbitMQ may still count their consumers */
 
     /* The slots that run none of the queue's jobs while their workers run those of other queues, and the part of them that is known to
      * be in one pool for all queues, as Celery's are. */

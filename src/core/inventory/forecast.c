@@ -194,7 +194,7 @@ static bool is_new(const struct inventory_kind *k)
 /* An earlier process may have split the kind, and served its short jobs first. Its waiting jobs are then unlike those that have run. */
 static bool may_be_sifted(const struct inventory_kind *k)
 {
-    return k->spread > WIDE_SPREAD && k->n_valued == 0 &&
+    return (k->spread > WIDE_SPREAD || is_new(k)) && k->n_valued == 0 &&
            k->figures.oldest_ms.is == FIGURE_AT_LEAST;
 }
 
@@ -259,6 +259,15 @@ static void allow_for_count(struct figure_range *r, const struct inventory *inv,
                  r->high + (k->most - k->waiting) * ms, FIGURE_INSIDE_WORKERS);
 }
 
+/* The shortest known job is no limit for the unseen ones if they may expire, or if kinds wait that have not run yet. */
+static bool may_be_shorter(const struct inventory *inv, const struct inventory_pile *p)
+{
+    FOR_EACH_KIND (k, inv)
+        if (k->estimate_ms < 0 && k->waiting > 0)
+            return true;
+    return p->may_expire;
+}
+
 /* Sets the piles' work, and returns that of the whole backlog. A few unseen jobs among many others are taken for mean ones. */
 static struct figure_range weigh_backlog(struct inventory *inv, struct demand total)
 {
@@ -268,6 +277,8 @@ static struct figure_range weigh_backlog(struct inventory *inv, struct demand to
         bool has_sample = i == INVENTORY_INTAKE && p->n_unseen > 0;
         struct figure_range each =
             unseen_job_ms(inv, has_sample ? inventory_sample_ms(inv) : -1, p->is_sifted);
+        if (may_be_shorter(inv, p))
+            figure_widen(&each, 0, HUGE_VAL, FIGURE_UNSEEN_JOBS);
         struct figure_range own = figure_range_at(p->demand.work_ms);
         allow_for(&own, p->n_unseen, each);
         p->figures.work_ms = figure_of(own);

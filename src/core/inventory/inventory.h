@@ -77,8 +77,8 @@ struct inventory_pile {
     struct demand demand;
     double n_unseen;  /* of its jobs; they count as mean ones */
     mono_t oldest_at; /* MONO_NEVER if it is not known */
-    bool
-        is_sifted; /* its short jobs have gone first, or some will expire, so it is unlike those that have run */
+    bool is_sifted;   /* its short jobs have gone first, so it is unlike those that have run */
+    bool may_expire;  /* its jobs */
     struct inventory_figures figures;
 };
 

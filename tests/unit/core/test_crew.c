@@ -156,6 +156,20 @@ START_TEST(a_late_copy_from_a_replica_does_not_bring_a_worker_back)
 }
 END_TEST
 
+START_TEST(a_worker_is_leaving_from_its_cancel_until_it_is_forgotten)
+{
+    begin();
+    ck_assert(hear(ENTRY("'consumers':1,'slots':1,'busy':1"), AT(0)));
+    ck_assert(!count(AT(0), 0, 0).has_leavers);
+    ck_assert(hear(ENTRY("'consumers':0,'slots':1,'busy':1"), AT(1)));
+    ck_assert(count(AT(1), 0, 0).has_leavers);
+    ck_assert(hear("{'name':'w','queues':[]}", AT(2)));
+    ck_assert(count(AT(2), 0, 0).has_leavers);
+    ck_assert(!count(AT(3), 0, 0).has_leavers);
+    end();
+}
+END_TEST
+
 START_TEST(a_job_runs_until_its_report_and_does_not_wait_meanwhile)
 {
     begin();
@@ -273,6 +287,7 @@ Suite *suite(void)
         malformed_parts_are_left_out_and_names_stay_text,
         the_crew_has_a_limit_and_silent_workers_make_room,
         a_late_copy_from_a_replica_does_not_bring_a_worker_back,
+        a_worker_is_leaving_from_its_cancel_until_it_is_forgotten,
         a_job_runs_until_its_report_and_does_not_wait_meanwhile,
         events_add_only_the_tasks_that_are_too_young_for_the_status,
         without_a_status_a_task_is_overdue_only_if_no_other_can_hide_its_end,
