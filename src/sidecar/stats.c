@@ -191,9 +191,10 @@ void sidecar_measure(const struct queue *q, struct meter_facts *out, mono_t now)
     out->is_bypassed = forward_is_bypassed(work.obstacle);
     out->fleet = crew_fleet(s->crew, q->meter.fleet);
     out->may_own_slots = !crew_is_celery(s->crew, !q->meter.may_own_slots);
-    out->is_uncounted = !sidecar_sight(q).is_counted || queue_is_unanswered(q);
-    out->is_deserted = work.obstacle == FORWARD_NO_WORKERS;
-    out->is_stranded = s->restoring.run != NULL || (out->is_deserted && work.depth.waiting > 0);
+    out->sight.is_uncounted = !sidecar_sight(q).is_counted || queue_is_unanswered(q);
+    out->sight.is_deserted = work.obstacle == FORWARD_NO_WORKERS;
+    out->sight.is_stranded =
+        s->restoring.run != NULL || (out->sight.is_deserted && work.depth.waiting > 0);
     out->n_inherited = s->decision.pass.n_inherited;
     measure_crew(s, &work, out);
     out->n_dead_slots = count_dead_slots(s, &work, now);

@@ -34,7 +34,9 @@ void doubt_weigh_missed(struct doubt_weight *w, const struct timeline *t,
 {
     double latency = (double)(mono_min(timeline_end(j, t->measured), t->ends_at) - j->arrived_at);
     w->all += latency;
-    w->missed += j->is_missed ? latency : j->is_delayed ? fmin(latency, (double)t->delay) : 0;
+    w->missed += j->is_missed ? latency
+                              : fmax(j->is_delayed ? fmin(latency, (double)t->delay) : 0,
+                                     j->is_cut_off ? t->outage_luck * latency : 0);
 }
 
 bool doubt_is_heavy(struct doubt_weight w)

@@ -3,8 +3,9 @@
  * is in doubt if another order would change one of those, or would change which jobs run at all. The first of these reasons is given:
  *
  *   expiring         A twentieth of the jobs have expired, or would in one of the orders.
- *   missed backlog   A fortieth as many jobs have waited through a start, an outage of RabbitMQ or of all workers, or a return to shadow mode.
- *                    Fewer are enough if they have a tenth of the latency, or if lost slots may explain as much (waits_lose_slots).
+ *   missed backlog   A fortieth as many jobs are missed (waits_follow), have lost their reports in an outage, or have waited through a
+ *                    return to shadow mode. Fewer are enough if they have a tenth of the latency. So are lost slots (waits_lose_slots) that may
+ *                    explain as much, and the chance by which a job of a short backlog sits through an outage.
  *   durations unseen A fifth of the jobs still wait, and none of their like has finished.
  *   rate limited     Much of the wait is that of jobs which have started with pauses between them.
  *   unseen work      A third of the latency was spent waiting for slots that ran no recorded job (slots.h). If the workers tell of

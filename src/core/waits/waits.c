@@ -44,6 +44,9 @@ struct tables {
     size_t n_running;
 };
 
+/* A new daemon counts the intake before the work queue, which is no outage. The counts of the first tick after one may still be old. */
+enum sight { SIGHT_STARTING, SIGHT_COUNTED, SIGHT_FOLLOWING, SIGHT_BLIND, SIGHT_RECOVERING };
+
 struct waits {
     const struct hb_predictor *predictor;
     struct hash_seed seed;
@@ -66,7 +69,8 @@ struct waits {
 
     mono_t kept_at; /* see waits_keep_waiting */
     uint32_t n_lost_slots;
-    bool has_counted, is_delaying;
+    bool is_delaying;
+    enum sight sight;
     uint64_t last_missed; /* the jobs up to this number arrive as missed ones */
 
     mono_t events_until;
@@ -253,7 +257,7 @@ void waits_arrived(struct waits *w, const struct waits_arrival *a, mono_t now)
         .due_in_ms = a->due_in_ms,
         .life_ms = a->life_ms,
         .is_passed = a->is_passed,
-        .is_missed = w->last <= w->last_missed,
+        .is_missed = w->last <= w->last_missed || w->sight >= SIGHT_BLIND,
         .is_delayed = w->is_delaying,
         .is_sent_by_root = a->is_sent_by_root,
         .continues_loop = a->continues_loop,
@@ -468,19 +472,37 @@ void waits_drained(struct waits *w, uint64_t n_left, mono_t now)
     }
 }
 
-void waits_lose_sight(struct waits *w)
+static void miss_upstream(struct waits *w, uint64_t n_upstream, enum sight next)
 {
-    for (uint64_t job = w->first; job <= w->last; job++)
-        job_at(w, job)->is_missed |= job_at(w, job)->state == RECORDED_OPEN;
-    w->last_missed = UINT64_MAX;
+    if (w->sight == SIGHT_STARTING || w->sight == SIGHT_RECOVERING)
+        w->last_missed = w->last + n_upstream;
+    w->sight = next;
+}
+
+static void lose_sight(struct waits *w, bool is_stranded)
+{
+    for (uint64_t job = w->first; job <= w->last; job++) {
+        struct recorded_job *j = job_at(w, job);
+        j->is_cut_off |= j->state == RECORDED_OPEN;
+        j->is_missed |= j->state == RECORDED_OPEN && is_stranded;
+    }
+    w->sight = SIGHT_BLIND;
     w->version++;
 }
 
-void waits_regain_sight(struct waits *w, uint64_t n_upstream)
+bool waits_follow(struct waits *w, struct waits_sight s)
 {
-    if (!w->has_counted || w->last_missed == UINT64_MAX)
-        w->last_missed = w->last + n_upstream;
-    w->has_counted = true;
+    if (w->sight < SIGHT_FOLLOWING && s.is_uncounted) {
+        if (s.is_missing) /* so the first count can show only new jobs */
+            miss_upstream(w, 0, SIGHT_COUNTED);
+    } else if (s.is_uncounted || s.is_stranded) {
+        lose_sight(w, s.is_stranded);
+    } else if (w->sight != SIGHT_BLIND) {
+        miss_upstream(w, s.n_upstream, SIGHT_FOLLOWING);
+    } else if (!s.is_deserted) {
+        w->sight = SIGHT_RECOVERING;
+    }
+    return w->sight != SIGHT_BLIND;
 }
 
 void waits_lose_slots(struct waits *w, uint32_t n)
@@ -528,8 +550,8 @@ void waits_staffed(struct waits *w, uint32_t slots, uint32_t idle, mono_t now)
 void waits_counted(struct waits *w, uint64_t n_upstream, mono_t now)
 {
     w->counted_until = now + WAITS_COUNTS_LAST_FOR;
-    if (!w->has_counted)
-        waits_regain_sight(w, n_upstream);
+    if (w->sight == SIGHT_STARTING)
+        miss_upstream(w, n_upstream, SIGHT_COUNTED);
     if (w->tables == NULL && (n_upstream == 0 || !make_tables(w, now)))
         return;
     struct marks *marks = &w->tables->upstream;
@@ -714,9 +736,8 @@ static void mark_earlier_order(mono_t changed_at, struct waits_record *out)
 int waits_copy_record(const struct waits *w, mono_t now, struct waits_record *out)
 {
     const struct checkpoint *from = w->older.job >= w->first ? &w->older : &w->newer;
-    *out = (struct waits_record){.n_queues = 1,
-                                 .taken_at = now,
-                                 .has_backlog = w->has_backlog || w->last_missed == UINT64_MAX};
+    *out = (struct waits_record){
+        .n_queues = 1, .taken_at = now, .has_backlog = w->has_backlog || w->sight >= SIGHT_BLIND};
     if (from->job == 0)
         return 0;
     out->staffing = w->tables->staffing;

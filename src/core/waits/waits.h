@@ -91,11 +91,20 @@ void waits_tick(struct waits *w, uint64_t backlog, uint64_t n_upstream, mono_t n
 /* A count has found the work queue empty, so all but the latest `n_left` jobs have left it, with or without a report. */
 void waits_drained(struct waits *w, uint64_t n_left, mono_t now);
 
-/* A job is *missed* if the daemon could not follow it for some time, so that its arrival or its end may be recorded too late. The first
- * call says that of the open jobs, and of all that arrive until the second. That one adds the `n_upstream` jobs that wait in RabbitMQ.
- * Those that the very first count finds there are missed too. */
-void waits_lose_sight(struct waits *w);
-void waits_regain_sight(struct waits *w, uint64_t n_upstream);
+/* What the daemon knows of the queue at a tick. */
+struct waits_sight {
+    bool is_uncounted; /* RabbitMQ does not tell the backlog */
+    bool is_missing;   /* the queue does not exist */
+    bool is_deserted;  /* by all workers */
+    bool
+        is_stranded; /* they have left jobs in the work queue, or its jobs are being moved back to the intake */
+    uint64_t n_upstream; /* jobs that the daemon has not taken */
+};
+
+/* Call it once a second, and it returns whether the daemon follows the queue. A job is *missed* if its arrival may be recorded too late.
+ * That holds for those that the first count finds in RabbitMQ, for stranded ones, and for all that reach RabbitMQ while the daemon
+ * does not follow. A job that is open in such a time is *cut off*: its report may be lost. */
+bool waits_follow(struct waits *w, struct waits_sight sight);
 
 /* So many slots spend time on work that the record lacks, such as an attempt whose worker has died. The jobs that are open, or arrive
  * before the backlog is gone, are *delayed*. */
@@ -186,9 +195,10 @@ struct recorded_job {
     bool is_scheduled : 1, is_passed : 1, is_sent_by_root : 1, continues_loop : 1;
     bool has_expired : 1;
     bool is_counted : 1; /* it is in the histograms */
-    bool is_missed : 1;  /* see waits_lose_sight */
+    bool is_missed : 1;  /* see waits_follow */
     bool is_delayed : 1; /* see waits_lose_slots */
     bool is_running : 1; /* only in a copy, where `duration_ms` then tells for how long */
+    bool is_cut_off : 1; /* see waits_follow */
 };
 
 /* A priority queue serves lower places first, and the jobs of one place in their order. It is at least 1. */

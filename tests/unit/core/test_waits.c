@@ -260,6 +260,7 @@ static const char *flags_at(mono_t now)
     for (size_t i = 0; i < r.n_jobs; i++) {
         const struct recorded_job *j = &r.jobs[i];
         flags[i] = j->is_missed    ? 'm'
+                   : j->is_cut_off ? 'c'
                    : j->is_delayed ? 'd'
                    : j->is_running ? 'r'
                    : j->is_passed  ? 'p'
@@ -274,17 +275,22 @@ START_TEST(the_jobs_of_the_first_count_and_of_an_outage_are_missed)
 {
     begin();
     waits_counted(w, 1, AT(0));
-    waits_regain_sight(w, 5);
+    ck_assert(waits_follow(w, (struct waits_sight){.is_uncounted = true}));
+    ck_assert(waits_follow(w, (struct waits_sight){.n_upstream = 5}));
     for (mono_t ms = 1; ms <= 3; ms++)
         arrive("a", AT(ms));
     waits_finished(w, 2, 1, AT(10));
     ck_assert_str_eq(flags_at(AT(10)), "m..");
-    waits_lose_sight(w);
+    ck_assert(!waits_follow(w, (struct waits_sight){.is_uncounted = true}));
     arrive("a", AT(20));
-    waits_regain_sight(w, 1);
+    ck_assert(waits_follow(w, (struct waits_sight){0}));
+    ck_assert(waits_follow(w, (struct waits_sight){.n_upstream = 1}));
     arrive("a", AT(21));
     arrive("a", AT(22));
-    ck_assert_str_eq(flags_at(AT(30)), "m.mmm.");
+    ck_assert_str_eq(flags_at(AT(30)), "m.cmm.");
+    ck_assert(!waits_follow(w, (struct waits_sight){.is_deserted = true, .is_stranded = true}));
+    ck_assert(!waits_follow(w, (struct waits_sight){.is_deserted = true}));
+    ck_assert_str_eq(flags_at(AT(40)), "m.mmmm");
     end();
 }
 END_TEST
