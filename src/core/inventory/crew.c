@@ -77,16 +77,17 @@ void crew_forget(struct crew *c, struct crew_worker *w)
         remove_at(c, at);
 }
 
+/* A worker that only its tasks show may have left, and then lingers in the crews of just the queues whose tasks it ran last. */
 uint64_t crew_fleet(const struct crew *c, uint64_t previous)
 {
-    uint64_t fleet = 0;
+    uint64_t serving = 0, others = 0;
     for (size_t i = 0; i < c->n; i++) {
         const struct crew_worker *w = c->v[i];
-        if (!w->serves && !w->has_tasks)
-            continue;
-        fleet += hash_bytes(&(struct hash_seed){w->pid, 0}, w->name, text_of(w->name).n);
+        uint64_t hash = hash_bytes(&(struct hash_seed){w->pid, 0}, w->name, text_of(w->name).n);
+        serving += w->serves ? hash : 0;
+        others += w->has_tasks ? hash : 0;
     }
-    return fleet != 0 ? fleet : previous;
+    return serving != 0 ? serving : others != 0 ? others : previous;
 }
 
 bool crew_is_celery(const struct crew *c, bool previous)

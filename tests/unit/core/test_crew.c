@@ -248,6 +248,8 @@ START_TEST(queues_are_a_fleet_if_they_have_the_same_celery_workers)
     crew_enter(other, "celery@a", 1)->has_tasks = true;
     struct crew_worker *second = crew_enter(other, "celery@a", 2);
     ck_assert_uint_eq(crew_fleet(crew, 5), crew_fleet(other, 6));
+    crew_enter(crew, "celery@gone", 1)->has_tasks = true;
+    ck_assert_uint_eq(crew_fleet(crew, 5), crew_fleet(other, 6));
     second->serves = true;
     ck_assert_uint_ne(crew_fleet(crew, 0), crew_fleet(other, 0));
     ck_assert(crew_is_celery(crew, false));
