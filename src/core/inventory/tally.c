@@ -84,11 +84,11 @@ static void limit_kind(const struct inventory *inv, struct inventory_kind *k, st
     k->least = fmax(k->least - k->n_expired, 0);
 }
 
-static enum figure_reason why_more_may_wait(struct demand total, struct tally_doubts doubts)
+static enum figure_reason why_more_may_wait(double n, struct tally_doubts doubts)
 {
-    return doubts.is_sorting                             ? FIGURE_SORTING
-           : matters(doubts.n_prefetched, total.waiting) ? FIGURE_INSIDE_WORKERS
-                                                         : FIGURE_NO_REASON;
+    return doubts.is_sorting                 ? FIGURE_SORTING
+           : matters(doubts.n_prefetched, n) ? FIGURE_INSIDE_WORKERS
+                                             : FIGURE_NO_REASON;
 }
 
 static struct arrival arrival_of_kind(const struct inventory_kind *k, struct tally_doubts doubts)
@@ -106,7 +106,7 @@ static void tally_kind(const struct inventory *inv, struct inventory_kind *k, st
     struct figure n = count_of(k->least, k->waiting, k->most,
                                matters(inventory_n_piled(inv, total), k->waiting)
                                    ? FIGURE_UNSEEN_JOBS
-                                   : why_more_may_wait(total, doubts));
+                                   : why_more_may_wait(k->waiting, doubts));
     if (n.is == FIGURE_AT_MOST && k->n_expired > 0)
         n.reason = FIGURE_EXPIRING;
     k->figures.waiting = n;
@@ -144,7 +144,7 @@ void tally_waiting(struct inventory *inv, struct demand total, struct tally_doub
     double n_twice = doubts.is_sorting ? inv->piles[INVENTORY_INTAKE].demand.waiting : 0;
     inv->figures.waiting = count_of(
         fmax(total.waiting - doubts.n_fewer - doubts.n_swapped - n_twice, 0), total.waiting, most,
-        doubts.is_uncounted ? FIGURE_UNCOUNTED : why_more_may_wait(total, doubts));
+        doubts.is_uncounted ? FIGURE_UNCOUNTED : why_more_may_wait(total.waiting, doubts));
     inv->figures.oldest_ms =
         total.waiting >= 0.5 || inv->figures.waiting.is != FIGURE_RIGHT
             ? age_of(inv, a, doubts.unwatched_until, why_others_may_be_older(inv, doubts))
