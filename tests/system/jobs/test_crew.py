@@ -158,6 +158,7 @@ def after_a_restart_the_age_and_the_finish_are_lower_bounds():
         of_jobs = dict.fromkeys(["oldest_ms", "waiting_work_ms", "done_in_ms"], ("at_least", "unseen_jobs"))
         of_jobs["failed_kinds"] = "at_least", "other_failures"
         of_silent_worker = dict.fromkeys(["running_jobs", "slots", "busy_slots"], ("at_least", "guessed_slots"))
+        of_silent_worker["waiting_jobs"] = "at_least", "inside_workers"  # it may hold more jobs of the earlier process
         wait_until(lambda: _marks(jobs(daemon)) == of_jobs | of_silent_worker, what=lambda: jobs(daemon))
         wait_until(lambda: _tell(group, "w", [{"queue": JOBS, "slots": 1, "prefetch": 1, "busy": 1}])
                    or _marks(jobs(daemon)) == of_jobs, what=lambda: jobs(daemon))
