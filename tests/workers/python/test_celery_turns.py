@@ -65,7 +65,32 @@ def longer_tasks_use_up_no_budget_of_a_middle_queue():
 def a_new_flood_does_not_stop_a_queue_that_has_long_been_busy():
     turns = Turns()
     _play(turns, {"s": 1}, 10000)
-    equal(_play(turns, {"s": 1, "L": 4}, 11), "LssLssssLss", "the turns")
+    equal(_play(turns, {"s": 1, "L": 4}, 11), "LssssLssssL", "the turns")
+
+
+def _beside_bursts(cost, n_tasks):
+    """The queue b has a backlog of tasks that take 1 s. The queue e empties after each burst. Returns the last burst's turns."""
+    turns = Turns()
+    for _ in range(5):
+        _play(turns, {"b": 1}, 30, {"b": 1000}, processes=3)
+        played = ""
+        while played.count("e") < n_tasks:
+            played += turns.choose({"b": 1, "e": cost}, {"b": 1000}, 3)
+    return played
+
+
+def a_backlog_takes_turns_with_a_similar_queue_that_keeps_emptying():
+    for cost in 0.5, 0.9, 1, 1.1, 2:
+        played = _beside_bursts(cost, 12)
+        assert "eee" not in played and played.count("b") >= 10, (cost, played)
+
+
+def a_backlog_gets_the_same_time_as_longer_tasks_that_keep_emptying():
+    equal(_beside_bursts(4, 4), "ebbbbebbbbebbbbe", "the turns")
+
+
+def much_shorter_tasks_that_keep_emptying_pass_a_backlog():
+    equal(_beside_bursts(0.25, 12), "e" * 12, "the turns")
 
 
 def a_queue_that_keeps_up_with_turns_keeps_up_beside_a_flood():

@@ -60,11 +60,9 @@ class Turns:
         """`heads` has the estimate of each queue's first task in the worker, in the order of delivery, and must not be empty.
         `backlogs` has this worker's share of the tasks that wait in RabbitMQ, where that is known."""
         self.forget_empty(heads, backlogs)
-        least = min(self._had.get(queue, 0.0) for queue in heads)
+        had = {queue: self._had.get(queue, 0.0) for queue in heads}
         for queue, cost in heads.items():
-            # Without the bound, a queue that has been busy for an hour would wait for an hour behind a new flood.
-            lead = max(MIN_BUDGET_TASKS * processes * cost, *heads.values())
-            self._had[queue] = min(self._had.get(queue, 0.0), least + lead)
+            self._had[queue] = min(had[queue], *(had[other] + _lead(cost, theirs, processes) for other, theirs in heads.items()))
             self._ceded.setdefault(queue, 0.0)
 
         best = heads[min(heads, key=lambda queue: self._had[queue] + heads[queue])]
@@ -93,6 +91,12 @@ class Turns:
         chosen = min(candidates, key=lambda queue: self._recent.index(queue) if queue in self._recent else -1)
         self._recent = [*(queue for queue in self._recent if queue in waiting and queue != chosen), chosen]
         return chosen
+
+
+def _lead(cost: float, theirs: float, processes: int) -> float:
+    """How much more time than another queue a queue is held to have had. The other's account starts at 0 whenever it has been
+    empty, so without this bound a busy queue would wait behind each of its bursts. Only much shorter tasks may pass like that."""
+    return MIN_BUDGET_TASKS * processes * cost if cost > SIMILAR * theirs else theirs
 
 
 def _budget(backlog: float, processes: int) -> float:
