@@ -7,15 +7,13 @@
 #include <stdio.h>
 #include <string.h>
 
-/* RabbitMQ refuses an expiration of more than ten years. */
-#define MAX_MS UINT64_C(315360000000)
 enum { MAX_DIGITS = 12 };
 
 static bool is_valid(struct text expiration)
 {
     uint64_t ms;
     return expiration.n <= MAX_DIGITS && num_parse_u64(expiration.p, expiration.n, &ms) == 0 &&
-           ms <= MAX_MS;
+           ms <= TTL_MAX_MS;
 }
 
 /* Reads P and W. Returns false if the job has no valid header. */
@@ -79,5 +77,5 @@ uint64_t ttl_left_ms(const struct props *props, int64_t now_ms)
     if (!props_header(props, text_of(X_HARBINGER_DEADLINE), &h) || !header_number(&h, &deadline_ms))
         return UINT64_MAX;
     double left_ms = deadline_ms - (double)now_ms;
-    return left_ms >= (double)MAX_MS ? MAX_MS : left_ms > 0 ? (uint64_t)left_ms : 0;
+    return left_ms >= (double)TTL_MAX_MS ? TTL_MAX_MS : left_ms > 0 ? (uint64_t)left_ms : 0;
 }

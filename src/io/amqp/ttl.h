@@ -17,6 +17,9 @@
 #include "base/text.h"
 #include "io/amqp/message.h"
 
+/* RabbitMQ refuses an expiration of more than ten years. */
+#define TTL_MAX_MS UINT64_C(315360000000)
+
 enum { TTL_HEADER_BYTES = 48 };
 
 /* Returns P if `expiration` is the W of the job's header, and otherwise `expiration`. Absent means none. The result points into

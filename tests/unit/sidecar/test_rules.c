@@ -59,6 +59,44 @@ START_TEST(the_remaining_life_goes_with_the_job)
 }
 END_TEST
 
+static const char *expiration_of_task(const char *own, mono_t lives_for)
+{
+    static char out[32];
+    struct header headers[] = {header_text("task", text_of("mail")),
+                               header_text("expires", text_of("2030-01-01T00:00:00Z"))};
+    struct props_edit job = {
+        .priority = -1, .expiration = text_of(own), .add = headers, .n_add = ARRAY_SIZE(headers)};
+    struct props props = forwarded(job, lives_for);
+    struct text t = props_text(&props, PROP_EXPIRATION);
+    snprintf(out, sizeof out, "%.*s", (int)t.n, t.p);
+    return out;
+}
+
+START_TEST(a_celery_worker_gets_an_expired_task_unless_the_intake_has_a_rule_for_it)
+{
+    struct crew *crew = crew_new((struct worker_queue){"jobs", "work"});
+    rules.crew = crew;
+    intake = work = (struct queue_facts){0};
+    ck_assert_str_eq(expiration_of_task("1000", MONO_S), "1000");
+
+    crew_enter(crew, "celery@host", 7)->serves = true;
+    ck_assert_str_eq(expiration_of_task("1000", 900 * MONO_MS), "1800900");
+    ck_assert_str_eq(expiration_of_task("315360000000", 315360000 * MONO_S), "315360000000");
+    ck_assert_str_eq(expiration("1000", MONO_S), "1000");
+    const struct queue_facts with_rule[] = {
+        {.has_dead_letters = true}, {.message_ttl_ms = {true, 60000}}, {.max_length = {true, 10}}};
+    for (size_t i = 0; i < ARRAY_SIZE(with_rule); i++) {
+        intake = with_rule[i];
+        ck_assert_str_eq(expiration_of_task("1000", MONO_S), "1000");
+    }
+
+    intake = (struct queue_facts){0};
+    crew_enter(crew, "pika@host", 0)->serves = true;
+    ck_assert_str_eq(expiration_of_task("1000", MONO_S), "1000");
+    crew_free(crew);
+}
+END_TEST
+
 /* The new x-harbinger-ttl of a job with this expiration and this header, which may each be NULL. */
 static const char *told_ttl(const char *own, const char *carried, mono_t lives_for)
 {
@@ -285,19 +323,21 @@ END_TEST
 
 Suite *suite(void)
 {
-    const TTest *const tests[] = {the_remaining_life_goes_with_the_job,
-                                  a_ttl_of_a_policy_that_is_no_longer_seen_shortens_no_life,
-                                  a_job_keeps_a_life_that_is_longer_than_the_ttl,
-                                  the_producers_expiration_is_told_if_it_is_replaced,
-                                  a_job_that_is_forwarded_twice_keeps_its_producers_expiration,
-                                  a_job_that_outlives_the_delivery_limit_gets_its_expiration_back,
-                                  a_job_that_comes_back_keeps_its_user_and_its_cc,
-                                  a_returning_job_has_its_producers_priority,
-                                  a_priority_is_told_even_if_the_intake_ignores_it,
-                                  a_priority_is_told_even_if_its_rank_stays,
-                                  a_tiers_priority_is_not_taken_for_the_producers,
-                                  the_intakes_delivery_count_stays_behind,
-                                  a_job_is_as_durable_as_in_the_intake,
-                                  NULL};
+    const TTest *const tests[] = {
+        the_remaining_life_goes_with_the_job,
+        a_celery_worker_gets_an_expired_task_unless_the_intake_has_a_rule_for_it,
+        a_ttl_of_a_policy_that_is_no_longer_seen_shortens_no_life,
+        a_job_keeps_a_life_that_is_longer_than_the_ttl,
+        the_producers_expiration_is_told_if_it_is_replaced,
+        a_job_that_is_forwarded_twice_keeps_its_producers_expiration,
+        a_job_that_outlives_the_delivery_limit_gets_its_expiration_back,
+        a_job_that_comes_back_keeps_its_user_and_its_cc,
+        a_returning_job_has_its_producers_priority,
+        a_priority_is_told_even_if_the_intake_ignores_it,
+        a_priority_is_told_even_if_its_rank_stays,
+        a_tiers_priority_is_not_taken_for_the_producers,
+        the_intakes_delivery_count_stays_behind,
+        a_job_is_as_durable_as_in_the_intake,
+        NULL};
     return suite_of("rules", tests);
 }
