@@ -475,6 +475,24 @@ START_TEST(the_restore_of_an_unheard_replica_is_no_worker)
 }
 END_TEST
 
+START_TEST(an_unheard_restore_that_subscribes_to_the_emptied_queue_is_no_worker)
+{
+    struct replica r = rolled_back();
+    r.facts.replicas.are_unheard = true;
+    set_consumers(&r, 0, 0);
+    pass(&r, 14);
+    r.facts.work.ready = 0;
+    count(&r);
+    set_consumers(&r, 0, 1);
+    for (int i = 0; i < 4; i++) {
+        count(&r);
+        ck_assert(!r.d.publishes);
+    }
+    pass(&r, 3); /* only a worker stays so long */
+    ck_assert(forwards_all(&r));
+}
+END_TEST
+
 START_TEST(two_restores_that_overlap_are_no_workers)
 {
     struct replica waiting = rolled_back();
@@ -1039,6 +1057,7 @@ Suite *suite(void)
         a_work_queue_that_another_intake_feeds_is_not_restored,
         an_announced_restore_is_no_worker_and_postpones_the_next_rank,
         the_restore_of_an_unheard_replica_is_no_worker,
+        an_unheard_restore_that_subscribes_to_the_emptied_queue_is_no_worker,
         two_restores_that_overlap_are_no_workers,
         a_failed_restore_is_repeated_ever_more_rarely,
         a_restore_that_moves_jobs_does_not_lengthen_the_pause,
