@@ -3,7 +3,7 @@ import itertools
 import json
 import typing
 
-from generated.figures import jobs, judge, pace, scenarios
+from generated.figures import jobs, judge, pace, said, scenarios
 from generated.figures.ledger import Attempt, Entry
 from generated.figures.record import Answer, Event, Record
 from generated.figures.said import Figure
@@ -133,6 +133,13 @@ def both_ends_of_a_range_in_gain_must_hold() -> None:
     for least, most, words in (0.5, 1.5, {"bounded"}), (0.2, 0.9, {"bounded", "wrong"}), (1.3, 2, {"bounded", "wrong"}):
         record = _gain_record(kinds=[_row("export", 19, 19) | {"luck": {"least": least, "most": most}}])
         equal({grade.word for grade in judge.grade_all(record) if grade.figure.name == "kinds.change"}, words)
+
+
+def each_answer_of_gain_covers_the_queues_that_it_names() -> None:
+    """A worker's first queue may be compared alone while the others are compared with it."""
+    answer = json.loads(_gain_record().answers[0].text)["queues"][0]
+    answers = [answer | {"queue": name, "compared_queues": count} for name, count in (("a", 1), ("b", 3), ("c", 3))]
+    equal([one.queues for one in said.of_gain(json.dumps({"queues": answers}))], [["a", "b", "c"], ["a"]])
 
 
 def a_lower_bound_of_the_expired_jobs_may_not_be_too_high() -> None:

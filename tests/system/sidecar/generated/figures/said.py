@@ -120,8 +120,8 @@ def _rows(answer: Json) -> typing.Iterator[Row]:
 def of_gain(text: str) -> typing.Iterator[Comparison]:
     """Queues that are compared together have the same table, which counts once."""
     answers = json.loads(text)["queues"]
-    are_together = answers[0]["compared_queues"] == len(answers)
-    for answer in answers[:1] if are_together else answers:
-        yield Comparison([one["queue"] for one in (answers if are_together else [answer])], answer["jobs"],
+    together = [answer for answer in answers if answer["compared_queues"] == len(answers)]
+    for answer in together[:1] + [answer for answer in answers if answer not in together]:
+        yield Comparison([one["queue"] for one in (answers if answer in together else [answer])], answer["jobs"],
                          answer["failed"], answer["expired"], answer["expired_at_least"], answer["upper_bound"],
                          (answer["age_ms"] or 0) / 1000, list(_rows(answer)) if answer["fifo"] else [], answer["verdict"])
