@@ -156,6 +156,8 @@ enum { ENOUGH_SAMPLES = 20 };
 #define ONE_SAMPLE_OFF 0.3
 /* A kind with this spread may have short and long parts. */
 #define WIDE_SPREAD 0.7
+/* If only a kind's long jobs have been seen, its mean may be this share of theirs. */
+#define OF_LONG_JOBS 0.33
 
 /* A job of an unseen kind counts as a mean one. That holds if the usual durations are alike, or if the jobs that have come just before it
  * in the same backlog have had that mean, which `sample_ms` gives unless it is negative. */
@@ -192,19 +194,21 @@ static bool is_new(const struct inventory_kind *k)
 }
 
 /* An earlier process may have split the kind, and served its short jobs first. Its waiting jobs are then unlike those that have run. */
-static bool may_be_sifted(const struct inventory_kind *k)
+static bool may_be_sifted(const struct inventory *inv, const struct inventory_kind *k)
 {
-    return (k->spread > WIDE_SPREAD || is_new(k)) && k->n_valued == 0 &&
-           k->figures.oldest_ms.is == FIGURE_AT_LEAST;
+    bool is_old_mix =
+        (k->spread > WIDE_SPREAD || is_new(k)) && k->figures.oldest_ms.is == FIGURE_AT_LEAST;
+    return k->n_valued == 0 && (is_old_mix || inv->has_learned_from_leftovers);
 }
 
+/* Of the jobs that have begun, it is the long ones that still run. */
 static struct figure_range job_ms(const struct inventory *inv, const struct inventory_kind *k)
 {
     struct figure_range r = figure_range_at(cost_of(inv, k).work_ms);
     if (k->estimate_ms < 0)
-        figure_widen(&r, k->least_ms, HUGE_VAL, FIGURE_NO_DURATIONS);
-    else if (may_be_sifted(k))
-        figure_widen(&r, r.low / 2, HUGE_VAL, FIGURE_VARYING);
+        figure_widen(&r, k->least_ms * OF_LONG_JOBS, HUGE_VAL, FIGURE_NO_DURATIONS);
+    else if (may_be_sifted(inv, k))
+        figure_widen(&r, r.low * OF_LONG_JOBS, HUGE_VAL, FIGURE_VARYING);
     else if (is_new(k))
         figure_widen(&r, r.low * (1 - ONE_SAMPLE_OFF / sqrt(k->n_samples)), HUGE_VAL,
                      FIGURE_FEW_DURATIONS);
@@ -279,6 +283,8 @@ static struct figure_range weigh_backlog(struct inventory *inv, struct demand to
             unseen_job_ms(inv, has_sample ? inventory_sample_ms(inv) : -1, p->is_sifted);
         if (may_be_shorter(inv, p))
             figure_widen(&each, 0, HUGE_VAL, FIGURE_UNSEEN_JOBS);
+        if (p->may_expire) /* no duration would tell more */
+            each.reason = FIGURE_EXPIRING;
         struct figure_range own = figure_range_at(p->demand.work_ms);
         allow_for(&own, p->n_unseen, each);
         p->figures.work_ms = figure_of(own);
@@ -473,7 +479,7 @@ void forecast_finish(struct inventory *inv, struct demand total, struct forecast
             f.shortest_ms = fmin(f.shortest_ms, cost_of(inv, k).work_ms);
             floor_ms = fmax(floor_ms, soonest_ms(&f, k));
             f.facts.will_sort =
-                f.facts.will_sort || (facts.may_sort && (is_new(k) || may_be_sifted(k)));
+                f.facts.will_sort || (facts.may_sort && (is_new(k) || may_be_sifted(inv, k)));
             f.expiring_ms += expiring_ms(&f, k);
         }
     }
@@ -482,8 +488,12 @@ void forecast_finish(struct inventory *inv, struct demand total, struct forecast
         k->figures.done_in_ms = done_in_ms(&f, k);
     }
     struct figure_range work = f.work;
-    FOR_EACH_KIND (k, inv)
+    FOR_EACH_KIND (k, inv) {
         allow_for_count(&work, inv, k);
+        if (k->most >= 0.5 && !is_served(k) && k->limit > 0) /* one that may wait takes that long */
+            figure_widen(&f.work, f.work.low, facts.all_slots * cost_of(inv, k).work_ms,
+                         FIGURE_INSIDE_WORKERS);
+    }
     figure_widen(&work, work.low, work.high + facts.n_uncounted * f.longest_ms,
                  FIGURE_INSIDE_WORKERS);
     inv->figures.work_ms = figure_of(work);

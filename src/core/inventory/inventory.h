@@ -123,8 +123,9 @@ struct inventory {
     const struct waits *waits;
     struct hash_seed seed;
     mono_t now;
-    bool knows_durations;        /* otherwise `mean_job` is a guess */
-    struct demand_cost mean_job; /* it stands for each job without an estimate */
+    bool knows_durations;            /* otherwise `mean_job` is a guess */
+    bool has_learned_from_leftovers; /* as in struct checkup; the caller sets it */
+    struct demand_cost mean_job;     /* it stands for each job without an estimate */
 
     struct inventory_kind kinds[INVENTORY_KINDS];
     size_t n_kinds;
