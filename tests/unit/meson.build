@@ -76,6 +76,7 @@ unit_tests = {
     'crew': inventory_dep,
     'gain': gain_dep,
     'gain_sidecar': gain_dep,
+    'gain_turns': gain_dep,
     'gain_workflows': gain_dep,
     'starving': pipeline_dep,
     'priority_order': gain_dep,

@@ -40,11 +40,29 @@ static void print_change(const json_t *o, const char *from, const char *to, cons
         printf(fabs(percent) < 1 ? " %5.0f %%" : " %+5.0f %%", percent + 0.0);
 }
 
+static void print_change_or_luck(const json_t *o, const char *figure, const json_t *luck)
+{
+    if (json_is_object(luck))
+        printf(" %7s", "varies");
+    else
+        print_change(o, "fifo", "harbinger", figure);
+}
+
+static void print_luck(const json_t *luck)
+{
+    if (json_is_object(luck))
+        printf("\n  changes by %+.0f to %+.0f %%",
+               round(100 * json_number_value(json_object_get(luck, "least"))) + 0.0,
+               round(100 * json_number_value(json_object_get(luck, "most"))) + 0.0);
+}
+
 static void print_row(const char *title, const json_t *o, const char *figure)
 {
     struct time_pair times = times_of(o, "fifo", "harbinger", figure);
+    const json_t *luck = strcmp(figure, "mean_ms") == 0 ? json_object_get(o, "luck") : NULL;
     printf("%-16s %16s %21s", title, times.from, times.to);
-    print_change(o, "fifo", "harbinger", figure);
+    print_change_or_luck(o, figure, luck);
+    print_luck(luck);
     puts("");
 }
 
@@ -73,15 +91,9 @@ static void print_kind(const char *name, const json_t *k)
     const json_t *luck = json_object_get(k, "luck");
     cli_print_column(name, NAME_WIDTH);
     printf(" %6.0f %8s %9s", answer_number(k, "jobs"), mean.from, mean.to);
-    if (json_is_object(luck))
-        printf(" %7s", "varies");
-    else
-        print_change(k, "fifo", "harbinger", "mean_ms");
+    print_change_or_luck(k, "mean_ms", luck);
     printf(" %8s %9s", wait.from, wait.to);
-    if (json_is_object(luck))
-        printf("\n  changes by %+.0f to %+.0f %%",
-               round(100 * json_number_value(json_object_get(luck, "least"))) + 0.0,
-               round(100 * json_number_value(json_object_get(luck, "most"))) + 0.0);
+    print_luck(luck);
 }
 
 static void print_slow_part(const json_t *slow)

@@ -220,6 +220,22 @@ static bool stay_level(const struct arrivals *a)
            are_common(find_plateaus(a, (struct plateau){30, 1}), 0.15);
 }
 
+/* Callers that have only just begun weigh little beside an earlier backlog, but the latest arrivals show them. */
+static bool have_just_levelled(const struct arrivals *a)
+{
+    enum { LATEST = 16, AT_ONE_LEVEL = 11 };
+    size_t n = a->timeline->n;
+    for (size_t i = n - LATEST; n >= LATEST + 2 && i < n; i++) {
+        size_t n_same = 0;
+        for (size_t k = n - LATEST; k < n; k++)
+            n_same += a->n_found[k] == a->n_found[i] && has_queued(a, k) &&
+                      !is_periodic(&a->timeline->jobs[k]);
+        if (n_same >= AT_ONE_LEVEL && a->n_found[i] > a->n_workers + 2)
+            return true;
+    }
+    return false;
+}
+
 static int find_waiting_callers(const struct timeline *t, unsigned n_workers, bool *out)
 {
     struct arrivals a = {t, n_workers, calloc(t->n, sizeof *a.ends),
@@ -235,7 +251,8 @@ static int find_waiting_callers(const struct timeline *t, unsigned n_workers, bo
             a.n_found[i] = i - n_ended;
             a.largest = maximum(a.largest, a.n_found[i]);
         }
-        *out = keep_the_size(&a) || follow_ends(&a) || replace_ended_jobs(&a) || stay_level(&a);
+        *out = keep_the_size(&a) || follow_ends(&a) || replace_ended_jobs(&a) || stay_level(&a) ||
+               have_just_levelled(&a);
     }
     free(a.ends);
     free(a.n_found);
@@ -281,9 +298,12 @@ int doubt_find(const struct replay_input *in, const struct gain_options *o, stru
         return ERR_NOMEM;
     /* Other jobs can come between two neighbours of one kind: those of another queue, of another value of the kind's field, or of
      * a quorum queue's other priority. A pause in which such a job has started is no sign of a limit. */
-    if (g->n_queues > 1 ||
-        (o->measured == GAIN_HARBINGER && (g->n_split > 0 || o->high_per_normal > 0)))
+    bool is_interleaved = g->n_queues > 1 || (o->measured == GAIN_HARBINGER &&
+                                              (g->n_split > 0 || o->high_per_normal > 0));
+    if (is_interleaved)
         timeline_sort_by_start(in->timeline);
     g->doubt = first_doubt(in, o, g->n_jobs, callers_wait);
+    if (is_interleaved)
+        timeline_sort_by_arrival(in->timeline);
     return 0;
 }

@@ -12,8 +12,8 @@
  *                    other queues, a tenth is enough, and so is a pause after each job.
  *   senders unseen   A fifth of the jobs are steps of workflows that the replay cannot place (workflows.h).
  *   unfinished       A fifth of the jobs are steps of workflows, and a fifth have not finished.
- *   callers wait     The backlog has kept its size while all its jobs were replaced, or has stayed level for long, or many arrivals
- *                    follow another job's end.
+ *   callers wait     The backlog has kept its size while all its jobs were replaced, or has stayed level for long or lately, or many
+ *                    arrivals follow another job's end.
  */
 #ifndef HARBINGER_CORE_GAIN_DOUBT_H
 #define HARBINGER_CORE_GAIN_DOUBT_H
@@ -38,7 +38,7 @@ void doubt_weigh_missed(struct doubt_weight *w, const struct timeline *t,
                         const struct timeline_job *j);
 bool doubt_is_heavy(struct doubt_weight w);
 
-/* Sets g->doubt from both orders of the timeline, which cannot be replayed afterwards. Returns 0 or ERR_NOMEM. */
+/* Sets g->doubt from both orders of the timeline. Returns 0 or ERR_NOMEM. */
 int doubt_find(const struct replay_input *in, const struct gain_options *o,
                struct gain *g) MUST_CHECK;
 

@@ -4,6 +4,7 @@
 #include "base/num.h"
 #include "base/rng.h"
 #include "core/broker/owner.h"
+#include "core/gain/turns.h"
 #include "core/pipeline/credit.h"
 #include "core/pipeline/scheduler.h"
 #include "core/window/sharing.h"
@@ -17,10 +18,13 @@
 /* A kind that the snapshot lacks is taught its first durations if it has at least FREQUENT_JOBS jobs. */
 enum { FREQUENT_JOBS = 20, TAUGHT_JOBS = 3 };
 
+#define DRAWN_OFF 0.3 /* in a draw, a job keeps its slot for up to this share longer or shorter */
+
 /* One for each job of the timeline. */
 struct gain_attempt {
     struct heap_node node; /* must be first */
-    mono_t free_at;
+    mono_t free_at, delivered_at;
+    double estimate_ms; /* 0 without one */
     uint64_t id, token;
     struct gain_attempt *next_held;
     size_t delivery;     /* counts the jobs that the workers have prefetched */
@@ -64,6 +68,7 @@ struct replay {
     struct gain_line lines[WAITS_MOST_QUEUES];
     size_t n_lines;
     struct rng luck;
+    struct turns turns;
     mono_t used; /* of the line that was served last, before that job */
     struct gain_attempt *attempts;
     struct gain_arrival *arrivals;
@@ -135,7 +140,7 @@ static struct gain_line *random_line(struct replay *r)
 static struct gain_line *next_line(struct replay *r)
 {
     struct gain_line *next = r->lines;
-    if (r->options->draw != 0)
+    if (r->options->draw != 0 && r->has_one_line && !r->options->may_own_slots)
         return random_line(r);
     for (struct gain_line *l = r->lines + 1; l < r->lines + r->n_lines; l++)
         if (has_turn(r, l) && (!has_turn(r, next) || l->used < next->used))
@@ -225,7 +230,7 @@ static struct gain_attempt *pull(struct replay *r, struct gain_line *l, mono_t n
     if (hb_broker_pull_unleased(scheduler_broker(l->scheduler), 0, now, &d) != HB_BROKER_OK)
         return NULL;
     struct gain_attempt *a = &r->attempts[(struct timeline_job *)d.owner - r->timeline->jobs];
-    *a = (struct gain_attempt){.id = d.id, .token = d.token};
+    *a = (struct gain_attempt){.id = d.id, .token = d.token, .estimate_ms = d.lesson.estimate_ms};
     return a;
 }
 
@@ -324,6 +329,7 @@ static bool prefetch(struct replay *r, struct gain_line *l, mono_t now)
     if (a == NULL)
         return false;
     a->delivery = r->n_prefetched++;
+    a->delivered_at = now;
     *(l->n_held++ > 0 ? &l->last_held->next_held : &l->first_held) = a;
     l->last_held = a;
     r->n_held++;
@@ -381,10 +387,41 @@ static struct gain_line *line_held_longest(struct replay *r)
     return first;
 }
 
-/* Returns false if the reserve keeps the worker idle. */
-static bool start(struct replay *r, mono_t now)
+/* A job without an estimate counts as a mean one of its queue, and so does one that no worker has yet. */
+static struct gain_line *line_of_celery(struct replay *r, unsigned workers, mono_t now)
 {
-    struct gain_line *l = r->has_one_line ? line_held_longest(r) : next_line(r);
+    struct turns_head heads[WAITS_MOST_QUEUES] = {0};
+    for (const struct gain_line *l = r->lines; l < r->lines + r->n_lines; l++) {
+        const struct gain_attempt *a = l->n_held > 0 ? l->first_held : NULL;
+        double cost_ms =
+            a != NULL && a->estimate_ms > 0 ? a->estimate_ms : mono_to_ms(mean_job_of(l));
+        if (l->n_waiting > 0)
+            heads[l - r->lines] = (struct turns_head){
+                fmax(cost_ms, 0.001), a != NULL ? mono_to_ms(now - a->delivered_at) : 0,
+                (double)(l->n_waiting - l->n_held)};
+    }
+    return &r->lines[turns_choose(&r->turns, heads, r->n_lines, workers)];
+}
+
+static struct gain_line *line_to_start(struct replay *r, unsigned workers, mono_t now)
+{
+    if (r->has_one_line)
+        return line_held_longest(r);
+    return r->options->is_sidecar && r->n_lines > 1 ? line_of_celery(r, workers, now)
+                                                    : next_line(r);
+}
+
+/* How long the job keeps its slot. */
+static mono_t slot_time_of(struct replay *r, const struct timeline_job *j)
+{
+    double off = r->options->draw != 0 ? DRAWN_OFF * (2 * rng_unit(&r->luck) - 1) : 0;
+    return j->duration + (mono_t)(off * (double)j->duration) + r->pool->gap;
+}
+
+/* Returns false if the reserve keeps the worker idle. */
+static bool start(struct replay *r, unsigned workers, mono_t now)
+{
+    struct gain_line *l = line_to_start(r, workers, now);
     if (l == NULL)
         return false;
     struct gain_attempt *a = l->n_held > 0 ? take_held(r, l) : deliver(r, l, now);
@@ -396,7 +433,7 @@ static bool start(struct replay *r, mono_t now)
     if (!r->has_one_line)
         use_turn(r, l, takes_turns(r) ? 1 : j->duration + surcharge(r, l));
     take_from(r, l, j->duration);
-    a->free_at = now + j->duration + r->pool->gap;
+    a->free_at = now + slot_time_of(r, j);
     heap_add(&r->busy, &a->node, is_free_before);
     r->n_busy++;
     l->n_running++;
@@ -434,7 +471,7 @@ static int step(struct replay *r, mono_t *now)
     if (result == 0 && r->has_one_line)
         fill_prefetch(r, workers, *now);
     while (result == 0 && r->owed <= 0 && r->n_busy < workers && r->n_started < r->n_arrived) {
-        if (start(r, *now))
+        if (start(r, workers, *now))
             continue;
         if (broker_reserve(scheduler_broker(first), *now).kept == 0)
             return ERR_NOMEM;
@@ -463,6 +500,12 @@ static struct hb_broker_options broker_options_of(const struct replay *r,
     return b;
 }
 
+/* The levels depend on the mix of the latest jobs, which may be another one next time. So every fourth draw is taught only the durations. */
+static bool forgets_mix(const struct gain_options *o)
+{
+    return o->is_sidecar && o->draw % 4 == 3;
+}
+
 static int make_line(struct replay *r, struct gain_line *l, const struct buf *snapshot)
 {
     const struct gain_options *o = r->options;
@@ -472,8 +515,9 @@ static int make_line(struct replay *r, struct gain_line *l, const struct buf *sn
         &(struct pipeline_options){.rules = r->rules, .predictor = o->predictor}, &err);
     if (l->pipeline == NULL)
         return err.code;
-    if (snapshot->n > 0 && snapshot_decode(pipeline_predictor(l->pipeline), "", next_arrival(r),
-                                           snapshot->p, snapshot->n, &loaded, &err) == ERR_NOMEM)
+    if (snapshot->n > 0 && !forgets_mix(o) &&
+        snapshot_decode(pipeline_predictor(l->pipeline), "", next_arrival(r), snapshot->p,
+                        snapshot->n, &loaded, &err) == ERR_NOMEM)
         return ERR_NOMEM;
     if (pipeline_allow_tiers(l->pipeline, o->has_tiers) < 0)
         return ERR_NOMEM;
@@ -549,8 +593,9 @@ static int teach_frequent_kinds(struct replay *r)
         if (j->kind != KINDS_NONE && j->started_at[t->measured] != MONO_NEVER)
             kinds[j->kind].n_jobs++;
     for (const struct timeline_job *j = t->jobs; j < t->jobs + t->n; j++)
-        if (j->kind != KINDS_NONE && kinds[j->kind].n_jobs >= FREQUENT_JOBS &&
-            kinds[j->kind].n_taught++ < TAUGHT_JOBS)
+        if (j->kind != KINDS_NONE &&
+            (forgets_mix(r->options) ||
+             (kinds[j->kind].n_jobs >= FREQUENT_JOBS && kinds[j->kind].n_taught++ < TAUGHT_JOBS)))
             teach(r, j);
     free(kinds);
     return 0;

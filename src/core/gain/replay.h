@@ -5,9 +5,11 @@
  * snapshot gains less.
  *
  * The queues of a record share the workers, but each has its own predictor. RabbitMQ lets them take turns, so they do in FIFO.
- * The proxy and Celery's module give them equal shares of worker time, unless one claims turns (core/window/sharing.h). Where the
- * queues take turns at Celery's common prefetch, chance decides whose long jobs go first, so gain.c makes up to 16 more replays with
- * random turns. Other workers are taken to have a prefetch for each queue, which is the default of every library.
+ * The proxy gives them equal shares of worker time, unless one claims turns (core/window/sharing.h), and Celery's package has a like rule
+ * (turns.h). Other workers are taken to have a prefetch for each queue, which is the default of every library.
+ *
+ * In a short record, or near full load, a moment's delay can change whom a job passes. So gain.c makes up to 16 more replays, the *draws*,
+ * in which the slots become free a little earlier or later. Queues that share Celery's common prefetch also take random turns there.
  *
  * The sidecar's workers take jobs before they can start them. The replay keeps those in one line, in the order of their delivery, or in
  * one for each queue if the workers share their time. Their number is each worker's prefetch minus its slots, by the present statuses,

@@ -148,7 +148,7 @@ static json_t *queue_json(const struct daemon *d, struct member *m, mono_t max_a
     bool has_compared = o->has_ended && o->result == 0 && !forward_is_bypassed(work.obstacle);
     bool has_figures = has_compared && meter_gain(meter) != NULL;
     return json_pack("{s:o, s:o, s:s, s:b, s:o, s:I, s:I, s:o, s:I, s:s, s:o, s:o, s:o, s:o, s:f, "
-                     "s:o, s:I, s:o, s:o, s:f, s:I, s:I, s:I, s:b, s:b}",
+                     "s:o, s:I, s:o, s:o, s:f, s:I, s:I, s:I, s:b, s:b, s:o}",
                      "vhost", text_json(m->conf.vhost), "queue", text_json(m->conf.intake.queue),
                      "mode", stats_mode_name(m->conf.mode), "pending", is_pending, "age_ms",
                      ms_json(o->has_ended ? mono_to_ms(clock_now() - o->taken_at) : -1), "jobs",
@@ -166,7 +166,8 @@ static json_t *queue_json(const struct daemon *d, struct member *m, mono_t max_a
                      round(g->held_per_slot * 100) / 100, "failed", (json_int_t)g->n_failed,
                      "expired", (json_int_t)g->n_expired, "unreported", (json_int_t)g->n_lost,
                      "upper_bound", has_figures && g->is_upper_bound, "expired_at_least",
-                     g->may_have_more_expired);
+                     g->may_have_more_expired, "luck",
+                     has_figures ? luck_json(g->luck) : json_null());
 }
 
 struct replays *gain_replays(struct daemon *d)

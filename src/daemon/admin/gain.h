@@ -9,8 +9,8 @@
  *   fifo, harbinger      mean_ms, median_ms and p99_ms of the latency, and longest_wait_ms; or null
  *   kinds                up to 100, each with key, name, queue, jobs, field, fifo, harbinger and slow. The last is null unless the kind
  *                        is split, and has above_ms, jobs, fifo and harbinger for its jobs that take longer than that.
- *                        Both also have `luck`. It is null unless chance decides the change of the mean latency, which then lies
- *                        between its members `least` and `most`. They are shares.
+ *                        Both also have `luck`.
+ *   luck                 null unless chance decides the change of the mean latency, which then lies between the shares `least` and `most`
  *   workflows            null, or count, fifo and harbinger; the last two have mean_ms, median_ms and p99_ms
  *   jobs, unfinished, span_ms, workers, compared_queues
  *                        what the comparison covers

@@ -240,6 +240,8 @@ def gain_prints_a_range_where_chance_decides_a_kinds_change() -> None:
     equal(lines, ["export 30 2.0 s 3.0 s varies 4.0 s 8.0 s", "changes by -12 to +51 %", "in the queue a",
                   "those above 1.5 s 30 2.0 s 3.0 s varies 4.0 s 8.0 s", "changes by +0 to +80 %",
                   "mail 30 2.0 s 3.0 s +50 % 4.0 s 8.0 s", "in the queue b"])
+    said = _printed("gain", {"queues": [row({"least": 0.3, "most": 0.7}, vhost="/", queue="a", mode="shadow", kinds=[])]})
+    assert "mean latency 2.0 s 3.0 s varies changes by +30 to +70 % median" in " ".join(said.split()), said
 
 
 def a_key_without_samples_shows_its_wait_but_no_duration():

@@ -42,9 +42,10 @@ static struct world {
     size_t n_jobs, n_done;
     unsigned prefetch, n_compared; /* gain sees only the first queues */
     unsigned
-        n_callers;     /* each waits for its job's end before it sends another; 0 if nobody waits */
-    unsigned rest_ms;  /* a worker pauses for about so long after each job */
-    unsigned delay_ms; /* a report comes up to so much later */
+        n_callers; /* each waits for its job's end before it sends another; 0 if nobody waits */
+    unsigned first_call; /* earlier jobs are not theirs */
+    unsigned rest_ms;    /* a worker pauses for about so long after each job */
+    unsigned delay_ms;   /* a report comes up to so much later */
     bool tells_slots;
     const char *watched; /* a key */
     struct gain_options options;
@@ -256,7 +257,8 @@ static struct said play(enum gain_order order)
     }
     for (unsigned ms = 0, next = 0; world.n_done < world.n_jobs; ms++, world.now += TICK) {
         while (next < world.n_jobs && world.jobs[next].at_ms <= ms &&
-               (world.n_callers == 0 || next < world.n_done + world.n_callers))
+               (world.n_callers == 0 || next < world.first_call ||
+                next < world.n_done + world.n_callers))
             publish(&world.jobs[next++]);
         waits_staffed(world.queues->waits, world.tells_slots ? N_WORKERS : 0, 0, world.now);
         deliver();
@@ -342,7 +344,8 @@ START_TEST(the_forecast_tells_what_random_turns_can_cost)
         most = fmax(most, change(fifo.watched_ms, ordered.watched_ms));
     }
     ck_assert_double_gt(most, change(fifo.watched_ms, fifo.watched_ms) + 30);
-    ck_assert_double_eq_tol(100 * fifo.watched_luck.most, most, 10);
+    ck_assert_double_ge(100 * fifo.watched_luck.most, most);
+    ck_assert_double_lt(100 * fifo.watched_luck.most, most + 20);
     ck_assert(gain_is_luck(fifo.watched_luck));
     ck_assert_ptr_nonnull(strstr(fifo.notes, "changes are ranges"));
     ck_assert_msg(strstr(fifo.verdict, "the most, with up to") != NULL, "%s", fifo.verdict);
@@ -550,6 +553,39 @@ START_TEST(a_calm_time_does_not_hide_callers_that_wait)
 }
 END_TEST
 
+START_TEST(an_earlier_overload_does_not_hide_callers_that_have_just_begun)
+{
+    struct rng rng = {1};
+    begin();
+    world.n_callers = 15;
+    world.first_call = 300;
+    for (unsigned i = 0; i < 318; i++)
+        plan(&rng, 55 * minimum(i, 300), i % 5 == 2 ? "long" : "short", i % 5 == 2 ? 1000 : 100);
+    for (unsigned order = 0; order < GAIN_ORDERS; order++) {
+        struct said s = play(order);
+        ck_assert_msg(strstr(s.verdict, "callers wait") != NULL, "%s", s.verdict);
+    }
+    end();
+}
+END_TEST
+
+START_TEST(a_forecast_that_rests_on_two_jobs_is_a_range)
+{
+    struct rng rng = {1};
+    begin();
+    world.watched = "-\037rare";
+    for (unsigned i = 0; i < 200; i++)
+        plan(&rng, i, i % 100 == 90 ? "rare" : "long", i % 100 == 90 ? 10 : 500);
+    struct said fifo = play(GAIN_FIFO), ordered = play(GAIN_HARBINGER);
+    double truth = change(fifo.watched_ms, ordered.watched_ms);
+    ck_assert_double_gt(100 * fifo.watched_luck.most, truth + 30);
+    ck_assert_double_le(100 * fifo.watched_luck.least, truth);
+    ck_assert_double_gt(fifo.watched_luck.least, -1);
+    ck_assert(!gain_is_luck(ordered.watched_luck));
+    end();
+}
+END_TEST
+
 START_TEST(a_stream_that_passes_a_burst_is_not_taken_for_waiting_callers)
 {
     struct rng rng = {1};
@@ -750,6 +786,8 @@ Suite *suite(void)
         a_prefetch_is_named_if_it_has_kept_the_order_of_arrival,
         no_cut_is_claimed_for_callers_that_wait_for_their_results,
         a_calm_time_does_not_hide_callers_that_wait,
+        an_earlier_overload_does_not_hide_callers_that_have_just_begun,
+        a_forecast_that_rests_on_two_jobs_is_a_range,
         a_stream_that_passes_a_burst_is_not_taken_for_waiting_callers,
         a_rare_kind_that_passes_a_flood_has_its_own_figures,
         a_pause_after_each_job_moves_with_the_job,

@@ -15,7 +15,8 @@ A task that waits in the worker is unacknowledged, so RabbitMQ's consumer timeou
 It is overdue when it has waited as long as Celery's own prefetch could have kept it there, or for 5 s if that is longer. With
 Celery's defaults that is the time of three of the longest tasks. So a flood does not bring it closer to the consumer timeout.
 
-The rule is pure: it has no clock, socket or file. Times are estimates in seconds.
+The rule is pure: it has no clock, socket or file. Times are estimates in seconds. `harbinger gain` replays it with a copy,
+src/core/gain/turns.c, so change both together.
 """
 import re
 from typing import Any, Collection, Mapping, Optional

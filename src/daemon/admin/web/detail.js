@@ -2,7 +2,7 @@
 import { showCharts } from "./charts.js";
 import { byId, element, fill, kindName, name, prose, shownKind, visible } from "./dom.js";
 import { showFairness } from "./fairness.js";
-import { ago, below, change, changeOf, count, counted, duration, durationBeside, NONE, percent, rate } from "./format.js";
+import { ago, below, changeOf, changeOrRange, count, counted, duration, durationBeside, NONE, percent, rate } from "./format.js";
 import { jobTiles, showJobs } from "./jobs.js";
 import { alarming, meanChange, statePill } from "./summary.js";
 import { numbers, Table } from "./table.js";
@@ -29,7 +29,8 @@ const gainColumns = [
   { title: "", show: row => row.title, style: "wrap" },
   { title: "FIFO", show: ({ of, figure }) => compared(of.fifo, of.harbinger, figure), style: "number" },
   { title: "Harbinger", show: ({ of, figure }) => compared(of.harbinger, of.fifo, figure), style: "number" },
-  { title: "Change", show: ({ of, figure }) => change(changeOf(of, figure)), style: "number" },
+  { title: "Change", show: ({ of, figure }) => changeOrRange(changeOf(of, figure), figure === "mean_ms" ? of.luck : null),
+    style: "number" },
 ];
 
 /** @param {KindRow} row */
@@ -61,7 +62,7 @@ const kindColumns = [
     help: "Durations are counted in wide bins, so only a bound is known" },
   numbers("Wait", row => row.wait_median_ms, duration, { help: "Median wait for a worker, to within 13 %" }),
   numbers("p99 wait", row => row.wait_p99_ms, duration, { minor: true }),
-  { title: "vs FIFO", sortBy: row => row.change, show: changeOfKind, style: "number minor",
+  { title: "vs FIFO", sortBy: row => row.change, show: row => changeOrRange(row.change, row.luck), style: "number minor",
     help: "How Harbinger changes the mean latency; negative is faster" },
 ];
 
@@ -120,11 +121,6 @@ function showTiles(queue, detail) {
   ];
   fill(byId("tiles"), ...tiles.map(([title, value, doubt]) => element("div", "", element("dt", "", title), element("dd", "", value),
     doubt ? element("dd", "note", ...prose(doubt.why)) : "")));
-}
-
-/** @param {KindRow} row */
-function changeOfKind({ change: share, luck }) {
-  return luck && share !== null ? element("span", "", change(luck.least), " to ", change(luck.most)) : change(share);
 }
 
 /** @param {Summary} summary */

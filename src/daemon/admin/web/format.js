@@ -115,3 +115,11 @@ export function change(share) {
   const sign = points < 0 ? "−" : points > 0 ? "+" : "";
   return element("span", points <= -5 ? "good" : points >= 5 ? "warn" : "", `${sign}${count(Math.abs(points))} %`);
 }
+
+/**
+ * @param {number | null} share
+ * @param {Luck | null | undefined} luck
+ */
+export function changeOrRange(share, luck) {
+  return luck && share !== null ? element("span", "", change(luck.least), " to ", change(luck.most)) : change(share);
+}

@@ -1,7 +1,7 @@
 // The upper part of the page: the daemon, the warnings and the table of queues.
 import { queryOf } from "./api.js";
 import { byId, element, fill, name, prose, visible } from "./dom.js";
-import { ago, change, changeOf, count, counted, duration, rate, uptime } from "./format.js";
+import { ago, changeOf, changeOrRange, count, counted, duration, rate, uptime } from "./format.js";
 import { inexactNumbers, numbers, Table } from "./table.js";
 
 /** @typedef {Queue & {rate: number | null, endRate: number | null, gain: Gain | undefined, isChosen: boolean}} QueueRow */
@@ -17,7 +17,8 @@ export function statePill({ state, tone }) {
 /** @param {Gain | undefined} gain */
 export function meanChange(gain) {
   const share = changeOf(gain);
-  return element("span", "", gain?.upper_bound && share !== null ? element("small", "muted", "at best ") : "", change(share));
+  return element("span", "", gain?.upper_bound && share !== null ? element("small", "muted", "at best ") : "",
+    changeOrRange(share, gain?.luck));
 }
 
 /** @param {QueueRow} row */

@@ -119,7 +119,7 @@ interface Gain extends QueueName, Comparison {
   measured: "fifo" | "harbinger";
   /** The real gain may be smaller. */
   upper_bound: boolean;
-  kinds: (Comparison & { key: string; queue: string; luck: Luck | null })[];
+  kinds: (Comparison & { key: string; queue: string })[];
   workflows: Comparison | null;
   verdict: string;
   notes: string;
@@ -127,7 +127,7 @@ interface Gain extends QueueName, Comparison {
 
 /** The range of a change that chance decides. */
 interface Luck { least: number; most: number }
-interface Comparison { fifo: Figures | null; harbinger: Figures | null }
+interface Comparison { fifo: Figures | null; harbinger: Figures | null; luck?: Luck | null }
 interface Figures { mean_ms: number; median_ms: number; p99_ms: number; longest_wait_ms: number }
 
 /** GET /keys */

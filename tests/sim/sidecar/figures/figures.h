@@ -58,6 +58,7 @@ struct backlog_claims {
 struct gain_claims {
     bool is_forecast;
     struct claim change[N_ROWS]; /* of the mean latency, in percent */
+    struct claim most[N_ROWS];   /* the other end, if that is a range; otherwise CLAIM_EXACT */
     struct claim expired;
     struct text lessons; /* of a forecast: what the daemon knows, as a snapshot */
 };

@@ -75,10 +75,16 @@ struct backlog_claims read_backlog(const struct queue *q, mono_t now)
 
 /* ---- the gain ---- */
 
-static struct claim change_of(const struct gain *g, const struct gain_figures by[GAIN_ORDERS])
+/* A range is two bounds. */
+static void read_change(const struct gain *g, const struct gain_figures by[GAIN_ORDERS],
+                        struct gain_luck luck, enum row row, struct gain_claims *c)
 {
-    double change = 100 * (by[GAIN_HARBINGER].mean_ms / by[GAIN_FIFO].mean_ms - 1);
-    return (struct claim){g->is_upper_bound && change < 0 ? CLAIM_AT_LEAST : CLAIM_EXACT, change};
+    bool is_range = gain_is_luck(luck);
+    double change = 100 * (is_range ? luck.least : gain_change(by));
+    bool is_bound = is_range || (g->is_upper_bound && change < 0);
+    c->change[row] = (struct claim){is_bound ? CLAIM_AT_LEAST : CLAIM_EXACT, change};
+    c->most[row] = (struct claim){is_range && !g->is_upper_bound ? CLAIM_AT_MOST : CLAIM_EXACT,
+                                  100 * luck.most};
 }
 
 /* This stands for queue/gain/replays.c, which needs a thread. */
@@ -109,12 +115,14 @@ struct gain_claims read_gain(struct world *w, struct queue *q)
         c.expired.is = CLAIM_AT_LEAST;
     if (g == NULL)
         return c;
-    c.change[ROW_ALL] = change_of(g, g->by);
+    read_change(g, g->by, g->luck, ROW_ALL, &c);
     for (const struct gain_kind *k = g->kinds; k < g->kinds + g->n_kinds; k++) {
         enum row row = row_named((struct hb_key){k->key.raw, k->key.n});
-        c.change[row] = change_of(g, k->by);
-        if (row == ROW_SPLIT)
-            c.change[ROW_SLOW] = change_of(g, k->slow.n_jobs > 0 ? k->slow.by : k->by);
+        read_change(g, k->by, k->luck, row, &c);
+        if (row == ROW_SPLIT && k->slow.n_jobs > 0)
+            read_change(g, k->slow.by, k->slow.luck, ROW_SLOW, &c);
+        else if (row == ROW_SPLIT)
+            read_change(g, k->by, k->luck, ROW_SLOW, &c);
     }
     return c;
 }

@@ -235,11 +235,16 @@ static void judge_gain(struct world *w, struct runs runs, const struct moment *m
     enum subject subject = m->gain.is_forecast ? OF_FORECAST : OF_GAIN;
     bool may_be_absent = !must_have_gain(w, m);
     struct range truth;
-    for (enum row row = ROW_ALL; row < N_ROWS; row++)
-        if (true_change(w, runs, m, row, &truth))
-            judge(w, m,
-                  (struct question){subject, row, m->gain.change[row], truth, 1, GAIN_POINTS,
-                                    may_be_absent});
+    for (enum row row = ROW_ALL; row < N_ROWS; row++) {
+        if (!true_change(w, runs, m, row, &truth))
+            continue;
+        struct question q = {subject, row,         m->gain.change[row], truth,
+                             1,       GAIN_POINTS, may_be_absent};
+        judge(w, m, q);
+        q.claim = m->gain.most[row];
+        if (q.claim.is == CLAIM_AT_MOST)
+            judge(w, m, q);
+    }
     truth =
         (struct range){latencies_in(w, w, m, ROW_ALL, SINCE_CAME).n_expired,
                        latencies_in(w, w, m, ROW_ALL, SINCE_ENDED).n_expired + count_dying(w, m)};
