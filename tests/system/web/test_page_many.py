@@ -41,12 +41,13 @@ def _choose(page: Page, name: str) -> None:
     page.wait_text("#queue-name", name)
 
 
-def _changes_of_ping(site: Site) -> dict[str, float]:
-    """In per cent, for each queue. The daemon rests between two replays, so a later answer may cover more jobs."""
+def _changes_of_ping(site: Site) -> dict[str, list[float]]:
+    """In per cent, for each queue; a range has two ends. The daemon rests between replays, so a later one may have more jobs."""
     def latest() -> Any:
         answers = json.loads(site.daemon.http("/gain?max_age_ms=0")[1])["queues"]
         return all(not one["pending"] and one["unfinished"] == 0 for one in answers) and answers
-    return {one["queue"]: 100 * (kind["harbinger"]["mean_ms"] / kind["fifo"]["mean_ms"] - 1)
+    return {one["queue"]: [100 * kind["luck"][end] for end in ("least", "most")] if kind["luck"]
+            else [100 * (kind["harbinger"]["mean_ms"] / kind["fifo"]["mean_ms"] - 1)]
             for one in wait_until(latest, what="the replays") for kind in one["kinds"]
             if (kind["queue"], kind["name"]) == (one["queue"], "-/ping")}
 
@@ -61,14 +62,15 @@ def each_queue_has_its_own_gain_of_a_common_kind() -> None:
             job = worker.take()
             time.sleep(float(job[2]))
             worker.finish(job)
-        changes = _changes_of_ping(site)
-        return len(changes) == 3 and max(changes.values()) - min(changes.values()) > 10
+        changes = [ends[0] for ends in _changes_of_ping(site).values()]
+        return len(changes) == 3 and max(changes) - min(changes) > 10
 
     def shows_own_gain() -> bool:
         page.run("later += 11000")
         page.refresh()
         shown, = page.wait_row("#kinds", "ping", "vs FIFO")
-        return abs(int(shown.rstrip(" %").replace("−", "-")) - _changes_of_ping(site)[name]) <= 0.5
+        ends, wanted = [int(end.rstrip(" %").replace("−", "-")) for end in shown.split(" to ")], _changes_of_ping(site)[name]
+        return len(ends) == len(wanted) and all(abs(end - other) <= 0.5 for end, other in zip(ends, wanted))
 
     with Site() as site:
         worker = _start_three(site)
