@@ -1589,6 +1589,19 @@ def after_slow_failures_a_requeued_job_goes_aside_unseen_and_runs_at_its_turn(s)
 
 
 @_packaged
+def a_rejection_that_was_set_aside_reaches_rabbitmq_as_one(s):
+    """RabbitMQ 4.3 counts only a basic.reject towards the delivery limit."""
+    s.declare_all()
+    worker = s.start(qos=1)
+    _forward_ordered(s, "update", 1)
+    for delivery in 1, 2:  # the second goes aside, until a count shows that no job waits
+        worker.job("update", delivery)
+        worker.do("reject", "update", "requeue")
+    worker.job("update", 3)
+    equal((len(s.wire.frames("Basic.Reject")), len(s.wire.frames("Basic.Nack"))), (2, 0), "the rejections and the nacks")
+
+
+@_packaged
 def a_requeued_job_returns_at_once_if_it_has_had_its_turn_or_overtaken_nothing(s):
     s.declare_all()
     worker = s.start(qos=1)

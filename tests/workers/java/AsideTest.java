@@ -37,14 +37,14 @@ public class AsideTest {
     private void check(String where, List<String> words, String result) {
         long now = TimeUnit.MILLISECONDS.toNanos(Long.parseLong(words.get(0)));
         String event = words.get(1);
-        if (!event.equals("deliver") && !event.equals("requeue")) {
+        if (!List.of("deliver", "requeue", "reject").contains(event)) {
             assertEquals(where, result, play(event, words.get(words.size() - 1), now));
             return;
         }
         String[] tags = words.get(2).split("\\.\\.");
         for (long tag = Long.parseLong(tags[0]); tag <= Long.parseLong(tags[tags.length - 1]); tag++) {
-            assertEquals(where, result,
-                event.equals("deliver") ? deliver(tag, words.subList(3, words.size()), now) : requeue(tag, now));
+            assertEquals(where, result, event.equals("deliver") ? deliver(tag, words.subList(3, words.size()), now)
+                : requeue(tag, now, event.equals("reject")));
         }
     }
 
@@ -59,17 +59,19 @@ public class AsideTest {
         return job != null && aside.addUnseen(job) ? "aside" : "shown";
     }
 
-    private String requeue(long tag, long now) {
+    private String requeue(long tag, long now, boolean rejection) {
         Aside.Candidate job = candidates.get(tag);
         if (job == null || !aside.admits(job)) {
             return "passed";
         }
-        aside.addFailed(job, now);
+        aside.addFailed(job, now, rejection);
         return "aside";
     }
 
     private String play(String event, String argument, long now) {
         switch (event) {
+            case "rejections":
+                return print(aside.takeRejections());
             case "due":
                 return print(aside.takeDue(now));
             case "cancel":

@@ -17,7 +17,9 @@ function newPlayer() {
       candidates.set(tag, job);
       return job && aside.addUnseen(job, now) ? 'aside' : 'shown';
     },
-    requeue: (now, tag) => (candidates.get(tag) && aside.addFailed(candidates.get(tag), now) ? 'aside' : 'passed'),
+    requeue: (now, tag) => (candidates.get(tag) && aside.addFailed(candidates.get(tag), now, false) ? 'aside' : 'passed'),
+    reject: (now, tag) => (candidates.get(tag) && aside.addFailed(candidates.get(tag), now, true) ? 'aside' : 'passed'),
+    rejections: () => aside.takeRejections().join(' ') || 'none',
     due: (now) => aside.takeDue(now).join(' ') || 'none',
     cancel: () => aside.takeAll().join(' ') || 'none',
     ask: (now) => (aside.beginCount(now) ? 'yes' : 'no'),

@@ -20,12 +20,18 @@ class Player:
         self.candidates[tag] = job
         return "aside" if job and self.aside.add_unseen(job, now) else "shown"
 
-    def requeue(self, now, tag):
+    def requeue(self, now, tag, is_rejection=False):
         job = self.candidates[tag]
         if not (job and self.aside.admits(job)):
             return "passed"
-        self.aside.add_failed(job, now)
+        self.aside.add_failed(job, now, is_rejection)
         return "aside"
+
+    def reject(self, now, tag):
+        return self.requeue(now, tag, is_rejection=True)
+
+    def rejections(self, _now):
+        return " ".join(map(str, self.aside.take_rejections())) or "none"
 
     def due(self, now):
         return " ".join(map(str, self.aside.take_due(now))) or "none"

@@ -375,7 +375,7 @@ def jobs_that_are_set_aside_are_bounded_and_no_ack_reaches_them():
     equal([settle(1000, True), settle(1001, False)], [[(1000, False)], [(1001, False)]])
     equal(ledger.settle(1, False, True, 0).frames, [(UNKNOWN_TAG, False)])
     ledger.close(window)
-    equal(list(ledger.refusals), [(tag, True) for tag in range(1, MAX_JOBS + 1)])
+    equal(list(ledger.refusals), [(tag, True, False) for tag in range(1, MAX_JOBS + 1)])
 
 
 def a_job_that_goes_aside_unseen_takes_no_place_and_no_ack_reaches_it():
@@ -388,7 +388,7 @@ def a_job_that_goes_aside_unseen_takes_no_place_and_no_ack_reaches_it():
     equal(ledger.take(window, 10), (3, "import"))
     equal([ledger.settle(tag, True, True, 11).frames for tag in (2, 3)], [[(UNKNOWN_TAG, True)], [(3, False)]])
     ledger.return_due(window, 40)
-    equal(list(ledger.refusals), [(1, True), (2, True)])
+    equal(list(ledger.refusals), [(1, True, False), (2, True, False)])
 
 
 def a_queues_slots_keep_to_its_prefetch_and_outlast_a_cancel():

@@ -26,6 +26,8 @@ const ID = /^([0-9a-f]{1,16})-([0-9a-f]{1,15})-([0-9a-f]{1,2})-/;
 class Aside {
   /** @type {Map<Candidate, number>} */
   #deadlines = new Map();
+  /** @type {WeakSet<Candidate>} those that the application has requeued with basic.reject */
+  #rejected = new WeakSet();
   #lastLevel = DEFAULT_LAST_LEVEL;
   /** @type {Place[]} up to this sequence, no job waits at this priority or above */
   #turns = [];
@@ -81,10 +83,12 @@ class Aside {
   /**
    * @param {Candidate} job the application requeues it
    * @param {number} now
+   * @param {boolean} isRejection
    * @returns {boolean} whether it goes aside
    */
-  addFailed(job, now) {
+  addFailed(job, now, isRejection) {
     if (!this.#add(job, now)) return false;
+    if (isRejection) this.#rejected.add(job);
     const backoff = BACKOFF_PER_FAILED_MS * (now - job.arrivedAt);
     this.#backoffEnd = Math.min(Math.max(this.#backoffEnd, now - LONGEST_HOLD_MS) + backoff, now + LONGEST_HOLD_MS);
     return true;
@@ -110,15 +114,25 @@ class Aside {
     this.#nextCountAt = now + Math.min(COUNT_PAUSE_PER_JOB_MS * nWaiting, LONGEST_COUNT_PAUSE_MS);
   }
 
-  /** @param {number} now like takeAll(), it returns the delivery tags to requeue */
+  /** Returns the delivery tags to requeue with basic.reject. Call it before takeDue(). */
+  takeRejections() {
+    return this.#take((job) => this.#rejected.has(job) && this.#hasHadTurn(job.place));
+  }
+
+  /** @param {number} now like takeAll(), it returns the delivery tags to requeue with basic.nack */
   takeDue(now) {
-    const due = [...this.#deadlines].filter(([{ place }, deadline]) => now >= deadline || this.#hasHadTurn(place));
-    due.forEach(([job]) => this.#deadlines.delete(job));
-    return due.map(([{ tag }]) => tag);
+    return this.#take(({ place }, deadline) => now >= deadline || this.#hasHadTurn(place));
   }
 
   takeAll() {
     return this.takeDue(Infinity);
+  }
+
+  /** @param {(job: Candidate, deadline: number) => boolean} isDue */
+  #take(isDue) {
+    const due = [...this.#deadlines].filter((entry) => isDue(...entry));
+    due.forEach(([job]) => this.#deadlines.delete(job));
+    return due.map(([{ tag }]) => tag);
   }
 
   /**

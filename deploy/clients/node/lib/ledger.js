@@ -214,18 +214,18 @@ class Ledger {
 
   /**
    * Records an ack, a nack or a reject.
-   * @param {{ deliveryTag: number, multiple?: boolean, requeue?: boolean }} frame with the application's tag
+   * @param {{ deliveryTag: number, multiple?: boolean, requeue?: boolean, isRejection?: boolean }} frame with the application's tag
    * @param {Report['outcome']} outcome
    * @param {number} now
    * @returns {{ singles?: number[], report?: Report }} `singles` are RabbitMQ's tags to settle one by one, in place of the frame
    */
-  settle({ deliveryTag, multiple, requeue = false }, outcome, now) {
+  settle({ deliveryTag, multiple, requeue = false, isRejection = false }, outcome, now) {
     const isKnown = this.#running.has(deliveryTag) || this.#waiting.has(deliveryTag) || (multiple && deliveryTag === 0);
     // RabbitMQ will close the channel, as it would without the package. It must not take the tag for another job's.
     if (!isKnown) return deliveryTag > 0 && deliveryTag <= this.#highestSwappedTag ? { singles: [UNKNOWN_TAG] } : {};
     const { tags, mustSplit } = multiple
       ? this.#coveredBy(deliveryTag) : { tags: [deliveryTag], mustSplit: this.#renumbered.has(deliveryTag) };
-    const sent = requeue ? tags.filter((tag) => !this.#setAside(tag, now)) : tags;
+    const sent = requeue ? tags.filter((tag) => !this.#setAside(tag, now, isRejection)) : tags;
     const singles = mustSplit || sent.length < tags.length ? sent.map((tag) => this.#renumbered.get(tag) ?? tag) : undefined;
     if (outcome === 'ok' && tags.length === 1) this.#learnSlots(tags[0]);
     const job = tags.length === 1 ? this.#running.get(tags[0]) : undefined;
@@ -257,11 +257,12 @@ class Ledger {
   /**
    * @param {number} shownTag of a job that the application requeues
    * @param {number} now
+   * @param {boolean} isRejection
    * @returns {boolean} whether its nack must wait
    */
-  #setAside(shownTag, now) {
+  #setAside(shownTag, now, isRejection) {
     const { window, candidate } = this.#running.get(shownTag) ?? this.#waiting.get(shownTag) ?? {};
-    if (!window || !candidate || !this.#maySetAside(window) || !window.aside.addFailed(candidate, now)) return false;
+    if (!window || !candidate || !this.#maySetAside(window) || !window.aside.addFailed(candidate, now, isRejection)) return false;
     this.#hideTag(candidate.tag);
     return true;
   }

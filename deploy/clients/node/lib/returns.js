@@ -24,7 +24,8 @@ class Returns {
   tend() {
     const { aside } = this.#pair.window;
     if (aside.size === 0 || !isOpen(this.#context.channel)) return;
-    this.#send(aside.takeDue(performance.now()));
+    const rejections = aside.takeRejections();
+    this.#send(rejections, aside.takeDue(performance.now()));
     this.#pair.replaceTwinIfBlocked();
     if (this.#pair.hasTwin && aside.beginCount(performance.now())) this.#count();
     if (this.#awaitsTick) return;
@@ -36,7 +37,7 @@ class Returns {
   }
 
   sendAll() {
-    this.#send(this.#pair.window.aside.takeAll());
+    this.#send([], this.#pair.window.aside.takeAll());
   }
 
   #count() {
@@ -46,10 +47,16 @@ class Returns {
     });
   }
 
-  /** @param {number[]} tags a pending basic.recover requeues them instead */
-  #send(tags) {
+  /**
+   * A pending basic.recover requeues the jobs instead.
+   * @param {number[]} rejections
+   * @param {number[]} nacks
+   */
+  #send(rejections, nacks) {
     const { channel, ledger, sender } = this.#context;
-    if (!ledger.isRecovering && isOpen(channel)) sender.nack(tags);
+    if (ledger.isRecovering || !isOpen(channel)) return;
+    sender.reject(rejections, true);
+    sender.nack(nacks);
   }
 }
 

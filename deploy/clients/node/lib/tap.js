@@ -282,7 +282,8 @@ class ChannelTap {
    */
   #settle(method, fields) {
     const outcome = method === this.#defs.BasicAck ? 'ok' : 'error';
-    const frame = { deliveryTag: fields.deliveryTag, multiple: fields.multiple, requeue: fields.requeue };
+    const isRejection = method === this.#defs.BasicReject;
+    const frame = { deliveryTag: fields.deliveryTag, multiple: fields.multiple, requeue: fields.requeue, isRejection };
     const { singles, report } = this.#ledger.settle(frame, outcome, performance.now());
     const frames = singles?.map((deliveryTag) => ({ ...fields, deliveryTag, multiple: false })) ?? [fields];
     if (outcome === 'ok') this.#timeTrip();

@@ -25,7 +25,7 @@ from celery.worker import state
 from ._consumers import MAX_PREFETCH, Consumers
 from ._internals import POLL_S, has_late_acks, pool_size
 from ._rate_limits import LimitedTasks, is_reached, limit_with_one_timer
-from ._requeued import RequeuedTasks, send_nack
+from ._requeued import RequeuedTasks, send_return
 from ._scout import Census
 from ._sharing import Sharing
 from ._window import Ledger, Window, narrowest
@@ -182,8 +182,8 @@ class Prefetch:
     def apply(self) -> bool:
         """Returns whether consumers were replaced."""
         self.note_slots()
-        for tag in self.requeued.take_due(self.c, time.monotonic()):
-            self.settle(self.ledger, functools.partial(send_nack, self.consumers.channel), tag, requeue=True)
+        for tag, is_rejection in self.requeued.take_due(self.c, time.monotonic()).items():
+            self.settle(self.ledger, functools.partial(send_return, self.consumers.channel, is_rejection), tag, requeue=True)
         limited = LimitedTasks(self.c)
         if limited.is_reached:
             self.window.give_up(time.monotonic())

@@ -14,9 +14,12 @@ from harbinger_worker._aside import Aside, Candidate, Delivery
 from ._scout import Census
 
 
-def send_nack(channel: Any, tag: int, requeue: bool) -> None:
+def send_return(channel: Any, is_rejection: bool, tag: int, requeue: bool) -> None:
     """py-amqp has only basic.reject, which RabbitMQ 4.3 counts as a failed delivery."""
-    channel.send_method(amqp.spec.Basic.Nack, "Lbb", (tag, False, requeue))
+    if is_rejection:
+        type(channel).basic_reject(channel, tag, requeue)
+    else:
+        channel.send_method(amqp.spec.Basic.Nack, "Lbb", (tag, False, requeue))
 
 
 class RequeuedTasks:
@@ -52,14 +55,16 @@ class RequeuedTasks:
         aside, job = self._candidates.pop(tag, (None, None))
         if aside is None or job is None or not (requeue and aside.admits(job)):
             return False
-        aside.add_failed(job, now)
+        aside.add_failed(job, now, is_rejection=True)
         return True
 
-    def take_due(self, c: Any, now: float) -> list[int]:
-        """Returns the delivery tags to requeue. Call it often while there are tasks, and otherwise now and then."""
+    def take_due(self, c: Any, now: float) -> dict[int, bool]:
+        """Returns the delivery tags to requeue, and whether with basic.reject. Call it often while there are tasks, and otherwise
+        now and then."""
         if not self._census.is_busy():
             self._end_counts(now)
-        tags = [tag for aside in self._asides.values() for tag in aside.take_due(now)]
+        tags = {tag: True for aside in self._asides.values() for tag in aside.take_rejections()}
+        tags.update((tag, False) for aside in self._asides.values() for tag in aside.take_due(now))
         if not (self._counted or self._census.is_busy()):
             self._begin_counts(c, now)
         return tags

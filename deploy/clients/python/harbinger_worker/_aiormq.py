@@ -133,7 +133,7 @@ class AiormqChannel(ChannelWrapper):
                          lambda *frame: self._plain.basic_nack(self._channel, *frame, requeue, *args, **options))
 
     async def basic_reject(self, delivery_tag: int, **options: Any) -> None:
-        await self._send(self._settle(delivery_tag, False, is_ok=False, requeue=options.get("requeue", True)),
+        await self._send(self._settle(delivery_tag, False, is_ok=False, requeue=options.get("requeue", True), is_rejection=True),
                          lambda tag, _multiple: self._plain.basic_reject(self._channel, tag, **options))
 
     async def basic_recover(self, **options: Any) -> Any:
@@ -191,8 +191,8 @@ class AiormqChannel(ChannelWrapper):
     async def _send_refusals(self) -> None:
         """The caller holds the lock."""
         while self._ledger.refusals and self._is_open():
-            tag, requeue = self._ledger.refusals.popleft()
-            await (self._return_job(tag) if requeue else self._plain.basic_reject(self._channel, tag, requeue=False))
+            tag, requeue, is_rejection = self._ledger.refusals.popleft()
+            await (self._plain.basic_reject(self._channel, tag, requeue=requeue) if is_rejection else self._return_job(tag))
 
     def _refuse_soon(self) -> None:
         if self._is_open():

@@ -46,6 +46,7 @@ class Candidate(NamedTuple):
 class Aside:
     def __init__(self) -> None:
         self._deadlines: dict[Candidate, float] = {}
+        self._rejected: set[Candidate] = set()  # those that the application has requeued with basic.reject
         self._last_level = _DEFAULT_LAST_LEVEL
         self._turns: dict[tuple[str, int], int] = {}  # by instance and priority: up to this sequence, no job waits there or above
         self._n_repeats = 0
@@ -91,8 +92,10 @@ class Aside:
         self._add(job, now)
         return True
 
-    def add_failed(self, job: Candidate, now: float) -> None:
-        """Takes a job that admits() has accepted, at the time of the application's nack."""
+    def add_failed(self, job: Candidate, now: float, is_rejection: bool) -> None:
+        """Takes a job that admits() has accepted, at the time of the application's nack or reject."""
+        if is_rejection:
+            self._rejected.add(job)
         backoff = _BACKOFF_PER_FAILED_SECOND * (now - job.arrived_at)
         self._backoff_end = min(max(self._backoff_end, now - _LONGEST_HOLD) + backoff, now + _LONGEST_HOLD)
         self._add(job, now)
@@ -112,15 +115,22 @@ class Aside:
         self._counted_for = []
         self._next_count_at = now + min(_COUNT_PAUSE_PER_JOB * n_waiting, _LONGEST_COUNT_PAUSE)
 
+    def take_rejections(self) -> list[int]:
+        """Returns the delivery tags to requeue with basic.reject. Call it before take_due()."""
+        return self._take([job for job in self._deadlines if job in self._rejected and self._has_had_turn(job.place)])
+
     def take_due(self, now: float) -> list[int]:
-        """Like take_all(), it returns the delivery tags to requeue."""
-        due = [job for job, deadline in self._deadlines.items() if now >= deadline or self._has_had_turn(job.place)]
-        for job in due:
-            del self._deadlines[job]
-        return [job.tag for job in due]
+        """Like take_all(), it returns the delivery tags to requeue with basic.nack."""
+        return self._take([job for job, deadline in self._deadlines.items() if now >= deadline or self._has_had_turn(job.place)])
 
     def take_all(self) -> list[int]:
         return self.take_due(math.inf)
+
+    def _take(self, jobs: list[Candidate]) -> list[int]:
+        for job in jobs:
+            del self._deadlines[job]
+        self._rejected.difference_update(jobs)
+        return [job.tag for job in jobs]
 
     def _add(self, job: Candidate, now: float) -> None:
         if now > self._last_added_at + 2 * _LONGEST_HOLD:

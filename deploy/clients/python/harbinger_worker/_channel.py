@@ -267,9 +267,10 @@ class ChannelWrapper(abc.ABC):
         method.delivery_tag = tag
         return message
 
-    def _settle(self, tag: int, multiple: bool, *, is_ok: bool, requeue: bool = False) -> list[tuple[int, bool]]:
+    def _settle(self, tag: int, multiple: bool, *, is_ok: bool, requeue: bool = False,
+                is_rejection: bool = False) -> list[tuple[int, bool]]:
         """Takes the application's tag. Returns RabbitMQ's tag and the flag `multiple` of each frame to send."""
-        frames, jobs, report = self._ledger.settle(tag, multiple, is_ok, time.monotonic(), requeue)
+        frames, jobs, report = self._ledger.settle(tag, multiple, is_ok, time.monotonic(), requeue, is_rejection)
         if not self._is_open():  # the library raises its usual error, though aiormq may still send while it is closing
             return frames or [(tag, multiple)]
         if report and self.is_reporting:

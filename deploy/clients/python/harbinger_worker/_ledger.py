@@ -84,13 +84,13 @@ class Window:
 
 class Job:
     __slots__ = ("window", "tag", "job_id", "message", "message_id", "twin_tag", "is_redelivered", "candidate", "goes_aside",
-                 "shown_tag", "began_at", "settled_at", "rank")
+                 "is_rejected", "shown_tag", "began_at", "settled_at", "rank")
 
     def __init__(self, window: Window, tag: int, job_id: str | None, message: Any, message_id: object = None) -> None:
         self.window, self.tag, self.job_id, self.message = window, tag, job_id, message
         self.message_id = message_id
         self.twin_tag: str | None = None  # of the twin that received it
-        self.is_redelivered = self.goes_aside = False
+        self.is_redelivered = self.goes_aside = self.is_rejected = False
         self.candidate: Candidate | None = None  # if it may be set aside
         self.shown_tag = 0  # the application's name for it, while `tag` is RabbitMQ's
         self.began_at = self.settled_at = 0.0
@@ -98,9 +98,10 @@ class Job:
 
 
 class Refusal(NamedTuple):
-    """The rejection of a dead job, or the nack of one that was set aside."""
+    """The rejection of a dead job, or the return of one that was set aside."""
     tag: int
     requeue: bool
+    is_rejection: bool  # otherwise it is a nack
 
 
 class Settlement(NamedTuple):
@@ -150,7 +151,7 @@ class Ledger:
         self._must_split |= not window.is_ready
 
     def note_dead(self, tag: int) -> None:
-        self.refusals.append(Refusal(tag, False))
+        self.refusals.append(Refusal(tag, requeue=False, is_rejection=True))
         self._must_split = True
 
     def note_work(self) -> None:
@@ -203,6 +204,7 @@ class Ledger:
 
     def return_due(self, window: Window, now: float) -> None:
         """Moves the jobs that need not stay aside any longer to the refusals."""
+        self._return(window.aside.take_rejections(), is_rejection=True)
         self._return(window.aside.take_due(now))
 
     def ready_windows(self) -> list[Window]:
@@ -235,7 +237,8 @@ class Ledger:
         self._must_split |= self.is_transactional  # a rollback would undo the requeueing
         return tags
 
-    def settle(self, tag: int, multiple: bool, is_ok: bool, now: float, requeue: bool = False) -> Settlement:
+    def settle(self, tag: int, multiple: bool, is_ok: bool, now: float, requeue: bool = False,
+               is_rejection: bool = False) -> Settlement:
         """Records an ack, nack or reject. An unknown tag is passed on for RabbitMQ to judge, but never as another job's."""
         means_all = multiple and tag == 0
         if not (means_all or tag in self._running or tag in self._waiting):
@@ -250,7 +253,7 @@ class Ledger:
         jobs = [(self._running if each in self._running else self._waiting).pop(each) for each in tags]
         self._fill_slots(now)
         for job in jobs:
-            job.goes_aside, job.settled_at = requeue and self._may_go_aside(job), now
+            job.goes_aside, job.is_rejected, job.settled_at = requeue and self._may_go_aside(job), is_rejection, now
         self._uncommitted += jobs
         self.note_work()
         if not self.is_transactional:
@@ -305,9 +308,9 @@ class Ledger:
     def _set_aside(self, job: Job) -> None:
         self._note_aside(job)
         if job.candidate and self._may_go_aside(job):
-            job.window.aside.add_failed(job.candidate, job.settled_at)
+            job.window.aside.add_failed(job.candidate, job.settled_at, job.is_rejected)
         else:  # that has changed since the application's nack
-            self._return([job.tag])
+            self._return([job.tag], job.is_rejected)
 
     def _note_aside(self, job: Job) -> None:
         """No ack of the application may reach the job, whether it names its tag or a higher one."""
@@ -315,8 +318,8 @@ class Ledger:
         self._must_split = True
         self._with_aside.add(job.window)
 
-    def _return(self, tags: list[int]) -> None:
-        self.refusals.extend(Refusal(tag, True) for tag in tags)
+    def _return(self, tags: list[int], is_rejection: bool = False) -> None:
+        self.refusals.extend(Refusal(tag, requeue=True, is_rejection=is_rejection) for tag in tags)
 
     def _assign_tag(self, job: Job) -> None:
         job.shown_tag = heapq.heappop(self._unshown_tags)

@@ -219,7 +219,7 @@ class PikaChannel(ChannelWrapper):
 
     def basic_reject(self, delivery_tag: int = 0, requeue: bool = True) -> None:
         """pika itself calls this for a delivery that crosses a cancel. That tag is new, so the ledger passes it on."""
-        for tag, _multiple in self._settle(delivery_tag, False, is_ok=False, requeue=requeue):
+        for tag, _multiple in self._settle(delivery_tag, False, is_ok=False, requeue=requeue, is_rejection=True):
             self._plain.basic_reject(self._channel, tag, requeue)
         self._tend_aside()
         self._release_soon()
@@ -292,11 +292,11 @@ class PikaChannel(ChannelWrapper):
     def _send_refusals(self) -> None:
         """A pending basic.recover requeues the jobs, after which RabbitMQ does not know their tags."""
         while self._ledger.refusals and not self._n_recovers and self._is_open():
-            tag, requeue = self._ledger.refusals.popleft()
-            if requeue:
-                self._plain.basic_nack(self._channel, tag, False, True)
+            tag, requeue, is_rejection = self._ledger.refusals.popleft()
+            if is_rejection:
+                self._plain.basic_reject(self._channel, tag, requeue)
             else:
-                self._plain.basic_reject(self._channel, tag, False)
+                self._plain.basic_nack(self._channel, tag, False, True)
 
     def _noting(self, handler: Any, auto_ack: bool) -> Any:
         def on_message(channel: Any, method: Any, properties: Any, body: bytes) -> None:

@@ -29,6 +29,8 @@ final class Aside {
         final long tag;
         private final Facts facts;
         private final double arrivedAt;
+        /** The application has requeued it with basic.reject. */
+        private boolean rejected;
 
         private Candidate(long tag, Facts facts, double arrivedAt) {
             this.tag = tag;
@@ -90,8 +92,9 @@ final class Aside {
         return true;
     }
 
-    /** Takes a job that admits() has accepted, and the time of the application's nack. */
-    void addFailed(Candidate job, long failedAt) {
+    /** Takes a job that admits() has accepted, and the time of the application's nack or reject. */
+    void addFailed(Candidate job, long failedAt, boolean rejection) {
+        job.rejected = rejection;
         double now = seconds(failedAt);
         double backoff = BACKOFF_PER_FAILED_SECOND * (now - job.arrivedAt);
         backoffEnd = Math.min(Math.max(backoffEnd, now - LONGEST_HOLD) + backoff, now + LONGEST_HOLD);
@@ -115,7 +118,12 @@ final class Aside {
         nextCountAt = seconds(now) + Math.min(COUNT_PAUSE_PER_JOB * waiting, LONGEST_COUNT_PAUSE);
     }
 
-    /** Like takeAll(), it returns the delivery tags to requeue. */
+    /** Returns the delivery tags to requeue with basic.reject. Call it before takeDue(). */
+    List<Long> takeRejections() {
+        return take(job -> job.rejected && hasHadTurn(job.facts.place));
+    }
+
+    /** Like takeAll(), it returns the delivery tags to requeue with basic.nack. */
     List<Long> takeDue(long now) {
         return take(job -> seconds(now) >= deadlines.get(job) || hasHadTurn(job.facts.place));
     }

@@ -16,6 +16,8 @@ final class Job {
     /** Null unless it may be set aside. */
     Aside.Candidate candidate;
     boolean goesAside;
+    /** The application has requeued it with basic.reject. */
+    boolean rejected;
     /** Its place in the order in which the application saw the jobs. */
     long rank;
     long startedAt;

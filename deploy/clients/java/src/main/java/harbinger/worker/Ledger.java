@@ -53,7 +53,13 @@ final class Ledger {
     }
 
     /** How the application settles a job. */
-    enum Outcome { ACK, DISCARD, REQUEUE }
+    enum Outcome {
+        ACK, DISCARD, REQUEUE, REQUEUE_BY_REJECT;
+
+        boolean requeues() {
+            return this == REQUEUE || this == REQUEUE_BY_REJECT;
+        }
+    }
 
     final Refusals refusals = new Refusals();
     private final Set<Account> accounts = new HashSet<>();
@@ -248,7 +254,10 @@ final class Ledger {
             return new Settlement(Collections.singletonList(isInUse(tag) ? UNKNOWN_TAG : tag), multiple, null);
         }
         List<Job> jobs = multiple ? tags.coveredBy(named) : Collections.singletonList(named);
-        jobs.forEach(job -> job.goesAside = outcome == Outcome.REQUEUE && refusals.admits(job));
+        for (Job job : jobs) {
+            job.goesAside = outcome.requeues() && refusals.admits(job);
+            job.rejected = outcome == Outcome.REQUEUE_BY_REJECT;
+        }
         boolean split = multiple && (!refusals.isEmpty() || everPaired && !brokerAgrees(named)
             || jobs.stream().anyMatch(job -> job.goesAside));
         noteWork();
@@ -371,7 +380,7 @@ final class Ledger {
         if (job.account == null || job.account.observer == null) {
             return;
         }
-        if (job.facts.redelivered && outcome == Outcome.REQUEUE) {
+        if (job.facts.redelivered && outcome.requeues()) {
             job.account.observer.failedAgain();
         } else if (!alone) {
             job.account.observer.ranWithOthers();

@@ -18,6 +18,8 @@ final class Refusals {
     private final List<Long> dead = new ArrayList<>();
     /** The tags of jobs that were set aside, and are still to be requeued. */
     private final List<Long> returning = new ArrayList<>();
+    /** Likewise, with basic.reject. */
+    private final List<Long> rejections = new ArrayList<>();
     private long highestAsideTag;
 
     synchronized void open(Account account) {
@@ -38,6 +40,7 @@ final class Refusals {
         asides.values().forEach(Aside::takeAll);
         dead.clear();
         returning.clear();
+        rejections.clear();
     }
 
     synchronized void noteDead(long tag) {
@@ -64,9 +67,9 @@ final class Refusals {
     synchronized void setAside(Job job) {
         highestAsideTag = Math.max(highestAsideTag, job.tag);
         if (admits(job)) {
-            asides.get(job.account).addFailed(job.candidate, job.settledAt);
+            asides.get(job.account).addFailed(job.candidate, job.settledAt, job.rejected);
         } else {
-            returning.add(job.tag);
+            (job.rejected ? rejections : returning).add(job.tag);
         }
     }
 
@@ -105,12 +108,13 @@ final class Refusals {
     /** The jobs that need not stay aside any longer become due. */
     synchronized void review(Account account, long now) {
         if (hasAside(account)) {
+            rejections.addAll(asides.get(account).takeRejections());
             returning.addAll(asides.get(account).takeDue(now));
         }
     }
 
     synchronized boolean hasDue() {
-        return !(dead.isEmpty() && returning.isEmpty());
+        return !(dead.isEmpty() && returning.isEmpty() && rejections.isEmpty());
     }
 
     /** Returns the dead jobs' tags, which the caller must reject. */
@@ -118,9 +122,14 @@ final class Refusals {
         return takeAll(dead);
     }
 
-    /** Returns the tags that are no longer set aside, which the caller must requeue. */
+    /** Returns the tags that are no longer set aside, which the caller must requeue with basic.nack. */
     synchronized List<Long> takeReturning() {
         return takeAll(returning);
+    }
+
+    /** Likewise, with basic.reject. */
+    synchronized List<Long> takeRejections() {
+        return takeAll(rejections);
     }
 
     private static List<Long> takeAll(List<Long> from) {

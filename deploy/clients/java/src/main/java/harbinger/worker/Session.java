@@ -282,6 +282,9 @@ final class Session {
         for (long tag : ledger.refusals.takeDead()) {
             bare.basicReject(tag, false);
         }
+        for (long tag : ledger.refusals.takeRejections()) {
+            bare.basicReject(tag, true);
+        }
         for (long tag : ledger.refusals.takeReturning()) {
             bare.basicNack(tag, false, true);
         }

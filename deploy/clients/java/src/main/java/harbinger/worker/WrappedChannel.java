@@ -27,7 +27,7 @@ final class WrappedChannel extends Wrapper<Channel> {
                     (tag, multiple) -> target.basicNack(tag, multiple, (Boolean) args[2]));
                 return null;
             case "basicReject":
-                state.session().settle((Long) args[0], false, (Boolean) args[1] ? Outcome.REQUEUE : Outcome.DISCARD,
+                state.session().settle((Long) args[0], false, (Boolean) args[1] ? Outcome.REQUEUE_BY_REJECT : Outcome.DISCARD,
                     (tag, multiple) -> target.basicReject(tag, (Boolean) args[1]));
                 return null;
             case "basicGet":
