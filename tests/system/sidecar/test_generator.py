@@ -92,6 +92,16 @@ def a_cycle_excuses_no_job_that_the_handler_has_rejected():
     assert found.startswith("job rejected (retry) is lost"), found
 
 
+def a_job_that_plain_rabbitmq_drops_as_a_cycle_may_only_finish_its_retry():
+    def findings(rules, fate):
+        return differences.findings(Comparison(CALM, Backlog({"job": _ran("retry", 1)}, rules), Backlog({"job": fate}), False))
+
+    equal(findings({"message-ttl": 1}, _ran("retry", 2, 1)), [])
+    assert findings({}, _ran("retry", 2, 1)), "without a TTL"
+    assert findings({"message-ttl": 1}, _ran("retry", 3, 1)), "with a further run"
+    assert findings({"message-ttl": 1}, _ran("retry", 2, 2)), "with a further ack"
+
+
 def a_row_applies_only_with_its_cause():
     def run_shed_job(fates):
         fates["shed"] = Fate("ack", views=[{}], n_acks=1)

@@ -16,7 +16,7 @@ DIFFERENCES = {
     "length limits": [fates.length_limits],
     "changed policies": [fates.changed_policies],
     "failures": [fates.failures],
-    "dead letters": [fates.dead_letters, values.dead_letters],
+    "dead letters": [fates.dead_letters, fates.cycles, values.dead_letters],
     "delivery limit": [fates.delivery_limit, values.delivery_limit],
     "delivery counts": [values.delivery_counts],
     "restored jobs": [fates.restored_jobs, values.restored_jobs],

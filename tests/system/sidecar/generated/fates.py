@@ -94,6 +94,12 @@ def dead_letters(c, d):
         end.queue.startswith("kept.dead") and end.routing_key in c.dead_keys for end in d.sidecar.ends)
 
 
+def cycles(c, d):
+    """RabbitMQ has dropped a job of a retry loop as a cycle, because it has once expired in the intake. With the sidecar it goes on."""
+    is_dropped = d.plain.conduct == "retry" and not (d.plain.n_acks or d.plain.ends or d.plain.is_refused)
+    return c.has_short_ttl and is_dropped and d.sidecar.n_acks == 1 and not d.sidecar.is_overdue and c.is_within_bounds(d.sidecar)
+
+
 def restored_jobs(c, d):
     """A restored Celery task has its queue's name as its routing key, also as a dead letter. With plain RabbitMQ's key in its
     place, the task must fare as there, or as another row allows."""
@@ -105,7 +111,7 @@ def restored_jobs(c, d):
     return fate.ends != d.sidecar.ends and is_explained(c, d._replace(sidecar=fate))
 
 
-PREDICATES = ttl, length_limits, changed_policies, delivery_limit, failures, dead_letters, restored_jobs
+PREDICATES = ttl, length_limits, changed_policies, delivery_limit, failures, dead_letters, cycles, restored_jobs
 
 
 def is_explained(c, d, but=()):

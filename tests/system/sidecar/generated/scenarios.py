@@ -84,6 +84,10 @@ def objection(values):
         return "no type of queue has both rules"
     if values.get("time", "before") != "before" and (values.get("place") == "argument" or values.get("rule") in _PLACELESS):
         return "only a policy can change"
+    rules = values.get("rule"), values.get("second_rule")
+    has_short_ttl = "short-ttl" in rules or (values.get("rule"), values.get("time")) == ("long-ttl", "changed")
+    if values.get("handler") == "retry" and "at-least-once" in rules and has_short_ttl:
+        return "a job that expires in a retry loop is a cycle, and with at-least-once plain RabbitMQ keeps it for ever"
     if values.get("meanwhile") in PASSES and values.get("mode") == "shadow":
         return "shadow mode makes no pass"
     if values.get("meanwhile") == "large-pass" and values.get("library", "celery") != "celery":
