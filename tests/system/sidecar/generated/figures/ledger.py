@@ -55,10 +55,14 @@ class Ledger:
         self._killed_at[worker] = time.monotonic()
 
     def perform(self, worker: int, name: str) -> str:
-        """A handler calls this. Returns "ack" or "fail" when the job is over."""
+        """A handler calls this. Returns "ack" or "fail" when the job is over.
+
+        A worker lives for a moment after its kill is noted. If it acked a job then, that would never have a whole attempt.
+        """
         entry, began_at = self.entries[name], time.monotonic()
         time.sleep(entry.job.seconds)
-        ended_at = self._killed_at.get(worker, time.monotonic())
+        is_whole = worker not in self._killed_at
+        ended_at = time.monotonic() if is_whole else self._killed_at[worker]
         if began_at < ended_at:
-            entry.attempts.append(Attempt(began_at, ended_at, is_whole=worker not in self._killed_at))
-        return "fail" if entry.job.fails else "ack"
+            entry.attempts.append(Attempt(began_at, ended_at, is_whole))
+        return "requeue" if not is_whole else "fail" if entry.job.fails else "ack"
