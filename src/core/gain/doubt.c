@@ -224,16 +224,15 @@ static bool stay_level(const struct arrivals *a)
 static bool have_just_levelled(const struct arrivals *a)
 {
     enum { LATEST = 16, AT_ONE_LEVEL = 11 };
-    size_t n = a->timeline->n;
+    size_t n = a->timeline->n, n_periodic = 0, most_same = 0;
     for (size_t i = n - LATEST; n >= LATEST + 2 && i < n; i++) {
         size_t n_same = 0;
         for (size_t k = n - LATEST; k < n; k++)
-            n_same += a->n_found[k] == a->n_found[i] && has_queued(a, k) &&
-                      !is_periodic(&a->timeline->jobs[k]);
-        if (n_same >= AT_ONE_LEVEL && a->n_found[i] > a->n_workers + 2)
-            return true;
+            n_same += a->n_found[k] == a->n_found[i] && has_queued(a, k);
+        most_same = maximum(most_same, a->n_found[i] > a->n_workers + 2 ? n_same : 0);
+        n_periodic += is_periodic(&a->timeline->jobs[i]);
     }
-    return false;
+    return most_same >= AT_ONE_LEVEL && 2 * n_periodic < LATEST;
 }
 
 static int find_waiting_callers(const struct timeline *t, unsigned n_workers, bool *out)

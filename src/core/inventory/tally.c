@@ -114,7 +114,7 @@ static void tally_kind(const struct inventory *inv, struct inventory_kind *k, st
                                ? age_of(inv, arrival_of_kind(k, doubts), doubts.unwatched_until,
                                         why_others_may_be_older(inv, doubts))
                            : n.is == FIGURE_RIGHT ? figure_right(-1)
-                                                  : figure_unknown(n.reason);
+                                                  : figure_at_least(0, n.reason);
 }
 
 static void tally_pile(const struct inventory *inv, struct inventory_pile *p,
