@@ -201,6 +201,12 @@ static bool may_be_sifted(const struct inventory *inv, const struct inventory_ki
     return k->n_valued == 0 && (is_old_mix || inv->has_learned_from_leftovers);
 }
 
+/* What a pass would gain changes quickly while a kind is learned, or as the long values of a split kind come to the fore. */
+static bool may_be_moved(const struct inventory *inv, const struct inventory_kind *k)
+{
+    return is_new(k) || may_be_sifted(inv, k) || (k->n_valued > 0 && k->spread > WIDE_SPREAD);
+}
+
 /* Of the jobs that have begun, it is the long ones that still run. */
 static struct figure_range job_ms(const struct inventory *inv, const struct inventory_kind *k)
 {
@@ -478,8 +484,7 @@ void forecast_finish(struct inventory *inv, struct demand total, struct forecast
         if (is_served(k) && facts.all_slots > 0) {
             f.shortest_ms = fmin(f.shortest_ms, cost_of(inv, k).work_ms);
             floor_ms = fmax(floor_ms, soonest_ms(&f, k));
-            f.facts.will_sort =
-                f.facts.will_sort || (facts.may_sort && (is_new(k) || may_be_sifted(inv, k)));
+            f.facts.will_sort = f.facts.will_sort || (facts.may_sort && may_be_moved(inv, k));
             f.expiring_ms += expiring_ms(&f, k);
         }
     }
