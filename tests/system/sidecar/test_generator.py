@@ -102,6 +102,17 @@ def a_job_that_plain_rabbitmq_drops_as_a_cycle_may_only_finish_its_retry():
     assert findings({"message-ttl": 1}, _ran("retry", 2, 2)), "with a further ack"
 
 
+def only_a_worker_without_the_package_sees_a_retry_with_the_priority_of_the_work_queue():
+    def findings(meanwhile, priority):
+        plain, sidecar = (Backlog({"job": Fate("retry", views=[view], n_acks=1)})
+                          for view in ({"priority": 1}, {"priority": priority, "header x-harbinger-priority": "1/5"}))
+        return differences.findings(Comparison(CALM._replace(meanwhile=meanwhile), plain, sidecar, is_first=True))
+
+    equal(findings("rollback", 5), [])
+    assert findings("rollback", 9), "with any other priority"
+    assert findings("nothing", 5), "with the package"
+
+
 def a_row_applies_only_with_its_cause():
     def run_shed_job(fates):
         fates["shed"] = Fate("ack", views=[{}], n_acks=1)

@@ -36,6 +36,11 @@ class Comparison:
     def has_short_ttl(self):
         return self.plain.rules.get("message-ttl", rules.LONG_TTL_MS) <= rules.SHORT_TTL_MS
 
+    def is_dropped_as_cycle(self, fate):
+        """Takes a fate on plain RabbitMQ, which drops a retried job that has once expired in the intake."""
+        could_expire = self.has_short_ttl or (self.has_met_change and self.scenario.rule == "short-ttl")
+        return could_expire and fate.conduct == "retry" and not (fate.n_acks or fate.ends or fate.is_refused)
+
     @property
     def dead_ends(self):
         """Where plain RabbitMQ sends dead letters, from this backlog on."""

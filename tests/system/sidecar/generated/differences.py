@@ -57,7 +57,8 @@ def _counts(c):
         return []
     of_plain, n_run = _n_run(c.plain), _n_run(c.sidecar)
     controls = [of_plain, *([_n_run(c.unchanged)] if c.unchanged else [])]
-    if min(controls) <= n_run <= 3 * max(controls) + SPARE_PLACES:
+    n_retried = c.count(lambda plain, sidecar: c.is_dropped_as_cycle(plain) and sidecar.n_runs and not plain.n_runs)
+    if min(controls) <= n_run <= 3 * max(controls) + SPARE_PLACES + n_retried:
         return []
     return [f"{n_run} jobs run, and {of_plain} on plain RabbitMQ"]
 

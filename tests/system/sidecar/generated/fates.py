@@ -95,9 +95,8 @@ def dead_letters(c, d):
 
 
 def cycles(c, d):
-    """RabbitMQ has dropped a job of a retry loop as a cycle, because it has once expired in the intake. With the sidecar it goes on."""
-    is_dropped = d.plain.conduct == "retry" and not (d.plain.n_acks or d.plain.ends or d.plain.is_refused)
-    return c.has_short_ttl and is_dropped and d.sidecar.n_acks == 1 and not d.sidecar.is_overdue and c.is_within_bounds(d.sidecar)
+    """A job that plain RabbitMQ drops as a cycle can finish its retry."""
+    return c.is_dropped_as_cycle(d.plain) and d.sidecar.n_acks == 1 and not d.sidecar.is_overdue and c.is_within_bounds(d.sidecar)
 
 
 def restored_jobs(c, d):

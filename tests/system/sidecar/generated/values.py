@@ -68,7 +68,10 @@ def _has_retry_counts(c, d):
 
 
 def _is_as_retried(c, d):
-    """A job without a priority can keep its level's, if the intake ranks the two alike."""
+    """A job without a priority can keep its level's, if the intake ranks the two alike. Only a package restores a dead letter's
+    priority."""
+    if d.field == "priority" and c.has_met("rollback") and d.view.get("header x-harbinger-priority"):
+        return _has_work_priority(c, d)
     if d.field == "priority":
         has_no_ranks = (c.scenario.queue, c.scenario.priorities) == ("classic", "no-priorities")
         return d.plain in (None, 0) and d.sidecar in range(_LEVELS if has_no_ranks else 1)
