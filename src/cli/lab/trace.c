@@ -1,39 +1,23 @@
 #include "cli/lab/trace.h"
 
 #include "cli/common/cli.h"
+#include "cli/common/progress.h"
 #include "cli/lab/recorded.h"
 #include "lab/trace/convert.h"
 
 #include <ctype.h>
 #include <inttypes.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
-
-/* Progress, for people: only on a terminal, and only after two seconds. */
-struct progress {
-    bool shown;
-    time_t since;
-};
 
 static void show_progress(void *ctx, uint64_t n)
 {
-    struct progress *p = ctx;
-    if (!isatty(STDERR_FILENO) || time(NULL) - p->since < 2)
-        return;
-    p->shown = true;
-    fprintf(stderr, "\rharbinger: %" PRIu64 " rows", n);
-}
-
-static void end_progress(const struct progress *p)
-{
-    if (p->shown)
-        fputs("\r\033[K", stderr);
+    progress_show("%" PRIu64 " rows", n);
 }
 
 static void tell_row(void *ctx, const char *text)
 {
-    end_progress(ctx);
+    progress_erase();
     fprintf(stderr, "harbinger: %s\n", text);
 }
 
@@ -44,23 +28,20 @@ static const char *operand(const struct args *w)
 
 static void tell_note(void *ctx, const char *text)
 {
-    end_progress(ctx);
+    progress_erase();
     fprintf(stderr, "harbinger: note: %s\n", text);
 }
 
 static int convert(const struct args *w, const struct convert_options *o, struct input *in,
                    struct trace_set *out, struct rows *rows)
 {
-    struct progress progress = {.since = time(NULL)};
     struct rows seen = {.strict = args_given(w, "strict"),
                         .tell = tell_row,
                         .progress = show_progress,
-                        .note = tell_note,
-                        .ctx = &progress};
+                        .note = tell_note};
     struct err e;
     int f = convert_read(out, in, o, &seen, &e);
-    end_progress(&progress);
-    seen.ctx = NULL;
+    progress_erase();
     *rows = seen;
     if (f == 0 && rows_bad(rows) > ROWS_TOLD)
         fprintf(stderr, "harbinger: and %" PRIu64 " bad rows more\n", rows_bad(rows) - ROWS_TOLD);

@@ -2,6 +2,7 @@
 
 #include "cli/common/cli.h"
 
+#include <assert.h>
 #include <string.h>
 
 static void on_count(void *ctx, const void *decoded)
@@ -42,27 +43,36 @@ bool ask_facts(struct rabbit *r, const char *queue, struct queue_facts *out)
 }
 
 struct outcome {
-    bool done;
-    enum ask_end end;
+    size_t n_open;
+    bool done, lost;
 };
 
 static void on_inquired(void *ctx, bool lost)
 {
-    *(struct outcome *)ctx = (struct outcome){true, lost ? ASK_LOST : ASK_ANSWERED};
+    struct outcome *outcome = ctx;
+    outcome->lost |= lost;
+    outcome->done = --outcome->n_open == 0;
 }
 
-enum ask_end ask_evidence(struct rabbit *r, struct inquiry_job job, mono_t limit_for)
+enum ask_end ask_evidence(struct rabbit *r, struct inquiry_job jobs[], size_t n, mono_t limit_for)
 {
-    struct outcome outcome = {0};
-    struct inquiry *inquiry = NULL;
-    job.link = r->link;
-    job.done = on_inquired;
-    job.ctx = &outcome;
-    bool done = management_new(r->base, r->conf, &job.management) == 0 &&
-                inquiry_run(&job, &inquiry) == 0 && rabbit_run(r, &outcome.done, limit_for);
-    inquiry_free(inquiry);
-    management_free(job.management);
-    return done ? outcome.end : ASK_UNANSWERED;
+    struct outcome outcome = {.n_open = n};
+    struct inquiry *inquiries[ASK_MOST_AT_ONCE] = {};
+    bool done = true;
+    assert(n > 0 && n <= ASK_MOST_AT_ONCE);
+    for (size_t i = 0; i < n && done; i++) {
+        jobs[i].link = r->link;
+        jobs[i].done = on_inquired;
+        jobs[i].ctx = &outcome;
+        done = management_new(r->base, jobs[i].evidence->conf, &jobs[i].management) == 0 &&
+               inquiry_run(&jobs[i], &inquiries[i]) == 0;
+    }
+    done = done && rabbit_run(r, &outcome.done, limit_for);
+    for (size_t i = 0; i < n; i++) {
+        inquiry_free(inquiries[i]);
+        management_free(jobs[i].management);
+    }
+    return !done ? ASK_UNANSWERED : outcome.lost ? ASK_LOST : ASK_ANSWERED;
 }
 
 int ask_exit_code(const struct rabbit *r)

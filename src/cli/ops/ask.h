@@ -23,8 +23,11 @@ bool ask_facts(struct rabbit *r, const char *queue, struct queue_facts *out) MUS
 
 enum ask_end { ASK_UNANSWERED, ASK_LOST, ASK_ANSWERED };
 
-/* Runs an inquiry. The caller sets the job's evidence and what it asks for. */
-enum ask_end ask_evidence(struct rabbit *r, struct inquiry_job job, mono_t limit_for) MUST_CHECK;
+enum { ASK_MOST_AT_ONCE = 4 };
+
+/* Runs up to ASK_MOST_AT_ONCE jobs side by side. The caller sets each job's evidence and what it asks for, and zeroes the rest. */
+enum ask_end ask_evidence(struct rabbit *r, struct inquiry_job jobs[], size_t n,
+                          mono_t limit_for) MUST_CHECK;
 
 /* The exit code for r->why. */
 int ask_exit_code(const struct rabbit *r);
