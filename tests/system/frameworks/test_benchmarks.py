@@ -1,4 +1,4 @@
-"""`scripts/bench apps` and the pass of `scripts/bench backlog` work, and judge their figures. No test here depends on a rate."""
+"""The benchmarks `apps` and `commands` work, as does the pass of `backlog`. No test here depends on a rate."""
 import collections
 import json
 import pathlib
@@ -31,6 +31,12 @@ def _seed(tasks, known, longest_wait=1.0):
 
 def _verdicts(name, *seeds):
     return [(target["value"], target["met"]) for target in targets({name: list(seeds)})]
+
+
+def every_command_is_timed():
+    timings = _bench("commands", "--quick")["sizes"]["2/12"]
+    equal([name for name, timing in timings.items() if timing["seconds"] > 0],
+          ["init", "check", "gain", "jobs", "keys", "top", "the page's first view", "a scrape", "a reload"])
 
 
 def all_arms_of_a_backlog_get_the_same_tasks():
