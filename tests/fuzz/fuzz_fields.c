@@ -1,5 +1,5 @@
 /*
- * The input serves as a message's body, as the fields of a bulletin, and as a snapshot.
+ * The input serves as a message's body, as the fields of a peer message, and as a snapshot.
  *
  * A walk stays within its limits, and a walk for one path finds the first field that the whole walk has shown. Whatever is merged
  * can be written and merged again.

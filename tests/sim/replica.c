@@ -11,7 +11,7 @@ static void hear(struct world *w, const struct action *e)
 {
     struct replica *r = e->host;
     const struct replica *from = e->object;
-    struct bulletin *b = &r->heard[NUMBER(w, replicas, from)];
+    struct peer_message *b = &r->heard[NUMBER(w, replicas, from)];
     if (b->at == 0 || !replica_stances_equal(&b->stance, &from->told.stance))
         replica_step_at(w, r, w->now);
     *b = from->told;
@@ -52,7 +52,7 @@ static void tell(struct world *w, const struct action *e)
     if (!r->has_queue)
         return;
     r->told =
-        (struct bulletin){.load = r->decision.load, .stance = r->decision.stance, .at = w->now};
+        (struct peer_message){.load = r->decision.load, .stance = r->decision.stance, .at = w->now};
     broadcast(w, r);
 }
 
@@ -70,7 +70,7 @@ struct hold_replicas replica_others(const struct world *w, const struct replica 
                                     struct replica_load *loads, struct replica_stance *stances)
 {
     struct hold_replicas others = {.loads = loads, .stances = stances};
-    for (const struct bulletin *b = r->heard; b < r->heard + w->n_replicas; b++) {
+    for (const struct peer_message *b = r->heard; b < r->heard + w->n_replicas; b++) {
         if (b->at == 0)
             continue;
         if (w->now - b->at >= FORGETS_AFTER) {
@@ -121,7 +121,7 @@ static void drop_queue(struct world *w, struct replica *r)
     steering_close(r);
     r->has_queue = false;
     r->troubled_at = w->now;
-    r->told = (struct bulletin){0};
+    r->told = (struct peer_message){0};
     broadcast(w, r);
 }
 
@@ -271,9 +271,9 @@ void replica_start(struct world *w, struct replica *r)
     r->steps_at = MONO_NEVER;
     r->tells_at = r->obstructed_since = r->n_spilled = 0;
     r->seen = (struct hold_workers){0};
-    r->told = (struct bulletin){0};
+    r->told = (struct peer_message){0};
     for (unsigned i = 0; i < MAX_REPLICAS; i++)
-        r->heard[i] = (struct bulletin){0};
+        r->heard[i] = (struct peer_message){0};
     r->base.replica = r;
     r->log = (struct log_sink){.write = write_log, .ctx = r, .level = LOG_INFO};
     links_start(w, r);

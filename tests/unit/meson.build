@@ -54,7 +54,7 @@ unit_tests = {
     'pipeline': pipeline_dep,
     'scheduler': [pipeline_dep, broker_check_dep],
     'sharing': worker_model_dep,
-    'bulletin': replica_dep,
+    'peer_message': replica_dep,
     'replica_share': replica_dep,
     'roll_call': replica_dep,
     'headcount': hold_dep,

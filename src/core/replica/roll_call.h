@@ -1,7 +1,7 @@
 /*
  * A roll call lets a command ask all replicas how they serve one queue. It travels through the replicas' exchange with
  * a routing key of its own, so a release that does not know it never gets it, and no replica takes the caller for a peer.
- * Numbers and texts are written as in bulletin.h.
+ * Numbers and texts are written as in peer_message.h.
  *
  *   call     "HBRC"  u8 version  u64 caller  u32 round  u8 expectation  text8 queue  [u8 order  text8 kind]
  *            [u8 count, and for each addressee  u64 id  u64 deadline]  or  [text8 work queue]

@@ -177,7 +177,7 @@ def replicas_each_learn_a_report_once_and_only_its_forwarder_counts_it():
     def n_samples(one):
         return one.status("jobs")["predictor"]["learned"]
 
-    def n_bulletins(one):
+    def n_messages(one):
         return one.status("jobs")["replicas"]["messages"]["received"]
 
     with Site() as site, Site() as other:
@@ -193,8 +193,8 @@ def replicas_each_learn_a_report_once_and_only_its_forwarder_counts_it():
         site.home.wait_depth("harbinger.work.jobs", 10)
         for one in both:  # once a second, a replica looks at its peers and tells them how it hears the reports
             _let_run(one.daemon, 1)
-        for one, before in [(one, n_bulletins(one)) for one in both]:
-            wait_until(lambda one=one, before=before: n_bulletins(one) > before, what="the peer's next bulletin")
+        for one, before in [(one, n_messages(one)) for one in both]:
+            wait_until(lambda one=one, before=before: n_messages(one) > before, what="the peer's next message")
         for _ in range(10):
             _, properties, _ = site.home.channel.basic_get("harbinger.work.jobs", auto_ack=True)
             report = {"id": properties.headers["x-harbinger-id"], "duration_ms": 5}

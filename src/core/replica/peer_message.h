@@ -1,5 +1,5 @@
 /*
- * A bulletin is a message from one replica to the others. Numbers are little-endian, f64 is IEEE 754, and
+ * A peer message goes from one replica to the others. Numbers are little-endian, f64 is IEEE 754, and
  * a text is its length followed by its bytes.
  *
  *   "HBRP"  u8 version  u8 flags (1 leaving)  u64 sender  u64 sequence  text8 instance
@@ -22,13 +22,13 @@
  *
  * The other records belong to the queue record before them. A reader skips records of unknown types,
  * unknown flags, and bytes after the fields that it knows. So a release can add to the format, and the
- * version changes only if older replicas must ignore the whole bulletin. This is version 1,
- * and a reader ignores a bulletin of a version that it does not know.
+ * version changes only if older replicas must ignore the whole peer message. This is version 1,
+ * and a reader ignores a peer message of a version that it does not know.
  *
  * The module is pure.
  */
-#ifndef HARBINGER_CORE_REPLICA_BULLETIN_H
-#define HARBINGER_CORE_REPLICA_BULLETIN_H
+#ifndef HARBINGER_CORE_REPLICA_PEER_MESSAGE_H
+#define HARBINGER_CORE_REPLICA_PEER_MESSAGE_H
 
 #include "base/buf.h"
 #include "base/text.h"
@@ -38,19 +38,20 @@
 #include "core/replica/share.h"
 #include "core/replica/stance.h"
 
-#define BULLETIN_VERSION       1
-#define BULLETIN_SUMMARY_BYTES ((size_t)2 << 20) /* of the snapshot in a summary */
-#define BULLETIN_MAX_BYTES     (BULLETIN_SUMMARY_BYTES + 4096)
+#define PEER_MESSAGE_VERSION       1
+#define PEER_MESSAGE_SUMMARY_BYTES ((size_t)2 << 20) /* of the snapshot in a summary */
+#define PEER_MESSAGE_MAX_BYTES     (PEER_MESSAGE_SUMMARY_BYTES + 4096)
 
 /* Names have at most 255 bytes and no NUL. */
-struct bulletin_head {
-    uint64_t sender;   /* random for each process and vhost; never 0 */
-    uint64_t sequence; /* counts the sender's bulletins to all replicas; 0 in a bulletin to one */
+struct peer_message_head {
+    uint64_t sender; /* random for each process and vhost; never 0 */
+    uint64_t
+        sequence; /* counts the sender's peer messages to all replicas; 0 in a peer message to one */
     struct text instance;
-    bool leaving; /* this is its last bulletin */
+    bool leaving; /* this is its last peer message */
 };
 
-struct bulletin_queue {
+struct peer_message_queue {
     struct text name;
     struct text work_queue; /* that the sender publishes this queue's jobs to; may be empty */
     bool asks;              /* the other replicas should describe this queue too */
@@ -65,33 +66,33 @@ struct bulletin_queue {
     struct replica_stance stance;
 };
 
-/* The summary includes a replica's samples up to this bulletin. */
-struct bulletin_mark {
+/* The summary includes a replica's samples up to this peer message. */
+struct peer_message_mark {
     uint64_t sender, sequence;
 };
 
-struct bulletin_summary {
-    struct bulletin_mark marks[REPLICA_MAX_PEERS];
+struct peer_message_summary {
+    struct peer_message_mark marks[REPLICA_MAX_PEERS];
     size_t n_marks;
     struct text snapshot; /* core/predict/snapshot.h */
 };
 
 /* Each appends to `out`. Returns 0, or ERR_NOMEM or ERR_INVALID with `out` unchanged. */
-int bulletin_put_head(struct buf *out, const struct bulletin_head *h) MUST_CHECK;
-int bulletin_put_queue(struct buf *out, const struct bulletin_queue *q) MUST_CHECK;
-int bulletin_put_sample(struct buf *out, const struct shared_sample *s) MUST_CHECK;
-int bulletin_put_summary(struct buf *out, const struct bulletin_summary *s) MUST_CHECK;
-int bulletin_put_demand(struct buf *out, const struct demand *d) MUST_CHECK;
-int bulletin_put_fields(struct buf *out, const struct fields *f, bool with_choices) MUST_CHECK;
-int bulletin_put_sidecar(struct buf *out, struct forward_announcement a) MUST_CHECK;
-int bulletin_put_worker(struct buf *out, struct text status) MUST_CHECK;
+int peer_message_put_head(struct buf *out, const struct peer_message_head *h) MUST_CHECK;
+int peer_message_put_queue(struct buf *out, const struct peer_message_queue *q) MUST_CHECK;
+int peer_message_put_sample(struct buf *out, const struct shared_sample *s) MUST_CHECK;
+int peer_message_put_summary(struct buf *out, const struct peer_message_summary *s) MUST_CHECK;
+int peer_message_put_demand(struct buf *out, const struct demand *d) MUST_CHECK;
+int peer_message_put_fields(struct buf *out, const struct fields *f, bool with_choices) MUST_CHECK;
+int peer_message_put_sidecar(struct buf *out, struct forward_announcement a) MUST_CHECK;
+int peer_message_put_worker(struct buf *out, struct text status) MUST_CHECK;
 
-/* The texts point into the bulletin. */
-struct bulletin_visitor {
-    bool (*head)(void *ctx, const struct bulletin_head *h); /* false skips the records */
-    void (*queue)(void *ctx, const struct bulletin_queue *q);
+/* The texts point into the peer message. */
+struct peer_message_visitor {
+    bool (*head)(void *ctx, const struct peer_message_head *h); /* false skips the records */
+    void (*queue)(void *ctx, const struct peer_message_queue *q);
     void (*sample)(void *ctx, const struct shared_sample *s);
-    void (*summary)(void *ctx, const struct bulletin_summary *s);
+    void (*summary)(void *ctx, const struct peer_message_summary *s);
     void *ctx;
     void (*demand)(void *ctx, const struct demand *d);         /* may be NULL */
     void (*fields)(void *ctx, struct text bytes);              /* may be NULL */
@@ -99,8 +100,8 @@ struct bulletin_visitor {
     void (*worker)(void *ctx, struct text status);             /* may be NULL */
 };
 
-/* Checks the whole bulletin, which may be any bytes, and only then visits its parts. Returns 0,
+/* Checks the whole peer message, which may be any bytes, and only then visits its parts. Returns 0,
  * ERR_MISMATCH for another version, or ERR_CORRUPT. */
-int bulletin_read(struct text bytes, const struct bulletin_visitor *v) MUST_CHECK;
+int peer_message_read(struct text bytes, const struct peer_message_visitor *v) MUST_CHECK;
 
 #endif

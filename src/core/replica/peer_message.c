@@ -1,4 +1,4 @@
-#include "core/replica/bulletin.h"
+#include "core/replica/peer_message.h"
 
 #include "base/bytes.h"
 
@@ -66,12 +66,12 @@ static int end_record(struct writer *w, size_t start)
     return 0;
 }
 
-int bulletin_put_head(struct buf *out, const struct bulletin_head *h)
+int peer_message_put_head(struct buf *out, const struct peer_message_head *h)
 {
     size_t start = out->n;
     struct writer w = {.out = out};
     put_bytes(&w, MAGIC, sizeof MAGIC);
-    put_uint(&w, BULLETIN_VERSION, 1);
+    put_uint(&w, PEER_MESSAGE_VERSION, 1);
     put_uint(&w, flag(h->leaving, LEAVING), 1);
     put_uint(&w, h->sender, 8);
     put_uint(&w, h->sequence, 8);
@@ -90,7 +90,7 @@ static void put_stance(struct writer *w, const struct replica_stance *s)
     put_uint(w, s->consumers, 4);
 }
 
-int bulletin_put_queue(struct buf *out, const struct bulletin_queue *q)
+int peer_message_put_queue(struct buf *out, const struct peer_message_queue *q)
 {
     const uint64_t numbers[] = {q->keys_hash, q->reports_hash, q->n_known, q->wants_from};
     const uint32_t counts[] = {q->load.slots, q->load.held, q->load.waiting, q->load.room};
@@ -126,7 +126,7 @@ static bool sample_is_valid(const struct hb_lesson *l)
            (!l->predicted || (is_amount(l->estimate_ms) && l->level < HB_LEVELS_MAX));
 }
 
-int bulletin_put_sample(struct buf *out, const struct shared_sample *s)
+int peer_message_put_sample(struct buf *out, const struct shared_sample *s)
 {
     const struct hb_lesson *l = &s->lesson;
     if (!sample_is_valid(l))
@@ -146,7 +146,7 @@ int bulletin_put_sample(struct buf *out, const struct shared_sample *s)
     return end_record(&w, start);
 }
 
-int bulletin_put_summary(struct buf *out, const struct bulletin_summary *s)
+int peer_message_put_summary(struct buf *out, const struct peer_message_summary *s)
 {
     struct writer w = {.out = out};
     size_t start = begin_record(&w, RECORD_SUMMARY);
@@ -165,7 +165,7 @@ static bool demand_is_valid(const struct demand *d)
            is_amount(d->slots);
 }
 
-int bulletin_put_demand(struct buf *out, const struct demand *d)
+int peer_message_put_demand(struct buf *out, const struct demand *d)
 {
     if (!demand_is_valid(d))
         return ERR_INVALID;
@@ -178,7 +178,7 @@ int bulletin_put_demand(struct buf *out, const struct demand *d)
     return end_record(&w, start);
 }
 
-int bulletin_put_fields(struct buf *out, const struct fields *f, bool with_choices)
+int peer_message_put_fields(struct buf *out, const struct fields *f, bool with_choices)
 {
     struct writer w = {.out = out};
     size_t start = begin_record(&w, RECORD_FIELDS);
@@ -187,7 +187,7 @@ int bulletin_put_fields(struct buf *out, const struct fields *f, bool with_choic
     return end_record(&w, start);
 }
 
-int bulletin_put_sidecar(struct buf *out, struct forward_announcement a)
+int peer_message_put_sidecar(struct buf *out, struct forward_announcement a)
 {
     struct writer w = {.out = out};
     size_t start = begin_record(&w, RECORD_SIDECAR);
@@ -205,7 +205,7 @@ int bulletin_put_sidecar(struct buf *out, struct forward_announcement a)
     return end_record(&w, start);
 }
 
-int bulletin_put_worker(struct buf *out, struct text status)
+int peer_message_put_worker(struct buf *out, struct text status)
 {
     struct writer w = {.out = out};
     size_t start = begin_record(&w, RECORD_WORKER);
@@ -228,16 +228,16 @@ static bool is_name(struct text t)
     return memchr(t.p, '\0', t.n) == NULL;
 }
 
-static int get_head(struct reader *r, struct bulletin_head *h)
+static int get_head(struct reader *r, struct peer_message_head *h)
 {
     const unsigned char *magic = get_bytes(r, sizeof MAGIC);
     uint64_t version = get_uint(r, 1);
     if (r->short_ || memcmp(magic, MAGIC, sizeof MAGIC) != 0)
         return ERR_CORRUPT;
-    if (version != BULLETIN_VERSION)
+    if (version != PEER_MESSAGE_VERSION)
         return ERR_MISMATCH;
     uint64_t flags = get_uint(r, 1);
-    *h = (struct bulletin_head){.leaving = flags & LEAVING};
+    *h = (struct peer_message_head){.leaving = flags & LEAVING};
     h->sender = get_uint(r, 8);
     h->sequence = get_uint(r, 8);
     h->instance = get_text(r, 1);
@@ -255,9 +255,9 @@ static struct replica_stance get_stance(struct reader *r)
     return s;
 }
 
-static bool read_queue(struct reader *r, const struct bulletin_visitor *v)
+static bool read_queue(struct reader *r, const struct peer_message_visitor *v)
 {
-    struct bulletin_queue q = {0};
+    struct peer_message_queue q = {0};
     uint64_t *const numbers[] = {&q.keys_hash, &q.reports_hash, &q.n_known, &q.wants_from};
     uint32_t *const counts[] = {&q.load.slots, &q.load.held, &q.load.waiting, &q.load.room};
     q.name = get_text(r, 1);
@@ -284,7 +284,7 @@ static bool read_queue(struct reader *r, const struct bulletin_visitor *v)
     return true;
 }
 
-static bool read_sample(struct reader *r, const struct bulletin_visitor *v)
+static bool read_sample(struct reader *r, const struct peer_message_visitor *v)
 {
     uint64_t flags = get_uint(r, 1);
     struct shared_sample s = {.timed_out = flags & TIMED_OUT, .reported = flags & REPORTED};
@@ -305,9 +305,9 @@ static bool read_sample(struct reader *r, const struct bulletin_visitor *v)
     return true;
 }
 
-static bool read_summary(struct reader *r, const struct bulletin_visitor *v)
+static bool read_summary(struct reader *r, const struct peer_message_visitor *v)
 {
-    struct bulletin_summary s = {.n_marks = get_uint(r, 1)};
+    struct peer_message_summary s = {.n_marks = get_uint(r, 1)};
     if (s.n_marks > ARRAY_SIZE(s.marks))
         return false;
     for (size_t i = 0; i < s.n_marks; i++) {
@@ -320,7 +320,7 @@ static bool read_summary(struct reader *r, const struct bulletin_visitor *v)
     return !r->short_;
 }
 
-static bool read_demand(struct reader *r, const struct bulletin_visitor *v)
+static bool read_demand(struct reader *r, const struct peer_message_visitor *v)
 {
     struct demand d;
     d.running = get_double(r);
@@ -346,7 +346,7 @@ static struct deadlines_news read_deadlines(struct reader r)
     return news;
 }
 
-static bool read_sidecar(struct reader *r, const struct bulletin_visitor *v)
+static bool read_sidecar(struct reader *r, const struct peer_message_visitor *v)
 {
     struct forward_announcement a = {.consumers = (uint32_t)get_uint(r, 4)};
     uint64_t flags = get_uint(r, 1);
@@ -362,7 +362,7 @@ static bool read_sidecar(struct reader *r, const struct bulletin_visitor *v)
 }
 
 /* Without a visitor, the records are only checked. */
-static bool read_records(struct reader r, const struct bulletin_visitor *v)
+static bool read_records(struct reader r, const struct peer_message_visitor *v)
 {
     bool has_queue = false, ok = true;
     while (ok && r.left > 0) {
@@ -391,11 +391,11 @@ static bool read_records(struct reader r, const struct bulletin_visitor *v)
     return ok;
 }
 
-int bulletin_read(struct text bytes, const struct bulletin_visitor *v)
+int peer_message_read(struct text bytes, const struct peer_message_visitor *v)
 {
     struct reader r = {.p = (const unsigned char *)bytes.p, .left = bytes.n};
-    struct bulletin_head head;
-    int result = bytes.n <= BULLETIN_MAX_BYTES ? get_head(&r, &head) : ERR_CORRUPT;
+    struct peer_message_head head;
+    int result = bytes.n <= PEER_MESSAGE_MAX_BYTES ? get_head(&r, &head) : ERR_CORRUPT;
     if (result < 0)
         return result;
     if (!read_records(r, NULL))

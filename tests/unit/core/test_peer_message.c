@@ -1,4 +1,4 @@
-#include "core/replica/bulletin.h"
+#include "core/replica/peer_message.h"
 
 #include "core/predict/snapshot.h"
 #include "lib/report_body.h"
@@ -33,15 +33,17 @@ static double estimate(struct pipeline *pl, const char *key)
 
 static void write_sample(void *ctx, const struct shared_sample *s)
 {
-    ck_assert_int_eq(bulletin_put_sample(ctx, s), 0);
+    ck_assert_int_eq(peer_message_put_sample(ctx, s), 0);
 }
 
 static struct buf begin(void)
 {
     struct buf b = {0};
-    ck_assert_int_eq(bulletin_put_head(&b, &(struct bulletin_head){.sender = 7, .sequence = 1}), 0);
     ck_assert_int_eq(
-        bulletin_put_queue(&b, &(struct bulletin_queue){.name = text_of("jobs"), .load.slots = 9}),
+        peer_message_put_head(&b, &(struct peer_message_head){.sender = 7, .sequence = 1}), 0);
+    ck_assert_int_eq(
+        peer_message_put_queue(
+            &b, &(struct peer_message_queue){.name = text_of("jobs"), .load.slots = 9}),
         0);
     return b;
 }
@@ -53,12 +55,12 @@ struct heard {
     struct forward_announcement sidecar;
 };
 
-static bool on_head(void *ctx, const struct bulletin_head *h)
+static bool on_head(void *ctx, const struct peer_message_head *h)
 {
     return ++((struct heard *)ctx)->heads > 0;
 }
 
-static void on_queue(void *ctx, const struct bulletin_queue *q)
+static void on_queue(void *ctx, const struct peer_message_queue *q)
 {
     struct heard *h = ctx;
     h->slots = q->load.slots;
@@ -80,9 +82,9 @@ static void on_sidecar(void *ctx, struct forward_announcement a)
 
 static int hear(const struct buf *b, size_t n, struct heard *h)
 {
-    return bulletin_read(
-        (struct text){b->p, n},
-        &(struct bulletin_visitor){on_head, on_queue, on_sample, NULL, h, .sidecar = on_sidecar});
+    return peer_message_read((struct text){b->p, n},
+                             &(struct peer_message_visitor){on_head, on_queue, on_sample, NULL, h,
+                                                            .sidecar = on_sidecar});
 }
 
 START_TEST(each_flag_of_a_stance_arrives)
@@ -92,8 +94,8 @@ START_TEST(each_flag_of_a_stance_arrives)
         struct replica_stance told = {
             .is_told = true, .insists = flags & 1, .is_going = flags & 2, .has_returns = flags & 4};
         struct buf b = begin();
-        struct bulletin_queue q = {.name = text_of("mail"), .stance = told};
-        ck_assert_int_eq(bulletin_put_queue(&b, &q), 0);
+        struct peer_message_queue q = {.name = text_of("mail"), .stance = told};
+        ck_assert_int_eq(peer_message_put_queue(&b, &q), 0);
         ck_assert_int_eq(hear(&b, b.n, &heard), 0);
         ck_assert(replica_stances_equal(&heard.stance, &told));
         buf_fini(&b);
@@ -106,7 +108,7 @@ START_TEST(a_sidecars_announcement_keeps_its_bytes)
     static const char record[] = {6, 5, 0, 0, 0, 2, 1, 0, 0, 1};
     struct heard heard = {0};
     struct buf b = begin();
-    ck_assert_int_eq(bulletin_put_sidecar(&b, (struct forward_announcement){258, true}), 0);
+    ck_assert_int_eq(peer_message_put_sidecar(&b, (struct forward_announcement){258, true}), 0);
     ck_assert_mem_eq(b.p + b.n - sizeof record, record, sizeof record);
     b.p[b.n - 1] |= 2; /* the reserved flag */
     ck_assert_int_eq(hear(&b, b.n, &heard), 0);
@@ -124,7 +126,7 @@ START_TEST(an_announcement_tells_of_a_pass_in_further_flags)
                                      .has_met_old_job = true};
     struct heard heard = {0};
     struct buf b = begin();
-    ck_assert_int_eq(bulletin_put_sidecar(&b, a), 0);
+    ck_assert_int_eq(peer_message_put_sidecar(&b, a), 0);
     ck_assert_int_eq(b.p[b.n - 1], 64 + 2 * 16 + 4 + 8);
     ck_assert_int_eq(hear(&b, b.n, &heard), 0);
     ck_assert(heard.sidecar.phase == FORWARD_MOVING && heard.sidecar.has_objection &&
@@ -141,7 +143,7 @@ START_TEST(an_announcement_tells_of_deadlines_in_further_fields)
     struct heard heard = {0};
     struct buf b = begin();
     ck_assert_int_eq(
-        bulletin_put_sidecar(&b, (struct forward_announcement){.deadlines = {1, 2, 3}}), 0);
+        peer_message_put_sidecar(&b, (struct forward_announcement){.deadlines = {1, 2, 3}}), 0);
     ck_assert_mem_eq(b.p + b.n - sizeof record, record, sizeof record);
     ck_assert_int_eq(hear(&b, b.n, &heard), 0);
     struct deadlines_news news = heard.sidecar.deadlines;
@@ -184,7 +186,7 @@ START_TEST(an_id_is_learned_once)
 }
 END_TEST
 
-START_TEST(a_damaged_bulletin_is_not_visited)
+START_TEST(a_damaged_peer_message_is_not_visited)
 {
     struct buf b = begin();
     size_t before = b.n;
@@ -196,7 +198,7 @@ START_TEST(a_damaged_bulletin_is_not_visited)
     ck_assert_int_eq(hear(&b, b.n, &h), ERR_MISMATCH);
     ck_assert_uint_eq(h.heads, 0);
     ck_assert_int_eq(
-        bulletin_put_sample(&b, &(struct shared_sample){.lesson = lesson("a", (double)NAN)}),
+        peer_message_put_sample(&b, &(struct shared_sample){.lesson = lesson("a", (double)NAN)}),
         ERR_INVALID);
     buf_fini(&b);
 }
@@ -247,9 +249,9 @@ Suite *suite(void)
                                   an_announcement_tells_of_deadlines_in_further_fields,
                                   samples_reach_another_pipeline_and_go_no_further,
                                   an_id_is_learned_once,
-                                  a_damaged_bulletin_is_not_visited,
+                                  a_damaged_peer_message_is_not_visited,
                                   a_record_of_a_later_release_is_skipped,
                                   a_summary_keeps_the_latest_keys_that_fit,
                                   NULL};
-    return suite_of("bulletin", tests);
+    return suite_of("peer_message", tests);
 }
