@@ -129,7 +129,7 @@ static void cancel_before_workers_subscribe(const struct hold_facts *f, struct h
 
 static void always_insist(const struct hold_facts *f, struct hold_decision *d)
 {
-    d->stance.insists = d->stance.insists || d->obstacle == HOLD_REPLICA;
+    d->peer_state.insists = d->peer_state.insists || d->obstacle == HOLD_REPLICA;
 }
 
 static void take_each_setback_for_costly(struct hold_facts *f)

@@ -12,7 +12,7 @@ static void hear(struct world *w, const struct action *e)
     struct replica *r = e->host;
     const struct replica *from = e->object;
     struct peer_message *b = &r->heard[NUMBER(w, replicas, from)];
-    if (b->at == 0 || !replica_stances_equal(&b->stance, &from->told.stance))
+    if (b->at == 0 || !peer_states_equal(&b->peer_state, &from->told.peer_state))
         replica_step_at(w, r, w->now);
     *b = from->told;
     b->at = from->told.at != 0 ? w->now : 0;
@@ -51,14 +51,14 @@ static void tell(struct world *w, const struct action *e)
     r->tells_at = 0;
     if (!r->has_queue)
         return;
-    r->told =
-        (struct peer_message){.load = r->decision.load, .stance = r->decision.stance, .at = w->now};
+    r->told = (struct peer_message){
+        .load = r->decision.load, .peer_state = r->decision.peer_state, .at = w->now};
     broadcast(w, r);
 }
 
 static void tell_soon(struct world *w, struct replica *r)
 {
-    bool is_urgent = !replica_stances_equal(&r->told.stance, &r->decision.stance);
+    bool is_urgent = !peer_states_equal(&r->told.peer_state, &r->decision.peer_state);
     mono_t at = is_urgent ? w->now + 10 * MONO_MS : mono_max(w->now, r->told.at + TELLS_EVERY);
     if (w->n_replicas == 1 || (r->tells_at != 0 && r->tells_at <= at))
         return;
@@ -67,9 +67,9 @@ static void tell_soon(struct world *w, struct replica *r)
 }
 
 struct hold_replicas replica_others(const struct world *w, const struct replica *r,
-                                    struct replica_load *loads, struct replica_stance *stances)
+                                    struct replica_load *loads, struct peer_state *peer_states)
 {
-    struct hold_replicas others = {.loads = loads, .stances = stances};
+    struct hold_replicas others = {.loads = loads, .peer_states = peer_states};
     for (const struct peer_message *b = r->heard; b < r->heard + w->n_replicas; b++) {
         if (b->at == 0)
             continue;
@@ -78,7 +78,7 @@ struct hold_replicas replica_others(const struct world *w, const struct replica 
             continue;
         }
         loads[others.n] = b->load;
-        stances[others.n++] = r->is_old ? (struct replica_stance){0} : b->stance;
+        peer_states[others.n++] = r->is_old ? (struct peer_state){0} : b->peer_state;
     }
     return others;
 }

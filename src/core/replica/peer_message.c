@@ -25,7 +25,7 @@ enum { RECORD_HEAD_BYTES = 5 };
 enum { LEAVING = 1 };
 enum { ASKS = 1, GONE = 2, HAS_REPORTS = 4, CAPPED = 8, HEARS_ALL = 16 };
 enum { INSISTS = 1, GOING = 2, HAS_RETURNS = 4 };
-enum { STANCE_BYTES = 6 };
+enum { PEER_STATE_BYTES = 6 };
 enum { TIMED_OUT = 1, REPORTED = 2, PREDICTED = 4 };
 
 #define LARGEST_REAL 1e15 /* sums and products of such numbers stay finite */
@@ -81,7 +81,7 @@ int peer_message_put_head(struct buf *out, const struct peer_message_head *h)
     return w.failed;
 }
 
-static void put_stance(struct writer *w, const struct replica_stance *s)
+static void put_peer_state(struct writer *w, const struct peer_state *s)
 {
     put_uint(w, s->state, 1);
     put_uint(
@@ -108,8 +108,8 @@ int peer_message_put_queue(struct buf *out, const struct peer_message_queue *q)
         put_uint(&w, counts[i], 4);
     put_double(&w, q->load.done);
     put_double(&w, q->load.busy_s);
-    if (q->stance.is_told)
-        put_stance(&w, &q->stance);
+    if (q->peer_state.is_told)
+        put_peer_state(&w, &q->peer_state);
     return end_record(&w, start);
 }
 
@@ -244,9 +244,9 @@ static int get_head(struct reader *r, struct peer_message_head *h)
     return r->short_ || h->sender == 0 || !is_name(h->instance) ? ERR_CORRUPT : 0;
 }
 
-static struct replica_stance get_stance(struct reader *r)
+static struct peer_state get_peer_state(struct reader *r)
 {
-    struct replica_stance s = {.is_told = true, .state = (uint8_t)get_uint(r, 1)};
+    struct peer_state s = {.is_told = true, .state = (uint8_t)get_uint(r, 1)};
     uint64_t flags = get_uint(r, 1);
     s.insists = flags & INSISTS;
     s.is_going = flags & GOING;
@@ -274,8 +274,8 @@ static bool read_queue(struct reader *r, const struct peer_message_visitor *v)
         *counts[i] = (uint32_t)get_uint(r, 4);
     q.load.done = get_double(r);
     q.load.busy_s = get_double(r);
-    if (r->left >= STANCE_BYTES)
-        q.stance = get_stance(r);
+    if (r->left >= PEER_STATE_BYTES)
+        q.peer_state = get_peer_state(r);
     if (r->short_ || q.name.n == 0 || !is_name(q.name) || !is_name(q.work_queue) ||
         !is_amount(q.load.done) || !is_amount(q.load.busy_s))
         return false;

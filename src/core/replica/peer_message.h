@@ -36,7 +36,7 @@
 #include "core/pipeline/pipeline.h"
 #include "core/replica/demand.h"
 #include "core/replica/share.h"
-#include "core/replica/stance.h"
+#include "core/replica/peer_state.h"
 
 #define PEER_MESSAGE_VERSION       1
 #define PEER_MESSAGE_SUMMARY_BYTES ((size_t)2 << 20) /* of the snapshot in a summary */
@@ -63,7 +63,7 @@ struct peer_message_queue {
     uint64_t n_known;       /* samples in the sender's predictor */
     uint64_t wants_from;    /* the replica that should send a summary, or 0 */
     struct replica_load load;
-    struct replica_stance stance;
+    struct peer_state peer_state;
 };
 
 /* The summary includes a replica's samples up to this peer message. */

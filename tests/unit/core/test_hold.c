@@ -7,7 +7,7 @@ static struct hold hold;
 static struct hold_options options;
 static struct hold_facts facts;
 static struct replica_load peer_load;
-static struct replica_stance peer_stance;
+static struct peer_state state_of_peer;
 static uint32_t n_foreign, n_ready;
 static mono_t now;
 
@@ -45,7 +45,7 @@ static const struct hold_decision *settle(void)
         w->counted = w->passed = d->passes ? n_consumers : 0;
         w->counted += w->cancelled;
         w->local = n_consumers - w->passed;
-        uint32_t others = n_foreign + (facts.replicas.n > 0 ? peer_stance.consumers : 0);
+        uint32_t others = n_foreign + (facts.replicas.n > 0 ? state_of_peer.consumers : 0);
         facts.answer = (struct hold_answer){
             .is_new = d->asks, .ready = n_ready, .consumers = in->counted + w->counted + others};
         w->newcomers = 0;
@@ -73,8 +73,9 @@ static uint32_t limit_for(uint32_t slots)
 static void add_peer(struct replica_load load)
 {
     peer_load = load;
-    peer_stance = (struct replica_stance){.is_told = true, .state = HOLD_HOLDING, .consumers = 1};
-    facts.replicas = (struct hold_replicas){.loads = &peer_load, .stances = &peer_stance, .n = 1};
+    state_of_peer = (struct peer_state){.is_told = true, .state = HOLD_HOLDING, .consumers = 1};
+    facts.replicas =
+        (struct hold_replicas){.loads = &peer_load, .peer_states = &state_of_peer, .n = 1};
 }
 
 /* ---- how many jobs ---- */
@@ -852,9 +853,9 @@ START_TEST(a_replica_stays_lean_while_another_has_returned_jobs)
     add_peer((struct replica_load){.slots = 1, .held = 1});
     limit_for(2);
     ck_assert(!hold.decision.stays_lean);
-    peer_stance.has_returns = true;
+    state_of_peer.has_returns = true;
     ck_assert(settle()->stays_lean);
-    peer_stance.has_returns = false;
+    state_of_peer.has_returns = false;
     facts.intake.awaited = 2;
     ck_assert(!settle()->stays_lean);
     facts.intake.awaited = 3;
@@ -863,9 +864,9 @@ START_TEST(a_replica_stays_lean_while_another_has_returned_jobs)
     ck_assert(!settle()->stays_lean);
 
     facts.intake.returned = 2;
-    ck_assert(!settle()->stance.has_returns);
+    ck_assert(!settle()->peer_state.has_returns);
     facts.intake.returned = 3;
-    ck_assert(settle()->stance.has_returns);
+    ck_assert(settle()->peer_state.has_returns);
 }
 END_TEST
 
@@ -885,9 +886,9 @@ START_TEST(a_replica_that_its_workers_have_left_gives_up_at_once_for_an_idle_one
     ck_assert_int_eq(after_ms(99)->state, HOLD_HOLDING);
     ck_assert_int_eq(after_ms(1)->obstacle, HOLD_TURNOVER);
     ck_assert_uint_eq(hold.decision.give_back, 1000);
-    ck_assert(hold.decision.stance.insists);
+    ck_assert(hold.decision.peer_state.insists);
     ck_assert_int_eq(after_ms(5000)->obstacle, HOLD_IDLE);
-    ck_assert(!hold.decision.stance.insists);
+    ck_assert(!hold.decision.peer_state.insists);
 }
 END_TEST
 
@@ -1059,7 +1060,7 @@ START_TEST(the_intake_of_another_replica_is_no_worker)
     after_ms(5000);
     ck_assert_int_eq(hold.any_worker_at, now - 5 * MONO_S);
 
-    peer_stance.state = HOLD_PASSING; /* so its consumer is a passed worker */
+    state_of_peer.state = HOLD_PASSING; /* so its consumer is a passed worker */
     after_ms(5000);
     ck_assert_int_eq(hold.any_worker_at, now);
 }
@@ -1084,13 +1085,13 @@ END_TEST
 static void hold_beside_two_replicas(uint32_t delivery_limit, bool one_goes)
 {
     static const struct replica_load loads[2];
-    static struct replica_stance stances[2];
+    static struct peer_state peer_states[2];
     begin();
     facts.queue = (struct hold_queue){.delivery_limit = delivery_limit};
     limit_for(1);
-    peer_stance = stances[0] = stances[1] = (struct replica_stance){.is_told = true};
-    stances[1].is_going = one_goes;
-    facts.replicas = (struct hold_replicas){.loads = loads, .stances = stances, .n = 2};
+    state_of_peer = peer_states[0] = peer_states[1] = (struct peer_state){.is_told = true};
+    peer_states[1].is_going = one_goes;
+    facts.replicas = (struct hold_replicas){.loads = loads, .peer_states = peer_states, .n = 2};
 }
 
 START_TEST(it_steps_aside_unless_the_delivery_limit_is_two_above_the_replicas)
@@ -1165,7 +1166,7 @@ START_TEST(it_holds_beside_its_own_dead_subscription_and_tells_the_replicas)
     fail_over(1);
     for (int i = 0; i < 100; i++)
         ck_assert_int_eq(after_ms(1000)->state, HOLD_HOLDING);
-    ck_assert_uint_eq(settle()->stance.consumers, 2);
+    ck_assert_uint_eq(settle()->peer_state.consumers, 2);
     fail_over(2);
     ck_assert_int_eq(after_ms(4000)->state, HOLD_HOLDING);
 }
@@ -1193,7 +1194,7 @@ START_TEST(it_waits_for_a_replica_to_claim_its_dead_subscription)
     fail_over(2);
     ck_assert_int_eq(after_ms(4000)->obstacle, HOLD_FOREIGN);
     n_foreign--;
-    peer_stance.consumers++;
+    state_of_peer.consumers++;
     ck_assert_int_eq(after_ms(10000)->state, HOLD_HOLDING);
 }
 END_TEST
@@ -1221,7 +1222,7 @@ START_TEST(a_worker_that_fails_over_to_rabbitmq_is_not_taken_for_dead)
     facts.workers.local = 1;
     fail_over(1);
     ck_assert_int_eq(after_ms(3000)->obstacle, HOLD_FOREIGN);
-    ck_assert_uint_eq(after_ms(30000)->stance.consumers, 1);
+    ck_assert_uint_eq(after_ms(30000)->peer_state.consumers, 1);
     facts.workers.local++;
     ck_assert_int_eq(after_ms(20000)->obstacle, HOLD_FOREIGN);
 }
@@ -1266,7 +1267,7 @@ START_TEST(it_holds_on_when_rabbitmq_forgets_its_cancelled_consumers)
             assert_holds_for_s(timeout_s);
             n_foreign = 1;
             assert_holds_for_s(60);
-            ck_assert_uint_eq(settle()->stance.consumers, 2);
+            ck_assert_uint_eq(settle()->peer_state.consumers, 2);
         }
     }
 }
@@ -1277,12 +1278,12 @@ START_TEST(two_replicas_each_give_up_their_own_cancelled_consumers)
     hold_a_quorum_queue();
     add_peer((struct replica_load){0});
     fail_over_with_cancelled(1, 2);
-    peer_stance.consumers += 2;
+    state_of_peer.consumers += 2;
     assert_holds_for_s(60);
     n_foreign = 0; /* the count falls by two, of which the peer still claims one */
-    ck_assert_uint_eq(after_ms(800)->stance.consumers, 2);
+    ck_assert_uint_eq(after_ms(800)->peer_state.consumers, 2);
     n_foreign++;
-    peer_stance.consumers--;
+    state_of_peer.consumers--;
     assert_holds_for_s(60);
 }
 END_TEST

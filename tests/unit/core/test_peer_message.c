@@ -51,7 +51,7 @@ static struct buf begin(void)
 struct heard {
     struct pipeline *pipeline; /* may be NULL */
     unsigned heads, slots, samples, learned, reported;
-    struct replica_stance stance;
+    struct peer_state peer_state;
     struct forward_announcement sidecar;
 };
 
@@ -64,7 +64,7 @@ static void on_queue(void *ctx, const struct peer_message_queue *q)
 {
     struct heard *h = ctx;
     h->slots = q->load.slots;
-    h->stance = q->stance;
+    h->peer_state = q->peer_state;
 }
 
 static void on_sample(void *ctx, const struct shared_sample *s)
@@ -87,17 +87,17 @@ static int hear(const struct buf *b, size_t n, struct heard *h)
                                                             .sidecar = on_sidecar});
 }
 
-START_TEST(each_flag_of_a_stance_arrives)
+START_TEST(each_flag_of_a_peer_state_arrives)
 {
     for (unsigned flags = 0; flags < 8; flags++) {
         struct heard heard = {0};
-        struct replica_stance told = {
+        struct peer_state told = {
             .is_told = true, .insists = flags & 1, .is_going = flags & 2, .has_returns = flags & 4};
         struct buf b = begin();
-        struct peer_message_queue q = {.name = text_of("mail"), .stance = told};
+        struct peer_message_queue q = {.name = text_of("mail"), .peer_state = told};
         ck_assert_int_eq(peer_message_put_queue(&b, &q), 0);
         ck_assert_int_eq(hear(&b, b.n, &heard), 0);
-        ck_assert(replica_stances_equal(&heard.stance, &told));
+        ck_assert(peer_states_equal(&heard.peer_state, &told));
         buf_fini(&b);
     }
 }
@@ -243,7 +243,7 @@ END_TEST
 
 Suite *suite(void)
 {
-    const TTest *const tests[] = {each_flag_of_a_stance_arrives,
+    const TTest *const tests[] = {each_flag_of_a_peer_state_arrives,
                                   a_sidecars_announcement_keeps_its_bytes,
                                   an_announcement_tells_of_a_pass_in_further_flags,
                                   an_announcement_tells_of_deadlines_in_further_fields,

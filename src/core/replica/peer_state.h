@@ -1,10 +1,10 @@
 /* What a replica tells the others about its part in a queue, so that all of them hold or pass together (core/hold/hold.h). */
-#ifndef HARBINGER_CORE_REPLICA_STANCE_H
-#define HARBINGER_CORE_REPLICA_STANCE_H
+#ifndef HARBINGER_CORE_REPLICA_PEER_STATE_H
+#define HARBINGER_CORE_REPLICA_PEER_STATE_H
 
 #include <stdint.h>
 
-struct replica_stance {
+struct peer_state {
     bool is_told; /* false for a sidecar, and for a proxy that is starting; the rest is then zero */
     uint8_t state;      /* enum hold_state */
     bool insists;       /* its workers need their jobs from RabbitMQ for a reason of its own */
@@ -13,8 +13,7 @@ struct replica_stance {
     uint32_t consumers; /* the most that RabbitMQ counts for it, on dead nodes too */
 };
 
-static inline bool replica_stances_equal(const struct replica_stance *a,
-                                         const struct replica_stance *b)
+static inline bool peer_states_equal(const struct peer_state *a, const struct peer_state *b)
 {
     return a->is_told == b->is_told && a->state == b->state && a->insists == b->insists &&
            a->is_going == b->is_going && a->has_returns == b->has_returns &&
