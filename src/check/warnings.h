@@ -5,7 +5,7 @@
  * lose their routing key. A restore needs read permission on the work queue, all three permissions on
  * harbinger.copies.QUEUE, and write permission on the intake.
  *
- * The command adds what the running sidecars answer to its roll call (core/replica/roll_call.h):
+ * The command adds what the running sidecars answer to its peer query (core/replica/peer_query.h):
  *   - An obstacle keeps jobs from being ordered, such as workers without the package. If no daemon runs, the command
  *     applies their rule to the consumers that RabbitMQ counts.
  *   - Jobs wait in the workers' large prefetch. A daemon judges that by the workers' statuses, once a backlog has
@@ -14,7 +14,7 @@
  *     started, but not while it is stopped. Within one file, a shared work queue is an invalid option, and so a
  *     finding.
  *
- * The roll call reaches only daemons with `reports.share: true`, `amqp.topology: declare` and the same
+ * The peer query reaches only daemons with `reports.share: true`, `amqp.topology: declare` and the same
  * reports.exchange, which are the defaults.
  */
 #ifndef HARBINGER_CHECK_WARNINGS_H

@@ -1,7 +1,7 @@
 /*
  * Knows which queues of a vhost `harbinger bypass` has switched off. The truth is a marker in RabbitMQ (config/bypass.h).
- * It is read after each connect, on SIGHUP, when a roll call (core/replica/roll_call.h) expects something else than the
- * daemon believes, and every few seconds while it exists. This module also answers the roll calls.
+ * It is read after each connect, on SIGHUP, when a peer query (core/replica/peer_query.h) expects something else than the
+ * daemon believes, and every few seconds while it exists. This module also answers the peer queries.
  *
  * A queue's pauses (config/pause.h) are read just before its bypass marker, except when that is only confirmed. So a queue
  * that waits for the marker also knows its pauses before it holds a job.
@@ -9,7 +9,7 @@
  * The markers are read once more whenever the replicas' mailbox opens. A command sets the marker before it calls, so
  * either that reading sees the marker or the call arrives.
  *
- * A roll call has limits. A replica with its own reports.queue needs the command to be run with its configuration too, and the
+ * A peer query has limits. A replica with its own reports.queue needs the command to be run with its configuration too, and the
  * command misses a frozen daemon that does not consume that queue. A reconnecting daemon can take jobs for a moment before it sees
  * the bypass.
  */
@@ -19,7 +19,7 @@
 #include "base/list.h"
 #include "config/conf.h"
 #include "config/pause.h"
-#include "core/replica/roll_call.h"
+#include "core/replica/peer_query.h"
 #include "queue/replicas/replicas.h"
 #include "io/amqp/link.h"
 
@@ -34,7 +34,7 @@ struct bypass {
     /* The pauses have been read. `record` is valid in the call, and NULL if RabbitMQ has refused. */
     void (*on_pauses)(void *ctx, const struct pause_record *record);
     /* Carries out the call's order, and fills in how the queue is served. */
-    void (*describe)(void *ctx, const struct roll_call *call, struct roll_answer *answer);
+    void (*describe)(void *ctx, const struct peer_query *call, struct peer_answer *answer);
     void *ctx;
 
     bool is_known; /* the marker was read on this connection; until then, hold and create nothing */

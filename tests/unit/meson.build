@@ -56,7 +56,7 @@ unit_tests = {
     'sharing': worker_model_dep,
     'peer_message': replica_dep,
     'replica_share': replica_dep,
-    'roll_call': replica_dep,
+    'peer_query': replica_dep,
     'headcount': hold_dep,
     'forward': forward_dep,
     'leaving': forward_dep,

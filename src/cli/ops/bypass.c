@@ -23,7 +23,7 @@ const struct command_option cli_bypass_options[] = {
 struct switching {
     struct rabbit rabbit;
     struct caller *caller;
-    enum roll_expectation expects;
+    enum peer_query_expectation expects;
     mono_t timeout;
     uint64_t n_spilled, n_paused; /* the first includes the second */
     struct buf told;              /* the latest progress that was printed */
@@ -31,12 +31,12 @@ struct switching {
 
 static bool turns_on(const struct switching *s)
 {
-    return s->expects == ROLL_EXPECTS_BYPASS;
+    return s->expects == PEER_QUERY_EXPECTS_BYPASS;
 }
 
 /* ---- who is not done ---- */
 
-static int describe_answer(const struct switching *s, const struct roll_answer *a, struct buf *out)
+static int describe_answer(const struct switching *s, const struct peer_answer *a, struct buf *out)
 {
     if (turns_on(s) && a->is_blind)
         return buf_printf(out,
@@ -52,12 +52,12 @@ static int describe_answer(const struct switching *s, const struct roll_answer *
 /* Writes one line for each thing that the command waits for. */
 static int describe(const struct switching *s, struct buf *out)
 {
-    const struct roll *roll = &s->caller->roll;
-    uint32_t n_silent = roll_n_silent(roll);
+    const struct peer_answers *answers = &s->caller->answers;
+    uint32_t n_silent = peer_answers_n_silent(answers);
     int r = 0;
-    for (size_t i = 0; r == 0 && i < roll->n_answers; i++)
-        if (!roll_answer_meets(&roll->answers[i], s->expects))
-            r = describe_answer(s, &roll->answers[i], out);
+    for (size_t i = 0; r == 0 && i < answers->n_answers; i++)
+        if (!peer_answer_meets(&answers->answers[i], s->expects))
+            r = describe_answer(s, &answers->answers[i], out);
     if (r == 0 && n_silent > 0)
         r = buf_printf(out, "no answer from %" PRIu32 " of the queue's daemons\n", n_silent);
     if (r == 0 && s->n_spilled > 0)
@@ -100,13 +100,13 @@ static void print_fixes(const struct switching *s)
                 "harbinger: %s. A daemon also reads the marker when it starts and on SIGHUP, and "
                 "'harbinger top' shows its state\n",
                 c->problem);
-    else if (roll_n_silent(&c->roll) > 0)
+    else if (peer_answers_n_silent(&c->answers) > 0)
         fprintf(stderr,
                 "harbinger: a silent daemon is frozen, is older than this command, or cannot use "
                 "'%s'; the consumers of '%s' at RabbitMQ show its address. Stop it, or see its "
                 "log\n",
-                c->exchange, c->roll.reports_queue);
-    else if (s->n_spilled > 0 && c->roll.n_answers == 0)
+                c->exchange, c->answers.reports_queue);
+    else if (s->n_spilled > 0 && c->answers.n_answers == 0)
         fputs("harbinger: no daemon runs; 'harbinger spill restore' moves them back\n", stderr);
 }
 
@@ -140,16 +140,17 @@ static int fail_at_rabbitmq(const struct switching *s)
 static int succeed(const struct switching *s)
 {
     const struct conf *c = s->rabbit.conf;
-    const struct roll *roll = &s->caller->roll;
+    const struct peer_answers *answers = &s->caller->answers;
     uint64_t n_running = 0;
-    for (size_t i = 0; i < roll->n_answers; i++)
-        n_running += roll->answers[i].n_running;
+    for (size_t i = 0; i < answers->n_answers; i++)
+        n_running += answers->answers[i].n_running;
     queue_print(&(struct chosen_queue){.vhost = c->vhost, .name = c->intake.queue});
     fputs(turns_on(s) ? " is bypassed" : " is not bypassed", stdout);
-    if (roll->n_answers == 0)
+    if (answers->n_answers == 0)
         puts("; no daemon serves it now");
     else
-        printf(" on %zu %s%s\n", roll->n_answers, roll->n_answers == 1 ? "replica" : "replicas",
+        printf(" on %zu %s%s\n", answers->n_answers,
+               answers->n_answers == 1 ? "replica" : "replicas",
                turns_on(s) ? "; all waiting jobs are in RabbitMQ" : "");
     if (turns_on(s) && n_running > 0)
         printf("workers have not yet acknowledged %" PRIu64 " of the jobs from Harbinger\n",
@@ -181,8 +182,8 @@ static bool count_spilled(struct switching *s)
 
 static bool is_hopeless(const struct switching *s)
 {
-    const struct roll *roll = &s->caller->roll;
-    return s->caller->problem[0] != '\0' || (roll->n_answers == 0 && roll->n_consumers == 0);
+    const struct peer_answers *answers = &s->caller->answers;
+    return s->caller->problem[0] != '\0' || (answers->n_answers == 0 && answers->n_consumers == 0);
 }
 
 /* Without a call, nothing shows that no daemon runs: one may have a reports queue of its own. */
@@ -194,7 +195,7 @@ static int await_replicas(struct switching *s)
         bool is_counted = caller_count(s->caller); /* the call goes out in any case */
         if (!caller_call(s->caller, s->expects) || !is_counted)
             return fail_at_rabbitmq(s);
-        bool are_done = roll_meets(&s->caller->roll, s->expects);
+        bool are_done = peer_answers_meets(&s->caller->answers, s->expects);
         if (turns_on(s) && s->caller->problem[0] != '\0')
             return fail(s);
         if (are_done && turns_on(s) && !count_spilled(s))
@@ -308,7 +309,7 @@ static int take_arguments(struct args *w, struct switching *s)
     if (!args_number(w, "timeout", 1, 86400, &seconds))
         return CLI_USAGE;
     s->timeout = (mono_t)seconds * MONO_S;
-    s->expects = args_given(w, "off") ? ROLL_EXPECTS_NO_BYPASS : ROLL_EXPECTS_BYPASS;
+    s->expects = args_given(w, "off") ? PEER_QUERY_EXPECTS_NO_BYPASS : PEER_QUERY_EXPECTS_BYPASS;
     return CLI_OK;
 }
 

@@ -17,23 +17,25 @@ enum { QUEUE_MAX_BYTES = 64 << 20 };
 /* When no daemon is known, one with a reports queue of its own may still answer. */
 #define UNKNOWN_WITHIN (1 * MONO_S)
 
-static_assert(ANSWER_WITHIN > ROLL_OBEY_WITHIN, "an order expires before the caller gives up");
+static_assert(ANSWER_WITHIN > PEER_QUERY_OBEY_WITHIN,
+              "an order expires before the caller gives up");
 
 static bool have_all_answered(const struct caller *c)
 {
     for (size_t i = 0; i < c->call.n_to; i++)
-        if (roll_find(&c->roll, c->call.to[i].id) == NULL)
+        if (peer_answers_find(&c->answers, c->call.to[i].id) == NULL)
             return false;
-    return c->call.n_to > 0 || (c->roll.n_answers > 0 && roll_n_silent(&c->roll) == 0);
+    return c->call.n_to > 0 ||
+           (c->answers.n_answers > 0 && peer_answers_n_silent(&c->answers) == 0);
 }
 
 static void on_message(void *ctx, const struct message *m)
 {
     struct caller *c = ctx;
-    struct roll_answer answer;
-    if (roll_answer_read(message_body(m), &answer)) {
+    struct peer_answer answer;
+    if (peer_answer_read(message_body(m), &answer)) {
         answer.heard_at = clock_now();
-        roll_add(&c->roll, &answer);
+        peer_answers_add(&c->answers, &answer);
     }
     c->is_done = have_all_answered(c);
 }
@@ -71,9 +73,9 @@ static void start_listening(struct caller *c)
         .link = c->rabbit->link,
         .prefix = c->exchange,
         .exchange = c->exchange,
-        .keys = {c->key, ROLL_CALL_KEY},
+        .keys = {c->key, PEER_QUERY_KEY},
         .declares_exchange = true,
-        .max_message_bytes = ROLL_CALL_MAX_BYTES,
+        .max_message_bytes = PEER_QUERY_MAX_BYTES,
         .max_queue_bytes = QUEUE_MAX_BYTES,
         .on_message = on_message,
         .on_open = on_open,
@@ -101,19 +103,19 @@ static struct text properties_of(const struct caller *c, char out[3 + 256])
     return (struct text){out, n > 0 ? 3 + n : 2};
 }
 
-static int send_call(struct caller *c, enum roll_expectation expects)
+static int send_call(struct caller *c, enum peer_query_expectation expects)
 {
     char properties[3 + 256];
-    struct roll_call call = c->call;
+    struct peer_query call = c->call;
     struct buf bytes = {0};
     call.caller = c->id;
-    call.round = c->roll.round;
+    call.round = c->answers.round;
     call.expects = expects;
     (void)snprintf(call.queue, sizeof call.queue, "%s", c->rabbit->conf->intake.queue);
-    int r = roll_call_put(&bytes, &call);
+    int r = peer_query_put(&bytes, &call);
     struct codec_content content = {properties_of(c, properties), {bytes.p, bytes.n}};
     if (r == 0)
-        r = channel_publish(c->inbox.channel, text_of(c->exchange), text_of(ROLL_CALL_KEY),
+        r = channel_publish(c->inbox.channel, text_of(c->exchange), text_of(PEER_QUERY_KEY),
                             &content);
     buf_fini(&bytes);
     return r;
@@ -122,15 +124,15 @@ static int send_call(struct caller *c, enum roll_expectation expects)
 bool caller_count(struct caller *c)
 {
     struct queue_count reports;
-    c->roll.round++;
-    c->roll.n_answers = 0;
-    if (!ask_count(c->rabbit, c->roll.reports_queue, &reports))
+    c->answers.round++;
+    c->answers.n_answers = 0;
+    if (!ask_count(c->rabbit, c->answers.reports_queue, &reports))
         return false;
-    c->roll.n_consumers = reports.consumers;
+    c->answers.n_consumers = reports.consumers;
     return true;
 }
 
-bool caller_call(struct caller *c, enum roll_expectation expects)
+bool caller_call(struct caller *c, enum peer_query_expectation expects)
 {
     if (c->problem[0] == '\0' && c->inbox.channel == NULL)
         start_listening(c);
@@ -139,7 +141,8 @@ bool caller_call(struct caller *c, enum roll_expectation expects)
         give_up(c, err_name(r));
     c->is_done = c->problem[0] != '\0';
     if (!rabbit_run(c->rabbit, &c->is_done,
-                    c->roll.n_consumers > 0 || c->call.n_to > 0 ? ANSWER_WITHIN : UNKNOWN_WITHIN))
+                    c->answers.n_consumers > 0 || c->call.n_to > 0 ? ANSWER_WITHIN
+                                                                   : UNKNOWN_WITHIN))
         c->is_done = true; /* the roll shows who is silent */
     if (link_is_blocked(c->rabbit->link))
         (void)snprintf(c->problem, sizeof c->problem,
@@ -149,16 +152,16 @@ bool caller_call(struct caller *c, enum roll_expectation expects)
 
 bool caller_round(struct caller *c)
 {
-    return caller_count(c) && caller_call(c, ROLL_EXPECTS_NOTHING);
+    return caller_count(c) && caller_call(c, PEER_QUERY_EXPECTS_NOTHING);
 }
 
-bool caller_order(struct caller *c, enum roll_order order, uint64_t only)
+bool caller_order(struct caller *c, enum peer_query_order order, uint64_t only)
 {
     c->call.order = order;
     c->call.n_to = 0;
-    for (size_t i = 0; i < c->roll.n_answers; i++)
-        if (only == 0 || c->roll.answers[i].sender == only)
-            roll_call_address(&c->call, &c->roll.answers[i], clock_now());
+    for (size_t i = 0; i < c->answers.n_answers; i++)
+        if (only == 0 || c->answers.answers[i].sender == only)
+            peer_query_address(&c->call, &c->answers.answers[i], clock_now());
     return caller_round(c);
 }
 
@@ -170,7 +173,7 @@ struct caller *caller_new(struct rabbit *r, const struct conf *daemon_conf)
         return NULL;
     c->rabbit = r;
     c->id = random_seed() | 1;
-    c->roll.reports_queue = r->conf->reports.queue;
+    c->answers.reports_queue = r->conf->reports.queue;
     conf_replicas_exchange(daemon_conf, c->exchange);
     if (off != NULL)
         (void)snprintf(c->problem, sizeof c->problem,

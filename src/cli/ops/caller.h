@@ -1,5 +1,5 @@
 /*
- * Asks the replicas about the configuration's queue with a roll call (core/replica/roll_call.h). The answers arrive in an
+ * Asks the replicas about the configuration's queue with a peer query (core/replica/peer_query.h). The answers arrive in an
  * auto-delete queue, which goes with the command's connection.
  */
 #ifndef HARBINGER_CLI_OPS_CALLER_H
@@ -7,13 +7,13 @@
 
 #include "cli/common/rabbit.h"
 #include "config/replicas.h"
-#include "core/replica/roll_call.h"
+#include "core/replica/peer_query.h"
 #include "io/amqp/inbox.h"
 
 struct caller {
     struct rabbit *rabbit;
-    struct roll_call call; /* the owner may set its order and kind */
-    struct roll roll;      /* the latest round */
+    struct peer_query call;      /* the owner may set its order and kind */
+    struct peer_answers answers; /* the latest round */
     /* Why no replica can be called, with the fix, or "". A round then only counts the daemons. */
     char problem[640];
 
@@ -36,12 +36,12 @@ void caller_free(struct caller *c);
 /* Begins a round by counting the daemons. Returns false if RabbitMQ has refused or not answered; the rabbit says why. */
 bool caller_count(struct caller *c) MUST_CHECK;
 /* Calls, and waits until all who are known have answered, or for a short while. Returns false if the connection is lost. */
-bool caller_call(struct caller *c, enum roll_expectation expects) MUST_CHECK;
+bool caller_call(struct caller *c, enum peer_query_expectation expects) MUST_CHECK;
 /* A whole round that waits for no state: caller_count, and then caller_call. */
 bool caller_round(struct caller *c) MUST_CHECK;
 
 /* Tells the replicas that have answered the latest round to purge or drain, in a new round; with `only` other than 0, just
  * that one. The addressees are in c->call. One that has not obeyed by the return never will. Returns as caller_count. */
-bool caller_order(struct caller *c, enum roll_order order, uint64_t only) MUST_CHECK;
+bool caller_order(struct caller *c, enum peer_query_order order, uint64_t only) MUST_CHECK;
 
 #endif

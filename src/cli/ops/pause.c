@@ -27,7 +27,7 @@ struct pause {
 };
 
 /* The texts come from other processes. */
-static void complain(const struct roll_answer *a, const char *what, const char *reason)
+static void complain(const struct peer_answer *a, const char *what, const char *reason)
 {
     char line[1200];
     (void)snprintf(line, sizeof line, "harbinger: '%s' %s%s", a->instance, what, reason);
@@ -37,14 +37,14 @@ static void complain(const struct roll_answer *a, const char *what, const char *
     fprintf(stderr, "%s\n", line);
 }
 
-static bool has_effect(const struct caller *c, const struct roll_answer *a)
+static bool has_effect(const struct caller *c, const struct peer_answer *a)
 {
     if (!a->has_obeyed)
         complain(
             a,
             "has refused; at most 64 kinds can be paused or resumed by command, so use max_running",
             "");
-    else if (c->call.order == ROLL_PAUSES && a->obstacle[0] != '\0' &&
+    else if (c->call.order == PEER_QUERY_PAUSES && a->obstacle[0] != '\0' &&
              strcmp(a->obstacle, "idle") != 0)
         complain(a,
                  "passes its workers to RabbitMQ, so the kind is paused there only once it holds "
@@ -56,15 +56,15 @@ static bool has_effect(const struct caller *c, const struct roll_answer *a)
 }
 
 /* Whether no replica that has answered the latest call has had a job of its kind. */
-static bool is_strange(const struct roll *roll)
+static bool is_strange(const struct peer_answers *answers)
 {
-    for (size_t i = 0; i < roll->n_answers; i++)
-        if (roll->answers[i].kind != ROLL_KIND_IS_STRANGE)
+    for (size_t i = 0; i < answers->n_answers; i++)
+        if (answers->answers[i].kind != PEER_QUERY_KIND_IS_STRANGE)
             return false;
     return true;
 }
 
-static bool call(struct caller *c, enum roll_order order)
+static bool call(struct caller *c, enum peer_query_order order)
 {
     c->call.order = order;
     return caller_round(c);
@@ -158,9 +158,9 @@ static bool choose_kind(struct pause *p, const char *name)
         (size_t)snprintf(c->call.kind, sizeof c->call.kind, "%s", name) < sizeof c->call.kind;
     if (kind.n == 0 || place_of(&p->record, name) < PAUSE_PLACES)
         return true;
-    if (fits && !call(c, ROLL_LOOKS_UP))
+    if (fits && !call(c, PEER_QUERY_LOOKS_UP))
         return false;
-    if (is_strange(&c->roll))
+    if (is_strange(&c->answers))
         (void)snprintf(c->call.kind, sizeof c->call.kind, "%.*s", (int)kind.n, kind.p);
     return true;
 }
@@ -171,38 +171,38 @@ static bool choose_kind(struct pause *p, const char *name)
 static bool has_reached_all(const struct pause *p)
 {
     const struct caller *c = p->caller;
-    const struct roll *roll = &c->roll;
+    const struct peer_answers *answers = &c->answers;
     bool ok = false;
     if (c->problem[0] != '\0')
         fprintf(stderr, "harbinger: %s. %s\n", c->problem,
                 p->unrecorded.code == 0
                     ? "The change is recorded, and SIGHUP makes a daemon read it"
                     : "max_running and SIGHUP work without that");
-    else if (roll_n_silent(roll) > 0)
+    else if (peer_answers_n_silent(answers) > 0)
         fprintf(
             stderr,
             "harbinger: %" PRIu32
             " of the queue's daemons did not answer; see their logs, and run the command again\n",
-            roll_n_silent(roll));
-    else if (roll->n_answers == 0 && p->unrecorded.code != 0)
+            peer_answers_n_silent(answers));
+    else if (answers->n_answers == 0 && p->unrecorded.code != 0)
         fputs("harbinger: no daemon serves this queue, so nothing was changed; set max_running to "
               "pause a kind from the start\n",
               stderr);
     else
         ok = true;
-    for (size_t i = 0; i < roll->n_answers; i++)
-        ok = has_effect(c, &roll->answers[i]) && ok;
+    for (size_t i = 0; i < answers->n_answers; i++)
+        ok = has_effect(c, &answers->answers[i]) && ok;
     return ok;
 }
 
 static void print_limits_of_pause(const struct pause *p)
 {
-    const struct roll *roll = &p->caller->roll;
+    const struct peer_answers *answers = &p->caller->answers;
     unsigned place = place_of(&p->record, p->caller->call.kind);
     char lane[CONF_QUEUE_NAME_BYTES];
     uint64_t n_running = 0;
-    for (size_t i = 0; i < roll->n_answers; i++)
-        n_running += roll->answers[i].n_of_kind;
+    for (size_t i = 0; i < answers->n_answers; i++)
+        n_running += answers->answers[i].n_of_kind;
     if (n_running > 0)
         printf("workers still have %" PRIu64 " of its jobs\n", n_running);
     if (place < SPILL_PAUSED_LANES) {
@@ -222,14 +222,14 @@ static int report(const struct pause *p)
 {
     const struct caller *c = p->caller;
     const struct conf *conf = c->rabbit->conf;
-    const struct roll *roll = &c->roll;
-    bool pauses = c->call.order == ROLL_PAUSES;
+    const struct peer_answers *answers = &c->answers;
+    bool pauses = c->call.order == PEER_QUERY_PAUSES;
     if (p->unrecorded.code != 0)
         fprintf(stderr,
                 "harbinger: warning: the change is not recorded in RabbitMQ, so it ends when a "
                 "daemon restarts: %s\n",
                 p->unrecorded.msg);
-    if (roll->n_answers > 0 && is_strange(roll))
+    if (answers->n_answers > 0 && is_strange(answers))
         fputs("harbinger: warning: no job has had this kind so far; compare it with 'harbinger "
               "keys'\n",
               stderr);
@@ -239,8 +239,9 @@ static int report(const struct pause *p)
     fputs(": '", stdout);
     cli_print_string(c->call.kind, SIZE_MAX);
     printf("' is %s", pauses ? "paused" : "not paused");
-    if (roll->n_answers > 0)
-        printf(" on %zu %s\n", roll->n_answers, roll->n_answers == 1 ? "replica" : "replicas");
+    if (answers->n_answers > 0)
+        printf(" on %zu %s\n", answers->n_answers,
+               answers->n_answers == 1 ? "replica" : "replicas");
     else
         puts(conf->backend == CONF_BACKEND_PROXY
                  ? " for the next daemon; none serves this queue now"
@@ -257,18 +258,18 @@ static int report(const struct pause *p)
 static int bring_back(struct pause *p)
 {
     struct rabbit *r = p->caller->rabbit;
-    const struct roll *roll = &p->caller->roll;
+    const struct peer_answers *answers = &p->caller->answers;
     mono_t until = 0;
-    for (size_t i = 0; i < roll->n_answers; i++)
-        if (strcmp(roll->answers[i].state, "holding") == 0)
-            until = clock_now() + 2 * ROLL_OBEY_WITHIN; /* to obey, and to subscribe */
+    for (size_t i = 0; i < answers->n_answers; i++)
+        if (strcmp(answers->answers[i].state, "holding") == 0)
+            until = clock_now() + 2 * PEER_QUERY_OBEY_WITHIN; /* to obey, and to subscribe */
     for (struct resumed_lanes lanes; count_resumed_lanes(p, &lanes);) {
         unsigned left = until != 0 ? lanes.filled & ~lanes.read : lanes.filled;
         if (left == 0)
             return CLI_OK;
         if (clock_now() >= until)
             return spill_restore_resumed(r->conf, left);
-        clock_sleep_until(clock_now() + ROLL_OBEY_WITHIN / 50);
+        clock_sleep_until(clock_now() + PEER_QUERY_OBEY_WITHIN / 50);
     }
     return ask_failed(r);
 }
@@ -290,16 +291,16 @@ static bool confirm_pause(struct pause *p)
     struct caller *c = p->caller;
     struct pause_record now;
     unsigned place = place_of(&p->record, c->call.kind);
-    if (place == PAUSE_PLACES || c->roll.n_answers == 0)
+    if (place == PAUSE_PLACES || c->answers.n_answers == 0)
         return true;
     if (!marker_read_pauses(c->rabbit, &now))
         return false;
     return now.n_places > place ||
-           (marker_set_places(c->rabbit, place + 1) && call(c, ROLL_PAUSES));
+           (marker_set_places(c->rabbit, place + 1) && call(c, PEER_QUERY_PAUSES));
 }
 
 /* Without the permissions for the record, the replicas still obey the call. */
-static int change(struct caller *c, enum roll_order order, const char *name)
+static int change(struct caller *c, enum peer_query_order order, const char *name)
 {
     struct pause p = {.caller = c};
     struct rabbit *r = c->rabbit;
@@ -307,14 +308,14 @@ static int change(struct caller *c, enum roll_order order, const char *name)
         p.unrecorded = r->why;
         p.record = (struct pause_record){0};
     }
-    if (!choose_kind(&p, name) || (order == ROLL_RESUMES && !record_resume(&p)))
+    if (!choose_kind(&p, name) || (order == PEER_QUERY_RESUMES && !record_resume(&p)))
         return ask_failed(r);
-    if (order == ROLL_PAUSES && p.unrecorded.code == 0 && !record_pause(&p))
+    if (order == PEER_QUERY_PAUSES && p.unrecorded.code == 0 && !record_pause(&p))
         p.unrecorded = r->why;
     if (!call(c, order) || !confirm_pause(&p))
         return ask_failed(r);
     int code = report(&p);
-    if (order == ROLL_PAUSES)
+    if (order == PEER_QUERY_PAUSES)
         return code;
     if (code == CLI_OK)
         code = bring_back(&p);
@@ -323,13 +324,13 @@ static int change(struct caller *c, enum roll_order order, const char *name)
     return code;
 }
 
-static int tell_replicas(const struct conf *all, const struct conf *own, enum roll_order order,
-                         const char *name)
+static int tell_replicas(const struct conf *all, const struct conf *own,
+                         enum peer_query_order order, const char *name)
 {
     struct rabbit r;
     struct caller *c = NULL;
     /* A resume brings back the jobs of a kind that was paused before a change to the sidecar. */
-    if (own->backend == CONF_BACKEND_SIDECAR && order == ROLL_PAUSES) {
+    if (own->backend == CONF_BACKEND_SIDECAR && order == PEER_QUERY_PAUSES) {
         fprintf(stderr,
                 "harbinger: '%s' has backend: sidecar, where RabbitMQ chooses each worker's next "
                 "job. Pausing a kind needs backend: proxy\n",
@@ -344,7 +345,7 @@ static int tell_replicas(const struct conf *all, const struct conf *own, enum ro
     return code;
 }
 
-static int command(struct args *w, enum roll_order order)
+static int command(struct args *w, enum peer_query_order order)
 {
     struct conf all, own = {0};
     struct key key;
@@ -352,7 +353,7 @@ static int command(struct args *w, enum roll_order order)
         return args_usage(w, "unexpected argument '%s'", w->operands[1]);
     const char *name = w->n_operands > 0 ? w->operands[0] : "";
     size_t n_of_key = key_name_kind(name, &key).n;
-    if (name[0] == '\0' || (n_of_key > 0 ? n_of_key : strlen(name)) >= ROLL_KIND_BYTES)
+    if (name[0] == '\0' || (n_of_key > 0 ? n_of_key : strlen(name)) >= PEER_QUERY_KIND_BYTES)
         return args_usage(w,
                           "name a kind of 1 to 128 bytes, or a key as 'harbinger keys' shows it");
     if (!rabbit_load(w, true, &all))
@@ -367,10 +368,10 @@ static int command(struct args *w, enum roll_order order)
 
 int cli_pause(struct args *w)
 {
-    return command(w, ROLL_PAUSES);
+    return command(w, PEER_QUERY_PAUSES);
 }
 
 int cli_resume(struct args *w)
 {
-    return command(w, ROLL_RESUMES);
+    return command(w, PEER_QUERY_RESUMES);
 }

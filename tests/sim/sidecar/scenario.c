@@ -127,7 +127,7 @@ static void retire(struct world *w, struct deployment d, mono_t at)
 }
 
 /* Replaces the workers one by one, and returns when that ends. Either the new worker comes first, or two others stay. */
-static mono_t roll(struct world *w, struct deployment *d, mono_t at, enum role role)
+static mono_t answers(struct world *w, struct deployment *d, mono_t at, enum role role)
 {
     unsigned next = MOST_IN_FLEET - d->first;
     bool surges = world_chance(w, 50) || d->n < 3;
@@ -188,7 +188,7 @@ static mono_t roll_back(struct world *w)
 {
     struct deployment d = deploy(w, START, moved_role(w), 1);
     mono_t at = SETTLED + world_ms(w, 0, 2000);
-    mono_t end = (world_chance(w, 30) ? roll : recreate)(w, &d, at, ROLE_INTAKE);
+    mono_t end = (world_chance(w, 30) ? answers : recreate)(w, &d, at, ROLE_INTAKE);
     add_burst(w, at - world_ms(w, 0, 1000));
     w->site->may_lag = end - at + RESTORE_COSTS;
     return end;
@@ -244,7 +244,7 @@ static void canary(struct world *w)
     mono_t at = SETTLED + world_ms(w, 0, 1000);
     add_worker(w, at, 0, ROLE_BOTH);
     add_burst(w, at + world_ms(w, 0, 8000));
-    at = roll(w, &d, at + 25 * MONO_S, world_chance(w, 50) ? ROLE_BOTH : ROLE_INTAKE);
+    at = answers(w, &d, at + 25 * MONO_S, world_chance(w, 50) ? ROLE_BOTH : ROLE_INTAKE);
     add_jobs(w, 30, SETTLED, at);
     add_burst(w, at + world_ms(w, 0, 8000));
 }
@@ -252,7 +252,7 @@ static void canary(struct world *w)
 static void rolling_deploy(struct world *w)
 {
     struct deployment d = deploy(w, START, ROLE_BOTH, 1);
-    mono_t end = roll(w, &d, SETTLED, ROLE_BOTH);
+    mono_t end = answers(w, &d, SETTLED, ROLE_BOTH);
     add_burst(w, SETTLED + world_ms(w, 0, 3000));
     add_jobs(w, 60, START, end);
 }
@@ -486,7 +486,7 @@ static void older_work_queue(struct world *w)
     rules_draw_older_work_queue(w, world_chance(w, 50) ? START : SETTLED);
     add_burst(w, at);
     if (world_chance(w, 40))
-        add_jobs(w, 30, at, roll(w, &d, at, ROLE_BOTH));
+        add_jobs(w, 30, at, answers(w, &d, at, ROLE_BOTH));
     if (world_chance(w, 50))
         add_fault(w, at + world_ms(w, 0, 3000), MISHAP_NACKS);
 }

@@ -300,7 +300,7 @@ def drain_tells_daemons_of_the_same_name_apart():
         assert "event=rpc.drain" not in twin.log()
 
 
-def a_roll_call_is_no_way_around_the_administrators_token():
+def a_peer_query_is_no_way_around_the_administrators_token():
     with Setup() as s:
         (s.folder / "token").write_text("sesame\n")
         daemon = s.start({"rpc.listen": "127.0.0.1:0", "admin.token_file": s.folder / "token"})

@@ -93,7 +93,7 @@ START_TEST(it_starts_asleep_and_holds_in_proportion_to_the_slots)
 }
 END_TEST
 
-START_TEST(it_takes_no_job_before_a_roll_call_can_count_it)
+START_TEST(it_takes_no_job_before_a_peer_query_can_count_it)
 {
     for (int always = 0; always < 2; always++) {
         begin();
@@ -1317,7 +1317,7 @@ Suite *suite(void)
 {
     const TTest *const tests[] = {
         it_starts_asleep_and_holds_in_proportion_to_the_slots,
-        it_takes_no_job_before_a_roll_call_can_count_it,
+        it_takes_no_job_before_a_peer_query_can_count_it,
         the_limit_falls_when_half_would_do,
         the_limit_is_rounded_up_to_whole_channels,
         the_limit_of_a_quorum_queue_stays_above_its_prefetch,

@@ -1,4 +1,4 @@
-#include "core/replica/roll_call.h"
+#include "core/replica/peer_query.h"
 
 #include "base/bytes.h"
 #include "base/num.h"
@@ -18,12 +18,12 @@ enum {
     STRANGE = 128
 };
 
-static_assert(REPLICA_MAX_PEERS < UINT8_MAX && 16 * REPLICA_MAX_PEERS + 1024 < ROLL_CALL_MAX_BYTES,
+static_assert(REPLICA_MAX_PEERS < UINT8_MAX && 16 * REPLICA_MAX_PEERS + 1024 < PEER_QUERY_MAX_BYTES,
               "a call can address all replicas");
 
 static bool has_addressees(uint64_t order)
 {
-    return order == ROLL_PURGES || order == ROLL_DRAINS;
+    return order == PEER_QUERY_PURGES || order == PEER_QUERY_DRAINS;
 }
 
 /* ---- writing ---- */
@@ -43,7 +43,7 @@ static void put_string(struct writer *w, const char *s, size_t length_bytes)
     put_bytes(w, s, strlen(s));
 }
 
-static void put_addressees(struct writer *w, const struct roll_call *c)
+static void put_addressees(struct writer *w, const struct peer_query *c)
 {
     put_uint(w, c->n_to, 1);
     for (size_t i = 0; i < c->n_to; i++) {
@@ -52,24 +52,24 @@ static void put_addressees(struct writer *w, const struct roll_call *c)
     }
 }
 
-int roll_call_put(struct buf *out, const struct roll_call *c)
+int peer_query_put(struct buf *out, const struct peer_query *c)
 {
     struct writer w = {.out = out};
     put_head(&w, CALL_MAGIC, c->caller, c->round);
     put_uint(&w, c->expects, 1);
     put_string(&w, c->queue, 1);
-    if (c->order != ROLL_ONLY_ASKS) {
+    if (c->order != PEER_QUERY_ONLY_ASKS) {
         put_uint(&w, c->order, 1);
         put_string(&w, c->kind, 1);
     }
     if (has_addressees(c->order))
         put_addressees(&w, c);
-    if (c->order == ROLL_ASKS_SIDECARS)
+    if (c->order == PEER_QUERY_ASKS_SIDECARS)
         put_string(&w, c->work_queue, 1);
     return w.failed;
 }
 
-int roll_answer_put(struct buf *out, const struct roll_answer *a)
+int peer_answer_put(struct buf *out, const struct peer_answer *a)
 {
     struct writer w = {.out = out};
     put_head(&w, ANSWER_MAGIC, a->sender, a->round);
@@ -77,7 +77,8 @@ int roll_answer_put(struct buf *out, const struct roll_answer *a)
              (a->is_bypassed ? BYPASSED : 0U) | (a->is_passing ? PASSING : 0U) |
                  (a->is_unordered ? UNORDERED : 0U) | (a->is_blind ? BLIND : 0U) |
                  (a->has_obeyed ? OBEYED : 0U) | (a->clock != 0 ? CLOCK : 0U) |
-                 (a->is_guarded ? GUARDED : 0U) | (a->kind == ROLL_KIND_IS_STRANGE ? STRANGE : 0U),
+                 (a->is_guarded ? GUARDED : 0U) |
+                 (a->kind == PEER_QUERY_KIND_IS_STRANGE ? STRANGE : 0U),
              1);
     put_uint(&w, a->n_peers, 4);
     put_uint(&w, a->n_waiting, 4);
@@ -122,7 +123,7 @@ static bool get_string(struct reader *r, size_t length_bytes, char *out, size_t 
     return true;
 }
 
-static bool get_addressees(struct reader *r, struct roll_call *out)
+static bool get_addressees(struct reader *r, struct peer_query *out)
 {
     size_t n = get_uint(r, 1);
     if (n > ARRAY_SIZE(out->to))
@@ -136,39 +137,40 @@ static bool get_addressees(struct reader *r, struct roll_call *out)
 }
 
 /* Reads what follows the kind. Returns whether the order is known and has all that it needs. */
-static bool get_operands(struct reader *r, uint64_t order, struct roll_call *out)
+static bool get_operands(struct reader *r, uint64_t order, struct peer_query *out)
 {
     if (has_addressees(order))
         return get_addressees(r, out);
-    if (order == ROLL_ASKS_SIDECARS)
+    if (order == PEER_QUERY_ASKS_SIDECARS)
         return get_string(r, 1, out->work_queue, sizeof out->work_queue);
-    return (order == ROLL_PAUSES || order == ROLL_RESUMES || order == ROLL_LOOKS_UP) &&
+    return (order == PEER_QUERY_PAUSES || order == PEER_QUERY_RESUMES ||
+            order == PEER_QUERY_LOOKS_UP) &&
            out->kind[0] != '\0';
 }
 
-bool roll_call_read(struct text bytes, struct roll_call *out)
+bool peer_query_read(struct text bytes, struct peer_query *out)
 {
     struct reader r = {.p = (const unsigned char *)bytes.p, .left = bytes.n};
-    *out = (struct roll_call){0};
+    *out = (struct peer_query){0};
     if (!get_head(&r, CALL_MAGIC, &out->caller, &out->round))
         return false;
     uint64_t expects = get_uint(&r, 1);
-    if (expects <= ROLL_EXPECTS_NO_BYPASS)
-        out->expects = (enum roll_expectation)expects;
+    if (expects <= PEER_QUERY_EXPECTS_NO_BYPASS)
+        out->expects = (enum peer_query_expectation)expects;
     if (!get_string(&r, 1, out->queue, sizeof out->queue))
         return false;
     uint64_t order = get_uint(&r, 1);
     if (!get_string(&r, 1, out->kind, sizeof out->kind))
         return true;
     if (get_operands(&r, order, out))
-        out->order = (enum roll_order)order;
+        out->order = (enum peer_query_order)order;
     return true;
 }
 
-bool roll_answer_read(struct text bytes, struct roll_answer *out)
+bool peer_answer_read(struct text bytes, struct peer_answer *out)
 {
     struct reader r = {.p = (const unsigned char *)bytes.p, .left = bytes.n};
-    *out = (struct roll_answer){0};
+    *out = (struct peer_answer){0};
     if (!get_head(&r, ANSWER_MAGIC, &out->sender, &out->round))
         return false;
     uint64_t flags = get_uint(&r, 1);
@@ -178,7 +180,7 @@ bool roll_answer_read(struct text bytes, struct roll_answer *out)
     out->is_blind = flags & BLIND;
     out->has_obeyed = flags & OBEYED;
     out->is_guarded = flags & GUARDED;
-    out->kind = flags & STRANGE ? ROLL_KIND_IS_STRANGE : ROLL_KIND_MAY_EXIST;
+    out->kind = flags & STRANGE ? PEER_QUERY_KIND_IS_STRANGE : PEER_QUERY_KIND_MAY_EXIST;
     out->n_peers = (uint32_t)get_uint(&r, 4);
     out->n_waiting = (uint32_t)get_uint(&r, 4);
     out->n_running = (uint32_t)get_uint(&r, 4);
@@ -198,14 +200,14 @@ bool roll_answer_read(struct text bytes, struct roll_answer *out)
 
 /* ---- addressees ---- */
 
-void roll_call_address(struct roll_call *c, const struct roll_answer *a, mono_t now)
+void peer_query_address(struct peer_query *c, const struct peer_answer *a, mono_t now)
 {
     if (a->clock != 0 && c->n_to < ARRAY_SIZE(c->to))
-        c->to[c->n_to++] = (struct roll_addressee){
-            a->sender, a->clock + (uint64_t)(now - a->heard_at + ROLL_OBEY_WITHIN)};
+        c->to[c->n_to++] = (struct peer_addressee){
+            a->sender, a->clock + (uint64_t)(now - a->heard_at + PEER_QUERY_OBEY_WITHIN)};
 }
 
-bool roll_call_binds(const struct roll_call *c, uint64_t id, mono_t now)
+bool peer_query_binds(const struct peer_query *c, uint64_t id, mono_t now)
 {
     for (size_t i = 0; i < c->n_to; i++)
         if (c->to[i].id == id)
@@ -215,7 +217,7 @@ bool roll_call_binds(const struct roll_call *c, uint64_t id, mono_t now)
 
 /* ---- counting ---- */
 
-void roll_add(struct roll *r, const struct roll_answer *a)
+void peer_answers_add(struct peer_answers *r, const struct peer_answer *a)
 {
     size_t i = 0;
     while (i < r->n_answers && r->answers[i].sender != a->sender)
@@ -226,7 +228,7 @@ void roll_add(struct roll *r, const struct roll_answer *a)
     r->n_answers += i == r->n_answers;
 }
 
-const struct roll_answer *roll_find(const struct roll *r, uint64_t sender)
+const struct peer_answer *peer_answers_find(const struct peer_answers *r, uint64_t sender)
 {
     for (size_t i = 0; i < r->n_answers; i++)
         if (r->answers[i].sender == sender)
@@ -234,10 +236,10 @@ const struct roll_answer *roll_find(const struct roll *r, uint64_t sender)
     return NULL;
 }
 
-uint32_t roll_n_silent(const struct roll *r)
+uint32_t peer_answers_n_silent(const struct peer_answers *r)
 {
     int64_t by_consumers = r->n_consumers, by_peers = 0;
-    for (const struct roll_answer *a = r->answers; a < r->answers + r->n_answers; a++) {
+    for (const struct peer_answer *a = r->answers; a < r->answers + r->n_answers; a++) {
         int64_t missed = (int64_t)a->n_peers + 1 - (int64_t)r->n_answers;
         by_consumers -= strcmp(a->reports_queue, r->reports_queue) == 0;
         by_peers = missed > by_peers ? missed : by_peers;
@@ -245,20 +247,20 @@ uint32_t roll_n_silent(const struct roll *r)
     return (uint32_t)(by_consumers > by_peers ? by_consumers : by_peers);
 }
 
-bool roll_answer_meets(const struct roll_answer *a, enum roll_expectation expects)
+bool peer_answer_meets(const struct peer_answer *a, enum peer_query_expectation expects)
 {
     switch (expects) {
-    case ROLL_EXPECTS_BYPASS: return a->is_bypassed && a->is_passing && !a->is_blind;
-    case ROLL_EXPECTS_NO_BYPASS: return !a->is_bypassed;
-    case ROLL_EXPECTS_NOTHING: break;
+    case PEER_QUERY_EXPECTS_BYPASS: return a->is_bypassed && a->is_passing && !a->is_blind;
+    case PEER_QUERY_EXPECTS_NO_BYPASS: return !a->is_bypassed;
+    case PEER_QUERY_EXPECTS_NOTHING: break;
     }
     return true;
 }
 
-bool roll_meets(const struct roll *r, enum roll_expectation expects)
+bool peer_answers_meets(const struct peer_answers *r, enum peer_query_expectation expects)
 {
     for (size_t i = 0; i < r->n_answers; i++)
-        if (!roll_answer_meets(&r->answers[i], expects))
+        if (!peer_answer_meets(&r->answers[i], expects))
             return false;
-    return roll_n_silent(r) == 0;
+    return peer_answers_n_silent(r) == 0;
 }

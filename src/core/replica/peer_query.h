@@ -1,5 +1,5 @@
 /*
- * A roll call lets a command ask all replicas how they serve one queue. It travels through the replicas' exchange with
+ * A peer query lets a command ask all replicas how they serve one queue. It travels through the replicas' exchange with
  * a routing key of its own, so a release that does not know it never gets it, and no replica takes the caller for a peer.
  * Numbers and texts are written as in peer_message.h.
  *
@@ -21,62 +21,66 @@
  * newer jobs. So the caller asks first, and then addresses each replica that has answered, with a deadline on that
  * replica's own clock. It waits longer than that deadline before it gives up.
  *
- * A sidecar answers only ROLL_ASKS_SIDECARS, because it holds no job that an order could concern. It also answers a call about
+ * A sidecar answers only PEER_QUERY_ASKS_SIDECARS, because it holds no job that an order could concern. It also answers a call about
  * another intake if it feeds that call's work queue. Such an answer has a conflict and no state.
  *
  * The module is pure.
  */
-#ifndef HARBINGER_CORE_REPLICA_ROLL_CALL_H
-#define HARBINGER_CORE_REPLICA_ROLL_CALL_H
+#ifndef HARBINGER_CORE_REPLICA_PEER_QUERY_H
+#define HARBINGER_CORE_REPLICA_PEER_QUERY_H
 
 #include "base/buf.h"
 #include "base/mono.h"
 #include "base/text.h"
 #include "core/replica/share.h"
 
-#define ROLL_CALL_KEY "roll-call" /* an answer's routing key is the caller's id */
+#define PEER_QUERY_KEY "roll-call" /* an answer's routing key is the caller's id */
 
-enum { ROLL_CALL_MAX_BYTES = 4096, ROLL_NAME_BYTES = 256, ROLL_KIND_BYTES = 129 };
+enum { PEER_QUERY_MAX_BYTES = 4096, PEER_QUERY_NAME_BYTES = 256, PEER_QUERY_KIND_BYTES = 129 };
 
 /* A replica that believes otherwise reads the marker again. It never takes the caller's word for it. */
-enum roll_expectation { ROLL_EXPECTS_NOTHING, ROLL_EXPECTS_BYPASS, ROLL_EXPECTS_NO_BYPASS };
+enum peer_query_expectation {
+    PEER_QUERY_EXPECTS_NOTHING,
+    PEER_QUERY_EXPECTS_BYPASS,
+    PEER_QUERY_EXPECTS_NO_BYPASS
+};
 
 /* What a replica is to do. Pausing, resuming and looking up concern a kind of job. Purging and draining have addressees. */
-enum roll_order {
-    ROLL_ONLY_ASKS,
-    ROLL_PAUSES,
-    ROLL_RESUMES,
-    ROLL_PURGES,
-    ROLL_DRAINS,
-    ROLL_LOOKS_UP,
-    ROLL_ASKS_SIDECARS
+enum peer_query_order {
+    PEER_QUERY_ONLY_ASKS,
+    PEER_QUERY_PAUSES,
+    PEER_QUERY_RESUMES,
+    PEER_QUERY_PURGES,
+    PEER_QUERY_DRAINS,
+    PEER_QUERY_LOOKS_UP,
+    PEER_QUERY_ASKS_SIDECARS
 };
 
 /* Whether a replica has had a job of the call's kind. */
-enum roll_acquaintance { ROLL_KIND_MAY_EXIST, ROLL_KIND_IS_STRANGE };
+enum peer_query_acquaintance { PEER_QUERY_KIND_MAY_EXIST, PEER_QUERY_KIND_IS_STRANGE };
 
-#define ROLL_OBEY_WITHIN (2 * MONO_S)
+#define PEER_QUERY_OBEY_WITHIN (2 * MONO_S)
 
-struct roll_addressee {
+struct peer_addressee {
     uint64_t id;
     uint64_t deadline; /* on its own clock */
 };
 
-struct roll_call {
+struct peer_query {
     uint64_t caller; /* random; never 0 */
     uint32_t round;
-    enum roll_expectation expects;
-    char queue[ROLL_NAME_BYTES];
-    enum roll_order order;
-    char kind[ROLL_KIND_BYTES];
-    struct roll_addressee to[REPLICA_MAX_PEERS + 1];
+    enum peer_query_expectation expects;
+    char queue[PEER_QUERY_NAME_BYTES];
+    enum peer_query_order order;
+    char kind[PEER_QUERY_KIND_BYTES];
+    struct peer_addressee to[REPLICA_MAX_PEERS + 1];
     size_t n_to;
     struct text user; /* the message's user_id, which RabbitMQ has checked; the receiver sets it */
-    char work_queue[ROLL_NAME_BYTES]; /* with ROLL_ASKS_SIDECARS */
+    char work_queue[PEER_QUERY_NAME_BYTES]; /* with PEER_QUERY_ASKS_SIDECARS */
 };
 
 /* A reader cuts the texts that are too long. */
-struct roll_answer {
+struct peer_answer {
     uint64_t sender;
     uint32_t round;
     bool is_bypassed;
@@ -88,49 +92,49 @@ struct roll_answer {
     bool has_obeyed; /* the call's order */
     uint32_t
         n_of_kind; /* the running jobs of the call's kind, if that is limited; or the purged jobs */
-    enum roll_acquaintance kind;
+    enum peer_query_acquaintance kind;
     bool is_guarded; /* it does not purge or drain for this caller */
     uint64_t clock;  /* the sender's, when it answered; 0 if it cannot be an addressee */
     mono_t heard_at; /* on the caller's clock; it is not sent */
     char instance[64];
-    char reports_queue[ROLL_NAME_BYTES]; /* "" while it does not consume one */
+    char reports_queue[PEER_QUERY_NAME_BYTES]; /* "" while it does not consume one */
     char state[16], obstacle[16], reason[768];
     char conflict[480]; /* "PROBLEM: FIX" if another intake feeds the work queue, or "" */
     char advice[480];   /* "PROBLEM; FIX" if the statuses of a sidecar's workers show one, or "" */
 };
 
 /* Each appends to `out`. Returns 0 or ERR_NOMEM. */
-int roll_call_put(struct buf *out, const struct roll_call *c) MUST_CHECK;
-int roll_answer_put(struct buf *out, const struct roll_answer *a) MUST_CHECK;
+int peer_query_put(struct buf *out, const struct peer_query *c) MUST_CHECK;
+int peer_answer_put(struct buf *out, const struct peer_answer *a) MUST_CHECK;
 
 /* Each takes any bytes, and returns whether they are such a message. */
-bool roll_call_read(struct text bytes, struct roll_call *out) MUST_CHECK;
-bool roll_answer_read(struct text bytes, struct roll_answer *out) MUST_CHECK;
+bool peer_query_read(struct text bytes, struct peer_query *out) MUST_CHECK;
+bool peer_answer_read(struct text bytes, struct peer_answer *out) MUST_CHECK;
 
 /* Makes the sender of `a` an addressee of a call that is sent `now`. Does nothing if it has no clock, or the call is full. */
-void roll_call_address(struct roll_call *c, const struct roll_answer *a, mono_t now);
+void peer_query_address(struct peer_query *c, const struct peer_answer *a, mono_t now);
 /* Whether the call addresses this replica, and has reached it in time. */
-bool roll_call_binds(const struct roll_call *c, uint64_t id, mono_t now);
+bool peer_query_binds(const struct peer_query *c, uint64_t id, mono_t now);
 
 /* One round. Count the consumers before the call is sent: a replica that stops later then cannot stand in for a silent one. */
-struct roll {
+struct peer_answers {
     uint32_t round;
     const char *reports_queue; /* borrowed */
     uint32_t n_consumers;      /* of that queue */
-    struct roll_answer answers[REPLICA_MAX_PEERS + 1];
+    struct peer_answer answers[REPLICA_MAX_PEERS + 1];
     size_t n_answers;
 };
 
 /* Ignores an answer to another round. A second answer of the same sender replaces the first. */
-void roll_add(struct roll *r, const struct roll_answer *a);
+void peer_answers_add(struct peer_answers *r, const struct peer_answer *a);
 /* The answer of this sender, or NULL. */
-const struct roll_answer *roll_find(const struct roll *r, uint64_t sender);
+const struct peer_answer *peer_answers_find(const struct peer_answers *r, uint64_t sender);
 /* How many daemons are known to serve the queue and have not answered. */
-uint32_t roll_n_silent(const struct roll *r);
+uint32_t peer_answers_n_silent(const struct peer_answers *r);
 /* Whether the replica has done what the caller expects. With a bypass, that includes holding no waiting job, and being able
  * to find the marker after a restart. */
-bool roll_answer_meets(const struct roll_answer *a, enum roll_expectation expects);
+bool peer_answer_meets(const struct peer_answer *a, enum peer_query_expectation expects);
 /* Whether nobody is silent and every answer meets the expectation. */
-bool roll_meets(const struct roll *r, enum roll_expectation expects);
+bool peer_answers_meets(const struct peer_answers *r, enum peer_query_expectation expects);
 
 #endif
