@@ -47,7 +47,7 @@ void sidecar_follow_deadlines(struct sidecar *s, mono_t now)
     if (peers.are_unheard && s->decision.obstacle == FORWARD_INTAKE_WORKERS && depth.waiting > 0)
         deadlines_lose_sight(&s->deadlines.rule);
     struct deadlines_facts facts = {
-        .slots = (uint32_t)maximum(s->sorting.crew.slots, depth.consumers),
+        .slots = (uint32_t)maximum(s->sorting.registry.slots, depth.consumers),
         .queue_ttl = ttl_of_intake(s),
         .patience = patience_of_work_queue(s),
         .has_inherited = s->decision.pass.n_inherited > 0 || peers.are_unheard,

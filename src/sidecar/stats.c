@@ -64,9 +64,9 @@ struct celery_events_stats sidecar_celery_stats(const struct sidecar *s)
     return celery_events_stats(s->celery_events);
 }
 
-const struct crew *sidecar_crew(const struct sidecar *s)
+const struct worker_registry *sidecar_registry(const struct sidecar *s)
 {
-    return s->crew;
+    return s->registry;
 }
 
 /* ---- for the queue ---- */
@@ -136,20 +136,22 @@ void sidecar_add_problems(const struct queue *q, struct problems *out)
 #define STATUS_LATE_AFTER (3 * MONO_S)
 
 /* The statuses account for all slots only if RabbitMQ counts just their consumers. Other replicas' jobs would take a share of them. */
-static void measure_crew(const struct sidecar *s, const struct work_stats *work,
-                         struct meter_facts *out)
+static void measure_registry(const struct sidecar *s, const struct work_stats *work,
+                             struct meter_facts *out)
 {
-    struct crew_totals crew = crew_totals(s->crew);
+    struct worker_registry_totals registry = worker_registry_totals(s->registry);
     uint32_t consumers = work->depth_known ? work->depth.consumers : 0;
-    bool is_complete = crew.consumers == consumers && !crew.may_have_more;
-    out->slots = is_complete && replica_queue_stats(s->queue.replicas).peers == 0 ? crew.slots : 0;
-    out->has_pools = crew.workers > 0 ? crew.slots > crew.workers : s->queue.meter.has_pools;
-    out->is_shared = crew.is_shared;
-    out->hides_prefetch = consumers > 0 ? crew.hides_prefetch || consumers > crew.consumers
+    bool is_complete = registry.consumers == consumers && !registry.may_have_more;
+    out->slots =
+        is_complete && replica_queue_stats(s->queue.replicas).peers == 0 ? registry.slots : 0;
+    out->has_pools =
+        registry.workers > 0 ? registry.slots > registry.workers : s->queue.meter.has_pools;
+    out->is_shared = registry.is_shared;
+    out->hides_prefetch = consumers > 0 ? registry.hides_prefetch || consumers > registry.consumers
                                         : s->queue.meter.hides_prefetch;
 }
 
-static bool is_late(const struct crew_worker *w, mono_t now)
+static bool is_late(const struct registered_worker *w, mono_t now)
 {
     return w->serves && w->has_status && now - w->status_at >= STATUS_LATE_AFTER;
 }
@@ -158,10 +160,11 @@ static bool is_late(const struct crew_worker *w, mono_t now)
 static uint32_t count_dead_slots(const struct sidecar *s, const struct work_stats *work, mono_t now)
 {
     uint64_t n_lost = 0;
-    if (!work->depth_known || work->depth.consumers >= crew_totals(s->crew).consumers)
+    if (!work->depth_known ||
+        work->depth.consumers >= worker_registry_totals(s->registry).consumers)
         return 0;
-    for (size_t i = 0; i < s->crew->n; i++)
-        n_lost += is_late(s->crew->v[i], now) ? s->crew->v[i]->counts.busy : 0;
+    for (size_t i = 0; i < s->registry->n; i++)
+        n_lost += is_late(s->registry->v[i], now) ? s->registry->v[i]->counts.busy : 0;
     return clamped(n_lost);
 }
 
@@ -171,8 +174,8 @@ static size_t list_running_jobs(const struct sidecar *s,
 {
     bool has_peers = replica_queue_stats(s->queue.replicas).peers > 0;
     size_t n = 0;
-    for (size_t i = 0; i < s->crew->n; i++) {
-        const struct crew_worker *w = s->crew->v[i];
+    for (size_t i = 0; i < s->registry->n; i++) {
+        const struct registered_worker *w = s->registry->v[i];
         for (size_t k = 0; k < w->n_jobs && n < WAITS_MOST_RUNNING && !is_late(w, now); k++) {
             const struct worker_job *j = &w->jobs[k];
             bool is_own = j->id.instance == pipeline_instance(s->queue.pipeline);
@@ -189,18 +192,18 @@ void sidecar_measure(const struct queue *q, struct meter_facts *out, mono_t now)
     const struct sidecar *s = sidecar_of(q);
     struct work_stats work = sidecar_stats(s);
     out->is_bypassed = forward_is_bypassed(work.obstacle);
-    out->fleet = crew_fleet(s->crew, q->meter.fleet);
-    out->may_own_slots = !crew_is_celery(s->crew, !q->meter.may_own_slots);
+    out->fleet = worker_registry_fleet(s->registry, q->meter.fleet);
+    out->may_own_slots = !worker_registry_is_celery(s->registry, !q->meter.may_own_slots);
     out->sight.is_uncounted = !sidecar_sight(q).is_counted || queue_is_unanswered(q);
     out->sight.is_deserted = work.obstacle == FORWARD_NO_WORKERS;
     out->sight.is_stranded =
         s->restoring.run != NULL || (out->sight.is_deserted && work.depth.waiting > 0);
     out->n_inherited = s->decision.pass.n_inherited;
-    measure_crew(s, &work, out);
+    measure_registry(s, &work, out);
     out->n_dead_slots = count_dead_slots(s, &work, now);
     out->n_running = list_running_jobs(s, out->running, now);
-    out->shares_time = crew_shares_time(s->crew, q->meter.shares_time);
-    out->held_per_slot = crew_held_per_slot(s->crew, q->meter.held_per_slot);
+    out->shares_time = worker_registry_shares_time(s->registry, q->meter.shares_time);
+    out->held_per_slot = worker_registry_held_per_slot(s->registry, q->meter.held_per_slot);
     out->has_tiers = work.has_tiers;
     out->is_fifo = work.is_fifo;
     out->has_two_priorities = work.has_two_priorities;

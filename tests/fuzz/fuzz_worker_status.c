@@ -1,7 +1,7 @@
-/* Exercises src/core/inventory/worker_status.c, audience.c and crew.c. Each line is a status, and a second passes between two. */
+/* Exercises src/core/inventory/worker_status.c, audience.c and worker_registry.c. Each line is a status, and a second passes between two. */
 #include "base/utf8.h"
 #include "core/inventory/audience.h"
-#include "core/inventory/crew.h"
+#include "core/inventory/worker_registry.h"
 #include "fuzz/target.h"
 
 #include <stdlib.h>
@@ -19,7 +19,7 @@ static void check_name(const char *name)
         must((unsigned char)*name >= ' ');
 }
 
-static void check_worker(const struct crew_worker *w)
+static void check_worker(const struct registered_worker *w)
 {
     check_name(w->name);
     must(w->n_jobs <= WORKER_STATUS_JOBS && w->counts.slots <= WORKER_MOST_SLOTS);
@@ -37,7 +37,7 @@ static void note_call(void *ctx, struct listener *l)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct crew *c = crew_new((struct worker_queue){"jobs", "work"});
+    struct worker_registry *c = worker_registry_new((struct worker_queue){"jobs", "work"});
     struct text rest = {(const char *)data, size};
     struct audience audience;
     struct listener listener;
@@ -51,16 +51,16 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         audience_of_status(&audience, line, note_call, &n_calls);
         must(n_calls == 1 ||
              (n_calls == 0 && !(worker_status_read(line, c->queue, &status) && status.serves)));
-        (void)crew_hear(c, line, CREW_FROM_WORKER, now);
-        crew_take_count(c, 2, now);
-        crew_tick(c, now);
-        must(crew_held_per_slot(c, 0) < WORKER_MOST_SLOTS);
+        (void)worker_registry_hear(c, line, WORKER_REGISTRY_FROM_WORKER, now);
+        worker_registry_take_count(c, 2, now);
+        worker_registry_tick(c, now);
+        must(worker_registry_held_per_slot(c, 0) < WORKER_MOST_SLOTS);
         for (size_t i = 0; i < c->n; i++) {
             check_worker(c->v[i]);
             must(i == 0 || strcmp(c->v[i - 1]->name, c->v[i]->name) < 0);
         }
     }
     audience_fini(&audience);
-    crew_free(c);
+    worker_registry_free(c);
     return 0;
 }

@@ -73,7 +73,7 @@ unit_tests = {
     'health': inventory_dep,
     'summary': inventory_dep,
     'audience': inventory_dep,
-    'crew': inventory_dep,
+    'worker_registry': inventory_dep,
     'gain': gain_dep,
     'gain_sidecar': gain_dep,
     'gain_turns': gain_dep,

@@ -95,7 +95,7 @@ void simulate_fini(struct simulate *s)
 
 /* A simulation that uses less memory than one per core is still a simulation: so threads, as many
  * as cores, each with a reader and a core of its own. They share the plan, which nobody changes. */
-struct simulate_crew {
+struct simulate_registry {
     struct simulate *s;
     pthread_mutex_t lock;
     pthread_cond_t changed;
@@ -104,7 +104,7 @@ struct simulate_crew {
 };
 
 struct simulate_member {
-    struct simulate_crew *crew;
+    struct simulate_registry *registry;
     struct simulate_run *run;
 };
 
@@ -149,7 +149,7 @@ static bool progress(void *ctx, uint64_t n_done)
 {
     struct simulate_member *m = ctx;
     atomic_store_explicit(&m->run->n_done, n_done, memory_order_relaxed);
-    return !atomic_load_explicit(&m->crew->stop, memory_order_relaxed);
+    return !atomic_load_explicit(&m->registry->stop, memory_order_relaxed);
 }
 
 static void make_run(struct simulate_member *m)
@@ -176,7 +176,7 @@ static void make_run(struct simulate_member *m)
 
 static void *work(void *arg)
 {
-    struct simulate_crew *c = arg;
+    struct simulate_registry *c = arg;
     pthread_mutex_lock(&c->lock);
     while (c->next < c->s->n_runs && !c->stop) {
         struct simulate_member m = {c, &c->s->runs[c->next++]};
@@ -197,7 +197,7 @@ static double now_s(void)
     return (double)clock_now() / (double)MONO_S;
 }
 
-static void tell_progress(const struct simulate_crew *c, double since)
+static void tell_progress(const struct simulate_registry *c, double since)
 {
     const struct simulate *s = c->s;
     uint64_t done = 0, all = s->n_runs * s->info.n_evaluation;
@@ -211,7 +211,7 @@ static void tell_progress(const struct simulate_crew *c, double since)
 }
 
 /* Until all that have begun are done. The lock is held. */
-static void wait_for_all(struct simulate_crew *c)
+static void wait_for_all(struct simulate_registry *c)
 {
     double since = now_s();
     while (c->stop ? c->n_ended < c->next : c->n_ended < c->s->n_runs) {
@@ -242,7 +242,7 @@ static int first_failure(const struct simulate *s, struct err *e)
 
 int simulate_run_all(struct simulate *s, struct err *e)
 {
-    struct simulate_crew c = {
+    struct simulate_registry c = {
         .s = s, .lock = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER};
     unsigned n = minimum(s->n_threads, s->n_runs), n_begun = 0;
     pthread_t *threads = calloc(n, sizeof *threads);

@@ -31,7 +31,7 @@ struct process {
     const char *service; /* a producer's; NULL: a worker */
 };
 
-struct live_crew {
+struct live_registry {
     struct live *live;
     struct process all[LIVE_SERVICES_MAX + LIVE_WORKERS_MAX];
     size_t n, n_producers; /* producers first */
@@ -52,7 +52,7 @@ static void be(struct live *l, const char *service)
     _exit(code < 0 ? 1 : 0);
 }
 
-static int start(struct live_crew *c, const char *service, struct err *e)
+static int start(struct live_registry *c, const char *service, struct err *e)
 {
     pid_t parent = getpid(), pid = fork();
     if (pid < 0)
@@ -67,7 +67,7 @@ static int start(struct live_crew *c, const char *service, struct err *e)
     return 0;
 }
 
-static int start_all(struct live_crew *c, struct err *e)
+static int start_all(struct live_registry *c, struct err *e)
 {
     int code = 0;
     for (unsigned i = 0; code == 0 && i < c->live->jobs.n_services; i++)
@@ -84,7 +84,7 @@ static int start_all(struct live_crew *c, struct err *e)
 }
 
 /* Takes note of its end. False when that was no good one: a worker's own, or a failure. */
-static bool reap(struct live_crew *c, struct process *p, int options)
+static bool reap(struct live_registry *c, struct process *p, int options)
 {
     int status;
     struct rusage used;
@@ -97,7 +97,7 @@ static bool reap(struct live_crew *c, struct process *p, int options)
     return p->service != NULL && WIFEXITED(status) && WEXITSTATUS(status) == 0;
 }
 
-static bool all_well(struct live_crew *c)
+static bool all_well(struct live_registry *c)
 {
     bool well = true;
     for (size_t i = 0; i < c->n; i++)
@@ -105,7 +105,7 @@ static bool all_well(struct live_crew *c)
     return well;
 }
 
-static void end_all(struct live_crew *c)
+static void end_all(struct live_registry *c)
 {
     for (size_t i = 0; i < c->n; i++)
         if (c->all[i].pid != 0)
@@ -116,7 +116,7 @@ static void end_all(struct live_crew *c)
 
 /* ---- the run ---- */
 
-static int wait_ready(struct live_crew *c, struct err *e)
+static int wait_ready(struct live_registry *c, struct err *e)
 {
     struct ledger *l = c->live->ledger;
     mono_t end = clock_now() + READY_S * MONO_S;
@@ -140,7 +140,7 @@ static void tell(const struct ledger *l, FILE *out)
     fflush(out);
 }
 
-static bool producing(const struct live_crew *c)
+static bool producing(const struct live_registry *c)
 {
     bool some = false;
     for (size_t i = 0; i < c->n_producers; i++)
@@ -148,7 +148,7 @@ static bool producing(const struct live_crew *c)
     return some;
 }
 
-static int wait_done(struct live_crew *c, FILE *out, struct err *e)
+static int wait_done(struct live_registry *c, FILE *out, struct err *e)
 {
     const struct live *live = c->live;
     struct ledger *l = live->ledger;
@@ -173,7 +173,7 @@ static int wait_done(struct live_crew *c, FILE *out, struct err *e)
 
 int live_run(struct live *l, FILE *out, struct err *e)
 {
-    struct live_crew *c = calloc(1, sizeof *c);
+    struct live_registry *c = calloc(1, sizeof *c);
     if (c == NULL)
         return err_set(e, ERR_NOMEM, "no memory for the processes");
     c->live = l;

@@ -74,12 +74,12 @@ static const char *expiration_of_task(const char *own, mono_t lives_for)
 
 START_TEST(a_celery_worker_gets_an_expired_task_unless_the_intake_has_a_rule_for_it)
 {
-    struct crew *crew = crew_new((struct worker_queue){"jobs", "work"});
-    rules.crew = crew;
+    struct worker_registry *registry = worker_registry_new((struct worker_queue){"jobs", "work"});
+    rules.registry = registry;
     intake = work = (struct queue_facts){0};
     ck_assert_str_eq(expiration_of_task("1000", MONO_S), "1000");
 
-    crew_enter(crew, "celery@host", 7)->serves = true;
+    worker_registry_enter(registry, "celery@host", 7)->serves = true;
     ck_assert_str_eq(expiration_of_task("1000", 900 * MONO_MS), "1800900");
     ck_assert_str_eq(expiration_of_task("315360000000", 315360000 * MONO_S), "315360000000");
     ck_assert_str_eq(expiration("1000", MONO_S), "1000");
@@ -91,9 +91,9 @@ START_TEST(a_celery_worker_gets_an_expired_task_unless_the_intake_has_a_rule_for
     }
 
     intake = (struct queue_facts){0};
-    crew_enter(crew, "pika@host", 0)->serves = true;
+    worker_registry_enter(registry, "pika@host", 0)->serves = true;
     ck_assert_str_eq(expiration_of_task("1000", MONO_S), "1000");
-    crew_free(crew);
+    worker_registry_free(registry);
 }
 END_TEST
 

@@ -1,22 +1,22 @@
 /*
- * The crew of a sidecar's queue: the workers that have told of themselves, by a status or by Celery's events.
+ * The worker registry of a sidecar's queue: the workers that have told of themselves, by a status or by Celery's events.
  *
  * A status replaces all that was known of its worker. Events add only the tasks that are too young to be in it, so a task whose end
  * no event tells does not stay listed. For a worker without a status, the events are all there is.
  *
- * The module is pure. If memory is short or the crew is full, a worker is not listed, and counts like one that tells nothing.
+ * The module is pure. If memory is short or the registry is full, a worker is not listed, and counts like one that tells nothing.
  */
-#ifndef HARBINGER_CORE_INVENTORY_CREW_H
-#define HARBINGER_CORE_INVENTORY_CREW_H
+#ifndef HARBINGER_CORE_INVENTORY_WORKER_REGISTRY_H
+#define HARBINGER_CORE_INVENTORY_WORKER_REGISTRY_H
 
 #include "core/inventory/inventory.h"
 #include "core/inventory/worker_status.h"
 
-enum { CREW_MOST_WORKERS = 1024 };
+enum { WORKER_REGISTRY_MOST_WORKERS = 1024 };
 
-#define CREW_SILENT_AFTER (15 * MONO_S)
+#define WORKER_REGISTRY_SILENT_AFTER (15 * MONO_S)
 
-struct crew_worker {
+struct registered_worker {
     char name[WORKER_NAME_BYTES];
     uint32_t pid; /* tells Celery's workers of one name apart; otherwise 0 */
     bool serves;  /* the queue; otherwise it is not listed */
@@ -39,50 +39,53 @@ struct crew_worker {
     uint32_t n_running; /* at the latest count */
 };
 
-struct crew {
+struct worker_registry {
     struct worker_queue queue;
-    struct crew_worker **v; /* by name */
+    struct registered_worker **v; /* by name */
     size_t n, cap;
     bool has_had_workers;
     /* The worker is about to be freed. May be NULL. */
-    void (*on_forget)(void *ctx, const struct crew_worker *w);
+    void (*on_forget)(void *ctx, const struct registered_worker *w);
     void *ctx;
 };
 
 /* Borrows the names. Returns NULL if memory is short. */
-struct crew *crew_new(struct worker_queue queue) MUST_CHECK;
-void crew_free(struct crew *c);
+struct worker_registry *worker_registry_new(struct worker_queue queue) MUST_CHECK;
+void worker_registry_free(struct worker_registry *c);
 
 /* ---- news ---- */
 
-enum crew_source { CREW_FROM_WORKER, CREW_FROM_REPLICA };
+enum worker_registry_source { WORKER_REGISTRY_FROM_WORKER, WORKER_REGISTRY_FROM_REPLICA };
 
 /* Takes a status, which may be any bytes. Returns whether it concerned this queue. */
-bool crew_hear(struct crew *c, struct text json, enum crew_source source, mono_t now);
+bool worker_registry_hear(struct worker_registry *c, struct text json,
+                          enum worker_registry_source source, mono_t now);
 
 /* Finds the worker, or adds it as one that does not serve. Returns NULL if there is no room. */
-struct crew_worker *crew_enter(struct crew *c, const char *name, uint32_t pid);
-void crew_take_status(struct crew_worker *w, const struct worker_status *status, mono_t now);
-void crew_forget(struct crew *c, struct crew_worker *w);
+struct registered_worker *worker_registry_enter(struct worker_registry *c, const char *name,
+                                                uint32_t pid);
+void worker_registry_take_status(struct registered_worker *w, const struct worker_status *status,
+                                 mono_t now);
+void worker_registry_forget(struct worker_registry *c, struct registered_worker *w);
 
 /* Call it once a second. It forgets the silent workers. */
-void crew_tick(struct crew *c, mono_t now);
+void worker_registry_tick(struct worker_registry *c, mono_t now);
 /* RabbitMQ has just counted the work queue's consumers. A worker that rests is silent, so only this shows that it has gone. */
-void crew_take_count(struct crew *c, uint32_t consumers, mono_t now);
+void worker_registry_take_count(struct worker_registry *c, uint32_t consumers, mono_t now);
 
-/* A number that is the same for queues with the same workers. A crew without workers keeps `previous`, as its jobs are still on record. */
-uint64_t crew_fleet(const struct crew *c, uint64_t previous);
-/* Whether all of them are Celery's, whose queues share the slots. A crew without workers keeps `previous`. */
-bool crew_is_celery(const struct crew *c, bool previous);
-/* Whether all of them give their queues equal time, and not equal turns. A crew without workers keeps `previous`. */
-bool crew_shares_time(const struct crew *c, bool previous);
+/* A number that is the same for queues with the same workers. A registry without workers keeps `previous`, as its jobs are still on record. */
+uint64_t worker_registry_fleet(const struct worker_registry *c, uint64_t previous);
+/* Whether all of them are Celery's, whose queues share the slots. A registry without workers keeps `previous`. */
+bool worker_registry_is_celery(const struct worker_registry *c, bool previous);
+/* Whether all of them give their queues equal time, and not equal turns. A registry without workers keeps `previous`. */
+bool worker_registry_shares_time(const struct worker_registry *c, bool previous);
 /* The jobs that can wait inside the workers, divided by all their slots. A worker that does not tell its prefetch and its slots is taken
- * to hold none. A crew without workers keeps `previous`. */
-double crew_held_per_slot(const struct crew *c, double previous);
+ * to hold none. A registry without workers keeps `previous`. */
+double worker_registry_held_per_slot(const struct worker_registry *c, double previous);
 
 /* ---- counting ---- */
 
-struct crew_totals {
+struct worker_registry_totals {
     uint32_t workers;
     uint32_t consumers, slots; /* at least one of each for a worker */
     uint32_t packaged;         /* the consumers of those that have sent a status */
@@ -102,21 +105,22 @@ struct crew_totals {
     uint32_t prefetch, prefetch_of_busy;
 };
 
-/* A count adds the running jobs to an inventory, which then borrows from the crew. */
-struct crew_count {
-    struct crew *crew;
+/* A count adds the running jobs to an inventory, which then borrows from the registry. */
+struct worker_registry_count {
+    struct worker_registry *registry;
     struct inventory *inventory;
     uint64_t instance; /* of the ids whose jobs are in the inventory's record */
     bool has_peers;    /* the events of their tasks are not counted here */
 };
 
 /* Call these in their order, the second for each task that runs according to the events. */
-void crew_count_begin(const struct crew_count *count);
-void crew_count_task(const struct crew_count *count, struct crew_worker *w, struct id id,
-                     struct inventory_job task);
-struct crew_totals crew_count_end(const struct crew_count *count);
+void worker_registry_count_begin(const struct worker_registry_count *count);
+void worker_registry_count_task(const struct worker_registry_count *count,
+                                struct registered_worker *w, struct id id,
+                                struct inventory_job task);
+struct worker_registry_totals worker_registry_count_end(const struct worker_registry_count *count);
 
 /* The running jobs are those of the latest count. */
-struct crew_totals crew_totals(const struct crew *c);
+struct worker_registry_totals worker_registry_totals(const struct worker_registry *c);
 
 #endif

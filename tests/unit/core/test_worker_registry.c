@@ -1,4 +1,4 @@
-#include "core/inventory/crew.h"
+#include "core/inventory/worker_registry.h"
 #include "core/inventory/forecast.h"
 
 #include "lib/testmain.h"
@@ -13,7 +13,7 @@ static const struct hb_key KEY = {"k", 1};
 
 static struct hb_predictor *predictor;
 static struct waits *waits;
-static struct crew *crew;
+static struct worker_registry *registry;
 static struct inventory inv;
 
 /* Three jobs of a second each have been forwarded. */
@@ -23,7 +23,7 @@ static void begin(void)
     hb_predictor_options_init(&o);
     predictor = hb_predictor_new(&o);
     waits = waits_new(predictor, (struct hash_seed){1, 2});
-    crew = crew_new((struct worker_queue){"jobs", "work"});
+    registry = worker_registry_new((struct worker_queue){"jobs", "work"});
     for (int i = 0; i < 3; i++) {
         ck_assert(hb_predictor_observe(predictor, KEY, (struct hb_key){0}, 1000, AT(0)));
         waits_arrived(waits, &(struct waits_arrival){.key = KEY, .at = AT(0)}, AT(0));
@@ -32,36 +32,36 @@ static void begin(void)
 
 static void end(void)
 {
-    crew_free(crew);
+    worker_registry_free(registry);
     waits_free(waits);
     hb_predictor_free(predictor);
 }
 
-static bool hear_from(enum crew_source source, const char *status, mono_t now)
+static bool hear_from(enum worker_registry_source source, const char *status, mono_t now)
 {
     char json[512];
     (void)snprintf(json, sizeof json, "%s", status);
     for (char *p = json; (p = strchr(p, '\'')) != NULL;)
         *p = '"';
-    return crew_hear(crew, text_of(json), source, now);
+    return worker_registry_hear(registry, text_of(json), source, now);
 }
 
 static bool hear(const char *status, mono_t now)
 {
-    return hear_from(CREW_FROM_WORKER, status, now);
+    return hear_from(WORKER_REGISTRY_FROM_WORKER, status, now);
 }
 
 /* Unless `task` is 0, the events say that the first worker runs that job. */
-static struct crew_totals count(mono_t now, uint64_t task, mono_t since)
+static struct worker_registry_totals count(mono_t now, uint64_t task, mono_t since)
 {
-    struct crew_count c = {crew, &inv, INSTANCE};
+    struct worker_registry_count c = {registry, &inv, INSTANCE};
     inventory_init(&inv, predictor, waits, (struct hash_seed){3, 4}, now);
-    crew_tick(crew, now);
-    crew_count_begin(&c);
+    worker_registry_tick(registry, now);
+    worker_registry_count_begin(&c);
     if (task != 0)
-        crew_count_task(&c, crew->v[0], (struct id){INSTANCE, task},
-                        (struct inventory_job){0, KEY, since});
-    return crew_count_end(&c);
+        worker_registry_count_task(&c, registry->v[0], (struct id){INSTANCE, task},
+                                   (struct inventory_job){0, KEY, since});
+    return worker_registry_count_end(&c);
 }
 
 START_TEST(only_the_entries_of_this_queue_count)
@@ -72,7 +72,7 @@ START_TEST(only_the_entries_of_this_queue_count)
         "{'new':[{}],'name':'w','queues':[{'queue':'other','slots':9,'busy':9},"
         "{'queue':'jobs','slots':4,'busy':1,'consumers':3},{'queue':'work','slots':1,'busy':1}]}",
         AT(0)));
-    struct crew_totals t = count(AT(0), 0, 0);
+    struct worker_registry_totals t = count(AT(0), 0, 0);
     ck_assert(t.workers == 1 && t.slots == 5 && t.running == 2 && t.consumers == 4 &&
               t.hidden_slots == 0);
     end();
@@ -97,13 +97,13 @@ START_TEST(the_prefetch_beyond_the_slots_is_held)
         {ENTRY("'slots':4,'prefetch':65536"), 0},
     };
     begin();
-    ck_assert_double_eq(crew_held_per_slot(crew, 7), 7);
+    ck_assert_double_eq(worker_registry_held_per_slot(registry, 7), 7);
     for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
         ck_assert(hear(rows[i].status, AT(0)));
-        ck_assert_double_eq(crew_held_per_slot(crew, 7), rows[i].held_per_slot);
+        ck_assert_double_eq(worker_registry_held_per_slot(registry, 7), rows[i].held_per_slot);
     }
     ck_assert(hear("{'name':'v','queues':[{'queue':'jobs','slots':4,'prefetch':20}]}", AT(0)));
-    ck_assert_double_eq(crew_held_per_slot(crew, 7), 2);
+    ck_assert_double_eq(worker_registry_held_per_slot(registry, 7), 2);
     end();
 }
 END_TEST
@@ -120,23 +120,23 @@ START_TEST(malformed_parts_are_left_out_and_names_stay_text)
         hear("{'name':'\\u001b\\u0000\xff<\\u00e9','queues':[{'queue':'jobs','slots':1e9,'busy':-1,"
              "'running':[{'id':'x/k','running_ms':1},{'id':'a-1-0-x/k','running_ms':1e300}]}]}",
              AT(0)));
-    struct crew_totals t = count(AT(0), 0, 0);
+    struct worker_registry_totals t = count(AT(0), 0, 0);
     ck_assert(t.slots == 1 && t.running == 0 && t.hidden_slots == 1);
-    ck_assert_str_eq(crew->v[0]->name, "?\?\?<\xc3\xa9");
+    ck_assert_str_eq(registry->v[0]->name, "?\?\?<\xc3\xa9");
     end();
 }
 END_TEST
 
-START_TEST(the_crew_has_a_limit_and_silent_workers_make_room)
+START_TEST(the_registry_has_a_limit_and_silent_workers_make_room)
 {
     char status[100];
     begin();
-    for (int i = 0; i <= CREW_MOST_WORKERS; i++) {
+    for (int i = 0; i <= WORKER_REGISTRY_MOST_WORKERS; i++) {
         (void)snprintf(status, sizeof status, "{'name':'%d','queues':[{'queue':'jobs'}]}", i);
-        ck_assert_int_eq(hear(status, AT(i > 0)), i < CREW_MOST_WORKERS);
+        ck_assert_int_eq(hear(status, AT(i > 0)), i < WORKER_REGISTRY_MOST_WORKERS);
     }
-    ck_assert_uint_eq(count(AT(14), 0, 0).workers, CREW_MOST_WORKERS);
-    ck_assert_uint_eq(count(AT(15), 0, 0).workers, CREW_MOST_WORKERS - 1);
+    ck_assert_uint_eq(count(AT(14), 0, 0).workers, WORKER_REGISTRY_MOST_WORKERS);
+    ck_assert_uint_eq(count(AT(15), 0, 0).workers, WORKER_REGISTRY_MOST_WORKERS - 1);
     ck_assert(hear(status, AT(15)));
     ck_assert_uint_eq(count(AT(16), 0, 0).workers, 1);
     end();
@@ -146,9 +146,9 @@ END_TEST
 START_TEST(a_late_copy_from_a_replica_does_not_bring_a_worker_back)
 {
     begin();
-    hear_from(CREW_FROM_REPLICA, ENTRY("'slots':1"), AT(0));
+    hear_from(WORKER_REGISTRY_FROM_REPLICA, ENTRY("'slots':1"), AT(0));
     ck_assert(hear("{'name':'w','queues':[]}", AT(1)));
-    hear_from(CREW_FROM_REPLICA, ENTRY("'slots':1"), AT(1));
+    hear_from(WORKER_REGISTRY_FROM_REPLICA, ENTRY("'slots':1"), AT(1));
     ck_assert_uint_eq(count(AT(1), 0, 0).workers, 0);
     hear(ENTRY("'slots':1"), AT(1));
     ck_assert_uint_eq(count(AT(1), 0, 0).workers, 1);
@@ -200,7 +200,7 @@ START_TEST(events_add_only_the_tasks_that_are_too_young_for_the_status)
          AT(12));
     ck_assert_uint_eq(count(AT(13), 2, AT(12)).running, 2);
     ck_assert_uint_eq(inv.n_listed, 1);
-    crew->v[0]->has_tasks = true;
+    registry->v[0]->has_tasks = true;
     waits_tick(waits, 10, 0, AT(13));
     waits_finished(waits, 3, 10, AT(12));
     ck_assert_uint_eq(count(AT(13), 2, AT(12)).running, 1);
@@ -211,10 +211,10 @@ END_TEST
 START_TEST(without_a_status_a_task_is_overdue_only_if_no_other_can_hide_its_end)
 {
     begin();
-    struct crew_worker *w = crew_enter(crew, "celery@host", 1);
+    struct registered_worker *w = worker_registry_enter(registry, "celery@host", 1);
     w->serves = true;
     w->silent_at = MONO_NEVER;
-    ck_assert_ptr_ne(crew_enter(crew, "celery@host", 2), w);
+    ck_assert_ptr_ne(worker_registry_enter(registry, "celery@host", 2), w);
     for (int i = 0; i < 2; i++) {
         w->has_other_tasks = i;
         ck_assert_uint_eq(count(AT(60), 1, AT(0)).running, 1);
@@ -242,20 +242,21 @@ END_TEST
 START_TEST(queues_are_a_fleet_if_they_have_the_same_celery_workers)
 {
     begin();
-    struct crew *other = crew_new((struct worker_queue){"other", "other.work"});
-    ck_assert_uint_eq(crew_fleet(crew, 5), 5);
-    crew_enter(crew, "celery@a", 1)->serves = true;
-    crew_enter(other, "celery@a", 1)->has_tasks = true;
-    struct crew_worker *second = crew_enter(other, "celery@a", 2);
-    ck_assert_uint_eq(crew_fleet(crew, 5), crew_fleet(other, 6));
-    crew_enter(crew, "celery@gone", 1)->has_tasks = true;
-    ck_assert_uint_eq(crew_fleet(crew, 5), crew_fleet(other, 6));
+    struct worker_registry *other =
+        worker_registry_new((struct worker_queue){"other", "other.work"});
+    ck_assert_uint_eq(worker_registry_fleet(registry, 5), 5);
+    worker_registry_enter(registry, "celery@a", 1)->serves = true;
+    worker_registry_enter(other, "celery@a", 1)->has_tasks = true;
+    struct registered_worker *second = worker_registry_enter(other, "celery@a", 2);
+    ck_assert_uint_eq(worker_registry_fleet(registry, 5), worker_registry_fleet(other, 6));
+    worker_registry_enter(registry, "celery@gone", 1)->has_tasks = true;
+    ck_assert_uint_eq(worker_registry_fleet(registry, 5), worker_registry_fleet(other, 6));
     second->serves = true;
-    ck_assert_uint_ne(crew_fleet(crew, 0), crew_fleet(other, 0));
-    ck_assert(crew_is_celery(crew, false));
+    ck_assert_uint_ne(worker_registry_fleet(registry, 0), worker_registry_fleet(other, 0));
+    ck_assert(worker_registry_is_celery(registry, false));
     ck_assert(hear(ENTRY("'slots':1"), AT(0)));
-    ck_assert(!crew_is_celery(crew, true));
-    crew_free(other);
+    ck_assert(!worker_registry_is_celery(registry, true));
+    worker_registry_free(other);
     end();
 }
 END_TEST
@@ -268,12 +269,13 @@ START_TEST(a_worker_that_rests_is_listed_for_as_long_as_rabbitmq_counts_it)
     ck_assert(
         hear("{'name':'new','rests':true,'queues':[{'queue':'jobs','slots':2,'busy':0}]}", AT(1)));
     ck_assert(hear("{'name':'busy','rests':true,'queues':[{'queue':'jobs','busy':1}]}", AT(1)));
-    crew_take_count(crew, 0, AT(1)); /* this count may be older than their consumers */
+    worker_registry_take_count(registry, 0,
+                               AT(1)); /* this count may be older than their consumers */
     ck_assert_uint_eq(count(AT(1), 0, 0).workers, 3);
     ck_assert_uint_eq(count(AT(3600), 0, 0).slots, 6);
-    crew_take_count(crew, 2, AT(3600));
+    worker_registry_take_count(registry, 2, AT(3600));
     ck_assert_uint_eq(count(AT(3600), 0, 0).slots, 6);
-    crew_take_count(crew, 1, AT(3601));
+    worker_registry_take_count(registry, 1, AT(3601));
     ck_assert_uint_eq(count(AT(3601), 0, 0).slots, 2);
     end();
 }
@@ -287,7 +289,7 @@ Suite *suite(void)
         queues_are_a_fleet_if_they_have_the_same_celery_workers,
         the_prefetch_beyond_the_slots_is_held,
         malformed_parts_are_left_out_and_names_stay_text,
-        the_crew_has_a_limit_and_silent_workers_make_room,
+        the_registry_has_a_limit_and_silent_workers_make_room,
         a_late_copy_from_a_replica_does_not_bring_a_worker_back,
         a_worker_is_leaving_from_its_cancel_until_it_is_forgotten,
         a_job_runs_until_its_report_and_does_not_wait_meanwhile,
@@ -295,5 +297,5 @@ Suite *suite(void)
         without_a_status_a_task_is_overdue_only_if_no_other_can_hide_its_end,
         only_workers_that_do_not_tell_are_taken_to_be_busy,
         NULL};
-    return suite_of("crew", tests);
+    return suite_of("worker_registry", tests);
 }

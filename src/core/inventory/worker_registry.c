@@ -1,4 +1,4 @@
-#include "core/inventory/crew.h"
+#include "core/inventory/worker_registry.h"
 
 #include "base/array.h"
 #include "base/hash.h"
@@ -24,12 +24,13 @@
 /* ---- the list ---- */
 
 /* Sets *at to the worker's place, or to where it belongs. */
-static struct crew_worker *find(const struct crew *c, const char *name, uint32_t pid, size_t *at)
+static struct registered_worker *find(const struct worker_registry *c, const char *name,
+                                      uint32_t pid, size_t *at)
 {
     size_t low = 0, high = c->n;
     while (low < high) {
         *at = (low + high) / 2;
-        struct crew_worker *w = c->v[*at];
+        struct registered_worker *w = c->v[*at];
         int order = strcmp(name, w->name);
         if (order == 0 && pid == w->pid)
             return w;
@@ -42,11 +43,12 @@ static struct crew_worker *find(const struct crew *c, const char *name, uint32_t
     return NULL;
 }
 
-struct crew_worker *crew_enter(struct crew *c, const char *name, uint32_t pid)
+struct registered_worker *worker_registry_enter(struct worker_registry *c, const char *name,
+                                                uint32_t pid)
 {
-    size_t at, each = sizeof(struct crew_worker *);
-    struct crew_worker *w = find(c, name, pid, &at);
-    if (w != NULL || c->n == CREW_MOST_WORKERS ||
+    size_t at, each = sizeof(struct registered_worker *);
+    struct registered_worker *w = find(c, name, pid, &at);
+    if (w != NULL || c->n == WORKER_REGISTRY_MOST_WORKERS ||
         array_reserve((void *)&c->v, &c->cap, c->n + 1, each) < 0)
         return w;
     w = calloc(1, sizeof *w);
@@ -59,30 +61,30 @@ struct crew_worker *crew_enter(struct crew *c, const char *name, uint32_t pid)
     return w;
 }
 
-static void remove_at(struct crew *c, size_t at)
+static void remove_at(struct worker_registry *c, size_t at)
 {
-    struct crew_worker *w = c->v[at];
+    struct registered_worker *w = c->v[at];
     if (c->on_forget != NULL)
         c->on_forget(c->ctx, w);
     memmove((void *)(c->v + at), (void *)(c->v + at + 1),
-            (--c->n - at) * sizeof(struct crew_worker *));
+            (--c->n - at) * sizeof(struct registered_worker *));
     free(w->jobs);
     free(w);
 }
 
-void crew_forget(struct crew *c, struct crew_worker *w)
+void worker_registry_forget(struct worker_registry *c, struct registered_worker *w)
 {
     size_t at;
     if (find(c, w->name, w->pid, &at) != NULL)
         remove_at(c, at);
 }
 
-/* A worker that only its tasks show may have left, and then lingers in the crews of just the queues whose tasks it ran last. */
-uint64_t crew_fleet(const struct crew *c, uint64_t previous)
+/* A worker that only its tasks show may have left, and then lingers in the registries of just the queues whose tasks it ran last. */
+uint64_t worker_registry_fleet(const struct worker_registry *c, uint64_t previous)
 {
     uint64_t serving = 0, others = 0;
     for (size_t i = 0; i < c->n; i++) {
-        const struct crew_worker *w = c->v[i];
+        const struct registered_worker *w = c->v[i];
         uint64_t hash = hash_bytes(&(struct hash_seed){w->pid, 0}, w->name, text_of(w->name).n);
         serving += w->serves ? hash : 0;
         others += w->has_tasks ? hash : 0;
@@ -90,7 +92,7 @@ uint64_t crew_fleet(const struct crew *c, uint64_t previous)
     return serving != 0 ? serving : others != 0 ? others : previous;
 }
 
-bool crew_is_celery(const struct crew *c, bool previous)
+bool worker_registry_is_celery(const struct worker_registry *c, bool previous)
 {
     bool has_worker = false;
     for (size_t i = 0; i < c->n; i++) {
@@ -101,7 +103,7 @@ bool crew_is_celery(const struct crew *c, bool previous)
     return has_worker || previous;
 }
 
-bool crew_shares_time(const struct crew *c, bool previous)
+bool worker_registry_shares_time(const struct worker_registry *c, bool previous)
 {
     bool has_worker = false;
     for (size_t i = 0; i < c->n; i++) {
@@ -112,7 +114,7 @@ bool crew_shares_time(const struct crew *c, bool previous)
     return has_worker || previous;
 }
 
-double crew_held_per_slot(const struct crew *c, double previous)
+double worker_registry_held_per_slot(const struct worker_registry *c, double previous)
 {
     uint64_t held = 0, slots = 0;
     for (size_t i = 0; i < c->n; i++) {
@@ -126,20 +128,20 @@ double crew_held_per_slot(const struct crew *c, double previous)
     return slots > 0 ? (double)held / (double)slots : previous;
 }
 
-void crew_tick(struct crew *c, mono_t now)
+void worker_registry_tick(struct worker_registry *c, mono_t now)
 {
     for (size_t i = c->n; i-- > 0;)
         if (now >= c->v[i]->silent_at)
             remove_at(c, i);
 }
 
-static uint32_t consumers_of(const struct crew_worker *w)
+static uint32_t consumers_of(const struct registered_worker *w)
 {
     return w->serves ? clamped(maximum(w->counts.consumers, 1)) : 0;
 }
 
 /* Returns c->n if none rests. */
-static size_t longest_resting(const struct crew *c)
+static size_t longest_resting(const struct worker_registry *c)
 {
     size_t found = c->n;
     for (size_t i = 0; i < c->n; i++)
@@ -150,7 +152,7 @@ static size_t longest_resting(const struct crew *c)
 }
 
 /* Nothing tells which of them has gone, but in a deploy it is the oldest. A wrong choice ends with that worker's next job. */
-void crew_take_count(struct crew *c, uint32_t consumers, mono_t now)
+void worker_registry_take_count(struct worker_registry *c, uint32_t consumers, mono_t now)
 {
     uint64_t told = 0;
     for (size_t i = 0; i < c->n; i++)
@@ -162,19 +164,19 @@ void crew_take_count(struct crew *c, uint32_t consumers, mono_t now)
     }
 }
 
-struct crew *crew_new(struct worker_queue queue)
+struct worker_registry *worker_registry_new(struct worker_queue queue)
 {
-    struct crew *c = calloc(1, sizeof *c);
+    struct worker_registry *c = calloc(1, sizeof *c);
     if (c != NULL)
         c->queue = queue;
     return c;
 }
 
-void crew_free(struct crew *c)
+void worker_registry_free(struct worker_registry *c)
 {
     if (c == NULL)
         return;
-    crew_tick(c, MONO_NEVER);
+    worker_registry_tick(c, MONO_NEVER);
     free((void *)c->v);
     free(c);
 }
@@ -182,7 +184,8 @@ void crew_free(struct crew *c)
 /* ---- statuses ---- */
 
 /* A worker that has left is kept for a moment, or a replica's copy of its previous status would bring it back. */
-void crew_take_status(struct crew_worker *w, const struct worker_status *status, mono_t now)
+void worker_registry_take_status(struct registered_worker *w, const struct worker_status *status,
+                                 mono_t now)
 {
     size_t bytes = status->n_jobs * sizeof *w->jobs;
     free(w->jobs);
@@ -197,39 +200,41 @@ void crew_take_status(struct crew_worker *w, const struct worker_status *status,
     w->status_at = now;
     if (w->counts.busy_elsewhere > 0)
         w->shared_until = now + SHARED_FOR;
-    w->silent_at = status->rests ? RESTS : now + (w->serves ? CREW_SILENT_AFTER : RELAYED_WITHIN);
+    w->silent_at =
+        status->rests ? RESTS : now + (w->serves ? WORKER_REGISTRY_SILENT_AFTER : RELAYED_WITHIN);
 }
 
-bool crew_hear(struct crew *c, struct text json, enum crew_source source, mono_t now)
+bool worker_registry_hear(struct worker_registry *c, struct text json,
+                          enum worker_registry_source source, mono_t now)
 {
     struct worker_status status;
     size_t at;
     if (!worker_status_read(json, c->queue, &status))
         return false;
-    struct crew_worker *w =
-        status.serves ? crew_enter(c, status.name, 0) : find(c, status.name, 0, &at);
+    struct registered_worker *w =
+        status.serves ? worker_registry_enter(c, status.name, 0) : find(c, status.name, 0, &at);
     if (w == NULL)
         return false;
-    if (source == CREW_FROM_WORKER || w->serves || now >= w->silent_at)
-        crew_take_status(w, &status, now);
+    if (source == WORKER_REGISTRY_FROM_WORKER || w->serves || now >= w->silent_at)
+        worker_registry_take_status(w, &status, now);
     return true;
 }
 
 /* ---- counting ---- */
 
-static uint64_t number_of(const struct crew_count *count, struct id id)
+static uint64_t number_of(const struct worker_registry_count *count, struct id id)
 {
     return id.instance == count->instance ? id.sequence : 0;
 }
 
 /* A job that another replica has forwarded may have ended unseen, and its successor be listed already. */
-static bool has_room(const struct crew_worker *w)
+static bool has_room(const struct registered_worker *w)
 {
     return !w->has_status || w->counts.slots == 0 ||
            w->n_running < maximum(w->counts.slots, w->counts.busy);
 }
 
-static const struct worker_job *in_status(const struct crew_worker *w, struct id id)
+static const struct worker_job *in_status(const struct registered_worker *w, struct id id)
 {
     for (size_t i = 0; i < w->n_jobs; i++)
         if (w->jobs[i].id.sequence == id.sequence && w->jobs[i].id.instance == id.instance)
@@ -237,15 +242,16 @@ static const struct worker_job *in_status(const struct crew_worker *w, struct id
     return NULL;
 }
 
-void crew_count_begin(const struct crew_count *count)
+void worker_registry_count_begin(const struct worker_registry_count *count)
 {
-    for (size_t i = 0; i < count->crew->n; i++)
-        count->crew->v[i]->n_running = 0;
+    for (size_t i = 0; i < count->registry->n; i++)
+        count->registry->v[i]->n_running = 0;
 }
 
 /* In the heartbeats' count, other tasks can hide that this one has ended without an event. So it is then never overdue. */
-void crew_count_task(const struct crew_count *count, struct crew_worker *w, struct id id,
-                     struct inventory_job task)
+void worker_registry_count_task(const struct worker_registry_count *count,
+                                struct registered_worker *w, struct id id,
+                                struct inventory_job task)
 {
     const struct worker_job *told = in_status(w, id);
     bool is_settled = told != NULL ? told->running_for >= LISTED_AFTER
@@ -272,7 +278,7 @@ static bool has_next_job(const struct inventory *inv)
     return inv->now - mono_max(waits_backlog_at(inv->waits), arrived_at) < 2 * MONO_S;
 }
 
-static void count_status(const struct crew_count *count, struct crew_worker *w)
+static void count_status(const struct worker_registry_count *count, struct registered_worker *w)
 {
     uint32_t n_ended = 0;
     for (size_t i = 0; i < w->n_jobs; i++) {
@@ -295,17 +301,18 @@ static void count_status(const struct crew_count *count, struct crew_worker *w)
     w->n_running = clamped(maximum(w->n_running, without(w->counts.busy, n_ended)));
 }
 
-struct crew_totals crew_count_end(const struct crew_count *count)
+struct worker_registry_totals worker_registry_count_end(const struct worker_registry_count *count)
 {
-    struct crew *c = count->crew;
+    struct worker_registry *c = count->registry;
     for (size_t i = 0; i < c->n; i++) {
         count_status(count, c->v[i]);
         c->has_had_workers = c->has_had_workers || c->v[i]->serves;
     }
-    return crew_totals(c);
+    return worker_registry_totals(c);
 }
 
-static void add_load(struct crew_totals *sum, const struct crew_worker *w, uint32_t slots)
+static void add_load(struct worker_registry_totals *sum, const struct registered_worker *w,
+                     uint32_t slots)
 {
     bool is_shared = w->status_at < w->shared_until;
     /* The events tell that one of this queue's jobs has ended, but not that one of another queue has taken its slot. */
@@ -325,11 +332,11 @@ static void add_load(struct crew_totals *sum, const struct crew_worker *w, uint3
     sum->prefetch_of_busy += w->n_running + elsewhere == slots ? prefetch : 0;
 }
 
-struct crew_totals crew_totals(const struct crew *c)
+struct worker_registry_totals worker_registry_totals(const struct worker_registry *c)
 {
-    struct crew_totals sum = {0};
+    struct worker_registry_totals sum = {0};
     for (size_t i = 0; i < c->n; i++) {
-        const struct crew_worker *w = c->v[i];
+        const struct registered_worker *w = c->v[i];
         sum.has_leavers = sum.has_leavers || w->is_leaving;
         if (!w->serves)
             continue;
