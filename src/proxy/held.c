@@ -282,7 +282,7 @@ size_t held_give_back(struct proxy *p, size_t n, bool for_replicas)
 }
 
 /* Jobs that were submitted over gRPC have no delivery, so they are only counted. */
-void held_take_stock(const struct proxy *p, struct inventory *inv)
+void held_estimate_backlog(const struct proxy *p, struct inventory *inv)
 {
     const struct list *const lists[] = {&p->held.retries.streak, &p->held.all};
     struct hb_broker_stats s;

@@ -78,7 +78,7 @@ size_t held_give_back(struct proxy *p, size_t n, bool for_replicas);
 
 struct broker_stats held_stats(const struct proxy *p);
 /* Adds the jobs that wait for a worker. */
-void held_take_stock(const struct proxy *p, struct inventory *inv);
+void held_estimate_backlog(const struct proxy *p, struct inventory *inv);
 
 /* held_end.c retries, parks and settles jobs. Each `ctx` is the proxy. */
 

@@ -2,7 +2,7 @@ queue_uses = [checks_dep, config_dep, gain_dep, http_dep, intake_dep, inventory_
 queue_lib = static_library('queue',
   'advice.c', 'checkup.c', 'losses.c', 'parked_depth.c', 'parking.c', 'placement.c', 'problem_words.c', 'problems.c', 'queue.c',
   'queue_check.c', 'queue_depth.c', 'queue_intake.c', 'queue_names.c', 'queue_own.c', 'queue_problems.c', 'queue_state.c', 'rewrite.c',
-  'stock.c', 'survey.c',
+  'backlog_estimate.c', 'survey.c',
   'gain/meter.c', 'gain/replays.c',
   'intake/arrival.c', 'intake/dead_jobs.c', 'intake/delivery.c', 'intake/flow_control.c', 'intake/intake.c', 'intake/message_job.c',
   'intake/prefetch.c', 'intake/redelivery.c', 'intake/redelivery_index.c', 'intake/renewal.c', 'intake/returns.c',

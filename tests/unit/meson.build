@@ -170,7 +170,7 @@ unit_tests = {
     'retries': proxy_dep,
     'serve_amqp': proxy_dep,
     'serve_grpc': proxy_dep,
-    'stock': proxy_dep,
+    'backlog_estimate': proxy_dep,
   },
   'daemon': {
     'logfile': daemon_dep,

@@ -429,7 +429,7 @@ void spill_add_work(const struct spill *s, struct spill_backlog *backlog)
 }
 
 /* A limited kind's first jobs are held, and they call for its slots. */
-void spill_take_stock(const struct spill *s, struct inventory *inv)
+void spill_estimate_backlog(const struct spill *s, struct inventory *inv)
 {
     for (unsigned k = 0; s != NULL && s->purged_at == 0 && k < SPILL_QUEUES; k++) {
         double each_ms = each_ms_of(s, k);

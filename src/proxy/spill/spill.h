@@ -119,7 +119,7 @@ size_t spill_unacked(const struct spill *s);
 /* Adds the spilled jobs to the backlog's n_unsized and sized_work_ms, except those of limited kinds. */
 void spill_add_work(const struct spill *s, struct spill_backlog *backlog);
 /* Adds the jobs that wait in the spill queues. */
-void spill_take_stock(const struct spill *s, struct inventory *inv);
+void spill_estimate_backlog(const struct spill *s, struct inventory *inv);
 struct spill_stats spill_stats(const struct spill *s);
 
 #endif

@@ -3,13 +3,13 @@
 
 #include "lib/testmain.h"
 #include "queue/queue.h"
-#include "queue/stock.h"
+#include "queue/backlog_estimate.h"
 
 static struct hb_predictor *predictor;
 static struct conf conf;
 static struct queue_facts intake;
 static struct queue q;
-static struct stock stock;
+static struct backlog_estimate backlog_estimate;
 
 /* The queue holds ten waiting jobs of one kind, and has one worker. */
 static void begin(void)
@@ -22,8 +22,8 @@ static void begin(void)
     q = (struct queue){.options = {.conf = &conf},
                        .topology.intake_facts = &intake,
                        .meter.waits = waits_new(predictor, (struct hash_seed){1, 2})};
-    stock = (struct stock){.is_known = true, .slots = 1, .total.waiting = 10};
-    stock.inventory.kinds[stock.inventory.n_kinds++] =
+    backlog_estimate = (struct backlog_estimate){.is_known = true, .slots = 1, .total.waiting = 10};
+    backlog_estimate.inventory.kinds[backlog_estimate.inventory.n_kinds++] =
         (struct inventory_kind){.waiting = 10, .limit = INVENTORY_NO_LIMIT};
 }
 
@@ -38,16 +38,16 @@ static const char *verdict(void)
 {
     q.checkup = (struct checkup){0};
     for (mono_t now = 1000 * MONO_S; now < 2800 * MONO_S; now += 5 * MONO_S)
-        checkup_judge(&q, &stock, now);
+        checkup_judge(&q, &backlog_estimate, now);
     return checkup_most_urgent(&q.checkup) != NULL ? checkup_most_urgent(&q.checkup) : "";
 }
 
 START_TEST(an_idle_queue_is_not_unordered_whatever_its_obstacle)
 {
     begin();
-    stock.misses_order = true;
+    backlog_estimate.misses_order = true;
     ck_assert_str_eq(verdict(), "unordered");
-    stock.slots = stock.total.waiting = 0;
+    backlog_estimate.slots = backlog_estimate.total.waiting = 0;
     ck_assert_str_eq(verdict(), "");
     end();
 }
@@ -56,7 +56,7 @@ END_TEST
 START_TEST(a_queue_in_shadow_mode_is_not_unordered)
 {
     begin();
-    stock.misses_order = true;
+    backlog_estimate.misses_order = true;
     ck_assert_str_eq(verdict(), "unordered");
     conf.mode = CONF_MODE_SHADOW;
     ck_assert_str_eq(verdict(), "");
@@ -67,10 +67,10 @@ END_TEST
 START_TEST(limited_jobs_lack_a_worker_if_there_is_none_but_paused_ones_do_not)
 {
     begin();
-    stock.slots = 0;
-    stock.inventory.kinds[0].limit = 2;
+    backlog_estimate.slots = 0;
+    backlog_estimate.inventory.kinds[0].limit = 2;
     ck_assert_str_eq(verdict(), "no_workers");
-    stock.inventory.kinds[0].limit = 0;
+    backlog_estimate.inventory.kinds[0].limit = 0;
     ck_assert_str_eq(verdict(), "");
     end();
 }
@@ -79,9 +79,9 @@ END_TEST
 START_TEST(with_limits_the_jobs_at_other_replicas_may_wait_for_their_turn)
 {
     begin();
-    stock.slots = 0;
-    stock.inventory.n_kinds = 0;
-    stock.inventory.piles[INVENTORY_REPLICAS].demand.waiting = 10;
+    backlog_estimate.slots = 0;
+    backlog_estimate.inventory.n_kinds = 0;
+    backlog_estimate.inventory.piles[INVENTORY_REPLICAS].demand.waiting = 10;
     ck_assert_str_eq(verdict(), "no_workers");
     conf.max_running.n = 1;
     ck_assert_str_eq(verdict(), "");
@@ -92,11 +92,11 @@ END_TEST
 START_TEST(a_dead_node_ranks_before_its_effects)
 {
     begin();
-    stock.slots = 0;
+    backlog_estimate.slots = 0;
     ck_assert_str_eq(verdict(), "no_workers");
-    stock.is_work_away = true;
+    backlog_estimate.is_work_away = true;
     ck_assert_str_eq(verdict(), "node_down");
-    stock.is_work_away = false;
+    backlog_estimate.is_work_away = false;
     intake.away = true;
     ck_assert_str_eq(verdict(), "node_down");
     end();

@@ -1,7 +1,7 @@
 /* What `harbinger jobs`, `harbinger gain` and the metrics show. This stands for daemon/admin/jobs.c, stats_jobs.c and gain.c. */
 #include "core/inventory/forecast.h"
 #include "core/pipeline/key_name.h"
-#include "queue/stock.h"
+#include "queue/backlog_estimate.h"
 #include "sim/sidecar/figures/figures.h"
 
 #include <math.h>
@@ -55,10 +55,10 @@ static void read_row(const struct inventory_figures *f, enum row row, struct bac
 /* A kind without a row has no waiting jobs, unless the table says that it lacks some. */
 struct backlog_claims read_backlog(const struct queue *q, mono_t now)
 {
-    static struct stock s;
+    static struct backlog_estimate s;
     const struct inventory_kind *kinds[INVENTORY_KINDS];
-    stock_take(&s, q, now);
-    stock_forecast(&s);
+    backlog_estimate_take(&s, q, now);
+    backlog_estimate_forecast(&s);
     struct backlog_claims c = {.slots = count_of(s.figures.slots),
                                .busy = count_of(s.figures.busy)};
     bool lacks_kinds = s.inventory.figures.waiting.is != FIGURE_RIGHT;

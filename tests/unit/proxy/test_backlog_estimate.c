@@ -1,23 +1,23 @@
 /* What the proxy tells the verdict on its queue's health. queue/test_checkup.c shows what the verdict makes of that. */
 #include "lib/testmain.h"
 #include "proxy/proxy_internal.h"
-#include "queue/stock.h"
+#include "queue/backlog_estimate.h"
 
 #include <string.h>
 
 static struct proxy proxy;
-static struct stock stock;
+static struct backlog_estimate backlog_estimate;
 
 static void begin(void)
 {
     proxy = (struct proxy){0};
 }
 
-static const struct stock *described(enum hold_obstacle obstacle)
+static const struct backlog_estimate *described(enum hold_obstacle obstacle)
 {
     proxy.steering.hold.decision.obstacle = obstacle;
-    proxy_describe_health(&proxy, &stock);
-    return &stock;
+    proxy_describe_health(&proxy, &backlog_estimate);
+    return &backlog_estimate;
 }
 
 START_TEST(the_order_is_not_missed_if_the_operator_has_asked_for_that)
@@ -38,5 +38,5 @@ Suite *suite(void)
     const TTest *const tests[] = {the_order_is_not_missed_if_the_operator_has_asked_for_that,
 
                                   NULL};
-    return suite_of("stock", tests);
+    return suite_of("backlog_estimate", tests);
 }

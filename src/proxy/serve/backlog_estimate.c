@@ -1,4 +1,4 @@
-#include "proxy/serve/stock.h"
+#include "proxy/serve/backlog_estimate.h"
 
 #include "core/broker/owner.h"
 #include "queue/intake/delivery.h"
@@ -61,7 +61,7 @@ static void add_from_grpc(void *ctx, const struct broker_job *job)
     inventory_add_running(ctx, &one, "gRPC", true);
 }
 
-void job_source_take_stock(const struct job_source *source, struct inventory *inv)
+void job_source_estimate_backlog(const struct job_source *source, struct inventory *inv)
 {
     struct taking t = {inv, scheduler_broker(source->scheduler)};
     if (source->amqp != NULL && source->listeners->proxy != NULL)

@@ -1,5 +1,5 @@
 /* Estimates what waits and what runs from the counts of the work queue and from what the workers tell. */
-#include "queue/stock.h"
+#include "queue/backlog_estimate.h"
 
 #include "base/num.h"
 #include "core/waits/prefetched.h"
@@ -58,7 +58,7 @@ void sidecar_add_jobs(const struct queue *q, struct inventory *inv)
 
 /* Unless the workers tell when a job has started, a kind's oldest job counts from its arrival. That holds only while such
  * workers have jobs and reports come. Returns the number of jobs without an estimate. */
-static double age_unknown_kinds(struct stock *s, struct demand_work_queue counted)
+static double age_unknown_kinds(struct backlog_estimate *s, struct demand_work_queue counted)
 {
     struct inventory *inv = &s->inventory;
     bool has_started =
@@ -103,7 +103,8 @@ uint32_t sidecar_count_workers(const struct sidecar *s)
 }
 
 /* The slots of the consumers outside the registry are a guess, by which it corrects s->slots. */
-static struct demand_work_queue count_work_queue(struct stock *s, struct queue_depth_value depth)
+static struct demand_work_queue count_work_queue(struct backlog_estimate *s,
+                                                 struct queue_depth_value depth)
 {
     uint32_t proved = inventory_recent_concurrency(&s->inventory);
     struct demand_work_queue others = {depth.waiting,
@@ -124,19 +125,19 @@ static struct demand_work_queue count_work_queue(struct stock *s, struct queue_d
 }
 
 /* The running jobs that are too young to be listed, and so are among the unreported ones. */
-static double n_young(const struct stock *s)
+static double n_young(const struct backlog_estimate *s)
 {
     return fmax((double)s->registry.running - s->inventory.n_open_running, 0);
 }
 
 /* Those of them that nothing else shows to have left the work queue. */
-static double n_begun(const struct stock *s)
+static double n_begun(const struct backlog_estimate *s)
 {
     return fmax(n_young(s) - s->inventory.unreported.n_left, 0);
 }
 
 /* The count is up to a second old. The unreported jobs correct it, as far as the jobs that have ended or come since can explain. */
-static uint32_t n_ready(const struct stock *s, uint32_t counted, uint64_t n_come_since)
+static uint32_t n_ready(const struct backlog_estimate *s, uint32_t counted, uint64_t n_come_since)
 {
     struct inventory_unreported own = s->inventory.unreported;
     double n_queued = s->total.waiting - own.n_left - n_begun(s);
@@ -150,14 +151,14 @@ static uint32_t n_ready(const struct stock *s, uint32_t counted, uint64_t n_come
 
 /* The unreported jobs that are neither ready nor known to run. Workers have them, or their reports are late or lost.
  * Nothing passes a job that waits inside the only worker. */
-static double n_gone(const struct stock *s, uint32_t ready)
+static double n_gone(const struct backlog_estimate *s, uint32_t ready)
 {
     double n_lost = s->registry.workers == 1 ? s->inventory.unreported.n_passed : 0;
     return fmax(s->total.waiting - ready - fmax(n_young(s), n_lost), 0);
 }
 
 /* While jobs are ready, each worker has as many as it takes. Otherwise jobs wait only inside one whose slots are all busy. */
-static uint32_t n_prefetched(const struct stock *s, uint32_t ready)
+static uint32_t n_prefetched(const struct backlog_estimate *s, uint32_t ready)
 {
     if (s->has_inherited && s->registry.elsewhere == 0)
         return s->registry.prefetch;
@@ -168,7 +169,7 @@ static uint32_t n_prefetched(const struct stock *s, uint32_t ready)
 /* A slot may have begun a job since its worker's status. If it also serves other queues, it may as well have turned to those. A worker
  * that has left may have returned all its jobs. `n_waiting` are those of the unreported jobs that count as waiting, and `n_come` have come
  * since the count. */
-static void allow_for_statuses(struct stock *s, double n_waiting, double n_come,
+static void allow_for_statuses(struct backlog_estimate *s, double n_waiting, double n_come,
                                bool has_lost_reports)
 {
     const struct worker_registry_totals *registry = &s->registry;
@@ -187,14 +188,14 @@ static void allow_for_statuses(struct stock *s, double n_waiting, double n_come,
 }
 
 /* Whether the work queue has more jobs than this process has put there. */
-static bool has_other_jobs(const struct stock *s, double n_ready_now)
+static bool has_other_jobs(const struct backlog_estimate *s, double n_ready_now)
 {
     return n_ready_now > s->total.waiting - s->inventory.unreported.n_left - n_begun(s);
 }
 
 /* Corrects the unreported jobs by RabbitMQ's count. Far more of them than the workers can have show that reports are lost, and the jobs
  * that have left the work queue then say nothing about those that wait. */
-static void settle_work_queue(struct stock *s, const struct sidecar *sidecar,
+static void settle_work_queue(struct backlog_estimate *s, const struct sidecar *sidecar,
                               struct queue_depth_value depth)
 {
     struct inventory *inv = &s->inventory;
@@ -244,7 +245,8 @@ static void settle_work_queue(struct stock *s, const struct sidecar *sidecar,
 /* ---- the whole queue ---- */
 
 /* With a single active consumer, the queue's owner has asked for its order. */
-static void describe_health(struct stock *s, const struct queue *q, const struct work_stats *work)
+static void describe_health(struct backlog_estimate *s, const struct queue *q,
+                            const struct work_stats *work)
 {
     s->misses_order =
         work->obstacle != FORWARD_SINGLE_ACTIVE && (q->limited[0] != '\0' || work->is_unordered);
@@ -265,7 +267,7 @@ static bool may_come_to_sort(const struct sidecar *s, const struct work_stats *w
            (work->is_learning || f->sorted_ms < 0.9 * f->now_ms);
 }
 
-static void describe_order(struct stock *s, const struct sidecar *sidecar,
+static void describe_order(struct backlog_estimate *s, const struct sidecar *sidecar,
                            const struct work_stats *work)
 {
     enum forward_hindrance hindrance = sidecar->decision.pass.hindrance;
@@ -281,7 +283,7 @@ static void describe_order(struct stock *s, const struct sidecar *sidecar,
 
 /* A worker takes a second prefetch from the intake while the daemon does not. Those jobs can wait behind a whole prefetch of forwarded ones,
  * so it has begun them only when it has ended more. */
-static void allow_for_intake_jobs(struct stock *s, const struct queue *q,
+static void allow_for_intake_jobs(struct backlog_estimate *s, const struct queue *q,
                                   const struct work_stats *work)
 {
     uint64_t prefetch = (uint64_t)s->registry.prefetch + s->registry.slots - s->registry.elsewhere;
@@ -293,7 +295,8 @@ static void allow_for_intake_jobs(struct stock *s, const struct queue *q,
         s->doubts.n_prefetched += (double)prefetch;
 }
 
-static void count_running(struct stock *s, const struct queue *q, const struct work_stats *work)
+static void count_running(struct backlog_estimate *s, const struct queue *q,
+                          const struct work_stats *work)
 {
     /* The intake's workers that do not tell are busy if RabbitMQ has jobs for them. */
     uint64_t n_untold = (uint64_t)s->unlisted_consumers + s->registry.hidden_slots;
@@ -308,13 +311,13 @@ static void count_running(struct stock *s, const struct queue *q, const struct w
 }
 
 /* A work queue without a count adds no waiting job. */
-void sidecar_take_stock(const struct queue *q, struct stock *s)
+void sidecar_estimate_backlog(const struct queue *q, struct backlog_estimate *s)
 {
     const struct sidecar *sidecar = sidecar_of(q);
     struct inventory *inv = &s->inventory;
     struct work_stats work = sidecar_stats(sidecar);
     s->registry = count_registry(inv, q);
-    (void)stock_add_daemons(s, q);
+    (void)backlog_estimate_add_daemons(s, q);
     describe_health(s, q, &work);
     s->unlisted_consumers = unlisted_consumers(s->registry, &work);
     s->slots = (double)s->registry.slots + s->unlisted_consumers;

@@ -1,4 +1,4 @@
-#include "queue/stock.h"
+#include "queue/backlog_estimate.h"
 
 #include "base/num.h"
 #include "queue/queue_impl.h"
@@ -25,7 +25,7 @@ static struct demand take_own(struct inventory *inv, const struct queue *q)
 }
 
 /* Each replica knows the whole registry, so its jobs are no part of what is told. */
-void stock_tell_replicas(struct queue *q, mono_t now)
+void backlog_estimate_tell_replicas(struct queue *q, mono_t now)
 {
     bool is_due = now >= q->tells_demand_at && replica_queue_stats(q->replicas).peers > 0;
     struct inventory *inv = is_due ? malloc(sizeof *inv) : NULL;
@@ -41,14 +41,14 @@ void stock_tell_replicas(struct queue *q, mono_t now)
 /* ---- the whole queue ---- */
 
 /* Every replica sees the same jobs in RabbitMQ, so they are no part of a replica's own demand. */
-static void add_rabbitmq(struct stock *s, const struct queue *q)
+static void add_rabbitmq(struct backlog_estimate *s, const struct queue *q)
 {
     struct inventory *inv = &s->inventory;
     demand_add(&s->total, inventory_add_unseen(inv, INVENTORY_INTAKE, (double)q->in_intake));
     demand_add(&s->total, inv->piles[INVENTORY_SPILLED].demand);
 }
 
-struct demand stock_add_daemons(struct stock *s, const struct queue *q)
+struct demand backlog_estimate_add_daemons(struct backlog_estimate *s, const struct queue *q)
 {
     s->own = s->total = take_own(&s->inventory, q);
     struct demand of_peers = replica_queue_demand_of_peers(q->replicas);
@@ -57,7 +57,7 @@ struct demand stock_add_daemons(struct stock *s, const struct queue *q)
 }
 
 /* A worker that has lost its consumer may have died with its jobs, and stays listed for a while. */
-static struct figure of_workers(const struct stock *s, double n)
+static struct figure of_workers(const struct backlog_estimate *s, double n)
 {
     if (s->is_unanswered && !s->sees_workers)
         return figure_unknown(FIGURE_NO_ANSWER);
@@ -66,7 +66,7 @@ static struct figure of_workers(const struct stock *s, double n)
 }
 
 /* Jobs that seem to wait inside a worker may be running, and a worker that tells nothing may have any number of slots. */
-static void allow_for_pools(struct stock *s)
+static void allow_for_pools(struct backlog_estimate *s)
 {
     struct figure *const figures[] = {&s->figures.slots, &s->figures.running, &s->figures.busy};
     bool may_run_more =
@@ -77,11 +77,11 @@ static void allow_for_pools(struct stock *s)
             *figures[i] = figure_at_least(figures[i]->value, FIGURE_GUESSED_SLOTS);
 }
 
-static void tally_workers(struct stock *s)
+static void tally_workers(struct backlog_estimate *s)
 {
     double busy = fmin(s->total.running + s->n_busy_elsewhere, s->slots);
-    s->figures = (struct stock_figures){of_workers(s, s->total.running), of_workers(s, s->slots),
-                                        of_workers(s, busy)};
+    s->figures = (struct backlog_estimate_figures){of_workers(s, s->total.running),
+                                                   of_workers(s, s->slots), of_workers(s, busy)};
     if (s->registry.is_shared && busy < s->slots && s->registry.pooled == 0)
         s->figures.busy = s->figures.slots.is == FIGURE_RIGHT
                               ? figure_at_least(busy, FIGURE_SHARED_WORKERS)
@@ -98,18 +98,18 @@ static void drop_waiting(struct inventory *inv)
     inv->n_kinds = 0;
 }
 
-void stock_take(struct stock *out, const struct queue *q, mono_t now)
+void backlog_estimate_take(struct backlog_estimate *out, const struct queue *q, mono_t now)
 {
     struct figure backlog = queue_backlog_figure(q);
-    *out = (struct stock){.n_peers = replica_queue_stats(q->replicas).peers,
-                          .is_unanswered = backlog.reason == FIGURE_NO_ANSWER,
-                          .is_known = link_is_up(q->options.consume) && q->has_tried,
-                          .is_ordered = q->options.conf->mode != CONF_MODE_SHADOW,
-                          .staffed_at = q->checkup.staffed_at,
-                          .doubts = {.unwatched_until = q->checkup.unwatched_until,
-                                     .is_uncounted = backlog.is != FIGURE_RIGHT}};
+    *out = (struct backlog_estimate){.n_peers = replica_queue_stats(q->replicas).peers,
+                                     .is_unanswered = backlog.reason == FIGURE_NO_ANSWER,
+                                     .is_known = link_is_up(q->options.consume) && q->has_tried,
+                                     .is_ordered = q->options.conf->mode != CONF_MODE_SHADOW,
+                                     .staffed_at = q->checkup.staffed_at,
+                                     .doubts = {.unwatched_until = q->checkup.unwatched_until,
+                                                .is_uncounted = backlog.is != FIGURE_RIGHT}};
     begin(&out->inventory, q, now);
-    q->ops->take_stock(q, out);
+    q->ops->estimate_backlog(q, out);
     add_rabbitmq(out, q);
     out->is_known = (out->is_known || queue_has_no_intake(q)) && !out->is_unanswered;
     /* Without RabbitMQ no job runs in any order, and the queue is not ready. */
@@ -125,13 +125,13 @@ void stock_take(struct stock *out, const struct queue *q, mono_t now)
         tally_waiting(&out->inventory, out->total, out->doubts);
 }
 
-struct figure stock_wanted_slots(const struct stock *s)
+struct figure backlog_estimate_wanted_slots(const struct backlog_estimate *s)
 {
     return s->is_known ? figure_right(demand_wanted_slots(s->total))
                        : figure_unknown(s->is_unanswered ? FIGURE_NO_ANSWER : FIGURE_UNCOUNTED);
 }
 
-void stock_forecast(struct stock *s)
+void backlog_estimate_forecast(struct backlog_estimate *s)
 {
     if (s->is_unanswered)
         return;

@@ -1,14 +1,14 @@
 /*
- * The proxy's part in taking stock (queue/stock.h). It sees each job that waits in it or runs at its workers.
+ * The proxy's part in estimating the backlog (queue/backlog_estimate.h). It sees each job that waits in it or runs at its workers.
  *
  * Among the health problems, no_workers ignores paused jobs once the proxy has seen them, growing ignores the jobs of limited kinds,
  * and unordered ignores a bypass.
  */
-#include "queue/stock.h"
+#include "queue/backlog_estimate.h"
 
 #include "io/os/clock.h"
 #include "proxy/proxy_internal.h"
-#include "proxy/serve/stock.h"
+#include "proxy/serve/backlog_estimate.h"
 
 #include <math.h>
 
@@ -28,13 +28,13 @@ void proxy_add_jobs(const struct queue *q, struct inventory *inv)
     const struct proxy *p = proxy_of(q);
     struct spill_stats spill = spill_stats(p->spill);
     uint64_t in_transit = queue_in_transit(q) + spill.unconfirmed + spill.moving;
-    held_take_stock(p, inv);
-    job_source_take_stock(&p->source, inv);
+    held_estimate_backlog(p, inv);
+    job_source_estimate_backlog(&p->source, inv);
     add_limits(inv, broker_of(p));
     inventory_add_pile(inv, INVENTORY_HERE, demand_of_waiting((double)in_transit, inv->mean_job));
 }
 
-void proxy_describe_health(const struct proxy *p, struct stock *s)
+void proxy_describe_health(const struct proxy *p, struct backlog_estimate *s)
 {
     enum hold_obstacle obstacle = p->steering.hold.decision.obstacle;
     s->misses_order = obstacle != HOLD_BYPASS && obstacle != HOLD_DRAIN &&
@@ -71,14 +71,14 @@ struct queue_sight proxy_sight(const struct queue *q)
 }
 
 /* A consumer that does not come through Harbinger is busy if RabbitMQ has jobs for it. */
-void proxy_take_stock(const struct queue *q, struct stock *s)
+void proxy_estimate_backlog(const struct queue *q, struct backlog_estimate *s)
 {
     const struct proxy *p = proxy_of(q);
     const struct proxy_workers *workers = &p->steering.workers;
-    inventory_add_pile(&s->inventory, INVENTORY_REPLICAS, stock_add_daemons(s, q));
+    inventory_add_pile(&s->inventory, INVENTORY_REPLICAS, backlog_estimate_add_daemons(s, q));
     if (p->steering.hold.count.foreign == 0 || p->steering.hold.decision.passes)
         s->inventory.piles[INVENTORY_INTAKE].oldest_at = waits_oldest_upstream(q->meter.waits);
-    spill_take_stock(p->spill, &s->inventory);
+    spill_estimate_backlog(p->spill, &s->inventory);
     proxy_describe_health(p, s);
     if (q->in_intake > 0)
         s->total.running += p->steering.hold.count.foreign;

@@ -1,5 +1,5 @@
 /*
- * Takes stock of a queue: its jobs here, in RabbitMQ and at other replicas, and the slots that they call for.
+ * Estimates the backlog of a queue: its jobs here, in RabbitMQ and at other replicas, and the slots that they call for.
  *
  *   wanted slots = running jobs + the waiting jobs' expected seconds / 60
  *
@@ -17,8 +17,8 @@
  * It misses the running jobs of workers that ack before the work and send no events. A worker usually consumes both the intake and the
  * work queue, so a sidecar's number of workers is the larger of the two counts.
  */
-#ifndef HARBINGER_QUEUE_STOCK_H
-#define HARBINGER_QUEUE_STOCK_H
+#ifndef HARBINGER_QUEUE_BACKLOG_ESTIMATE_H
+#define HARBINGER_QUEUE_BACKLOG_ESTIMATE_H
 
 #include "core/inventory/worker_registry.h"
 #include "core/inventory/forecast.h"
@@ -27,16 +27,16 @@
 struct queue;
 
 /* What is shown of the workers. The inventory has the figures of the waiting jobs. */
-struct stock_figures {
+struct backlog_estimate_figures {
     struct figure running, slots;
     struct figure busy; /* slots, with the jobs of any queue */
 };
 
 /* It is valid until the next event. */
-struct stock {
+struct backlog_estimate {
     struct inventory inventory; /* the kinds are those of this daemon's jobs */
     struct demand own, total;
-    struct stock_figures figures;
+    struct backlog_estimate_figures figures;
     bool is_known;      /* RabbitMQ has counted its jobs, so `total` is whole */
     bool is_unanswered; /* see queue_is_unanswered */
     bool is_ordered;    /* short jobs go first, also among those that wait already */
@@ -61,16 +61,16 @@ struct stock {
     struct forecast_facts forecast;
 };
 
-/* It sets all figures except those of stock_forecast. */
-void stock_take(struct stock *out, const struct queue *q, mono_t now);
+/* It sets all figures except those of backlog_estimate_forecast. */
+void backlog_estimate_take(struct backlog_estimate *out, const struct queue *q, mono_t now);
 /* Sets the figures that forecast_finish does. It walks the whole record of jobs, so call it only to show them. */
-void stock_forecast(struct stock *s);
-struct figure stock_wanted_slots(const struct stock *s);
+void backlog_estimate_forecast(struct backlog_estimate *s);
+struct figure backlog_estimate_wanted_slots(const struct backlog_estimate *s);
 
-/* For a backend's take_stock. Sets `own` and `total` to the jobs of this daemon and the other replicas, and returns theirs. */
-struct demand stock_add_daemons(struct stock *s, const struct queue *q);
+/* For a backend's estimate_backlog. Sets `own` and `total` to the jobs of this daemon and the other replicas, and returns theirs. */
+struct demand backlog_estimate_add_daemons(struct backlog_estimate *s, const struct queue *q);
 
 /* Call it once a second. It tells the other replicas of this one's demand. */
-void stock_tell_replicas(struct queue *q, mono_t now);
+void backlog_estimate_tell_replicas(struct queue *q, mono_t now);
 
 #endif
