@@ -254,10 +254,10 @@ static void fit_gap(const struct study *s, struct pool *p, double measured)
 }
 
 /* Rests vary in length, and a long one would look like a worker that has left. */
-static void use_told_slots(struct pool *p, const struct staffing *staffing)
+static void use_told_slots(struct pool *p, const struct slot_history *slot_history)
 {
     for (mono_t i = 0, at = p->begins_at; i < POOL_PERIODS; i++, at += p->period) {
-        uint32_t slots = staffing_slots(staffing, at, at + p->period);
+        uint32_t slots = slot_history_slots(slot_history, at, at + p->period);
         p->workers[i] = slots > 0 ? (int32_t)slots : p->workers[i];
     }
 }
@@ -271,7 +271,7 @@ static void await_first_start(struct pool *p, const struct study *s)
 }
 
 static void infer(struct pool *p, struct study *s, const struct timeline *t,
-                  const struct staffing *staffing)
+                  const struct slot_history *slot_history)
 {
     collect_runs(s, t);
     *p = (struct pool){.begins_at = t->jobs[0].arrived_at, .transit = find_transit(s)};
@@ -281,7 +281,7 @@ static void infer(struct pool *p, struct study *s, const struct timeline *t,
         p->workers[i] =
             study_period(s, p->begins_at + i * p->period, p->begins_at + (i + 1) * p->period);
     if (s->rest > 0)
-        use_told_slots(p, staffing);
+        use_told_slots(p, slot_history);
     await_first_start(p, s);
     double measured = 0;
     for (size_t i = 0; i < s->n_runs; i++)
@@ -317,13 +317,15 @@ static void limit_gap(struct pool *p, const struct study *s)
 
 /* Gives the workers back the time for which they sat idle. The fitted gap explains the waits that this time has caused,
  * which can be more than the time itself. So it is also limited to the gap that was observed. */
-static void add_idle_time(struct pool *p, const struct staffing *staffing, const struct study *s)
+static void add_idle_time(struct pool *p, const struct slot_history *slot_history,
+                          const struct study *s)
 {
     mono_t ends_at = p->begins_at + POOL_PERIODS * p->period, until;
-    double idle = staffing_idle(staffing, p->begins_at, ends_at), all = 0;
+    double idle = slot_history_idle(slot_history, p->begins_at, ends_at), all = 0;
     int32_t workers[POOL_PERIODS];
     for (mono_t i = 0, at = p->begins_at; i < POOL_PERIODS; i++, at += p->period) {
-        unsigned seen = pool_workers_at(p, at, &until), known = staffing_slots(staffing, at, until);
+        unsigned seen = pool_workers_at(p, at, &until),
+                 known = slot_history_slots(slot_history, at, until);
         workers[i] = (int32_t)(known > seen ? known : seen);
         all += (double)workers[i] * (double)p->period;
     }
@@ -384,7 +386,7 @@ static bool is_reordered(struct study *s, const struct pool *p, const struct tim
            has_moved_a_kind(s) || has_moved_far(s);
 }
 
-int pool_infer(struct pool *p, const struct timeline *t, const struct staffing *staffing,
+int pool_infer(struct pool *p, const struct timeline *t, const struct slot_history *slot_history,
                bool is_sidecar, mono_t rest)
 {
     size_t room = t->n + 1;
@@ -400,11 +402,11 @@ int pool_infer(struct pool *p, const struct timeline *t, const struct staffing *
             s.steps[i].times = times + i * room;
         s.in_period = times + N_STEPS * room;
         s.in_all = s.in_period + room;
-        infer(p, &s, t, staffing);
+        infer(p, &s, t, slot_history);
         if (is_sidecar && s.n_starts < LEAST_STARTS && rest == 0)
             limit_gap(p, &s);
         if (t->measured == GAIN_HARBINGER)
-            add_idle_time(p, staffing, &s);
+            add_idle_time(p, slot_history, &s);
         p->is_reordered = is_reordered(&s, p, t);
         p->gap += rest;
     }

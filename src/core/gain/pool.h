@@ -12,10 +12,10 @@
  * workers can fall behind the measured ones but never get ahead. The gap is then at least the observed idle time per job.
  *
  * Harbinger's order can leave workers idle while jobs wait, which FIFO would not. The times alone would show that as fewer
- * workers or a longer gap, and so blame FIFO for it too. The staffing tells the two apart. This also covers
+ * workers or a longer gap, and so blame FIFO for it too. The slot history tells the two apart. This also covers
  * the slots that a reserve keeps for short jobs.
  *
- * The sidecar's staffing has no idle time, but it can show that each slot rests after a job (slots.h). Its workers also prefetch: a job can wait behind a running one while other workers idle. So in its
+ * The sidecar's slot history has no idle time, but it can show that each slot rests after a job (slots.h). Its workers also prefetch: a job can wait behind a running one while other workers idle. So in its
  * order, jobs count as queueing only while they outnumber the running ones, and the gap is the one observed in those periods.
  */
 #ifndef HARBINGER_CORE_GAIN_POOL_H
@@ -37,7 +37,7 @@ struct pool {
 };
 
 /* The timeline must have a job that has started. The gap includes `rest`. Returns 0 or ERR_NOMEM. */
-int pool_infer(struct pool *p, const struct timeline *t, const struct staffing *staffing,
+int pool_infer(struct pool *p, const struct timeline *t, const struct slot_history *slot_history,
                bool is_sidecar, mono_t rest) MUST_CHECK;
 
 /* The number of workers at a time. *until is the next time at which it may change, or MONO_NEVER. */

@@ -14,7 +14,7 @@ enum { CHANCE_MARGIN = 8 };
 
 struct study {
     const struct timeline *timeline;
-    const struct staffing *staffing;
+    const struct slot_history *slot_history;
     mono_t *starts, *ends; /* of the `n` jobs that have run, each sorted */
     size_t n;
     mono_t *scratch; /* has room for as many */
@@ -27,7 +27,7 @@ static size_t count_prompt_starts(const struct study *s, mono_t rest)
     for (size_t k = 0, n_ended = 0; k < s->n; k++) {
         while (n_ended < s->n && s->ends[n_ended] <= s->starts[k] + MONO_MS)
             n_ended++;
-        mono_t slots = staffing_slots(s->staffing, s->starts[k], s->starts[k]);
+        mono_t slots = slot_history_slots(s->slot_history, s->starts[k], s->starts[k]);
         n_prompt +=
             n_ended > 0 && (s->starts[k] - s->ends[n_ended - 1]) * slots * CHANCE_MARGIN < rest;
     }
@@ -40,7 +40,7 @@ static mono_t find_rest(const struct study *s)
 {
     size_t n = 0;
     for (size_t k = 0; k < s->n; k++) {
-        size_t slots = staffing_slots(s->staffing, s->starts[k], s->starts[k]);
+        size_t slots = slot_history_slots(s->slot_history, s->starts[k], s->starts[k]);
         if (slots > 0 && k >= slots && s->timeline->jobs[k].arrived_at <= s->ends[k - slots])
             s->scratch[n++] = s->starts[k] - s->ends[k - slots];
     }
@@ -87,20 +87,20 @@ static double find_unseen_share(const struct study *s, mono_t rest, double held_
         pass(s->ends, s->n, rest + SLOTS_LEAST_PAUSE, now, &n_freed, &next);
         double busy = (double)(n_started - n_freed);
         double waiting = (double)n_arrived - (double)n_started - held_per_slot * busy;
-        double slots = waiting > 0 ? staffing_slots(s->staffing, now, next) : 0;
+        double slots = waiting > 0 ? slot_history_slots(s->slot_history, now, next) : 0;
         if (slots > busy)
             unseen += waiting * (1 - busy / slots) * (double)(next - now);
     }
     return unseen / fmax(all, 1);
 }
 
-int slots_study(struct slots *out, const struct timeline *t, const struct staffing *staffing,
-                double held_per_slot)
+int slots_study(struct slots *out, const struct timeline *t,
+                const struct slot_history *slot_history, double held_per_slot)
 {
     mono_t *times = calloc(3 * t->n, sizeof *times);
     if (times == NULL)
         return ERR_NOMEM;
-    struct study s = {t, staffing, .starts = times, .ends = times + t->n,
+    struct study s = {t, slot_history, .starts = times, .ends = times + t->n,
                       .scratch = times + 2 * t->n};
     for (const struct timeline_job *j = t->jobs; j < t->jobs + t->n; j++) {
         if (j->started_at[t->measured] == MONO_NEVER)

@@ -23,8 +23,8 @@ struct slots {
 };
 
 /* `held_per_slot` is as in struct gain_options. Returns 0 or ERR_NOMEM. */
-int slots_study(struct slots *out, const struct timeline *t, const struct staffing *staffing,
-                double held_per_slot) MUST_CHECK;
+int slots_study(struct slots *out, const struct timeline *t,
+                const struct slot_history *slot_history, double held_per_slot) MUST_CHECK;
 
 /* Whether the jobs have waited for slots that none of them had. */
 bool slots_seem_shared(const struct slots *s);

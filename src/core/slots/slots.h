@@ -1,5 +1,5 @@
 /*
- * Counts one consumer's slots, for the reserve (core/policy/reserve.h) and for the staffing (core/waits/staffing.h). The
+ * Counts one consumer's slots, for the reserve (core/policy/reserve.h) and for the slot history (core/waits/slot_history.h). The
  * module is pure and allocates nothing.
  *
  * The window's belief will not do for that. It can be too high, and it falls while the worker has little to do. The ranks of

@@ -39,7 +39,7 @@ struct tables {
     struct series series;
     struct marks arrivals; /* for jobs that wait for longer than the ring remembers them */
     struct marks upstream; /* when the jobs that are still in RabbitMQ got there */
-    struct staffing staffing;
+    struct slot_history slot_history;
     struct waits_running running[WAITS_MOST_RUNNING];
     size_t n_running;
 };
@@ -535,7 +535,7 @@ void waits_set_running(struct waits *w, const struct waits_running *jobs, size_t
 void waits_staffed(struct waits *w, uint32_t slots, uint32_t idle, mono_t now)
 {
     if (w->tables != NULL)
-        staffing_note(&w->tables->staffing, slots, idle, now);
+        slot_history_note(&w->tables->slot_history, slots, idle, now);
 }
 
 /*
@@ -740,7 +740,7 @@ int waits_copy_record(const struct waits *w, mono_t now, struct waits_record *ou
         .n_queues = 1, .taken_at = now, .has_backlog = w->has_backlog || w->sight >= SIGHT_BLIND};
     if (from->job == 0)
         return 0;
-    out->staffing = w->tables->staffing;
+    out->slot_history = w->tables->slot_history;
     out->n_lost_slots = w->n_lost_slots;
     uint64_t first = maximum(from->job, w->first);
     out->jobs = malloc((w->last + 1 - first) * sizeof *out->jobs);

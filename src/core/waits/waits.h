@@ -17,7 +17,7 @@
 #include "base/compiler.h"
 #include "core/waits/kinds.h"
 #include "core/waits/series.h"
-#include "core/waits/staffing.h"
+#include "core/waits/slot_history.h"
 
 enum {
     WAITS_LEAST_JOBS = 512,
@@ -119,7 +119,7 @@ struct waits_running {
  * record are lost. */
 void waits_set_running(struct waits *w, const struct waits_running *jobs, size_t n);
 
-/* Call it once a second. See staffing.h. */
+/* Call it once a second. See slot_history.h. */
 void waits_staffed(struct waits *w, uint32_t slots, uint32_t idle, mono_t now);
 
 /* While jobs are passed, they arrive only when a worker gets them. Call it with each count of those that wait in RabbitMQ,
@@ -232,7 +232,7 @@ struct waits_record {
     struct buf snapshots[WAITS_MOST_QUEUES];
     mono_t taken_at;
     bool has_backlog; /* jobs were waiting at the latest tick, or may have been */
-    struct staffing staffing;
+    struct slot_history slot_history;
     uint32_t n_lost_slots; /* the most at once; see waits_lose_slots */
 };
 

@@ -409,7 +409,7 @@ START_TEST(a_changing_number_of_workers_is_followed)
 }
 END_TEST
 
-/* Without the staffing, this looks like the test above in reverse, and FIFO would get the blame too. */
+/* Without the slot history, this looks like the test above in reverse, and FIFO would get the blame too. */
 START_TEST(workers_that_sat_idle_count_against_harbinger)
 {
     for (uint64_t seed = 1; seed <= 3; seed++) {
@@ -429,39 +429,39 @@ START_TEST(workers_that_sat_idle_count_against_harbinger)
 }
 END_TEST
 
-START_TEST(a_long_staffing_keeps_its_idle_time_and_never_adds_slots)
+START_TEST(a_long_slot_history_keeps_its_idle_time_and_never_adds_slots)
 {
-    static struct staffing s;
+    static struct slot_history s;
     struct rng rng = {1};
     uint32_t slots[5000];
     double idle = 0;
     for (size_t i = 0; i < ARRAY_SIZE(slots); i++) {
         uint32_t n = rng_next(&rng) % 3;
         slots[i] = 3 + rng_next(&rng) % 2;
-        staffing_note(&s, slots[i], n, BEGIN + (mono_t)i * MONO_S);
+        slot_history_note(&s, slots[i], n, BEGIN + (mono_t)i * MONO_S);
         idle += n * (double)MONO_S;
     }
-    ck_assert_double_eq_tol(staffing_idle(&s, 0, BEGIN + 5000 * MONO_S), idle, 1e-3 * idle);
+    ck_assert_double_eq_tol(slot_history_idle(&s, 0, BEGIN + 5000 * MONO_S), idle, 1e-3 * idle);
     for (size_t i = 0; i < ARRAY_SIZE(slots); i++) {
         mono_t at = BEGIN + (mono_t)i * MONO_S;
-        uint32_t known = staffing_slots(&s, at, at + MONO_MS);
+        uint32_t known = slot_history_slots(&s, at, at + MONO_MS);
         ck_assert(known >= 3 && known <= slots[i]);
     }
-    ck_assert_uint_eq(staffing_slots(&s, BEGIN - 1, BEGIN + 1), 0);
+    ck_assert_uint_eq(slot_history_slots(&s, BEGIN - 1, BEGIN + 1), 0);
 }
 END_TEST
 
 /* A reserve changes the idle slots every few seconds, for as long as the daemon runs. */
-START_TEST(a_busy_staffing_remembers_its_slots_and_recent_idle_time)
+START_TEST(a_busy_slot_history_remembers_its_slots_and_recent_idle_time)
 {
     enum { SECONDS = 50000, LATELY = 2000 };
-    static struct staffing s;
+    static struct slot_history s;
     mono_t end = BEGIN + SECONDS * MONO_S;
-    staffing_note(&s, 0, 0, BEGIN);
+    slot_history_note(&s, 0, 0, BEGIN);
     for (uint32_t i = 1; i < SECONDS; i++)
-        staffing_note(&s, 4, i % 2 + (i >= SECONDS - LATELY), BEGIN + i * MONO_S);
-    ck_assert_uint_eq(staffing_slots(&s, BEGIN + 2 * MONO_S, end), 4);
-    ck_assert_double_eq_tol(staffing_idle(&s, end - LATELY * MONO_S, end) / (double)MONO_S,
+        slot_history_note(&s, 4, i % 2 + (i >= SECONDS - LATELY), BEGIN + i * MONO_S);
+    ck_assert_uint_eq(slot_history_slots(&s, BEGIN + 2 * MONO_S, end), 4);
+    ck_assert_double_eq_tol(slot_history_idle(&s, end - LATELY * MONO_S, end) / (double)MONO_S,
                             1.5 * LATELY, 0.05 * LATELY);
 }
 END_TEST
@@ -911,7 +911,7 @@ START_TEST(any_record_gives_sound_figures)
         struct gain_options o = options_for(seed % 2 ? GAIN_FIFO : GAIN_HARBINGER);
         struct gain g;
         o.is_sidecar = seed % 5 < 2;
-        staffing_note(&record.staffing, (uint32_t)seed % 7, 0, BEGIN);
+        slot_history_note(&record.slot_history, (uint32_t)seed % 7, 0, BEGIN);
         ck_assert_int_eq(gain_compute(&record, &o, &g), 0);
         ck_assert(gain_has_figures(&g) && g.workers >= 1);
         for (const struct gain_figures *f = g.by; f < g.by + GAIN_ORDERS; f++)
@@ -1028,8 +1028,8 @@ Suite *suite(void)
         failed_attempts_move_with_their_jobs,
         a_changing_number_of_workers_is_followed,
         workers_that_sat_idle_count_against_harbinger,
-        a_long_staffing_keeps_its_idle_time_and_never_adds_slots,
-        a_busy_staffing_remembers_its_slots_and_recent_idle_time,
+        a_long_slot_history_keeps_its_idle_time_and_never_adds_slots,
+        a_busy_slot_history_remembers_its_slots_and_recent_idle_time,
         the_reserve_is_foretold_and_its_idle_slots_count,
         a_reserve_without_short_jobs_changes_nothing,
         a_time_without_workers_is_kept,

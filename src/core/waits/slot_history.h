@@ -5,15 +5,15 @@
  * The memory is fixed. A full history joins two shifts, which keeps the idle time and the lower number of slots. It prefers
  * old and short shifts with the same number of slots.
  */
-#ifndef HARBINGER_CORE_WAITS_STAFFING_H
-#define HARBINGER_CORE_WAITS_STAFFING_H
+#ifndef HARBINGER_CORE_WAITS_SLOT_HISTORY_H
+#define HARBINGER_CORE_WAITS_SLOT_HISTORY_H
 
 #include "base/mono.h"
 
 #include <stddef.h>
 #include <stdint.h>
 
-enum { STAFFING_SHIFTS = 128 };
+enum { SLOT_HISTORY_SHIFTS = 128 };
 
 /* It lasts until the next one begins. */
 struct shift {
@@ -23,17 +23,17 @@ struct shift {
 };
 
 /* All zero is an empty history. */
-struct staffing {
-    struct shift shifts[STAFFING_SHIFTS];
+struct slot_history {
+    struct shift shifts[SLOT_HISTORY_SHIFTS];
     size_t n;
 };
 
 /* The counts hold until the next call. */
-void staffing_note(struct staffing *s, uint32_t slots, uint32_t idle, mono_t now);
+void slot_history_note(struct slot_history *s, uint32_t slots, uint32_t idle, mono_t now);
 
 /* The least number of slots in this time; 0 if it begins before the history. */
-uint32_t staffing_slots(const struct staffing *s, mono_t from, mono_t to);
+uint32_t slot_history_slots(const struct slot_history *s, mono_t from, mono_t to);
 /* The idle time of all slots together, in nanoseconds. */
-double staffing_idle(const struct staffing *s, mono_t from, mono_t to);
+double slot_history_idle(const struct slot_history *s, mono_t from, mono_t to);
 
 #endif

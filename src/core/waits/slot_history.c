@@ -1,4 +1,4 @@
-#include "core/waits/staffing.h"
+#include "core/waits/slot_history.h"
 
 #include <math.h>
 #include <string.h>
@@ -6,13 +6,13 @@
 /* Forgetting a slot for some time is so much worse than blurring when slots were idle in that time. */
 #define SLOT_WEIGHT 16
 
-static mono_t end_of(const struct staffing *s, size_t i)
+static mono_t end_of(const struct slot_history *s, size_t i)
 {
     return i + 1 < s->n ? s->shifts[i + 1].begins_at : MONO_NEVER;
 }
 
 /* What is lost by joining a shift with the next one. Records cover the latest jobs, so old shifts matter less. */
-static double cost_of_joining(const struct staffing *s, size_t i, mono_t now)
+static double cost_of_joining(const struct slot_history *s, size_t i, mono_t now)
 {
     const struct shift *a = &s->shifts[i], *b = a + 1;
     mono_t ends_at = mono_min(end_of(s, i + 1), now);
@@ -23,7 +23,7 @@ static double cost_of_joining(const struct staffing *s, size_t i, mono_t now)
            (double)(now - a->begins_at + 1);
 }
 
-static void join_cheapest_pair(struct staffing *s, mono_t now)
+static void join_cheapest_pair(struct slot_history *s, mono_t now)
 {
     size_t at = 0;
     for (size_t i = 1; i + 1 < s->n; i++)
@@ -39,17 +39,17 @@ static void join_cheapest_pair(struct staffing *s, mono_t now)
     memmove(b, b + 1, (s->n - at - 1) * sizeof *b);
 }
 
-void staffing_note(struct staffing *s, uint32_t slots, uint32_t idle, mono_t now)
+void slot_history_note(struct slot_history *s, uint32_t slots, uint32_t idle, mono_t now)
 {
     const struct shift *last = s->n > 0 ? &s->shifts[s->n - 1] : NULL;
     if (last != NULL && last->slots == slots && fabsf(last->idle - (float)idle) < 0.5F)
         return;
-    if (s->n == STAFFING_SHIFTS)
+    if (s->n == SLOT_HISTORY_SHIFTS)
         join_cheapest_pair(s, now);
     s->shifts[s->n++] = (struct shift){now, slots, (float)idle};
 }
 
-uint32_t staffing_slots(const struct staffing *s, mono_t from, mono_t to)
+uint32_t slot_history_slots(const struct slot_history *s, mono_t from, mono_t to)
 {
     uint32_t least = s->n > 0 && s->shifts[0].begins_at <= from ? UINT32_MAX : 0;
     for (size_t i = 0; i < s->n && s->shifts[i].begins_at <= to; i++)
@@ -58,7 +58,7 @@ uint32_t staffing_slots(const struct staffing *s, mono_t from, mono_t to)
     return least;
 }
 
-double staffing_idle(const struct staffing *s, mono_t from, mono_t to)
+double slot_history_idle(const struct slot_history *s, mono_t from, mono_t to)
 {
     double sum = 0;
     for (size_t i = 0; i < s->n; i++) {
