@@ -29,7 +29,7 @@ static void ack_unfinished(enum delivery_reason *why)
 
 static void hold_returned_jobs(struct intake_order *o)
 {
-    o->lean = UINT16_MAX;
+    o->min_prefetch = UINT16_MAX;
 }
 
 /* The jobs go back and come again until the delivery limit drops them. Each variant proves that some seeds have such a limit. */

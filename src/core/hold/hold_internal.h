@@ -115,7 +115,7 @@ bool turnover_does_harm(const struct step *s);
 
 /* Each sets the decision's limit and what belongs to it. The first may also give jobs back to other replicas. */
 void sizing_backlog(const struct step *s, struct hold_decision *d);
-void sizing_lean(const struct step *s, struct hold_decision *d);
+void sizing_min_prefetch(const struct step *s, struct hold_decision *d);
 /* The jobs that the workers can have at once, and those that no worker may start. It is 0 only if there is no worker. */
 uint32_t sizing_slots(const struct step *s);
 

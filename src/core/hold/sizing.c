@@ -170,7 +170,7 @@ void sizing_backlog(const struct step *s, struct hold_decision *d)
     d->headroom = headroom_of(s);
     /* Jobs that one replica has let go could reach the wide prefetch of a third with a single delivery left. */
     bool would_bounce =
-        s->peers.n_staying > 1 && s->f->queue.delivery_limit == 0 && i->returned > d->lean;
+        s->peers.n_staying > 1 && s->f->queue.delivery_limit == 0 && i->returned > d->min_prefetch;
     /* While jobs are ready, the idle replica is about to get them. */
     bool one_starves = s->peers.one_is_idle && h->count.ready == 0;
     d->lets_go = excess > 0 && one_starves && !s->f->queue.is_classic && !would_bounce;
@@ -182,8 +182,9 @@ void sizing_backlog(const struct step *s, struct hold_decision *d)
     /* Each wide prefetch can cost a job a delivery. If a replica widened again after its fault, the returned jobs could go from
      * one to the other until they are dropped. Jobs that it awaits in vain are at a replica that has not said so yet.
      * Replicas that seem to be too many for the delivery limit take no backlog that they would soon give back. */
-    d->stays_lean = s->peers.one_has_returns || (s->peers.holding > 0 && i->awaited > d->lean) ||
-                    h->too_many_since != 0;
+    d->stays_at_minimum = s->peers.one_has_returns ||
+                          (s->peers.holding > 0 && i->awaited > d->min_prefetch) ||
+                          h->too_many_since != 0;
 
     /* To lower the prefetch is to cancel a subscription. If the node of a cancelled subscription fails, a quorum
      * queue keeps its unacked jobs from everyone until it elects a leader. So there a lower limit only stops the
@@ -216,7 +217,7 @@ uint32_t sizing_slots(const struct step *s)
     return has_workers ? slots_with(s, i->stuck + 2 * blocked) : 0;
 }
 
-void sizing_lean(const struct step *s, struct hold_decision *d)
+void sizing_min_prefetch(const struct step *s, struct hold_decision *d)
 {
     d->is_exact = true;
     d->limit = slots_with(s, s->f->intake.stuck);

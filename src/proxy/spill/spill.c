@@ -299,9 +299,9 @@ void spill_steer(struct spill *s, enum spill_mode mode, const struct intake_orde
     s->order = mode == SPILL_FEEDS
                    ? (struct intake_order){.limit = order->limit,
                                            .is_exact = order->is_exact,
-                                           .lean = order->lean}
+                                           .min_prefetch = order->min_prefetch}
                    : (struct intake_order){.limit = spill_restores(s) ? UINT32_MAX : 0,
-                                           .lean = COPIER_WINDOW};
+                                           .min_prefetch = COPIER_WINDOW};
     steer_readers(s);
     if (awaits_count(s))
         store_ask(&s->store);

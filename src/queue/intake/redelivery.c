@@ -168,7 +168,7 @@ void intake_renew_waiting(struct intake *i, mono_t before)
 }
 
 /* Returns the time since which all awaited deliveries could have arrived, or MONO_NEVER while a
- * channel is down or the intake leaves them in RabbitMQ. An intake that is lean only for another replica's sake has had a
+ * channel is down or the intake leaves them in RabbitMQ. An intake that is at its minimum only for another replica's sake has had a
  * first delivery, so no returned job is left in the queue. */
 static mono_t complete_since(const struct intake *i)
 {

@@ -82,7 +82,7 @@ void intake_retry_homebound(struct intake *i)
     const struct list *last = i->homebound.prev;
     const struct delivery *first = delivery_first(&i->homebound);
     /* A worker's reject waits for another worker. All of them are on one channel, so they lose their tags together. */
-    if (i->options.origin == NULL && i->order.lean == 0 && !intake_takes_nothing(i) &&
+    if (i->options.origin == NULL && i->order.min_prefetch == 0 && !intake_takes_nothing(i) &&
         first != NULL && !first->is_done && delivery_has_tag(first))
         return;
     for (bool more = !list_empty(&i->homebound); more;) {

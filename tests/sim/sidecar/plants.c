@@ -78,7 +78,7 @@ static void forward_restored_jobs(const struct forward_facts *f, struct forward_
 {
     if (f->is_restoring)
         *d = (struct forward_decision){
-            .limit = UINT32_MAX, .lean = 1, .publishes = true, .restores = d->restores};
+            .limit = UINT32_MAX, .min_prefetch = 1, .publishes = true, .restores = d->restores};
 }
 
 static void overlook_drops(struct forward_facts *f)
@@ -100,7 +100,7 @@ static void always_sort(struct forward_facts *f)
 static void never_pause_for_others(const struct forward_facts *f, struct forward_decision *d)
 {
     if (d->pass.pauses && d->pass.phase == FORWARD_NO_PASS)
-        d->limit = d->lean = UINT32_MAX;
+        d->limit = d->min_prefetch = UINT32_MAX;
 }
 
 /* Release 0.5.0 has no way back. */

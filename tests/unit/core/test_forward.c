@@ -607,10 +607,10 @@ START_TEST(a_replica_that_starts_behind_a_full_work_queue_takes_nothing_and_is_r
     ck_assert(is_stopped_by(&r, FORWARD_NO_OBSTACLE));
     r.facts.work.ready = 91;
     count(&r);
-    ck_assert(forwards_all(&r) && r.d.stays_lean && r.d.lean == 1);
+    ck_assert(forwards_all(&r) && r.d.stays_at_minimum && r.d.min_prefetch == 1);
     r.facts.work.ready = 49;
     count(&r);
-    ck_assert(forwards_all(&r) && !r.d.stays_lean);
+    ck_assert(forwards_all(&r) && !r.d.stays_at_minimum);
 }
 END_TEST
 
@@ -645,9 +645,9 @@ START_TEST(a_new_process_takes_several_jobs_at_once_only_from_an_empty_intake)
     count(&empty);
     count(&backlog);
     count(&limited);
-    ck_assert(forwards_all(&empty) && empty.d.lean == 16);
-    ck_assert(forwards_all(&backlog) && backlog.d.lean == 1);
-    ck_assert(forwards_all(&limited) && limited.d.lean == 1);
+    ck_assert(forwards_all(&empty) && empty.d.min_prefetch == 16);
+    ck_assert(forwards_all(&backlog) && backlog.d.min_prefetch == 1);
+    ck_assert(forwards_all(&limited) && limited.d.min_prefetch == 1);
 }
 END_TEST
 
@@ -672,7 +672,7 @@ START_TEST(a_lost_subscription_waits_for_a_probe_and_for_room)
     r.facts.work.limit = r.facts.work.ready = 5;
     r.facts.intake.has_unacked = true;
     count(&r);
-    ck_assert(forwards_all(&r) && r.d.lean == 1);
+    ck_assert(forwards_all(&r) && r.d.min_prefetch == 1);
     r.facts.intake.has_unacked = r.facts.intake.is_subscribed = false;
     count(&r);
     ck_assert(r.d.obstacle == FORWARD_FULL && r.d.is_frozen);

@@ -743,11 +743,11 @@ END_TEST
 START_TEST(returned_jobs_get_the_workers_slots_and_room_for_jobs_that_cannot_start)
 {
     begin();
-    ck_assert_uint_eq(settle()->lean, 0);
+    ck_assert_uint_eq(settle()->min_prefetch, 0);
     facts.intake.blocked = 20;
     facts.intake.stuck = 100;
     limit_for(3);
-    ck_assert_uint_eq(hold.decision.lean, 143);
+    ck_assert_uint_eq(hold.decision.min_prefetch, 143);
 }
 END_TEST
 
@@ -757,8 +757,8 @@ START_TEST(paused_jobs_get_no_room_while_the_daemon_may_be_in_a_crash_loop)
     facts.intake.blocked = facts.intake.limited = 3;
     facts.intake.has_had_worn = true;
     limit_for(3);
-    ck_assert_uint_eq(after_ms(2900)->lean, 3);
-    ck_assert_uint_eq(after_ms(100)->lean, 9);
+    ck_assert_uint_eq(after_ms(2900)->min_prefetch, 3);
+    ck_assert_uint_eq(after_ms(100)->min_prefetch, 9);
 }
 END_TEST
 
@@ -846,22 +846,22 @@ START_TEST(workers_that_stay_or_finish_a_held_job_are_no_turnover)
 }
 END_TEST
 
-START_TEST(a_replica_stays_lean_while_another_has_returned_jobs)
+START_TEST(a_replica_stays_at_minimum_while_another_has_returned_jobs)
 {
     begin();
     facts.queue.is_classic = false;
     add_peer((struct replica_load){.slots = 1, .held = 1});
     limit_for(2);
-    ck_assert(!hold.decision.stays_lean);
+    ck_assert(!hold.decision.stays_at_minimum);
     state_of_peer.has_returns = true;
-    ck_assert(settle()->stays_lean);
+    ck_assert(settle()->stays_at_minimum);
     state_of_peer.has_returns = false;
     facts.intake.awaited = 2;
-    ck_assert(!settle()->stays_lean);
+    ck_assert(!settle()->stays_at_minimum);
     facts.intake.awaited = 3;
-    ck_assert(settle()->stays_lean);
+    ck_assert(settle()->stays_at_minimum);
     facts.replicas.n = 0;
-    ck_assert(!settle()->stays_lean);
+    ck_assert(!settle()->stays_at_minimum);
 
     facts.intake.returned = 2;
     ck_assert(!settle()->peer_state.has_returns);
@@ -1102,7 +1102,7 @@ START_TEST(it_steps_aside_unless_the_delivery_limit_is_two_above_the_replicas)
     ck_assert_int_eq(after_ms(8000)->state, HOLD_HOLDING);
     hold_beside_two_replicas(4, false);
     ck_assert_int_eq(after_ms(6000)->state, HOLD_HOLDING);
-    ck_assert(hold.decision.stays_lean);
+    ck_assert(hold.decision.stays_at_minimum);
     ck_assert_int_eq(after_ms(2000)->obstacle, HOLD_RULE);
     ck_assert(hold.decision.passes && hold.decision.may_copy);
     facts.queue.delivery_limit = 5;
@@ -1366,7 +1366,7 @@ Suite *suite(void)
         workers_that_connect_for_each_job_widen_the_intake_if_the_backlog_fits,
         behind_a_deeper_backlog_they_are_passed_until_they_stay_or_it_fits,
         workers_that_stay_or_finish_a_held_job_are_no_turnover,
-        a_replica_stays_lean_while_another_has_returned_jobs,
+        a_replica_stays_at_minimum_while_another_has_returned_jobs,
         a_replica_that_its_workers_have_left_gives_up_at_once_for_an_idle_one,
         beside_a_busy_replica_it_gives_up_when_it_has_waited_in_vain_twice,
         it_gives_up_within_a_second_if_the_other_replica_has_just_got_its_first_worker,
