@@ -105,13 +105,13 @@ void check_lost_delivery(struct world *w, const struct checkout *d)
         ending->n_daemon_returns++;
 }
 
-/* The requeues that wear a job down only repeat the workers' returns. */
+/* The requeues that replay a job's deliveries only repeat the workers' returns. */
 void check_requeue(struct world *w, const struct checkout *d)
 {
-    bool wears_down = d->taker->session->channel != NULL &&
-                      is_back_exchange(d->entry.content->exchange) &&
-                      d->entry.n_returns < ending_of(w, d->entry.task)->n_worker_returns;
-    if (!wears_down)
+    bool replays = d->taker->session->channel != NULL &&
+                   is_back_exchange(d->entry.content->exchange) &&
+                   d->entry.n_returns < ending_of(w, d->entry.task)->n_worker_returns;
+    if (!replays)
         check_lost_delivery(w, d);
 }
 

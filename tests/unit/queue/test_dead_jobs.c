@@ -147,10 +147,10 @@ END_TEST
 START_TEST(a_job_at_the_delivery_limit_spends_as_many_deliveries_in_the_intake)
 {
     const struct entry *spent = HISTORY({"work", "delivery_limit", 1});
-    ck_assert_int_eq(fate(job(BACK, spent, NULL, 99), false, 21), FATE_WORN_DOWN);
-    ck_assert_int_eq(fate(job(BACK, spent, NULL, 20), true, 21), FATE_WORN_DOWN);
+    ck_assert_int_eq(fate(job(BACK, spent, NULL, 99), false, 21), FATE_REPLAY);
+    ck_assert_int_eq(fate(job(BACK, spent, NULL, 20), true, 21), FATE_REPLAY);
     ck_assert_int_eq(fate(job(BACK, spent, NULL, 21), true, 21), FATE_ALIVE);
-    ck_assert_int_eq(fate(job(BACK, spent, spent, 41), true, 21), FATE_WORN_DOWN);
+    ck_assert_int_eq(fate(job(BACK, spent, spent, 41), true, 21), FATE_REPLAY);
     ck_assert_int_eq(fate(job(BACK, spent, spent, 42), true, 21), FATE_ALIVE);
     ck_assert_int_eq(fate(job(BACK, spent, NULL, 300), true, 300), FATE_ALIVE);
     ck_assert_int_eq(fate(job(BACK, spent, NULL, 0), false, 0), FATE_ALIVE);
