@@ -270,13 +270,13 @@ static bool may_come_to_sort(const struct sidecar *s, const struct work_stats *w
 static void describe_order(struct backlog_estimate *s, const struct sidecar *sidecar,
                            const struct work_stats *work)
 {
-    enum forward_hindrance hindrance = sidecar->decision.pass.hindrance;
+    enum forward_sort_blocker sort_blocker = sidecar->decision.pass.sort_blocker;
     bool is_misplaced = work->is_sorting || sidecar->decision.pass.is_wanted;
     s->is_ordered = s->is_ordered && !work->is_unordered && work->obstacle != FORWARD_NO_WORKERS &&
                     work->obstacle != FORWARD_UNCOUNTED && !forward_is_left(work->obstacle) &&
                     work->in_order[0] == '\0' && !is_misplaced;
     s->doubts.is_sorting = work->is_sorting;
-    bool can_sort = hindrance != FORWARD_QUEUE_RULES && hindrance != FORWARD_TENANTS;
+    bool can_sort = sort_blocker != FORWARD_QUEUE_RULES && sort_blocker != FORWARD_TENANTS;
     s->forecast.may_sort = can_sort && sidecar->conf->mode == CONF_MODE_PREDICTIVE;
     s->forecast.will_sort = can_sort && (is_misplaced || may_come_to_sort(sidecar, work));
 }

@@ -14,7 +14,7 @@ static void describe_decision(const struct sidecar *s, struct work_stats *work)
     work->is_restoring = s->restoring.run != NULL;
     work->restored = sidecar_n_restored(s);
     work->is_sorting = sidecar_is_sorting(s);
-    work->unsorted = forward_hindrance_words(s->decision.pass.hindrance);
+    work->unsorted = forward_sort_blocker_words(s->decision.pass.sort_blocker);
     work->in_order = s->deadlines.why != NULL ? s->deadlines.why : "";
     work->holds_back = obstacle > FORWARD_UNCOUNTED;
     work->held_back = work->holds_back ? work->why : "";

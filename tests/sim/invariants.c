@@ -180,7 +180,7 @@ void check_jam(struct world *w)
         mono_max(w->ledger.excused_until, w->now + NOTICED_AFTER + FAULT_COSTS);
 }
 
-static void note_hindrances(struct world *w)
+static void note_sort_blockers(struct world *w)
 {
     bool is_excused = keeps_from_others(w);
     FOR_EACH_REPLICA (r, w)
@@ -858,7 +858,7 @@ static void check_recovery(struct world *w)
 void check_now_and_then(struct world *w)
 {
     if (!is_plain(w)) {
-        note_hindrances(w);
+        note_sort_blockers(w);
         note_order(w, CHECK_EVERY);
         FOR_EACH_REPLICA (r, w)
             check_empty(w, r);

@@ -130,10 +130,10 @@ void forward_words(enum forward_obstacle obstacle, const struct forward_subject 
         name_the_line(subject, out);
 }
 
-const char *forward_hindrance_words(enum forward_hindrance hindrance)
+const char *forward_sort_blocker_words(enum forward_sort_blocker sort_blocker)
 {
-    switch (hindrance) {
-    case FORWARD_NO_HINDRANCE: break;
+    switch (sort_blocker) {
+    case FORWARD_NO_SORT_BLOCKER: break;
     case FORWARD_QUEUE_RULES:
         return "the queue has a near length limit, a low delivery limit, a rule about its "
                "consumers, or rules that Harbinger has not seen";

@@ -22,7 +22,7 @@ struct forward_words {
 void forward_words(enum forward_obstacle obstacle, const struct forward_subject *subject,
                    struct forward_words *out);
 
-/* The text is static, and follows "because". It is "" without a hindrance. */
-const char *forward_hindrance_words(enum forward_hindrance hindrance);
+/* The text is static, and follows "because". It is "" without a sort blocker. */
+const char *forward_sort_blocker_words(enum forward_sort_blocker sort_blocker);
 
 #endif

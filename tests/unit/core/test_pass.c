@@ -128,18 +128,18 @@ START_TEST(the_pause_doubles_until_the_work_queue_has_been_empty)
 }
 END_TEST
 
-static void assert_hindered(struct replica *r, enum forward_hindrance hindrance)
+static void assert_hindered(struct replica *r, enum forward_sort_blocker sort_blocker)
 {
     run(r, 5);
     ck_assert_uint_eq(r->n_passes, 0);
-    ck_assert_int_eq(r->d.pass.hindrance, hindrance);
+    ck_assert_int_eq(r->d.pass.sort_blocker, sort_blocker);
     forecast(r, 400000, 400000);
     count(r);
-    ck_assert_int_eq(r->d.pass.hindrance, FORWARD_NO_HINDRANCE);
+    ck_assert_int_eq(r->d.pass.sort_blocker, FORWARD_NO_SORT_BLOCKER);
     *r = with_misplaced_jobs();
 }
 
-START_TEST(a_hindrance_is_told_only_while_a_pass_would_pay)
+START_TEST(a_sort_blocker_is_told_only_while_a_pass_would_pay)
 {
     struct replica r = with_misplaced_jobs();
     r.facts.backlog.has_limits = true;
@@ -246,7 +246,7 @@ START_TEST(a_replica_that_does_not_pause_prevents_the_move)
     r.facts.replicas = (struct forward_replicas){.n = 1, .consumers = 2};
     run(&r, 5);
     ck_assert(r.n_passes == 1 && r.n_moves == 0 && r.d.limit > 0);
-    ck_assert_int_eq(r.d.pass.hindrance, FORWARD_OTHER_REPLICAS);
+    ck_assert_int_eq(r.d.pass.sort_blocker, FORWARD_OTHER_REPLICAS);
 }
 END_TEST
 
@@ -286,7 +286,7 @@ Suite *suite(void)
         no_job_is_moved_before_all_that_were_taken_are_forwarded,
         no_job_is_moved_if_the_workers_have_just_left,
         the_pause_doubles_until_the_work_queue_has_been_empty,
-        a_hindrance_is_told_only_while_a_pass_would_pay,
+        a_sort_blocker_is_told_only_while_a_pass_would_pay,
         a_new_limit_or_a_worker_of_only_the_work_queue_stops_the_mover,
         a_new_worker_has_time_for_its_status,
         half_a_pass_leaves_half_of_the_inherited_jobs,
