@@ -30,7 +30,7 @@ static void schedule(struct inquiry *i)
 static void on_topology(void *ctx, const struct topology_report *report)
 {
     struct inquiry *i = ctx;
-    struct evidence *e = i->job.evidence;
+    struct check_facts *e = i->job.check_facts;
     snprintf(e->unmet, sizeof e->unmet, "%.*s", (int)strcspn(report->unmet, "\n"), report->unmet);
     i->lost = report->result == TOPOLOGY_LOST;
     e->has_topology = !i->lost;
@@ -42,7 +42,7 @@ static void on_topology(void *ctx, const struct topology_report *report)
 /* The objects are asked for without the configured arguments, so that all of their own are learned. */
 static int ask_topology(struct inquiry *i)
 {
-    struct evidence *e = i->job.evidence;
+    struct check_facts *e = i->job.check_facts;
     struct topology_job job = {.mode = TOPOLOGY_CHECK,
                                .objects = i->objects,
                                .n_objects = e->wanted.n,
@@ -81,14 +81,14 @@ static bool depends_on_api(enum need need)
 /* A probe that is repeated keeps its old result until the new one arrives. */
 static void send_next_probe(struct inquiry *i)
 {
-    const struct evidence *e = i->job.evidence;
+    const struct check_facts *e = i->job.check_facts;
     const char *readable = e->is_quiet ? e->conf->intake.queue : NULL;
     for (enum need need = 0; need < N_NEEDS && i->probe == NULL; need++) {
-        struct probe next, *slot = &i->job.evidence->probes[need];
+        struct probe next, *slot = &i->job.check_facts->probes[need];
         if ((i->untried & UINT64_C(1) << need) == 0 || (i->call != NULL && depends_on_api(need)))
             continue;
         i->untried &= ~(UINT64_C(1) << need);
-        bool needed = evidence_probe_for(i->job.evidence, need, &next);
+        bool needed = check_facts_probe_for(i->job.check_facts, need, &next);
         if (!needed || strcmp(slot->name, next.name) != 0 || slot->kind != next.kind)
             *slot = next;
         if (needed && probe_send(i->job.link, slot, readable, on_probed, i, &i->probe) < 0)
@@ -101,7 +101,7 @@ static void send_next_probe(struct inquiry *i)
 static void on_answer(void *ctx, const struct management_answer *a)
 {
     struct inquiry *i = ctx;
-    evidence_take_answer(i->job.evidence, &i->question, a);
+    check_facts_take_answer(i->job.check_facts, &i->question, a);
     management_call_free(i->call);
     i->call = NULL;
     schedule(i);
@@ -109,8 +109,8 @@ static void on_answer(void *ctx, const struct management_answer *a)
 
 static void ask_next_question(struct inquiry *i)
 {
-    struct evidence *e = i->job.evidence;
-    if (i->call != NULL || !evidence_next_question(e, i->job.own_queues, &i->question))
+    struct check_facts *e = i->job.check_facts;
+    if (i->call != NULL || !check_facts_next_question(e, i->job.own_queues, &i->question))
         return;
     int r = management_ask(i->job.management, &i->question, on_answer, i, &i->call);
     if (r < 0)
@@ -136,13 +136,13 @@ int inquiry_run(const struct inquiry_job *job, struct inquiry **out)
     if (i == NULL)
         return ERR_NOMEM;
     *i = (struct inquiry){.job = *job, .untried = job->needs};
-    job->evidence->version = link_server_version(job->link);
-    job->evidence->cluster = link_cluster_name(job->link);
-    job->evidence->skips_statistics = job->skips_statistics;
+    job->check_facts->version = link_server_version(job->link);
+    job->check_facts->cluster = link_cluster_name(job->link);
+    job->check_facts->skips_statistics = job->skips_statistics;
     if (job->is_poll)
-        evidence_forget_queues(job->evidence);
+        check_facts_forget_queues(job->check_facts);
     else
-        evidence_forget_answers(job->evidence);
+        check_facts_forget_answers(job->check_facts);
     i->step = event_new(link_base(job->link), -1, 0, on_step, i);
     int r = i->step == NULL ? ERR_NOMEM : job->topology ? ask_topology(i) : 0;
     if (r < 0) {

@@ -1,5 +1,5 @@
 /*
- * Collects evidence without blocking. An inquiry changes nothing at RabbitMQ.
+ * Collects facts without blocking. An inquiry changes nothing at RabbitMQ.
  *
  * It first looks at the topology, because the other questions depend on what exists. Then it sends the probes
  * over AMQP and the questions to the management API side by side, each kind one at a time.
@@ -7,22 +7,22 @@
 #ifndef HARBINGER_CHECK_INQUIRY_H
 #define HARBINGER_CHECK_INQUIRY_H
 
-#include "check/evidence.h"
+#include "check/check_facts.h"
 
 struct inquiry;
 
 #define INQUIRY_ALL_NEEDS ((UINT64_C(1) << N_NEEDS) - 1)
 
-/* All of it is borrowed. Evidence that the job leaves out stays as it is. */
+/* All of it is borrowed. Facts that the job leaves out stay as they are. */
 struct inquiry_job {
     struct link *link;
     struct management *management; /* NULL if the API has no address */
-    struct evidence *evidence;
+    struct check_facts *check_facts;
     bool topology;
     uint64_t needs;        /* the bit 1 << need for each probe to send */
-    bool own_queues;       /* as in evidence_next_question */
-    bool is_poll;          /* ask only for what evidence_forget_queues forgets */
-    bool skips_statistics; /* as in struct evidence */
+    bool own_queues;       /* as in check_facts_next_question */
+    bool is_poll;          /* ask only for what check_facts_forget_queues forgets */
+    bool skips_statistics; /* as in struct check_facts */
     /* `lost`: the topology could not be asked, so nothing else was. It may free the inquiry. */
     void (*done)(void *ctx, bool lost);
     void *ctx;

@@ -8,7 +8,7 @@
 /* RabbitMQ's own for quorum queues, from 4.0 on. */
 struct judge {
     const struct conf *conf;
-    const struct evidence *evidence;
+    const struct check_facts *check_facts;
     struct verdict *verdict;
     const struct step_aside *aside; /* NULL unless Harbinger steps aside for the intake */
 };
@@ -36,7 +36,7 @@ void judge_lost_keys(const struct judge *j, const struct judged_queue *intake,
 void judge_rules(const struct judge *j, const struct judged_queue *intake,
                  const struct judged_queue *work);
 /* Returns false if Harbinger does not step aside for the intake. */
-bool judge_steps_aside(const struct evidence *e, struct step_aside *out);
+bool judge_steps_aside(const struct check_facts *e, struct step_aside *out);
 
 /* judge_policies.c */
 void judge_policies(const struct judge *j, const struct judged_queue *intake);

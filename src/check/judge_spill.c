@@ -8,8 +8,8 @@ void judge_spill(const struct judge *j, const struct judged_queue *intake)
     uint64_t ready = 0;
     struct probe needed;
     for (unsigned lane = 0; lane < SPILL_QUEUES; lane++) {
-        const struct probe *count = &j->evidence->probes[NEED_COUNT_SPILL + lane];
-        if (!evidence_probe_for(j->evidence, NEED_COUNT_SPILL + lane, &needed))
+        const struct probe *count = &j->check_facts->probes[NEED_COUNT_SPILL + lane];
+        if (!check_facts_probe_for(j->check_facts, NEED_COUNT_SPILL + lane, &needed))
             continue;
         if (count->result == PROBE_GRANTED)
             ready += count->n_ready;

@@ -3,7 +3,7 @@
 #include <string.h>
 
 struct partition_walk {
-    const struct evidence *evidence;
+    const struct check_facts *check_facts;
     struct partition_search result;
     const char *exchanges[PARTITION_MAX_EXCHANGES]; /* without repeats, the nearest first */
     size_t n_exchanges;
@@ -18,11 +18,11 @@ static const char *member(const json_t *object, const char *name)
 static const json_t *answer_to(struct partition_walk *w, struct management_path question)
 {
     const char *why;
-    const json_t *answer = evidence_answer(w->evidence, question, &why);
+    const json_t *answer = check_facts_answer(w->check_facts, question, &why);
     if (answer == NULL)
         w->result.gap = why;
     if (!w->result.has_question)
-        w->result.has_question = evidence_is_open(w->evidence, question, &w->result.question);
+        w->result.has_question = check_facts_is_open(w->check_facts, question, &w->result.question);
     return answer;
 }
 
@@ -54,9 +54,9 @@ static const char *routing_type(const json_t *exchange)
                : type;
 }
 
-struct partition_search partition_search(const struct evidence *e)
+struct partition_search partition_search(const struct check_facts *e)
 {
-    struct partition_walk w = {.evidence = e};
+    struct partition_walk w = {.check_facts = e};
     add_sources(&w, QUESTION_QUEUE_SOURCES(e->conf->intake.queue));
     size_t n_direct = w.n_exchanges;
     for (size_t i = 0; i < w.n_exchanges; i++) {

@@ -8,18 +8,18 @@
 #ifndef HARBINGER_CHECK_PARTITION_H
 #define HARBINGER_CHECK_PARTITION_H
 
-#include "check/evidence.h"
+#include "check/check_facts.h"
 
 enum { PARTITION_MAX_EXCHANGES = 32 };
 
 struct partition_search {
     enum queue_partition found; /* never PARTITION_UNDECIDED */
-    /* Unless a hash exchange was found: why the search is incomplete, or NULL. It borrows from the evidence. */
+    /* Unless a hash exchange was found: why the search is incomplete, or NULL. It borrows from the facts. */
     const char *gap;
     bool has_question; /* the gap is a question that has not been asked yet */
     struct management_path question;
 };
 
-struct partition_search partition_search(const struct evidence *e);
+struct partition_search partition_search(const struct check_facts *e);
 
 #endif

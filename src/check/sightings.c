@@ -30,14 +30,14 @@ static bool add_name(json_t **names, const char *name, bool counts)
 
 /* ---- the management API and the daemon's declarations ---- */
 
-void sightings_take_answers(struct sightings *s, const struct evidence *e)
+void sightings_take_answers(struct sightings *s, const struct check_facts *e)
 {
     struct partition_search search = partition_search(e);
     if (search.gap == NULL)
         s->partition = search.found;
 
     struct settings told;
-    const json_t *answer = evidence_answer(e, QUESTION_QUEUE(e->conf->intake.queue), NULL);
+    const json_t *answer = check_facts_answer(e, QUESTION_QUEUE(e->conf->intake.queue), NULL);
     s->api = settings_of_answer(answer, e->version, &told) ? API_ANSWERED
              : answer != NULL || e->intake_was_unreadable  ? API_UNREADABLE
                                                            : API_SILENT;

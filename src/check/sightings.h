@@ -14,7 +14,7 @@
 #define HARBINGER_CHECK_SIGHTINGS_H
 
 #include "base/mono.h"
-#include "check/evidence.h"
+#include "check/check_facts.h"
 
 /* A zeroed struct has seen nothing. */
 struct sightings {
@@ -38,7 +38,7 @@ struct sightings {
 void sightings_fini(struct sightings *s);
 
 /* Takes the management API's answers. What it has not answered stays as it was. */
-void sightings_take_answers(struct sightings *s, const struct evidence *e);
+void sightings_take_answers(struct sightings *s, const struct check_facts *e);
 /* Takes what a topology check has found. `shape` may be partial. */
 void sightings_take_shown(struct sightings *s, const struct queue_facts *facts,
                           const struct shape *shape);

@@ -24,7 +24,7 @@ json_t *warnings_json(const struct conf *c)
     return all;
 }
 
-static bool is_denied(const struct evidence *e, enum need need)
+static bool is_denied(const struct check_facts *e, enum need need)
 {
     return e->probes[need].result == PROBE_DENIED;
 }
@@ -41,7 +41,7 @@ static void add(json_t **all, const char *kind, const char *name, const char *wh
     }
 }
 
-json_t *warnings_of_restore(const struct evidence *e)
+json_t *warnings_of_restore(const struct check_facts *e)
 {
     json_t *all = json_array();
     if (is_denied(e, NEED_RESTORE_READ))
@@ -59,9 +59,9 @@ json_t *warnings_of_restore(const struct evidence *e)
 }
 
 /* A limit below LEAST_DELIVERY_LIMIT is a finding. */
-json_t *warnings_of_delivery_limit(const struct evidence *e)
+json_t *warnings_of_delivery_limit(const struct check_facts *e)
 {
-    struct queue_facts facts = evidence_intake_facts(e);
+    struct queue_facts facts = check_facts_intake_facts(e);
     struct delivery_limit limit = queue_delivery_limit(&facts, e->version);
     json_t *all = json_array();
     char what[300];

@@ -20,7 +20,7 @@
 #ifndef HARBINGER_CHECK_WARNINGS_H
 #define HARBINGER_CHECK_WARNINGS_H
 
-#include "check/evidence.h"
+#include "check/check_facts.h"
 #include "config/conf.h"
 
 #include <jansson.h>
@@ -30,9 +30,9 @@
 json_t *warnings_json(const struct conf *c);
 
 /* The same, for the permissions that the sidecar lacks to restore jobs from the work queue to the intake. */
-json_t *warnings_of_restore(const struct evidence *e);
+json_t *warnings_of_restore(const struct check_facts *e);
 
 /* The same, for a delivery limit of the intake that Harbinger works with, but that is below the recommended one. */
-json_t *warnings_of_delivery_limit(const struct evidence *e);
+json_t *warnings_of_delivery_limit(const struct check_facts *e);
 
 #endif

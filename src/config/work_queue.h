@@ -3,7 +3,7 @@
  * queue with them. Pure.
  *
  * With `amqp.topology: declare`, a missing work queue is created as soon as the intake is available. It copies only
- * what Harbinger can see at that moment (check/evidence.h), and no later change.
+ * what Harbinger can see at that moment (check/check_facts.h), and no later change.
  *
  *   the intake has                    the work queue gets
  *   a dead-letter exchange or none    the way back to the intake (sidecar/way_back.c), or the same exchange, key and strategy

@@ -1,6 +1,6 @@
 #include "sidecar/stray_search.h"
 
-#include "check/evidence.h"
+#include "check/check_facts.h"
 
 #include <event2/http.h>
 #include <stdio.h>

@@ -13,7 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-static void check_facts(const json_t *body, struct server_version v)
+static void assert_facts(const json_t *body, struct server_version v)
 {
     struct settings s;
     settings_of_answer(body, v, &s);
@@ -25,17 +25,17 @@ static void check_facts(const json_t *body, struct server_version v)
 
 static void check_verdict(json_t *body, const char *yaml, struct server_version v)
 {
-    static struct evidence e;
+    static struct check_facts e;
     struct conf conf;
     struct conf_errors errors = {0};
     struct management_path question;
     struct verdict verdict;
     if (conf_load_text("fuzz", yaml, strlen(yaml), &conf, &errors) < 0)
         abort();
-    evidence_init(&e, &conf);
+    check_facts_init(&e, &conf);
     e.version = v;
-    for (int n = 0; evidence_next_question(&e, false, &question); n++) {
-        evidence_take_answer(&e, &question, &(struct management_answer){.body = body});
+    for (int n = 0; check_facts_next_question(&e, false, &question); n++) {
+        check_facts_take_answer(&e, &question, &(struct management_answer){.body = body});
         if (n > 3 * (TOPOLOGY_OF_MAX + PARTITION_MAX_EXCHANGES))
             abort();
     }
@@ -46,7 +46,7 @@ static void check_verdict(json_t *body, const char *yaml, struct server_version 
         abort();
     free(text);
     verdict_fini(&verdict);
-    evidence_fini(&e);
+    check_facts_fini(&e);
     conf_fini(&conf);
 }
 
@@ -68,7 +68,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct server_version v = {size % 2 == 0 ? 3 : 4, 2, 0};
     if (body == NULL)
         return 0;
-    check_facts(body, v);
+    assert_facts(body, v);
     check_stray(body);
     check_verdict(body, MANAGED, v);
     check_verdict(body, MANAGED "backend: proxy\n", v);

@@ -54,7 +54,8 @@ static void on_inquired(void *ctx, bool lost)
     outcome->done = --outcome->n_open == 0;
 }
 
-enum ask_end ask_evidence(struct rabbit *r, struct inquiry_job jobs[], size_t n, mono_t limit_for)
+enum ask_end ask_check_facts(struct rabbit *r, struct inquiry_job jobs[], size_t n,
+                             mono_t limit_for)
 {
     struct outcome outcome = {.n_open = n};
     struct inquiry *inquiries[ASK_MOST_AT_ONCE] = {};
@@ -64,7 +65,7 @@ enum ask_end ask_evidence(struct rabbit *r, struct inquiry_job jobs[], size_t n,
         jobs[i].link = r->link;
         jobs[i].done = on_inquired;
         jobs[i].ctx = &outcome;
-        done = management_new(r->base, jobs[i].evidence->conf, &jobs[i].management) == 0 &&
+        done = management_new(r->base, jobs[i].check_facts->conf, &jobs[i].management) == 0 &&
                inquiry_run(&jobs[i], &inquiries[i]) == 0;
     }
     done = done && rabbit_run(r, &outcome.done, limit_for);

@@ -25,9 +25,9 @@ enum ask_end { ASK_UNANSWERED, ASK_LOST, ASK_ANSWERED };
 
 enum { ASK_MOST_AT_ONCE = 4 };
 
-/* Runs up to ASK_MOST_AT_ONCE jobs side by side. The caller sets each job's evidence and what it asks for, and zeroes the rest. */
-enum ask_end ask_evidence(struct rabbit *r, struct inquiry_job jobs[], size_t n,
-                          mono_t limit_for) MUST_CHECK;
+/* Runs up to ASK_MOST_AT_ONCE jobs side by side. The caller sets each job's facts and what it asks for, and zeroes the rest. */
+enum ask_end ask_check_facts(struct rabbit *r, struct inquiry_job jobs[], size_t n,
+                             mono_t limit_for) MUST_CHECK;
 
 /* The exit code for r->why. */
 int ask_exit_code(const struct rabbit *r);

@@ -2,7 +2,7 @@
 #ifndef HARBINGER_CLI_OPS_HOLD_REPORT_H
 #define HARBINGER_CLI_OPS_HOLD_REPORT_H
 
-#include "check/evidence.h"
+#include "check/check_facts.h"
 #include "check/verdict.h"
 #include "cli/common/rabbit.h"
 
@@ -17,7 +17,7 @@ struct hold_report {
 
 /* Adds the queue of r->conf. A state that cannot be learned is no finding, because the configuration may still be right.
  * What `v` has found already gets no warning. */
-void hold_report_add(struct hold_report *h, struct rabbit *r, const struct evidence *e,
+void hold_report_add(struct hold_report *h, struct rabbit *r, const struct check_facts *e,
                      const struct verdict *v);
 /* Adds a warning about the intake of `c`. */
 void hold_report_warn(struct hold_report *h, const struct conf *c, const char *what,

@@ -16,7 +16,7 @@
 static const struct server_version v3_13 = {3, 13, 0}, v4_2 = {4, 2, 0}, v4_3 = {4, 3, 0};
 
 static struct conf conf;
-static struct evidence evidence;
+static struct check_facts check_facts;
 static struct verdict verdict;
 
 static json_t *parse(const char *text)
@@ -39,7 +39,7 @@ static json_t *queue_info(const char *type, const char *arguments, const char *p
 
 static void answer(struct management_path question, json_t *body)
 {
-    evidence_take_answer(&evidence, &question, &(struct management_answer){.body = body});
+    check_facts_take_answer(&check_facts, &question, &(struct management_answer){.body = body});
     json_decref(body);
 }
 
@@ -56,11 +56,11 @@ static void intake(const char *type, const char *arguments, const char *policy)
 static void release(void)
 {
     verdict_fini(&verdict);
-    if (evidence.conf == NULL)
+    if (check_facts.conf == NULL)
         return;
-    evidence_fini(&evidence);
+    check_facts_fini(&check_facts);
     conf_fini(&conf);
-    evidence.conf = NULL;
+    check_facts.conf = NULL;
 }
 
 /* Everything exists as the daemon creates it, and every permission is granted. */
@@ -71,18 +71,18 @@ static void given(const char *yaml, struct server_version version)
     release();
     ck_assert_msg(conf_load_text("test", yaml, strlen(yaml), &conf, &errors) == 0, "%s",
                   errors.line[0]);
-    evidence_init(&evidence, &conf);
-    evidence.version = version;
-    for (size_t i = 0; i < evidence.wanted.n; i++) {
+    check_facts_init(&check_facts, &conf);
+    check_facts.version = version;
+    for (size_t i = 0; i < check_facts.wanted.n; i++) {
         found[i] = (struct topology_found){.type = TOPOLOGY_CLASSIC, .exists = true, .whole = true};
-        if (&evidence.wanted.facts[i] == evidence.wanted.work_facts)
+        if (&check_facts.wanted.facts[i] == check_facts.wanted.work_facts)
             shape_add(&found[i].shape, "x-max-priority", NULL, 2);
     }
-    evidence_take_topology(&evidence, &evidence.wanted, found,
-                           &(struct topology_report){.unmet = ""});
+    check_facts_take_topology(&check_facts, &check_facts.wanted, found,
+                              &(struct topology_report){.unmet = ""});
     free(found);
     for (size_t i = 0; i < N_NEEDS; i++)
-        evidence.probes[i].result = PROBE_GRANTED;
+        check_facts.probes[i].result = PROBE_GRANTED;
     if (conf.management.uri[0] == '\0')
         return;
     intake("classic", "{}", "{}");
@@ -104,7 +104,7 @@ static const char *judged(const char *member)
     static char text[8000];
     verdict_fini(&verdict);
     verdict_init(&verdict);
-    judge(&evidence, &verdict);
+    judge(&check_facts, &verdict);
     json_t *all = verdict_json(&verdict);
     text[json_dumpb(json_object_get(all, member), text, sizeof text - 1, 0)] = '\0';
     json_decref(all);
@@ -180,8 +180,8 @@ START_TEST(a_foreign_binding_to_the_work_queue_is_a_finding)
     says("findings", "is bound to exchange 'harbinger.to.other'");
     says("findings", "use_work_queue");
 
-    evidence_take_answer(&evidence, &QUESTION_QUEUE_SOURCES(conf.work.queue),
-                         &(struct management_answer){.not_found = true});
+    check_facts_take_answer(&check_facts, &QUESTION_QUEUE_SOURCES(conf.work.queue),
+                            &(struct management_answer){.not_found = true});
     says("not_checked", "the work queue's bindings");
 
     given(MANAGED HARBINGER, v4_2);
@@ -222,8 +222,8 @@ START_TEST(each_obstacle_is_a_finding_with_its_fix)
     says("rules", "stepped aside");
 
     given(TOLD HARBINGER, v4_2);
-    evidence.found[0].whole = false;
-    evidence.wanted.facts[0].unreadable = true;
+    check_facts.found[0].whole = false;
+    check_facts.wanted.facts[0].unreadable = true;
     says("findings", "is cut or cannot be read\", \"fix\": \"set management.uri");
 }
 END_TEST
@@ -245,7 +245,7 @@ static size_t n_limit_warnings(const char *type, const char *arguments, const ch
 {
     given(MANAGED, v4_2);
     intake(type, arguments, policy);
-    json_t *all = warnings_of_delivery_limit(&evidence);
+    json_t *all = warnings_of_delivery_limit(&check_facts);
     size_t n = json_array_size(all);
     json_decref(all);
     return n;
@@ -296,12 +296,12 @@ START_TEST(a_verdict_is_complete_only_if_everything_was_seen)
     says("not_checked", "shows no policies");
 
     given(MANAGED, v4_2);
-    evidence.probes[NEED_WRITE_DEFAULT].result = PROBE_UNANSWERED;
+    check_facts.probes[NEED_WRITE_DEFAULT].result = PROBE_UNANSWERED;
     says("not_checked", "the permissions on exchange 'amq.default'");
     ck_assert(!verdict_is_complete(&verdict));
 
     given(TOLD, v4_2);
-    evidence.found[0].type = TOPOLOGY_QUORUM;
+    check_facts.found[0].type = TOPOLOGY_QUORUM;
     says("not_checked", "management.uri is not set");
     says("rules", "default delivery limit of 20");
 }
@@ -310,12 +310,13 @@ END_TEST
 START_TEST(a_refused_permission_is_a_finding)
 {
     given(TOLD, v4_2);
-    evidence.probes[NEED_READ_INTAKE].result = PROBE_DENIED;
+    check_facts.probes[NEED_READ_INTAKE].result = PROBE_DENIED;
     says("findings", "no read permission: harbingerd gets no jobs");
     given(TOLD, v4_2);
-    evidence.probes[NEED_CREATE_PARKED].result = PROBE_DENIED;
+    check_facts.probes[NEED_CREATE_PARKED].result = PROBE_DENIED;
     ck_assert_str_eq(judged("findings"), "[]");
-    evidence.found[evidence_index(&evidence, TOPOLOGY_QUEUE, conf.parked.queue)].exists = false;
+    check_facts.found[check_facts_index(&check_facts, TOPOLOGY_QUEUE, conf.parked.queue)].exists =
+        false;
     says("findings", "no configure permission");
 }
 END_TEST
@@ -323,7 +324,7 @@ END_TEST
 START_TEST(a_missing_intake_is_a_finding)
 {
     given(TOLD, v4_2);
-    evidence.found[0].exists = false;
+    check_facts.found[0].exists = false;
     says("findings", "check the queue's name and vhost");
 }
 END_TEST
@@ -331,17 +332,17 @@ END_TEST
 START_TEST(jobs_without_workers_are_findings)
 {
     given(MANAGED, v4_2);
-    evidence.probes[NEED_COUNT_WORK].n_ready = 1;
+    check_facts.probes[NEED_COUNT_WORK].n_ready = 1;
     says("findings", "has jobs and no consumer");
     json_t *info = queue_info("classic", "{}", "{}");
     json_object_set_new(info, "consumer_details", parse("[{'consumer_tag': 'ctag1'}]"));
     answer(QUESTION_QUEUE(conf.intake.queue), info);
     says("findings", "has workers, and the work queue has none");
     says("findings", "use_work_queue");
-    evidence.is_of_daemon = true;
+    check_facts.is_of_daemon = true;
     ck_assert_ptr_null(strstr(judged("findings"), "has workers"));
-    evidence.is_of_daemon = false;
-    evidence.probes[NEED_COUNT_WORK].n_consumers = 1;
+    check_facts.is_of_daemon = false;
+    check_facts.probes[NEED_COUNT_WORK].n_consumers = 1;
     ck_assert_str_eq(judged("findings"), "[]");
 }
 END_TEST
@@ -350,14 +351,14 @@ START_TEST(the_sidecars_rule_is_applied_to_the_counts)
 {
     struct forward_words words;
     given(MANAGED, v4_2);
-    ck_assert_int_eq(judge_forwarding(&evidence, 0, &words), FORWARD_NO_OBSTACLE);
-    evidence.probes[NEED_COUNT_WORK].n_consumers = 1;
-    ck_assert_int_eq(judge_forwarding(&evidence, 1, &words), FORWARD_NO_OBSTACLE);
-    ck_assert_int_eq(judge_forwarding(&evidence, 6, &words), FORWARD_INTAKE_WORKERS);
+    ck_assert_int_eq(judge_forwarding(&check_facts, 0, &words), FORWARD_NO_OBSTACLE);
+    check_facts.probes[NEED_COUNT_WORK].n_consumers = 1;
+    ck_assert_int_eq(judge_forwarding(&check_facts, 1, &words), FORWARD_NO_OBSTACLE);
+    ck_assert_int_eq(judge_forwarding(&check_facts, 6, &words), FORWARD_INTAKE_WORKERS);
     intake("classic", "{'x-single-active-consumer': true}", "{}");
-    ck_assert_int_eq(judge_forwarding(&evidence, 1, &words), FORWARD_SINGLE_ACTIVE);
-    evidence.probes[NEED_COUNT_WORK].result = PROBE_UNANSWERED;
-    ck_assert_int_eq(judge_forwarding(&evidence, 6, &words), FORWARD_NO_OBSTACLE);
+    ck_assert_int_eq(judge_forwarding(&check_facts, 1, &words), FORWARD_SINGLE_ACTIVE);
+    check_facts.probes[NEED_COUNT_WORK].result = PROBE_UNANSWERED;
+    ck_assert_int_eq(judge_forwarding(&check_facts, 6, &words), FORWARD_NO_OBSTACLE);
 }
 END_TEST
 
@@ -379,7 +380,7 @@ START_TEST(unseen_policies_are_one_finding_with_either_backend)
     const char *const files[] = {NO_API, NO_API HARBINGER};
     for (size_t i = 0; i < ARRAY_SIZE(files); i++) {
         given(files[i], v4_2);
-        shape_add(&evidence.found[0].shape, "x-consumer-timeout", NULL, 9000);
+        shape_add(&check_facts.found[0].shape, "x-consumer-timeout", NULL, 9000);
         says("findings", "add policies to intake.ignore_rules");
         ck_assert_uint_eq(json_array_size(verdict.findings), 1);
     }
@@ -393,14 +394,15 @@ START_TEST(a_gap_is_a_finding_once_the_policies_are_known)
 {
     given(TOLD, v4_2);
     ck_assert_str_eq(judged("findings"), "[]");
-    shape_add(&evidence.found[0].shape, "x-consumer-timeout", NULL, 9000);
+    shape_add(&check_facts.found[0].shape, "x-consumer-timeout", NULL, 9000);
     says("findings", "the intake has a consumer timeout of its own");
 
     given(MANAGED, v4_2);
     intake("classic", "{}", "{'dead-letter-exchange': 'x'}");
     says("findings", "the intake has a dead-letter exchange");
     says("rules", "not kept");
-    evidence.found[evidence_index(&evidence, TOPOLOGY_QUEUE, conf.work.queue)].exists = false;
+    check_facts.found[check_facts_index(&check_facts, TOPOLOGY_QUEUE, conf.work.queue)].exists =
+        false;
     ck_assert_str_eq(judged("findings"), "[]");
 }
 END_TEST
@@ -411,7 +413,8 @@ START_TEST(only_a_quorum_work_queue_keeps_the_timeout_from_4_3_on)
     intake("quorum", "{'x-consumer-timeout': 2000}", "{}");
     says("rules", "x-consumer-timeout 2000\", \"state\": \"not kept\"");
     says("findings", "a worker that hangs keeps its jobs");
-    evidence.found[evidence_index(&evidence, TOPOLOGY_QUEUE, conf.work.queue)].exists = false;
+    check_facts.found[check_facts_index(&check_facts, TOPOLOGY_QUEUE, conf.work.queue)].exists =
+        false;
     says("rules", "x-consumer-timeout 2000\", \"state\": \"kept\"");
     says("rules", "a job that reaches it can be dropped");
     says("rules", "only among those with priority 0 or none");
@@ -422,8 +425,9 @@ END_TEST
 START_TEST(parking_is_a_finding_only_beside_a_visible_dead_letter_exchange)
 {
     given(TOLD, v4_3);
-    evidence.found[0].type = TOPOLOGY_QUORUM;
-    evidence.found[evidence_index(&evidence, TOPOLOGY_QUEUE, conf.work.queue)].exists = false;
+    check_facts.found[0].type = TOPOLOGY_QUORUM;
+    check_facts.found[check_facts_index(&check_facts, TOPOLOGY_QUEUE, conf.work.queue)].exists =
+        false;
     ck_assert_str_eq(judged("findings"), "[]");
     ck_assert_ptr_null(strstr(judged("not_checked"), "dead-letter"));
 
@@ -441,7 +445,8 @@ static void given_a_new_work_queue_for_a_quorum_intake(const char *yaml,
 {
     given(yaml, version);
     intake("quorum", "{}", "{}");
-    evidence.found[evidence_index(&evidence, TOPOLOGY_QUEUE, conf.work.queue)].exists = false;
+    check_facts.found[check_facts_index(&check_facts, TOPOLOGY_QUEUE, conf.work.queue)].exists =
+        false;
 }
 
 START_TEST(either_type_of_work_queue_can_pass_and_its_price_is_listed)
@@ -485,11 +490,11 @@ START_TEST(a_silent_api_is_asked_once)
 {
     struct management_path question;
     given(MANAGED, v4_2);
-    evidence_forget_answers(&evidence);
-    ck_assert(evidence_next_question(&evidence, false, &question));
-    evidence_take_answer(&evidence, &question,
-                         &(struct management_answer){.why = {ERR_LOST, "no answer"}});
-    ck_assert(!evidence_next_question(&evidence, false, &question));
+    check_facts_forget_answers(&check_facts);
+    ck_assert(check_facts_next_question(&check_facts, false, &question));
+    check_facts_take_answer(&check_facts, &question,
+                            &(struct management_answer){.why = {ERR_LOST, "no answer"}});
+    ck_assert(!check_facts_next_question(&check_facts, false, &question));
     says("not_checked", "no answer");
 }
 END_TEST
@@ -500,22 +505,22 @@ static const char *poll_intake(struct server_version version)
     struct management_path question;
     given(MANAGED HARBINGER, version);
     answer((struct management_path){"whoami", NULL, ""}, parse("{}"));
-    evidence.skips_statistics = true;
-    evidence_forget_queues(&evidence);
-    ck_assert(evidence_next_question(&evidence, false, &question));
+    check_facts.skips_statistics = true;
+    check_facts_forget_queues(&check_facts);
+    ck_assert(check_facts_next_question(&check_facts, false, &question));
     return question.rest;
 }
 
 static bool intake_is_answered(void)
 {
     struct management_path question;
-    return !evidence_is_open(&evidence, QUESTION_QUEUE(conf.intake.queue), &question);
+    return !check_facts_is_open(&check_facts, QUESTION_QUEUE(conf.intake.queue), &question);
 }
 
 static int64_t intake_ttl(void)
 {
     struct settings s;
-    ck_assert(evidence_settings(&evidence, conf.intake.queue, &s));
+    ck_assert(check_facts_settings(&check_facts, conf.intake.queue, &s));
     int64_t ttl = settings_facts(&s).message_ttl_ms.value;
     settings_fini(&s);
     return ttl;
@@ -541,7 +546,7 @@ END_TEST
 START_TEST(the_policy_in_the_statistics_yields_to_the_current_one)
 {
     poll_intake(v4_2);
-    evidence.skips_statistics = false;
+    check_facts.skips_statistics = false;
     answer(QUESTION_RULES(conf.intake.queue), queue_info("classic", "{}", "{'message-ttl': 7}"));
     ck_assert(!intake_is_answered());
     intake("classic", "{}", "{'message-ttl': 1}");
@@ -553,11 +558,11 @@ START_TEST(a_404_means_missing_only_beside_a_visible_intake)
 {
     const struct management_answer not_found = {.not_found = true, .why = {ERR_REFUSED, "404"}};
     poll_intake(v4_2);
-    evidence_take_answer(&evidence, &QUESTION_RULES(conf.parked.queue), &not_found);
-    ck_assert(!evidence_shows_missing(&evidence, conf.parked.queue));
+    check_facts_take_answer(&check_facts, &QUESTION_RULES(conf.parked.queue), &not_found);
+    ck_assert(!check_facts_shows_missing(&check_facts, conf.parked.queue));
     intake("classic", "{}", "{}");
-    ck_assert(evidence_shows_missing(&evidence, conf.parked.queue));
-    ck_assert(!evidence_shows_missing(&evidence, conf.reports.queue));
+    ck_assert(check_facts_shows_missing(&check_facts, conf.parked.queue));
+    ck_assert(!check_facts_shows_missing(&check_facts, conf.reports.queue));
 }
 END_TEST
 
@@ -568,7 +573,7 @@ START_TEST(a_guess_has_the_known_arguments_only)
     given(MANAGED, v4_2);
     intake("classic", "{'x-team': 'blue', 'x-max-length': 5, 'x-single-active-consumer': false}",
            "{'message-ttl': 7}");
-    ck_assert(evidence_settings(&evidence, conf.intake.queue, &s));
+    ck_assert(check_facts_settings(&check_facts, conf.intake.queue, &s));
     ck_assert(guess_of_settings(&s, &guess) && guess.is_untyped);
     ck_assert_uint_eq(guess.shape.n_extra, 3);
     ck_assert_str_eq(shape_text(&guess.shape, shape_find(&guess.shape, "x-queue-type")), "classic");

@@ -21,7 +21,7 @@
 #define DECLARE(table) sightings_take_declared(&seen, (struct text){table, sizeof(table) - 1}, 0)
 
 static struct conf conf;
-static struct evidence evidence;
+static struct check_facts check_facts;
 static struct sightings seen;
 static struct settings told;
 
@@ -36,14 +36,14 @@ static void begin(void)
     ck_assert_int_eq(conf_init_defaults(&conf), 0);
     set("backend=proxy");
     set("management.uri=http://rabbit.example");
-    evidence_init(&evidence, &conf);
+    check_facts_init(&check_facts, &conf);
 }
 
 static void end(void)
 {
     settings_fini(&told);
     sightings_fini(&seen);
-    evidence_fini(&evidence);
+    check_facts_fini(&check_facts);
     conf_fini(&conf);
 }
 
@@ -54,9 +54,9 @@ static void answer(struct management_path question, const char *text)
         quoted[i] = text[i] == '\'' ? '"' : text[i];
     json_t *body = json_loads(quoted, 0, NULL);
     ck_assert_msg(body != NULL, "%s", text);
-    evidence_take_answer(&evidence, &question, &(struct management_answer){.body = body});
+    check_facts_take_answer(&check_facts, &question, &(struct management_answer){.body = body});
     json_decref(body);
-    sightings_take_answers(&seen, &evidence);
+    sightings_take_answers(&seen, &check_facts);
 }
 
 static void api_shows(const char *text)
@@ -64,13 +64,14 @@ static void api_shows(const char *text)
     struct management_path question = QUESTION_QUEUE(conf.intake.queue);
     answer(question, text);
     settings_fini(&told);
-    settings_of_answer(evidence_answer(&evidence, question, NULL), evidence.version, &told);
+    settings_of_answer(check_facts_answer(&check_facts, question, NULL), check_facts.version,
+                       &told);
 }
 
 static void api_fails(struct management_answer a)
 {
-    evidence_take_answer(&evidence, &QUESTION_QUEUE(conf.intake.queue), &a);
-    sightings_take_answers(&seen, &evidence);
+    check_facts_take_answer(&check_facts, &QUESTION_QUEUE(conf.intake.queue), &a);
+    sightings_take_answers(&seen, &check_facts);
 }
 
 /* AMQP shows a classic queue in full, with one numeric argument or none. */
@@ -175,7 +176,7 @@ START_TEST(the_api_overrules_a_declaration)
     ck_assert_int_eq(DECLARE(RETRY), DECLARED_NEW_NAME);
     REASON(NULL);
 
-    evidence_forget_answers(&evidence);
+    check_facts_forget_answers(&check_facts);
     api_fails((struct management_answer){.why.code = ERR_LOST, .broke_off = true});
     REASON(NULL);
     DECLARE("\003x-ct\1");
@@ -243,7 +244,7 @@ START_TEST(an_unreadable_answer_counts_unless_the_other_source_has_told)
     api_fails((struct management_answer){.why.code = ERR_REFUSED, .not_json = true});
     REASON("cut or cannot be read");
     api_fails((struct management_answer){.why.code = ERR_LOST, .broke_off = true});
-    ck_assert(evidence.intake_was_unreadable);
+    ck_assert(check_facts.intake_was_unreadable);
     amqp_shows(NULL, 0);
     REASON(NULL);
     end();
@@ -278,14 +279,14 @@ START_TEST(a_hash_exchange_is_found_behind_a_fanout)
     answer(QUESTION_QUEUE_SOURCES(conf.intake.queue), "[{'source': ''}, {'source': 'own'}]");
     answer(QUESTION_EXCHANGE("own"), "{'type': 'fanout'}");
     answer(QUESTION_EXCHANGE_SOURCES("own"), "[{'source': 'own'}, {'source': 'accounts'}]");
-    ck_assert_str_eq(partition_search(&evidence).question.name, "accounts");
+    ck_assert_str_eq(partition_search(&check_facts).question.name, "accounts");
     REASON("has not shown yet");
     answer(QUESTION_EXCHANGE("accounts"),
            "{'type': 'x-delayed-message', 'arguments': {'x-delayed-type': 'x-consistent-hash'}}");
     REASON("partition behind an x-consistent-hash exchange");
 
-    evidence_forget_queues(&evidence);
-    sightings_take_answers(&seen, &evidence);
+    check_facts_forget_queues(&check_facts);
+    sightings_take_answers(&seen, &check_facts);
     set("intake.ignore_rules=x-modulus-hash");
     REASON("partition behind");
     set("intake.ignore_rules=x-consistent-hash");

@@ -1,4 +1,4 @@
-#include "check/evidence.h"
+#include "check/check_facts.h"
 
 #include "check/partition.h"
 #include "config/known_rules.h"
@@ -19,15 +19,15 @@
 
 enum { KEY_BYTES = 320 };
 
-void evidence_init(struct evidence *e, const struct conf *c)
+void check_facts_init(struct check_facts *e, const struct conf *c)
 {
-    *e = (struct evidence){.conf = c, .cluster = "", .doubts_api = management_is_guessed(c)};
+    *e = (struct check_facts){.conf = c, .cluster = "", .doubts_api = management_is_guessed(c)};
     topology_of(c, &e->wanted);
     conf_spill_queue_name(c, 0, e->spill_queue);
-    evidence_forget_answers(e);
+    check_facts_forget_answers(e);
 }
 
-void evidence_fini(struct evidence *e)
+void check_facts_fini(struct check_facts *e)
 {
     json_decref(e->answers);
     json_decref(e->earlier);
@@ -45,9 +45,9 @@ static void add_configured(const struct topology_object *o, struct shape *shape)
         shape_add(shape, o->args[i].name, o->args[i].text, o->args[i].number);
 }
 
-void evidence_take_topology(struct evidence *e, const struct topology_of *checked,
-                            const struct topology_found found[],
-                            const struct topology_report *report)
+void check_facts_take_topology(struct check_facts *e, const struct topology_of *checked,
+                               const struct topology_found found[],
+                               const struct topology_report *report)
 {
     snprintf(e->unmet, sizeof e->unmet, "%.*s", (int)strcspn(report->unmet, "\n"), report->unmet);
     e->has_topology = true;
@@ -59,7 +59,7 @@ void evidence_take_topology(struct evidence *e, const struct topology_of *checke
     }
 }
 
-int evidence_index(const struct evidence *e, enum topology_kind kind, const char *name)
+int check_facts_index(const struct check_facts *e, enum topology_kind kind, const char *name)
 {
     for (size_t i = 0; i < e->wanted.n; i++)
         if (e->wanted.objects[i].kind == kind && strcmp(e->wanted.objects[i].name, name) == 0)
@@ -67,16 +67,16 @@ int evidence_index(const struct evidence *e, enum topology_kind kind, const char
     return -1;
 }
 
-bool evidence_lacks(const struct evidence *e, size_t index)
+bool check_facts_lacks(const struct check_facts *e, size_t index)
 {
     return e->has_topology && !e->found[index].exists && !e->found[index].away;
 }
 
-bool evidence_awaits(const struct evidence *e, enum topology_kind kind, const char *name)
+bool check_facts_awaits(const struct check_facts *e, enum topology_kind kind, const char *name)
 {
-    int i = evidence_index(e, kind, name);
+    int i = check_facts_index(e, kind, name);
     return i >= 0 && e->conf->amqp.topology == CONF_TOPOLOGY_DECLARE &&
-           !e->wanted.objects[i].must_exist && evidence_lacks(e, (size_t)i);
+           !e->wanted.objects[i].must_exist && check_facts_lacks(e, (size_t)i);
 }
 
 /* ---- probes ---- */
@@ -88,43 +88,44 @@ static bool probe_if(bool needed, enum probe_kind kind, const char *name, struct
 }
 
 /* A daemon does not probe for each queue of a list that may never be needed. The first use shows a refusal. */
-static bool can_wait(const struct evidence *e, const char *queue)
+static bool can_wait(const struct check_facts *e, const char *queue)
 {
-    int i = evidence_index(e, TOPOLOGY_QUEUE, queue);
-    return e->is_quiet && i >= 0 && e->wanted.objects[i].on_demand && evidence_lacks(e, (size_t)i);
+    int i = check_facts_index(e, TOPOLOGY_QUEUE, queue);
+    return e->is_quiet && i >= 0 && e->wanted.objects[i].on_demand &&
+           check_facts_lacks(e, (size_t)i);
 }
 
-static bool probe_creation(const struct evidence *e, const char *queue, struct probe *out)
+static bool probe_creation(const struct check_facts *e, const char *queue, struct probe *out)
 {
-    return probe_if(evidence_awaits(e, TOPOLOGY_QUEUE, queue) && !can_wait(e, queue),
+    return probe_if(check_facts_awaits(e, TOPOLOGY_QUEUE, queue) && !can_wait(e, queue),
                     PROBE_CONFIGURE_QUEUE, queue, out);
 }
 
-struct queue_facts evidence_intake_facts(const struct evidence *e)
+struct queue_facts check_facts_intake_facts(const struct check_facts *e)
 {
     struct settings s;
-    evidence_settings(e, e->conf->intake.queue, &s);
+    check_facts_settings(e, e->conf->intake.queue, &s);
     struct queue_facts facts = settings_facts(&s);
     settings_fini(&s);
     return facts;
 }
 
-bool evidence_spills(const struct evidence *e)
+bool check_facts_spills(const struct check_facts *e)
 {
     return e->conf->spill.enabled && e->conf->backend == CONF_BACKEND_PROXY;
 }
 
 /* The first lane stands for all of them, and exists if any does. */
-static bool probe_spill(const struct evidence *e, enum need need, struct probe *out)
+static bool probe_spill(const struct check_facts *e, enum need need, struct probe *out)
 {
     unsigned lane = need > NEED_COUNT_SPILL ? need - NEED_COUNT_SPILL : 0;
     char name[CONF_QUEUE_NAME_BYTES];
     conf_spill_queue_name(e->conf, lane, name);
     if (need == NEED_CREATE_SPILL)
-        return probe_if(evidence_spills(e) && e->conf->amqp.topology == CONF_TOPOLOGY_DECLARE,
+        return probe_if(check_facts_spills(e) && e->conf->amqp.topology == CONF_TOPOLOGY_DECLARE,
                         PROBE_CONFIGURE_QUEUE, name, out);
     if (need == NEED_READ_SPILL)
-        return probe_if(evidence_spills(e), PROBE_READ_QUEUE, name, out);
+        return probe_if(check_facts_spills(e), PROBE_READ_QUEUE, name, out);
     unsigned first = spill_first_of(lane);
     return probe_if(
         e->counts_spilled &&
@@ -133,20 +134,20 @@ static bool probe_spill(const struct evidence *e, enum need need, struct probe *
 }
 
 /* Counting a missing queue is an error in RabbitMQ's log, so a quiet check counts only one that the management API has shown. */
-static bool probe_unlisted(const struct evidence *e, const char *name, struct probe *out)
+static bool probe_unlisted(const struct check_facts *e, const char *name, struct probe *out)
 {
-    bool may_exist = !e->is_quiet || evidence_answer(e, QUESTION_QUEUE(name), NULL) != NULL;
+    bool may_exist = !e->is_quiet || check_facts_answer(e, QUESTION_QUEUE(name), NULL) != NULL;
     return probe_if(name[0] != '\0' && may_exist, PROBE_COUNT, name, out);
 }
 
-bool evidence_probe_for(const struct evidence *e, enum need need, struct probe *out)
+bool check_facts_probe_for(const struct check_facts *e, enum need need, struct probe *out)
 {
     if (need >= NEED_CREATE_SPILL)
         return probe_spill(e, need, out);
     const struct conf *c = e->conf;
     if (need >= NEED_COUNT_UNLISTED)
         return probe_unlisted(e, c->unlisted[need - NEED_COUNT_UNLISTED], out);
-    struct queue_facts intake = evidence_intake_facts(e);
+    struct queue_facts intake = check_facts_intake_facts(e);
     bool is_sidecar = c->backend == CONF_BACKEND_SIDECAR;
     bool restores = is_sidecar && !e->is_of_daemon;
     bool creates_copies = restores && c->amqp.topology == CONF_TOPOLOGY_DECLARE;
@@ -158,7 +159,7 @@ bool evidence_probe_for(const struct evidence *e, enum need need, struct probe *
         return probe_if(!can_wait(e, c->reports.queue), PROBE_READ_QUEUE, c->reports.queue, out);
     case NEED_WRITE_DEFAULT: return probe_if(true, PROBE_WRITE_EXCHANGE, "", out);
     case NEED_WRITE_COPIES:
-        return probe_if((intake.type == TOPOLOGY_QUORUM || evidence_spills(e)) &&
+        return probe_if((intake.type == TOPOLOGY_QUORUM || check_facts_spills(e)) &&
                             intake.has_dead_letters && !intake.has_dead_letter_key,
                         PROBE_WRITE_EXCHANGE, copies, out);
     case NEED_BIND_REPORTS:
@@ -169,11 +170,11 @@ bool evidence_probe_for(const struct evidence *e, enum need need, struct probe *
     case NEED_CREATE_WORK: return probe_creation(e, c->work.queue, out);
     case NEED_CREATE_REPORTS: return probe_creation(e, c->reports.queue, out);
     case NEED_CREATE_REPORTS_EXCHANGE:
-        return probe_if(evidence_awaits(e, TOPOLOGY_EXCHANGE, c->reports.exchange),
+        return probe_if(check_facts_awaits(e, TOPOLOGY_EXCHANGE, c->reports.exchange),
                         PROBE_CONFIGURE_EXCHANGE, c->reports.exchange, out);
     case NEED_READ_NEW_WORK:
         return probe_if(is_sidecar && intake.has_dead_letters &&
-                            evidence_awaits(e, TOPOLOGY_QUEUE, c->work.queue),
+                            check_facts_awaits(e, TOPOLOGY_QUEUE, c->work.queue),
                         PROBE_READ_QUEUE, c->work.queue, out);
     case NEED_RESTORE_READ: return probe_if(restores, PROBE_READ_QUEUE, c->work.queue, out);
     case NEED_RESTORE_CREATE:
@@ -190,7 +191,7 @@ bool evidence_probe_for(const struct evidence *e, enum need need, struct probe *
     case NEED_COUNT_SPILL:
     case N_NEEDS: break;
     }
-    int work = evidence_index(e, TOPOLOGY_QUEUE, c->work.queue);
+    int work = check_facts_index(e, TOPOLOGY_QUEUE, c->work.queue);
     bool may_exist = work >= 0 && (!e->has_topology || e->found[work].exists);
     return probe_if(may_exist, PROBE_COUNT, c->work.queue, out);
 }
@@ -203,22 +204,22 @@ static const char *key_of(const struct management_path *p, char out[KEY_BYTES])
     return out;
 }
 
-void evidence_forget_answers(struct evidence *e)
+void check_facts_forget_answers(struct check_facts *e)
 {
-    evidence_fini(e);
+    check_facts_fini(e);
     e->no_management = (struct err){0};
     e->has_just_answered = e->intake_was_unreadable = false;
     if (!management_has_uri(e->conf))
         err_set(&e->no_management, ERR_CONFIG, "management.uri is not set");
 }
 
-static void forget(struct evidence *e, struct management_path question)
+static void forget(struct check_facts *e, struct management_path question)
 {
     char key[KEY_BYTES];
     json_object_del(e->answers, key_of(&question, key));
 }
 
-void evidence_forget_queues(struct evidence *e)
+void check_facts_forget_queues(struct check_facts *e)
 {
     json_decref(e->earlier);
     e->earlier = json_copy(e->answers);
@@ -237,13 +238,13 @@ static bool is_about_queue(const struct management_path *question)
     return strcmp(question->kind, "queues") == 0 && question->rest[0] != '/';
 }
 
-static bool is_about_intake(const struct evidence *e, const struct management_path *question)
+static bool is_about_intake(const struct check_facts *e, const struct management_path *question)
 {
     return is_about_queue(question) && strcmp(question->name, e->conf->intake.queue) == 0;
 }
 
 /* It takes `entry`. */
-static void store(struct evidence *e, const struct management_path *question, json_t *entry)
+static void store(struct check_facts *e, const struct management_path *question, json_t *entry)
 {
     char key[KEY_BYTES];
     if (json_object_set_new_nocheck(e->answers, key_of(question, key), entry) < 0)
@@ -262,21 +263,22 @@ static json_t *with_member(json_t *answer, const json_t *from, const char *name)
 }
 
 /* The answer without statistics stands for both questions if it is a refusal, or has all that is needed. */
-static void merge(struct evidence *e, const struct management_path *question, json_t *entry)
+static void merge(struct check_facts *e, const struct management_path *question, json_t *entry)
 {
     struct management_path whole = QUESTION_QUEUE(question->name);
     char key[KEY_BYTES];
     const json_t *earlier = json_object_get(e->earlier, key_of(&whole, key));
     if (question->rest[0] == '\0')
-        store(e, &whole,
-              with_member(entry, evidence_answer(e, QUESTION_RULES(whole.name), NULL), POLICIES));
+        store(
+            e, &whole,
+            with_member(entry, check_facts_answer(e, QUESTION_RULES(whole.name), NULL), POLICIES));
     else if (json_is_string(entry) ||
              (e->skips_statistics && json_object_get(entry, POLICIES) != NULL))
         store(e, &whole, with_member(entry, earlier, "consumer_details"));
 }
 
-void evidence_take_answer(struct evidence *e, const struct management_path *question,
-                          const struct management_answer *a)
+void check_facts_take_answer(struct check_facts *e, const struct management_path *question,
+                             const struct management_answer *a)
 {
     bool has_body = json_is_object(a->body) || json_is_array(a->body);
     /* A connection that breaks right after an answer has cut this one. Otherwise the API is just down. */
@@ -303,8 +305,8 @@ void evidence_take_answer(struct evidence *e, const struct management_path *ques
     json_decref(entry);
 }
 
-const json_t *evidence_answer(const struct evidence *e, struct management_path question,
-                              const char **why)
+const json_t *check_facts_answer(const struct check_facts *e, struct management_path question,
+                                 const char **why)
 {
     char key[KEY_BYTES];
     const json_t *entry = json_object_get(e->answers, key_of(&question, key));
@@ -313,15 +315,15 @@ const json_t *evidence_answer(const struct evidence *e, struct management_path q
     return json_is_string(entry) ? NULL : entry;
 }
 
-bool evidence_is_open(const struct evidence *e, struct management_path question,
-                      struct management_path *out)
+bool check_facts_is_open(const struct check_facts *e, struct management_path question,
+                         struct management_path *out)
 {
     char key[KEY_BYTES];
     *out = question;
     return json_object_get(e->answers, key_of(&question, key)) == NULL;
 }
 
-const char *evidence_bound_queue(const json_t *binding)
+const char *check_facts_bound_queue(const json_t *binding)
 {
     const char *kind = json_string_value(json_object_get(binding, "destination_type"));
     return kind != NULL && strcmp(kind, "queue") == 0
@@ -330,33 +332,34 @@ const char *evidence_bound_queue(const json_t *binding)
 }
 
 /* RabbitMQ 3 shows no policies without statistics. */
-static bool next_about_queue(const struct evidence *e, const char *name,
+static bool next_about_queue(const struct check_facts *e, const char *name,
                              struct management_path *out)
 {
-    if (!evidence_is_open(e, QUESTION_QUEUE(name), out))
+    if (!check_facts_is_open(e, QUESTION_QUEUE(name), out))
         return false;
     struct management_path whole = *out;
     if (!server_version_at_least(e->version, 4, 0) ||
-        !evidence_is_open(e, QUESTION_RULES(name), out))
+        !check_facts_is_open(e, QUESTION_RULES(name), out))
         *out = whole;
     return true;
 }
 
-static bool next_about(const struct evidence *e, const struct topology_object *o,
+static bool next_about(const struct check_facts *e, const struct topology_object *o,
                        struct management_path *out)
 {
     if (o->kind == TOPOLOGY_QUEUE)
         return next_about_queue(e, o->name, out);
     if (o->kind != TOPOLOGY_EXCHANGE || o->optional)
         return false;
-    return evidence_is_open(e, QUESTION_BINDINGS(o->name), out);
+    return check_facts_is_open(e, QUESTION_BINDINGS(o->name), out);
 }
 
-bool evidence_next_question(const struct evidence *e, bool own_queues, struct management_path *out)
+bool check_facts_next_question(const struct check_facts *e, bool own_queues,
+                               struct management_path *out)
 {
     if (e->no_management.code != 0)
         return false;
-    if (evidence_is_open(e, e->doubts_api ? QUESTION_OWNER : QUESTION_LOGIN, out))
+    if (check_facts_is_open(e, e->doubts_api ? QUESTION_OWNER : QUESTION_LOGIN, out))
         return true;
     for (size_t i = 0; i < e->wanted.n; i++) {
         const struct topology_object *o = &e->wanted.objects[i];
@@ -371,8 +374,8 @@ bool evidence_next_question(const struct evidence *e, bool own_queues, struct ma
             return true;
     if (e->conf->backend != CONF_BACKEND_PROXY)
         return !own_queues &&
-               evidence_answer(e, QUESTION_QUEUE(e->conf->work.queue), NULL) != NULL &&
-               evidence_is_open(e, QUESTION_QUEUE_SOURCES(e->conf->work.queue), out);
+               check_facts_answer(e, QUESTION_QUEUE(e->conf->work.queue), NULL) != NULL &&
+               check_facts_is_open(e, QUESTION_QUEUE_SOURCES(e->conf->work.queue), out);
     struct partition_search search = partition_search(e);
     *out = search.question;
     return search.has_question;
@@ -380,10 +383,10 @@ bool evidence_next_question(const struct evidence *e, bool own_queues, struct ma
 
 /* ---- both ---- */
 
-bool evidence_settings(const struct evidence *e, const char *queue, struct settings *out)
+bool check_facts_settings(const struct check_facts *e, const char *queue, struct settings *out)
 {
-    int i = evidence_index(e, TOPOLOGY_QUEUE, queue);
-    if (settings_of_answer(evidence_answer(e, QUESTION_QUEUE(queue), NULL), e->version, out))
+    int i = check_facts_index(e, TOPOLOGY_QUEUE, queue);
+    if (settings_of_answer(check_facts_answer(e, QUESTION_QUEUE(queue), NULL), e->version, out))
         return true;
     if (i < 0 || !e->has_topology)
         return false;
@@ -396,29 +399,30 @@ bool evidence_settings(const struct evidence *e, const char *queue, struct setti
     return true;
 }
 
-bool evidence_shows_policies(const struct evidence *e)
+bool check_facts_shows_policies(const struct check_facts *e)
 {
     const char *intake = e->conf->intake.queue;
     struct settings s;
     bool shows =
-        settings_of_answer(evidence_answer(e, QUESTION_QUEUE(intake), NULL), e->version, &s) &&
+        settings_of_answer(check_facts_answer(e, QUESTION_QUEUE(intake), NULL), e->version, &s) &&
         s.policy != NULL;
     settings_fini(&s);
     return shows;
 }
 
-bool evidence_shows_missing(const struct evidence *e, const char *queue)
+bool check_facts_shows_missing(const struct check_facts *e, const char *queue)
 {
     const char *why;
-    return evidence_answer(e, QUESTION_QUEUE(e->conf->intake.queue), NULL) != NULL &&
-           evidence_answer(e, QUESTION_QUEUE(queue), &why) == NULL && strcmp(why, NOT_SHOWN) == 0;
+    return check_facts_answer(e, QUESTION_QUEUE(e->conf->intake.queue), NULL) != NULL &&
+           check_facts_answer(e, QUESTION_QUEUE(queue), &why) == NULL &&
+           strcmp(why, NOT_SHOWN) == 0;
 }
 
-bool evidence_awaits_policies(const struct evidence *e, const char *queue)
+bool check_facts_awaits_policies(const struct check_facts *e, const char *queue)
 {
     struct settings s;
     bool awaits =
-        settings_of_answer(evidence_answer(e, QUESTION_QUEUE(queue), NULL), e->version, &s) &&
+        settings_of_answer(check_facts_answer(e, QUESTION_QUEUE(queue), NULL), e->version, &s) &&
         s.policy == NULL;
     settings_fini(&s);
     return awaits;

@@ -1,6 +1,6 @@
 /*
  * What a check has found out at RabbitMQ about one queue's configuration, and what it still has to ask.
- * inquiry.h collects the evidence, and judge.h draws the conclusions. Pure.
+ * inquiry.h collects the facts, and judge.h draws the conclusions. Pure.
  *
  * A queue's type and arguments show to a user with configure permission on it, or in the management API. Policies,
  * consumers and bindings show only in the API. So without the API a check is
@@ -9,8 +9,8 @@
  *
  * The probes cover those permissions of harbingerd(8) that the configuration needs, and those for spilling.
  */
-#ifndef HARBINGER_CHECK_EVIDENCE_H
-#define HARBINGER_CHECK_EVIDENCE_H
+#ifndef HARBINGER_CHECK_CHECK_FACTS_H
+#define HARBINGER_CHECK_CHECK_FACTS_H
 
 #include "base/err.h"
 #include "check/management.h"
@@ -46,7 +46,7 @@ enum need {
 };
 
 /* It points into itself, so it must not be moved. */
-struct evidence {
+struct check_facts {
     const struct conf *conf; /* borrowed */
     struct server_version version;
     const char *cluster; /* its name by AMQP; borrowed */
@@ -66,7 +66,7 @@ struct evidence {
 
     /* What the management API has answered. */
     json_t *answers;       /* by path: the body, or a string that says why there is none */
-    json_t *earlier;       /* the answers before evidence_forget_queues, or NULL */
+    json_t *earlier;       /* the answers before check_facts_forget_queues, or NULL */
     bool skips_statistics; /* they are asked for only if a queue's policies need them */
     char spill_queue[CONF_QUEUE_NAME_BYTES]; /* the first one */
     struct err no_management;   /* why the API cannot be asked; its code is 0 if it can */
@@ -75,57 +75,58 @@ struct evidence {
     bool intake_was_unreadable; /* the answer about the intake was cut, or was not JSON */
 };
 
-void evidence_init(struct evidence *e, const struct conf *c);
-void evidence_fini(struct evidence *e);
+void check_facts_init(struct check_facts *e, const struct conf *c);
+void check_facts_fini(struct check_facts *e);
 
 /* Takes over the result of the daemon's own topology check, so that RabbitMQ is not asked a second time. */
-void evidence_take_topology(struct evidence *e, const struct topology_of *checked,
-                            const struct topology_found found[],
-                            const struct topology_report *report);
+void check_facts_take_topology(struct check_facts *e, const struct topology_of *checked,
+                               const struct topology_found found[],
+                               const struct topology_report *report);
 
 /* The index in `wanted` of this queue or exchange, or -1 if the configuration does not need it. */
-int evidence_index(const struct evidence *e, enum topology_kind kind, const char *name);
+int check_facts_index(const struct check_facts *e, enum topology_kind kind, const char *name);
 /* Whether AMQP has shown that the object does not exist. */
-bool evidence_lacks(const struct evidence *e, size_t index);
+bool check_facts_lacks(const struct check_facts *e, size_t index);
 /* Whether the object is missing and the daemon would create it. */
-bool evidence_awaits(const struct evidence *e, enum topology_kind kind, const char *name);
+bool check_facts_awaits(const struct check_facts *e, enum topology_kind kind, const char *name);
 
 /* The intake's rules, as far as they have been shown. */
-struct queue_facts evidence_intake_facts(const struct evidence *e);
+struct queue_facts check_facts_intake_facts(const struct check_facts *e);
 /* Whether the configuration spills jobs. */
-bool evidence_spills(const struct evidence *e);
+bool check_facts_spills(const struct check_facts *e);
 
-/* Writes the probe for a need. Returns false if the evidence so far does not call for it. */
-bool evidence_probe_for(const struct evidence *e, enum need need, struct probe *out);
+/* Writes the probe for a need. Returns false if the facts so far do not call for it. */
+bool check_facts_probe_for(const struct check_facts *e, enum need need, struct probe *out);
 
-/* Writes the next question for the management API, which borrows from the evidence. Returns false if none is
+/* Writes the next question for the management API, which borrows from the facts. Returns false if none is
  * left. `own_queues` limits the questions to what a daemon needs before its topology check. */
-bool evidence_next_question(const struct evidence *e, bool own_queues, struct management_path *out);
-void evidence_take_answer(struct evidence *e, const struct management_path *question,
-                          const struct management_answer *a);
-void evidence_forget_answers(struct evidence *e);
+bool check_facts_next_question(const struct check_facts *e, bool own_queues,
+                               struct management_path *out);
+void check_facts_take_answer(struct check_facts *e, const struct management_path *question,
+                             const struct management_answer *a);
+void check_facts_forget_answers(struct check_facts *e);
 /* Forgets only the answers about the intake, its bindings and the sidecar's work queue, so that these are asked for again. */
-void evidence_forget_queues(struct evidence *e);
+void check_facts_forget_queues(struct check_facts *e);
 /* Whether the question has not been asked. It is copied to *out. */
-bool evidence_is_open(const struct evidence *e, struct management_path question,
-                      struct management_path *out);
+bool check_facts_is_open(const struct check_facts *e, struct management_path question,
+                         struct management_path *out);
 
 /* The borrowed answer to a question, or NULL with the reason in *why. `why` may be NULL. */
-const json_t *evidence_answer(const struct evidence *e, struct management_path question,
-                              const char **why);
+const json_t *check_facts_answer(const struct check_facts *e, struct management_path question,
+                                 const char **why);
 
 /* Writes a queue's settings from the management API, or else from AMQP. Returns false if neither has shown
  * them. AMQP's have an empty policy if the operator says that none applies. */
-bool evidence_settings(const struct evidence *e, const char *queue, struct settings *out);
+bool check_facts_settings(const struct check_facts *e, const char *queue, struct settings *out);
 /* Whether the API has said that there is no such queue. That counts only if it shows the intake. */
-bool evidence_shows_missing(const struct evidence *e, const char *queue);
+bool check_facts_shows_missing(const struct check_facts *e, const char *queue);
 /* Whether the API has shown the intake's policies, or that it has none. */
-bool evidence_shows_policies(const struct evidence *e);
+bool check_facts_shows_policies(const struct check_facts *e);
 /* Whether the API knows the queue, but not yet its policies. */
-bool evidence_awaits_policies(const struct evidence *e, const char *queue);
+bool check_facts_awaits_policies(const struct check_facts *e, const char *queue);
 
 /* The queue that a binding in the API's answer leads to, or NULL if it leads to an exchange. */
-const char *evidence_bound_queue(const json_t *binding);
+const char *check_facts_bound_queue(const json_t *binding);
 
 #define QUESTION_QUEUE(name)    ((struct management_path){"queues", (name), ""})
 #define QUESTION_EXCHANGE(name) ((struct management_path){"exchanges", (name), ""})
