@@ -1,6 +1,6 @@
 /*
  * What a check has found out at RabbitMQ about one queue's configuration, and what it still has to ask.
- * inquiry.h collects the facts, and judge.h draws the conclusions. Pure.
+ * check_run.h collects the facts, and judge.h draws the conclusions. Pure.
  *
  * A queue's type and arguments show to a user with configure permission on it, or in the management API. Policies,
  * consumers and bindings show only in the API. So without the API a check is
@@ -71,7 +71,7 @@ struct check_facts {
     char spill_queue[CONF_QUEUE_NAME_BYTES]; /* the first one */
     struct err no_management;   /* why the API cannot be asked; its code is 0 if it can */
     bool doubts_api;            /* it was guessed, and has never shown that it is this cluster's */
-    bool has_just_answered;     /* an earlier question of this inquiry got an answer */
+    bool has_just_answered;     /* an earlier question of this check run got an answer */
     bool intake_was_unreadable; /* the answer about the intake was cut, or was not JSON */
 };
 

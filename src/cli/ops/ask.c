@@ -47,30 +47,30 @@ struct outcome {
     bool done, lost;
 };
 
-static void on_inquired(void *ctx, bool lost)
+static void on_checked(void *ctx, bool lost)
 {
     struct outcome *outcome = ctx;
     outcome->lost |= lost;
     outcome->done = --outcome->n_open == 0;
 }
 
-enum ask_end ask_check_facts(struct rabbit *r, struct inquiry_job jobs[], size_t n,
+enum ask_end ask_check_facts(struct rabbit *r, struct check_run_job jobs[], size_t n,
                              mono_t limit_for)
 {
     struct outcome outcome = {.n_open = n};
-    struct inquiry *inquiries[ASK_MOST_AT_ONCE] = {};
+    struct check_run *inquiries[ASK_MOST_AT_ONCE] = {};
     bool done = true;
     assert(n > 0 && n <= ASK_MOST_AT_ONCE);
     for (size_t i = 0; i < n && done; i++) {
         jobs[i].link = r->link;
-        jobs[i].done = on_inquired;
+        jobs[i].done = on_checked;
         jobs[i].ctx = &outcome;
         done = management_new(r->base, jobs[i].check_facts->conf, &jobs[i].management) == 0 &&
-               inquiry_run(&jobs[i], &inquiries[i]) == 0;
+               check_run_start(&jobs[i], &inquiries[i]) == 0;
     }
     done = done && rabbit_run(r, &outcome.done, limit_for);
     for (size_t i = 0; i < n; i++) {
-        inquiry_free(inquiries[i]);
+        check_run_free(inquiries[i]);
         management_free(jobs[i].management);
     }
     return !done ? ASK_UNANSWERED : outcome.lost ? ASK_LOST : ASK_ANSWERED;

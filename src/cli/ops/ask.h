@@ -2,7 +2,7 @@
 #ifndef HARBINGER_CLI_OPS_ASK_H
 #define HARBINGER_CLI_OPS_ASK_H
 
-#include "check/inquiry.h"
+#include "check/check_run.h"
 #include "cli/common/rabbit.h"
 #include "io/amqp/topology.h"
 
@@ -26,7 +26,7 @@ enum ask_end { ASK_UNANSWERED, ASK_LOST, ASK_ANSWERED };
 enum { ASK_MOST_AT_ONCE = 4 };
 
 /* Runs up to ASK_MOST_AT_ONCE jobs side by side. The caller sets each job's facts and what it asks for, and zeroes the rest. */
-enum ask_end ask_check_facts(struct rabbit *r, struct inquiry_job jobs[], size_t n,
+enum ask_end ask_check_facts(struct rabbit *r, struct check_run_job jobs[], size_t n,
                              mono_t limit_for) MUST_CHECK;
 
 /* The exit code for r->why. */

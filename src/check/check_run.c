@@ -1,12 +1,12 @@
-#include "check/inquiry.h"
+#include "check/check_run.h"
 #include "io/os/timer.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-struct inquiry {
-    struct inquiry_job job;
+struct check_run {
+    struct check_run_job job;
     struct event *step;
     bool lost;
 
@@ -20,7 +20,7 @@ struct inquiry {
     struct management_call *call;
 };
 
-static void schedule(struct inquiry *i)
+static void schedule(struct check_run *i)
 {
     timer_soon(i->step);
 }
@@ -29,7 +29,7 @@ static void schedule(struct inquiry *i)
 
 static void on_topology(void *ctx, const struct topology_report *report)
 {
-    struct inquiry *i = ctx;
+    struct check_run *i = ctx;
     struct check_facts *e = i->job.check_facts;
     snprintf(e->unmet, sizeof e->unmet, "%.*s", (int)strcspn(report->unmet, "\n"), report->unmet);
     i->lost = report->result == TOPOLOGY_LOST;
@@ -40,7 +40,7 @@ static void on_topology(void *ctx, const struct topology_report *report)
 }
 
 /* The objects are asked for without the configured arguments, so that all of their own are learned. */
-static int ask_topology(struct inquiry *i)
+static int ask_topology(struct check_run *i)
 {
     struct check_facts *e = i->job.check_facts;
     struct topology_job job = {.mode = TOPOLOGY_CHECK,
@@ -65,7 +65,7 @@ static int ask_topology(struct inquiry *i)
 
 static void on_probed(void *ctx)
 {
-    struct inquiry *i = ctx;
+    struct check_run *i = ctx;
     probe_call_free(i->probe);
     i->probe = NULL;
     schedule(i);
@@ -79,7 +79,7 @@ static bool depends_on_api(enum need need)
 }
 
 /* A probe that is repeated keeps its old result until the new one arrives. */
-static void send_next_probe(struct inquiry *i)
+static void send_next_probe(struct check_run *i)
 {
     const struct check_facts *e = i->job.check_facts;
     const char *readable = e->is_quiet ? e->conf->intake.queue : NULL;
@@ -100,14 +100,14 @@ static void send_next_probe(struct inquiry *i)
 
 static void on_answer(void *ctx, const struct management_answer *a)
 {
-    struct inquiry *i = ctx;
+    struct check_run *i = ctx;
     check_facts_take_answer(i->job.check_facts, &i->question, a);
     management_call_free(i->call);
     i->call = NULL;
     schedule(i);
 }
 
-static void ask_next_question(struct inquiry *i)
+static void ask_next_question(struct check_run *i)
 {
     struct check_facts *e = i->job.check_facts;
     if (i->call != NULL || !check_facts_next_question(e, i->job.own_queues, &i->question))
@@ -121,7 +121,7 @@ static void ask_next_question(struct inquiry *i)
 
 static void on_step(evutil_socket_t fd, short what, void *ctx)
 {
-    struct inquiry *i = ctx;
+    struct check_run *i = ctx;
     if (!i->lost) {
         ask_next_question(i);
         send_next_probe(i);
@@ -130,12 +130,12 @@ static void on_step(evutil_socket_t fd, short what, void *ctx)
         i->job.done(i->job.ctx, i->lost);
 }
 
-int inquiry_run(const struct inquiry_job *job, struct inquiry **out)
+int check_run_start(const struct check_run_job *job, struct check_run **out)
 {
-    struct inquiry *i = malloc(sizeof *i);
+    struct check_run *i = malloc(sizeof *i);
     if (i == NULL)
         return ERR_NOMEM;
-    *i = (struct inquiry){.job = *job, .untried = job->needs};
+    *i = (struct check_run){.job = *job, .untried = job->needs};
     job->check_facts->version = link_server_version(job->link);
     job->check_facts->cluster = link_cluster_name(job->link);
     job->check_facts->skips_statistics = job->skips_statistics;
@@ -146,7 +146,7 @@ int inquiry_run(const struct inquiry_job *job, struct inquiry **out)
     i->step = event_new(link_base(job->link), -1, 0, on_step, i);
     int r = i->step == NULL ? ERR_NOMEM : job->topology ? ask_topology(i) : 0;
     if (r < 0) {
-        inquiry_free(i);
+        check_run_free(i);
         return r;
     }
     if (!job->topology)
@@ -155,7 +155,7 @@ int inquiry_run(const struct inquiry_job *job, struct inquiry **out)
     return 0;
 }
 
-void inquiry_free(struct inquiry *i)
+void check_run_free(struct check_run *i)
 {
     if (i == NULL)
         return;
