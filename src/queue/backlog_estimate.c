@@ -15,7 +15,7 @@
 static void begin(struct inventory *inv, const struct queue *q, mono_t now)
 {
     inventory_init(inv, pipeline_predictor(q->pipeline), q->meter.waits, q->meter.seed, now);
-    inv->has_learned_from_leftovers = q->checkup.has_learned_from_leftovers;
+    inv->has_learned_from_leftovers = q->health_check.has_learned_from_leftovers;
 }
 
 static struct demand take_own(struct inventory *inv, const struct queue *q)
@@ -105,8 +105,8 @@ void backlog_estimate_take(struct backlog_estimate *out, const struct queue *q, 
                                      .is_unanswered = backlog.reason == FIGURE_NO_ANSWER,
                                      .is_known = link_is_up(q->options.consume) && q->has_tried,
                                      .is_ordered = q->options.conf->mode != CONF_MODE_SHADOW,
-                                     .staffed_at = q->checkup.staffed_at,
-                                     .doubts = {.unwatched_until = q->checkup.unwatched_until,
+                                     .staffed_at = q->health_check.staffed_at,
+                                     .doubts = {.unwatched_until = q->health_check.unwatched_until,
                                                 .is_uncounted = backlog.is != FIGURE_RIGHT}};
     begin(&out->inventory, q, now);
     q->ops->estimate_backlog(q, out);

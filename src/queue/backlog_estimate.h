@@ -49,7 +49,7 @@ struct backlog_estimate {
     bool misses_order;     /* and the operator has not asked for that */
     bool is_work_away;     /* the node of a work queue that is in use */
     mono_t worker_seen_at; /* any worker, even one without slots; 0 for never */
-    mono_t staffed_at;     /* see struct checkup */
+    mono_t staffed_at;     /* see struct health_check */
     bool has_no_consumer;  /* RabbitMQ has counted none, whatever the workers say */
     bool has_inherited;    /* jobs wait that an earlier process has forwarded */
     double n_limited;      /* jobs in no kind of the inventory that wait for their kind's limit */

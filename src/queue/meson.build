@@ -1,6 +1,6 @@
 queue_uses = [checks_dep, config_dep, gain_dep, http_dep, intake_dep, inventory_dep, replica_dep]
 queue_lib = static_library('queue',
-  'advice.c', 'checkup.c', 'losses.c', 'parked_depth.c', 'parking.c', 'placement.c', 'problem_words.c', 'problems.c', 'queue.c',
+  'advice.c', 'health_check.c', 'losses.c', 'parked_depth.c', 'parking.c', 'placement.c', 'problem_words.c', 'problems.c', 'queue.c',
   'queue_check.c', 'queue_depth.c', 'queue_intake.c', 'queue_names.c', 'queue_own.c', 'queue_problems.c', 'queue_state.c', 'rewrite.c',
   'backlog_estimate.c', 'survey.c',
   'gain/meter.c', 'gain/replays.c',

@@ -31,7 +31,7 @@ void queue_list_problems(const struct queue *q, struct problems *out)
     out->n = 0;
     add_not_ready(q, out);
     add_findings(queue_check_verdict(q->check), out);
-    checkup_add_problems(&q->checkup, out);
+    health_check_add_problems(&q->health_check, out);
     advice_add_problems(&q->advice, out);
     survey_add_problems(&q->survey, out);
     parking_add_problems(q->parking, out);

@@ -202,7 +202,8 @@ static void settle_work_queue(struct backlog_estimate *s, const struct sidecar *
     struct inventory_order order = order_of(sidecar);
     uint64_t n_come = headroom_unseen(sidecar->headroom);
     double n_now = fmax((double)(depth.waiting + n_come) - inv->unreported.n_ended_since, 0);
-    s->has_inherited = has_other_jobs(s, n_now) && !sidecar->queue.checkup.is_rid_of_inherited &&
+    s->has_inherited = has_other_jobs(s, n_now) &&
+                       !sidecar->queue.health_check.is_rid_of_inherited &&
                        sidecar->decision.pass.n_inherited > 0;
     uint32_t ready = s->has_inherited ? (uint32_t)n_now : n_ready(s, depth.waiting, n_come);
     double gone = n_gone(s, ready);
@@ -290,7 +291,7 @@ static void allow_for_intake_jobs(struct backlog_estimate *s, const struct queue
     s->doubts.may_hide_older =
         (work->depth.waiting > 0 ? s->registry.prefetch : s->registry.prefetch_of_busy) > 0 &&
         work->intake_workers > 0 &&
-        waits_totals(q->meter.waits)->n_ended <= q->checkup.n_ended_then + prefetch;
+        waits_totals(q->meter.waits)->n_ended <= q->health_check.n_ended_then + prefetch;
     if (s->doubts.may_hide_older)
         s->doubts.n_prefetched += (double)prefetch;
 }

@@ -151,7 +151,7 @@ unit_tests = {
   },
   'queue': {
     'advice': queue_dep,
-    'checkup': queue_dep,
+    'health_check': queue_dep,
     'dead_jobs': queue_dep,
     'losses': queue_dep,
     'message_job': queue_dep,

@@ -124,7 +124,7 @@ struct inventory {
     struct hash_seed seed;
     mono_t now;
     bool knows_durations;            /* otherwise `mean_job` is a guess */
-    bool has_learned_from_leftovers; /* as in struct checkup; the caller sets it */
+    bool has_learned_from_leftovers; /* as in struct health_check; the caller sets it */
     struct demand_cost mean_job;     /* it stands for each job without an estimate */
 
     struct inventory_kind kinds[INVENTORY_KINDS];

@@ -1,4 +1,4 @@
-/* What the proxy tells the verdict on its queue's health. queue/test_checkup.c shows what the verdict makes of that. */
+/* What the proxy tells the verdict on its queue's health. queue/test_health_check.c shows what the verdict makes of that. */
 #include "lib/testmain.h"
 #include "proxy/proxy_internal.h"
 #include "queue/backlog_estimate.h"

@@ -11,8 +11,8 @@
  *                connection do not count. It ends with its cause, or nine minutes after the last of three or more spells.
  *   hung         A running job has been overdue for 45 s.
  */
-#ifndef HARBINGER_QUEUE_CHECKUP_H
-#define HARBINGER_QUEUE_CHECKUP_H
+#ifndef HARBINGER_QUEUE_HEALTH_CHECK_H
+#define HARBINGER_QUEUE_HEALTH_CHECK_H
 
 #include "core/inventory/figure.h"
 #include "core/inventory/health.h"
@@ -23,7 +23,7 @@ struct hb_predictor;
 struct queue;
 struct backlog_estimate;
 
-struct checkup {
+struct health_check {
     struct health health;
     char failing[KEY_PRINT_BYTES + 96]; /* what is wrong with HEALTH_FAILING */
     char unordered[512];                /* the same for HEALTH_UNORDERED, or "" */
@@ -44,18 +44,19 @@ struct checkup {
 };
 
 /* The predictor has what it begins with. */
-void checkup_init(struct checkup *c, const struct hb_predictor *predictor);
+void health_check_init(struct health_check *c, const struct hb_predictor *predictor);
 /* Renews the verdict from the backlog estimate of this moment. */
-void checkup_judge(struct queue *q, const struct backlog_estimate *s, mono_t now);
+void health_check_judge(struct queue *q, const struct backlog_estimate *s, mono_t now);
 /* Call it once a second. It estimates the backlog and judges the queue when that is due. */
-void checkup_tick(struct queue *q, mono_t now);
+void health_check_tick(struct queue *q, mono_t now);
 
 /* The age of the oldest job, without estimating the backlog. `backlog` is the queue's present one. */
-struct figure checkup_oldest_ms(const struct checkup *c, struct figure backlog, mono_t now);
+struct figure health_check_oldest_ms(const struct health_check *c, struct figure backlog,
+                                     mono_t now);
 
-void checkup_add_problems(const struct checkup *c, struct problems *out);
+void health_check_add_problems(const struct health_check *c, struct problems *out);
 /* The name of the verdict's most urgent problem, or NULL. */
-const char *checkup_most_urgent(const struct checkup *c);
-enum problem_id checkup_problem_id(enum health_problem problem);
+const char *health_check_most_urgent(const struct health_check *c);
+enum problem_id health_check_problem_id(enum health_problem problem);
 
 #endif

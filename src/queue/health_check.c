@@ -1,4 +1,4 @@
-#include "queue/checkup.h"
+#include "queue/health_check.h"
 
 #include "core/pipeline/key_name.h"
 #include "core/predict/mean_job.h"
@@ -19,7 +19,7 @@ static const enum problem_id ids[HEALTH_PROBLEMS] = {
     [HEALTH_UNORDERED] = PROBLEM_UNORDERED, [HEALTH_HUNG] = PROBLEM_HUNG,
 };
 
-void checkup_add_problems(const struct checkup *c, struct problems *out)
+void health_check_add_problems(const struct health_check *c, struct problems *out)
 {
     const char *whats[HEALTH_PROBLEMS] = {
         [HEALTH_FAILING] = c->failing, [HEALTH_UNORDERED] = c->unordered};
@@ -31,7 +31,7 @@ void checkup_add_problems(const struct checkup *c, struct problems *out)
     }
 }
 
-const char *checkup_most_urgent(const struct checkup *c)
+const char *health_check_most_urgent(const struct health_check *c)
 {
     for (size_t i = 0; i < HEALTH_PROBLEMS; i++)
         if (c->health.has[i])
@@ -39,7 +39,7 @@ const char *checkup_most_urgent(const struct checkup *c)
     return NULL;
 }
 
-enum problem_id checkup_problem_id(enum health_problem problem)
+enum problem_id health_check_problem_id(enum health_problem problem)
 {
     return ids[problem];
 }
@@ -79,15 +79,15 @@ static void name_cause_of_disorder(struct queue *q)
         if (p->id != PROBLEM_PASSED_ON && p->id != PROBLEM_NOT_FORWARDING &&
             p->id != PROBLEM_LIMITED)
             continue;
-        snprintf(q->checkup.unordered, sizeof q->checkup.unordered, "%s (the latest cause: %.400s)",
-                 problem_usual(PROBLEM_UNORDERED)->what, p->what);
+        snprintf(q->health_check.unordered, sizeof q->health_check.unordered,
+                 "%s (the latest cause: %.400s)", problem_usual(PROBLEM_UNORDERED)->what, p->what);
         return;
     }
 }
 
-void checkup_judge(struct queue *q, const struct backlog_estimate *s, mono_t now)
+void health_check_judge(struct queue *q, const struct backlog_estimate *s, mono_t now)
 {
-    struct checkup *c = &q->checkup;
+    struct health_check *c = &q->health_check;
     struct health_facts facts = {
         .waiting = lacking_workers(s, q),
         /* The slots lack workers that pull over gRPC, and idle ones elsewhere. */
@@ -112,16 +112,16 @@ void checkup_judge(struct queue *q, const struct backlog_estimate *s, mono_t now
              key_name_shown(name));
 }
 
-void checkup_init(struct checkup *c, const struct hb_predictor *predictor)
+void health_check_init(struct health_check *c, const struct hb_predictor *predictor)
 {
-    *c = (struct checkup){.oldest_ms = figure_right(-1),
-                          .unwatched_until = MONO_NEVER,
-                          .began_untaught = predictor_mean_job_ms(predictor, HUGE_VAL) < 0};
+    *c = (struct health_check){.oldest_ms = figure_right(-1),
+                               .unwatched_until = MONO_NEVER,
+                               .began_untaught = predictor_mean_job_ms(predictor, HUGE_VAL) < 0};
 }
 
 static void watch(struct queue *q, mono_t now)
 {
-    struct checkup *c = &q->checkup;
+    struct health_check *c = &q->health_check;
     struct queue_sight sight = q->ops->sight(q);
     bool sees = sight.is_counted && sight.sees_arrivals && !queue_is_unanswered(q);
     c->has_missed_jobs |= c->unwatched_until == MONO_NEVER && sight.n_workers + c->n_workers > 0 &&
@@ -137,7 +137,8 @@ static void watch(struct queue *q, mono_t now)
 }
 
 /* A backlog that has begun since the latest backlog estimate is no older than that. */
-struct figure checkup_oldest_ms(const struct checkup *c, struct figure backlog, mono_t now)
+struct figure health_check_oldest_ms(const struct health_check *c, struct figure backlog,
+                                     mono_t now)
 {
     if (backlog.value <= 0)
         return backlog.is == FIGURE_RIGHT ? figure_right(-1) : backlog;
@@ -152,19 +153,19 @@ struct figure checkup_oldest_ms(const struct checkup *c, struct figure backlog, 
     return age;
 }
 
-void checkup_tick(struct queue *q, mono_t now)
+void health_check_tick(struct queue *q, mono_t now)
 {
     watch(q, now);
-    struct backlog_estimate *s = now >= q->checkup.due_at ? malloc(sizeof *s) : NULL;
+    struct backlog_estimate *s = now >= q->health_check.due_at ? malloc(sizeof *s) : NULL;
     if (s == NULL)
         return;
-    q->checkup.due_at = now + EVERY - (mono_t)(((uint64_t)now + q->meter.seed.k0) % EVERY);
+    q->health_check.due_at = now + EVERY - (mono_t)(((uint64_t)now + q->meter.seed.k0) % EVERY);
     backlog_estimate_take(s, q, now);
     if (misses_order(s, q))
         name_cause_of_disorder(q);
-    checkup_judge(q, s, now);
-    q->checkup.oldest_ms = s->inventory.figures.oldest_ms;
-    q->checkup.taken_at = now;
-    q->checkup.is_rid_of_inherited |= s->is_known && !s->has_inherited;
+    health_check_judge(q, s, now);
+    q->health_check.oldest_ms = s->inventory.figures.oldest_ms;
+    q->health_check.taken_at = now;
+    q->health_check.is_rid_of_inherited |= s->is_known && !s->has_inherited;
     free(s);
 }

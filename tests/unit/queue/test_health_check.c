@@ -1,5 +1,5 @@
 /* Which facts of a queue count for the verdict on its health. core/test_health.c has the verdict's times. */
-#include "queue/checkup.h"
+#include "queue/health_check.h"
 
 #include "lib/testmain.h"
 #include "queue/queue.h"
@@ -36,10 +36,12 @@ static void end(void)
 /* Returns the most urgent problem after half an hour of the present facts, or "". */
 static const char *verdict(void)
 {
-    q.checkup = (struct checkup){0};
+    q.health_check = (struct health_check){0};
     for (mono_t now = 1000 * MONO_S; now < 2800 * MONO_S; now += 5 * MONO_S)
-        checkup_judge(&q, &backlog_estimate, now);
-    return checkup_most_urgent(&q.checkup) != NULL ? checkup_most_urgent(&q.checkup) : "";
+        health_check_judge(&q, &backlog_estimate, now);
+    return health_check_most_urgent(&q.health_check) != NULL
+               ? health_check_most_urgent(&q.health_check)
+               : "";
 }
 
 START_TEST(an_idle_queue_is_not_unordered_whatever_its_obstacle)
@@ -112,5 +114,5 @@ Suite *suite(void)
         with_limits_the_jobs_at_other_replicas_may_wait_for_their_turn,
         a_dead_node_ranks_before_its_effects,
         NULL};
-    return suite_of("checkup", tests);
+    return suite_of("health_check", tests);
 }
