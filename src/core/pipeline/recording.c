@@ -155,7 +155,7 @@ void recording_layout_fini(struct recording_layout *l)
 
 /* ---- lines ---- */
 
-static char *put_id_and_time(char *p, struct witness_id id, int64_t at_us)
+static char *put_id_and_time(char *p, struct job_listener_id id, int64_t at_us)
 {
     p = put_hex(p, id.instance);
     *p++ = '-';
@@ -180,7 +180,7 @@ static char *put_fields(char *p, const struct recording_layout *l, const struct 
     return p;
 }
 
-size_t recording_print_arrival(const struct recording_layout *l, struct witness_id id,
+size_t recording_print_arrival(const struct recording_layout *l, struct job_listener_id id,
                                const struct job *job, const struct decision *decision,
                                int64_t at_us, char out[RECORDING_LINE_BYTES])
 {
@@ -197,14 +197,14 @@ size_t recording_print_arrival(const struct recording_layout *l, struct witness_
     return (size_t)(PUT(p, "}}\n") - out);
 }
 
-size_t recording_print_outcome(struct witness_id id, enum witness_outcome outcome,
+size_t recording_print_outcome(struct job_listener_id id, enum job_listener_outcome outcome,
                                double duration_ms, int64_t at_us, char out[RECORDING_LINE_BYTES])
 {
-    static const char *const words[] = {[WITNESS_OK] = "ok",
-                                        [WITNESS_ERROR] = "error",
-                                        [WITNESS_TIMEOUT] = "timeout",
-                                        [WITNESS_DEAD] = "dead",
-                                        [WITNESS_WITHDRAWN] = "withdrawn"};
+    static const char *const words[] = {[JOB_LISTENER_OK] = "ok",
+                                        [JOB_LISTENER_ERROR] = "error",
+                                        [JOB_LISTENER_TIMEOUT] = "timeout",
+                                        [JOB_LISTENER_DEAD] = "dead",
+                                        [JOB_LISTENER_WITHDRAWN] = "withdrawn"};
     char *p = put_id_and_time(PUT(out, "{\"v\":1,\"event\":\"outcome\",\"id\":\""), id, at_us);
     p = put(PUT(p, ",\"outcome\":\""), words[outcome], strlen(words[outcome]));
     p = put_ms(PUT(p, "\",\"duration_ms\":"), duration_ms);

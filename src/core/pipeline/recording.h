@@ -35,10 +35,10 @@ int recording_layout_set(struct recording_layout *l, const char *vhost, const ch
 void recording_layout_fini(struct recording_layout *l);
 
 /* Both write one line with its line feed, and return its length. `at_us` is Unix time. */
-size_t recording_print_arrival(const struct recording_layout *l, struct witness_id id,
+size_t recording_print_arrival(const struct recording_layout *l, struct job_listener_id id,
                                const struct job *job, const struct decision *decision,
                                int64_t at_us, char out[RECORDING_LINE_BYTES]);
-size_t recording_print_outcome(struct witness_id id, enum witness_outcome outcome,
+size_t recording_print_outcome(struct job_listener_id id, enum job_listener_outcome outcome,
                                double duration_ms, int64_t at_us, char out[RECORDING_LINE_BYTES]);
 
 #endif

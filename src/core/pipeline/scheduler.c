@@ -78,7 +78,7 @@ int scheduler_submit(struct scheduler *s, struct scheduler_message *m, mono_t no
     if (r != HB_BROKER_OK)
         return r;
     pipeline_commit(s->options.pipeline, &decision, now);
-    pipeline_witness_arrival(s->options.pipeline, m->id, m->job, &decision, now - m->waited_for);
+    pipeline_tell_arrival(s->options.pipeline, m->id, m->job, &decision, now - m->waited_for);
     return r;
 }
 
@@ -109,10 +109,10 @@ void scheduler_pass(struct scheduler *s, const struct job *job, mono_t waited_fo
         .estimate_ms = d->prediction.estimate_ms,
     };
     pipeline_commit(s->options.pipeline, d, now);
-    pipeline_witness_arrival(s->options.pipeline, out->id, job, d, now - waited_for);
+    pipeline_tell_arrival(s->options.pipeline, out->id, job, d, now - waited_for);
 }
 
-/* The budget and the witnesses get every duration, because the worker really was busy for only that long. */
+/* The budget and the listeners get every duration, because the worker really was busy for only that long. */
 static void learn_timed(struct scheduler *s, const struct hb_lesson *lesson, mono_t now)
 {
     if (instant_acks_admit(&s->instant_acks, pipeline_predictor(s->options.pipeline), lesson, now))
@@ -127,16 +127,16 @@ int scheduler_ack_timed(struct scheduler *s, const struct hb_settlement *ack, mo
     return r;
 }
 
-void scheduler_end_passed(struct scheduler *s, uint64_t id, enum witness_outcome outcome,
+void scheduler_end_passed(struct scheduler *s, uint64_t id, enum job_listener_outcome outcome,
                           const struct hb_lesson *lesson, mono_t now)
 {
     struct pipeline *pipeline = s->options.pipeline;
     struct key key;
-    uint32_t hash = pipeline_witness_outcome(pipeline, id, outcome, lesson->duration_ms, now);
+    uint32_t hash = pipeline_tell_outcome(pipeline, id, outcome, lesson->duration_ms, now);
     struct hb_lesson valued = pipeline_lesson_of_value(pipeline, lesson, hash, &key);
-    if (lesson->duration_ms >= 0 && outcome == WITNESS_OK)
+    if (lesson->duration_ms >= 0 && outcome == JOB_LISTENER_OK)
         learn_timed(s, &valued, now);
-    else if (lesson->duration_ms >= 0 && outcome == WITNESS_ERROR)
+    else if (lesson->duration_ms >= 0 && outcome == JOB_LISTENER_ERROR)
         pipeline_learn_failure(pipeline, lesson, now);
 }
 
@@ -216,16 +216,17 @@ static void ended(void *ctx, void *owner, const struct hb_end *end, int64_t now)
 static void tell_fate(void *ctx, uint64_t id, unsigned predicted_level, enum broker_fate fate,
                       double duration_ms, int64_t now)
 {
-    static const enum witness_outcome outcomes[] = {[BROKER_ACKED] = WITNESS_OK,
-                                                    [BROKER_FAILED] = WITNESS_ERROR,
-                                                    [BROKER_OVERRAN] = WITNESS_TIMEOUT,
-                                                    [BROKER_DIED] = WITNESS_DEAD,
-                                                    [BROKER_WITHDRAWN] = WITNESS_WITHDRAWN};
+    static const enum job_listener_outcome outcomes[] = {[BROKER_ACKED] = JOB_LISTENER_OK,
+                                                         [BROKER_FAILED] = JOB_LISTENER_ERROR,
+                                                         [BROKER_OVERRAN] = JOB_LISTENER_TIMEOUT,
+                                                         [BROKER_DIED] = JOB_LISTENER_DEAD,
+                                                         [BROKER_WITHDRAWN] =
+                                                             JOB_LISTENER_WITHDRAWN};
     struct scheduler *s = ctx;
     struct id printed = {pipeline_instance(s->options.pipeline), id, predicted_level};
     pipeline_watch_floods(s->options.pipeline, &printed, duration_ms, now);
     s->value_hash =
-        pipeline_witness_outcome(s->options.pipeline, id, outcomes[fate], duration_ms, now);
+        pipeline_tell_outcome(s->options.pipeline, id, outcomes[fate], duration_ms, now);
 }
 
 static double estimate(void *ctx, struct hb_key key, struct hb_key parent)

@@ -86,7 +86,7 @@ struct scheduler_passed {
 void scheduler_pass(struct scheduler *s, const struct job *job, mono_t waited_for, mono_t now,
                     struct scheduler_passed *out);
 /* The lesson's duration is timed as for scheduler_ack_timed, or negative if it is not known. */
-void scheduler_end_passed(struct scheduler *s, uint64_t id, enum witness_outcome outcome,
+void scheduler_end_passed(struct scheduler *s, uint64_t id, enum job_listener_outcome outcome,
                           const struct hb_lesson *lesson, mono_t now);
 
 /* Tells the scheduler about the jobs that wait in RabbitMQ: how many have no estimate, and the sum of the others'

@@ -39,7 +39,7 @@ struct recorded_queue {
     struct recording_layout layout;
 };
 
-/* Makes the queue the pipeline's witness, or ends that, as `conf` says. It borrows from `conf`, so call it again after a
+/* Makes the queue the pipeline's listener, or ends that, as `conf` says. It borrows from `conf`, so call it again after a
  * reload. `r` may be NULL. */
 void recorded_queue_set(struct recorded_queue *q, struct recorder *r, const struct conf *conf,
                         struct pipeline *pipeline);

@@ -82,7 +82,7 @@ static struct gain_options options_for(enum gain_order measured)
     return o;
 }
 
-static void on_arrived(void *ctx, struct witness_id id, const struct job *job,
+static void on_arrived(void *ctx, struct job_listener_id id, const struct job *job,
                        const struct decision *d, mono_t at)
 {
     struct waits_arrival a = {
@@ -235,7 +235,7 @@ static struct gain play(enum gain_order order)
     o.high_per_normal = world.high_per_normal;
     scheduler_set_reserve(s, world.reserve, world.workers);
     world.waits = waits_new(pipeline_predictor(pipeline), (struct hash_seed){1, 2});
-    pipeline_set_meter(pipeline, &(struct witness){.arrived = on_arrived});
+    pipeline_set_meter(pipeline, &(struct job_listener){.arrived = on_arrived});
     mono_t now = serve(s);
     waits_tick(world.waits, world.stop_at > 0, 0, now);
 

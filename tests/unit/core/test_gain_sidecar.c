@@ -66,7 +66,7 @@ static struct pipeline_rules rules_for(enum gain_order order)
         .max_duration_ms = 1e9};
 }
 
-static void on_arrived(void *ctx, struct witness_id id, const struct job *job,
+static void on_arrived(void *ctx, struct job_listener_id id, const struct job *job,
                        const struct decision *d, mono_t at)
 {
     struct planned *j = &world.jobs[(const struct planned *)job->message - world.jobs];
@@ -107,7 +107,7 @@ static void begin(void)
         deadlines_init(&q->deadlines);
         pipeline_keep_deadlines(q->pipeline, &q->deadlines);
         q->waits = waits_new(pipeline_predictor(q->pipeline), (struct hash_seed){1, 2});
-        pipeline_set_meter(q->pipeline, &(struct witness){.arrived = on_arrived});
+        pipeline_set_meter(q->pipeline, &(struct job_listener){.arrived = on_arrived});
     }
 }
 

@@ -135,7 +135,7 @@ static void plan(void (*shape)(void), uint64_t seed)
 
 /* ---- the run ---- */
 
-static void on_arrived(void *ctx, struct witness_id id, const struct job *job,
+static void on_arrived(void *ctx, struct job_listener_id id, const struct job *job,
                        const struct decision *d, mono_t at)
 {
     struct task *t = &world.tasks[(const struct task *)job->message - world.tasks];
@@ -249,7 +249,7 @@ static struct gain play(enum gain_order order)
         &(struct scheduler_options){.pipeline = world.pipeline, .broker = o.broker}, &err);
     ck_assert_msg(world.scheduler != NULL, "%s", err.msg);
     world.waits = waits_new(pipeline_predictor(world.pipeline), (struct hash_seed){1, 2});
-    pipeline_set_meter(world.pipeline, &(struct witness){.arrived = on_arrived});
+    pipeline_set_meter(world.pipeline, &(struct job_listener){.arrived = on_arrived});
     teach("-\037short", SHORT_MS);
     teach("-\037long", LONG_MS);
     serve();

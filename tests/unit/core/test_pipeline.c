@@ -527,7 +527,7 @@ START_TEST(borrowed_estimates_are_not_scored_during_a_cold_start)
 END_TEST
 
 /* A wrong option is named. */
-static void note_end(void *ctx, struct witness_id id, enum witness_outcome outcome,
+static void note_end(void *ctx, struct job_listener_id id, enum job_listener_outcome outcome,
                      double duration_ms, mono_t at)
 {
     *(mono_t *)ctx = at;
@@ -549,7 +549,7 @@ START_TEST(a_batched_report_says_when_its_job_ended)
     struct pipeline *f = pipeline_new(&o, NULL);
     struct fake b = {0};
     mono_t now = 10 * MONO_S, ended_at = 0;
-    pipeline_set_meter(f, &(struct witness){.ended = note_end, .ctx = &ended_at});
+    pipeline_set_meter(f, &(struct job_listener){.ended = note_end, .ctx = &ended_at});
     for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
         char body[200];
         submit(f, &b, "fast", MONO_S);

@@ -66,7 +66,7 @@ static struct flow burst(uint64_t seed, unsigned n_mails, unsigned n_reports, mo
 
 /* ---- the sidecar ---- */
 
-static void on_arrived(void *ctx, struct witness_id id, const struct job *job,
+static void on_arrived(void *ctx, struct job_listener_id id, const struct job *job,
                        const struct decision *d, mono_t at)
 {
     const struct sidecar *s = ctx;
@@ -74,7 +74,7 @@ static void on_arrived(void *ctx, struct witness_id id, const struct job *job,
     waits_arrived(s->waits, &a, at);
 }
 
-static void on_ended(void *ctx, struct witness_id id, enum witness_outcome outcome,
+static void on_ended(void *ctx, struct job_listener_id id, enum job_listener_outcome outcome,
                      double duration_ms, mono_t at)
 {
     const struct sidecar *s = ctx;
@@ -99,7 +99,7 @@ static void start(struct sidecar *s, uint64_t instance)
     s->pipeline = pipeline_new(&s->options, NULL);
     ck_assert(s->pipeline != NULL && pipeline_bound_waits(s->pipeline) == 0);
     s->waits = waits_new(pipeline_predictor(s->pipeline), (struct hash_seed){1, 2});
-    pipeline_set_meter(s->pipeline, &(struct witness){on_arrived, on_ended, s, NULL});
+    pipeline_set_meter(s->pipeline, &(struct job_listener){on_arrived, on_ended, s, NULL});
 }
 
 static void stop(struct sidecar *s)
@@ -115,7 +115,7 @@ static void publish(struct sidecar *s, struct planned *j)
     pipeline_decide(s->pipeline, &job, s->now, &d);
     (void)pipeline_print_id(s->pipeline, &d, j->id);
     pipeline_commit(s->pipeline, &d, s->now);
-    pipeline_witness_arrival(s->pipeline, 0, &job, &d, s->now);
+    pipeline_tell_arrival(s->pipeline, 0, &job, &d, s->now);
     j->level = d.level;
     j->key = d.key;
     j->next = NULL;
@@ -455,7 +455,7 @@ START_TEST(a_kind_whose_reports_are_lost_is_tried_again)
     struct sidecar s;
     struct job job = {.type = text_of("silent")};
     start_warm(&s);
-    pipeline_set_meter(s.pipeline, &(struct witness){0});
+    pipeline_set_meter(s.pipeline, &(struct job_listener){0});
     for (int round = 0; round < 2; round++) {
         for (int i = 0; i < 20; i++)
             ck_assert_str_eq(reason_of(&s, job), i < TRIALS_PER_KIND ? "trial" : "new_kind");

@@ -232,7 +232,7 @@ START_TEST(bad_options_are_refused_with_words)
 }
 END_TEST
 
-static void note_number(void *ctx, struct witness_id id, const struct job *job,
+static void note_number(void *ctx, struct job_listener_id id, const struct job *job,
                         const struct decision *decision, mono_t at)
 {
     uint64_t *latest = ctx;
@@ -247,13 +247,13 @@ START_TEST(a_passed_job_teaches_and_shares_the_numbers)
     struct job job = {.app_id = text_of("p"), .type = text_of("b"), .header = no_header};
     uint64_t latest = 0;
     setup(&x, PIPELINE_PREDICTIVE);
-    pipeline_set_meter(x.pipeline, &(struct witness){.arrived = note_number, .ctx = &latest});
+    pipeline_set_meter(x.pipeline, &(struct job_listener){.arrived = note_number, .ctx = &latest});
     ck_assert_uint_eq(submit(&x, "a", NULL, 1).id, 1);
     scheduler_pass(x.scheduler, &job, 0, 2, &passed);
     ck_assert_uint_eq(passed.id, 2);
     ck_assert_uint_eq(submit(&x, "a", NULL, 3).id, 3);
     passed.lesson.duration_ms = 40;
-    scheduler_end_passed(x.scheduler, passed.id, WITNESS_OK, &passed.lesson, 4);
+    scheduler_end_passed(x.scheduler, passed.id, JOB_LISTENER_OK, &passed.lesson, 4);
     ck_assert_uint_eq(pipeline_stats(x.pipeline)->jobs, 3);
     ck_assert_double_eq(pipeline_stats(x.pipeline)->duration_ms, 40);
     ck_assert_ptr_null(hb_broker_check(scheduler_broker(x.scheduler)));
@@ -282,7 +282,7 @@ static void serve_passed(struct fixture *x, double ms)
     struct job job = {.app_id = text_of("p"), .type = text_of("job"), .header = no_header};
     scheduler_pass(x->scheduler, &job, 0, 1, &passed);
     passed.lesson.duration_ms = ms;
-    scheduler_end_passed(x->scheduler, passed.id, WITNESS_OK, &passed.lesson, 1);
+    scheduler_end_passed(x->scheduler, passed.id, JOB_LISTENER_OK, &passed.lesson, 1);
 }
 
 START_TEST(only_a_stated_duration_makes_a_long_kind_short_at_once)

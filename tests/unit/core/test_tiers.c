@@ -278,7 +278,7 @@ START_TEST(a_flood_of_demoted_jobs_sinks_too)
     for (unsigned i = 0; i < 30 && !s.d.is_demoted; i++) {
         s = publish(pl, 1, NOISY, "mail");
         if (!s.d.is_demoted)
-            pipeline_witness_outcome(pl, pipeline_stats(pl)->jobs, WITNESS_ERROR, 2000, now);
+            pipeline_tell_outcome(pl, pipeline_stats(pl)->jobs, JOB_LISTENER_ERROR, 2000, now);
     }
     ck_assert(s.d.is_demoted && s.d.level == LONG && s.d.fair.tier == TIER_TOP);
     s = publish(pl, 20, NOISY, "mail");

@@ -135,7 +135,7 @@ START_TEST(a_split_kind_keeps_its_own_estimate_and_off_returns_to_it)
 }
 END_TEST
 
-static void note_value(void *ctx, struct witness_id id, uint32_t value_hash)
+static void note_value(void *ctx, struct job_listener_id id, uint32_t value_hash)
 {
     *(uint32_t *)ctx = value_hash;
 }
@@ -149,13 +149,13 @@ START_TEST(the_reports_of_a_first_burst_teach_the_values)
     bool is_long[JOBS];
     uint32_t told_to_meter = 0;
     struct pipeline *pl = pipeline_with(1);
-    pipeline_set_meter(pl, &(struct witness){.valued = note_value, .ctx = &told_to_meter});
+    pipeline_set_meter(pl, &(struct job_listener){.valued = note_value, .ctx = &told_to_meter});
     for (unsigned i = 0; i < JOBS; i++) {
         struct job job = export_of(is_long[i] = rng_next(&rng) % 4 == 0);
         struct decision d = decide(pl, is_long[i]);
         pipeline_print_id(pl, &d, ids[i]);
         pipeline_commit(pl, &d, 1);
-        pipeline_witness_arrival(pl, 0, &job, &d, 1);
+        pipeline_tell_arrival(pl, 0, &job, &d, 1);
     }
     for (unsigned i = 0; i < JOBS; i++) {
         char report[ID_PRINT_BYTES + 64];
@@ -223,7 +223,7 @@ START_TEST(the_acks_of_passed_jobs_teach_the_values)
         passed[i].lesson.duration_ms = is_long ? LONG_MS : SHORT_MS;
     }
     for (unsigned i = 0; i < JOBS; i++)
-        scheduler_end_passed(s, passed[i].id, WITNESS_OK, &passed[i].lesson, 2);
+        scheduler_end_passed(s, passed[i].id, JOB_LISTENER_OK, &passed[i].lesson, 2);
     assert_values_are_known(pl);
     scheduler_free(s);
     pipeline_free(pl);
