@@ -77,7 +77,8 @@ void proxy_estimate_backlog(const struct queue *q, struct backlog_estimate *s)
     const struct proxy_workers *workers = &p->steering.workers;
     inventory_add_pile(&s->inventory, INVENTORY_REPLICAS, backlog_estimate_add_daemons(s, q));
     if (p->steering.hold.count.foreign == 0 || p->steering.hold.decision.passes)
-        s->inventory.piles[INVENTORY_INTAKE].oldest_at = waits_oldest_upstream(q->meter.waits);
+        s->inventory.piles[INVENTORY_INTAKE].oldest_at =
+            waits_oldest_upstream(q->wait_recorder.waits);
     spill_estimate_backlog(p->spill, &s->inventory);
     proxy_describe_health(p, s);
     if (q->in_intake > 0)

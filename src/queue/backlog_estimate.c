@@ -14,7 +14,8 @@
 
 static void begin(struct inventory *inv, const struct queue *q, mono_t now)
 {
-    inventory_init(inv, pipeline_predictor(q->pipeline), q->meter.waits, q->meter.seed, now);
+    inventory_init(inv, pipeline_predictor(q->pipeline), q->wait_recorder.waits,
+                   q->wait_recorder.seed, now);
     inv->has_learned_from_leftovers = q->health_check.has_learned_from_leftovers;
 }
 

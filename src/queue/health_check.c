@@ -92,9 +92,9 @@ void health_check_judge(struct queue *q, const struct backlog_estimate *s, mono_
         .waiting = lacking_workers(s, q),
         /* The slots lack workers that pull over gRPC, and idle ones elsewhere. */
         .workers = serving_slots(s) + (now - s->worker_seen_at < EVERY),
-        .n_ended = waits_totals(q->meter.waits)->n_ended,
+        .n_ended = waits_totals(q->wait_recorder.waits)->n_ended,
         .overdue_for_ms = s->inventory.overdue_for_ms,
-        .kinds = waits_kinds(q->meter.waits),
+        .kinds = waits_kinds(q->wait_recorder.waits),
         .is_unordered = misses_order(s, q),
         .is_node_down = s->is_work_away || facts_of(q)->away,
     };
@@ -124,13 +124,14 @@ static void watch(struct queue *q, mono_t now)
     struct health_check *c = &q->health_check;
     struct queue_sight sight = q->ops->sight(q);
     bool sees = sight.is_counted && sight.sees_arrivals && !queue_is_unanswered(q);
-    c->has_missed_jobs |= c->unwatched_until == MONO_NEVER && sight.n_workers + c->n_workers > 0 &&
-                          (queue_backlog(q) + waits_last(q->meter.waits) > 0 || !c->began_untaught);
+    c->has_missed_jobs |=
+        c->unwatched_until == MONO_NEVER && sight.n_workers + c->n_workers > 0 &&
+        (queue_backlog(q) + waits_last(q->wait_recorder.waits) > 0 || !c->began_untaught);
     c->unwatched_until = sees ? mono_min(c->unwatched_until, now) : MONO_NEVER;
     if (sight.n_workers != c->n_workers)
         c->staffed_at = now;
     if (!sees || c->staffed_at == now)
-        c->n_ended_then = waits_totals(q->meter.waits)->n_ended;
+        c->n_ended_then = waits_totals(q->wait_recorder.waits)->n_ended;
     c->n_workers = sight.n_workers;
     c->has_learned_from_leftovers |= c->began_untaught && sight.has_inherited;
     c->has_learned_from_leftovers &= !sight.is_counted || queue_backlog(q) > 0;
@@ -159,7 +160,8 @@ void health_check_tick(struct queue *q, mono_t now)
     struct backlog_estimate *s = now >= q->health_check.due_at ? malloc(sizeof *s) : NULL;
     if (s == NULL)
         return;
-    q->health_check.due_at = now + EVERY - (mono_t)(((uint64_t)now + q->meter.seed.k0) % EVERY);
+    q->health_check.due_at =
+        now + EVERY - (mono_t)(((uint64_t)now + q->wait_recorder.seed.k0) % EVERY);
     backlog_estimate_take(s, q, now);
     if (misses_order(s, q))
         name_cause_of_disorder(q);

@@ -291,7 +291,7 @@ static void allow_for_intake_jobs(struct backlog_estimate *s, const struct queue
     s->doubts.may_hide_older =
         (work->depth.waiting > 0 ? s->registry.prefetch : s->registry.prefetch_of_busy) > 0 &&
         work->intake_workers > 0 &&
-        waits_totals(q->meter.waits)->n_ended <= q->health_check.n_ended_then + prefetch;
+        waits_totals(q->wait_recorder.waits)->n_ended <= q->health_check.n_ended_then + prefetch;
     if (s->doubts.may_hide_older)
         s->doubts.n_prefetched += (double)prefetch;
 }

@@ -137,7 +137,7 @@ void sidecar_add_problems(const struct queue *q, struct problems *out)
 
 /* The statuses account for all slots only if RabbitMQ counts just their consumers. Other replicas' jobs would take a share of them. */
 static void measure_registry(const struct sidecar *s, const struct work_stats *work,
-                             struct meter_facts *out)
+                             struct wait_recorder_facts *out)
 {
     struct worker_registry_totals registry = worker_registry_totals(s->registry);
     uint32_t consumers = work->depth_known ? work->depth.consumers : 0;
@@ -145,10 +145,10 @@ static void measure_registry(const struct sidecar *s, const struct work_stats *w
     out->slots =
         is_complete && replica_queue_stats(s->queue.replicas).peers == 0 ? registry.slots : 0;
     out->has_pools =
-        registry.workers > 0 ? registry.slots > registry.workers : s->queue.meter.has_pools;
+        registry.workers > 0 ? registry.slots > registry.workers : s->queue.wait_recorder.has_pools;
     out->is_shared = registry.is_shared;
     out->hides_prefetch = consumers > 0 ? registry.hides_prefetch || consumers > registry.consumers
-                                        : s->queue.meter.hides_prefetch;
+                                        : s->queue.wait_recorder.hides_prefetch;
 }
 
 static bool is_late(const struct registered_worker *w, mono_t now)
@@ -187,13 +187,13 @@ static size_t list_running_jobs(const struct sidecar *s,
     return n;
 }
 
-void sidecar_measure(const struct queue *q, struct meter_facts *out, mono_t now)
+void sidecar_measure(const struct queue *q, struct wait_recorder_facts *out, mono_t now)
 {
     const struct sidecar *s = sidecar_of(q);
     struct work_stats work = sidecar_stats(s);
     out->is_bypassed = forward_is_bypassed(work.obstacle);
-    out->fleet = worker_registry_fleet(s->registry, q->meter.fleet);
-    out->may_own_slots = !worker_registry_is_celery(s->registry, !q->meter.may_own_slots);
+    out->fleet = worker_registry_fleet(s->registry, q->wait_recorder.fleet);
+    out->may_own_slots = !worker_registry_is_celery(s->registry, !q->wait_recorder.may_own_slots);
     out->sight.is_uncounted = !sidecar_sight(q).is_counted || queue_is_unanswered(q);
     out->sight.is_deserted = work.obstacle == FORWARD_NO_WORKERS;
     out->sight.is_stranded =
@@ -202,8 +202,8 @@ void sidecar_measure(const struct queue *q, struct meter_facts *out, mono_t now)
     measure_registry(s, &work, out);
     out->n_dead_slots = count_dead_slots(s, &work, now);
     out->n_running = list_running_jobs(s, out->running, now);
-    out->shares_time = worker_registry_shares_time(s->registry, q->meter.shares_time);
-    out->held_per_slot = worker_registry_held_per_slot(s->registry, q->meter.held_per_slot);
+    out->shares_time = worker_registry_shares_time(s->registry, q->wait_recorder.shares_time);
+    out->held_per_slot = worker_registry_held_per_slot(s->registry, q->wait_recorder.held_per_slot);
     out->has_tiers = work.has_tiers;
     out->is_fifo = work.is_fifo;
     out->has_two_priorities = work.has_two_priorities;

@@ -107,9 +107,10 @@ static json_t *with_obstacle(const char *verdict, const struct work_stats *work)
 }
 
 /* Without figures any obstacle is named, because waiting for more jobs would not help. */
-static json_t *sentence_json(const struct meter *meter, const struct work_stats *work)
+static json_t *sentence_json(const struct wait_recorder *wait_recorder,
+                             const struct work_stats *work)
 {
-    const struct replay_order *o = &meter->order;
+    const struct replay_order *o = &wait_recorder->order;
     if (forward_is_bypassed(work->obstacle))
         return with_obstacle("There is nothing to compare.", work);
     char text[GAIN_VERDICT_BYTES] = "The first replay is under way, so ask again in a moment.";
@@ -117,7 +118,8 @@ static json_t *sentence_json(const struct meter *meter, const struct work_stats 
         snprintf(text, sizeof text, "The replay has failed: %s.", err_name(o->result));
     else if (o->has_ended)
         gain_verdict(&o->gain, text);
-    if (work->is_unordered || (work->obstacle != FORWARD_NO_OBSTACLE && meter_gain(meter) == NULL))
+    if (work->is_unordered ||
+        (work->obstacle != FORWARD_NO_OBSTACLE && wait_recorder_gain(wait_recorder) == NULL))
         return with_obstacle(text, work);
     return text_json(text);
 }
@@ -140,34 +142,34 @@ static json_t *notes_json(const struct gain *g, const struct work_stats *work)
 
 static json_t *queue_json(const struct daemon *d, struct member *m, mono_t max_age)
 {
-    struct meter *meter = &m->queue->meter;
-    bool is_pending = meter_refresh(meter, d->replays, max_age, clock_now());
-    const struct replay_order *o = &meter->order;
+    struct wait_recorder *wait_recorder = &m->queue->wait_recorder;
+    bool is_pending = wait_recorder_refresh(wait_recorder, d->replays, max_age, clock_now());
+    const struct replay_order *o = &wait_recorder->order;
     const struct gain *g = &o->gain;
     struct work_stats work = stats_work_of(m);
     bool has_compared = o->has_ended && o->result == 0 && !forward_is_bypassed(work.obstacle);
-    bool has_figures = has_compared && meter_gain(meter) != NULL;
-    return json_pack("{s:o, s:o, s:s, s:b, s:o, s:I, s:I, s:o, s:I, s:s, s:o, s:o, s:o, s:o, s:f, "
-                     "s:o, s:I, s:o, s:o, s:f, s:I, s:I, s:I, s:b, s:b, s:o}",
-                     "vhost", text_json(m->conf.vhost), "queue", text_json(m->conf.intake.queue),
-                     "mode", stats_mode_name(m->conf.mode), "pending", is_pending, "age_ms",
-                     ms_json(o->has_ended ? mono_to_ms(clock_now() - o->taken_at) : -1), "jobs",
-                     (json_int_t)g->n_jobs, "unfinished", (json_int_t)g->n_open, "span_ms",
-                     ms_json(mono_to_ms(g->span)), "workers", (json_int_t)g->workers, "measured",
-                     meter_measured(meter) == GAIN_FIFO ? "fifo" : "harbinger", "fifo",
-                     has_figures ? figures_json(&g->by[GAIN_FIFO]) : json_null(), "harbinger",
-                     has_figures ? figures_json(&g->by[GAIN_HARBINGER]) : json_null(), "kinds",
-                     has_figures ? kinds_json(d, m->conf.vhost, g) : json_array(), "verdict",
-                     sentence_json(meter, &work), "idle_share", round(g->idle_share * 1000) / 1000,
-                     "reserve", has_figures ? reserve_json(&g->reserve) : json_null(),
-                     "compared_queues", (json_int_t)maximum(g->n_queues, 1), "workflows",
-                     has_figures ? workflows_json(&g->workflows) : json_null(), "notes",
-                     notes_json(has_compared ? g : NULL, &work), "held_per_slot",
-                     round(g->held_per_slot * 100) / 100, "failed", (json_int_t)g->n_failed,
-                     "expired", (json_int_t)g->n_expired, "unreported", (json_int_t)g->n_lost,
-                     "upper_bound", has_figures && g->is_upper_bound, "expired_at_least",
-                     g->may_have_more_expired, "luck",
-                     has_figures ? luck_json(g->luck) : json_null());
+    bool has_figures = has_compared && wait_recorder_gain(wait_recorder) != NULL;
+    return json_pack(
+        "{s:o, s:o, s:s, s:b, s:o, s:I, s:I, s:o, s:I, s:s, s:o, s:o, s:o, s:o, s:f, "
+        "s:o, s:I, s:o, s:o, s:f, s:I, s:I, s:I, s:b, s:b, s:o}",
+        "vhost", text_json(m->conf.vhost), "queue", text_json(m->conf.intake.queue), "mode",
+        stats_mode_name(m->conf.mode), "pending", is_pending, "age_ms",
+        ms_json(o->has_ended ? mono_to_ms(clock_now() - o->taken_at) : -1), "jobs",
+        (json_int_t)g->n_jobs, "unfinished", (json_int_t)g->n_open, "span_ms",
+        ms_json(mono_to_ms(g->span)), "workers", (json_int_t)g->workers, "measured",
+        wait_recorder_measured(wait_recorder) == GAIN_FIFO ? "fifo" : "harbinger", "fifo",
+        has_figures ? figures_json(&g->by[GAIN_FIFO]) : json_null(), "harbinger",
+        has_figures ? figures_json(&g->by[GAIN_HARBINGER]) : json_null(), "kinds",
+        has_figures ? kinds_json(d, m->conf.vhost, g) : json_array(), "verdict",
+        sentence_json(wait_recorder, &work), "idle_share", round(g->idle_share * 1000) / 1000,
+        "reserve", has_figures ? reserve_json(&g->reserve) : json_null(), "compared_queues",
+        (json_int_t)maximum(g->n_queues, 1), "workflows",
+        has_figures ? workflows_json(&g->workflows) : json_null(), "notes",
+        notes_json(has_compared ? g : NULL, &work), "held_per_slot",
+        round(g->held_per_slot * 100) / 100, "failed", (json_int_t)g->n_failed, "expired",
+        (json_int_t)g->n_expired, "unreported", (json_int_t)g->n_lost, "upper_bound",
+        has_figures && g->is_upper_bound, "expired_at_least", g->may_have_more_expired, "luck",
+        has_figures ? luck_json(g->luck) : json_null());
 }
 
 struct replays *gain_replays(struct daemon *d)
@@ -213,7 +215,7 @@ static json_t *points_json(const struct series *s)
 
 json_t *waits_page(const struct member *m)
 {
-    const struct waits *w = m->queue->meter.waits;
+    const struct waits *w = m->queue->wait_recorder.waits;
     return json_pack("{s:I, s:o, s:o}", "step_s", (json_int_t)(SERIES_STEP / MONO_S),
                      "short_up_to_ms", ms_json(waits_short_below_ms(w)), "points",
                      points_json(waits_series(w)));

@@ -66,7 +66,7 @@ void order_ask_gain(struct world *w)
 {
     if (is_plain(w) || !sees_whole_run(w))
         return;
-    const struct replay_order *order = &process_of(w, w->replicas)->queue->meter.order;
+    const struct replay_order *order = &process_of(w, w->replicas)->queue->wait_recorder.order;
     struct waits_record record = {0};
     struct gain_options options;
     struct gain g;

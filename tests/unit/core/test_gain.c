@@ -22,7 +22,7 @@ struct planned {
     bool has_failed;
 };
 
-/* Real scheduler and meter, with workers under a virtual clock that steps from event to event. */
+/* Real scheduler and wait recorder, with workers under a virtual clock that steps from event to event. */
 struct world {
     struct planned jobs[MOST_JOBS];
     size_t n_jobs;
@@ -31,9 +31,9 @@ struct world {
     unsigned gap_one_in;    /* only one job in so many is followed by the gap; 0 for all */
     unsigned report_one_in; /* 0 for all */
     bool has_no_durations;
-    /* The meter sees a job only when a worker gets it, and counts the others ten times a second. */
+    /* The wait recorder sees a job only when a worker gets it, and counts the others ten times a second. */
     bool is_passed;
-    /* In Harbinger's order, so many workers get no job from `change_at` on. The meter is told once a second. */
+    /* In Harbinger's order, so many workers get no job from `change_at` on. The wait recorder is told once a second. */
     unsigned starved;
     int reserve; /* in Harbinger's order */
     bool is_bypassed;
@@ -235,7 +235,7 @@ static struct gain play(enum gain_order order)
     o.high_per_normal = world.high_per_normal;
     scheduler_set_reserve(s, world.reserve, world.workers);
     world.waits = waits_new(pipeline_predictor(pipeline), (struct hash_seed){1, 2});
-    pipeline_set_meter(pipeline, &(struct job_listener){.arrived = on_arrived});
+    pipeline_set_wait_recorder(pipeline, &(struct job_listener){.arrived = on_arrived});
     mono_t now = serve(s);
     waits_tick(world.waits, world.stop_at > 0, 0, now);
 

@@ -107,7 +107,7 @@ static void begin(void)
         deadlines_init(&q->deadlines);
         pipeline_keep_deadlines(q->pipeline, &q->deadlines);
         q->waits = waits_new(pipeline_predictor(q->pipeline), (struct hash_seed){1, 2});
-        pipeline_set_meter(q->pipeline, &(struct job_listener){.arrived = on_arrived});
+        pipeline_set_wait_recorder(q->pipeline, &(struct job_listener){.arrived = on_arrived});
     }
 }
 

@@ -249,7 +249,7 @@ static struct gain play(enum gain_order order)
         &(struct scheduler_options){.pipeline = world.pipeline, .broker = o.broker}, &err);
     ck_assert_msg(world.scheduler != NULL, "%s", err.msg);
     world.waits = waits_new(pipeline_predictor(world.pipeline), (struct hash_seed){1, 2});
-    pipeline_set_meter(world.pipeline, &(struct job_listener){.arrived = on_arrived});
+    pipeline_set_wait_recorder(world.pipeline, &(struct job_listener){.arrived = on_arrived});
     teach("-\037short", SHORT_MS);
     teach("-\037long", LONG_MS);
     serve();

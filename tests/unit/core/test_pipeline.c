@@ -549,7 +549,7 @@ START_TEST(a_batched_report_says_when_its_job_ended)
     struct pipeline *f = pipeline_new(&o, NULL);
     struct fake b = {0};
     mono_t now = 10 * MONO_S, ended_at = 0;
-    pipeline_set_meter(f, &(struct job_listener){.ended = note_end, .ctx = &ended_at});
+    pipeline_set_wait_recorder(f, &(struct job_listener){.ended = note_end, .ctx = &ended_at});
     for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
         char body[200];
         submit(f, &b, "fast", MONO_S);

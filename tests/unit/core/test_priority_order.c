@@ -99,7 +99,7 @@ static void start(struct sidecar *s, uint64_t instance)
     s->pipeline = pipeline_new(&s->options, NULL);
     ck_assert(s->pipeline != NULL && pipeline_bound_waits(s->pipeline) == 0);
     s->waits = waits_new(pipeline_predictor(s->pipeline), (struct hash_seed){1, 2});
-    pipeline_set_meter(s->pipeline, &(struct job_listener){on_arrived, on_ended, s, NULL});
+    pipeline_set_wait_recorder(s->pipeline, &(struct job_listener){on_arrived, on_ended, s, NULL});
 }
 
 static void stop(struct sidecar *s)
@@ -455,7 +455,7 @@ START_TEST(a_kind_whose_reports_are_lost_is_tried_again)
     struct sidecar s;
     struct job job = {.type = text_of("silent")};
     start_warm(&s);
-    pipeline_set_meter(s.pipeline, &(struct job_listener){0});
+    pipeline_set_wait_recorder(s.pipeline, &(struct job_listener){0});
     for (int round = 0; round < 2; round++) {
         for (int i = 0; i < 20; i++)
             ck_assert_str_eq(reason_of(&s, job), i < TRIALS_PER_KIND ? "trial" : "new_kind");

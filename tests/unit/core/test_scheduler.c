@@ -247,7 +247,8 @@ START_TEST(a_passed_job_teaches_and_shares_the_numbers)
     struct job job = {.app_id = text_of("p"), .type = text_of("b"), .header = no_header};
     uint64_t latest = 0;
     setup(&x, PIPELINE_PREDICTIVE);
-    pipeline_set_meter(x.pipeline, &(struct job_listener){.arrived = note_number, .ctx = &latest});
+    pipeline_set_wait_recorder(x.pipeline,
+                               &(struct job_listener){.arrived = note_number, .ctx = &latest});
     ck_assert_uint_eq(submit(&x, "a", NULL, 1).id, 1);
     scheduler_pass(x.scheduler, &job, 0, 2, &passed);
     ck_assert_uint_eq(passed.id, 2);

@@ -147,9 +147,10 @@ START_TEST(the_reports_of_a_first_burst_teach_the_values)
     static char ids[JOBS][ID_PRINT_BYTES];
     struct rng rng = {1};
     bool is_long[JOBS];
-    uint32_t told_to_meter = 0;
+    uint32_t told_to_wait_recorder = 0;
     struct pipeline *pl = pipeline_with(1);
-    pipeline_set_meter(pl, &(struct job_listener){.valued = note_value, .ctx = &told_to_meter});
+    pipeline_set_wait_recorder(
+        pl, &(struct job_listener){.valued = note_value, .ctx = &told_to_wait_recorder});
     for (unsigned i = 0; i < JOBS; i++) {
         struct job job = export_of(is_long[i] = rng_next(&rng) % 4 == 0);
         struct decision d = decide(pl, is_long[i]);
@@ -165,7 +166,7 @@ START_TEST(the_reports_of_a_first_burst_teach_the_values)
     }
     ck_assert_uint_eq(pipeline_stats(pl)->reports[PIPELINE_LEARNED], JOBS);
     struct decision last = decide(pl, is_long[JOBS - 1]);
-    ck_assert_uint_eq(told_to_meter, hash_in(&last));
+    ck_assert_uint_eq(told_to_wait_recorder, hash_in(&last));
     assert_values_are_known(pl);
     pipeline_free(pl);
 }

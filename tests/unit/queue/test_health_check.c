@@ -21,7 +21,7 @@ static void begin(void)
     intake = (struct queue_facts){0};
     q = (struct queue){.options = {.conf = &conf},
                        .topology.intake_facts = &intake,
-                       .meter.waits = waits_new(predictor, (struct hash_seed){1, 2})};
+                       .wait_recorder.waits = waits_new(predictor, (struct hash_seed){1, 2})};
     backlog_estimate = (struct backlog_estimate){.is_known = true, .slots = 1, .total.waiting = 10};
     backlog_estimate.inventory.kinds[backlog_estimate.inventory.n_kinds++] =
         (struct inventory_kind){.waiting = 10, .limit = INVENTORY_NO_LIMIT};
@@ -29,7 +29,7 @@ static void begin(void)
 
 static void end(void)
 {
-    waits_free(q.meter.waits);
+    waits_free(q.wait_recorder.waits);
     hb_predictor_free(predictor);
 }
 

@@ -189,7 +189,7 @@ void actors_plan_outage(struct world *w, bool is_killed)
 void actors_plan(struct world *w)
 {
     plan_jobs(w);
-    list_init(&w->site->book->meters);
+    list_init(&w->site->book->wait_recorders);
     if (!is_plain(w))
         world_at(w, START + MONO_S, (struct action){.run = tell_statuses});
 }

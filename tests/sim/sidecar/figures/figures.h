@@ -132,7 +132,7 @@ struct book {
     struct change changes[MOST_CHANGES];
     unsigned n_changes;
 
-    struct list meters;
+    struct list wait_recorders;
     struct text saved;
     mono_t started_at, compares_from;
 

@@ -103,15 +103,15 @@ static void replay(struct replay_order *order)
 /* Without a table, the verdict gives the reason. Without a row of their own, the slow jobs have that of their kind. */
 struct gain_claims read_gain(struct world *w, struct queue *q)
 {
-    replay(&q->meter.order);
-    const struct gain *g = meter_gain(&q->meter);
-    struct gain_claims c = {.is_forecast = meter_measured(&q->meter) == GAIN_FIFO};
+    replay(&q->wait_recorder.order);
+    const struct gain *g = wait_recorder_gain(&q->wait_recorder);
+    struct gain_claims c = {.is_forecast = wait_recorder_measured(&q->wait_recorder) == GAIN_FIFO};
     if (c.is_forecast)
         c.lessons = actors_take_snapshot(w);
     for (enum row row = 0; row < N_ROWS; row++)
         c.change[row].is = g != NULL && g->n_unlisted == 0 ? CLAIM_BLANK : CLAIM_ABSENT;
-    c.expired = exactly((double)q->meter.order.gain.n_expired);
-    if (q->meter.order.gain.may_have_more_expired)
+    c.expired = exactly((double)q->wait_recorder.order.gain.n_expired);
+    if (q->wait_recorder.order.gain.may_have_more_expired)
         c.expired.is = CLAIM_AT_LEAST;
     if (g == NULL)
         return c;

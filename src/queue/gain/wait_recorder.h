@@ -1,9 +1,9 @@
 /*
- * The meter of one queue. It listens to the pipeline's jobs, measures their waits, and keeps the latest comparison of
+ * The wait recorder of one queue. It listens to the pipeline's jobs, measures their waits, and keeps the latest comparison of
  * the two orders (core/gain/gain.h).
  */
-#ifndef HARBINGER_QUEUE_GAIN_METER_H
-#define HARBINGER_QUEUE_GAIN_METER_H
+#ifndef HARBINGER_QUEUE_GAIN_WAIT_RECORDER_H
+#define HARBINGER_QUEUE_GAIN_WAIT_RECORDER_H
 
 #include "config/conf.h"
 #include "core/pipeline/pipeline.h"
@@ -11,19 +11,19 @@
 #include "io/amqp/queue_facts.h"
 
 /* Fills in how the backend orders jobs, for the replay of that order. */
-typedef void meter_order_fn(const struct conf *conf, struct gain_options *out);
+typedef void wait_recorder_order_fn(const struct conf *conf, struct gain_options *out);
 
 /* Jobs that were waiting at some time. */
-struct meter_gap {
+struct wait_recorder_gap {
     uint64_t n_jobs;
     mono_t at;
 };
 
-/* Only meter.c changes the fields. */
-struct meter {
+/* Only wait_recorder.c changes the fields. */
+struct wait_recorder {
     const struct conf *conf; /* borrowed; always current */
     struct pipeline *pipeline;
-    meter_order_fn *describe_order;
+    wait_recorder_order_fn *describe_order;
     struct waits *waits;
     struct hash_seed seed;
     enum conf_mode mode; /* in which the recorded jobs were served */
@@ -32,22 +32,22 @@ struct meter {
     bool is_bypassed, is_fifo, has_two_priorities, has_tiers, shares_time;
     double held_per_slot;
     bool hides_prefetch, may_own_slots, has_pools;
-    uint64_t backlog;            /* at the latest count */
-    struct meter_gap unrecorded; /* see struct gain_options */
-    uint64_t n_unserved;         /* the jobs that wait in the intake for a worker to come */
+    uint64_t backlog;                    /* at the latest count */
+    struct wait_recorder_gap unrecorded; /* see struct gain_options */
+    uint64_t n_unserved;                 /* the jobs that wait in the intake for a worker to come */
     /* The latest ticks at which jobs could expire unseen, and at which the workers had jobs of other queues. They are 0 without one. */
     mono_t exposed_at, shared_at;
-    struct list node, *all; /* the daemon's meters, from its first tick on */
+    struct list node, *all; /* the daemon's wait recorders, from its first tick on */
     uint64_t fleet;
 };
 
 /* What the queue tells once a second. */
-struct meter_facts {
+struct wait_recorder_facts {
     uint64_t backlog, n_upstream;       /* see waits_tick */
     struct queue_priorities priorities; /* of the intake */
     size_t n_queues;                    /* they share the memory for records */
-    struct list *all;                   /* the same list for all of them, which their meters join */
-    uint64_t fleet; /* unless it is 0, queues with the same number share their workers */
+    struct list *all; /* the same list for all of them, which their wait recorders join */
+    uint64_t fleet;   /* unless it is 0, queues with the same number share their workers */
     bool shares_time, hides_prefetch, may_own_slots,
         has_pools; /* see struct gain_options for these five */
     double held_per_slot;
@@ -62,27 +62,29 @@ struct meter_facts {
     bool is_fifo, has_two_priorities, has_tiers; /* the priorities of a work queue */
 };
 
-/* The meter must not move, and the pipeline must not have had a job. Returns 0 or ERR_NOMEM. */
-int meter_init(struct meter *m, const struct conf *conf, struct pipeline *pipeline,
-               meter_order_fn *describe_order) MUST_CHECK;
-/* A zeroed meter needs nothing. */
-void meter_fini(struct meter *m);
+/* The wait recorder must not move, and the pipeline must not have had a job. Returns 0 or ERR_NOMEM. */
+int wait_recorder_init(struct wait_recorder *m, const struct conf *conf, struct pipeline *pipeline,
+                       wait_recorder_order_fn *describe_order) MUST_CHECK;
+/* A zeroed wait recorder needs nothing. */
+void wait_recorder_fini(struct wait_recorder *m);
 
-void meter_tick(struct meter *m, const struct meter_facts *facts, mono_t now);
+void wait_recorder_tick(struct wait_recorder *m, const struct wait_recorder_facts *facts,
+                        mono_t now);
 /* RabbitMQ has answered that `ready` jobs wait in the intake, whose workers are passed to it. If it has
  * other consumers, give only the share of this daemon's workers. */
-void meter_counted(struct meter *m, uint64_t ready, mono_t now);
+void wait_recorder_counted(struct wait_recorder *m, uint64_t ready, mono_t now);
 /* Call it after a reload. A new mode starts a new record, which keeps the jobs that shadow mode has left waiting. */
-void meter_reload(struct meter *m);
+void wait_recorder_reload(struct wait_recorder *m);
 
 /* The order that is in force. */
-enum gain_order meter_measured(const struct meter *m);
+enum gain_order wait_recorder_measured(const struct wait_recorder *m);
 
 /* The latest comparison, or NULL unless it has figures that are not in doubt. */
-const struct gain *meter_gain(const struct meter *m);
+const struct gain *wait_recorder_gain(const struct wait_recorder *m);
 
 /* Asks for a new comparison unless the latest one is current, or younger than `max_age`. Returns whether one is under
  * way. */
-bool meter_refresh(struct meter *m, struct replays *replays, mono_t max_age, mono_t now);
+bool wait_recorder_refresh(struct wait_recorder *m, struct replays *replays, mono_t max_age,
+                           mono_t now);
 
 #endif

@@ -1,4 +1,4 @@
-#include "queue/gain/meter.h"
+#include "queue/gain/wait_recorder.h"
 
 #include "base/date.h"
 #include "base/num.h"
@@ -52,7 +52,7 @@ static float life_ms_of(const struct decision *decision, mono_t arrived_at)
 static void on_arrived(void *ctx, struct job_listener_id id, const struct job *job,
                        const struct decision *decision, mono_t at)
 {
-    const struct meter *m = ctx;
+    const struct wait_recorder *m = ctx;
     struct waits_arrival a = {
         .key = {decision->key.raw, decision->key.n},
         .at = at,
@@ -73,7 +73,7 @@ static void on_arrived(void *ctx, struct job_listener_id id, const struct job *j
 static void on_ended(void *ctx, struct job_listener_id id, enum job_listener_outcome outcome,
                      double duration_ms, mono_t now)
 {
-    const struct meter *m = ctx;
+    const struct wait_recorder *m = ctx;
     switch (outcome) {
     case JOB_LISTENER_OK: waits_finished(m->waits, id.number, duration_ms, now); break;
     case JOB_LISTENER_ERROR:
@@ -85,28 +85,29 @@ static void on_ended(void *ctx, struct job_listener_id id, enum job_listener_out
 
 static void on_valued(void *ctx, struct job_listener_id id, uint32_t value_hash)
 {
-    const struct meter *m = ctx;
+    const struct wait_recorder *m = ctx;
     waits_set_value(m->waits, id.number, value_hash);
 }
 
 static void on_polled(void *ctx, struct job_listener_id id)
 {
-    const struct meter *m = ctx;
+    const struct wait_recorder *m = ctx;
     waits_polled(m->waits, id.number);
 }
 
-enum gain_order meter_measured(const struct meter *m)
+enum gain_order wait_recorder_measured(const struct wait_recorder *m)
 {
     return m->mode == CONF_MODE_SHADOW ? GAIN_FIFO : GAIN_HARBINGER;
 }
 
-/* Lists the meters whose jobs are compared together, and returns their number. The list is the same for each of them. */
-static size_t list_fleet(const struct meter *m, const struct meter *out[WAITS_MOST_QUEUES])
+/* Lists the wait recorders whose jobs are compared together, and returns their number. The list is the same for each of them. */
+static size_t list_fleet(const struct wait_recorder *m,
+                         const struct wait_recorder *out[WAITS_MOST_QUEUES])
 {
     size_t n = 0;
     for (struct list *node = m->fleet != 0 ? m->all->next : m->all; node != m->all;
          node = node->next) {
-        const struct meter *other = LIST_ENTRY(node, struct meter, node);
+        const struct wait_recorder *other = LIST_ENTRY(node, struct wait_recorder, node);
         if (other->fleet != m->fleet)
             continue;
         if (n == WAITS_MOST_QUEUES || other->mode != m->mode || other->is_bypassed) {
@@ -120,14 +121,14 @@ static size_t list_fleet(const struct meter *m, const struct meter *out[WAITS_MO
     return n;
 }
 
-static int copy_record(const struct meter *m, const struct gain_options *o,
+static int copy_record(const struct wait_recorder *m, const struct gain_options *o,
                        struct waits_record *out)
 {
     int r = waits_copy_record(m->waits, clock_now(), out);
     return r < 0 ? r : gain_update_snapshot(out, o, pipeline_predictor(m->pipeline));
 }
 
-static void add_gaps(const struct meter *m, const struct waits_record *record,
+static void add_gaps(const struct wait_recorder *m, const struct waits_record *record,
                      struct gain_options *o)
 {
     o->n_unrecorded += m->unrecorded.at >= record->whole_since ? m->unrecorded.n_jobs : 0;
@@ -136,9 +137,10 @@ static void add_gaps(const struct meter *m, const struct waits_record *record,
     o->has_other_queues |= m->shared_at > record->whole_since;
 }
 
-static int copy_records(const struct meter *m, struct gain_options *o, struct waits_record *out)
+static int copy_records(const struct wait_recorder *m, struct gain_options *o,
+                        struct waits_record *out)
 {
-    const struct meter *fleet[WAITS_MOST_QUEUES];
+    const struct wait_recorder *fleet[WAITS_MOST_QUEUES];
     size_t n = list_fleet(m, fleet);
     for (size_t i = 0; m->may_own_slots && i < n; i++) {
         if (fleet[i] == m) {
@@ -161,9 +163,9 @@ static int copy_records(const struct meter *m, struct gain_options *o, struct wa
     return r;
 }
 
-static double held_per_slot_of(const struct meter *m)
+static double held_per_slot_of(const struct wait_recorder *m)
 {
-    const struct meter *fleet[WAITS_MOST_QUEUES];
+    const struct wait_recorder *fleet[WAITS_MOST_QUEUES];
     double most = 0;
     for (size_t i = list_fleet(m, fleet); i-- > 0;)
         most = fmax(most, fleet[i]->held_per_slot);
@@ -171,9 +173,9 @@ static double held_per_slot_of(const struct meter *m)
 }
 
 /* A new prefetch changes the comparison of the same jobs. */
-static uint64_t version_of(const struct meter *m)
+static uint64_t version_of(const struct wait_recorder *m)
 {
-    const struct meter *fleet[WAITS_MOST_QUEUES];
+    const struct wait_recorder *fleet[WAITS_MOST_QUEUES];
     double held = held_per_slot_of(m);
     uint64_t version =
         hash_bytes(&(struct hash_seed){m->fleet, m->hides_prefetch}, &held, sizeof held);
@@ -184,9 +186,9 @@ static uint64_t version_of(const struct meter *m)
 
 static int describe(void *ctx, struct waits_record *record, struct gain_options *o)
 {
-    const struct meter *m = ctx;
+    const struct wait_recorder *m = ctx;
     *o = (struct gain_options){
-        .measured = meter_measured(m),
+        .measured = wait_recorder_measured(m),
         .reserve = m->conf->sept.reserve == CONF_RESERVE_AUTO ? SCHEDULER_RESERVE_AUTO
                                                               : m->conf->sept.reserve,
         .is_bypassed = m->is_bypassed,
@@ -208,25 +210,25 @@ static int describe(void *ctx, struct waits_record *record, struct gain_options 
     return copy_records(m, o, record);
 }
 
-int meter_init(struct meter *m, const struct conf *conf, struct pipeline *pipeline,
-               meter_order_fn *describe_order)
+int wait_recorder_init(struct wait_recorder *m, const struct conf *conf, struct pipeline *pipeline,
+                       wait_recorder_order_fn *describe_order)
 {
     struct hash_seed seed = {random_seed(), random_seed()};
-    *m = (struct meter){.conf = conf,
-                        .describe_order = describe_order,
-                        .pipeline = pipeline,
-                        .waits = waits_new(pipeline_predictor(pipeline), seed),
-                        .seed = seed,
-                        .mode = conf->mode,
-                        .order = {.describe = describe, .ctx = m}};
+    *m = (struct wait_recorder){.conf = conf,
+                                .describe_order = describe_order,
+                                .pipeline = pipeline,
+                                .waits = waits_new(pipeline_predictor(pipeline), seed),
+                                .seed = seed,
+                                .mode = conf->mode,
+                                .order = {.describe = describe, .ctx = m}};
     if (m->waits == NULL)
         return ERR_NOMEM;
-    pipeline_set_meter(pipeline,
-                       &(struct job_listener){on_arrived, on_ended, m, on_valued, on_polled});
+    pipeline_set_wait_recorder(
+        pipeline, &(struct job_listener){on_arrived, on_ended, m, on_valued, on_polled});
     return 0;
 }
 
-void meter_fini(struct meter *m)
+void wait_recorder_fini(struct wait_recorder *m)
 {
     if (m->all != NULL)
         list_remove(&m->node);
@@ -234,7 +236,7 @@ void meter_fini(struct meter *m)
     waits_free(m->waits);
 }
 
-static void start_over(struct meter *m)
+static void start_over(struct wait_recorder *m)
 {
     m->unrecorded.n_jobs = 0;
     m->shared_at = 0;
@@ -243,14 +245,16 @@ static void start_over(struct meter *m)
 }
 
 /* RabbitMQ does not tell the daemon of a job that expires in the intake. */
-static void follow_gaps(struct meter *m, const struct meter_facts *facts, mono_t now)
+static void follow_gaps(struct wait_recorder *m, const struct wait_recorder_facts *facts,
+                        mono_t now)
 {
     struct waits_sight sight = facts->sight;
     bool follows = waits_follow(m->waits, sight);
     if (!sight.is_uncounted)
         m->backlog = facts->backlog;
     if (facts->n_inherited > 0)
-        m->unrecorded = (struct meter_gap){maximum(facts->n_inherited, m->unrecorded.n_jobs), now};
+        m->unrecorded =
+            (struct wait_recorder_gap){maximum(facts->n_inherited, m->unrecorded.n_jobs), now};
     m->n_unserved = sight.is_deserted ? sight.n_upstream : 0;
     if (sight.n_upstream > 0 || !follows || facts->is_bypassed)
         m->exposed_at = now;
@@ -258,7 +262,8 @@ static void follow_gaps(struct meter *m, const struct meter_facts *facts, mono_t
         m->shared_at = now;
 }
 
-void meter_tick(struct meter *m, const struct meter_facts *facts, mono_t now)
+void wait_recorder_tick(struct wait_recorder *m, const struct wait_recorder_facts *facts,
+                        mono_t now)
 {
     if (m->all == NULL)
         list_push_back(facts->all, &m->node);
@@ -285,12 +290,12 @@ void meter_tick(struct meter *m, const struct meter_facts *facts, mono_t now)
     m->is_bypassed = facts->is_bypassed;
 }
 
-void meter_counted(struct meter *m, uint64_t ready, mono_t now)
+void wait_recorder_counted(struct wait_recorder *m, uint64_t ready, mono_t now)
 {
     waits_counted(m->waits, ready, now);
 }
 
-void meter_reload(struct meter *m)
+void wait_recorder_reload(struct wait_recorder *m)
 {
     if (m->mode == m->conf->mode)
         return;
@@ -299,18 +304,19 @@ void meter_reload(struct meter *m)
     if (m->mode == CONF_MODE_SHADOW)
         waits_keep_waiting(m->waits, clock_now());
     else
-        m->unrecorded = (struct meter_gap){m->backlog, clock_now()};
+        m->unrecorded = (struct wait_recorder_gap){m->backlog, clock_now()};
     m->mode = m->conf->mode;
 }
 
-const struct gain *meter_gain(const struct meter *m)
+const struct gain *wait_recorder_gain(const struct wait_recorder *m)
 {
     const struct replay_order *o = &m->order;
     bool has_figures = o->has_ended && o->result == 0 && gain_has_figures(&o->gain);
     return has_figures && !gain_is_doubted(&o->gain) ? &o->gain : NULL;
 }
 
-bool meter_refresh(struct meter *m, struct replays *replays, mono_t max_age, mono_t now)
+bool wait_recorder_refresh(struct wait_recorder *m, struct replays *replays, mono_t max_age,
+                           mono_t now)
 {
     struct replay_order *o = &m->order;
     uint64_t version = version_of(m);
