@@ -41,7 +41,7 @@ unit_tests = {
     'field_walk': pipeline_dep,
     'fields': pipeline_dep,
     'value_keys': [pipeline_dep, broker_check_dep],
-    'census': pipeline_dep,
+    'key_admission': pipeline_dep,
     'deadlines': pipeline_dep,
     'overdue': pipeline_dep,
     'floods': pipeline_dep,

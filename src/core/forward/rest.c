@@ -17,9 +17,9 @@
 /* Without a subscription only a count shows a new job, for which an autoscaler may be waiting. */
 enum { MORE_OFTEN_UNSUBSCRIBED = 4 };
 
-static struct forward_census census_of(const struct forward_facts *f)
+static struct forward_counts counts_of(const struct forward_facts *f)
 {
-    return (struct forward_census){f->intake.consumers, f->work.consumers, f->replicas.consumers,
+    return (struct forward_counts){f->intake.consumers, f->work.consumers, f->replicas.consumers,
                                    f->n_listed_workers, forward_risk(f)};
 }
 
@@ -45,12 +45,12 @@ void forward_decide_rest(struct forward *state, const struct forward_facts *f, m
                          struct forward_decision *d)
 {
     struct forward_rest *r = &state->rest;
-    struct forward_census census = census_of(f);
+    struct forward_counts counts = counts_of(f);
     if (!may_rest(f, d) || state->consumers.differs_since != 0 ||
         forward_deducts_too_long(&state->consumers, now) ||
-        memcmp(&census, &r->census, sizeof census) != 0)
+        memcmp(&counts, &r->counts, sizeof counts) != 0)
         r->active_at = now;
-    r->census = census;
+    r->counts = counts;
     mono_t pause =
         f->n_queues * PAUSE_PER_QUEUE / (f->intake.is_subscribed ? 1 : MORE_OFTEN_UNSUBSCRIBED);
     d->rests_for = pause > MONO_S && now - r->active_at >= RESTS_AFTER ? pause : 0;

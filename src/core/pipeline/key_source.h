@@ -26,8 +26,8 @@
  * A source `json:PATH` searches the first 64 KiB, at most 32 levels deep. A number in the path selects an element of an array, and a
  * value that is an array stands for its first element.
  *
- * Labels from JSON, from routing keys and from the headers below the property `type` may be ids, so the census rations their new keys
- * (census.h).
+ * Labels from JSON, from routing keys and from the headers below the property `type` may be ids, so key admission rations their new keys
+ * (key_admission.h).
  */
 #ifndef HARBINGER_CORE_PIPELINE_KEY_SOURCE_H
 #define HARBINGER_CORE_PIPELINE_KEY_SOURCE_H

@@ -1,10 +1,10 @@
-#include "core/pipeline/census.h"
+#include "core/pipeline/key_admission.h"
 
 #include "core/predict/value_key.h"
 
 #include <stdlib.h>
 
-enum { WAYS = 4, NOWHERE = CENSUS_KEYS, WEIGHT_MAX = 255 };
+enum { WAYS = 4, NOWHERE = KEY_ADMISSION_KEYS, WEIGHT_MAX = 255 };
 
 /* The part of an entry that a lookup reads. A set of them fills one cache line. */
 struct slot {
@@ -14,33 +14,34 @@ struct slot {
     bool admitted; /* only admitted keys have an entry */
 };
 
-struct census {
-    struct slot slots[CENSUS_KEYS];
-    struct census_entry entries[CENSUS_KEYS];
+struct key_admission {
+    struct slot slots[KEY_ADMISSION_KEYS];
+    struct key_admission_entry entries[KEY_ADMISSION_KEYS];
     struct hash_seed seed;
-    mono_t ration_full_at; /* each admission moves it CENSUS_REFILL further into the future */
-    struct census_refusals refusals;
+    mono_t
+        ration_full_at; /* each admission moves it KEY_ADMISSION_REFILL further into the future */
+    struct key_admission_refusals refusals;
 };
 
-struct census *census_new(const struct hash_seed *seed)
+struct key_admission *key_admission_new(const struct hash_seed *seed)
 {
-    struct census *c = calloc(1, sizeof *c);
+    struct key_admission *c = calloc(1, sizeof *c);
     if (c != NULL)
         c->seed = *seed;
     return c;
 }
 
-void census_free(struct census *c)
+void key_admission_free(struct key_admission *c)
 {
     free(c);
 }
 
 static size_t set_of(uint64_t hash)
 {
-    return (size_t)(hash % (CENSUS_KEYS / WAYS)) * WAYS;
+    return (size_t)(hash % (KEY_ADMISSION_KEYS / WAYS)) * WAYS;
 }
 
-static size_t find(const struct census *c, uint64_t hash)
+static size_t find(const struct key_admission *c, uint64_t hash)
 {
     for (size_t i = set_of(hash); i < set_of(hash) + WAYS; i++)
         if (c->slots[i].hash == hash && c->slots[i].weight > 0)
@@ -55,7 +56,7 @@ static unsigned worth(const struct slot *s)
 }
 
 /* If even the replaced key had several jobs, the others lose weight. Keys that have gone quiet thus make way. */
-static size_t find_or_add(struct census *c, uint64_t hash)
+static size_t find_or_add(struct key_admission *c, uint64_t hash)
 {
     size_t at = find(c, hash), first = set_of(hash);
     if (at != NOWHERE)
@@ -71,39 +72,39 @@ static size_t find_or_add(struct census *c, uint64_t hash)
     return at;
 }
 
-static bool has_ration(const struct census *c, mono_t now)
+static bool has_ration(const struct key_admission *c, mono_t now)
 {
-    return c->ration_full_at <= mono_add(now, (CENSUS_BURST - 1) * CENSUS_REFILL);
+    return c->ration_full_at <= mono_add(now, (KEY_ADMISSION_BURST - 1) * KEY_ADMISSION_REFILL);
 }
 
-struct census_visit census_check(const struct census *c, const struct key *key,
-                                 const struct key_part *label, mono_t now)
+struct key_admission_visit key_admission_check(const struct key_admission *c, const struct key *key,
+                                               const struct key_part *label, mono_t now)
 {
-    struct census_visit visit = {
+    struct key_admission_visit visit = {
         .hash = hash_bytes(&c->seed, key->raw, key->n),
         .source = label->source,
         .rationed = label->may_be_id,
     };
     if (visit.rationed && !has_ration(c, now)) {
         size_t at = find(c, visit.hash);
-        visit.refused =
-            at == NOWHERE || (!c->slots[at].admitted && c->slots[at].weight + 1 < CENSUS_PROOF);
+        visit.refused = at == NOWHERE ||
+                        (!c->slots[at].admitted && c->slots[at].weight + 1 < KEY_ADMISSION_PROOF);
     }
     return visit;
 }
 
 /* This runs for every job, so it does without snprintf. */
-static void describe(const struct key_source *source, char out[CENSUS_SOURCE_BYTES])
+static void describe(const struct key_source *source, char out[KEY_ADMISSION_SOURCE_BYTES])
 {
     struct text word = text_of(source->kind != KEY_NONE ? key_source_word(source->kind) : "");
     const char *name = source->name != NULL ? source->name : "";
-    size_t n = strnlen(name, CENSUS_SOURCE_BYTES - 1 - word.n);
+    size_t n = strnlen(name, KEY_ADMISSION_SOURCE_BYTES - 1 - word.n);
     memcpy(out, word.p, word.n);
     memcpy(out + word.n, name, n);
     out[word.n + n] = '\0';
 }
 
-static size_t add_weight(struct census *c, uint64_t hash)
+static size_t add_weight(struct key_admission *c, uint64_t hash)
 {
     size_t at = find_or_add(c, hash);
     if (c->slots[at].weight < WEIGHT_MAX)
@@ -117,11 +118,11 @@ static size_t kind_bytes(const struct key *key)
     return value_key_kind((struct hb_key){key->raw, key->n}).n;
 }
 
-static void count_admitted(struct census *c, const struct census_visit *visit,
+static void count_admitted(struct key_admission *c, const struct key_admission_visit *visit,
                            const struct key *key, mono_t now)
 {
     size_t at = add_weight(c, visit->hash);
-    struct census_entry *e = &c->entries[at];
+    struct key_admission_entry *e = &c->entries[at];
     if (!c->slots[at].admitted) {
         c->slots[at].admitted = true;
         e->key = *key;
@@ -129,36 +130,37 @@ static void count_admitted(struct census *c, const struct census_visit *visit,
         e->key.n_parent = e->key.n < key->n ? 0 : key->n_parent;
         e->jobs = 0;
         if (visit->rationed && has_ration(c, now))
-            c->ration_full_at = mono_add(mono_max(c->ration_full_at, now), CENSUS_REFILL);
+            c->ration_full_at = mono_add(mono_max(c->ration_full_at, now), KEY_ADMISSION_REFILL);
     }
     describe(&visit->source, e->source);
     e->jobs++;
     e->last_at = now;
 }
 
-void census_count(struct census *c, const struct census_visit *visit, const struct key *key,
-                  mono_t now)
+void key_admission_count(struct key_admission *c, const struct key_admission_visit *visit,
+                         const struct key *key, mono_t now)
 {
-    struct census_visit counted = *visit;
+    struct key_admission_visit counted = *visit;
     if (visit->refused) {
         (void)add_weight(c, visit->hash);
         c->refusals.jobs++;
         describe(&visit->source, c->refusals.source);
-        counted = (struct census_visit){.hash = hash_bytes(&c->seed, key->raw, kind_bytes(key))};
+        counted =
+            (struct key_admission_visit){.hash = hash_bytes(&c->seed, key->raw, kind_bytes(key))};
     }
     if (key->n > 0)
         count_admitted(c, &counted, key, now);
 }
 
-const struct census_entry *census_find(const struct census *c, struct text key)
+const struct key_admission_entry *key_admission_find(const struct key_admission *c, struct text key)
 {
     size_t at = find(c, hash_bytes(&c->seed, key.p, key.n));
     return at != NOWHERE && c->slots[at].admitted ? &c->entries[at] : NULL;
 }
 
-const struct census_entry *census_next(const struct census *c, size_t *at)
+const struct key_admission_entry *key_admission_next(const struct key_admission *c, size_t *at)
 {
-    while (*at < CENSUS_KEYS) {
+    while (*at < KEY_ADMISSION_KEYS) {
         size_t i = (*at)++;
         if (c->slots[i].admitted)
             return &c->entries[i];
@@ -166,7 +168,7 @@ const struct census_entry *census_next(const struct census *c, size_t *at)
     return NULL;
 }
 
-const struct census_refusals *census_refusals(const struct census *c)
+const struct key_admission_refusals *key_admission_refusals(const struct key_admission *c)
 {
     return &c->refusals;
 }

@@ -1,5 +1,5 @@
-/* The census, as the pipeline uses it, and floods of one-off keys. */
-#include "core/pipeline/census.h"
+/* Key admission, as the pipeline uses it, and floods of one-off keys. */
+#include "core/pipeline/key_admission.h"
 
 #include "core/pipeline/pipeline.h"
 #include "lib/keys.h"
@@ -16,7 +16,7 @@ static struct pipeline *make(enum key_source_kind label, uint32_t max_keys)
                           .families = true},
                   .max_duration_ms = 1e6},
         .seed = {1, 2},
-        .keeps_census = true,
+        .keeps_key_admission = true,
     };
     struct err err;
     hb_predictor_options_init(&o.predictor);
@@ -58,18 +58,18 @@ static bool is_learned(struct pipeline *pl, const char *kind, int number)
 START_TEST(only_committed_jobs_are_counted)
 {
     struct pipeline *pl = make(KEY_JSON, 16);
-    const struct census *c = pipeline_census(pl);
+    const struct key_admission *c = pipeline_key_admission(pl);
     struct decision d = decide(pl, "a", 1, 5);
     struct text key = {d.key.raw, d.key.n};
-    ck_assert_ptr_null(census_find(c, key));
+    ck_assert_ptr_null(key_admission_find(c, key));
     pipeline_commit(pl, &d, 5);
     pipeline_commit(pl, &d, 7);
 
     size_t at = 0;
-    const struct census_entry *e = census_next(c, &at);
-    ck_assert(e != NULL && e == census_find(c, key) && e->jobs == 2 && e->last_at == 7);
+    const struct key_admission_entry *e = key_admission_next(c, &at);
+    ck_assert(e != NULL && e == key_admission_find(c, key) && e->jobs == 2 && e->last_at == 7);
     ck_assert_str_eq(e->source, "json:kind");
-    ck_assert_ptr_null(census_next(c, &at));
+    ck_assert_ptr_null(key_admission_next(c, &at));
     pipeline_free(pl);
 }
 END_TEST
@@ -82,19 +82,19 @@ START_TEST(ids_fall_back_to_the_producer_and_busy_kinds_do_not)
     ck_assert(run(pl, "old", 0, 0) && run(pl, "old", 0, 0));
     for (int i = 0; i < IDS; i++)
         labelled += run(pl, "id", i, 0);
-    ck_assert_int_eq(labelled, CENSUS_BURST - 1);
-    ck_assert_uint_eq(census_refusals(pipeline_census(pl))->jobs, IDS - labelled);
-    ck_assert_str_eq(census_refusals(pipeline_census(pl))->source, "json:kind");
+    ck_assert_int_eq(labelled, KEY_ADMISSION_BURST - 1);
+    ck_assert_uint_eq(key_admission_refusals(pipeline_key_admission(pl))->jobs, IDS - labelled);
+    ck_assert_str_eq(key_admission_refusals(pipeline_key_admission(pl))->source, "json:kind");
     ck_assert(run(pl, "old", 0, 0));
 
     for (; !run(pl, "new", 0, 0) && jobs < 100; jobs++)
         for (int i = 0; i < 20; i++)
             ck_assert(!run(pl, "more", jobs * 20 + i, 0));
-    ck_assert_int_le(jobs, 2L * CENSUS_PROOF);
+    ck_assert_int_le(jobs, 2L * KEY_ADMISSION_PROOF);
     ck_assert(run(pl, "new", 0, 0));
 
-    ck_assert(run(pl, "later", 0, CENSUS_REFILL));
-    ck_assert(!run(pl, "later", 1, CENSUS_REFILL));
+    ck_assert(run(pl, "later", 0, KEY_ADMISSION_REFILL));
+    ck_assert(!run(pl, "later", 1, KEY_ADMISSION_REFILL));
     pipeline_free(pl);
 }
 END_TEST
@@ -129,5 +129,5 @@ Suite *suite(void)
     const TTest *const tests[] = {only_committed_jobs_are_counted,
                                   ids_fall_back_to_the_producer_and_busy_kinds_do_not,
                                   a_full_table_makes_room_for_a_busy_kind, NULL};
-    return suite_of("census", tests);
+    return suite_of("key_admission", tests);
 }
