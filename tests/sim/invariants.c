@@ -302,7 +302,7 @@ static void compare_losses(struct world *w, const struct world *plain)
 /*
  * once: each fault adds at most the workers' slots to the plain queue's repeats. A dead letter of a job that ran is one too.
  *
- * - Jobs do not wait for the proof of an ack. So when a daemon is not heard, each slot may start one more. Of short jobs, all run
+ * - Jobs do not wait for an ack's barrier. So when a daemon is not heard, each slot may start one more. Of short jobs, all run
  *   again that it starts in the next 15 ms and three round trips. With workers that poll, that time is 200 ms longer.
  * - A daemon that is alone goes on from memory after a short partition, and for workers that it cannot pass when it has lost
  *   its connection to a classic queue. Up to a window runs again if another consumer has got those jobs, or the queue has
@@ -414,7 +414,7 @@ static unsigned n_unproved_at(struct world *w, const struct fault *f, const stru
             span += 200 * MONO_MS;
             break;
         }
-    /* A delivery that was on its way can pass for the proof of an ack, so the time counts from the first ack after that. */
+    /* A delivery that was on its way can pass for an ack's barrier, so the time counts from the first ack after that. */
     const struct finish *first = first_unheard(w, r, f->from),
                         *unproved = first_unheard(w, r, f->from + 3 * r->latency + 2 * MONO_MS);
     span += unproved != NULL && unproved->at <= f->until ? unproved->at - first->at : 0;

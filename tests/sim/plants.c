@@ -89,7 +89,7 @@ static void close_on_silence(const struct hold_facts *f, struct hold_decision *d
     d->drops_channels = d->is_out_of_reach;
 }
 
-static void start_without_proof(const struct hold_facts *f, struct hold_decision *d)
+static void start_without_barrier(const struct hold_facts *f, struct hold_decision *d)
 {
     d->pauses = d->pauses && (d->is_out_of_reach || f->answer.is_new || !f->answer.is_due);
 }
@@ -170,7 +170,7 @@ const struct plant plants[] = {
     {"overlook-counts", INVARIANT_ONCE, 1033, .in_count = overlook_counts},
     {"keep-stale-jobs", INVARIANT_ONCE, 4677, .in_decision = keep_stale_jobs},
     {"close-on-silence", INVARIANT_ONCE, 27544, .in_decision = close_on_silence},
-    {"start-without-proof", INVARIANT_ONCE, 195, .in_decision = start_without_proof},
+    {"start-without-barrier", INVARIANT_ONCE, 195, .in_decision = start_without_barrier},
     {"never-share", INVARIANT_ONCE, 290, .in_decision = never_share},
     {"subscribe-without-a-count", INVARIANT_RECOGNISED, 564,
      .in_decision = subscribe_without_a_count},

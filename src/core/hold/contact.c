@@ -3,7 +3,7 @@
  *
  * RabbitMQ does not answer an ack. When the link is cut or the node is parted from the queue, the workers could run every
  * held job while RabbitMQ gives the same jobs to others. On plain RabbitMQ they would pause, because no delivery comes. So
- * an ack needs a *proof*: a delivery, or the answer to a question about the queue's consumers. The question is asked as soon
+ * an ack needs a barrier: a delivery, or the answer to a question about the queue's consumers. The question is asked as soon
  * as an ack lacks one. Jobs go on starting until the answer is late, because waiting for it would idle the workers after
  * each job. So a cut link repeats one more job for each slot than on plain RabbitMQ, and several if they are very short.
  *
@@ -19,7 +19,7 @@
  * queue is heard again and then requeues its waiting jobs, which a queue that has taken them back ignores.
  *
  * The channel of RabbitMQ 4.2 never resends the acks that a partition has swallowed, and once 32 are pending it sends no
- * further ones. So if too many jobs have ended without proof, the intake closes its channel instead, after a pause in which a
+ * further ones. So if too many jobs have ended without a barrier, the intake closes its channel instead, after a pause in which a
  * queue that was only slow applies them.
  *
  * tests/sim/test_cluster_quirks.py shows the zeros and the swallowed settlements on RabbitMQ 4.2.
@@ -251,7 +251,7 @@ static bool has_jobs_at_stake(const struct step *s)
 }
 
 /* Without waiting jobs nothing can run twice, but many swallowed acks would still jam the channel. */
-bool contact_needs_proof(const struct step *s)
+bool contact_needs_barrier(const struct step *s)
 {
     const struct contact *c = &s->h->contact;
     uint64_t n_unproven = s->f->workers.n_finished - c->n_proven;

@@ -94,7 +94,7 @@ void contact_note_stall(const struct step *s);
 /* A question is being asked. */
 void contact_ask(const struct step *s);
 /* Whether an ack calls for a question, and whether questions should be frequent even without acks. */
-bool contact_needs_proof(const struct step *s);
+bool contact_needs_barrier(const struct step *s);
 bool contact_is_watched(const struct step *s);
 /* Call it last in each step. */
 void contact_decide(const struct step *s, struct hold_decision *d);

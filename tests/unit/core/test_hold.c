@@ -435,7 +435,7 @@ static const struct hold_decision *step_after_ms(mono_t ms, struct hold_answer a
 }
 
 static const struct hold_answer due = {.is_due = true}, zeros = {.is_new = true},
-                                proof = {.is_new = true, .consumers = 1};
+                                barrier = {.is_new = true, .consumers = 1};
 
 /* Ends with a question that has just been asked. */
 static void serve_a_backlog(bool is_classic)
@@ -458,7 +458,7 @@ START_TEST(no_job_starts_while_an_answer_is_late)
     ck_assert(step_after_ms(1, due)->pauses);
     facts.intake.heard_at = now; /* a heartbeat proves no ack */
     ck_assert(step_after_ms(1, due)->pauses);
-    ck_assert(!step_after_ms(1, proof)->pauses);
+    ck_assert(!step_after_ms(1, barrier)->pauses);
 }
 END_TEST
 
@@ -476,10 +476,10 @@ START_TEST(an_ack_behind_a_question_gets_its_own_while_jobs_go_on)
 {
     serve_a_backlog(true);
     facts.workers.n_finished++;
-    ck_assert(!step_after_ms(1, proof)->asks && !hold.decision.pauses);
+    ck_assert(!step_after_ms(1, barrier)->asks && !hold.decision.pauses);
     ck_assert_int_eq(hold.decision.next, now + 4 * MONO_MS);
     ck_assert(step_after_ms(4, (struct hold_answer){0})->asks && !hold.decision.pauses);
-    ck_assert(!step_after_ms(5, proof)->asks);
+    ck_assert(!step_after_ms(5, barrier)->asks);
 }
 END_TEST
 
@@ -507,11 +507,11 @@ START_TEST(the_patience_is_twice_the_round_trip)
 {
     serve_a_backlog(true);
     facts.workers.n_finished++;
-    ck_assert(step_after_ms(700, proof)->asks);
+    ck_assert(step_after_ms(700, barrier)->asks);
     ck_assert_int_eq(hold.decision.next,
                      now + 10 * MONO_MS); /* one slow answer may have been a cut */
     facts.workers.n_finished++;
-    ck_assert(step_after_ms(500, proof)->asks);
+    ck_assert(step_after_ms(500, barrier)->asks);
     ck_assert(!step_after_ms(999, due)->pauses);
     ck_assert(step_after_ms(1, due)->pauses);
 }
@@ -559,7 +559,7 @@ START_TEST(zeros_pause_at_once_and_renew_the_waiting_jobs_if_they_have_lasted_tw
         facts.intake.n_received++;
         ck_assert_int_eq(step_after_ms(1, due)->renews_before, lasts == 2000 ? latest : 0);
         ck_assert(hold.decision.pauses == (lasts < 2000) && !hold.decision.is_out_of_reach);
-        ck_assert_int_eq(step_after_ms(1, proof)->renews_before, 0);
+        ck_assert_int_eq(step_after_ms(1, barrier)->renews_before, 0);
     }
 }
 END_TEST
@@ -568,12 +568,12 @@ START_TEST(after_a_short_partition_no_job_starts_until_the_queue_has_delivered_a
 {
     serve_a_backlog(false);
     zeros_until_ms(500, 100);
-    ck_assert(step_after_ms(100, proof)->pauses && hold.decision.renews_before == 0);
+    ck_assert(step_after_ms(100, barrier)->pauses && hold.decision.renews_before == 0);
     facts.intake.n_received++;
-    ck_assert(step_after_ms(1, proof)->pauses);
+    ck_assert(step_after_ms(1, barrier)->pauses);
     facts.intake.n_received++; /* through another subscription */
-    ck_assert(step_after_ms(999, proof)->pauses);
-    ck_assert(!step_after_ms(1, proof)->pauses);
+    ck_assert(step_after_ms(999, barrier)->pauses);
+    ck_assert(!step_after_ms(1, barrier)->pauses);
 }
 END_TEST
 
@@ -581,12 +581,12 @@ START_TEST(without_a_delivery_jobs_start_two_seconds_after_an_election_and_at_on
 {
     serve_a_backlog(false);
     zeros_until_ms(500, 100);
-    ck_assert(step_after_ms(1999, proof)->pauses);
-    ck_assert(!step_after_ms(1, proof)->pauses);
+    ck_assert(step_after_ms(1999, barrier)->pauses);
+    ck_assert(!step_after_ms(1, barrier)->pauses);
 
     serve_a_backlog(false);
     zeros_until_ms(500, 250);
-    ck_assert(!step_after_ms(1, proof)->pauses);
+    ck_assert(!step_after_ms(1, barrier)->pauses);
 }
 END_TEST
 
@@ -597,7 +597,7 @@ START_TEST(beside_another_replica_a_short_partition_renews_the_waiting_jobs_too)
         serve_a_backlog(false);
         add_peer((struct replica_load){0});
         zeros_until_ms(500, each_takes);
-        ck_assert_int_eq(step_after_ms(1, proof)->renews_before != 0, each_takes == 100);
+        ck_assert_int_eq(step_after_ms(1, barrier)->renews_before != 0, each_takes == 100);
     }
 }
 END_TEST
@@ -607,10 +607,10 @@ START_TEST(a_replica_that_shows_only_after_a_short_partition_renews_the_waiting_
     serve_a_backlog(false);
     zeros_until_ms(500, 100);
     mono_t latest = now;
-    ck_assert(step_after_ms(100, proof)->pauses && hold.decision.renews_before == 0);
+    ck_assert(step_after_ms(100, barrier)->pauses && hold.decision.renews_before == 0);
     add_peer((struct replica_load){0});
-    ck_assert_int_eq(step_after_ms(400, proof)->renews_before, latest);
-    ck_assert_int_eq(step_after_ms(1, proof)->renews_before, 0);
+    ck_assert_int_eq(step_after_ms(400, barrier)->renews_before, latest);
+    ck_assert_int_eq(step_after_ms(1, barrier)->renews_before, 0);
 }
 END_TEST
 
@@ -619,7 +619,7 @@ START_TEST(zeros_that_end_between_two_questions_after_two_seconds_renew_the_wait
     serve_a_backlog(false);
     zeros_until_ms(1750, 250);
     ck_assert(step_after_ms(300, due)->is_out_of_reach);
-    ck_assert_int_ne(step_after_ms(1, proof)->renews_before, 0);
+    ck_assert_int_ne(step_after_ms(1, barrier)->renews_before, 0);
 }
 END_TEST
 
@@ -629,12 +629,12 @@ START_TEST(without_workers_no_job_stays_on_a_cancelled_subscription)
     options.idle_after = 0;
     facts.workers.local = facts.workers.slots = 0;
     facts.intake.counted = facts.intake.most_subscribed + 1;
-    ck_assert_uint_eq(step_after_ms(1, proof)->give_back, 0);
+    ck_assert_uint_eq(step_after_ms(1, barrier)->give_back, 0);
     for (int ms = 0; ms < 5000; ms += 1000)
-        step_after_ms(1000, proof);
+        step_after_ms(1000, barrier);
     ck_assert(hold.decision.give_back == 100 && hold.decision.lets_go);
     facts.intake.counted--;
-    ck_assert_uint_eq(step_after_ms(1, proof)->give_back, 0);
+    ck_assert_uint_eq(step_after_ms(1, barrier)->give_back, 0);
 }
 END_TEST
 
@@ -644,10 +644,10 @@ START_TEST(if_too_many_acks_may_be_lost_the_channel_closes_a_second_after_the_qu
     facts.workers.n_finished += 16;
     zeros_until_ms(300, 100);
     facts.intake.n_received++;
-    ck_assert(step_after_ms(1, proof)->pauses && !hold.decision.may_copy);
-    ck_assert(step_after_ms(999, proof)->pauses && !hold.decision.drops_channels);
-    ck_assert(step_after_ms(1, proof)->drops_channels && hold.decision.renews_before == 0);
-    ck_assert(!step_after_ms(1, proof)->drops_channels);
+    ck_assert(step_after_ms(1, barrier)->pauses && !hold.decision.may_copy);
+    ck_assert(step_after_ms(999, barrier)->pauses && !hold.decision.drops_channels);
+    ck_assert(step_after_ms(1, barrier)->drops_channels && hold.decision.renews_before == 0);
+    ck_assert(!step_after_ms(1, barrier)->drops_channels);
 }
 END_TEST
 
@@ -656,7 +656,7 @@ START_TEST(after_zeros_an_unknown_consumer_may_be_a_lost_settlement_so_the_chann
     for (int has_had_zeros = 0; has_had_zeros <= 1; has_had_zeros++) {
         unsigned n_closes = 0;
         serve_a_backlog(false);
-        step_after_ms(1, has_had_zeros ? zeros : proof);
+        step_after_ms(1, has_had_zeros ? zeros : barrier);
         for (int ms = 0; ms < 5000; ms += 100) {
             struct hold_answer excess = {.is_new = true, .consumers = 3};
             n_closes += step_after_ms(100, excess)->drops_channels;
@@ -670,7 +670,7 @@ END_TEST
 START_TEST(without_a_subscription_the_workers_may_get_the_held_jobs_from_rabbitmq)
 {
     serve_a_backlog(true);
-    ck_assert(!step_after_ms(1, proof)->is_shared);
+    ck_assert(!step_after_ms(1, barrier)->is_shared);
     facts.intake.least_subscribed = facts.intake.most_subscribed = facts.intake.counted = 0;
     ck_assert(step_after_ms(1, (struct hold_answer){0})->is_shared);
 }
@@ -684,7 +684,7 @@ START_TEST(an_intake_that_is_subscribed_already_also_needs_a_count_to_hold)
     facts.bypassed = false;
     ck_assert(step_after_ms(1, (struct hold_answer){0})->asks);
     ck_assert_int_eq(step_after_ms(1, due)->state, HOLD_JOINING);
-    ck_assert_int_eq(step_after_ms(1, proof)->state, HOLD_HOLDING);
+    ck_assert_int_eq(step_after_ms(1, barrier)->state, HOLD_HOLDING);
 }
 END_TEST
 
@@ -692,7 +692,7 @@ START_TEST(an_old_count_does_not_show_that_no_job_is_ready)
 {
     serve_a_backlog(true);
     ck_assert(step_after_ms(1000, due)->has_all);
-    ck_assert(!step_after_ms(2000, proof)->has_all);
+    ck_assert(!step_after_ms(2000, barrier)->has_all);
 }
 END_TEST
 
