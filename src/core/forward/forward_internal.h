@@ -40,11 +40,11 @@ enum forward_obstacle forward_decide_leaving(struct forward *state, const struct
 void forward_decide_pass(struct forward *state, const struct forward_facts *f, mono_t now,
                          struct forward_decision *d);
 
-/* rest.c */
+/* idle_backoff.c */
 
 /* Call it when the rest of the decision is made. */
-void forward_decide_rest(struct forward *state, const struct forward_facts *f, mono_t now,
-                         struct forward_decision *d);
+void forward_decide_backoff(struct forward *state, const struct forward_facts *f, mono_t now,
+                            struct forward_decision *d);
 
 /* restoring.c */
 

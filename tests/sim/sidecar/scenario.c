@@ -44,7 +44,7 @@ enum { MOST_IN_FLEET = MAX_WORKERS / 2 };
 
 /* The verdict on health looks back over many minutes. The number is a prime, so that every story gets long runs. */
 enum { LONG_RUN_EVERY = 23 };
-/* In one seed of so many, the daemons serve so many queues that this one rests without jobs. */
+/* In one seed of so many, the daemons serve so many queues that this one backs off without jobs. */
 enum { FLEET_EVERY = 7, QUEUES_IN_FLEET = 200 };
 #define LONG_RUN (1200 * MONO_S)
 

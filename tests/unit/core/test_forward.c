@@ -973,14 +973,14 @@ START_TEST(a_work_queue_that_nacks_and_is_silent_is_away_but_a_full_or_slow_one_
 }
 END_TEST
 
-/* ---- rest ---- */
+/* ---- idle backoff ---- */
 
-static struct replica resting(void)
+static struct replica backed_off(void)
 {
     struct replica r = forwarding_to(2);
     r.facts.n_queues = 200;
     pass(&r, 6);
-    ck_assert_int_eq(r.d.rests_for, 20 * MONO_S);
+    ck_assert_int_eq(r.d.backoff_for, 20 * MONO_S);
     return r;
 }
 
@@ -989,36 +989,36 @@ static void take_job(struct replica *r)
     r->facts.intake.has_unacked = r->facts.intake.has_waiting = true;
     r->facts.has_new_count = false;
     r->d = forward_step(&r->state, &r->facts, r->now);
-    ck_assert(r->d.awaits_count && r->d.rests_for == 0);
+    ck_assert(r->d.awaits_count && r->d.backoff_for == 0);
 }
 
-START_TEST(only_many_queues_without_jobs_and_changes_rest)
+START_TEST(only_many_queues_without_jobs_and_changes_back_off)
 {
-    struct replica few = forwarding_to(2), r = resting();
+    struct replica few = forwarding_to(2), r = backed_off();
     few.facts.n_queues = 10;
     pass(&few, 60);
-    ck_assert(few.d.rests_for == 0 && !few.d.awaits_count);
+    ck_assert(few.d.backoff_for == 0 && !few.d.awaits_count);
     r.facts.n_listed_workers++;
     pass(&r, 4);
-    ck_assert(r.d.rests_for == 0 && !r.d.awaits_count);
+    ck_assert(r.d.backoff_for == 0 && !r.d.awaits_count);
     r.facts.work.ready = 1;
     pass(&r, 60);
-    ck_assert_int_eq(r.d.rests_for, 0);
+    ck_assert_int_eq(r.d.backoff_for, 0);
 }
 END_TEST
 
-START_TEST(the_first_job_after_a_rest_waits_for_one_count)
+START_TEST(the_first_job_after_a_backoff_waits_for_one_count)
 {
-    struct replica r = resting();
+    struct replica r = backed_off();
     take_job(&r);
     count(&r);
     ck_assert(forwards_all(&r) && !r.d.awaits_count);
 }
 END_TEST
 
-START_TEST(after_a_rollback_during_a_rest_no_job_reaches_the_work_queue)
+START_TEST(after_a_rollback_during_a_backoff_no_job_reaches_the_work_queue)
 {
-    struct replica r = resting();
+    struct replica r = backed_off();
     set_consumers(&r, 2, 0);
     take_job(&r);
     for (int i = 0; i < 4; i++) {
@@ -1087,9 +1087,9 @@ Suite *suite(void)
         unseen_policies_stop_the_forwarding_unless_a_worker_would_starve,
         the_line_names_the_work_queue_only_if_the_module_would_not_find_it,
         the_fix_names_the_variable_if_that_can_hold_the_names,
-        only_many_queues_without_jobs_and_changes_rest,
-        the_first_job_after_a_rest_waits_for_one_count,
-        after_a_rollback_during_a_rest_no_job_reaches_the_work_queue,
+        only_many_queues_without_jobs_and_changes_back_off,
+        the_first_job_after_a_backoff_waits_for_one_count,
+        after_a_rollback_during_a_backoff_no_job_reaches_the_work_queue,
         NULL};
     return suite_of("forward", tests);
 }
