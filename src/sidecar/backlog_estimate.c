@@ -263,7 +263,7 @@ static void describe_health(struct backlog_estimate *s, const struct queue *q,
 /* A pass may begin to pay with the next samples. */
 static bool may_come_to_sort(const struct sidecar *s, const struct work_stats *work)
 {
-    const struct misplaced_forecast *f = &s->sorting.forecast;
+    const struct backlog_sample_forecast *f = &s->sorting.forecast;
     return s->conf->mode == CONF_MODE_PREDICTIVE &&
            (work->is_learning || f->sorted_ms < 0.9 * f->now_ms);
 }

@@ -45,7 +45,7 @@ unit_tests = {
     'deadlines': pipeline_dep,
     'overdue': pipeline_dep,
     'floods': pipeline_dep,
-    'misplaced': pipeline_dep,
+    'backlog_sample': pipeline_dep,
     'tiers': gain_dep,
     'id': pipeline_dep,
     'journal': pipeline_dep,

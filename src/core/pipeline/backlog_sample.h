@@ -6,17 +6,17 @@
  *
  * The module is pure. If memory is short, a job is not sampled.
  */
-#ifndef HARBINGER_CORE_PIPELINE_MISPLACED_H
-#define HARBINGER_CORE_PIPELINE_MISPLACED_H
+#ifndef HARBINGER_CORE_PIPELINE_BACKLOG_SAMPLE_H
+#define HARBINGER_CORE_PIPELINE_BACKLOG_SAMPLE_H
 
 #include <harbinger/predictor.h>
 
 #include <stddef.h>
 #include <stdint.h>
 
-enum { MISPLACED_JOBS = 256 };
+enum { BACKLOG_SAMPLE_JOBS = 256 };
 
-struct misplaced_job {
+struct backlog_sample_job {
     uint64_t number;
     char *key;
     uint16_t n_key, n_parent;
@@ -27,33 +27,35 @@ struct misplaced_job {
 };
 
 /* It starts zeroed. The jobs are in the order of their numbers. */
-struct misplaced {
+struct backlog_sample {
     unsigned n, doublings;
-    struct misplaced_job jobs[MISPLACED_JOBS];
+    struct backlog_sample_job jobs[BACKLOG_SAMPLE_JOBS];
 };
 
 /* Jobs have rising numbers. The key is copied into the job, whose `doublings` are ignored. */
-void misplaced_published(struct misplaced *m, struct misplaced_job job, struct hb_key key);
+void backlog_sample_published(struct backlog_sample *m, struct backlog_sample_job job,
+                              struct hb_key key);
 /* The job has left the queue, and so have the earlier ones of its rank and level, whether or not they are reported. */
-void misplaced_ended(struct misplaced *m, uint64_t number);
+void backlog_sample_ended(struct backlog_sample *m, uint64_t number);
 /* All jobs up to this one have left. UINT64_MAX frees all memory. */
-void misplaced_drained(struct misplaced *m, uint64_t number);
+void backlog_sample_drained(struct backlog_sample *m, uint64_t number);
 
 /* ---- the forecast ---- */
 
 /* Some jobs that wait next to each other. */
-struct misplaced_group {
+struct backlog_sample_group {
     double n_jobs, each_ms;
     uint8_t rank, level, new_level;
     uint64_t place; /* the forecast uses it */
 };
 
 /* The mean time until one worker has finished a waiting job, in the present order and in that of the new levels. */
-struct misplaced_forecast {
+struct backlog_sample_forecast {
     double n_jobs, now_ms, sorted_ms;
 };
 
 /* The groups come in their order of arrival, and are left in another. */
-struct misplaced_forecast misplaced_forecast(struct misplaced_group *groups, size_t n);
+struct backlog_sample_forecast backlog_sample_forecast(struct backlog_sample_group *groups,
+                                                       size_t n);
 
 #endif

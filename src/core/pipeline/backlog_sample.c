@@ -1,4 +1,4 @@
-#include "core/pipeline/misplaced.h"
+#include "core/pipeline/backlog_sample.h"
 
 #include "base/num.h"
 #include "base/rng.h"
@@ -6,14 +6,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-static bool is_drawn(const struct misplaced *m, uint64_t number)
+static bool is_drawn(const struct backlog_sample *m, uint64_t number)
 {
     struct rng rng = {number};
     return rng_next(&rng) % (UINT64_C(1) << m->doublings) == 0;
 }
 
 /* Removes the jobs that have no key any more. */
-static void close_gaps(struct misplaced *m)
+static void close_gaps(struct backlog_sample *m)
 {
     unsigned n = 0;
     for (unsigned i = 0; i < m->n; i++)
@@ -22,16 +22,16 @@ static void close_gaps(struct misplaced *m)
     m->n = n;
 }
 
-static void drop(struct misplaced_job *job)
+static void drop(struct backlog_sample_job *job)
 {
     free(job->key);
     job->key = NULL;
 }
 
-static void thin_out(struct misplaced *m)
+static void thin_out(struct backlog_sample *m)
 {
     m->doublings++;
-    for (struct misplaced_job *job = m->jobs; job < m->jobs + m->n; job++) {
+    for (struct backlog_sample_job *job = m->jobs; job < m->jobs + m->n; job++) {
         job->doublings = (uint8_t)maximum(job->doublings, m->doublings);
         if (!is_drawn(m, job->number))
             drop(job);
@@ -39,9 +39,10 @@ static void thin_out(struct misplaced *m)
     close_gaps(m);
 }
 
-void misplaced_published(struct misplaced *m, struct misplaced_job job, struct hb_key key)
+void backlog_sample_published(struct backlog_sample *m, struct backlog_sample_job job,
+                              struct hb_key key)
 {
-    while (m->n == MISPLACED_JOBS)
+    while (m->n == BACKLOG_SAMPLE_JOBS)
         thin_out(m);
     if (!is_drawn(m, job.number) || (job.key = malloc(key.n + 1)) == NULL)
         return;
@@ -51,23 +52,24 @@ void misplaced_published(struct misplaced *m, struct misplaced_job job, struct h
     m->jobs[m->n++] = job;
 }
 
-void misplaced_ended(struct misplaced *m, uint64_t number)
+void backlog_sample_ended(struct backlog_sample *m, uint64_t number)
 {
-    struct misplaced_job *ended = m->jobs;
+    struct backlog_sample_job *ended = m->jobs;
     while (ended < m->jobs + m->n && ended->number < number)
         ended++;
     if (ended == m->jobs + m->n || ended->number != number)
         return;
-    for (struct misplaced_job *job = m->jobs; job <= ended; job++)
+    for (struct backlog_sample_job *job = m->jobs; job <= ended; job++)
         if (job->rank == ended->rank && job->level == ended->level)
             drop(job);
     close_gaps(m);
-    m->doublings -= m->doublings > 0 && m->n < MISPLACED_JOBS / 4;
+    m->doublings -= m->doublings > 0 && m->n < BACKLOG_SAMPLE_JOBS / 4;
 }
 
-void misplaced_drained(struct misplaced *m, uint64_t number)
+void backlog_sample_drained(struct backlog_sample *m, uint64_t number)
 {
-    for (struct misplaced_job *job = m->jobs; job < m->jobs + m->n && job->number <= number; job++)
+    for (struct backlog_sample_job *job = m->jobs; job < m->jobs + m->n && job->number <= number;
+         job++)
         drop(job);
     close_gaps(m);
     m->doublings = 0;
@@ -77,7 +79,7 @@ void misplaced_drained(struct misplaced *m, uint64_t number)
 
 static int by_place(const void *a, const void *b)
 {
-    const struct misplaced_group *x = a, *y = b;
+    const struct backlog_sample_group *x = a, *y = b;
     return (x->place > y->place) - (x->place < y->place);
 }
 
@@ -87,11 +89,11 @@ static uint64_t place_of(uint8_t rank, uint8_t level, size_t index)
 }
 
 /* Returns the sum of the times at which the jobs end. */
-static double serve(struct misplaced_group *groups, size_t n)
+static double serve(struct backlog_sample_group *groups, size_t n)
 {
     double before_ms = 0, sum_ms = 0;
     qsort(groups, n, sizeof *groups, by_place);
-    for (const struct misplaced_group *g = groups; g < groups + n; g++) {
+    for (const struct backlog_sample_group *g = groups; g < groups + n; g++) {
         sum_ms += g->n_jobs * (before_ms + g->each_ms * (g->n_jobs + 1) / 2);
         before_ms += g->n_jobs * g->each_ms;
     }
@@ -99,9 +101,10 @@ static double serve(struct misplaced_group *groups, size_t n)
 }
 
 /* Jobs that get the same new level keep their present order. */
-struct misplaced_forecast misplaced_forecast(struct misplaced_group *groups, size_t n)
+struct backlog_sample_forecast backlog_sample_forecast(struct backlog_sample_group *groups,
+                                                       size_t n)
 {
-    struct misplaced_forecast f = {0};
+    struct backlog_sample_forecast f = {0};
     for (size_t i = 0; i < n; i++) {
         groups[i].place = place_of(groups[i].rank, groups[i].level, i);
         f.n_jobs += groups[i].n_jobs;
