@@ -74,7 +74,7 @@ static mono_t safe_life(const struct forward_leaving *l, const struct forward_fa
 static bool may_leave(const struct forward *state, const struct forward_facts *f)
 {
     const struct forward_consumers *c = &state->consumers;
-    bool is_told = f->replicas.has_met_old_job && state->leaving.met_at == 0;
+    bool is_told = f->replicas.any_has_met_old_job && state->leaving.met_at == 0;
     bool all_reach_intake =
         c->intake_workers > 0 && c->intake_workers >= f->work.consumers - f->backlog.is_moving;
     return c->verdict == FORWARD_NO_OBSTACLE && (all_reach_intake || is_told);
@@ -90,8 +90,8 @@ enum forward_obstacle forward_decide_leaving(struct forward *state, const struct
     mono_t life = f->backlog.has_deadlines && f->work.ready > 0 ? 0 : safe_life(l, f);
     /* A requeue costs a job a delivery. */
     d->safe_life = d->delivery_limit_is_low ? 0 : life;
-    bool is_known_old =
-        (f->backlog.has_ttl && f->backlog.ttl < life) || (f->replicas.has_met_old_job && life > 0);
+    bool is_known_old = (f->backlog.has_ttl && f->backlog.ttl < life) ||
+                        (f->replicas.any_has_met_old_job && life > 0);
     return l->met_at != 0 || (is_known_old && !f->intake.is_subscribed) ? FORWARD_OLD_BACKLOG
                                                                         : FORWARD_NO_OBSTACLE;
 }

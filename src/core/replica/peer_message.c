@@ -15,7 +15,7 @@ enum record {
 };
 enum {
     RESTORING = 1,
-    HAS_OBJECTION = 4,
+    BLOCKS_SORT = 4,
     KNOWS_BACKLOG = 8,
     HAS_MET_OLD_JOB = 64,
     PHASE_SHIFT = 4,
@@ -193,7 +193,7 @@ int peer_message_put_sidecar(struct buf *out, struct forward_announcement a)
     size_t start = begin_record(&w, RECORD_SIDECAR);
     put_uint(&w, a.consumers, 4);
     put_uint(&w,
-             flag(a.is_restoring, RESTORING) | flag(a.has_objection, HAS_OBJECTION) |
+             flag(a.is_restoring, RESTORING) | flag(a.blocks_sort, BLOCKS_SORT) |
                  flag(a.knows_backlog, KNOWS_BACKLOG) | flag(a.has_met_old_job, HAS_MET_OLD_JOB) |
                  (unsigned)a.phase << PHASE_SHIFT,
              1);
@@ -351,7 +351,7 @@ static bool read_sidecar(struct reader *r, const struct peer_message_visitor *v)
     struct forward_announcement a = {.consumers = (uint32_t)get_uint(r, 4)};
     uint64_t flags = get_uint(r, 1);
     a.is_restoring = flags & RESTORING;
-    a.has_objection = flags & HAS_OBJECTION;
+    a.blocks_sort = flags & BLOCKS_SORT;
     a.knows_backlog = flags & KNOWS_BACKLOG;
     a.has_met_old_job = flags & HAS_MET_OLD_JOB;
     a.phase = (enum forward_phase)(flags >> PHASE_SHIFT & PHASE_MASK);

@@ -155,7 +155,7 @@ void worker_on_delivery(struct world *w, const struct action *e)
     check_deadline(w, d);
     check_moved(w, d);
     check_dead_delivery(w, d);
-    /* Only a worker with the line has a package. */
+    /* Only a worker of both queues has a package. */
     if (d->taker->rejects_dead_jobs && deaths_is_dead(d->entry.content)) {
         rabbit_send_settlement(w, k->session, d->tag, SETTLES_DISCARD);
         return;

@@ -448,7 +448,7 @@ END_TEST
 START_TEST(an_announced_restore_is_no_worker_and_postpones_the_next_rank)
 {
     struct replica r = rolled_back();
-    r.facts.replicas.rank = 1;
+    r.facts.replicas.index = 1;
     pass(&r, 16);
     r.facts.replicas.is_restoring = true;
     pass(&r, 30);
@@ -820,7 +820,7 @@ START_TEST(dead_jobs_are_diverted_before_the_intake_is_left_to_workers_without_t
     ck_assert(!r.d.diverts);
     set_consumers(&r, 1, 0);
     count(&r);
-    ck_assert(r.d.diverts && r.d.publishes && r.d.pass.has_objection);
+    ck_assert(r.d.diverts && r.d.publishes && r.d.pass.blocks_sort);
     pass(&r, 1);
     ck_assert(r.d.diverts && is_stopped_by(&r, FORWARD_INTAKE_WORKERS));
     set_consumers(&r, 2, 2);

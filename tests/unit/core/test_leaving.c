@@ -126,7 +126,7 @@ END_TEST
 START_TEST(no_job_is_taken_from_a_backlog_in_which_another_replica_has_met_an_old_one)
 {
     struct replica r = replica_with((struct forward_backlog){0}, 10);
-    r.facts.replicas = (struct forward_replicas){.n = 1, .has_met_old_job = true};
+    r.facts.replicas = (struct forward_replicas){.n = 1, .any_has_met_old_job = true};
     pass(&r, 1);
     ck_assert(leaves_for(&r, FORWARD_OLD_BACKLOG));
     r.facts.intake.ready = 0;
@@ -139,7 +139,8 @@ END_TEST
 START_TEST(a_new_replica_is_not_misled_by_one_that_has_just_met_an_old_job)
 {
     struct replica r = replica_with((struct forward_backlog){0}, 10);
-    r.facts.replicas = (struct forward_replicas){.n = 1, .consumers = 1, .has_met_old_job = true};
+    r.facts.replicas =
+        (struct forward_replicas){.n = 1, .consumers = 1, .any_has_met_old_job = true};
     pass(&r, 1);
     ck_assert(leaves_for(&r, FORWARD_OLD_BACKLOG));
 }

@@ -152,7 +152,7 @@ START_TEST(a_sort_blocker_is_told_only_while_a_pass_would_pay)
     assert_hindered(&r, FORWARD_UNMOVABLE_JOBS);
     r.facts.replicas.are_unheard = true;
     assert_hindered(&r, FORWARD_OTHER_REPLICAS);
-    r.facts.replicas.has_objection = true;
+    r.facts.replicas.any_blocks_sort = true;
     assert_hindered(&r, FORWARD_OTHER_REPLICAS);
     r.facts.backlog.packaged = WORKERS - 1;
     assert_hindered(&r, FORWARD_UNFIT_WORKERS);
@@ -273,7 +273,7 @@ START_TEST(inherited_jobs_wait_for_ten_seconds_and_for_a_replica_that_knows_them
     run(&r, 2);
     ck_assert_uint_eq(r.n_passes, 1);
     r = starting_with(JOBS);
-    r.facts.replicas.knows_backlog = true;
+    r.facts.replicas.any_knows_backlog = true;
     count(&r);
     ck_assert_uint_eq(r.d.pass.n_inherited, 0);
 }

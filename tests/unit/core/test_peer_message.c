@@ -121,7 +121,7 @@ END_TEST
 START_TEST(an_announcement_tells_of_a_pass_in_further_flags)
 {
     struct forward_announcement a = {.phase = FORWARD_MOVING,
-                                     .has_objection = true,
+                                     .blocks_sort = true,
                                      .knows_backlog = true,
                                      .has_met_old_job = true};
     struct heard heard = {0};
@@ -129,7 +129,7 @@ START_TEST(an_announcement_tells_of_a_pass_in_further_flags)
     ck_assert_int_eq(peer_message_put_sidecar(&b, a), 0);
     ck_assert_int_eq(b.p[b.n - 1], 64 + 2 * 16 + 4 + 8);
     ck_assert_int_eq(hear(&b, b.n, &heard), 0);
-    ck_assert(heard.sidecar.phase == FORWARD_MOVING && heard.sidecar.has_objection &&
+    ck_assert(heard.sidecar.phase == FORWARD_MOVING && heard.sidecar.blocks_sort &&
               heard.sidecar.knows_backlog && heard.sidecar.has_met_old_job &&
               !heard.sidecar.is_restoring);
     buf_fini(&b);
