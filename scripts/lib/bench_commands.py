@@ -169,7 +169,8 @@ def measure(plan: Plan, n_queues: int, n_kinds: int) -> dict[str, Timing]:
             "a reload": lambda: reload(daemon),
         }
         rounds = [{name: timed(action, daemon) for name, action in actions.items()} for _ in range(plan.rounds)]
-    return {name: Timing(*map(statistics.median, zip(*(one[name] for one in rounds)))) for name in actions}
+    return {name: Timing(statistics.median(one[name].seconds for one in rounds),
+                         statistics.median(one[name].cpu_seconds for one in rounds)) for name in actions}
 
 
 def report(measured: dict[str, dict[str, Timing]], out: TextIO) -> dict[str, Any]:
