@@ -500,12 +500,6 @@ static struct hb_broker_options broker_options_of(const struct replay *r,
     return b;
 }
 
-/* The levels depend on the mix of the latest jobs, which may be another one next time. So every fourth draw is taught only the durations. */
-static bool forgets_mix(const struct gain_options *o)
-{
-    return o->is_sidecar && o->draw % 4 == 3;
-}
-
 static int make_line(struct replay *r, struct gain_line *l, const struct buf *snapshot)
 {
     const struct gain_options *o = r->options;
@@ -515,9 +509,8 @@ static int make_line(struct replay *r, struct gain_line *l, const struct buf *sn
         &(struct pipeline_options){.rules = r->rules, .predictor = o->predictor}, &err);
     if (l->pipeline == NULL)
         return err.code;
-    if (snapshot->n > 0 && !forgets_mix(o) &&
-        snapshot_decode(pipeline_predictor(l->pipeline), "", next_arrival(r), snapshot->p,
-                        snapshot->n, &loaded, &err) == ERR_NOMEM)
+    if (snapshot->n > 0 && snapshot_decode(pipeline_predictor(l->pipeline), "", next_arrival(r),
+                                           snapshot->p, snapshot->n, &loaded, &err) == ERR_NOMEM)
         return ERR_NOMEM;
     if (pipeline_allow_tiers(l->pipeline, o->has_tiers) < 0)
         return ERR_NOMEM;
@@ -593,9 +586,8 @@ static int teach_frequent_kinds(struct replay *r)
         if (j->kind != KINDS_NONE && j->started_at[t->measured] != MONO_NEVER)
             kinds[j->kind].n_jobs++;
     for (const struct timeline_job *j = t->jobs; j < t->jobs + t->n; j++)
-        if (j->kind != KINDS_NONE &&
-            (forgets_mix(r->options) ||
-             (kinds[j->kind].n_jobs >= FREQUENT_JOBS && kinds[j->kind].n_taught++ < TAUGHT_JOBS)))
+        if (j->kind != KINDS_NONE && kinds[j->kind].n_jobs >= FREQUENT_JOBS &&
+            kinds[j->kind].n_taught++ < TAUGHT_JOBS)
             teach(r, j);
     free(kinds);
     return 0;

@@ -569,6 +569,23 @@ START_TEST(an_earlier_overload_does_not_hide_callers_that_have_just_begun)
 }
 END_TEST
 
+START_TEST(the_forecast_for_one_large_burst_is_no_range)
+{
+    for (uint64_t seed = 1; seed <= 8; seed++) {
+        struct rng rng = {seed};
+        begin();
+        world.watched = "-\037short";
+        for (unsigned i = 0; i < 250; i++) {
+            bool is_long = rng_unit(&rng) < 0.2;
+            plan(&rng, i, is_long ? "long" : "short", is_long ? 1250 : 20);
+        }
+        struct gain_luck luck = play(GAIN_FIFO).watched_luck;
+        ck_assert_msg(!gain_is_luck(luck), "%.2f to %.2f", luck.least, luck.most);
+        end();
+    }
+}
+END_TEST
+
 START_TEST(a_forecast_that_rests_on_two_jobs_is_a_range)
 {
     struct rng rng = {1};
@@ -788,6 +805,7 @@ Suite *suite(void)
         a_calm_time_does_not_hide_callers_that_wait,
         an_earlier_overload_does_not_hide_callers_that_have_just_begun,
         a_forecast_that_rests_on_two_jobs_is_a_range,
+        the_forecast_for_one_large_burst_is_no_range,
         a_stream_that_passes_a_burst_is_not_taken_for_waiting_callers,
         a_rare_kind_that_passes_a_flood_has_its_own_figures,
         a_pause_after_each_job_moves_with_the_job,
