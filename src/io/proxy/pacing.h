@@ -5,6 +5,9 @@
  * Once a connection has had jobs of two queues, its consumers are in groups by channel and by connection
  * (core/window/sharing.h), because they may share handlers.
  *
+ * A consumer gets its whole prefetch if its channel is also busy with a queue that Harbinger does not serve, because that
+ * queue's jobs would otherwise crowd these out. A worker that is starved of CPU can get too wide a window for minutes.
+ *
  * A task with an ETA is left out: its worker keeps it without using a handler.
  *
  * While Celery's events arrive, the times of its acks are ignored, because they are less accurate.
