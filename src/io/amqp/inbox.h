@@ -1,6 +1,6 @@
 /*
  * A private queue that is bound to an exchange, and its consumer. The queue is bounded and drops its oldest messages.
- * RabbitMQ deletes it with the consumer, or after a minute without one.
+ * RabbitMQ deletes it with the consumer, or after a minute without one, as when a backup or a restarted node has brought it back.
  *
  * Only the consumer is exclusive. RabbitMQ exports the bindings of an exclusive queue without the queue, and then cannot
  * import those definitions.

@@ -1,5 +1,5 @@
 /*
- * Reads a recording (docs/protocol.md) into a table of jobs.
+ * Reads a recording (harbingerd(8), FILE FORMATS) into a table of jobs.
  *
  * A job is an arrival joined to its outcomes by their id. The lines may come in any order and from any segment,
  * because two processes write at once during a takeover. A job's duration is that of its first successful attempt

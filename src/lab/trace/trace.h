@@ -1,7 +1,6 @@
 /*
  * A trace: jobs in the order of their arrival, each with its key and how long it took. One file
- * format, which `harbinger trace` writes and the simulator reads; docs/protocol.md describes its
- * bytes.
+ * format, which `harbinger trace` writes and the simulator reads; format.h describes its bytes.
  *
  * Times are whole microseconds. Arrivals count from the trace's start (the first arrival need not
  * be 0) and never decrease. Keys and producers are texts, named by index: index i is the i-th one

@@ -16,6 +16,9 @@
  * needs configure and read permission on it, and write permission on amq.default. It holds the oldest spill.window jobs of each
  * lane, within an eighth of intake.window_bytes. A crash can duplicate about spill.unconfirmed jobs.
  *
+ * Unless the intake is classic, spilled and paused jobs are stored as persistent messages, so that an existing classic spill queue
+ * keeps them through a restart. Workers see the producer's delivery_mode.
+ *
  * A spilled job keeps its time of arrival, so the bound on its wait still applies. A worker gets it as a first delivery, with its
  * original route, properties and headers. If it is rejected or requeued, or expires, it returns to the intake, whose rules then
  * apply.
