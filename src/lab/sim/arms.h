@@ -4,6 +4,9 @@
  *
  * Only the arm `daemon` (lab/experiment/daemon.h) reads a configuration file. sept-priorities has five levels, whereas
  * the sidecar has three by default, so sept-priorities:levels=3 is the sidecar's order.
+ *
+ * On the logs of docs/results.md, "Real job logs", with its commands, every mean of `predictive` is within 0.1 % of FIFO's.
+ * Without aging (`aging-off`), the longest wait reaches 4.26 times FIFO's.
  */
 #ifndef HARBINGER_LAB_SIM_ARMS_H
 #define HARBINGER_LAB_SIM_ARMS_H

@@ -8,6 +8,9 @@
  * The default is a twentieth of the keys' medians, averaged by their work. split.workers is the number of workers for
  * the short keys. Its default is the number that they keep busy, plus half a worker, rounded up. Like a reserve, a
  * split needs a prefetch of 1.
+ *
+ * With these defaults, a split raises the mean latency by 38 % to 1,773 % in every run on the unshuffled logs of
+ * docs/results.md, "Real job logs". It is sized from the first half of each log, and is not tuned.
  */
 #ifndef HARBINGER_LAB_SIM_SPLIT_H
 #define HARBINGER_LAB_SIM_SPLIT_H
