@@ -1,4 +1,4 @@
-"""Writes recordings of made-up or converted jobs, in format 1 (docs/protocol.md)."""
+"""Writes recordings of made-up or converted jobs, in format 1 (see harbingerd(8))."""
 import json
 import pathlib
 from typing import Iterable, NamedTuple

@@ -1,5 +1,5 @@
 /*
- * The lines of a recording, format version 1 (docs/protocol.md, "File formats"). Each line is one JSON object.
+ * The lines of a recording, format version 1 (see harbingerd(8)). Each line is one JSON object.
  *
  * The delivery loop writes two lines per job, so the module uses neither printf nor an allocation for them. What is
  * the same for all jobs of a queue is encoded once, in a struct recording_layout.
