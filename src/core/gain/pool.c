@@ -8,6 +8,7 @@
 #include <string.h>
 
 #define LONGEST_TRANSIT (50 * MONO_MS)
+#define STATUS_LAGS     (2 * MONO_S)
 #define JITTER          (2 * MONO_MS) /* a job that waits for less than this has not queued */
 #define QUEUED_SHARE    0.9           /* of a period that gets its own number of workers */
 #define LEVEL_SHARE     0.1           /* so many jobs must run at once for this share of the time */
@@ -222,10 +223,29 @@ static double total_wait(const struct study *s, const struct pool *p)
     return sum;
 }
 
-/* Where jobs hardly queue, the level says little. There are then at least as many workers as the short waits need. */
-static void fit_usual(const struct study *s, struct pool *p, double measured)
+/* The most jobs that ran at once, apart from those that may have been the last of a worker that has left. Its successor has started
+ * beside such a job, so the two were one worker. */
+static unsigned lasting_peak(const struct study *s, const struct slot_history *slot_history)
 {
-    unsigned low = level_of(s->in_all, s->peak), high = s->peak;
+    struct heap running = {0};
+    unsigned n = 0, peak = 0;
+    for (struct run *r = s->runs; r < s->runs + s->n_runs; r++) {
+        r->free_at = r->started_at + r->duration;
+        if (slot_history_falls(slot_history, r->started_at, r->free_at + STATUS_LAGS))
+            continue;
+        for (; n > 0 && ((const struct run *)running.top)->free_at <= r->started_at; n--)
+            heap_remove(&running, running.top, is_free_before);
+        heap_add(&running, &r->node, is_free_before);
+        if (++n > peak)
+            peak = n;
+    }
+    return peak;
+}
+
+/* Where jobs hardly queue, the level says little. There are then at least as many workers as the short waits need, up to `high`. */
+static void fit_usual(const struct study *s, struct pool *p, double measured, unsigned high)
+{
+    unsigned low = level_of(s->in_all, s->peak);
     p->usual = low = low > 0 ? low : 1;
     if (total_wait(s, p) <= TOLERANCE * measured)
         return;
@@ -286,7 +306,7 @@ static void infer(struct pool *p, struct study *s, const struct timeline *t,
     double measured = 0;
     for (size_t i = 0; i < s->n_runs; i++)
         measured += (double)(s->runs[i].started_at - s->runs[i].arrived_at);
-    fit_usual(s, p, measured);
+    fit_usual(s, p, measured, lasting_peak(s, slot_history));
     fit_gap(s, p, measured);
     if (t->measured == GAIN_HARBINGER && s->n_starts >= LEAST_STARTS && s->rest == 0)
         p->gap = mono_max(s->prefetches ? 0 : p->gap, (mono_t)(s->idle / (double)s->n_starts));

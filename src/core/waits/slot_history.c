@@ -58,6 +58,14 @@ uint32_t slot_history_slots(const struct slot_history *s, mono_t from, mono_t to
     return least;
 }
 
+bool slot_history_falls(const struct slot_history *s, mono_t from, mono_t to)
+{
+    for (size_t i = 1; i < s->n && s->shifts[i].begins_at <= to; i++)
+        if (s->shifts[i].begins_at >= from && s->shifts[i].slots < s->shifts[i - 1].slots)
+            return true;
+    return false;
+}
+
 double slot_history_idle(const struct slot_history *s, mono_t from, mono_t to)
 {
     double sum = 0;

@@ -33,6 +33,8 @@ void slot_history_note(struct slot_history *s, uint32_t slots, uint32_t idle, mo
 
 /* The least number of slots in this time; 0 if it begins before the history. */
 uint32_t slot_history_slots(const struct slot_history *s, mono_t from, mono_t to);
+/* Whether the number of slots has fallen in this time. */
+bool slot_history_falls(const struct slot_history *s, mono_t from, mono_t to);
 /* The idle time of all slots together, in nanoseconds. */
 double slot_history_idle(const struct slot_history *s, mono_t from, mono_t to);
 
