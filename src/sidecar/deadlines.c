@@ -56,6 +56,14 @@ void sidecar_follow_deadlines(struct sidecar *s, mono_t now)
     deadlines_follow(&s->deadlines.rule, &facts, now);
 }
 
+bool sidecar_awaits_confirms(struct sidecar *s, const struct delivery *d, mono_t now)
+{
+    struct sidecar_deadlines *o = &s->deadlines;
+    if (sidecar_n_unconfirmed(s) == 0)
+        o->unconfirmed_ms = 0;
+    return deadlines_await_confirms(&o->rule, delivery_lives_for(d, now), o->unconfirmed_ms);
+}
+
 bool sidecar_meets_old_job(struct sidecar *s, const struct delivery *d, mono_t now)
 {
     if (s->decision.safe_life == 0 || !delivery_has_expiration(d) ||

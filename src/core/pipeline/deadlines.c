@@ -14,6 +14,10 @@ enum { MOST_SLOWDOWN = 12 };
 /* The jobs that are saved may delay a backlog by one part in so many, besides a part of one job. */
 enum { SAVED_PARTS = 100 };
 
+/* The same for the jobs that a crash repeats. The least time is many round trips, so forwarding stays far ahead of the workers. */
+enum { REPEATED_PARTS = 100 };
+#define LEAST_REPEATED (500 * MONO_MS)
+
 /* ---- stretches ---- */
 
 static struct deadlines_stretch empty_stretch(uint64_t newest, mono_t now)
@@ -284,6 +288,13 @@ enum deadlines_place deadlines_choose(const struct deadlines *d, struct deadline
     if (turn_ms(d, &before, now) > mono_to_ms(job.lives_for / DEADLINES_PARTS))
         return DEADLINES_LAST;
     return is_tight_job ? DEADLINES_FIRST : DEADLINES_ANY;
+}
+
+bool deadlines_await_confirms(const struct deadlines *d, mono_t lives_for, double unconfirmed_ms)
+{
+    mono_t may_repeat = mono_max(lives_for / REPEATED_PARTS, LEAST_REPEATED);
+    return lives_for != MONO_NEVER &&
+           unconfirmed_ms > mono_to_ms(may_repeat) * fmax(d->facts.slots, 1);
 }
 
 /* ---- events ---- */

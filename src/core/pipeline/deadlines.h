@@ -15,6 +15,9 @@
  * A job that has overtaken may be requeued until an older one has run, which can use up its deliveries. If nothing can give it more
  * (core/forward/reprieve.h), the work queue has a *patience*. Every waiting job is then tight past a quarter of that time.
  *
+ * A crash repeats the jobs that are not confirmed yet, and later jobs wait for those too. So their work is kept within 1 % of a life, or half
+ * a second, for each slot.
+ *
  * The module does not follow single jobs. It sums them up in a few *stretches* of consecutive jobs. The last level is served in order,
  * so the report of one of its jobs shows that all earlier stretches have started. Every error is on the safe side: a stretch is as tight
  * as its tightest job, and counts in full until all of it has started.
@@ -97,6 +100,9 @@ void deadlines_follow(struct deadlines *d, const struct deadlines_facts *facts, 
 /* Where a new job must go. */
 enum deadlines_place deadlines_choose(const struct deadlines *d, struct deadlines_job job,
                                       mono_t now);
+
+/* Whether a job with this life must wait until RabbitMQ has confirmed the jobs before it, which have this much work. */
+bool deadlines_await_confirms(const struct deadlines *d, mono_t lives_for, double unconfirmed_ms);
 
 /* Jobs have rising numbers above 0, without gaps. `was_hurried` says that only its deadline has given it the first level. */
 void deadlines_published(struct deadlines *d, uint64_t number, struct deadlines_job job,

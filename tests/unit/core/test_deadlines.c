@@ -220,6 +220,19 @@ START_TEST(jobs_overtake_only_while_the_backlog_fits_into_a_quarter_of_the_patie
 }
 END_TEST
 
+START_TEST(a_crash_can_repeat_a_hundredth_of_a_life_or_half_a_second_for_each_slot)
+{
+    struct deadlines d;
+    deadlines_init(&d);
+    deadlines_follow(&d, &(struct deadlines_facts){.slots = 4, .queue_ttl = MONO_NEVER}, MONO_S);
+    ck_assert(!deadlines_await_confirms(&d, 10 * MONO_S, 2000));
+    ck_assert(deadlines_await_confirms(&d, 10 * MONO_S, 2001));
+    ck_assert(!deadlines_await_confirms(&d, 60 * MINUTE, 144000));
+    ck_assert(deadlines_await_confirms(&d, 60 * MINUTE, 144001));
+    ck_assert(!deadlines_await_confirms(&d, MONO_NEVER, 1e15));
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {
@@ -236,6 +249,7 @@ Suite *suite(void)
         the_jobs_of_a_replica_stay_tight_when_it_has_left,
         a_new_replica_learns_the_age_of_the_backlog_from_the_others,
         jobs_overtake_only_while_the_backlog_fits_into_a_quarter_of_the_patience,
+        a_crash_can_repeat_a_hundredth_of_a_life_or_half_a_second_for_each_slot,
         NULL};
     return suite_of("deadlines", tests);
 }
