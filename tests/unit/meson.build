@@ -45,6 +45,7 @@ unit_tests = {
     'deadlines': pipeline_dep,
     'overdue': pipeline_dep,
     'floods': pipeline_dep,
+    'short_jobs': pipeline_dep,
     'backlog_sample': pipeline_dep,
     'tiers': gain_dep,
     'id': pipeline_dep,

@@ -222,6 +222,29 @@ bool worker_registry_hear(struct worker_registry *c, struct text json,
 
 /* ---- counting ---- */
 
+static void add_to_group(struct worker_registry_group *g, const struct registered_worker *w)
+{
+    g->workers++;
+    g->consumers += consumers_of(w);
+    g->slots += clamped(maximum(w->counts.slots, consumers_of(w)));
+    for (size_t i = 0; i < w->n_jobs; i++)
+        g->n_slow += w->jobs[i].running_for >= LISTED_AFTER;
+}
+
+struct worker_registry_roles worker_registry_roles(const struct worker_registry *c)
+{
+    struct worker_registry_roles roles = {0};
+    for (size_t i = 0; i < c->n; i++) {
+        const struct registered_worker *w = c->v[i];
+        if (!w->serves || w->is_leaving)
+            continue;
+        add_to_group(w->counts.only_short ? &roles.only_short : &roles.others, w);
+        if (w->counts.is_short)
+            add_to_group(&roles.is_short, w);
+    }
+    return roles;
+}
+
 static uint64_t number_of(const struct worker_registry_count *count, struct id id)
 {
     return id.instance == count->instance ? id.sequence : 0;

@@ -70,7 +70,7 @@ void worker_registry_forget(struct worker_registry *c, struct registered_worker 
 
 /* Call it once a second. It forgets the silent workers. */
 void worker_registry_tick(struct worker_registry *c, mono_t now);
-/* RabbitMQ has just counted the work queue's consumers. A worker that rests is silent, so only this shows that it has gone. */
+/* RabbitMQ has just counted the consumers of the work queue and the short queue. A worker that rests is silent, so only this shows that it has gone. */
 void worker_registry_take_count(struct worker_registry *c, uint32_t consumers, mono_t now);
 
 /* A number that is the same for queues with the same workers. A registry without workers keeps `previous`, as its jobs are still on record. */
@@ -84,6 +84,20 @@ bool worker_registry_shares_time(const struct worker_registry *c, bool previous)
 double worker_registry_held_per_slot(const struct worker_registry *c, double previous);
 
 /* ---- counting ---- */
+
+/* The workers of one sort. Each has at least one consumer and one slot. */
+struct worker_registry_group {
+    uint32_t workers, consumers, slots;
+    uint32_t n_slow; /* jobs that had run for a second at their worker's latest status */
+};
+
+struct worker_registry_roles {
+    struct worker_registry_group only_short; /* the short workers */
+    struct worker_registry_group is_short;   /* those of them that consume the short queue now */
+    struct worker_registry_group others;     /* the ordinary workers */
+};
+
+struct worker_registry_roles worker_registry_roles(const struct worker_registry *c);
 
 struct worker_registry_totals {
     uint32_t workers;

@@ -82,6 +82,8 @@ static void read_entry(struct text entry, struct worker_status *out)
     c->has_prefetch =
         add_count(entry, "prefetch", &c->prefetch) && (c->has_prefetch || !out->serves);
     c->shares_time = text_is(value_of(entry, "shares_time"), "true");
+    c->only_short = text_is(value_of(entry, "only"), "\"short\"");
+    c->is_short = c->only_short && text_is(value_of(entry, "is_short"), "true");
     out->serves = true;
     struct json_scan s = json_scan_start(value_of(entry, "running"));
     for (bool more = json_scan_first_element(&s); more && out->n_jobs < WORKER_STATUS_JOBS;

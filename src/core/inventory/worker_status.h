@@ -38,6 +38,8 @@ struct worker_counts {
     uint32_t prefetch;       /* the most jobs that it takes now, with the running ones */
     bool has_busy, has_prefetch;
     bool shares_time; /* between its queues, by the jobs' estimates */
+    bool only_short;  /* it is a short worker */
+    bool is_short;    /* such a worker consumes the short queue now, and not the other two */
 };
 
 /* Its names are UTF-8 without control characters. */

@@ -281,6 +281,25 @@ START_TEST(a_worker_that_rests_is_listed_for_as_long_as_rabbitmq_counts_it)
 }
 END_TEST
 
+START_TEST(a_short_worker_counts_as_one_in_either_role)
+{
+    begin();
+    ck_assert(hear("{'name':'v','queues':[{'queue':'jobs','slots':3,'is_short':true}]}", AT(0)));
+    ck_assert(hear(ENTRY("'slots':2,'only':'short'"), AT(0)));
+    struct worker_registry_roles roles = worker_registry_roles(registry);
+    ck_assert_uint_eq(roles.only_short.slots, 2);
+    ck_assert_uint_eq(roles.is_short.workers, 0);
+    ck_assert_uint_eq(roles.others.slots, 3);
+    ck_assert(hear(ENTRY("'consumers':2,'only':'short','is_short':true"), AT(1)));
+    ck_assert_uint_eq(worker_registry_roles(registry).is_short.slots, 2);
+    ck_assert(hear(ENTRY("'consumers':0,'only':'short'"), AT(2)));
+    ck_assert_uint_eq(worker_registry_roles(registry).only_short.workers, 0);
+    ck_assert(hear(ENTRY("'only':'long','is_short':true"), AT(3)));
+    ck_assert_uint_eq(worker_registry_roles(registry).others.workers, 2);
+    end();
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {
@@ -288,6 +307,7 @@ Suite *suite(void)
         a_worker_that_rests_is_listed_for_as_long_as_rabbitmq_counts_it,
         queues_are_a_fleet_if_they_have_the_same_celery_workers,
         the_prefetch_beyond_the_slots_is_held,
+        a_short_worker_counts_as_one_in_either_role,
         malformed_parts_are_left_out_and_names_stay_text,
         the_registry_has_a_limit_and_silent_workers_make_room,
         a_late_copy_from_a_replica_does_not_bring_a_worker_back,
