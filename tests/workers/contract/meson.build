@@ -2,6 +2,11 @@ foreach library, requirements : {'pika': '', 'aio-pika': 'aio_pika', 'amqplib': 
   test('contract-' + library, with_rabbit,
     args: ['--needs', 'openssl ' + requirements, python.full_path(), files('test_contract.py'), library],
     suite: ['clients', 'sidecar'], protocol: 'tap', env: live_env, timeout: 500, depends: harbingerd)
+  if library != 'go'
+    test('contract-short-' + library, with_rabbit,
+      args: ['--needs', 'rabbitmq ' + requirements, python.full_path(), files('test_short.py'), library],
+      suite: ['clients', 'sidecar'], protocol: 'tap', env: live_env, timeout: 240)
+  endif
 endforeach
 
 test('contract-celery', with_rabbit, args: ['--needs', 'celery', python.full_path(), files('test_celery.py')],

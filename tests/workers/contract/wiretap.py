@@ -21,6 +21,7 @@ class Wiretap:
     def __init__(self, broker_port, tls=None):
         self.sent, self.received = [], []  # from the workers' point of view
         self.swallows_probes = False  # they get no answer, as while the queue's node is down
+        self.silent_queue = None  # likewise, for the declarations of this queue alone
         self.refuses_connections = False
         self.qos_delay = 0  # in seconds, as on a slow link
         self.n_connections = 0
@@ -100,6 +101,8 @@ class Wiretap:
                     method = pika.frame.decode_frame(data)[1].method
                     record.append(Frame(connection, channel, method))
                     if self.swallows_probes and is_probe(method):
+                        continue
+                    if method.NAME == "Queue.Declare" and method.queue == self.silent_queue:
                         continue
                     if self.qos_delay and method.NAME == "Basic.Qos":
                         await asyncio.sleep(self.qos_delay)
