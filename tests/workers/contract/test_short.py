@@ -135,7 +135,8 @@ def the_prefetch_holds_across_both_changes_of_role(s):
     s.expect_jobs(worker, "abcde")
     worker.do("consume", s.other)
     equal([set(s.wire.prefetches(queue)) for queue in (s.intake, s.work, s.short, s.other)], [{2}, {2}, {2}, {7}], "prefetches")
-    s.expect_left(worker, "de")
+    s.expect_left(worker, "e")
+    equal(way_back.take(s.channel, s.short)[2], b"d", "the unsettled short job")
 
 
 @_side_by_side
