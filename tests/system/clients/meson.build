@@ -30,6 +30,8 @@ test('clients-celery-control', with_rabbit, args: ['--needs', 'celery', python.f
   suite: 'clients', protocol: 'tap', env: live_env, timeout: 300)
 test('clients-celery-queues', with_rabbit, args: ['--needs', 'celery', python.full_path(), files('test_celery_queues.py')],
   suite: 'clients', protocol: 'tap', env: live_env, timeout: 300)
+test('clients-celery-short', with_rabbit, args: ['--needs', 'celery', python.full_path(), files('test_celery_short.py')],
+  suite: 'clients', protocol: 'tap', env: live_env, timeout: 300)
 test('clients-first-week', with_rabbit, args: ['--needs', 'celery', python.full_path(), files('test_first_week.py')],
   suite: ['clients', 'sidecar'], protocol: 'tap', env: live_env, timeout: 400, depends: [harbingerd, harbinger_cli])
 test('clients-first-hour', with_rabbit, args: ['--plugins', 'rabbitmq_management', python.full_path(), files('test_first_hour.py')],

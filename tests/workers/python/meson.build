@@ -1,4 +1,4 @@
-foreach name : ['logic', 'aside', 'start', 'celery_deliveries', 'celery_turns', 'celery_window']
+foreach name : ['logic', 'aside', 'role', 'start', 'celery_deliveries', 'celery_turns', 'celery_window']
   test('worker-python-' + name, python, args: files('test_@0@.py'.format(name)), suite: 'script', protocol: 'tap',
     env: {'PYTHONDONTWRITEBYTECODE': '1'})
 endforeach

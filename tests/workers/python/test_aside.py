@@ -14,9 +14,9 @@ class Player:
         self.aside, self.candidates = Aside(), {}
 
     def deliver(self, now, tag, job_id, priority, *facts):
-        pairs = [fact.split("=") for fact in facts if fact != "again"]
+        pairs = [fact.split("=") for fact in facts if "=" in fact]
         headers = {"x-harbinger-id": job_id, **{name: int(value) if value.isdigit() else value for name, value in pairs}}
-        job = self.aside.note_arrival(Delivery(int(tag), "twin", "again" in facts, int(priority), headers), now)
+        job = self.aside.note_arrival(Delivery(int(tag), "twin", "again" in facts, int(priority), headers, "short" in facts), now)
         self.candidates[tag] = job
         return "aside" if job and self.aside.add_unseen(job, now) else "shown"
 

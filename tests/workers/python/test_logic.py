@@ -20,15 +20,17 @@ from harness import equal  # noqa: E402
 
 def settings_are_trimmed_and_arguments_override_variables():
     variables = {"HARBINGER_WORKER_QUEUES": " a ,, b = w,a", "HARBINGER_WORKER_PREFETCH": " 7", "HARBINGER_WORKER_REPORTS": ""}
-    equal(parse(variables), ({"a": "harbinger.work.a", "b": "w"}, 7, "harbinger.reports"))
-    equal(parse(variables, ["c,d=x"], 65535, "r"), ({"c,d": "x"}, 65535, "r"))
+    equal(parse(variables), ({"a": "harbinger.work.a", "b": "w"}, 7, "harbinger.reports", False))
+    equal(parse(variables, ["c,d=x"], 65535, "r", "short"), ({"c,d": "x"}, 65535, "r", True))
+    equal([parse({"HARBINGER_WORKER_ONLY": " short "}, only=only).is_only_short for only in (None, "")], [True, False])
     equal(parse(variables, []).work_queues, {})
 
 
 def a_wrong_setting_names_its_variable_and_value():
     wrong = {"queues": ["a=", "=w", "é" * 128 + "=w", "q" * 241, "a=x,a=y", "a=w,b=w", "a=b,b", "a=a", "\udcff", 3, [3], b"a",
                         {"a": "w"}],
-             "prefetch": [0, -1, 65536, 1.5, True, "automatic", "²", "1_0", "9" * 5000], "reports": ["r" * 256, 3]}
+             "prefetch": [0, -1, 65536, 1.5, True, "automatic", "²", "1_0", "9" * 5000], "reports": ["r" * 256, 3],
+             "only": ["long", "Short", True, ["short"]]}
     for name, values in wrong.items():
         for value in values:
             try:
@@ -432,6 +434,17 @@ def a_worker_rests_from_its_start_and_ten_seconds_after_a_job():
             equal(status.is_active(now), not sent[-1][1], "whether it stays connected")
     equal([now for now, rests in sent if rests], [0, 30, 60, 90])
     equal([now for now, rests in sent if not rests], [20, 21, 25, 29, 50, 54, 58])
+
+
+def a_short_worker_never_rests_and_is_short_only_with_all_its_twins():
+    def entry(*twins):
+        text = encode("w", [Usage("q", 1, [], n_twins, 1, True, n_short) for n_twins, n_short in twins], 0)
+        return '"only":"short"' in text, '"is_short":true' in text
+    equal([entry((0, 0)), entry((1, 0)), entry((1, 1), (1, 0)), entry((1, 1), (2, 2))], 3 * [(True, False)] + [(True, True)])
+    status = Status("w")
+    texts = {now: text for now in range(20) if (text := status.take([Usage("q", 1, [], 1, 1, True)], now))}
+    equal(list(texts), [0, 4, 8, 12, 16])
+    assert status.is_active(20) and not any("rests" in text for text in texts.values()), texts
 
 
 def a_refused_status_is_tried_ever_more_rarely():

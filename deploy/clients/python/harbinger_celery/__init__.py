@@ -13,6 +13,7 @@ The package keeps the four promises of the worker contract (CONTRACT.md). Each o
 
     _worker.py                 what changes when a worker starts, and when the prefetch is left alone
     _work_queues.py            consuming a work queue beside its intake
+    _short.py, _link.py        the short worker, with HARBINGER_WORKER_ONLY=short
     _deliveries.py             giving a task back what its producer sent
     _prefetch.py, _window.py   the size of the prefetch
     _sharing.py                whether the prefetch is global

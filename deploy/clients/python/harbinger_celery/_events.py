@@ -26,12 +26,16 @@ from ._internals import logger, pool_size
 MAX_LISTED_TASKS = 32  # the running tasks that a heartbeat names
 
 
-def add_status(c: Any, intakes: Iterable[str], prefetch: Callable[[], int], shares_time: bool) -> None:
-    """Celery's heartbeat names neither the queues nor the pool's size. A status in it needs no connection or permission."""
+def add_status(c: Any, intakes: Iterable[str], prefetch: Callable[[], int], shares_time: bool,
+               is_short: Callable[[str], bool] | None = None) -> None:
+    """Celery's heartbeat names neither the queues nor the pool's size. A status in it needs no connection or permission.
+
+    Only a short worker has `is_short`, which says whether it has the short role for an intake.
+    """
     def send(type: str, *arguments: Any, **fields: Any) -> Any:
         if type == "worker-heartbeat":
             try:
-                fields["harbinger"] = _worker_status(c, intakes, prefetch(), shares_time)
+                fields["harbinger"] = _worker_status(c, intakes, prefetch(), shares_time, is_short)
             except Exception as error:  # a pool's threads can change the set of tasks meanwhile
                 logger.debug("This heartbeat has no status: %r", error)
         return as_usual(type, *arguments, **fields)
@@ -39,7 +43,8 @@ def add_status(c: Any, intakes: Iterable[str], prefetch: Callable[[], int], shar
     as_usual, c.event_dispatcher.send = c.event_dispatcher.send, send
 
 
-def _worker_status(c: Any, intakes: Iterable[str], prefetch: int, shares_time: bool) -> dict[str, Any]:
+def _worker_status(c: Any, intakes: Iterable[str], prefetch: int, shares_time: bool,
+                   is_short: Callable[[str], bool] | None) -> dict[str, Any]:
     """What the daemon shows of this worker. All queues share the pool, so each of them is told all of its slots."""
     tasks = [(request.message.delivery_info.get("harbinger_intake"), request)
              for request in sorted(state.active_requests, key=lambda request: request.time_start)]
@@ -53,6 +58,9 @@ def _worker_status(c: Any, intakes: Iterable[str], prefetch: int, shares_time: b
     if shares_time:
         for entry in entries.values():
             entry["shares_time"] = True
+    if is_short:
+        for intake, entry in entries.items():
+            entry.update({"only": "short", "is_short": True} if is_short(intake) else {"only": "short"})
     forwarded = [(intake, request) for intake, request in tasks if intake in entries and "x-harbinger-id" in request.request_dict]
     for intake, request in forwarded[:MAX_LISTED_TASKS]:
         entries[intake]["running"].append({"id": str(request.request_dict["x-harbinger-id"]), "message_id": str(request.id),

@@ -63,6 +63,10 @@ def uses_amqp(app: Any) -> bool:
     return bool(app.connection_for_read().transport.driver_type == "amqp")
 
 
+def is_short_worker(c: Any) -> bool:
+    return bool(getattr(c.controller, "harbinger_is_short", False))
+
+
 def has_late_acks(app: Any) -> bool:
     return any(task.acks_late for task in app.tasks.values())
 

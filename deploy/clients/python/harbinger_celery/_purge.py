@@ -1,8 +1,8 @@
 """Makes Celery's purges empty the work queues too.
 
-`celery purge`, `celery worker --purge` and app.control.purge() also empty the work queue of each queue that they purge, and count
-its tasks. If the work queue is forbidden or down, they warn and go on. The purging process must know the work queues: Celery's
-command line gets them from HARBINGER_WORKER_QUEUES, and an application can call use_work_queue().
+`celery purge`, `celery worker --purge` and app.control.purge() also empty the work queue and the short queue of each queue that
+they purge, and count their tasks. If one is forbidden or down, they warn and go on. The purging process must know the work
+queues: Celery's command line gets them from HARBINGER_WORKER_QUEUES, and an application can call use_work_queue().
 """
 from __future__ import annotations
 
@@ -16,9 +16,10 @@ import amqp.exceptions
 import click
 import kombu.transport.pyamqp
 from celery.app.control import Control
+from harbinger_worker._role import short_queue_of
 
 from ._internals import POLL_S, PURGE_INTERNALS, missing_internals
-from ._pairs import work_queues_of
+from ._pairs import MAX_NAME_BYTES, work_queues_of
 from ._scout import says_missing
 
 MAX_PURGE_ROUNDS = 10  # a busy producer never lets the work queue stay empty
@@ -49,7 +50,9 @@ def extend_purges() -> None:
         app = _purging_app.get() or _app_of_purge_command()
         if app is None or queue not in work_queues_of(app):
             return count
-        return (count or 0) + _purge_work_queue(channel.connection, work_queues_of(app)[queue])
+        work = work_queues_of(app)[queue]
+        # The short queue comes first, because the daemon can move its tasks to the work queue.
+        return (count or 0) + _purge_short_queue(channel.connection, work) + _purge_work_queue(channel.connection, work)
 
     Control.purge = Control.discard_all = purge
     kombu.transport.pyamqp.Channel.queue_purge = queue_purge
@@ -58,6 +61,20 @@ def extend_purges() -> None:
 def _app_of_purge_command() -> Any:
     context = click.get_current_context(silent=True)
     return context.obj.app if context and getattr(context.command.callback, "__module__", None) == "celery.bin.purge" else None
+
+
+def _purge_short_queue(connection: Any, work: str) -> int:
+    """Most set-ups have no short queue, and need no permission for it. So it may be forbidden to ask, without a warning."""
+    short = short_queue_of(work)
+    if len(short.encode()) > MAX_NAME_BYTES:
+        return 0
+    with connection.channel() as channel:
+        try:
+            channel.queue_declare(short, passive=True)
+        except amqp.exceptions.ChannelError as error:
+            if isinstance(error, amqp.exceptions.AccessRefused) or says_missing(error):
+                return 0
+    return _purge_work_queue(connection, short)
 
 
 def _purge_work_queue(connection: Any, work: str) -> int:

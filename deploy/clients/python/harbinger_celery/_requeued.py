@@ -34,11 +34,11 @@ class RequeuedTasks:
     def __len__(self) -> int:
         return sum(map(len, self._asides.values()))
 
-    def note_arrival(self, work: str, message: Any, now: float) -> None:
+    def note_arrival(self, work: str, message: Any, now: float, is_short: bool) -> None:
         """The message must still have Harbinger's priority."""
         aside, info = self._asides[work], message.delivery_info
         job = aside.note_arrival(Delivery(message.delivery_tag, info["consumer_tag"], bool(info.get("redelivered")),
-                                          message.properties.get("priority") or 0, message.headers or {}), now)
+                                          message.properties.get("priority") or 0, message.headers or {}, is_short), now)
         if job:
             self._candidates[job.tag] = aside, job
 

@@ -9,6 +9,7 @@ tasks keep running while the daemon is down. There it rejects the tasks that hav
 
 The commands add_consumer and cancel_consumer for an intake cover its work queue too. Scripts also give them the work queue's
 name, which active_queues lists. That changes nothing, because the script would not have got this name from plain Celery.
+The same holds for the short queue, to which _short.py moves a short worker's twin.
 
 A worker with the solo pool finds a new work queue only between tasks. If it has several queues, its first task can delay their
 subscriptions. When a task outlasts the consumer timeout on RabbitMQ 4.3, the worker reconnects, as plain Celery does.
@@ -21,20 +22,23 @@ from typing import Any, Callable
 
 import amqp.exceptions
 import kombu
+from harbinger_worker._deaths import is_work_queue
+from harbinger_worker._role import short_queue_of
 
 from ._chooser import Chooser
 from ._deliveries import has_come_back, is_dead_task, restore_task, restore_unordered_task
-from ._internals import is_4_3_or_later, logger
+from ._internals import is_4_3_or_later, is_short_worker, logger
 from ._pairs import WORK_PREFIX, work_queues_of
 from ._prefetch import Prefetch
-from ._requeued import RequeuedTasks
 from ._scout import Search
+from ._short import ShortRoles
 
 
 class WorkQueues:
     def __init__(self, c: Any, prefetch: Prefetch, chooser: Chooser | None, reconnect: Callable[[], None]) -> None:
         self.prefetch, self.chooser, self.reconnect = prefetch, chooser, reconnect
         self.pairs = work_queues_of(c.app)
+        self.roles: ShortRoles | None = None  # in a short worker
         self.timer: Any = None
         self.forbidden: set[str] = set()
         self.cancelled: dict[str, str] = {}  # by work queue, the consumer that RabbitMQ may have ended for a timeout
@@ -46,7 +50,8 @@ class WorkQueues:
     def obey_unless_work_queue(self, c: Any, obey: Callable[..., None], queue: str, *arguments: Any, **options: Any) -> None:
         """Celery would declare a work queue without its arguments, and exit at the refusal. A broadcast can also name the work
         queue of another worker's intake."""
-        if queue in self.pairs.values() or (str(queue).startswith(f"{WORK_PREFIX}.") and queue not in c.app.amqp.queues):
+        is_own = any(is_work_queue(queue, work) for work in self.pairs.values())
+        if is_own or (str(queue).startswith(f"{WORK_PREFIX}.") and queue not in c.app.amqp.queues):
             logger.info("Ignoring the command for '%s'. A work queue follows the commands for the application's queue.", queue)
         else:
             obey(queue, *arguments, **options)
@@ -54,6 +59,8 @@ class WorkQueues:
     def start(self, c: Any) -> None:
         consumer = c.task_consumer
         self.cancelled.clear()
+        if is_short_worker(c):
+            self.roles = ShortRoles(c, self.pairs, self.prefetch, functools.partial(self.subscribe, c), self.reconnect)
         for queue in consumer.queues:
             self.screen_intake(queue)
         consumer.add_queue = functools.partial(self.add_queue, c, consumer.add_queue)
@@ -66,6 +73,8 @@ class WorkQueues:
         if self.timer is not None:
             self.timer.cancel()
         self.timer = None
+        if self.roles:
+            self.roles.stop()
 
     def first_consume(self, c: Any, consume: Callable[[], None]) -> None:
         """Celery's event loop begins with this call. The solo pool is blocked by its first task, so the work queues are found
@@ -73,11 +82,16 @@ class WorkQueues:
         c.task_consumer.consume = consume
         for search in self.searches.values():
             search.exists, search.missed_at, search.scout.is_missing = False, 0.0, False
-        found = [queue.name for queue in c.task_consumer.queues
-                 if queue.name in self.pairs and self.searches[self.pairs[queue.name]].finds(c)]
+        intakes = [queue.name for queue in c.task_consumer.queues if queue.name in self.pairs]
+        if self.roles:
+            self.roles.choose_at_start(intakes)
+        found = [intake for intake in intakes if self.is_short(intake) or self.searches[self.pairs[intake]].finds(c)]
         consume()
         for intake in found:
             self.follow(c, intake)
+
+    def is_short(self, intake: str) -> bool:
+        return self.roles is not None and self.roles.is_short(intake)
 
     def screen_intake(self, queue: Any) -> None:
         """The worker gets the tasks that Harbinger does not take, among them those that come back from the work queue."""
@@ -113,6 +127,9 @@ class WorkQueues:
         cancel(name)
         if name in self.pairs:
             cancel(self.pairs[name])
+            if self.roles:
+                self.roles.forget(name)
+                cancel(short_queue_of(self.pairs[name]))
 
     def follow_intakes(self, c: Any) -> None:
         consumer = c.task_consumer
@@ -129,13 +146,26 @@ class WorkQueues:
                            "HARBINGER_WORKER_QUEUES.", self.pairs[intake], intake)
         self.warned = unserved
         if self.chooser:
-            self.chooser.count_backlogs({intake: self.pairs[intake] for intake in served})
+            self.chooser.count_backlogs({intake: short_queue_of(work) if self.is_short(intake) else work
+                                         for intake, work in self.pairs.items() if intake in served})
 
     def awaits_answer(self, intake: str) -> bool:
         """A slow answer about a work queue does not show that anything is wrong with it."""
         return self.searches[self.pairs[intake]].scout.is_asking()
 
     def follow(self, c: Any, intake: str) -> bool:
+        """Returns whether the worker now has the twin that its role calls for."""
+        if not self.roles:
+            return self.follow_work_queue(c, intake)
+        if not c.task_consumer.consuming_from(intake):  # a command has come while the worker waited for RabbitMQ
+            return False
+        if self.roles.follow(intake, self.cancelled):
+            return True
+        is_served = self.follow_work_queue(c, intake)
+        self.roles.end_return(intake)
+        return is_served
+
+    def follow_work_queue(self, c: Any, intake: str) -> bool:
         """Returns whether the worker now consumes the intake's work queue."""
         consumer, work = c.task_consumer, self.pairs[intake]
         if self.timer is None or work in self.forbidden:
@@ -155,8 +185,9 @@ class WorkQueues:
         return bool(consumer.consuming_from(work))
 
     def subscribe(self, c: Any, intake: str, work: str) -> None:
+        """`work` is the work queue or the short queue."""
         queue = c.task_consumer.add_queue(kombu.Queue(work, no_declare=True))
-        queue.consume = functools.partial(_consume, c, intake, work, self.cancelled, self.prefetch.requeued)
+        queue.consume = functools.partial(self.consume_work, c, intake, work)
         queue.is_harbinger_work = True
         try:
             c.task_consumer.consume()
@@ -169,22 +200,23 @@ class WorkQueues:
                 self.forbidden.add(work)
             self.reconnect()  # RabbitMQ has closed the channel, and with it the other consumers
 
+    def consume_work(self, c: Any, intake: str, source: str, tag: str, callback: Callable[[Any], None], **options: Any) -> None:
+        """Replaces kombu's Queue.consume() for a work queue or a short queue."""
+        consumer, work, requeued = c.task_consumer, self.pairs[intake], self.prefetch.requeued
 
-def _consume(c: Any, intake: str, work: str, cancelled: dict[str, str], requeued: RequeuedTasks, tag: str,
-             callback: Callable[[Any], None], **options: Any) -> None:
-    """Replaces kombu's Queue.consume() for a work queue."""
-    consumer = c.task_consumer
+        def deliver(message: Any) -> None:
+            requeued.note_arrival(work, message, time.monotonic(), is_short=source != work)
+            restore_task(message, intake, work)
+            callback(message)
 
-    def deliver(message: Any) -> None:
-        requeued.note_arrival(work, message, time.monotonic())
-        restore_task(message, intake, work)
-        callback(message)
+        def forget() -> None:
+            if c.task_consumer is consumer and consumer.channel.is_open:
+                consumer.cancel_by_queue(source)
+                if is_4_3_or_later(c):  # earlier versions close the channel at a timeout
+                    self.cancelled[source] = tag
+                if self.roles and source != work:
+                    self.roles.lose_twin(intake)
+                    self.follow_intakes(c)
 
-    def forget() -> None:
-        if c.task_consumer is consumer and consumer.channel.is_open:
-            consumer.cancel_by_queue(work)
-            if is_4_3_or_later(c):  # earlier versions close the channel at a timeout
-                cancelled[work] = tag
-
-    # Without on_cancel, Celery reconnects when the work queue is deleted or its node fails, and repeats unacknowledged tasks.
-    consumer.channel.basic_consume(work, tag, callback=deliver, on_cancel=lambda _: c.call_soon(forget), **options)
+        # Without on_cancel, Celery reconnects when the work queue is deleted or its node fails, and repeats unacknowledged tasks.
+        consumer.channel.basic_consume(source, tag, callback=deliver, on_cancel=lambda _: c.call_soon(forget), **options)

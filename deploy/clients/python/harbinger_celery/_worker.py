@@ -18,11 +18,13 @@ import warnings
 from typing import Any, Callable, Iterable
 
 from celery import bootsteps
+from harbinger_worker._libraries import is_only_short
+from harbinger_worker._role import short_queue_of
 
 from ._chooser import create_chooser
 from ._discretion import hide_task_data, turn_events_on
 from ._events import add_status, start_events
-from ._internals import defer_shutdown, end_socket, is_4_3_or_later, logger, reconnect_after_timeouts, uses_amqp
+from ._internals import defer_shutdown, end_socket, is_4_3_or_later, is_short_worker, logger, reconnect_after_timeouts, uses_amqp
 from ._pairs import _everywhere, work_queues_of
 from ._prefetch import Prefetch
 from ._sharing import Sharing, find_sharing
@@ -34,11 +36,12 @@ MAX_PREFETCH_MULTIPLIER = 16
 
 def prepare_for_work_queues(worker: Any) -> None:
     """Changes the worker and not app.conf, so it does not matter how and when the application loads its settings."""
+    worker.harbinger_is_short = is_only_short()
     queues, multiplier = worker.app.amqp.queues, worker.prefetch_multiplier
     works = [work for intake, work in work_queues_of(worker.app).items() if intake in queues.consume_from]
     if not works:
         return
-    for work in works:
+    for work in *works, *map(short_queue_of, works):
         queues.consume_from.pop(work, None)  # if task_queues or -Q name it too
         queues.pop(work, None)
     turn_events_on(worker)  # Harbinger learns the durations from them
@@ -83,6 +86,7 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
             end_socket(c)
 
         _warn_if_unlisted([queue.name for queue in c.task_consumer.queues], self.pairs)
+        _warn_if_unheard(c)
         chooser = create_chooser(c, self.pairs, sharing)
         return WorkQueues(c, Prefetch(c, chooser is not None, reconnect), chooser, reconnect)
 
@@ -95,7 +99,8 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
         queues.prefetch.start(sharing)
         queues.start(c)
         if c.event_dispatcher:  # each connection has a new one
-            add_status(c, self.pairs, queues.prefetch.most_held, queues.chooser is not None)
+            add_status(c, self.pairs, queues.prefetch.most_held, queues.chooser is not None,
+                       queues.is_short if is_short_worker(c) else None)
 
     def stop(self, c: Any) -> None:
         if self.work_queues:
@@ -103,6 +108,12 @@ class ConsumeWorkQueues(bootsteps.StartStopStep):
             self.work_queues.prefetch.stop()
 
     shutdown = stop
+
+
+def _warn_if_unheard(c: Any) -> None:
+    if is_short_worker(c) and not any(step.name == "celery.worker.consumer.heart.Heart" for step in c.steps):
+        logger.warning("HARBINGER_WORKER_ONLY is short, but Harbinger hears of that only in a worker's heartbeats. "
+                       "Start this worker without the option --without-heartbeat.")
 
 
 def _warn_if_unlisted(consumed: list[str], listed: Iterable[str]) -> None:

@@ -18,7 +18,7 @@ from aiormq.tools import awaitable
 
 from . import _log, _patch
 from ._aiormq_link import AiormqOrigin, count_waiting, probe, remember_options
-from ._channel import ChannelWrapper, Consumer, check_consumers, is_twin
+from ._channel import ChannelWrapper, Consumer, Move, check_consumers, is_twin
 from ._settings import Settings
 
 METHODS = ("basic_ack", "basic_cancel", "basic_consume", "basic_get", "basic_nack", "basic_publish", "basic_qos", "basic_recover",
@@ -58,6 +58,7 @@ class AiormqChannel(ChannelWrapper):
         self._lock = asyncio.Lock()  # keeps the frames of one operation together, such as a basic.qos and its basic.consume
         self._is_closing = False
         self._ending_twins: set[str] = set()  # that RabbitMQ has cancelled, until it has answered the package's cancel
+        self._leaving: dict[str, Any] = {}  # the handler of each consumer that is leaving its intake, by its tag
         self._context = contextvars.copy_context()  # the one in which aiormq starts this channel's handlers
 
     async def rpc(self, frame: Any, *args: Any, **options: Any) -> Any:
@@ -262,18 +263,36 @@ class AiormqChannel(ChannelWrapper):
             await self.basic_cancel(consumer.tag)
             return
         async with self._lock:
-            old_tag = consumer.twin_tag
-            if not self._claim_twin(consumer):
-                return
-            self._is_replacing = old_tag is not None
+            move = self._next_move(consumer)
+            self._is_replacing = move.old_twin is not None
             try:
-                async with self._next_prefetch(consumer.twin_prefetch):
-                    await self._plain.basic_consume(self._channel, consumer.work, self._receiver(consumer),
-                                                    consumer_tag=consumer.twin_tag, arguments=consumer.arguments)
-                if old_tag in self._channel.consumers:
-                    await self._plain.basic_cancel(self._channel, old_tag)
+                await self._make(move, consumer)
             finally:
                 self._is_replacing = False
+
+    async def _make(self, move: Move, consumer: Consumer) -> None:
+        """The caller holds the lock."""
+        if move.leaves_intake:
+            await self._leave_intake(consumer.tag)
+        if move.has_new_twin:
+            async with self._next_prefetch(consumer.twin_prefetch):
+                await self._plain.basic_consume(self._channel, consumer.source, self._receiver(consumer),
+                                                consumer_tag=consumer.twin_tag, arguments=consumer.arguments)
+        if move.old_twin in self._channel.consumers:
+            await self._plain.basic_cancel(self._channel, move.old_twin)
+        if move.rejoins_intake:  # basic_consume() would refuse the tag, which aiormq still knows
+            async with self._next_prefetch(consumer.limit):
+                await self._plain.rpc(self._channel, aiormq.spec.Basic.Consume(queue=consumer.queue, consumer_tag=consumer.tag,
+                                                                               arguments=consumer.arguments))
+
+    async def _leave_intake(self, tag: str) -> None:
+        """aiormq forgets the consumer at RabbitMQ's answer, and _on_cancelled() puts it back."""
+        if tag in self._channel.consumers:
+            self._leaving[tag] = self._channel.consumers[tag]
+            try:
+                await self._plain.basic_cancel(self._channel, tag)
+            finally:
+                del self._leaving[tag]
 
     async def _send(self, frames: list[tuple[int, bool]], send: Callable[..., Awaitable[None]]) -> None:
         async def send_all() -> None:
@@ -313,7 +332,9 @@ class AiormqChannel(ChannelWrapper):
             self._channel.consumers.on_removed = self._on_cancelled
 
     def _on_cancelled(self, tag: str) -> None:
-        if tag in self._consumers:
+        if tag in self._leaving:
+            self._channel.consumers[tag] = self._leaving[tag]
+        elif tag in self._consumers:
             self._in_background(self._retire, self._consumers.pop(tag))
         elif is_twin(tag) and self._on_twin_cancelled(tag, self._channel.connection):
             self._ending_twins.add(tag)
@@ -344,6 +365,7 @@ class AiormqChannel(ChannelWrapper):
             return
         consumer.is_open = True
         self._consumers[consumer.tag] = consumer
+        self._start_shift(consumer)
         if consumer.twin_tag not in self._channel.consumers:
             self._seek_twin(consumer)
         self._release_soon()

@@ -7,13 +7,13 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import math
-from collections.abc import Awaitable, Callable, Hashable
+from collections.abc import Awaitable, Callable, Coroutine, Hashable
 from typing import Any
 
 import aiormq
 
 from . import _patch, _rules
-from ._service import Link, LinkError
+from ._service import Count, Link, LinkError
 
 CONNECT_SECONDS = 15
 _OPTIONS = "_harbinger_options"
@@ -70,7 +70,8 @@ class AiormqLink:
         self._url, self._options = url, options
         self._connection: Any = None
         self._publisher: Any = None
-        self._probes: set[asyncio.Task[None]] = set()  # the loop keeps only weak references
+        self._counters: dict[str, Any] = {}  # the channel for each queue
+        self._tasks: set[asyncio.Task[None]] = set()  # the loop keeps only weak references
         self._loop = _Loop()
         self._loop.set_exception_handler(lambda _loop, _context: None)  # errors show in run() and publish()
 
@@ -83,9 +84,10 @@ class AiormqLink:
             raise LinkError("the connection was closed")
 
     def probe(self, queue: str, on_answer: Callable[[int], None]) -> None:
-        task = self._loop.create_task(probe(self._connection, queue, on_answer))
-        self._probes.add(task)
-        task.add_done_callback(self._probes.discard)
+        self._begin(probe(self._connection, queue, on_answer))
+
+    def count(self, queue: str, on_answer: Callable[[Count], None]) -> None:
+        self._begin(self._count(queue, on_answer))
 
     def publish(self, exchange: str, body: bytes, **properties: Any) -> None:
         if not self._publisher:
@@ -104,6 +106,23 @@ class AiormqLink:
             if tasks:
                 self._wait(asyncio.wait(tasks, timeout=0.5))
             self._loop.close()
+
+    def _begin(self, question: Coroutine[Any, Any, None]) -> None:
+        task = self._loop.create_task(question)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+
+    async def _count(self, queue: str, on_answer: Callable[[Count], None]) -> None:
+        try:
+            channel = self._counters.pop(queue, None) or await self._connection.channel(publisher_confirms=False)
+            reply = await channel.queue_declare(queue, passive=True)
+            self._counters[queue], count = channel, Count(reply.message_count, reply.consumer_count)
+        except aiormq.exceptions.ChannelAccessRefused:
+            count = Count(refusal=_rules.FORBIDDEN)
+        except (Exception, asyncio.CancelledError):  # aiormq cancels the calls of a channel that RabbitMQ closes
+            count = Count(refusal=_rules.MISSING)
+        if self._connection.is_opened:
+            on_answer(count)
 
     def _wait(self, awaitable: Awaitable[Any], seconds: float | None = None) -> Any:
         try:

@@ -12,6 +12,7 @@ _SHORTEST_HOLD, _LONGEST_HOLD = 2, 30
 _BACKOFF_PER_FAILED_SECOND = 10
 _COUNT_PAUSE_PER_JOB, _LONGEST_COUNT_PAUSE = 0.01, 1
 _DEFAULT_LAST_LEVEL = 2
+_SHORT_PRIORITY = 256  # a job in the short queue has overtaken those of every priority
 _MAX_TURNS = 64
 _MAX_REPEATS = 10
 _ID = re.compile(r"([0-9a-f]{1,16})-([0-9a-f]{1,15})-([0-9a-f]{1,2})-")
@@ -32,6 +33,7 @@ class Delivery(NamedTuple):
     is_redelivered: bool
     priority: int
     headers: Mapping[str, object]
+    is_short: bool = False  # it comes from the short queue
 
 
 class Candidate(NamedTuple):
@@ -65,12 +67,12 @@ class Aside:
         headers = delivery.headers
         job_id, level = headers.get("x-harbinger-id"), headers.get("x-harbinger-level")
         match = _ID.match(job_id) if isinstance(job_id, str) else None
-        if not match or headers.get("x-harbinger-reason") in _UNORDERED:
+        if not match or (headers.get("x-harbinger-reason") in _UNORDERED and not delivery.is_short):
             return None
-        place = Place(match[1], int(match[2], 16), delivery.priority)
+        place = Place(match[1], int(match[2], 16), _SHORT_PRIORITY if delivery.is_short else delivery.priority)
         level = level if isinstance(level, int) else int(match[3], 16)
         self._last_level = max(self._last_level, level)
-        if not place.priority or level == self._last_level:
+        if not place.priority or (level == self._last_level and not delivery.is_short):
             self._note_turn(place)
             self._n_repeats = 0
             return None

@@ -18,14 +18,21 @@ from ._prober import Prober, Watch
 from ._reporter import Reporter
 from ._service import Origin
 from ._settings import Settings
+from ._shift import Contact, Shift, can_be_short
 
 _TWIN_PREFIX = "harbinger.twin."
+_SHORT_TWIN_PREFIX = _TWIN_PREFIX + "short."
+_LOOK_SECONDS = 0.5  # between two looks at a short worker's role, which also changes without news
 # A quorum queue would refuse the twin by closing the connection, and a probe does not show the queue's type.
 _GLOBAL_PREFETCH = "its channel has a global prefetch"
 
 
 def is_twin(tag: object) -> bool:
     return isinstance(tag, str) and tag.startswith(_TWIN_PREFIX)
+
+
+def _is_short_twin(tag: str | None) -> bool:
+    return tag is not None and tag.startswith(_SHORT_TWIN_PREFIX)
 
 
 def warn_unordered(queue: str, reason: str) -> None:
@@ -56,6 +63,14 @@ class Verdict(NamedTuple):
     tags_to_requeue: list[int]
 
 
+class Move(NamedTuple):
+    """What a channel must send for one consumer, in this order. The library must not notice the first step or the last."""
+    leaves_intake: bool = False
+    has_new_twin: bool = False
+    old_twin: str | None = None  # to cancel
+    rejoins_intake: bool = False
+
+
 class Consumer(Window):
     """The application's consumer of a listed queue, with its twin."""
 
@@ -63,11 +78,13 @@ class Consumer(Window):
         super().__init__(prefetch, queue)
         self.work, self.handler, self.arguments = work, handler, dict(arguments or {})
         self.tag = ""
+        self.source = work  # the queue that `watch` probes, and that the next twin consumes
+        self.shift: Shift | None = None  # in a short worker
         self.replaced_tags: list[str] = []  # of earlier twins that the library still knows
         self.watch: Watch | None = None
         self.suspicion: Suspicion | None = None
         self.probed_at = -math.inf
-        self.awaits_tick = False
+        self.awaits_tick = self.awaits_look = False
 
 
 class ChannelWrapper(abc.ABC):
@@ -119,7 +136,12 @@ class ChannelWrapper(abc.ABC):
 
     def _usages(self) -> list[Usage] | None:
         """Runs on the reporter's thread, so a handler that blocks does not silence the worker."""
-        return self._ledger.usages(self._consumers.copy().values()) if self._is_open() else None
+        if not self._is_open():
+            return None
+        consumers = self._consumers.copy().values()
+        short = [consumer.queue for consumer in consumers if _is_short_twin(consumer.twin_tag)]
+        return [usage._replace(is_only_short=self._settings.is_only_short, n_short_twins=short.count(usage.queue))
+                for usage in self._ledger.usages(consumers)]
 
     def _note_qos(self, prefetch: int, is_global: bool) -> None:
         if is_global:
@@ -154,21 +176,39 @@ class ChannelWrapper(abc.ABC):
         consumer.tag = tag
         self._consumers[tag] = consumer
         self._ledger.has_twins = True
+        if self._settings.is_only_short and can_be_short(consumer.queue, consumer.work):
+            consumer.shift = Shift(consumer.queue, consumer.work, self._contact(consumer), time.monotonic())
+        self._start_shift(consumer)
         self._seek_twin(consumer)
 
+    def _start_shift(self, consumer: Consumer) -> None:
+        def look() -> None:
+            consumer.awaits_look = consumer.is_open and self._is_open()
+            if consumer.awaits_look:
+                self._subscribe_soon(consumer)
+                self._call_later(_LOOK_SECONDS, look)
+
+        if consumer.shift:
+            consumer.shift.start()
+            if not consumer.awaits_look:
+                look()
+
     def _seek_twin(self, consumer: Consumer, doubts: int = 0) -> None:
+        if consumer.shift and _is_short_twin(consumer.twin_tag):
+            consumer.shift.lose_twin(time.monotonic())
+            self._subscribe_soon(consumer)
         consumer.twin_tag = None
         self._probe(consumer, doubts)
 
-    def _probe(self, consumer: Consumer, doubts: int = 0) -> None:
-        """The prober must not keep a dropped connection alive, because RabbitMQ requeues its jobs when it is collected."""
+    def _contact(self, consumer: Consumer) -> Contact:
+        """The services must not keep a dropped connection alive, because RabbitMQ requeues its jobs when it is collected."""
         weak_self: ChannelWrapper = weakref.proxy(self)
         weak_consumer = weakref.ref(consumer)
 
         def is_wanted() -> bool:
             asker = weak_consumer()
             try:
-                return asker is not None and asker.watch is watch and asker.is_open and weak_self._is_open()
+                return asker is not None and asker.is_open and weak_self._is_open()
             except ReferenceError:
                 return False
 
@@ -177,17 +217,60 @@ class ChannelWrapper(abc.ABC):
             if asker is not None:  # else it ended while the probe was under way
                 weak_self._subscribe_soon(asker)
 
-        def probe_in_place() -> None:
-            weak_self._probe_soon(watch.work, watch.answer)
+        return Contact(self._origin, is_wanted, on_news, lambda queue, on_answer: weak_self._probe_soon(queue, on_answer))
 
-        watch: Watch = Watch(consumer.queue, consumer.work, is_wanted, on_news, probe_in_place)
-        watch.doubts = doubts
+    def _probe(self, consumer: Consumer, doubts: int = 0) -> None:
+        contact, weak_consumer = self._contact(consumer), weakref.ref(consumer)
+
+        def is_wanted() -> bool:
+            return getattr(weak_consumer(), "watch", None) is watch and contact.is_wanted()
+
+        def probe_in_place() -> None:
+            contact.probe_in_place(watch.work, watch.answer)
+
+        watch: Watch = Watch(consumer.queue, consumer.source, is_wanted, contact.on_news, probe_in_place)
+        watch.doubts, watch.warns = doubts, consumer.source == consumer.work
         consumer.watch = watch
         if consumer.twin_tag and watch.began_at < consumer.probed_at + _rules.FRESH_PROBE_SECONDS:
             watch.record(True)
         else:
             consumer.probed_at = watch.began_at
         Prober.shared(self._origin).add(self._origin, watch)
+
+    def _next_move(self, consumer: Consumer) -> Move:
+        """The caller must make the move before it asks for another."""
+        shift, old_tag, now = consumer.shift, consumer.twin_tag, time.monotonic()
+        if shift:
+            if consumer.is_paused or not (consumer.is_open and self._is_open()):
+                return Move()
+            if shift.follow_role(self._may_leave(consumer), now):
+                consumer.source, consumer.watch, consumer.probed_at = shift.short, None, now
+                self._name_twin(consumer)
+                return Move(leaves_intake=True, has_new_twin=True, old_twin=old_tag)
+            if shift.delays_twin:
+                return Move()
+            if not shift.is_short and consumer.source != consumer.work and not consumer.suspicion:
+                consumer.source, consumer.probed_at = consumer.work, -math.inf
+                self._probe(consumer)
+        has_new_twin = self._claim_twin(consumer)
+        rejoins = shift is not None and shift.is_returning and self._ends_return(consumer, shift, now)
+        return Move(False, has_new_twin, old_tag if old_tag != consumer.twin_tag else None, rejoins)
+
+    def _may_leave(self, consumer: Consumer) -> bool:
+        """A quorum intake counts a cancelled consumer until its jobs are settled, and so would have one worker too many."""
+        return not (self._global_prefetch or consumer.suspicion or self._ledger.has_intake_jobs(consumer))
+
+    @staticmethod
+    def _ends_return(consumer: Consumer, shift: Shift, now: float) -> bool:
+        """Returns whether to rejoin the intake. That waits for the twin of the work queue, unless the queue is unusable."""
+        has_intake, watch = shift.finds_intake(), consumer.watch
+        if not consumer.twin_tag or _is_short_twin(consumer.twin_tag):
+            if watch and not (watch.work == consumer.work and watch.has_failed) and not shift.is_late(now):
+                return False
+            consumer.twin_tag = None
+        if has_intake:
+            shift.rejoin()
+        return has_intake
 
     def _claim_twin(self, consumer: Consumer) -> bool:
         """Returns whether to subscribe the twin now. If so, it has a new tag."""
@@ -197,9 +280,12 @@ class ChannelWrapper(abc.ABC):
         if self._global_prefetch:
             warn_unordered(consumer.queue, _GLOBAL_PREFETCH)
             return False
-        consumer.twin_tag = _TWIN_PREFIX + uuid.uuid4().hex
-        self._reporter.watch(self._origin, self._usages)
+        self._name_twin(consumer)
         return True
+
+    def _name_twin(self, consumer: Consumer) -> None:
+        consumer.twin_tag = (_TWIN_PREFIX if consumer.source == consumer.work else _SHORT_TWIN_PREFIX) + uuid.uuid4().hex
+        self._reporter.watch(self._origin, self._usages)
 
     def _on_twin_cancelled(self, tag: str, connection: object) -> bool:
         """Returns whether the twin was in use. The caller must then cancel it too, because RabbitMQ keeps one that timed out."""
@@ -244,7 +330,7 @@ class ChannelWrapper(abc.ABC):
         if is_twin(method.consumer_tag):
             twin_tag, method.consumer_tag = method.consumer_tag, consumer.tag
             delivery = _aside.Delivery(method.delivery_tag, twin_tag, method.redelivered, properties.priority or 0,
-                                       properties.headers or {})
+                                       properties.headers or {}, _is_short_twin(twin_tag))
             candidate = consumer.aside.note_arrival(delivery, time.monotonic())
             job_id = _restore.restore_forwarded(method, properties, consumer.queue, consumer.work)
         message_id = properties.message_id or properties.correlation_id

@@ -4,6 +4,8 @@ from __future__ import annotations
 import re
 from typing import Any
 
+from ._role import short_queue_of
+
 MAX_EXPIRATION_MS = 315_360_000_000  # RabbitMQ refuses more than ten years
 _BACK_PREFIX = "harbinger.back."  # of the exchange through which a work queue dead-letters to its intake
 _ROUTE_PREFIX = "harbinger.to."  # of the exchange through which the sidecar forwards
@@ -17,6 +19,15 @@ _TTLS = re.compile(r"([0-9]{0,12})/([0-9]{1,12})")  # the producer's expiration,
 
 def is_way_back(exchange: object) -> bool:
     return isinstance(exchange, str) and exchange.startswith(_BACK_PREFIX)
+
+
+def is_work_queue(name: object, work: str) -> bool:
+    """The short queue counts as the work queue in every worker, because a job that has died there can reach any of them."""
+    return name in (work, short_queue_of(work))
+
+
+def is_route_to(exchange: object, work: str) -> bool:
+    return _is_route(exchange) and is_work_queue(str(exchange).removeprefix(_ROUTE_PREFIX), work)
 
 
 def vouched_origin(exchange: object, headers: dict[str, Any]) -> dict[str, Any]:
@@ -56,7 +67,7 @@ def undo_ttl(expiration: Any, headers: dict[str, Any], work: str, is_back: bool 
         return match[1] or None
     deaths = headers.get("x-death")
     for death in deaths if isinstance(deaths, list) else ():
-        if _field(death, "queue") == work and death.get("original-expiration") == match[2]:
+        if is_work_queue(_field(death, "queue"), work) and death.get("original-expiration") == match[2]:
             if match[1]:
                 death["original-expiration"] = match[1]
             else:
@@ -85,13 +96,13 @@ def restore_deaths(headers: dict[str, Any], queue: str, work: str, is_back: bool
         if is_back and _has_met_limit(headers):
             deaths = deaths[1:]
         deaths = _without_repeats(deaths, queue, work, headers.get("x-first-death-queue") == queue)
-        headers["x-death"] = _merged([{**death, "queue": queue} if _field(death, "queue") == work else death
+        headers["x-death"] = _merged([{**death, "queue": queue} if is_work_queue(_field(death, "queue"), work) else death
                                       for death in deaths + earlier])
         if not headers["x-death"]:
             for name in _DEATH_HEADERS:
                 headers.pop(name, None)
     for name in "x-first-death-queue", "x-last-death-queue":
-        if headers.get(name) == work:
+        if is_work_queue(headers.get(name), work):
             headers[name] = queue
 
 
@@ -118,7 +129,7 @@ def _without_repeats(deaths: list[Any], queue: str, work: str, began_in_intake: 
     repeat = next((death for death in counted if (death.get("queue"), death.get("reason")) == (queue, "rejected")), None)
     if repeat is None or not (began_in_intake or is_way_back(repeat.get("exchange"))):
         return deaths
-    in_work = [death for death in counted if death.get("queue") == work]
+    in_work = [death for death in counted if is_work_queue(death.get("queue"), work)]
     gone = [death for death in in_work if death.get("reason") in ("rejected", *_LIMITS)]
     n_other = sum(death["count"] for death in in_work if death not in gone)  # such as expiries, which are no rejections
     if n_other >= repeat["count"]:

@@ -55,6 +55,8 @@ class Usage(NamedTuple):
     jobs: list[Running]
     n_twins: int = 0
     prefetch: int = 0
+    is_only_short: bool = False  # the setting
+    n_short_twins: int = 0
 
 
 class Window:
@@ -176,6 +178,11 @@ class Ledger:
         """Returns the delivery tags of a twin's jobs that the application has, and has not settled."""
         return {job.tag for job in (*self._running.values(), *self._waiting.values(), *self._uncommitted)
                 if job.twin_tag == twin_tag}
+
+    def has_intake_jobs(self, window: Window) -> bool:
+        """Whether the window has an unsettled job that no twin has received."""
+        return any(job.window is window and job.twin_tag is None
+                   for job in (*self._running.values(), *self._waiting.values(), *self._uncommitted, *window.held))
 
     def park(self, window: Window, twin_tag: str) -> None:
         jobs = [job for job in window.held if job.twin_tag == twin_tag]

@@ -10,7 +10,7 @@ import os
 import sys
 
 from ._imports import when_imported
-from ._settings import Settings, parse
+from ._settings import Settings, parse, parse_only
 
 _settings = parse({})
 _is_configured = False
@@ -49,6 +49,17 @@ def stop_at_mistake() -> None:
             sys.stdout.flush()
         finally:
             os._exit(2)
+
+
+def is_only_short() -> bool:
+    """For a Celery worker that is starting. Its application may have named the queues itself, so that nothing is configured."""
+    global _mistake
+    try:
+        return _settings.is_only_short if _is_configured else parse_only(os.environ)
+    except ValueError as error:
+        _mistake = str(error)
+        stop_at_mistake()
+        raise
 
 
 def _await_imports() -> None:

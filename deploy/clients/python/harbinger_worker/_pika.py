@@ -376,16 +376,21 @@ class PikaChannel(ChannelWrapper):
         if verdict.is_overdue:
             self._cancel_overdue(consumer)
         self._release_soon()
-        old_tag = consumer.twin_tag
-        if not self._claim_twin(consumer):
-            return
-        # basic_consume() cannot set nowait, and BlockingChannel would mistake the reply for that of its own next consumer.
-        self._channel._consumers[consumer.twin_tag] = functools.partial(self._on_message, consumer)
-        with self._next_prefetch(consumer.twin_prefetch):
-            self._channel._rpc(pika.spec.Basic.Consume(queue=consumer.work, consumer_tag=consumer.twin_tag, nowait=True,
-                                                       arguments=consumer.arguments))
-        if old_tag:
-            self._cancel_replaced(consumer, old_tag)
+        move = self._next_move(consumer)
+        if move.leaves_intake:  # pika keeps the tag, so it passes on the deliveries that are on their way
+            self._channel._rpc(pika.spec.Basic.Cancel(consumer_tag=consumer.tag, nowait=True))
+        if move.has_new_twin:
+            self._channel._consumers[consumer.twin_tag] = functools.partial(self._on_message, consumer)
+            self._consume_unseen(consumer.source, consumer.twin_tag, consumer.twin_prefetch, consumer.arguments)
+        if move.old_twin:
+            self._cancel_replaced(consumer, move.old_twin)
+        if move.rejoins_intake:
+            self._consume_unseen(consumer.queue, consumer.tag, consumer.limit, consumer.arguments)
+
+    def _consume_unseen(self, queue: str, tag: str | None, prefetch: int, arguments: dict[str, Any]) -> None:
+        """basic_consume() cannot set nowait, and BlockingChannel would mistake the reply for that of its own next consumer."""
+        with self._next_prefetch(prefetch):
+            self._channel._rpc(pika.spec.Basic.Consume(queue=queue, consumer_tag=tag, nowait=True, arguments=arguments))
 
     def _cancel_overdue(self, consumer: Consumer) -> None:
         """Ends the consumer at RabbitMQ, and then hands pika the frame that RabbitMQ sends at a timeout."""

@@ -11,7 +11,7 @@ from typing import Any
 import pika
 
 from . import _patch, _rules
-from ._service import Link, LinkError
+from ._service import Count, Link, LinkError
 
 
 def probe(connection: Any, queue: str, on_answer: Callable[[int], None], number: int | None = None) -> Any:
@@ -106,6 +106,8 @@ class PikaLink:
     def __init__(self, parameters: Any) -> None:
         self._error: Exception | None = None
         self._publisher: Any = None
+        self._counters: dict[str, Any] = {}  # the channel for each queue
+        self._on_counts: dict[str, Callable[[Count], None]] = {}
         self._connection = pika.SelectConnection(parameters, self._resume, self._fail, self._fail)
         self._loop = self._connection.ioloop
 
@@ -118,6 +120,30 @@ class PikaLink:
 
     def probe(self, queue: str, on_answer: Callable[[int], None]) -> None:
         probe(self._connection, queue, on_answer)
+
+    def count(self, queue: str, on_answer: Callable[[Count], None]) -> None:
+        def answer(count: Count) -> None:
+            if queue in self._on_counts and self._connection.is_open:
+                self._on_counts.pop(queue)(count)
+
+        def ask(channel: Any) -> None:
+            if channel.is_open:
+                channel.queue_declare(queue, passive=True, callback=on_declared)
+
+        def on_declared(frame: Any) -> None:
+            answer(Count(frame.method.message_count, frame.method.consumer_count))
+
+        def on_close(_channel: Any, reason: Exception) -> None:
+            del self._counters[queue]
+            if isinstance(reason, pika.exceptions.ChannelClosedByBroker):
+                answer(Count(refusal=reason.reply_code))
+
+        self._on_counts[queue] = on_answer
+        if queue in self._counters:
+            ask(self._counters[queue])
+        else:
+            self._counters[queue] = self._connection.channel(on_open_callback=ask)
+            self._counters[queue].add_on_close_callback(on_close)
 
     def publish(self, exchange: str, body: bytes, **properties: Any) -> None:
         if not self._publisher:

@@ -31,6 +31,8 @@ class Watch:
         self.queue, self.work, self.is_wanted, self.on_news = queue, work, is_wanted, on_news
         self.probe_in_place = probe_in_place
         self.is_usable = self.has_failed = False
+        self.code: int | None = None  # of RabbitMQ's latest answer
+        self.warns = True  # of a refusal; that suits only a work queue
         self.doubts = 0  # how many successful probes to ignore
         self.began_at = self.due_at = time.monotonic()
 
@@ -46,6 +48,7 @@ class Watch:
                 self.on_news()
 
     def answer(self, code: int) -> None:
+        self.code = code
         if code == _rules.USABLE:
             self.record(True)
         elif code == _rules.FORBIDDEN:
@@ -55,7 +58,7 @@ class Watch:
 
     def _fail(self, cause: str, state: str) -> None:
         self.record(False)
-        if self.is_wanted():
+        if self.warns and self.is_wanted():
             warn_once(cause, self.queue, f"the work queue '{self.work}' {state}. Until that changes, the jobs of "
                                          f"'{self.queue}' run as on plain RabbitMQ.")
 

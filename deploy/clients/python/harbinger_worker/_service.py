@@ -1,4 +1,4 @@
-"""The base of the prober and the reporter: a daemon thread with its own connection, which runs while it has work.
+"""The base of the prober, the reporter and the lookout: a daemon thread with its own connection, which runs while it has work.
 
 They avoid the application's connection. An alarm blocks a connection that publishes, a probe that hangs would delay its close,
 and a channel beyond the user's limit would end it. Only a probe goes there, and only if a second connection is refused.
@@ -11,13 +11,20 @@ import os
 import sys
 import threading
 from collections.abc import Callable, Hashable
-from typing import Any, Protocol, TypeVar
+from typing import Any, NamedTuple, Protocol, TypeVar
 
 from ._log import THREAD_PREFIX, warn_once
 
 
 class LinkError(Exception):
     """Its text is safe to log."""
+
+
+class Count(NamedTuple):
+    """RabbitMQ's answer to a passive declare."""
+    n_ready: int = 0
+    n_consumers: int = 0
+    refusal: int = 0  # its reply code, if there was one
 
 
 class Link(Protocol):
@@ -31,6 +38,9 @@ class Link(Protocol):
 
     def probe(self, queue: str, on_answer: Callable[[int], None]) -> None:
         """Starts a probe on a new channel. run() passes RabbitMQ's reply code to `on_answer`."""
+
+    def count(self, queue: str, on_answer: Callable[[Count], None]) -> None:
+        """Starts a passive declare on the queue's own channel, which stays open. The answer comes by the end of a run()."""
 
     def publish(self, exchange: str, body: bytes, **properties: Any) -> None:
         """Waits until RabbitMQ has read the message, so that nothing piles up during an alarm."""

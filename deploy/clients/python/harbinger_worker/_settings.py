@@ -12,6 +12,7 @@ class Settings(NamedTuple):
     work_queues: Mapping[str, str]  # by the name of the intake
     prefetch: int | Literal["auto"]  # 0 means no limit
     reports: str
+    is_only_short: bool
 
 
 class _Setting:
@@ -35,11 +36,21 @@ class _Setting:
             raise self.error(f"{name!r} has {size} bytes; use a name of at most {MAX_NAME_BYTES}")
 
 
-def parse(environment: Mapping[str, str], queues: object = None, prefetch: object = None, reports: object = None) -> Settings:
+def parse(environment: Mapping[str, str], queues: object = None, prefetch: object = None, reports: object = None,
+          only: object = None) -> Settings:
     """Raises ValueError with the variable, its value and the fix."""
     return Settings(_work_queues(_Setting(environment, "queues", queues)),
                     _prefetch(_Setting(environment, "prefetch", prefetch)),
-                    _reports(_Setting(environment, "reports", reports)))
+                    _reports(_Setting(environment, "reports", reports)),
+                    parse_only(environment, only))
+
+
+def parse_only(environment: Mapping[str, str], only: object = None) -> bool:
+    """Returns whether this is a short worker."""
+    setting = _Setting(environment, "only", only)
+    if setting.value not in (None, "short"):
+        raise setting.error("use short, or leave it unset")
+    return setting.value is not None
 
 
 def _entries(setting: _Setting) -> list[str]:

@@ -44,6 +44,11 @@ def encode(name: str, usages: Sequence[Usage], now: float, rests: bool = False) 
         entry["slots"] += usage.slots
         entry["prefetch"] = min(entry["prefetch"] + usage.prefetch, MAX_PREFETCH)
         entry["busy"] += len(usage.jobs)
+        if usage.is_only_short:
+            entry["only"] = "short"
+    for queue, entry in queues.items():
+        if 0 < entry["consumers"] == sum(usage.n_short_twins for usage in usages if usage.queue == queue):
+            entry["is_short"] = True
     queues = {queue: entry for queue, entry in queues.items() if take_room(entry)}
     long_jobs = [(job, usage.queue) for usage in usages for job in usage.jobs
                  if job.job_id and usage.queue in queues and now - job.began_at >= LONG_JOB_SECONDS]
@@ -76,7 +81,7 @@ class Status:
     def take(self, usages: Sequence[Usage], now: float) -> str | None:
         """Returns the header to send, or None if the daemon needs none."""
         self._taken_at = now
-        if any(usage.jobs for usage in usages):
+        if any(usage.jobs or usage.is_only_short for usage in usages):  # a new daemon must hear of a short worker soon
             self.note_job(now)
         rests = bool(usages) and not self.is_active(now)
         text = encode(self._name, usages, now, rests)

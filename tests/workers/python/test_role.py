@@ -1,0 +1,34 @@
+"""Plays tests/workers/role_events.txt against the Python package."""
+import pathlib
+import sys
+
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+sys.path[:0] = [str(ROOT / "tests/lib"), str(ROOT / "deploy/clients/python")]
+import harness  # noqa: E402
+from harbinger_worker._role import Role  # noqa: E402
+
+
+def _play(role: Role, now: float, name: str, marker: str = "", jobs: str = "") -> str:
+    if name == "answer":
+        role.note_answer(marker == "open", None if jobs == "refused" else int(jobs), now)
+    elif name == "lose":
+        role.forget_answers()
+    else:
+        harness.equal(name, "look", "the event")
+    return "short" if role.is_short(now) else "ordinary"
+
+
+def each_event_has_its_role() -> None:
+    role = Role()
+    for number, line in enumerate((ROOT / "tests/workers/role_events.txt").read_text().splitlines(), 1):
+        if line.startswith("case "):
+            role = Role()
+        elif line and not line.startswith("#"):
+            event, _, result = line.partition(" -> ")
+            times, *words = event.split()
+            first, _, last = times.partition("..")
+            for milliseconds in range(int(first), int(last or first) + 1, 1000):
+                harness.equal(_play(role, milliseconds / 1000, *words), result, f"line {number} at {milliseconds}, {line}")
+
+
+harness.main(globals())
