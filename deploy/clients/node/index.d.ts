@@ -6,6 +6,8 @@ export interface Options {
   prefetch?: number | 'auto';
   /** The reports exchange, by default `harbinger.reports` (`HARBINGER_WORKER_REPORTS`). */
   reports?: string;
+  /** Keeps this worker for the jobs that are predicted to be short (`HARBINGER_WORKER_ONLY`). */
+  only?: 'short';
 }
 
 /**

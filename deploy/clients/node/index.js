@@ -10,7 +10,9 @@ const isList = Array.isArray;
 
 /** @param {import('./index').Options | readonly string[]} [options] */
 function instrument(options = {}) {
-  if (arguments.length > 1) throw new TypeError('harbinger-worker: instrument() takes one argument. Use { queues, prefetch, reports }.');
+  if (arguments.length > 1) {
+    throw new TypeError('harbinger-worker: instrument() takes one argument. Use { queues, prefetch, reports, only }.');
+  }
   const settings = parseSettings(isList(options) ? { queues: options } : options, process.env);
   const isInstalled = SETTINGS in globalThis;
   if (!isInstalled && settings.workQueues.size === 0) return;

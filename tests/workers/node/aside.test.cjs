@@ -9,11 +9,11 @@ function newPlayer() {
   const [aside, candidates] = [new Aside(), new Map()];
   return {
     deliver(now, tag, id, priority, ...facts) {
-      const pairs = facts.filter((fact) => fact !== 'again').map((fact) => fact.split('='));
+      const pairs = facts.filter((fact) => fact.includes('=')).map((fact) => fact.split('='));
       const headers = Object.fromEntries(pairs.map(([name, value]) => [name, /^\d+$/.test(value) ? Number(value) : value]));
       const fields = { deliveryTag: Number(tag), consumerTag: 'twin', redelivered: facts.includes('again') };
       const properties = { priority: Number(priority), headers: { ...headers, 'x-harbinger-id': id } };
-      const job = aside.noteArrival({ fields, properties }, now);
+      const job = aside.noteArrival({ fields, properties }, now, facts.includes('short'));
       candidates.set(tag, job);
       return job && aside.addUnseen(job, now) ? 'aside' : 'shown';
     },

@@ -37,13 +37,13 @@ function ledgerWith(count, prefetch = 0) {
 
 test('settings are trimmed, and an empty variable is unset', () => {
   assert.deepEqual(parseSettings({}, { HARBINGER_WORKER_QUEUES: ' a,, b = c ,a', HARBINGER_WORKER_PREFETCH: '' }),
-    { workQueues: new Map([['a', 'harbinger.work.a'], ['b', 'c']]), prefetch: 0, reports: 'harbinger.reports' });
+    { workQueues: new Map([['a', 'harbinger.work.a'], ['b', 'c']]), prefetch: 0, reports: 'harbinger.reports', only: undefined });
 });
 
 test('an option overrides its variable', () => {
   const environment = { HARBINGER_WORKER_QUEUES: '=', HARBINGER_WORKER_PREFETCH: 'x', HARBINGER_WORKER_REPORTS: 'other' };
-  assert.deepEqual(parseSettings({ queues: ['a=b'], prefetch: 65535, reports: 'r' }, environment),
-    { workQueues: new Map([['a', 'b']]), prefetch: 65535, reports: 'r' });
+  assert.deepEqual(parseSettings({ queues: ['a=b'], prefetch: 65535, reports: 'r', only: 'short' }, { ...environment, HARBINGER_WORKER_ONLY: 'x' }),
+    { workQueues: new Map([['a', 'b']]), prefetch: 65535, reports: 'r', only: 'short' });
 });
 
 test('an error names the variable and the value', () => {
@@ -51,13 +51,14 @@ test('an error names the variable and the value', () => {
     HARBINGER_WORKER_QUEUES: ['a=', '=b', 'a=b,a=c', 'a=c,b=c', 'a=b,b', 'a=a', `${'é'.repeat(128)}=b`, 'q'.repeat(250)],
     HARBINGER_WORKER_PREFETCH: ['0', '-1', '65536', '1.5', '1e2', '0x10', 'many'],
     HARBINGER_WORKER_REPORTS: ['r'.repeat(256)],
+    HARBINGER_WORKER_ONLY: ['long', 'Short', '1'],
   };
   for (const [variable, values] of Object.entries(invalid)) {
     for (const value of values) {
       assert.throws(() => parseSettings({}, { [variable]: value }), ({ message }) => message.includes(variable) && message.includes(value));
     }
   }
-  for (const options of [null, 'jobs', ['jobs'], { queue: 'jobs' }, { queues: [1] }, { prefetch: 0 }, { reports: 1 }]) {
+  for (const options of [null, 'jobs', ['jobs'], { queue: 'jobs' }, { queues: [1] }, { prefetch: 0 }, { reports: 1 }, { only: true }]) {
     assert.throws(() => parseSettings(options, {}), /harbinger-worker: /);
   }
 });
@@ -236,6 +237,16 @@ test('a status is sent on a change, then repeated, and withdrawn once', () => {
   const status = new Status('w');
   const channels = [0, 1, 2, 2, 2, 2, 2, 0, 0, 0, 0, 0, 0];
   assert.deepEqual([...channels.keys()].filter((i) => status.take(Array(channels[i]).fill(usage('q', [])), 1000 * i)), [1, 2, 6, 7]);
+});
+
+test('a worker for short jobs never rests, and is short only while all its twins are', () => {
+  const status = new Status('w', 'short');
+  const take = (now, ...counts) => JSON.parse(status.take(counts.map((shortTwins) => ({ ...usage('q'), shortTwins })), now));
+  for (const [now, counts, isShort] of [[0, [1, 0], undefined], [1000, [1, 1], true], [60000, [1, 1], true]]) {
+    const { rests, queues: [entry] } = take(now, ...counts);
+    assert.deepEqual([rests, entry.only, entry.is_short, status.isActive(now)], [undefined, 'short', isShort, true]);
+  }
+  assert.deepEqual([take(61000).queues, status.isActive(61000)], [[], false]);
 });
 
 test('a worker rests from its start, and ten seconds after a job', () => {

@@ -51,16 +51,17 @@ class Aside {
   /**
    * @param {Message} message a delivery of the twin, before it is restored
    * @param {number} now
+   * @param {boolean} [isShort] it comes from the short queue, and so has overtaken the whole work queue
    * @returns {Candidate | undefined}
    */
-  noteArrival({ fields, properties: { priority = 0, headers } }, now) {
+  noteArrival({ fields, properties: { priority = 0, headers } }, now, isShort = false) {
     const { 'x-harbinger-id': id, 'x-harbinger-level': given, 'x-harbinger-reason': reason, 'x-delivery-count': returns } = headers ?? {};
     const match = typeof id === 'string' && ID.exec(id);
-    if (!match || reason === 'shadow' || reason === 'producer_priority') return undefined;
-    const place = { instance: match[1], sequence: parseInt(match[2], 16), priority };
+    if (!match || (!isShort && (reason === 'shadow' || reason === 'producer_priority'))) return undefined;
+    const place = { instance: match[1], sequence: parseInt(match[2], 16), priority: isShort ? Infinity : priority };
     const level = typeof given === 'number' && Number.isInteger(given) ? given : parseInt(match[3], 16);
     this.#lastLevel = Math.max(this.#lastLevel, level);
-    if (priority === 0 || level === this.#lastLevel) {
+    if (!isShort && (priority === 0 || level === this.#lastLevel)) {
       this.#noteTurn(place);
       this.#repeats = 0;
       return undefined;

@@ -61,6 +61,7 @@ function patchChannels(library, settings) {
   const { prototype } = library.BaseChannel;
   const { sendOrEnqueue, sendImmediately, dispatchMessage } = prototype;
   prototype.sendOrEnqueue = function (method, fields, reply) {
+    if (this instanceof library.Channel) return sendOrEnqueue.call(this, method, fields, reply); // a probe is no consumer
     if (method === library.defs.BasicConsume) noteConsumer(fields.queue, settings);
     const session = sessions.get(this.connection);
     if (session && !taps.has(this)) {

@@ -21,7 +21,10 @@ const UNKNOWN_TAG = Number.MAX_SAFE_INTEGER; // no channel gets so far
 /** @typedef {{ consumer?: string, id?: string, messageId?: string, isRedelivered?: boolean, candidate?: Candidate }} Facts */
 /** @typedef {Facts & { tag: number, deliver: (shownTag: number) => void }} Delivery */
 /** @typedef {Facts & { window?: Window, since: number }} Job */
-/** @typedef {{ queue: string, slots: number, prefetch: number, jobs: Job[], twins?: number }} Usage what one channel runs for one queue */
+/**
+ * @typedef {{ queue: string, slots: number, prefetch: number, jobs: Job[], twins?: number, shortTwins?: number }} Usage
+ * what one channel runs for one queue
+ */
 /**
  * @typedef {object} Window
  * @property {string} queue

@@ -1,4 +1,4 @@
-// The package's own connection, for probes and reports. It is open only while it has a channel. It has the address, TLS options and
+// The package's own connection, for probes and reports. It is open only while it has a user. It has the address, TLS options and
 // login of the application's connection, and does not keep the process alive.
 'use strict';
 const { AsyncResource } = require('node:async_hooks');
@@ -19,7 +19,7 @@ const outsideJobs = new AsyncResource('harbinger-worker');
 class Link extends EventEmitter {
   isBlocked = false;
   #isDestroyed = false;
-  #nChannels = 0; // with those that are opening
+  #nUsers = 0; // its channels, with those that are opening, and whoever has called acquire()
   /** @type {NodeJS.Timeout | undefined} */
   #lingering;
   #library;
@@ -54,19 +54,24 @@ class Link extends EventEmitter {
       setTimeout(() => { this.#connection = undefined; }, RECONNECT_DELAY_MS).unref();
       throw error;
     });
-    this.#nChannels++;
-    clearTimeout(this.#lingering);
+    this.acquire();
     try {
       const channel = await openChannel(this.#library, await this.#connection, onError);
-      return channel.once('close', () => this.#release());
+      return channel.once('close', () => this.release());
     } catch (error) {
-      this.#release();
+      this.release();
       throw error;
     }
   }
 
-  #release() {
-    if (--this.#nChannels > 0) return;
+  /** Keeps the connection until release(), if there is one or a channel opens one. */
+  acquire() {
+    this.#nUsers++;
+    clearTimeout(this.#lingering);
+  }
+
+  release() {
+    if (--this.#nUsers > 0) return;
     this.#lingering = setTimeout(() => {
       const connection = this.#opened;
       if (!connection) return;

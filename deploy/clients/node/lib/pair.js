@@ -1,14 +1,16 @@
-// One of the application's consumers of a listed queue, and the life of its twin: the probes, its replacement and its end.
+// One of the application's consumers of a listed queue, and the life of its twin: its subscription, its replacement and its end.
 'use strict';
 const { randomUUID } = require('node:crypto');
-const timers = require('node:timers/promises');
 const { cancelsOnTimeout, isOpen } = require('./library.js');
 const { Returns } = require('./returns.js');
+const { Search } = require('./search.js');
+const { shortQueueOf } = require('./settings.js');
+const { Shift } = require('./shift.js');
 const { ignore, warnOnce, warnUnordered } = require('./warnings.js');
 
 /** @import { Ledger } from './ledger.js' */
 /** @import { Sender } from './sender.js' */
-/** @import { Session } from './session.js' */
+/** @import { Refusal, Session } from './session.js' */
 /** @import { BaseChannel, Fields } from './types' */
 /**
  * @typedef {object} Context what the pairs of one channel share
@@ -21,15 +23,8 @@ const { ignore, warnOnce, warnUnordered } = require('./warnings.js');
  * @property {() => void} releaseSoon held deliveries may fit into their window now
  */
 
-// Probes become rarer, because each takes a connection and leaves lines in RabbitMQ's log. A pause is a share of the wait so far.
-const PROBE_DELAY_SHARE = 1 / 6;
-const MIN_PROBE_DELAY_MS = 1000;
-const MAX_PROBE_DELAY_MS = 30000;
-// A quorum queue cancels its consumers before its deletion is complete. Until then it passes a probe, but a real consumer would
-// close the connection. So after such a cancel, this many successful probes are ignored, unless one fails first.
-const DOUBTED_PROBES = 5;
-const FRESH_PROBE_MS = 5000; // a twin that RabbitMQ has not cancelled is replaced without a new probe, if the last is no older
 const ACCESS_REFUSED = 403;
+const SHORT_TAG_PREFIX = 'harbinger.short.';
 
 // A quorum queue refuses a consumer on such a channel by closing the connection, and a probe does not reveal a queue's type.
 const GLOBAL_PREFETCH = 'the channel has a global prefetch';
@@ -42,18 +37,23 @@ function limited(asked, limit = 0) {
   return limit ? Math.min(asked || limit, limit) : asked;
 }
 
+/** @param {string} twinTag */
+function isShortTag(twinTag) {
+  return twinTag.startsWith(SHORT_TAG_PREFIX);
+}
+
 class Pair {
+  isOnIntake = true; // RabbitMQ knows the application's consumer, as it does except in the short role
   #context;
   #fields;
   #prefetch;
   #twinTag = '';
   /** @type {'probing' | 'subscribed' | 'stopped'} 'stopped' is final */
   #twin = 'probing';
-  #probedAt = -Infinity; // when the latest successful probe ended
-  /** @type {symbol | undefined} identifies the running series of probes */
-  #search;
-  /** @type {string | undefined} the tag of a twin that a consumer timeout may have cancelled, until the probes have decided */
+  /** @type {{ tag: string, search: Search } | undefined} a twin that a consumer timeout may have cancelled, until the probes decide */
   #suspect;
+  /** @type {Shift | undefined} */
+  #shift;
 
   /**
    * @param {Context} context
@@ -66,7 +66,9 @@ class Pair {
     this.#prefetch = prefetch;
     /** @type {string} */
     this.queue = fields.queue;
-    this.work = work;
+    this.route = { queue: this.queue, work };
+    this.work = this.#searchFor(work);
+    this.short = this.#searchFor(shortQueueOf(work));
     this.tag = tag;
     this.window = context.ledger.openWindow(prefetch, this.queue);
     this.returns = new Returns(this, context);
@@ -76,22 +78,39 @@ class Pair {
     return this.#twin === 'subscribed';
   }
 
+  /** Whether the twin consumes the short queue. */
+  get isShort() {
+    return this.hasTwin && isShortTag(this.#twinTag);
+  }
+
+  get hasJobFromIntake() {
+    return this.#context.ledger.hasJobOf(this.tag) || [...this.window.held].some(({ consumer }) => consumer === this.tag);
+  }
+
+  isWanted() {
+    return this.#twin !== 'stopped' && isOpen(this.#context.channel);
+  }
+
   start() {
-    this.#context.pairs.set(this.tag, this);
+    const { pairs, session } = this.#context;
+    pairs.set(this.tag, this);
     this.#renewTwinTag();
-    this.#seekTwin(0);
+    const lookout = session.settings.only && session.lookoutFor(this.route);
+    this.#shift = lookout && new Shift(this, session, lookout);
+    if (this.#shift) this.#shift.follow();
+    else this.work.start();
   }
 
   /** A new prefetch needs a new twin. The old one serves until a probe has succeeded. */
   followPace() {
     const before = this.#twinPrefetch();
     this.window.pace?.update(this.#context.sender.trip.ms, performance.now());
-    if (this.#twinPrefetch() !== before && !this.#search) this.#seekTwin(0);
+    if (this.#twinPrefetch() !== before) this.#replaceTwin();
   }
 
   /** A new twin frees the prefetch of the jobs that are set aside. */
   replaceTwinIfBlocked() {
-    if (!this.#search && this.#context.ledger.isBlocked(this.window, this.#twinTag)) this.#seekTwin(0);
+    if (this.#context.ledger.isBlocked(this.window, this.#twinTag)) this.#replaceTwin();
   }
 
   stopTwin() {
@@ -100,27 +119,77 @@ class Pair {
     this.#requeueParked();
   }
 
+  /** Call it before the global prefetch is sent, because a quorum intake would refuse the consumer afterwards. */
   stopForGlobalPrefetch() {
     warnUnordered([this.queue], GLOBAL_PREFETCH);
+    if (this.isWanted()) this.rejoinIntake();
     this.stopTwin();
   }
 
   /**
-   * The cancel does not say whether the work queue has gone or a job is overdue. In the second case RabbitMQ has requeued that job,
+   * The cancel does not say whether the twin's queue has gone or a job is overdue. In the second case RabbitMQ has requeued that job,
    * which may be a held one, and keeps the consumer until the client cancels it too.
    * @param {string} consumerTag of the present twin or an earlier one, which RabbitMQ has cancelled
    */
   onTwinCancel(consumerTag) {
-    const { channel, ledger, pairs, sender } = this.#context;
+    const { channel, ledger } = this.#context;
     if (!this.hasTwin || consumerTag !== this.#twinTag) return;
-    this.#renewTwinTag();
-    sender.cancel(consumerTag, () => pairs.delete(consumerTag));
+    const search = this.isShort ? this.short : this.work;
+    this.dropTwin();
     if (cancelsOnTimeout(channel.connection)) {
-      this.#suspect = consumerTag;
+      this.#suspect = { tag: consumerTag, search };
       ledger.park(this.window, consumerTag);
     }
+    search.doubt();
+    if (search === this.short) this.#shift?.onShortCancel();
+    this.#shift?.follow();
+  }
+
+  /** Cancels the twin, which a later one may follow. */
+  dropTwin() {
+    const { pairs, sender } = this.#context;
+    const oldTag = this.#twinTag;
+    this.#renewTwinTag();
     this.#twin = 'probing';
-    this.#seekTwin(DOUBTED_PROBES);
+    sender.cancel(oldTag, () => pairs.delete(oldTag));
+  }
+
+  /** @param {Search} search its queue has just passed a probe */
+  subscribeTwin(search) {
+    const { onTwin, pairs, sender } = this.#context;
+    const oldTag = this.hasTwin && this.#twinTag;
+    if (!oldTag) pairs.delete(this.#twinTag);
+    this.#renewTwinTag(search === this.short ? SHORT_TAG_PREFIX : undefined);
+    this.#twin = 'subscribed';
+    onTwin();
+    sender.usePrefetch(this.#twinPrefetch());
+    sender.consume({ ...this.#fields, queue: search.queue, consumerTag: this.#twinTag });
+    if (oldTag) this.#cancelWithoutAcks(oldTag, () => pairs.delete(oldTag));
+  }
+
+  /** @param {() => void} onLeft */
+  leaveIntake(onLeft) {
+    this.isOnIntake = false;
+    this.#cancelWithoutAcks(this.tag, onLeft);
+  }
+
+  rejoinIntake() {
+    if (this.isOnIntake) return;
+    this.isOnIntake = true;
+    this.#context.sender.usePrefetch(this.#prefetch);
+    this.#context.sender.consume({ ...this.#fields, consumerTag: this.tag });
+  }
+
+  /** Ends the application's consumer, and tells it as if RabbitMQ had done so. */
+  endAsCancelled() {
+    const { channel, ledger, pairs, sender, session } = this.#context;
+    this.stopTwin();
+    ledger.blockWindow(this.window);
+    sender.cancel(this.tag, () => {
+      if (pairs.get(this.tag) !== this) return; // RabbitMQ has cancelled it meanwhile, and the application knows
+      this.forget();
+      channel.accept({ id: session.library.defs.BasicCancel, fields: { consumerTag: this.tag, nowait: true } });
+    });
   }
 
   /** Ends a pair whose consumer has gone while its twin may still get deliveries. The application may reuse its tag at once. */
@@ -143,40 +212,47 @@ class Pair {
     return limited(this.#prefetch, this.window.pace?.limit);
   }
 
-  /** @param {number} doubts how many successful probes to ignore */
-  #seekTwin(doubts) {
-    this.#probeAndSubscribe(doubts).catch((error) => warnOnce(`cannot consume the work queue '${this.work}'`, error));
+  #replaceTwin() {
+    if (this.hasTwin) (this.isShort ? this.short : this.work).renew();
   }
 
-  /** @param {number} doubts */
-  async #probeAndSubscribe(doubts) {
-    const beganAt = performance.now();
-    const search = Symbol(this.work);
-    this.#search = search;
-    const isWanted = () => this.#search === search && this.#twin !== 'stopped' && isOpen(this.#context.channel);
-    while (isWanted()) {
-      const isFresh = this.hasTwin && performance.now() < this.#probedAt + FRESH_PROBE_MS;
-      const refusal = await (isFresh ? undefined : this.#context.session.probe(this.work));
-      if (!isWanted()) return;
-      if (!refusal && !isFresh) this.#probedAt = performance.now();
-      if (!refusal && doubts === 0) {
-        this.#search = undefined;
-        if (this.#suspect) this.#onTimeout(this.#suspect);
-        else this.#subscribeTwin();
-        return;
-      }
-      doubts = refusal ? 0 : doubts - 1;
-      if (refusal) {
-        if (this.#suspect) this.#ruleOutTimeout();
-        const state = refusal.code === ACCESS_REFUSED ? 'forbidden to this user' : 'missing or unavailable';
-        warnOnce(`the jobs of '${this.queue}' are not ordered while the work queue '${this.work}' is ${state}`, refusal);
-      }
-      const delay = Math.max(PROBE_DELAY_SHARE * (performance.now() - beganAt), MIN_PROBE_DELAY_MS);
-      await timers.setTimeout(Math.min(delay, MAX_PROBE_DELAY_MS), undefined, { ref: false });
+  /** @param {string} queue */
+  #searchFor(queue) {
+    /** @type {Search} */
+    const search = new Search(this.#context.session, queue, {
+      isWanted: () => this.isWanted(),
+      onUsable: () => this.#onUsable(search),
+      onRefusal: (refusal) => this.#onRefusal(search, refusal),
+    });
+    return search;
+  }
+
+  /** @param {Search} search */
+  #onUsable(search) {
+    if (this.#suspect?.search === search) this.#onTimeout(this.#suspect.tag);
+    if (!this.isWanted()) return;
+    if (this.#context.sender.hasGlobalPrefetch) this.stopForGlobalPrefetch(); // it was set before RabbitMQ had confirmed the consumer
+    else if (this.#shift) this.#shift.onUsable(search);
+    else this.subscribeTwin(search);
+    this.#shift?.follow();
+  }
+
+  /**
+   * @param {Search} search
+   * @param {Refusal} refusal
+   */
+  #onRefusal(search, refusal) {
+    if (this.#suspect?.search === search) this.#ruleOutTimeout();
+    if (search === this.short) {
+      this.#shift?.onShortRefusal(refusal);
+    } else {
+      const state = refusal.code === ACCESS_REFUSED ? 'forbidden to this user' : 'missing or unavailable';
+      warnOnce(`the jobs of '${this.queue}' are not ordered while the work queue '${search.queue}' is ${state}`, refusal);
     }
+    this.#shift?.follow();
   }
 
-  /** The work queue has gone, so the parked jobs exist only here. */
+  /** The twin's queue has gone, so the parked jobs exist only here. */
   #ruleOutTimeout() {
     this.#suspect = undefined;
     this.#context.ledger.unpark(this.window);
@@ -184,23 +260,12 @@ class Pair {
   }
 
   /**
-   * The work queue was there all along. If the application still has a job of that twin, its consumer ends as without the package.
+   * The twin's queue was there all along. If the application still has a job of that twin, its consumer ends as without the package.
    * @param {string} twinTag
    */
   #onTimeout(twinTag) {
-    const { channel, ledger, pairs, sender, session } = this.#context;
     this.#requeueParked();
-    if (!ledger.hasJobOf(twinTag)) {
-      this.#subscribeTwin();
-      return;
-    }
-    this.#twin = 'stopped';
-    ledger.blockWindow(this.window);
-    sender.cancel(this.tag, () => {
-      if (pairs.get(this.tag) !== this) return; // RabbitMQ has cancelled it meanwhile, and the application knows
-      this.forget();
-      channel.accept({ id: session.library.defs.BasicCancel, fields: { consumerTag: this.tag, nowait: true } });
-    });
+    if (this.#context.ledger.hasJobOf(twinTag)) this.endAsCancelled();
   }
 
   /** RabbitMQ ignores the rejection of a job that it has requeued already. */
@@ -210,28 +275,22 @@ class Pair {
   }
 
   /** The old tag stays known, for the deliveries that are on their way. */
-  #renewTwinTag() {
-    this.#twinTag = `harbinger.${randomUUID()}`;
+  #renewTwinTag(prefix = 'harbinger.') {
+    this.#twinTag = prefix + randomUUID();
     this.#context.pairs.set(this.#twinTag, this);
   }
 
-  #subscribeTwin() {
-    const { onTwin, pairs, sender } = this.#context;
-    if (sender.hasGlobalPrefetch) { // it was set before RabbitMQ had confirmed the consumer
-      this.stopForGlobalPrefetch();
-      return;
-    }
-    const oldTag = this.hasTwin && this.#twinTag;
-    if (oldTag) this.#renewTwinTag();
-    this.#twin = 'subscribed';
-    onTwin();
-    sender.usePrefetch(this.#twinPrefetch());
-    sender.consume({ ...this.#fields, queue: this.work, consumerTag: this.#twinTag });
-    if (!oldTag) return;
-    sender.defer(); // a quorum queue requeues a delivery that crosses a cancel, so no ack should make room for one
-    sender.cancel(oldTag, () => {
-      pairs.delete(oldTag);
+  /**
+   * A quorum queue requeues a delivery that crosses a cancel, so no ack should make room for one.
+   * @param {string} tag
+   * @param {() => void} onCancelled
+   */
+  #cancelWithoutAcks(tag, onCancelled) {
+    const { sender } = this.#context;
+    sender.defer();
+    sender.cancel(tag, () => {
       sender.sendDeferred();
+      onCancelled();
     });
   }
 
@@ -244,4 +303,5 @@ class Pair {
 
 exports.GLOBAL_PREFETCH = GLOBAL_PREFETCH;
 exports.Pair = Pair;
+exports.isShortTag = isShortTag;
 exports.limited = limited;

@@ -1,5 +1,5 @@
 // Publishes reports in batches, and the worker's status. Both are expendable: what overflows the buffer or is refused is dropped.
-// It has a channel, and so a connection, only while there are jobs or news.
+// It has a channel, and so a connection, only while there are jobs or news, or the worker is kept for short jobs.
 'use strict';
 const { randomBytes } = require('node:crypto');
 const { hostname } = require('node:os');
@@ -41,14 +41,17 @@ class Reporter {
   #statusTimer;
   /** @type {Set<Source>} */
   #sources = new Set();
-  #status = new Status(`${hostname().slice(0, 64)}:${process.pid}/${randomBytes(3).toString('hex')}`); // containers can share the first two
+  #status;
   #hasReported = false; // until then, a failure costs no report and gets no warning
 
   /**
    * @param {Link} link
    * @param {string} exchange
+   * @param {string} [only] the setting
    */
-  constructor(link, exchange) {
+  constructor(link, exchange, only) {
+    const name = `${hostname().slice(0, 64)}:${process.pid}/${randomBytes(3).toString('hex')}`; // containers can share the first two
+    this.#status = new Status(name, only);
     this.#link = link;
     this.#exchange = exchange;
     link.on('blocked', () => this.#warn(new Error('RabbitMQ has an alarm')));

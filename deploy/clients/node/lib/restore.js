@@ -1,5 +1,6 @@
 // Undoes what the detour through the work queue changed in a message. Any header may be missing or malformed.
 'use strict';
+const { shortQueueOf } = require('./settings.js');
 
 /** @import { Message, Table } from './types' */
 /** @typedef {{ queue: string, work: string }} Route */
@@ -17,6 +18,15 @@ const DEATH_HEADERS = ['x-death', ...['exchange', 'queue', 'reason'].flatMap((pa
 /** @param {unknown} value */
 function text(value) {
   return typeof value === 'string' ? value : undefined;
+}
+
+/**
+ * The short queue is one more work queue. Any worker can get a job that has died there.
+ * @param {unknown} name
+ * @param {string} work
+ */
+function isWork(name, work) {
+  return name === work || name === shortQueueOf(work);
 }
 
 /** @param {Table} headers */
@@ -86,7 +96,7 @@ function withoutRepeats(deaths, { queue, work }, beganInIntake) {
   const repeat = counted.find((death) => death.queue === queue && death.reason === 'rejected');
   if (!repeat || !(beganInIntake || text(repeat.exchange)?.startsWith(BACK_PREFIX))) return deaths;
   const gone = new Set();
-  for (const death of counted.filter((each) => each.queue === work)) {
+  for (const death of counted.filter((each) => isWork(each.queue, work))) {
     if (death.reason === 'rejected' || LIMITS.includes(death.reason)) gone.add(death);
     else repeat.count -= death.count; // such as expiries, which are no rejections
   }
@@ -121,11 +131,11 @@ function restoreDeaths(message, { queue, work }) {
     if (earlier === carried) delete headers[CARRIED]; // so that it is never added twice
     const latest = isBack(message) && hasMetLimit(headers) ? given.slice(1) : given;
     const deaths = withoutRepeats(latest, { queue, work }, headers['x-first-death-queue'] === queue).concat(earlier);
-    headers['x-death'] = merged(deaths.map((death) => (death?.queue === work ? { ...death, queue } : death)));
+    headers['x-death'] = merged(deaths.map((death) => (isWork(death?.queue, work) ? { ...death, queue } : death)));
     if (deaths.length === 0) DEATH_HEADERS.forEach((name) => delete headers[name]);
   }
   for (const name of ['x-first-death-queue', 'x-last-death-queue']) {
-    if (headers[name] === work) headers[name] = queue;
+    if (isWork(headers[name], work)) headers[name] = queue;
   }
 }
 
@@ -150,7 +160,7 @@ function restoreExpiration(message, { work }) {
     return;
   }
   for (const death of deaths) {
-    if (death?.queue !== work || death['original-expiration'] !== given) continue;
+    if (!isWork(death?.queue, work) || death['original-expiration'] !== given) continue;
     if (producer) death['original-expiration'] = producer;
     else delete death['original-expiration'];
   }

@@ -41,7 +41,7 @@ class Returns {
   }
 
   #count() {
-    this.#context.session.count(this.#pair.work).then((nWaiting) => {
+    this.#context.session.count(this.#pair.route.work).then((nWaiting) => {
       this.#pair.window.aside.endCount(nWaiting, performance.now());
       this.tend();
     });

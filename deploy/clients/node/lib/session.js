@@ -2,12 +2,15 @@
 'use strict';
 const { openChannel } = require('./library.js');
 const { Link } = require('./link.js');
+const { Lookout } = require('./lookout.js');
 const { Reporter } = require('./reporter.js');
-const { ignore } = require('./warnings.js');
+const { MAX_NAME_BYTES, shortQueueOf } = require('./settings.js');
+const { ignore, warnOnce } = require('./warnings.js');
 
 /** @import { Settings } from './settings.js' */
 /** @import { Channel, Connection, Library, Login, Origin } from './types' */
 /** @typedef {Error & { code?: number }} Refusal */
+/** @typedef {{ counts: { messageCount: number, consumerCount: number }[], refusal?: Refusal }} Inspection ends at the first refusal */
 
 const PRECONDITION_FAILED = 406;
 const CLOSE_TIMEOUT_MS = 500;
@@ -26,10 +29,28 @@ function probeOn(channel, queue) {
     (error) => (error.code === PRECONDITION_FAILED ? undefined : error));
 }
 
+/**
+ * @param {Channel} channel is closed afterwards
+ * @param {string[]} queues
+ * @returns {Promise<Inspection>}
+ */
+async function inspectOn(channel, queues) {
+  const counts = [];
+  try {
+    for (const queue of queues) counts.push(await channel.checkQueue(queue));
+    await channel.close();
+    return { counts };
+  } catch (error) {
+    return { counts, refusal: /** @type {Refusal} */ (error) };
+  }
+}
+
 class Session {
   #connection;
-  /** @type {Map<string, Promise<Refusal | undefined>>} the pending probe of each work queue */
+  /** @type {Map<string, Promise<Refusal | undefined>>} the pending probe of each queue */
   #probes = new Map();
+  /** @type {Map<string, Lookout>} by listed queue */
+  #lookouts = new Map();
 
   /**
    * @param {Connection} connection
@@ -40,19 +61,16 @@ class Session {
     this.library = library;
     this.settings = settings;
     this.link = new Link(library, origin, login);
-    this.reporter = new Reporter(this.link, settings.reports);
+    this.reporter = new Reporter(this.link, settings.reports, settings.only);
     connection.once('close', () => this.#close());
   }
 
   /**
-   * RabbitMQ closes a connection only after its probes, which can take a minute. So they use the second connection, unless that
-   * is refused or blocked.
    * @param {string} queue
    * @returns {Promise<Refusal | undefined>} why the queue cannot be consumed, if so; never rejected
    */
   probe(queue) {
-    const probe = this.#probes.get(queue) ?? this.#probeOnLink(queue)
-      .catch(async () => probeOn(await openChannel(this.library, this.#connection, ignore), queue))
+    const probe = this.#probes.get(queue) ?? this.#ask((channel) => probeOn(channel, queue))
       .catch((error) => error)
       .finally(() => this.#probes.delete(queue));
     this.#probes.set(queue, probe);
@@ -66,19 +84,54 @@ class Session {
   async count(queue) {
     try {
       const channel = await openChannel(this.library, this.#connection, ignore);
-      const { messageCount, consumerCount } = await channel.checkQueue(queue);
-      await channel.close();
-      return consumerCount > 0 ? messageCount : Infinity; // a busy quorum queue answers with zeros
+      const { counts: [count] } = await inspectOn(channel, [queue]);
+      return count?.consumerCount > 0 ? count.messageCount : Infinity; // a busy quorum queue answers with zeros
     } catch {
       return Infinity;
     }
   }
 
   /**
-   * @param {string} queue
-   * @returns {Promise<Refusal | undefined>}
+   * @param {string[]} queues are declared passively
+   * @returns {Promise<Inspection>} never rejected
    */
-  #probeOnLink(queue) {
+  inspect(queues) {
+    return this.#ask((channel) => inspectOn(channel, queues)).catch((refusal) => ({ counts: [], refusal }));
+  }
+
+  /**
+   * @param {{ queue: string, work: string }} route
+   * @returns {Lookout | undefined} unless the queue can have no marker; the caller must add a follower at once
+   */
+  lookoutFor({ queue, work }) {
+    const short = shortQueueOf(work);
+    const marker = `${short}.open`;
+    if (Buffer.byteLength(marker) > MAX_NAME_BYTES) {
+      warnOnce(`this is an ordinary worker of '${queue}', because the name '${marker}' would exceed ${MAX_NAME_BYTES} bytes`);
+      return undefined;
+    }
+    const lookout = this.#lookouts.get(queue) ?? new Lookout(this, { queue, short, marker }, () => this.#lookouts.delete(queue));
+    this.#lookouts.set(queue, lookout);
+    return lookout;
+  }
+
+  /**
+   * RabbitMQ closes a connection only after it has answered, which can take a minute. So questions use the second connection,
+   * unless that is refused or blocked.
+   * @template T
+   * @param {(channel: Channel) => Promise<T>} question closes the channel
+   * @returns {Promise<T>}
+   */
+  #ask(question) {
+    return this.#askOnLink(question).catch(async () => question(await openChannel(this.library, this.#connection, ignore)));
+  }
+
+  /**
+   * @template T
+   * @param {(channel: Channel) => Promise<T>} question
+   * @returns {Promise<T>}
+   */
+  #askOnLink(question) {
     return new Promise((resolve, reject) => {
       const giveUp = () => reject(new Error('RabbitMQ has an alarm'));
       if (this.link.isBlocked) {
@@ -86,8 +139,7 @@ class Session {
         return;
       }
       this.link.once('blocked', giveUp);
-      this.link.openChannel(ignore).then((channel) => probeOn(channel, queue)).then(resolve, reject)
-        .finally(() => this.link.off('blocked', giveUp));
+      this.link.openChannel(ignore).then(question).then(resolve, reject).finally(() => this.link.off('blocked', giveUp));
     });
   }
 

@@ -4,13 +4,14 @@ const { inspect } = require('node:util');
 
 const MAX_NAME_BYTES = 255;
 const MAX_PREFETCH = 65535;
-const OPTIONS = ['queues', 'prefetch', 'reports'];
+const OPTIONS = ['queues', 'prefetch', 'reports', 'only'];
 
 /**
  * @typedef {object} Settings
  * @property {Map<string, string>} workQueues the work queue of each listed queue
  * @property {number | 'auto'} prefetch the limit, or 0 for none
  * @property {string} reports the reports exchange
+ * @property {'short' | undefined} only the jobs that the worker is kept for
  */
 /** @typedef {(advice: string) => Error} Invalid makes the error for one setting */
 
@@ -71,6 +72,21 @@ function parseReports(value, invalid) {
 }
 
 /**
+ * @param {unknown} value
+ * @param {Invalid} invalid
+ * @returns {Settings['only']}
+ */
+function parseOnly(value, invalid) {
+  if (value !== '' && value !== 'short') throw invalid('Use short, or leave it unset.');
+  return value || undefined;
+}
+
+/** @param {string} work */
+function shortQueueOf(work) {
+  return `${work}.only-short`;
+}
+
+/**
  * @param {import('../index').Options} options
  * @param {NodeJS.ProcessEnv} environment
  * @returns {Settings}
@@ -93,7 +109,14 @@ function parseSettings(options, environment) {
       (advice) => new Error(`harbinger-worker: ${source} cannot be ${inspect(value)}. ${advice}`));
   }
 
-  return { workQueues: read('queues', parseQueues), prefetch: read('prefetch', parsePrefetch), reports: read('reports', parseReports) };
+  return {
+    workQueues: read('queues', parseQueues),
+    prefetch: read('prefetch', parsePrefetch),
+    reports: read('reports', parseReports),
+    only: read('only', parseOnly),
+  };
 }
 
+exports.MAX_NAME_BYTES = MAX_NAME_BYTES;
 exports.parseSettings = parseSettings;
+exports.shortQueueOf = shortQueueOf;

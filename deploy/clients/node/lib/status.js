@@ -2,6 +2,17 @@
 'use strict';
 
 /** @import { Usage } from './ledger.js' */
+/**
+ * @typedef {object} Entry
+ * @property {string} queue
+ * @property {string} [only]
+ * @property {true} [is_short]
+ * @property {number} consumers
+ * @property {number} slots
+ * @property {number} prefetch
+ * @property {number} busy
+ * @property {object[]} running
+ */
 
 const MAX_BYTES = 3400; // a message's properties must fit into the smallest frame
 const MAX_JOBS = 32;
@@ -15,12 +26,12 @@ const LAST_RETRY_MS = 600000;
 
 /**
  * Adds up the channels of each queue, and leaves out what does not fit.
- * @param {string} name
+ * @param {{ name: string, only?: string }} worker
  * @param {Usage[]} usages
  * @param {number} now
  * @param {true | undefined} rests
  */
-function encode(name, usages, now, rests) {
+function encode({ name, only }, usages, now, rests) {
   let room = MAX_BYTES - Buffer.byteLength(JSON.stringify({ name, rests, queues: [] }));
   const takeRoom = (/** @type {object} */ value) => {
     const size = Buffer.byteLength(JSON.stringify(value)) + 1;
@@ -28,15 +39,19 @@ function encode(name, usages, now, rests) {
     room -= size;
     return true;
   };
-  /** @type {Map<string, { queue: string, consumers: number, slots: number, prefetch: number, busy: number, running: object[] }>} */
+  /** @type {Map<string, Entry>} */
   const totals = new Map();
   for (const { queue, slots, prefetch, jobs, twins = 0 } of usages) {
-    const sum = totals.get(queue) ?? { queue, consumers: 0, slots: 0, prefetch: 0, busy: 0, running: [] };
+    const sum = totals.get(queue) ?? { queue, only, consumers: 0, slots: 0, prefetch: 0, busy: 0, running: [] };
     sum.consumers += twins;
     sum.slots += slots;
     sum.prefetch = Math.min(sum.prefetch + prefetch, MAX_PREFETCH);
     sum.busy += jobs.length;
     totals.set(queue, sum);
+  }
+  for (const entry of totals.values()) {
+    const isShort = usages.every(({ queue, twins, shortTwins }) => queue !== entry.queue || twins === shortTwins);
+    if (entry.consumers > 0 && isShort) entry.is_short = true;
   }
   const queues = new Map([...totals].filter(([, entry]) => takeRoom(entry)));
   const longJobs = usages.flatMap(({ queue, jobs }) => jobs.map((job) => ({ ...job, queue })))
@@ -51,16 +66,19 @@ function encode(name, usages, now, rests) {
 
 class Status {
   isListed = false; // the latest status has named a queue
-  #name;
+  #worker;
   #text = '';
   #sentAt = 0;
   #busyAt = -Infinity;
   #failedAt = 0;
   #retryPauseMs = 0;
 
-  /** @param {string} name */
-  constructor(name) {
-    this.#name = name;
+  /**
+   * @param {string} name
+   * @param {string} [only] the setting; such a worker never rests, so that a new daemon soon hears of it
+   */
+  constructor(name, only) {
+    this.#worker = { name, only };
   }
 
   /** @param {number} now */
@@ -69,11 +87,11 @@ class Status {
   }
 
   /**
-   * Whether the worker has had a job so recently that it should stay connected.
+   * Whether the worker should stay connected, as it does for a while after a job.
    * @param {number} now
    */
   isActive(now) {
-    return now < this.#busyAt + REST_MS;
+    return now < this.#busyAt + REST_MS || (this.isListed && Boolean(this.#worker.only));
   }
 
   /**
@@ -84,8 +102,8 @@ class Status {
   take(usages, now) {
     if (usages.length === 0 && !this.isListed) return undefined;
     if (usages.some(({ jobs }) => jobs.length > 0)) this.noteJob(now);
-    const rests = usages.length > 0 && !this.isActive(now);
-    const text = encode(this.#name, usages, now, rests || undefined);
+    const rests = usages.length > 0 && !this.#worker.only && !this.isActive(now);
+    const text = encode(this.#worker, usages, now, rests || undefined);
     if (text === this.#text && (rests || now < this.#sentAt + REPEAT_MS)) return undefined;
     this.isListed = usages.length > 0;
     this.#text = text;

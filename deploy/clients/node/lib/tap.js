@@ -6,7 +6,7 @@ const { AsyncResource } = require('node:async_hooks');
 const { Ledger } = require('./ledger.js');
 const { isOpen } = require('./library.js');
 const { Pace } = require('./pace.js');
-const { GLOBAL_PREFETCH, Pair, limited } = require('./pair.js');
+const { GLOBAL_PREFETCH, Pair, isShortTag, limited } = require('./pair.js');
 const { isDead, restoreForwarded, restoreReturned } = require('./restore.js');
 const { Sender, before } = require('./sender.js');
 const { warnOnce, warnUnordered } = require('./warnings.js');
@@ -57,7 +57,10 @@ class ChannelTap {
   usages() {
     if (!isOpen(this.#channel)) return undefined;
     const subscribed = [...new Set(this.#pairs.values())].filter(({ hasTwin }) => hasTwin);
-    return this.#ledger.usages().map((usage) => ({ ...usage, twins: subscribed.filter(({ queue }) => queue === usage.queue).length }));
+    return this.#ledger.usages().map((usage) => {
+      const twins = subscribed.filter(({ queue }) => queue === usage.queue);
+      return { ...usage, twins: twins.length, shortTwins: twins.filter(({ isShort }) => isShort).length };
+    });
   }
 
   beforeConnectionClose() {
@@ -235,15 +238,15 @@ class ChannelTap {
    */
   #onDelivery(pair, message) {
     const { fields } = message;
-    if (fields.consumerTag === pair.tag && isDead(message, pair)) {
+    if (fields.consumerTag === pair.tag && isDead(message, pair.route)) {
       this.#rejectDead(message);
       return;
     }
     const consumer = fields.consumerTag;
-    const candidate = consumer === pair.tag ? undefined : pair.window.aside.noteArrival(message, performance.now());
+    const candidate = consumer === pair.tag ? undefined : pair.window.aside.noteArrival(message, performance.now(), isShortTag(consumer));
     let id;
-    if (consumer !== pair.tag) id = restoreForwarded(message, pair);
-    else restoreReturned(message, pair);
+    if (consumer !== pair.tag) id = restoreForwarded(message, pair.route);
+    else restoreReturned(message, pair.route);
     fields.consumerTag = pair.tag;
     const messageId = message.properties.messageId || message.properties.correlationId;
     const arrival = new AsyncResource('harbinger-worker'); // a held job must not inherit the context of the job that makes room for it
