@@ -53,7 +53,8 @@ public class AsideTest {
         words.stream().filter(word -> word.contains("=")).map(word -> word.split("=")).forEach(
             pair -> headers.put(pair[0], pair[1].matches("\\d+") ? Long.valueOf(pair[1]) : Internals.longString(pair[1])));
         Facts facts = Facts.ofTwin("twin", new Envelope(tag, words.contains("again"), "", ""),
-            new AMQP.BasicProperties.Builder().priority(Integer.valueOf(words.get(1))).headers(headers).build());
+            new AMQP.BasicProperties.Builder().priority(Integer.valueOf(words.get(1))).headers(headers).build(),
+            words.contains("short"));
         Aside.Candidate job = aside.noteArrival(tag, facts, now);
         candidates.put(tag, job);
         return job != null && aside.addUnseen(job) ? "aside" : "shown";

@@ -9,6 +9,7 @@ import java.util.ArrayDeque;
 import java.util.Collections;
 import java.util.Deque;
 import java.util.List;
+import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import org.junit.Test;
 
@@ -29,7 +30,7 @@ public class ReportTest {
 
     @Test
     public void theBufferIsBoundedWhileConnectingHangs() {
-        Reporter reporter = new Reporter("reports", new CompletableFuture<Connection>()::get);
+        Reporter reporter = new Reporter(new Settings(Map.of()), new CompletableFuture<Connection>()::get);
         Collections.nCopies(10_001, new Report("id", 0, true, 0)).forEach(reporter::add);
         assertEquals(10_000, reporter.backlog());
         reporter.finish();

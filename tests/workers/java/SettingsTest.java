@@ -58,6 +58,13 @@ public class SettingsTest {
         }
     }
 
+    @Test
+    public void onlyIsShortOrUnset() {
+        assertTrue(new Settings(Map.of(Settings.ONLY, " short")).onlyShort);
+        assertEquals(false, new Settings(Map.of(Settings.ONLY, "")).onlyShort);
+        expectErrors(Settings.ONLY, "long", "Short", "1");
+    }
+
     private static void expectErrors(String variable, String... values) {
         for (String value : values) {
             Exception error = assertThrows(value, IllegalArgumentException.class, () -> new Settings(Map.of(variable, value)));

@@ -12,7 +12,7 @@ import org.junit.Test;
 public class StatusTest {
     private static final long SECOND = 1_000_000_000;
 
-    private final Status status = new Status("w", 0);
+    private final Status status = new Status("w", false, 0);
 
     /** A channel whose only job has run for so long. */
     private static Usage usage(String queue, String id, long seconds) {
@@ -24,6 +24,24 @@ public class StatusTest {
 
     private static String slotsAndBusy(Ledger ledger) {
         return ledger.usages(0).stream().map(each -> each.queue + each.slots + each.busy + " ").reduce("", String::concat);
+    }
+
+    @Test
+    public void aWorkerForShortJobsNeverRestsAndIsShortOnlyWhileAllItsTwinsAre() {
+        Status kept = new Status("w", true, 0);
+        List<Usage> usages = List.of(new Usage("q"), new Usage("q"));
+        usages.forEach(usage -> usage.twins = 1);
+        usages.get(0).shortTwins = 1;
+        String head = "{'name':'w','queues':[{'queue':'q','only':'short',";
+        String tail = "'consumers':2,'slots':0,'prefetch':0,'busy':0,'running':[]}]}";
+        assertEquals(head + tail, kept.take(usages, 0).replace('"', '\''));
+        usages.get(1).shortTwins = 1;
+        for (long now : List.of(SECOND, 60 * SECOND)) {
+            assertEquals(head + "'is_short':true," + tail, kept.take(usages, now).replace('"', '\''));
+            assertEquals(true, kept.isActive(now));
+        }
+        kept.take(List.of(), 61 * SECOND);
+        assertEquals(false, kept.isActive(61 * SECOND));
     }
 
     @Test

@@ -17,6 +17,8 @@ final class Account {
     /** The twin's jobs that the application had when RabbitMQ cancelled the twin. */
     final List<Job> suspects = new ArrayList<>();
     volatile boolean hasTwin;
+    /** The twin consumes the short queue. */
+    volatile boolean isShort;
     /** As at the latest subscription. */
     volatile int twinPrefetch;
     Ledger.Observer observer;

@@ -67,7 +67,7 @@ final class Aside {
             return null;
         }
         lastLevel = Math.max(lastLevel, place.level);
-        if (place.priority == 0 || place.level == lastLevel) {
+        if (place.priority == 0 || place.level == lastLevel && place.priority != Place.SHORT) {
             noteTurn(place);
             repeats = 0;
             return null;

@@ -76,6 +76,9 @@ final class ChannelState implements RecoveryListener {
 
     void setPrefetch(Session current, int size, int count, boolean global) throws IOException {
         if (global) {
+            if (count != 0) {
+                endShortRoles(current);
+            }
             current.usePrefetch(askedPrefetch); // restoring it later would make RabbitMQ lift the global prefetch
             channel.basicQos(size, count, true);
             globalPrefetch = count != 0;
@@ -83,6 +86,15 @@ final class ChannelState implements RecoveryListener {
             channel.basicQos(size, count, false);
             askedPrefetch = count;
             current.prefetchSent(count);
+        }
+    }
+
+    private void endShortRoles(Session current) {
+        for (SerialConsumer consumer : consumers.values()) {
+            Twin twin = consumer instanceof PairedConsumer ? ((PairedConsumer) consumer).twin() : null;
+            if (twin != null && twin.shift != null && twin.session == current) {
+                current.quietly(twin.shift::giveUp);
+            }
         }
     }
 

@@ -20,14 +20,14 @@ final class Facts {
     Place place;
 
     /** Takes a delivery before it is restored. */
-    static Facts ofTwin(String twinTag, Envelope envelope, AMQP.BasicProperties properties) {
+    static Facts ofTwin(String twinTag, Envelope envelope, AMQP.BasicProperties properties, boolean isShort) {
         Facts facts = new Facts();
         Object returns = properties.getHeaders() == null ? null : properties.getHeaders().get("x-delivery-count");
         facts.twinTag = twinTag;
         facts.id = Route.id(properties);
         facts.returned = envelope.isRedeliver();
         facts.counted = returns instanceof Number && ((Number) returns).longValue() > 0;
-        facts.place = Place.of(properties);
+        facts.place = Place.of(properties, isShort);
         return facts;
     }
 }

@@ -12,7 +12,7 @@ import java.util.concurrent.TimeoutException;
  * A {@link ConnectionFactory} whose consumers get their jobs in the order that Harbinger's sidecar gives them.
  *
  * <p>Use it in place of {@code new ConnectionFactory()}, and configure it in the same way, or {@link #wrap} a factory that
- * a framework has configured. It reads three environment variables:
+ * a framework has configured. It reads four environment variables:
  *
  * <dl>
  * <dt>{@code HARBINGER_WORKER_QUEUES}</dt>
@@ -22,6 +22,8 @@ import java.util.concurrent.TimeoutException;
  * <dd>An optional prefetch limit for the consumers of those queues, or {@code auto} for one that follows the jobs.</dd>
  * <dt>{@code HARBINGER_WORKER_REPORTS}</dt>
  * <dd>The exchange for the jobs' durations, by default {@code harbinger.reports}.</dd>
+ * <dt>{@code HARBINGER_WORKER_ONLY}</dt>
+ * <dd>With the value {@code short}, the worker is kept for the jobs that are predicted to be short.</dd>
  * </dl>
  *
  * <p>Connections and channels implement the same interfaces as the client's own, such as
@@ -88,7 +90,7 @@ public class HarbingerConnectionFactory extends ConnectionFactory {
         HarbingerConnectionFactory forReports = (HarbingerConnectionFactory) clone();
         HarbingerConnectionFactory forProbes = (HarbingerConnectionFactory) clone();
         forProbes.setConnectionTimeout(PROBE_CONNECT_TIMEOUT_MS);
-        Reporter reporter = new Reporter(settings.reports, () -> forReports.connectQuietly(addresses, "harbinger-reports"));
+        Reporter reporter = new Reporter(settings, () -> forReports.connectQuietly(addresses, "harbinger-reports"));
         return new WrappedConnection(connection, settings, reporter,
             () -> forProbes.connectQuietly(addresses, "harbinger-probes"), executor == null ? Daemons.POOL : executor).proxy();
     }

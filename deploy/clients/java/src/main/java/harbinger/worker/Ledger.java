@@ -1,6 +1,7 @@
 package harbinger.worker;
 
 import java.util.ArrayList;
+import java.util.Collection;
 import java.util.Collections;
 import java.util.HashSet;
 import java.util.LinkedHashSet;
@@ -121,6 +122,12 @@ final class Ledger {
 
     synchronized boolean isOnlyJob(long tag) {
         return tags.seen().size() == 1 && isUnsettled(tag);
+    }
+
+    /** Whether RabbitMQ still waits for the end of a job that the account has got from the intake. */
+    synchronized boolean hasJobFromIntake(Account account) {
+        return Stream.of(tags.seen(), uncommitted, account.held).flatMap(Collection::stream)
+            .anyMatch(job -> job.account == account && !job.isFromTwin());
     }
 
     /** Returns for how long the account's oldest job has run, or -1 if it has none. */

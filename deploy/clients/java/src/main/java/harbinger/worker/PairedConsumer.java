@@ -31,7 +31,7 @@ final class PairedConsumer extends SerialConsumer {
             session.ledger.observe(twin.account, twin.pacer);
         }
         if (!cancelRequested) {
-            state.connection.subscribeLater(twin);
+            twin.start();
         }
     }
 
@@ -56,9 +56,25 @@ final class PairedConsumer extends SerialConsumer {
     }
 
     /** Automatic recovery keeps its record of the consumer, as after a cancel by RabbitMQ. The caller holds the control lock. */
-    void cancelForTimeout(Session session) throws IOException {
+    void cancelUnasked(Session session) throws IOException {
         state.forget(consumerTag, this);
         session.bare.basicCancel(consumerTag);
+    }
+
+    /**
+     * Cancels the consumer beneath the client, which keeps its callbacks and its record for automatic recovery. The application
+     * can still cancel it, because RabbitMQ also confirms that for an unknown tag. The caller holds the control lock.
+     */
+    void leaveIntake(Session session) throws IOException {
+        Internals.call(session.bare, new AMQP.Basic.Cancel.Builder().consumerTag(consumerTag).build());
+    }
+
+    /** Undoes leaveIntake(). The client has forgotten the tag if RabbitMQ's own cancel still waits behind a handler. */
+    void rejoinIntake(Session session, int prefetch) throws IOException {
+        Strays.catchOn(session, state);
+        session.usePrefetch(prefetch);
+        Internals.call(session.bare, new AMQP.Basic.Consume.Builder().queue(route.queue).consumerTag(consumerTag)
+            .noLocal(call.noLocal).arguments(call.arguments).build());
     }
 
     @Override
@@ -100,7 +116,7 @@ final class PairedConsumer extends SerialConsumer {
 
     @Override
     public void handleCancelOk(String tag) {
-        if (twin.hasTimedOut()) {
+        if (twin.hasEndedAsCancelled()) {
             handleCancel(tag);
             return;
         }

@@ -5,9 +5,9 @@ import java.util.concurrent.Callable;
 import java.util.concurrent.TimeUnit;
 
 /**
- * The connection that the probes for one of the application's connections share, while one is unanswered. RabbitMQ
- * closes a connection only after it has answered its probes, so on the application's own they could delay close() by
- * a minute.
+ * The connection that the probes for one of the application's connections share, while one is unanswered or a
+ * {@link Lookout} counts. RabbitMQ closes a connection only after it has answered its probes, so on the application's own they
+ * could delay close() by a minute.
  */
 final class ProbeLink {
     private static final long RECONNECT_DELAY_NANOS = TimeUnit.SECONDS.toNanos(10);

@@ -15,10 +15,25 @@ import java.util.Set;
 import java.util.concurrent.TimeUnit;
 
 /**
- * Waits until a work queue is usable, and then subscribes the twins of one connection. A refused consumer closes its channel, so
+ * Probes one queue until it is usable, for the {@link Search searches} of one connection. A refused consumer closes its channel, so
  * the probe has its own. It also has its own thread, because RabbitMQ can take a minute to answer while the queue's node is down.
  */
 final class Prober {
+    /** Why a queue is not usable. */
+    enum Problem {
+        MISSING("is missing or unavailable"),
+        /** The probe has ended without RabbitMQ's answer. */
+        UNANSWERED(MISSING.text),
+        FORBIDDEN("is forbidden: the user needs permission to read it"),
+        NO_CHANNEL("cannot be probed, because the connection has no free channel");
+
+        final String text;
+
+        Problem(String text) {
+            this.text = text;
+        }
+    }
+
     /** RabbitMQ checks the permission (403) and the queue (404) before the arguments (406), so a probe never takes a job. */
     private static final Map<String, Object> INVALID_ARGUMENTS = Collections.singletonMap("x-priority", "harbinger-probe");
     /** Probes become rarer, because each takes a connection and leaves lines in RabbitMQ's log. */
@@ -28,17 +43,17 @@ final class Prober {
     private static final int MAX_CHANNEL = 65_535;
 
     final ProbeLink link;
-    private final Route route;
-    private final Set<Twin> waiting = new LinkedHashSet<>();
+    private final String queue;
+    private final Set<Search> waiting = new LinkedHashSet<>();
     private boolean running;
 
-    Prober(ProbeLink link, Route route) {
+    Prober(ProbeLink link, String queue) {
         this.link = link;
-        this.route = route;
+        this.queue = queue;
     }
 
-    synchronized void add(Twin twin) {
-        waiting.add(twin);
+    synchronized void add(Search search) {
+        waiting.add(search);
     }
 
     synchronized void start() {
@@ -48,33 +63,27 @@ final class Prober {
         }
     }
 
-    /** A probe counts only for the twins that waited before it began: a later one may have seen the queue vanish. */
-    private synchronized List<Twin> takeWaiting() {
-        List<Twin> twins = new ArrayList<>(waiting);
+    /** A probe counts only for the searches that waited before it began: a later one may have seen the queue vanish. */
+    private synchronized List<Search> takeWaiting() {
+        List<Search> searches = new ArrayList<>(waiting);
         waiting.clear();
-        twins.removeIf(twin -> !twin.isWanted());
-        running = !twins.isEmpty();
-        return twins;
+        searches.removeIf(search -> !search.isWanted());
+        running = !searches.isEmpty();
+        return searches;
     }
 
     private void run() {
         long failingSince = System.nanoTime();
-        for (List<Twin> twins = takeWaiting(); !twins.isEmpty(); twins = takeWaiting()) {
-            String problem = probeFor(twins);
-            if (problem == null) {
+        for (List<Search> searches = takeWaiting(); !searches.isEmpty(); searches = takeWaiting()) {
+            if (probeFor(searches)) {
                 failingSince = System.nanoTime();
             }
-            if (twins.isEmpty()) {
+            if (searches.isEmpty()) {
                 continue;
             }
-            twins.forEach(this::add);
-            if (problem != null && link.served.isOpen()) {
-                Warnings.once(problem, route.queue, "The work queue '" + route.work + "' " + problem + ". The jobs of '"
-                    + route.queue + "' are not ordered until that changes.");
-            }
+            searches.forEach(this::add);
             try {
-                long pause = (System.nanoTime() - failingSince) / WAIT_PER_PAUSE;
-                TimeUnit.NANOSECONDS.sleep(Math.min(Math.max(pause, MIN_PAUSE), MAX_PAUSE));
+                pause(System.nanoTime() - failingSince);
             } catch (InterruptedException stop) {
                 Thread.currentThread().interrupt();
                 return;
@@ -82,34 +91,39 @@ final class Prober {
         }
     }
 
-    /** Removes the twins that need no further probe, and returns the result of probe(). */
-    private String probeFor(List<Twin> twins) {
+    /** Sleeps between two questions to RabbitMQ. It takes the nanoseconds for which they have been refused. */
+    static void pause(long waited) throws InterruptedException {
+        TimeUnit.NANOSECONDS.sleep(Math.min(Math.max(waited / WAIT_PER_PAUSE, MIN_PAUSE), MAX_PAUSE));
+    }
+
+    /** Removes the searches that need no further probe, and returns whether the queue is usable. */
+    private boolean probeFor(List<Search> searches) {
         link.acquire();
         try {
-            String problem = probe();
+            Problem problem = probe();
             if (problem == null) {
-                twins.removeIf(Twin::probeSucceeded);
-            } else {
-                twins.forEach(Twin::probeFailed);
+                searches.removeIf(Search::probeSucceeded);
+            } else if (link.served.isOpen()) {
+                searches.forEach(search -> search.probeFailed(problem));
             }
-            return problem;
+            return problem == null;
         } finally {
             link.release();
         }
     }
 
-    /** Returns what is wrong with the work queue, or null if it is usable. */
-    private String probe() {
+    /** Returns null if the queue is usable. */
+    private Problem probe() {
         try {
             Channel channel = openChannel(link.connection());
             if (channel == null) {
-                return "cannot be probed, because the connection has no free channel";
+                return Problem.NO_CHANNEL;
             }
             try {
                 channel.setDefaultConsumer(new DefaultConsumer(channel)); // in case a broker accepts the consumer
                 // Only the declare asks the queue, and so notices that its node is down.
-                declare(channel, route.work);
-                Internals.call(channel, new AMQP.Basic.Consume.Builder().queue(route.work).arguments(INVALID_ARGUMENTS).build());
+                declare(channel, queue);
+                Internals.call(channel, new AMQP.Basic.Consume.Builder().queue(queue).arguments(INVALID_ARGUMENTS).build());
                 return null;
             } finally {
                 close(channel);
@@ -119,9 +133,11 @@ final class Prober {
                 case AMQP.PRECONDITION_FAILED:
                     return null;
                 case AMQP.ACCESS_REFUSED:
-                    return "is forbidden: the user needs permission to read it";
+                    return Problem.FORBIDDEN;
+                case AMQP.NOT_FOUND:
+                    return Problem.MISSING;
                 default:
-                    return "is missing or unavailable";
+                    return Problem.UNANSWERED;
             }
         }
     }
@@ -144,18 +160,18 @@ final class Prober {
         }
     }
 
-    private static AMQP.Queue.DeclareOk declare(Channel channel, String queue) throws IOException {
+    static AMQP.Queue.DeclareOk declare(Channel channel, String queue) throws IOException {
         return (AMQP.Queue.DeclareOk) Internals.call(channel, new AMQP.Queue.Declare.Builder().queue(queue).passive().build());
     }
 
-    private static void close(Channel channel) throws IOException {
+    static void close(Channel channel) throws IOException {
         if (channel.isOpen()) {
             channel.abort();
         }
     }
 
     /** Takes the highest free number, to stay clear of an application that numbers its channels itself. */
-    private static Channel openChannel(Connection connection) throws IOException {
+    static Channel openChannel(Connection connection) throws IOException {
         Channel channel = null;
         int highest = connection.getChannelMax() == 0 ? MAX_CHANNEL : connection.getChannelMax();
         for (int number = highest; channel == null && number > 0; number--) {
@@ -164,7 +180,7 @@ final class Prober {
         return channel;
     }
 
-    private static int replyCode(Exception error) {
+    static int replyCode(Exception error) {
         Throwable cause = error.getCause();
         Object reason = cause instanceof ShutdownSignalException ? ((ShutdownSignalException) cause).getReason() : null;
         return reason instanceof AMQP.Channel.Close ? ((AMQP.Channel.Close) reason).getReplyCode() : 0;

@@ -20,7 +20,7 @@ import java.util.function.BooleanSupplier;
 /**
  * Sends the reports of one connection over a second one, because RabbitMQ stops reading a publisher's acks during an alarm.
  * It also sends the worker's status. It starts with the first twin, and ends with the application's connection.
- * It is connected only while there are jobs or news.
+ * It is connected only while there are jobs or news, or the worker is kept for short jobs.
  */
 final class Reporter {
     private static final int CAPACITY = 10_000;
@@ -32,6 +32,7 @@ final class Reporter {
     private static final String STATUS_EXPIRATION_MS = "5000";
 
     private final String exchange;
+    private final boolean onlyShort;
     private final Callable<Connection> connector;
     private final Deque<Report> buffer = new ArrayDeque<>();
     private final Set<Session> sessions = new HashSet<>();
@@ -45,8 +46,9 @@ final class Reporter {
     /** Until then, an alarm costs no report and gets no warning. */
     private volatile boolean hasReported;
 
-    Reporter(String exchange, Callable<Connection> connector) {
-        this.exchange = exchange;
+    Reporter(Settings settings, Callable<Connection> connector) {
+        exchange = settings.reports;
+        onlyShort = settings.onlyShort;
         this.connector = connector;
     }
 
@@ -200,7 +202,7 @@ final class Reporter {
         }
 
         private void loop() {
-            Status status = new Status(workerName(), System.nanoTime());
+            Status status = new Status(workerName(), onlyShort, System.nanoTime());
             await(() -> backlog() > 0 || isLeaving(), BATCH_DELAY_MS); // a worker that starts into a backlog does not rest
             while (!stopped && !Thread.currentThread().isInterrupted()) {
                 if (hasNewTwin) {

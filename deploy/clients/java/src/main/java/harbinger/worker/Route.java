@@ -4,6 +4,7 @@ import com.rabbitmq.client.AMQP;
 import com.rabbitmq.client.Delivery;
 import com.rabbitmq.client.Envelope;
 import com.rabbitmq.client.LongString;
+import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collections;
@@ -37,10 +38,30 @@ final class Route {
 
     final String queue;
     final String work;
+    final String shortQueue;
+    /** It has a consumer while a daemon is willing to send jobs to the short queue. */
+    final String marker;
 
     Route(String queue, String work) {
         this.queue = queue;
         this.work = work;
+        shortQueue = work + ".only-short";
+        marker = shortQueue + ".open";
+    }
+
+    /** Warns if RabbitMQ cannot have a marker for this work queue. */
+    boolean allowsShortRole() {
+        boolean fits = marker.getBytes(StandardCharsets.UTF_8).length <= Settings.MAX_NAME_BYTES;
+        if (!fits) {
+            Warnings.once("long name", queue, "This is an ordinary worker of '" + queue + "', because the name '" + marker
+                + "' would exceed " + Settings.MAX_NAME_BYTES + " bytes.");
+        }
+        return fits;
+    }
+
+    /** The short queue is one more work queue. Any worker can get a job that has died there. */
+    private boolean isWork(Object name) {
+        return work.equals(text(name, null)) || shortQueue.equals(text(name, null));
     }
 
     /** Returns the id for the job's report, or null. */
@@ -64,9 +85,10 @@ final class Route {
         boolean back = isBack(envelope);
         AMQP.BasicProperties properties = withExpirationRestored(delivered, back && hasMetLimit(delivered));
         Map<String, Object> headers = properties.getHeaders() == null ? new HashMap<>() : withDeathsRestored(properties, back);
-        boolean forwarded = back || headers.containsKey(ID) || envelope.getExchange().equals(ROUTE_PREFIX + work);
+        boolean forwarded = back || headers.containsKey(ID) || envelope.getExchange().equals(ROUTE_PREFIX + work)
+            || envelope.getExchange().equals(ROUTE_PREFIX + shortQueue);
         // A policy can replace the routing key on the way back.
-        String routingKey = back || work.equals(envelope.getRoutingKey()) ? queue : envelope.getRoutingKey();
+        String routingKey = back || isWork(envelope.getRoutingKey()) ? queue : envelope.getRoutingKey();
         Map<String, Object> address = hasVouchedAddress(envelope, delivered) ? headers : Collections.emptyMap();
         Object user = comesFromSidecar(envelope, delivered) ? headers.get("x-harbinger-user-id") : null;
         boolean redelivered = envelope.isRedeliver() || wasDeliveredEarlier(envelope, delivered);
@@ -155,7 +177,7 @@ final class Route {
     }
 
     private Object withOriginalExpiration(Object death, String producer, String given) {
-        if (!diedIn(death, work) || !given.equals(text(field(death, ORIGINAL_EXPIRATION), null))) {
+        if (!diedInWork(death) || !given.equals(text(field(death, ORIGINAL_EXPIRATION), null))) {
             return death;
         }
         Map<Object, Object> entry = new HashMap<>((Map<?, ?>) death);
@@ -202,9 +224,9 @@ final class Route {
         if (repeat == null || !(beganInIntake || text(field(repeat, "exchange"), "").startsWith(BACK_PREFIX))) {
             return;
         }
-        deaths.removeIf(death -> diedIn(death, work) && (hasReason(death, "rejected") || isByLimit(death)));
+        deaths.removeIf(death -> diedInWork(death) && (hasReason(death, "rejected") || isByLimit(death)));
         // The others, such as expiries, are no rejections.
-        long others = deaths.stream().filter(death -> diedIn(death, work)).mapToLong(Route::count).sum();
+        long others = deaths.stream().filter(this::diedInWork).mapToLong(Route::count).sum();
         if (others >= count(repeat)) {
             deaths.remove(repeat);
         } else if (others > 0) {
@@ -212,6 +234,10 @@ final class Route {
             entry.put("count", count(repeat) - others);
             deaths.set(deaths.indexOf(repeat), entry);
         }
+    }
+
+    private boolean diedInWork(Object death) {
+        return diedIn(death, work) || diedIn(death, shortQueue);
     }
 
     private static boolean diedIn(Object death, String name) {
@@ -269,7 +295,7 @@ final class Route {
     }
 
     private Object rename(Object name) {
-        return work.equals(text(name, null)) ? Internals.longString(queue) : name;
+        return isWork(name) ? Internals.longString(queue) : name;
     }
 
     private static String text(Object value, String fallback) {

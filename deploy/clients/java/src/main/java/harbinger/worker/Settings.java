@@ -12,7 +12,8 @@ final class Settings {
     static final String QUEUES = "HARBINGER_WORKER_QUEUES";
     static final String PREFETCH = "HARBINGER_WORKER_PREFETCH";
     static final String REPORTS = "HARBINGER_WORKER_REPORTS";
-    private static final int MAX_NAME_BYTES = 255;
+    static final String ONLY = "HARBINGER_WORKER_ONLY";
+    static final int MAX_NAME_BYTES = 255;
     private static final int MAX_PREFETCH = 65_535;
 
     /** The work queue of each listed queue. */
@@ -22,6 +23,8 @@ final class Settings {
     /** Whether the twins' prefetch follows the jobs. */
     final boolean autoPrefetch;
     final String reports;
+    /** Whether the worker is kept for short jobs. */
+    final boolean onlyShort;
 
     Settings(Map<String, String> environment) {
         workQueues = parseQueues(environment.getOrDefault(QUEUES, ""));
@@ -31,6 +34,11 @@ final class Settings {
         String exchange = environment.getOrDefault(REPORTS, "").trim();
         checkLength(REPORTS, exchange, exchange);
         reports = exchange.isEmpty() ? "harbinger.reports" : exchange;
+        String only = environment.getOrDefault(ONLY, "").trim();
+        onlyShort = "short".equals(only);
+        if (!onlyShort && !only.isEmpty()) {
+            throw invalid(ONLY, only, "use short, or unset it.");
+        }
     }
 
     /** Returns the prefetch for a listed queue, given the application's. In both, 0 means unlimited. */

@@ -24,6 +24,8 @@ final class Status {
     private static final long LAST_RETRY = TimeUnit.MINUTES.toNanos(10);
 
     private final String name;
+    /** Such a worker never rests, so that a new daemon soon hears of it. */
+    private final boolean onlyShort;
     /** The latest status has named a queue. */
     private boolean listed;
     private String sent = "";
@@ -32,8 +34,9 @@ final class Status {
     private long busyAt;
     private long retryPause;
 
-    Status(String name, long now) {
+    Status(String name, boolean onlyShort, long now) {
         this.name = name;
+        this.onlyShort = onlyShort;
         takenAt = now - INTERVAL;
         busyAt = now - REST;
     }
@@ -46,9 +49,9 @@ final class Status {
         busyAt = now;
     }
 
-    /** Whether the worker has had a job so recently that it should stay connected. */
+    /** Whether the worker should stay connected, as it does for a while after a job. */
     boolean isActive(long now) {
-        return now - busyAt < REST;
+        return now - busyAt < REST || onlyShort && listed;
     }
 
     boolean isDue(long now) {
@@ -61,7 +64,7 @@ final class Status {
         if (usages.stream().anyMatch(usage -> usage.busy > 0)) {
             noteJob(now);
         }
-        boolean rests = !usages.isEmpty() && !isActive(now);
+        boolean rests = !usages.isEmpty() && !onlyShort && !isActive(now);
         String text = encode(usages, rests);
         if (usages.isEmpty() && !listed || text.equals(sent) && (rests || now - sentAt < REPEAT)) {
             return null;
@@ -96,6 +99,11 @@ final class Status {
             + (idBytes > 0 && idBytes <= MAX_MESSAGE_ID_BYTES ? ",\"message_id\":" + Report.quote(job.messageId) : "") + "}";
     }
 
+    private String encodeRole(Usage total) {
+        boolean isShort = total.twins > 0 && total.shortTwins == total.twins;
+        return (onlyShort ? ",\"only\":\"short\"" : "") + (isShort ? ",\"is_short\":true" : "");
+    }
+
     /** Adds up the channels of each queue, and leaves out what does not fit. The result is ASCII. */
     private String encode(List<Usage> usages, boolean rests) {
         Map<String, Usage> totals = new TreeMap<>();
@@ -105,9 +113,9 @@ final class Status {
         Map<String, StringJoiner> entries = new TreeMap<>();
         List<Usage.Running> jobs = new ArrayList<>();
         for (Usage total : totals.values()) {
-            StringJoiner entry = new StringJoiner(",", "{\"queue\":" + Report.quote(total.queue) + ",\"consumers\":"
-                + total.twins + ",\"slots\":" + total.slots + ",\"prefetch\":" + total.prefetch + ",\"busy\":" + total.busy
-                + ",\"running\":[", "]}");
+            StringJoiner entry = new StringJoiner(",", "{\"queue\":" + Report.quote(total.queue) + encodeRole(total)
+                + ",\"consumers\":" + total.twins + ",\"slots\":" + total.slots + ",\"prefetch\":" + total.prefetch
+                + ",\"busy\":" + total.busy + ",\"running\":[", "]}");
             if (entry.length() < room) {
                 room -= entry.length() + 1;
                 entries.put(total.queue, entry);

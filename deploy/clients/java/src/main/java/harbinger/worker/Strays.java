@@ -10,7 +10,8 @@ import java.io.IOException;
 /**
  * The default consumer of a channel with a twin, on a RabbitMQ that cancels for a timeout. The client forgets the tag at once,
  * but RabbitMQ delivers to it again when the overdue job is settled. That can be before the twin hears of the cancel, which
- * waits for the handler. Without a default consumer, the client would close the connection.
+ * waits for the handler. Without a default consumer, the client would close the connection. A channel also gets one when its
+ * consumer rejoins the intake.
  */
 final class Strays extends DefaultConsumer {
     private final Session session;

@@ -5,21 +5,14 @@ import com.rabbitmq.client.DefaultConsumer;
 import com.rabbitmq.client.Envelope;
 import java.io.IOException;
 import java.util.UUID;
-import java.util.concurrent.TimeUnit;
 
 /**
- * The hidden consumer of a work queue, for one session. It uses the bare channel, so automatic recovery does not record it:
- * recovering it while the work queue is missing would close the application's channel.
+ * The hidden consumer of a work queue or its short queue, for one session. It uses the bare channel, so automatic recovery does
+ * not record it: recovering it while the queue is missing would close the application's channel.
  */
-final class Twin extends DefaultConsumer {
+final class Twin extends DefaultConsumer implements Search.Seeker {
     static final String TAG_PREFIX = "harbinger.";
-    /**
-     * A quorum queue cancels its consumers before its deletion is complete. Until then it passes a probe, but a real consumer
-     * would close the connection. So after such a cancel, this many successful probes are ignored, unless one fails first.
-     */
-    private static final int DOUBTED_PROBES = 5;
-    /** A twin that RabbitMQ has not cancelled is replaced without a new probe, if the last one is no older than this. */
-    private static final long FRESH_PROBE = TimeUnit.SECONDS.toNanos(5);
+    private static final String SHORT_TAG_PREFIX = TAG_PREFIX + "short.";
 
     final Route route;
     final Session session;
@@ -27,11 +20,15 @@ final class Twin extends DefaultConsumer {
     /** Null unless the prefetch is automatic. */
     final Pacer pacer;
     final Returns returns;
+    final Search work;
+    final Search shortQueue;
+    /** Null unless the worker may take the short role. */
+    final Shift shift;
     private final PairedConsumer owner;
-    private volatile long probedAt;
     private volatile boolean cancelled;
-    private volatile int doubts;
-    private volatile boolean timedOut;
+    private volatile boolean endedAsCancelled;
+    /** The search whose probes tell why RabbitMQ has cancelled the twin, or null. */
+    private volatile Search suspect;
     /** The tag that RabbitMQ cancelled last, or null. */
     private volatile String lostTag;
     /** Null unless it is subscribed. Changed only under the session's control lock. */
@@ -45,6 +42,35 @@ final class Twin extends DefaultConsumer {
         this.account = account;
         pacer = owner.state.connection.settings.autoPrefetch ? new Pacer(this, owner.loop) : null;
         returns = new Returns(this);
+        work = new Search(route.work, this, this);
+        shortQueue = new Search(route.shortQueue, this, this);
+        shift = owner.state.connection.settings.onlyShort && route.allowsShortRole() ? new Shift(this, owner) : null;
+    }
+
+    /** Subscribes it in the background, as soon as a queue is usable. */
+    void start() {
+        if (shift == null) {
+            work.start();
+        } else {
+            shift.start();
+        }
+    }
+
+    void probeLater(Search search) {
+        owner.state.connection.probeLater(search);
+    }
+
+    boolean isShort() {
+        return isShortTag(subscribedTag);
+    }
+
+    boolean isOnWork() {
+        String tag = subscribedTag;
+        return tag != null && !isShortTag(tag);
+    }
+
+    private static boolean isShortTag(String tag) {
+        return tag != null && tag.startsWith(SHORT_TAG_PREFIX);
     }
 
     boolean isCancelled() {
@@ -55,43 +81,60 @@ final class Twin extends DefaultConsumer {
         return !cancelled && session.bare.isOpen();
     }
 
-    boolean hasTimedOut() {
-        return timedOut;
+    boolean hasEndedAsCancelled() {
+        return endedAsCancelled;
     }
 
     boolean hasLost(String tag) {
         return tag.equals(lostTag);
     }
 
-    /** Returns false if the twin needs another probe. */
-    boolean probeSucceeded() {
-        if (doubts > 0) {
-            doubts--;
-            return false;
+    @Override
+    public void usable(Search search) {
+        if (suspect == search) { // the queue was there all along, so an overdue job made RabbitMQ cancel the twin
+            suspect = null;
+            session.requeueParked(account);
+            if (session.ledger.takeOverdue(account)) {
+                endAsCancelled();
+            }
         }
-        probedAt = System.nanoTime();
-        session.requeueParked(account);
-        if (session.ledger.takeOverdue(account)) {
-            timeOut();
-        } else {
-            subscribe();
-        }
-        return true;
+        session.quietly(() -> {
+            if (!search.isDoubting() && (search == work ? shift == null || shift.allowsWork() : isShort())) {
+                subscribe(search);
+            }
+        });
+        tellShift();
     }
 
-    void probeFailed() {
-        doubts = 0;
-        session.ledger.ruleOutTimeout(account);
-        session.releaseLater();
+    @Override
+    public void refused(Search search, Prober.Problem problem) {
+        if (suspect == search) {
+            suspect = null;
+            session.ledger.ruleOutTimeout(account);
+            session.releaseLater();
+        }
+        if (search == work) {
+            Warnings.once(problem.text, route.queue, "The work queue '" + route.work + "' " + problem.text + ". The jobs of '"
+                + route.queue + "' are not ordered until that changes.");
+        } else if (problem == Prober.Problem.FORBIDDEN) { // older RabbitMQs check no permission for a passive declare
+            Lookout.warnForbidden(route, search.queue);
+        }
+        tellShift();
     }
 
-    /** The work queue was there all along, so an overdue job made RabbitMQ cancel the twin. */
-    private void timeOut() {
+    private void tellShift() {
+        if (shift != null) {
+            shift.followLater();
+        }
+    }
+
+    /** Ends the application's consumer, and tells it as if RabbitMQ had done so. */
+    void endAsCancelled() {
         session.quietly(() -> {
             if (isWanted()) {
-                timedOut = true;
+                endedAsCancelled = true;
                 cancel();
-                owner.cancelForTimeout(session);
+                owner.cancelUnasked(session);
             }
         });
     }
@@ -102,10 +145,11 @@ final class Twin extends DefaultConsumer {
             if (subscribedTag == null || !isOutdated()) {
                 return;
             }
-            if (doubts == 0 && System.nanoTime() - probedAt < FRESH_PROBE) {
-                subscribe();
+            Search search = isShort() ? shortQueue : work;
+            if (search.isFresh()) {
+                subscribe(search);
             } else {
-                owner.state.connection.subscribeLater(this);
+                search.start();
             }
         }));
     }
@@ -125,40 +169,42 @@ final class Twin extends DefaultConsumer {
         return Settings.limit(account.prefetch, pacer == null ? 0 : pacer.limit());
     }
 
-    private void subscribe() {
-        session.quietly(() -> {
-            String oldTag = subscribedTag;
-            int prefetch = prefetch();
-            if (!isWanted() || oldTag != null && !isOutdated() || !owner.state.allowsTwin(owner.call)) {
-                return;
-            }
-            if (oldTag == null && pacer != null) {
-                session.timeCalls(Trip.CALLS);
-            }
-            if (session.cancelsOnTimeout) {
-                Strays.catchOn(session, owner.state);
-            }
-            session.usePrefetch(prefetch);
-            account.twinPrefetch = prefetch;
-            if (oldTag == null) {
-                consume();
-                owner.state.connection.reporter.watch(session);
-                return;
-            }
+    /** Takes a search whose probe has succeeded. The caller holds the control lock, as for unsubscribe(). */
+    void subscribe(Search search) throws IOException {
+        String oldTag = subscribedTag;
+        int prefetch = prefetch();
+        boolean isReplacement = search == work ? isOnWork() : isShort();
+        if (!isWanted() || isReplacement && !isOutdated() || !owner.state.allowsTwin(owner.call)) {
+            return;
+        }
+        if (oldTag == null && pacer != null) {
+            session.timeCalls(Trip.CALLS);
+        }
+        if (session.cancelsOnTimeout) {
+            Strays.catchOn(session, owner.state);
+        }
+        session.usePrefetch(prefetch);
+        account.twinPrefetch = prefetch;
+        if (oldTag == null) {
+            consume(search);
+        } else {
             session.withoutAcks(() -> {
-                consume();
+                consume(search);
                 session.bare.basicCancel(oldTag);
             });
-        });
+        }
+        if (!isReplacement) {
+            owner.state.connection.reporter.watch(session);
+        }
     }
 
-    private void consume() {
+    private void consume(Search search) {
+        String tag = (search == work ? TAG_PREFIX : SHORT_TAG_PREFIX) + UUID.randomUUID();
         try {
-            setTag(session.bare.basicConsume(route.work, false, TAG_PREFIX + UUID.randomUUID(), false, false,
-                owner.call.arguments, this));
+            setTag(session.bare.basicConsume(search.queue, false, tag, false, false, owner.call.arguments, this));
         } catch (IOException error) {
             if (session.bare.getConnection().isOpen()) {
-                Warnings.once("refused", route.queue, "Cannot consume the work queue '" + route.work
+                Warnings.once("refused", route.queue, "Cannot consume the work queue '" + search.queue
                     + "', although its probe succeeded. The cause is: " + error.getCause());
             }
         }
@@ -167,36 +213,45 @@ final class Twin extends DefaultConsumer {
     private void setTag(String tag) {
         subscribedTag = tag;
         account.hasTwin = tag != null;
+        account.isShort = isShortTag(tag);
     }
 
     void cancel() {
         cancelled = true;
-        session.quietly(() -> {
-            String tag = subscribedTag;
-            setTag(null);
-            if (tag != null) {
-                session.bare.basicCancel(tag);
-            }
-        });
+        session.quietly(this::unsubscribe);
+    }
+
+    void unsubscribe() throws IOException {
+        String tag = subscribedTag;
+        setTag(null);
+        if (tag != null) {
+            session.bare.basicCancel(tag);
+        }
     }
 
     @Override
     public void handleDelivery(String tag, Envelope envelope, AMQP.BasicProperties properties, byte[] body) {
-        owner.receive(this, Facts.ofTwin(tag, envelope, properties), route.fromWorkQueue(envelope, properties, body));
+        Facts facts = Facts.ofTwin(tag, envelope, properties, isShortTag(tag));
+        owner.receive(this, facts, route.fromWorkQueue(envelope, properties, body));
     }
 
-    /** The work queue was deleted, its node is down, or a job is overdue. The next probes tell which. */
+    /** The queue was deleted, its node is down, or a job is overdue. The next probes tell which. */
     @Override
     public void handleCancel(String tag) {
         lostTag = tag;
-        doubts = DOUBTED_PROBES;
+        Search search = isShortTag(tag) ? shortQueue : work;
         if (session.cancelsOnTimeout) {
             session.ledger.suspectTimeout(account);
         }
+        suspect = search;
+        search.doubt();
         session.quietly(() -> {
+            if (search == shortQueue) {
+                shift.lose();
+            }
             setTag(tag.equals(subscribedTag) ? null : subscribedTag);
             session.cancelForgotten(tag);
         });
-        owner.state.connection.subscribeLater(this);
+        tellShift();
     }
 }

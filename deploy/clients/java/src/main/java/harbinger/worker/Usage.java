@@ -31,6 +31,8 @@ final class Usage {
     final String queue;
     final List<Running> jobs = new ArrayList<>();
     int twins;
+    /** Those of them that consume the short queue. */
+    int shortTwins;
     int slots;
     int prefetch;
     int busy;
@@ -45,6 +47,7 @@ final class Usage {
         for (Account account : accounts) {
             Usage usage = usages.computeIfAbsent(account.queue, Usage::new);
             usage.twins += account.hasTwin ? 1 : 0;
+            usage.shortTwins += account.isShort ? 1 : 0;
             usage.addPrefetch(account.twinPrefetch == 0 ? MAX_PREFETCH : account.twinPrefetch);
             usage.slots = account.prefetch == 0 ? slots.count() : Math.min(usage.slots + account.prefetch, slots.count());
         }
@@ -71,6 +74,7 @@ final class Usage {
 
     void add(Usage other) {
         twins += other.twins;
+        shortTwins += other.shortTwins;
         slots += other.slots;
         addPrefetch(other.prefetch);
         busy += other.busy;

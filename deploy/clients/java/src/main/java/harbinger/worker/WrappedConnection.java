@@ -18,6 +18,7 @@ final class WrappedConnection extends Wrapper<Connection> implements RecoveryLis
     /** Runs the handler for a job that was held back. It is the application's own, if it has given the client one. */
     final Executor executor;
     private final Map<String, Prober> probers = new HashMap<>();
+    private final Map<String, Lookout> lookouts = new HashMap<>();
     private final Callable<Connection> probeConnector;
     private ProbeLink link;
     private boolean recovering;
@@ -56,21 +57,43 @@ final class WrappedConnection extends Wrapper<Connection> implements RecoveryLis
         return new WrappedChannel((Channel) channel, new ChannelState(this, (Channel) channel)).proxy();
     }
 
-    /** Subscribes the twin in the background, as soon as its work queue is usable. */
-    synchronized void subscribeLater(Twin twin) {
+    /** Probes in the background, until the search's queue is usable. */
+    synchronized void probeLater(Search search) {
+        if (!linkFor(search.twin)) {
+            return;
+        }
+        Prober prober = probers.compute(search.queue,
+            (queue, known) -> known != null && known.link == link ? known : new Prober(link, queue));
+        prober.add(search);
+        if (!recovering) {
+            prober.start();
+        }
+    }
+
+    /** Returns the lookout that informs the shift from now on, or null if the twin's connection has closed. */
+    synchronized Lookout watch(Shift shift, Twin twin) {
+        if (!linkFor(twin)) {
+            return null;
+        }
+        Lookout lookout = lookouts.get(twin.route.queue);
+        if (lookout == null || lookout.link != link || !lookout.add(shift)) {
+            lookout = new Lookout(link, twin.route);
+            lookout.add(shift);
+            lookouts.put(twin.route.queue, lookout);
+        }
+        return lookout;
+    }
+
+    /** Makes the link serve the twin's connection, and returns false if that has closed. */
+    private boolean linkFor(Twin twin) {
         Connection bare = twin.session.bare.getConnection();
         if (!bare.isOpen()) {
-            return;
+            return false;
         }
         if (link == null || link.served != bare) {
             link = new ProbeLink(bare, probeConnector);
         }
-        Prober prober = probers.compute(twin.route.work,
-            (work, known) -> known != null && known.link == link ? known : new Prober(link, twin.route));
-        prober.add(twin);
-        if (!recovering) {
-            prober.start();
-        }
+        return true;
     }
 
     /** Twins wait for the end of a recovery, because a consumer that is recovered meanwhile could get a twin's prefetch. */
