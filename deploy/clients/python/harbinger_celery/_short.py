@@ -1,7 +1,7 @@
 """Moves a short worker between its roles (CONTRACT.md, rule 13). harbinger_worker/_shift.py decides, for each queue by itself.
 
-In the short role, RabbitMQ has no consumer of the intake, but kombu keeps a tag for it. So Celery's commands still find the queue,
-and kombu does not subscribe to it again. active_queues lists the short queue in place of the work queue.
+In the short role, RabbitMQ has no consumer of the intake, but kombu keeps a tag for it. So Celery's commands still find the
+queue, and kombu does not subscribe to it again. active_queues lists the short queue in place of the work queue.
 
 A worker that starts or reconnects waits up to 2 s for its role. If that is the short one, it never consumes the intake, and so
 takes no long task from a backlog there either. `c` is the worker's Consumer.
