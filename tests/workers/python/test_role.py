@@ -1,11 +1,14 @@
-"""Plays tests/workers/role_events.txt against the Python package."""
+"""Plays tests/workers/role_events.txt against the Python package, and checks the pauses between its questions."""
 import pathlib
 import sys
+from unittest import mock
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path[:0] = [str(ROOT / "tests/lib"), str(ROOT / "deploy/clients/python")]
 import harness  # noqa: E402
+from harbinger_worker._lookout import Post  # noqa: E402
 from harbinger_worker._role import Role  # noqa: E402
+from harbinger_worker._service import Count  # noqa: E402
 
 
 def _play(role: Role, now: float, name: str, marker: str = "", jobs: str = "") -> str:
@@ -29,6 +32,18 @@ def each_event_has_its_role() -> None:
             first, _, last = times.partition("..")
             for milliseconds in range(int(first), int(last or first) + 1, 1000):
                 harness.equal(_play(role, milliseconds / 1000, *words), result, f"line {number} at {milliseconds}, {line}")
+
+
+def questions_become_rarer_only_while_they_are_refused() -> None:
+    def pause(now: float, short: Count | None, marker: Count | None) -> float:
+        with mock.patch("time.monotonic", return_value=now):
+            post.record(short, marker)
+        return post.due_at - now
+
+    post, missing = Post("q", "w", lambda: True, lambda: None), Count(refusal=404)
+    harness.equal([pause(0, missing, None), pause(12, Count(), missing), pause(60, None, None), pause(600, missing, None),
+                   pause(630, Count(), Count()), pause(900, Count(), Count()), pause(901, missing, None)],
+                  [1, 2, 10, 30, 1, 1, 1])
 
 
 harness.main(globals())

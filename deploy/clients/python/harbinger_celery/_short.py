@@ -3,8 +3,8 @@
 In the short role, RabbitMQ has no consumer of the intake, but kombu keeps a tag for it. So Celery's commands still find the
 queue, and kombu does not subscribe to it again. active_queues lists the short queue in place of the work queue.
 
-A worker that starts or reconnects waits up to 2 s for its role. If that is the short one, it never consumes the intake, and so
-takes no long task from a backlog there either. `c` is the worker's Consumer.
+A worker that starts or reconnects waits up to 2 s for its role, and as long again for the probe. If it is short then, it never
+consumes the intake, and so takes no long task from a backlog there either. `c` is the worker's Consumer.
 """
 from __future__ import annotations
 
